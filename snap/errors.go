@@ -46,9 +46,9 @@ func (e *CorruptionError) Error() string {
 		e.File, place, e.What, e.Expected, e.Found)
 }
 
-// readErrorToDamage turns the operating system's error for a failed read into a CorruptionError, because the
+// readErrorToCorruption turns the operating system's error for a failed read into a CorruptionError, because the
 // content of a bad sector is lost just as if it were corrupted. It returns other errors unchanged.
-func readErrorToDamage(file string, err error) error {
+func readErrorToCorruption(file string, err error) error {
 	if _, ok := errors.AsType[syscall.Errno](err); !ok {
 		return err
 	}

@@ -39,8 +39,8 @@ func (s *Store) OpenFile(group, index uint64) (*File, error) {
 		err = checkIdentity(path, m, e.id)
 	}
 	if err != nil {
-		err = readErrorToDamage(path, err)
-		s.markDamaged(e, err)
+		err = readErrorToCorruption(path, err)
+		s.markCorrupt(e, err)
 		return nil, errors.Join(err, f.Close(), s.unpin(e))
 	}
 	return &File{store: s, entry: e, file: f, manifest: m}, nil
@@ -69,8 +69,8 @@ func (f *File) checkRead(err error) error {
 	if err == nil || err == io.EOF {
 		return err
 	}
-	err = readErrorToDamage(f.file.Name(), err)
-	f.store.markDamaged(f.entry, err)
+	err = readErrorToCorruption(f.file.Name(), err)
+	f.store.markCorrupt(f.entry, err)
 	return err
 }
 

@@ -42,7 +42,7 @@ func (s *Store) Load(group, index uint64) (*Reader, error) {
 	}
 	r := &Reader{store: s, entry: e, path: filepath.Join(s.dir, e.id.name())}
 	if err := r.open(); err != nil {
-		s.markDamaged(e, err)
+		s.markCorrupt(e, err)
 		return nil, errors.Join(err, r.Close())
 	}
 	return r, nil
@@ -60,11 +60,11 @@ func (r *Reader) open() error {
 		err = checkIdentity(r.path, m, r.entry.id)
 	}
 	if err != nil {
-		return errors.Join(readErrorToDamage(r.path, err), f.Close())
+		return errors.Join(readErrorToCorruption(r.path, err), f.Close())
 	}
 	r.meta = m.Meta
 	var systemErr error // a failure to map or lock the file, which is not damage
-	err = guard(func() error {
+	err = catchPanic(func() error {
 		r.db, systemErr = bbolt.Open(r.path, 0, &bbolt.Options{
 			ReadOnly: true, Timeout: lockTimeout, NoStatistics: true,
 			OpenFile: func(string, int, os.FileMode) (*os.File, error) { return f, nil },
@@ -83,7 +83,7 @@ func (r *Reader) open() error {
 	if systemErr != nil {
 		return fmt.Errorf("snap: load %s: %w", r.path, systemErr)
 	}
-	return r.damaged("database", "one that opens", err)
+	return r.corruptionError("database", "one that opens", err)
 }
 
 // openBuckets finds the buckets and checks that the meta in the database equals the one in the trailer.
@@ -135,7 +135,7 @@ func (r *Reader) readChunk() error {
 		return io.EOF
 	}
 	var key, value []byte
-	err := guard(func() error {
+	err := catchPanic(func() error {
 		if r.next == 0 {
 			key, value = r.cursor.First()
 		} else {
@@ -150,8 +150,8 @@ func (r *Reader) readChunk() error {
 		err = r.checkChunk(key)
 	}
 	if err != nil {
-		err = r.damaged(what, "a whole chunk", err)
-		r.store.markDamaged(r.entry, err)
+		err = r.corruptionError(what, "a whole chunk", err)
+		r.store.markCorrupt(r.entry, err)
 		return err
 	}
 	r.rest = r.buffer[chunkCRCBytes:]
@@ -177,8 +177,8 @@ func (r *Reader) checkChunk(key []byte) error {
 	return nil
 }
 
-// damaged turns an error in the content of the verified file into a CorruptionError.
-func (r *Reader) damaged(what, expected string, err error) error {
+// corruptionError turns an error in the content of the verified file into a CorruptionError.
+func (r *Reader) corruptionError(what, expected string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -193,7 +193,7 @@ func (r *Reader) Close() error {
 		r.tx, r.cursor = nil, nil
 	}
 	if r.db != nil {
-		err = errors.Join(err, guard(r.db.Close))
+		err = errors.Join(err, catchPanic(r.db.Close))
 		r.db = nil
 	}
 	if e := r.entry; e != nil {

@@ -73,7 +73,7 @@ func (s *Store) completePartial(f *os.File, m Manifest, body io.Reader) (held bo
 		if err != nil {
 			return false, err
 		}
-		if held = s.holds(m); held {
+		if held = s.hasIntactCopy(m); held {
 			have = m.Size
 		}
 		if from, err = r.Resume(have); err != nil {
@@ -108,8 +108,8 @@ func resumeOffset(f *os.File, most int64) (int64, error) {
 	return 0, nil
 }
 
-// holds reports whether the store has the file that m describes. It verifies the whole file.
-func (s *Store) holds(m Manifest) bool {
+// hasIntactCopy reports whether the store has the file that m describes. It verifies the whole file.
+func (s *Store) hasIntactCopy(m Manifest) bool {
 	for _, known := range s.List(m.Group) {
 		if known.Digest != m.Digest || known.Size != m.Size {
 			continue
@@ -133,7 +133,7 @@ func verifyAndSync(f *os.File, m Manifest) error {
 	if err != nil {
 		return err
 	}
-	if err := sameManifest(m, found); err != nil {
+	if err := checkManifest(m, found); err != nil {
 		return err
 	}
 	if err := f.Sync(); err != nil {
@@ -187,8 +187,8 @@ func copyBody(f *os.File, at, size int64, body io.Reader) error {
 	}
 }
 
-// sameManifest compares two manifests by their encodings, so that no field is left out.
-func sameManifest(promised, found Manifest) error {
+// checkManifest compares two manifests by their encodings, so that no field is left out.
+func checkManifest(promised, found Manifest) error {
 	want, err := promised.AppendBinary(nil)
 	if err != nil {
 		return err

@@ -136,8 +136,8 @@ func (s *Store) unpin(e *entry) error {
 	return s.removeLocked([]*entry{e})
 }
 
-// markDamaged stops listing a file if err is a *CorruptionError.
-func (s *Store) markDamaged(e *entry, err error) {
+// markCorrupt stops listing a file if err is a *CorruptionError.
+func (s *Store) markCorrupt(e *entry, err error) {
 	damage, ok := errors.AsType[*CorruptionError](err)
 	if !ok {
 		return

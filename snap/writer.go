@@ -130,7 +130,7 @@ func (w *Writer) flush() error {
 	}
 	var size int64
 	began := time.Now()
-	err := guard(func() error {
+	err := catchPanic(func() error {
 		return w.db.Update(func(tx *bbolt.Tx) error {
 			size = tx.Size()
 			bucket := tx.Bucket(chunksBucket)
@@ -161,7 +161,7 @@ func chunkKey(number uint64) []byte { return binary.BigEndian.AppendUint64(nil, 
 // of a new file; Commit syncs the whole file. It uses the array freelist, which always picks the first pages
 // that fit, so the same stream yields the same file. The map freelist picks any.
 func (w *Writer) createDB() error {
-	return guard(func() error {
+	return catchPanic(func() error {
 		db, err := bbolt.Open(w.temp, 0o600, &bbolt.Options{
 			Timeout: lockTimeout, PageSize: pageBytes, NoSync: true, NoGrowSync: true,
 			NoFreelistSync: true, FreelistType: bbolt.FreelistArrayType, NoStatistics: true,
@@ -226,7 +226,7 @@ func (w *Writer) closeDB() (size int64, err error) {
 	}
 	stream := binary.BigEndian.AppendUint64(nil, w.bytes)
 	stream = binary.BigEndian.AppendUint64(stream, w.chunks)
-	err = guard(func() error {
+	err = catchPanic(func() error {
 		err := w.db.Update(func(tx *bbolt.Tx) error {
 			bucket := tx.Bucket(metaBucket)
 			return errors.Join(bucket.Put(metaKey, meta), bucket.Put(streamKey, stream))
@@ -296,7 +296,7 @@ func (w *Writer) cleanUp(why error) error {
 	var err error
 	if db := w.db; db != nil {
 		w.db = nil
-		err = guard(db.Close)
+		err = catchPanic(db.Close)
 	}
 	if e := os.Remove(w.temp); e != nil && !errors.Is(e, os.ErrNotExist) {
 		err = errors.Join(err, e)
@@ -304,8 +304,8 @@ func (w *Writer) cleanUp(why error) error {
 	return err
 }
 
-// guard runs call, which uses bbolt, and turns a panic or a fault in mapped memory into an error.
-func guard(call func() error) (err error) {
+// catchPanic runs call, which uses bbolt, and turns a panic or a fault in mapped memory into an error.
+func catchPanic(call func() error) (err error) {
 	defer panicOnFault()()
 	defer func() {
 		if p := recover(); p != nil {

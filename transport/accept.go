@@ -226,7 +226,7 @@ func (t *Transport) receiveLane(in *inbound, p *peer) {
 		err = errAbandoned
 	}
 	p.setLastError(err)
-	if errors.Is(err, errDamaged) {
+	if errors.Is(err, errCorruptFrame) {
 		p.damaged.Add(1)
 		t.logPeer(slog.LevelError, "damaged frame from peer, connection closed", p,
 			"remote", conn.RemoteAddr().String(), "reason", reasonOf(err))
@@ -283,7 +283,7 @@ func (t *Transport) deliver(conn net.Conn, p *peer, lane uint8, origin string) e
 		case h.frameType == frameRequest:
 			t.options.Handler.HandleRequest(p.id, h.group, h.kind, payload)
 		default:
-			return fmt.Errorf("%w: type %d in lane %d", errDamaged, h.frameType, lane)
+			return fmt.Errorf("%w: type %d in lane %d", errCorruptFrame, h.frameType, lane)
 		}
 	}
 }

@@ -75,7 +75,7 @@ type cursor struct {
 
 func (c *cursor) damaged(format string, args ...any) error {
 	what := fmt.Sprintf(format, args...)
-	return fmt.Errorf("%w: raft payload at byte %d: %s", errDamaged, c.at, what)
+	return fmt.Errorf("%w: raft payload at byte %d: %s", errCorruptFrame, c.at, what)
 }
 
 // reserve charges the budget for count items of cost bytes each. It reports false if they exceed the budget, or

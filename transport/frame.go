@@ -29,16 +29,16 @@ const (
 	frameRaft     = 1 // messages of one group, see codec.go
 	frameRequest  = 2 // an opaque payload; kind is the caller's
 	framePing     = 3 // empty; shows that the sender is alive
-	frameSnapshot = 4 // opens a snapshot stream: u64 body size, then a MsgSnap as in frameRaft; see openingPlain
+	frameSnapshot = 4 // opens a snapshot stream: u64 body size, then a MsgSnap as in frameRaft; see snapshotPlain
 	frameChunk    = 5 // the next bytes of the snapshot's body
 	frameResult   = 6 // the receiver's answer to a snapshot: kind 0 = stored, else the payload is the reason
 	frameResume   = 7 // from the receiver: u64 offset at which the body is to begin
 )
 
-// The kinds of a frameSnapshot. A sender uses openingResumes only if the receiver has featureResume.
+// The kinds of a frameSnapshot. A sender uses snapshotResumable only if the receiver has featureResume.
 const (
-	openingPlain   Kind = 0
-	openingResumes Kind = 1 // the sender waits for a frameResume before it sends the body
+	snapshotPlain     Kind = 0
+	snapshotResumable Kind = 1 // the sender waits for a frameResume before it sends the body
 )
 
 const (
@@ -57,9 +57,9 @@ const (
 // castagnoli is never written after its initialisation.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// errDamaged marks invalid bytes from a peer: a checksum that does not match, a length beyond the limit, a
+// errCorruptFrame marks invalid bytes from a peer: a checksum that does not match, a length beyond the limit, a
 // message that does not decode.
-var errDamaged = errors.New("damaged frame")
+var errCorruptFrame = errors.New("damaged frame")
 
 type frameHeader struct {
 	length     uint32
@@ -85,7 +85,7 @@ func parseFrameHeader(b []byte, limit int64) (frameHeader, error) {
 	want, got := binary.LittleEndian.Uint32(b[20:]), crc32.Checksum(b[:20], castagnoli)
 	if want != got {
 		return frameHeader{}, fmt.Errorf("%w: header checksum %08x, computed %08x",
-			errDamaged, want, got)
+			errCorruptFrame, want, got)
 	}
 	h := frameHeader{
 		length:     binary.LittleEndian.Uint32(b[0:]),
@@ -96,10 +96,10 @@ func parseFrameHeader(b []byte, limit int64) (frameHeader, error) {
 	}
 	if int64(h.length) > limit {
 		return frameHeader{}, fmt.Errorf("%w: payload of %d bytes, limit %d",
-			errDamaged, h.length, limit)
+			errCorruptFrame, h.length, limit)
 	}
 	if b[6] != 0 || b[7] != 0 {
-		return frameHeader{}, fmt.Errorf("%w: reserved bytes are not zero", errDamaged)
+		return frameHeader{}, fmt.Errorf("%w: reserved bytes are not zero", errCorruptFrame)
 	}
 	return h, nil
 }
@@ -152,7 +152,7 @@ func (r *frameReader) next() (frameHeader, []byte, error) {
 func checkPayload(h frameHeader, payload []byte) error {
 	if got := crc32.Checksum(payload, castagnoli); got != h.payloadCRC {
 		return fmt.Errorf("%w: payload checksum %08x, computed %08x",
-			errDamaged, h.payloadCRC, got)
+			errCorruptFrame, h.payloadCRC, got)
 	}
 	return nil
 }

@@ -235,7 +235,7 @@ func readPings(conn net.Conn) error {
 			return err
 		}
 		if h.frameType != framePing {
-			return fmt.Errorf("%w: type %d towards the dialler", errDamaged, h.frameType)
+			return fmt.Errorf("%w: type %d towards the dialler", errCorruptFrame, h.frameType)
 		}
 	}
 }

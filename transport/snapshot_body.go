@@ -17,7 +17,7 @@ type Resumer interface {
 // snapshotBody is the body that HandleSnapshot reads. The connection's goroutine feeds it through a pipe.
 type snapshotBody struct {
 	receiver    *snapshotReceiver
-	opening     opening
+	header      snapshotHeader
 	offsetKnown bool // the sender knows its start offset; only the handler's goroutine uses this
 	reader      *io.PipeReader
 	writer      *io.PipeWriter
@@ -28,8 +28,8 @@ type snapshotBody struct {
 
 var _ Resumer = (*snapshotBody)(nil)
 
-func newSnapshotBody(r *snapshotReceiver, o opening) *snapshotBody {
-	b := &snapshotBody{receiver: r, opening: o, offsetKnown: !o.resumes}
+func newSnapshotBody(r *snapshotReceiver, o snapshotHeader) *snapshotBody {
+	b := &snapshotBody{receiver: r, header: o, offsetKnown: !o.resumes}
 	b.reader, b.writer = io.Pipe()
 	b.left.Store(o.size)
 	if o.size == 0 {
@@ -52,8 +52,8 @@ func (b *snapshotBody) Resume(have int64) (from int64, err error) {
 		return 0, nil
 	}
 	b.offsetKnown = true
-	if have < 0 || have > b.opening.size {
-		return 0, fmt.Errorf("transport: resume a snapshot of %d bytes at %d", b.opening.size, have)
+	if have < 0 || have > b.header.size {
+		return 0, fmt.Errorf("transport: resume a snapshot of %d bytes at %d", b.header.size, have)
 	}
 	// Update left before the sender is told, because its chunks are counted against it.
 	if b.left.Add(-have) == 0 {
@@ -62,7 +62,7 @@ func (b *snapshotBody) Resume(have int64) (from int64, err error) {
 	var frame batch
 	frame.openFrame()
 	frame.data(binary.LittleEndian.AppendUint64(nil, uint64(have)))
-	frame.closeFrame(frameResume, 0, b.opening.group)
+	frame.closeFrame(frameResume, 0, b.header.group)
 	return have, b.receiver.write(frame.buffer)
 }
 
@@ -73,7 +73,7 @@ func (b *snapshotBody) feed(payload []byte) error {
 	}
 	left := b.left.Add(-int64(len(payload)))
 	if left < 0 {
-		return fmt.Errorf("%w: snapshot is longer than announced", errDamaged)
+		return fmt.Errorf("%w: snapshot is longer than announced", errCorruptFrame)
 	}
 	_, _ = b.writer.Write(payload) // fails only when the handler is done with the body
 	if left == 0 {

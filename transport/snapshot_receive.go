@@ -50,7 +50,7 @@ func (t *Transport) receiveSnapshot(conn net.Conn, greeting hello, p *peer) {
 	}
 	if err := r.run(); err != nil && p.ctx.Err() == nil {
 		p.setLastError(err)
-		if errors.Is(err, errDamaged) {
+		if errors.Is(err, errCorruptFrame) {
 			p.damaged.Add(1)
 		}
 		t.logPeer(slog.LevelWarn, "snapshot not received", p, "remote", conn.RemoteAddr().String(),
@@ -59,7 +59,7 @@ func (t *Transport) receiveSnapshot(conn net.Conn, greeting hello, p *peer) {
 }
 
 func (r *snapshotReceiver) run() error {
-	opening, err := r.readOpening()
+	opening, err := r.readHeader()
 	if err != nil {
 		return err
 	}
@@ -92,36 +92,36 @@ func (r *snapshotReceiver) run() error {
 // errBodyAbandoned is returned by writes to the body once the handler has returned.
 var errBodyAbandoned = errors.New("handler has returned")
 
-// opening is the content of a stream's first frame.
-type opening struct {
+// snapshotHeader is the content of a stream's first frame.
+type snapshotHeader struct {
 	group   uint64
 	message *raftpb.Message
 	size    int64 // of the body
 	resumes bool  // the sender waits for a frameResume
 }
 
-// readOpening reads the first frame of the stream.
-func (r *snapshotReceiver) readOpening() (o opening, err error) {
+// readHeader reads the first frame of the stream.
+func (r *snapshotReceiver) readHeader() (o snapshotHeader, err error) {
 	h, payload, err := r.reader.next()
 	if err != nil {
 		return o, err
 	}
 	r.peer.countReceived(payload)
 	if h.frameType != frameSnapshot || len(payload) < 8 {
-		return o, fmt.Errorf("%w: type %d opens a snapshot", errDamaged, h.frameType)
+		return o, fmt.Errorf("%w: type %d opens a snapshot", errCorruptFrame, h.frameType)
 	}
 	claimed := binary.LittleEndian.Uint64(payload)
 	if claimed > 1<<62 {
-		return o, fmt.Errorf("%w: snapshot of %d bytes", errDamaged, claimed)
+		return o, fmt.Errorf("%w: snapshot of %d bytes", errCorruptFrame, claimed)
 	}
 	messages, err := decodeMessages(payload[8:], r.transport.options.MaxFrameBytes)
 	if err != nil {
 		return o, err
 	}
 	if len(messages) != 1 {
-		return o, fmt.Errorf("%w: %d messages open a snapshot", errDamaged, len(messages))
+		return o, fmt.Errorf("%w: %d messages open a snapshot", errCorruptFrame, len(messages))
 	}
-	return opening{h.group, messages[0], int64(claimed), h.kind == openingResumes}, nil
+	return snapshotHeader{h.group, messages[0], int64(claimed), h.kind == snapshotResumable}, nil
 }
 
 // readChunks feeds the body to the handler and then waits for the sender to close. It returns nil if the stream
@@ -133,14 +133,14 @@ func (r *snapshotReceiver) readChunks(body *snapshotBody) error {
 			r.peer.countReceived(payload)
 		}
 		if err == nil && h.frameType != framePing && h.frameType != frameChunk {
-			err = fmt.Errorf("%w: type %d in a snapshot", errDamaged, h.frameType)
+			err = fmt.Errorf("%w: type %d in a snapshot", errCorruptFrame, h.frameType)
 		}
 		if err == nil {
 			err = body.feed(payload)
 		}
 		if err != nil {
 			ended := errors.Is(err, io.EOF) && body.left.Load() == 0 ||
-				body.abandoned.Load() && !errors.Is(err, errDamaged)
+				body.abandoned.Load() && !errors.Is(err, errCorruptFrame)
 			body.writer.CloseWithError(unexpectedEOF(err))
 			if ended {
 				return nil

@@ -91,7 +91,7 @@ func (t *Transport) sendSnapshot(
 	if w.features&featureResume != 0 {
 		seeker, _ = body.(io.Seeker)
 	}
-	sendErr := s.writeOpening(group, m, size, seeker != nil)
+	sendErr := s.writeHeader(group, m, size, seeker != nil)
 	if sendErr == nil && seeker != nil {
 		size, sendErr = s.seekToResume(size, seeker)
 	}
@@ -137,28 +137,28 @@ func (s *snapshotSender) write(b *batch) error {
 	return err
 }
 
-// writeOpening writes the first frame of the stream.
-func (s *snapshotSender) writeOpening(group uint64, m *raftpb.Message, size int64, resumes bool) error {
+// writeHeader writes the first frame of the stream.
+func (s *snapshotSender) writeHeader(group uint64, m *raftpb.Message, size int64, resumes bool) error {
 	var b batch
 	b.openFrame()
 	b.uint64(uint64(size))
 	b.messages([]*raftpb.Message{m})
-	kind := openingPlain
+	kind := snapshotPlain
 	if resumes {
-		kind = openingResumes
+		kind = snapshotResumable
 	}
 	b.closeFrame(frameSnapshot, kind, group)
 	return s.write(&b)
 }
 
-// errAnswered reports that the receiver has sent its result instead of a frameResume.
-var errAnswered = errors.New("the receiver wants no body")
+// errEarlyResult reports that the receiver has sent its result instead of a frameResume.
+var errEarlyResult = errors.New("the receiver wants no body")
 
 // seekToResume waits for the receiver's offset, seeks body to it, and returns how much of size is left.
 func (s *snapshotSender) seekToResume(size int64, body io.Seeker) (int64, error) {
 	from, ok := <-s.resumed
 	if !ok {
-		return 0, errAnswered
+		return 0, errEarlyResult
 	}
 	if _, err := body.Seek(from, io.SeekStart); err != nil {
 		return 0, fmt.Errorf("%w: %w", errBody, err)
@@ -230,7 +230,7 @@ func (s *snapshotSender) readResult(size int64) error {
 			resumed = true
 			s.resumed <- int64(binary.LittleEndian.Uint64(payload))
 		default:
-			return fmt.Errorf("%w: type %d towards the sender", errDamaged, h.frameType)
+			return fmt.Errorf("%w: type %d towards the sender", errCorruptFrame, h.frameType)
 		}
 	}
 }

@@ -17,15 +17,15 @@ import (
 // ErrInvalid and ErrDiskFull leave the log unchanged. Any other error poisons it: the updates may or may not be
 // on disk, and every later call returns the same error.
 func (l *Log) Append(updates []Update, sync bool) error {
-	l.appender.Lock()
-	defer l.appender.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}
 	if l.o.Inline && l.Full() {
 		l.worker.requestSegment() // an inline log has no retry timer
 	}
-	l.newRound()
+	l.resetStaged()
 	for i := range updates {
 		if err := l.stageUpdate(&updates[i]); err != nil {
 			return err
@@ -75,7 +75,7 @@ func (l *Log) afterAppend(rotated bool) error {
 			return err
 		}
 	}
-	l.confirmWhenIdle()
+	l.scheduleIdleSuperblock()
 	return nil
 }
 
@@ -114,7 +114,7 @@ func (l *Log) writeStaged() (rotated bool, _ error) {
 	}
 	rotated, err := l.tryWrite(need)
 	full := errors.Is(err, ErrDiskFull) && !errors.Is(err, vfs.ErrNoHandles)
-	if full && !l.stagedCommands() && l.releaseBallast() {
+	if full && !l.hasStagedCommands() && l.releaseBallast() {
 		rotated, err = l.tryWrite(need)
 	}
 	return rotated, err
@@ -137,9 +137,9 @@ func (l *Log) tryWrite(need int64) (rotated bool, _ error) {
 			return false, err
 		}
 		target, at, rotated = next, 0, true
-		sequence = l.putActivation(next, l.active.id, l.active.end)
+		sequence = l.putPreamble(next, l.active.id, l.active.end)
 	}
-	l.putStaged(target, at, sequence)
+	l.encodeStaged(target, at, sequence)
 	end := at + int64(l.buf.size())
 	l.padToBlock(at, end, target.size)
 	if err := l.writeBuffer(target, at); err != nil {
@@ -154,8 +154,8 @@ func (l *Log) tryWrite(need int64) (rotated bool, _ error) {
 	return rotated, nil
 }
 
-// putStaged appends the staged frames to the buffer, which will be written at offset at of target.
-func (l *Log) putStaged(target *segment, at int64, sequence uint64) {
+// encodeStaged appends the staged frames to the buffer, which will be written at offset at of target.
+func (l *Log) encodeStaged(target *segment, at int64, sequence uint64) {
 	durable := uint64(0)
 	if target == l.active {
 		durable = uint64(l.durable)

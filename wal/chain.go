@@ -21,17 +21,17 @@ type segmentFile struct {
 	hasHeader    bool
 	declaredSize int64
 	// syncedEnd is an offset up to which the file was synced. It comes from the header of a later segment whose
-	// activation was torn.
+	// preamble was torn.
 	syncedEnd int64
 	// sealedEnd is where the frames end according to the header of the next segment, or -1 if that is unknown.
 	sealedEnd int64
-	// readErr is set if the disk fails to read the activation, so that it is unknown whether the file was in
+	// readErr is set if the disk fails to read the preamble, so that it is unknown whether the file was in
 	// use.
 	readErr error
 }
 
-// survey lists the files of a log's directory. Only the segment headers have been read.
-type survey struct {
+// dirScan lists the files of a log's directory. Only the segment headers have been read.
+type dirScan struct {
 	// files are the segment files by ascending id.
 	files []*segmentFile
 	// temps are unfinished segments that a crash has left.
@@ -41,14 +41,14 @@ type survey struct {
 	identity Identity
 }
 
-// surveyDir lists a directory, opens its segments with flag and reads their headers. The caller closes the
-// files of the survey, even after an error.
-func surveyDir(fs vfs.FS, dir string, super *superblock, flag int) (*survey, error) {
+// scanDir lists a directory, opens its segments with flag and reads their headers. The caller closes the
+// files of the scan, even after an error.
+func scanDir(fs vfs.FS, dir string, super *superblock, flag int) (*dirScan, error) {
 	names, err := fs.List(dir)
 	if err != nil {
 		return nil, fmt.Errorf("wal: list %s: %w", dir, err)
 	}
-	v := &survey{}
+	v := &dirScan{}
 	if super != nil {
 		v.identity = super.identity
 	}
@@ -80,7 +80,7 @@ func surveyDir(fs vfs.FS, dir string, super *superblock, flag int) (*survey, err
 }
 
 // readHeaders decodes the segment headers, newest first, and determines the identity of the log.
-func (v *survey) readHeaders() error {
+func (v *dirScan) readHeaders() error {
 	for _, f := range slices.Backward(v.files) {
 		size, err := f.file.Size()
 		if err != nil {
@@ -132,7 +132,7 @@ func (r *recovery) buildChain() error {
 		if n > 0 && f.hasHeader && f.previous == r.files[n-1].id {
 			r.files[n-1].syncedEnd = f.previousEnd
 		}
-		// A torn activation may have left valid frames in a file, so it cannot be a spare. No newer file may be
+		// A torn preamble may have left valid frames in a file, so it cannot be a spare. No newer file may be
 		// used before that one is removed.
 		if touched || f.scan.size != r.log.o.SegmentBytes || len(r.spares) >= preparedMax {
 			r.obsolete = append(r.obsolete, f)
@@ -164,43 +164,43 @@ func (r *recovery) followHeaders(n int) {
 	slices.Reverse(r.chain)
 }
 
-// wasActivated reports whether a segment file was in use: its activation is intact, or the superblock or one of
-// its frames records that it was durable. If not, written reports whether the file may hold a part of an
-// activation.
+// wasActivated reports whether a segment file was in use: its preamble is intact, or the superblock or one of
+// its frames records that it was durable. If not, written reports whether the file may hold a part of a
+// preamble.
 func (f *segmentFile) wasActivated(super *superblock) (used, written bool, _ error) {
 	if super != nil && super.segment == f.id {
 		return true, true, nil
 	}
 	if f.hasHeader {
-		whole, err := f.activationIntact()
+		whole, err := f.preambleIntact()
 		if whole || err != nil {
 			return whole, true, err
 		}
 	}
 	end, found, err := f.scan.highestDurable(0)
 	if end == 0 {
-		f.readErr = f.scan.readError(0, max(f.activationEnd, sectorBytes))
+		f.readErr = f.scan.readError(0, max(f.preambleEnd, sectorBytes))
 	}
 	return end > 0, f.hasHeader || found || len(f.scan.readErrors) > 0, err
 }
 
-// activationIntact says whether every frame of the activation verifies.
-func (f *segmentFile) activationIntact() (bool, error) {
+// preambleIntact says whether every frame of the preamble verifies.
+func (f *segmentFile) preambleIntact() (bool, error) {
 	at, sequence := int64(sectorBytes), f.firstSequence
-	for at < f.activationEnd {
+	for at < f.preambleEnd {
 		status, h, _, err := f.scan.readFrame(at)
 		if err != nil {
 			return false, err
 		}
-		if status == frameWhole && h.sequence == sequence {
+		if status == frameValid && h.sequence == sequence {
 			at += h.frameBytes()
 			sequence++
 			continue
 		}
-		if sequence != f.sequenceAfterActivation || alignUp(at, sectorBytes) != f.activationEnd {
+		if sequence != f.sequenceAfterPreamble || alignUp(at, sectorBytes) != f.preambleEnd {
 			return false, nil
 		}
-		return f.scan.isZero(at, f.activationEnd)
+		return f.scan.isZero(at, f.preambleEnd)
 	}
-	return at == f.activationEnd && sequence == f.sequenceAfterActivation, nil
+	return at == f.preambleEnd && sequence == f.sequenceAfterPreamble, nil
 }

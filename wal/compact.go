@@ -11,13 +11,13 @@ import (
 // segment can be freed, because the compaction has to be durable before the file is removed. The file is
 // removed in the background.
 func (l *Log) Compact(group, index uint64) error {
-	l.appender.Lock()
-	defer l.appender.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}
 	g := l.Group(group)
-	l.newRound()
+	l.resetStaged()
 	t := l.tipOf(g)
 	switch {
 	case index <= t.base:
@@ -37,8 +37,8 @@ func (l *Log) Compact(group, index uint64) error {
 // RemoveGroup durably removes a group by writing one frame. Other groups are not affected. It does nothing for
 // a group without state.
 func (l *Log) RemoveGroup(group uint64) error {
-	l.appender.Lock()
-	defer l.appender.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (l *Log) RemoveGroup(group uint64) error {
 	if g.sequence == 0 {
 		return nil
 	}
-	l.newRound()
+	l.resetStaged()
 	f := l.stageFrame(g, l.tipOf(g), frameRemove)
 	f.header.state = State{}
 	f.header.first, f.header.priorTerm, f.header.base, f.header.baseTerm = 1, 0, 0, 0
@@ -107,7 +107,7 @@ func (l *Log) unpinOldest() error {
 	if oldest == l.active || live == 0 || live > max(oldest.size, l.pinnedBytes())/unpinShare {
 		return nil
 	}
-	l.newRound()
+	l.resetStaged()
 	room := oldest.size / unpinShare
 	for _, g := range l.sortedGroups() {
 		if live <= 0 || room <= 0 {

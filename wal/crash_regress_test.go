@@ -10,9 +10,9 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// TestActivationTornBetweenFrames tears the head of a new segment exactly after each of its
+// TestPreambleTornBetweenFrames tears the head of a new segment exactly after each of its
 // checkpoints. What is left looks whole frame by frame, but groups are missing; it must not count.
-func TestActivationTornBetweenFrames(t *testing.T) {
+func TestPreambleTornBetweenFrames(t *testing.T) {
 	w := newWorkload(t, 1)
 	for group := uint64(1); group <= 3; group++ { // one sector of checkpoints, with that of 5
 		w.append(true, wal.Update{Group: group, State: &wal.State{Term: 1, Vote: group}})

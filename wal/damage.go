@@ -1,8 +1,8 @@
 package wal
 
-// assessDamage finds the groups that have lost durable data, or are still fenced from an earlier run. With
+// fenceCorruptGroups finds the groups that have lost durable data, or are still fenced from an earlier run. With
 // Options.Repair it fences them; without, it returns the damage of the first.
-func (r *recovery) assessDamage() error {
+func (r *recovery) fenceCorruptGroups() error {
 	r.dropRemovedGroups()
 	r.compareWithSuperblock()
 	var first *CorruptionError
@@ -16,11 +16,11 @@ func (r *recovery) assessDamage() error {
 			continue
 		}
 		g.fenced = true
-		g.updateDamage(r.causeOf(info))
+		g.updateCorruption(r.causeOf(info))
 		if first == nil {
-			first = g.damage
+			first = g.corruption
 		}
-		r.log.o.Logger.Warn("group is damaged", "group", g.id, "error", g.damage)
+		r.log.o.Logger.Warn("group is damaged", "group", g.id, "error", g.corruption)
 	}
 	if first != nil && !r.log.o.Repair {
 		return first
@@ -28,16 +28,16 @@ func (r *recovery) assessDamage() error {
 	return nil
 }
 
-// dropRemovedGroups is dropGroupsWithoutCheckpoint for damaged activations. If surviving groups have claimed
-// every lost frame of an activation, a group without a checkpoint in it had been removed earlier.
+// dropRemovedGroups is dropGroupsWithoutCheckpoint for damaged preambles. If surviving groups have claimed
+// every lost frame of a preamble, a group without a checkpoint in it had been removed earlier.
 func (r *recovery) dropRemovedGroups() {
 	for i, region := range r.replay.regions {
-		if region.activation == 0 || !region.resolved() {
+		if region.preamble == 0 || !region.resolved() {
 			continue
 		}
 		for _, g := range r.log.sortedGroups() {
 			info := r.replay.info[g]
-			if info == nil || info.regionsCleared > i || info.checkpoint == region.activation {
+			if info == nil || info.regionsCleared > i || info.checkpoint == region.preamble {
 				continue
 			}
 			g.clear()
@@ -49,7 +49,7 @@ func (r *recovery) dropRemovedGroups() {
 // compareWithSuperblock uses the superblock to find the groups whose last frames are lost.
 func (r *recovery) compareWithSuperblock() {
 	if !r.endsBeforeSuperblock() {
-		r.compareAfterInnerDamage()
+		r.compareAfterInnerCorruption()
 		return
 	}
 	for _, sg := range r.super.groups {
@@ -82,15 +82,15 @@ func (r *recovery) dropUnlisted() {
 	}
 }
 
-// compareAfterInnerDamage is compareWithSuperblock for a log that reaches as far as the superblock says. If a
+// compareAfterInnerCorruption is compareWithSuperblock for a log that reaches as far as the superblock says. If a
 // group's last frames were in a lost region, only the superblock still records them.
-func (r *recovery) compareAfterInnerDamage() {
+func (r *recovery) compareAfterInnerCorruption() {
 	if r.super == nil || len(r.replay.regions) == 0 {
 		return
 	}
 	for _, sg := range r.super.groups {
 		g, info := r.replay.group(sg.id)
-		since := max(info.removedAt+1, r.replay.afterActivation) // the earliest frame that may have created the group
+		since := max(info.removedAt+1, r.replay.afterPreamble) // the earliest frame that may have created the group
 		if g.sequence < sg.sequence && (g.sequence != 0 || since <= sg.sequence) {
 			r.adoptSuperblockGroup(g, info, &sg)
 		} else if g.sequence == sg.sequence {
@@ -168,7 +168,7 @@ func (r *recovery) finishGroup(g *Group, info *groupReplay) bool {
 	if damaged {
 		g.floor = max(g.floor, info.floor, last)
 	}
-	g.updateDamage(nil)
+	g.updateCorruption(nil)
 	return damaged
 }
 

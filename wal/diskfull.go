@@ -69,9 +69,9 @@ func isCommand(e *raftpb.Entry) bool {
 	return e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0
 }
 
-// stagedCommands reports whether a staged frame holds commands. Commands that are only being moved count too,
+// hasStagedCommands reports whether a staged frame holds commands. Commands that are only being moved count too,
 // because moving them can wait.
-func (l *Log) stagedCommands() bool {
+func (l *Log) hasStagedCommands() bool {
 	for i := range l.staged {
 		for _, e := range l.staged[i].source.entries {
 			if isCommand(e) {
@@ -86,7 +86,7 @@ func (l *Log) stagedCommands() bool {
 // prepared.
 func (l *Log) checkReserve(need int64) error {
 	room := l.active.size - l.active.end - need
-	if room >= l.active.size/reserveShare || !l.Full() || !l.stagedCommands() {
+	if room >= l.active.size/reserveShare || !l.Full() || !l.hasStagedCommands() {
 		return nil
 	}
 	l.worker.requestSegment()

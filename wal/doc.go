@@ -35,7 +35,7 @@
 //
 // # Terms
 //
-//   - A segment is one file of the log. It begins with its activation: a header and a checkpoint frame for each
+//   - A segment is one file of the log. It begins with its preamble: a header and a checkpoint frame for each
 //     group. The chain is the list of segments that make up the log; the last one is active, the others are
 //     sealed.
 //   - The superblock is a small file that records how far the log was durable.

@@ -12,20 +12,20 @@ import (
 // durable, and Group.Corruption is nil unless there is another hole or the end of the log is lost too. Entries that do
 // not fit return ErrInvalid and change nothing.
 func (l *Log) Repair(group uint64, entries []*raftpb.Entry) error {
-	l.appender.Lock()
-	defer l.appender.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}
 	g := l.Group(group)
-	if g.damage == nil || g.damage.Resume == 0 {
+	if g.corruption == nil || g.corruption.Resume == 0 {
 		return fmt.Errorf("%w: group %d has no hole with entries after it", ErrInvalid, group)
 	}
 	if len(entries) == 0 {
 		return fmt.Errorf("%w: group %d: nothing to mend with", ErrInvalid, group)
 	}
-	l.newRound()
-	t, d := l.tipOf(g), g.damage
+	l.resetStaged()
+	t, d := l.tipOf(g), g.corruption
 	if err := checkEntries(g.id, t, entries); err != nil {
 		return err
 	}
@@ -54,19 +54,19 @@ func (l *Log) Repair(group uint64, entries []*raftpb.Entry) error {
 // caller has made sure that no acknowledgement of later entries counts any more. For a group with intact
 // entries after a hole it returns ErrInvalid: Repair the hole, or append over it.
 func (l *Log) Unfence(group uint64) error {
-	l.appender.Lock()
-	defer l.appender.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}
 	g := l.Group(group)
 	switch {
-	case g.damage == nil:
+	case g.corruption == nil:
 		return nil
-	case g.damage.Resume != 0:
+	case g.corruption.Resume != 0:
 		return fmt.Errorf("%w: group %d has entries after its hole", ErrInvalid, group)
 	}
-	l.newRound()
+	l.resetStaged()
 	l.stageFrame(g, l.tipOf(g), frameFence)
 	return l.flushStaged(true)
 }
@@ -75,8 +75,8 @@ func (l *Log) Unfence(group uint64) error {
 // because the whole directory was lost or because the entries after a hole are abandoned. The group may be
 // unknown to the log. Group.Corruption is not nil from then on, across restarts, until Unfence.
 func (l *Log) Fence(group uint64) error {
-	l.appender.Lock()
-	defer l.appender.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}
@@ -93,14 +93,14 @@ func (l *Log) Fence(group uint64) error {
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (l *Log) Rejoin(group, term uint64) error {
-	l.appender.Lock()
-	defer l.appender.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}
 	g := l.Group(group)
 	switch {
-	case g.damage == nil || g.damage.Resume != 0:
+	case g.corruption == nil || g.corruption.Resume != 0:
 		return fmt.Errorf("%w: group %d is not fenced, or has entries after its hole", ErrInvalid, group)
 	case term == 0 || term >= rejoinedBit:
 		return fmt.Errorf("%w: group %d rejoins after term %d", ErrInvalid, group, term)
@@ -109,7 +109,7 @@ func (l *Log) Rejoin(group, term uint64) error {
 }
 
 func (l *Log) raiseFence(g *Group, floor uint64) error {
-	l.newRound()
+	l.resetStaged()
 	f := l.stageFrame(g, l.tipOf(g), frameFence)
 	f.header.flags |= flagFence
 	f.source.floor = floor

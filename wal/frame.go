@@ -64,7 +64,7 @@ const (
 	frameCompact
 	// frameRemove removes the group.
 	frameRemove
-	// frameCheckpoint, in the activation of a segment, repeats everything about the group but its entries.
+	// frameCheckpoint, in the preamble of a segment, repeats everything about the group but its entries.
 	frameCheckpoint
 	// frameFill holds entries that were moved or that fill a hole. It changes neither end of the group's log.
 	frameFill

@@ -32,7 +32,7 @@ type Group struct {
 	// group has not rejoined or has lost something since. damage describes the fence.
 	fenced, openEnd     bool
 	floor, rejoinedTerm uint64
-	damage              *CorruptionError
+	corruption          *CorruptionError
 	// covered is the result of Covered. Only recovery sets it.
 	covered *CorruptionError
 
@@ -114,7 +114,7 @@ func (g *Group) Term(index uint64) (uint64, error) {
 func (g *Group) Corruption() *CorruptionError {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	return g.damage
+	return g.corruption
 }
 
 // CoveredCorruption returns corruption that Open found in entries that a snapshot covers, or nil. No data is lost and
@@ -158,21 +158,21 @@ func (g *Group) setFence(raised bool, floor uint64) {
 	}
 }
 
-// updateDamage recomputes visible and damage after the index or the fence has changed. A nil cause keeps the
+// updateCorruption recomputes visible and damage after the index or the fence has changed. A nil cause keeps the
 // previous one. The caller holds mu, or is recovery.
-func (g *Group) updateDamage(cause *CorruptionError) {
+func (g *Group) updateCorruption(cause *CorruptionError) {
 	g.visible = g.index.last
 	hole := g.index.nextMissing(g.index.mark + 1)
 	if hole != 0 {
 		g.visible = hole - 1
 	}
 	if !g.fenced {
-		g.damage = nil
+		g.corruption = nil
 		return
 	}
 	d := CorruptionError{}
 	if cause == nil {
-		cause = g.damage
+		cause = g.corruption
 	}
 	if cause != nil {
 		d = *cause
@@ -186,7 +186,7 @@ func (g *Group) updateDamage(cause *CorruptionError) {
 	case g.floor > g.visible:
 		d.LastIndex = g.floor
 	}
-	g.damage = &d
+	g.corruption = &d
 }
 
 // clear resets a group to one without state. The caller holds g.mu, or is recovery.
@@ -194,7 +194,7 @@ func (g *Group) clear() {
 	g.clearLog()
 	g.state, g.sequence = State{}, 0
 	g.setFence(false, 0)
-	g.damage = nil
+	g.corruption = nil
 	g.applied.Store(0)
 }
 

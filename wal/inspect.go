@@ -28,10 +28,10 @@ type InspectOptions struct {
 }
 
 const (
-	// inspectPasses bounds how often a log is read again until two passes agree about the damage. surveyTries
+	// inspectPasses bounds how often a log is read again until two passes agree about the damage. scanDirAttempts
 	// bounds how often a changing directory is listed.
-	inspectPasses = 6
-	surveyTries   = 20
+	inspectPasses   = 6
+	scanDirAttempts = 20
 )
 
 // Inspect reads and verifies a whole log and reports what it holds. It uses the same code as Open, so both
@@ -93,18 +93,18 @@ func inspectOnce(o InspectOptions) (*Report, error) {
 }
 
 // startInspection surveys the directory. While a log is written, names and headers are not read at the same
-// moment. So it repeats the survey until no segment has appeared or disappeared meanwhile, and the chain has no
+// moment. So it repeats the scan until no segment has appeared or disappeared meanwhile, and the chain has no
 // gaps or the same gaps as before.
 func startInspection(o InspectOptions) (*inspection, error) {
 	before := ""
 	for try := 1; ; try++ {
 		n := newInspection(o)
-		stable, err := n.surveyOnce()
+		stable, err := n.scanDirOnce()
 		if err != nil {
 			return nil, cmp.Or(err, n.close())
 		}
 		gaps := n.gaps()
-		if stable && (gaps == "" || gaps == before) || try == surveyTries {
+		if stable && (gaps == "" || gaps == before) || try == scanDirAttempts {
 			return n, nil
 		}
 		before = gaps
@@ -124,14 +124,14 @@ func newInspection(o InspectOptions) *inspection {
 	return n
 }
 
-// surveyOnce reads the superblock, then the segment headers. In that order, everything that the superblock
+// scanDirOnce reads the superblock, then the segment headers. In that order, everything that the superblock
 // records was durable before the segments are read. It reports whether the list of segments stayed the same.
-func (n *inspection) surveyOnce() (stable bool, _ error) {
+func (n *inspection) scanDirOnce() (stable bool, _ error) {
 	var err error
 	if n.super, err = n.log.super.open(n.log.o.FS, n.log.o.Dir, true); err != nil {
 		return false, err
 	}
-	n.survey, err = surveyDir(n.log.o.FS, n.log.o.Dir, n.super, os.O_RDONLY)
+	n.dirScan, err = scanDir(n.log.o.FS, n.log.o.Dir, n.super, os.O_RDONLY)
 	if err != nil {
 		return false, err
 	}
@@ -179,7 +179,7 @@ func (n *inspection) run() error {
 	if err := n.visitRegions(nil); err != nil {
 		return err
 	}
-	if err := n.assessDamage(); err != nil {
+	if err := n.fenceCorruptGroups(); err != nil {
 		return err
 	}
 	if err := n.findTorn(); err != nil {

@@ -282,7 +282,7 @@ func (h *listHook) List(dir string) ([]string, error) {
 	return names, err
 }
 
-// TestInspectReadsOldBytesAgain lets a log grow by megabytes after the survey, which has the first
+// TestInspectReadsOldBytesAgain lets a log grow by megabytes after the scan, which has the first
 // one in memory. What follows says that the end of these old bytes was durable; none of it is damage,
 // not even for a moment.
 func TestInspectReadsOldBytesAgain(t *testing.T) {
@@ -315,7 +315,7 @@ func TestInspectSurveysAgain(t *testing.T) {
 	appendEach(t, l, 1, 1, 20, 1, 300)
 	hook := &listHook{FS: o.FS, listed: func(call int) {
 		if call > 3 {
-			return // the third survey is the first one in peace
+			return // the third scan is the first one in peace
 		}
 		last := l.Group(1).LastIndex()
 		appendEach(t, l, 1, last+1, last+50, 1, 300)

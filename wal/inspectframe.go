@@ -156,7 +156,7 @@ func (n *inspection) findTorn() error {
 		return err
 	}
 	status, h, _, err := f.scan.readFrame(at)
-	if err != nil || status == frameWhole && h.sequence == n.sequence {
+	if err != nil || status == frameValid && h.sequence == n.sequence {
 		return err // a frame that was written since
 	}
 	torn := &Frame{File: segmentName(f.id), Offset: at, Condition: FrameTorn}

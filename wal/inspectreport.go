@@ -141,22 +141,22 @@ func (r *Report) Intact() bool { return len(r.Damage) == 0 }
 
 // sameAs says whether two passes found the same.
 func (r *Report) sameAs(other *Report) bool {
-	return slices.EqualFunc(r.Damage, other.Damage, sameDamage) &&
+	return slices.EqualFunc(r.Damage, other.Damage, sameCorruption) &&
 		slices.Equal(r.BadPlaces, other.BadPlaces)
 }
 
 // keepConfirmed drops what another pass has not found.
 func (r *Report) keepConfirmed(other *Report) {
 	r.Damage = slices.DeleteFunc(r.Damage, func(d *CorruptionError) bool {
-		return !slices.ContainsFunc(other.Damage, func(o *CorruptionError) bool { return sameDamage(d, o) })
+		return !slices.ContainsFunc(other.Damage, func(o *CorruptionError) bool { return sameCorruption(d, o) })
 	})
 	r.BadPlaces = slices.DeleteFunc(r.BadPlaces, func(b CorruptRegion) bool {
 		return !slices.Contains(other.BadPlaces, b)
 	})
 }
 
-// sameDamage ignores the floor and the end of the hole, which change while the log is written.
-func sameDamage(a, b *CorruptionError) bool {
+// sameCorruption ignores the floor and the end of the hole, which change while the log is written.
+func sameCorruption(a, b *CorruptionError) bool {
 	return a.File == b.File && a.Offset == b.Offset && a.Group == b.Group &&
 		a.FirstIndex == b.FirstIndex && a.Expected == b.Expected
 }

@@ -73,33 +73,33 @@ func (n *inspection) reportGroups() {
 
 // damageOf returns one damage for each hole of a group, and one for its end if that is lost.
 func (n *inspection) damageOf(g *Group) []*CorruptionError {
-	if g.damage == nil {
+	if g.corruption == nil {
 		return nil
 	}
 	var list []*CorruptionError
 	for hole := g.index.nextMissing(g.mark.Index + 1); hole != 0; {
-		d := *g.damage
+		d := *g.corruption
 		d.Resume = g.index.nextPresent(hole)
 		d.FirstIndex, d.LastIndex = hole, d.Resume-1
-		n.locateDamage(&d)
+		n.locateCorruption(&d)
 		list = append(list, &d)
 		hole = g.index.nextMissing(d.Resume)
 	}
 	if g.floor > g.index.last {
-		d := *g.damage
+		d := *g.corruption
 		d.FirstIndex, d.LastIndex, d.Resume = g.index.last+1, g.floor, 0
-		n.locateDamage(&d)
+		n.locateCorruption(&d)
 		list = append(list, &d)
 	}
 	if len(list) == 0 {
-		list = append(list, g.damage)
+		list = append(list, g.corruption)
 	}
 	return list
 }
 
-// locateDamage points d at the last damaged frame that held the first entry of its hole, if that frame's header
+// locateCorruption points d at the last damaged frame that held the first entry of its hole, if that frame's header
 // is intact.
-func (n *inspection) locateDamage(d *CorruptionError) {
+func (n *inspection) locateCorruption(d *CorruptionError) {
 	for _, region := range n.replay.regions {
 		h, known := n.damagedFrames[region]
 		if !known {

@@ -23,10 +23,10 @@ type Log struct {
 	identity Identity
 	lock     io.Closer
 	worker   *worker
-	kept     bool // nothing is written: see Options.KeepIfEndLost
+	readOnly bool // nothing is written: see Options.KeepIfEndLost
 
-	// appender serialises the calls that write. It is held across I/O on purpose.
-	appender sync.Mutex
+	// writeMu serialises the calls that write. It is held across I/O on purpose.
+	writeMu sync.Mutex
 
 	groups struct {
 		sync.RWMutex
@@ -154,7 +154,7 @@ func (l *Log) usable() error {
 	if l.closed.Load() {
 		return ErrClosed
 	}
-	if l.kept {
+	if l.readOnly {
 		return fmt.Errorf("%w: the log has lost its end, and is kept as it is", ErrInvalid)
 	}
 	return l.Err()
@@ -170,13 +170,13 @@ func (l *Log) usableForReads() error {
 // Close syncs everything appended, waits for the worker, writes the superblock and unlocks the directory. A
 // poisoned log is closed without writing. Later calls return nil.
 func (l *Log) Close() error {
-	l.appender.Lock()
-	defer l.appender.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if l.closed.Load() {
 		return nil
 	}
 	var err error
-	if l.Err() == nil && !l.kept {
+	if l.Err() == nil && !l.readOnly {
 		err = l.syncActive()
 	}
 	l.closed.Store(true)
@@ -185,7 +185,7 @@ func (l *Log) Close() error {
 	}
 	l.worker.stop()
 	l.ahead.close()
-	if l.Err() == nil && !l.kept {
+	if l.Err() == nil && !l.readOnly {
 		err = errors.Join(err, l.writeSuperblock(true))
 	}
 	return errors.Join(err, l.releaseFiles(), l.super.close(), l.lock.Close())

@@ -6,18 +6,18 @@ import (
 )
 
 // This file finds out whether the log has lost durable frames at its end. There are two cases: the superblock
-// proves the loss (endsBeforeSuperblock), or the files show that a loss is possible (findSignOfLostEnd).
+// proves the loss (endsBeforeSuperblock), or the files show that a loss is possible (findPossibleTailLoss).
 //
 // A crash leaves the files of a log complete. A segment has its full size and a durable name before it is used,
 // and both superblock files exist before the first segment. Only unsynced writes may be missing. So a short or
 // missing segment file, or a missing superblock file, proves that the disk has lost durable data. If that data
 // may have included the end of the log, it is unknown how far the log went.
 
-// checkEnd records a lost region if frames are, or may be, missing at the end of the log. A superblock from a
+// detectLostTail records a lost region if frames are, or may be, missing at the end of the log. A superblock from a
 // clean close says exactly which groups lost them. Otherwise any group may have had more.
-func (r *recovery) checkEnd() {
+func (r *recovery) detectLostTail() {
 	if !r.endsBeforeSuperblock() {
-		if region := r.findSignOfLostEnd(); region != nil {
+		if region := r.findPossibleTailLoss(); region != nil {
 			r.replay.addLostRegion(region)
 		}
 		return
@@ -47,14 +47,14 @@ func (r *recovery) endsBeforeSuperblock() bool {
 	return r.super.sequence > max(r.sequence, 1) || r.super.segment > newest
 }
 
-// findSignOfLostEnd returns a region that shows that the log may have been longer than it is now, or nil. A
+// findPossibleTailLoss returns a region that shows that the log may have been longer than it is now, or nil. A
 // superblock from a clean close rules that out, unless a newer superblock may be lost.
-func (r *recovery) findSignOfLostEnd() *lostRegion {
+func (r *recovery) findPossibleTailLoss() *lostRegion {
 	suspect := r.log.super.suspect
 	if len(r.files) == 0 || suspect == nil && r.endsAtCleanClose() {
 		return nil
 	}
-	if r.lastFrameDamaged {
+	if r.lastFrameCorrupt {
 		f := r.chain[len(r.chain)-1]
 		return &lostRegion{file: segmentName(f.id), offset: r.end, expected: "a whole frame at the end of the log",
 			found: "a damaged one"}
@@ -116,22 +116,22 @@ func (r *recovery) fenceOnlyWithPeers(region *lostRegion) *lostRegion {
 	return region
 }
 
-// hasLostEnd reports whether a group has damage that Log.Repair cannot repair.
-func (l *Log) hasLostEnd() bool {
-	return slices.ContainsFunc(l.sortedGroups(), func(g *Group) bool { return g.damage != nil && !g.damage.IsHole() })
+// hasLostTail reports whether a group has damage that Log.Repair cannot repair.
+func (l *Log) hasLostTail() bool {
+	return slices.ContainsFunc(l.sortedGroups(), func(g *Group) bool { return g.corruption != nil && !g.corruption.IsHole() })
 }
 
-// keep takes the place of resume: it makes the log ready for reads, and writes nothing.
+// openReadOnly takes the place of resume: it makes the log ready for reads, and writes nothing.
 //
 // resume has to write the fence, because its new segment and superblock replace the evidence of the loss. Here the evidence
 // stays, and the log takes no vote and no entry. So the next Open judges as if this one had not happened: it fences the
 // groups again, unless the missing bytes are back. The evidence may be a superblock that a killed process has not synced.
-func (r *recovery) keep() error {
+func (r *recovery) openReadOnly() error {
 	l := r.log
 	if err := l.super.syncNewest(); err != nil {
 		return err
 	}
-	l.kept = true
+	l.readOnly = true
 	for _, f := range r.chain {
 		f.handedOver = true
 		l.segs.list = append(l.segs.list, f.segment)

@@ -8,16 +8,16 @@ import (
 // Metadata returns the bytes that the owner of the log has stored with it, nil if there are none. ok is false if that is unknown,
 // because both superblocks were lost. The caller must not modify the result.
 func (l *Log) Metadata() (metadata []byte, ok bool) {
-	l.appender.Lock()
-	defer l.appender.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	return l.metadata, l.hasSuperblock
 }
 
 // SetMetadata atomically and durably replaces the metadata. It should be small, because every superblock repeats it. Releases up to
 // 0.3 cannot open a log that has metadata.
 func (l *Log) SetMetadata(metadata []byte) error {
-	l.appender.Lock()
-	defer l.appender.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}

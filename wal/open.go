@@ -60,7 +60,7 @@ func newLog(o Options, lock io.Closer) *Log {
 type recovery struct {
 	log   *Log
 	super *superblock
-	*survey
+	*dirScan
 	replay *replay
 
 	// chain holds the segments that make up the log, oldest first. spares are prepared segments, by ascending
@@ -76,9 +76,9 @@ type recovery struct {
 	// In the newest segment, end is where the frames end and durable is how far it is known to have been
 	// synced.
 	end, durable int64
-	// lastFrameDamaged is set if the last frame was durable and does not verify. The damage may extend past it,
+	// lastFrameCorrupt is set if the last frame was durable and does not verify. The damage may extend past it,
 	// over frames of any group.
-	lastFrameDamaged bool
+	lastFrameCorrupt bool
 	// headersAfterEnd is set if valid frame headers follow end.
 	headersAfterEnd bool
 	// skippedToSnapshot is set if a group now begins after a snapshot and no frame on disk records that yet.
@@ -111,10 +111,10 @@ func (l *Log) recover() error {
 		replay: &replay{log: l, info: make(map[*Group]*groupReplay)}}
 	err = r.readLog()
 	if err == nil {
-		err = r.assessDamage()
+		err = r.fenceCorruptGroups()
 	}
-	if err == nil && l.o.KeepIfEndLost && l.hasLostEnd() {
-		err = r.keep()
+	if err == nil && l.o.KeepIfEndLost && l.hasLostTail() {
+		err = r.openReadOnly()
 	} else if err == nil {
 		err = r.resume()
 	}
@@ -127,7 +127,7 @@ func (l *Log) recover() error {
 // readLog finds the chain of segments and rebuilds the groups from it.
 func (r *recovery) readLog() error {
 	var err error
-	r.survey, err = surveyDir(r.log.o.FS, r.log.o.Dir, r.super, os.O_RDWR)
+	r.dirScan, err = scanDir(r.log.o.FS, r.log.o.Dir, r.super, os.O_RDWR)
 	if err != nil {
 		return err
 	}
@@ -185,19 +185,19 @@ func (r *recovery) checkNewLog() error {
 	return nil
 }
 
-// checkGroupsKnown refuses a log that has neither a superblock nor an intact activation, even with Repair. Only
+// checkGroupsKnown refuses a log that has neither a superblock nor an intact preamble, even with Repair. Only
 // those list all groups. A lost group could not be fenced and would start again empty.
 func (r *recovery) checkGroupsKnown() error {
-	if r.super != nil || r.identity == (Identity{}) || r.replay.afterActivation != 0 {
+	if r.super != nil || r.identity == (Identity{}) || r.replay.afterPreamble != 0 {
 		return nil
 	}
-	region := r.replay.regions[0] // without a superblock, checkEnd has recorded a region
+	region := r.replay.regions[0] // without a superblock, detectLostTail has recorded a region
 	return &CorruptionError{File: region.file, Offset: region.offset, Expected: region.expected, Found: region.found}
 }
 
 // closeUnusedFiles closes the files that were not handed over to the log.
 func (r *recovery) closeUnusedFiles() error {
-	if r.survey == nil {
+	if r.dirScan == nil {
 		return nil
 	}
 	var errs []error

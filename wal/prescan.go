@@ -74,7 +74,7 @@ func (p *prescan) scanAt(s *scanner, at int64) int64 {
 	switch {
 	case err != nil || len(s.readErrors) > 0 || status == frameBadPayload:
 		return -1
-	case status == frameWhole:
+	case status == frameValid:
 		p.locations = append(p.locations, s.locations...)
 		p.heads = append(p.heads, payload[:h.headBytes]...)
 		end = at + h.frameBytes()

@@ -36,20 +36,20 @@ func (l *Log) publish(f *stagedFrame) {
 			l.cache.add(g, f.source.entries)
 		}
 		g.visible = g.index.last
-		if g.damage != nil {
-			g.updateDamage(nil)
+		if g.corruption != nil {
+			g.updateCorruption(nil)
 		}
 	case frameCompact:
 		g.mark.Index, g.mark.Term = h.base, h.baseTerm
 		l.cache.compact(g, h.base)
 		g.index.compact(h.base)
-		if g.damage != nil {
-			g.updateDamage(nil)
+		if g.corruption != nil {
+			g.updateCorruption(nil)
 		}
 	case frameFill:
 		l.publishEntries(g, f)
-		if g.damage != nil {
-			g.updateDamage(nil)
+		if g.corruption != nil {
+			g.updateCorruption(nil)
 		}
 	case frameFence:
 		l.publishFence(g, f)
@@ -122,18 +122,18 @@ func (l *Log) dropRange(g *Group, from, to uint64) {
 func (l *Log) publishFence(g *Group, f *stagedFrame) {
 	if f.header.has(flagFence) {
 		var cause *CorruptionError
-		if g.damage == nil {
+		if g.corruption == nil {
 			cause = &CorruptionError{Expected: "the log of a group that has begun",
 				Found: "a log that was lost as a whole"}
 		}
 		g.setFence(true, f.source.floor)
-		g.updateDamage(cause)
+		g.updateCorruption(cause)
 		if g.rejoinedTerm == 0 {
 			l.o.Logger.Warn("fence raised", "group", g.id)
 		}
 		return
 	}
 	g.setFence(false, 0)
-	g.updateDamage(nil)
+	g.updateCorruption(nil)
 	l.o.Logger.Info("fence lifted", "group", g.id, "last", g.visible)
 }

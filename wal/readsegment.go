@@ -31,7 +31,7 @@ func (r *recovery) readChain() error {
 		array = f.scan.array
 		f.scan.buf, f.scan.array, f.scan.prescanned = nil, nil, nil
 	}
-	r.checkEnd()
+	r.detectLostTail()
 	if r.log.o.Progress != nil && len(r.chain) > 0 {
 		r.log.o.Progress(r.bytesTotal, r.bytesTotal)
 	}
@@ -50,7 +50,7 @@ func (r *recovery) readChain() error {
 func (r *recovery) readSegment(f *segmentFile, newest bool) error {
 	c := &cursor{recovery: r, file: f, newest: newest, at: sectorBytes, knownEnd: -1, goodEnd: sectorBytes}
 	if !f.hasHeader {
-		c.activation = activationDamaged
+		c.preamble = preambleCorrupt
 	}
 	r.durable, r.headersAfterEnd = 0, false
 	for f.sealedEnd < 0 || c.at < f.sealedEnd {
@@ -62,7 +62,7 @@ func (r *recovery) readSegment(f *segmentFile, newest bool) error {
 			break
 		}
 	}
-	c.passActivation() // a segment may be sealed right after its activation
+	c.checkPreambleEnd() // a segment may be sealed right after its preamble
 	r.end = alignUp(c.at, sectorBytes)
 	if !newest {
 		return nil
@@ -81,10 +81,10 @@ func (r *recovery) readSegment(f *segmentFile, newest bool) error {
 // cursor is the state of reading one segment.
 type cursor struct {
 	*recovery
-	file       *segmentFile
-	newest     bool
-	at         int64
-	activation activationState
+	file     *segmentFile
+	newest   bool
+	at       int64
+	preamble preambleState
 	// seenDurable is the highest durable offset in the frames replayed so far. knownEnd caches the result of
 	// knownDurable; it is -1 before the first call.
 	seenDurable, knownEnd int64
@@ -96,13 +96,13 @@ type cursor struct {
 	reread  bool
 }
 
-// activationState says how the cursor has found the activation of its segment so far.
-type activationState uint8
+// preambleState says how the cursor has found the preamble of its segment so far.
+type preambleState uint8
 
 const (
-	activationIntact  activationState = iota // the cursor is within it, and no header was lost
-	activationDamaged                        // the cursor is within it, and a segment or frame header was lost
-	activationPassed                         // the cursor is past it
+	preambleIntact  preambleState = iota // the cursor is within it, and no header was lost
+	preambleCorrupt                      // the cursor is within it, and a segment or frame header was lost
+	preamblePassed                       // the cursor is past it
 )
 
 // step reads the frame or padding at the cursor and advances. It reports false at the end of the log.
@@ -111,7 +111,7 @@ func (c *cursor) step() (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	c.passActivation()
+	c.checkPreambleEnd()
 	if status == frameNone {
 		skipped, err := c.skipPadding()
 		if skipped || err != nil {
@@ -119,7 +119,7 @@ func (c *cursor) step() (bool, error) {
 		}
 	}
 	inOrder := status != frameNone && (c.sequence == 0 || h.sequence == c.sequence)
-	if inOrder && status == frameWhole {
+	if inOrder && status == frameValid {
 		return true, c.replayFrame(&h, payload, c.file.scan.locations, false)
 	}
 	known, err := c.knownDurable()
@@ -146,10 +146,10 @@ func (c *cursor) step() (bool, error) {
 			found:    "bytes that fail their checksum"})
 		return true, c.replayFrame(&h, nil, nil, true)
 	}
-	if c.activation == activationIntact {
-		c.activation = activationDamaged
+	if c.preamble == preambleIntact {
+		c.preamble = preambleCorrupt
 	}
-	return c.skipDamage(status, &h, known)
+	return c.skipCorruption(status, &h, known)
 }
 
 // checkEndReadable is called at the end of the log, and returns the disk's error if the bytes there could not
@@ -166,15 +166,15 @@ func (c *cursor) checkEndReadable(status frameStatus, h *header) error {
 	return c.file.scan.readError(c.at, c.at+size)
 }
 
-// passActivation notices when the cursor has passed the activation. If that was intact, it lists all groups.
-func (c *cursor) passActivation() {
-	if c.activation == activationPassed || c.at < c.file.activationEnd {
+// checkPreambleEnd notices when the cursor has passed the preamble. If that was intact, it lists all groups.
+func (c *cursor) checkPreambleEnd() {
+	if c.preamble == preamblePassed || c.at < c.file.preambleEnd {
 		return
 	}
-	if c.activation == activationIntact && c.sequence == c.file.sequenceAfterActivation {
+	if c.preamble == preambleIntact && c.sequence == c.file.sequenceAfterPreamble {
 		c.replay.dropGroupsWithoutCheckpoint(c.file.id, c.sequence)
 	}
-	c.activation = activationPassed
+	c.preamble = preamblePassed
 }
 
 // skipPadding moves over the zeros at the end of a write.
@@ -200,14 +200,14 @@ func (c *cursor) replayFrame(h *header, payload []byte, locations []location, lo
 	c.sequence = h.sequence + 1
 	c.seenDurable = max(c.seenDurable, int64(h.durable))
 	c.at += h.frameBytes()
-	c.goodEnd, c.lastFrameDamaged = c.at, lost
+	c.goodEnd, c.lastFrameCorrupt = c.at, lost
 	return nil
 }
 
-// skipDamage records a lost region and advances to the next valid header, or to the end of the durable part. In
+// skipCorruption records a lost region and advances to the next valid header, or to the end of the durable part. In
 // the newest segment it also accepts a header right at that end, because that frame may be the one that
 // recorded the end as durable.
-func (c *cursor) skipDamage(status frameStatus, h *header, known int64) (bool, error) {
+func (c *cursor) skipCorruption(status frameStatus, h *header, known int64) (bool, error) {
 	from, at := c.at, c.at
 	limit := known
 	if c.newest && c.file.sealedEnd < 0 {
@@ -231,7 +231,7 @@ func (c *cursor) skipDamage(status frameStatus, h *header, known int64) (bool, e
 		expected: fmt.Sprintf("frame %d", c.sequence), found: "no valid frame header"}
 	found := next.sequence != 0 && at < limit
 	if !found && c.superblockCovers() {
-		return false, nil // checkEnd records the loss
+		return false, nil // detectLostTail records the loss
 	}
 	if found {
 		region.lastLost = next.sequence - 1
@@ -240,8 +240,8 @@ func (c *cursor) skipDamage(status frameStatus, h *header, known int64) (bool, e
 	} else {
 		c.at = known
 	}
-	if c.file.hasHeader && c.activation != activationPassed {
-		region.activation = c.file.id
+	if c.file.hasHeader && c.preamble != preamblePassed {
+		region.preamble = c.file.id
 	}
 	c.replay.addLostRegion(region)
 	return found, nil

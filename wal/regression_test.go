@@ -151,10 +151,10 @@ func failSuperblocks(fs *crashfs.Mem) (mend func()) {
 		Do: crashfs.Effect{Err: crashfs.ErrIO}})
 }
 
-// TestTornActivationProvesOlderSegment crashes in the write that begins a segment, of which only
+// TestTornPreambleProvesOlderSegment crashes in the write that begins a segment, of which only
 // the header is left. A header is written after the sync of the older segment, so it proves that
 // the last append there was durable, although the segment that it heads does not count.
-func TestTornActivationProvesOlderSegment(t *testing.T) {
+func TestTornPreambleProvesOlderSegment(t *testing.T) {
 	fs := crashfs.NewMem()
 	o := testOptions(fs)
 	l := open(t, o)

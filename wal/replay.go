@@ -17,8 +17,8 @@ type lostRegion struct {
 	claimed             map[uint64]bool
 	// groupsKnown is set if the affected groups are known without claims, so the region fences no other group.
 	groupsKnown bool
-	// activation is the id of the segment if the region begins within its activation, otherwise 0.
-	activation uint64
+	// preamble is the id of the segment if the region begins within its preamble, otherwise 0.
+	preamble uint64
 }
 
 // resolved reports whether the group of every lost frame is known.
@@ -67,9 +67,9 @@ type replay struct {
 	log     *Log
 	info    map[*Group]*groupReplay
 	regions []*lostRegion
-	// afterActivation is the sequence that follows the last intact activation. A group that has no checkpoint
+	// afterPreamble is the sequence that follows the last intact preamble. A group that has no checkpoint
 	// there, and no frame since, had been removed.
-	afterActivation uint64
+	afterPreamble uint64
 	// observe, if not nil, is called for every frame before it is applied, with the arguments of apply.
 	observe func(h *header, payload []byte, locations []location, s *segment, offset int64) error
 }
@@ -309,10 +309,10 @@ func (r *replay) applyFill(g *Group, h *header, locations []location, s *segment
 	}
 }
 
-// dropGroupsWithoutCheckpoint is called after the intact activation of segment id, with the sequence of the
+// dropGroupsWithoutCheckpoint is called after the intact preamble of segment id, with the sequence of the
 // next frame. A group without a checkpoint in it had been removed.
 func (r *replay) dropGroupsWithoutCheckpoint(id, sequence uint64) {
-	r.afterActivation = sequence
+	r.afterPreamble = sequence
 	for _, g := range r.log.sortedGroups() {
 		if info := r.info[g]; info != nil && g.sequence != 0 && info.checkpoint != id {
 			g.clear()

@@ -135,7 +135,7 @@ func (r *recovery) startSegment() error {
 	if err != nil {
 		return wrapDiskFull(fmt.Errorf("wal: begin a segment: %w", err))
 	}
-	if err := r.writeActivation(s, previous, tail, moved); err != nil {
+	if err := r.writePreamble(s, previous, tail, moved); err != nil {
 		return wrapDiskFull(errors.Join(err, s.release()))
 	}
 	return nil
@@ -167,14 +167,14 @@ func wrapDiskFull(err error) error {
 
 // choosePredecessor returns the segment that the new one will follow (nil if none), and the offset from which
 // frames have to be copied. The newest segment is replaced entirely if none of it is known to be durable. It is
-// also replaced if it holds only its activation; otherwise a crash loop would fill the disk with such segments.
+// also replaced if it holds only its preamble; otherwise a crash loop would fill the disk with such segments.
 func (r *recovery) choosePredecessor() (*segmentFile, segmentTail) {
 	n := len(r.chain)
 	if n == 0 {
 		return nil, segmentTail{}
 	}
 	f := r.chain[n-1]
-	if r.durable > 0 && (r.end > f.activationEnd || len(r.replay.regions) > 0) {
+	if r.durable > 0 && (r.end > f.preambleEnd || len(r.replay.regions) > 0) {
 		return f, segmentTail{segment: f.segment, offset: r.durable}
 	}
 	r.obsolete = append(r.obsolete, f)
@@ -185,8 +185,8 @@ func (r *recovery) choosePredecessor() (*segmentFile, segmentTail) {
 	return r.chain[n-2], segmentTail{segment: f.segment}
 }
 
-// writeActivation writes and syncs the activation of a new segment, and points the index at the copied entries.
-func (r *recovery) writeActivation(s *segment, previous *segmentFile, tail segmentTail,
+// writePreamble writes and syncs the preamble of a new segment, and points the index at the copied entries.
+func (r *recovery) writePreamble(s *segment, previous *segmentFile, tail segmentTail,
 	frames []stagedFrame) error {
 	l := r.log
 	l.round++
@@ -197,7 +197,7 @@ func (r *recovery) writeActivation(s *segment, previous *segmentFile, tail segme
 			end = tail.offset
 		}
 	}
-	l.sequence = l.putActivationFrames(s, id, end, frames)
+	l.sequence = l.putPreambleFrames(s, id, end, frames)
 	s.end = int64(l.buf.size())
 	l.padToBlock(0, s.end, s.size)
 	if _, err := s.file.WriteVectorAt(l.buf.vector(), 0); err != nil {
@@ -267,7 +267,7 @@ func (r *recovery) finishOpen() error {
 	if err := l.super.create(l.o.FS, l.o.Dir); err != nil {
 		return err
 	}
-	l.newRound()
+	l.resetStaged()
 	l.retireDeadSegments()
 	if r.super != nil && r.super.clean {
 		// The clean flag must be gone before the first append.

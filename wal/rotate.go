@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// reserveNext returns a prepared segment with room for its activation and need more bytes. It first syncs the
+// reserveNext returns a prepared segment with room for its preamble and need more bytes. It first syncs the
 // active segment, so a frame in any segment proves that all older segments were synced. The segment stays in
 // l.next, and the log is unchanged, until switchSegment.
 func (l *Log) reserveNext(need int64) (*segment, error) {
@@ -34,14 +34,14 @@ func (l *Log) reserveNext(need int64) (*segment, error) {
 	return l.next, nil
 }
 
-// An activation takes at most 1/activationShare of its segment. Otherwise a log with very many groups would
+// A preamble takes at most 1/preambleShare of its segment. Otherwise a log with very many groups would
 // write mostly checkpoints.
-const activationShare = 4
+const preambleShare = 4
 
 // segmentSize returns the size for a segment that must hold need bytes besides its header and checkpoints.
 func (l *Log) segmentSize(need int64) int64 {
 	head := l.checkpointBytes()
-	return max(l.o.SegmentBytes, alignUp(max(head*activationShare, head+need), growAlignBytes))
+	return max(l.o.SegmentBytes, alignUp(max(head*preambleShare, head+need), growAlignBytes))
 }
 
 // A segment that is larger than Options.SegmentBytes has a multiple of growAlignBytes.
@@ -98,19 +98,19 @@ func checkpointOf(g *Group, last uint64) stagedFrame {
 	return f
 }
 
-// putActivation replaces the buffer's content with the activation of s, which follows segment previous. It
+// putPreamble replaces the buffer's content with the preamble of s, which follows segment previous. It
 // returns the sequence of the next frame.
-func (l *Log) putActivation(s *segment, previous uint64, previousEnd int64) uint64 {
+func (l *Log) putPreamble(s *segment, previous uint64, previousEnd int64) uint64 {
 	var frames []stagedFrame
 	for _, g := range l.sortedGroups() {
 		if g.sequence != 0 {
 			frames = append(frames, checkpointOf(g, g.index.last))
 		}
 	}
-	return l.putActivationFrames(s, previous, previousEnd, frames)
+	return l.putPreambleFrames(s, previous, previousEnd, frames)
 }
 
-func (l *Log) putActivationFrames(s *segment, previous uint64, previousEnd int64,
+func (l *Log) putPreambleFrames(s *segment, previous uint64, previousEnd int64,
 	frames []stagedFrame) uint64 {
 	s.previous, s.previousEnd = previous, previousEnd
 	s.identity, s.firstSequence = l.identity, l.sequence
@@ -128,12 +128,12 @@ func (l *Log) putActivationFrames(s *segment, previous uint64, previousEnd int64
 		putFrame(&l.buf, &f.header, &f.source, s.salt, 0)
 	}
 	l.buf.pad(0, sectorBytes)
-	s.activationEnd, s.sequenceAfterActivation = int64(l.buf.size()), sequence
+	s.preambleEnd, s.sequenceAfterPreamble = int64(l.buf.size()), sequence
 	s.put(l.buf.encoded)
 	return sequence
 }
 
-// switchSegment makes next the active segment. The caller has written its activation.
+// switchSegment makes next the active segment. The caller has written its preamble.
 func (l *Log) switchSegment(next *segment) {
 	l.segs.Lock()
 	l.segs.list = append(l.segs.list, next)

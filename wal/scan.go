@@ -17,7 +17,7 @@ type frameStatus uint8
 const (
 	frameNone       frameStatus = iota // no valid header
 	frameBadPayload                    // a valid header with a payload that does not verify
-	frameWhole                         // a valid frame
+	frameValid                         // a valid frame
 )
 
 // scanner reads a segment from front to back through one buffer.
@@ -143,7 +143,7 @@ func (s *scanner) readFrame(offset int64) (frameStatus, header, []byte, error) {
 			return frameNone, header{}, nil, nil
 		}
 		s.locations = locations
-		return frameWhole, f.header, head, nil
+		return frameValid, f.header, head, nil
 	}
 	b, err := s.window(offset, frameHeaderBytes)
 	if err != nil {
@@ -163,7 +163,7 @@ func (s *scanner) readFrame(offset int64) (frameStatus, header, []byte, error) {
 	if !ok {
 		return frameBadPayload, h, nil, nil
 	}
-	return frameWhole, h, b[frameHeaderBytes:], nil
+	return frameValid, h, b[frameHeaderBytes:], nil
 }
 
 // findHeader returns the first offset in [offset, limit) that has a valid frame header, or limit if there is

@@ -24,14 +24,14 @@ import (
 //	 40  u64  file size
 //	 48  u64  node id                     56  u64  incarnation
 //	 64  u64  sequence of the first frame
-//	 72  u64  activation end
+//	 72  u64  preamble end
 //	 80  u8   bytes of cluster id         81  [63] cluster id
-//	144  u64  sequence after the activation
+//	144  u64  sequence after the preamble
 //	152       zeros
 //	508  u32  CRC32C of bytes 0 to 507
 //
-// The activation frames follow, up to activation end: a checkpoint of every group and, after an unclean stop,
-// the entries that recovery has copied here. A segment whose activation is torn is not part of the log.
+// The preamble frames follow, up to preamble end: a checkpoint of every group and, after an unclean stop,
+// the entries that recovery has copied here. A segment whose preamble is torn is not part of the log.
 // Ordinary frames come next. Every write starts at a multiple of 512 and is padded with zeros to one, so a torn
 // sector never holds synced data.
 const (
@@ -52,10 +52,10 @@ type segmentHeader struct {
 	size          int64
 	identity      Identity
 	firstSequence uint64
-	activationEnd int64
-	// sequenceAfterActivation is the sequence of the first ordinary frame. Without it, an activation that is
+	preambleEnd   int64
+	// sequenceAfterPreamble is the sequence of the first ordinary frame. Without it, a preamble that is
 	// torn between two frames would look complete.
-	sequenceAfterActivation uint64
+	sequenceAfterPreamble uint64
 }
 
 func (h *segmentHeader) put(b []byte) {
@@ -65,12 +65,12 @@ func (h *segmentHeader) put(b []byte) {
 	le.PutUint32(b[8:], formatVersion)
 	le.PutUint32(b[12:], sectorBytes)
 	for i, v := range [...]uint64{h.id, h.previous, uint64(h.previousEnd), uint64(h.size),
-		h.identity.NodeID, h.identity.Incarnation, h.firstSequence, uint64(h.activationEnd)} {
+		h.identity.NodeID, h.identity.Incarnation, h.firstSequence, uint64(h.preambleEnd)} {
 		le.PutUint64(b[16+8*i:], v)
 	}
 	b[80] = byte(len(h.identity.ClusterID))
 	copy(b[81:], h.identity.ClusterID)
-	le.PutUint64(b[144:], h.sequenceAfterActivation)
+	le.PutUint64(b[144:], h.sequenceAfterPreamble)
 	le.PutUint32(b[508:], crc32.Checksum(b[:508], castagnoli))
 }
 
@@ -94,8 +94,8 @@ func decodeSegmentHeader(b []byte) (segmentHeader, error) {
 		size: int64(le.Uint64(b[40:])),
 		identity: Identity{ClusterID: string(b[81 : 81+int(b[80])]), NodeID: le.Uint64(b[48:]),
 			Incarnation: le.Uint64(b[56:])},
-		firstSequence: le.Uint64(b[64:]), activationEnd: int64(le.Uint64(b[72:])),
-		sequenceAfterActivation: le.Uint64(b[144:]),
+		firstSequence: le.Uint64(b[64:]), preambleEnd: int64(le.Uint64(b[72:])),
+		sequenceAfterPreamble: le.Uint64(b[144:]),
 	}, nil
 }
 

@@ -31,8 +31,8 @@ type stagedFrame struct {
 	offset int64
 }
 
-// newRound drops the frames and tips of the previous call.
-func (l *Log) newRound() {
+// resetStaged drops the frames and tips of the previous call.
+func (l *Log) resetStaged() {
 	clear(l.staged)
 	l.staged = l.staged[:0]
 	l.round++

@@ -208,7 +208,7 @@ type superblockState struct {
 	offset    int64
 	// rotated is set if the log has rotated since writtenAt.
 	rotated bool
-	// idleTimer is the pending timer of confirmWhenIdle, or nil.
+	// idleTimer is the pending timer of scheduleIdleSuperblock, or nil.
 	idleTimer *time.Timer
 }
 

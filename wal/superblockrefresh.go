@@ -52,22 +52,22 @@ func (l *Log) recordNewGroups() error {
 	return nil
 }
 
-// confirmWhenIdle arms a timer that syncs the log and writes a superblock soon after the last append. Otherwise
+// scheduleIdleSuperblock arms a timer that syncs the log and writes a superblock soon after the last append. Otherwise
 // damage to the last append of an idle log would look like a torn write. The disk is idle then, so the delay is
 // shorter than superblockPeriod.
-func (l *Log) confirmWhenIdle() {
+func (l *Log) scheduleIdleSuperblock() {
 	if l.o.Inline || l.super.idleTimer != nil || l.super.sequence == l.sequence {
 		return
 	}
 	before := l.sequence
 	l.super.idleTimer = time.AfterFunc(boundPeriod(l.superblockCost()*superblockIdleShare), func() {
-		l.appender.Lock()
-		defer l.appender.Unlock()
+		l.writeMu.Lock()
+		defer l.writeMu.Unlock()
 		l.super.idleTimer = nil
 		switch {
 		case l.usable() != nil:
 		case l.sequence != before:
-			l.confirmWhenIdle()
+			l.scheduleIdleSuperblock()
 		case l.syncActive() == nil:
 			_ = l.refreshSuperblock(true) // an error poisons the log, like a failed sync
 		}

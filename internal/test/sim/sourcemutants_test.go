@@ -228,7 +228,7 @@ var sourceMutants = []sourceMutant{
 		under(faultFlip).with(rejoining(3, 4), pace(500, 200))},
 	{"replica goes on without the end of its log, and the log accepts writes", []mutanttest.Edit{
 		{"internal/raft/drive/identity.go", "			_ = n.Retire(id, cause)\n			return\n", "			_, _ = log.Unfence(id), cause\n"},
-		{"wal/open.go", "l.o.KeepIfEndLost && l.hasLostEnd()", "false"}},
+		{"wal/open.go", "l.o.KeepIfEndLost && l.hasLostTail()", "false"}},
 		under(faultFlip).with(rejoining(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
 	{"replica goes on although its state is ahead of its log", []mutanttest.Edit{
 		{"internal/raft/drive/start.go", "	if lostEnd && (", "	if false && lostEnd && ("}},
