@@ -50,7 +50,7 @@ func (s *Stage) Open(dir string) (found bool, err error) {
 	if err != nil || len(records) == 0 {
 		return false, err
 	}
-	opened := s.with(Position{})
+	opened := s.emptyAt(Position{})
 	if err := opened.readRecords(records); errors.Is(err, errOtherVersion) {
 		return false, fmt.Errorf("the state in %s: %w", dir, err)
 	} else if err != nil {

@@ -15,8 +15,8 @@ type limits struct {
 	extended     int   // the same for OpenExtraSession
 	idle         int64 // ns of replicated time after which an unused session expires
 	window       int   // how far a sequence may be beyond the acknowledged one
-	sessionBytes int   // answers kept for a session: a new sequence is refused beyond this
-	bytes        int   // answers kept for all sessions: beyond this the least recently used session is evicted
+	sessionBytes int   // responses kept for a session: a new sequence is refused beyond this
+	bytes        int   // responses kept for all sessions: beyond this the least recently used session is evicted
 }
 
 const hour = 3600e9
@@ -44,7 +44,7 @@ type sessions struct {
 	byID   map[uint64]*session
 	// oldest is the least recently used session, newest the most recently used one.
 	oldest, newest *session
-	bytes          int                 // answers kept
+	bytes          int                 // responses kept
 	uses           uint64              // counts the uses of all sessions
 	changed        map[uint64]struct{} // ids of the sessions changed since the last commit; nil = the state is in memory
 	// active counts the sessions from oldestActive to newest; see count.
@@ -52,13 +52,13 @@ type sessions struct {
 	oldestActive *session
 }
 
-// session holds the answers that one client may still ask for.
+// session holds the responses that one client may still ask for.
 type session struct {
 	id    uint64
 	used  int64  // replicated time of its last command, ns
-	acked uint64 // the client no longer asks for answers up to this sequence
-	// answers has the answers from sequence acked+1 on; nil stands for a sequence that was not applied.
-	answers      [][]byte
+	acked uint64 // the client no longer asks for responses up to this sequence
+	// responses has the responses from sequence acked+1 on; nil stands for a sequence that was not applied.
+	responses    [][]byte
 	bytes        int
 	use          uint64 // the value of sessions.uses at its last use; it orders the sessions on disk
 	isActive     bool
@@ -90,7 +90,7 @@ func (t *sessions) add(s *session) {
 func (t *sessions) link(s *session) {
 	t.uses++
 	s.use = t.uses
-	t.note(s)
+	t.markChanged(s)
 	s.older, s.newer = t.newest, nil
 	if t.newest == nil {
 		t.oldest = s
@@ -123,7 +123,7 @@ func (t *sessions) count(clock int64) (all, active int) {
 }
 
 // note marks a session as changed since the last commit.
-func (t *sessions) note(s *session) {
+func (t *sessions) markChanged(s *session) {
 	if t.changed != nil {
 		t.changed[s.id] = struct{}{}
 	}
@@ -145,7 +145,7 @@ func (t *sessions) unlink(s *session) {
 
 func (t *sessions) remove(s *session) {
 	t.unlink(s)
-	t.note(s)
+	t.markChanged(s)
 	delete(t.byID, s.id)
 	t.bytes -= s.bytes
 }
@@ -165,13 +165,13 @@ func (t *sessions) expire(clock int64) {
 }
 
 // admit decides about a command of a session. For a new command it returns the session: the caller applies the command and
-// passes the answer to keep. For a repeated command it returns the first answer.
-func (t *sessions) admit(c *replica.Command, clock int64) (s *session, answer []byte, err error) {
+// passes the response to keep. For a repeated command it returns the first response.
+func (t *sessions) admit(c *replica.Command, clock int64) (s *session, response []byte, err error) {
 	if s = t.byID[c.Session]; s == nil {
 		return nil, nil, ErrSessionExpired
 	}
 	s.used = clock
-	t.note(s)
+	t.markChanged(s)
 	if t.newest != s || !s.isActive {
 		t.unlink(s)
 		t.link(s)
@@ -180,43 +180,43 @@ func (t *sessions) admit(c *replica.Command, clock int64) (s *session, answer []
 	if c.Sequence <= s.acked {
 		return nil, nil, ErrSequenceTooOld
 	}
-	beyond := c.Sequence - s.acked - 1
-	if beyond < uint64(len(s.answers)) && s.answers[beyond] != nil {
-		return nil, s.answers[beyond], nil
+	offset := c.Sequence - s.acked - 1
+	if offset < uint64(len(s.responses)) && s.responses[offset] != nil {
+		return nil, s.responses[offset], nil
 	}
-	// The sequence after the acknowledged one is always admitted: the client needs its answer to acknowledge more.
-	if beyond >= uint64(t.limits.window) || beyond > 0 && s.bytes >= t.limits.sessionBytes {
+	// The sequence after the acknowledged one is always admitted: the client needs its response to acknowledge more.
+	if offset >= uint64(t.limits.window) || offset > 0 && s.bytes >= t.limits.sessionBytes {
 		return nil, nil, ErrSessionFull
 	}
 	return s, nil, nil
 }
 
-// acknowledge forgets the answers up to a sequence.
+// acknowledge forgets the responses up to a sequence.
 func (t *sessions) acknowledge(s *session, acked uint64) {
 	if acked <= s.acked {
 		return
 	}
-	n := min(acked-s.acked, uint64(len(s.answers)))
-	for i, answer := range s.answers[:n] {
-		s.bytes -= len(answer)
-		t.bytes -= len(answer)
-		s.answers[i] = nil
+	n := min(acked-s.acked, uint64(len(s.responses)))
+	for i, response := range s.responses[:n] {
+		s.bytes -= len(response)
+		t.bytes -= len(response)
+		s.responses[i] = nil
 	}
-	if s.answers = s.answers[n:]; len(s.answers) == 0 {
-		s.answers = nil
+	if s.responses = s.responses[n:]; len(s.responses) == 0 {
+		s.responses = nil
 	}
 	s.acked = acked
 }
 
-// keep stores a copy of the answer to a sequence that admit has admitted.
-func (t *sessions) keep(s *session, sequence uint64, answer []byte) {
+// keep stores a copy of the response to a sequence that admit has admitted.
+func (t *sessions) storeResponse(s *session, sequence uint64, response []byte) {
 	i := int(sequence - s.acked - 1)
-	for len(s.answers) <= i {
-		s.answers = append(s.answers, nil)
+	for len(s.responses) <= i {
+		s.responses = append(s.responses, nil)
 	}
-	s.answers[i] = append([]byte{}, answer...)
-	s.bytes += len(answer)
-	t.bytes += len(answer)
+	s.responses[i] = append([]byte{}, response...)
+	s.bytes += len(response)
+	t.bytes += len(response)
 	for t.bytes > t.limits.bytes && t.oldest != s {
 		t.remove(t.oldest)
 	}
@@ -234,17 +234,17 @@ func (t *sessions) parseHead(src []byte) (count uint64, err error) {
 }
 
 // appendTo appends the encoding of a session: id, time of its last use, acknowledged sequence, and
-// the answers after it, each as its length plus one and its bytes; 0 is a sequence not applied.
+// the responses after it, each as its length plus one and its bytes; 0 is a sequence not applied.
 func (s *session) appendTo(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, s.id)
 	dst = binary.AppendUvarint(dst, uint64(s.used))
 	dst = binary.AppendUvarint(dst, s.acked)
-	for _, answer := range s.answers {
-		if answer == nil {
+	for _, response := range s.responses {
+		if response == nil {
 			dst = append(dst, 0)
 			continue
 		}
-		dst = append(binary.AppendUvarint(dst, uint64(len(answer))+1), answer...)
+		dst = append(binary.AppendUvarint(dst, uint64(len(response))+1), response...)
 	}
 	return dst
 }
@@ -255,13 +255,13 @@ func parseSession(src []byte) (*session, error) {
 	for len(d.Rest()) > 0 {
 		n := d.Uvarint()
 		if n == 0 {
-			s.answers = append(s.answers, nil)
+			s.responses = append(s.responses, nil)
 			continue
 		}
-		answer := append([]byte{}, d.Take(n-1)...)
-		s.answers = append(s.answers, answer)
-		s.bytes += len(answer)
+		response := append([]byte{}, d.Take(n-1)...)
+		s.responses = append(s.responses, response)
+		s.bytes += len(response)
 	}
-	s.answers = slices.Clip(s.answers)
+	s.responses = slices.Clip(s.responses)
 	return s, checkEnd(&d, "session")
 }

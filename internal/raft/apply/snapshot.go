@@ -11,8 +11,8 @@ import (
 
 const (
 	snapshotFormat = 1
-	// blockBytesMax is larger than any valid block. The largest is a full session, whose answers may exceed their limit by two
-	// answers.
+	// blockBytesMax is larger than any valid block. The largest is a full session, whose responses may exceed their limit by two
+	// responses.
 	blockBytesMax = 1 << 30
 )
 
@@ -39,7 +39,7 @@ func (s *Stage) Freeze() (write func(w io.Writer) error) {
 			_, err = w.Write(preamble.Bytes())
 		}
 		if err != nil {
-			_ = machine(failed{err}) // the machine may hold a transaction open until this call
+			_ = machine(failingWriter{err}) // the machine may hold a transaction open until this call
 			return err
 		}
 		return machine(w)
@@ -47,13 +47,13 @@ func (s *Stage) Freeze() (write func(w io.Writer) error) {
 }
 
 // failed is a writer whose writes all fail.
-type failed struct{ err error }
+type failingWriter struct{ err error }
 
-func (f failed) Write([]byte) (int, error) { return 0, f.err }
+func (f failingWriter) Write([]byte) (int, error) { return 0, f.err }
 
 // writePreamble writes everything that precedes the bytes of the state machine.
 func (s *Stage) writePreamble(w io.Writer) error {
-	b := blocks{w: w}
+	b := blockWriter{w: w}
 	b.buf = append(b.buf, snapshotFormat)
 	b.add(s.membership.appendTo)
 	b.add(s.catalog.appendTo)
@@ -68,7 +68,7 @@ func (s *Stage) writePreamble(w io.Writer) error {
 }
 
 // blocks writes blocks through a buffer, and remembers the first error.
-type blocks struct {
+type blockWriter struct {
 	w   io.Writer
 	buf []byte
 	err error
@@ -76,7 +76,7 @@ type blocks struct {
 
 const blockBufferBytes = 64 << 10
 
-func (b *blocks) add(appendTo func([]byte) []byte) {
+func (b *blockWriter) add(appendTo func([]byte) []byte) {
 	at := len(b.buf)
 	b.buf = appendTo(append(b.buf, 0, 0, 0, 0))
 	n := len(b.buf) - at - 4
@@ -89,7 +89,7 @@ func (b *blocks) add(appendTo func([]byte) []byte) {
 	}
 }
 
-func (b *blocks) flush() error {
+func (b *blockWriter) flush() error {
 	if b.err == nil {
 		_, b.err = b.w.Write(b.buf)
 	}
@@ -100,7 +100,7 @@ func (b *blocks) flush() error {
 // Restore replaces the whole state by the stream that Snapshot wrote at a position. It reads the whole preamble before it
 // touches the state machine.
 func (s *Stage) Restore(at Position, r io.Reader) error {
-	restored := s.with(at)
+	restored := s.emptyAt(at)
 	if err := restored.readPreamble(r); err != nil {
 		return fmt.Errorf("apply: restore snapshot %d: %w", at.Index, err)
 	}

@@ -35,11 +35,11 @@ type Stage struct {
 // New makes a stage around an empty state machine. The caller calls Begin or Restore next.
 func New(machine statemachine.Machine) *Stage {
 	s := &Stage{machine: machine, durable: statemachine.DurableOf(machine), sessions: newSessions()}
-	return s.with(Position{})
+	return s.emptyAt(Position{})
 }
 
 // with returns an empty stage at a position, around the same state machine.
-func (s *Stage) with(at Position) *Stage {
+func (s *Stage) emptyAt(at Position) *Stage {
 	next := &Stage{machine: s.machine, durable: s.durable, at: at, membership: &Membership{}, sessions: newSessions()}
 	next.sessions.limits = s.sessions.limits
 	if s.durable != nil {
@@ -51,7 +51,7 @@ func (s *Stage) with(at Position) *Stage {
 // Init sets the initial state of a group that has applied nothing. The log of a new group begins as if after a snapshot,
 // whose position and members these are.
 func (s *Stage) Init(at Position, members []Member) {
-	*s = *s.with(at)
+	*s = *s.emptyAt(at)
 	s.membership = (&Membership{}).with(at.Index, at.Members, members)
 }
 
@@ -90,10 +90,10 @@ func (s *Stage) Membership() *Membership { return s.membership }
 // ApplyEntry applies the next entry. members is the configuration after an entry that changes it; it is nil for other entries and
 // for a refused change. An error means that this replica cannot go on.
 //
-// done, unless nil, is called for each command of the entry in order, with i counting from 0. It gets the answer, which it may
-// keep, or one of the refusals of this package.
+// done, unless nil, is called for each command of the entry in order, with i counting from 0. It gets the response, which it may
+// keep, or one of the rejections of this package.
 func (s *Stage) ApplyEntry(e *pb.Entry, members *pb.ConfState,
-	done func(i int, answer []byte, refusal error)) error {
+	done func(i int, response []byte, rejection error)) error {
 	index := e.GetIndex()
 	if index != s.at.Index+1 {
 		return fmt.Errorf("apply: entry %d does not follow entry %d", index, s.at.Index)
@@ -102,9 +102,9 @@ func (s *Stage) ApplyEntry(e *pb.Entry, members *pb.ConfState,
 	var err error
 	switch {
 	case e.GetType() != pb.EntryNormal:
-		err = s.change(e, members)
+		err = s.applyConfChange(e, members)
 	case len(e.GetData()) > 0:
-		err = s.commands(e.GetData(), done)
+		err = s.applyCommands(e.GetData(), done)
 	}
 	if err != nil {
 		return fmt.Errorf("apply: entry %d: %w", index, err)
@@ -114,7 +114,7 @@ func (s *Stage) ApplyEntry(e *pb.Entry, members *pb.ConfState,
 
 // change applies a change of the configuration. If members is nil, every replica has refused the change: it advances the
 // version and changes no member.
-func (s *Stage) change(e *pb.Entry, members *pb.ConfState) error {
+func (s *Stage) applyConfChange(e *pb.Entry, members *pb.ConfState) error {
 	if members == nil {
 		s.membership = s.membership.with(e.GetIndex(), s.membership.State, nil)
 		return nil
@@ -127,7 +127,7 @@ func (s *Stage) change(e *pb.Entry, members *pb.ConfState) error {
 	return nil
 }
 
-func (s *Stage) commands(data []byte, done func(int, []byte, error)) error {
+func (s *Stage) applyCommands(data []byte, done func(int, []byte, error)) error {
 	entry, err := replica.Unpack(data)
 	if err != nil {
 		return err
@@ -143,42 +143,42 @@ func (s *Stage) commands(data []byte, done func(int, []byte, error)) error {
 		if err != nil {
 			return err
 		}
-		var answer []byte
-		var refusal error
+		var response []byte
+		var rejection error
 		switch {
 		case c.Session != 0:
-			answer, refusal, err = s.once(meta, &c, done != nil)
+			response, rejection, err = s.applySessionCommand(meta, &c, done != nil)
 		case c.System:
-			answer, err = s.system(c.Data)
+			response, err = s.applySystemCommand(c.Data)
 		default:
-			answer, err = s.machine.Apply(meta, c.Data)
+			response, err = s.machine.Apply(meta, c.Data)
 		}
 		if err != nil {
 			return fmt.Errorf("state machine: %w", err)
 		}
 		if done != nil {
-			done(i, answer, refusal)
+			done(i, response, rejection)
 		}
 	}
 	return nil
 }
 
 // once applies a command of a session unless it was applied before. For a repeated command it returns a copy of the first
-// answer if asked is true.
-func (s *Stage) once(meta statemachine.Meta, c *replica.Command, asked bool) (answer []byte,
-	refusal, err error) {
-	session, known, refusal := s.sessions.admit(c, s.at.Clock)
+// response if asked is true.
+func (s *Stage) applySessionCommand(meta statemachine.Meta, c *replica.Command, asked bool) (response []byte,
+	rejection, err error) {
+	session, known, rejection := s.sessions.admit(c, s.at.Clock)
 	if session == nil {
-		if asked && refusal == nil {
-			answer = append([]byte{}, known...)
+		if asked && rejection == nil {
+			response = append([]byte{}, known...)
 		}
-		return answer, refusal, nil
+		return response, rejection, nil
 	}
-	if answer, err = s.machine.Apply(meta, c.Data); err != nil {
+	if response, err = s.machine.Apply(meta, c.Data); err != nil {
 		return nil, nil, err
 	}
-	s.sessions.keep(session, c.Sequence, answer)
-	return answer, nil, nil
+	s.sessions.storeResponse(session, c.Sequence, response)
+	return response, nil, nil
 }
 
 // The first byte of a system command tells its kind. The numbers are part of the log's format.
@@ -189,7 +189,7 @@ const (
 	systemOpenExtra    = 4 // as systemOpenSession, with a higher limit; the releases up to 5b328008 do not know it
 )
 
-func (s *Stage) system(data []byte) (answer []byte, err error) {
+func (s *Stage) applySystemCommand(data []byte) (response []byte, err error) {
 	if len(data) == 0 {
 		return nil, fmt.Errorf("%w: an empty command of the system", ErrMalformed)
 	}
@@ -220,11 +220,11 @@ func OpenExtraSession() []byte { return []byte{systemOpenExtra} }
 // Sessions returns the number of sessions, and how many of them were used in the last two minutes.
 func (s *Stage) Sessions() (all, active int) { return s.sessions.count(s.at.Clock) }
 
-// ParseSession reads the answer to OpenSession and OpenExtraSession.
-func ParseSession(answer []byte) (id uint64, err error) {
-	d := codec.NewReader(answer)
+// ParseSession reads the response to OpenSession and OpenExtraSession.
+func ParseSession(response []byte) (id uint64, err error) {
+	d := codec.NewReader(response)
 	id = d.Uvarint()
-	return id, checkEnd(&d, "answer to open session")
+	return id, checkEnd(&d, "response to open session")
 }
 
 // CloseSession returns the system command that closes a session.
@@ -232,5 +232,5 @@ func CloseSession(id uint64) []byte {
 	return binary.AppendUvarint([]byte{systemCloseSession}, id)
 }
 
-// Query answers a read from the present state.
+// Query responses a read from the present state.
 func (s *Stage) Query(query []byte) ([]byte, error) { return s.machine.Query(query) }

@@ -52,7 +52,7 @@ func (a *acks) record(m *pb.Message, term uint64, terms history) {
 		for _, e := range m.GetEntries() {
 			a.applying -= len(e.GetData())
 		}
-		a.applied = max(a.applied, lastOf(m.GetEntries()))
+		a.applied = max(a.applied, lastIndexOf(m.GetEntries()))
 	}
 }
 
@@ -71,7 +71,7 @@ func (r *Replica) awaitsAppended() bool {
 // effect. It can release queued commands, a waiting change, or a committed entry that was too large to be handed out
 // with the previous ones. On a new leader it can end a joint configuration.
 func (r *Replica) awaitsApplied() bool {
-	return r.uncommittedFull || r.delayed || len(r.queue) > 0 && r.awaitsAnswers() ||
+	return r.uncommittedFull || r.delayed || len(r.queue) > 0 && r.awaitsResponses() ||
 		r.members.waiting != nil || r.acks.applying > applyingMax ||
 		min(r.commit, r.acks.stable) > r.acks.handed.index ||
 		r.role == raft.StateLeader && isJoint(r.members.state)

@@ -58,7 +58,7 @@ func (b *batches) remove(which func(index uint64) bool) (removed []*Batch) {
 }
 
 // lose reports batches as lost in the next Ready.
-func (r *Replica) lose(lost []*Batch, unknown bool, err error) {
+func (r *Replica) failBatches(lost []*Batch, unknown bool, err error) {
 	var proposals []Proposal
 	for _, b := range lost {
 		proposals = append(proposals, b.Proposals...)
@@ -77,14 +77,14 @@ func (r *Replica) lose(lost []*Batch, unknown bool, err error) {
 // because a replica that still has the entries may be elected and commit them.
 func (r *Replica) failTruncated() {
 	truncated := func(index uint64) bool { return index > r.last }
-	if !slices.ContainsFunc(r.placed.list, func(b *Batch) bool { return truncated(b.Index) }) {
+	if !slices.ContainsFunc(r.uncommitted.list, func(b *Batch) bool { return truncated(b.Index) }) {
 		r.truncatedTicks = 0
 		return
 	}
 	if r.truncatedTicks++; r.truncatedTicks < r.config.ElectionTicks {
 		return
 	}
-	r.lose(r.placed.remove(truncated), true,
+	r.failBatches(r.uncommitted.remove(truncated), true,
 		errors.New("replica: another leader's log is shorter"))
 }
 
@@ -102,17 +102,17 @@ func (r *Replica) Pending() (queued, placed []Proposal) {
 		}
 	}
 	for _, a := range r.committed {
-		r.fresh = append(r.fresh, a.Batches...)
+		r.proposed = append(r.proposed, a.Batches...)
 		a.Batches = nil
 	}
-	for _, b := range r.fresh {
+	for _, b := range r.proposed {
 		if b != nil {
 			placed = append(placed, b.Proposals...)
 		}
 	}
-	r.fresh = nil
+	r.proposed = nil
 	r.out.Forward, r.out.Lost = nil, nil
-	for _, b := range r.placed.upTo(^uint64(0)) {
+	for _, b := range r.uncommitted.upTo(^uint64(0)) {
 		placed = append(placed, b.Proposals...)
 	}
 	return queued, placed

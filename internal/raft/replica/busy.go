@@ -48,7 +48,7 @@ func (r *Replica) step(m *pb.Message) error {
 // collects reports whether an append should wait for more entries. It does not wait if the member lags, during a
 // leadership transfer (the next leader needs all entries), or during a membership change (the responders may leave).
 func (r *Replica) collects(m *pb.Message) bool {
-	if !r.busy.on || r.role != raft.StateLeader || len(m.Entries) >= collectedEntries || lastOf(m.Entries) != r.last ||
+	if !r.busy.on || r.role != raft.StateLeader || len(m.Entries) >= collectedEntries || lastIndexOf(m.Entries) != r.last ||
 		r.transfer.to != raft.None || r.changing() {
 		return false
 	}

@@ -74,12 +74,12 @@ func (r *Replica) compareWithLeader(m *pb.Message) (bool, error) {
 	return true, nil
 }
 
-// answerCompared sends the responses of compareWithLeader when the log is durable, as raft does with its own.
+// sendComparisonResponses sends the responses of compareWithLeader when the log is durable, as raft does with its own.
 // Committed entries may still be on their way to the disk, in an append or a snapshot, and the disk may still have
 // the uncommitted entries that they replace. A power cut would bring those back, and a leader that had the
 // acknowledgement would declare them committed.
-func (r *Replica) answerCompared(out *Ready) {
-	sendDurably(r.compared, out)
+func (r *Replica) sendComparisonResponses(out *Ready) {
+	sendAfterSync(r.compared, out)
 	r.compared = nil
 }
 

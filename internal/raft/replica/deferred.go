@@ -20,7 +20,7 @@ type deferred struct {
 
 // defers keeps m for later if it can wait, and reports whether it did. Either way, an m of these kinds replaces the
 // deferred message of its type to the same peer.
-func (r *Replica) defers(m *pb.Message) bool {
+func (r *Replica) tryDefer(m *pb.Message) bool {
 	if m.GetType() != pb.MsgApp && (m.GetType() != pb.MsgHeartbeat || !r.roundCanSkip(m)) {
 		return false
 	}

@@ -16,8 +16,8 @@ func mustBeDurable(m *pb.Message) bool {
 	return m.GetType() == pb.MsgVote || m.GetType() == pb.MsgHeartbeatResp && pollID(m) != 0
 }
 
-// sendDurably adds messages to out that are delivered when everything appended so far is durable.
-func sendDurably(late []*pb.Message, out *Ready) {
+// sendAfterSync adds messages to out that are delivered when everything appended so far is durable.
+func sendAfterSync(late []*pb.Message, out *Ready) {
 	if len(late) == 0 {
 		return
 	}
@@ -38,7 +38,7 @@ func sendDurably(late []*pb.Message, out *Ready) {
 // The replica learns that the commit index is durable from a heartbeat response to itself, as in a poll.
 func (r *Replica) syncCommit(out *Ready) {
 	r.members.unsyncedChanges++
-	sendDurably([]*pb.Message{{Type: pb.MsgHeartbeatResp.Enum(), From: new(r.config.ID),
+	sendAfterSync([]*pb.Message{{Type: pb.MsgHeartbeatResp.Enum(), From: new(r.config.ID),
 		To: new(r.config.ID)}}, out)
 	if out.Append.State == nil {
 		out.Append.State = &pb.HardState{Term: new(r.term), Commit: new(r.commit),

@@ -14,9 +14,9 @@ import (
 
 var errEmpty = errors.New("this replica has no log yet")
 
-// refuseEmpty returns an error for messages that an empty replica must not act on: those of elections, and the poll
+// rejectIfEmpty returns an error for messages that an empty replica must not act on: those of elections, and the poll
 // before a membership change (poll.go). The change relies on the members that answer the poll to elect later leaders.
-func (r *Replica) refuseEmpty(m *pb.Message) error {
+func (r *Replica) rejectIfEmpty(m *pb.Message) error {
 	if !r.empty {
 		return nil
 	}

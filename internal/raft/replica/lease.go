@@ -30,15 +30,15 @@ import (
 //   - the quorum that confirmed a round overlaps any quorum that elects a leader, because a leader applies one
 //     membership change before it proposes the next, and drops its lease when it does.
 
-// errLeaderHeard is why Campaign fails while the promise lasts.
-var errLeaderHeard = errors.New("replica: a leader may have been heard of within an election timeout")
+// errLeaseActive is why Campaign fails while the promise lasts.
+var errLeaseActive = errors.New("replica: a leader may have been heard of within an election timeout")
 
 // campaignTransfer is how raft marks the vote requests of a leadership transfer.
 var campaignTransfer = []byte("CampaignTransfer")
 
-// renewPromise restarts noVoteTicks if m comes from a leader. Raft may still reject m, but withholding the vote for
+// resetNoVoteTicks restarts noVoteTicks if m comes from a leader. Raft may still reject m, but withholding the vote for
 // too long only costs time.
-func (r *Replica) renewPromise(m *pb.Message) {
+func (r *Replica) resetNoVoteTicks(m *pb.Message) {
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 		if m.GetTerm() >= r.term {

@@ -173,7 +173,7 @@ func (r *Replica) stepChange(c ConfProposal) error {
 		}
 		return ErrChangePending
 	}
-	r.fresh = append(r.fresh, &Batch{change: c})
+	r.proposed = append(r.proposed, &Batch{change: c})
 	return nil
 }
 
@@ -343,7 +343,7 @@ func (r *Replica) PendingChanges() []ChangeResult {
 		r.members.waiting, r.members.paused = nil, false
 		ends = append(ends, ChangeResult{Change: c})
 	}
-	for _, b := range append(r.fresh, r.placed.list...) {
+	for _, b := range append(r.proposed, r.uncommitted.list...) {
 		if b != nil && b.change != nil {
 			ends = append(ends, ChangeResult{Change: b.change, Unknown: true})
 			b.change = nil

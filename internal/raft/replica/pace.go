@@ -38,8 +38,8 @@ func (p *pace) onDurable(mono int64) {
 	}
 }
 
-// onAnswered notes that entries up to applied are answered.
-func (p *pace) onAnswered(applied uint64, mono int64) {
+// onApplied notes that entries up to applied are answered.
+func (p *pace) onApplied(applied uint64, mono int64) {
 	if p.watched == 0 || p.durable == 0 || applied < p.watched {
 		return
 	}
@@ -51,5 +51,5 @@ func (p *pace) onAnswered(applied uint64, mono int64) {
 // waits reports whether the next entry has to wait, when entries up to applied are answered.
 func (p *pace) waits(applied uint64) bool { return p.newest > applied && p.answers <= 2*p.appends }
 
-// awaitsAnswers reports whether the leader's next entry waits for an acknowledgement of applied entries.
-func (r *Replica) awaitsAnswers() bool { return r.pace.waits(r.members.applied.index) }
+// awaitsResponses reports whether the leader's next entry waits for an acknowledgement of applied entries.
+func (r *Replica) awaitsResponses() bool { return r.pace.waits(r.members.applied.index) }

@@ -34,7 +34,7 @@ type poll struct {
 	id       uint64 // with pollMark; 0 = none is under way
 	term     uint64
 	asked    bool           // in this heartbeat interval
-	own      bool           // the leader's own answer is still to be queued; see answerSelf
+	own      bool           // the leader's own answer is still to be queued; see respondToOwnPoll
 	answered map[uint64]int // when each member last answered the poll, in members.pollTicks
 	heard    map[uint64]int // when each member last answered any heartbeat, in members.pollTicks
 }
@@ -88,18 +88,18 @@ func (r *Replica) sendPoll() {
 	})
 }
 
-// answerSelf has the leader answer its own poll when its log is durable, like every other member.
-func (r *Replica) answerSelf(out *Ready) {
+// respondToOwnPoll has the leader answer its own poll when its log is durable, like every other member.
+func (r *Replica) respondToOwnPoll(out *Ready) {
 	if p := &r.members.poll; p.own {
 		p.own = false
-		sendDurably([]*pb.Message{{Type: pb.MsgHeartbeatResp.Enum(), From: new(r.config.ID),
+		sendAfterSync([]*pb.Message{{Type: pb.MsgHeartbeatResp.Enum(), From: new(r.config.ID),
 			To: new(r.config.ID), Term: new(p.term), Context: readID(p.id)}}, out)
 	}
 }
 
-// recordPollAnswer records a heartbeat response for the poll, and removes the poll's mark from it. Raft would read
+// recordPollResponse records a heartbeat response for the poll, and removes the poll's mark from it. Raft would read
 // the id as the number of a read round, and confirm every pending read.
-func (r *Replica) recordPollAnswer(m *pb.Message) {
+func (r *Replica) recordPollResponse(m *pb.Message) {
 	if m.GetType() != pb.MsgHeartbeatResp {
 		return
 	}

@@ -54,7 +54,7 @@ func (r *Replica) QuiescesWith(leader, term, index uint64) bool {
 
 // isIdle reports whether nothing is in progress or waits for a timeout.
 func (r *Replica) isIdle() bool {
-	waiting := len(r.queue) + len(r.fresh) + len(r.placed.list) + len(r.reads.arrived) +
+	waiting := len(r.queue) + len(r.proposed) + len(r.uncommitted.list) + len(r.reads.arrived) +
 		len(r.reads.waiting)
 	if waiting != 0 || r.unsyncedAppends != 0 || r.commit != r.last || r.HasReady() || r.Holding() ||
 		r.reads.open || r.reads.renewal || r.members.waiting != nil || isJoint(r.members.state) ||

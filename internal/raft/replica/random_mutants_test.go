@@ -35,7 +35,7 @@ var randomMutants = []randomMutant{
 		[]mutanttest.Edit{{"compare.go", "if m.GetTerm() == r.terms.last() || m.GetTerm() < r.term {",
 			"if r.config.Group != 0 {"}}},
 	{"the comparison with a leader is answered before the log is durable", "partitions,slow disks,transfers", 100,
-		[]mutanttest.Edit{{"compare.go", "	sendDurably(r.compared, out)", "	out.Messages = append(out.Messages, r.compared...)"}}},
+		[]mutanttest.Edit{{"compare.go", "	sendAfterSync(r.compared, out)", "	out.Messages = append(out.Messages, r.compared...)"}}},
 	{"a transfer does not end the lease", "partitions,transfers", 200, []mutanttest.Edit{
 		{"transfer.go", "	r.reads.revoke()\n", ""},
 		{"lease.go", " || status.LeadTransferee != raft.None ||\n		r.forcedTerm == lease.term ||", " ||"}}},

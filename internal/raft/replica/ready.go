@@ -106,15 +106,15 @@ func (r *Replica) Ready(clock, mono int64) Ready {
 	r.stepped = 0
 	r.proposeChange()
 	r.propose(clock, out)
-	r.sortReads(mono, out)
+	r.routeReads(mono, out)
 	if r.canStartRound() {
 		r.rn.ReadIndex(readID(r.reads.start(r.readLeader(), r.term, mono)))
 	}
 	if r.rn.HasReady() {
-		r.collect(mono, out)
+		r.handleRaftReady(mono, out)
 	}
-	r.answerSelf(out)
-	r.answerCompared(out)
+	r.respondToOwnPoll(out)
+	r.sendComparisonResponses(out)
 	r.piggybackCommit(out)
 	r.checkTransferEnd()
 	if r.canApply() {
@@ -152,7 +152,7 @@ func (r *Replica) canDrainQueue() bool {
 	}
 	status := r.rn.BasicStatus()
 	if status.RaftState == raft.StateLeader {
-		return r.unsyncedAppends < r.config.AppendsAhead && !r.awaitsAnswers() && status.LeadTransferee == raft.None &&
+		return r.unsyncedAppends < r.config.AppendsAhead && !r.awaitsResponses() && status.LeadTransferee == raft.None &&
 			!r.members.paused
 	}
 	return status.Lead != raft.None
@@ -173,7 +173,7 @@ func (r *Replica) propose(now int64, out *Ready) {
 		return
 	}
 	if err := r.stepCommands(entries, packed); err != nil {
-		r.putBack(packed, err, out)
+		r.handleRejectedProposal(packed, err, out)
 	}
 }
 
@@ -195,11 +195,11 @@ func (r *Replica) forward(out *Ready) {
 
 // stepCommands proposes entries. It adds the batches to fresh first, so that Pending finds them if raft panics.
 func (r *Replica) stepCommands(entries []*pb.Entry, packed []*Batch) error {
-	before := len(r.fresh)
-	r.fresh = append(r.fresh, packed...)
+	before := len(r.proposed)
+	r.proposed = append(r.proposed, packed...)
 	err := r.rn.Step(r.proposal(entries))
 	if err != nil {
-		r.fresh = r.fresh[:before]
+		r.proposed = r.proposed[:before]
 	}
 	return err
 }
@@ -209,13 +209,13 @@ func (r *Replica) proposal(entries []*pb.Entry) *pb.Message {
 		Entries: entries}
 }
 
-// maxEntriesAtOnce bounds the entries of one proposal, and so how long a turn can take.
-const maxEntriesAtOnce = 16
+// maxEntriesPerProposal bounds the entries of one proposal, and so how long a turn can take.
+const maxEntriesPerProposal = 16
 
 // pack builds entries of at most EntryBytes from the queue, a bounded number at a time.
 func (r *Replica) pack(now int64, out *Ready) (entries []*pb.Entry, packed []*Batch) {
 	r.config.Scratch.reset()
-	for len(r.queue) > 0 && len(entries) < maxEntriesAtOnce && !r.uncommittedFull && !r.delayed {
+	for len(r.queue) > 0 && len(entries) < maxEntriesPerProposal && !r.uncommittedFull && !r.delayed {
 		if batch, data := r.packOne(now, r.last+uint64(len(entries))+1, out); batch != nil {
 			entries = append(entries, &pb.Entry{Data: data})
 			packed = append(packed, batch)
@@ -286,21 +286,21 @@ func (r *Replica) packOne(now int64, index uint64, out *Ready) (*Batch, []byte) 
 }
 
 // collect sorts raft's Ready into out.
-func (r *Replica) collect(mono int64, out *Ready) {
-	r.collecting = true
+func (r *Replica) handleRaftReady(mono int64, out *Ready) {
+	r.inRaftReady = true
 	rd := r.rn.Ready()
-	r.collecting = false
-	r.place(rd.Entries, mono)
-	r.observe(rd, out)
+	r.inRaftReady = false
+	r.assignIndexes(rd.Entries, mono)
+	r.updateState(rd, out)
 	var late []*pb.Message
 	toPeers := rd.Messages[:0] // raft no longer uses the slice
 	changes := false
 	for _, m := range rd.Messages {
 		switch m.GetTo() {
 		case raft.LocalAppendThread:
-			out.Append = r.append(m, rd)
+			out.Append = r.buildAppend(m, rd)
 		case raft.LocalApplyThread:
-			changes = r.apply(m)
+			changes = r.queueCommitted(m)
 		default:
 			switch m.GetType() {
 			case pb.MsgTimeoutNow:
@@ -315,7 +315,7 @@ func (r *Replica) collect(mono int64, out *Ready) {
 			if m.GetFrom() != r.config.ID {
 				continue
 			}
-			if r.defers(m) {
+			if r.tryDefer(m) {
 				continue
 			}
 			if mustBeDurable(m) {
@@ -325,7 +325,7 @@ func (r *Replica) collect(mono int64, out *Ready) {
 			}
 		}
 	}
-	sendDurably(late, out)
+	sendAfterSync(late, out)
 	clear(rd.Messages[len(toPeers):])
 	if out.Messages == nil {
 		out.Messages = toPeers
@@ -344,30 +344,30 @@ func (r *Replica) collect(mono int64, out *Ready) {
 
 // place records new entries, and gives the fresh batches their index and term. No event comes between proposing and
 // this Ready, so the last entries are exactly those of the fresh batches.
-func (r *Replica) place(entries []*pb.Entry, mono int64) {
+func (r *Replica) assignIndexes(entries []*pb.Entry, mono int64) {
 	if len(entries) > 0 {
 		r.last = entries[len(entries)-1].GetIndex()
 		r.terms.append(entries)
 	}
-	if len(r.fresh) == 0 {
+	if len(r.proposed) == 0 {
 		return
 	}
-	own := entries[len(entries)-len(r.fresh):]
-	for i, b := range r.fresh {
+	own := entries[len(entries)-len(r.proposed):]
+	for i, b := range r.proposed {
 		b.Index, b.Term = own[i].GetIndex(), own[i].GetTerm()
-		r.placed.add(b)
+		r.uncommitted.add(b)
 		if b.change == nil {
 			r.pace.onPacked(b.Index, mono)
 		}
 	}
-	r.fresh = nil
+	r.proposed = nil
 	if len(r.queue) > 0 { // more commands wait than one proposal takes: see pace
 		r.pace.newest = 0
 	}
 }
 
 // observe notes what raft says about leader, role, term and commit index.
-func (r *Replica) observe(rd raft.Ready, out *Ready) {
+func (r *Replica) updateState(rd raft.Ready, out *Ready) {
 	before := [3]uint64{r.lead, uint64(r.role), r.term}
 	if rd.SoftState != nil {
 		if rd.SoftState.Lead != r.lead {
@@ -385,7 +385,7 @@ func (r *Replica) observe(rd raft.Ready, out *Ready) {
 	}
 }
 
-func (r *Replica) append(m *pb.Message, rd raft.Ready) *Append {
+func (r *Replica) buildAppend(m *pb.Message, rd raft.Ready) *Append {
 	a := &Append{
 		Entries:   m.GetEntries(),
 		State:     rd.HardState,
@@ -395,11 +395,11 @@ func (r *Replica) append(m *pb.Message, rd raft.Ready) *Append {
 	if !raft.IsEmptySnap(m.GetSnapshot()) {
 		a.Snapshot, a.Sync = m.GetSnapshot(), true
 		index, term := a.Snapshot.GetMetadata().GetIndex(), a.Snapshot.GetMetadata().GetTerm()
-		r.last, r.terms = max(index, lastOf(a.Entries)), history{{index, term}}
+		r.last, r.terms = max(index, lastIndexOf(a.Entries)), history{{index, term}}
 		r.terms.append(a.Entries)
 		r.acks.handed = position{index, term}
 		r.acks.stable = min(r.acks.stable, index-1) // until the snapshot is durable too
-		r.lose(r.placed.upTo(index), true,
+		r.failBatches(r.uncommitted.upTo(index), true,
 			errors.New("replica: a snapshot took the place of the log"))
 		r.members.state = a.Snapshot.GetMetadata().GetConfState()
 		r.members.logged = index
@@ -409,7 +409,7 @@ func (r *Replica) append(m *pb.Message, rd raft.Ready) *Append {
 	for _, m := range a.Responses {
 		r.addHint(m)
 	}
-	r.refusedPreVote = r.refusedPreVote || slices.ContainsFunc(a.Responses, func(m *pb.Message) bool {
+	r.rejectedPreVote = r.rejectedPreVote || slices.ContainsFunc(a.Responses, func(m *pb.Message) bool {
 		return m.GetType() == pb.MsgPreVoteResp && m.GetReject()
 	})
 	r.members.trackLastChange(a.Entries)
@@ -420,8 +420,8 @@ func (r *Replica) append(m *pb.Message, rd raft.Ready) *Append {
 	return a
 }
 
-// lastOf returns the index of the last entry, 0 when there is none.
-func lastOf(entries []*pb.Entry) uint64 {
+// lastIndexOf returns the index of the last entry, 0 when there is none.
+func lastIndexOf(entries []*pb.Entry) uint64 {
 	if len(entries) == 0 {
 		return 0
 	}
@@ -432,13 +432,13 @@ func lastOf(entries []*pb.Entry) uint64 {
 // effect in raft here, on the goroutine that owns the RawNode and before any of the entries is acknowledged as
 // applied. The apply stage gets the resulting membership with the entries, so that a snapshot records the membership
 // at its own index.
-func (r *Replica) apply(m *pb.Message) (changes bool) {
+func (r *Replica) queueCommitted(m *pb.Message) (changes bool) {
 	a := &Apply{Entries: m.GetEntries(), Done: m.GetResponses(), Shared: r.shared()}
 	r.committed = append(r.committed, a)
 	r.acks.handOutApply(a.Entries)
 	for i, e := range a.Entries {
-		batch, lost := r.placed.resolve(e.GetIndex(), e.GetTerm())
-		r.lose(lost, false, ErrOverwritten)
+		batch, lost := r.uncommitted.resolve(e.GetIndex(), e.GetTerm())
+		r.failBatches(lost, false, ErrOverwritten)
 		if e.GetType() != pb.EntryNormal {
 			r.handOutChange(e, batch, a)
 			continue
@@ -494,7 +494,7 @@ func (r *Replica) Waits() Waits {
 	case r.role != raft.StateLeader:
 	case r.unsyncedAppends >= r.config.AppendsAhead:
 		w.Commands = ForLog
-	case r.awaitsAnswers():
+	case r.awaitsResponses():
 		w.Commands = ForResponses
 	}
 	switch {
@@ -513,9 +513,9 @@ func (r *Replica) Requeue(unsent []Proposal) {
 	r.forwardFailed = true
 }
 
-// putBack handles a proposal that raft has refused as a whole. If raft is at its limit of uncommitted bytes, the
+// handleRejectedProposal handles a proposal that raft has refused as a whole. If raft is at its limit of uncommitted bytes, the
 // commands return to the head of the queue. After any other error they fail as not applied.
-func (r *Replica) putBack(packed []*Batch, err error, out *Ready) {
+func (r *Replica) handleRejectedProposal(packed []*Batch, err error, out *Ready) {
 	var taken []Proposal
 	for _, b := range packed {
 		taken = append(taken, b.Proposals...)

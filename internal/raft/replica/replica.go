@@ -65,8 +65,8 @@ type Replica struct {
 	term uint64         // as of the last Ready
 	// commit is the commit index as of the last Ready.
 	commit uint64
-	// collecting is set during the call of raft's Ready.
-	collecting bool
+	// inRaftReady is set during the call of raft's Ready.
+	inRaftReady bool
 	// unsaved has a commit index that waits for the next synced append; nil = none. See piggybackCommit.
 	unsaved *pb.HardState
 	// last is the index of the last entry handed to the log.
@@ -83,8 +83,8 @@ type Replica struct {
 	delayed         bool // see Config.Admit
 	// forwardFailed is set when commands could not be sent to the leader. The queue waits for the next tick or a new leader.
 	forwardFailed bool
-	fresh         []*Batch // proposed since the last Ready; the next Ready tells their indexes
-	placed        batches  // in the log, not committed yet
+	proposed      []*Batch // proposed since the last Ready; the next Ready tells their indexes
+	uncommitted   batches  // in the log, not committed yet
 	// truncatedTicks counts for how many ticks placed has had batches beyond the end of the log; see failTruncated.
 	truncatedTicks int
 
@@ -98,8 +98,8 @@ type Replica struct {
 	acks     acks
 	// noVoteTicks is for how many more ticks the replica withholds its vote, except in a leadership transfer
 	// (lease.go).
-	noVoteTicks    int
-	refusedPreVote bool // since the last TickRemoved
+	noVoteTicks     int
+	rejectedPreVote bool // since the last TickRemoved
 	// forcedTerm is the last term in which this replica led and sent MsgTimeoutNow. It has no lease in that term.
 	forcedTerm uint64
 	empty      bool // nothing is durable in the log yet: see empty.go
@@ -109,7 +109,7 @@ type Replica struct {
 	fault           error
 	// committed queues, in order, the entries that raft has handed out to be applied and Ready has not returned yet.
 	committed []*Apply
-	// compared has the responses of compareWithLeader until the next Ready; see answerCompared.
+	// compared has the responses of compareWithLeader until the next Ready; see sendComparisonResponses.
 	compared []*pb.Message
 	// out is the Ready under construction. It is a field so that Pending can recover its commands if raft panics
 	// halfway.
@@ -236,10 +236,10 @@ func (r *Replica) TickRemoved() {
 	switch {
 	case r.rn.BasicStatus().RaftState == raft.StateLeader:
 		r.rn.Tick()
-	case r.refusedPreVote && isVoter(r.members.state, r.config.ID):
+	case r.rejectedPreVote && isVoter(r.members.state, r.config.ID):
 		_ = r.Campaign()
 	}
-	r.refusedPreVote = false
+	r.rejectedPreVote = false
 	r.forgetSilentLeader() // raft gets no ticks here, so it would remember the leader for ever
 	r.noVoteTicks = max(0, r.noVoteTicks-1)
 	r.uncommittedFull, r.delayed, r.forwardFailed = false, false, false
@@ -261,23 +261,23 @@ func (r *Replica) Sweep() (proposals []Proposal, reads []Read) {
 func (r *Replica) TakeReads(wanted func(Read) bool) (reads []Read) {
 	r.reads.waiting = append(r.reads.waiting, r.reads.arrived...)
 	r.reads.arrived = nil
-	r.reads.waiting, reads = part(r.reads.waiting, wanted)
+	r.reads.waiting, reads = partition(r.reads.waiting, wanted)
 	return reads
 }
 
 // HasUnservedReads reports whether this replica's own state machine has to answer something soon: commands that the
 // replica has proposed and does not know to be committed, or the reads of an open round.
 func (r *Replica) HasUnservedReads() bool {
-	return len(r.fresh)+len(r.placed.list)+len(r.reads.current) > 0
+	return len(r.proposed)+len(r.uncommitted.list)+len(r.reads.current) > 0
 }
 
 // sweep separates the withdrawn elements from those that still wait. It asks each element only once, because the
 // answer may change at any moment.
 func sweep[T interface{ Withdrawn() bool }](list []T) (waiting, left []T) {
-	return part(list, T.Withdrawn)
+	return partition(list, T.Withdrawn)
 }
 
-func part[T any](list []T, leaves func(T) bool) (waiting, left []T) {
+func partition[T any](list []T, leaves func(T) bool) (waiting, left []T) {
 	waiting = list[:0]
 	for _, element := range list {
 		if leaves(element) {
@@ -290,31 +290,31 @@ func part[T any](list []T, leaves func(T) bool) (waiting, left []T) {
 	return waiting, left
 }
 
-// steppedMax is how many messages Step accepts between two calls of Ready while raft has output pending. The caller
+// maxStepsPerReady is how many messages Step accepts between two calls of Ready while raft has output pending. The caller
 // stops calling Ready while the disk hangs, which may last for hours, and raft would keep its response to each
 // message.
-const steppedMax = 1 << 14
+const maxStepsPerReady = 1 << 14
 
 // Step handles a message from a peer; from is the sender as the transport has authenticated it. If the message is
 // refused (gate.go, compare.go), raft does not see it and Step returns the reason. A refusal that proves lost entries
 // here, or at the leader that sent the message, also sets Status.Fault.
 func (r *Replica) Step(from uint64, m *pb.Message) error {
-	if r.stepped >= steppedMax && r.rn.HasReady() {
+	if r.stepped >= maxStepsPerReady && r.rn.HasReady() {
 		return nil // to raft the message is lost
 	}
 	r.stepped++
-	if err := r.admit(from, m); err != nil {
+	if err := r.validate(from, m); err != nil {
 		return err
 	}
 	m = r.limitHeartbeatCommit(m)
-	r.renewPromise(m)
-	r.recordPollAnswer(m)
+	r.resetNoVoteTicks(m)
+	r.recordPollResponse(m)
 	r.recordResponder(m)
-	if r.withholdsVote(m) || r.asksTooEarly(m) {
+	if r.withholdsVote(m) || r.isPrematureReadIndex(m) {
 		return nil // raft drops these too, but the first only if it knows the leader, and the
 		// second only if there are several voters
 	}
-	if r.tellsOnlyItsTerm(m) {
+	if r.isStaleTermResponse(m) {
 		return nil
 	}
 	if taken, err := r.compareWithLeader(m); taken {
@@ -332,11 +332,11 @@ func (r *Replica) Step(from uint64, m *pb.Message) error {
 // Ack delivers a response from Append.Responses or Apply.Done that is addressed to this replica. Call it when that
 // append is durable or those entries are applied.
 func (r *Replica) Ack(m *pb.Message) {
-	if m.GetType() == pb.MsgHeartbeatResp { // from syncCommit or answerSelf: raft sends itself no heartbeats
+	if m.GetType() == pb.MsgHeartbeatResp { // from syncCommit or respondToOwnPoll: raft sends itself no heartbeats
 		if pollID(m) == 0 {
 			r.members.unsyncedChanges-- // see syncCommit
 		} else {
-			r.recordPollAnswer(m)
+			r.recordPollResponse(m)
 		}
 		return
 	}
@@ -363,7 +363,7 @@ func (r *Replica) Appended(mono int64) {
 
 // Applied reports that the entries acknowledged through Ack so far were applied, and their commands answered, at time
 // mono (as in Ready).
-func (r *Replica) Applied(mono int64) { r.pace.onAnswered(r.members.applied.index, mono) }
+func (r *Replica) Applied(mono int64) { r.pace.onApplied(r.members.applied.index, mono) }
 
 // ReadsServed reports that the reads of a confirmed round were answered.
 func (r *Replica) ReadsServed() { r.reads.answering = false }
@@ -393,7 +393,7 @@ func (r *Replica) Campaign() error {
 		return errEmpty
 	}
 	if r.noVoteTicks > 0 {
-		return errLeaderHeard
+		return errLeaseActive
 	}
 	return r.rn.Campaign()
 }
@@ -427,7 +427,7 @@ func (r *Replica) Status() Status {
 // unapplied entries for membership changes, as it does before an election. Raft's other reads happen on a leader, or
 // in Ready for the entries to apply.
 func (r *Replica) LooksForChanges() bool {
-	return !r.collecting && r.rn.BasicStatus().RaftState != raft.StateLeader // r.role is as of the last Ready
+	return !r.inRaftReady && r.rn.BasicStatus().RaftState != raft.StateLeader // r.role is as of the last Ready
 }
 
 // Reached returns the index up to which a peer's log is known to match the leader's. It reports false if this replica
@@ -458,18 +458,18 @@ func (r *Replica) readLeader() uint64 {
 // canStartRound reports whether Ready would begin a round of ReadIndex.
 func (r *Replica) canStartRound() bool { return r.reads.wanted() && r.readLeader() != raft.None }
 
-// asksTooEarly reports whether m is a peer's ReadIndex that the only voter cannot answer yet; see readLeader. The
+// isPrematureReadIndex reports whether m is a peer's ReadIndex that the only voter cannot answer yet; see readLeader. The
 // peer asks again.
-func (r *Replica) asksTooEarly(m *pb.Message) bool {
+func (r *Replica) isPrematureReadIndex(m *pb.Message) bool {
 	state := r.members.state
 	return m.GetType() == pb.MsgReadIndex && r.readLeader() == raft.None &&
 		len(state.GetVoters()) == 1 && len(state.GetVotersOutgoing()) == 0
 }
 
-// tellsOnlyItsTerm reports whether m is a peer's response to a message of an earlier term, and names no term newer
+// isStaleTermResponse reports whether m is a peer's response to a message of an earlier term, and names no term newer
 // than this replica's. Such a response is meant to make a deposed leader step down. A leader that has been re-elected
 // since would read its index, 0, as the end of the peer's log, and send a snapshot that the peer does not need.
-func (r *Replica) tellsOnlyItsTerm(m *pb.Message) bool {
+func (r *Replica) isStaleTermResponse(m *pb.Message) bool {
 	return m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetIndex() == 0 && m.GetTerm() <= r.term
 }
 

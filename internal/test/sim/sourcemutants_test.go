@@ -49,7 +49,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/replica/reads.go", " && mono-r.confirmed.began <= int64(maxAge)", ""}},
 		under(faultIsolate).with(shortElections, leased(4, 20), pace(500, 600))},
 	{"only voter answers learners before it knows", []mutanttest.Edit{
-		{"internal/raft/replica/replica.go", " || r.asksTooEarly(m)", ""}},
+		{"internal/raft/replica/replica.go", " || r.isPrematureReadIndex(m)", ""}},
 		under(faultChange, faultCrashAll).with(shortElections, cluster(1, 2, 4), slowDisks(20, 60),
 			load(8, 80, 20), pace(500, 100))},
 	{"change of members applied before it is committed", []mutanttest.Edit{
@@ -83,7 +83,7 @@ var sourceMutants = []sourceMutant{
 			"	if index%2 > 0 {\n		c.index.Store(index)\n		return nil\n	}\n	if err := a.group.State.Commit(); err != nil {\n"}},
 		under(faultKill, faultPower).with(onDisk)},
 	{"answers of sessions not kept", []mutanttest.Edit{
-		{"internal/raft/apply/stage.go", "	s.sessions.keep(session, c.Sequence, answer)\n", ""}},
+		{"internal/raft/apply/stage.go", "	s.sessions.storeResponse(session, c.Sequence, response)\n", ""}},
 		under(faultIsolate, faultKill, faultClog)},
 	{"transfer ends well whoever leads", []mutanttest.Edit{
 		{"internal/raft/replica/transfer.go",
@@ -196,7 +196,7 @@ var sourceMutants = []sourceMutant{
 	{"appends joined that do not follow each other", []mutanttest.Edit{
 		{"internal/raft/replica/busy.go", " ||\n		held.GetIndex()+uint64(len(held.Entries)) != m.GetIndex() {", " {"},
 		// Else the member refuses them.
-		{"internal/raft/replica/gate.go", "if e.GetIndex() != m.GetIndex()+1+uint64(i) {", "if e.GetIndex() == 0 {"}},
+		{"internal/raft/replica/validate.go", "if e.GetIndex() != m.GetIndex()+1+uint64(i) {", "if e.GetIndex() == 0 {"}},
 		under(faultIsolate, faultClog, faultKill).with(shortElections, cluster(3, 0, 4), busy, fastDisks, lateFrames,
 			load(8, 0, 20), pace(300, 300))},
 	{"messages that are held back never leave", []mutanttest.Edit{

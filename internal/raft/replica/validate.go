@@ -20,10 +20,10 @@ var ErrLogLost = errors.New("replica: this node's log lacks entries that it has 
 
 // admit checks a message before raft sees it. Raft trusts every message, so admit refuses those that could break it:
 // a wrong sender, a missing term, entries with gaps, a commit index beyond the log.
-func (r *Replica) admit(from uint64, m *pb.Message) error {
+func (r *Replica) validate(from uint64, m *pb.Message) error {
 	err := checkEnvelope(r.config.ID, from, m)
 	if err == nil {
-		err = r.refuseEmpty(m)
+		err = r.rejectIfEmpty(m)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: group %d: %v of node %d: %w", ErrRejected, r.config.Group,
