@@ -8,27 +8,32 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// limits bound the sessions of a group. They decide which commands are applied, so they are the
-// same on every replica: constants, not options.
+// limits bounds the session table. The limits determine which commands are applied, so they must be identical on
+// every replica and are not configurable.
 type limits struct {
-	sessions     int   // from this many sessions on, OpenSession evicts the least recently used one
-	extended     int   // the same for OpenExtraSession
-	idle         int64 // ns of replicated time after which an unused session expires
-	window       int   // how far a sequence may be beyond the acknowledged one
-	sessionBytes int   // responses kept for a session: a new sequence is refused beyond this
-	bytes        int   // responses kept for all sessions: beyond this the least recently used session is evicted
+	// sessions and extended are the table sizes at which OpenSession and OpenExtraSession, respectively, evict the
+	// least recently used session.
+	sessions, extended int
+	// idle is the replicated time, in nanoseconds, after which an unused session expires.
+	idle int64
+	// window is the maximum distance between a new sequence number and the last acknowledged one.
+	window int
+	// sessionBytes limits the cached responses of one session. At the limit, new commands are rejected.
+	sessionBytes int
+	// bytes limits the cached responses of all sessions. Above the limit, the least recently used session is evicted.
+	bytes int
 }
 
 const hour = 3600e9
 
-// SessionsKept is the number of sessions from which on OpenSession evicts one.
+// SessionsKept is the table size at which OpenSession starts to evict sessions.
 const SessionsKept = 4096
 
-// activeTime is for how long after its last use a session counts as active, in ns of replicated time. It is twice the time
-// for which package client relies on an unused session. It decides nothing that is replicated.
+// activeTime is how long a session counts as active after its last use, in nanoseconds of replicated time. It is
+// twice as long as package client reuses an idle session. It does not affect replicated state.
 const activeTime = 120e9
 
-// SessionWindow is how far a sequence may be beyond the acknowledged one of its session.
+// SessionWindow is the maximum distance between a new sequence number and the session's last acknowledged one.
 const SessionWindow = 1024
 
 func defaultLimits() limits {
@@ -36,31 +41,40 @@ func defaultLimits() limits {
 		bytes: 64 << 20}
 }
 
-// sessions is the table that makes commands apply exactly once. At each entry of the log it is the same on every replica, so
-// all replicas expire the same sessions.
+// sessions is the LRU table of client sessions that deduplicates retried commands (Raft thesis, section 6.3).
+//
+// Invariant: at a given log index the table is identical on every replica, so all replicas expire the same sessions.
 type sessions struct {
 	limits limits
-	next   uint64 // the id of the next session; no id is used twice, unless entries are lost
-	byID   map[uint64]*session
-	// oldest is the least recently used session, newest the most recently used one.
+	// next is the ID of the next session. IDs are never reused unless log entries are lost.
+	next uint64
+	byID map[uint64]*session
+	// oldest and newest are the least and most recently used sessions.
 	oldest, newest *session
-	bytes          int                 // responses kept
-	uses           uint64              // counts the uses of all sessions
-	changed        map[uint64]struct{} // ids of the sessions changed since the last commit; nil = the state is in memory
+	// bytes is the total size of the cached responses.
+	bytes int
+	// uses is incremented whenever a session becomes the most recently used one.
+	uses uint64
+	// changed holds the IDs of the sessions modified since the on-disk state machine last committed. It is nil if the
+	// state is in memory.
+	changed map[uint64]struct{}
 	// active counts the sessions from oldestActive to newest; see count.
 	active       int
 	oldestActive *session
 }
 
-// session holds the responses that one client may still ask for.
+// session caches the responses to the commands that one client may still retry.
 type session struct {
-	id    uint64
-	used  int64  // replicated time of its last command, ns
-	acked uint64 // the client no longer asks for responses up to this sequence
-	// responses has the responses from sequence acked+1 on; nil stands for a sequence that was not applied.
-	responses    [][]byte
-	bytes        int
-	use          uint64 // the value of sessions.uses at its last use; it orders the sessions on disk
+	id uint64
+	// used is the replicated time of the last command, in nanoseconds.
+	used int64
+	// acked is the sequence number up to which the client no longer needs responses.
+	acked uint64
+	// responses[i] is the response for sequence number acked+1+i, or nil if that command has not been applied.
+	responses [][]byte
+	bytes     int
+	// use is the value of sessions.uses at the last use. It preserves the LRU order on disk.
+	use          uint64
 	isActive     bool
 	older, newer *session
 }
@@ -99,7 +113,8 @@ func (t *sessions) link(s *session) {
 	}
 	t.newest = s
 	s.isActive = true
-	if t.active++; t.oldestActive == nil {
+	t.active++
+	if t.oldestActive == nil {
 		t.oldestActive = s
 	}
 }
@@ -109,7 +124,8 @@ func (t *sessions) deactivate(s *session) {
 		return
 	}
 	s.isActive = false
-	if t.active--; t.oldestActive == s {
+	t.active--
+	if t.oldestActive == s {
 		t.oldestActive = s.newer
 	}
 }
@@ -122,7 +138,7 @@ func (t *sessions) count(clock int64) (all, active int) {
 	return len(t.byID), t.active
 }
 
-// note marks a session as changed since the last commit.
+// markChanged records that the session must be written with the next on-disk transaction.
 func (t *sessions) markChanged(s *session) {
 	if t.changed != nil {
 		t.changed[s.id] = struct{}{}
@@ -156,18 +172,18 @@ func (t *sessions) close(id uint64) {
 	}
 }
 
-// expire removes the sessions that were not used for too long. It costs a comparison when there
-// are none.
+// expire removes the sessions that have been idle for longer than the limit.
 func (t *sessions) expire(clock int64) {
 	for t.oldest != nil && clock-t.oldest.used > t.limits.idle {
 		t.remove(t.oldest)
 	}
 }
 
-// admit decides about a command of a session. For a new command it returns the session: the caller applies the command and
-// passes the response to keep. For a repeated command it returns the first response.
+// admit checks a command against its session. For a new command it returns the session; the caller then applies the
+// command and calls storeResponse. For a duplicate it returns a nil session and the cached response.
 func (t *sessions) admit(c *replica.Command, clock int64) (s *session, response []byte, err error) {
-	if s = t.byID[c.Session]; s == nil {
+	s = t.byID[c.Session]
+	if s == nil {
 		return nil, nil, ErrSessionExpired
 	}
 	s.used = clock
@@ -184,14 +200,15 @@ func (t *sessions) admit(c *replica.Command, clock int64) (s *session, response 
 	if offset < uint64(len(s.responses)) && s.responses[offset] != nil {
 		return nil, s.responses[offset], nil
 	}
-	// The sequence after the acknowledged one is always admitted: the client needs its response to acknowledge more.
-	if offset >= uint64(t.limits.window) || offset > 0 && s.bytes >= t.limits.sessionBytes {
+	// Always admit sequence number acked+1, because the client needs that response before it can acknowledge more.
+	isCacheFull := offset > 0 && s.bytes >= t.limits.sessionBytes
+	if offset >= uint64(t.limits.window) || isCacheFull {
 		return nil, nil, ErrSessionFull
 	}
 	return s, nil, nil
 }
 
-// acknowledge forgets the responses up to a sequence.
+// acknowledge discards the cached responses up to sequence number acked.
 func (t *sessions) acknowledge(s *session, acked uint64) {
 	if acked <= s.acked {
 		return
@@ -202,13 +219,14 @@ func (t *sessions) acknowledge(s *session, acked uint64) {
 		t.bytes -= len(response)
 		s.responses[i] = nil
 	}
-	if s.responses = s.responses[n:]; len(s.responses) == 0 {
+	s.responses = s.responses[n:]
+	if len(s.responses) == 0 {
 		s.responses = nil
 	}
 	s.acked = acked
 }
 
-// keep stores a copy of the response to a sequence that admit has admitted.
+// storeResponse caches a copy of the response to an admitted command.
 func (t *sessions) storeResponse(s *session, sequence uint64, response []byte) {
 	i := int(sequence - s.acked - 1)
 	for len(s.responses) <= i {
@@ -222,7 +240,7 @@ func (t *sessions) storeResponse(s *session, sequence uint64, response []byte) {
 	}
 }
 
-// appendHead appends the id of the next session, and how many sessions follow.
+// appendHead appends the session table header: the next session ID and the number of sessions.
 func (t *sessions) appendHead(dst []byte, count uint64) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, t.next), count)
 }
@@ -233,8 +251,8 @@ func (t *sessions) parseHead(src []byte) (count uint64, err error) {
 	return count, checkEnd(&d, "head of the sessions")
 }
 
-// appendTo appends the encoding of a session: id, time of its last use, acknowledged sequence, and
-// the responses after it, each as its length plus one and its bytes; 0 is a sequence not applied.
+// appendTo encodes the session's ID, time of last use, acknowledged sequence number and cached responses. Each
+// response is prefixed with its length plus one. A prefix of 0 marks a command that has not been applied.
 func (s *session) appendTo(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, s.id)
 	dst = binary.AppendUvarint(dst, uint64(s.used))

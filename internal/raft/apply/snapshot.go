@@ -11,13 +11,13 @@ import (
 
 const (
 	snapshotFormat = 1
-	// blockBytesMax is larger than any valid block. The largest is a full session, whose responses may exceed their limit by two
-	// responses.
+	// blockBytesMax exceeds the size of any valid block. The largest block is a full session, which can hold up to two
+	// responses beyond its byte limit.
 	blockBytesMax = 1 << 30
 )
 
-// Snapshot writes the whole state to w, except the position. The caller stores that in the snapshot's manifest, and passes it
-// to Restore.
+// Snapshot writes the replicated state to w: a preamble with the membership, catalog and sessions, followed by the
+// user's state machine. The caller stores the Position separately, in the snapshot's manifest.
 func (s *Stage) Snapshot(w io.Writer) error {
 	if err := s.writePreamble(w); err != nil {
 		return err
@@ -25,11 +25,12 @@ func (s *Stage) Snapshot(w io.Writer) error {
 	return s.machine.Snapshot(w)
 }
 
-// Freeze returns a function that writes the present state while further entries are applied; nil if the state machine cannot
-// be frozen.
+// Freeze captures a point-in-time view of the state, and returns a function that writes the view in the format of
+// Snapshot. The function can run concurrently with ApplyEntry. Freeze returns nil if the state machine does not
+// support concurrent snapshots.
 func (s *Stage) Freeze() (write func(w io.Writer) error) {
-	machine := statemachine.FreezeOf(s.machine)
-	if machine == nil {
+	writeMachine := statemachine.FreezeOf(s.machine)
+	if writeMachine == nil {
 		return nil
 	}
 	var preamble bytes.Buffer
@@ -39,27 +40,28 @@ func (s *Stage) Freeze() (write func(w io.Writer) error) {
 			_, err = w.Write(preamble.Bytes())
 		}
 		if err != nil {
-			_ = machine(failingWriter{err}) // the machine may hold a transaction open until this call
+			// Call writeMachine even on failure, so that the state machine releases its view.
+			_ = writeMachine(failingWriter{err})
 			return err
 		}
-		return machine(w)
+		return writeMachine(w)
 	}
 }
 
-// failed is a writer whose writes all fail.
+// failingWriter returns err from every Write.
 type failingWriter struct{ err error }
 
 func (f failingWriter) Write([]byte) (int, error) { return 0, f.err }
 
-// writePreamble writes everything that precedes the bytes of the state machine.
+// writePreamble writes the format version, the membership, the catalog and the sessions.
 func (s *Stage) writePreamble(w io.Writer) error {
 	b := blockWriter{w: w}
 	b.buf = append(b.buf, snapshotFormat)
 	b.add(s.membership.appendTo)
 	b.add(s.catalog.appendTo)
 	b.add(func(dst []byte) []byte { return s.sessions.appendHead(dst, uint64(len(s.sessions.byID))) })
-	for one := s.sessions.oldest; one != nil; one = one.newer {
-		b.add(one.appendTo)
+	for session := s.sessions.oldest; session != nil; session = session.newer {
+		b.add(session.appendTo)
 	}
 	if err := b.flush(); err != nil {
 		return fmt.Errorf("apply: write snapshot: %w", err)
@@ -67,7 +69,7 @@ func (s *Stage) writePreamble(w io.Writer) error {
 	return nil
 }
 
-// blocks writes blocks through a buffer, and remembers the first error.
+// blockWriter buffers and writes length-prefixed blocks. After the first error it writes nothing more.
 type blockWriter struct {
 	w   io.Writer
 	buf []byte
@@ -76,6 +78,7 @@ type blockWriter struct {
 
 const blockBufferBytes = 64 << 10
 
+// add writes one block, whose contents appendTo appends to the buffer.
 func (b *blockWriter) add(appendTo func([]byte) []byte) {
 	at := len(b.buf)
 	b.buf = appendTo(append(b.buf, 0, 0, 0, 0))
@@ -85,7 +88,7 @@ func (b *blockWriter) add(appendTo func([]byte) []byte) {
 	}
 	binary.LittleEndian.PutUint32(b.buf[at:], uint32(n))
 	if len(b.buf) >= blockBufferBytes {
-		_ = b.flush() // the error stays in b
+		_ = b.flush() // the final flush returns the error
 	}
 }
 
@@ -97,8 +100,8 @@ func (b *blockWriter) flush() error {
 	return b.err
 }
 
-// Restore replaces the whole state by the stream that Snapshot wrote at a position. It reads the whole preamble before it
-// touches the state machine.
+// Restore replaces the state with a snapshot taken at the given position. It reads the entire preamble before it
+// modifies the state machine.
 func (s *Stage) Restore(at Position, r io.Reader) error {
 	restored := s.emptyAt(at)
 	if err := restored.readPreamble(r); err != nil {
@@ -140,7 +143,7 @@ func (s *Stage) readHead(r io.Reader) error {
 	return s.catalog.parse(block)
 }
 
-// readSessionsHead reads the head of the sessions, and returns how many sessions follow.
+// readSessionsHead reads the session table header and returns the number of sessions that follow.
 func (s *Stage) readSessionsHead(r io.Reader) (count uint64, err error) {
 	block, err := readBlock(r)
 	if err != nil {
@@ -159,16 +162,16 @@ func (s *Stage) readSessions(r io.Reader) error {
 		if err != nil {
 			return err
 		}
-		one, err := parseSession(block)
+		session, err := parseSession(block)
 		if err != nil {
 			return err
 		}
-		s.sessions.add(one)
+		s.sessions.add(session)
 	}
 	return nil
 }
 
-// readBlock reads one block. It allocates as the bytes arrive, so a wrong length costs no memory.
+// readBlock reads one block. It grows the buffer as data arrives, so a corrupt length cannot cause a huge allocation.
 func readBlock(r io.Reader) ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {

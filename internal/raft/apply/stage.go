@@ -12,33 +12,48 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Position is the point in the log that a state has reached.
+// Position identifies the last entry applied to a state.
 type Position struct {
 	Index, Term uint64
-	Clock       int64         // replicated time, ns since 1970
-	Members     *pb.ConfState // the voters and learners; not to be changed
+	// Clock is the replicated time, in Unix nanoseconds.
+	Clock int64
+	// Members is the Raft configuration at Index. It must not be modified.
+	Members *pb.ConfState
 }
 
-// Stage is the state of one replica as of one index. It is not safe for concurrent use. After an error of Entry or Restore its
-// state is undefined, until a Restore succeeds.
+// Stage holds the replicated state of one replica: the user's state machine, the membership, the client sessions
+// and the group catalog. It is not safe for concurrent use.
+//
+// Invariants:
+//
+//   - Entries are applied in index order, without gaps.
+//   - Between calls, all parts of the state reflect the same log index.
+//   - The state depends only on the applied entries, so all replicas have the same state at the same index.
+//
+// If ApplyEntry or Restore fails, the state is undefined until a Restore succeeds.
 type Stage struct {
-	machine    statemachine.Machine
-	at         Position // Members is in the membership
+	machine statemachine.Machine
+	// at is the position of the last applied entry. at.Members is not kept up to date; use membership.State.
+	at         Position
 	membership *Membership
 	sessions   *sessions
 	catalog    catalog
-	durable    statemachine.Durable // nil = the state is in memory
-	committed  committed
-	pending    int // commands since the last commit
+
+	// durable is the on-disk state machine, or nil if the state is in memory.
+	durable statemachine.Durable
+	// committed describes the last transaction committed to the on-disk state machine.
+	committed committed
+	// pending counts the commands applied since that transaction.
+	pending int
 }
 
-// New makes a stage around an empty state machine. The caller calls Begin or Restore next.
+// New creates a Stage for an empty state machine. The caller must call Init or Restore next.
 func New(machine statemachine.Machine) *Stage {
 	s := &Stage{machine: machine, durable: statemachine.DurableOf(machine), sessions: newSessions()}
 	return s.emptyAt(Position{})
 }
 
-// with returns an empty stage at a position, around the same state machine.
+// emptyAt returns an empty Stage at the given position that uses the same state machine.
 func (s *Stage) emptyAt(at Position) *Stage {
 	next := &Stage{machine: s.machine, durable: s.durable, at: at, membership: &Membership{}, sessions: newSessions()}
 	next.sessions.limits = s.sessions.limits
@@ -48,8 +63,8 @@ func (s *Stage) emptyAt(at Position) *Stage {
 	return next
 }
 
-// Init sets the initial state of a group that has applied nothing. The log of a new group begins as if after a snapshot,
-// whose position and members these are.
+// Init sets the initial position and members of a newly bootstrapped group. The group's log starts after that
+// position, as it would after a snapshot.
 func (s *Stage) Init(at Position, members []Member) {
 	*s = *s.emptyAt(at)
 	s.membership = (&Membership{}).with(at.Index, at.Members, members)
@@ -65,7 +80,8 @@ func (s *Stage) Position() Position {
 // Index returns the index of the last entry applied.
 func (s *Stage) Index() uint64 { return s.at.Index }
 
-// Running returns the name of the command in which Entry has panicked, "" if the state machine does not tell.
+// Running returns the name of the command that caused ApplyEntry to panic, or "" if the state machine does not
+// report it.
 func (s *Stage) Running() string {
 	if m, ok := Innermost(s.machine).(interface{ Running() string }); ok {
 		return m.Running()
@@ -73,7 +89,7 @@ func (s *Stage) Running() string {
 	return ""
 }
 
-// Innermost returns the machine inside all wrappers that have an Unwrap method.
+// Innermost calls Unwrap repeatedly and returns the underlying state machine.
 func Innermost(machine statemachine.Machine) statemachine.Machine {
 	for {
 		outer, ok := machine.(interface{ Unwrap() statemachine.Machine })
@@ -87,11 +103,11 @@ func Innermost(machine statemachine.Machine) statemachine.Machine {
 // Membership returns the members as of the last entry applied. The result is immutable.
 func (s *Stage) Membership() *Membership { return s.membership }
 
-// ApplyEntry applies the next entry. members is the configuration after an entry that changes it; it is nil for other entries and
-// for a refused change. An error means that this replica cannot go on.
+// ApplyEntry applies the next committed entry. For an accepted configuration change, members is the resulting
+// configuration; otherwise it is nil. An error is fatal to this replica.
 //
-// done, unless nil, is called for each command of the entry in order, with i counting from 0. It gets the response, which it may
-// keep, or one of the rejections of this package.
+// If done is not nil, it is called in order for each command in the entry, with the command's zero-based position.
+// It receives either the response, which it may retain, or a rejection such as ErrSessionExpired.
 func (s *Stage) ApplyEntry(e *pb.Entry, members *pb.ConfState,
 	done func(i int, response []byte, rejection error)) error {
 	index := e.GetIndex()
@@ -112,8 +128,8 @@ func (s *Stage) ApplyEntry(e *pb.Entry, members *pb.ConfState,
 	return nil
 }
 
-// change applies a change of the configuration. If members is nil, every replica has refused the change: it advances the
-// version and changes no member.
+// applyConfChange applies a configuration change. members is nil if the change was rejected, which all replicas
+// decide identically. A rejected change only advances the membership version.
 func (s *Stage) applyConfChange(e *pb.Entry, members *pb.ConfState) error {
 	if members == nil {
 		s.membership = s.membership.with(e.GetIndex(), s.membership.State, nil)
@@ -127,13 +143,14 @@ func (s *Stage) applyConfChange(e *pb.Entry, members *pb.ConfState) error {
 	return nil
 }
 
+// applyCommands decodes a normal entry and applies its commands in order.
 func (s *Stage) applyCommands(data []byte, done func(int, []byte, error)) error {
 	entry, err := replica.Unpack(data)
 	if err != nil {
 		return err
 	}
-	// Replicated time never goes back. That is the only rule about time that all replicas share, and old logs rely on it. The
-	// leader decides the rest before it proposes: see package clocks.
+	// Replicated time never decreases. This rule must not change, or existing logs would replay differently. The leader
+	// handles clock skew before it proposes an entry; see package clocks.
 	s.at.Clock = max(s.at.Clock, entry.Clock)
 	s.sessions.expire(s.at.Clock)
 	s.pending += int(entry.Commands)
@@ -163,14 +180,14 @@ func (s *Stage) applyCommands(data []byte, done func(int, []byte, error)) error 
 	return nil
 }
 
-// once applies a command of a session unless it was applied before. For a repeated command it returns a copy of the first
-// response if asked is true.
-func (s *Stage) applySessionCommand(meta statemachine.Meta, c *replica.Command, asked bool) (response []byte,
-	rejection, err error) {
-	session, known, rejection := s.sessions.admit(c, s.at.Clock)
-	if session == nil {
-		if asked && rejection == nil {
-			response = append([]byte{}, known...)
+// applySessionCommand applies a command at most once per session and sequence number. For a duplicate, it returns a
+// copy of the cached response if needsResponse is set.
+func (s *Stage) applySessionCommand(meta statemachine.Meta, c *replica.Command,
+	needsResponse bool) (response []byte, rejection, err error) {
+	session, cached, rejection := s.sessions.admit(c, s.at.Clock)
+	if session == nil { // the command is a duplicate or was rejected
+		if needsResponse && rejection == nil {
+			response = append([]byte{}, cached...)
 		}
 		return response, rejection, nil
 	}
@@ -181,14 +198,15 @@ func (s *Stage) applySessionCommand(meta statemachine.Meta, c *replica.Command, 
 	return response, nil, nil
 }
 
-// The first byte of a system command tells its kind. The numbers are part of the log's format.
+// The first byte of a system command is its type. These values are part of the log format.
 const (
-	systemOpenSession  = 1 // nothing follows; answered with the id (uvarint)
-	systemCloseSession = 2 // the id follows (uvarint)
-	systemCatalog      = 3 // a command of the catalog follows
-	systemOpenExtra    = 4 // as systemOpenSession, with a higher limit; the releases up to 5b328008 do not know it
+	systemOpenSession  = 1 // has no payload; the response is the session ID (uvarint)
+	systemCloseSession = 2 // the payload is the session ID (uvarint)
+	systemCatalog      = 3 // the payload is a catalog command
+	systemOpenExtra    = 4 // like systemOpenSession, with a higher session limit; unsupported before release 0.3
 )
 
+// applySystemCommand applies an internal command, which changes the session table or the group catalog.
 func (s *Stage) applySystemCommand(data []byte) (response []byte, err error) {
 	if len(data) == 0 {
 		return nil, fmt.Errorf("%w: an empty command of the system", ErrMalformed)
@@ -205,16 +223,16 @@ func (s *Stage) applySystemCommand(data []byte) (response []byte, err error) {
 	case systemCatalog:
 		return s.catalog.apply(data[1:], s.at.Index, s.membership.State)
 	}
-	return nil, fmt.Errorf("%w: command %d of the system: another version has written it",
-		ErrMalformed, data[0])
+	return nil, fmt.Errorf("%w: unknown system command %d: another version has written it", ErrMalformed, data[0])
 }
 
 // OpenSession returns the system command that opens a session.
 func OpenSession() []byte { return []byte{systemOpenSession} }
 
-// OpenExtraSession is OpenSession for a group that needs more than SessionsKept sessions. The limit belongs to the command and
-// not to the state, so snapshots keep their format: every release reads a table of any size, and applies OpenSession to it in
-// the same way. A release that does not know this command stops the group at its entry.
+// OpenExtraSession is like OpenSession, for a group that needs more than SessionsKept sessions. The limit is
+// implied by the command rather than stored in the state, so the snapshot format is unchanged: every release can
+// load a session table of any size and applies OpenSession to it identically. A release that does not support this
+// command stops the group when it reaches the entry.
 func OpenExtraSession() []byte { return []byte{systemOpenExtra} }
 
 // Sessions returns the number of sessions, and how many of them were used in the last two minutes.
@@ -232,5 +250,5 @@ func CloseSession(id uint64) []byte {
 	return binary.AppendUvarint([]byte{systemCloseSession}, id)
 }
 
-// Query responses a read from the present state.
+// Query serves a read from the current state.
 func (s *Stage) Query(query []byte) ([]byte, error) { return s.machine.Query(query) }

@@ -6,18 +6,21 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// acks tracks the acknowledgements that a replica expects from its log and its state machine. Most of them only tell
-// raft how far the two have come. The caller may keep those until the next event or tick: to raft that looks like a
-// slower write.
+// acks tracks acknowledgements from the log writer and the apply stage. Most of them only report progress, so the
+// caller may buffer them until the next event or tick. For raft this is equivalent to a slower disk.
 type acks struct {
-	stable   uint64   // index of the last entry that is acknowledged as durable
-	handed   position // the newest entry handed out to be applied, or the last of a snapshot; it is committed
-	applying int      // bytes of entries handed out and not acknowledged as applied
-	applied  uint64   // index of the last entry that is acknowledged as applied, or in a snapshot that was restored
+	// stable is the index of the last entry acknowledged as durable.
+	stable uint64
+	// handed is the position of the last committed entry or snapshot queued for the apply stage.
+	handed position
+	// applying is the size in bytes of the entries queued for the apply stage and not yet acknowledged.
+	applying int
+	// applied is the index of the last entry acknowledged as applied, or restored from a snapshot.
+	applied uint64
 }
 
-// applyingMax is how many bytes may be handed out to be applied before their acknowledgement is needed at once. At
-// maxApplyBytes raft stops handing out entries.
+// applyingMax is the value of acks.applying above which acknowledgements must not be buffered. At maxApplyBytes,
+// raft stops returning committed entries.
 const applyingMax = maxApplyBytes / 4
 
 const maxApplyBytes = 16 << 20
@@ -35,9 +38,9 @@ func (a *acks) handOutApply(entries []*pb.Entry) {
 	}
 }
 
-// record notes an acknowledgement. term and terms describe the replica and its log now. Like raft, it ignores an
-// append that was made in an earlier term, and an entry that has been replaced since, because the replacement may not
-// be durable yet.
+// record processes an acknowledgement, given the replica's current term and the terms in its log. Like raft, it
+// ignores appends from earlier terms and entries that have since been overwritten, because their replacements may
+// not be durable yet.
 func (a *acks) record(m *pb.Message, term uint64, terms history) {
 	switch m.GetType() {
 	case pb.MsgStorageAppendResp:
@@ -56,31 +59,30 @@ func (a *acks) record(m *pb.Message, term uint64, terms history) {
 	}
 }
 
-// AppliedUpTo returns the index of the last entry that raft knows to be applied. Before an election raft reads the
-// entries after it, and panics if they were compacted.
+// AppliedUpTo returns raft's applied index. Raft reads the entries after that index before it campaigns, and panics
+// if they were compacted.
 func (r *Replica) AppliedUpTo() uint64 { return r.acks.applied }
 
-// awaitsAppended reports whether the acknowledgement of an append may have an effect. On a follower it only has one
-// if committed entries are not yet known to be durable here, if the replica is empty, or if a membership change waits
-// for the sync.
+// awaitsAppended reports whether acknowledging an append could unblock work. On a follower, this is the case only
+// if committed entries are not yet durable locally, the replica is empty, or a membership change is waiting for the
+// fsync.
 func (r *Replica) awaitsAppended() bool {
 	return r.role != raft.StateFollower || r.commit > r.acks.stable || r.empty || r.members.unsyncedChanges > 0
 }
 
-// awaitsApplied reports whether the acknowledgement of applied entries without a membership change may have an
-// effect. It can release queued commands, a waiting change, or a committed entry that was too large to be handed out
-// with the previous ones. On a new leader it can end a joint configuration.
+// awaitsApplied reports whether acknowledging applied entries (other than membership changes) could unblock work:
+// queued commands, a pending membership change, more committed entries, or leaving a joint configuration.
 func (r *Replica) awaitsApplied() bool {
-	return r.uncommittedFull || r.delayed || len(r.queue) > 0 && r.awaitsResponses() ||
-		r.members.waiting != nil || r.acks.applying > applyingMax ||
-		min(r.commit, r.acks.stable) > r.acks.handed.index ||
-		r.role == raft.StateLeader && isJoint(r.members.state)
+	isBatching := len(r.queue) > 0 && r.awaitsResponses()
+	hasApplyBacklog := r.acks.applying > applyingMax || min(r.commit, r.acks.stable) > r.acks.handed.index
+	mustLeaveJoint := r.role == raft.StateLeader && isJoint(r.members.state)
+	return r.uncommittedFull || r.delayed || isBatching || r.members.waiting != nil || hasApplyBacklog || mustLeaveJoint
 }
 
-// Settled returns the index up to which followers' acknowledgements have no further effect: the commit index, or 0
-// while an acknowledgement could make the leader send something. That is so if a follower is being probed, has a full
-// window, or has only the first part of a large proposal. It is also so if a follower was sent a heartbeat before it
-// had acknowledged the committed entries: raft then forgets that it has sent the commit index, and sends it again.
+// Settled returns the index up to which acknowledgements from followers have no further effect. This is the commit
+// index, or 0 while an acknowledgement could make the leader send a message. That happens if a follower is being
+// probed, has a full inflight window, or has received only part of a large proposal. It also happens if a follower
+// was sent a heartbeat before it acknowledged the committed entries, because raft then resends the commit index.
 func (r *Replica) Settled() uint64 {
 	if r.role != raft.StateLeader || r.members.waiting != nil ||
 		r.rn.BasicStatus().LeadTransferee != raft.None {
@@ -88,8 +90,10 @@ func (r *Replica) Settled() uint64 {
 	}
 	unsent := false
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
-		unsent = unsent || id != r.config.ID &&
-			(p.State != tracker.StateReplicate || p.MsgAppFlowPaused || p.Next <= r.last || p.CanBumpCommit(r.commit))
+		needsAppend := p.State != tracker.StateReplicate || p.MsgAppFlowPaused || p.Next <= r.last || p.CanBumpCommit(r.commit)
+		if id != r.config.ID && needsAppend {
+			unsent = true
+		}
 	})
 	if unsent {
 		return 0

@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// batches are the entries that this replica has proposed and does not know to be committed, oldest first. Indexes
-// rise within a term. A replica that lost the leadership and won it again may have two batches of different terms at
-// one index.
+// batches lists this replica's uncommitted proposals, oldest first.
+//
+// Invariant: indexes increase within a term. A replica that lost and regained leadership may have two batches with
+// the same index and different terms.
 type batches struct {
 	list []*Batch
 }
@@ -57,7 +58,7 @@ func (b *batches) remove(which func(index uint64) bool) (removed []*Batch) {
 	return removed
 }
 
-// lose reports batches as lost in the next Ready.
+// failBatches adds the batches to Ready.Lost or Ready.Changes. unknown is set if they may still be applied.
 func (r *Replica) failBatches(lost []*Batch, unknown bool, err error) {
 	var proposals []Proposal
 	for _, b := range lost {
@@ -72,25 +73,24 @@ func (r *Replica) failBatches(lost []*Batch, unknown bool, err error) {
 	}
 }
 
-// failTruncated ends commands that another leader has truncated from this log, if nothing was committed at their indexes
-// for an election timeout. Without new writes nothing ever is. It is unknown whether the commands will be applied,
-// because a replica that still has the entries may be elected and commit them.
+// failTruncated fails the commands that another leader truncated from this log, if their indexes stay unused for an
+// election timeout. In an idle group they would otherwise wait forever. The outcome is unknown, because a replica
+// that still has the entries may be elected and commit them.
 func (r *Replica) failTruncated() {
 	truncated := func(index uint64) bool { return index > r.last }
 	if !slices.ContainsFunc(r.uncommitted.list, func(b *Batch) bool { return truncated(b.Index) }) {
 		r.truncatedTicks = 0
 		return
 	}
-	if r.truncatedTicks++; r.truncatedTicks < r.config.ElectionTicks {
-		return
+	r.truncatedTicks++
+	if r.truncatedTicks >= r.config.ElectionTicks {
+		r.failBatches(r.uncommitted.remove(truncated), true, errors.New("replica: entry truncated by another leader"))
 	}
-	r.failBatches(r.uncommitted.remove(truncated), true,
-		errors.New("replica: another leader's log is shorter"))
 }
 
-// Pending removes and returns all commands, for a caller that stops serving them. The queued ones were certainly not
-// applied; the placed ones are in the log and may be. Ready still hands out the committed entries, but without their
-// batches.
+// Pending removes and returns all commands, so that the caller can fail them. The commands in queued were
+// definitely not applied. The commands in placed are in the log and may be applied. Ready still returns the
+// committed entries, but without their batches.
 func (r *Replica) Pending() (queued, placed []Proposal) {
 	r.out.Changes = r.PendingChanges()
 	queued, r.queue = append(r.queue, r.out.Forward...), nil

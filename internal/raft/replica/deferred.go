@@ -6,9 +6,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// deferred has messages that wait for the next Flush or tick, because a later message may replace them. Raft
-// tolerates late, lost and reordered messages (thesis section 3.3): it resends what is not answered. Within a term,
-// the later message has at least the same commit index and the same read round. Three kinds are deferred:
+// deferred holds messages until the next Flush or tick, because a later message may supersede them. This is safe:
+// raft tolerates delayed, lost and reordered messages (Raft thesis, section 3.3), and within a term a later message
+// never has an older commit index or ReadIndex request. Three kinds of messages are deferred:
 //
 //   - An append with only a newer commit index. Raft sends one to each peer whenever an entry commits, and each costs
 //     a response. Under load the next entry soon carries the index, and heartbeats do too.
@@ -18,10 +18,11 @@ type deferred struct {
 	messages []*pb.Message // at most one of a type for each peer
 }
 
-// defers keeps m for later if it can wait, and reports whether it did. Either way, an m of these kinds replaces the
-// deferred message of its type to the same peer.
+// tryDefer buffers m if it can be delayed, and reports whether it did. An append or a deferrable heartbeat always
+// supersedes the buffered message of the same type to the same peer, even if m itself is sent immediately.
 func (r *Replica) tryDefer(m *pb.Message) bool {
-	if m.GetType() != pb.MsgApp && (m.GetType() != pb.MsgHeartbeat || !r.roundCanSkip(m)) {
+	isOptionalHeartbeat := m.GetType() == pb.MsgHeartbeat && r.roundCanSkip(m)
+	if m.GetType() != pb.MsgApp && !isOptionalHeartbeat {
 		return false
 	}
 	held := slices.IndexFunc(r.deferred.messages, func(other *pb.Message) bool {

@@ -1,24 +1,25 @@
-// Package replica is the pure core of one raft replica: events in, effects out.
+// Package replica is the deterministic core of one Raft replica.
 //
-// A [Replica] owns a raft.RawNode and the state that must change together with it: queued commands, the log positions
-// of proposed commands, and read rounds. It has no goroutine, clock, random source, file, socket or lock. The caller
-// feeds it events (Tick, Step, Ack, Propose, Read ...) and carries out the effects that [Replica.Ready] returns:
-// messages for peers, an append for the log, entries to apply, reads that may run, commands to forward. The caller is
-// package drive, both in a real node and in the simulation.
+// A [Replica] wraps a raft.RawNode and the state that must change together with it: queued commands, uncommitted
+// proposals and pending reads. Like RawNode, it uses no goroutines, locks, clocks or I/O. The caller passes in
+// events (Tick, Step, Ack, Propose, Read) and performs the work that [Replica.Ready] returns: sending messages,
+// appending to the log, applying entries, serving reads and forwarding commands. The caller is package drive, both
+// in production and in the simulation.
 //
-// Commands and reads are opaque here: the caller passes its own values through the [Proposal] and [Read] interfaces
-// and gets the same values back in the effects.
+// Commands and reads are opaque to this package. The caller passes them in as [Proposal] and [Read] values, and
+// Ready returns the same values. Reads are batched: a "round" is one ReadIndex request and the reads that it
+// serves.
 //
-// Start with replica.go (events) and ready.go (the queue of commands, and effects). The other files each add one thing
-// to raft:
+// Start with replica.go (input) and ready.go (proposals and output). Each other file adds one feature to raft:
 //
-//	commands     entry.go, batches.go                      the format of an entry, and which commands it carries
-//	durability   durable.go                                what waits for a sync, beyond raft's own rules
-//	reads        reads.go, lease.go                        rounds of ReadIndex, and the leader's lease
-//	members      members.go, poll.go, hint.go, foresee.go  membership changes that keep the group able to elect a leader
-//	leadership   transfer.go, quiesce.go                   transfers, and idle groups
-//	lost data    gate.go, empty.go, compare.go,            checks of messages, for what raft takes on trust
+//	commands     entry.go, batches.go                the entry format, and the proposals in each entry
+//	durability   durable.go                          additional fsync requirements
+//	reads        reads.go, lease.go                  ReadIndex batching and leader leases
+//	membership   members.go, poll.go, hint.go,       configuration changes that preserve a live quorum
+//	             confstate.go
+//	leadership   transfer.go, quiesce.go             leadership transfer, and quiescing idle groups
+//	data loss    validate.go, empty.go, compare.go,  message validation, and detection of lost entries
 //	             history.go, heartbeat.go
-//	throughput   pace.go, deferred.go, busy.go,            fewer entries, messages and wake-ups
+//	throughput   pace.go, deferred.go, busy.go,      batching of entries, messages and wakeups
 //	             responders.go, acks.go
 package replica

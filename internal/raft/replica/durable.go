@@ -8,34 +8,36 @@ import (
 
 // mustBeDurable reports whether a message to a peer may be sent only when the log is durable.
 //
-//   - A vote request waits for the candidate's own term and vote. Raft sends it at once, so the other voters could
-//     elect a candidate whose vote is not on disk. After a power cut that leader would not remember its term, the
-//     same voters would elect it again in that term, and two different entries would have the same index and term.
-//   - The answer to a poll waits because it says that this member can commit entries (poll.go).
+//   - A vote request waits until the candidate's own term and vote are durable. Raft sends it immediately, so the
+//     other voters could elect a candidate whose vote is not on disk. After a power failure, that leader would lose
+//     its term and could be elected again in the same term. Two different entries could then have the same index
+//     and term.
+//   - The response to a quorum poll waits because it confirms that this member can persist entries (poll.go).
 func mustBeDurable(m *pb.Message) bool {
-	return m.GetType() == pb.MsgVote || m.GetType() == pb.MsgHeartbeatResp && pollID(m) != 0
+	isPollResponse := m.GetType() == pb.MsgHeartbeatResp && pollID(m) != 0
+	return m.GetType() == pb.MsgVote || isPollResponse
 }
 
-// sendAfterSync adds messages to out that are delivered when everything appended so far is durable.
-func sendAfterSync(late []*pb.Message, out *Ready) {
-	if len(late) == 0 {
+// sendAfterSync schedules messages for delivery once everything appended so far is durable.
+func sendAfterSync(messages []*pb.Message, out *Ready) {
+	if len(messages) == 0 {
 		return
 	}
 	if out.Append == nil {
 		out.Append = &Append{} // the log handles it after all earlier appends
 	}
 	out.Append.Sync = true
-	out.Append.Responses = append(out.Append.Responses, late...)
+	out.Append.Responses = append(out.Append.Responses, messages...)
 }
 
-// syncCommit persists the commit index when a membership change is committed. Until that is durable, Ready hands out
-// nothing to be applied.
+// syncCommit persists the commit index when a membership change commits. Ready returns no entries to apply until
+// that index is durable.
 //
-// After a crash a replica uses the last configuration that its log knows to be committed. An operator who sees a
-// removal applied may switch the removed member off. If the other of two voters then restarted with the previous
-// configuration, it could never be elected again.
+// After a crash, a replica uses the last configuration covered by its persisted commit index. An operator may shut
+// down a removed member as soon as the removal is applied. If the group had two voters and the remaining voter
+// restarted with the old configuration, it could never win an election.
 //
-// The replica learns that the commit index is durable from a heartbeat response to itself, as in a poll.
+// A heartbeat response addressed to this replica signals that the fsync has completed; see Ack.
 func (r *Replica) syncCommit(out *Ready) {
 	r.members.unsyncedChanges++
 	sendAfterSync([]*pb.Message{{Type: pb.MsgHeartbeatResp.Enum(), From: new(r.config.ID),
@@ -46,8 +48,8 @@ func (r *Replica) syncCommit(out *Ready) {
 	}
 }
 
-// piggybackCommit saves a new commit index with the next Append that needs a sync anyway. The commit index alone is
-// not worth a sync: after a crash the leader sends it again (thesis section 3.8).
+// piggybackCommit postpones persisting a new commit index until an Append needs an fsync anyway. This is safe
+// because the leader resends the commit index after a crash (Raft thesis, section 3.8).
 func (r *Replica) piggybackCommit(out *Ready) {
 	a := out.Append
 	switch {

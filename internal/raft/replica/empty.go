@@ -6,16 +6,16 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A replica that starts with an empty log does not vote until a leader's snapshot is durable in it. It may have lost
-// an earlier log under the same id, and a lagging member may not know that. It would grant its vote to any log,
-// however short.
+// A replica that starts with an empty log does not vote until it has persisted a snapshot from a leader. It may
+// have lost an earlier log under the same ID, and would otherwise vote for a candidate that lacks committed
+// entries.
 //
-// This only withholds answers, as a lost message does, so it is safe.
+// Ignoring vote requests is safe, because it is equivalent to message loss.
 
 var errEmpty = errors.New("this replica has no log yet")
 
-// rejectIfEmpty returns an error for messages that an empty replica must not act on: those of elections, and the poll
-// before a membership change (poll.go). The change relies on the members that answer the poll to elect later leaders.
+// rejectIfEmpty returns an error for messages that an empty replica must ignore: election messages, and the quorum
+// poll before a membership change (poll.go). A member that responds to the poll must be able to vote.
 func (r *Replica) rejectIfEmpty(m *pb.Message) error {
 	if !r.empty {
 		return nil

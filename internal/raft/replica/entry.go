@@ -15,8 +15,8 @@ import (
 //	│  u8    │ i64 ns, unix   │ u32       │                    │
 //	└────────┴────────────────┴───────────┴────────────────────┘
 //
-// The leader sets the time when it proposes the entry. If it is earlier than the time of a previous entry, replicated
-// time, which commands see, does not move. Each command is
+// The leader sets the time when it proposes the entry. Commands see the maximum time of all entries so far, so
+// replicated time never decreases. Each command is encoded as
 //
 //	┌────────────────────────────┬─────────────────────────────────────────────────┬──────┐
 //	│ length << 1 | special      │ only when special is 1:                         │ data │
@@ -34,15 +34,15 @@ const (
 
 var errEntry = errors.New("replica: malformed entry")
 
-// Command is one command as it travels in entries and between nodes.
+// Command is a write request, as stored in entries and forwarded between nodes.
 type Command struct {
-	// Session is the session that the command belongs to; 0 = none.
+	// Session is the ID of the command's client session, or 0 if it has no session.
 	Session uint64
-	// Sequence is the command's number within its session. The session's client has received all answers up to number
-	// Acked.
+	// Sequence is the command's sequence number within its session. Acked is the sequence number up to which the client
+	// has received all responses.
 	Sequence, Acked uint64
-	// System marks a command for the replicated state that package apply keeps beside the state machine. It has no
-	// session.
+	// System marks an internal command, which changes the session table or the group catalog instead of the user's
+	// state machine. A system command has no session.
 	System bool
 	Data   []byte
 }
@@ -111,15 +111,15 @@ func (c *Command) parseSpecial(src []byte) (rest []byte, err error) {
 	return src, nil
 }
 
-// Scratch is the buffer in which entries are packed. Raft copies what is proposed, so the next proposal can reuse the
-// buffer, also that of another replica on the same goroutine.
+// Scratch is the buffer in which entries are encoded. Raft copies proposed entries, so all replicas on one
+// goroutine can reuse the same buffer.
 type Scratch struct {
 	buf   []byte
 	entry int // where the entry under construction begins
 	most  int // a decaying maximum of the sizes of recent proposals
 }
 
-// scratchBytes is how much a Scratch keeps from one proposal to the next, whether or not it is needed.
+// scratchBytes is the capacity that a Scratch always retains between proposals.
 const scratchBytes = 4 << 20
 
 // reset empties the buffer, and frees it if it is much larger than recent proposals need.

@@ -1,29 +1,33 @@
 package replica
 
-// pace makes a leader's next entry wait until the commands of the previous one are answered. reads.answering does the
-// same for read rounds.
+// pace improves batching by delaying the leader's next entry until the previous entry is applied. reads.answering
+// does the same for ReadIndex requests.
 //
-// Clients usually send their next command as soon as they have an answer. If the next entry is packed as soon as the
-// previous one is durable, it misses the commands of clients that are about to get their answers. Then the clients
-// split into two halves that take turns, and there are twice as many entries as needed. If the other members' disks are
-// as fast as this one's, the answers come soon. Waiting costs more than it saves if they take much longer than the
-// append itself (distant members, a slow state machine), or if more commands wait than one proposal takes. Then entries
-// follow each other as fast as the disk takes them.
+// Clients usually send their next command as soon as they receive a response. If the leader built the next entry as
+// soon as the previous one was durable, it would just miss those commands. The clients would split into two
+// alternating sets, which doubles the number of entries.
+//
+// The delay is short if the followers' disks are as fast as the leader's. It is skipped if commit and apply take
+// much longer than the local append (distant members, a slow state machine), or if the queue holds more commands
+// than fit into one proposal.
 type pace struct {
-	newest uint64 // index of the entry whose answers the next entry waits for; 0 = none
+	// newest is the index that must be applied before the next entry is built, or 0.
+	newest uint64
 
-	// One entry at a time is timed. All times are in ns, on the monotonic clock.
-	watched uint64 // its index; 0 = none
-	packed  int64  // when it was packed
-	durable int64  // when the append was acknowledged here; 0 = not yet
-	appends int64  // how long appends take, on average
-	answers int64  // how long after that the answers are out, on average
+	// watched is the index of the entry whose latency is being sampled, or 0.
+	watched uint64
+	// packed and durable are the monotonic times at which the sampled entry was built and became durable locally.
+	// durable is 0 until then.
+	packed, durable int64
+	// appendLatency and applyLatency are moving averages, in nanoseconds, of the time from built to durable and from
+	// durable to applied.
+	appendLatency, applyLatency int64
 }
 
 // paceWeight sets the moving averages: a new measurement counts for 1/paceWeight.
 const paceWeight = 8
 
-// onPacked notes a new entry of commands.
+// onPacked records that the leader has built an entry of commands.
 func (p *pace) onPacked(index uint64, mono int64) {
 	p.newest = index
 	if p.watched == 0 {
@@ -31,25 +35,27 @@ func (p *pace) onPacked(index uint64, mono int64) {
 	}
 }
 
-// onDurable notes that an append is durable here.
+// onDurable records that an append is durable locally.
 func (p *pace) onDurable(mono int64) {
 	if p.watched != 0 && p.durable == 0 {
 		p.durable = mono
 	}
 }
 
-// onApplied notes that entries up to applied are answered.
+// onApplied records the new applied index.
 func (p *pace) onApplied(applied uint64, mono int64) {
 	if p.watched == 0 || p.durable == 0 || applied < p.watched {
 		return
 	}
-	p.appends += (p.durable - p.packed - p.appends) / paceWeight
-	p.answers += (mono - p.durable - p.answers) / paceWeight
+	p.appendLatency += (p.durable - p.packed - p.appendLatency) / paceWeight
+	p.applyLatency += (mono - p.durable - p.applyLatency) / paceWeight
 	p.watched = 0
 }
 
-// waits reports whether the next entry has to wait, when entries up to applied are answered.
-func (p *pace) waits(applied uint64) bool { return p.newest > applied && p.answers <= 2*p.appends }
+// waits reports whether the next entry must be delayed, given the applied index.
+func (p *pace) waits(applied uint64) bool {
+	return p.newest > applied && p.applyLatency <= 2*p.appendLatency
+}
 
 // awaitsResponses reports whether the leader's next entry waits for an acknowledgement of applied entries.
 func (r *Replica) awaitsResponses() bool { return r.pace.waits(r.members.applied.index) }

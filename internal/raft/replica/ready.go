@@ -10,71 +10,77 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// Ready has the effects that the caller must carry out. Each field goes to one stage (network, log writer, apply
-// stage), and each stage handles its work in order. The stages need not wait for each other, except as the fields
-// say.
+// Ready is the work that the caller must perform, like raft.Ready. Each field goes to one stage (network, log
+// writer or apply stage), and each stage processes its work in order. The stages run concurrently unless a field
+// says otherwise.
 type Ready struct {
-	// Messages go to peers at once: nothing in them depends on what this Ready appends.
+	// Messages can be sent to peers immediately. They do not depend on Append being durable.
 	Messages []*pb.Message
-	// Append is to be persisted; nil when there is nothing.
+	// Append is the work for the log writer, or nil.
 	Append *Append
-	// Apply is to be applied in order; nil when there is nothing.
+	// Apply is the work for the apply stage, or nil.
 	Apply *Apply
-	// Reads may run when the state machine has applied their index.
+	// Reads can be served once the state machine has applied their read index.
 	Reads []ReadRound
-	// Forward are commands that the leader must be asked to propose.
+	// Forward lists the commands that the caller must forward to the leader.
 	Forward []Proposal
-	// Lost are commands that ended without being applied here.
+	// Lost lists the commands that the caller must fail.
 	Lost []Lost
-	// Changes are membership changes that ended without being applied here.
+	// Changes lists the membership changes that the caller must fail.
 	Changes []ChangeResult
-	// Transferred says how a leadership transfer ended; nil when none did.
+	// Transferred is the result of a finished leadership transfer, or nil.
 	Transferred *TransferResult
 	// Changed is set if the leader, the role or the term has changed; see Status.
 	Changed bool
 }
 
-// Append is what the log must persist, in one atomic step. If Sync is set, all of it must be durable before any of
-// Responses is delivered. Otherwise it has only Responses, which are delivered after those of earlier Appends.
+// Append is an update that the log must persist atomically.
 type Append struct {
-	Entries   []*pb.Entry
-	State     *pb.HardState // nil = term and vote are unchanged
-	Snapshot  *pb.Snapshot  // nil = none; else it replaces the log, and Entries follow it
-	Sync      bool
-	Responses []*pb.Message // to the replica itself (Ack) and to peers
+	Entries []*pb.Entry
+	// State is the HardState to persist, or nil if there is no change to persist.
+	State *pb.HardState
+	// Snapshot, if not nil, replaces the log. Entries follow the snapshot.
+	Snapshot *pb.Snapshot
+	// Sync is set if the update must be fsynced before Responses are delivered. Otherwise the Append contains only
+	// Responses, which are delivered after the responses of all earlier Appends.
+	Sync bool
+	// Responses are addressed to peers or to this replica. The caller passes the local ones to Replica.Ack.
+	Responses []*pb.Message
 }
 
-// Apply is a run of committed entries for the state machine.
+// Apply is a sequence of consecutive committed entries for the state machine.
 type Apply struct {
 	Entries []*pb.Entry
-	// Batches[i] has the commands that this replica proposed in Entries[i], or nil. The slice is nil if it proposed
-	// none of the entries.
+	// Batches[i] holds the proposals in Entries[i], or nil if this replica did not propose that entry. Batches is nil
+	// if this replica proposed none of the entries.
 	Batches []*Batch
-	// Members is the membership after each of the entries that changed it.
+	// Members holds the resulting membership for each configuration change in Entries.
 	Members []Membership
-	Done    []*pb.Message // given back through Ack when the entries are applied
-	// Shared is the index up to which no member needs entries from this replica any more. On the leader it is the
-	// last index that every member is known to have; on other replicas it is the highest possible index.
+	// Done holds the messages that the caller passes to Replica.Ack after applying the entries.
+	Done []*pb.Message
+	// Shared is the highest index that this replica no longer needs to send to any peer. It is the lowest match index
+	// on the leader, and math.MaxUint64 on other replicas.
 	Shared uint64
 }
 
-// Lost has commands that ended without being applied here, and the reason.
+// Lost is a set of proposals that failed with the same error.
 type Lost struct {
 	Proposals []Proposal
 	Err       error
-	// Unknown is set when they may be committed and applied nevertheless.
+	// Unknown is set if the outcome is ambiguous: the commands may still be committed and applied.
 	Unknown bool
 }
 
-// Proposal is a command that waits to be proposed.
+// Proposal is a command waiting to be proposed.
 type Proposal interface {
 	// Command returns the command to replicate. The replica copies its bytes.
 	Command() Command
-	// Claim claims the proposal. It returns false if the caller has withdrawn it; then it is not proposed.
+	// Claim marks the proposal as in flight. It returns false if the caller has already canceled the proposal, which is
+	// then not proposed.
 	Claim() bool
 	// Unclaim undoes Claim for a proposal that was not proposed and stays in the queue.
 	Unclaim()
-	// Withdrawn reports whether the caller has stopped waiting.
+	// Withdrawn reports whether the caller has canceled the proposal.
 	Withdrawn() bool
 	// MustNotForward is true when the command must be proposed by this replica or fail with ErrNotLeader.
 	MustNotForward() bool
@@ -90,7 +96,7 @@ func (r *Replica) Propose(proposals []Proposal) {
 	r.queue = append(r.queue, proposals...)
 }
 
-// HasReady reports whether Ready has anything to hand out.
+// HasReady reports whether Ready has work to return.
 func (r *Replica) HasReady() bool {
 	return r.rn.HasReady() || len(r.reads.arrived) > 0 || r.canStartRound() ||
 		r.canDrainQueue() || r.canAdvanceChange() || len(r.out.Lost) > 0 ||
@@ -98,18 +104,24 @@ func (r *Replica) HasReady() bool {
 		len(r.compared) > 0 || r.canApply()
 }
 
-// Ready proposes the queued commands and returns the effects. clock is the time for new entries, in ns since 1970.
-// mono measures the age of read rounds, in ns; it must never go back or stand still. The caller reads both clocks
-// after its last call of Read, and calls no other method between HasReady and Ready.
+// Ready proposes the queued commands and returns the pending work.
+//
+// clock is the timestamp for new entries, in Unix nanoseconds. mono is a monotonic time in nanoseconds, used to
+// expire leases; it must come from a clock that never pauses. The caller must read both clocks after its last call
+// to Read, and must call no other method between HasReady and Ready.
 func (r *Replica) Ready(clock, mono int64) Ready {
 	out := &r.out
 	r.stepped = 0
+
+	// Pass the queued membership change, commands and reads to raft.
 	r.proposeChange()
 	r.propose(clock, out)
 	r.routeReads(mono, out)
 	if r.canStartRound() {
 		r.rn.ReadIndex(readID(r.reads.start(r.readLeader(), r.term, mono)))
 	}
+
+	// Collect raft's output, and add the messages that this package generates.
 	if r.rn.HasReady() {
 		r.handleRaftReady(mono, out)
 	}
@@ -126,40 +138,40 @@ func (r *Replica) Ready(clock, mono int64) Ready {
 	return done
 }
 
-// canDrainQueue reports whether Ready would do something with the queued commands. These are all the reasons why an
-// admitted command waits before it is proposed or forwarded:
+// canDrainQueue reports whether Ready can propose or forward the queued commands. This is the complete list of
+// reasons why a command stays queued.
 //
-//   - No leader is known. The command waits for one.
-//   - forwardFailed: the leader misses its beats, or the frame could not be sent. The command waits for the next tick
-//     or a new leader.
-//   - uncommittedFull: raft is at its limit of uncommitted bytes. The command waits for an acknowledgement or a tick.
-//     A new leader sets it too, when the next command is a system command and no entry of its term is applied yet
-//     (Config.ReviseSystem). The commands after that one could not be answered before then anyway.
-//   - delayed: Config.Admit has made the next command wait for an acknowledgement or a tick.
+// On a follower or candidate:
 //
-// and on the leader:
+//   - There is no known leader.
+//   - Forwarding failed (forwardFailed).
 //
-//   - AppendsAhead appends are not durable yet. The command waits for the log writer.
-//   - The commands of the previous entry are not answered yet, and their clients may soon send more (pace.go).
-//   - A leadership transfer is running.
-//   - A membership change is paused until the commands before it are applied (members.go).
+// On the leader:
 //
-// Waits reports the leader's first two reasons in advance, so that the caller can leave commands in its inbox. The
-// caller also stops calling Ready while the log writer has no room; see Redirect.
+//   - Raft has reached its limit of uncommitted bytes, or a system command is waiting for the new leader to apply
+//     an entry of its own term (uncommittedFull).
+//   - Config.Admit delayed the next command (delayed).
+//   - Config.AppendsAhead appends are already waiting for an fsync.
+//   - The previous entry is not applied yet, and waiting for it is likely to produce a larger batch (see pace).
+//   - A leadership transfer is in progress.
+//   - A membership change has paused proposals until all earlier entries are applied.
+//
+// Commands also stay queued while the log writer is backlogged, because the caller then stops calling Ready; see
+// Redirect.
 func (r *Replica) canDrainQueue() bool {
 	if len(r.queue) == 0 || r.uncommittedFull || r.delayed || r.forwardFailed {
 		return false
 	}
 	status := r.rn.BasicStatus()
-	if status.RaftState == raft.StateLeader {
-		return r.unsyncedAppends < r.config.AppendsAhead && !r.awaitsResponses() && status.LeadTransferee == raft.None &&
-			!r.members.paused
+	if status.RaftState != raft.StateLeader {
+		return status.Lead != raft.None
 	}
-	return status.Lead != raft.None
+	isThrottled := r.unsyncedAppends >= r.config.AppendsAhead || r.awaitsResponses()
+	return !isThrottled && status.LeadTransferee == raft.None && !r.members.paused
 }
 
-// propose packs the queued commands into entries on the leader, and forwards them on a follower. Without a leader
-// they stay queued until there is one or their callers withdraw them.
+// propose packs the queued commands into entries on the leader, and forwards them on a follower. If there is no
+// leader, the commands stay queued until a leader is elected or they are canceled.
 func (r *Replica) propose(now int64, out *Ready) {
 	if !r.canDrainQueue() {
 		return
@@ -177,23 +189,25 @@ func (r *Replica) propose(now int64, out *Ready) {
 	}
 }
 
-// forward moves the queued commands to out.Forward. Commands that were forwarded once already fail with ErrNotLeader.
+// forward moves the queued commands to out.Forward. A command is forwarded at most once, so commands received from
+// another node fail with ErrNotLeader.
 func (r *Replica) forward(out *Ready) {
-	var refused []Proposal
+	var rejected []Proposal
 	for _, p := range r.queue {
 		if p.MustNotForward() {
-			refused = append(refused, p)
+			rejected = append(rejected, p)
 		} else {
 			out.Forward = append(out.Forward, p)
 		}
 	}
-	if refused != nil {
-		out.Lost = append(out.Lost, Lost{Proposals: refused, Err: ErrNotLeader})
+	if rejected != nil {
+		out.Lost = append(out.Lost, Lost{Proposals: rejected, Err: ErrNotLeader})
 	}
 	r.queue = nil
 }
 
-// stepCommands proposes entries. It adds the batches to fresh first, so that Pending finds them if raft panics.
+// stepCommands proposes entries to raft. It records the batches first, so that the caller can still fail their
+// commands (see Pending) if raft panics.
 func (r *Replica) stepCommands(entries []*pb.Entry, packed []*Batch) error {
 	before := len(r.proposed)
 	r.proposed = append(r.proposed, packed...)
@@ -209,14 +223,15 @@ func (r *Replica) proposal(entries []*pb.Entry) *pb.Message {
 		Entries: entries}
 }
 
-// maxEntriesPerProposal bounds the entries of one proposal, and so how long a turn can take.
+// maxEntriesPerProposal limits the entries in one MsgProp, and therefore the duration of an event loop iteration.
 const maxEntriesPerProposal = 16
 
-// pack builds entries of at most EntryBytes from the queue, a bounded number at a time.
+// pack drains the queue into up to maxEntriesPerProposal entries. packed[i] holds the proposals in entries[i].
 func (r *Replica) pack(now int64, out *Ready) (entries []*pb.Entry, packed []*Batch) {
 	r.config.Scratch.reset()
 	for len(r.queue) > 0 && len(entries) < maxEntriesPerProposal && !r.uncommittedFull && !r.delayed {
-		if batch, data := r.packOne(now, r.last+uint64(len(entries))+1, out); batch != nil {
+		batch, data := r.packOne(now, r.last+uint64(len(entries))+1, out)
+		if batch != nil {
 			entries = append(entries, &pb.Entry{Data: data})
 			packed = append(packed, batch)
 		}
@@ -227,123 +242,129 @@ func (r *Replica) pack(now int64, out *Ready) (entries []*pb.Entry, packed []*Ba
 	return entries, packed
 }
 
-// packOne packs as many queued commands as fit into one entry, which is expected at index. It skips withdrawn commands, and
-// returns nil if it has packed none.
+// packOne encodes as many queued commands as fit into one entry. index is the expected log index of that entry.
+// packOne fails canceled and rejected commands, and returns nil if it packed no command.
 func (r *Replica) packOne(now int64, index uint64, out *Ready) (*Batch, []byte) {
 	payload := r.config.Scratch
 	var withdrawn []Proposal
 	queue, limit := r.queue, r.config.EntryBytes
-	taken, kept, size := 0, 0, 0
-	for ; taken < len(queue); taken++ {
-		command := queue[taken].Command()
+	// The queue is filtered in place: queue[:consumed] has been processed, and queue[:accepted] is in the entry.
+	consumed, accepted, size := 0, 0, 0
+	for ; consumed < len(queue); consumed++ {
+		command := queue[consumed].Command()
 		need := command.Size()
-		if kept > 0 && size+need > limit {
+		if accepted > 0 && size+need > limit {
 			break
 		}
-		isRevised := command.System && r.config.ReviseSystem != nil
-		if isRevised && r.members.applied.term != r.rn.BasicStatus().GetTerm() {
+		needsRevision := command.System && r.config.ReviseSystem != nil
+		if needsRevision && r.members.applied.term != r.rn.BasicStatus().GetTerm() {
+			// ReviseSystem needs all entries of earlier terms to be applied. The commands behind this one could not complete
+			// before then anyway.
 			r.uncommittedFull = true
 			break
 		}
-		if !queue[taken].Claim() {
-			withdrawn = append(withdrawn, queue[taken])
+		if !queue[consumed].Claim() {
+			withdrawn = append(withdrawn, queue[consumed])
 			continue
 		}
 		if r.config.Admit != nil {
-			mustWait, err := r.config.Admit(queue[taken])
+			mustWait, err := r.config.Admit(queue[consumed])
 			if err != nil {
-				out.Lost = append(out.Lost, Lost{Proposals: []Proposal{queue[taken]}, Err: err})
+				out.Lost = append(out.Lost, Lost{Proposals: []Proposal{queue[consumed]}, Err: err})
 				continue
 			}
 			if mustWait {
-				queue[taken].Unclaim()
+				queue[consumed].Unclaim()
 				r.delayed = true
 				break
 			}
 		}
-		if isRevised {
+		if needsRevision {
 			command.Data = r.config.ReviseSystem(command.Data, index)
 		}
-		if kept == 0 {
+		if accepted == 0 {
 			payload.startEntry(now)
 		}
 		payload.add(command)
 		size += need
-		if kept < taken { // avoid the write barrier when nothing moves
-			queue[kept] = queue[taken]
+		if accepted < consumed { // skip the self-assignment, which would cost a GC write barrier
+			queue[accepted] = queue[consumed]
 		}
-		kept++
+		accepted++
 	}
-	r.queue = queue[taken:]
+	r.queue = queue[consumed:]
 	if withdrawn != nil {
 		out.Lost = append(out.Lost, Lost{Proposals: withdrawn, Err: ErrWithdrawn})
 	}
-	if kept == 0 {
+	if accepted == 0 {
 		return nil, nil
 	}
-	clear(queue[kept:taken])
-	return &Batch{Proposals: queue[:kept:kept]}, payload.finish(kept)
+	clear(queue[accepted:consumed])
+	return &Batch{Proposals: queue[:accepted:accepted]}, payload.finish(accepted)
 }
 
-// collect sorts raft's Ready into out.
+// handleRaftReady takes raft's Ready and routes its messages to the log writer, the apply stage and the network.
 func (r *Replica) handleRaftReady(mono int64, out *Ready) {
 	r.inRaftReady = true
 	rd := r.rn.Ready()
 	r.inRaftReady = false
 	r.assignIndexes(rd.Entries, mono)
 	r.updateState(rd, out)
-	var late []*pb.Message
+	var afterSync []*pb.Message
 	toPeers := rd.Messages[:0] // raft no longer uses the slice
-	changes := false
+	hasConfChange := false
 	for _, m := range rd.Messages {
 		switch m.GetTo() {
 		case raft.LocalAppendThread:
 			out.Append = r.buildAppend(m, rd)
 		case raft.LocalApplyThread:
-			changes = r.queueCommitted(m)
+			hasConfChange = r.queueCommitted(m)
 		default:
 			switch m.GetType() {
 			case pb.MsgTimeoutNow:
-				r.forcedTerm = m.GetTerm()
+				r.forcedTerm = m.GetTerm() // disables lease reads for the rest of the term
 			case pb.MsgSnap:
-				m.Context = r.terms.encode()
+				m.Context = r.terms.encode() // lets the follower check for diverged logs
 			case pb.MsgPreVote:
-				r.addHint(m)
+				r.addHint(m) // attaches the index and term of a committed entry
 			}
-			// Raft forwards a ReadIndex that reached the wrong node under the original sender's id. The receiver
-			// would refuse that, so drop it; the sender asks again.
+			// Raft forwards a MsgReadIndex that reached a non-leader without changing From. The receiver would reject the
+			// mismatched sender, so drop the message. The original sender retries.
 			if m.GetFrom() != r.config.ID {
 				continue
 			}
-			if r.tryDefer(m) {
+			// Delay messages that a later message is likely to supersede, such as commit index updates.
+			isDeferred := r.tryDefer(m)
+			if isDeferred {
 				continue
 			}
 			if mustBeDurable(m) {
-				late = append(late, m)
+				afterSync = append(afterSync, m)
 			} else {
 				toPeers = append(toPeers, m)
 			}
 		}
 	}
-	sendAfterSync(late, out)
+	sendAfterSync(afterSync, out)
 	clear(rd.Messages[len(toPeers):])
 	if out.Messages == nil {
 		out.Messages = toPeers
 	} else {
 		out.Messages = append(out.Messages, toPeers...)
 	}
-	if changes {
+	if hasConfChange {
 		r.syncCommit(out)
 	}
 	for _, state := range rd.ReadStates {
-		if round, ok := r.reads.confirm(state); ok && len(round.Reads) > 0 {
+		round, ok := r.reads.confirm(state)
+		if ok && len(round.Reads) > 0 {
 			out.Reads = append(out.Reads, round)
 		}
 	}
 }
 
-// place records new entries, and gives the fresh batches their index and term. No event comes between proposing and
-// this Ready, so the last entries are exactly those of the fresh batches.
+// assignIndexes records the new end of the log, and sets the index and term of each batch in r.proposed. Raft has
+// processed no message since those batches were proposed, so they correspond to the last entries.
 func (r *Replica) assignIndexes(entries []*pb.Entry, mono int64) {
 	if len(entries) > 0 {
 		r.last = entries[len(entries)-1].GetIndex()
@@ -361,17 +382,17 @@ func (r *Replica) assignIndexes(entries []*pb.Entry, mono int64) {
 		}
 	}
 	r.proposed = nil
-	if len(r.queue) > 0 { // more commands wait than one proposal takes: see pace
+	if len(r.queue) > 0 { // there is a backlog, so do not delay the next entry
 		r.pace.newest = 0
 	}
 }
 
-// observe notes what raft says about leader, role, term and commit index.
+// updateState copies the leader, role, term and commit index from raft's Ready.
 func (r *Replica) updateState(rd raft.Ready, out *Ready) {
-	before := [3]uint64{r.lead, uint64(r.role), r.term}
+	prevLead, prevRole, prevTerm := r.lead, r.role, r.term
 	if rd.SoftState != nil {
 		if rd.SoftState.Lead != r.lead {
-			r.forwardFailed = false // try the new leader at once
+			r.forwardFailed = false // retry with the new leader immediately
 		}
 		r.lead, r.role = rd.SoftState.Lead, rd.SoftState.RaftState
 		r.reads.observe(r.lead)
@@ -379,12 +400,13 @@ func (r *Replica) updateState(rd raft.Ready, out *Ready) {
 	if rd.HardState != nil {
 		r.term, r.commit = rd.GetTerm(), rd.GetCommit()
 	}
-	if before != [3]uint64{r.lead, uint64(r.role), r.term} {
+	if r.lead != prevLead || r.role != prevRole || r.term != prevTerm {
 		out.Changed = true
 		r.pace.newest, r.pace.watched = 0, 0
 	}
 }
 
+// buildAppend converts raft's MsgStorageAppend into an Append for the log writer.
 func (r *Replica) buildAppend(m *pb.Message, rd raft.Ready) *Append {
 	a := &Append{
 		Entries:   m.GetEntries(),
@@ -394,17 +416,7 @@ func (r *Replica) buildAppend(m *pb.Message, rd raft.Ready) *Append {
 	}
 	if !raft.IsEmptySnap(m.GetSnapshot()) {
 		a.Snapshot, a.Sync = m.GetSnapshot(), true
-		index, term := a.Snapshot.GetMetadata().GetIndex(), a.Snapshot.GetMetadata().GetTerm()
-		r.last, r.terms = max(index, lastIndexOf(a.Entries)), history{{index, term}}
-		r.terms.append(a.Entries)
-		r.acks.handed = position{index, term}
-		r.acks.stable = min(r.acks.stable, index-1) // until the snapshot is durable too
-		r.failBatches(r.uncommitted.upTo(index), true,
-			errors.New("replica: a snapshot took the place of the log"))
-		r.members.state = a.Snapshot.GetMetadata().GetConfState()
-		r.members.logged = index
-		r.members.version = versionUnknown
-		r.reads.revoke()
+		r.resetToSnapshot(a.Snapshot.GetMetadata(), a.Entries)
 	}
 	for _, m := range a.Responses {
 		r.addHint(m)
@@ -420,7 +432,23 @@ func (r *Replica) buildAppend(m *pb.Message, rd raft.Ready) *Append {
 	return a
 }
 
-// lastIndexOf returns the index of the last entry, 0 when there is none.
+// resetToSnapshot updates the replica after raft has accepted a snapshot from the leader. The snapshot and the
+// entries that follow it replace the log.
+func (r *Replica) resetToSnapshot(meta *pb.SnapshotMetadata, entries []*pb.Entry) {
+	index, term := meta.GetIndex(), meta.GetTerm()
+	r.last, r.terms = max(index, lastIndexOf(entries)), history{{index, term}}
+	r.terms.append(entries)
+	r.acks.handed = position{index, term}
+	r.acks.stable = min(r.acks.stable, index-1) // the snapshot is not durable yet
+	// The snapshot may or may not include this replica's proposals, so their outcome is unknown.
+	r.failBatches(r.uncommitted.upTo(index), true, errors.New("replica: log replaced by a snapshot"))
+	r.members.state = meta.GetConfState()
+	r.members.logged = index
+	r.members.version = versionUnknown
+	r.reads.revoke()
+}
+
+// lastIndexOf returns the index of the last entry, or 0 if entries is empty.
 func lastIndexOf(entries []*pb.Entry) uint64 {
 	if len(entries) == 0 {
 		return 0
@@ -428,11 +456,13 @@ func lastIndexOf(entries []*pb.Entry) uint64 {
 	return entries[len(entries)-1].GetIndex()
 }
 
-// apply queues committed entries for the apply stage, and reports whether they change the membership. A change takes
-// effect in raft here, on the goroutine that owns the RawNode and before any of the entries is acknowledged as
-// applied. The apply stage gets the resulting membership with the entries, so that a snapshot records the membership
-// at its own index.
-func (r *Replica) queueCommitted(m *pb.Message) (changes bool) {
+// queueCommitted queues the entries of a MsgStorageApply for the apply stage, and matches them with this replica's
+// proposals. It reports whether the entries include a configuration change.
+//
+// Configuration changes are applied to raft here, on the goroutine that owns the RawNode and before any of the
+// entries is acknowledged as applied. The apply stage receives the resulting membership with the entries, so that
+// each snapshot records the membership as of the snapshot's index.
+func (r *Replica) queueCommitted(m *pb.Message) (hasConfChange bool) {
 	a := &Apply{Entries: m.GetEntries(), Done: m.GetResponses(), Shared: r.shared()}
 	r.committed = append(r.committed, a)
 	r.acks.handOutApply(a.Entries)
@@ -453,7 +483,8 @@ func (r *Replica) queueCommitted(m *pb.Message) (changes bool) {
 	return len(a.Members) > 0
 }
 
-// canApply reports whether Ready would hand out something to be applied; see syncCommit.
+// canApply reports whether Ready can return committed entries. After a configuration change commits, entries are
+// held back until the commit index is durable; syncCommit explains why.
 func (r *Replica) canApply() bool { return len(r.committed) > 0 && r.members.unsyncedChanges == 0 }
 
 // shared computes Apply.Shared.
@@ -467,13 +498,15 @@ func (r *Replica) shared() uint64 {
 	return index
 }
 
-// Waits says which input the replica could not act on now. The caller may keep such input until another event
-// arrives, and save a wake-up.
+// Waits describes the input that the replica cannot act on yet. To avoid a useless wakeup, the caller may buffer
+// such input until another event arrives.
 type Waits struct {
+	// Commands is the event that new commands would wait for.
 	Commands Wait
-	Reads    Wait // for reads that need a new round
-	// These are true if the acknowledgement would only update the replica's bookkeeping: of an append, of applied
-	// entries without a membership change, and of answered reads.
+	// Reads is the event that reads would wait for if they need a new ReadIndex request.
+	Reads Wait
+	// Appended, Applied and ReadsServed are set if the corresponding acknowledgement can be buffered, because it would
+	// only update bookkeeping. Applied does not cover configuration changes.
 	Appended, Applied, ReadsServed bool
 }
 
@@ -482,11 +515,11 @@ type Wait uint8
 
 const (
 	NoWait       Wait = iota
-	ForLog            // an append to be durable, or a round of reads to be confirmed
-	ForResponses      // an acknowledgement of applied entries, or of answered reads
+	ForLog            // wait for an fsync (commands) or a ReadIndex response (reads)
+	ForResponses      // wait until the previous entry is applied, or the previous reads are served
 )
 
-// Waits returns which input the replica could not act on now.
+// Waits reports which input the replica cannot act on yet.
 func (r *Replica) Waits() Waits {
 	w := Waits{Appended: !r.awaitsAppended(), Applied: !r.awaitsApplied(),
 		ReadsServed: !r.reads.answering || len(r.reads.waiting) == 0}
@@ -506,33 +539,33 @@ func (r *Replica) Waits() Waits {
 	return w
 }
 
-// Requeue puts commands back that were to be forwarded and were certainly not sent. They go to the head of the queue,
-// so that the commands of one client stay in order, and wait for the next tick or a new leader.
+// Requeue takes back commands from Ready.Forward that were definitely not sent. They go to the front of the queue,
+// which preserves each client's order, and are retried on the next tick or leader change.
 func (r *Replica) Requeue(unsent []Proposal) {
 	r.queue = append(unsent, r.queue...)
 	r.forwardFailed = true
 }
 
-// handleRejectedProposal handles a proposal that raft has refused as a whole. If raft is at its limit of uncommitted bytes, the
-// commands return to the head of the queue. After any other error they fail as not applied.
+// handleRejectedProposal handles a MsgProp that raft rejected. If raft has reached its limit of uncommitted bytes,
+// the commands return to the front of the queue. After any other error they fail as not applied.
 func (r *Replica) handleRejectedProposal(packed []*Batch, err error, out *Ready) {
-	var taken []Proposal
+	var proposals []Proposal
 	for _, b := range packed {
-		taken = append(taken, b.Proposals...)
+		proposals = append(proposals, b.Proposals...)
 	}
 	if !errors.Is(err, raft.ErrProposalDropped) {
-		out.Lost = append(out.Lost, Lost{Proposals: taken, Err: err})
+		out.Lost = append(out.Lost, Lost{Proposals: proposals, Err: err})
 		return
 	}
-	for _, p := range taken {
+	for _, p := range proposals {
 		p.Unclaim()
 	}
-	r.queue = append(taken, r.queue...)
+	r.queue = append(proposals, r.queue...)
 	r.uncommittedFull = true
 }
 
-// Redirect returns the leader, and the commands that Ready would forward to it or fail. It does nothing on the
-// leader. It is for a caller that cannot take a whole Ready now.
+// Redirect performs only the forwarding part of Ready, and also returns the leader's ID. It lets a follower forward
+// commands while its log writer is backlogged. It does nothing on the leader.
 func (r *Replica) Redirect() (out Ready, leader uint64) {
 	if status := r.rn.BasicStatus(); status.RaftState != raft.StateLeader && r.canDrainQueue() {
 		r.forward(&out)

@@ -13,117 +13,143 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// Errors for commands that were certainly not applied.
+// These errors mean that the command was definitely not applied.
 var (
-	// ErrNotLeader: a command that must not be forwarded reached a replica that is not the leader.
+	// ErrNotLeader means that a command that must not be forwarded reached a non-leader.
 	ErrNotLeader = errors.New("replica: not the leader")
-	// ErrOverwritten: another leader's entry was committed at the command's index.
+	// ErrOverwritten means that another leader's entry was committed at the command's index.
 	ErrOverwritten = errors.New("replica: overwritten by another leader")
-	// ErrWithdrawn: the caller stopped waiting before the command was proposed.
+	// ErrWithdrawn means that the caller canceled the command before it was proposed.
 	ErrWithdrawn = errors.New("replica: withdrawn")
 )
 
-// Config has the parameters and the initial state of a replica.
+// Config holds the parameters and the initial state of a replica.
 type Config struct {
 	Group, ID      uint64
 	ElectionTicks  int
 	HeartbeatTicks int
 	Storage        raft.Storage
-	Applied        uint64 // index of the last entry that the state machine has applied
-	Version        uint64 // index of the last membership change at or below Applied
-	EntryBytes     int    // commands are packed into entries of about this size
-	InflightBytes  uint64 // limits unacknowledged appends to one peer, and uncommitted entries
-	AppendsAhead   int    // limits appends of new entries that are handed out and not yet durable
-	// Lease is how long after the start of a confirmed round the leader may answer reads without another round. It
-	// must not exceed ElectionTicks-2 ticks, minus an allowance for clock drift between members. 0 = every read needs
-	// a round.
+	// Applied is the index of the last entry that the state machine has applied.
+	Applied uint64
+	// Version is the index of the last membership change at or below Applied.
+	Version uint64
+	// EntryBytes is the target size of an entry. Commands are batched up to this size.
+	EntryBytes int
+	// InflightBytes limits both the unacknowledged appends to each peer and the uncommitted entries.
+	InflightBytes uint64
+	// AppendsAhead is the number of appends that may be waiting for an fsync before the leader stops proposing.
+	AppendsAhead int
+	// Lease is the duration of the leader lease, measured from the start of a successful ReadIndex request. It must not
+	// exceed ElectionTicks-2 ticks, minus an allowance for clock drift between members. Zero disables leases.
 	Lease time.Duration
-	// Bootstrapped is set if the group was created on this node in this run. Then no earlier run can have promised a
-	// leader to withhold its vote (lease.go), so the replica may vote at once.
+	// Bootstrapped is set if this process has just created the group. No leader can hold a lease that depends on this
+	// replica yet, so the replica may vote immediately (see noVoteTicks).
 	Bootstrapped bool
-	// ReadSeed is the id of the first read round. It must differ between runs of a node: a late answer to a round of
-	// the previous run must not confirm a read of this one.
+	// ReadSeed is the ID of the first ReadIndex request. It must differ across restarts, so that a delayed response to
+	// a request from before the restart cannot confirm a new read.
 	ReadSeed uint64
-	// Admit, if set, is called on the leader just before a claimed command enters the log. An error rejects the command. Otherwise, if
-	// it must wait, it stays queued with all later ones until the next acknowledgement or tick.
+	// Admit, if set, is called on the leader just before a command is added to an entry. An error rejects the command.
+	// If mustWait is true, this command and all later commands stay queued until the next Ack or Tick.
 	Admit func(Proposal) (mustWait bool, err error)
-	// ReviseSystem, unless nil, returns what a leader proposes in place of a system command, in as many bytes. index is where
-	// the entry is expected. The leader has applied all entries of earlier terms by then.
+	// ReviseSystem, if set, lets the leader rewrite a system command before proposing it. The result must have the same
+	// length. index is the expected index of the entry. The leader calls ReviseSystem only after it has applied all
+	// entries of earlier terms.
 	ReviseSystem func(command []byte, index uint64) []byte
-	// Scratch may be shared by replicas that one goroutine calls; nil = the replica allocates its own.
+	// Scratch is the buffer for encoding entries. Replicas that run on the same goroutine may share it. If it is nil,
+	// the replica allocates its own.
 	Scratch *Scratch
 	Logger  raft.Logger
 }
 
-// Replica is one replica of a group. It is not safe for concurrent use: one owner calls it.
+// Replica is one replica of a Raft group. It is not safe for concurrent use.
+//
+// Invariants:
+//
+//   - A Proposal is in one place at a time. On the leader it moves from queue to proposed, uncommitted and
+//     committed. It is returned to the caller exactly once: in Ready.Apply, Ready.Forward or Ready.Lost, or by
+//     Sweep or Pending.
+//   - proposed is empty between calls to Ready.
+//   - Vote requests, votes and append acknowledgements are sent only through Append.Responses, after the state that
+//     they depend on is durable.
+//   - A configuration change reaches the apply stage only after a commit index that covers it is durable.
 type Replica struct {
 	config Config
 	rn     *raft.RawNode
 
-	lead uint64         // as of the last Ready
-	role raft.StateType // as of the last Ready
-	term uint64         // as of the last Ready
-	// commit is the commit index as of the last Ready.
+	// lead, role, term and commit cache raft's state as of the last Ready.
+	lead   uint64
+	role   raft.StateType
+	term   uint64
 	commit uint64
-	// inRaftReady is set during the call of raft's Ready.
+	// inRaftReady is set while RawNode.Ready is running.
 	inRaftReady bool
-	// unsaved has a commit index that waits for the next synced append; nil = none. See piggybackCommit.
+	// unsaved, if not nil, holds a new commit index to persist with the next append that needs an fsync.
 	unsaved *pb.HardState
-	// last is the index of the last entry handed to the log.
+	// last is the index of the last entry passed to the log writer.
 	last uint64
-	// terms has the terms of the entries up to last.
+	// terms records the terms of the entries up to last.
 	terms history
-	// unsyncedAppends counts the appends of new entries that were handed out and not acknowledged.
+	// unsyncedAppends counts the appends that contain entries and are not yet durable.
 	unsyncedAppends int
 
-	queue []Proposal // not proposed yet, in order
-	// uncommittedFull is set when raft has reached its limit of uncommitted bytes, or a system command waits for
-	// ReviseSystem. The queue waits for the next acknowledgement or tick.
+	// queue holds the commands that have not been proposed yet, in arrival order.
+	queue []Proposal
+	// uncommittedFull blocks the queue until the next Ack or Tick. It is set when raft reaches its limit of uncommitted
+	// bytes, or when Config.ReviseSystem cannot be called yet.
 	uncommittedFull bool
-	delayed         bool // see Config.Admit
-	// forwardFailed is set when commands could not be sent to the leader. The queue waits for the next tick or a new leader.
+	// delayed blocks the queue until the next Ack or Tick. It is set when Config.Admit delays a command.
+	delayed bool
+	// forwardFailed blocks the queue until the next Tick or leader change. It is set when commands could not be sent to
+	// the leader.
 	forwardFailed bool
-	proposed      []*Batch // proposed since the last Ready; the next Ready tells their indexes
-	uncommitted   batches  // in the log, not committed yet
-	// truncatedTicks counts for how many ticks placed has had batches beyond the end of the log; see failTruncated.
+	// proposed holds the batches that were passed to raft and whose log indexes are not known yet.
+	proposed []*Batch
+	// uncommitted holds the batches that were appended to the log and are not known to be committed.
+	uncommitted batches
+	// committed holds the committed entries that Ready has not returned yet, in log order.
+	committed []*Apply
+	// truncatedTicks counts the consecutive ticks on which an uncommitted batch was beyond the end of the log; see
+	// failTruncated.
 	truncatedTicks int
 
 	members  members
 	transfer transfer
 	reads    reads
-	stepped  int // messages since the last Ready
 	deferred deferred
 	busy     busy
 	pace     pace
 	acks     acks
-	// noVoteTicks is for how many more ticks the replica withholds its vote, except in a leadership transfer
-	// (lease.go).
-	noVoteTicks     int
-	rejectedPreVote bool // since the last TickRemoved
-	// forcedTerm is the last term in which this replica led and sent MsgTimeoutNow. It has no lease in that term.
+
+	// stepped counts the messages received since the last Ready.
+	stepped int
+	// noVoteTicks is the number of ticks until the replica may vote or campaign again. Leader leases depend on this
+	// delay (lease.go). Leadership transfers are exempt.
+	noVoteTicks int
+	// rejectedPreVote is set if the replica has rejected a pre-vote since the last TickRemoved.
+	rejectedPreVote bool
+	// forcedTerm is the last term in which this replica sent MsgTimeoutNow. It must not use a lease in that term.
 	forcedTerm uint64
-	empty      bool // nothing is durable in the log yet: see empty.go
-	// heartbeatCommit is the highest commit index in the heartbeats of one term. The leader of that term counts on
-	// this replica having the log up to there (heartbeat.go).
+	// empty is set on a new replica until its first snapshot is durable. An empty replica does not vote.
+	empty bool
+	// heartbeatCommit is the highest commit index received in a heartbeat, with the sender's term. This replica must
+	// have acknowledged the log up to that index, which is used to detect lost entries (heartbeat.go).
 	heartbeatCommit position
-	fault           error
-	// committed queues, in order, the entries that raft has handed out to be applied and Ready has not returned yet.
-	committed []*Apply
-	// compared has the responses of compareWithLeader until the next Ready; see sendComparisonResponses.
+	// fault is set when the replica detects data loss; see Status.Fault.
+	fault error
+	// compared buffers the responses generated by compareWithLeader until the next Ready.
 	compared []*pb.Message
-	// out is the Ready under construction. It is a field so that Pending can recover its commands if raft panics
-	// halfway.
+	// out is the Ready under construction. It is a field so that Pending can recover its commands if raft panics.
 	out Ready
 }
 
-// Batch is one entry that this replica proposed: commands, or a change of the membership.
+// Batch describes one entry that this replica proposed. It holds either commands or a membership change.
 type Batch struct {
 	Index, Term uint64
 	Proposals   []Proposal
 	change      ConfProposal
 }
 
-// New makes a replica on the state in config.Storage.
+// New creates a replica from the state in config.Storage.
 func New(config Config) (*Replica, error) {
 	rn, err := raft.NewRawNode(&raft.Config{
 		ID:                          config.ID,
@@ -156,6 +182,7 @@ func New(config Config) (*Replica, error) {
 	if err != nil {
 		return nil, fmt.Errorf("replica: group %d: %w", config.Group, err)
 	}
+	// A leader may still hold a lease that this replica confirmed before it restarted.
 	noVoteTicks := config.ElectionTicks
 	if config.Bootstrapped {
 		noVoteTicks = 0
@@ -163,7 +190,8 @@ func New(config Config) (*Replica, error) {
 	if config.Scratch == nil {
 		config.Scratch = new(Scratch)
 	}
-	// Without a term, as when a damaged log does not tell it, refusals of votes carry no hint.
+	// The term may be unavailable if the log is corrupt. The replica then omits the commit hint from its vote responses
+	// (hint.go).
 	appliedTerm, err := config.Storage.Term(config.Applied)
 	if err != nil {
 		appliedTerm = 0
@@ -186,22 +214,22 @@ func New(config Config) (*Replica, error) {
 	return r, nil
 }
 
-// Tick tells the replica that one tick of time has passed.
+// Tick advances the replica's logical clock by one tick.
 func (r *Replica) Tick() { r.tick(!r.empty) }
 
-// TickStalled is Tick without a tick for raft, so the replica starts no election. Forwarded commands and reads go on. It
-// is for a replica that does not lead and whose disk hangs, which could not win, and for an election that still waits
-// for slow disks.
+// TickStalled is like Tick but does not tick raft, so the replica starts no election. Forwarding and reads
+// continue. The caller uses it on a non-leader whose disk is stalled, which could not win an election, and while an
+// election is waiting for slow disks.
 func (r *Replica) TickStalled() { r.tick(false) }
 
-func (r *Replica) tick(raft bool) {
+func (r *Replica) tick(tickRaft bool) {
 	r.tickMembers()
-	if raft {
+	if tickRaft {
 		r.rn.Tick()
 	}
 	r.noVoteTicks = max(0, r.noVoteTicks-1)
 	r.uncommittedFull, r.delayed, r.forwardFailed = false, false, false
-	r.pace.newest, r.reads.answering = 0, false // answers that take longer are not waited for
+	r.pace.newest, r.reads.answering = 0, false // batching delays last at most one tick
 	r.Flush()
 	r.reads.tick(r.config.ElectionTicks)
 	r.tickTransfer()
@@ -209,29 +237,30 @@ func (r *Replica) tick(raft bool) {
 	r.forgetSilentLeader()
 }
 
-// forgetSilentLeader has the replica forget a leader that was silent for an election timeout. Raft forgets the leader only when the
-// replica stands for election, and some replicas do not stand: a learner, an empty replica, a replica whose disk hangs, and a removed
-// one. Their reads and commands would wait for the old leader, and a node that misses its removal would never ask about it.
+// forgetSilentLeader calls raft's ForgetLeader after an election timeout without a message from the leader. This is
+// safe for leases, because noVoteTicks has reached 0. It solves two problems:
 //
-// Raft also refuses to stand while a committed membership change is not applied here, but restarts its election timer. While it
-// knows a leader, it refuses its vote for an election timeout after each restart. With the shortest timer it would never vote.
-//
-// The promise to the leader (lease.go) has ended by then: noVoteTicks is 0.
+//   - Raft clears the leader only when the replica campaigns. Learners and empty, stalled or removed replicas do
+//     not campaign. Their reads and commands would wait for the old leader forever, and a node that missed its own
+//     removal would never query its peers about it.
+//   - Raft does not campaign while a committed configuration change is unapplied, but it still resets its election
+//     timer. As long as it has a leader, it rejects votes for an election timeout after each reset. A replica with
+//     the minimum randomized timeout would therefore never vote.
 func (r *Replica) forgetSilentLeader() {
 	if r.noVoteTicks == 0 && r.rn.BasicStatus().Lead != raft.None {
-		_ = r.rn.ForgetLeader() // a leader ignores it
+		_ = r.rn.ForgetLeader() // no-op on the leader
 	}
 }
 
-// TickRemoved is Tick for a replica that was told that it is no longer a member. noVoteTicks still runs out, because
-// a member that does not know of the removal yet may need this replica's vote. If the replica still leads, raft gets
-// the tick too, so that it can abort a leadership transfer and step down when no majority answers. A leader's ticks
-// start no election.
+// TickRemoved replaces Tick once the replica has been notified of its removal from the group. noVoteTicks still
+// counts down, because a member that has not applied the removal may need this replica's vote. If the replica is
+// still the leader, raft is ticked too, so that it can abort a leadership transfer or step down after losing its
+// quorum. Ticking a leader never starts an election.
 //
-// The replica campaigns only if it has refused a pre-vote, as it does to a member with a shorter log, and has not
-// applied its removal. That member needs this vote and can never get it. In plain raft both would campaign, so this
-// is safe. If the replica wins, it commits the removal, applies it, and steps down. A replica that has applied its
-// removal sends a hint instead (hint.go).
+// A removed replica campaigns in one case: it has rejected a pre-vote and has not applied its own removal. The
+// candidate may need this replica's vote but have a shorter log, so it could never win. Campaigning is safe,
+// because unmodified raft would do the same. If the replica wins, it commits and applies its removal and then steps
+// down. A replica that has already applied its removal sends the candidate a commit hint instead (hint.go).
 func (r *Replica) TickRemoved() {
 	switch {
 	case r.rn.BasicStatus().RaftState == raft.StateLeader:
@@ -240,15 +269,15 @@ func (r *Replica) TickRemoved() {
 		_ = r.Campaign()
 	}
 	r.rejectedPreVote = false
-	r.forgetSilentLeader() // raft gets no ticks here, so it would remember the leader for ever
+	r.forgetSilentLeader() // raft is not ticked, so it would never clear the leader
 	r.noVoteTicks = max(0, r.noVoteTicks-1)
 	r.uncommittedFull, r.delayed, r.forwardFailed = false, false, false
 	r.Flush()
 	r.tickTransfer()
 }
 
-// Sweep removes commands and reads that their callers no longer wait for. Otherwise they would pile up in a group that
-// has no leader for long.
+// Sweep removes and returns canceled commands and reads, which would otherwise accumulate while the group has no
+// leader.
 func (r *Replica) Sweep() (proposals []Proposal, reads []Read) {
 	r.queue, proposals = sweep(r.queue)
 	r.reads.waiting = append(r.reads.waiting, r.reads.arrived...)
@@ -257,7 +286,7 @@ func (r *Replica) Sweep() (proposals []Proposal, reads []Read) {
 	return proposals, reads
 }
 
-// TakeReads removes and returns the wanted reads among those that wait for a round. The others keep their order.
+// TakeReads removes and returns the queued reads for which wanted returns true. The other reads keep their order.
 func (r *Replica) TakeReads(wanted func(Read) bool) (reads []Read) {
 	r.reads.waiting = append(r.reads.waiting, r.reads.arrived...)
 	r.reads.arrived = nil
@@ -265,42 +294,43 @@ func (r *Replica) TakeReads(wanted func(Read) bool) (reads []Read) {
 	return reads
 }
 
-// HasUnservedReads reports whether this replica's own state machine has to answer something soon: commands that the
-// replica has proposed and does not know to be committed, or the reads of an open round.
+// HasUnservedReads reports whether any request in flight depends on the local state machine: a read waiting for a
+// ReadIndex response, or an uncommitted command that this replica proposed.
 func (r *Replica) HasUnservedReads() bool {
 	return len(r.proposed)+len(r.uncommitted.list)+len(r.reads.current) > 0
 }
 
-// sweep separates the withdrawn elements from those that still wait. It asks each element only once, because the
-// answer may change at any moment.
-func sweep[T interface{ Withdrawn() bool }](list []T) (waiting, left []T) {
+// sweep separates canceled elements from the rest. It calls Withdrawn only once per element, because the result can
+// change concurrently.
+func sweep[T interface{ Withdrawn() bool }](list []T) (kept, removed []T) {
 	return partition(list, T.Withdrawn)
 }
 
-func partition[T any](list []T, leaves func(T) bool) (waiting, left []T) {
-	waiting = list[:0]
+// partition filters list in place, and also returns the removed elements.
+func partition[T any](list []T, shouldRemove func(T) bool) (kept, removed []T) {
+	kept = list[:0]
 	for _, element := range list {
-		if leaves(element) {
-			left = append(left, element)
+		if shouldRemove(element) {
+			removed = append(removed, element)
 		} else {
-			waiting = append(waiting, element)
+			kept = append(kept, element)
 		}
 	}
-	clear(list[len(waiting):])
-	return waiting, left
+	clear(list[len(kept):])
+	return kept, removed
 }
 
-// maxStepsPerReady is how many messages Step accepts between two calls of Ready while raft has output pending. The caller
-// stops calling Ready while the disk hangs, which may last for hours, and raft would keep its response to each
-// message.
+// maxStepsPerReady limits the messages that Step accepts between two calls to Ready while raft has pending output.
+// The caller stops calling Ready while the disk is stalled, possibly for hours, and raft would buffer a response to
+// every message.
 const maxStepsPerReady = 1 << 14
 
-// Step handles a message from a peer; from is the sender as the transport has authenticated it. If the message is
-// refused (gate.go, compare.go), raft does not see it and Step returns the reason. A refusal that proves lost entries
-// here, or at the leader that sent the message, also sets Status.Fault.
+// Step validates a message from a peer and passes it to raft. from is the sender as authenticated by the transport.
+// Step returns an error for a rejected message. If the message proves that this replica or the leader that sent it
+// has lost entries, Step also sets Status.Fault.
 func (r *Replica) Step(from uint64, m *pb.Message) error {
 	if r.stepped >= maxStepsPerReady && r.rn.HasReady() {
-		return nil // to raft the message is lost
+		return nil // drop the message; raft tolerates message loss
 	}
 	r.stepped++
 	if err := r.validate(from, m); err != nil {
@@ -310,18 +340,21 @@ func (r *Replica) Step(from uint64, m *pb.Message) error {
 	r.resetNoVoteTicks(m)
 	r.recordPollResponse(m)
 	r.recordResponder(m)
+	// Raft has similar checks, but it ignores vote requests only while it has a leader, and postpones ReadIndex
+	// requests only if there are several voters.
 	if r.withholdsVote(m) || r.isPrematureReadIndex(m) {
-		return nil // raft drops these too, but the first only if it knows the leader, and the
-		// second only if there are several voters
+		return nil
 	}
 	if r.isStaleTermResponse(m) {
 		return nil
 	}
-	if taken, err := r.compareWithLeader(m); taken {
+	// Check that a new leader's log contains the entries that this replica has committed.
+	handled, err := r.compareWithLeader(m)
+	if handled {
 		return err
 	}
-	if err := r.step(m); err != nil && !errors.Is(err, raft.ErrProposalDropped) &&
-		!errors.Is(err, raft.ErrStepPeerNotFound) {
+	err = r.step(m)
+	if err != nil && !errors.Is(err, raft.ErrProposalDropped) && !errors.Is(err, raft.ErrStepPeerNotFound) {
 		return fmt.Errorf("replica: group %d: step %v of node %d: %w", r.config.Group, m.GetType(),
 			replicaid.Member(from), err)
 	}
@@ -332,7 +365,9 @@ func (r *Replica) Step(from uint64, m *pb.Message) error {
 // Ack delivers a response from Append.Responses or Apply.Done that is addressed to this replica. Call it when that
 // append is durable or those entries are applied.
 func (r *Replica) Ack(m *pb.Message) {
-	if m.GetType() == pb.MsgHeartbeatResp { // from syncCommit or respondToOwnPoll: raft sends itself no heartbeats
+	// Raft never sends itself a heartbeat response. syncCommit and respondToOwnPoll use that message type as a
+	// notification that an fsync has completed.
+	if m.GetType() == pb.MsgHeartbeatResp {
 		if pollID(m) == 0 {
 			r.members.unsyncedChanges-- // see syncCommit
 		} else {
@@ -340,8 +375,8 @@ func (r *Replica) Ack(m *pb.Message) {
 		}
 		return
 	}
-	// Responses come from the replica's own Ready. Raft ignores outdated ones, and those of a replica that has left the
-	// group.
+	// The error can be ignored: the message came from raft itself, which discards it only if it is stale or this
+	// replica has been removed.
 	_ = r.rn.Step(m)
 	r.acks.record(m, r.rn.BasicStatus().GetTerm(), r.terms)
 	r.uncommittedFull, r.delayed = false, false
@@ -354,21 +389,21 @@ func (r *Replica) Ack(m *pb.Message) {
 	}
 }
 
-// Appended reports that an append with new entries is durable, which makes room for the next one. mono is as in
-// Ready.
+// Appended notifies the replica that an Append containing entries is durable, so the leader may start another. mono
+// is the monotonic time, as in Ready.
 func (r *Replica) Appended(mono int64) {
 	r.unsyncedAppends--
 	r.pace.onDurable(mono)
 }
 
-// Applied reports that the entries acknowledged through Ack so far were applied, and their commands answered, at time
-// mono (as in Ready).
+// Applied records the monotonic time at which the entries acknowledged through Ack were applied. The leader uses
+// the measurement to decide how long to batch commands.
 func (r *Replica) Applied(mono int64) { r.pace.onApplied(r.members.applied.index, mono) }
 
-// ReadsServed reports that the reads of a confirmed round were answered.
+// ReadsServed notifies the replica that the reads returned in Ready.Reads have been served.
 func (r *Replica) ReadsServed() { r.reads.answering = false }
 
-// Read queues reads. One round of ReadIndex serves all reads that wait when it starts.
+// Read queues reads. A single ReadIndex request serves all reads that are queued when it is sent.
 func (r *Replica) Read(arrived []Read) { r.reads.arrived = append(r.reads.arrived, arrived...) }
 
 // Unreachable reports that messages to a peer were lost.
@@ -377,8 +412,8 @@ func (r *Replica) Unreachable(peer uint64) {
 	r.reads.retryAtNextTick(peer, r.config.ElectionTicks)
 }
 
-// SnapshotSent reports how the transfer of a snapshot to a peer ended. Every MsgSnap among the
-// effects must be answered by one call, or raft waits for ever (etcd issue 10225).
+// SnapshotSent reports the result of sending a snapshot to a peer. The caller must call it once for every MsgSnap,
+// or raft never resumes replication to that peer (etcd issue 10225).
 func (r *Replica) SnapshotSent(peer uint64, err error) {
 	if err != nil {
 		r.rn.ReportSnapshot(peer, raft.SnapshotFailure)
@@ -387,7 +422,8 @@ func (r *Replica) SnapshotSent(peer uint64, err error) {
 	r.rn.ReportSnapshot(peer, raft.SnapshotFinish)
 }
 
-// Campaign starts an election at once. It fails if the replica is empty, or while the last leader may hold a lease.
+// Campaign starts an election immediately. It fails if the replica is empty or the last leader may still hold a
+// lease.
 func (r *Replica) Campaign() error {
 	if r.empty {
 		return errEmpty
@@ -398,21 +434,27 @@ func (r *Replica) Campaign() error {
 	return r.rn.Campaign()
 }
 
-// Status is a summary of a replica's state that is cheap to get.
+// Status is an inexpensive summary of a replica's state.
 type Status struct {
-	Role      raft.StateType
-	Term      uint64
-	Leader    uint64 // 0 = not known
-	Commit    uint64
-	LastIndex uint64 // handed to the log
-	Queued    int    // commands not proposed yet
-	Version   uint64 // index of the last membership change handed out to be applied
-	Learner   bool   // has no vote
-	// Current is set if the replica leads and has applied an entry of its own term, and so all entries committed
-	// earlier.
+	Role raft.StateType
+	Term uint64
+	// Leader is the leader's ID, or 0 if there is no known leader.
+	Leader uint64
+	Commit uint64
+	// LastIndex is the index of the last entry passed to the log writer.
+	LastIndex uint64
+	// Queued is the number of commands that have not been proposed yet.
+	Queued int
+	// Version is the index of the last membership change applied to raft.
+	Version uint64
+	Learner bool
+	// Current is set if the replica is the leader and has applied an entry of its own term, and therefore all entries
+	// committed in earlier terms.
 	Current bool
-	Empty   bool  // it has no log yet, and neither votes nor campaigns
-	Fault   error // why the replica cannot take part, nil when it can
+	// Empty is set if the replica has no log yet. An empty replica neither votes nor campaigns.
+	Empty bool
+	// Fault, if not nil, is the reason why the replica must stop participating in the group.
+	Fault error
 }
 
 // Status returns the state as of the last Ready.
@@ -423,15 +465,13 @@ func (r *Replica) Status() Status {
 		Learner: isLearner(r.members.state, r.config.ID), Empty: r.empty, Fault: r.fault}
 }
 
-// LooksForChanges tells the storage why raft is asking it for entries. It is true if raft only scans the committed,
-// unapplied entries for membership changes, as it does before an election. Raft's other reads happen on a leader, or
-// in Ready for the entries to apply.
+// LooksForChanges reports whether the current call to Storage.Entries is raft's scan for unapplied configuration
+// changes, which precedes a campaign. Raft's only other calls happen on the leader or inside RawNode.Ready.
 func (r *Replica) LooksForChanges() bool {
 	return !r.inRaftReady && r.rn.BasicStatus().RaftState != raft.StateLeader // r.role is as of the last Ready
 }
 
-// Reached returns the index up to which a peer's log is known to match the leader's. It reports false if this replica
-// does not lead or the peer is not a member.
+// Reached returns a peer's match index. ok is false if this replica is not the leader or the peer is not a member.
 func (r *Replica) Reached(peer uint64) (index uint64, ok bool) {
 	if r.role != raft.StateLeader {
 		return 0, false
@@ -444,9 +484,9 @@ func (r *Replica) Reached(peer uint64) (index uint64, ok bool) {
 	return index, ok
 }
 
-// readLeader returns the leader that can confirm a round of ReadIndex now, or raft.None. This replica can do so only
-// after an entry of its own term is committed: until then its commit index may lag that of earlier terms (thesis
-// section 6.4). Raft checks this itself, except in a group with a single voter.
+// readLeader returns the leader that can serve a ReadIndex request now, or raft.None. This replica qualifies only
+// after it has committed an entry of its own term, because its commit index may be stale until then (Raft thesis,
+// section 6.4). Raft performs the same check, except in a group with a single voter.
 func (r *Replica) readLeader() uint64 {
 	status := r.rn.BasicStatus()
 	if status.Lead == r.config.ID && r.acks.handed.term != status.GetTerm() {
@@ -455,23 +495,23 @@ func (r *Replica) readLeader() uint64 {
 	return status.Lead
 }
 
-// canStartRound reports whether Ready would begin a round of ReadIndex.
+// canStartRound reports whether Ready can send a new ReadIndex request.
 func (r *Replica) canStartRound() bool { return r.reads.wanted() && r.readLeader() != raft.None }
 
-// isPrematureReadIndex reports whether m is a peer's ReadIndex that the only voter cannot answer yet; see readLeader. The
-// peer asks again.
+// isPrematureReadIndex reports whether m is a ReadIndex request that the group's only voter cannot serve yet; see
+// readLeader. The sender retries.
 func (r *Replica) isPrematureReadIndex(m *pb.Message) bool {
 	state := r.members.state
 	return m.GetType() == pb.MsgReadIndex && r.readLeader() == raft.None &&
 		len(state.GetVoters()) == 1 && len(state.GetVotersOutgoing()) == 0
 }
 
-// isStaleTermResponse reports whether m is a peer's response to a message of an earlier term, and names no term newer
-// than this replica's. Such a response is meant to make a deposed leader step down. A leader that has been re-elected
-// since would read its index, 0, as the end of the peer's log, and send a snapshot that the peer does not need.
+// isStaleTermResponse reports whether m is an obsolete MsgAppResp with index 0. A peer sends such a response to a
+// message from an earlier term, to make a deposed leader step down. If that leader has since been reelected, it
+// would mistake index 0 for the end of the peer's log and send an unnecessary snapshot.
 func (r *Replica) isStaleTermResponse(m *pb.Message) bool {
 	return m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetIndex() == 0 && m.GetTerm() <= r.term
 }
 
-// readID encodes the id of a read round or a poll as the context of a message.
+// readID encodes the ID of a ReadIndex request or a quorum poll as a message context.
 func readID(id uint64) []byte { return binary.LittleEndian.AppendUint64(nil, id) }

@@ -10,16 +10,16 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// ErrRejected is wrapped by the error that Step returns for a message that it keeps from raft.
+// ErrRejected is wrapped by the error that Step returns for a message that fails validation.
 var ErrRejected = errors.New("replica: message refused")
 
-// ErrLogLost: a leader's message proves that this replica has acknowledged entries that its log no longer has,
-// although the log opened without damage. The replica must not take part in the group with this log.
+// ErrLogLost means that a leader's message proves that this replica has lost entries that it acknowledged, although
+// the log showed no corruption. The replica must not participate in the group with this log.
 var ErrLogLost = errors.New("replica: this node's log lacks entries that it has acknowledged: its disk has lost " +
 	"them, or its data directory was set back to an older copy")
 
-// admit checks a message before raft sees it. Raft trusts every message, so admit refuses those that could break it:
-// a wrong sender, a missing term, entries with gaps, a commit index beyond the log.
+// validate checks a message before it is passed to raft. Raft trusts its input, so validate rejects messages that
+// could break it: a wrong sender, a missing term, noncontiguous entries, or a commit index beyond the log.
 func (r *Replica) validate(from uint64, m *pb.Message) error {
 	err := checkEnvelope(r.config.ID, from, m)
 	if err == nil {
@@ -29,7 +29,8 @@ func (r *Replica) validate(from uint64, m *pb.Message) error {
 		return fmt.Errorf("%w: group %d: %v of node %d: %w", ErrRejected, r.config.Group,
 			m.GetType(), replicaid.Member(from), err)
 	}
-	// A late response may acknowledge entries that this replica lost in a power cut, if it led the same term before.
+	// If this replica was leader in the same term before a power failure, a delayed response may acknowledge entries
+	// that the replica has lost.
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetTerm() == r.term && r.role == raft.StateLeader &&
 		m.GetIndex() > r.last {
 		return fmt.Errorf("%w: group %d: node %d acknowledges entry %d, this leader's log ends at %d: %w", ErrRejected,

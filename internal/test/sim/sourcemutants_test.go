@@ -64,8 +64,8 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/apply/membership.go", "!isMember(state, m.ID)", "m.ID > 1<<20"}},
 		under(faultChange)},
 	{"sessions missing in snapshots", []mutanttest.Edit{
-		{"internal/raft/apply/snapshot.go", "	for one := s.sessions.oldest; one != nil; one = one.newer {\n" +
-			"		b.add(one.appendTo)\n	}\n", ""},
+		{"internal/raft/apply/snapshot.go", "	for session := s.sessions.oldest; session != nil; session = session.newer {\n" +
+			"		b.add(session.appendTo)\n	}\n", ""},
 		{"internal/raft/apply/snapshot.go", "	for range count {\n", "	for range count - count {\n"}},
 		under(faultOutage, faultKill, faultIsolate)},
 	{"sessions missing in commits of a state", []mutanttest.Edit{
@@ -129,8 +129,8 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/clocks/clock.go", "Elapsed: r.Mono + e.leaped", "Elapsed: r.Mono"}},
 		under(faultPause).with(shortElections, cluster(3, 0, 1), fastDisks, leased(8, 20), pace(500, 1500))},
 	{"overtaken by a snapshot told as overwritten", []mutanttest.Edit{
-		{"internal/raft/replica/ready.go", "upTo(index), true,\n			errors.New(" +
-			"\"replica: a snapshot took the place of the log\"))", "upTo(index), false, ErrOverwritten)"}},
+		{"internal/raft/replica/ready.go", "upTo(index), true, errors.New(" +
+			"\"replica: log replaced by a snapshot\"))", "upTo(index), false, ErrOverwritten)"}},
 		under(faultIsolate).with(shortElections, cluster(3, 0, 1), smallSnapshots, fastDisks, patient,
 			load(16, 0, 50), pace(2000, 1000))},
 	{"next format of entries taken for the present one", []mutanttest.Edit{
@@ -142,7 +142,7 @@ var sourceMutants = []sourceMutant{
 			load(2, 20, 50), pace(500, 300))},
 	{"removed node is needed and does not vote", []mutanttest.Edit{
 		{"internal/raft/replica/ready.go", "		r.syncCommit(out)\n", ""},
-		{"internal/raft/replica/replica.go", "raft gets no ticks here, so it would remember the leader for ever\n	r.noVoteTicks = max(0, r.noVoteTicks-1)\n", "\n"}},
+		{"internal/raft/replica/replica.go", "raft is not ticked, so it would never clear the leader\n	r.noVoteTicks = max(0, r.noVoteTicks-1)\n", "\n"}},
 		under(faultChange, faultChange, faultChange, faultKill).with(shortElections,
 			cluster(2, 2, 4), load(1, 20, 2000), pace(1000, 100), bursts(50))},
 	{"votes asked for before the own one is durable", []mutanttest.Edit{
