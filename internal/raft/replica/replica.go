@@ -214,6 +214,108 @@ func New(config Config) (*Replica, error) {
 	return r, nil
 }
 
+// maxStepsPerReady limits the messages that Step accepts between two calls to Ready while raft has pending output.
+// The caller stops calling Ready while the disk is stalled, possibly for hours, and raft would buffer a response to
+// every message.
+const maxStepsPerReady = 1 << 14
+
+// Step validates a message from a peer and passes it to raft. from is the sender as authenticated by the transport.
+// Step returns an error for a rejected message. If the message proves that this replica or the leader that sent it
+// has lost entries, Step also sets Status.Fault.
+func (r *Replica) Step(from uint64, m *pb.Message) error {
+	if r.stepped >= maxStepsPerReady && r.rn.HasReady() {
+		return nil // drop the message; raft tolerates message loss
+	}
+	r.stepped++
+	if err := r.validate(from, m); err != nil {
+		return err
+	}
+	m = r.limitHeartbeatCommit(m)
+	r.resetNoVoteTicks(m)
+	r.recordPollResponse(m)
+	r.recordResponder(m)
+	// Raft has similar checks, but it ignores vote requests only while it has a leader, and postpones ReadIndex
+	// requests only if there are several voters.
+	if r.withholdsVote(m) || r.isPrematureReadIndex(m) {
+		return nil
+	}
+	if r.isStaleTermResponse(m) {
+		return nil
+	}
+	// Check that a new leader's log contains the entries that this replica has committed.
+	handled, err := r.compareWithLeader(m)
+	if handled {
+		return err
+	}
+	err = r.step(m)
+	if err != nil && !errors.Is(err, raft.ErrProposalDropped) && !errors.Is(err, raft.ErrStepPeerNotFound) {
+		return fmt.Errorf("replica: group %d: step %v of node %d: %w", r.config.Group, m.GetType(),
+			replicaid.Member(from), err)
+	}
+	r.applyHint(m)
+	return nil
+}
+
+// Ack delivers a response from Append.Responses or Apply.Done that is addressed to this replica. Call it when that
+// append is durable or those entries are applied.
+func (r *Replica) Ack(m *pb.Message) {
+	// Raft never sends itself a heartbeat response. syncCommit and respondToOwnPoll use that message type as a
+	// notification that an fsync has completed.
+	if m.GetType() == pb.MsgHeartbeatResp {
+		if pollID(m) == 0 {
+			r.members.unsyncedChanges-- // see syncCommit
+		} else {
+			r.recordPollResponse(m)
+		}
+		return
+	}
+	// The error can be ignored: the message came from raft itself, which discards it only if it is stale or this
+	// replica has been removed.
+	_ = r.rn.Step(m)
+	r.acks.record(m, r.rn.BasicStatus().GetTerm(), r.terms)
+	r.uncommittedFull, r.delayed = false, false
+	if done := m.GetEntries(); m.GetType() == pb.MsgStorageApplyResp && len(done) > 0 {
+		e := done[len(done)-1]
+		r.members.applied = position{e.GetIndex(), e.GetTerm()}
+	}
+	if m.GetType() == pb.MsgStorageAppendResp && m.GetSnapshot() != nil {
+		r.empty = false
+	}
+}
+
+// Appended notifies the replica that an Append containing entries is durable, so the leader may start another. mono
+// is the monotonic time, as in Ready.
+func (r *Replica) Appended(mono int64) {
+	r.unsyncedAppends--
+	r.pace.onDurable(mono)
+}
+
+// Applied records the monotonic time at which the entries acknowledged through Ack were applied. The leader uses
+// the measurement to decide how long to batch commands.
+func (r *Replica) Applied(mono int64) { r.pace.onApplied(r.members.applied.index, mono) }
+
+// ReadsServed notifies the replica that the reads returned in Ready.Reads have been served.
+func (r *Replica) ReadsServed() { r.reads.answering = false }
+
+// Read queues reads. A single ReadIndex request serves all reads that are queued when it is sent.
+func (r *Replica) Read(arrived []Read) { r.reads.arrived = append(r.reads.arrived, arrived...) }
+
+// Unreachable reports that messages to a peer were lost.
+func (r *Replica) Unreachable(peer uint64) {
+	r.rn.ReportUnreachable(peer)
+	r.reads.retryAtNextTick(peer, r.config.ElectionTicks)
+}
+
+// SnapshotSent reports the result of sending a snapshot to a peer. The caller must call it once for every MsgSnap,
+// or raft never resumes replication to that peer (etcd issue 10225).
+func (r *Replica) SnapshotSent(peer uint64, err error) {
+	if err != nil {
+		r.rn.ReportSnapshot(peer, raft.SnapshotFailure)
+		return
+	}
+	r.rn.ReportSnapshot(peer, raft.SnapshotFinish)
+}
+
 // Tick advances the replica's logical clock by one tick.
 func (r *Replica) Tick() { r.tick(!r.empty) }
 
@@ -318,108 +420,6 @@ func partition[T any](list []T, shouldRemove func(T) bool) (kept, removed []T) {
 	}
 	clear(list[len(kept):])
 	return kept, removed
-}
-
-// maxStepsPerReady limits the messages that Step accepts between two calls to Ready while raft has pending output.
-// The caller stops calling Ready while the disk is stalled, possibly for hours, and raft would buffer a response to
-// every message.
-const maxStepsPerReady = 1 << 14
-
-// Step validates a message from a peer and passes it to raft. from is the sender as authenticated by the transport.
-// Step returns an error for a rejected message. If the message proves that this replica or the leader that sent it
-// has lost entries, Step also sets Status.Fault.
-func (r *Replica) Step(from uint64, m *pb.Message) error {
-	if r.stepped >= maxStepsPerReady && r.rn.HasReady() {
-		return nil // drop the message; raft tolerates message loss
-	}
-	r.stepped++
-	if err := r.validate(from, m); err != nil {
-		return err
-	}
-	m = r.limitHeartbeatCommit(m)
-	r.resetNoVoteTicks(m)
-	r.recordPollResponse(m)
-	r.recordResponder(m)
-	// Raft has similar checks, but it ignores vote requests only while it has a leader, and postpones ReadIndex
-	// requests only if there are several voters.
-	if r.withholdsVote(m) || r.isPrematureReadIndex(m) {
-		return nil
-	}
-	if r.isStaleTermResponse(m) {
-		return nil
-	}
-	// Check that a new leader's log contains the entries that this replica has committed.
-	handled, err := r.compareWithLeader(m)
-	if handled {
-		return err
-	}
-	err = r.step(m)
-	if err != nil && !errors.Is(err, raft.ErrProposalDropped) && !errors.Is(err, raft.ErrStepPeerNotFound) {
-		return fmt.Errorf("replica: group %d: step %v of node %d: %w", r.config.Group, m.GetType(),
-			replicaid.Member(from), err)
-	}
-	r.applyHint(m)
-	return nil
-}
-
-// Ack delivers a response from Append.Responses or Apply.Done that is addressed to this replica. Call it when that
-// append is durable or those entries are applied.
-func (r *Replica) Ack(m *pb.Message) {
-	// Raft never sends itself a heartbeat response. syncCommit and respondToOwnPoll use that message type as a
-	// notification that an fsync has completed.
-	if m.GetType() == pb.MsgHeartbeatResp {
-		if pollID(m) == 0 {
-			r.members.unsyncedChanges-- // see syncCommit
-		} else {
-			r.recordPollResponse(m)
-		}
-		return
-	}
-	// The error can be ignored: the message came from raft itself, which discards it only if it is stale or this
-	// replica has been removed.
-	_ = r.rn.Step(m)
-	r.acks.record(m, r.rn.BasicStatus().GetTerm(), r.terms)
-	r.uncommittedFull, r.delayed = false, false
-	if done := m.GetEntries(); m.GetType() == pb.MsgStorageApplyResp && len(done) > 0 {
-		e := done[len(done)-1]
-		r.members.applied = position{e.GetIndex(), e.GetTerm()}
-	}
-	if m.GetType() == pb.MsgStorageAppendResp && m.GetSnapshot() != nil {
-		r.empty = false
-	}
-}
-
-// Appended notifies the replica that an Append containing entries is durable, so the leader may start another. mono
-// is the monotonic time, as in Ready.
-func (r *Replica) Appended(mono int64) {
-	r.unsyncedAppends--
-	r.pace.onDurable(mono)
-}
-
-// Applied records the monotonic time at which the entries acknowledged through Ack were applied. The leader uses
-// the measurement to decide how long to batch commands.
-func (r *Replica) Applied(mono int64) { r.pace.onApplied(r.members.applied.index, mono) }
-
-// ReadsServed notifies the replica that the reads returned in Ready.Reads have been served.
-func (r *Replica) ReadsServed() { r.reads.answering = false }
-
-// Read queues reads. A single ReadIndex request serves all reads that are queued when it is sent.
-func (r *Replica) Read(arrived []Read) { r.reads.arrived = append(r.reads.arrived, arrived...) }
-
-// Unreachable reports that messages to a peer were lost.
-func (r *Replica) Unreachable(peer uint64) {
-	r.rn.ReportUnreachable(peer)
-	r.reads.retryAtNextTick(peer, r.config.ElectionTicks)
-}
-
-// SnapshotSent reports the result of sending a snapshot to a peer. The caller must call it once for every MsgSnap,
-// or raft never resumes replication to that peer (etcd issue 10225).
-func (r *Replica) SnapshotSent(peer uint64, err error) {
-	if err != nil {
-		r.rn.ReportSnapshot(peer, raft.SnapshotFailure)
-		return
-	}
-	r.rn.ReportSnapshot(peer, raft.SnapshotFinish)
 }
 
 // Campaign starts an election immediately. It fails if the replica is empty or the last leader may still hold a
