@@ -27,7 +27,7 @@ func CopyForNew(w io.Writer, r io.Reader, index uint64, state *pb.ConfState, ses
 	for _, g := range s.catalog.groups {
 		g.InitialMembers = foundersOf(state, nil)
 	}
-	head := blocks{w: w, buf: []byte{snapshotFormat}}
+	head := blockWriter{w: w, buf: []byte{snapshotFormat}}
 	head.add((&Membership{Version: index}).appendTo)
 	head.add(s.catalog.appendTo)
 	head.add(func(dst []byte) []byte { return s.sessions.appendHead(dst, sessions) })
