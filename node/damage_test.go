@@ -111,7 +111,7 @@ func TestMissingSnapshotsAreTold(t *testing.T) {
 		}
 		n := c.open(1)
 		_, err := n.StartGroup(1, &sum{})
-		const want = "no usable snapshot reaches it: there is none"
+		const want = "no usable snapshot covers the entries before it: no snapshot found"
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("started with %v, want an error with %q", err, want)
 		}

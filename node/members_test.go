@@ -92,7 +92,7 @@ func TestDamagedMemberAsksTheMembersOfNow(t *testing.T) {
 		c.start(5)
 		c.within("node 5 waits", func() bool {
 			err := c.groups[5].Ready()
-			return errors.Is(err, node.ErrRejoining) && strings.Contains(err.Error(), "nothing is changed")
+			return errors.Is(err, node.ErrRejoining) && strings.Contains(err.Error(), "the log is kept until")
 		})
 		c.start(2)
 		c.start(3)

@@ -249,7 +249,7 @@ func TestWhatIsKeptOfAReplica(t *testing.T) {
 			}
 			s := c.startWatched(3)
 			time.Sleep(3 * replaceAfter)
-			if err := c.says(3, "no other leader than this member, at 1 2"); !errors.Is(err, node.ErrRejoining) {
+			if err := c.says(3, "no other leader is reported by nodes 1 2"); !errors.Is(err, node.ErrRejoining) {
 				t.Errorf("%v is not ErrRejoining", err)
 			}
 			c.wantEnded(3) // without a majority
@@ -303,7 +303,7 @@ func TestOldDiskComesBack(t *testing.T) {
 			c.stop(3)
 			c.swapDisk(3, disk)
 			c.start(3)
-			c.says(3, "it is admitted when")
+			c.says(3, "waiting until the member's previous replica")
 			switch moment {
 			case "beside a learner":
 				c.within("the new disk learns", func() bool { return slices.Equal(c.groups[1].Membership().NewDisks, []uint64{3}) })
@@ -423,7 +423,7 @@ func TestPersonLetsANewDiskIn(t *testing.T) {
 		before := c.registered()
 		c.wipe(3)
 		c.start(3)
-		c.says(3, "waits for an operator")
+		c.says(3, "waiting for an operator")
 		time.Sleep(10 * time.Minute)
 		if now := c.groups[1].Membership(); now.Version != before.Version {
 			t.Errorf("without a person: %s", &now)
@@ -453,7 +453,7 @@ func TestSecondMachineTakesNoPlace(t *testing.T) {
 			t.Fatal(err)
 		}
 		g := startGroup(t, openNode(t, o))
-		const want = "nothing is changed until the other members dial this node"
+		const want = "the log is kept until the other members dial this node"
 		for range 2 {
 			time.Sleep(5 * replaceAfter)
 			if err := g.Ready(); !strings.Contains(fmt.Sprint(err), want) || errors.Is(err, node.ErrRefused) {

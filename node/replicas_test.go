@@ -390,7 +390,7 @@ func TestAddingLetsNoNewDiskIn(t *testing.T) {
 		before := c.registered()
 		c.wipe(3)
 		c.start(3)
-		c.says(3, "waits for an operator")
+		c.says(3, "waiting for an operator")
 		if now := c.change(1, node.Change{Add: c.options.Members}); now.Version != before.Version {
 			t.Errorf("the members have changed: %s", &now)
 		}

@@ -381,7 +381,7 @@ restart() {
 	begin_wait
 	until ready "$1"; do
 		# A node with a new log waits for raft.replace_after, a minute by default, in which nothing moves.
-		if [[ $(http "$1" /readyz) == *"it is admitted when"* ]]; then
+		if [[ $(http "$1" /readyz) == *"waiting until the member's previous replica"* ]]; then
 			[[ -n $told ]] || echo "node $1 rejoins: $(http "$1" /readyz | tail -n 1)"
 			told=1 wait_moved=$SECONDS
 			sleep 0.5

@@ -41,7 +41,7 @@ func TestRestartWaitsForARejoiningNode(t *testing.T) {
 	if _, err := exec.LookPath("bash"); err != nil {
 		t.Skipf("cluster.sh needs bash, which this machine does not have: %v", err)
 	}
-	const words = "it is admitted when"
+	const words = "waiting until the member's previous replica"
 	if source, err := os.ReadFile("../internal/raft/drive/rejoingroup.go"); !strings.Contains(string(source), words) {
 		t.Errorf("cluster.sh looks for %q, which a node no longer says (%v)", words, err)
 	}

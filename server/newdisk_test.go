@@ -87,7 +87,7 @@ func TestNotReadyWhileAnyGroupLacksTheNewLog(t *testing.T) {
 		lost := configs[2]
 		await(t, "the node waits for an operator", func() bool {
 			s := statusOf(t, lost)
-			return s.Manual && strings.Contains(s.NotReady, "waits for an operator")
+			return s.Manual && strings.Contains(s.NotReady, "waiting for an operator")
 		})
 		replace := func(group uint64) {
 			t.Helper()

@@ -45,7 +45,7 @@ func TestNodeWithoutTheEndOfItsLogWaits(t *testing.T) {
 			c.Start(damaged)
 			c.Start(behind)
 			// It names the members that it waits for once the third one has answered.
-			mustSay(t, damaged.AwaitNotReady("without this node (no response"), "nothing is changed")
+			mustSay(t, damaged.AwaitNotReady("without this node (no other leader"), "the log is kept until")
 			damaged.AwaitNotReady("connect recover")
 			if hasEndedLog(t, damaged) {
 				t.Error("the node has put its log aside while no majority goes on without it")

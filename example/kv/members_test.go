@@ -22,7 +22,7 @@ func TestLostDirectoryWithGroups(t *testing.T) {
 	lost := c.Nodes[2]
 	c.LoseDirectory(lost)
 	c.Start(lost)
-	lost.AwaitNotReady("it is admitted when") // the operator does not wait for that
+	lost.AwaitNotReady("waiting until the member's previous replica") // the operator does not wait for that
 	c.Kill(lost)
 	c.Become(lost, 4)
 	c.Start(lost)

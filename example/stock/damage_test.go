@@ -142,7 +142,7 @@ func TestSingleNodeRefusesWithoutItsState(t *testing.T) {
 		}
 		for range 2 { // it refuses again
 			c.Start(n)
-			if code := c.Wait(n); code != 1 || !says(t, n, "no usable snapshot reaches it") {
+			if code := c.Wait(n); code != 1 || !says(t, n, "no usable snapshot covers the entries before it") {
 				t.Fatalf("%s: exit code %d", name, code)
 			}
 		}

@@ -22,8 +22,9 @@ import (
 //
 // A UUID contains the incarnation of each log that uses a member number as its replica ID, so no second log can use that ID.
 //
-// Two nodes that are part of two proposals cannot see different ones accepted. A node publishes its final proposal before it sends the
-// probes that count, and never changes it afterwards. So each would have to have published its final proposal before the other did.
+// Two nodes that appear in each other's proposals cannot accept different UUIDs. A node publishes its final proposal before it
+// sends the probes that confirm it. So whichever node publishes last sees the other's final proposal, and continues only if the
+// two are equal.
 
 // proposalsMax bounds the stored proposals. A node that has forgotten the successful one rejoins as if it had lost its disk.
 const proposalsMax = 8
@@ -41,8 +42,8 @@ func proposeUUID(name string, members []Identity) string {
 // completeBootstrap stores the UUID if a peer has one that this node has proposed, and reports whether it does.
 func (r *Rejoin) completeBootstrap() bool {
 	peers := r.foreignNodes(r.node.Identity())
-	if r.caller != nil {
-		peers = append(peers, r.caller)
+	if r.dialer != nil {
+		peers = append(peers, r.dialer)
 	}
 	for _, s := range peers {
 		if slices.Contains(r.record.Proposals, s.Cluster.UUID) {
@@ -61,7 +62,7 @@ func (r *Rejoin) storeUUID(record clusterid.Record) {
 // bootstrap takes the next step towards a new cluster, on an initial member.
 func (r *Rejoin) bootstrap() {
 	n := r.node
-	if r.waits = r.bootstrapObstacle(); r.waits != "" {
+	if r.waitReason = r.bootstrapObstacle(); r.waitReason != "" {
 		r.publishProposal("")
 		return
 	}
@@ -84,7 +85,7 @@ func (r *Rejoin) bootstrap() {
 		}
 	}
 	if len(undecided) > 0 {
-		r.waits = fmt.Sprintf("nodes %s have not accepted the same initial members; if this lasts, check that they run and compare the "+
+		r.waitReason = fmt.Sprintf("nodes %s have not accepted the same initial members; if this persists, check that they are running and compare the "+
 			"cluster files", listMembers(undecided))
 		return
 	}
@@ -107,8 +108,8 @@ func (r *Rejoin) bootstrapObstacle() string {
 			silentJoining = append(silentJoining, c.member)
 		}
 	}
-	if r.caller != nil {
-		notEmpty = append(notEmpty, r.caller.ID)
+	if r.dialer != nil {
+		notEmpty = append(notEmpty, r.dialer.ID)
 	}
 	switch {
 	case len(notEmpty) > 0:
@@ -152,7 +153,7 @@ func (r *Rejoin) publishProposal(proposal string) {
 	}
 }
 
-// listMembers writes the members of some replicas as messages show them.
+// listMembers formats the member numbers of the given replicas.
 func listMembers(ids []uint64) string {
 	members := slices.Compact(slices.Sorted(slices.Values(replicaid.Members(ids))))
 	return strings.Trim(fmt.Sprint(members), "[]")

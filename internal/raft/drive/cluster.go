@@ -15,35 +15,35 @@ import (
 // Raft accepts appends from any sender, so two nodes connect only if they have the same cluster UUID. Otherwise they exchange
 // nothing but a NodeStatus in the handshake. A conflict between two UUIDs can make a node reject its clients. It never changes a log.
 
-// NodeStatus is what a node tells any other node in a handshake. Releases up to 0.3 send only the Identity.
+// NodeStatus is the status that a node sends in every handshake. Releases up to 0.3 send only the Identity.
 type NodeStatus struct {
 	Identity `json:"-"`
 	// Address is where a probe has reached the node.
 	Address string `json:"-"`
 
 	Bootstrapped int64 `json:"created,omitempty"` // Identity.Created
-	// IsEmpty says that the node has no UUID and no data, and is ready to start a group.
+	// IsEmpty is true if the node has no UUID and no data, and is ready to start a group.
 	IsEmpty bool `json:"empty,omitempty"`
-	// IsRetired says that the node has lost its log or a part of it.
+	// IsRetired is true if the node has lost its log or a part of it.
 	IsRetired bool `json:"retired,omitempty"`
 	// Proposal is the UUID that the node proposes for a bootstrap.
 	Proposal string `json:"proposal,omitempty"`
-	// Lists says that the node's cluster has the receiver's member, or is adding it.
-	Lists bool `json:"lists,omitempty"`
-	// HasEntries says that the node's cluster has had an election, and so may have acknowledged writes.
+	// ListsReceiver is true if the receiver's member number is in the node's cluster, or is being added.
+	ListsReceiver bool `json:"lists,omitempty"`
+	// HasEntries is true if the node's cluster has had an election, and so may have acknowledged writes.
 	HasEntries bool `json:"entries,omitempty"`
-	// mayHaveEntries says that the node runs an earlier release, and its handshake does not show whether its log is empty.
+	// mayHaveEntries is true if the node runs an earlier release, and its handshake does not show whether its log is empty.
 	mayHaveEntries bool
 }
 
 // isStarting reports whether the node does not know yet whether it has data.
 func (s *NodeStatus) isStarting() bool { return s.Cluster.UUID == "" && !s.IsEmpty && !s.IsRetired }
 
-// Status returns this node's encoded status for a handshake with peer. isAdding says that an operator is adding that peer.
+// Status returns this node's encoded status for a handshake with peer. isAdding is true if an operator is adding that peer.
 func (n *Node) Status(peer uint64, isAdding bool) []byte {
 	isPeer := func(id uint64) bool { return replicaid.Same(id, peer) }
 	s := NodeStatus{Bootstrapped: n.Identity().Created, IsEmpty: n.isEmpty(), IsRetired: n.Retirement() != nil,
-		Proposal: n.Condition().proposal, Lists: isAdding || slices.ContainsFunc(n.Process.Members(), isPeer),
+		Proposal: n.Condition().proposal, ListsReceiver: isAdding || slices.ContainsFunc(n.Process.Members(), isPeer),
 		HasEntries: hasElection(n.Wal())}
 	b, _ := json.Marshal(s) // cannot fail for these types
 	return b
@@ -55,7 +55,7 @@ func DecodeStatus(h transport.Handshake) NodeStatus {
 	isEmpty := strings.HasPrefix(h.Origin, "?") // release 0.3 marks the origin of an empty log
 	if err := json.Unmarshal(h.Status, &s); err != nil {
 		// An earlier release dials its members and the nodes of its configuration alike.
-		s = NodeStatus{Lists: !isEmpty, HasEntries: !isEmpty && h.Origin != "", mayHaveEntries: h.Origin == ""}
+		s = NodeStatus{ListsReceiver: !isEmpty, HasEntries: !isEmpty && h.Origin != "", mayHaveEntries: h.Origin == ""}
 	}
 	s.Identity = Identity{Cluster: clusterid.Parse(h.ClusterID), Created: s.Bootstrapped, ID: h.NodeID, Incarnation: h.Incarnation}
 	if !isEmpty {
@@ -95,7 +95,7 @@ func (i *Identity) label() string {
 	return "the one with UUID " + i.Cluster.UUID
 }
 
-// probeRounds is the number of ticks between two probes of a configured node, once this node has a UUID.
+// probeRounds is the number of rounds between two probes of a configured node, once this node has a UUID.
 const probeRounds = 4
 
 // configuredNode is what probes have found at an address of this node's configuration.
@@ -111,7 +111,7 @@ type configuredNode struct {
 	isDue, isProbing bool
 	wasProbed        bool // a probe has ended, with or without a response
 	isReachable      bool // the last probe got a response, or the node was connected
-	// accepts says that the node has returned this node's proposal, to a probe that was sent after that was published.
+	// accepts is true if the node has returned this node's proposal, to a probe that was sent after that was published.
 	accepts bool
 }
 
@@ -161,7 +161,7 @@ func (r *Rejoin) foreignNodes(own *Identity) (list []*NodeStatus) {
 // publishCondition updates Node.Condition, and reports a new conflict.
 func (r *Rejoin) publishCondition() {
 	n := r.node
-	c := &Condition{Waits: r.waits, proposal: r.proposal}
+	c := &Condition{Waits: r.waitReason, proposal: r.proposal}
 	if !r.mayBeAboutToJoin() {
 		c.Foreign = r.foreignNodes(n.Identity())
 		c.Conflict = r.conflict(c.Foreign)
@@ -198,8 +198,8 @@ func (r *Rejoin) mayBeReinstalled() bool {
 // so that a mistake in the configuration of another node cannot stop a cluster.
 func (r *Rejoin) conflict(foreign []*NodeStatus) string {
 	n, own := r.node, r.node.Identity()
-	if r.caller != nil && r.mayBeReinstalled() {
-		foreign = []*NodeStatus{r.caller}
+	if r.dialer != nil && r.mayBeReinstalled() {
+		foreign = []*NodeStatus{r.dialer}
 	}
 	for _, s := range foreign {
 		member := replicaid.Member(s.ID)
@@ -210,15 +210,15 @@ func (r *Rejoin) conflict(foreign []*NodeStatus) string {
 		}
 		switch {
 		case s.Cluster.Generation < own.Cluster.Generation: // superseded by a restore or a recovery
-		case own.Cluster.UUID == "" && s.Lists:
-			return fmt.Sprintf("node %d at %s is in a cluster %q that has a member %d, and this node cannot join it: that is another "+
+		case own.Cluster.UUID == "" && s.ListsReceiver:
+			return fmt.Sprintf("node %d at %s is in a cluster %q that has a member %d, but this node cannot join: either it is another "+
 				"cluster with the same name, or member %[4]d has moved without its data", member, s.Address, n.ClusterName, n.Member)
 		case own.Cluster.UUID == "":
-		case isOlder && hasEntries && s.Lists && s.Cluster.Generation > own.Cluster.Generation:
+		case isOlder && hasEntries && s.ListsReceiver && s.Cluster.Generation > own.Cluster.Generation:
 			return fmt.Sprintf("the cluster was restored or recovered without this node: node %d has data of generation %s", member,
 				s.Cluster.Generation)
-		case isOlder && hasEntries && s.Lists:
-			return fmt.Sprintf("%v; that one is older and also has a member %d, so this one was probably bootstrapped by mistake",
+		case isOlder && hasEntries && s.ListsReceiver:
+			return fmt.Sprintf("%v; the other cluster is older and also has a member %d, so this cluster was probably bootstrapped by mistake",
 				n.CheckCluster(&s.Identity), n.Member)
 		case s.Cluster.Generation == own.Cluster.Generation && len(r.configured) > 0 && !n.isConfiguredCluster():
 			return fmt.Sprintf("%v; the configuration of node %d does not describe its own cluster", n.CheckCluster(&s.Identity), n.Member)

@@ -55,11 +55,11 @@ func (d *Driver) Core() *replica.Replica { return d.core }
 func (d *Driver) Step(in *Input) {
 	if in.start != nil {
 		d.core = in.start
-		d.markBegun()
+		d.markRunning()
 		d.loop.addAwake(d)
 	}
 	if d.Failure() != nil {
-		d.setWaits(replica.Waits{})
+		d.setWaitReason(replica.Waits{})
 		d.failPendingOnStop(in)
 		d.leave(in.onLeft)
 		return
@@ -132,7 +132,7 @@ func (d *Driver) processReady() {
 		d.loop.scheduleFlush(d)
 	}
 	d.Settled.Store(d.core.Settled())
-	d.setWaits(d.core.Waits())
+	d.setWaitReason(d.core.Waits())
 }
 
 // dispatch gives each part of a Ready to its stage.
@@ -185,8 +185,8 @@ func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *p
 	}
 }
 
-// setWaits tells the inbox which input the core cannot act on now.
-func (d *Driver) setWaits(w replica.Waits) {
+// setWaitReason tells the inbox which input the core cannot act on now.
+func (d *Driver) setWaitReason(w replica.Waits) {
 	if d.waits != w {
 		d.waits = w
 		d.Events.SetWaits(w)

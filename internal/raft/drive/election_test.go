@@ -109,7 +109,7 @@ func TestLeaderIsOverdue(t *testing.T) {
 	} {
 		_, d := newFake(t, 1, 2, 3)
 		d.Node.Peers.now.Store(1000 - c.begun)
-		d.markBegun()
+		d.markRunning()
 		d.Node.Peers.now.Store(1000)
 		d.Leader.Store(c.leader)
 		d.LeaderSince.Store(1000 - c.lost)

@@ -12,39 +12,46 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// localReplica is this node's log. All groups share it, and so share its replica ID.
+// localReplica is this node's WAL and its identity. All groups share the WAL, and therefore its replica ID.
 //
 // Invariant: a replica that may have lost a vote or an acknowledged entry is retired, and its ID is never used again. Its successor
 // has a new ID, so Raft sees an ordinary new node.
 type localReplica struct {
 	id  uint64
 	wal *wal.Log
-	// hasUUID says that the log durably belongs to a cluster. No group starts before that.
+	// hasUUID is true once the cluster UUID is durable. No group starts before that.
 	hasUUID bool
-	// isUnidentified says that the directory has data, and no readable log that says which cluster the data belongs to.
+	// isUnidentified is true if the directory has data, but no readable log that identifies its cluster.
 	isUnidentified bool
 	// initialVoters are the initial members of the bootstrap, if this log took part in it and had no election when it was opened.
 	initialVoters []uint64
-	// retirement is nil until a group starts or the replica is retired, whichever is first.
+	// retirement has three states: nil while the log is unused, inUse once a group has started, and any other value if the replica
+	// was retired first. It changes at most once.
 	retirement atomic.Pointer[Retirement]
-	// isFencing says that the replica was retired after a group had started, so the node is about to fail.
+	// isFencing is true if the replica was retired after a group had started. The node is about to stop; see Retire.
 	isFencing atomic.Bool
 }
 
 // Retirement describes a replica that was retired before any group started. The process can then continue with a new log.
 type Retirement struct{ Cause error }
 
-// notRetired is the value of localReplica.retirement once a group has started.
-var notRetired = new(Retirement)
+// inUse is the value of localReplica.retirement once a group has started.
+var inUse = new(Retirement)
 
-// Identity is what a node says about itself to its peers. While its log is being reset, it is that of the next log.
+// Identity identifies a node in handshakes. During a WAL reset it already describes the new log.
 type Identity struct {
+	// Cluster has the configured name, the UUID, and a generation that changes with each restore or forced recovery.
 	Cluster clusterid.ID
-	// Created is the time of the bootstrap in Unix nanoseconds, and 0 for a derived UUID.
+	// Created is the time of the bootstrap in Unix nanoseconds. It is 0 if the UUID was derived from the name and generation, as in
+	// restored clusters and those created by releases up to 0.3.
 	Created int64
 	// Origin distinguishes clusters of one name that release 0.3 has bootstrapped. It is empty for any other log.
-	Origin          string
-	ID, Incarnation uint64
+	Origin string
+	// ID is the replica ID, which Raft uses as the node ID. For a log that took part in the bootstrap it is the configured member
+	// number. Every later log of the member combines that number with random bits.
+	ID uint64
+	// Incarnation is a random number chosen when the log is created. It distinguishes logs whose ID is a plain member number.
+	Incarnation uint64
 }
 
 // Handshake returns the identity in the form that the transport sends.
@@ -52,7 +59,7 @@ func (i *Identity) Handshake() transport.Identity {
 	return transport.Identity{ClusterID: i.Cluster.Handshake(i.Incarnation), Origin: i.Origin, NodeID: i.ID, Incarnation: i.Incarnation}
 }
 
-// Identity returns what this node says about itself. The caller must not modify it.
+// Identity returns this node's identity. The caller must not modify it.
 func (n *Node) Identity() *Identity { return n.identity.Load() }
 
 // ID returns the replica ID of the node's log.
@@ -61,13 +68,15 @@ func (n *Node) ID() uint64 { return n.replica.Load().id }
 // Wal returns the node's log.
 func (n *Node) Wal() *wal.Log { return n.replica.Load().wal }
 
-// OpenLog opens the node's log, and finds out which cluster it belongs to. hasPeers says that other nodes may have the data. If so,
-// a log that is corrupted, or missing next to other data, is no error: the replica is retired. An empty directory gets a log
-// without a UUID, and Rejoin continues from there.
+// OpenLog opens the node's WAL and determines which cluster it belongs to. An empty directory gets a log without a UUID, and
+// Rejoin continues from there.
+//
+// If hasPeers is true, other nodes may have the data. An unreadable log, or a missing log in a directory that has other data, is
+// then not an error: the replica is retired and rejoins.
 func (n *Node) OpenLog(hasPeers bool) error {
 	log, err := n.openOwnLog(hasPeers)
-	damage, isDamage := errors.AsType[*wal.CorruptionError](err)
-	isUnreadable := isDamage && damage.Group == 0
+	corruption, isCorrupt := errors.AsType[*wal.CorruptionError](err)
+	isUnreadable := isCorrupt && corruption.Group == 0
 	var lost error
 	if hasPeers && (isUnreadable || errors.Is(err, wal.ErrMissing)) {
 		lost = err
@@ -82,11 +91,12 @@ func (n *Node) OpenLog(hasPeers bool) error {
 	return nil
 }
 
-// openOwnLog opens the log, whichever replica of this member it belongs to.
+// openOwnLog opens the log. Its replica ID is not known in advance, so the first attempt uses the member number, and a second
+// one the ID that the log reports.
 func (n *Node) openOwnLog(hasPeers bool) (*wal.Log, error) {
 	c := n.Directory.Contents()
 	o := wal.Options{Identity: wal.Identity{ClusterID: n.ClusterName, NodeID: n.Member}, Repair: hasPeers}
-	// Do not create a log next to existing snapshots or states: once it was long enough, it would be mistaken for theirs.
+	// Do not create a log beside existing snapshots or on-disk state: a later run would wrongly assume that they belong together.
 	o.Existing = len(c.Snapshots) > 0 || len(c.States) > 0 || c.HasRetiredLog
 	log, err := n.Directory.OpenLog(o)
 	if e, ok := errors.AsType[*wal.IdentityError](err); ok {
@@ -97,7 +107,7 @@ func (n *Node) openOwnLog(hasPeers bool) (*wal.Log, error) {
 		o.Identity.NodeID = e.Found.NodeID
 		log, err = n.Directory.OpenLog(o)
 	}
-	if damage, ok := errors.AsType[*wal.CorruptionError](err); ok && IsOwnFence(damage) {
+	if corruption, ok := errors.AsType[*wal.CorruptionError](err); ok && IsOwnFence(corruption) {
 		o.Repair = true
 		log, err = n.Directory.OpenLog(o)
 	}
@@ -108,7 +118,7 @@ func (n *Node) openOwnLog(hasPeers bool) (*wal.Log, error) {
 	if hasStored || !replicaid.IsRandom(o.Identity.NodeID) {
 		return log, nil
 	}
-	// This replica has stored nothing, so drop its UUID and its ID. It may have joined a cluster only because of a wrong address.
+	// An earlier run started to join a cluster but stored no data. Start over, in case a wrong address led it to the wrong cluster.
 	if err := log.Close(); err != nil {
 		return nil, err
 	}
@@ -120,7 +130,8 @@ func (n *Node) openOwnLog(hasPeers bool) (*wal.Log, error) {
 
 var errEmptyLog = errors.New("the log is empty, but the data directory has snapshots")
 
-// identify gives the node a log that was just opened. lost is set if that is a placeholder.
+// identify determines the cluster of a log that was just opened, and calls SetLog. If lost is not nil, the real log could not be
+// opened and log is an in-memory placeholder.
 func (n *Node) identify(log *wal.Log, lost error, hasPeers bool) error {
 	g, err := n.Directory.Generation() // the log is locked, so no other process changes it now
 	if err != nil {
@@ -134,8 +145,9 @@ func (n *Node) identify(log *wal.Log, lost error, hasPeers bool) error {
 	cluster := clusterid.ID{Name: n.ClusterName, Generation: g, UUID: record.UUID}
 	isUsed := len(log.Groups()) > 0 || replicaid.IsRandom(log.Identity().NodeID)
 	switch {
-	case lost != nil || record.UUID != "":
-	case isUsed && isReadable, isUsed && !hasPeers:
+	case record.UUID != "": // a normal restart
+	case lost != nil: // retired below
+	case isUsed && (isReadable || !hasPeers): // restored, or created by a release that stored no UUID
 		cluster = clusterid.Derive(n.ClusterName, g)
 	case isUsed:
 		lost = errors.New("both superblocks of the log are lost")
@@ -159,8 +171,8 @@ func (n *Node) identify(log *wal.Log, lost error, hasPeers bool) error {
 	return nil
 }
 
-// SetLog gives the node its log, while no Start or Startup.Step of a group runs. cluster has no UUID if the log belongs to no cluster
-// yet. The replica is retired at once if the log has lost its end.
+// SetLog installs the node's log. It must not run concurrently with Driver.Start or Startup.Step. The UUID of cluster is empty
+// if the log belongs to no cluster yet. If the log has lost its tail, the replica is retired immediately.
 func (n *Node) SetLog(log *wal.Log, cluster clusterid.ID, record clusterid.Record) {
 	owner := log.Identity()
 	r := &localReplica{id: owner.NodeID, wal: log, hasUUID: cluster.UUID != ""}
@@ -170,9 +182,9 @@ func (n *Node) SetLog(log *wal.Log, cluster clusterid.ID, record clusterid.Recor
 	n.identity.Store(&Identity{Cluster: cluster, Created: record.Created, ID: owner.NodeID, Incarnation: owner.Incarnation})
 	n.replica.Store(r)
 	for _, id := range log.Groups() {
-		if damage := log.Group(id).Corruption(); damage != nil && !damage.IsHole() {
-			var cause error = damage
-			if IsOwnFence(damage) {
+		if corruption := log.Group(id).Corruption(); corruption != nil && !corruption.IsHole() {
+			var cause error = corruption
+			if IsOwnFence(corruption) {
 				cause = errFenced
 			}
 			_ = n.Retire(id, cause)
@@ -181,16 +193,16 @@ func (n *Node) SetLog(log *wal.Log, cluster clusterid.ID, record clusterid.Recor
 	}
 }
 
-var errFenced = errors.New("an earlier run has found that the log is corrupted or out of date")
+var errFenced = errors.New("a previous run found that the log is corrupted or out of date")
 
-// hasElection reports whether a log has an election of any group.
+// hasElection reports whether any group in the log has advanced beyond the bootstrap term.
 func hasElection(log *wal.Log) bool {
 	return slices.ContainsFunc(log.Groups(), func(id uint64) bool { return log.Group(id).State().Term > bootstrapTerm })
 }
 
 // Retirement returns why the node's replica is retired, or nil. No group starts before the log is reset.
 func (n *Node) Retirement() *Retirement {
-	if r := n.replica.Load().retirement.Load(); r != notRetired {
+	if r := n.replica.Load().retirement.Load(); r != inUse {
 		return r
 	}
 	return nil
@@ -199,24 +211,25 @@ func (n *Node) Retirement() *Retirement {
 // mayStartGroups reports whether the log belongs to a cluster and is not retired.
 func (n *Node) mayStartGroups() bool { return n.replica.Load().hasUUID && n.Retirement() == nil }
 
-// markStarted records that a group starts on this log. It reports false if none may.
-func (n *Node) markStarted() bool {
+// claimLog marks the log as in use. It returns false if the log has no UUID or is retired.
+func (n *Node) claimLog() bool {
 	r := n.replica.Load()
 	if !r.hasUUID {
 		return false
 	}
-	r.retirement.CompareAndSwap(nil, notRetired)
-	return r.retirement.Load() == notRetired && !r.isFencing.Load()
+	r.retirement.CompareAndSwap(nil, inUse)
+	return r.retirement.Load() == inUse && !r.isFencing.Load()
 }
 
-// Retire retires the node's replica for a cause that was found in a group (0 for none), and returns the error to report.
+// Retire permanently stops the use of this replica ID, and returns the error to report. group is where the cause was found, or
+// 0.
 //
-// A state machine that has started cannot start again in the same process. So if any group has started, Retire fences the log and fails
-// the node, and the next run resets the log.
+// If no group has started, Rejoin resets the WAL in this process. Otherwise a restart is needed, because a state machine cannot
+// be started twice: Retire fences the log (marks it as unusable) and stops the node, and the next run resets the WAL.
 func (n *Node) Retire(group uint64, cause error) error {
 	r := n.replica.Load()
 	if r.retirement.CompareAndSwap(nil, &Retirement{Cause: cause}) {
-		n.Log.Warn("this node takes part in no group until it has a new log", "cause", cause)
+		n.Log.Warn("replica retired, no group starts until the WAL is reset", "error", cause)
 	}
 	if n.Retirement() != nil {
 		return cause
@@ -224,11 +237,11 @@ func (n *Node) Retire(group uint64, cause error) error {
 	cause = fmt.Errorf("%w: %w", cause, ErrRestartToRejoin)
 	r.isFencing.Store(true)
 	n.Process.Maintain(func() {
-		// One fence would do, but earlier releases check that of each group.
+		// Fence every group, because earlier releases check each group separately.
 		others := slices.DeleteFunc(r.wal.Groups(), func(id uint64) bool { return id == group })
 		for _, id := range append(others, group) {
 			if err := r.wal.Fence(id); errors.Is(err, wal.ErrDiskFull) {
-				n.Log.Warn("log not fenced", "error", err) // the next run finds the cause again
+				n.Log.Warn("cannot fence the log", "error", err) // the next run finds the cause again
 				break
 			} else if err != nil {
 				n.Process.Fail(err)
@@ -241,7 +254,7 @@ func (n *Node) Retire(group uint64, cause error) error {
 }
 
 // ErrRestartToRejoin is wrapped by the failure of a node that has fenced its log.
-var ErrRestartToRejoin = errors.New("when this node is restarted it creates a new log, and fetches the data from the other members")
+var ErrRestartToRejoin = errors.New("restart this node to create a new log and fetch the data from the other members")
 
 // storeUUID completes the bootstrap on this node. Groups can start afterwards.
 func (n *Node) storeUUID(record clusterid.Record) error {
@@ -262,12 +275,12 @@ func (n *Node) storeUUID(record clusterid.Record) error {
 
 // adoptGeneration moves an empty log to a recovered or restored cluster. It runs on the log writer, so the log stays empty meanwhile.
 func (n *Node) adoptGeneration(cluster clusterid.ID) error {
-	hasTerm := false // a group that has heard from a leader may have an append on its way
+	hasTerm := false // a group that has a term may have an append in flight
 	n.Process.Each(func(g *Group) { hasTerm = hasTerm || g.Term.Load() > 0 })
 	if hasTerm || len(n.Wal().Groups()) > 0 || len(n.Directory.Contents().Snapshots) > 0 {
 		return nil
 	}
-	if err := n.Directory.SetGeneration(cluster.Generation); err != nil { // which voids the stored UUID
+	if err := n.Directory.SetGeneration(cluster.Generation); err != nil { // this invalidates the stored UUID
 		return err
 	}
 	next := &Identity{Cluster: cluster, ID: n.ID(), Incarnation: n.Identity().Incarnation}
@@ -276,15 +289,15 @@ func (n *Node) adoptGeneration(cluster clusterid.ID) error {
 	return nil
 }
 
-// logReset replaces the node's log with an empty one that has the node's present Identity.
+// logReset replaces the node's log with an empty one that has the node's current Identity.
 type logReset struct {
 	retirement *Retirement // nil if the node joins for the first time
-	// hasData says that the old log is renamed instead of deleted.
+	// hasData is true if the old log must be kept: it is renamed instead of deleted.
 	hasData bool
-	// keepsSnapshots says that the cluster has registered the old log, so the snapshots and states are its own and the new log can
-	// start from them. Otherwise they may belong to another cluster, and are renamed too.
+	// keepsSnapshots is true if the cluster's membership has the old log's incarnation. That proves that the local snapshots and
+	// on-disk states belong to this cluster, so they can be reused. Otherwise they are renamed too.
 	keepsSnapshots bool
-	// isLogGone says that an earlier attempt has failed only to create the new log.
+	// isLogGone is true once the old log is removed, so that a retry skips that step.
 	isLogGone bool
 	isDone    bool
 }
@@ -298,7 +311,7 @@ func (p *logReset) run(n *Node) error {
 		return nil
 	}
 	next := n.Identity()
-	// The generation comes first, because a directory with a missing log does not adopt a later one.
+	// Store the generation first: after a crash that leaves no log, clusterToJoin would reject a later generation.
 	if err := n.Directory.SetGeneration(next.Cluster.Generation); err != nil {
 		return err
 	}

@@ -8,17 +8,18 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// A program may start a group long after the bootstrap. The initial voters of that group come from the options, which may have
-// changed since. So an initial voter first asks the others. If the group has had an election, it starts empty and is sent a snapshot
-// with the actual membership. Either way is safe for its votes: its log would have any that it had cast.
+// An application may start a group long after the bootstrap. The initial voters of that group come from the options, which may
+// have changed since. So an initial voter first queries the others. If the group has had an election, this replica starts empty
+// and receives the actual membership in a snapshot. It cannot vote twice in either case, because its intact log shows that it
+// has never voted.
 
-// PeerPosition is how far a peer has come.
+// PeerPosition is the term and last index of a peer's log.
 type PeerPosition struct {
 	Term, Last uint64
-	Members    *pb.ConfState // as the peer knows them; nil if it does not tell
+	Members    *pb.ConfState // the peer's configuration, or nil if it was not reported
 }
 
-// isNew reports that nothing has happened at the peer yet, not even an election.
+// isNew reports whether the peer has had no election and no entry since the bootstrap.
 func (p PeerPosition) isNew() bool { return p.Term <= 1 && p.Last <= 1 }
 
 // decideEmptyLog reports whether a group that is new to the log can start.
@@ -43,7 +44,7 @@ func (r *Startup) decideEmptyLog() bool {
 // may need this node's vote for the first election.
 func (r *Startup) peerHasSameVoters() bool {
 	for _, p := range r.positions.get() {
-		if p.isNew() && slices.Equal(p.Members.GetVoters(), r.driver.firstVoters().GetVoters()) {
+		if p.isNew() && slices.Equal(p.Members.GetVoters(), r.driver.initialVoters().GetVoters()) {
 			return true
 		}
 	}
@@ -55,7 +56,7 @@ func (r *Startup) peerHasSameVoters() bool {
 func (r *Startup) answerAll() {
 	for _, id := range r.peers() {
 		if err := r.driver.serveTerm(id); err != nil {
-			r.driver.Log.Debug("peer not answered", "peer", id, "error", err)
+			r.driver.Log.Debug("cannot send log position", "peer", id, "error", err)
 		}
 	}
 }
@@ -64,7 +65,7 @@ func (r *Startup) answerAll() {
 // never will.
 func (r *Startup) silentVoters() []uint64 {
 	n := r.driver.Node
-	return slices.DeleteFunc(OtherVoters(r.driver.firstVoters(), n.ID()), func(id uint64) bool {
+	return slices.DeleteFunc(OtherVoters(r.driver.initialVoters(), n.ID()), func(id uint64) bool {
 		isSuccessor := func(peer uint64) bool { return peer != id && replicaid.Same(peer, id) }
 		return r.wasNew.get()[id] || slices.ContainsFunc(n.Network.Peers(), isSuccessor)
 	})

@@ -23,48 +23,50 @@ type RejoinState int
 const (
 	// Empty: the log belongs to no cluster. The node bootstraps one (bootstrap.go), or waits until one dials it.
 	Empty RejoinState = iota
-	// Retiring: the log may have lost a vote or an acknowledgement. It is kept until every group has a quorum without it, because a
-	// recovery may need it.
+	// Retiring: the member's previous log is gone, or may have lost a vote or an acknowledged entry. The node picks a new replica
+	// ID. Any remaining data is kept until every group has a quorum without it, because a forced recovery may need it.
 	Retiring
 	// Resetting: the log is being replaced with an empty one (identity.go).
 	Resetting
 	// Active: groups run on the log.
 	Active
-	// Replaced: another replica has the member's place, and no group seems to list this one. The log is fenced once a quorum of every
-	// group has confirmed that.
+	// Replaced: another data directory has rejoined as this member, and no group appears to list this replica. The log is fenced
+	// once a quorum of every group has confirmed that.
 	Replaced
 )
 
-// Rejoin is the state machine that takes a node from an empty or lost log to its member's role in every group. One goroutine calls
-// Step, executes the requests that it returns, and passes their responses to Step.
+// Rejoin is the state machine that brings a node with an empty or lost log back into every group, in the role that its member
+// had. A member is a node number in the configuration; a replica is one log of that member, with its own Raft ID. One goroutine
+// calls Step, executes the requests that it returns, and passes their responses to Step.
 //
 // A member that has lost its disk takes these steps:
 //
-//  1. Empty. Its groups wait. It does not bootstrap, because that needs all initial members to report empty directories. They keep
-//     dialling its address. It rejects their connections, but their hellos tell it of the cluster.
-//  2. Retiring. It adopts the cluster's UUID, draws a replica ID, and connects: peers accept any new ID with their UUID.
-//  3. Resetting. It creates a log with that identity. Its groups then start empty.
-//  4. Active. At each tick, inspectGroups asks the leaders to add it as a learner, and later to make it a voter.
+//  1. Empty. The node does not bootstrap, because the other initial members have data. They keep dialling its address. The node
+//     rejects these connections, but reads the cluster's UUID from their handshakes.
+//  2. Retiring. The node gives up the replica ID of the lost log, picks a new one, and connects. Peers accept any new ID that
+//     comes with their UUID.
+//  3. Resetting. The node creates a log with the new ID, and its groups start empty.
+//  4. Active. In each round, inspectGroups asks the leaders to add the replica as a learner, and later to promote it.
 type Rejoin struct {
 	node      *Node
 	state     RejoinState
-	startedAt int64 // as Peers.Ticks, like all times here
-	round     int   // counts the inputs that are ticks
+	startedAt int64 // in Raft ticks, like all times in Rejoin
+	round     int   // the number of rounds so far
 	requests  []RejoinRequest
-	// waits says what an Empty, Retiring or Resetting node waits for.
-	waits string
-	// isWriting is set during a request for the disk. isDiskFull is set after one has failed, until the next tick.
+	// waitReason describes what an Empty, Retiring or Resetting node is waiting for.
+	waitReason string
+	// isWriting is true while a WriteDisk request is pending. isDiskFull is true from a failed write until the next round.
 	isWriting, isDiskFull bool
 
-	configured []*configuredNode // all but this node
-	// caller is a node of another cluster that has dialled this one, at calledAt. Any cluster is another one while this node is Empty.
-	caller   *NodeStatus
-	calledAt int64
-	// misdials has the time at which each was last seen.
-	misdials map[misdial]int64
+	configured []*configuredNode // the other nodes of the configuration
+	// dialer is a node that recently dialled this one with a UUID that this node does not have, or nil. dialedAt is when it did.
+	dialer   *NodeStatus
+	dialedAt int64
+	// staleDials maps each staleDial to the time at which it was last seen.
+	staleDials map[staleDial]int64
 
-	record         clusterid.Record // as stored while the node is Empty
-	proposal       string           // as published
+	record         clusterid.Record // the stored bootstrap proposals
+	proposal       string           // the UUID that this node currently proposes
 	proposalNumber int              // counts the changes of proposal
 
 	survey *survey   // while Retiring or Replaced
@@ -72,18 +74,18 @@ type Rejoin struct {
 	groups groupRejoins
 }
 
-// misdial is a peer of this cluster that dials this address for another replica of the member. It shows that this node
-// runs where the cluster expects the member.
-type misdial struct{ peer, incarnation, target uint64 }
+// staleDial records that a peer dialled this address expecting a different replica of this member. It proves that this node runs
+// at the address that the cluster has for the member.
+type staleDial struct{ peer, incarnation, target uint64 }
 
 // dialMemory is how long a dial is remembered. Peers dial about once a second.
 const dialMemory = 10 * time.Second
 
-// RejoinInput is something that has happened. Exactly one field is set.
+// RejoinInput is an event for Rejoin.Step. Exactly one field is set.
 type RejoinInput struct {
-	// Tick is due every half election timeout, and when the program has started a group.
+	// Tick starts a round of periodic work. It is sent every half election timeout, and when the application starts a group.
 	Tick bool
-	// Hello is from a node that has dialled this one, whether or not the connection is accepted.
+	// Hello is the handshake of an incoming connection, whether or not the connection is accepted.
 	Hello    *transport.Handshake
 	Response *RejoinResponse
 }
@@ -98,10 +100,10 @@ const (
 	Inspect
 	// InspectLeader is Inspect for the presumed leader. It also asks for this replica's progress, which may take longer.
 	InspectLeader
-	// ChangeMembers asks the leader Peer to make Changes on Version of the membership, and to store Members with them. The leader
-	// proposes them as one Raft configuration change, and leaves a joint configuration by itself.
+	// ChangeMembers asks the leader Peer to propose Changes as one Raft configuration change, provided that the membership is still
+	// at Version. Members has the addresses to store. Raft leaves a joint configuration automatically.
 	ChangeMembers
-	// WriteDisk asks to call Write while no group starts or reads the log, and then to wake the groups that wait. They start as
+	// WriteDisk asks the caller to run Write with exclusive access to the log, and then to wake the waiting groups. They start as
 	// soon as the log has a UUID and is not retired.
 	WriteDisk
 )
@@ -130,12 +132,12 @@ type RejoinResponse struct {
 	Report GroupReport
 }
 
-// GroupReport is what a peer knows of a group.
+// GroupReport is a peer's view of a group.
 type GroupReport struct {
-	Membership *apply.Membership // as applied there; nil with an error
+	Membership *apply.Membership // as applied by the peer; nil if the request failed
 	Leader     uint64
 	IsRemoved  bool // the group was removed from the cluster
-	// Leads says that the peer leads, and has applied an entry of its term. Only then are Connected and CaughtUp set.
+	// Leads is true if the peer is the leader and has applied an entry of its term. Only then are Connected and CaughtUp set.
 	Leads     bool
 	Connected []uint64 // the replicas that the leader is connected to
 	CaughtUp  bool     // the replica that asks lacks only a few entries
@@ -143,7 +145,7 @@ type GroupReport struct {
 
 // Condition is what Rejoin publishes to other goroutines.
 type Condition struct {
-	// Waits says what a node without a usable log waits for.
+	// Waits describes what a node without a usable log is waiting for.
 	Waits string
 	// Conflict says why the node rejects its own clients; see Rejoin.conflict.
 	Conflict string
@@ -162,7 +164,7 @@ func (n *Node) Condition() *Condition {
 
 // NewRejoin returns the state machine of a node whose log is open.
 func NewRejoin(n *Node) *Rejoin {
-	r := &Rejoin{node: n, state: Active, startedAt: n.Peers.Ticks(), misdials: map[misdial]int64{}, groups: newGroupRejoins()}
+	r := &Rejoin{node: n, state: Active, startedAt: n.Peers.Ticks(), staleDials: map[staleDial]int64{}, groups: newGroupRejoins()}
 	for _, member := range slices.Concat(n.Initial, n.Joining) {
 		if member != n.Member {
 			r.configured = append(r.configured, &configuredNode{member: member})
@@ -176,11 +178,11 @@ func NewRejoin(n *Node) *Rejoin {
 	return r
 }
 
-// Step takes one input, and returns the requests that follow from it.
+// Step handles one input and returns the resulting requests.
 func (r *Rejoin) Step(in RejoinInput) []RejoinRequest {
 	switch {
 	case in.Tick:
-		r.tick()
+		r.startRound()
 	case in.Hello != nil:
 		r.handleHello(in.Hello)
 	default:
@@ -200,7 +202,7 @@ func (r *Rejoin) Step(in RejoinInput) []RejoinRequest {
 	return requests
 }
 
-// transition acts in the present state, and returns the next one.
+// transition acts in the current state, and returns the next one.
 func (r *Rejoin) transition() RejoinState {
 	n := r.node
 	isRetired := n.Retirement() != nil
@@ -223,7 +225,7 @@ func (r *Rejoin) transition() RejoinState {
 			r.startSurvey(r.groupsWithData())
 			return Replaced
 		}
-		r.followRecovery()
+		r.joinRecoveredCluster()
 	case Replaced:
 		if !r.isReplaced() {
 			r.survey = nil
@@ -241,7 +243,7 @@ var errDirectoryLost = errors.New("the data directory is empty, and the cluster 
 func (r *Rejoin) stepEmpty() RejoinState {
 	n := r.node
 	if n.replica.Load().hasUUID {
-		r.caller = nil
+		r.dialer = nil
 		n.Process.SetIdentity(n.Identity().Handshake())
 		return Active
 	}
@@ -253,9 +255,9 @@ func (r *Rejoin) stepEmpty() RejoinState {
 	case cluster == nil && n.Join: // wait to be added
 	case cluster == nil:
 		r.bootstrap() // does nothing while another initial member is silent or has data
-	case !n.isEmpty(): // wait until the program has started a group, which may find a state on disk
+	case !n.isEmpty(): // not known to be empty until a group has checked for on-disk state
 	case n.Join:
-		r.drawID(&cluster.Identity)
+		r.pickReplicaID(&cluster.Identity)
 		r.reset = &logReset{}
 		return Resetting
 	default:
@@ -269,21 +271,21 @@ func (r *Rejoin) stepEmpty() RejoinState {
 func (r *Rejoin) stepRetiring() RejoinState {
 	n := r.node
 	if n.Member > replicaid.RandomMemberMax {
-		r.waits = fmt.Sprintf("only members up to %d rejoin by themselves", replicaid.RandomMemberMax)
+		r.waitReason = fmt.Sprintf("automatic rejoin requires a member ID of at most %d", replicaid.RandomMemberMax)
 		return Retiring
 	}
-	// Peers may refuse the retired replica, so the node asks them under its next ID. It stores nothing until they have responded.
+	// Peers may reject the retired ID, so connect with the new one. The new ID is not stored until the survey below is complete.
 	own := n.Identity()
-	hasNextID := own.ID != n.ID() // n.ID is that of the log
+	hasNewID := own.ID != n.ID() // n.ID() is the ID of the old log
 	if own.Cluster.UUID == "" {
 		if cluster := r.clusterToJoin(); cluster != nil {
-			r.drawID(&cluster.Identity)
+			r.pickReplicaID(&cluster.Identity)
 		}
-	} else if !hasNextID {
-		r.drawID(own)
+	} else if !hasNewID {
+		r.pickReplicaID(own)
 	}
-	if n.Identity().Cluster.UUID == "" || len(n.waitingGroups()) == 0 {
-		r.waits = "nothing is changed until the other members dial this node and have a quorum without it"
+	if n.Identity().Cluster.UUID == "" || len(n.deferredGroups()) == 0 {
+		r.waitReason = "the log is kept until the other members dial this node and have a quorum without it"
 		return Retiring
 	}
 	// Ask the peers whether each group with data here has a quorum without this node. Without data, the survey is complete at once.
@@ -294,18 +296,18 @@ func (r *Rejoin) stepRetiring() RejoinState {
 		return Retiring
 	}
 	r.reset = &logReset{retirement: n.Retirement(), hasData: r.survey.passed > 0, keepsSnapshots: r.survey.knowsLog}
-	r.survey, r.waits = nil, "creating a new log"
+	r.survey, r.waitReason = nil, "creating a new log"
 	return Resetting
 }
 
-// isEmpty reports whether the node is known to have no UUID and no data. Only a group can find a state on disk, so that is unknown until
-// the program has started one.
+// isEmpty reports whether the node is known to have no UUID and no data. Only a state machine can read its on-disk state, so
+// isEmpty is false until the application has started a group.
 func (n *Node) isEmpty() bool {
-	return n.Identity().Cluster.UUID == "" && n.Retirement() == nil && len(n.waitingGroups()) > 0
+	return n.Identity().Cluster.UUID == "" && n.Retirement() == nil && len(n.deferredGroups()) > 0
 }
 
-// waitingGroups returns the groups that the program has started, and that wait for peers or did so.
-func (n *Node) waitingGroups() (groups []*Group) {
+// deferredGroups returns the groups whose start is or was deferred.
+func (n *Node) deferredGroups() (groups []*Group) {
 	n.Process.Each(func(g *Group) {
 		if g.Startup.Load() != nil {
 			groups = append(groups, g)
@@ -314,7 +316,7 @@ func (n *Node) waitingGroups() (groups []*Group) {
 	return groups
 }
 
-// handleHello records that another node has dialled this one for its member number.
+// handleHello records an incoming handshake that is addressed to this member.
 func (r *Rejoin) handleHello(h *transport.Handshake) {
 	n, s := r.node, DecodeStatus(*h)
 	own := n.Identity()
@@ -323,11 +325,11 @@ func (r *Rejoin) handleHello(h *transport.Handshake) {
 		return
 	case own.SameCluster(&s.Identity):
 		if h.Target != own.ID && !h.IsProbe {
-			r.misdials[misdial{s.ID, s.Incarnation, h.Target}] = n.Peers.Ticks()
+			r.staleDials[staleDial{s.ID, s.Incarnation, h.Target}] = n.Peers.Ticks()
 		}
 		return
-	case s.Cluster.UUID != "" && r.prefersCaller(&s):
-		r.caller, r.calledAt = &s, n.Peers.Ticks()
+	case s.Cluster.UUID != "" && r.prefersDialer(&s):
+		r.dialer, r.dialedAt = &s, n.Peers.Ticks()
 	}
 	for _, c := range r.configured {
 		hasChanged := s.Identity != c.hello.Identity || s.IsEmpty != c.hello.IsEmpty || s.Proposal != c.hello.Proposal
@@ -337,19 +339,20 @@ func (r *Rejoin) handleHello(h *transport.Handshake) {
 	}
 }
 
-// prefersCaller reports whether a node of another cluster matters at least as much as the one that has dialled before.
-func (r *Rejoin) prefersCaller(s *NodeStatus) bool {
-	if r.caller == nil || s.Lists != r.caller.Lists {
-		return r.caller == nil || s.Lists
+// prefersDialer reports whether s should replace r.dialer. A cluster that lists this member is preferred, then a later
+// generation.
+func (r *Rejoin) prefersDialer(s *NodeStatus) bool {
+	if r.dialer == nil || s.ListsReceiver != r.dialer.ListsReceiver {
+		return r.dialer == nil || s.ListsReceiver
 	}
-	return s.Cluster.Generation >= r.caller.Cluster.Generation
+	return s.Cluster.Generation >= r.dialer.Cluster.Generation
 }
 
-// clusterToJoin returns a node whose cluster this node can join without having a UUID, or nil. That cluster has this member, and has
-// dialled it at this address. No configured node is in another cluster, unless that one is superseded.
+// clusterToJoin returns a node of the cluster that this node may join, or nil. That cluster must list this member and must have
+// dialled it, and no configured node may be in a different cluster of the same or a later generation.
 func (r *Rejoin) clusterToJoin() *NodeStatus {
-	n, s := r.node, r.caller
-	if s == nil || !s.Lists { // the caller says whether its cluster lists this member
+	n, s := r.node, r.dialer
+	if s == nil || !s.ListsReceiver {
 		return nil
 	}
 	own := n.Identity().Cluster.Generation
@@ -357,7 +360,7 @@ func (r *Rejoin) clusterToJoin() *NodeStatus {
 		return nil
 	}
 	if s.Cluster.Generation > own && n.replica.Load().isUnidentified {
-		return nil // the log may only be mounted late, and must not change its generation
+		return nil // the log's volume may not be mounted yet, and its old data must not enter a later generation
 	}
 	isCurrent := func(other *NodeStatus) bool { return other.Cluster.Generation >= s.Cluster.Generation }
 	if slices.ContainsFunc(r.foreignNodes(&s.Identity), isCurrent) {
@@ -377,8 +380,8 @@ func (r *Rejoin) clusterToJoin() *NodeStatus {
 	return s
 }
 
-// drawID gives the node the identity of its next log, in the cluster of another identity.
-func (r *Rejoin) drawID(of *Identity) {
+// pickReplicaID chooses the identity of the node's new log, in the cluster of the given identity, and reconnects with it.
+func (r *Rejoin) pickReplicaID(of *Identity) {
 	n := r.node
 	next := &Identity{Cluster: of.Cluster, Created: of.Created, Origin: of.Origin, ID: n.Member, Incarnation: n.Identity().Incarnation}
 	if n.Member <= replicaid.RandomMemberMax {
@@ -387,7 +390,7 @@ func (r *Rejoin) drawID(of *Identity) {
 	if len(r.groupsWithData()) > 0 {
 		next.Incarnation = n.Process.Random() | 1
 	}
-	r.caller = nil
+	r.dialer = nil
 	n.identity.Store(next)
 	n.Process.SetIdentity(next.Handshake())
 }
@@ -410,9 +413,9 @@ func (r *Rejoin) stepResetting() RejoinState {
 	return Active
 }
 
-// followRecovery moves a replica that has stored nothing to a later generation of its cluster. Members with new disks usually run,
-// and wait for a quorum, while the operator recovers the last member with data.
-func (r *Rejoin) followRecovery() {
+// joinRecoveredCluster moves a replica without data to a later generation of its cluster. After the loss of a quorum, members
+// with new disks are often already running when the operator runs `connect recover` on the surviving member.
+func (r *Rejoin) joinRecoveredCluster() {
 	n, cluster := r.node, r.clusterToJoin()
 	if cluster == nil || cluster.Cluster.Generation <= n.Identity().Cluster.Generation || !cluster.Cluster.IsDerived() {
 		return
@@ -420,13 +423,13 @@ func (r *Rejoin) followRecovery() {
 	if !replicaid.IsRandom(n.ID()) || len(r.groupsWithData()) > 0 {
 		return
 	}
-	r.caller = nil
+	r.dialer = nil
 	r.writeDisk(func() error {
 		return n.Process.RunOnLogWriter(func() error { return n.adoptGeneration(cluster.Cluster) })
 	})
 }
 
-// groupsWithData returns the groups of which the data directory may have something, in order.
+// groupsWithData returns the sorted IDs of the groups that may have data in the directory.
 func (r *Rejoin) groupsWithData() []uint64 {
 	n, isUnidentified := r.node, r.node.replica.Load().isUnidentified
 	contents := n.Directory.Contents()
@@ -434,7 +437,7 @@ func (r *Rejoin) groupsWithData() []uint64 {
 	if isUnidentified {
 		ids = append(ids, contents.States...)
 	}
-	for _, g := range n.waitingGroups() {
+	for _, g := range n.deferredGroups() {
 		if isUnidentified || g.HasState() {
 			ids = append(ids, g.ID)
 		}
@@ -443,23 +446,24 @@ func (r *Rejoin) groupsWithData() []uint64 {
 	return slices.Compact(ids)
 }
 
-// logRounds is the number of ticks between two log lines of a node that waits for the bootstrap.
+// logRounds is the number of rounds between two log lines of a node that waits for the bootstrap.
 const logRounds = 60
 
-func (r *Rejoin) tick() {
+// startRound expires old dials, and repeats probes and requests.
+func (r *Rejoin) startRound() {
 	n := r.node
 	isExpired := func(at int64) bool { return time.Duration(n.Peers.Ticks()-at)*n.Tick > dialMemory }
-	maps.DeleteFunc(r.misdials, func(_ misdial, at int64) bool { return isExpired(at) })
-	if isExpired(r.calledAt) {
-		r.caller = nil
+	maps.DeleteFunc(r.staleDials, func(_ staleDial, at int64) bool { return isExpired(at) })
+	if isExpired(r.dialedAt) {
+		r.dialer = nil
 	}
 	if n.Identity().Cluster.UUID == "" || r.round%probeRounds == 0 {
 		for _, c := range r.configured {
 			c.isDue = true
 		}
 	}
-	if r.state == Empty && r.waits != "" && r.round%logRounds == probeRounds {
-		n.Log.Info("waiting for the bootstrap", "reason", r.waits)
+	if r.state == Empty && r.waitReason != "" && r.round%logRounds == probeRounds {
+		n.Log.Info("waiting for the bootstrap", "reason", r.waitReason)
 	}
 	r.isDiskFull = false
 	r.continueSurvey()
@@ -469,7 +473,7 @@ func (r *Rejoin) tick() {
 
 func (r *Rejoin) request(request RejoinRequest) { r.requests = append(r.requests, request) }
 
-// writeDisk requests a write. There is no transition until it has ended, so write may change what only transitions use.
+// writeDisk requests a write. No transition runs until it has finished, so write may modify fields that only transitions use.
 func (r *Rejoin) writeDisk(write func() error) {
 	r.isWriting = true
 	r.request(RejoinRequest{Kind: WriteDisk, Write: write})
@@ -487,20 +491,21 @@ func (r *Rejoin) handleResponse(response *RejoinResponse) {
 		r.isWriting = false
 	case errors.Is(response.Err, wal.ErrDiskFull):
 		r.isWriting, r.isDiskFull = false, true
-		r.setWaits("the disk is too full for a new log; a retired log (wal.ended) can be moved away")
+		r.setWaitReason("the disk is too full for a new log; to free space, move the retired log (wal.ended) to another disk")
 	default:
 		r.node.Process.Fail(fmt.Errorf("node %d: prepare the log: %w", r.node.Member, response.Err))
 	}
 }
 
-func (r *Rejoin) setWaits(what string) {
-	if what != r.waits {
+func (r *Rejoin) setWaitReason(what string) {
+	if what != r.waitReason {
 		r.node.Log.Warn("waiting to create a new log", "reason", what)
 	}
-	r.waits = what
+	r.waitReason = what
 }
 
-// RetirementError says what a node waits for whose replica is retired. It returns nil for any other node.
+// RetirementError describes why the replica is retired and what the node is waiting for. It returns nil if the replica is not
+// retired.
 func (n *Node) RetirementError() error {
 	retirement := n.Retirement()
 	if retirement == nil {

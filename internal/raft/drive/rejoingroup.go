@@ -11,25 +11,26 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// A replica takes the place of its member's other replicas by asking each group's leader for ordinary membership changes. So Raft's
-// safety does not depend on this file, and the leader makes no change without a quorum before and after it (replica/poll.go).
+// A new replica replaces the previous replicas of its member by asking each group's leader for ordinary configuration changes.
+// So Raft's safety does not depend on this file. The leader rejects a change unless a quorum of both the old and the new voters
+// is reachable.
 //
-// The state in a group follows from its membership alone. After a crash, this replica or the next one continues from there.
+// The progress in a group is derived from the group's membership alone, so it needs no storage and survives a crash.
 
-// groupState is how far this replica is in one group.
+// groupState is this replica's stage of the rejoin in one group.
 type groupState int
 
 const (
 	// unlisted: the group has no replica of this member. Only an operator can add one.
 	unlisted groupState = iota
-	// joining: the group has only other replicas of this member. This one asks to become a learner.
+	// joining: the group lists only other replicas of this member. This replica asks to be added as a learner.
 	joining
-	// learning: this replica is a learner, and another one has the member's vote. Once it has caught up, it asks for a joint change
-	// that gives it the vote and removes the others.
+	// learning: this replica is a learner, and its predecessor is still a voter. Once it has caught up, it asks for a joint
+	// configuration change that promotes it and removes the predecessor.
 	learning
 	// promoting: the group is in a joint configuration.
 	promoting
-	// joined: this replica has the member's role. It asks to remove any other replica.
+	// joined: this replica has the member's role. It asks to remove any remaining predecessor.
 	joined
 )
 
@@ -49,7 +50,7 @@ func stateIn(c *pb.ConfState, self uint64) groupState {
 	return joined
 }
 
-// OtherReplicas returns the replicas of the same member that a configuration has besides self.
+// OtherReplicas returns the IDs in c that belong to the same member as self, excluding self.
 func OtherReplicas(c *pb.ConfState, self uint64) []uint64 {
 	return slices.DeleteFunc(AllIDs(c), func(id uint64) bool { return id == self || !replicaid.Same(id, self) })
 }
@@ -57,26 +58,26 @@ func OtherReplicas(c *pb.ConfState, self uint64) []uint64 {
 // groupProgress is the result of the last report of a group's leader.
 type groupProgress struct {
 	state   groupState
-	version uint64 // version is that of the reported membership
-	// waits says what the replica waits for. It is empty if there is no predecessor to replace.
-	waits string
-	// isExpected says that the cluster looks for the member at this node's address.
+	version uint64 // the version of the reported membership
+	// waitReason describes what the replica is waiting for. It is empty if there is no predecessor to replace.
+	waitReason string
+	// isExpected is true if this node runs at the address that the cluster has for the member.
 	isExpected bool
 }
 
-// groupRejoins is the part of Rejoin that concerns single groups.
+// groupRejoins is the per-group state of Rejoin.
 type groupRejoins struct {
 	isAsking map[uint64]bool // by group: a request is pending
 	// replaced has the groups in which another replica has taken the place of this one.
 	replaced map[uint64]bool
-	// heardAt has, for each other replica, when a leader was last connected to it or when it was first reported.
-	heardAt map[uint64]int64
-	// isAdmitted says that some group has this replica.
+	// lastSeenAt maps each other replica of this member to the last time a leader was connected to it, or else to its first report.
+	lastSeenAt map[uint64]int64
+	// isAdmitted is true if at least one group lists this replica.
 	isAdmitted bool
 }
 
 func newGroupRejoins() groupRejoins {
-	return groupRejoins{isAsking: map[uint64]bool{}, replaced: map[uint64]bool{}, heardAt: map[uint64]int64{}}
+	return groupRejoins{isAsking: map[uint64]bool{}, replaced: map[uint64]bool{}, lastSeenAt: map[uint64]int64{}}
 }
 
 // appliedVersion returns the version of a group's membership on this node.
@@ -89,10 +90,11 @@ func (n *Node) appliedVersion(group uint64) (version uint64) {
 	return version
 }
 
-// unlistedRounds is the number of ticks between two requests to a group that does not have this member.
+// unlistedRounds is the number of rounds between two requests to a group that does not have this member.
 const unlistedRounds = 10
 
-// inspectGroups asks for a report on each group in which this replica may have something to do.
+// inspectGroups requests a report for each group in which the rejoin is not complete. The leader's report is handled by
+// stepGroup.
 func (r *Rejoin) inspectGroups() {
 	n := r.node
 	peers := slices.Sorted(slices.Values(n.Network.Peers()))
@@ -109,11 +111,11 @@ func (r *Rejoin) inspectGroups() {
 		case !r.needsReport(g):
 			g.progress.Store(nil)
 			delete(r.groups.replaced, g.ID)
-		case r.groups.isAsking[g.ID]:
-		case progress != nil && progress.state == unlisted && r.round%unlistedRounds != 0:
+		case r.groups.isAsking[g.ID]: // wait for the pending response
+		case progress != nil && progress.state == unlisted && r.round%unlistedRounds != 0: // poll less often
 		case leader != 0 && !g.NodeRemoved():
 			r.askGroup(g, RejoinRequest{Kind: InspectLeader, Peer: leader})
-		case len(peers) > 0: // a leader sends nothing to a replica that is no member
+		case len(peers) > 0: // a replica outside the group gets no heartbeats, so ask any peer for the leader
 			r.askGroup(g, RejoinRequest{Kind: Inspect, Peer: peers[n.Process.Random()%uint64(len(peers))]})
 		}
 	})
@@ -122,7 +124,7 @@ func (r *Rejoin) inspectGroups() {
 func (r *Rejoin) needsReport(g *Group) bool {
 	self, members := r.node.ID(), g.Applier.Membership().State
 	switch {
-	case len(r.misdials) > 0 && (g.Leader.Load() == 0 || g.NodeRemoved()):
+	case len(r.staleDials) > 0 && (g.Leader.Load() == 0 || g.NodeRemoved()):
 		return true // this replica may have been replaced
 	case g.NodeRemoved():
 		return false
@@ -159,8 +161,8 @@ func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
 	}
 }
 
-// predecessors returns the other replicas of self's member that may have a log. An operator who adds a node before it runs adds its
-// member number as a learner, which is only a placeholder.
+// predecessors returns the other replicas of self's member, except for a placeholder. If an operator adds a node that is not
+// running yet, its replica ID is unknown, so its member number is added as a placeholder learner.
 func predecessors(d *apply.Membership, self uint64) []uint64 {
 	return slices.DeleteFunc(OtherReplicas(d.State, self), func(id uint64) bool {
 		m, _ := d.Member(id)
@@ -170,40 +172,44 @@ func predecessors(d *apply.Membership, self uint64) []uint64 {
 
 const (
 	catchingUp    = "catching up"
-	needsOperator = `replace_after is "never", so it waits for an operator`
+	needsOperator = `replace_after is "never", waiting for an operator`
 )
 
-// stepGroup takes the report of a group's leader, and asks it for the next change if there is one.
+// stepGroup handles the report of a group's leader, and requests the next configuration change if there is one.
 func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	n, self, d := r.node, r.node.ID(), report.Membership
 	applied := g.Applier.Membership()
 	p := groupProgress{state: stateIn(d.State, self), version: d.Version}
-	isListed := p.state > joining
+	isListed := IsMember(d.State, self)
 	if !isListed && IsMember(applied.State, self) && d.Version <= applied.Version {
-		return // the leader is deposed
+		return // a stale report from a deposed leader
 	}
 	isDialled := r.isDialledFor(d)
 	p.isExpected = isListed || isDialled || r.groups.isAdmitted
 	obstacle := r.obstacle(report, p.isExpected)
+
+	// Publish the progress for the status.
 	hasPredecessor := len(predecessors(d, self)) > 0
 	isAddedByOperator := obstacle == needsOperator && isListed && !report.CaughtUp
 	switch {
 	case !hasPredecessor:
 	case obstacle == "" || isAddedByOperator:
-		p.waits = catchingUp
+		p.waitReason = catchingUp
 	default:
-		p.waits = obstacle
+		p.waitReason = obstacle
 	}
 	before := g.progress.Swap(&p)
-	if p.waits != "" && (before == nil || before.waits != p.waits) {
-		g.Log.Info("new disk", "state", p.waits)
+	if p.waitReason != "" && (before == nil || before.waitReason != p.waitReason) {
+		g.Log.Info("rejoining with a new disk", "state", p.waitReason)
 	}
 
+	// Detect the opposite case: this replica is the old one, and another has replaced it.
 	wasListed := !replicaid.IsRandom(self) || g.NodeRemoved() || IsMember(applied.State, self)
 	delete(r.groups.replaced, g.ID)
 	if p.state == joining && hasPredecessor && wasListed && isDialled {
 		r.groups.replaced[g.ID] = true
 	}
+
 	if obstacle != "" || r.isReplaced() {
 		return
 	}
@@ -221,11 +227,11 @@ func (n *Node) nextChange(state groupState, report *GroupReport) (request Rejoin
 	case len(d.State.GetVotersOutgoing()) > 0 || state == unlisted:
 		return RejoinRequest{}
 	case state == joining:
-		m, _ := d.Member(remove[0]) // for its addresses
+		m, _ := d.Member(remove[0]) // copy the predecessor's addresses
 		m.ID, m.Incarnation = self, n.Identity().Incarnation
 		request.Members = []apply.Member{m}
 		request.Changes = append(request.Changes, single(pb.ConfChangeAddLearnerNode, self))
-		// A voter stays until this replica can vote. Otherwise the group would be one voter short.
+		// A voting predecessor is removed only in the promotion, so that the number of voters never changes.
 		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(d.State.GetVoters(), id) })
 	case state == learning && !report.CaughtUp:
 		return RejoinRequest{}
@@ -242,9 +248,9 @@ func single(kind pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
 	return &pb.ConfChangeSingle{Type: &kind, NodeId: &id}
 }
 
-// isDialledFor reports whether a member in d dials this address for another replica in d.
+// isDialledFor reports whether a member of d has dialled this address expecting another replica that d lists.
 func (r *Rejoin) isDialledFor(d *apply.Membership) bool {
-	for dial := range r.misdials {
+	for dial := range r.staleDials {
 		peer, _ := d.Member(dial.peer)
 		isMember := IsMember(d.State, dial.peer) && (peer.Incarnation == 0 || peer.Incarnation == dial.incarnation)
 		if isMember && IsMember(d.State, dial.target) {
@@ -254,41 +260,42 @@ func (r *Rejoin) isDialledFor(d *apply.Membership) bool {
 	return false
 }
 
-// obstacle says why the other replicas keep their place for now, or "".
+// obstacle returns why the predecessors cannot be replaced yet, or "" if they can.
 func (r *Rejoin) obstacle(report *GroupReport, isExpected bool) string {
 	n, now := r.node, r.node.Peers.Ticks()
 	others := OtherReplicas(report.Membership.State, n.ID())
 	isConnected := func(id uint64) bool { return slices.Contains(report.Connected, id) }
 	silence := n.ReplaceAfter
 	for _, id := range others {
-		if _, isKnown := r.groups.heardAt[id]; !isKnown || isConnected(id) {
-			r.groups.heardAt[id] = now
+		if _, isKnown := r.groups.lastSeenAt[id]; !isKnown || isConnected(id) {
+			r.groups.lastSeenAt[id] = now
 		}
-		silence = min(silence, time.Duration(now-r.groups.heardAt[id])*n.Tick)
+		silence = min(silence, time.Duration(now-r.groups.lastSeenAt[id])*n.Tick)
 	}
 	switch {
 	case len(others) == 0:
 		return ""
 	case slices.ContainsFunc(others, isConnected):
-		return fmt.Sprintf("member %d also runs with another data directory: two machines have one id", n.Member)
+		return fmt.Sprintf("member %d is also running with another data directory: two machines use the same ID", n.Member)
 	case !isExpected:
-		return fmt.Sprintf("the cluster does not look for member %d at this address: it has moved, or this node is of another "+
+		return fmt.Sprintf("the cluster has a different address for member %d: either the member has moved, or this node belongs to another "+
 			"cluster", n.Member)
 	case len(predecessors(report.Membership, n.ID())) == 0:
 		return ""
 	case n.ReplaceAfter < 0:
 		return needsOperator
 	case silence < n.ReplaceAfter:
-		return fmt.Sprintf("it is admitted when the member's former disk has been absent for %v", n.ReplaceAfter)
+		return fmt.Sprintf("waiting until the member's previous replica has been unreachable for %v", n.ReplaceAfter)
 	}
 	return ""
 }
 
 // isReplaced reports whether another replica has taken this one's place in every group, as far as this node knows.
 //
-// All groups share the log. So a replica that any group still lists keeps its log and its ID, and rejoins the other groups. That is
-// safe because the log is intact: Raft sees a removed member that is added again. A replica also keeps its log if some group has removed
-// its member: the nodes of that group may refuse it, and would never confirm that they can spare the log.
+// All groups share the log. So a replica that any group still lists keeps its log and its ID, and rejoins the other groups. That
+// is safe because the log is intact: to Raft it is a removed member that is added again. A replica also keeps its log if some
+// group has removed its member entirely, because the nodes of that group may reject its connections, and the survey would never
+// complete.
 func (r *Rejoin) isReplaced() bool {
 	if len(r.groups.replaced) == 0 {
 		return false
@@ -305,17 +312,17 @@ func (r *Rejoin) isReplaced() bool {
 			isOut[g.ID] = stateIn(applied.State, n.ID()) == joining
 		}
 	})
-	log := n.Wal() // it also has the groups that the program has not started yet
+	log := n.Wal() // includes groups that the application has not started yet
 	return !slices.ContainsFunc(log.Groups(), func(id uint64) bool { return !isOut[id] && log.Group(id).LastIndex() > 0 })
 }
 
-// RejoinError says what a new replica waits for before it has the role of its predecessor in the group. It returns nil for any other.
+// RejoinError describes what a rejoining replica is waiting for in this group. It returns nil if the replica is not rejoining.
 func (g *Group) RejoinError() error {
 	n, members, p := g.Node, g.Applier.Membership().State, g.progress.Load()
 	if !replicaid.IsRandom(n.ID()) || g.NodeRemoved() {
 		return nil
 	}
-	// Until the joint configuration is left, the group needs a quorum that counts the predecessor, and cannot lose another voter.
+	// The rejoin is complete only after the joint configuration: until then the predecessor counts as an unreachable voter.
 	isOther := func(id uint64) bool { return id != n.ID() && replicaid.Same(id, n.ID()) }
 	otherVotes := slices.ContainsFunc(members.GetVoters(), isOther) || slices.ContainsFunc(members.GetVotersOutgoing(), isOther)
 	isListed := IsMember(members, n.ID())
@@ -327,15 +334,15 @@ func (g *Group) RejoinError() error {
 		return nil // an operator is adding it
 	case !isListed && p != nil && p.state == unlisted:
 		return nil
-	case p != nil && p.waits != "":
-		waits = p.waits
+	case p != nil && p.waitReason != "":
+		waits = p.waitReason
 	case p != nil || g.Leader.Load() != 0:
 		waits = catchingUp
 	}
 	return fmt.Errorf("%w: group %d: %s", ErrNewDisk, g.ID, waits)
 }
 
-// notAdded says why a node rejects calls while it is not in the group yet.
+// notAdded returns the error for calls to a group that does not list this replica yet.
 func (g *Group) notAdded() error {
 	err, p := g.RejoinError(), g.progress.Load()
 	switch {
@@ -347,7 +354,7 @@ func (g *Group) notAdded() error {
 	return alsoError{err, ErrNotAdded}
 }
 
-// alsoError is an error that is of a second class too.
+// alsoError is an error that errors.Is also matches with class.
 type alsoError struct {
 	error
 	class error

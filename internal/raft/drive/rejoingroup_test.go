@@ -47,7 +47,7 @@ func (k rejoiner) after(ticks int64, l leaderView) string {
 			report.Connected = append(report.Connected, id)
 		}
 		if l.Dialled(id) {
-			r.misdials[misdial{peer: 2, incarnation: 7, target: id}] = k.Node.Peers.Ticks()
+			r.staleDials[staleDial{peer: 2, incarnation: 7, target: id}] = k.Node.Peers.Ticks()
 		}
 		report.Membership.Members = append(report.Membership.Members, apply.Member{ID: id, Incarnation: 7})
 	}
@@ -127,9 +127,9 @@ func TestWhatPreventsARejoin(t *testing.T) {
 		says               string
 		class              error
 	}{
-		"the other replica runs":       {all, all, time.Second, "two machines have one id", ErrRefused},
-		"no member dials this address": {none, none, time.Second, "does not look for member 1", ErrNotAdded},
-		"never":                        {none, all, -1, "waits for an operator", ErrRefused},
+		"the other replica runs":       {all, all, time.Second, "two machines use the same ID", ErrRefused},
+		"no member dials this address": {none, none, time.Second, "has a different address for member 1", ErrNotAdded},
+		"never":                        {none, all, -1, "waiting for an operator", ErrRefused},
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := newRejoiner(t, newDisk)
@@ -150,7 +150,7 @@ func TestWhatPreventsARejoin(t *testing.T) {
 func TestAdmittedByHandCatchesUp(t *testing.T) {
 	k, l := newRejoiner(t, newDisk), look(withLearners([]uint64{1, 2, 3}, newDisk))
 	k.Node.ReplaceAfter = -1
-	for caughtUp, want := range map[bool]string{false: "catching up", true: "waits for an operator"} {
+	for caughtUp, want := range map[bool]string{false: "catching up", true: "waiting for an operator"} {
 		l.CaughtUp = caughtUp
 		if got, err := k.after(1e6, l), k.RejoinError(); got != "" || err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("asks for %q and says %v, want %q", got, err, want)

@@ -30,7 +30,7 @@ func (r *Startup) fillHole() (bool, error) {
 	d := r.driver
 	if r.damage == nil {
 		r.damage, r.lacking = d.Wal().Corruption(), map[uint64]bool{}
-		d.Log.Warn("log damaged, asking the peers", "damage", r.damage)
+		d.Log.Warn("log is corrupted, requesting entries from peers", "error", r.damage)
 		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: r.damage.FirstIndex, Detail: r.damage.Error()})
 		r.askNow()
 		r.entries.clear()
@@ -49,7 +49,7 @@ func (r *Startup) fillHole() (bool, error) {
 	}
 	cannot := func(peer uint64) bool { return r.lacking[peer] }
 	if !r.damage.IsHole() || IsQuorum(r.members(), cannot) {
-		_ = d.Node.Retire(d.ID, fmt.Errorf("the other members cannot give what is missing: %w", r.damage))
+		_ = d.Node.Retire(d.ID, fmt.Errorf("the other members cannot supply the missing entries: %w", r.damage))
 		return false, nil
 	}
 	question := binary.LittleEndian.AppendUint64(nil, r.damage.FirstIndex)
@@ -74,7 +74,7 @@ func (r *Startup) tryEntries(peer uint64, entries []*pb.Entry) (bool, error) {
 		d.Observer.Emit(Notification{Kind: CorruptionRepaired, Peer: peer, Index: last})
 		return true, nil
 	case errors.Is(err, wal.ErrInvalid):
-		d.Log.Warn("entries of a peer do not fit the hole", "from", peer, "error", err)
+		d.Log.Warn("entries from peer do not match the corrupted range", "from", peer, "error", err)
 		return false, nil
 	}
 	return false, err
@@ -101,8 +101,8 @@ func (r *Startup) forgetEntries() {
 // wantSnapshot begins to ask for a snapshot.
 func (r *Startup) wantSnapshot() {
 	wanted := r.driver.Wal().Mark().Index
-	r.driver.Log.Warn("no usable snapshot reaches the log: asking the peers for one", "log_begins", wanted+1)
-	r.driver.Observer.Emit(Notification{Kind: CorruptionFound, Index: wanted, Detail: "no usable snapshot reaches the log"})
+	r.driver.Log.Warn("no usable snapshot covers the compacted log, requesting one from peers", "log_begins", wanted+1)
+	r.driver.Observer.Emit(Notification{Kind: CorruptionFound, Index: wanted, Detail: "no usable snapshot covers the compacted log"})
 	r.askNow()
 	r.wantedIndex.Store(wanted)
 	r.askForSnapshot()

@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -13,42 +14,41 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Most groups start from their own log and snapshot (start.go). A group has to ask its peers first in three cases: its log is empty
-// (latergroup.go), its log has a hole, or the snapshot before its log is lost (repair.go). It also waits here while the log has no
-// UUID or is retired (rejoin.go).
+// Most groups start from their own log and snapshot (start.go). The start is deferred if the group's log is empty
+// (latergroup.go), if it has a corrupted range or its snapshots are lost (repair.go), and while the WAL has no cluster UUID or
+// is retired (rejoin.go).
 
-// Startup asks the peers for a group that cannot start by itself. It belongs to the goroutine that starts the group.
+// Startup is the state of a group that cannot start from local data alone. The goroutine that starts the group owns it.
 type Startup struct {
 	driver *Driver
 
-	tick        int                         // how many ticks the current question has taken
+	tick        int                         // ticks since the current request was first sent
 	now         int64                       // the tick of the last Step
-	woken       bool                        // an answer caused that Step, not a tick
-	damage      *wal.CorruptionError        // the hole that is being filled; nil = none is
-	lacking     map[uint64]bool             // peers that cannot fill it
+	woken       bool                        // the last Step was caused by a response instead of a tick
+	damage      *wal.CorruptionError        // the corrupted range that is being repaired, or nil
+	lacking     map[uint64]bool             // peers that do not have the entries of that range
 	missing     []uint64                    // the silent members that were logged last
-	pauseTicks  int                         // for how many more Steps it waits for room on the disk
-	wantedIndex atomic.Uint64               // the lowest index of a snapshot that the group needs to begin; 0 = it needs none
+	pauseTicks  int                         // remaining Steps before a retry on a full disk
+	wantedIndex atomic.Uint64               // the minimum index of the snapshot to fetch, or 0
 	receiving   atomic.Bool                 // a snapshot is being received
 	senderTerm  atomic.Uint64               // the term of the peer that sent the snapshot
-	positions   peerResponses[PeerPosition] // how far peers are
-	wasNew      peerResponses[bool]         // peers that have answered that nothing has happened
-	entries     peerResponses[fetched]      // what peers have sent for the present hole
+	positions   peerResponses[PeerPosition] // the log positions of peers
+	wasNew      peerResponses[bool]         // peers that have reported no election so far
+	entries     peerResponses[fetched]      // the entries that peers have sent for the repair
 }
 
-// NewStartup returns the Startup of a group for which Start has reported that it has to ask.
+// NewStartup returns the Startup of a group for which Start has returned mustWait.
 func NewStartup(d *Driver) *Startup { return &Startup{driver: d} }
 
-// askAgainTicks is after how many ticks a peer that did not answer is asked again.
+// askAgainTicks is the retry interval of requests to peers.
 const askAgainTicks = 10
 
 func none(uint64) bool { return false }
 
-// askNow makes the present Step ask the peers.
+// askNow makes the current Step send its requests.
 func (r *Startup) askNow() { r.tick, r.woken = 0, false }
 
-// isDue reports whether the present Step asks the peers. A Step that an answer caused never does: else all peers would be asked again
-// as fast as they answer.
+// isDue reports whether the current Step sends requests. A Step caused by a response never does, which prevents a busy loop.
 func (r *Startup) isDue() bool { return !r.woken && r.tick%askAgainTicks == 0 }
 
 func (r *Startup) countTick() {
@@ -57,11 +57,13 @@ func (r *Startup) countTick() {
 	}
 }
 
-// members returns the membership of the most advanced peer that has answered, or else the one that this node has on disk.
+// members returns the membership of the most up-to-date peer that has responded, or else the local one.
 func (r *Startup) members() *pb.ConfState {
-	told, newest := r.positions.get(), PeerPosition{Members: r.driver.knownMembers()}
-	for _, id := range sortedKeys(told) {
-		if p := told[id]; len(p.Members.GetVoters()) > 0 && (p.Term > newest.Term || p.Term == newest.Term && p.Last > newest.Last) {
+	positions, newest := r.positions.get(), PeerPosition{Members: r.driver.knownMembers()}
+	for _, id := range sortedKeys(positions) {
+		p := positions[id]
+		isNewer := cmp.Or(cmp.Compare(p.Term, newest.Term), cmp.Compare(p.Last, newest.Last)) > 0
+		if isNewer && len(p.Members.GetVoters()) > 0 {
 			newest = p
 		}
 	}
@@ -75,37 +77,37 @@ type Awaited struct {
 
 // Awaited returns the members that the group waits for.
 func (r *Startup) Awaited() Awaited {
-	told := r.positions.get()
-	w := Awaited{Answered: replicaid.Members(sortedKeys(told))}
+	positions := r.positions.get()
+	w := Awaited{Answered: replicaid.Members(sortedKeys(positions))}
 	if r.driver.New.Load() {
 		w.Missing = replicaid.Members(r.silentVoters())
 		return w
 	}
 	w.Missing = replicaid.Members(slices.DeleteFunc(OtherVoters(r.members(), r.driver.Node.ID()), func(id uint64) bool {
-		return told[id].Members != nil
+		return positions[id].Members != nil
 	}))
 	return w
 }
 
-// ask sends a question, every askAgainTicks, to each peer that is not done.
-func (r *Startup) ask(kind transport.Kind, question []byte, done func(uint64) bool) {
+// ask sends a request, every askAgainTicks, to each peer for which done is false.
+func (r *Startup) ask(kind transport.Kind, request []byte, done func(uint64) bool) {
 	if !r.isDue() {
 		return
 	}
 	for _, id := range r.peers() {
 		if !done(id) {
-			r.send(id, kind, question)
+			r.send(id, kind, request)
 		}
 	}
 }
 
-func (r *Startup) send(to uint64, kind transport.Kind, question []byte) {
-	if err := r.driver.Node.Network.Send(to, r.driver.ID, kind, question); err != nil {
-		r.driver.Log.Debug("peer not asked", "peer", to, "error", err)
+func (r *Startup) send(to uint64, kind transport.Kind, request []byte) {
+	if err := r.driver.Node.Network.Send(to, r.driver.ID, kind, request); err != nil {
+		r.driver.Log.Debug("cannot send startup request", "peer", to, "error", err)
 	}
 }
 
-// peers are all nodes that may know something of the group.
+// peers returns all nodes that may have a replica of the group.
 func (r *Startup) peers() []uint64 {
 	return slices.Sorted(slices.Values(r.driver.Node.Network.Peers()))
 }
@@ -121,7 +123,7 @@ func (r *Startup) logMissing() {
 		if r.driver.New.Load() {
 			level = slog.LevelInfo // usually the program is starting the group on all nodes
 		}
-		r.driver.Log.Log(context.Background(), level, "the group waits for members to tell how far they are",
+		r.driver.Log.Log(context.Background(), level, "waiting for members to report their log positions",
 			"answered", w.Answered, "missing", w.Missing)
 	}
 }

@@ -132,12 +132,12 @@ func (g *Group) serveFetch(from uint64, payload []byte) error {
 			return // they may be after a hole that is being filled
 		}
 		if err != nil {
-			g.Log.Info("peer asks for entries that are not here", "from", from, "first", first, "last", last,
+			g.Log.Info("cannot serve repair request", "from", from, "first", first, "last", last,
 				"error", err)
 			reply = binary.AppendUvarint(binary.LittleEndian.AppendUint64(nil, first), 0)
 		}
 		if err := g.Node.Network.Send(from, g.ID, KindEntries, reply); err != nil {
-			g.Log.Debug("entries not sent", "to", from, "error", err)
+			g.Log.Debug("cannot send entries for repair", "to", from, "error", err)
 		}
 	})
 	return nil
@@ -177,7 +177,7 @@ type entryReader interface {
 // parts together would belong to no log, even if their last term fits.
 func encodeEntries(log entryReader, first, last uint64) ([]byte, error) {
 	if last-first >= repairBytesMax {
-		return nil, fmt.Errorf("node: entries %d to %d are too many for one answer", first, last)
+		return nil, fmt.Errorf("node: entries %d to %d are too many for one response", first, last)
 	}
 	entries, err := log.Entries(first, last+1, repairBytesMax)
 	if err != nil {

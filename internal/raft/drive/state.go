@@ -10,38 +10,38 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// A machine may keep its state on disk (statemachine.Durable). Then the state is what other groups need snapshots for:
+// A state machine may store its state on disk (statemachine.Durable). That state then takes the place of periodic snapshots:
 //
-//   - What it was committed with says how far it is, and a restart applies the log from there. The log is truncated up to
-//     the last commit, but for a tail that spares followers a snapshot.
-//   - A snapshot is written for a peer that needs one, and removed when none does any more.
-//   - A state that is damaged, missing, or older than the log is replaced by a snapshot: one of this disk, or a peer's.
+//   - Each commit of the state records its applied index, and a restart replays the log from there. The log is compacted up to
+//     that index, except for a tail that lets slow followers catch up without a snapshot.
+//   - A snapshot is written only when a peer needs one, and is deleted afterwards.
+//   - A state that is corrupted, missing, or older than the start of the log is restored from a local snapshot or a peer's.
 //
-// The order on the disk is what makes this safe. An entry is in the log before it is applied, so a state that is ahead of its
-// log shows that the log has lost its end. A snapshot that takes the place of the log is on the disk before the log begins
-// after it, and stays there until the state that was restored from it is committed.
+// Invariants: an entry is durable in the log before it is applied, so a state that is ahead of the log proves that the log has
+// lost its tail. A snapshot that replaces the log is durable before the log is reset, and is retained until the restored state
+// is committed.
 
-// StateStore is the state that the machine of a group keeps on disk.
+// StateStore is the on-disk state of a group's state machine.
 type StateStore interface {
-	// Open opens it, and reports whether anything was committed. The error wraps statemachine.ErrCorrupt if another state has
-	// to take its place.
+	// Open opens the state, and reports whether it has a commit. The error wraps statemachine.ErrCorrupt if the state must be
+	// replaced.
 	Open() (found bool, err error)
-	// Replace sets aside what is there and opens an empty one.
+	// Replace renames the existing state and opens an empty one.
 	Replace() error
 	// Commit makes the state durable as of the last entry applied.
 	Commit() error
 }
 
-// openState opens the state on disk and records its committed position. lostEnd reports that the state is ahead of the log, so the log
-// has lost its end.
-func (g *Group) openState() (lostEnd bool, err error) {
+// openState opens the on-disk state, if the state machine has one, and records its position. isAhead reports that the state has
+// applied an entry that the log lacks.
+func (g *Group) openState() (isAhead bool, err error) {
 	if g.State == nil {
 		return false, nil
 	}
 	g.openedState.Store(nil)
 	found, err := g.openGuarded()
 	if errors.Is(err, statemachine.ErrCorrupt) {
-		g.Log.Error("the state on disk is damaged, another one takes its place", "error", err)
+		g.Log.Error("on-disk state is corrupted, rebuilding it", "error", err)
 		g.Observer.Emit(Notification{Kind: CorruptionFound, Detail: err.Error()})
 		g.Applier.commits.failure, err = err, g.State.Replace()
 	}
@@ -56,13 +56,13 @@ func (g *Group) openState() (lostEnd bool, err error) {
 	return g.replacesLog(g.openedState.Load()) && !g.inherits(g.openedState.Load()), nil
 }
 
-// HasState reports whether a group that has not begun has found a state on disk with something in it.
+// HasState reports whether a group that has not started has a non-empty on-disk state.
 func (g *Group) HasState() bool {
 	m := g.openedState.Load()
 	return m != nil && m.Index > 0
 }
 
-// openGuarded opens the state, and returns a panic as an error: nothing else recovers on the goroutine that begins a group.
+// openGuarded opens the state and converts a panic to an error. No caller on this goroutine recovers panics.
 func (g *Group) openGuarded() (found bool, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -73,11 +73,14 @@ func (g *Group) openGuarded() (found bool, err error) {
 	return g.State.Open()
 }
 
-// startFromState starts from the state on disk if the log allows that. The state holds only committed entries. So a log that ends
-// before it, or has another entry there, is reset to begin after it.
+// startFromState resumes from the on-disk state, unless entries after it have been compacted. The state contains only committed
+// entries, so a log that is behind it or conflicts with it is reset.
 func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
 	m, a := g.openedState.Load(), g.Applier
-	if m == nil || m.Index < mark.Index || !g.continuesFrom(m, mark) && !g.replacesLog(m) {
+	if m == nil || m.Index < mark.Index {
+		return false, nil
+	}
+	if !g.continuesFrom(m, mark) && !g.replacesLog(m) {
 		return false, nil
 	}
 	if err := g.resetLogAfter(m); err != nil {
@@ -87,9 +90,9 @@ func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
 	a.publish()
 	a.observeCatalog()
 	a.resetCommits(m.Index)
-	g.ApplyStage.RunInBackground(func() { // what it was restored from
+	g.ApplyStage.RunInBackground(func() { // a snapshot may be left from an earlier restore
 		if err := g.Snapshots.Store.RemoveBefore(m.Index + 1); err != nil {
-			g.Log.Warn("old snapshots not removed", "before", m.Index+1, "error", err)
+			g.Log.Warn("cannot remove old snapshots", "before", m.Index+1, "error", err)
 		}
 	})
 	return true, nil
@@ -102,8 +105,8 @@ func (g *Group) discardState() error {
 		return nil
 	}
 	if m := g.openedState.Load(); m != nil {
-		g.Applier.commits.failure = fmt.Errorf("the state on disk ends at index %d, term %d, which does not fit", m.Index, m.Term)
-		g.Log.Error("state on disk of no use", "index", m.Index, "term", m.Term, "log_begins", g.Wal().Mark().Index+1)
+		g.Applier.commits.failure = fmt.Errorf("the state on disk ends at index %d, term %d, which does not match the log", m.Index, m.Term)
+		g.Log.Error("discarding on-disk state that does not match the log", "index", m.Index, "term", m.Term, "log_begins", g.Wal().Mark().Index+1)
 	}
 	g.openedState.Store(nil)
 	g.Applier.partlyRestored = false

@@ -9,14 +9,14 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// survey asks all peers, for one group after the other, whether the group can spare this node's log.
+// survey queries all peers, one group at a time, to confirm that each group has a quorum without this node's log.
 //
-// A group that no peer runs fails the survey too. This node may be its only voter, and a log that has lost its end cannot tell.
+// A group that no peer runs fails the survey: this node may be its only voter.
 type survey struct {
 	groups   []uint64
-	passed   int // the number of groups that can spare the log; the next one is being asked about
-	attempts int // how often that one has failed
-	// knowsLog says that the first of the groups has registered this log's incarnation.
+	passed   int // the number of groups confirmed so far; groups[passed] is being queried
+	attempts int // failed attempts for the current group
+	// knowsLog is true if the membership of groups[0] has this log's incarnation.
 	knowsLog bool
 
 	pending   int                    // requests without a response
@@ -47,7 +47,7 @@ func (r *Rejoin) continueSurvey() {
 		r.request(RejoinRequest{Kind: Inspect, Peer: peer, Group: s.groups[s.passed], survey: s})
 	}
 	if len(peers) == 0 {
-		r.judgeGroup()
+		r.evaluateGroup()
 	}
 }
 
@@ -60,12 +60,12 @@ func (r *Rejoin) handleSurveyResponse(response *RejoinResponse) {
 	}
 	s.pending--
 	if s.pending == 0 && s == r.survey {
-		r.judgeGroup()
+		r.evaluateGroup()
 	}
 }
 
-// judgeGroup evaluates the reports on one group. If it cannot spare the log, the next tick asks again.
-func (r *Rejoin) judgeGroup() {
+// evaluateGroup evaluates the reports on one group. If the group still needs this log, the next round queries it again.
+func (r *Rejoin) evaluateGroup() {
 	n, s := r.node, r.survey
 	group, newest := s.groups[s.passed], &apply.Membership{}
 	for _, peer := range sortedKeys(s.reports) {
@@ -97,11 +97,11 @@ func (r *Rejoin) judgeGroup() {
 	reason := "no member responds"
 	if newest.State != nil {
 		silent := slices.DeleteFunc(OtherVoters(newest.State, n.ID()), followsAnother)
-		reason = "no response, or no other leader than this member, at " + listMembers(silent)
+		reason = "no other leader is reported by nodes " + listMembers(silent)
 	} else if s.isUnused {
-		reason = "no member that responds runs it: to give up this node's copy of it, start the node with an empty data directory"
+		reason = "no reachable member runs the group; to discard this node's copy, start the node with an empty data directory"
 	}
 	if n.Retirement() != nil {
-		r.setWaits(fmt.Sprintf("nothing is changed until group %d has a quorum without this node (%s)", group, reason))
+		r.setWaitReason(fmt.Sprintf("the log is kept until group %d has a quorum without this node (%s)", group, reason))
 	}
 }

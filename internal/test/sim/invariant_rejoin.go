@@ -60,7 +60,7 @@ func isFenced(err error) bool { return strings.Contains(err.Error(), drive.ErrRe
 func (p *process) noteRetirement() {
 	if r := p.node.Retirement(); r != nil && r != p.retirement {
 		p.retirement, p.retiredAt = r, p.w.now
-		p.w.stats.reached.add(endedByHole, strings.Contains(r.Cause.Error(), "cannot give what is missing"))
+		p.w.stats.reached.add(endedByHole, strings.Contains(r.Cause.Error(), "cannot supply the missing entries"))
 		p.checkRetires(r.Cause.Error())
 	}
 }

@@ -231,7 +231,7 @@ var sourceMutants = []sourceMutant{
 		{"wal/open.go", "l.o.KeepIfEndLost && l.hasLostTail()", "false"}},
 		under(faultFlip).with(rejoining(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
 	{"replica goes on although its state is ahead of its log", []mutanttest.Edit{
-		{"internal/raft/drive/start.go", "	if lostEnd && (", "	if false && lostEnd && ("}},
+		{"internal/raft/drive/start.go", "d.checkLog(isStateAhead)", "d.checkLog(false && isStateAhead)"}},
 		under(faultWipe).with(rejoining(3, 1), onDisk, load(2, 20, 50))},
 	{"replica goes on although the leader knows its log to be too short", []mutanttest.Edit{
 		{"internal/raft/drive/driver.go", "			fault = d.Node.Retire(d.ID, fault)\n", ""}},
@@ -320,7 +320,7 @@ var sourceMutants = []sourceMutant{
 			"return false && replicaid.Same(peer, id)"}},
 		under(faultEarly, faultKill).with(rejoining(3, 4), lossy, pace(5000, 1000))},
 	{"progress: a wiped node does not join the cluster that dials it", []mutanttest.Edit{
-		{"internal/raft/drive/rejoin.go", "if s == nil || !s.Lists {", "if s == nil || !n.Join {"}},
+		{"internal/raft/drive/rejoin.go", "if s == nil || !s.ListsReceiver {", "if s == nil || !n.Join {"}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"no conflict: a missing origin differs from a stored one", []mutanttest.Edit{
 		{"internal/raft/drive/cluster.go", "i.Origin != \"\" && other.Origin != \"\" && ", ""}},
