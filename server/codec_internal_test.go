@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
-	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -85,7 +84,7 @@ func (fatalMachine) Apply(statemachine.Meta, Command) (any, error) {
 }
 
 func TestFatalIsNoAnswer(t *testing.T) {
-	machine, err := RESP(fatalMachine{}, Write("set", 3)).machines(backend.FirstGroup)
+	machine, err := RESP(fatalMachine{}, Write("set", 3)).NewMachine()
 	if err != nil {
 		t.Fatal(err)
 	}
