@@ -132,7 +132,7 @@ func lastFirstNodeIsMended(t *testing.T, o proctest.Operator, binary string) {
 	flipLate(t, last)
 	c.Start(last)
 	c.Ready()
-	awaitLog(t, last, "log damaged")
+	awaitLog(t, last, "log is corrupted, requesting")
 	counted.add(t, last, 1)
 	counted.add(t, joined[0], 1)
 }

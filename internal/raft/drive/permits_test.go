@@ -95,7 +95,7 @@ func TestPermits(t *testing.T) {
 			if now%20 == 10 {
 				ask(t, p, 2, uint64(now), now, 1, true)
 			}
-			p.extend(2, now, timeout)
+			p.renew(2, now, timeout)
 		}
 		ask(t, p, 3, 0, 170, 1, false)
 	})
