@@ -43,7 +43,7 @@ func (r *Report) Figures(pictures string) string {
 // circumstances is a paragraph about the machine.
 func (r *Report) circumstances() string {
 	f := &r.Facts
-	return fmt.Sprintf("%s, commit `%s`. %s, %d cores, %s, %s. The disk takes %.2f ms to sync 4 KiB (p99 %.2f ms). "+
+	return fmt.Sprintf("%s<!-- commit %s -->. %s, %d cores, %s, %s. The disk takes %.2f ms to sync 4 KiB (p99 %.2f ms). "+
 		"Load average before: %s.\n\n", f.Time.Format("2 January 2006, 15:04 UTC"), f.Commit, f.Processor, f.Cores, f.System,
 		f.Go, f.Sync.P50, f.Sync.P99, f.Load)
 }

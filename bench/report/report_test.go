@@ -44,7 +44,7 @@ func TestFigures(t *testing.T) {
 	}
 	text := r.Figures("pictures")
 	for _, want := range []string{
-		"commit `c0ffee`. Abacus, 2 cores",
+		"<!-- commit c0ffee -->. Abacus, 2 cores",
 		"by up to 229 %",
 		"|  | Connect | X |\n|---|---|---|\n",
 		"| write | 30,000 (0.46 / 12) | 10,000 (1.3 / 12) |\n",
