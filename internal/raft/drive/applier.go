@@ -1,11 +1,8 @@
 package drive
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"runtime/debug"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -127,35 +124,6 @@ func (a *Applier) Do(t Task) {
 	if err := a.perform(&t); err != nil {
 		a.fail(&t, err)
 	}
-}
-
-// Close runs after the last task. It commits a state on disk, and refuses the reads and snapshot waiters that are left.
-func (a *Applier) Close() {
-	a.commitOnClose()
-	a.Reject(Task{Reads: a.pendingReads.take()})
-}
-
-// stallTimeouts is for how many election timeouts one task may run before the state machine counts as hung. It allows for a
-// large snapshot. After half of that time the node declines a transfer of leadership: it would soon transfer it again, perhaps
-// back to the same node.
-const stallTimeouts = 5
-
-// StalledFor returns for how long the current task has run if that exceeds stallTimeouts, else 0.
-func (a *Applier) StalledFor() time.Duration {
-	ticks, options := a.busyTicks(), &a.group.Node.Options
-	if ticks <= int64(stallTimeouts*options.ElectionTicks) {
-		return 0
-	}
-	return time.Duration(ticks) * options.Tick
-}
-
-// busyTicks returns for how many ticks the current task has run.
-func (a *Applier) busyTicks() int64 {
-	busy := a.busySince.Load()
-	if busy == 0 {
-		return 0
-	}
-	return a.group.Node.Peers.Ticks() - busy
 }
 
 func (a *Applier) perform(t *Task) error {
@@ -414,82 +382,31 @@ func (a *Applier) Reject(t Task) {
 	}
 }
 
-// query asks the state machine. A panic fails only this read, because a query changes nothing. A client without an answer asks
-// the next node, so otherwise one bad request would stop the group on all nodes.
-func (a *Applier) query(ask func([]byte) ([]byte, error), payload []byte) (answer []byte, err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			a.group.logPanic("query of the state machine", v)
-			err = fmt.Errorf("%w: %v", ErrQueryPanic, v)
-		}
-	}()
-	return ask(payload)
+// Close runs after the last task. It commits a state on disk, and refuses the reads and snapshot waiters that are left.
+func (a *Applier) Close() {
+	a.commitOnClose()
+	a.Reject(Task{Reads: a.pendingReads.take()})
 }
 
-// serveRead answers a read that must see all entries up to index.
-func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
-	call, ok := r.(*Call)
-	if !ok {
-		a.group.markCaughtUp()
-		return nil
+// stallTimeouts is for how many election timeouts one task may run before the state machine counts as hung. It allows for a
+// large snapshot. After half of that time the node declines a transfer of leadership: it would soon transfer it again, perhaps
+// back to the same node.
+const stallTimeouts = 5
+
+// StalledFor returns for how long the current task has run if that exceeds stallTimeouts, else 0.
+func (a *Applier) StalledFor() time.Duration {
+	ticks, options := a.busyTicks(), &a.group.Node.Options
+	if ticks <= int64(stallTimeouts*options.ElectionTicks) {
+		return 0
 	}
-	if !call.Claim() {
-		call.Finish(Result{}, ErrNoLeader)
-		return nil
-	}
-	if call.System { // it asks only for the applied index
-		call.Finish(Result{Index: applied}, nil)
-		return nil
-	}
-	if a.group.State != nil && !a.stage.IsQuick(call.Payload) {
-		return a.serveConcurrently(call, index)
-	}
-	answer, err := a.query(a.stage.Query, call.Payload)
-	return a.finishQuery(call, applied, answer, err)
+	return time.Duration(ticks) * options.Tick
 }
 
-// finishQuery ends a read. It returns an error if the machine cannot go on.
-func (a *Applier) finishQuery(call *Call, applied uint64, answer []byte, err error) error {
-	if errors.Is(err, ErrQueryPanic) {
-		call.Finish(Result{}, err)
-		return nil
+// busyTicks returns for how many ticks the current task has run.
+func (a *Applier) busyTicks() int64 {
+	busy := a.busySince.Load()
+	if busy == 0 {
+		return 0
 	}
-	if err != nil {
-		call.Finish(Result{}, fmt.Errorf("%w: %w", ErrGroupFailed, err))
-		return stop.OfError(fmt.Errorf("node: state machine query: %w", err), 0)
-	}
-	call.Finish(Result{Index: applied, Answer: answer}, nil)
-	return nil
-}
-
-// serveReads parks the confirmed reads of a task, and answers all parked reads whose index is applied.
-func (a *Applier) serveReads(t *Task) error {
-	a.pendingReads.add(t.Reads)
-	// A caller that left before its read was parked has not requested a sweep.
-	late := slices.ContainsFunc(t.Reads, hasWithdrawn)
-	confirmed := slices.ContainsFunc(t.Reads, func(r replica.ReadRound) bool { return r.Confirmed })
-	t.Reads = nil
-	if t.sweep || late {
-		a.sweep()
-	}
-	for applied := a.Applied(); ; {
-		// A read is removed from the list before user code runs for it, so it ends exactly once even if that code panics.
-		r, index, ok := a.pendingReads.next(applied)
-		if !ok {
-			break
-		}
-		if err := a.serveRead(r, index, applied); err != nil {
-			return err
-		}
-	}
-	if confirmed {
-		a.group.Node.Process.Yield() // lets the callers send their next reads, which then share a round
-		a.group.Events.Post(Event{Kind: EventReadsServed})
-	}
-	return nil
-}
-
-// logPanic logs a panic with its stack.
-func (g *Group) logPanic(where string, v any) {
-	g.Log.Error("panic", "where", where, "value", v, "stack", string(debug.Stack()))
+	return a.group.Node.Peers.Ticks() - busy
 }

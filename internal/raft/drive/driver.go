@@ -91,6 +91,29 @@ func (d *Driver) Step(in *Input) {
 	d.handleQuiesceRequests(in.quiesceRequests)
 }
 
+// propose passes commands to the core, and rejects those that exceed the SpaceLimit. Admission is too early for this check:
+// a command may wait there, or be retried after this node has become the leader.
+func (d *Driver) propose(calls []replica.Proposal) {
+	disk := &d.Node.Disk
+	// During an election the core queues commands, and appends them if it wins. A node that already rejects commands does not keep
+	// the leadership, so it must still be able to forward them.
+	mayWin := d.Leader.Load() == 0 && !disk.RejectsWrites()
+	if !d.IsLeader() && !mayWin {
+		d.core.Propose(calls)
+		return
+	}
+	accepted := calls[:0]
+	for _, p := range calls {
+		if c := p.(*Call); disk.Limit.reserve(c) {
+			accepted = append(accepted, p)
+		} else {
+			c.Claim() // only a claimed call of a session is resubmitted if an earlier attempt may have been applied
+			c.Finish(Result{}, ErrDiskFull)
+		}
+	}
+	d.core.Propose(accepted)
+}
+
 // handleAcks tells the core what was stored, applied and answered.
 func (d *Driver) handleAcks(in *Input) {
 	for _, m := range in.acks {
@@ -373,4 +396,17 @@ func (d *Driver) recover() {
 	if v := recover(); v != nil {
 		d.failAfterPanic("event loop", v)
 	}
+}
+
+// PeerDisconnected says that something that was sent to a peer is lost. If it has started again, with an older program perhaps, it
+// has to say anew that it takes reads of others.
+func (d *Driver) PeerDisconnected(peer uint64) {
+	d.readForwardTarget.CompareAndSwap(peer, raft.None)
+	if !d.IsLeader() && d.Leader.Load() != peer {
+		return
+	}
+	d.Do(func(r *replica.Replica) {
+		r.Unreachable(peer)
+		d.markPeerLost(peer)
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime/debug"
 	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
@@ -230,4 +231,9 @@ func (g *Group) failAfterPanic(where string, v any) {
 	}
 	g.logPanic(where, v)
 	g.Fail(fmt.Errorf("panic in the %s: %v", where, v))
+}
+
+// logPanic logs a panic with its stack.
+func (g *Group) logPanic(where string, v any) {
+	g.Log.Error("panic", "where", where, "value", v, "stack", string(debug.Stack()))
 }

@@ -2,16 +2,11 @@ package drive
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"slices"
 
-	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/snap"
-	"github.com/connectraft/connect/wal"
 )
 
 // A peer that has restored a snapshot continues with the log after it. The leader keeps taking snapshots and truncating its
@@ -83,19 +78,6 @@ func (o *Options) retentionBudget(size int64) int64 {
 }
 
 func (d *Driver) connected(peer uint64) bool { return slices.Contains(d.Node.Network.Peers(), peer) }
-
-// PeerDisconnected says that something that was sent to a peer is lost. If it has started again, with an older program perhaps, it
-// has to say anew that it takes reads of others.
-func (d *Driver) PeerDisconnected(peer uint64) {
-	d.readForwardTarget.CompareAndSwap(peer, raft.None)
-	if !d.IsLeader() && d.Leader.Load() != peer {
-		return
-	}
-	d.Do(func(r *replica.Replica) {
-		r.Unreachable(peer)
-		d.markPeerLost(peer)
-	})
-}
 
 func (d *Driver) setPin(to uint64, p pin) {
 	if d.pins == nil {
@@ -171,34 +153,6 @@ func (d *Driver) publishPins() {
 	d.Snapshots.pinned.Store(&all)
 }
 
-// compact removes the old snapshots and truncates the log, except for what this node, a pin or a log reader still
-// needs.
-func (g *Group) compact() {
-	s := &g.Snapshots
-	oldest := s.oldest.Load()
-	if oldest == 0 {
-		return // too few snapshots
-	}
-	upTo, files := oldest, []uint64(nil)
-	for _, h := range g.retentions(oldest) {
-		upTo = min(upTo, h.index)
-		if h.snapshot != 0 {
-			files = append(files, h.snapshot)
-		}
-	}
-	if newest := s.index(); g.State != nil && newest < upTo {
-		s.stale.Store(true) // the log no longer continues the newest snapshot
-	} else {
-		files = append(files, newest) // with a state on disk, it may be older than oldest
-	}
-	g.ApplyStage.RunInBackground(func() {
-		if err := s.Store.RemoveBefore(oldest, files...); err != nil {
-			g.Log.Warn("old snapshots not removed", "before", oldest, "error", err)
-		}
-	})
-	g.compactLog(upTo)
-}
-
 // retentions returns the requests of pins and log readers that can be met. When the log is over its budget, only the requests
 // for the oldest entries are left out: that may free enough.
 func (g *Group) retentions(oldest uint64) []retention {
@@ -227,27 +181,4 @@ func (g *Group) retentions(oldest uint64) []retention {
 		return slices.DeleteFunc(all, func(h retention) bool { return h.index == lowest })
 	}
 	return all
-}
-
-// compactLog has the log writer drop the entries up to index. It tries again later if the disk is full, or if raft does not know
-// yet that these entries are applied, which happens with a state on disk.
-func (g *Group) compactLog(index uint64) {
-	n := g.Node
-	n.Process.Maintain(func() {
-		if g.GroupRemoved.Load() {
-			return
-		}
-		upTo := index
-		if g.Started.Load() && g.Failure() == nil {
-			upTo = min(index, g.compactable.Load())
-		}
-		err := n.Wal().Compact(g.ID, upTo)
-		if errors.Is(err, wal.ErrDiskFull) || err == nil && upTo < index {
-			n.Process.MaintainNextTick(func() { g.compactLog(index) })
-			return
-		}
-		if err != nil {
-			n.Process.Fail(fmt.Errorf("node: truncate the log of group %d up to %d: %w", g.ID, upTo, err))
-		}
-	})
 }

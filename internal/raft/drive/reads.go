@@ -1,12 +1,14 @@
 package drive
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sort"
 	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/stop"
 )
 
 // pendingReads holds the reads that wait in the apply stage until their index is applied, sorted by index.
@@ -102,4 +104,79 @@ func (a *Applier) scheduleSweep() {
 	if a.pendingReads.count.Load() > 0 && a.pendingReads.due.CompareAndSwap(false, true) {
 		a.group.ApplyStage.Enqueue(Task{sweep: true})
 	}
+}
+
+// serveReads parks the confirmed reads of a task, and answers all parked reads whose index is applied.
+func (a *Applier) serveReads(t *Task) error {
+	a.pendingReads.add(t.Reads)
+	// A caller that left before its read was parked has not requested a sweep.
+	late := slices.ContainsFunc(t.Reads, hasWithdrawn)
+	confirmed := slices.ContainsFunc(t.Reads, func(r replica.ReadRound) bool { return r.Confirmed })
+	t.Reads = nil
+	if t.sweep || late {
+		a.sweep()
+	}
+	for applied := a.Applied(); ; {
+		// A read is removed from the list before user code runs for it, so it ends exactly once even if that code panics.
+		r, index, ok := a.pendingReads.next(applied)
+		if !ok {
+			break
+		}
+		if err := a.serveRead(r, index, applied); err != nil {
+			return err
+		}
+	}
+	if confirmed {
+		a.group.Node.Process.Yield() // lets the callers send their next reads, which then share a round
+		a.group.Events.Post(Event{Kind: EventReadsServed})
+	}
+	return nil
+}
+
+// serveRead answers a read that must see all entries up to index.
+func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
+	call, ok := r.(*Call)
+	if !ok {
+		a.group.markCaughtUp()
+		return nil
+	}
+	if !call.Claim() {
+		call.Finish(Result{}, ErrNoLeader)
+		return nil
+	}
+	if call.System { // it asks only for the applied index
+		call.Finish(Result{Index: applied}, nil)
+		return nil
+	}
+	if a.group.State != nil && !a.stage.IsQuick(call.Payload) {
+		return a.serveConcurrently(call, index)
+	}
+	answer, err := a.query(a.stage.Query, call.Payload)
+	return a.finishQuery(call, applied, answer, err)
+}
+
+// query asks the state machine. A panic fails only this read, because a query changes nothing. A client without an answer asks
+// the next node, so otherwise one bad request would stop the group on all nodes.
+func (a *Applier) query(ask func([]byte) ([]byte, error), payload []byte) (answer []byte, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			a.group.logPanic("query of the state machine", v)
+			err = fmt.Errorf("%w: %v", ErrQueryPanic, v)
+		}
+	}()
+	return ask(payload)
+}
+
+// finishQuery ends a read. It returns an error if the machine cannot go on.
+func (a *Applier) finishQuery(call *Call, applied uint64, answer []byte, err error) error {
+	if errors.Is(err, ErrQueryPanic) {
+		call.Finish(Result{}, err)
+		return nil
+	}
+	if err != nil {
+		call.Finish(Result{}, fmt.Errorf("%w: %w", ErrGroupFailed, err))
+		return stop.OfError(fmt.Errorf("node: state machine query: %w", err), 0)
+	}
+	call.Finish(Result{Index: applied, Answer: answer}, nil)
+	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/stop"
 	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/wal"
 )
 
 // How a node takes a snapshot:
@@ -232,6 +233,57 @@ func (a *Applier) publishSnapshot(index uint64) error {
 	s.oldest.Store(kept[len(kept)-1].Index)
 	g.compact()
 	return nil
+}
+
+// compact removes the old snapshots and truncates the log, except for what this node, a pin or a log reader still
+// needs.
+func (g *Group) compact() {
+	s := &g.Snapshots
+	oldest := s.oldest.Load()
+	if oldest == 0 {
+		return // too few snapshots
+	}
+	upTo, files := oldest, []uint64(nil)
+	for _, h := range g.retentions(oldest) {
+		upTo = min(upTo, h.index)
+		if h.snapshot != 0 {
+			files = append(files, h.snapshot)
+		}
+	}
+	if newest := s.index(); g.State != nil && newest < upTo {
+		s.stale.Store(true) // the log no longer continues the newest snapshot
+	} else {
+		files = append(files, newest) // with a state on disk, it may be older than oldest
+	}
+	g.ApplyStage.RunInBackground(func() {
+		if err := s.Store.RemoveBefore(oldest, files...); err != nil {
+			g.Log.Warn("old snapshots not removed", "before", oldest, "error", err)
+		}
+	})
+	g.compactLog(upTo)
+}
+
+// compactLog has the log writer drop the entries up to index. It tries again later if the disk is full, or if raft does not know
+// yet that these entries are applied, which happens with a state on disk.
+func (g *Group) compactLog(index uint64) {
+	n := g.Node
+	n.Process.Maintain(func() {
+		if g.GroupRemoved.Load() {
+			return
+		}
+		upTo := index
+		if g.Started.Load() && g.Failure() == nil {
+			upTo = min(index, g.compactable.Load())
+		}
+		err := n.Wal().Compact(g.ID, upTo)
+		if errors.Is(err, wal.ErrDiskFull) || err == nil && upTo < index {
+			n.Process.MaintainNextTick(func() { g.compactLog(index) })
+			return
+		}
+		if err != nil {
+			n.Process.Fail(fmt.Errorf("node: truncate the log of group %d up to %d: %w", g.ID, upTo, err))
+		}
+	})
 }
 
 // abortedWriter fails every write.

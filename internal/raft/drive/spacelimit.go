@@ -1,10 +1,6 @@
 package drive
 
-import (
-	"sync/atomic"
-
-	"github.com/connectraft/connect/internal/raft/replica"
-)
+import "sync/atomic"
 
 // SpaceLimit bounds the bytes of large commands that a node proposes between two measurements of its disk. A Shortage alone
 // takes effect too late: the commands in flight can exceed the disk, and use up the space that is reserved for deletes.
@@ -44,27 +40,4 @@ func (s *SpaceLimit) release(c *Call) {
 		c.holdsSpace = false
 		s.finished.Add(int64(len(c.Payload)))
 	}
-}
-
-// propose passes commands to the core, and rejects those that exceed the SpaceLimit. Admission is too early for this check:
-// a command may wait there, or be retried after this node has become the leader.
-func (d *Driver) propose(calls []replica.Proposal) {
-	disk := &d.Node.Disk
-	// During an election the core queues commands, and appends them if it wins. A node that already rejects commands does not keep
-	// the leadership, so it must still be able to forward them.
-	mayWin := d.Leader.Load() == 0 && !disk.RejectsWrites()
-	if !d.IsLeader() && !mayWin {
-		d.core.Propose(calls)
-		return
-	}
-	accepted := calls[:0]
-	for _, p := range calls {
-		if c := p.(*Call); disk.Limit.reserve(c) {
-			accepted = append(accepted, p)
-		} else {
-			c.Claim() // only a claimed call of a session is resubmitted if an earlier attempt may have been applied
-			c.Finish(Result{}, ErrDiskFull)
-		}
-	}
-	d.core.Propose(accepted)
 }
