@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/divergence"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
@@ -55,10 +56,10 @@ type controlRequest struct {
 	Confirm    bool         `json:"confirm,omitempty"` // of opInspect: verify the leadership first; earlier releases ignore it
 	Membership *Membership  `json:"now,omitempty"`     // of a notice
 
-	Commands map[string]string    `json:"commands,omitempty"` // see Options.Commands
-	Sums     *checksums           `json:"sums,omitempty"`     // of opCompare
-	Permit   *drive.PermitMessage `json:"cut,omitempty"`
-	Question []byte               `json:"question,omitempty"` // of opQuestion
+	Commands map[string]string     `json:"commands,omitempty"` // see Options.Commands
+	Sums     *divergence.Checksums `json:"sums,omitempty"`     // of opCompare
+	Permit   *drive.PermitMessage  `json:"cut,omitempty"`
+	Question []byte                `json:"question,omitempty"` // of opQuestion
 
 	ExtraSessions bool `json:"extra_sessions,omitempty"` // of opCommands: the sender can apply apply.OpenExtraSession
 
@@ -97,7 +98,7 @@ type controlResponse struct {
 	// GroupRemoved says that the catalog has removed the group. Earlier releases never set it.
 	GroupRemoved bool `json:"group_removed,omitempty"`
 	// Sums answers opCompare.
-	Sums *checksums `json:"sums,omitempty"`
+	Sums *divergence.Checksums `json:"sums,omitempty"`
 
 	payload []byte // of a frame of kindQuestionResponse
 }
@@ -326,7 +327,8 @@ func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (contro
 		return controlResponse{Membership: &now, Leader: g.leader(), WithoutAddress: g.membersWithoutAddress(), DialedAddress: c.node.dials(r.from),
 			Applied: g.drive.Applier.Applied(), Restoring: g.drive.Snapshots.Restoring()}, nil
 	case opCompare:
-		return g.serveCompare(r)
+		sums, err := g.divergence.Serve(c.node.ctx, r.from, r.Version, r.Sums)
+		return controlResponse{Sums: sums}, err
 	case opInspect:
 		if r.Confirm {
 			err = g.confirmLeadership(ctx)

@@ -24,7 +24,7 @@ func (s groupEnvironment) OnStart() { s.tasks.start() }
 func (s groupEnvironment) OnStartupResponse() { signal(s.startupWake) }
 
 func (s groupEnvironment) OnCaughtUp() {
-	signal(s.node.comparer.wake)
+	signal(s.node.divergence.Wake)
 	s.node.addressUpdater.check(s.Group)
 	if s.id == apply.FirstGroup {
 		s.node.reconciler.kick()

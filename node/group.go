@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/divergence"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/statemachine"
@@ -29,14 +30,13 @@ type Group struct {
 		drive.Inbox
 		since int64 // when the oldest command in the inbox arrived, 0 = there is none
 	}
-	timer     writeTimer
-	scheduled atomic.Bool // a turn is due
-	tasks     *serial[drive.Task]
-	snapshots snapshots
-	state     *diskState // nil = the state is in memory
-	queries   *queries   // of the state on disk
-	machine   *checkedMachine
-	checks    checks
+	timer      writeTimer
+	scheduled  atomic.Bool // a turn is due
+	tasks      *serial[drive.Task]
+	snapshots  snapshots
+	state      *diskState // nil = the state is in memory
+	queries    *queries   // of the state on disk
+	divergence *divergence.Group
 
 	starting        sync.WaitGroup
 	startupWake     chan struct{}              // holds a token when a peer has answered
@@ -53,10 +53,10 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, first []uint64)
 	shared := &drive.Group{ID: id, Node: n.drive, Log: g.log, InitialMembers: first,
 		Events: env, ApplyStage: env, Limiter: env, SnapshotSender: env, Observer: env}
 	shared.Snapshots.Store = &g.snapshots
-	g.machine = &checkedMachine{Machine: machine, group: id, log: g.log, caughtUp: &shared.CaughtUp}
-	stage := apply.New(g.machine)
+	g.divergence = n.divergence.NewGroup(shared, machine, divergenceHost{g})
+	stage := apply.New(g.divergence.Machine)
 	if stage.IsDurable() {
-		g.state, g.queries = &diskState{stage: stage, machine: g.machine, dir: n.statePath(id)}, newQueries(n.pool)
+		g.state, g.queries = &diskState{stage: stage, machine: g.divergence.Machine, dir: n.statePath(id)}, newQueries(n.pool)
 		shared.State = g.state
 	}
 	shared.Applier = drive.NewApplier(shared, timedStage{stage, &g.timer})

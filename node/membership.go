@@ -136,7 +136,7 @@ func (g *Group) followMembers(d *apply.Membership, same bool) {
 	if hadAddress && !g.node.registry.hasOwnAddress(g.id) && g.drive.CaughtUp.Load() {
 		g.node.addressUpdater.check(g)
 	}
-	g.checks.forget(removed)
+	g.divergence.Forget(removed)
 	g.node.programs.update()
 	m := g.node.registry.membership(d)
 	for _, id := range removed {

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/divergence"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/replicaid"
@@ -39,6 +40,7 @@ type Node struct {
 	reconciler    *groupReconciler
 	rejoiner      *rejoiner
 	space         *spaceKeeper
+	divergence    *divergence.Detector
 	directory     directory
 	files         fileWatch
 	events        events
@@ -75,7 +77,6 @@ type peerState struct {
 	addressUpdater *addressUpdater // tells them this node's new addresses
 	refusals       refusals        // why they refuse this node
 	programs       *programs       // which commands they know
-	comparer       *comparer       // whether they have the same states
 }
 
 // callPools recycles the memory of finished calls.
@@ -138,7 +139,7 @@ func open(o Options) (*Node, error) {
 	n.inflight.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.forwarded.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.control, n.registry, n.membershipLoop, n.reconciler = newControl(n), newRegistry(n), newMembershipLoop(n), newGroupReconciler(n)
-	n.programs, n.rejoiner, n.comparer, n.addressUpdater = newPrograms(n), newRejoiner(n), newComparer(n), newAddressUpdater(n)
+	n.programs, n.rejoiner, n.divergence, n.addressUpdater = newPrograms(n), newRejoiner(n), divergence.NewDetector(o.Commands), newAddressUpdater(n)
 	n.workers = newWorkers(n)
 	n.logWriter, n.space, n.slowWatch = newLogWriter(n), newSpaceKeeper(n), newSlowWatch(n)
 	if err := n.openTransport(); err != nil {
@@ -152,7 +153,7 @@ func open(o Options) (*Node, error) {
 	go n.reconciler.run()
 	n.background.Go(n.addressUpdater.run)
 	n.background.Go(n.membershipLoop.run)
-	n.background.Go(n.comparer.run)
+	n.background.Go(func() { n.divergence.Run(n.ctx, n.eachDivergenceGroup) })
 	n.background.Go(n.watchFiles)
 	n.background.Go(n.space.run)
 	n.background.Go(n.space.relieve)

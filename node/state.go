@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/divergence"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/vfs"
 )
@@ -23,7 +24,7 @@ const (
 // diskState is the state of a group on disk. The goroutine that starts the group owns it first, then the apply stage.
 type diskState struct {
 	stage   *apply.Stage
-	machine *checkedMachine
+	machine *divergence.Machine
 	dir     string
 	opened  bool
 	aside   bool // there may be a state that was set aside
@@ -70,7 +71,7 @@ func (s *diskState) Open() (found bool, err error) {
 	}
 	found, err = s.open()
 	if found {
-		s.machine.used.Store(true)
+		s.machine.MarkUsed()
 	}
 	if found || err != nil || len(entries) == 0 {
 		return found, err
@@ -116,7 +117,7 @@ func (s *diskState) Commit() error {
 }
 
 func (s *diskState) open() (found bool, err error) {
-	s.machine.replaced()
+	s.machine.Reset()
 	s.opened = true // a failed Open needs a Close too
 	return s.stage.Open(s.dir)
 }

@@ -58,7 +58,7 @@ func (g *Group) Status() Status {
 		s.SnapshotIndex, s.SnapshotBytes = m.Index, m.Size
 		s.SnapshotFigures = g.snapshotFigures(m.Time)
 	}
-	s.Differs = g.differing()
+	s.Differs = g.describeDivergences()
 	if err := d.ParticipationError(); err != nil {
 		s.Absent = err.Error()
 	}

@@ -107,7 +107,7 @@ func (c *trio) expectOdd(parts ...string) {
 
 func TestDifferenceIsFound(t *testing.T) {
 	t.Parallel()
-	for want, f := range map[string]flaw{`the answer to "book" at index`: {answer: true}, "the state (holders) at index": {state: true}} {
+	for want, f := range map[string]flaw{`the response to "book" at index`: {answer: true}, "the state (holders) at index": {state: true}} {
 		for name, pause := range map[string]time.Duration{"quiet": 0, "written": 700 * time.Millisecond} {
 			t.Run(name+"/"+want, func(t *testing.T) {
 				t.Parallel()
@@ -145,7 +145,7 @@ func TestReplayThatDiffers(t *testing.T) {
 		c.expectOdd()
 		c.restart(2, flaw{answer: true, state: true}.service)
 		time.Sleep(100 * time.Millisecond)
-		c.expectOdd(`the answer to "book" at index`, "the state (holders)")
+		c.expectOdd(`the response to "book" at index`, "the state (holders)")
 
 		closeServer(t, c.servers[2])
 		if err := os.RemoveAll(c.configs[2].Node.Data); err != nil {
@@ -379,7 +379,7 @@ func TestReplayOfAStateThatIsNotReadWhole(t *testing.T) {
 				c.book(1, 1, 10*time.Second)
 				c.restart(2, func() server.Service { return service("bob") })
 				time.Sleep(10 * time.Second)
-				c.expectOdd(`the answer to "book" at index`)
+				c.expectOdd(`the response to "book" at index`)
 			})
 		})
 	}

@@ -60,7 +60,6 @@ func edges() []edge {
 		{"internal/operate/recovery", "internal/raft/clusterid", "directories of two clusters are not mixed"},
 		{"cmd/connect", "internal/raft/clusterid", "recover compares directories, nodes and backups"},
 		{"transport", "internal/raft/generation", "nodes of another generation are refused"},
-		{"node", "internal/value", "members compare the digests of their states"},
 		{"node", "internal/raft/generation", "a data directory belongs to a generation of the cluster"},
 
 		{"internal/raft/apply", "statemachine", "the apply stage applies commands to machines"},
@@ -288,8 +287,15 @@ func edges() []edge {
 
 		{"cmd/connect", "internal/security/certs", "the command line makes certificates, and shows its own"},
 		{"transport", "internal/security/certs", "a peer proves with a certificate who it is"},
+		{"internal/raft/divergence", "internal/raft/apply", "the innermost state machine provides the digest"},
+		{"internal/raft/divergence", "internal/raft/drive", "the driver publishes the membership and the applied index"},
+		{"internal/raft/divergence", "internal/raft/replicaid", "reports name members"},
+		{"internal/raft/divergence", "internal/typed", "error texts are excluded from checksums"},
+		{"internal/raft/divergence", "internal/value", "members compare the digests of their states"},
+		{"internal/raft/divergence", "statemachine", "the state machine is wrapped to checksum its responses"},
+
+		{"node", "internal/raft/divergence", "the node carries checksums between replicas"},
 		{"node", "internal/raft/drive", "the node gives the driver goroutines, a disk and sockets"},
-		{"node", "internal/typed", "the text of an error is no part of what replicas compare"},
 		{"node", "wal", "the node opens the log"},
 		{"node", "snap", "the node writes and loads snapshots"},
 		{"node", "transport", "the node sends and receives raft messages"},

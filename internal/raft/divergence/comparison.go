@@ -1,0 +1,201 @@
+package divergence
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/replicaid"
+)
+
+// Report describes how the replica of a member has diverged from the local replica. See node.Divergence for the fields.
+type Report struct {
+	Member uint64
+	Found  time.Time
+	Index  uint64
+	What   string
+}
+
+// Checksums is the message that a replica sends in an exchange.
+type Checksums struct {
+	// Program is a checksum of the command declarations and of the state's type. An upgrade that adds a field may change
+	// responses and state checksums, so members are compared only if this value is equal.
+	Program uint64 `json:"program"`
+	// Build identifies the executable: see buildSum.
+	Build uint64 `json:"build"`
+	// Applied is the applied index. The state has not changed from index Since to Applied.
+	Applied uint64 `json:"applied"`
+	Since   uint64 `json:"since"`
+	// Responses and States are in log order.
+	Responses []responseSum `json:"answers,omitempty"`
+	States    []stateSum    `json:"states,omitempty"`
+}
+
+// hasState reports whether there is a checksum of a state.
+func (c *Checksums) hasState() bool {
+	return slices.ContainsFunc(c.States, func(s stateSum) bool { return len(s.Sums) > 0 })
+}
+
+// hasCompleteState reports whether c has state checksums, and none of them is partial.
+func (c *Checksums) hasCompleteState() bool {
+	return c.hasState() && !slices.ContainsFunc(c.States, func(s stateSum) bool { return s.Partial })
+}
+
+// hasSameCommands reports whether two replicas have applied the same commands.
+func (c *Checksums) hasSameCommands(other *Checksums) bool {
+	return max(c.Since, other.Since) <= min(c.Applied, other.Applied)
+}
+
+// replicaPair identifies the two replicas of a comparison. A restart rebuilds the state, possibly with another binary, so it
+// invalidates earlier results.
+type replicaPair struct {
+	self uint64 // the local replica ID
+	run  uint64 // changes when the peer restarts
+}
+
+// comparison accumulates the results of the exchanges with one peer.
+type comparison struct {
+	pair replicaPair
+	// incompatible is set if the peer cannot compare, or has another Checksums.Program.
+	incompatible bool
+	// comparedAt is the time of the last exchange. Responses have been compared up to the index comparedUpTo.
+	comparedAt   time.Time
+	comparedUpTo uint64
+	// settledAt is the local applied index at the last exchange in which both replicas had applied the same commands.
+	settledAt uint64
+
+	// found is when the divergence was detected. Invariant: it is zero unless diverged returns true.
+	found time.Time
+	// response is the first mismatch of responses. tolerated is the first among responses that may differ harmlessly, and is
+	// reported only while the states differ too.
+	response, tolerated mismatch
+	// state is the first mismatch of states since they were last equal.
+	state mismatch
+	// inconclusive is set if state comes from the Hash methods of different builds, whose algorithms may differ. Such a
+	// mismatch is reported only if a response differs too.
+	inconclusive bool
+	// stateAt is the highest index at which the states were compared.
+	stateAt uint64
+}
+
+// mismatch is something that differs at an index. The zero value is none.
+type mismatch struct {
+	index uint64
+	what  string
+}
+
+// update compares the checksums of one exchange.
+func (c *comparison) update(own, other *Checksums, now time.Time) {
+	if c.incompatible = other == nil || other.Program != own.Program; c.incompatible {
+		return
+	}
+	// A new build may correct a response, and no client receives a replayed response. Both are harmless if the states stay equal.
+	buildsDiffer := own.Build != other.Build
+	c.compareResponses(own.Responses, other.Responses, func(replayed bool) bool {
+		if buildsDiffer {
+			return replayed || own.hasState() || other.hasState()
+		}
+		return replayed && (own.hasCompleteState() || other.hasCompleteState())
+	})
+	c.compareStates(own.States, other.States, buildsDiffer)
+	c.comparedAt, c.comparedUpTo = now, max(c.comparedUpTo, min(own.Applied, other.Applied))
+	if own.hasSameCommands(other) {
+		c.settledAt = own.Applied
+	}
+	switch {
+	case !c.diverged():
+		c.found = time.Time{}
+	case c.found.IsZero():
+		c.found = now
+	}
+}
+
+func (c *comparison) diverged() bool {
+	isStateConclusive := !c.inconclusive || c.tolerated.index != 0
+	statesDiffer := c.state.index != 0 && isStateConclusive
+	return c.response.index != 0 || statesDiffer
+}
+
+// compareResponses compares the checksums that cover the same responses. Both lists are in the order of the log.
+func (c *comparison) compareResponses(own, other []responseSum, isTolerated func(replayed bool) bool) {
+	for _, a := range own {
+		i, ok := slices.BinarySearchFunc(other, a, func(x, y responseSum) int {
+			return cmp.Or(cmp.Compare(x.First, y.First), cmp.Compare(x.Nth, y.Nth))
+		})
+		if !ok || other[i].Last != a.Last || other[i].Sum == a.Sum {
+			continue
+		}
+		first := &c.response
+		if isTolerated(a.Replayed || other[i].Replayed) {
+			first = &c.tolerated
+		}
+		if first.index == 0 {
+			*first = mismatch{a.First, a.describe()}
+		}
+	}
+}
+
+func (a *responseSum) describe() string {
+	switch {
+	case a.command != "":
+		return fmt.Sprintf("the response to %q at index %d", a.command, a.First)
+	case a.First == a.Last:
+		return fmt.Sprintf("a response at index %d", a.First)
+	}
+	return fmt.Sprintf("responses between index %d and %d", a.First, a.Last)
+}
+
+// compareStates compares the newest state of which both have a checksum.
+func (c *comparison) compareStates(own, other []stateSum, buildsDiffer bool) {
+	for _, a := range slices.Backward(own) {
+		for _, b := range slices.Backward(other) {
+			index := max(a.First, b.First)
+			if index > min(a.Last, b.Last) || index < c.stateAt || !a.isComparable(&b) {
+				continue
+			}
+			switch c.stateAt = index; {
+			case slices.Equal(a.Sums, b.Sums):
+				c.state, c.tolerated = mismatch{}, mismatch{}
+			case c.state.index == 0:
+				c.state = mismatch{index, fmt.Sprintf("the state%s at index %d", a.differingFields(&b), index)}
+				c.inconclusive = buildsDiffer && a.ByHash
+			}
+			return
+		}
+	}
+}
+
+// isComparable reports whether two checksums were computed in the same way.
+func (s *stateSum) isComparable(other *stateSum) bool {
+	return len(s.Sums) > 0 && len(s.Sums) == len(other.Sums) && s.ByHash == other.ByHash
+}
+
+// differingFields names the fields whose checksums differ, if they are known.
+func (s *stateSum) differingFields(other *stateSum) string {
+	var names []string
+	for i, name := range s.fields {
+		if s.Sums[i] != other.Sums[i] {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(names, ", ") + ")"
+}
+
+func (c *comparison) report(peer uint64) Report {
+	response := c.response
+	isEarlier := response.index == 0 || c.tolerated.index < response.index
+	if c.state.index != 0 && c.tolerated.index != 0 && isEarlier {
+		response = c.tolerated
+	}
+	first := cmp.Or(response, c.state)
+	d := Report{Member: replicaid.Member(peer), Found: c.found, Index: first.index, What: first.what}
+	if response.index != 0 && c.state.index != 0 {
+		d.Index, d.What = min(response.index, c.state.index), response.what+" and "+c.state.what
+	}
+	return d
+}

@@ -1,0 +1,114 @@
+package divergence
+
+import (
+	"io"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/statemachine"
+)
+
+// echoMachine responses a command with itself.
+type echoMachine struct{}
+
+func (echoMachine) Apply(_ statemachine.Meta, command []byte) ([]byte, error) { return command, nil }
+func (echoMachine) Query([]byte) ([]byte, error)                              { return nil, nil }
+func (echoMachine) Snapshot(io.Writer) error                                  { return nil }
+func (echoMachine) Restore(io.Reader) error                                   { return nil }
+
+func newEcho(caughtUp bool) *Machine {
+	m := &Machine{Machine: echoMachine{}, caughtUp: new(atomic.Bool)}
+	m.caughtUp.Store(caughtUp)
+	return m
+}
+
+// feed applies entries of two commands, one entry in each step of time. The entry at odd gets another response.
+func feed(m *Machine, from, to uint64, step time.Duration, odd uint64) {
+	for i := from; i <= to; i++ {
+		meta, response := statemachine.Meta{Index: i, Time: time.Unix(1000, 0).Add(time.Duration(i) * step)}, []byte{9, byte(i)}
+		_, _ = m.Apply(meta, response)
+		if i == odd {
+			response = []byte("odd")
+		}
+		_, _ = m.Apply(meta, response)
+	}
+}
+
+// Replicas that are at different indexes, or have skipped entries, compare only what both have seen.
+func TestResponsesOfABusyGroup(t *testing.T) {
+	for _, restored := range []uint64{3001, 3500, 4096, 10_001} {
+		for odd, want := range map[uint64]string{0: "", 12_400: "responses between index 12288 and 13304", 10_100: "a response at index 10100"} {
+			whole, other := newEcho(true), newEcho(true)
+			feed(whole, 1, 14_000, time.Millisecond, 0)
+			feed(other, 1, 2900, time.Millisecond, 0)
+			if err := other.Restore(nil); err != nil {
+				t.Fatal(err)
+			}
+			feed(other, restored, 13_900, time.Millisecond, odd)
+			var c comparison
+			if c.compareResponses(whole.responses, other.responses, func(bool) bool { return false }); c.response.what != want {
+				t.Errorf("restored before %d: %q, want %q", restored, c.response.what, want)
+			}
+		}
+	}
+}
+
+// The bounds hold without any exchange, as at a start with many groups.
+func TestChecksumsAreBounded(t *testing.T) {
+	for caughtUp, most := range map[bool]int{false: 2 * responsesIdle, true: responsesMax} {
+		m := newEcho(caughtUp)
+		for i := range uint64(5000) {
+			m.wantState = caughtUp
+			feed(m, i+1, i+1, time.Second, 0)
+			if len(m.responses) > most || len(m.states) > statesMax || !caughtUp && len(m.states) > 0 {
+				t.Fatalf("caught up: %v: %d checksums of responses and %d of states", caughtUp, len(m.responses), len(m.states))
+			}
+		}
+		if m.trim(5000); cap(m.responses) >= 2*responsesIdle {
+			t.Errorf("room for %d checksums stays after all were compared", cap(m.responses))
+		}
+	}
+}
+
+func sumsOf(build uint64, response uint32, state ...uint64) *Checksums {
+	return &Checksums{Build: build, Applied: 5, Since: 5, Responses: []responseSum{{First: 5, Last: 5, Nth: 1, Sum: response}},
+		States: []stateSum{{First: 5, Last: 5, Sums: state}}}
+}
+
+func byHash(c *Checksums) *Checksums {
+	c.States[0].ByHash = true
+	return c
+}
+
+func replayed(c *Checksums) *Checksums {
+	c.Responses[0].Replayed = true
+	return c
+}
+
+// While one member runs a build that corrects a response, the states decide, if they can be compared. A build may also add a Hash,
+// or change it.
+func TestResponsesOfAnotherBuild(t *testing.T) {
+	for _, test := range []struct {
+		own, other *Checksums
+		want       string
+	}{
+		{sumsOf(1, 1, 7), sumsOf(2, 2, 7), ""},
+		{sumsOf(1, 1, 7), sumsOf(1, 2, 7), "a response at index 5"},
+		{sumsOf(1, 1, 7), sumsOf(2, 2, 8), "a response at index 5 and the state at index 5"},
+		{sumsOf(1, 1), sumsOf(2, 2), "a response at index 5"},
+		{sumsOf(1, 1), replayed(sumsOf(2, 2)), ""},
+		{sumsOf(1, 1, 7), byHash(sumsOf(2, 1, 8)), ""},
+		{byHash(sumsOf(1, 1, 7)), byHash(sumsOf(2, 1, 8)), ""},
+		{byHash(sumsOf(1, 1, 7)), byHash(sumsOf(1, 1, 8)), "the state at index 5"},
+		{byHash(sumsOf(1, 1, 7)), byHash(sumsOf(2, 2, 8)), "a response at index 5 and the state at index 5"},
+	} {
+		var c comparison
+		if c.update(test.own, test.other, time.Now()); c.diverged() != (test.want != "") || c.diverged() && c.report(2).What != test.want {
+			t.Errorf("%+v and %+v: %q, want %q", test.own, test.other, c.report(2).What, test.want)
+		}
+	}
+	if buildSum() == 0 {
+		t.Error("this build has no checksum")
+	}
+}

@@ -1,0 +1,67 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/divergence"
+	"github.com/connectraft/connect/internal/raft/drive"
+)
+
+// Divergence describes how another member's replica has diverged from the local replica. Either one may be the faulty one.
+type Divergence struct {
+	// Member is the ID of the other member.
+	Member uint64
+	// Found is when this node detected the divergence.
+	Found time.Time
+	// Index is the first log index at which the replicas are known to differ.
+	Index uint64
+	// What is a human-readable description of the response and the state fields that differ.
+	What string
+}
+
+const divergenceAdvice = "the state machine is nondeterministic (for example, it uses time.Now or map iteration order), " +
+	"or a host has faulty memory; find the cause with package smtest, deploy a fixed binary, and " +
+	"replace the member that diverged from the majority"
+
+// Divergences returns the members whose replica is known to have diverged from the local replica, sorted by ID. An entry is
+// cleared when either replica restarts or leaves the group. A state mismatch is also cleared when the states are equal again.
+func (g *Group) Divergences() (list []Divergence) {
+	for _, r := range g.divergence.Reports() {
+		list = append(list, Divergence(r))
+	}
+	return list
+}
+
+// describeDivergences returns the text for Status.Differs.
+func (g *Group) describeDivergences() string {
+	var parts []string
+	for _, d := range g.Divergences() {
+		parts = append(parts, fmt.Sprintf("from node %d in %s", d.Member, d.What))
+	}
+	if len(parts) == 0 {
+		return ""
+	}
+	return "replica diverged " + strings.Join(parts, ", and ") + ": " + divergenceAdvice
+}
+
+// divergenceHost implements divergence.Host.
+type divergenceHost struct{ *Group }
+
+func (h divergenceHost) Inspect(f func()) bool { return h.tasks.put(drive.Task{Inspect: f}) }
+
+func (h divergenceHost) Exchange(peer, after uint64, own *divergence.Checksums) (*divergence.Checksums, error) {
+	response, err := h.node.control.query(h.id, peer, controlRequest{Op: opCompare, Version: after, Sums: own})
+	return response.Sums, err
+}
+
+func (h divergenceHost) Diverged(peer uint64, r divergence.Report) {
+	detail := fmt.Sprintf("nodes %d and %d diverged in %s: %s", h.node.options.ID, r.Member, r.What, divergenceAdvice)
+	h.log.Error("replicas diverged", "peer", peer, "detail", detail)
+	h.emit(Event{Kind: ReplicasDiverged, Peer: peer, Index: r.Index, Detail: detail})
+}
+
+func (n *Node) eachDivergenceGroup(visit func(*divergence.Group)) {
+	n.groups.each(func(g *Group) { visit(g.divergence) })
+}

@@ -1,0 +1,51 @@
+package node
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/divergence"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// After a member that differs was replaced, as the message advises, it is not reported any more.
+func TestMemberThatHasLeftDiffersNoMore(t *testing.T) {
+	Virtual(t, func(t *testing.T) {
+		n := openAlone(t)
+		g := n.newGroup(6, blank{}, nil)
+		become := func(version uint64, voters ...uint64) {
+			members := apply.New(blank{})
+			members.Init(apply.Position{Index: version, Term: 1, Members: &pb.ConfState{Voters: voters}}, nil)
+			g.drive.Applier = drive.NewApplier(g.drive.Group, members)
+			g.followMembers(members.Membership(), false)
+		}
+		become(1, 1, 3)
+		_, _ = g.divergence.Machine.Apply(statemachine.Meta{Index: 1}, nil)
+		g.tasks.start()
+		defer g.tasks.stop()
+		exchange := func(sums *divergence.Checksums) *divergence.Checksums {
+			own, err := g.divergence.Serve(t.Context(), 3, 0, sums)
+			if err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait() // become must not race with the apply stage
+			return own
+		}
+		wrong := exchange(&divergence.Checksums{})
+		wrong.Responses[0].Sum++
+		exchange(wrong)
+		if !strings.Contains(g.describeDivergences(), "node 3") {
+			t.Fatal("different responses are not reported")
+		}
+		become(2, 1)
+		exchange(wrong) // was in flight during the removal
+		if status := g.describeDivergences(); status != "" {
+			t.Errorf("a removed member is still reported: %s", status)
+		}
+	})
+}
