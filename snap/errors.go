@@ -14,7 +14,7 @@ var (
 	// store was closed meanwhile; the unfinished file has been removed.
 	ErrClosed = errors.New("snap: store is closed")
 	// ErrFinished is returned by a Writer that was committed, aborted or has failed before.
-	ErrFinished = errors.New("snap: writer is finished")
+	ErrFinished = errors.New("snap: writer is already committed or aborted")
 	// ErrInvalid is returned for a Meta that cannot be encoded and for bytes that are not a manifest. Nothing
 	// was written, and a retry does not help.
 	ErrInvalid = errors.New("snap: invalid manifest")
@@ -42,7 +42,7 @@ func (e *CorruptionError) Error() string {
 	if e.Offset >= 0 {
 		place = fmt.Sprintf(" at offset %d", e.Offset)
 	}
-	return fmt.Sprintf("snap: %s is damaged%s: %s: expected %s, found %s",
+	return fmt.Sprintf("snap: %s is corrupt%s: %s: expected %s, found %s",
 		e.File, place, e.What, e.Expected, e.Found)
 }
 
@@ -52,7 +52,7 @@ func readErrorToCorruption(file string, err error) error {
 	if _, ok := errors.AsType[syscall.Errno](err); !ok {
 		return err
 	}
-	return &CorruptionError{File: file, Offset: -1, What: "file", Expected: "one that can be read", Found: err.Error()}
+	return &CorruptionError{File: file, Offset: -1, What: "file", Expected: "a readable file", Found: err.Error()}
 }
 
 // WriteError reports that a snapshot file could not be written. It is returned by Write, Commit and Receive.

@@ -73,7 +73,7 @@ func ParseManifest(b []byte) (Manifest, error) {
 	m.Meta = meta
 	m.Size = int64(binary.BigEndian.Uint64(rest))
 	if m.Size < footerBytes {
-		return Manifest{}, fmt.Errorf("%w: size %d", ErrInvalid, m.Size)
+		return Manifest{}, fmt.Errorf("%w: bad file size %d", ErrInvalid, m.Size)
 	}
 	copy(m.Digest[:], rest[sizeBytes:])
 	return m, nil
@@ -82,10 +82,10 @@ func ParseManifest(b []byte) (Manifest, error) {
 // appendBinary appends the meta field of the package comment's diagram.
 func (m Meta) appendBinary(b []byte) ([]byte, error) {
 	if m.Index == 0 {
-		return nil, fmt.Errorf("%w: index 0", ErrInvalid)
+		return nil, fmt.Errorf("%w: index must not be 0", ErrInvalid)
 	}
 	if len(m.Machine) > machineBytesMax {
-		return nil, fmt.Errorf("%w: machine name of %d bytes, at most %d are allowed",
+		return nil, fmt.Errorf("%w: state machine name of %d bytes exceeds the limit of %d",
 			ErrInvalid, len(m.Machine), machineBytesMax)
 	}
 	conf, err := proto.MarshalOptions{Deterministic: true}.Marshal(m.ConfState)
@@ -93,8 +93,8 @@ func (m Meta) appendBinary(b []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: membership: %w", ErrInvalid, err)
 	}
 	if n := metaFixedBytes + len(m.Machine) + confLengthBytes + len(conf); n > metaBytesMax {
-		return nil, fmt.Errorf("%w: the membership takes %d bytes, which makes a manifest of %d; "+
-			"at most %d are allowed", ErrInvalid, len(conf), n+sizeBytes+digestBytes, manifestBytesMax)
+		return nil, fmt.Errorf("%w: membership of %d bytes is too large: the manifest would have %d bytes, "+
+			"the limit is %d", ErrInvalid, len(conf), n+sizeBytes+digestBytes, manifestBytesMax)
 	}
 	b = append(b, metaFormat)
 	b = binary.BigEndian.AppendUint64(b, m.Group)
@@ -112,10 +112,10 @@ func (m Meta) appendBinary(b []byte) ([]byte, error) {
 func parseMeta(b []byte) (Meta, []byte, error) {
 	var m Meta
 	if len(b) < metaFixedBytes || len(b) > manifestBytesMax {
-		return m, nil, fmt.Errorf("%w: %d bytes", ErrInvalid, len(b))
+		return m, nil, fmt.Errorf("%w: unexpected length of %d bytes", ErrInvalid, len(b))
 	}
 	if b[0] != metaFormat {
-		return m, nil, fmt.Errorf("%w: format %d, this version reads %d",
+		return m, nil, fmt.Errorf("%w: unsupported format %d (this binary supports format %d)",
 			ErrInvalid, b[0], metaFormat)
 	}
 	m.Group = binary.BigEndian.Uint64(b[1:])
@@ -124,19 +124,19 @@ func parseMeta(b []byte) (Meta, []byte, error) {
 	m.Time = int64(binary.BigEndian.Uint64(b[25:]))
 	m.Version = binary.BigEndian.Uint32(b[33:])
 	if m.Index == 0 {
-		return Meta{}, nil, fmt.Errorf("%w: index 0", ErrInvalid)
+		return Meta{}, nil, fmt.Errorf("%w: index must not be 0", ErrInvalid)
 	}
 	machineLength := int(b[37])
 	b = b[metaFixedBytes:]
 	if machineLength > machineBytesMax || machineLength+confLengthBytes > len(b) {
-		return Meta{}, nil, fmt.Errorf("%w: machine name of %d bytes", ErrInvalid, machineLength)
+		return Meta{}, nil, fmt.Errorf("%w: bad state machine name length %d", ErrInvalid, machineLength)
 	}
 	m.Machine = string(b[:machineLength])
 	b = b[machineLength:]
 	confLength := int(binary.BigEndian.Uint16(b))
 	b = b[confLengthBytes:]
 	if confLength > len(b) {
-		return Meta{}, nil, fmt.Errorf("%w: membership of %d bytes", ErrInvalid, confLength)
+		return Meta{}, nil, fmt.Errorf("%w: bad membership length %d", ErrInvalid, confLength)
 	}
 	m.ConfState = new(raftpb.ConfState)
 	if err := proto.Unmarshal(b[:confLength], m.ConfState); err != nil {

@@ -184,7 +184,7 @@ func (s *Store) RemovePartials(group, index uint64) {
 func (s *Store) removeAll(claimed []*partial) {
 	for _, f := range claimed {
 		if err := s.releasePartial(f, false); err != nil {
-			s.logger.Warn("partial snapshot not removed", "file", f.name, "error", err)
+			s.logger.Warn("failed to remove partial snapshot", "file", f.name, "error", err)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func (r *Reader) open() error {
 	if systemErr != nil {
 		return fmt.Errorf("snap: load %s: %w", r.path, systemErr)
 	}
-	return r.corruptionError("database", "one that opens", err)
+	return r.corruptionError("database", "a valid bbolt database", err)
 }
 
 // openBuckets finds the buckets and checks that the meta in the database equals the one in the trailer.
@@ -97,11 +97,11 @@ func (r *Reader) openBuckets() error {
 		return err
 	}
 	if !bytes.Equal(meta.Get(metaKey), want) {
-		return errors.New("another meta than the trailer's")
+		return errors.New("metadata that does not match the trailer")
 	}
 	stream := meta.Get(streamKey)
 	if len(stream) != 16 {
-		return fmt.Errorf("a stream length of %d bytes", len(stream))
+		return fmt.Errorf("a stream length field of %d bytes", len(stream))
 	}
 	r.bytes = binary.BigEndian.Uint64(stream)
 	r.chunks = binary.BigEndian.Uint64(stream[8:])
@@ -150,7 +150,7 @@ func (r *Reader) readChunk() error {
 		err = r.checkChunk(key)
 	}
 	if err != nil {
-		err = r.corruptionError(what, "a whole chunk", err)
+		err = r.corruptionError(what, "an intact chunk", err)
 		r.store.markCorrupt(r.entry, err)
 		return err
 	}

@@ -149,7 +149,7 @@ type bodyError struct {
 }
 
 func (e *bodyError) Error() string {
-	return fmt.Sprintf("snap: receive: after %d of %d bytes: %v", e.at, e.size, e.err)
+	return fmt.Sprintf("snap: receive failed after %d of %d bytes: %v", e.at, e.size, e.err)
 }
 
 func (e *bodyError) Unwrap() error { return e.err }
@@ -169,14 +169,14 @@ func copyBody(f *os.File, at, size int64, body io.Reader) error {
 			return &bodyError{at, size, io.ErrNoProgress}
 		}
 		if int64(n) > size-at {
-			return fmt.Errorf("%w: more than the %d bytes promised", ErrMismatch, size)
+			return fmt.Errorf("%w: received more than the expected %d bytes", ErrMismatch, size)
 		}
 		if _, err := f.Write(buffer[:n]); err != nil {
 			return &WriteError{Op: "write", File: f.Name(), Err: err}
 		}
 		at += int64(n)
 		if err == io.EOF && at < size {
-			return fmt.Errorf("%w: %d bytes of the %d promised", ErrMismatch, at, size)
+			return fmt.Errorf("%w: received only %d of %d bytes", ErrMismatch, at, size)
 		}
 		if err == io.EOF {
 			return nil
@@ -198,7 +198,7 @@ func checkManifest(promised, found Manifest) error {
 		return err
 	}
 	if string(want) != string(got) {
-		return fmt.Errorf("%w: the file is index %d, term %d, digest %x, not index %d, term %d, "+
+		return fmt.Errorf("%w: received index %d, term %d, digest %x; expected index %d, term %d, "+
 			"digest %x", ErrMismatch, found.Index, found.Term, found.Digest,
 			promised.Index, promised.Term, promised.Digest)
 	}

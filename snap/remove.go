@@ -147,6 +147,6 @@ func (s *Store) markCorrupt(e *entry, err error) {
 	e.damage = damage
 	s.mu.Unlock()
 	if first {
-		s.logger.Warn("snapshot is damaged", "file", damage.File, "error", damage)
+		s.logger.Warn("snapshot is corrupt", "file", damage.File, "error", damage)
 	}
 }

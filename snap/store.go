@@ -104,14 +104,14 @@ func (s *Store) discover(name string) error {
 		err = checkIdentity(path, e.manifest, id)
 	}
 	if damage, ok := errors.AsType[*CorruptionError](err); ok {
-		s.logger.Warn("snapshot is damaged", "file", path, "error", damage)
+		s.logger.Warn("snapshot is corrupt", "file", path, "error", damage)
 		e.damage, err = damage, nil
 	}
 	if err != nil {
 		// One bad sector in an old snapshot must not keep the store from opening.
 		s.logger.Warn("snapshot cannot be read", "file", path, "error", err)
 		e.damage = &CorruptionError{File: path, Offset: -1, What: "trailer",
-			Expected: "one that can be read", Found: err.Error()}
+			Expected: "a readable file", Found: err.Error()}
 	}
 	s.putLocked(e)
 	return nil
@@ -122,7 +122,7 @@ func checkIdentity(path string, m Manifest, id identity) error {
 	if m.identity() == id {
 		return nil
 	}
-	return &CorruptionError{File: path, Offset: -1, What: "group, index and term of the name",
+	return &CorruptionError{File: path, Offset: -1, What: "group, index and term in the file name",
 		Expected: id.name(), Found: m.identity().name()}
 }
 

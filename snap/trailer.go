@@ -76,8 +76,8 @@ func parseTrailer(file string, size int64, tail []byte) (Manifest, error) {
 	}
 	meta, rest, err := parseMeta(covered[:metaLength])
 	if err != nil || len(rest) != 0 {
-		return damage(footerAt-int64(metaLength), "meta", "a meta of this version",
-			fmt.Sprintf("%d bytes left, %v", len(rest), err))
+		return damage(footerAt-int64(metaLength), "meta", "metadata in a supported format",
+			fmt.Sprintf("%d trailing bytes, error %v", len(rest), err))
 	}
 	m.Meta = meta
 	copy(m.Digest[:], footer)

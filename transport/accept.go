@@ -48,8 +48,8 @@ func (t *Transport) acceptLoop() {
 		if err != nil {
 			if reason := reasonOf(err); reason != lastReason {
 				lastReason = reason
-				t.logger.Error("peer connections cannot be accepted", "node", t.options.NodeID,
-					"address", t.options.Address, "reason", reason)
+				t.logger.Error("failed to accept peer connections", "node", t.options.NodeID,
+					"address", t.options.Address, "error", reason)
 			}
 			if errors.Is(err, net.ErrClosed) || !t.pause(acceptPause) {
 				return
@@ -62,7 +62,7 @@ func (t *Transport) acceptLoop() {
 			t.group.Go(func() { t.serveAccepted(conn, number) })
 		default:
 			conn.Close()
-			t.logClosed(conn, "handshakes", "too many connections without a handshake")
+			t.logClosed(conn, "handshakes", "too many pending handshakes")
 		}
 	}
 }
@@ -150,9 +150,9 @@ func (t *Transport) refuse(conn net.Conn, h hello, reason refusalReason, text st
 	isOtherReplica := reason == wrongNode && replicaid.Same(h.target, t.options.NodeID)
 	isExpected := isOtherReplica || reason == wrongCluster && awaitsUUID(h.cluster, w.cluster)
 	if !isExpected && t.logFilter.isNew(fmt.Sprintf("refusal %d %s", h.node, h.address), text) {
-		t.logger.Warn("peer refused", "node", t.options.NodeID, "address", t.options.Address,
+		t.logger.Warn("rejected peer connection", "node", t.options.NodeID, "address", t.options.Address,
 			"peer", h.node, "peer_address", h.address, "remote", conn.RemoteAddr().String(),
-			"reason", reason.String(), "detail", text)
+			"reason", reason.String(), "error", text)
 	}
 	return errors.Join(&refusedError{reason: reason, node: h.node, text: text}, err)
 }
@@ -179,7 +179,7 @@ func (t *Transport) logClosed(conn net.Conn, subject, reason string) {
 	}
 	if t.logFilter.isNew(subject+" "+host, reason) {
 		t.logger.Warn("connection closed", "node", t.options.NodeID, "address", t.options.Address,
-			"remote", remote, "reason", reason)
+			"remote", remote, "error", reason)
 	}
 }
 
@@ -228,8 +228,8 @@ func (t *Transport) receiveLane(in *inbound, p *peer) {
 	p.setLastError(err)
 	if errors.Is(err, errCorruptFrame) {
 		p.damaged.Add(1)
-		t.logPeer(slog.LevelError, "damaged frame from peer, connection closed", p,
-			"remote", conn.RemoteAddr().String(), "reason", reasonOf(err))
+		t.logPeer(slog.LevelError, "closed peer connection after a corrupt frame", p,
+			"remote", conn.RemoteAddr().String(), "error", reasonOf(err))
 	}
 	// The peer's answers travel on this connection, so some may be lost.
 	t.notifier.lost(p.id)
@@ -283,7 +283,7 @@ func (t *Transport) deliver(conn net.Conn, p *peer, lane uint8, origin string) e
 		case h.frameType == frameRequest:
 			t.options.Handler.HandleRequest(p.id, h.group, h.kind, payload)
 		default:
-			return fmt.Errorf("%w: type %d in lane %d", errCorruptFrame, h.frameType, lane)
+			return fmt.Errorf("%w: unexpected frame type %d on connection type %d", errCorruptFrame, h.frameType, lane)
 		}
 	}
 }

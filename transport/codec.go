@@ -180,7 +180,7 @@ func (b *batch) number(v, implied uint64) byte {
 // checkMessage returns why m cannot be sent, or nil.
 func checkMessage(m *raftpb.Message) error {
 	if t := m.GetType(); !isNetworkMessage(t) {
-		return fmt.Errorf("%v is not a message between nodes", t)
+		return fmt.Errorf("message type %v cannot be sent to a peer", t)
 	}
 	for _, e := range m.Entries {
 		if t := e.GetType(); t < 0 || t > raftpb.EntryConfChangeV2 {

@@ -49,11 +49,11 @@ func (t *Transport) checkCopy(h hello) (refusalReason, string) {
 		s.last, s.frames = now, frames
 	}
 	if s.last.Sub(s.first) <= copyProvenAfter {
-		return maybeCopy, fmt.Sprintf("member %d is still connected from %s; it is admitted at %s when that connection has ended",
+		return maybeCopy, fmt.Sprintf("member %d is still connected from %s; its new address %s will be accepted after that connection closes",
 			member, original, h.address)
 	}
-	return provenCopy, fmt.Sprintf("the nodes at %s and %s both run on the data directory of member %d, so one has a copy: stop "+
-		"that one; the node at %[2]s stays out until it restarts", original, h.address, member)
+	return provenCopy, fmt.Sprintf("the nodes at %s and %s run on copies of the same data directory (member %d): stop "+
+		"the duplicate; the node at %[2]s will not reconnect until it restarts", original, h.address, member)
 }
 
 // connectedElsewhere returns the address of a connected node that has the identity in h and another address, or "".

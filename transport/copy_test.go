@@ -47,7 +47,7 @@ func TestPeerMovesToWhereItsCopyWas(t *testing.T) {
 		}
 		trial := startThere()
 		time.Sleep(20 * time.Second)
-		if s := statsOf(trial, 1); !strings.Contains(s.LastError, "copy of a member") {
+		if s := statsOf(trial, 1); !strings.Contains(s.LastError, "duplicate member") {
 			t.Fatalf("the copy: %+v", s)
 		}
 		trial.Close()

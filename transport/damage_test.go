@@ -54,7 +54,7 @@ func TestBadFramesEndTheConnection(t *testing.T) {
 			}
 			waitClosed(t, conn)
 			waitFor(t, "the account", func() bool { return statsOf(n, 1).Damaged == 1 })
-			if len(n.log.lines("damaged frame from peer")) != 1 {
+			if len(n.log.lines("closed peer connection after a corrupt frame")) != 1 {
 				t.Error("no log line")
 			}
 			if got := len(n.requestArrivals()) + len(n.raftArrivals()); got != 0 {

@@ -31,12 +31,12 @@ type entrySlot struct {
 func decodeMessages(payload []byte, limit int64) ([]*raftpb.Message, error) {
 	c := cursor{data: payload, budget: limit}
 	if len(payload) < 4 {
-		return nil, c.damaged("no message count")
+		return nil, c.damaged("missing message count")
 	}
 	count := binary.LittleEndian.Uint32(payload)
 	c.at = 4
 	if !c.reserve(uint64(count), messageCost) {
-		return nil, c.damaged("%d messages", count)
+		return nil, c.damaged("invalid message count %d", count)
 	}
 	slots, messages := makeSlots(int(count))
 	for i := range slots {
@@ -118,7 +118,7 @@ func (c *cursor) bytes() []byte {
 
 func (c *cursor) message(slot *messageSlot) error {
 	if len(c.data)-c.at < 3 {
-		return c.damaged("message cut short")
+		return c.damaged("truncated message")
 	}
 	flags := binary.LittleEndian.Uint16(c.data[c.at:])
 	slot.messageType = raftpb.MessageType(c.data[c.at+2])
@@ -127,7 +127,7 @@ func (c *cursor) message(slot *messageSlot) error {
 		return c.damaged("unknown message flags %#x", flags)
 	}
 	if !isNetworkMessage(slot.messageType) {
-		return c.damaged("message type %d", slot.messageType)
+		return c.damaged("invalid message type %d", slot.messageType)
 	}
 	m := &slot.message
 	m.Type = &slot.messageType
@@ -151,7 +151,7 @@ func (c *cursor) message(slot *messageSlot) error {
 		}
 	}
 	if c.failed {
-		return c.damaged("message cut short")
+		return c.damaged("truncated message")
 	}
 	return nil
 }
@@ -172,7 +172,7 @@ func (c *cursor) numbers(flags uint16, slot *messageSlot) {
 func (c *cursor) entries(m *raftpb.Message) error {
 	count := c.uvarint()
 	if count == 0 || !c.reserve(count, entryCost) {
-		return c.damaged("%d entries", count)
+		return c.damaged("invalid entry count %d", count)
 	}
 	slots := make([]entrySlot, count)
 	m.Entries = make([]*raftpb.Entry, count)
@@ -195,7 +195,7 @@ func (c *cursor) entries(m *raftpb.Message) error {
 
 func (c *cursor) entry(slot *entrySlot, term, index uint64) error {
 	if c.at >= len(c.data) {
-		return c.damaged("entry cut short")
+		return c.damaged("truncated entry")
 	}
 	flags := c.data[c.at]
 	c.at++
@@ -220,7 +220,7 @@ func (c *cursor) entry(slot *entrySlot, term, index uint64) error {
 		e.Data = c.bytes()
 	}
 	if c.failed {
-		return c.damaged("entry cut short")
+		return c.damaged("truncated entry")
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ var (
 
 	// ErrSnapshotRefused is returned by SendSnapshot when the receiver's handler returned an error, whose text
 	// follows. The receiver has not stored the snapshot.
-	ErrSnapshotRefused = errors.New("transport: receiver refused the snapshot")
+	ErrSnapshotRefused = errors.New("transport: receiver rejected the snapshot")
 
 	// ErrClosed is returned by every method that sends once Close was called.
 	ErrClosed = errors.New("transport: closed")

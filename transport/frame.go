@@ -59,7 +59,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // errCorruptFrame marks invalid bytes from a peer: a checksum that does not match, a length beyond the limit, a
 // message that does not decode.
-var errCorruptFrame = errors.New("damaged frame")
+var errCorruptFrame = errors.New("corrupt frame")
 
 type frameHeader struct {
 	length     uint32

@@ -18,8 +18,8 @@ func describeClusterMismatch(a uint64, identityA string, b uint64, identityB str
 	if generationA > generationB {
 		a, generationA, b, generationB = b, generationB, a, generationA
 	}
-	return fmt.Sprintf("cluster %q was restored or recovered without node %d: its data is of generation %s, "+
-		"that of node %d of generation %s; to have it back, put its data directory aside and start it on an empty one",
+	return fmt.Sprintf("cluster %q was restored or recovered without node %d: its data is from generation %s, "+
+		"but node %d has generation %s; move the outdated node's data directory aside and restart it with an empty directory",
 		clusterA, a, generationA, b, generationB)
 }
 

@@ -20,8 +20,8 @@ func TestTheEarlierGenerationIsNamed(t *testing.T) {
 	living.SetPeer(1, old.address)
 	const why = "was restored or recovered without node 1"
 	waitFor(t, "the reason on both sides", func() bool {
-		return len(old.log.lines("peer refused", why)) == 1 && len(old.log.lines("peer not connected", why)) == 1 &&
-			len(living.log.lines("peer refused", why)) == 1 && len(living.log.lines("peer not connected", why)) == 1
+		return len(old.log.lines("rejected peer connection", why)) == 1 && len(old.log.lines("peer not connected", why)) == 1 &&
+			len(living.log.lines("rejected peer connection", why)) == 1 && len(living.log.lines("peer not connected", why)) == 1
 	})
 	if statsOf(old, 2).Connected || statsOf(living, 1).Connected {
 		t.Error("nodes of two generations are connected")

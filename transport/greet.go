@@ -16,9 +16,9 @@ type wrongProtocolError struct{ start []byte }
 
 func (e *wrongProtocolError) Error() string {
 	if e.isTLS() {
-		return "it speaks TLS, and this node has no [tls] in its configuration"
+		return "the peer uses TLS, but this node has no [tls] in its configuration"
 	}
-	return "not a Connect node: it speaks " + e.guessProtocol()
+	return "not a Connect node: received " + e.guessProtocol()
 }
 
 func (e *wrongProtocolError) isTLS() bool { return len(e.start) > 0 && e.start[0] == certs.RecordStart }
@@ -31,7 +31,7 @@ func (e *wrongProtocolError) guessProtocol() string {
 			return "HTTP"
 		}
 	}
-	return fmt.Sprintf("something that begins with %q", e.start[:min(len(e.start), 8)])
+	return fmt.Sprintf("data starting with %q", e.start[:min(len(e.start), 8)])
 }
 
 // refusedError reports a refused handshake.
@@ -46,7 +46,7 @@ type refusedError struct {
 }
 
 func (e *refusedError) Error() string {
-	return fmt.Sprintf("refused by node %d: %s: %s", replicaid.Member(e.node), e.reason, e.text)
+	return fmt.Sprintf("rejected by node %d: %s: %s", replicaid.Member(e.node), e.reason, e.text)
 }
 
 // reportRefusal calls the RefusalHandler, if there is one, when a peer has refused this node as removed or not
@@ -109,10 +109,10 @@ func (t *Transport) greet(conn net.Conn, target uint64, lane uint8) (welcome, er
 // checkWelcome repeats the acceptor's checks, in case its implementation omits them.
 func (t *Transport) checkWelcome(w welcome, target uint64) error {
 	if w.version != protocolVersion {
-		return fmt.Errorf("handshake: node %d chose protocol version %d", replicaid.Member(w.node), w.version)
+		return fmt.Errorf("handshake: node %d selected unsupported protocol version %d", replicaid.Member(w.node), w.version)
 	}
 	if w.cluster != t.clusterID() {
-		return fmt.Errorf("handshake: node %d is of cluster %q", replicaid.Member(w.node), w.cluster)
+		return fmt.Errorf("handshake: node %d belongs to cluster %q", replicaid.Member(w.node), w.cluster)
 	}
 	if w.node != target {
 		return fmt.Errorf("handshake: dialled node %d, reached node %d", replicaid.Member(target), replicaid.Member(w.node))
@@ -126,7 +126,7 @@ func (t *Transport) checkHello(h hello) (refusalReason, string) {
 	from, to := replicaid.Member(h.node), replicaid.Member(h.target)
 	if h.versionMin > protocolVersion || h.versionMax < protocolVersion {
 		return unsupportedVersion, fmt.Sprintf(
-			"node %d speaks peer protocol %d to %d, node %d speaks %d: upgrade the older one",
+			"node %d supports peer protocol versions %d to %d, but node %d uses version %d: upgrade the older node",
 			from, h.versionMin, h.versionMax, o.NodeID, protocolVersion)
 	}
 	if err := t.checkHandshake(h.public()); err != nil {
@@ -136,16 +136,16 @@ func (t *Transport) checkHello(h hello) (refusalReason, string) {
 	case !t.inSameCluster(h):
 		return wrongCluster, describeClusterMismatch(from, h.cluster, o.NodeID, t.clusterID())
 	case h.node == self.NodeID && h.incarnation == self.Incarnation && h.address == o.Address:
-		return ownID, fmt.Sprintf("node %d reached itself at the address it has for node %d", from, to)
+		return ownID, fmt.Sprintf("node %d connected to itself when dialling node %d", from, to)
 	case from == o.NodeID:
 		return ownID, fmt.Sprintf("the node at %s and the node at %s both have id %d",
 			h.address, o.Address, o.NodeID)
 	case to != o.NodeID:
 		return wrongNode, fmt.Sprintf("node %d dialled node %d, but this is node %d at %s", from, to, o.NodeID, o.Address)
 	case h.target != self.NodeID:
-		return wrongNode, fmt.Sprintf("node %d runs with another data directory", to)
+		return wrongNode, fmt.Sprintf("node %d has an unexpected replica ID: its data directory was replaced or reset", to)
 	case h.node == 0 || h.lane > laneSnapshot || h.address == "":
-		return malformedHello, fmt.Sprintf("node id %d, lane %d, address %q", from, h.lane, h.address)
+		return malformedHello, fmt.Sprintf("invalid node ID %d, connection type %d or address %q", from, h.lane, h.address)
 	}
 	if err := t.admit(h.node, h.incarnation, h.address, h.origin, false); err != nil {
 		return notAdmitted, err.Error()

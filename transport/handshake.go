@@ -92,9 +92,9 @@ const (
 
 func (r refusalReason) String() string {
 	names := [...]string{
-		"accepted", "unsupported version", "wrong cluster", "wrong node", "own id",
-		"not admitted", "removed node", "too many connections", "malformed hello", "unproven",
-		"connected elsewhere", "copy of a member",
+		"accepted", "unsupported version", "wrong cluster", "wrong node", "duplicate node ID",
+		"not admitted", "removed node", "too many connections", "malformed handshake", "unauthenticated",
+		"connected elsewhere", "duplicate member",
 	}
 	if int(r) < len(names) {
 		return names[r]
@@ -236,7 +236,7 @@ func readHandshake(
 	}
 	length := binary.LittleEndian.Uint32(prefix[12:])
 	if length > handshakeBodyBytes {
-		return 0, 0, body, fmt.Errorf("%w: handshake of %d bytes", errCorruptFrame, length)
+		return 0, 0, body, fmt.Errorf("%w: invalid handshake length %d", errCorruptFrame, length)
 	}
 	rest := make([]byte, length+4)
 	if _, err := io.ReadFull(r, rest); err != nil {
@@ -244,7 +244,7 @@ func readHandshake(
 	}
 	sum := crc32.Update(crc32.Checksum(prefix, castagnoli), castagnoli, rest[:length])
 	if sum != binary.LittleEndian.Uint32(rest[length:]) {
-		return 0, 0, body, fmt.Errorf("%w: handshake checksum", errCorruptFrame)
+		return 0, 0, body, fmt.Errorf("%w: handshake checksum mismatch", errCorruptFrame)
 	}
 	first, second = binary.LittleEndian.Uint16(prefix[8:]), binary.LittleEndian.Uint16(prefix[10:])
 	return first, second, codec.NewReader(rest[:length]), nil
@@ -256,7 +256,7 @@ func handshakeString(body *codec.Reader) string { return string(body.Take(uint64
 // handshakeError returns an error if the body has ended early. Bytes that are left over are those of a later release.
 func handshakeError(body *codec.Reader) error {
 	if body.Failed() {
-		return fmt.Errorf("%w: handshake body cut short", errCorruptFrame)
+		return fmt.Errorf("%w: truncated handshake", errCorruptFrame)
 	}
 	return nil
 }

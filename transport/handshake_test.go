@@ -42,11 +42,11 @@ func TestHandshakeRefusals(t *testing.T) {
 		{"own id", func(h *rawHello) { h.node = 2 }, 4, "both have id 2"},
 		{"itself", func(h *rawHello) {
 			h.node, h.incarnation, h.address, h.target = 2, 102, n.address, 3
-		}, 4, "reached itself at the address it has for node 3"},
+		}, 4, "connected to itself when dialling node 3"},
 		{"incarnation", func(h *rawHello) { h.incarnation = 8 }, 5, "connect member replace"},
 		{"removed", func(h *rawHello) { h.node = 5 }, 6, "node 5 was removed"},
-		{"no id", func(h *rawHello) { h.node = 0 }, 8, "node id 0"},
-		{"lane", func(h *rawHello) { h.lane = 4 }, 8, "lane 4"},
+		{"no id", func(h *rawHello) { h.node = 0 }, 8, "node ID 0"},
+		{"lane", func(h *rawHello) { h.lane = 4 }, 8, "connection type 4"},
 		{"no address", func(h *rawHello) { h.address = "" }, 8, `address ""`},
 	}
 	for _, c := range cases {
@@ -62,7 +62,7 @@ func TestHandshakeRefusals(t *testing.T) {
 				waitClosed(t, conn)
 			}
 			quoted := strings.ReplaceAll(c.text, `"`, `\"`)
-			lines := n.log.lines("peer refused", quoted)
+			lines := n.log.lines("rejected peer connection", quoted)
 			if len(lines) != 1 {
 				t.Errorf("%d log lines for three refusals: %q", len(lines), lines)
 			}
@@ -85,7 +85,7 @@ func TestBothSidesTellOfARefusal(t *testing.T) {
 	b := startNode(t, 2, func(o *transport.Options) { o.ClusterID = "other" })
 	a.SetPeer(2, b.address)
 	dialler := []string{"peer not connected", "node=1", "peer=2", b.address, "wrong cluster"}
-	acceptor := []string{"peer refused", "node=2", "peer=1", a.address, b.address, "wrong cluster"}
+	acceptor := []string{"rejected peer connection", "node=2", "peer=1", a.address, b.address, "wrong cluster"}
 	waitFor(t, "both lines", func() bool {
 		return len(a.log.lines(dialler...)) > 0 && len(b.log.lines(acceptor...)) > 0
 	})
@@ -105,12 +105,12 @@ func TestStrangersAreClosed(t *testing.T) {
 	long := helloTo(n, 1, 0).bytes()
 	long[14] = 0xff
 	cases := []struct{ name, send, log string }{
-		{"http", "GET / HTTP/1.1\r\nHost: x\r\n\r\n", "it speaks HTTP"},
-		{"tls", "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03", "it speaks TLS"},
-		{"text", "hello\n", `begins with \"hello`},
-		{"almost", "CNCTPEEX", "begins with"},
+		{"http", "GET / HTTP/1.1\r\nHost: x\r\n\r\n", "received HTTP"},
+		{"tls", "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03", "the peer uses TLS"},
+		{"text", "hello\n", `starting with \"hello`},
+		{"almost", "CNCTPEEX", "starting with"},
 		{"damaged hello", string(damaged), "handshake checksum"},
-		{"long hello", string(long), "handshake of"},
+		{"long hello", string(long), "invalid handshake length"},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestSilentConnectionsAreLimited(t *testing.T) {
 	}
 	waitClosed(t, dialRaw(t, n, nil))
 	waitFor(t, "one log line", func() bool { // it is written after the connection is closed
-		return len(n.log.lines("too many connections without a handshake")) == 1
+		return len(n.log.lines("too many pending handshakes")) == 1
 	})
 	for _, conn := range conns {
 		conn.Close()

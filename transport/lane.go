@@ -85,7 +85,7 @@ func (l *lane) run() {
 			if err == errAbandoned || isOtherReplica || isRefusedUntilUUID(err) { // as when a node starts
 				level = slog.LevelInfo
 			}
-			l.transport.logPeer(level, "peer not connected", l.peer, "reason", reasonOf(err))
+			l.transport.logPeer(level, "peer not connected", l.peer, "error", reasonOf(err))
 		}
 		if lasted == 0 && err != errAbandoned {
 			other, isTaken := reachedAnother(err)
@@ -153,7 +153,7 @@ func (l *lane) attempt(ctx context.Context) (time.Duration, error) {
 
 // errAbandoned reports that this node has closed a connection, or aborted a dial, on purpose: the peer has a
 // new address or has dialled again, or the handshake has to be repeated.
-var errAbandoned = errors.New("given up by this node for a new one")
+var errAbandoned = errors.New("connection closed by this node in order to reconnect")
 
 // connect opens a connection to p for a lane. The name is resolved anew by each dial.
 func (t *Transport) connect(ctx context.Context, p *peer, address string, lane uint8) (net.Conn,
@@ -221,8 +221,8 @@ func (l *lane) logDrop(group uint64, err error) {
 	l.mu.dropLogged = true
 	l.mu.Unlock()
 	if !logged {
-		l.transport.logPeer(slog.LevelWarn, "messages to peer dropped", l.peer,
-			"group", group, "reason", err.Error())
+		l.transport.logPeer(slog.LevelWarn, "dropped messages to peer", l.peer,
+			"group", group, "error", err.Error())
 	}
 }
 
@@ -235,7 +235,7 @@ func readPings(conn net.Conn) error {
 			return err
 		}
 		if h.frameType != framePing {
-			return fmt.Errorf("%w: type %d towards the dialler", errCorruptFrame, h.frameType)
+			return fmt.Errorf("%w: unexpected frame type %d on an outbound connection", errCorruptFrame, h.frameType)
 		}
 	}
 }

@@ -75,15 +75,15 @@ func (o *Options) validate() error {
 		}
 	}
 	check(o.ClusterID != "" && len(o.ClusterID) <= handshakeStringBytes,
-		"ClusterID has %d bytes, allowed are 1 to %d", len(o.ClusterID), handshakeStringBytes)
-	check(o.NodeID != 0, "NodeID is 0, which is no node")
+		"ClusterID has %d bytes, must have 1 to %d", len(o.ClusterID), handshakeStringBytes)
+	check(o.NodeID != 0, "NodeID must not be 0")
 	check(o.Address != "" && len(o.Address) <= handshakeStringBytes,
-		"Address has %d bytes, allowed are 1 to %d", len(o.Address), handshakeStringBytes)
+		"Address has %d bytes, must have 1 to %d", len(o.Address), handshakeStringBytes)
 	check(o.Listener != nil, "Listener is missing")
 	check(o.Handler != nil, "Handler is missing")
-	check(o.QueueBytes > 0, "QueueBytes is %d, it must be positive", o.QueueBytes)
+	check(o.QueueBytes > 0, "QueueBytes is %d, must be positive", o.QueueBytes)
 	check(o.MaxFrameBytes >= minFrameBytes && o.MaxFrameBytes <= maxFrameBytes,
-		"MaxFrameBytes is %d, allowed are %d to %d", o.MaxFrameBytes, minFrameBytes, maxFrameBytes)
-	check(o.SnapshotRate >= 0, "SnapshotRate is %d, it must not be negative", o.SnapshotRate)
+		"MaxFrameBytes is %d, must be between %d and %d", o.MaxFrameBytes, minFrameBytes, maxFrameBytes)
+	check(o.SnapshotRate >= 0, "SnapshotRate is %d, must not be negative", o.SnapshotRate)
 	return errors.Join(problems...)
 }

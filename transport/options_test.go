@@ -31,7 +31,7 @@ func TestOptionsTellEveryProblem(t *testing.T) {
 		{func(o *transport.Options) { *o = transport.Options{} },
 			[]string{"ClusterID", "NodeID", "Address", "Listener", "Handler"}},
 		{func(o *transport.Options) { o.ClusterID = strings.Repeat("x", 2000) },
-			[]string{"ClusterID has 2000 bytes, allowed are 1 to 1024"}},
+			[]string{"ClusterID has 2000 bytes, must have 1 to 1024"}},
 		{func(o *transport.Options) { o.QueueBytes = -1 }, []string{"QueueBytes is -1"}},
 		{func(o *transport.Options) { o.SnapshotRate = -1 }, []string{"SnapshotRate is -1"}},
 		{func(o *transport.Options) { o.MaxFrameBytes = 1 }, []string{"MaxFrameBytes is 1,"}},

@@ -321,7 +321,7 @@ func reasonOf(err error) string {
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		if op.Op != "dial" && op.Timeout() {
-			return op.Op + ": no progress and no ping within the time limit"
+			return op.Op + ": timed out with no data or ping from the peer"
 		}
 		if dns, ok := errors.AsType[*net.DNSError](op.Err); ok {
 			parts := strings.Split(dns.Err, ": ") // the last one is the reason, those before it name the socket

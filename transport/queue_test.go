@@ -39,7 +39,7 @@ func TestHungPeerCostsItsQueueAndNothingElse(t *testing.T) {
 	waitFor(t, "a full queue", func() bool {
 		return errors.Is(a.Send(2, 1, 1, data), transport.ErrQueueFull)
 	})
-	if n := len(a.log.lines("messages to peer dropped")); n != 1 {
+	if n := len(a.log.lines("dropped messages to peer")); n != 1 {
 		t.Errorf("%d log lines about drops", n)
 	}
 

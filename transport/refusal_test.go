@@ -78,7 +78,7 @@ func TestReconnectJudgesAnew(t *testing.T) {
 func TestReconnectIsNamedAsTheReason(t *testing.T) {
 	_, b := startPair(t)
 	b.Reconnect(1)
-	const reason = "given up by this node for a new one"
+	const reason = "connection closed by this node in order to reconnect"
 	waitFor(t, "the reason in the log", func() bool { return len(b.log.lines("peer not connected", reason)) > 0 })
 	if warnings := b.log.lines("level=WARN", reason); len(warnings) > 0 {
 		t.Errorf("warnings: %q", warnings)

@@ -42,7 +42,7 @@ func TestBeginLife(t *testing.T) {
 		waitConnected(t, a, newDisk)
 		waitConnected(t, b, 1)
 		waitFor(t, "the initial replica to be refused", func() bool {
-			return strings.Contains(statsOf(a, 2).LastError, "node 2 runs with another data directory")
+			return strings.Contains(statsOf(a, 2).LastError, "node 2 has an unexpected replica ID")
 		})
 		a.SendRaft(2, 1, []*raftpb.Message{heartbeat(1, 2)})
 		a.SendRaft(newDisk, 1, []*raftpb.Message{heartbeat(1, newDisk)})
@@ -57,7 +57,7 @@ func TestBeginLife(t *testing.T) {
 		if _, incarnation := a.arrivals(newDisk); incarnation != 7 || !knows(a, 2) || statsOf(a, 2).Connected {
 			t.Errorf("the new replica has incarnation %d, and the first one is %+v", incarnation, statsOf(a, 2))
 		}
-		if lines := append(a.log.lines(strconv.FormatUint(newDisk, 10)), b.log.lines("peer refused")...); len(lines) > 0 {
+		if lines := append(a.log.lines(strconv.FormatUint(newDisk, 10)), b.log.lines("rejected peer connection")...); len(lines) > 0 {
 			t.Errorf("the logs have the id of a replica, or warn of the refusal: %q", lines)
 		}
 	})

@@ -53,7 +53,7 @@ func (b *snapshotBody) Resume(have int64) (from int64, err error) {
 	}
 	b.offsetKnown = true
 	if have < 0 || have > b.header.size {
-		return 0, fmt.Errorf("transport: resume a snapshot of %d bytes at %d", b.header.size, have)
+		return 0, fmt.Errorf("transport: cannot resume a snapshot of %d bytes at offset %d", b.header.size, have)
 	}
 	// Update left before the sender is told, because its chunks are counted against it.
 	if b.left.Add(-have) == 0 {

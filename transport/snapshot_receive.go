@@ -37,7 +37,7 @@ func (t *Transport) receiveSnapshot(conn net.Conn, greeting hello, p *peer) {
 	default:
 		w := t.newWelcome(greeting)
 		w.reason = tooMany
-		w.text = fmt.Sprintf("node %d is receiving %d snapshots", t.options.NodeID, snapshotsMax)
+		w.text = fmt.Sprintf("node %d is already receiving %d snapshots", t.options.NodeID, snapshotsMax)
 		conn.Write(w.encode())
 		return
 	}
@@ -53,8 +53,8 @@ func (t *Transport) receiveSnapshot(conn net.Conn, greeting hello, p *peer) {
 		if errors.Is(err, errCorruptFrame) {
 			p.damaged.Add(1)
 		}
-		t.logPeer(slog.LevelWarn, "snapshot not received", p, "remote", conn.RemoteAddr().String(),
-			"reason", reasonOf(err))
+		t.logPeer(slog.LevelWarn, "failed to receive snapshot", p, "remote", conn.RemoteAddr().String(),
+			"error", reasonOf(err))
 	}
 }
 
@@ -90,7 +90,7 @@ func (r *snapshotReceiver) run() error {
 }
 
 // errBodyAbandoned is returned by writes to the body once the handler has returned.
-var errBodyAbandoned = errors.New("handler has returned")
+var errBodyAbandoned = errors.New("snapshot handler has already returned")
 
 // snapshotHeader is the content of a stream's first frame.
 type snapshotHeader struct {
@@ -108,18 +108,18 @@ func (r *snapshotReceiver) readHeader() (o snapshotHeader, err error) {
 	}
 	r.peer.countReceived(payload)
 	if h.frameType != frameSnapshot || len(payload) < 8 {
-		return o, fmt.Errorf("%w: type %d opens a snapshot", errCorruptFrame, h.frameType)
+		return o, fmt.Errorf("%w: invalid snapshot header (frame type %d)", errCorruptFrame, h.frameType)
 	}
 	claimed := binary.LittleEndian.Uint64(payload)
 	if claimed > 1<<62 {
-		return o, fmt.Errorf("%w: snapshot of %d bytes", errCorruptFrame, claimed)
+		return o, fmt.Errorf("%w: invalid snapshot size %d", errCorruptFrame, claimed)
 	}
 	messages, err := decodeMessages(payload[8:], r.transport.options.MaxFrameBytes)
 	if err != nil {
 		return o, err
 	}
 	if len(messages) != 1 {
-		return o, fmt.Errorf("%w: %d messages open a snapshot", errCorruptFrame, len(messages))
+		return o, fmt.Errorf("%w: snapshot header has %d raft messages, expected 1", errCorruptFrame, len(messages))
 	}
 	return snapshotHeader{h.group, messages[0], int64(claimed), h.kind == snapshotResumable}, nil
 }
@@ -133,7 +133,7 @@ func (r *snapshotReceiver) readChunks(body *snapshotBody) error {
 			r.peer.countReceived(payload)
 		}
 		if err == nil && h.frameType != framePing && h.frameType != frameChunk {
-			err = fmt.Errorf("%w: type %d in a snapshot", errCorruptFrame, h.frameType)
+			err = fmt.Errorf("%w: unexpected frame type %d in a snapshot stream", errCorruptFrame, h.frameType)
 		}
 		if err == nil {
 			err = body.feed(payload)

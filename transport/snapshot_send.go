@@ -110,7 +110,7 @@ func (t *Transport) sendSnapshot(
 var errRemoved = errors.New("peer was removed")
 
 // errBody marks errors of the body given to SendSnapshot.
-var errBody = errors.New("body")
+var errBody = errors.New("read snapshot body")
 
 // snapshotSender writes a snapshot stream.
 type snapshotSender struct {
@@ -152,7 +152,7 @@ func (s *snapshotSender) writeHeader(group uint64, m *raftpb.Message, size int64
 }
 
 // errEarlyResult reports that the receiver has sent its result instead of a frameResume.
-var errEarlyResult = errors.New("the receiver wants no body")
+var errEarlyResult = errors.New("transfer ended before the receiver sent a resume offset")
 
 // seekToResume waits for the receiver's offset, seeks body to it, and returns how much of size is left.
 func (s *snapshotSender) seekToResume(size int64, body io.Seeker) (int64, error) {
@@ -175,7 +175,7 @@ func (s *snapshotSender) writeChunks(
 	for size > 0 {
 		n := min(size, int64(len(chunk)))
 		if _, err := io.ReadFull(body, chunk[:n]); err != nil {
-			return fmt.Errorf("%w: %d bytes before its end: %w", errBody, size, unexpectedEOF(err))
+			return fmt.Errorf("%w: %d bytes remaining: %w", errBody, size, unexpectedEOF(err))
 		}
 		if err := s.pacer.wait(ctx, int(n)); err != nil {
 			return err
@@ -217,7 +217,7 @@ func (s *snapshotSender) readResult(size int64) error {
 	for resumed := false; ; {
 		h, payload, err := r.next()
 		if err != nil {
-			return fmt.Errorf("no answer: %w", unexpectedEOF(err))
+			return fmt.Errorf("no response: %w", unexpectedEOF(err))
 		}
 		switch {
 		case h.frameType == framePing:
@@ -230,7 +230,7 @@ func (s *snapshotSender) readResult(size int64) error {
 			resumed = true
 			s.resumed <- int64(binary.LittleEndian.Uint64(payload))
 		default:
-			return fmt.Errorf("%w: type %d towards the sender", errCorruptFrame, h.frameType)
+			return fmt.Errorf("%w: unexpected frame type %d from the snapshot receiver", errCorruptFrame, h.frameType)
 		}
 	}
 }

@@ -135,7 +135,7 @@ func TestSnapshotIsCancelled(t *testing.T) {
 	}{
 		{"context", cancel, zeros{}, errUser.Error()},
 		{"sender closed", closeSender, zeros{}, "closed"},
-		{"receiver closed", closeReceiver, zeros{}, "no answer"},
+		{"receiver closed", closeReceiver, zeros{}, "no response"},
 		{"peer removed", remove, zeros{}, "removed"},
 		{"body fails", nothing, failing, "disk"},
 		{"body is short", nothing, short, "unexpected EOF"},

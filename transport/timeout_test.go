@@ -298,8 +298,8 @@ func TestReceiverSaysHowASnapshotFared(t *testing.T) {
 						t.Error(err)
 					}
 					synctest.Wait()
-					said := b.log.lines("snapshot not received")
-					if len(said) != lines || len(b.log.lines("snapshot not received", reason)) != lines ||
+					said := b.log.lines("failed to receive snapshot")
+					if len(said) != lines || len(b.log.lines("failed to receive snapshot", reason)) != lines ||
 						statsOf(b, 1).LastError != reason {
 						t.Errorf("the log says %q, the last error is %q", said, statsOf(b, 1).LastError)
 					}

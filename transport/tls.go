@@ -95,7 +95,7 @@ func (t *Transport) clientTLS(ctx context.Context, conn net.Conn, target uint64)
 	config.InsecureSkipVerify = true
 	config.VerifyConnection = func(s tls.ConnectionState) error {
 		if err := t.checkNode(s.PeerCertificates, config.RootCAs, target); err != nil {
-			err = fmt.Errorf("node %d does not prove who it is: %w", replicaid.Member(target), err)
+			err = fmt.Errorf("failed to authenticate node %d: %w", replicaid.Member(target), err)
 			return t.wrongCertificate(s.PeerCertificates, config.RootCAs, err)
 		}
 		return nil
@@ -110,7 +110,7 @@ func (t *Transport) clientTLS(ctx context.Context, conn net.Conn, target uint64)
 	if ctx.Err() != nil {
 		return nil, err
 	}
-	return nil, fmt.Errorf("TLS with node %d: %s; perhaps it has no [tls] in its configuration", replicaid.Member(target), reasonOf(err))
+	return nil, fmt.Errorf("TLS handshake with node %d failed: %s; that node may have no [tls] in its configuration", replicaid.Member(target), reasonOf(err))
 }
 
 // checkNode checks that a certificate belongs to a node of this cluster. A certificate names the cluster without its
@@ -155,11 +155,11 @@ func (t *Transport) checkCertificate(conn net.Conn, h hello) (refusalReason, str
 	} else if t.options.TLSOptional {
 		return accepted, ""
 	} else {
-		return unproven, fmt.Sprintf("node %d takes peers with TLS only: node %d needs [tls] in its configuration",
+		return unproven, fmt.Sprintf("node %d requires TLS for peer connections: node %d needs [tls] in its configuration",
 			t.options.NodeID, replicaid.Member(h.node))
 	}
 	if err := t.checkNode(chain, roots, h.node); err != nil {
-		return unproven, fmt.Sprintf("node %d does not prove who it is: %v", replicaid.Member(h.node), err)
+		return unproven, fmt.Sprintf("failed to authenticate node %d: %v", replicaid.Member(h.node), err)
 	}
 	return accepted, ""
 }

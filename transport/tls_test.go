@@ -131,7 +131,7 @@ func TestTLSRefusesStrangers(t *testing.T) {
 			"the certificate is for connect://test/operator", "want connect://test/node/2"},
 		{"of another CA", []nodeOption{foreign.asNode(t, 2)},
 			"not signed by a CA that is trusted here", "not signed by a CA that is trusted here"},
-		{"none", nil, "perhaps it has no [tls] in its configuration", "node 2 needs [tls] in its configuration"},
+		{"none", nil, "that node may have no [tls] in its configuration", "node 2 needs [tls] in its configuration"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()

@@ -188,14 +188,14 @@ func (t *Transport) learn(h hello) (*peer, refusalReason, string) {
 
 func (t *Transport) learnLocked(h hello) (*peer, refusalReason, string) {
 	if t.mu.removed[h.node] {
-		return nil, removedNode, fmt.Sprintf("node %d was removed from the cluster, says node %d",
+		return nil, removedNode, fmt.Sprintf("node %d was removed from the cluster (reported by node %d)",
 			replicaid.Member(h.node), t.options.NodeID)
 	}
 	if p := (*t.peers.Load())[h.node]; p != nil {
 		return p, accepted, ""
 	}
 	if len(t.mu.learned) >= learnedMax {
-		return nil, tooMany, fmt.Sprintf("node %d knows too many nodes", t.options.NodeID)
+		return nil, tooMany, fmt.Sprintf("node %d has reached its limit of unconfigured peers", t.options.NodeID)
 	}
 	t.mu.learned[h.node] = true
 	return t.addLocked(h.node, h.address), accepted, ""

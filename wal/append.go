@@ -100,7 +100,7 @@ func (l *Log) writeStaged() (rotated bool, _ error) {
 		f := &l.staged[i]
 		n := frameBytesOf(&f.header, &f.source)
 		if n > payloadBytesMax {
-			return false, fmt.Errorf("%w: group %d: update of %d bytes, allowed are %d",
+			return false, fmt.Errorf("%w: group %d: update of %d bytes exceeds the limit of %d",
 				ErrInvalid, f.header.group, n, payloadBytesMax)
 		}
 		need += n
@@ -109,7 +109,7 @@ func (l *Log) writeStaged() (rotated bool, _ error) {
 		return false, nil
 	}
 	if need = alignUp(need, sectorBytes); need > payloadBytesMax {
-		return false, fmt.Errorf("%w: append of %d bytes, allowed are %d", ErrInvalid, need,
+		return false, fmt.Errorf("%w: append of %d bytes exceeds the limit of %d", ErrInvalid, need,
 			payloadBytesMax)
 	}
 	rotated, err := l.tryWrite(need)
@@ -196,7 +196,7 @@ func (l *Log) writeBuffer(target *segment, at int64) error {
 	case n == 0 && errors.Is(err, vfs.ErrNoSpace):
 		return fmt.Errorf("%w: write segment %d: %w", ErrDiskFull, target.id, err)
 	}
-	return l.poison(fmt.Errorf("write segment %d at %d: %w", target.id, at, err))
+	return l.poison(fmt.Errorf("write segment %d at offset %d: %w", target.id, at, err))
 }
 
 // syncActive makes all written frames durable.
@@ -210,7 +210,7 @@ func (l *Log) syncActive() error {
 	l.syncs.Add(1)
 	l.syncNanos.Add(int64(l.o.Now().Sub(start)))
 	if err != nil {
-		return l.poison(fmt.Errorf("sync segment %d: %w", l.active.id, err))
+		return l.poison(fmt.Errorf("fsync segment %d: %w", l.active.id, err))
 	}
 	l.durable, l.mustSync = l.active.end, false
 	return nil

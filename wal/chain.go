@@ -84,7 +84,7 @@ func (v *dirScan) readHeaders() error {
 	for _, f := range slices.Backward(v.files) {
 		size, err := f.file.Size()
 		if err != nil {
-			return fmt.Errorf("wal: size of segment %d: %w", f.id, err)
+			return fmt.Errorf("wal: stat segment %d: %w", f.id, err)
 		}
 		f.scan = scanner{file: f.file, size: size}
 		if err := f.scan.read(0, min(sectorBytes, size)); err != nil {

@@ -23,7 +23,7 @@ func (l *Log) Compact(group, index uint64) error {
 	case index <= t.base:
 		return nil
 	case index > t.visible:
-		return fmt.Errorf("%w: group %d: compact to %d beyond the last index %d", ErrInvalid,
+		return fmt.Errorf("%w: group %d: compaction index %d is beyond the last index %d", ErrInvalid,
 			group, index, t.visible)
 	}
 	f := l.stageFrame(g, t, frameCompact)
@@ -115,7 +115,7 @@ func (l *Log) unpinOldest() error {
 		}
 		n, err := l.stageMoves(g, segmentTail{segment: oldest}, room)
 		if err != nil {
-			l.o.Logger.Warn("idle entries not moved", "group", g.id, "error", err)
+			l.o.Logger.Warn("failed to move live entries out of the oldest WAL segment", "group", g.id, "error", err)
 			if l.o.Unreadable != nil {
 				l.o.Unreadable(g.id)
 			}
@@ -136,7 +136,7 @@ func (l *Log) unpinOldest() error {
 		l.publish(&l.staged[i])
 	}
 	l.publishSequences()
-	l.o.Logger.Debug("idle entries moved", "frames", len(l.staged), "from", oldest.id)
+	l.o.Logger.Debug("moved live entries out of the oldest WAL segment", "frames", len(l.staged), "from", oldest.id)
 	return nil
 }
 

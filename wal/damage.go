@@ -20,7 +20,7 @@ func (r *recovery) fenceCorruptGroups() error {
 		if first == nil {
 			first = g.corruption
 		}
-		r.log.o.Logger.Warn("group is damaged", "group", g.id, "error", g.corruption)
+		r.log.o.Logger.Warn("group is affected by WAL corruption", "group", g.id, "error", g.corruption)
 	}
 	if first != nil && !r.log.o.Repair {
 		return first
@@ -191,7 +191,7 @@ func (r *recovery) skipToSnapshot(g *Group) bool {
 	if found.Index == 0 || err != nil {
 		return false
 	}
-	r.log.o.Logger.Warn("log damaged where a snapshot covers it", "group", g.id, "snapshot", found.Index)
+	r.log.o.Logger.Warn("skipping corrupt WAL entries that a snapshot covers", "group", g.id, "snapshot", found.Index)
 	if found.ConfState == nil {
 		found.ConfState, conf = g.mark.ConfState, g.conf
 	}
@@ -207,10 +207,10 @@ func (r *recovery) causeOf(info *groupReplay) *CorruptionError {
 	switch {
 	case region != nil:
 	case info.lost && len(r.chain) > 0 && r.chain[0].hasHeader && r.chain[0].previous != 0:
-		region = &lostRegion{file: segmentName(r.chain[0].previous), expected: "a segment in use",
+		region = &lostRegion{file: segmentName(r.chain[0].previous), expected: "a segment with live entries",
 			found: "no file"}
 	default:
-		return &CorruptionError{Expected: "a group that is whole", Found: "a fence from an earlier run"}
+		return &CorruptionError{Expected: "an intact log", Found: "unrepaired corruption from an earlier run"}
 	}
 	return &CorruptionError{File: region.file, Offset: region.offset, Expected: region.expected,
 		Found: region.found}

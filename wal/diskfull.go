@@ -93,7 +93,7 @@ func (l *Log) checkReserve(need int64) error {
 	if !l.Full() {
 		return nil
 	}
-	return fmt.Errorf("%w: segment %d keeps its last %d bytes free", ErrDiskFull, l.active.id,
+	return fmt.Errorf("%w: segment %d: the last %d bytes are reserved for votes and compactions", ErrDiskFull, l.active.id,
 		l.active.size/reserveShare)
 }
 
@@ -104,10 +104,10 @@ func removeBallast(fs vfs.FS, dir string) (bool, error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("wal: give up the ballast: %w", err)
+		return false, fmt.Errorf("wal: remove ballast file: %w", err)
 	}
 	if err := fs.SyncDir(dir); err != nil {
-		return false, fmt.Errorf("wal: give up the ballast: %w", err)
+		return false, fmt.Errorf("wal: remove ballast file: %w", err)
 	}
 	return true, nil
 }
@@ -118,10 +118,10 @@ func (l *Log) releaseBallast() bool {
 	dropped, err := removeBallast(l.o.FS, l.o.Dir)
 	switch {
 	case err != nil:
-		l.o.Logger.Warn("ballast not given up", "error", err)
+		l.o.Logger.Warn("failed to remove ballast file", "error", err)
 	case dropped:
 		l.worker.markBallastMissing()
-		l.o.Logger.Warn("disk is full, ballast given up", "bytes", l.o.ReserveBytes)
+		l.o.Logger.Warn("disk is full; removed ballast file", "bytes", l.o.ReserveBytes)
 	}
 	return dropped
 }
@@ -135,7 +135,7 @@ func (l *Log) ensureBallast() error {
 	}
 	f, err := l.o.FS.OpenFile(filepath.Join(l.o.Dir, ballastName), os.O_RDWR|os.O_CREATE)
 	if err != nil {
-		return fmt.Errorf("wal: open the ballast: %w", err)
+		return fmt.Errorf("wal: open ballast file: %w", err)
 	}
 	size, err := f.Size()
 	if err == nil && size != l.o.ReserveBytes {
@@ -148,7 +148,7 @@ func (l *Log) ensureBallast() error {
 		return nil
 	}
 	_, dropErr := removeBallast(l.o.FS, l.o.Dir)
-	return errors.Join(fmt.Errorf("wal: allocate the ballast: %w", err), dropErr)
+	return errors.Join(fmt.Errorf("wal: allocate ballast file: %w", err), dropErr)
 }
 
 // markBallastMissing records that the ballast file was removed.
@@ -167,7 +167,7 @@ func (w *worker) restoreBallast() {
 	}
 	err := w.log.ensureBallast()
 	if err != nil {
-		w.log.o.Logger.Warn("no ballast", "error", err)
+		w.log.o.Logger.Warn("failed to create ballast file", "error", err)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

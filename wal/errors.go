@@ -12,7 +12,7 @@ var (
 	// ErrPoisoned matches the error of every call after a failed write or fsync. It is unknown how much of the
 	// last append reached the disk, so the log accepts no more writes. The error wraps the first failure. The
 	// caller gives up leadership and exits; the next Open finds out what survived.
-	ErrPoisoned = errors.New("wal: log is poisoned by an earlier error")
+	ErrPoisoned = errors.New("wal: log is unusable after an I/O error")
 	// ErrDiskFull is returned by Append and Compact when there is no space and nothing was written. The log is
 	// unchanged, and the same call succeeds once space is available. It also matches the error of a log that
 	// cannot open its next segment because too many files are open; the caller retries in the same way.
@@ -30,7 +30,7 @@ var (
 // handlesError reports that no file handle is left. It matches ErrDiskFull.
 type handlesError struct{ err error }
 
-func (e *handlesError) Error() string        { return "wal: no file handle left: " + e.err.Error() }
+func (e *handlesError) Error() string        { return "wal: out of file descriptors: " + e.err.Error() }
 func (e *handlesError) Unwrap() error        { return e.err }
 func (e *handlesError) Is(target error) bool { return target == ErrDiskFull }
 
@@ -81,13 +81,13 @@ func (e *CorruptionError) Error() string {
 		where = fmt.Sprintf(" in %s at offset %d", e.File, e.Offset)
 	}
 	if e.Group == 0 {
-		return fmt.Sprintf("wal: damage%s: the log is unreadable: expected %s, found %s", where, e.Expected, e.Found)
+		return fmt.Sprintf("wal: corruption%s: the log is unreadable: expected %s, found %s", where, e.Expected, e.Found)
 	}
 	last := "?"
 	if e.LastIndex != 0 {
 		last = fmt.Sprint(e.LastIndex)
 	}
-	return fmt.Sprintf("wal: damage%s: group %d lost entries %d to %s (floor %d):"+
+	return fmt.Sprintf("wal: corruption%s: group %d lost entries %d to %s (last known durable index %d):"+
 		" expected %s, found %s", where, e.Group, e.FirstIndex, last, e.Floor,
 		e.Expected, e.Found)
 }

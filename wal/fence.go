@@ -19,10 +19,10 @@ func (l *Log) Repair(group uint64, entries []*raftpb.Entry) error {
 	}
 	g := l.Group(group)
 	if g.corruption == nil || g.corruption.Resume == 0 {
-		return fmt.Errorf("%w: group %d has no hole with entries after it", ErrInvalid, group)
+		return fmt.Errorf("%w: group %d has no log gap to repair", ErrInvalid, group)
 	}
 	if len(entries) == 0 {
-		return fmt.Errorf("%w: group %d: nothing to mend with", ErrInvalid, group)
+		return fmt.Errorf("%w: group %d: repair requires at least one entry", ErrInvalid, group)
 	}
 	l.resetStaged()
 	t, d := l.tipOf(g), g.corruption
@@ -32,11 +32,11 @@ func (l *Log) Repair(group uint64, entries []*raftpb.Entry) error {
 	n := len(entries) - 1
 	first, last := entries[0].GetIndex(), entries[n].GetIndex()
 	if first != d.FirstIndex || last != d.Resume {
-		return fmt.Errorf("%w: group %d: mend with %d to %d, the hole needs %d to %d", ErrInvalid,
+		return fmt.Errorf("%w: group %d: repair has entries %d to %d, expected %d to %d", ErrInvalid,
 			g.id, first, last, d.FirstIndex, d.Resume)
 	}
 	if want := g.termAt(d.Resume); entries[n].GetTerm() != want {
-		return fmt.Errorf("%w: group %d: entry %d has term %d here and %d in the mend", ErrInvalid,
+		return fmt.Errorf("%w: group %d: entry %d has term %d in the log but term %d in the repair", ErrInvalid,
 			g.id, d.Resume, want, entries[n].GetTerm())
 	}
 	f := l.stageFrame(g, t, frameFill)
@@ -64,7 +64,7 @@ func (l *Log) Unfence(group uint64) error {
 	case g.corruption == nil:
 		return nil
 	case g.corruption.Resume != 0:
-		return fmt.Errorf("%w: group %d has entries after its hole", ErrInvalid, group)
+		return fmt.Errorf("%w: group %d has an unrepaired log gap", ErrInvalid, group)
 	}
 	l.resetStaged()
 	l.stageFrame(g, l.tipOf(g), frameFence)
@@ -101,9 +101,9 @@ func (l *Log) Rejoin(group, term uint64) error {
 	g := l.Group(group)
 	switch {
 	case g.corruption == nil || g.corruption.Resume != 0:
-		return fmt.Errorf("%w: group %d is not fenced, or has entries after its hole", ErrInvalid, group)
+		return fmt.Errorf("%w: group %d is not fenced, or has an unrepaired log gap", ErrInvalid, group)
 	case term == 0 || term >= rejoinedBit:
-		return fmt.Errorf("%w: group %d rejoins after term %d", ErrInvalid, group, term)
+		return fmt.Errorf("%w: group %d: rejoin term %d is out of range", ErrInvalid, group, term)
 	}
 	return l.raiseFence(g, rejoinedBit|term)
 }

@@ -423,7 +423,7 @@ func TestInspectTorn(t *testing.T) {
 		t.Fatalf("%v, %+v", err, r)
 	}
 	if r.Torn == nil || r.Torn.File != file || r.Torn.FirstIndex != 10 ||
-		last.Condition != wal.FrameTorn || !strings.Contains(last.Problem, "behind the end") {
+		last.Condition != wal.FrameTorn || !strings.Contains(last.Problem, "after the end") {
 		t.Errorf("torn is %+v, the last frame %+v", r.Torn, last)
 	}
 }

@@ -164,7 +164,7 @@ func (n *inspection) findTorn() error {
 		*torn = frameOf(&h, torn.File, at)
 		torn.Condition = FrameTorn
 	}
-	torn.Problem = "bytes behind the end of the log that nothing confirms"
+	torn.Problem = "incomplete write after the end of the log"
 	n.report.Torn = torn
 	if n.visit == nil {
 		return nil

@@ -14,7 +14,7 @@ type readOnlyFS struct{ vfs.FS }
 
 var _ vfs.FS = readOnlyFS{}
 
-var errReadOnly = errors.New("wal: inspection changes nothing")
+var errReadOnly = errors.New("wal: inspection is read-only")
 
 func (r readOnlyFS) OpenFile(name string, flag int) (vfs.File, error) {
 	if flag&(os.O_CREATE|os.O_EXCL) != 0 {

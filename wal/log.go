@@ -144,7 +144,7 @@ func (l *Log) SyncStarted() time.Time {
 func (l *Log) poison(cause error) error {
 	err := fmt.Errorf("%w: %w", ErrPoisoned, cause)
 	if l.failed.CompareAndSwap(nil, &err) {
-		l.o.Logger.Error("log is poisoned", "dir", l.o.Dir, "error", cause)
+		l.o.Logger.Error("WAL I/O failed; rejecting all further writes", "dir", l.o.Dir, "error", cause)
 	}
 	return *l.failed.Load()
 }
@@ -155,7 +155,7 @@ func (l *Log) usable() error {
 		return ErrClosed
 	}
 	if l.readOnly {
-		return fmt.Errorf("%w: the log has lost its end, and is kept as it is", ErrInvalid)
+		return fmt.Errorf("%w: the log is read-only because its tail is missing or corrupt", ErrInvalid)
 	}
 	return l.Err()
 }

@@ -30,6 +30,6 @@ func DescribeStrayFiles(fs vfs.FS, dir string) string {
 	if list = strings.Trim(list, "[]"); len(names) > lookalikesNamed {
 		list += fmt.Sprintf(" and %d more", len(names)-lookalikesNamed)
 	}
-	return fmt.Sprintf("%s has files that look like segments which another program has renamed or compressed (%s): put them "+
-		"back while the node is stopped, see \"Files changed under a node\" in docs/incidents.md", dir, list)
+	return fmt.Sprintf("%s has files that look like segments renamed or compressed by another program (%s): restore them "+
+		"while the node is stopped; see \"Files changed under a node\" in docs/incidents.md", dir, list)
 }

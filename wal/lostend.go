@@ -56,8 +56,8 @@ func (r *recovery) findPossibleTailLoss() *lostRegion {
 	}
 	if r.lastFrameCorrupt {
 		f := r.chain[len(r.chain)-1]
-		return &lostRegion{file: segmentName(f.id), offset: r.end, expected: "a whole frame at the end of the log",
-			found: "a damaged one"}
+		return &lostRegion{file: segmentName(f.id), offset: r.end, expected: "an intact frame at the end of the log",
+			found: "a corrupt frame"}
 	}
 	newest := uint64(0)
 	if n := len(r.chain); n > 0 {
@@ -77,8 +77,8 @@ func (r *recovery) findPossibleTailLoss() *lostRegion {
 		switch {
 		case f.id <= newest:
 		case f.readErr != nil:
-			return &lostRegion{file: segmentName(f.id), expected: "the head of a segment",
-				found: "the disk does not read it: " + f.readErr.Error()}
+			return &lostRegion{file: segmentName(f.id), expected: "a segment header",
+				found: "a read error: " + f.readErr.Error()}
 		case f.hasHeader && f.scan.size < f.declaredSize:
 			return shortFile(f, f.declaredSize)
 		case f.scan.size < segmentBytesMin: // its header may be lost too
@@ -90,7 +90,7 @@ func (r *recovery) findPossibleTailLoss() *lostRegion {
 	case suspect != nil:
 		return r.fenceOnlyWithPeers(suspect)
 	case nextMissing:
-		return r.fenceOnlyWithPeers(&lostRegion{file: segmentName(r.super.next), expected: "a segment that is ready for use",
+		return r.fenceOnlyWithPeers(&lostRegion{file: segmentName(r.super.next), expected: "a preallocated segment",
 			found: "no file"})
 	}
 	return nil
@@ -142,5 +142,5 @@ func (r *recovery) openReadOnly() error {
 
 func shortFile(f *segmentFile, want int64) *lostRegion {
 	return &lostRegion{file: segmentName(f.id), offset: f.scan.size,
-		expected: fmt.Sprintf("a file of at least %d bytes", want), found: fmt.Sprintf("one of %d bytes", f.scan.size)}
+		expected: fmt.Sprintf("a file of at least %d bytes", want), found: fmt.Sprintf("%d bytes", f.scan.size)}
 }

@@ -106,7 +106,7 @@ func (l *Log) moveRun(g *Group, kind frameType, from, to uint64) (stagedFrame, e
 func (l *Log) readEntries(g *Group, from, to uint64) ([]*raftpb.Entry, error) {
 	r := l.readSpans(g.id, g.spansOf(from, to+1))
 	if r.err == nil && r.gone {
-		r.err = fmt.Errorf("wal: group %d: a segment with entries %d to %d is gone", g.id, from, to)
+		r.err = fmt.Errorf("wal: group %d: the segment with entries %d to %d was removed", g.id, from, to)
 	}
 	return r.entries, r.err
 }

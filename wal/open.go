@@ -20,7 +20,7 @@ func Open(o Options) (*Log, error) {
 		return nil, err
 	}
 	if err := o.FS.MkdirAll(o.Dir); err != nil {
-		return nil, fmt.Errorf("wal: make %s: %w", o.Dir, err)
+		return nil, fmt.Errorf("wal: create directory %s: %w", o.Dir, err)
 	}
 	lock, err := Lock(o.FS, o.Dir)
 	if err != nil {
@@ -172,7 +172,7 @@ func (r *recovery) checkNewLog() error {
 		}
 		if err := f.scan.readError(0, f.scan.size); err != nil { // unreadable bytes read as zeros
 			return &CorruptionError{File: segmentName(f.id), Expected: "a segment header or a superblock",
-				Found: "the disk does not read it: " + err.Error()}
+				Found: "a read error: " + err.Error()}
 		}
 		if !zero {
 			return &CorruptionError{File: segmentName(f.id), Expected: "a segment header or a superblock",

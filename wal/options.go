@@ -104,15 +104,15 @@ func (o Options) validate() error {
 	case o.Dir == "":
 		return fmt.Errorf("%w: Options.Dir is empty", ErrInvalid)
 	case n < 1 || n > clusterIDBytesMax:
-		return fmt.Errorf("%w: ClusterID has %d bytes, allowed are 1 to %d", ErrInvalid, n,
+		return fmt.Errorf("%w: ClusterID has %d bytes, must have 1 to %d", ErrInvalid, n,
 			clusterIDBytesMax)
 	case o.Identity.NodeID == 0:
-		return fmt.Errorf("%w: NodeID is 0", ErrInvalid)
+		return fmt.Errorf("%w: NodeID must not be 0", ErrInvalid)
 	case o.SegmentBytes < segmentBytesMin || o.SegmentBytes > segmentBytesMax:
-		return fmt.Errorf("%w: SegmentBytes is %d, allowed are %d to %d", ErrInvalid,
+		return fmt.Errorf("%w: SegmentBytes is %d, must be between %d and %d", ErrInvalid,
 			o.SegmentBytes, segmentBytesMin, segmentBytesMax)
 	case o.CacheBytes < 0:
-		return fmt.Errorf("%w: CacheBytes is %d, allowed are 0 or more", ErrInvalid, o.CacheBytes)
+		return fmt.Errorf("%w: CacheBytes is %d, must not be negative", ErrInvalid, o.CacheBytes)
 	}
 	return nil
 }

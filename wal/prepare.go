@@ -101,7 +101,7 @@ var (
 	// many seconds. The next start prepares the segment again.
 	errStopping = errors.New("wal: the log is being closed")
 	// errAwaited makes writeZeros write the rest of a segment without a sync for each step.
-	errAwaited = errors.New("wal: an append waits for the segment")
+	errAwaited = errors.New("wal: an append is waiting for the segment")
 )
 
 // betweenSteps is called while a segment is prepared.
@@ -161,11 +161,11 @@ func (w *worker) recordPrepared(s *segment, id uint64, err error) {
 	w.mu.Unlock()
 	switch {
 	case isFull && !wasFull:
-		w.log.o.Logger.Warn("no room for the next segment", "segment", id, "error", err)
+		w.log.o.Logger.Warn("out of disk space or file descriptors for the next WAL segment", "segment", id, "error", err)
 	case wasFull && !isFull:
-		w.log.o.Logger.Info("room for the next segment again", "segment", id)
+		w.log.o.Logger.Info("WAL segment preallocation resumed", "segment", id)
 	case err != nil && !isFull:
-		w.log.o.Logger.Warn("next segment not prepared", "segment", id, "error", err)
+		w.log.o.Logger.Warn("failed to preallocate the next WAL segment", "segment", id, "error", err)
 	}
 }
 
@@ -182,17 +182,17 @@ func (w *worker) retire(s *segment) {
 			w.recordPrepared(fresh, id, nil)
 			return
 		}
-		w.log.o.Logger.Warn("segment not used again", "segment", s.id, "error", err)
+		w.log.o.Logger.Warn("failed to recycle WAL segment", "segment", s.id, "error", err)
 		names = append(names, segmentName(id)) // the rename may have happened
 		w.mu.Lock()
 		w.mu.nextID = id + 1
 		w.mu.Unlock()
 	} else if err := s.release(); err != nil {
-		w.log.o.Logger.Warn("segment not closed", "segment", s.id, "error", err)
+		w.log.o.Logger.Warn("failed to close WAL segment", "segment", s.id, "error", err)
 	}
 	for _, name := range names {
 		if err := removeFile(w.log.o.FS, w.log.o.Dir, name); err != nil {
-			w.log.o.Logger.Warn("segment not removed", "segment", s.id, "error", err)
+			w.log.o.Logger.Warn("failed to remove WAL segment", "segment", s.id, "error", err)
 			return
 		}
 	}
@@ -211,14 +211,14 @@ func (w *worker) recycle(s *segment, id uint64) (*segment, error) {
 		err = fs.SyncDir(dir)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("wal: use segment %d for %d: %w", s.id, id, err)
+		return nil, fmt.Errorf("wal: recycle segment %d as segment %d: %w", s.id, id, err)
 	}
 	fresh, err := openSegment(fs, dir, id, os.O_RDWR)
 	if err != nil {
 		return nil, err
 	}
 	fresh.size = s.size
-	w.log.o.Logger.Debug("segment used again", "segment", s.id, "as", id)
+	w.log.o.Logger.Debug("recycled WAL segment", "segment", s.id, "as", id)
 	return fresh, nil
 }
 

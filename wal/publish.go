@@ -123,17 +123,17 @@ func (l *Log) publishFence(g *Group, f *stagedFrame) {
 	if f.header.has(flagFence) {
 		var cause *CorruptionError
 		if g.corruption == nil {
-			cause = &CorruptionError{Expected: "the log of a group that has begun",
-				Found: "a log that was lost as a whole"}
+			cause = &CorruptionError{Expected: "the log of an existing group",
+				Found: "no log"}
 		}
 		g.setFence(true, f.source.floor)
 		g.updateCorruption(cause)
 		if g.rejoinedTerm == 0 {
-			l.o.Logger.Warn("fence raised", "group", g.id)
+			l.o.Logger.Warn("group fenced: its log may be missing acknowledged entries", "group", g.id)
 		}
 		return
 	}
 	g.setFence(false, 0)
 	g.updateCorruption(nil)
-	l.o.Logger.Info("fence lifted", "group", g.id, "last", g.visible)
+	l.o.Logger.Info("group unfenced", "group", g.id, "last", g.visible)
 }

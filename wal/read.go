@@ -194,7 +194,7 @@ func (s *span) packed() []byte {
 func (s *segment) read(group uint64, sp *span, entries []*raftpb.Entry) ([]*raftpb.Entry, error) {
 	buf := make([]byte, sp.to-sp.from)
 	if _, err := s.file.ReadAt(buf, sp.from); err != nil {
-		return nil, fmt.Errorf("wal: read segment %d at %d: %w", s.id, sp.from, err)
+		return nil, fmt.Errorf("wal: read segment %d at offset %d: %w", s.id, sp.from, err)
 	}
 	packed := sp.packed()
 	n := len(sp.locations)
@@ -209,7 +209,7 @@ func (s *segment) read(group uint64, sp *span, entries []*raftpb.Entry) ([]*raft
 			return nil, &CorruptionError{File: segmentName(s.id), Offset: int64(p.offset), Group: group,
 				FirstIndex: index, LastIndex: index, Floor: index,
 				Expected: fmt.Sprintf("entry of term %d with %d bytes", p.term, wordBytes(p.word)),
-				Found:    "bytes that fail their checksum"}
+				Found:    "a checksum mismatch"}
 		}
 		e := &slab[i]
 		words[2*i], words[2*i+1], types[i] = term, index, wordType(word)

@@ -143,7 +143,7 @@ func (c *cursor) step() (bool, error) {
 	if inOrder {
 		c.replay.addLostRegion(&lostRegion{file: segmentName(c.file.id), offset: c.at, groupsKnown: true,
 			expected: fmt.Sprintf("frame %d with %d bytes", h.sequence, h.frameBytes()),
-			found:    "bytes that fail their checksum"})
+			found:    "a checksum mismatch"})
 		return true, c.replayFrame(&h, nil, nil, true)
 	}
 	if c.preamble == preambleIntact {
@@ -283,7 +283,7 @@ func (r *recovery) checkLink(f *segmentFile, i int) {
 	if !f.hasHeader {
 		r.sequence = 0
 		r.replay.addLostRegion(&lostRegion{file: segmentName(f.id), expected: "a segment header",
-			found: "other bytes", groupsKnown: true})
+			found: "invalid data", groupsKnown: true})
 		return
 	}
 	if i > 0 && r.chain[i-1].id != f.previous {

@@ -88,7 +88,7 @@ func (r *replay) group(id uint64) (*Group, *groupReplay) {
 func (r *replay) addLostRegion(region *lostRegion) {
 	region.claimed = make(map[uint64]bool)
 	r.regions = append(r.regions, region)
-	r.log.o.Logger.Warn("damage found", "file", region.file, "offset", region.offset,
+	r.log.o.Logger.Warn("WAL corruption detected", "file", region.file, "offset", region.offset,
 		"expected", region.expected, "found", region.found)
 }
 
@@ -215,7 +215,7 @@ func (r *replay) applyHead(g *Group, info *groupReplay, h *header, payload []byt
 	if h.has(flagConf) {
 		decoded, err := decodeConf(conf)
 		if err != nil {
-			return fmt.Errorf("wal: membership of group %d in frame %d: %w", g.id, h.sequence, err)
+			return fmt.Errorf("wal: decode membership of group %d in frame %d: %w", g.id, h.sequence, err)
 		}
 		g.mark.ConfState, g.conf = decoded, slices.Clone(conf)
 	} else if h.kind == frameCheckpoint {

@@ -22,7 +22,7 @@ import (
 func (r *recovery) resume() error {
 	l := r.log
 	if err := l.o.FS.SyncDir(l.o.Dir); err != nil {
-		return fmt.Errorf("wal: sync %s: %w", l.o.Dir, err)
+		return fmt.Errorf("wal: fsync %s: %w", l.o.Dir, err)
 	}
 	l.sequence = max(r.sequence, 1)
 	if r.super != nil {
@@ -79,7 +79,7 @@ func (r *recovery) createLog() error {
 	if l.identity.Incarnation == 0 {
 		var b [8]byte
 		if _, err := io.ReadFull(l.o.Rand, b[:]); err != nil {
-			return fmt.Errorf("wal: draw an incarnation: %w", err)
+			return fmt.Errorf("wal: generate incarnation ID: %w", err)
 		}
 		l.identity.Incarnation = binary.LittleEndian.Uint64(b[:]) | 1
 	}
@@ -133,7 +133,7 @@ func (r *recovery) startSegment() error {
 		}
 	}
 	if err != nil {
-		return wrapDiskFull(fmt.Errorf("wal: begin a segment: %w", err))
+		return wrapDiskFull(fmt.Errorf("wal: start a new segment: %w", err))
 	}
 	if err := r.writePreamble(s, previous, tail, moved); err != nil {
 		return wrapDiskFull(errors.Join(err, s.release()))
@@ -204,7 +204,7 @@ func (r *recovery) writePreamble(s *segment, previous *segmentFile, tail segment
 		return fmt.Errorf("wal: write segment %d: %w", s.id, err)
 	}
 	if err := s.file.SyncData(); err != nil {
-		return fmt.Errorf("wal: sync segment %d: %w", s.id, err)
+		return fmt.Errorf("wal: fsync segment %d: %w", s.id, err)
 	}
 	l.buf.reset()
 	for i := range frames {
@@ -219,7 +219,7 @@ func (r *recovery) writePreamble(s *segment, previous *segmentFile, tail segment
 	l.segs.list = append(l.segs.list, s)
 	l.active, l.durable = s, s.end
 	r.nextID = max(r.nextID, s.id+1)
-	l.o.Logger.Info("log begins a new segment", "segment", s.id, "previous", id, "end", end)
+	l.o.Logger.Info("started a new WAL segment", "segment", s.id, "previous", id, "end", end)
 	return nil
 }
 

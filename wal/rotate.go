@@ -24,7 +24,7 @@ func (l *Log) reserveNext(need int64) (*segment, error) {
 		l.next = next
 	}
 	if l.next.id > math.MaxUint32 {
-		return nil, l.poison(fmt.Errorf("segment id %d is over the limit of the format", l.next.id))
+		return nil, l.poison(fmt.Errorf("segment ID %d exceeds the limit of the WAL format", l.next.id))
 	}
 	if l.next.size < size {
 		if err := growSegment(l.next, size); err != nil {

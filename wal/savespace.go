@@ -38,7 +38,7 @@ func (w *worker) removeSpares() {
 		w.mu.prepared = w.mu.prepared[:last]
 		w.mu.Unlock()
 		if err := errors.Join(s.release(), removeFile(w.log.o.FS, w.log.o.Dir, segmentName(s.id))); err != nil {
-			w.log.o.Logger.Warn("segment not removed", "segment", s.id, "error", err)
+			w.log.o.Logger.Warn("failed to remove WAL segment", "segment", s.id, "error", err)
 			return
 		}
 		w.mu.Lock()

@@ -86,7 +86,7 @@ func decodeSegmentHeader(b []byte) (segmentHeader, error) {
 		return segmentHeader{}, errNoHeader
 	}
 	if v := le.Uint32(b[8:]); v != formatVersion {
-		return segmentHeader{}, fmt.Errorf("wal: format version %d, this program reads %d",
+		return segmentHeader{}, fmt.Errorf("wal: unsupported format version %d (this binary supports version %d)",
 			v, formatVersion)
 	}
 	return segmentHeader{

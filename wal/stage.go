@@ -142,9 +142,9 @@ func (l *Log) stageUpdate(u *Update) error {
 func checkState(group uint64, old, next State) error {
 	switch {
 	case next.Term < old.Term:
-		return fmt.Errorf("%w: group %d: term %d after term %d", ErrInvalid, group, next.Term, old.Term)
+		return fmt.Errorf("%w: group %d: term %d is lower than the current term %d", ErrInvalid, group, next.Term, old.Term)
 	case next.Term == old.Term && old.Vote != 0 && next.Vote != old.Vote:
-		return fmt.Errorf("%w: group %d: vote %d after vote %d in term %d", ErrInvalid, group,
+		return fmt.Errorf("%w: group %d: vote for %d conflicts with the vote for %d in term %d", ErrInvalid, group,
 			next.Vote, old.Vote, next.Term)
 	}
 	return nil
@@ -152,7 +152,7 @@ func checkState(group uint64, old, next State) error {
 
 func (l *Log) stageMark(g *Group, t *tip, m *Mark) ([]byte, error) {
 	if m.Index < t.base {
-		return nil, fmt.Errorf("%w: group %d: mark %d before mark %d", ErrInvalid, g.id, m.Index,
+		return nil, fmt.Errorf("%w: group %d: snapshot index %d is below the compacted index %d", ErrInvalid, g.id, m.Index,
 			t.base)
 	}
 	conf, err := confBytes(m.ConfState)
@@ -168,19 +168,19 @@ func (l *Log) stageMark(g *Group, t *tip, m *Mark) ([]byte, error) {
 func checkEntries(group uint64, t *tip, entries []*raftpb.Entry) error {
 	first := entries[0].GetIndex()
 	if first <= t.base || first > t.visible+1 {
-		return fmt.Errorf("%w: group %d: entries from %d on, allowed are %d to %d", ErrInvalid,
+		return fmt.Errorf("%w: group %d: first entry has index %d, must be between %d and %d", ErrInvalid,
 			group, first, t.base+1, t.visible+1)
 	}
 	for i, e := range entries {
 		switch {
 		case e.GetIndex() != first+uint64(i):
-			return fmt.Errorf("%w: group %d: entry %d where %d belongs", ErrInvalid, group,
+			return fmt.Errorf("%w: group %d: entry has index %d, expected %d", ErrInvalid, group,
 				e.GetIndex(), first+uint64(i))
 		case len(e.GetData()) > entryBytesMax:
-			return fmt.Errorf("%w: group %d: entry %d has %d bytes, allowed are %d", ErrInvalid,
+			return fmt.Errorf("%w: group %d: entry %d has %d bytes, the limit is %d", ErrInvalid,
 				group, e.GetIndex(), len(e.GetData()), entryBytesMax)
 		case e.GetType() < 0 || e.GetType() > entryTypeMax:
-			return fmt.Errorf("%w: group %d: entry %d has type %d", ErrInvalid, group,
+			return fmt.Errorf("%w: group %d: entry %d has unsupported type %d", ErrInvalid, group,
 				e.GetIndex(), e.GetType())
 		}
 	}

@@ -173,7 +173,7 @@ func checkSuperblockVersion(b []byte) error {
 		return nil
 	}
 	if v := le.Uint32(b[8:]); v != formatVersion && v != superblockVersionMetadata {
-		return fmt.Errorf("format version %d, this program reads up to %d", v, superblockVersionMetadata)
+		return fmt.Errorf("unsupported format version %d (this binary supports up to version %d)", v, superblockVersionMetadata)
 	}
 	return nil
 }
@@ -240,7 +240,7 @@ func (st *superblockState) open(fs vfs.FS, dir string, repair bool) (*superblock
 		}
 	}
 	if newest == nil {
-		st.recordSuspect(superblockNames[0], "none in either file")
+		st.recordSuspect(superblockNames[0], "no valid copy in either file")
 		return nil, nil
 	}
 	st.counter, st.newestCounter = newest.counter, newest.counter
@@ -277,7 +277,7 @@ func (st *superblockState) create(fs vfs.FS, dir string) error {
 		return nil
 	}
 	if err := fs.SyncDir(dir); err != nil {
-		return fmt.Errorf("wal: sync %s: %w", dir, err)
+		return fmt.Errorf("wal: fsync %s: %w", dir, err)
 	}
 	return nil
 }
@@ -288,7 +288,7 @@ func (st *superblockState) syncNewest() error {
 		return nil
 	}
 	if err := st.files[1-st.slot].SyncData(); err != nil {
-		return fmt.Errorf("wal: sync %s: %w", superblockNames[1-st.slot], err)
+		return fmt.Errorf("wal: fsync %s: %w", superblockNames[1-st.slot], err)
 	}
 	return nil
 }
@@ -310,7 +310,7 @@ func (st *superblockState) reserve(bytes int64) error {
 			err = f.Preallocate(room)
 		}
 		if err != nil {
-			return fmt.Errorf("wal: make room in %s: %w", superblockNames[i], err)
+			return fmt.Errorf("wal: allocate space for %s: %w", superblockNames[i], err)
 		}
 	}
 	st.fileBytes = room
@@ -337,7 +337,7 @@ func (l *Log) reserveSuperblock() error {
 }
 
 // errUnreadable wraps the error of a disk that fails to read a superblock.
-var errUnreadable = errors.New("the disk does not read it")
+var errUnreadable = errors.New("a read error")
 
 // readSuperblock returns nil if the file has no valid one.
 func readSuperblock(f vfs.File) (*superblock, error) {
@@ -370,7 +370,7 @@ func (st *superblockState) write(b []byte) error {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	if err := f.SyncData(); err != nil {
-		return fmt.Errorf("sync %s: %w", name, err)
+		return fmt.Errorf("fsync %s: %w", name, err)
 	}
 	st.slot, st.newestCounter = 1-st.slot, counter
 	return nil

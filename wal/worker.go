@@ -171,6 +171,6 @@ func (w *worker) writeSuperblocks() {
 		err = errors.Join(err, w.log.super.writeUnsynced(unsynced))
 	}
 	if err != nil {
-		w.log.o.Logger.Warn("superblock not written", "error", fmt.Errorf("wal: %w", err))
+		w.log.o.Logger.Warn("failed to write WAL superblock", "error", fmt.Errorf("wal: %w", err))
 	}
 }

@@ -120,7 +120,7 @@ func verdict(r *wal.Report) error {
 // printDamage writes a line for everything that is wrong.
 func printDamage(w io.Writer, r *wal.Report) {
 	for _, d := range r.Damage {
-		_, _ = fmt.Fprintf(w, "DAMAGE: %s\n", strings.TrimPrefix(strings.TrimPrefix(d.Error(), "wal: damage in "), "wal: damage: "))
+		_, _ = fmt.Fprintf(w, "DAMAGE: %s\n", strings.TrimPrefix(strings.TrimPrefix(d.Error(), "wal: corruption in "), "wal: corruption: "))
 	}
 	for _, b := range r.BadPlaces {
 		if cited(r, b) {

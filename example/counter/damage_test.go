@@ -189,6 +189,6 @@ func TestSingleNodeRefusesADamagedLog(t *testing.T) {
 	c.Kill(c.Nodes[0])
 	file := segments(t, c.Nodes[0])[0]
 	flip(t, file)
-	mustSay(t, refusal(t, c, c.Nodes[0], 1), "damage", filepath.Base(file), "offset", "group 1",
+	mustSay(t, refusal(t, c, c.Nodes[0], 1), "corruption", filepath.Base(file), "offset", "group 1",
 		"lost entries", "docs/incidents.md")
 }

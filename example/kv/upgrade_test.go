@@ -217,7 +217,7 @@ func TestUpgradeOfAMixedBootstrap(t *testing.T) {
 	for _, n := range c.Nodes[:2] {
 		c.Await("the node has met the release", func() bool {
 			return slices.ContainsFunc(n.Report().Peers, func(p admin.Peer) bool {
-				return p.ID == 3 && (p.Connected || strings.Contains(p.LastError, "refused by node"))
+				return p.ID == 3 && (p.Connected || strings.Contains(p.LastError, "rejected by node"))
 			})
 		})
 	}

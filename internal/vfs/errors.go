@@ -4,7 +4,7 @@ import "errors"
 
 // ErrLocked is returned by FS.Lock when the lock is held, by this process or another one. Nothing has changed;
 // the caller reports which directory is in use and gives up.
-var ErrLocked = errors.New("vfs: file is locked by somebody else")
+var ErrLocked = errors.New("vfs: file is already locked")
 
 // ErrNoSpace is matched by every error that a full disk or an exhausted quota causes. A write that
 // fails with it may have written a part of its bytes; the file and all files beside it stay usable,
@@ -13,7 +13,7 @@ var ErrNoSpace = errors.New("vfs: no space left")
 
 // ErrNoHandles is matched by the error of opening a file when the process or the host has reached its limit of
 // open files. Nothing has changed; the caller may try again later.
-var ErrNoHandles = errors.New("vfs: no file handle left")
+var ErrNoHandles = errors.New("vfs: out of file descriptors")
 
 // classError wraps an error of the host, and also matches one of this package's errors.
 type classError struct{ err, class error }

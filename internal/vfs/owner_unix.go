@@ -34,7 +34,7 @@ func KeepOwner(dir string, parts ...string) error {
 	}
 	if above, err := os.Stat(filepath.Join(dir, "..")); err == nil {
 		if user, _ := ownerOf(above); user != 0 {
-			return fmt.Errorf("%s belongs to root, and the directory above it to user %d", dir, user)
+			return fmt.Errorf("%s is owned by root, but its parent directory is owned by user %d", dir, user)
 		}
 	}
 	return nil
@@ -50,7 +50,7 @@ func eachOwned(root *os.Root, parts []string, user uint32, do func(*os.File) err
 	}
 	for _, part := range parts {
 		if info, err := root.Lstat(part); err == nil && info.Mode()&fs.ModeSymlink != 0 {
-			note(fmt.Errorf("%s is a link, and the files that it leads to keep their owner", filepath.Join(root.Name(), part)))
+			note(fmt.Errorf("%s is a symbolic link; the owner of its target was not changed", filepath.Join(root.Name(), part)))
 			continue
 		}
 		note(fs.WalkDir(root.FS(), part, func(name string, entry fs.DirEntry, err error) error {
@@ -83,7 +83,7 @@ func ifOwned(root *os.Root, name string, user uint32, do func(*os.File) error) e
 	case !ok || s.Uid != user:
 		return nil
 	case !info.IsDir() && s.Nlink > 1:
-		return fmt.Errorf("%s has several names, and keeps its owner", f.Name())
+		return fmt.Errorf("%s has multiple hard links; its owner was not changed", f.Name())
 	}
 	return do(f)
 }

@@ -14,7 +14,7 @@ import (
 // returns "" unless the cause is a read-only file system, or the owner or the mode of a file.
 func Remedy(err error, dir string) string {
 	if errors.Is(err, syscall.EROFS) {
-		return "mount the file system for writing; if it became read-only by itself, check the disk first"
+		return "remount the file system read-write; if it became read-only unexpectedly, check the disk first"
 	}
 	if e, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(e, fs.ErrPermission) {
 		return accessRemedy(e.Path, dir, os.Geteuid())
@@ -46,7 +46,7 @@ func accessRemedy(path, dir string, user int) string {
 		case !ok:
 			return ""
 		case owner == user && mode>>6&need != need:
-			return fmt.Sprintf("%s has the mode %04o: chmod -R u+rwX %s", path, mode, quoted)
+			return fmt.Sprintf("%s has mode %04o: chmod -R u+rwX %s", path, mode, quoted)
 		case owner != user && mode>>3&need != need && mode&need != need:
 			return fmt.Sprintf("%s belongs to user %d, and this process runs as user %d; if that is the right user: chown -R %d %s",
 				path, owner, user, user, quoted)

@@ -58,8 +58,8 @@ func (r *run) scan(p *process) {
 		return
 	}
 	defer f.Close()
-	marks := []string{"panic: ", "fatal error: ", "DATA RACE", "panicked", "damage found",
-		"group is damaged", "snapshot is damaged", "log is poisoned"}
+	marks := []string{"panic: ", "fatal error: ", "DATA RACE", "panicked", "WAL corruption detected",
+		"affected by WAL corruption", "snapshot is corrupt", "WAL I/O failed"}
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
