@@ -13,12 +13,13 @@ import (
 	"github.com/connectraft/connect/snap"
 )
 
-// SnapshotReader reads the state of a group, as the apply stage writes it into snapshots. Read returns io.EOF only at the end
-// of a complete state.
+// SnapshotReader reads the contents of a snapshot. Read returns io.EOF only after it has returned the complete
+// snapshot.
 type SnapshotReader = snap.Reader
 
-// OpenSnapshot has this node take a snapshot with every write that any node acknowledged before the call. It verifies the file
-// and opens it. The file stays on disk until the reader is closed, even if newer snapshots replace it.
+// OpenSnapshot takes a snapshot on this node, verifies it and opens it for reading. The snapshot includes every
+// write acknowledged by any node before the call. The file is retained until the reader is closed, even if newer
+// snapshots replace it.
 func (g *Group) OpenSnapshot(ctx context.Context) (*SnapshotReader, error) {
 	if err := g.catchUpSoon(ctx); err != nil {
 		return nil, err
@@ -104,8 +105,8 @@ func (g *Group) snapshotCommitted(ctx context.Context, index uint64) error {
 	}
 }
 
-// ErrTruncated is returned by [Group.OpenLog] and by its reader when the log does not continue the given entry: the log begins
-// later, or has another entry at that index. The caller needs a snapshot then.
+// ErrTruncated is returned by [Group.OpenLog] and [LogReader.Read] if the requested entries have been compacted, or
+// if the entry at the given index has a different term. The caller must start from a snapshot instead.
 var ErrTruncated error = truncatedError{}
 
 type truncatedError struct{}
@@ -115,20 +116,21 @@ func (truncatedError) Error() string { return "node: the log does not go on afte
 // Advice says that nothing was applied, and that a retry is safe.
 func (truncatedError) Advice() Advice { return Advice{Outcome: NotApplied, RetrySafe: true} }
 
-// LogReader reads the log of a group from a given entry up to the last entry that was applied here when the reader was opened.
+// LogReader reads a group's log, up to this node's applied index at the time the reader was opened.
 type LogReader struct {
 	group            *Group
 	next, last, term uint64
 }
 
-// LogEntry is an entry of the log. A membership change has no Data.
+// LogEntry is a Raft log entry.
 type LogEntry struct {
 	Index, Term uint64
-	Data        []byte // not to be changed
+	// Data is empty for a membership change. The caller must not modify it.
+	Data []byte
 }
 
-// OpenLog returns a reader of the entries after one that the caller knows to be committed. The log keeps these and later
-// entries for a while, so that the caller can ask again.
+// OpenLog returns a reader for the entries that follow the given entry, which must be committed. It temporarily
+// delays the compaction of those entries, so that the caller can continue with another OpenLog call.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) OpenLog(index, term uint64) (*LogReader, error) {
@@ -148,11 +150,11 @@ func (g *Group) OpenLog(index, term uint64) (*LogReader, error) {
 	return &LogReader{group: g, next: index + 1, last: last, term: lastTerm}, nil
 }
 
-// Last returns the index and the term of the last entry.
+// Last returns the index and term of the last entry that the reader will return.
 func (r *LogReader) Last() (index, term uint64) { return r.last, r.term }
 
-// Read returns the next entries: at least one, and up to about the given number of bytes. After the last entry it returns
-// io.EOF.
+// Read returns at least one entry, and further entries up to approximately the given number of bytes. It returns
+// io.EOF after the last entry.
 func (r *LogReader) Read(bytes int) ([]LogEntry, error) {
 	if r.next > r.last {
 		return nil, io.EOF

@@ -238,8 +238,8 @@ func (k *groupReconciler) failure(group uint64) (<-chan struct{}, error) {
 	return k.mu.changed, k.mu.failures[group]
 }
 
-// Unstarted returns, by its id, each group that exists in the cluster and could not be started on this node, with the
-// reason. Such a group is not among [Node.Groups]. The node tries again every few ticks.
+// Unstarted returns the startup error of each group that failed to start on this node, keyed by group ID.
+// [Node.Groups] does not include these groups. The node retries them every few ticks.
 func (n *Node) Unstarted() map[uint64]error {
 	k, c := n.reconciler, n.reconciler.wanted.Load()
 	failed := map[uint64]error{}
@@ -300,10 +300,12 @@ func (n *Node) makeMachine(group uint64) (_ statemachine.Machine, err error) {
 	return n.options.Machines(group)
 }
 
-// CreateGroup creates a group in the cluster and returns when it runs on this node. Its voters are
-// those of group 1. It may be called on any node that runs group 1. [ErrGroupExists],
-// [ErrGroupRemoved], [ErrGroupID] and [ErrTooManyGroups] reject it; after any other error the group
-// may have been created, and the call may be repeated: it then ends with ErrGroupExists.
+// CreateGroup creates a group with the same voters as group 1, and waits until it is running on this node. It may
+// be called on any node that runs group 1.
+//
+// [ErrGroupExists], [ErrGroupRemoved], [ErrGroupID] and [ErrTooManyGroups] mean that the request was rejected.
+// After any other error the outcome is unknown. A retry is safe, and returns ErrGroupExists if the first attempt
+// succeeded.
 func (n *Node) CreateGroup(ctx context.Context, id uint64) error {
 	first, err := n.catalogGroup(id)
 	if err != nil {
@@ -333,10 +335,12 @@ func (n *Node) CreateGroup(ctx context.Context, id uint64) error {
 	return cmp.Or(err, failed)
 }
 
-// RemoveGroup removes a group with all its data from the cluster, and returns when the group has stopped on this node;
-// the other nodes follow when they apply the removal. The id cannot be used again. Commands in flight end with
-// [ErrGroupRemoved] or [ErrUnknown]. It may be called on any node that runs group 1, and repeated. [ErrNoGroup] says
-// that the group never existed.
+// RemoveGroup deletes a group and its data from the cluster, and waits until the group has stopped on this node.
+// Other nodes stop the group when they apply the removal. Commands in flight fail with [ErrGroupRemoved] or
+// [ErrUnknown]. The ID cannot be reused.
+//
+// RemoveGroup is idempotent and may be called on any node that runs group 1. It returns [ErrNoGroup] if the group
+// never existed.
 func (n *Node) RemoveGroup(ctx context.Context, id uint64) error {
 	first, err := n.catalogGroup(id)
 	if err != nil {
@@ -355,9 +359,8 @@ func (n *Node) RemoveGroup(ctx context.Context, id uint64) error {
 	})
 }
 
-// Catalog returns the ids of all groups of the cluster, including the first. It asks the leader of the first group, so
-// the response has every group whose creation was acknowledged before the call, and none whose removal was. It may be
-// called on any node that runs the first group.
+// Catalog returns the IDs of all groups in the cluster, including group 1. The read is linearizable. Catalog may be
+// called on any node that runs group 1.
 func (n *Node) Catalog(ctx context.Context) ([]uint64, error) {
 	first, err := n.firstGroup()
 	if err == nil {
@@ -369,7 +372,8 @@ func (n *Node) Catalog(ctx context.Context) ([]uint64, error) {
 	return n.KnownGroups(), nil
 }
 
-// KnownGroups returns the ids of the groups in this node's copy of the catalog, whether or not they run here.
+// KnownGroups is like [Node.Catalog], but reads this node's possibly stale copy. It includes groups that are not
+// running on this node.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) KnownGroups() []uint64 {

@@ -10,17 +10,26 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// Change describes a membership change. To replace a node, Add the new one and Remove the old one in the same Change.
-// With the same id in both lists, a member that has lost its log rejoins without waiting for Options.ReplaceAfter.
+// Change describes a membership change. To replace a node, add the new node and remove the old node in the same
+// Change. Listing the same ID in both Add and Remove lets a member that has lost its log rejoin without waiting for
+// [Options.ReplaceAfter].
 type Change struct {
-	// Version is that of the Membership that the change was decided on; 0 accepts any.
+	// Version is the expected [Membership.Version]. On a mismatch the change fails with [ErrConflict]. Zero disables
+	// the check.
 	Version uint64
-	Add     []Member // become voters once they have caught up; ids that were never used before
-	Learn   []Member // become learners and catch up: they get the whole log, and have no vote
-	Promote []uint64 // learners that become voters once they have caught up
-	Remove  []uint64
-	// Readdress has members with their new addresses. An empty address keeps its value. Give the peer address of an initial
-	// member that the leader's options do not name: until one is stored, each node prefers its own options.
+	// Add lists new members, which join as learners and become voters after catching up. Their IDs must not have been
+	// used before.
+	Add []Member
+	// Learn lists new members that remain learners.
+	Learn []Member
+	// Promote lists existing learners to promote to voters after they catch up.
+	Promote []uint64
+	// Remove lists the members to remove.
+	Remove []uint64
+	// Readdress updates the addresses of existing members. Empty address fields are left unchanged.
+	//
+	// Always set Address for an initial member that is missing from the leader's Options. Until a change stores an
+	// initial member's peer address, each node uses the address from its own Options.
 	Readdress []Member
 }
 
@@ -30,9 +39,9 @@ type Phase string
 const (
 	PhaseAdding       Phase = "adding learners"
 	PhaseReaddressing Phase = "changing addresses"
-	PhaseCatchingUp   Phase = "catching up" // the new members are sent the state and the log
+	PhaseCatchingUp   Phase = "catching up" // new members receive a snapshot and the log
 	PhaseTransferring Phase = "transferring the leadership"
-	PhaseSwitching    Phase = "switching voters" // all promotions and removals, in one step
+	PhaseSwitching    Phase = "switching voters" // all promotions and removals are applied atomically
 )
 
 // MemberProgress reports how far a member lags behind the leader.
@@ -41,25 +50,34 @@ type MemberProgress struct {
 	Connected bool   `json:"connected"`
 	Entries   uint64 `json:"entries_behind"`
 	Bytes     int64  `json:"bytes_behind"`
-	Snapshot  uint64 `json:"snapshot,omitempty"`  // index of the snapshot it is being sent, 0 = none
-	Restoring bool   `json:"restoring,omitempty"` // it has the snapshot, and its state machine is reading it
+	// Snapshot is the index of the snapshot being sent to the member, or 0.
+	Snapshot uint64 `json:"snapshot,omitempty"`
+	// Restoring is set while the member's state machine is restoring a snapshot.
+	Restoring bool `json:"restoring,omitempty"`
 }
 
 // ChangeProgress reports the progress of a membership change.
 type ChangeProgress struct {
-	Phase   Phase            `json:"phase"`
-	Members []MemberProgress `json:"members,omitempty"` // the members that the phase waits for
-	Now     Membership       `json:"now"`
+	Phase Phase `json:"phase"`
+	// Members lists the members that the phase is waiting for.
+	Members []MemberProgress `json:"members,omitempty"`
+	// Now is the current membership.
+	Now Membership `json:"now"`
 }
 
-// ChangeError says why a change did not finish, and how far it got. Asking for the same change again resumes it.
+// ChangeError describes a membership change that did not complete. Retrying the same change resumes it.
 type ChangeError struct {
-	Phase   Phase
-	Now     Membership       // as last seen; zero when no leader was found
-	Members []MemberProgress // the members that the phase waited for
-	Done    string           // the outcome of each part, human-readable
-	Begun   bool             // some step may have been made
-	Err     error            // [ErrConflict], [ErrNoQuorum] and so on, or that of the context
+	Phase Phase
+	// Now is the last observed membership, or the zero value if no leader was found.
+	Now Membership
+	// Members lists the members that the phase was waiting for.
+	Members []MemberProgress
+	// Done is a human-readable summary of the current role of each node in the change.
+	Done string
+	// Begun is set if the change may have been partially applied.
+	Begun bool
+	// Err is the cause, such as [ErrConflict], [ErrNoQuorum] or a context error.
+	Err error
 }
 
 func (e *ChangeError) Error() string {

@@ -18,12 +18,13 @@ func machineClocks() func() clocks.Reading {
 	}
 }
 
-// Now returns the time of day: that of this machine, or that of the majority of the members if the two are far apart. Use it
-// for a time that is compared with the times of commands. Unlike those it may go back.
+// Now returns the local wall-clock time. If the local clock is far from the clocks of a majority of the members,
+// Now returns the majority's time instead. Use it for values that are compared with command timestamps. Unlike
+// command timestamps, Now is not monotonic.
 func (n *Node) Now() time.Time { return time.Unix(0, n.drive.Clock.Now().Trusted()) }
 
-// ClockOffsets returns how far the wall clock of each other member is ahead of this node's, minus the
-// transit time of the member's last message. Members that have not been heard from yet are missing.
+// ClockOffsets returns each peer's clock offset, keyed by member ID. A positive offset means that the peer's clock
+// is ahead. Offsets are not corrected for network latency. Peers that have not sent a message yet are omitted.
 func (n *Node) ClockOffsets() map[uint64]time.Duration {
 	offsets := map[uint64]time.Duration{}
 	for id, offset := range n.drive.Clock.Offsets() {

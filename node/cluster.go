@@ -21,19 +21,21 @@ func (n *Node) probe(ctx context.Context, m Member, isAdding bool) (drive.NodeSt
 	return status, err
 }
 
-// ClusterInfo identifies the history that a node's data belongs to.
+// ClusterInfo identifies the cluster that a node's data belongs to.
 type ClusterInfo struct {
 	// UUID is empty until the node has bootstrapped or joined a cluster. Nodes with different UUIDs do not connect.
 	UUID string
-	// Created is the time of the bootstrap. It is zero if the UUID is derived from the cluster's name and generation, because the
-	// cluster was restored, recovered, or bootstrapped by a release up to 0.3.
+	// Created is the time at which the cluster was bootstrapped. It is zero if the cluster was restored from a backup,
+	// recovered after losing its quorum, or bootstrapped by release 0.3 or earlier. In those cases the UUID is derived
+	// from the ClusterID and [Node.Generation].
 	Created time.Time
-	// Conflict, unless empty, says why the node rejects its clients with [ErrRefused]: its options name a node of another cluster
-	// with the same ClusterID, and this node may be in the wrong one.
+	// Conflict describes a cluster ID conflict, or is empty. A conflict means that a configured peer belongs to a
+	// different cluster with the same ClusterID. Because this node may be in the wrong cluster, it rejects requests
+	// with [ErrRefused].
 	Conflict string
 }
 
-// Cluster returns which cluster this node is in.
+// Cluster returns the identity of this node's cluster.
 func (n *Node) Cluster() ClusterInfo {
 	own := n.drive.Identity()
 	info := ClusterInfo{UUID: own.Cluster.UUID}
@@ -46,12 +48,12 @@ func (n *Node) Cluster() ClusterInfo {
 	return info
 }
 
-// Generation returns the generation of the cluster that this node's data belongs to. It is "" until the cluster is restored from a
-// backup or recovered without its quorum. Nodes of other generations are rejected.
+// Generation returns an identifier that changes each time the cluster is restored from a backup or recovered after
+// losing its quorum. It is initially "". A node rejects peers with a different generation.
 func (n *Node) Generation() string { return string(n.drive.Identity().Cluster.Generation) }
 
-// BeganApart returns the members at whose configured address this node has last found a node of another cluster with the same
-// ClusterID and generation, each with the incarnation of that node.
+// BeganApart returns the configured peers that belong to a different cluster with the same ClusterID and
+// generation. It maps each peer's ID to its [Member.Incarnation].
 //
 // Deprecated: Compare the UUID of [Node.Cluster] between nodes.
 func (n *Node) BeganApart() map[uint64]uint64 {

@@ -126,7 +126,7 @@ func (n *Node) SnapshotsDenied() error { return n.SnapshotDirError() }
 
 // MeetsNamesake reports whether this node rejects its clients because of a conflict with another cluster.
 //
-// Deprecated: Use the Conflict of [Node.Cluster].
+// Deprecated: Use [Node.Cluster] and check [ClusterInfo.Conflict].
 //
 //go:fix inline
 func (n *Node) MeetsNamesake() bool { return n.Cluster().Conflict != "" }

@@ -36,10 +36,10 @@
 //
 // # Disk loss
 //
-// Restart a node that has lost its disk on an empty directory, never on an older copy. A node whose WAL is missing or
-// may be truncated has forgotten its votes and acknowledgements. If the other members have a quorum, it starts a new
-// WAL and, after [Options.ReplaceAfter], rejoins under the same member ID, first as a learner. Meanwhile [Group.Ready]
-// returns an error that wraps [ErrRejoining].
+// Restart a node that has lost its disk with an empty data directory, never with an older copy. A node whose WAL is
+// missing or truncated may have lost votes and acknowledged entries. If the other members have a quorum, the node
+// starts a new WAL and, after [Options.ReplaceAfter], rejoins under the same member ID, initially as a learner.
+// Until then, [Group.Ready] returns an error that wraps [ErrRejoining].
 //
 // # The write path
 //

@@ -10,98 +10,101 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// Errors of commands and reads. [AdviceOf] tells whether the command may have been applied, whether
-// the same bytes can be sent again, and to which node.
+// Errors returned by commands and reads. Use [AdviceOf] to decide whether and where to retry.
 var (
-	// ErrNoLeader: the group had no leader until the caller's context ended, or has not started on this
-	// node (see [Group.Ready]). Not applied.
+	// ErrNoLeader means that no leader was available before the context was done, or that the group has not started on
+	// this node (see [Group.Ready]). The command was not applied.
 	ErrNoLeader = drive.ErrNoLeader
-	// ErrBehind: the context of a read at an index ended before this node had applied that index. Read
-	// later, or on another node.
+	// ErrBehind means that the context was done before this node had applied the index that the read requires. Retry
+	// later or on another node.
 	ErrBehind = drive.ErrBehind
-	// ErrOverloaded: the group has as many commands in flight as the options allow. Not applied;
-	// try again later, on any node.
+	// ErrOverloaded means that the limit on commands in flight was reached. The command was not applied. Retry later on
+	// any node.
 	ErrOverloaded = drive.ErrOverloaded
-	// ErrWithdrawn: the caller's context ended before the call was started, for example while it was queued
-	// behind a slow command. The error also matches the context's cause. Not applied.
+	// ErrWithdrawn means that the context was done while the request was still queued, for example behind a slow
+	// command. The error also wraps the context's cause. The command was not applied.
 	ErrWithdrawn = drive.ErrWithdrawn
-	// ErrTooLarge: the command exceeds Options.CommandBytes. Not applied; it never will be.
+	// ErrTooLarge means that the command exceeds [Options.CommandBytes]. The command was not applied.
 	ErrTooLarge = drive.ErrTooLarge
-	// ErrDiskFull: the leader's disk has no space for the command, or this node's for a snapshot.
-	// Not applied; reads continue, and writes resume automatically when space is available. See [DiskShortage].
+	// ErrDiskFull means that the leader has no disk space for the command, or that this node has no disk space for a
+	// snapshot. The command was not applied. Reads still work, and writes resume automatically when space is available.
+	// See [DiskShortage].
 	ErrDiskFull = drive.ErrDiskFull
-	// ErrMemoryFull: a member is near its memory limit, and the command may grow the state. Not applied;
-	// reads and commands that free memory still work, and writes resume when memory is available.
+	// ErrMemoryFull means that a member is near its memory limit and the command could grow the state. The command was
+	// not applied. Reads still work, as do commands that free memory. Other writes resume when memory is available.
 	ErrMemoryFull = drive.ErrMemoryFull
-	// ErrClosed: the node is shutting down. Not applied; ask another node.
+	// ErrClosed means that the node is shutting down. The command was not applied. Retry on another node.
 	ErrClosed = drive.ErrClosed
-	// ErrGroupFailed: the group's state machine or its storage failed on this node; Status says
-	// why. Ask another node.
+	// ErrGroupFailed means that the group's state machine or storage failed on this node; see [Status.Failed]. Retry on
+	// another node.
 	ErrGroupFailed = drive.ErrGroupFailed
-	// ErrQueryPanic: the state machine panicked on this read; the node's log shows where. The group continues, and the same
-	// read would panic on any node.
+	// ErrQueryPanic means that the state machine panicked during this read. The node logs the stack trace and the group
+	// keeps running. The same read would panic on any node.
 	ErrQueryPanic = drive.ErrQueryPanic
-	// ErrGroupRemoved: the group was removed from the cluster, and its id is never used again. Not
-	// applied. CreateGroup returns it too.
+	// ErrGroupRemoved means that the group was removed from the cluster. The command was not applied.
+	// [Node.CreateGroup] also returns this error, because group IDs cannot be reused.
 	ErrGroupRemoved = apply.ErrGroupRemoved
-	// ErrSessionExpired: the session does not exist (any more): it was closed, not used for an hour, or
-	// evicted for newer sessions. This submission was not applied; whether an earlier submission of the
-	// same sequence was applied can no longer be found out. Open another session.
+	// ErrSessionExpired means that the session does not exist: it was closed, evicted, or idle for an hour. This
+	// attempt was not applied, but the outcome of earlier attempts can no longer be determined. Open a new session.
 	ErrSessionExpired = apply.ErrSessionExpired
-	// ErrSequenceTooOld: the session has acknowledged the response to this sequence, or abandoned the
-	// sequence. This submission was not applied; an earlier one may have been.
+	// ErrSequenceTooOld means that the client has already acknowledged or abandoned this sequence number. This attempt
+	// was not applied, but an earlier attempt may have been.
 	ErrSequenceTooOld = apply.ErrSequenceTooOld
-	// ErrSessionFull: the session has 1,024 sequences or 1 MiB of responses that it has not
-	// acknowledged. This submission was not applied; repeat it under the same sequence with a newer
-	// acknowledgement.
+	// ErrSessionFull means that the session has 1,024 unacknowledged sequence numbers or 1 MiB of unacknowledged
+	// responses. This attempt was not applied. Acknowledge the received responses and retry with the same sequence
+	// number.
 	ErrSessionFull = apply.ErrSessionFull
-	// ErrUnknown: the command was proposed and its outcome was not learned in time. It may have been
-	// applied, may be applied later, or never. Repeat it only if applying it twice is harmless.
+	// ErrUnknown means that the command was proposed but its outcome is unknown. It may have been applied, or may be
+	// applied later. Retry only if the command is idempotent.
 	ErrUnknown = drive.ErrUnknown
 )
 
-// Errors of membership changes and leadership transfers. Each means that the request was not carried
-// out. A [ChangeError] says which part of a change is in effect.
+// Errors returned by membership changes and leadership transfers. A failed membership change may have completed
+// some of its steps; see [ChangeError].
 var (
-	// ErrConflict: the membership is no longer the one that the change was based on. Read it again.
+	// ErrConflict means that the membership was changed concurrently. Read the membership again before retrying.
 	ErrConflict = drive.ErrConflict
-	// ErrChangePending: another change, or transfer, is in progress. Ask again later.
+	// ErrChangePending means that another membership change or leadership transfer is in progress. Retry later.
 	ErrChangePending = drive.ErrChangePending
-	// ErrNoQuorum: too few members answer for the current voters, or the new ones, to commit anything.
-	// Start the members that are down, or replace them one at a time.
+	// ErrNoQuorum means that the current or the new configuration has no reachable quorum. Start the members that are
+	// down, or replace them one at a time.
 	ErrNoQuorum = drive.ErrNoQuorum
-	// ErrInvalidChange: the change can never be made as requested.
+	// ErrInvalidChange means that the request is invalid. Retrying will not help.
 	ErrInvalidChange = drive.ErrInvalidChange
-	// ErrTransferFailed: the chosen voter did not become leader.
+	// ErrTransferFailed means that the target did not become leader.
 	ErrTransferFailed = drive.ErrTransferFailed
 )
 
-// Errors of a node that is not a member of a group, from Ready and from every call. Not applied.
+// Errors returned by [Group.Ready] and by all requests when this node is not a member of the group. The command was
+// not applied.
 var (
-	// ErrNotAdded: this node waits until it is added to the group.
+	// ErrNotAdded means that this node is waiting to be added to the group.
 	ErrNotAdded = drive.ErrNotAdded
-	// ErrRemoved: this node was removed from the group. It can be stopped once the change that removed
-	// it has returned.
+	// ErrRemoved means that this node was removed from the group. It is safe to stop the node after the
+	// [Group.ChangeMembership] call that removed it has returned.
 	ErrRemoved = drive.ErrRemoved
-	// ErrRefused: the peers have registered a different data directory for this member. They may be another cluster with the same id: see
+	// ErrRefused means that the peers reject this node because its member ID is registered with a different data
+	// directory (see [Member.Incarnation]). The peers may belong to another cluster with the same ClusterID; see
 	// [ClusterInfo].
 	ErrRefused = drive.ErrRefused
-	// ErrRejoining: this node has lost its log, or the end of it, and has not fully rejoined the group
-	// yet. It rejoins automatically, unless the error's text says what an operator has to do. While the node
-	// waits to become a learner, the error also matches ErrRefused if the cluster expects the member at
-	// this address, and ErrNotAdded otherwise. Once the node is a learner it serves calls, and only
-	// Ready returns this error.
+	// ErrRejoining means that this node has lost all or part of its log and has not finished rejoining the group.
+	// Rejoining is automatic unless the error message asks for operator action.
+	//
+	// Until the node becomes a learner, the error also matches either ErrRefused (if the member is registered at this
+	// node's address) or ErrNotAdded. As a learner the node serves requests, and only [Group.Ready] returns
+	// ErrRejoining.
 	ErrRejoining = drive.ErrNewDisk
 )
 
-// NotLeaderError says that a request for the leader reached a node that does not lead. Not applied.
+// NotLeaderError means that a request that requires the leader reached another node. The request was not applied.
 type NotLeaderError struct {
-	Leader uint64 // the node to ask, 0 = it is not known
+	// Leader is the leader's ID, or 0 if there is no known leader.
+	Leader uint64
 }
 
 func (e *NotLeaderError) Error() string { return e.Unwrap().Error() }
 
-// Unwrap returns the driver's form of the error.
+// Unwrap returns the underlying error.
 func (e *NotLeaderError) Unwrap() error { return &drive.NotLeaderError{Leader: e.Leader} }
 
 // public converts an error of the driver to the type that this package exports.
@@ -112,81 +115,81 @@ func public(err error) error {
 	return err
 }
 
-// Outcome says whether a command was applied.
+// Outcome indicates whether a command was applied.
 type Outcome int
 
 const (
-	// Applied: the command is in the state of the group, once.
+	// Applied means that the command was applied exactly once.
 	Applied Outcome = iota
-	// NotApplied: the command is not in the state and never will be; repeating it is safe.
+	// NotApplied means that the command was not applied and never will be.
 	NotApplied
-	// Unknown: the command may have been applied, or may yet be.
+	// Unknown means that the command may have been applied, or may be applied later.
 	Unknown
 )
 
-// Ask says on which node a failed command is worth retrying.
+// Ask indicates where to retry a failed command.
 type Ask int
 
 const (
-	// AskNobody: the command fails on every node, or must not be repeated.
+	// AskNobody means do not retry: the command would fail on every node, or a retry is unsafe.
 	AskNobody Ask = iota
-	// AskAnyone: the same or another node, a moment later.
+	// AskAnyone means retry on any node after a short delay.
 	AskAnyone
-	// AskAnother: another node; this one cannot serve it.
+	// AskAnother means retry on a different node.
 	AskAnother
-	// AskLeader: the node that Advice.Leader names.
+	// AskLeader means retry on the node given by [Advice.Leader].
 	AskLeader
 )
 
-// Advice is what an error of a command means for its caller.
+// Advice describes how a caller should handle an error.
 type Advice struct {
-	// Outcome: may the command have been applied?
+	// Outcome indicates whether the command was applied.
 	Outcome Outcome
-	// RetrySafe: sending the same bytes again cannot apply the command twice. Regardless of this field,
-	// a command of a session can be repeated under its sequence after any error but ErrSessionExpired,
-	// and a read after any error.
+	// RetrySafe is set if a retry cannot apply the command twice. Regardless of this field, reads are always safe to
+	// retry. Session commands are safe to retry with the same sequence number, except after [ErrSessionExpired].
 	RetrySafe bool
-	// Ask: which node is worth asking.
+	// Ask indicates where to retry.
 	Ask Ask
-	// Leader is the node that leads, if Ask is AskLeader.
+	// Leader is the leader's ID if Ask is AskLeader.
 	Leader uint64
 }
 
-// AdviceOf says what the error of Wait, Propose, Read or another call of a group means. nil is Applied.
-// An error from outside this package is Unknown and not safe to repeat, unless it has a method Advice()
-// Advice, as the rejections of package server do. A typed command that its Validate method rejects is not
-// applied.
+// AdviceOf classifies an error returned by [Call.Wait] or by a method of [Group]. A nil error has the outcome
+// Applied.
 //
-//	error              applied?  the same bytes again     ask
-//	ErrUnknown         perhaps   only if twice is harmless
-//	ErrNoLeader        no        yes                      anyone, later
-//	ErrBehind          no        yes                      anyone, later
-//	ErrOverloaded      no        yes                      anyone, later
-//	ErrWithdrawn       no        yes                      anyone, later
-//	ErrDiskFull        no        yes                      anyone, later
-//	ErrMemoryFull      no        yes                      anyone, later
-//	ErrTooLarge        no        of no use
-//	ErrClosed          no        yes                      another node
-//	ErrGroupFailed     no        yes                      another node
-//	ErrQueryPanic      a read    of no use
-//	ErrGroupRemoved    no        of no use
-//	ErrSessionExpired  no        no, not even under another sequence
-//	ErrSequenceTooOld  perhaps   no
-//	ErrSessionFull     no        yes, the same sequence   anyone, later
-//	ErrNotAdded, ErrRemoved, ErrRefused, ErrRejoining
-//	                   no        yes                      another node
-//	ErrConflict, ErrInvalidChange
-//	                   no        of no use
-//	ErrGroupExists, ErrNoGroup, ErrGroupID, ErrTooManyGroups
-//	                   no        of no use
-//	ErrTruncated       a read    of no use
-//	ErrChangePending, ErrNoQuorum, ErrTransferFailed
-//	                   no        yes                      anyone, later
-//	ChangeError        in part, if it has begun: yes, it continues from there
-//	NotLeaderError     no        yes                      the leader it names, or anyone
+//	error               applied         retry
+//	ErrUnknown          unknown         only if the command is idempotent
+//	ErrNoLeader         no              later, on any node
+//	ErrBehind           no              later, on any node
+//	ErrOverloaded       no              later, on any node
+//	ErrWithdrawn        no              later, on any node
+//	ErrDiskFull         no              later, on any node
+//	ErrMemoryFull       no              later, on any node
+//	ErrChangePending    no              later, on any node
+//	ErrNoQuorum         no              later, on any node
+//	ErrTransferFailed   no              later, on any node
+//	ErrSessionFull      no              later, on any node, with the same sequence number
+//	ErrClosed           no              on another node
+//	ErrGroupFailed      no              on another node
+//	ErrNotAdded         no              on another node
+//	ErrRemoved          no              on another node
+//	ErrRefused          no              on another node
+//	ErrRejoining        no              on another node
+//	NotLeaderError      no              on the leader, or on any node if the leader is unknown
+//	ChangeError         maybe in part   resumes the change
+//	ErrSessionExpired   no              unsafe, even with a new sequence number
+//	ErrSequenceTooOld   unknown         unsafe
 //
-// For a command of a session the advice covers only this submission; an earlier submission of the same
-// sequence may have been applied. [Session] takes care of that; callers of Group.GoSession must do so
+// The following errors mean that nothing was applied and that a retry would fail again: ErrTooLarge, ErrQueryPanic,
+// ErrTruncated, ErrConflict, ErrInvalidChange, ErrGroupRemoved, ErrGroupExists, ErrNoGroup, ErrGroupID and
+// ErrTooManyGroups.
+//
+// An error from another package can classify itself by implementing the method "Advice() Advice", as rejections
+// from package server do. A validation error from a typed command is NotApplied. Any other error is Unknown and
+// unsafe to retry.
+//
+// For a session command, the advice covers only the latest attempt; an earlier attempt with the same sequence
+// number may have been applied. [Session] tracks earlier attempts, but callers of [Group.GoSession] must do so
 // themselves.
 func AdviceOf(err error) Advice {
 	if err == nil {
@@ -216,8 +219,7 @@ func AdviceOf(err error) Advice {
 	return Advice{Outcome(fate.Outcome), fate.RetrySafe, Ask(fate.Ask), replicaid.Member(leader)}
 }
 
-// OutcomeOf says what the error of Wait, Propose or Read means for the command; it is a part of
-// AdviceOf.
+// OutcomeOf is shorthand for AdviceOf(err).Outcome.
 func OutcomeOf(err error) Outcome { return AdviceOf(err).Outcome }
 
 // isAny reports whether err matches one of the given errors.
@@ -225,15 +227,15 @@ func isAny(err error, these ...error) bool {
 	return slices.ContainsFunc(these, func(e error) bool { return errors.Is(err, e) })
 }
 
-// Errors of CreateGroup and RemoveGroup. Nothing was changed.
+// Errors returned by [Node.CreateGroup] and [Node.RemoveGroup]. The request had no effect.
 var (
-	// ErrGroupExists: a group of that id exists already.
+	// ErrGroupExists means that a group with this ID already exists.
 	ErrGroupExists = apply.ErrGroupExists
-	// ErrNoGroup: no group of that id was ever created.
+	// ErrNoGroup means that no group with this ID was ever created.
 	ErrNoGroup = apply.ErrNoGroup
-	// ErrGroupID: no group can be created or removed under that id.
+	// ErrGroupID means that the ID is outside the valid range, 2 to 2^63.
 	ErrGroupID = apply.ErrGroupID
-	// ErrTooManyGroups: the limit on groups has been reached.
+	// ErrTooManyGroups means that the limit on the number of groups was reached.
 	ErrTooManyGroups = apply.ErrTooManyGroups
 )
 

@@ -9,102 +9,106 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// EventKind names what has happened. The values are part of the interface: they appear in JSON.
+// EventKind is the type of an [Event]. The string values are stable and appear in JSON. The comment on each kind
+// refers to the fields of Event.
 type EventKind string
 
 const (
-	// LeaderChanged: Peer leads the group in Term; 0 = no leader is known.
+	// LeaderChanged reports that Peer is the leader in Term. Peer is 0 if there is no known leader.
 	LeaderChanged EventKind = "leader_changed"
-	// MembershipChanged: the configuration of the entry at Index is in force; Detail lists it.
+	// MembershipChanged reports that the membership change at Index was applied. Detail lists the members.
 	MembershipChanged EventKind = "membership_changed"
 
-	// SnapshotCreated: this node has written a snapshot up to Index. Bytes is its size, Took the total time, and Stood how
-	// long apply was paused.
+	// SnapshotCreated reports that this node wrote a snapshot at Index. It sets the Bytes, Took and Stood fields.
 	SnapshotCreated EventKind = "snapshot_cut"
-	// SnapshotDeferred: a snapshot has been due on this node for an election timeout, and waits for the
-	// reason in Detail.
+	// SnapshotDeferred reports that a snapshot is overdue by an election timeout. Detail gives the reason.
 	SnapshotDeferred EventKind = "snapshot_put_off"
-	// SnapshotSent: Peer has made the snapshot up to Index durable.
+	// SnapshotSent reports that Peer has received and persisted the snapshot at Index.
 	SnapshotSent EventKind = "snapshot_sent"
-	// SnapshotReceived: the snapshot up to Index came from Peer and is durable here.
+	// SnapshotReceived reports that this node has received the snapshot at Index from Peer and persisted it.
 	SnapshotReceived EventKind = "snapshot_received"
-	// SnapshotRestored: the state machine holds the snapshot up to Index that a leader sent.
+	// SnapshotRestored reports that the state machine has restored the leader's snapshot at Index.
 	SnapshotRestored EventKind = "snapshot_restored"
-	// SnapshotFailed: writing, sending, receiving or restoring a snapshot failed; Detail says which and
-	// why. It is retried.
+	// SnapshotFailed reports a failure to write, send, receive or restore a snapshot. Detail gives the operation and
+	// the error. The operation is retried.
 	SnapshotFailed EventKind = "snapshot_failed"
 
-	// CorruptionDetected: the group's log or a snapshot of it cannot be read; Detail says where.
+	// CorruptionDetected reports corruption in the group's log or in a snapshot. Detail gives the location.
 	CorruptionDetected EventKind = "damage_found"
-	// CorruptionRepaired: the entries missing from the log up to Index were fetched from Peer.
+	// CorruptionRepaired reports that missing log entries up to Index were fetched from Peer.
 	CorruptionRepaired EventKind = "damage_mended"
-	// LogReset: this node has started a new log and rejoins as the same member, first as a learner;
-	// Detail says why.
+	// LogReset reports that this node has started a new WAL and is rejoining under the same member ID, initially as a
+	// learner. Detail gives the reason.
 	LogReset EventKind = "log_renewed"
-	// GroupFenced is not reported any more: see LogReset.
+	// GroupFenced is no longer emitted; see LogReset.
 	GroupFenced EventKind = "group_fenced"
-	// GroupUnfenced is not reported any more.
+	// GroupUnfenced is no longer emitted.
 	GroupUnfenced EventKind = "group_unfenced"
-	// DiskFull: this node accepts no commands until its disk has free space.
+	// DiskFull reports that this node rejects commands until disk space is freed.
 	DiskFull EventKind = "disk_full"
-	// DiskSpaceAvailable: the disk is no longer full.
+	// DiskSpaceAvailable reports that the disk is no longer full.
 	DiskSpaceAvailable EventKind = "disk_room"
-	// DiskHung: an fsync of the log has been in progress for Took; leaderships go to members with faster disks.
+	// DiskHung reports a stalled WAL fsync. Took is the duration so far. The node transfers leadership to members with
+	// faster disks.
 	DiskHung EventKind = "disk_hung"
-	// DiskRecovered: the fsync that caused DiskHung has returned.
+	// DiskRecovered reports that the stalled fsync has completed.
 	DiskRecovered EventKind = "disk_returned"
-	// SlowStage: one step of a stage took Took, which is longer than Options.SlowStage. Detail names the
-	// stage: [StageApply], [StageLog] or [StageLoop].
+	// SlowStage reports an operation that exceeded [Options.SlowStage]. Took is its duration, and Detail is
+	// [StageApply], [StageLog] or [StageLoop].
 	SlowStage EventKind = "slow_stage"
 
-	// GroupStarted: the group has started on this node, at Term and Index.
+	// GroupStarted reports that the group has started on this node, at Term and Index.
 	GroupStarted EventKind = "group_started"
-	// GroupFailed: the group has stopped on this node alone; Detail says why.
+	// GroupFailed reports that an error stopped the group on this node. Detail gives the error.
 	GroupFailed EventKind = "group_failed"
-	// GroupStopped: the group was stopped on purpose.
+	// GroupStopped reports that the group was stopped deliberately.
 	GroupStopped EventKind = "group_stopped"
 
-	// ReplicasDiverged: the state machines of Peer and of this node have answered a command differently, or
-	// have different states, at Index; Detail says what differs and what to do.
+	// ReplicasDiverged reports that the state machines on Peer and on this node produced different responses or states
+	// at Index. Detail describes the divergence and how to resolve it.
 	ReplicasDiverged EventKind = "replicas_differ"
 
-	// PeerUp: the connections to Peer are established.
+	// PeerUp reports that the connections to Peer are established.
 	PeerUp EventKind = "peer_up"
-	// PeerLost: a connection to Peer broke.
+	// PeerLost reports that a connection to Peer was lost.
 	PeerLost EventKind = "peer_lost"
-	// PeerRefused: this node rejected a connection from Peer, or Peer rejects this node; Detail says
-	// which, why, and what to do.
+	// PeerRefused reports that this node or Peer rejected a connection from the other. Detail gives the reason and how
+	// to resolve it.
 	PeerRefused EventKind = "peer_refused"
 )
 
-// The stages that a SlowStage event names in its Detail.
+// Values of [Event.Detail] for a SlowStage event.
 const (
-	StageApply = "apply" // the state machine, for one step of the apply stage
-	StageLog   = "log"   // one write of the log with its fsync
-	StageLoop  = "loop"  // one pass of an event loop over the groups that had something to do
+	StageApply = "apply" // one batch of work in the state machine
+	StageLog   = "log"   // one WAL write and its fsync
+	StageLoop  = "loop"  // one event loop iteration
 )
 
-// Event is something that has happened on this node. Fields that a kind does not name are zero.
+// Event is a notification from this node. Fields that do not apply to its Kind are zero.
 type Event struct {
-	Time   time.Time     `json:"time"`
-	Kind   EventKind     `json:"kind"`
-	Group  uint64        `json:"group,omitempty"` // 0 = the node as a whole
-	Peer   uint64        `json:"peer,omitempty"`  // the other node, or the leader
-	Term   uint64        `json:"term,omitempty"`
-	Index  uint64        `json:"index,omitempty"`
-	Bytes  int64         `json:"bytes,omitempty"`
-	Took   time.Duration `json:"took_ns,omitempty"`
-	Stood  time.Duration `json:"stood_ns,omitempty"` // the part of Took in which no command was applied
-	Detail string        `json:"detail,omitempty"`   // human-readable
-	// Missed is how many events the subscription dropped between the previous event and this one.
+	Time time.Time `json:"time"`
+	Kind EventKind `json:"kind"`
+	// Group is the group's ID, or 0 for a node-wide event.
+	Group uint64 `json:"group,omitempty"`
+	// Peer is the ID of the other node involved, or of the leader.
+	Peer  uint64 `json:"peer,omitempty"`
+	Term  uint64 `json:"term,omitempty"`
+	Index uint64 `json:"index,omitempty"`
+	Bytes int64  `json:"bytes,omitempty"`
+	// Took is the duration of the operation.
+	Took time.Duration `json:"took_ns,omitempty"`
+	// Stood is how long the operation blocked the state machine from applying commands.
+	Stood time.Duration `json:"stood_ns,omitempty"`
+	// Detail is a human-readable description.
+	Detail string `json:"detail,omitempty"`
+	// Missed is the number of events that the subscription dropped immediately before this event.
 	Missed uint64 `json:"missed,omitempty"`
 }
 
-// Subscription receives the events of a node from the call of Subscribe on. While its channel is full,
-// events are dropped and counted, so a subscriber that does not read costs the node no memory and no
-// time. The events of one group arrive in the order in which they happened.
+// Subscription delivers the events that occur after [Node.Subscribe]. Events are dropped and counted while the
+// channel is full, so a slow subscriber never blocks the node. Each group's events are delivered in order.
 type Subscription struct {
-	// C yields the events. It is closed by Close, and when the node has closed.
+	// C delivers the events. It is closed when the subscription or the node is closed.
 	C <-chan Event
 
 	source *events
@@ -122,7 +126,7 @@ type Subscription struct {
 // Dropped returns how many events were dropped because the channel was full.
 func (s *Subscription) Dropped() uint64 { return s.dropped.Load() }
 
-// Close ends the subscription and closes C; what is in C can still be read. It is idempotent.
+// Close cancels the subscription and closes C. Buffered events can still be read. Close is idempotent.
 func (s *Subscription) Close() {
 	s.source.remove(s)
 	s.mu.Lock()
@@ -166,9 +170,8 @@ type events struct {
 // subscriptionsMax bounds what one event can cost.
 const subscriptionsMax = 64
 
-// Subscribe returns a subscription whose channel buffers the given number of events, at least 1. If the
-// node has closed, or has 64 subscriptions already, the channel is closed from the start. The caller
-// must close the subscription.
+// Subscribe returns a subscription with the given channel capacity (at least 1). If the node is closed or already
+// has 64 subscriptions, the returned channel is already closed. The caller must close the subscription.
 func (n *Node) Subscribe(buffer int) *Subscription { return n.events.add(buffer) }
 
 // emit tells the subscribers what has happened. It never waits, and may be called from any stage.

@@ -38,7 +38,7 @@ type fileWatch struct {
 	requested time.Time
 }
 
-// LogDeleted returns an error while the file that this node appends to is missing from its data directory.
+// LogDeleted returns an error if the active WAL segment is missing from the data directory.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) LogDeleted() error {
@@ -107,8 +107,8 @@ func (n *Node) prepareRescue() error {
 	return vfs.OS{}.MkdirAll(n.path(snapDir))
 }
 
-// SnapshotDirError returns an error if a snapshot has failed and the directory for snapshots still cannot be written.
-// The node serves meanwhile, but its log only grows.
+// SnapshotDirError returns an error if a snapshot has failed and the snapshot directory is still not writable. The
+// node continues to serve requests, but cannot compact its log.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) SnapshotDirError() error {

@@ -12,9 +12,12 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// Drain transfers every leadership of this node, each to the voter that lags least and, if possible, is not slow. It returns when
-// none is left. Call it before Close, so that the other nodes need not wait for an election timeout. If ctx is done first, the error
-// says how many groups this node still leads, and names the first. If the node closes meanwhile, Drain returns ErrClosed.
+// Drain transfers leadership of all groups away from this node, and waits for the transfers to complete. For each
+// group it picks the most up-to-date voter, avoiding slow nodes if possible. Call Drain before Close, so that the
+// other nodes do not have to wait for an election timeout.
+//
+// If ctx is done first, the error reports how many groups this node still leads. If the node is closed first, Drain
+// returns [ErrClosed].
 func (n *Node) Drain(ctx context.Context) error {
 	ticker := time.NewTicker(n.options.Tick)
 	defer ticker.Stop()
@@ -47,8 +50,9 @@ func (n *Node) Drain(ctx context.Context) error {
 	}
 }
 
-// TransferLeadership moves the leadership of the group to a voter, and returns nil when that voter leads. It may be called on any node.
-// ErrTransferFailed says that the voter did not take over, ErrInvalidChange that the node is not a voter.
+// TransferLeadership transfers leadership to the given voter and waits until that voter is the leader. It may be
+// called on any node. It returns [ErrInvalidChange] if the target is not a voter, and [ErrTransferFailed] if the
+// target did not become leader.
 func (g *Group) TransferLeadership(ctx context.Context, to uint64) error {
 	confirm, handed := false, false
 	for {

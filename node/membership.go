@@ -13,26 +13,27 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// Membership is the members of a group, as of one entry of its log.
+// Membership is a group's configuration at one log index.
 type Membership struct {
-	Version  uint64   `json:"version"` // index of the last entry that changed it
+	// Version is the log index of the last membership change.
+	Version  uint64   `json:"version"`
 	Voters   []Member `json:"voters"`
 	Learners []Member `json:"learners"`
-	// Joint says that the group is in a joint configuration: a commit needs a quorum of Voters and a quorum of the
-	// previous voters.
-	Joint   bool     `json:"joint"`
-	Leaving []Member `json:"leaving,omitempty"` // previous voters, removed when the joint configuration is left
-	// Removed has the ids of former members. Only the most recent ones are kept, and members that were removed under a
-	// leader of a release without this list are missing.
+	// Joint is set during joint consensus, when a commit requires quorums of both the old and the new voters.
+	Joint bool `json:"joint"`
+	// Leaving lists the old voters that will be removed when joint consensus ends.
+	Leaving []Member `json:"leaving,omitempty"`
+	// Removed lists the IDs of the most recently removed members. It omits removals made by a leader whose release did
+	// not record them.
 	Removed []uint64 `json:"removed,omitempty"`
-	// NewDisks has the members that have lost their log and are catching up with a new one. Such a member keeps its role
-	// in the lists above, but the group cannot count on its vote yet.
+	// NewDisks lists the members that are rejoining after losing their log. They are still listed under their previous
+	// role, but cannot be relied on to vote yet.
 	NewDisks []uint64 `json:"new_disks,omitempty"`
 
 	unplaced []uint64 // controlResponse.Unplaced, for planAddresses
 }
 
-// Member returns the member with an id, whatever its role.
+// Member returns the voter or learner with the given ID.
 func (m *Membership) Member(id uint64) (Member, bool) {
 	for _, list := range [][]Member{m.Voters, m.Learners, m.Leaving} {
 		if i := slices.IndexFunc(list, func(x Member) bool { return x.ID == id }); i >= 0 {
@@ -57,7 +58,7 @@ func contains(list []Member, id uint64) bool {
 	return slices.ContainsFunc(list, func(m Member) bool { return m.ID == id })
 }
 
-// String lists the ids, as events and errors show them.
+// String formats the member IDs for events and error messages.
 func (m *Membership) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "version %d", m.Version)
@@ -76,8 +77,8 @@ func (m *Membership) String() string {
 	return b.String()
 }
 
-// Membership returns the members as of the last entry applied on this node; a node that waits to be
-// added knows of none.
+// Membership returns the membership as of this node's applied index. It is empty on a node that has not been added
+// yet.
 func (g *Group) Membership() Membership {
 	m := g.membership()
 	for _, list := range [][]Member{m.Voters, m.Learners, m.Leaving} {
@@ -88,8 +89,8 @@ func (g *Group) Membership() Membership {
 	return m.public()
 }
 
-// HasRemovedReplica reports whether a member was ever removed from the group, or has rejoined after a WAL reset. Unlike
-// Membership.Removed it covers the second case.
+// HasRemovedReplica reports whether any member was ever removed from the group or has rejoined after a WAL reset.
+// [Membership.Removed] does not record rejoins.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) HasRemovedReplica() bool { return len(g.drive.Applier.Membership().Removed) > 0 }
@@ -113,7 +114,7 @@ func (g *Group) membersWithoutAddress() (list []uint64) {
 	return list
 }
 
-// Member returns one member as Membership would list it, without allocating.
+// Member looks up one member of [Group.Membership] without allocating.
 func (g *Group) Member(id uint64) (Member, bool) {
 	d := g.drive.Applier.Membership()
 	s := d.State

@@ -22,16 +22,16 @@ const (
 	transfersMax = 8
 )
 
-// ChangeMembership changes the membership and returns the new one when the change is complete. Otherwise a
-// [ChangeError] says why it is not, and how far it got. It may be called on any node, and continues when the leader
-// changes. Parts of the change that are already in effect are skipped.
+// ChangeMembership performs a membership change, waits for it to complete and returns the new membership. On
+// failure it returns a [ChangeError]. It may be called on any node and continues across leader changes. Steps that
+// are already in effect are skipped, so a failed change can be retried.
 //
-// New members are learners first. Once they are close behind the leader, all promotions and removals happen in one
-// step. A leader that is to be removed transfers the leadership before that. progress, unless nil, is called on the
-// caller's goroutine each time the leader has reported its state.
+// New members are added as learners. Once they have caught up, all promotions and removals are applied atomically.
+// If the change removes the leader, leadership is transferred first. If progress is not nil, it is called on the
+// caller's goroutine after each status report from the leader.
 //
-// With a Version the change is rejected with ErrConflict if the membership has changed since. A concurrent change is
-// taken into account, unless it contradicts this one: that is ErrConflict as well.
+// The change fails with [ErrConflict] if c.Version is set and does not match the current version, or if a
+// concurrent change contradicts c. Other concurrent changes are allowed.
 func (g *Group) ChangeMembership(ctx context.Context, c Change, progress func(ChangeProgress)) (Membership,
 	error) {
 	o := &operation{group: g, asked: c, report: progress, seen: map[uint64]bool{}, runs: map[uint64]uint64{},

@@ -23,117 +23,133 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Member is one node of a cluster. Client and Admin are addresses that this package only stores and
-// reports. Incarnation identifies the data directory that the member is registered with: it is 0 until
-// then, and ignored in what a caller passes in.
+// Member describes one node of a cluster.
 type Member struct {
-	ID          uint64 `json:"id"`      // not 0
-	Address     string `json:"address"` // host:port of the peer listener
-	Client      string `json:"client,omitempty"`
-	Admin       string `json:"admin,omitempty"`
+	// ID identifies the member. It must not be 0.
+	ID uint64 `json:"id"`
+	// Address is the host:port of the member's peer listener.
+	Address string `json:"address"`
+	// Client and Admin are the addresses of the member's client and admin ports. This package only stores and reports
+	// them.
+	Client string `json:"client,omitempty"`
+	Admin  string `json:"admin,omitempty"`
+	// Incarnation identifies the member's data directory, so that peers can detect a replaced disk. It is 0 until the
+	// cluster has registered the directory, and is ignored on input.
 	Incarnation uint64 `json:"incarnation,omitempty"`
 }
 
-// Options configure a node. The first four fields are required; for the others the zero value means the
-// default.
+// Options configures a node. ClusterID, ID, Dir and Members are required. For all other fields, the zero value
+// selects the default.
 type Options struct {
-	ClusterID string // 1 to 63 bytes; nodes of other clusters are rejected
-	ID        uint64 // this node; must be among Members
-	Dir       string // data directory, of this node alone; created when missing
-	// Members lists this node and the voters that a fresh data directory starts with. After that the
-	// group's own membership applies; see Group.ChangeMembership.
+	// ClusterID is the cluster's name, 1 to 63 bytes long. Peers with a different ClusterID are rejected.
+	ClusterID string
+	// ID is this node's member ID. It must appear in Members.
+	ID uint64
+	// Dir is the data directory. It is created if necessary and must not be shared with another node.
+	Dir string
+	// Members lists the initial voters, including this node. After bootstrap, the replicated membership takes
+	// precedence; see [Group.ChangeMembership].
 	Members []Member
-	// Others are nodes that are not initial voters but may know of an existing cluster, such as the
-	// nodes in a cluster file that joined later. They are dialled like Members, and a node with a fresh
-	// data directory asks them too before it bootstraps a new cluster. An
-	// entry for this node is ignored.
+	// Others lists additional peers that are not initial voters, such as nodes that joined later. Before a node with an
+	// empty data directory bootstraps a cluster, it contacts both Members and Others to check whether the cluster
+	// already exists. An entry for this node is ignored.
 	Others []Member
-	// Join says that this node is not an initial voter: with a fresh data directory it waits until
-	// Group.ChangeMembership adds it. Members then lists this node and, optionally, others that it can ask. Join
-	// has no effect on a directory that has data.
+	// Join makes a node with an empty data directory wait to be added by [Group.ChangeMembership] instead of
+	// bootstrapping a cluster. Members must then list this node, and may list peers to contact. Join has no effect if
+	// the directory contains data.
 	Join bool
 
-	// Machines returns the state machine, in its initial state, for a group that CreateGroup has
-	// created. It is called for each such group in each run of the node, again after the group failed to
-	// start, and concurrently for several groups. nil = groups are started by StartGroup only.
+	// Machines returns a new state machine for a group created by [Node.CreateGroup]. The node calls it every time it
+	// tries to start such a group, possibly for several groups concurrently. If Machines is nil, only [Node.StartGroup]
+	// starts groups.
 	Machines func(group uint64) (statemachine.Machine, error)
 
-	// Commands maps the name of each command that this program's service knows to its form: a signature,
-	// possibly empty, that changes whenever the command changes in a way that other members must know.
-	// The map is sent to the other nodes; see [Node.CommandMismatches].
+	// Commands maps the name of each supported command to a signature, which may be empty. The signature must change
+	// whenever the command changes incompatibly. Nodes exchange these maps to detect mixed versions; see
+	// [Node.CommandMismatches].
 	Commands map[string]string
 
 	// Experimental: Questions is for package server. Its type is internal: leave it nil.
 	Questions *question.Exchange
-	// Memory, Frees and Responses are likewise for package server. While Memory is full, only the commands
-	// for which Frees returns true are accepted. Responses bounds the bytes of responses in flight.
+	// Memory, Frees and Responses are also reserved for package server. When Memory reaches its limit, the node accepts
+	// only commands for which Frees returns true. Responses limits the total size of responses in flight.
 	Memory    *memory.Monitor
 	Frees     func(command []byte) bool
 	Responses *inflight.Responses
-	// Allocates, also for package server, returns how much of Memory to reserve for a command.
+	// Allocates returns the number of bytes of memory that a command needs. It is reserved for package server.
 	Allocates func(command []byte) int64
 
-	// CheckStorage, if set, is called by Open before the node speaks to a peer or starts a group. It may
-	// read the log and the snapshots, and must not change them. An error makes Open fail.
+	// CheckStorage, if set, is called by Open before the node contacts any peer or starts any group. It may read the
+	// WAL and the snapshots but must not modify them. If it returns an error, Open fails.
 	CheckStorage func(*wal.Log, *snap.Store) error
 
-	// PeerListener accepts the other nodes; nil = listen on this member's address. The node
-	// closes it.
+	// PeerListener accepts connections from peers. If it is nil, the node listens on its own Address in Members. The
+	// node closes the listener.
 	PeerListener net.Listener
-	// PeerDial opens connections to the other nodes; nil = TCP. With PeerListener it puts a node on another network,
-	// such as one in memory for a test on the virtual clock of testing/synctest.
+	// PeerDial opens connections to peers. The default is TCP. Set both PeerDial and PeerListener to use a custom
+	// network, such as an in-memory network under testing/synctest.
 	PeerDial func(ctx context.Context, address string) (net.Conn, error)
 
-	// PeerTLS and PeerTLSOptional are as TLS and TLSOptional in [transport.Options]; nil = nodes speak plain TCP.
+	// PeerTLS and PeerTLSOptional correspond to TLS and TLSOptional in [transport.Options]. If PeerTLS is nil, peer
+	// traffic is not encrypted.
 	PeerTLS         func() *tls.Config
 	PeerTLSOptional bool
 
-	Tick           time.Duration // raft's unit of time; default 100 ms
-	ElectionTicks  int           // a follower campaigns after 1 to 2 times this; default 10
-	HeartbeatTicks int           // default 1
+	// Tick is the interval of Raft's logical clock. The default is 100 ms.
+	Tick time.Duration
+	// ElectionTicks is the election timeout in ticks. Raft randomizes it to between one and two times this value. The
+	// default is 10.
+	ElectionTicks int
+	// HeartbeatTicks is the heartbeat interval in ticks. The default is 1.
+	HeartbeatTicks int
 
-	// SyncTimeout is how long an fsync of the log may take. After that the node transfers its leaderships
-	// to members with faster disks, and does not campaign until the fsync returns; default one election
-	// timeout.
+	// SyncTimeout is the time after which a WAL fsync is considered stalled. The node then transfers leadership to
+	// members with faster disks, and does not campaign until the fsync completes. The default is one election timeout.
 	SyncTimeout time.Duration
 
-	// ReplaceAfter applies to a node that has lost its log. It rejoins automatically once the leaders have
-	// not heard from the old log for this long; default one minute, negative = it rejoins only through
-	// [Group.ChangeMembership].
+	// ReplaceAfter delays the automatic rejoin of a node that has lost its log. The node rejoins once the leaders have
+	// received no message from its previous replica for this long. The default is one minute. A negative value disables
+	// automatic rejoin; use [Group.ChangeMembership] instead.
 	ReplaceAfter time.Duration
 
-	// SlowStage is how long one step of a stage may take before a SlowStage event is emitted; default
-	// one tick, the unit of raft's timers.
+	// SlowStage is the duration above which a WAL write, an apply batch or an event loop iteration emits a [SlowStage]
+	// event. The default is one Tick.
 	SlowStage time.Duration
 
-	SegmentBytes int64 // size of a file of the log; default 64 MiB
-	CacheBytes   int64 // recent log entries kept in memory, over all groups; default 32 MiB
+	// SegmentBytes is the size of a WAL segment file. The default is 64 MiB.
+	SegmentBytes int64
+	// CacheBytes is the size of the log entry cache, which all groups share. The default is 32 MiB.
+	CacheBytes int64
 
-	// A snapshot is taken when this many log entries, or bytes of entries, were applied since the last
-	// snapshot.
-	SnapshotEntries uint64 // default 10,000
-	SnapshotBytes   int64  // default 64 MiB
-	// SnapshotRate limits the bytes per second of all snapshots together that this node sends; default
-	// 64 MiB, negative = no limit. Snapshots do not delay the node's other messages.
+	// SnapshotEntries and SnapshotBytes trigger a snapshot when the entries applied since the last snapshot reach
+	// either limit. The defaults are 10,000 entries and 64 MiB.
+	SnapshotEntries uint64
+	SnapshotBytes   int64
+	// SnapshotRate limits this node's total outgoing snapshot traffic, in bytes per second. The default is 64 MiB. A
+	// negative value disables the limit. Snapshots do not delay other messages.
 	SnapshotRate int64
 
-	CommandBytes int // largest command; default 1 MiB
-	EntryBytes   int // commands are packed into log entries up to this size; default 1 MiB
+	// CommandBytes is the maximum size of a command. The default is 1 MiB.
+	CommandBytes int
+	// EntryBytes is the size up to which commands are batched into one log entry. The default is 1 MiB.
+	EntryBytes int
 
-	// Limits on the commands that were admitted on this node and are not finished. A leader accepts the
-	// same amount again in commands that other nodes forward.
-	InflightCommands int   // per group; default 65,536
-	InflightBytes    int64 // the same in bytes; default 64 MiB
+	// InflightCommands and InflightBytes limit the commands in flight on this node, per group. The defaults are 65,536
+	// commands and 64 MiB. A leader has a separate budget of the same size for forwarded commands.
+	InflightCommands int
+	InflightBytes    int64
 
-	NodeInflightCommands int   // the same for all groups together; default 4 times that of a group
-	NodeInflightBytes    int64 // default 4 times that of a group
+	// NodeInflightCommands and NodeInflightBytes limit the commands in flight across all groups. The defaults are four
+	// times the per-group limits.
+	NodeInflightCommands int
+	NodeInflightBytes    int64
 
-	// Observer is told how long writes take; nil = they are not timed.
+	// Observer receives write latencies. If it is nil, latencies are not measured.
 	Observer Observer
 
-	// Logger receives the node's log; nil = no log. A handler that blocks does not hold up the node: a
-	// separate goroutine calls it, in the order of the lines, until Close returns. Lines that overflow a
-	// bounded queue meanwhile are dropped, and a later line reports how many.
+	// Logger receives the node's log records. If it is nil, nothing is logged. A separate goroutine calls the handler,
+	// in order and until Close returns, so a slow handler does not block the node. If the queue overflows, records are
+	// dropped and their number is logged later.
 	Logger *slog.Logger
 
 	readClocks func() clocks.Reading              // reads this machine's clocks; tests replace it

@@ -36,14 +36,15 @@ type announcement struct {
 	extraSessions bool // see controlRequest.ExtraSessions
 }
 
-// CommandMismatch describes a member that declares a command differently from this node. IsKnown reports whether the
-// member supports the command at all.
+// CommandMismatch describes a member that declares a command differently from this node.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 type CommandMismatch struct {
-	Member  uint64
+	Member uint64
+	// IsKnown is set if the member supports the command.
 	IsKnown bool
-	Form    string // as in Options.Commands
+	// Form is the member's signature for the command; see [Options.Commands].
+	Form string
 }
 
 func newPrograms(n *Node) *programs {
@@ -133,13 +134,13 @@ func (p *programs) update() {
 	p.elsewhere.Store(&elsewhere)
 }
 
-// CommandMismatches returns the other members that declare a command differently, as during a rolling upgrade. For a
-// command in Options.Commands, these are the members that lack it or have another form of it. For any other command,
-// they are the members that have it. Usually there are none, and the call is cheap. Shortly after startup it waits
-// briefly, or until ctx is done, for members to announce their commands.
+// CommandMismatches returns the peers that declare a command differently from this node, as can happen during a
+// rolling upgrade. If the command is in [Options.Commands], these are the peers that lack it or have a different
+// signature. Otherwise they are the peers that support it. The call is usually cheap, but just after startup it
+// waits briefly (or until ctx is done) for peers to announce their commands.
 //
-// A member whose version of Connect announces nothing is assumed to support exactly the commands with an empty form. A
-// member that this node has not heard from since startup is assumed to support every command.
+// A peer whose release does not announce commands is assumed to support exactly the commands with an empty
+// signature. A peer that has sent no message since this node started is assumed to support every command.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) CommandMismatches(ctx context.Context, command string) []CommandMismatch {
@@ -154,8 +155,9 @@ func (n *Node) CommandMismatches(ctx context.Context, command string) []CommandM
 	return nil
 }
 
-// Unconfirmed returns the other members that have not announced that they know a command, in ascending order. Unlike
-// [Node.CommandMismatches] it includes those that this node has not heard from since its start, and does not wait.
+// Unconfirmed returns the sorted IDs of the peers that have not announced support for a command. Unlike
+// [Node.CommandMismatches], it never waits, and it includes peers that have sent no message since this node
+// started.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) Unconfirmed(command string) []uint64 {

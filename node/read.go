@@ -9,25 +9,25 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// ReadLevel is the consistency level of a read. Every level may be asked on every node, learners included.
-// The zero value is Linearizable.
+// ReadLevel is the consistency level of a read. Every node, including learners, supports every level. The zero
+// value is Linearizable.
 type ReadLevel struct{ level drive.Level }
 
-// Linearizable: the response reflects every command acknowledged anywhere before the read began. It costs
-// a round of heartbeats, which all reads that wait at one time share.
+// Linearizable reads reflect every command acknowledged before the read started. They use ReadIndex, and concurrent
+// reads share one round of heartbeats.
 var Linearizable = ReadLevel{}
 
-// Lease is Linearizable as long as the clocks of the members run at the same rate within 10%, and all members have
-// the same Tick and ElectionTicks. Do not use it while changing these options node by node. The leader answers at once
-// while it has a lease; otherwise, and on other nodes, the read costs a ReadIndex round trip.
+// Lease reads skip the ReadIndex round trip on a leader that holds a lease. Otherwise they behave like Linearizable
+// reads. They are linearizable if the members' clock rates differ by at most 10% and all members use the same Tick
+// and ElectionTicks. Do not use them during a rolling change of those options.
 var Lease = ReadLevel{drive.Level{Freshness: replica.Freshness{Leased: true}}}
 
-// Stale: the response reflects every command that was acknowledged anywhere at least maxAge before the read began. That
-// holds on every node: a node that is partitioned for longer does not answer.
+// Stale returns a level with bounded staleness: the read reflects every command acknowledged at least maxAge before
+// the read started. A node that has been partitioned for longer than maxAge does not serve the read.
 //
-// If maxAge is 0 or less, the response is this node's current state, however old, and no other node is asked. For a state
-// on disk that may be the last commit, usually less than a second old, so a read may miss what an earlier read has
-// seen. To avoid that, use [AtLeast] with the index of the earlier Result.
+// If maxAge is zero or negative, the read uses the local state, however old, and contacts no peer. An on-disk state
+// machine may serve it from its last committed transaction, which is usually less than a second old, so successive
+// reads are not monotonic. For monotonic reads, use [AtLeast] with the index of the previous [Result].
 func Stale(maxAge time.Duration) ReadLevel {
 	if maxAge <= 0 {
 		return ReadLevel{drive.Level{Local: true}}
@@ -35,8 +35,8 @@ func Stale(maxAge time.Duration) ReadLevel {
 	return ReadLevel{drive.Level{Freshness: replica.Freshness{MaxAge: maxAge}}}
 }
 
-// AtLeast: the response reflects the log up to index, which comes from the Result of a command or of an earlier read. The
-// read waits until this node has applied that index, and asks no other node.
+// AtLeast returns a level that waits until this node has applied the given index, and then reads locally without
+// contacting a peer. Pass the index from the [Result] of an earlier command or read.
 func AtLeast(index uint64) ReadLevel { return ReadLevel{drive.Level{Local: true, Index: index}} }
 
 // leaseDrift shortens a lease by 1/leaseDrift, to allow for clocks of different speed.
@@ -48,7 +48,7 @@ func (o *Options) lease() time.Duration {
 	return d - d/leaseDrift
 }
 
-// GoRead queues a read and returns at once. It may be asked on any node.
+// GoRead is the asynchronous form of [Group.Read]. It may be called on any node.
 func (g *Group) GoRead(query []byte, level ReadLevel) Call {
 	c := newRead(g, query, level)
 	if err := g.admit(&c.Call, false); err != nil {
@@ -59,8 +59,8 @@ func (g *Group) GoRead(query []byte, level ReadLevel) Call {
 	return c.handle()
 }
 
-// Read runs a query on the state machine at the given consistency level. At the in-flight limit it waits, as Propose
-// does.
+// Read runs a query on the state machine at the given consistency level. Like Propose, it blocks while the group is
+// at its in-flight limit.
 func (g *Group) Read(ctx context.Context, query []byte, level ReadLevel) (Result, error) {
 	return g.runRead(ctx, newRead(g, query, level))
 }
@@ -85,8 +85,8 @@ func (g *Group) repeatRead(ctx context.Context, dropped *drive.Call, bytes int) 
 	return g.runRead(ctx, c)
 }
 
-// CatchUp returns when this node has applied everything that was acknowledged anywhere before the call. Afterwards
-// [Group.Membership] and [Node.Catalog] are at least that recent. It is a linearizable read without a query.
+// CatchUp is a read barrier: it waits until this node has applied everything that any node acknowledged before the
+// call. [Group.Membership] and [Node.Catalog] then reflect those changes.
 func (g *Group) CatchUp(ctx context.Context) error {
 	c := newRead(g, nil, Linearizable)
 	c.System = true

@@ -16,7 +16,7 @@ import (
 // id returns this node's replica ID.
 func (n *Node) id() uint64 { return n.drive.ID() }
 
-// Peers returns statistics of the connections to the other members.
+// Peers returns connection statistics for each peer.
 func (n *Node) Peers() (list []transport.PeerStats) {
 	for _, p := range n.transport.Stats() { // member numbers come before random IDs
 		p.ID = replicaid.Member(p.ID)

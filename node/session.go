@@ -10,17 +10,16 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// Session makes commands apply exactly once. The group keeps the responses until the session has
-// acknowledged them, so a command whose outcome is unknown is simply sent again. An outcome that would
-// be Unknown outside a session therefore becomes definite, as long as the caller waits and the session
-// has not expired. It is safe for concurrent use.
+// Session provides exactly-once commands. It numbers each command and retries it while the outcome is unknown. The
+// group deduplicates retries and returns the cached response. The caller therefore gets a definite outcome unless
+// it stops waiting or the session expires. A Session is safe for concurrent use.
 //
-// A session expires when it is not used for an hour, or when the group has too many and this is the
-// least recently used one. A group keeps 4,096 sessions. It keeps up to 65,536 if that many are in use, and
-// if all members have [Options.Commands] and a release that supports it. Using a session keeps it alive; nothing else does.
+// A session expires after an hour without commands; there is no keepalive. A group also evicts its least recently
+// used session when it has 4,096 sessions. That limit grows on demand to 65,536 if all members set
+// [Options.Commands] and run release 0.3 or later.
 //
-// Commands of a session may be in flight together. They are then applied in any order, because one
-// that is sent again does not hold up the others: a caller that needs an order waits for the response first.
+// Concurrent commands in one session may be applied in any order, because a retry does not block later commands. To
+// order two commands, wait for the first response before sending the second command.
 type Session struct {
 	group *Group
 	id    uint64
@@ -33,8 +32,8 @@ type Session struct {
 	closed   bool
 }
 
-// OpenSession opens a session of the group. It asks again while the outcome is not known, until ctx is done; a session
-// that was opened without the response arriving here expires automatically.
+// OpenSession opens a session. It retries unknown outcomes until ctx is done. Any unused sessions that the retries
+// create expire automatically.
 func (g *Group) OpenSession(ctx context.Context) (*Session, error) {
 	result, _, err := g.proposeSystem(ctx, apply.OpenSession())
 	if err != nil {
@@ -50,8 +49,8 @@ func (g *Group) OpenSession(ctx context.Context) (*Session, error) {
 	return &Session{group: g, id: id, next: acked + 1, acked: acked, room: make(chan struct{}, 1)}, nil
 }
 
-// CloseSession closes a session by its id, wherever it was opened. Closing one that does not exist
-// (any more) is not an error.
+// CloseSession closes the session with the given ID, which may have been opened on any node. It is not an error if
+// the session does not exist.
 func (g *Group) CloseSession(ctx context.Context, id uint64) error {
 	if _, _, err := g.proposeSystem(ctx, apply.CloseSession(id)); err != nil {
 		return fmt.Errorf("node: close session %d: %w", id, err)
@@ -71,17 +70,15 @@ func (g *Group) proposeSystem(ctx context.Context, command []byte) (result Resul
 	}
 }
 
-// ID returns the id of the session. The group never reuses an id, unless it has lost entries in a recovery or a
-// restore.
+// ID returns the session's ID. IDs are never reused, unless a restore or a quorum-loss recovery discards log entries.
 func (s *Session) ID() uint64 { return s.id }
 
-// Propose replicates a command and returns the state machine's response. It sends the command again for as long as its
-// outcome is unknown, and the command is applied once whatever happens. The node takes ownership of the command's
-// memory.
+// Propose replicates a command and returns the state machine's response. It retries while the outcome is unknown,
+// and never applies the command more than once. The node takes ownership of the command slice.
 //
-// It waits while 1,024 commands of the session are in flight (counted from the oldest one that has
-// not ended), and while the group is at its in-flight limit. When ctx is done, the error tells whether the command
-// may have been applied. [ErrSessionExpired] ends the session.
+// Propose blocks while the group is at its in-flight limit or the session's window is full. The window spans 1,024
+// commands, starting at the oldest unfinished command. If ctx is done first, pass the error to [OutcomeOf] to check
+// whether the command may have been applied. After [ErrSessionExpired], the session is unusable.
 func (s *Session) Propose(ctx context.Context, command []byte) (Result, error) {
 	c, err := s.call(ctx, command)
 	if err != nil {
@@ -90,9 +87,9 @@ func (s *Session) Propose(ctx context.Context, command []byte) (Result, error) {
 	return s.group.submitAndWait(ctx, c)
 }
 
-// Go is Propose without waiting for the response. It waits only for the session's window, at most until ctx is done; if the
-// group is at its in-flight limit, the command is rejected at once. [Call.Wait] returns the outcome. The command is sent again until
-// its outcome is definite or Wait gives up.
+// Go is the asynchronous form of [Session.Propose]; use [Call.Wait] to get the result. Go blocks only while the
+// session's window is full, or until ctx is done. If the group is at its in-flight limit, the command is rejected
+// immediately. The command is retried until its outcome is known or the context passed to Wait is done.
 func (s *Session) Go(ctx context.Context, command []byte) Call {
 	c, err := s.call(ctx, command)
 	if err != nil {
@@ -103,7 +100,7 @@ func (s *Session) Go(ctx context.Context, command []byte) Call {
 	return s.group.submit(c).handle()
 }
 
-// Close closes the session. Commands of it that are still in flight end with an error.
+// Close closes the session. Commands still in flight fail.
 func (s *Session) Close(ctx context.Context) error {
 	s.mu.Lock()
 	s.closed = true
@@ -112,10 +109,12 @@ func (s *Session) Close(ctx context.Context) error {
 	return s.group.CloseSession(ctx, s.id)
 }
 
-// GoSession queues a command of a session whose sequence numbers a remote client assigns. As with [Session.Go], the
-// command is sent again if needed, and rejected at once if the group is at its in-flight limit. The caller gives each command its own
-// sequence, at most 1,024 beyond acked, and repeats a command under the same sequence. acked says that all responses up
-// to that sequence have arrived. The first sequence should come from the time, as in a [Session].
+// GoSession is like [Session.Go], for a remote client that assigns its own sequence numbers. Each command needs a
+// unique sequence number, at most 1,024 above acked, and a retry must reuse that number. acked is the sequence
+// number up to which the client has received all responses.
+//
+// Derive the first sequence number from the current time, as [Session] does. This distinguishes two sessions that
+// have the same ID after a restore.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) GoSession(session, sequence, acked uint64, command []byte) Call {

@@ -17,17 +17,22 @@ const (
 	SlowProcessor = "processor"
 )
 
-// Slowness says why a node is much slower than a majority of the members.
+// Slowness describes why a node is much slower than a majority of the members.
 type Slowness struct {
-	Cause string // SlowDisk or SlowProcessor
-	// Own is how long an fsync of the log takes on this node, or how long it waits for a processor. Others is the same for the
-	// faster members.
+	// Cause is [SlowDisk] or [SlowProcessor].
+	Cause string
+	// Own is this node's WAL fsync latency or CPU scheduling delay, depending on Cause. Others is the same measurement
+	// on the faster members.
 	Own, Others time.Duration
-	Leads       bool // it still leads a group, and so slows it down
-	Stays       bool // it does not hand that group over, because too many other members avoid leading
+	// Leads is set if the node is still the leader of a group, and therefore slows that group down.
+	Leads bool
+	// Stays is set if the node retains leadership because too many other members are also unfit to lead; see
+	// [Node.AvoidsLeading].
+	Stays bool
 }
 
-// Slowness returns why this node is slow, or nil if it is not. A slow node hands its leaderships over automatically.
+// Slowness reports why this node is slow, or returns nil if it is not. A slow node transfers leadership away
+// automatically.
 func (n *Node) Slowness() *Slowness {
 	if s := n.slowWatch.slowness.Load(); s != nil {
 		return new(*s)
@@ -35,8 +40,8 @@ func (n *Node) Slowness() *Slowness {
 	return nil
 }
 
-// AvoidsLeading reports whether a member, possibly this one, should not become leader, because it is or recently was
-// slow, or its disk is full. [Group.TransferLeadership] does not check this.
+// AvoidsLeading reports whether a member is unfit to be leader because it is slow, was recently slow, or has a full
+// disk. The member may be this node. [Group.TransferLeadership] does not check this condition.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) AvoidsLeading(member uint64) bool {

@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// Snapshot has this node take a snapshot of the group now, with everything that is applied here. It returns the index of the
-// snapshot when that is on disk. Unless the state machine can be frozen, no command is applied while it writes. The call waits
-// if a snapshot is already being written, and on a node that has just started it waits until the node has caught up.
-// A snapshot that does not fit on the disk fails with ErrDiskFull.
+// Snapshot takes a snapshot at this node's applied index, waits until it is durable and returns its index. Applying
+// commands is paused meanwhile, unless the state machine supports concurrent snapshots.
+//
+// Snapshot first waits for any snapshot in progress and, after a restart, for the node to catch up. It returns
+// [ErrDiskFull] if the snapshot does not fit on the disk.
 func (g *Group) Snapshot(ctx context.Context) (index uint64, err error) {
 	if err = g.Ready(); errors.Is(err, errCatchingUp) {
 		err = g.CatchUp(ctx)
@@ -36,12 +37,12 @@ func (g *Group) awaitSnapshot(ctx context.Context) (index uint64, err error) {
 	}
 }
 
-// SnapshotFigures has the snapshot statistics of a group on this node.
+// SnapshotFigures holds a group's snapshot statistics on this node.
 type SnapshotFigures struct {
-	// SnapshotAge is how old the state in the newest snapshot is, in seconds. It keeps growing in an idle group.
+	// SnapshotAge is the age of the state in the latest snapshot, in seconds. It increases even if the group is idle.
 	SnapshotAge float64 `json:"snapshot_age_seconds"`
-	// SnapshotTook is how many seconds this node needed to write its last snapshot to disk; 0 = it has written none since its
-	// start.
+	// SnapshotTook is the time taken to write the last snapshot, in seconds, or 0 if the node has written none since it
+	// started.
 	SnapshotTook float64 `json:"snapshot_took_seconds"`
 	// Standstill is the total time, in seconds, for which snapshots have blocked apply since the node started.
 	Standstill float64 `json:"standstill_seconds"`

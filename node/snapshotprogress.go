@@ -14,13 +14,16 @@ import (
 
 // SnapshotTransfer is a snapshot that this node is sending or receiving.
 type SnapshotTransfer struct {
-	Peer    uint64 `json:"peer"`
-	Index   uint64 `json:"index"`   // of the snapshot
-	Sending bool   `json:"sending"` // this node sends it
-	// Done is how many of Bytes are sent or received, including those that the receiver had from an earlier attempt.
-	Done  int64 `json:"done_bytes"`
+	Peer uint64 `json:"peer"`
+	// Index is the snapshot's log index.
+	Index uint64 `json:"index"`
+	// Sending is true on the sender and false on the receiver.
+	Sending bool `json:"sending"`
+	// Done is the number of bytes transferred, including bytes from an earlier, interrupted attempt.
+	Done int64 `json:"done_bytes"`
+	// Bytes is the snapshot's total size.
 	Bytes int64 `json:"bytes"`
-	// Rate is the sender's [Options.SnapshotRate]; 0 on the receiver, and if there is no limit.
+	// Rate is the sender's [Options.SnapshotRate]. It is 0 on the receiver or if there is no limit.
 	Rate int64 `json:"rate_limit,omitempty"`
 }
 

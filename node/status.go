@@ -7,33 +7,40 @@ import (
 
 // Status is one node's view of a group at one moment.
 type Status struct {
-	Group         uint64 `json:"group"`
-	ID            uint64 `json:"id"`
-	Role          string `json:"role"` // leader, follower, candidate, learner, failed or absent
-	Leader        uint64 `json:"leader"`
-	Term          uint64 `json:"term"`
-	Commit        uint64 `json:"commit"`
-	Applied       uint64 `json:"applied"`
-	FirstIndex    uint64 `json:"first_index"`
-	LastIndex     uint64 `json:"last_index"`
-	LastTerm      uint64 `json:"last_term"` // of the last entry
+	Group uint64 `json:"group"`
+	ID    uint64 `json:"id"`
+	// Role is "leader", "follower", "candidate", "learner", "failed" or "absent" (not a member).
+	Role       string `json:"role"`
+	Leader     uint64 `json:"leader"`
+	Term       uint64 `json:"term"`
+	Commit     uint64 `json:"commit"`
+	Applied    uint64 `json:"applied"`
+	FirstIndex uint64 `json:"first_index"`
+	LastIndex  uint64 `json:"last_index"`
+	// LastTerm is the term of the entry at LastIndex.
+	LastTerm uint64 `json:"last_term"`
+	// SnapshotIndex and SnapshotBytes are the index and size of the latest snapshot.
 	SnapshotIndex uint64 `json:"snapshot_index"`
-	SnapshotBytes int64  `json:"snapshot_bytes"` // of the newest snapshot
+	SnapshotBytes int64  `json:"snapshot_bytes"`
 	SnapshotFigures
-	Inflight int64  `json:"inflight"`         // commands admitted and not finished
-	Resting  bool   `json:"resting"`          // quiesced: idle, and costs nothing until the next request
-	Failed   string `json:"failed,omitempty"` // why the group stopped on this node
-	// Differs says which members have diverged from this one, and what to do: see [Group.Divergences].
+	// Inflight is the number of commands that were admitted and have not completed.
+	Inflight int64 `json:"inflight"`
+	// Resting is set if the group is quiesced: it is idle and sends no messages until the next request.
+	Resting bool `json:"resting"`
+	// Failed is the error that stopped the group on this node, if any.
+	Failed string `json:"failed,omitempty"`
+	// Differs describes any divergence between this replica and its peers, and how to resolve it; see
+	// [Group.Divergences].
 	Differs string `json:"differs,omitempty"`
-	// Absent says why this node is not a member of the group, and what to do: it was removed, it is
-	// rejected, or it waits to be added. Ready returns the same as an error.
+	// Absent, if not empty, explains why this node is not a member of the group: it was removed, is rejected by its
+	// peers, or has not been added yet. [Group.Ready] returns the same explanation as an error.
 	Absent string `json:"absent,omitempty"`
 }
 
 // SnapshotTransfers returns the snapshots of the group that are being sent or received.
 func (g *Group) SnapshotTransfers() []SnapshotTransfer { return g.snapshots.inFlight.list() }
 
-// Applied returns the index up to which this node has applied the log.
+// Applied returns this node's applied index.
 func (g *Group) Applied() uint64 { return g.drive.Applier.Applied() }
 
 // Status returns this node's current view of the group.
@@ -74,18 +81,18 @@ var (
 	errCatchingUp  = errors.New("catching up")
 )
 
-// LeaderIsOverdue reports whether this node has been without a leader for longer than a usual election takes. The other members
-// may have a leader that this node cannot reach, so a server should send its clients to another node. Calls still wait here.
+// LeaderIsOverdue reports whether this node has had no leader for longer than a typical election. The node may be
+// partitioned, so a server should redirect its clients to another node. Requests on this node continue to wait for
+// a leader.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) LeaderIsOverdue() bool {
 	return g.drive.LeaderIsOverdue() && errors.Is(g.Ready(), ErrNoLeader)
 }
 
-// Ready returns nil when the group serves on this node, and otherwise an error that says what the group
-// waits for. A change of leader does not make the group unready, because calls wait for the next leader.
-// The group is unready when the node has had no leader for an election timeout, or does not hear from a
-// majority of the voters.
+// Ready is a readiness check. It returns nil if the group can serve requests on this node, and otherwise an error
+// that explains why not. A normal leader change does not fail the check, because requests wait for the new leader.
+// The check fails if the node has had no leader for an election timeout or has lost contact with a quorum.
 func (g *Group) Ready() error {
 	d := g.drive
 	if d.Failure() != nil {

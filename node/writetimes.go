@@ -13,27 +13,30 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Observer is told how long writes take. The stages call its methods from several goroutines, so the
-// methods must not block.
+// Observer receives write latencies. Its methods are called concurrently on the write path and must not block.
 type Observer interface {
-	// Written is called on the leader's node when a log entry with commands is applied there.
+	// Written is called on the leader after it applies a log entry that contains commands.
 	Written(WriteTimes)
-	// Answered is called with the time from the end of a command until its waiting caller has the response. It is measured
-	// for one command in 64, on the node of the caller.
+	// Answered reports the delay between the completion of a command and the wakeup of its caller. It is sampled for
+	// one command in 64, on the caller's node.
 	Answered(time.Duration)
 }
 
-// WriteTimes tells how long a write spent in each stage, on the leader of its group. One log entry
-// carries all waiting commands, and entries that are created together count as one write.
+// WriteTimes breaks down the latency of a write on the leader into consecutive stages. A write is a batch of
+// commands proposed together, usually in one log entry.
 type WriteTimes struct {
 	Group, Index uint64
-	Queue        time.Duration // from the arrival of the first command until the entry was created
-	Log          time.Duration // until the entry was on the leader's disk
-	Replicate    time.Duration // until the leader knew that a quorum has it as well
-	Apply        time.Duration // until the state machine had carried out the last of its commands
+	// Queue is the time from the arrival of the first command until the entry was proposed.
+	Queue time.Duration
+	// Log is the time taken to make the entry durable on the leader.
+	Log time.Duration
+	// Replicate is the additional time until the entry was committed.
+	Replicate time.Duration
+	// Apply is the time from the commit until the last command was applied.
+	Apply time.Duration
 }
 
-// Total is how long the first command took, without the delivery of its response.
+// Total returns the sum of all stages. It excludes the delivery of the response.
 func (t *WriteTimes) Total() time.Duration { return t.Queue + t.Log + t.Replicate + t.Apply }
 
 // observation holds the observer of a node, and the clock that times the stages.
