@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/vfs"
@@ -21,7 +22,7 @@ import (
 const (
 	walDir      = "wal"
 	snapDir     = "snap"
-	retiredName = "ended"
+	retiredName = diskspace.RetiredDir
 )
 
 // directory is the data directory, as package drive sees it.

@@ -52,6 +52,7 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, first []uint64)
 	env := groupEnvironment{g}
 	shared := &drive.Group{ID: id, Node: n.drive, Log: g.log, InitialMembers: first,
 		Events: env, ApplyStage: env, Limiter: env, SnapshotSender: env, Observer: env}
+	g.snapshots.space = n.space.NewGroup(shared, n.statePath(id), &g.snapshots)
 	shared.Snapshots.Store = &g.snapshots
 	g.divergence = n.divergence.NewGroup(shared, machine, divergenceHost{g})
 	stage := apply.New(g.divergence.Machine)

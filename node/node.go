@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/raft/divergence"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/generation"
@@ -39,7 +40,7 @@ type Node struct {
 	control       *control
 	reconciler    *groupReconciler
 	rejoiner      *rejoiner
-	space         *spaceKeeper
+	space         *diskspace.Manager
 	divergence    *divergence.Detector
 	directory     directory
 	files         fileWatch
@@ -141,7 +142,7 @@ func open(o Options) (*Node, error) {
 	n.control, n.registry, n.membershipLoop, n.reconciler = newControl(n), newRegistry(n), newMembershipLoop(n), newGroupReconciler(n)
 	n.programs, n.rejoiner, n.divergence, n.addressUpdater = newPrograms(n), newRejoiner(n), divergence.NewDetector(o.Commands), newAddressUpdater(n)
 	n.workers = newWorkers(n)
-	n.logWriter, n.space, n.slowWatch = newLogWriter(n), newSpaceKeeper(n), newSlowWatch(n)
+	n.logWriter, n.space, n.slowWatch = newLogWriter(n), newSpaceManager(n), newSlowWatch(n)
 	if err := n.openTransport(); err != nil {
 		return nil, errors.Join(err, n.closeStorage())
 	}
@@ -155,8 +156,8 @@ func open(o Options) (*Node, error) {
 	n.background.Go(n.membershipLoop.run)
 	n.background.Go(func() { n.divergence.Run(n.ctx, n.eachDivergenceGroup) })
 	n.background.Go(n.watchFiles)
-	n.background.Go(n.space.run)
-	n.background.Go(n.space.relieve)
+	n.background.Go(func() { n.space.Monitor(n.ctx) })
+	n.background.Go(func() { n.space.Reclaim(n.ctx) })
 	n.background.Go(n.slowWatch.run)
 	n.background.Go(func() { o.Memory.Run(n.ctx) })
 	n.transport.Start()

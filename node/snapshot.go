@@ -18,17 +18,17 @@ func (g *Group) Snapshot(ctx context.Context) (index uint64, err error) {
 	if err != nil && !errors.Is(err, errStandsStill) {
 		return 0, err
 	}
-	return g.awaitSnapshot(ctx)
+	return g.snapshots.TakeSnapshot(ctx)
 }
 
-// awaitSnapshot is Snapshot for a group that has begun, whether it is ready or not.
-func (g *Group) awaitSnapshot(ctx context.Context) (index uint64, err error) {
+// TakeSnapshot is Group.Snapshot without the readiness check. The group must have started.
+func (s *snapshots) TakeSnapshot(ctx context.Context) (index uint64, err error) {
 	type end struct {
 		index uint64
 		err   error
 	}
 	ended := make(chan end, 1)
-	g.drive.RequestSnapshot(func(index uint64, err error) { ended <- end{index, err} })
+	s.group.drive.RequestSnapshot(func(index uint64, err error) { ended <- end{index, err} })
 	select {
 	case e := <-ended:
 		return e.index, e.err

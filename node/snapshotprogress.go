@@ -117,7 +117,7 @@ func (i incoming) Read(p []byte) (int, error) {
 
 // Resume implements snap.Resumer. It refuses a snapshot whose rest does not fit.
 func (i incoming) Resume(have int64) (from int64, err error) {
-	if err := i.to.checkFits(i.progress.Bytes - have); err != nil {
+	if err := i.to.space.CheckFits(i.progress.Bytes - have); err != nil {
 		return 0, err
 	}
 	if r, ok := i.Reader.(transport.Resumer); ok {

@@ -12,7 +12,9 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/transport"
 )
@@ -25,19 +27,24 @@ type snapshots struct {
 	loading  atomic.Pointer[loading]  // the snapshot that the state machine is restoring
 	unstored atomic.Pointer[unstored] // the last snapshot from a peer, if it could not be stored
 	inFlight snapshotsInFlight
-
-	// See snapshotfit.go.
-	counted atomic.Pointer[counted] // the last count; nil = none
-	fits    atomic.Bool             // that count has found room, and the snapshot was not begun yet
-
-	seen     uint64    // the index of the newest snapshot at the last measurement of the disk
-	seenAt   time.Time // when a measurement first found it
-	verified uint64    // the index of the last snapshot that Group.shed has read whole
+	space    *diskspace.Group
 }
 
 var _ drive.SnapshotStore = (*snapshots)(nil)
 
 func (s *snapshots) store() *snap.Store { return s.group.node.snaps }
+
+// Create returns a writer for a new snapshot file. If the file might not fit on the disk, it returns a writer for a dry run instead.
+func (s *snapshots) Create(meta snap.Meta) (drive.SnapshotWriter, error) {
+	if dryRun, err := s.space.PlanSnapshot(meta.Index); dryRun != nil || err != nil {
+		return dryRun, err
+	}
+	w, err := s.store().Create(meta)
+	if err != nil {
+		return nil, err
+	}
+	return snapshotWriter{w}, nil
+}
 
 // List returns the snapshots of the group, the newest first.
 func (s *snapshots) List() []snap.Manifest { return s.store().List(s.group.id) }
@@ -133,10 +140,7 @@ func (s *snapshots) open(m *pb.Message) (*snap.File, error) {
 // have found a wrong digest, so in that case this node verifies the file.
 func (s *snapshots) checkCorruption(index uint64, err error) {
 	if errors.Is(err, transport.ErrSnapshotRefused) {
-		var r *snap.Reader
-		if r, err = s.store().Load(s.group.id, index); err == nil {
-			err = r.Close()
-		}
+		err = s.group.node.verifySnapshot(s.group.id, index)
 	}
 	if _, damaged := errors.AsType[*snap.CorruptionError](err); damaged || isAny(err, snap.ErrNotFound, fs.ErrNotExist) {
 		s.group.drive.MarkSnapshotCorrupt(index)
@@ -212,4 +216,47 @@ func (s *snapshots) save(ctx context.Context, from uint64, manifest snap.Manifes
 		Took: time.Since(begin)})
 	g.log.Info("snapshot received", "from", from, "index", manifest.Index, "bytes", manifest.Size)
 	return nil
+}
+
+// snapshotWriter makes the errors of a full disk match ErrDiskFull.
+type snapshotWriter struct{ *snap.Writer }
+
+func (w snapshotWriter) Write(p []byte) (int, error) {
+	n, err := w.Writer.Write(p)
+	return n, asDiskFull(err)
+}
+
+func (w snapshotWriter) IsDryRun() bool { return false }
+
+func (w snapshotWriter) Commit() (snap.Manifest, error) {
+	m, err := w.Writer.Commit()
+	return m, asDiskFull(err)
+}
+
+func asDiskFull(err error) error {
+	if vfs.IsNoSpace(err) {
+		return fmt.Errorf("%w: %w", ErrDiskFull, err)
+	}
+	return err
+}
+
+// awaitLog waits while the log hangs or has no room. Meanwhile snapshots from a leader cannot be restored, and would pile up.
+func (n *Node) awaitLog(ctx context.Context) error {
+	for d := &n.drive.Disk; d.Stalled.Load() || d.Stopped(); {
+		select {
+		case <-time.After(n.options.Tick):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+// verifySnapshot checks the integrity of a snapshot file.
+func (n *Node) verifySnapshot(group, index uint64) error {
+	r, err := n.snaps.Load(group, index)
+	if err != nil {
+		return err
+	}
+	return r.Close()
 }

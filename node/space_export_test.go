@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -12,12 +13,12 @@ func OnDiskOf(o *Options, size func(dataDir string) int64) {
 	o.spaceOf = func(dir string) (vfs.Space, bool) {
 		data := filepath.Dir(dir)
 		total := size(data)
-		return vfs.Space{Free: max(0, total-filesSize(data)), Total: total}, true
+		return vfs.Space{Free: max(0, total-diskspace.DirSize(data)), Total: total}, true
 	}
 }
 
 // FilesSize returns the size of the files under dir.
-func FilesSize(dir string) int64 { return filesSize(dir) }
+func FilesSize(dir string) int64 { return diskspace.DirSize(dir) }
 
 // FullWhile has the log of a node find no room for a new segment while a file exists.
 func FullWhile(o *Options, file string) { o.logFS = fullWhile{file: file} }

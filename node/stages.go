@@ -274,7 +274,7 @@ func (a *logWriter) run() {
 				return
 			}
 			a.node.logged(updates)
-			a.node.space.logged(updates)
+			a.node.space.RecordAppend(updates)
 			a.writer.Deliver()
 			a.node.transport.Flush()
 		case <-a.maintenance.wake:

@@ -70,11 +70,7 @@ func (n *Node) Storage() (*wal.Log, *snap.Store) { return n.wal(), n.snaps }
 // intactSnapshots reads all snapshots of a group, and returns the positions of the undamaged ones.
 func (n *Node) intactSnapshots(group uint64) (ends []wal.Mark) {
 	for _, m := range n.snaps.List(group) {
-		r, err := n.snaps.Load(group, m.Index)
-		if err == nil {
-			err = r.Close()
-		}
-		if err == nil {
+		if n.verifySnapshot(group, m.Index) == nil {
 			ends = append(ends, wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState})
 		}
 	}

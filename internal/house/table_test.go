@@ -294,6 +294,12 @@ func edges() []edge {
 		{"internal/raft/divergence", "internal/value", "members compare the digests of their states"},
 		{"internal/raft/divergence", "statemachine", "the state machine is wrapped to checksum its responses"},
 
+		{"internal/raft/diskspace", "internal/raft/drive", "the driver enforces the shortage level"},
+		{"internal/raft/diskspace", "internal/vfs", "the file system reports its free space"},
+		{"internal/raft/diskspace", "snap", "a dry run replaces the snapshot writer"},
+		{"internal/raft/diskspace", "wal", "appends trigger measurements"},
+
+		{"node", "internal/raft/diskspace", "a node must not fill its own disk"},
 		{"node", "internal/raft/divergence", "the node carries checksums between replicas"},
 		{"node", "internal/raft/drive", "the node gives the driver goroutines, a disk and sockets"},
 		{"node", "wal", "the node opens the log"},

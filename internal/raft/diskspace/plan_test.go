@@ -1,4 +1,4 @@
-package node
+package diskspace
 
 import (
 	"testing"
@@ -22,15 +22,15 @@ func TestShortage(t *testing.T) {
 		"a large shared disk with 2 GiB free":        {state(100*mib, 2*gib, 4000*gib), drive.NoShortage},
 		"the same, and the snapshot does not fit":    {state(10*gib, 2*gib, 4000*gib), drive.Tight},
 		"a small state on a disk that others fill":   {state(mib, 10*mib, 100*gib), drive.Tight},
-		"room for two snapshots":                     {state(10*gib, 12*gib, 23*gib), drive.Tight},
+		"headroom for two snapshots":                 {state(10*gib, 12*gib, 23*gib), drive.Tight},
 		"the state nears half of its own disk":       {state(10*gib, 10*gib+100*mib, 21*gib), drive.OnlySmall},
 		"a state on disk nears the end of its disk":  {usage{free: 200 * mib, total: 21 * gib, states: 20 * gib}, drive.OnlySmall},
 		"a file system that does not tell":           {usage{free: unlimited}, drive.NoShortage},
 		"the same, and the log cannot get a segment": {usage{free: unlimited, logFull: true}, drive.Tight},
 	} {
-		plan := spacePlan{best: 100 * gib}
-		if got := plan.shortage(&test.usage); got != test.want {
-			t.Errorf("%s: %v, want %v", name, DiskShortage(got), DiskShortage(test.want))
+		p := plan{best: 100 * gib}
+		if got := p.shortage(&test.usage); got != test.want {
+			t.Errorf("%s: %v, want %v", name, LevelName(got), LevelName(test.want))
 		}
 	}
 }

@@ -1,0 +1,196 @@
+// Package diskspace keeps a node from filling its own disk.
+//
+// A node can compact its log only after a snapshot, and can remove a snapshot only after writing the next one. Its state must
+// therefore never outgrow the space for one more snapshot, or deleting data would no longer free anything.
+//
+// The [Manager] measures the disk, derives a shortage level and an allowance for new commands (plan.go), and publishes both in
+// drive.Disk, where the write path checks them. While space is low it also removes old snapshots and takes new ones early
+// (reclaim.go). A [Group] estimates the disk usage of one Raft group.
+package diskspace
+
+import (
+	"context"
+	"io/fs"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/wal"
+)
+
+// measureInterval is how often the disk is measured while little is written: see usage.measureAfter.
+const measureInterval = time.Second
+
+// RetiredDir is the name of the subdirectories with the files of a retired replica. The node cannot reuse their space.
+const RetiredDir = "ended"
+
+// Options describes the storage of a node.
+type Options struct {
+	// WALDir, SnapDir and StateDir may be on different file systems. The Manager plans for the file system of SnapDir.
+	WALDir, SnapDir, StateDir string
+	// SegmentBytes is the size of a WAL segment.
+	SegmentBytes int64
+	// SpaceOf is vfs.SpaceOf, except in tests.
+	SpaceOf func(dir string) (vfs.Space, bool)
+	// EachGroup visits the running groups.
+	EachGroup func(visit func(*Group))
+}
+
+// Manager manages the disk space of one node. It is safe for concurrent use. Monitor and Reclaim need a goroutine each, because
+// measurements must continue during a snapshot, which may take minutes.
+type Manager struct {
+	options                  Options
+	node                     *drive.Node
+	wakeMonitor, wakeReclaim chan struct{}
+	// written counts the bytes of entries appended since startup. The disk is measured when it exceeds measureAt.
+	written, measureAt atomic.Int64
+	// last is the latest measurement. Invariant: it is set before wakeReclaim is signaled.
+	last atomic.Pointer[usage]
+
+	mu       sync.Mutex // held during a measurement
+	plan     plan
+	previous usage // the last periodic measurement
+}
+
+// New measures the disk and sets the initial allowance. The node's WAL must be open.
+func New(n *drive.Node, o Options) *Manager {
+	m := &Manager{options: o, node: n, wakeMonitor: make(chan struct{}, 1), wakeReclaim: make(chan struct{}, 1)}
+	// No group has started yet. Until the first check, assume that all files are one snapshot.
+	u := m.measure()
+	u.newest, u.largest = u.files, u.files
+	n.Disk.Limit.Set(max(1, m.plan.allowance(&u)))
+	return m
+}
+
+// Monitor measures the disk until ctx is done.
+func (m *Manager) Monitor(ctx context.Context) {
+	ticker := time.NewTicker(measureInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			m.check(true)
+		case <-m.wakeMonitor:
+			m.check(false)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// RecordAppend counts the bytes of a WAL append. The log writer calls it.
+func (m *Manager) RecordAppend(updates []wal.Update) {
+	bytes := 0
+	for i := range updates {
+		for _, e := range updates[i].Entries {
+			bytes += len(e.GetData())
+		}
+	}
+	if m.written.Add(int64(bytes)) > m.measureAt.Load() {
+		signal(m.wakeMonitor)
+	}
+}
+
+// check measures the disk, and publishes the shortage level and the allowance.
+func (m *Manager) check(isPeriodic bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n := m.node
+	finished := n.Disk.Limit.Finished() // read first: the measurement may miss commands that finish later
+	u := m.measure()
+	// The blocks of a large file are freed some time after it is unlinked. Count them as reusable for one interval.
+	removed := m.previous.files - u.files
+	missing := min(removed, removed+m.previous.free-u.free)
+	if isPeriodic {
+		m.previous = u
+	}
+	u.files += max(0, missing)
+	level := m.plan.shortage(&u)
+	n.Disk.Limit.Set(finished + m.plan.allowance(&u))
+	m.last.Store(&u)
+	m.measureAt.Store(m.written.Load() + u.measureAfter())
+	n.Wal().SaveSpace(level >= drive.Tight)
+	if before := n.Disk.Shortage(); level != before {
+		n.Disk.SetShortage(level)
+		if level > drive.Tight || before > drive.Tight {
+			n.Log.Warn("disk space level changed", "shortage", LevelName(level), "free", u.free, "room", u.headroom())
+		}
+	}
+	if level >= drive.Tight {
+		signal(m.wakeReclaim)
+	}
+}
+
+// ReleaseReserve resets the plan, so that commands may use half of the remaining headroom.
+func (m *Manager) ReleaseReserve() {
+	m.mu.Lock()
+	m.plan = plan{}
+	m.mu.Unlock()
+	m.check(false)
+}
+
+// LevelName returns the name of a shortage level in logs and in the status.
+func LevelName(s drive.Shortage) string { return levelNames[s] }
+
+var levelNames = [...]string{"ample", "tight", "only_small", "no_commands"}
+
+func signal(wake chan struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}
+
+// unlimited is the assumed free space of a file system that does not report it. Only a full WAL reveals a shortage there.
+const unlimited = 1 << 60
+
+func (m *Manager) measure() usage {
+	o := &m.options
+	u := usage{free: unlimited, logFull: m.node.Wal().Full()}
+	disk, ok := o.SpaceOf(o.SnapDir)
+	if !ok {
+		return u
+	}
+	u.free, u.total, u.segment = disk.Free, disk.Total, o.SegmentBytes
+	o.EachGroup(func(g *Group) { g.addTo(&u) })
+	if !u.isTight() && u.reserve() == reserveMax {
+		return u // the free space suffices regardless of the file sizes
+	}
+	isSameDevice := func(dir string) bool {
+		other, ok := o.SpaceOf(dir)
+		return ok && other.Device == disk.Device
+	}
+	u.files = DirSize(o.SnapDir)
+	if isSameDevice(o.WALDir) {
+		segments := max(0, DirSize(o.WALDir)-u.segment) // without the ballast
+		u.files, u.excess = u.files+segments, max(0, segments-u.live-u.covered-logSegmentsMin*u.segment)
+	} else {
+		u.live, u.covered, u.segment = 0, 0, 0
+	}
+	if isSameDevice(o.StateDir) {
+		u.states = DirSize(o.StateDir)
+	}
+	return u
+}
+
+// DirSize returns the total size of the files under dir, which may be a symbolic link. It skips RetiredDir and unreadable
+// files.
+func DirSize(dir string) (size int64) {
+	root := dir + string(filepath.Separator)
+	_ = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+		case e.IsDir() && e.Name() == RetiredDir && path != root:
+			return fs.SkipDir
+		case e.Type().IsRegular():
+			if info, err := e.Info(); err == nil {
+				size += info.Size()
+			}
+		}
+		return nil
+	})
+	return size
+}

@@ -1,0 +1,108 @@
+package diskspace
+
+import "github.com/connectraft/connect/internal/raft/drive"
+
+const (
+	// The reserve is 1/reserveShare of the space that the node has, at most reserveMax.
+	reserveShare = 8
+	reserveMax   = 256 << 20
+	// logSegmentsMin is how many segments a log needs besides its live entries: the rest of the oldest one, the rest of the
+	// active one, and a prepared one. logSegmentsSpare is how many more it prepares if it may.
+	logSegmentsMin   = 3
+	logSegmentsSpare = 3
+	// sharedFree is the free space above which no command is rejected on a disk that mostly holds other files.
+	sharedFree = 1 << 30
+	// commandCost is the most disk space used per byte of a command: one byte in the log, and two in the next snapshot or
+	// commit.
+	commandCost = 3
+)
+
+// usage is one measurement of the file system that holds the snapshots, in bytes. The fields for the log and the states are
+// 0 if those are on another file system.
+type usage struct {
+	free, total int64
+	// files is the size of the segments and of all snapshot files, including unfinished ones. The node can reuse this space.
+	files   int64
+	states  int64 // the states on disk
+	newest  int64 // the newest snapshots of all groups
+	largest int64 // the largest of them, or a larger one that a peer offers
+	growth  int64 // how much larger the next snapshots or commits of all groups may be
+	live    int64 // the entries in the log, without covered
+	covered int64 // the entries that a new snapshot has just made unnecessary
+	// excess is the size of the segments beyond their entries and logSegmentsMin: spare segments, and compacted entries in
+	// segments that an idle group still pins. Early snapshots free it, so it is no reason to reject commands.
+	excess  int64
+	segment int64
+	logFull bool // the log cannot prepare its next segment, on whichever file system
+}
+
+// headroom is the space that is left while the groups replace their only snapshots, one after the other.
+func (u *usage) headroom() int64 {
+	return u.free + u.files - u.newest - u.largest - u.growth - u.live - logSegmentsMin*u.segment
+}
+
+func (u *usage) reserve() int64 { return min((u.free+u.files+u.states)/reserveShare, reserveMax) }
+
+// measureAfter returns how many bytes the log may grow before the next measurement. A measurement may stat every file, so
+// the rate stops increasing once the headroom is below the reserve: a shared disk may remain in that state under full load.
+func (u *usage) measureAfter() int64 { return max(u.headroom()/16, u.reserve()/16, 64<<10) }
+
+// needsSnapshots reports whether the groups should take snapshots before they are due.
+func (u *usage) needsSnapshots() bool { return u.logFull || u.headroom()-u.excess < 2*u.reserve() }
+
+// isTight reports whether there is no headroom for second snapshots and spare segments.
+func (u *usage) isTight() bool {
+	return u.logFull || u.headroom()-u.newest-u.covered-max(u.excess, logSegmentsSpare*u.segment) < 2*u.reserve()
+}
+
+// exemptGrowth is how much the data of the service may grow before it counts as the cause of a shortage. Until then the disk
+// mostly holds other files or the state is small, and rejecting commands would not help.
+func (u *usage) exemptGrowth() int64 {
+	whileShared := min(u.free-sharedFree, u.total/4-u.files-u.states)
+	whileSmall := u.reserve() - u.newest - u.growth - u.states
+	return max(whileShared, whileSmall)
+}
+
+// plan derives the shortage level from measurements.
+//
+// Large commands are rejected when the headroom falls below the reserve. Small commands may then use half of the remainder,
+// so that clients can delete data. They can also add data, so the other half is withheld until an operator releases the
+// reserve, which resets the plan. Commands may then use half of the headroom again. Without any headroom, small commands get
+// a quarter of the reserve.
+type plan struct {
+	// best is the largest headroom since startup or the last release. If it is below twice the reserve, half of it is
+	// reserved.
+	best int64
+	// floor is the headroom below which small commands are rejected too. It is valid only while rejecting is set.
+	floor     int64
+	rejecting bool
+}
+
+// allowance is how many bytes of large commands may be logged before they are rejected.
+func (p *plan) allowance(u *usage) int64 {
+	threshold := min(u.reserve(), max(p.best, u.headroom())/2)
+	spare := max(u.headroom()-threshold, u.exemptGrowth())
+	if spare <= 0 {
+		return 0
+	}
+	return 1 + spare/commandCost
+}
+
+func (p *plan) shortage(u *usage) drive.Shortage {
+	headroom := u.headroom()
+	p.best = max(p.best, headroom)
+	if p.allowance(u) > 0 {
+		p.rejecting = false
+		if u.isTight() {
+			return drive.Tight
+		}
+		return drive.NoShortage
+	}
+	if !p.rejecting {
+		p.rejecting, p.floor = true, headroom-max(headroom/2, u.reserve()/4)
+	}
+	if headroom < p.floor {
+		return drive.NoCommands
+	}
+	return drive.OnlySmall
+}
