@@ -38,7 +38,7 @@ expect() { [[ $1 == "$2" ]] || { echo "got $1, want $2"; connect status; exit 1;
 await() { until grep -q -- "$1\$" "$TERMINALS"; do sleep 0.2; done; }
 replace() { [[ $text == *"$1"* ]] || { echo "the file lacks $1"; exit 1; }; text=${text%%"$1"*}$2${text#*"$1"}; }
 leader() { connect status --wait | awk '$2 == "leader" { print $1 }'; }
-process() { grep "node $1 runs as process" "$TERMINALS" | tail -n 1 | grep -o '[0-9]*$'; }
+process() { grep "node $1 started as process" "$TERMINALS" | tail -n 1 | grep -o '[0-9]*$'; }
 `
 
 var codeBlock = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```")

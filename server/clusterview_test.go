@@ -72,8 +72,8 @@ func TestClusterViewOfMembersWithOtherTLS(t *testing.T) {
 		other.StartTLS()
 		t.Cleanup(other.Close)
 		files, known := writeCertificates(t)
-		for operators, want := range map[string]string{"mutual": "Member 2 runs, and its certificate is from a CA",
-			"optional": "Member 2 takes only TLS"} {
+		for operators, want := range map[string]string{"mutual": "Member 2 is running, but its certificate is signed by a CA",
+			"optional": "Member 2 requires TLS"} {
 			cfg := threeConfigs(t)[0]
 			cfg.TLS, cfg.Members[1].Admin = files, other.Listener.Addr().String()
 			cfg.TLS.Operators = operators

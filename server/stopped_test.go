@@ -133,13 +133,13 @@ func TestAServiceThatStopsSaysWhy(t *testing.T) {
 				}
 				for _, text := range []string{ready, cluster.Advice[0].Text} {
 					for _, part := range []string{want.Command, want.Function, fmt.Sprint("index ", want.Index), want.Place, want.Message,
-						"correct the program"} {
+						"fix the program"} {
 						if !strings.Contains(text, part) {
 							t.Errorf("%q lacks %q", text, part)
 						}
 					}
 				}
-				if all := ready + page; strings.Contains(all, "hunter2") || strings.Contains(all, "majority") {
+				if all := ready + page; strings.Contains(all, "hunter2") || strings.Contains(all, "majority") || strings.Contains(all, "No quorum") {
 					t.Errorf("an argument, or a majority: %s", all)
 				}
 			})

@@ -325,7 +325,7 @@ func TestWrongProgramOnOlderDataDoesNotLockOutTheRightOne(t *testing.T) {
 		d.runs(racks[rack, putArgs](), putOne)
 		d.must(os.Remove(d.record()))
 		d.runs(racks[rack, putSwapped](), touched)
-		if log := d.runs(racks[rack, putArgs](), putOne); !strings.Contains(log, "it is not known which of them has written it") {
+		if log := d.runs(racks[rack, putArgs](), putOne); !strings.Contains(log, "cannot determine which of them wrote the data") {
 			d.Errorf("no warning in: %s", log)
 		}
 		d.refuses(racks[rack, putSwapped]())
@@ -351,7 +351,7 @@ func TestDamagedRecord(t *testing.T) {
 		record, err := os.ReadFile(d.record())
 		d.must(err)
 		d.must(os.WriteFile(d.record(), bytes.Replace(record, []byte("Limit"), []byte("Lim1t"), 1), 0o600))
-		if log := d.runs(limitedRacks(5), hasLimit(3), snapshotted); !strings.Contains(log, "is damaged") {
+		if log := d.runs(limitedRacks(5), hasLimit(3), snapshotted); !strings.Contains(log, "is corrupted") {
 			d.Errorf("no message in: %s", log)
 		}
 		d.refuses(racks[rack, putArgs](), "Limit is missing")
@@ -362,7 +362,7 @@ func TestRecordThatCannotBeWritten(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.runs(racks[rack, putSwapped]())
 		d.must(os.MkdirAll(filepath.Join(d.record()+".new", "in the way"), 0o700))
-		if log := d.runs(racks[rack, putArgs](), putOne); !strings.Contains(log, "not recorded") {
+		if log := d.runs(racks[rack, putArgs](), putOne); !strings.Contains(log, "failed to record") {
 			d.Errorf("no warning in: %s", log)
 		}
 		d.runs(racks[rack, putArgs]()) // the old record must not be held against it

@@ -120,7 +120,7 @@ func (c *cluster) fitToJoin(s *admin.Status) error {
 	if s.State == admin.StateWaiting || hasNewLog(s) || remote.IsMember(c.members, s.Self.ID) {
 		return nil
 	}
-	return fmt.Errorf("it does not wait to be added: %s", cmp.Or(s.NotReady, "it serves"))
+	return fmt.Errorf("not waiting to be added: %s", cmp.Or(s.NotReady, "already serving"))
 }
 
 // checkFirst refuses nodes that are to join another group before the first one. A node learns from the first group
@@ -129,8 +129,8 @@ func (c *cluster) fitToJoin(s *admin.Status) error {
 func (c *cluster) checkFirst(group uint64, nodes []admin.Member) error {
 	for _, n := range nodes {
 		if group > remote.FirstGroup && !remote.IsMember(c.members, n.ID) {
-			return cli.Failf("node %d has to be a member of group %d before it can join group %d; add it to all groups without "+
-				"--group, or with --group %d to that one", n.ID, remote.FirstGroup, group, remote.FirstGroup)
+			return cli.Failf("node %d must be a member of group %d before it can join group %d; omit --group to add it to all groups, "+
+				"or first add it with --group %d", n.ID, remote.FirstGroup, group, remote.FirstGroup)
 		}
 	}
 	return nil
@@ -150,7 +150,7 @@ func (c *cluster) awaitNode(ctx context.Context, address, start string,
 			case s.State == admin.StateRefused && (!s.NewDisk || s.Namesake): // NotReady says what to do
 				return nil, errors.New(s.NotReady)
 			case s.State == admin.StateRemoved && !s.NewDisk && !isEmpty(s): // an empty node is about to begin a new log
-				return nil, fmt.Errorf("%s; to have it back: stop it, and start it with an empty directory", s.NotReady)
+				return nil, fmt.Errorf("%s; to add the node again, restart it with an empty data directory", s.NotReady)
 			}
 			if err = fit(s); err == nil {
 				return s, nil
@@ -165,7 +165,7 @@ func (c *cluster) awaitNode(ctx context.Context, address, start string,
 		before = err
 		step := "; start it " + start
 		if remote.IsOtherPort(err) {
-			err, step = fmt.Errorf("%w; is this its client or peer port? Name a node by its admin address", err), ""
+			err, step = fmt.Errorf("%w; this may be a client or peer port: specify the node's admin address", err), ""
 		}
 		c.Say("waiting for the node at %s: %v", address, err)
 		if !remote.Pause(ctx) {

@@ -30,7 +30,7 @@ func TestBackupLeavesADeviceAlone(t *testing.T) {
 	}
 	defer both.Close()
 	r := expect(t, 1, "backup", "--output", pipe, "--admin", f.address(1))
-	if info, err := os.Lstat(pipe); err != nil || info.Mode()&os.ModeNamedPipe == 0 || !strings.Contains(r.stderr, "stays as it is") {
+	if info, err := os.Lstat(pipe); err != nil || info.Mode()&os.ModeNamedPipe == 0 || !strings.Contains(r.stderr, "refusing to overwrite") {
 		t.Errorf("it says %q, and the pipe is %v, %v", r.stderr, info, err)
 	}
 }

@@ -71,7 +71,7 @@ func TestBackupFromMembersThatBreakOff(t *testing.T) {
 
 	breakOff(0)
 	r = expect(t, 0, "backup", "--admin", f.address(1))
-	if r.stdout != string(whole) || !strings.Contains(r.stderr, "whole") || strings.Contains(r.stderr, "warning") {
+	if r.stdout != string(whole) || !strings.Contains(r.stderr, "intact") || strings.Contains(r.stderr, "warning") {
 		t.Errorf("standard output has %d bytes, want %d; stderr has %q", len(r.stdout), len(whole), r.stderr)
 	}
 	notes := filepath.Join(dir, "notes")
@@ -100,7 +100,7 @@ func TestBackupIsOfTheLatestGeneration(t *testing.T) {
 	})
 	file := filepath.Join(t.TempDir(), "all.backup")
 	r := expect(t, 0, "backup", "--output", file, "--admin", f.address(2))
-	if want := "warning: this backup lacks the writes of members 2 3."; !strings.Contains(r.stderr, want) {
+	if want := "warning: this backup does not include writes to members 2 3,"; !strings.Contains(r.stderr, want) {
 		t.Errorf("it says %q, want %q", r.stderr, want)
 	}
 	if !slices.Equal(asked, []uint64{1}) {
@@ -154,7 +154,7 @@ func TestDamagedPartOfTheLog(t *testing.T) {
 	if err := os.WriteFile(last, smallBackup(t)[:50], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if r := expect(t, 1, "backup", "verify", dir); !strings.Contains(r.stderr, "copy the directory without this file") {
+	if r := expect(t, 1, "backup", "verify", dir); !strings.Contains(r.stderr, "copy the directory, omitting this file") {
 		t.Errorf("it does not say what to do: %s", r.stderr)
 	}
 	if err := os.Remove(last); err != nil {

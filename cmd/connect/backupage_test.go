@@ -67,7 +67,7 @@ func TestFollowLeavesAMemberThatLags(t *testing.T) {
 	if err := errors.Join(follower.Process.Signal(os.Interrupt), follower.Wait()); err != nil {
 		t.Fatal(err)
 	}
-	if want := "member 2 lags or is cut off, so writes after 2026-03-01T01:00:00Z may be missing"; checked.Member != 1 ||
+	if want := "member 2 is lagging or partitioned, so writes after 2026-03-01T01:00:00Z may be missing"; checked.Member != 1 ||
 		!strings.Contains(said.String(), want) {
 		t.Errorf("checked with member %d, want 1, and %q in: %s", checked.Member, want, &said)
 	}

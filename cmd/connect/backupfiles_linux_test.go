@@ -267,7 +267,7 @@ func TestBackupReportsALostQuorum(t *testing.T) {
 	f.set(func() { f.leader, f.nodes[1].state, f.nodes[1].reason = 0, admin.StateNotReady, "no leader" })
 	f.nodes[2].server.Close()
 	f.nodes[3].server.Close()
-	if said := expect(t, 1, "backup", "--admin", f.address(1)).stderr; !strings.Contains(said, "no majority") {
+	if said := expect(t, 1, "backup", "--admin", f.address(1)).stderr; !strings.Contains(said, "no quorum") {
 		t.Errorf("without a quorum: %s", said)
 	}
 	f.set(func() { f.leader = 2 })

@@ -51,38 +51,38 @@ const (
 
 func newBench() *cobra.Command {
 	var b benchmark
-	command := &cobra.Command{Use: "bench", Short: "Put a load on a running cluster and measure it", Args: cobra.NoArgs,
-		Long: `Put a load on a running cluster, and print how many requests it answers and how long they take.
+	command := &cobra.Command{Use: "bench", Short: "Benchmark a running cluster", Args: cobra.NoArgs,
+		Long: `Generate load on a running cluster, and report throughput and latency.
 
-Without --rate every client sends its next request when it has an answer. With --rate requests are due at that rate,
-whether the cluster keeps up or not, and their latency counts from the moment when they were due. Users who do not
-wait for each other find those latencies.
+Without --rate, each client sends its next request when it receives a response (closed loop). With --rate, requests are
+scheduled at a fixed rate even if the cluster falls behind (open loop). Latency is then measured from the scheduled time,
+as independent users would experience it.
 
-The load reads and writes keys that begin with --prefix, and no others. They are left there. It uses the commands
-set and get; for a service that has others, give them: --write 'incr {key}' --read 'get {key}'.
+The benchmark accesses only keys that start with --prefix, and does not delete them afterwards. It uses the commands
+set and get unless you specify others: --write 'incr {key}' --read 'get {key}'.
 
-For a cluster with users, $CONNECT_USER and $CONNECT_PASSWORD say who sends the load.
+If the cluster requires authentication, set $CONNECT_USER and $CONNECT_PASSWORD.
 
-Ctrl-C ends it with the result so far.
+Press Ctrl-C to stop early and print the results so far.
 
-Exit codes: 0 measured; 1 nothing was answered; 2 wrong command line or cluster file.`}
+Exit codes: 0 success; 1 no request succeeded; 2 usage error or invalid cluster file.`}
 	f := command.Flags()
 	f.StringVar(&b.Protocol, "protocol", "native",
-		"native (the Go client) or resp (that of Redis, a connection for each client)")
-	f.BoolVar(&b.AtMostOnce, "at-most-once", false, "let the Go client write without sessions, and not resend a write")
-	f.Float64Var(&b.Rate, "rate", 0, "requests that are due in a second (default as many as are answered)")
+		"client protocol: native (Go client) or resp (Redis protocol, one connection per client)")
+	f.BoolVar(&b.AtMostOnce, "at-most-once", false, "disable sessions and write retries in the Go client")
+	f.Float64Var(&b.Rate, "rate", 0, "target requests per second (default unlimited)")
 	f.IntVar(&b.Clients, "clients", 0,
-		fmt.Sprintf("clients at a time (default %d, with --rate %d)", clientsClosed, clientsOpen))
-	f.IntVar(&b.Depth, "depth", 1, "requests that a client sends without waiting for answers")
-	f.IntVar(&b.Reads, "reads", 50, "how many of 100 requests are reads")
+		fmt.Sprintf("number of concurrent clients (default %d, or %d with --rate)", clientsClosed, clientsOpen))
+	f.IntVar(&b.Depth, "depth", 1, "maximum number of pipelined requests per client")
+	f.IntVar(&b.Reads, "reads", 50, "percentage of requests that are reads")
 	f.IntVar(&b.Keys, "keys", 10_000, "number of keys")
-	f.IntVar(&b.ValueBytes, "size", 128, "`bytes` of a value")
-	f.DurationVar(&b.Duration, "duration", 10*time.Second, "how long to measure")
-	f.DurationVar(&b.WarmUp, "warmup", time.Second, "how long to load the cluster before")
-	f.DurationVar(&b.timeout, "timeout", 10*time.Second, "how long to wait for an answer")
-	f.StringVar(&b.Prefix, "prefix", "connect-bench:", "what every key begins with")
-	f.StringVar(&b.Write, "write", "set {key} {value}", "the `command` that writes; '' with --reads 100 to write nothing")
-	f.StringVar(&b.Read, "read", "get {key}", "the `command` that reads")
+	f.IntVar(&b.ValueBytes, "size", 128, "value size in `bytes`")
+	f.DurationVar(&b.Duration, "duration", 10*time.Second, "duration of the measurement")
+	f.DurationVar(&b.WarmUp, "warmup", time.Second, "duration of the warm-up before the measurement")
+	f.DurationVar(&b.timeout, "timeout", 10*time.Second, "timeout for each request")
+	f.StringVar(&b.Prefix, "prefix", "connect-bench:", "prefix of all keys")
+	f.StringVar(&b.Write, "write", "set {key} {value}", "`command` to use for writes; pass '' with --reads 100 to disable writes")
+	f.StringVar(&b.Read, "read", "get {key}", "`command` to use for reads")
 	f.Uint64Var(&b.Group, "group", remote.FirstGroup, "the `id` of the group")
 	return newAsk(command, 0, func(ctx context.Context, c *cluster, _ []string) error { return b.run(ctx, c) })
 }
@@ -115,7 +115,7 @@ func (b *benchmark) run(ctx context.Context, c *cluster) error {
 		return err
 	}
 	if result.Reads.Count+result.Writes.Count == 0 {
-		return cli.Failf("nothing was answered after the warm-up")
+		return cli.Failf("no request succeeded after the warm-up")
 	}
 	return nil
 }
@@ -128,23 +128,23 @@ var (
 
 // prepare writes the keys, and finds out whether the service knows the commands.
 func (b *benchmark) prepare(ctx context.Context, c *cluster, dial load.Dial) error {
-	c.Say("writing %d keys that begin with %s", b.Keys, b.Prefix)
+	c.Say("writing %d keys with prefix %s", b.Keys, b.Prefix)
 	err := load.Prepare(ctx, b.Plan, dial)
 	if err != nil && ctx.Err() != nil {
-		return cli.Failf("interrupted before the load began")
+		return cli.Failf("interrupted before the benchmark started")
 	}
 	if failure, refused := errors.AsType[*load.Failure](err); refused {
 		help := ""
 		switch {
 		case accessRefused.MatchString(err.Error()):
-			help = "; $" + userVariable + " and $" + passwordVariable + " say who sends the load"
+			help = "; $" + userVariable + " and $" + passwordVariable + " set the credentials"
 			for _, name := range []string{userVariable, passwordVariable} {
 				if flaw := input.SecretFlaw(os.Getenv(name)); flaw != "" {
 					help += ", and $" + name + " " + flaw
 				}
 			}
 		case commandRefused.MatchString(err.Error()):
-			help = "; if the service has no such command, give its own with --write and --read"
+			help = "; if the service has no such command, specify its commands with --write and --read"
 		}
 		return cli.Failf("%w\nnothing was measured%s", failure.Err, help)
 	}
@@ -179,9 +179,9 @@ func (b *benchmark) check() (*caller.Commands, error) {
 	case !(b.Rate >= 0 && b.Rate <= 1e9): // also refuses NaN
 		return nil, fmt.Errorf("--rate %v: want 0 to 1e9", b.Rate)
 	case b.Duration <= 0 || b.WarmUp < 0 || b.timeout <= 0:
-		return nil, errors.New("--duration and --timeout must be more than 0, and --warmup not less")
+		return nil, errors.New("--duration and --timeout must be positive, and --warmup must not be negative")
 	case b.Prefix == "":
-		return nil, errors.New("--prefix is empty: the load would write keys of others")
+		return nil, errors.New("--prefix is empty: the benchmark could overwrite application keys")
 	}
 	commands := &caller.Commands{Prefix: b.Prefix}
 	var errWrite, errRead error
@@ -228,7 +228,7 @@ func (c *cluster) clientAddresses(ctx context.Context, group uint64) ([]string, 
 		}
 	}
 	if len(addresses) == 0 {
-		return nil, cli.Failf("no member of group %d serves clients", group)
+		return nil, cli.Failf("no member of group %d has a client address", group)
 	}
 	return addresses, nil
 }

@@ -41,8 +41,8 @@ func TestBench(t *testing.T) {
 			t.Errorf("%q prints %s", args, r.stdout)
 		}
 	}
-	if r := bench(0, "--write=incr", "--reads=0"); !strings.Contains(r.stdout, " requests a second for ") ||
-		strings.Contains(r.stdout, "reads") || !strings.Contains(r.stderr, "begin with connect-bench:") {
+	if r := bench(0, "--write=incr", "--reads=0"); !strings.Contains(r.stdout, " requests per second for ") ||
+		strings.Contains(r.stdout, "reads") || !strings.Contains(r.stderr, "with prefix connect-bench:") {
 		t.Errorf("bench prints %q and says %q", r.stdout, r.stderr)
 	}
 	if r := bench(0, "--write=", "--read=get", "--reads=100"); strings.Contains(r.stderr, "writing") {
@@ -60,7 +60,7 @@ func TestBenchUsage(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct{ flag, say string }{
 		{"--protocol=http", "want native or resp"},
-		{"--prefix=", "keys of others"},
+		{"--prefix=", "application keys"},
 		{"--reads=101", "want 0 to 100"},
 		{"--clients=-1", "--clients -1"},
 		{"--rate=-1", "--rate -1"},
@@ -79,8 +79,8 @@ func TestBenchUsage(t *testing.T) {
 func TestBenchThatIsRefused(t *testing.T) {
 	t.Parallel()
 	for answer, help := range map[string]string{
-		"-NOAUTH Authentication required.": "\nnothing was measured; $CONNECT_USER and $CONNECT_PASSWORD say who sends the load\n",
-		"-ERR unknown command 'set'":       "\nnothing was measured; if the service has no such command, give its own with --write and --read\n",
+		"-NOAUTH Authentication required.": "\nnothing was measured; $CONNECT_USER and $CONNECT_PASSWORD set the credentials\n",
+		"-ERR unknown command 'set'":       "\nnothing was measured; if the service has no such command, specify its commands with --write and --read\n",
 		"-DISKFULL no room":                "\nnothing was measured\n",
 	} {
 		f := newFake(t, 1, 1)

@@ -42,16 +42,15 @@ func (c *cluster) printLoad(b *benchmark, r *load.Result) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	c.Printf("%.0f requests a second for %.1f s\n", r.PerSecond, r.Seconds)
+	c.Printf("%.0f requests per second for %.1f s\n", r.PerSecond, r.Seconds)
 	if r.Missed > 0 {
-		c.Printf("%d requests were due and never sent: the cluster, or this machine, does not keep up with --rate, or "+
-			"--clients is too small\n", r.Missed)
+		c.Printf("%d scheduled requests were never sent: the cluster or this machine cannot sustain --rate, or --clients is too small\n", r.Missed)
 	}
 	for _, f := range r.Failures {
 		c.Printf("%d failed: %s (%.200s)\n", f.Count, overview.Line(f.Kind), overview.Line(f.First))
 	}
 	if r.Failed.Count > 0 {
-		c.Printf("the table is without failed requests; half of them took up to %s, the longest %s\n", millis(r.Failed.P50),
+		c.Printf("the table excludes failed requests; their median latency was %s, maximum %s\n", millis(r.Failed.P50),
 			millis(r.Failed.Longest))
 	}
 	return nil

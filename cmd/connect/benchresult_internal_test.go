@@ -19,9 +19,9 @@ func TestPrintLoadWithFailures(t *testing.T) {
 	err := c.printLoad(new(benchmark), &load.Result{Seconds: 8, PerSecond: 100, Writes: load.Latencies{Count: 800, Longest: 60},
 		Failures: []load.FailureCount{{Kind: "outcome unknown", Count: 300, First: "the node is silent"}},
 		Failed:   load.Latencies{Count: 300, P50: 1500, Longest: 2000}})
-	if err != nil || !strings.HasSuffix(out.String(), "100 requests a second for 8.0 s\n"+
+	if err != nil || !strings.HasSuffix(out.String(), "100 requests per second for 8.0 s\n"+
 		"300 failed: outcome unknown (the node is silent)\n"+
-		"the table is without failed requests; half of them took up to 1500.00 ms, the longest 2000.00 ms\n") {
+		"the table excludes failed requests; their median latency was 1500.00 ms, maximum 2000.00 ms\n") {
 		t.Errorf("%v, and the result is\n%s", err, out.String())
 	}
 }

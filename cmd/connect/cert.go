@@ -35,16 +35,16 @@ type certMaker struct {
 func newCert() *cobra.Command {
 	m := &certMaker{}
 	var file string
-	command := &cobra.Command{Use: "cert", Short: "Make the certificates of a cluster",
-		Long: `Make a CA, and with it a certificate for each member of the cluster file, one for operators and one for
-clients. What is there already stays: run it again when the file has new members. The table that turns TLS on goes to standard
-output if the cluster file has none, so
+	command := &cobra.Command{Use: "cert", Short: "Generate TLS certificates for a cluster",
+		Long: `Generate a CA, a certificate for each member in the cluster file, an operator certificate and a client certificate.
+Existing files are kept, so you can run the command again after adding members. If the cluster file has no [tls] table,
+the command prints one to standard output. To enable TLS for a cluster on one machine, run:
 
   connect cert >> cluster.toml
 
-is all that a cluster on one machine needs. docs/security.md tells which files belong on which machine.
+See docs/security.md for the files to copy to each machine.
 
-Exit codes: 0 done; 1 something cannot be written, or cannot be used as it is; 2 wrong command line or cluster file.`,
+Exit codes: 0 success; 1 a file cannot be written or an existing file is unusable; 2 usage error or invalid cluster file.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := config.Load(cmp.Or(file, os.Getenv("CONNECT_CONFIG"), "cluster.toml"), config.Overrides{NoNode: true})
@@ -62,7 +62,7 @@ Exit codes: 0 done; 1 something cannot be written, or cannot be used as it is; 2
 				return cli.Failf("%w", err)
 			}
 			if m.made+m.unfit == 0 {
-				_, _ = fmt.Fprintf(m.tell, "%s has them all already\n", m.dir)
+				_, _ = fmt.Fprintf(m.tell, "all certificates already exist in %s\n", m.dir)
 			}
 			if cfg.TLS.Enabled() {
 				return nil
@@ -73,8 +73,8 @@ Exit codes: 0 done; 1 something cannot be written, or cannot be used as it is; 2
 		}}
 	f := command.Flags()
 	f.StringVar(&file, "config", "", "cluster `file` (default $CONNECT_CONFIG or cluster.toml)")
-	f.StringVar(&m.dir, "dir", "", "the `directory` to write to (default that of ca in [tls], or certs)")
-	f.BoolVar(&m.renews, "renew", false, "replace all certificates but that of the CA; running nodes read them again")
+	f.StringVar(&m.dir, "dir", "", "output `directory` (default the directory of tls.ca, or certs)")
+	f.BoolVar(&m.renews, "renew", false, "replace all certificates except the CA's; running nodes reload them")
 	return command
 }
 
@@ -108,25 +108,26 @@ func (m *certMaker) openAuthority() error {
 		return m.write(remote.CAFile, pair)
 	}
 	if err := errors.Join(certErr, keyErr); err != nil {
-		return fmt.Errorf("%w\nthe CA is not whole: copy its other file from where the first certificates were made. "+
+		return fmt.Errorf("%w\nthe CA is incomplete: copy the missing file from the machine where the CA was created. "+
 			"If the key is lost, %s", err, newCAAdvice)
 	}
 	var err error
 	if m.ca, err = certs.ReadAuthority(certs.Pair{Cert: cert, Key: key}); err != nil {
-		return fmt.Errorf("%w\nif you have no valid CA with its key, %s", err, newCAAdvice)
+		return fmt.Errorf("%w\nif you do not have a valid CA certificate and key, %s", err, newCAAdvice)
 	}
 	return nil
 }
 
 // newCAAdvice is the way out when the CA can sign nothing more.
-const newCAAdvice = `make a new CA, which loses no data: follow "Replace the CA" in docs/security.md`
+const newCAAdvice = `create a new CA (no data is lost): follow "Replace the CA" in docs/security.md`
 
 // issue makes the certificate for a name unless it is there.
 func (m *certMaker) issue(file, name string, hosts []string) error {
 	if _, err := os.Stat(remote.CertFile(m.dir, file)); err == nil && !m.renews {
 		if lack := m.lackOf(file, name, hosts); lack != "" {
 			m.unfit++
-			_, _ = fmt.Fprintf(m.tell, "%s stays, and %s; to have it made again with a new key, remove it first\n", remote.CertFile(m.dir, file), lack)
+			_, _ = fmt.Fprintf(m.tell, "%s was not replaced, but %s; to regenerate it with a new "+
+				"key, remove it first\n", remote.CertFile(m.dir, file), lack)
 		}
 		return nil
 	}
@@ -140,7 +141,7 @@ func (m *certMaker) issue(file, name string, hosts []string) error {
 // lackOf says what is wrong with a certificate that is there, or "" if nothing is.
 func (m *certMaker) lackOf(file, name string, hosts []string) string {
 	if _, err := os.Stat(remote.KeyFile(m.dir, file)); errors.Is(err, fs.ErrNotExist) {
-		return "its key is not here"
+		return "its key is missing"
 	}
 	text, err := os.ReadFile(remote.CertFile(m.dir, file))
 	if err != nil {
@@ -158,7 +159,7 @@ func (m *certMaker) write(file string, pair certs.Pair) error {
 		return err
 	}
 	m.made++
-	_, _ = fmt.Fprintf(m.tell, "%s and its key\n", remote.CertFile(m.dir, file))
+	_, _ = fmt.Fprintf(m.tell, "wrote %s and its key\n", remote.CertFile(m.dir, file))
 	return nil
 }
 

@@ -16,12 +16,12 @@ import (
 func newInit() *cobra.Command {
 	var cluster, file string
 	var http bool
-	command := &cobra.Command{Use: "init HOST...", Short: "Write the cluster file for some hosts",
-		Long: `Write the cluster file for a cluster with a node on each of the hosts, which are names or IP addresses.
-Where a host is there several times, each of its nodes has ports of its own. Copy the file to all of them.
-Each call makes up a new cluster id. For another cluster, such as staging, run the command again and do not copy the file.
+	command := &cobra.Command{Use: "init HOST...", Short: "Generate a cluster file for the given hosts",
+		Long: `Generate a cluster file with one node per HOST, which is a name or an IP address. If a host is repeated,
+its nodes get different ports. Copy the file to every host.
+Each run generates a new cluster ID. For another cluster, such as staging, run the command again instead of copying the file.
 
-Exit codes: 0 written; 1 the file exists or cannot be written; 2 wrong command line.`,
+Exit codes: 0 success; 1 the file exists or cannot be written; 2 usage error.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, hosts []string) error {
 			if !c.Flags().Changed("cluster") {
@@ -38,14 +38,14 @@ Exit codes: 0 written; 1 the file exists or cannot be written; 2 wrong command l
 			if err := writeNew(file, text, 0o644); err != nil {
 				return cli.Failf("%w", err)
 			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s names %d nodes; start each with -config %s -id N -data data/N\n",
+			_, err = fmt.Fprintf(c.OutOrStdout(), "wrote %s with %d nodes; start each with -config %s -id N -data data/N\n",
 				file, len(hosts), file)
 			return err
 		}}
 	command.Flags().StringVar(&cluster, "cluster", "",
-		"the `id` of the cluster, which no other one should have; nodes of others are refused (default main- and random digits)")
-	command.Flags().StringVarP(&file, "output", "o", "cluster.toml", "the `file` to write, - for standard output")
-	command.Flags().BoolVar(&http, "http", false, "serve typed commands over HTTP too")
+		"unique cluster `id`; nodes with a different cluster ID are rejected (default \"main-\" and a random suffix)")
+	command.Flags().StringVarP(&file, "output", "o", "cluster.toml", "output `file`, or - for standard output")
+	command.Flags().BoolVar(&http, "http", false, "also serve typed commands over HTTP")
 	return command
 }
 
@@ -59,7 +59,7 @@ func uniqueID(name string) string {
 func writeNew(path, text string, mode os.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("%s exists already: it stays as it is", path)
+		return fmt.Errorf("%s already exists; refusing to overwrite it", path)
 	}
 	if err != nil {
 		return err

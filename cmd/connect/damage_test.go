@@ -175,7 +175,7 @@ func checkFault(t *testing.T, dir string, code int, first, last uint64) {
 		defer closeLog(t, l)
 	}
 	if code == 0 {
-		if err != nil || !r.Whole || len(r.Damage) != 0 || !strings.HasSuffix(text, " is whole\n") {
+		if err != nil || !r.Whole || len(r.Damage) != 0 || !strings.HasSuffix(text, " is intact\n") {
 			t.Errorf("open: %v; verify: %+v", err, r)
 		}
 		return
@@ -194,7 +194,7 @@ func checkFault(t *testing.T, dir string, code int, first, last uint64) {
 	if d.LastIndex != 0 {
 		end = fmt.Sprint(d.LastIndex)
 	}
-	line := fmt.Sprintf("DAMAGE: %s at offset %d: group 4 lost entries %d to %s", d.File, d.Offset,
+	line := fmt.Sprintf("CORRUPTION: %s at offset %d: group 4 lost entries %d to %s", d.File, d.Offset,
 		d.FirstIndex, end)
 	for _, out := range []string{text, dump.stderr} {
 		if !strings.Contains(out, line) || !strings.Contains(out, d.Expected) ||

@@ -279,14 +279,14 @@ func TestCertOfARenamedHost(t *testing.T) {
 	runIn(t, dir, "init", "old.example")
 	runIn(t, dir, "cert")
 	renamed := linkTo(t, strings.ReplaceAll(readText(t, "cluster.toml"), "old.example", "new.example"))
-	if _, _, stderr := runIn(t, dir, "cert", "--config", renamed); !strings.Contains(stderr, "node-1.crt stays, and it lacks new.example") {
+	if _, _, stderr := runIn(t, dir, "cert", "--config", renamed); !strings.Contains(stderr, "node-1.crt was not replaced, but it lacks new.example") {
 		t.Errorf("it says %q", stderr)
 	}
 	if err := os.Remove(remote.CertFile("certs", "node-1")); err != nil {
 		t.Fatal(err)
 	}
 	runIn(t, dir, "cert", "--config", renamed)
-	if _, _, stderr := runIn(t, dir, "cert", "--config", renamed); stderr != "certs has them all already\n" {
+	if _, _, stderr := runIn(t, dir, "cert", "--config", renamed); stderr != "all certificates already exist in certs\n" {
 		t.Errorf("after the advice was taken it says %q", stderr)
 	}
 }

@@ -18,7 +18,7 @@ func TestDevRefuses(t *testing.T) {
 	if code, _, stderr := runIn(t, dir, "dev", "missing"); code != cli.ExitUsage || !strings.Contains(stderr, "missing") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
-	if code, _, stderr := runIn(t, dir, "dev"); code != cli.ExitFailed || !strings.Contains(stderr, "does not build") {
+	if code, _, stderr := runIn(t, dir, "dev"); code != cli.ExitFailed || !strings.Contains(stderr, "failed to build") {
 		t.Errorf("a directory without a program: exit code %d: %s", code, stderr)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "fails"), []byte("#!/bin/sh\necho first\necho the port is in use\nexit 1\n"),
@@ -53,7 +53,7 @@ func TestDevKeepsProgramsApart(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		errs := new(bytes.Buffer)
-		code = run(ctx, []string{"dev", program}, &untilSaid{text: "runs as process", end: cancel}, errs)
+		code = run(ctx, []string{"dev", program}, &untilSaid{text: "started as process", end: cancel}, errs)
 		return code, errs.String()
 	}
 	good := func(program, when string) {
@@ -77,7 +77,7 @@ func TestDevKeepsProgramsApart(t *testing.T) {
 		t.Fatal(err)
 	}
 	good("seats", "with its data")
-	if code, stderr := dev("queue"); code != cli.ExitFailed || !strings.Contains(stderr, "has the data of seats") {
+	if code, stderr := dev("queue"); code != cli.ExitFailed || !strings.Contains(stderr, "contains data of seats") {
 		t.Errorf("another program: exit code %d: %s", code, stderr)
 	}
 	if err := os.RemoveAll(clusterfile.DevDir); err != nil {

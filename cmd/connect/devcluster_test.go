@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-const greeted = "an interrupt ends all"
+const greeted = "Ctrl-C to stop the cluster"
 
 // TestDevFollowsEdits makes the mistakes of an afternoon, and keeps its data through all of them.
 func TestDevFollowsEdits(t *testing.T) {
@@ -28,27 +28,27 @@ func TestDevFollowsEdits(t *testing.T) {
 	f.call(nodes[0], "push", "1")
 
 	edit(`"job"`, "job")
-	if said := dev.await("does not build", "undefined: job", "the nodes keep"); strings.Contains(said, "runs as process") {
+	if said := dev.await("failed to build", "undefined: job", "the nodes keep"); strings.Contains(said, "started as process") {
 		t.Errorf("a failed build has restarted a node:\n%s", said)
 	}
 
 	edit("func main() {", `func main() { panic("at the start")`+"\n")
-	said := dev.await("node 1 does not serve with the new program", "panic: at the start", "go on with the previous program")
-	if strings.Contains(said, "node 2 runs") || strings.Contains(said, "--fresh") {
+	said := dev.await("node 1 failed with the new binary", "panic: at the start", "rolled back to the previous binary")
+	if strings.Contains(said, "node 2 started") || strings.Contains(said, "--fresh") {
 		t.Errorf("want node 2 left alone, and no --fresh, which does not help:\n%s", said)
 	}
 
 	edit(`"push"`, `"add"`) // the log has a push
-	dev.await("node 1 does not serve with the new program", "--fresh", "go on with the previous program")
+	dev.await("node 1 failed with the new binary", "--fresh", "rolled back to the previous binary")
 	f.connect(cli.ExitOK, "", "status", "--wait")
 
 	f.call(nodes[1], "take", "")
-	dev.await("has stopped", `command "take"`, "main.go:18", "index out of range", "when you save it")
+	dev.await("has stopped", `command "take"`, "main.go:18", "index out of range", "fix the program and save it")
 	edit("s.Jobs[99]", `"mended"`)
-	dev.await("all nodes run the new program", "the cluster is healthy again")
+	dev.await("all nodes are running the new binary", "the cluster is healthy again")
 
 	edit("s.Jobs[99]", `"mended"`, "(int, error) { return len(s.Jobs)", "(int, error) { s.Jobs = s.Jobs[:]; return -len(s.Jobs)")
-	dev.await("node 1 runs as", "node 2 runs as", "node 3 runs as", "all nodes run the new program")
+	dev.await("node 1 started as", "node 2 started as", "node 3 started as", "all nodes are running the new binary")
 	f.connect(cli.ExitOK, "", "status", "--wait")
 	for _, m := range nodes {
 		f.call(m, "size", "-1")
@@ -73,7 +73,7 @@ func TestDevMovesToFreePorts(t *testing.T) {
 	dev.await("  node 3: redis-cli")
 	f.connect(cli.ExitOK, "", "status", "--wait")
 	f.call(nodes[0], "push", "1")
-	f.connect(cli.ExitFailed, "another connect dev runs", "dev", "--fresh", program)
+	f.connect(cli.ExitFailed, "another connect dev is running", "dev", "--fresh", program)
 	dev.stop()
 
 	first := other.dev(program)
@@ -118,9 +118,9 @@ func TestDevGoesOnWithoutANode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.connect(cli.ExitFailed, "other processes use the data of the nodes 1", "dev", "--fresh", program)
+	f.connect(cli.ExitFailed, "other processes are using the data of nodes 1", "dev", "--fresh", program)
 	dev = f.dev("--watch=false", program)
-	dev.await("node 1 does not start", "goes on")
+	dev.await("node 1 failed to start", "keeps trying")
 	dev.seen = 0
 	dev.await(greeted)
 	f.call(nodes[1], "size", "1")

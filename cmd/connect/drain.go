@@ -14,13 +14,13 @@ import (
 )
 
 func newDrain() *cobra.Command {
-	command := &cobra.Command{Use: "drain ID", Short: "Take every leadership from a member",
+	command := &cobra.Command{Use: "drain ID", Short: "Transfer leadership of all groups away from a member",
 		Args: cobra.ExactArgs(1),
-		Long: `Hand over every leadership of a member, and wait until it leads nothing: then it can be
-stopped without a pause for anybody. It goes on as a follower, and may be elected again later. A
-node that is stopped with SIGTERM does this by itself.
+		Long: `Transfer leadership of all groups away from a member, and wait for the transfers to complete. The member
+can then be stopped without interrupting service. It continues as a follower and may be elected again later.
+A node drains automatically on SIGTERM.
 
-Exit codes: 0 it leads no group, 1 it still leads one, 2 wrong command line, 3 it is not known.`}
+Exit codes: 0 success; 1 the member still leads a group; 2 usage error; 3 outcome unknown.`}
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		list, err := parseIDs(args)
 		if err != nil {
@@ -35,9 +35,9 @@ Exit codes: 0 it leads no group, 1 it still leads one, 2 wrong command line, 3 i
 			return cli.Failf("member %d at %s: %w", id, answers[i].Member.Admin, answers[i].Err)
 		}
 		if g := answers[i].Group(remote.FirstGroup); g != nil && g.Role == "leader" && len(g.Membership.Voters) == 1 {
-			return cli.Failf("member %d is the only voter of group %d: there is nobody to hand over to", id, remote.FirstGroup)
+			return cli.Failf("member %d is the only voter of group %d: cannot transfer leadership", id, remote.FirstGroup)
 		}
-		c.Say("member %d hands over %d of %d groups", id, answers[i].Status.Summary.Leading,
+		c.Say("member %d is transferring leadership of %d of %d groups", id, answers[i].Status.Summary.Leading,
 			answers[i].Status.Summary.Groups)
 		err = c.Call(ctx, http.MethodPost, answers[i].Member.Admin, "/v1/drain", &admin.Drain{},
 			new(admin.Done))

@@ -24,12 +24,11 @@ import (
 const lookPeriod = 2 * time.Second
 
 func newEvents() *cobra.Command {
-	command := &cobra.Command{Use: "events", Short: "Print what happens, as it happens",
+	command := &cobra.Command{Use: "events", Short: "Stream cluster events",
 		Args: cobra.NoArgs,
-		Long: `Print a line for each thing that happens on any member from now on, until it is
-interrupted: changes of leaders and of members, snapshots, damage, trouble with disks, slow
-stages, groups that start, stop or fail, and peers that come and go. Members that come later, or
-come back, are followed too. It ends with exit code 1 when the members that answer refuse its token.`}
+		Long: `Print new events from all members, one per line, until interrupted: leader and membership changes, snapshots,
+corruption, disk problems, slow operations, groups starting, stopping or failing, and peers connecting or disconnecting.
+Members that join or restart later are included. The command exits with 1 if the reachable members reject its token.`}
 	return newAsk(command, 0, func(ctx context.Context, c *cluster, _ []string) error {
 		ctx, cancel := context.WithCancel(ctx)
 		f := &follower{cluster: c, streams: make(map[string]bool), end: cancel}
@@ -56,7 +55,7 @@ come back, are followed too. It ends with exit code 1 when the members that answ
 	})
 }
 
-var errEnded = errors.New("it stops, has too many readers, or no longer accepts the token")
+var errEnded = errors.New("the member is shutting down, has too many event streams, or no longer accepts the token")
 
 // denialOf returns an error if a member has refused the token, and none has accepted it.
 func denialOf(answers []overview.Answer) (err error) {
@@ -94,7 +93,7 @@ func (f *follower) follow(ctx context.Context, answers []overview.Answer) (begun
 		f.running.Go(func() {
 			err := f.Stream(ctx, http.MethodGet, address, "/v1/events", nil, f.print)
 			if ctx.Err() == nil {
-				f.Say("member %d: no more events: %v", id, cmp.Or(err, errEnded))
+				f.Say("member %d: event stream closed: %v", id, cmp.Or(err, errEnded))
 			}
 			f.mu.Lock()
 			defer f.mu.Unlock()

@@ -32,7 +32,7 @@ func (c *cluster) printConflict(rows []overview.Row) {
 		return
 	}
 	for _, h := range histories {
-		age := "restored, recovered or from a release up to 0.3"
+		age := "restored, recovered, or created by release 0.3 or earlier"
 		if !h.Created.IsZero() {
 			age = "bootstrapped " + time.Since(h.Created).Round(time.Second).String() + " ago"
 		}

@@ -18,7 +18,7 @@ import (
 )
 
 func newGroup() *cobra.Command {
-	c := family("group", "Show, create and remove groups")
+	c := family("group", "List, create and remove Raft groups")
 	c.AddCommand(newGroupList(), newGroupCreate(), newGroupRemove())
 	return c
 }
@@ -35,11 +35,10 @@ type groupRow struct {
 }
 
 func newGroupList() *cobra.Command {
-	command := &cobra.Command{Use: "list", Short: "Print a line for each group", Args: cobra.NoArgs,
-		Long: `Print a line for each group: who leads it, its term and commit index, its members, and what
-is wrong with it on any node.
+	command := &cobra.Command{Use: "list", Short: "List all groups and their health", Args: cobra.NoArgs,
+		Long: `List each group with its leader, term, commit index and members, and any problem that a node reports for it.
 
-Exit codes: 0 every group has a leader and nothing is wrong, 1 not so, 2 wrong command line.`}
+Exit codes: 0 all groups have a leader and are healthy; 1 a group is unhealthy; 2 usage error.`}
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, _ []string) error {
 		rows, err := c.groupRows(ctx)
 		if err != nil {
@@ -94,7 +93,7 @@ func (c *cluster) compareCatalog(ctx context.Context, byID map[uint64]*groupRow)
 	})
 	for _, id := range list.Catalog {
 		if byID[id] == nil {
-			byID[id] = &groupRow{Group: id, Voters: []uint64{}, Learners: []uint64{}, Error: "runs on no member that answers"}
+			byID[id] = &groupRow{Group: id, Voters: []uint64{}, Learners: []uint64{}, Error: "not running on any reachable member"}
 		}
 	}
 }
@@ -153,9 +152,9 @@ func (c *cluster) printGroups(rows []groupRow) error {
 
 func newGroupCreate() *cobra.Command {
 	command := &cobra.Command{Use: "create ID...", Args: cobra.MinimumNArgs(1),
-		Short: "Create groups on all voters of the first group",
-		Long: `Create groups. The voters of the first group are their voters. The ids are yours to choose;
-an id that was removed does not return.`}
+		Short: "Create groups on all voters of group 1",
+		Long: `Create groups with the given IDs. Each new group has the same voters as group 1.
+The ID of a removed group cannot be reused.`}
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		return c.eachGroup(ctx, args, "created", func(address string, id uint64) error {
 			return c.Call(ctx, http.MethodPost, address, "/v1/groups", &admin.NewGroup{Group: id},
@@ -166,9 +165,9 @@ an id that was removed does not return.`}
 
 func newGroupRemove() *cobra.Command {
 	command := &cobra.Command{Use: "remove ID...", Args: cobra.MinimumNArgs(1),
-		Short: "Remove groups with everything that is in them",
-		Long: `Remove groups with everything that is in them, on all nodes. Nothing brings them back, and
-their ids do not return.`}
+		Short: "Remove groups and all their data",
+		Long: `Remove groups and all their data from all nodes. This cannot be undone, and the group IDs
+cannot be reused.`}
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		return c.eachGroup(ctx, args, "removed", func(address string, id uint64) error {
 			return c.Call(ctx, http.MethodDelete, address, fmt.Sprintf("/v1/groups/%d", id), nil,
@@ -217,7 +216,7 @@ func (c *cluster) oneGroup(ctx context.Context, id uint64,
 		case err == nil:
 			return nil
 		case answered && e.Kind == admin.KindExists:
-			c.Say("group %d: nothing to do: it is so already", id)
+			c.Say("group %d: nothing to do: already in the requested state", id)
 			return nil
 		case answered && e.Kind == admin.KindNotFound:
 			return cli.Failf("group %d: %w; see connect group list", id, err)

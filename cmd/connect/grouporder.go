@@ -33,7 +33,7 @@ const groupsAtOnce = 32
 func newChange(command *cobra.Command,
 	work func(ctx context.Context, c *cluster, group uint64, args []string) error) *cobra.Command {
 	var group uint64
-	command.Flags().Uint64Var(&group, "group", 0, "only the group of this `id`")
+	command.Flags().Uint64Var(&group, "group", 0, "change only the group with this `id`")
 	return newAsk(command, changeLimit, func(ctx context.Context, c *cluster, args []string) error {
 		answers := c.Survey(ctx, remote.FirstGroup) // for the cluster's id, and for other members to ask
 		if c.members = overview.Newest(answers, remote.FirstGroup); c.members == nil {
@@ -94,7 +94,7 @@ func (c *cluster) changeGroups(ctx context.Context, group uint64, order groupOrd
 		}
 	}
 	if !c.Changed.Load() {
-		c.Say("nothing to do: it is so already")
+		c.Say("nothing to do: already in the requested state")
 	}
 	return c.printMemberships(results)
 }
@@ -159,9 +159,9 @@ func (c *cluster) changeOthers(ctx context.Context, request remote.GroupRequest,
 				continue
 			}
 			// The group was just created, or has been removed meanwhile: the next list shows which.
-			c.Say("waiting for group %d: it runs on no member that answers", groups[i])
+			c.Say("waiting for group %d: not running on any reachable member", groups[i])
 			if !remote.Pause(ctx) {
-				return cli.Failf("group %d: not done: %s; it runs on no member that answers", groups[i], remote.EndReason(ctx))
+				return cli.Failf("group %d: not done: %s; the group is not running on any reachable member", groups[i], remote.EndReason(ctx))
 			}
 		}
 	}

@@ -15,18 +15,18 @@ import (
 )
 
 func newLog() *cobra.Command {
-	f := family("log", "What the members log")
+	f := family("log", "Manage the logging of members")
 	f.AddCommand(newLogLevel())
 	return f
 }
 
 func newLogLevel() *cobra.Command {
 	command := &cobra.Command{Use: "level [debug|info|warn|error [ID...]]",
-		Short: "Show or change from which level on members log",
-		Long: `Show from which level on the members log, or change it: of all members, or of those that are named.
-It lasts until the member ends; [output] in the cluster file says what it begins with.
+		Short: "Show or change the log level of members",
+		Long: `Show or change the log level of the given members (default all members).
+A change lasts until the member restarts. The [output] table of the cluster file sets the initial level.
 
-Exit codes: 0 done, 1 a member has not done it, 2 wrong command line, 3 it is not known.`}
+Exit codes: 0 success; 1 the request failed on a member; 2 usage error; 3 outcome unknown.`}
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		var wanted *admin.LogLevel
 		var only []uint64

@@ -106,12 +106,11 @@ func longConfig(args []string) []string {
 }
 
 func newRoot() *cobra.Command {
-	root := family("connect", "Look at clusters and at the logs of nodes, and change clusters")
+	root := family("connect", "Develop, inspect and manage Connect clusters")
 	root.Long = root.Short + `.
 
-Exit codes: 0 done, or healthy, or whole; 1 not done, or not healthy, or damaged; 2 the command line
-is wrong, or what it names cannot be read; 3 it is not known whether it was done, or the output could
-not be written.`
+Exit codes: 0 success; 1 failure, unhealthy cluster or corrupted data; 2 usage error or unreadable input;
+3 outcome unknown, or the output could not be written.`
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.PersistentPreRunE = checkPathFlags
 	root.CompletionOptions.DisableDefaultCmd = true

@@ -86,7 +86,7 @@ func TestUsage(t *testing.T) {
 		{[]string{"wal", "verify", "a", "b"}, "1 arg"},
 		{[]string{"wal", "verify", "--fast", "a"}, "unknown flag: --fast"},
 		{[]string{"wal", "verify", filepath.Join(t.TempDir(), "missing")}, "no such file"},
-		{[]string{"wal", "stat", t.TempDir()}, "there is no log in"},
+		{[]string{"wal", "stat", t.TempDir()}, "no write-ahead log found in"},
 		{[]string{"wal", "stat", file}, "not a directory"},
 		{[]string{"wal", "dump", "--group", "x", "."}, "invalid argument"},
 		{[]string{"status", "more"}, "unknown command"},

@@ -16,15 +16,14 @@ import (
 )
 
 func newMember() *cobra.Command {
-	c := family("member", "Show and change who the members are")
+	c := family("member", "List and change cluster members")
 	c.Long = c.Short + `.
 
-A member is named by its id. A node that is to become a member is named by its admin address: it
-runs already, with join = true in its [[member]], and tells its id and its addresses itself.
+Specify an existing member by its ID, and a new node by its admin address. Start the new node first,
+with join = true in its [[member]] table; the command queries the node for its ID and addresses.
 
-Each command returns when everything is done: a new member first fetches what it lacks, then votes.
-Given again, a command that was cut off goes on where it was. Without --group a command is for all
-groups.`
+Each command waits until the change is complete: a new member catches up, then becomes a voter.
+To resume an interrupted command, run it again. Changes apply to all groups unless --group is set.`
 	c.AddCommand(newMemberList(), newMemberAdd(), newMemberPromote(), newMemberRemove(),
 		newMemberReplace(), newMemberReaddress())
 	return c
@@ -32,7 +31,7 @@ groups.`
 
 func newMemberList() *cobra.Command {
 	var group uint64
-	command := &cobra.Command{Use: "list", Short: "Print the members of a group", Args: cobra.NoArgs}
+	command := &cobra.Command{Use: "list", Short: "List the members of a group", Args: cobra.NoArgs}
 	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, _ []string) error {
 		answers := c.Survey(ctx, group)
@@ -59,7 +58,7 @@ func newMemberList() *cobra.Command {
 func noMembership(answers []overview.Answer, group uint64) error {
 	for _, a := range answers {
 		if a.Err == nil {
-			return cli.Failf("group %d runs on no member that answers; see connect group list", group)
+			return cli.Failf("group %d is not running on any reachable member; see connect group list", group)
 		}
 	}
 	return remote.NoAnswer(answers)
@@ -68,12 +67,12 @@ func noMembership(answers []overview.Answer, group uint64) error {
 func newMemberAdd() *cobra.Command {
 	var learner bool
 	command := &cobra.Command{Use: "add HOST:PORT...", Args: wantSome(checkAddresses),
-		Short: "Make nodes members, all at once",
-		Long: `Make the nodes at these admin addresses members. They get what they lack, and become voters
-together, in one step. A node that does not answer yet is waited for, and keeps the others waiting
-for a few seconds only.`}
+		Short: "Add nodes to the cluster",
+		Long: `Add the nodes at the given admin addresses to the cluster. The nodes catch up, then become voters
+in a single membership change. The command waits for unreachable nodes, but these delay the other
+nodes by only a few seconds.`}
 	command.Flags().BoolVar(&learner, "learner", false,
-		"they follow and answer reads, but have no vote; see promote")
+		"add the nodes as learners, which replicate the log and serve reads but do not vote; see promote")
 	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
 		return c.newcomers(ctx, distinct(args), func(nodes []admin.Member) error {
 			if err := c.checkFirst(group, nodes); err != nil {
@@ -106,8 +105,8 @@ func (c *cluster) requestMember(r *admin.ChangeRequest, m *admin.Membership, n a
 	case found == nil:
 		r.Add = append(r.Add, n)
 	case found.Incarnation != 0 && n.Incarnation != 0 && found.Incarnation != n.Incarnation:
-		return fmt.Errorf("member %d is another node, or the same with another data directory: to put this node in "+
-			"its place: %s", n.ID, c.Reach().Complete(fmt.Sprintf("connect member replace %d=%s", n.ID, overview.Word(n.Admin))))
+		return fmt.Errorf("member %d already exists with a different data directory; "+
+			"to replace it with this node, run: %s", n.ID, c.Reach().Complete(fmt.Sprintf("connect member replace %d=%s", n.ID, overview.Word(n.Admin))))
 	case !learner:
 		r.Promote = append(r.Promote, n.ID)
 	}
@@ -116,7 +115,7 @@ func (c *cluster) requestMember(r *admin.ChangeRequest, m *admin.Membership, n a
 
 func newMemberPromote() *cobra.Command {
 	command := &cobra.Command{Use: "promote ID...", Args: wantSome(checkIDs),
-		Short: "Give learners a vote, when they have caught up"}
+		Short: "Promote learners to voters once they have caught up"}
 	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
 		list, err := parseIDs(args)
 		if err == nil {
@@ -135,12 +134,12 @@ func newMemberPromote() *cobra.Command {
 
 func newMemberReaddress() *cobra.Command {
 	command := &cobra.Command{Use: "readdress HOST:PORT...", Args: wantSome(checkAddresses),
-		Short: "Tell the others the new addresses of members",
-		Long: `Tell the others the addresses of the members at these admin addresses. Each runs already,
-on its old data directory and with its new addresses, and tells its id and addresses itself.
-A member that starts with a new peer address does this by itself, if the others can find it.`}
+		Short: "Update the addresses of members",
+		Long: `Update the registered addresses of the members at the given admin addresses. Start each member first,
+with its existing data directory and its new addresses; the command queries it for its ID and addresses.
+A member that starts with a new peer address registers it automatically if its peers can reach the member.`}
 	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
-		const start = "on its old directory, with its new addresses in the cluster file"
+		const start = "with its existing data directory and its new addresses in the cluster file"
 		nodes, err := c.arrivals(ctx, distinct(args), start, func(*admin.Status) error { return nil })
 		if err != nil {
 			return err
@@ -157,7 +156,7 @@ func readdressRequest(nodes []admin.Member) remote.GroupRequest {
 			switch found, _ := m.Find(n.ID); {
 			case found == nil:
 			case found.Incarnation != 0 && n.Incarnation != 0 && found.Incarnation != n.Incarnation:
-				return r, fmt.Errorf("member %d has another data directory than this node", n.ID)
+				return r, fmt.Errorf("member %d is registered with a different data directory than this node's", n.ID)
 			default:
 				r.Readdress = append(r.Readdress, n)
 			}
@@ -191,7 +190,7 @@ func checkAddresses(args []string) error {
 func parseIDs(args []string) ([]uint64, error) {
 	for _, arg := range args {
 		if id, _ := strconv.ParseUint(arg, 10, 64); id > replicaid.MemberMax { // also what is out of range
-			return nil, fmt.Errorf("%q: want the id of a member, a number of 1 or more, below 2^62", arg)
+			return nil, fmt.Errorf("%q: want a member ID, a positive integer below 2^62", arg)
 		}
 	}
 	return parseIDsOf("member", args)
@@ -203,7 +202,7 @@ func parseIDsOf(what string, args []string) ([]uint64, error) {
 	for _, arg := range args {
 		id, err := strconv.ParseUint(arg, 10, 63)
 		if err != nil || id == 0 {
-			return nil, fmt.Errorf("%q: want the id of a %s, a number of 1 or more", arg, what)
+			return nil, fmt.Errorf("%q: want a %s ID, a positive integer", arg, what)
 		}
 		list = append(list, id)
 	}

@@ -19,7 +19,7 @@ func TestMembers(t *testing.T) {
 
 	r := expect(t, 0, "member", "add", four.self.Admin, five.self.Admin, one)
 	if r.stdout != "group 1: voters 1 2 3 4 5\n" ||
-		!strings.Contains(r.stderr, "group 1: catching up: member 4 lacks 10 entries (2.0 KiB), "+
+		!strings.Contains(r.stderr, "group 1: catching up: member 4 is 10 entries behind (2.0 KiB), "+
 			"member 5 is restoring the snapshot\n") {
 		t.Errorf("add prints %q and %q", r.stdout, r.stderr)
 	}
@@ -136,21 +136,21 @@ func TestChangesThatFail(t *testing.T) {
 	}{
 		{1, "never like this", []string{"member", "add", four.self.Admin, one}},
 		{1, "another directory", []string{"member", "add", refused.self.Admin, one}},
-		{1, "start it with an empty directory", []string{"member", "add", removed.self.Admin, one}},
-		{1, `for the cluster "another", not "test"; start it with the cluster file of this`,
+		{1, "restart it with an empty data directory", []string{"member", "add", removed.self.Admin, one}},
+		{1, `from cluster "another", not "test"; start it with the cluster file of this`,
 			[]string{"member", "add", stranger.address(1), one}},
-		{1, "nobody would be left", []string{"member", "remove", "1", "2", "3", one}},
+		{1, "cannot remove all voters", []string{"member", "remove", "1", "2", "3", one}},
 		{1, "no group has", []string{"member", "promote", "9", one}},
 		{1, "no group has", []string{"member", "replace", "9=" + four.self.Admin, one}},
-		{1, "is member 1 itself", []string{"member", "replace", "1=" + f.address(1), one}},
-		{1, "is member 1 already", []string{"member", "replace", "3=" + f.address(1), one}},
-		{1, "no member answers", []string{"member", "remove", "1", "--admin=127.0.0.1:1"}},
-		{1, "group 9 runs on no member", []string{"member", "list", "--group=9", one}},
-		{1, "group 9 runs on no member", []string{"bench", "--group=9", one}},
+		{1, "is member 1 and still has its log", []string{"member", "replace", "1=" + f.address(1), one}},
+		{1, "is already member 1", []string{"member", "replace", "3=" + f.address(1), one}},
+		{1, "no member is reachable", []string{"member", "remove", "1", "--admin=127.0.0.1:1"}},
+		{1, "group 9 is not running on any reachable member", []string{"member", "list", "--group=9", one}},
+		{1, "group 9 is not running on any reachable member", []string{"bench", "--group=9", one}},
 		{2, "want host:port", []string{"member", "add", "4", one}},
 		{1, "see connect group list", []string{"status", "--group=9", one}},
-		{2, "want the id of a group", []string{"group", "create", "0", one}},
-		{2, "want the id of a member", []string{"member", "remove", "one", one}},
+		{2, "want a group ID", []string{"group", "create", "0", one}},
+		{2, "want a member ID", []string{"member", "remove", "one", one}},
 		{2, "below 2^62", []string{"member", "remove", "4611686018427387904", one}},
 		{2, "such as 3=127.0.0.1:7204", []string{"member", "replace", "3", one}},
 		{2, "at least 1 arg", []string{"member", "remove", one}},
@@ -162,7 +162,7 @@ func TestChangesThatFail(t *testing.T) {
 			t.Errorf("connect %s says %q, want %q", strings.Join(test.args, " "), r.stderr, test.say)
 		}
 	}
-	for command, say := range map[string]string{"add": "start it with join = true", "readdress": "start it on its old directory"} {
+	for command, say := range map[string]string{"add": "start it with join = true", "readdress": "start it with its existing data directory"} {
 		r := connectUntilSaid(t, "waiting for the node", "member", command, porttest.Address(t), one)
 		if r.code != 1 || !strings.Contains(r.stderr, say) {
 			t.Errorf("member %s of a node that does not run: exit code %d; it says %q, want %q", command, r.code, r.stderr, say)
@@ -189,7 +189,7 @@ func TestChangesThatAreCutOff(t *testing.T) {
 		args    []string
 		disturb func(f *fake)
 	}{
-		{1, "it does not wait to be added", []string{"member", "add"}, func(f *fake) {
+		{1, "not waiting to be added", []string{"member", "add"}, func(f *fake) {
 			f.nodes[4].told = func() { f.silent.Store(true) }
 		}},
 		{1, "not done", []string{"member", "remove", "3"}, func(f *fake) {
@@ -198,7 +198,7 @@ func TestChangesThatAreCutOff(t *testing.T) {
 				return &admin.Error{Message: "wait", Kind: admin.KindPending, Outcome: admin.NotDone}
 			}
 		}},
-		{3, "give the same command again", []string{"member", "remove", "3"}, func(f *fake) {
+		{3, "run the same command again", []string{"member", "remove", "3"}, func(f *fake) {
 			f.cut = func(string) (bool, bool) { f.silent.Store(true); return true, false }
 		}},
 		{3, "outcome unknown", []string{"transfer", "3"}, func(f *fake) {
@@ -347,8 +347,8 @@ func TestChangeOfNoGroup(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	for want, args := range map[string][]string{
-		"group 77: it runs on no member": {"member", "remove", "3", "--group=77"},
-		"see connect group list":         {"group", "remove", "77"},
+		"group 77: not running on any member": {"member", "remove", "3", "--group=77"},
+		"see connect group list":              {"group", "remove", "77"},
 	} {
 		if r := expect(t, 1, append(args, "--admin="+f.address(1))...); !strings.Contains(r.stderr, want) {
 			t.Errorf("connect %s says %q, want %q", strings.Join(args, " "), r.stderr, want)
@@ -363,7 +363,7 @@ func TestANodeJoinsTheFirstGroupFirst(t *testing.T) {
 	four := f.add(t, 4, admin.StateWaiting).self.Admin
 	for _, args := range [][]string{{"add", four}, {"replace", "3=" + four}} {
 		r := expect(t, 1, append([]string{"member", "--group=2", "--admin=" + f.address(1)}, args...)...)
-		if !strings.Contains(r.stderr, "node 4 has to be a member of group 1") ||
+		if !strings.Contains(r.stderr, "node 4 must be a member of group 1") ||
 			strings.Contains(r.stderr, "nothing was changed") { // nodes that came earlier may have been added
 			t.Errorf("%v prints %q", args, r.stderr)
 		}

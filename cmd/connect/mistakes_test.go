@@ -50,9 +50,9 @@ func TestRemovalThatLeavesFewVoters(t *testing.T) {
 	}{
 		{3, []string{"3"}, ""},
 		{5, []string{"4", "5"}, ""},
-		{3, []string{"1", "3"}, "one would be left, member 2"},
+		{3, []string{"1", "3"}, "only member 2 would remain"},
 		{2, []string{"1"}, ""},
-		{5, []string{"1", "2", "3"}, "only 4 5 would be left, fewer than half"},
+		{5, []string{"1", "2", "3"}, "fewer than half would remain: 4 5"},
 		{6, []string{"1", "2", "3"}, ""}, // after as many were added
 	} {
 		f := newFake(t, test.size, 1, 2)
@@ -93,7 +93,7 @@ func TestChangeOfMembersThatNeverWere(t *testing.T) {
 		}
 	}
 	expect(t, 0, "member", "remove", "4", "4", one) // twice is once
-	if r := expect(t, 0, "member", "remove", "4", one); !strings.Contains(r.stderr, "it is so already") {
+	if r := expect(t, 0, "member", "remove", "4", one); !strings.Contains(r.stderr, "already in the requested state") {
 		t.Errorf("remove says %q the second time", r.stderr)
 	}
 }
@@ -102,9 +102,9 @@ func TestChangeOfMembersThatNeverWere(t *testing.T) {
 func TestWrongArgumentsOfChanges(t *testing.T) {
 	t.Parallel()
 	for want, calls := range map[string][][]string{
-		"want one new node for each member": {{"replace", "2=a:1", "2=b:1"}, {"replace", "2=a:1", "3=a:1"}},
-		"want host:port":                    {{"add", "a:1", "b"}, {"readdress", "b"}},
-		"want the id of a member":           {{"remove", "3", "0"}, {"promote", "x"}, {"replace", "x=a:1"}},
+		"may appear only once": {{"replace", "2=a:1", "2=b:1"}, {"replace", "2=a:1", "3=a:1"}},
+		"want host:port":       {{"add", "a:1", "b"}, {"readdress", "b"}},
+		"want a member ID":     {{"remove", "3", "0"}, {"promote", "x"}, {"replace", "x=a:1"}},
 	} {
 		for _, args := range calls {
 			r := expect(t, 2, append(append([]string{"member"}, args...), "--admin=127.0.0.1:1")...)
@@ -142,7 +142,7 @@ func TestLostMajorityIsNamed(t *testing.T) {
 		{"group", "create", "7"},
 	} {
 		r := connectUntilSaid(t, "A lost majority", append(args, "--admin="+f.address(1))...)
-		if r.code != 1 || len(f.changes()) != 0 || !strings.Contains(r.stderr, "only 1 answers") ||
+		if r.code != 1 || len(f.changes()) != 0 || !strings.Contains(r.stderr, "available: 1;") ||
 			!strings.Contains(r.stderr, "member 3 at "+f.address(3)) {
 			t.Errorf("connect %s: exit code %d, and it says %q", strings.Join(args, " "), r.code, r.stderr)
 		}
@@ -207,7 +207,7 @@ func TestAskingANodeThatIsNoMember(t *testing.T) {
 	f.set(func() { four.reason = "waits to be added" })
 	args := []string{"member", "add", four.self.Admin, five.self.Admin, "--admin=" + four.self.Admin}
 	r := expect(t, 1, args...)
-	if !strings.Contains(r.stderr, "name one that runs with --admin") || !strings.Contains(r.stderr, "waits to be added") {
+	if !strings.Contains(r.stderr, "specify a running member with --admin") || !strings.Contains(r.stderr, "waits to be added") {
 		t.Errorf("it says %q", r.stderr)
 	}
 	f.set(func() { four.file = []admin.Member{f.nodes[2].self, four.self} })
@@ -258,8 +258,8 @@ func TestDeniedChangeIsNotRepeated(t *testing.T) {
 func TestFollowWantsTimeBetweenWholeBackups(t *testing.T) {
 	t.Parallel()
 	for _, every := range []string{"0s", "-1h"} {
-		r := connectUntilSaid(t, "whole", "backup", "--follow=backups", "--whole="+every, "--admin="+newFake(t, 1, 1).address(1))
-		if !strings.Contains(r.stderr, "want a time longer than 0s") {
+		r := connectUntilSaid(t, "full backup", "backup", "--follow=backups", "--whole="+every, "--admin="+newFake(t, 1, 1).address(1))
+		if !strings.Contains(r.stderr, "want a positive duration") {
 			t.Errorf("--whole %s: %s", every, r.stderr)
 		}
 	}
@@ -275,7 +275,7 @@ func TestUnknownMembers(t *testing.T) {
 			t.Errorf("%q prints %q and says %q", args, r.stdout, r.stderr)
 		}
 		r = expect(t, 1, append(args, "--admin="+porttest.Address(t))...)
-		if !strings.Contains(r.stderr, "no member answers") {
+		if !strings.Contains(r.stderr, "no member is reachable") {
 			t.Errorf("%q says %q where no member answers", args, r.stderr)
 		}
 	}

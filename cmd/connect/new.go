@@ -29,16 +29,16 @@ var templates embed.FS
 const modulePath = "github.com/connectraft/connect"
 
 func newNew() *cobra.Command {
-	return &cobra.Command{Use: "new NAME", Short: "Write a new service that builds and runs",
-		Long: `Write a new service into the directory NAME: a module with a queue of jobs as a typed state machine, a worker that waits
-for jobs, tests, and a cluster file for three nodes on this machine. NAME may be the path of a module, such as
+	return &cobra.Command{Use: "new NAME", Short: "Create a new service from a template",
+		Long: `Create a Go module in the directory NAME. The module contains a job queue implemented as a typed state machine,
+a worker, tests, and a cluster file for three local nodes. NAME may be a module path, such as
 example.com/queue; the directory is then queue.
 
   connect new queue && cd queue && go test ./... && connect dev
 
-If this program was built from a checkout, go.mod gets a replace directive that points to it.
+If this binary was built from a checkout, go.mod gets a replace directive that points to the checkout.
 
-Exit codes: 0 written; 1 the directory exists, or the modules cannot be had; 2 wrong command line.`,
+Exit codes: 0 success; 1 the directory exists, or dependencies cannot be downloaded; 2 usage error.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error { return writeService(c, args[0]) }}
 }
@@ -71,18 +71,17 @@ func writeService(c *cobra.Command, module string) error {
 	dir := path.Base(module)
 	s := service{Module: module, Package: strings.NewReplacer("-", "", "_", "", ".", "").Replace(dir)}
 	if !packagePattern.MatchString(s.Package) {
-		return fmt.Errorf("name %q: want one that begins with a letter and has a-z, 0-9 and -, such as queue", module)
+		return fmt.Errorf("name %q: must start with a letter and contain only a-z, 0-9 and -, such as queue", module)
 	}
 	if !modulePattern.MatchString(module) {
-		return fmt.Errorf("name %q: want a name for the present directory, such as queue, or the path of a module, such as "+
-			"example.com/queue", module)
+		return fmt.Errorf("name %q: want a simple name, such as queue, or a module path, such as example.com/queue", module)
 	}
 	if token.IsKeyword(s.Package) || slices.Contains(takenNames, s.Package) || isStandard(c.Context(), module) {
-		return fmt.Errorf("name %q: Go or the new program uses it for something else, want another, such as queue", module)
+		return fmt.Errorf("name %q: reserved by Go or by the generated code; choose another name, such as queue", module)
 	}
 	s.Title = strings.ToUpper(s.Package[:1]) + s.Package[1:]
 	if _, err := os.Lstat(dir); err == nil {
-		return cli.Failf("%s exists already: it stays as it is", dir)
+		return cli.Failf("%s already exists; refusing to overwrite it", dir)
 	}
 	cluster, err := clusterfile.Generate(uniqueID(s.Package), []string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}, true)
 	if err != nil {
@@ -112,15 +111,15 @@ func writeService(c *cobra.Command, module string) error {
 		}
 	}
 	if source != "" {
-		fmt.Fprintf(c.OutOrStdout(), "%s has a replace directive: it takes Connect from the checkout %s.\n"+
-			"To build the service on another machine, run 'go mod vendor' in it, or change the directive.\n",
+		fmt.Fprintf(c.OutOrStdout(), "%s has a replace directive that points to the Connect checkout %s.\n"+
+			"To build the service on another machine, run 'go mod vendor' in its directory, or change the directive.\n",
 			filepath.Join(dir, "go.mod"), source)
 	}
 	if err := getModules(c.Context(), dir); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(c.OutOrStdout(), "%s is a service. Next:\n  cd %s && go test ./... && connect dev\n"+
-		"connect dev builds it again and restarts the nodes whenever you save a file.\n", dir, dir)
+	_, err = fmt.Fprintf(c.OutOrStdout(), "Created service %s. Next:\n  cd %s && go test ./... && connect dev\n"+
+		"connect dev rebuilds the service and restarts the nodes whenever you save a file.\n", dir, dir)
 	return err
 }
 
@@ -169,7 +168,7 @@ func getModules(ctx context.Context, dir string) error {
 	tidy.Dir = dir
 	out, err := tidy.CombinedOutput()
 	if err != nil {
-		return cli.Failf("%s is written, and 'go mod tidy' has failed there: %w\n%s", dir, err, out)
+		return cli.Failf("created %s, but 'go mod tidy' failed: %w\n%s", dir, err, out)
 	}
 	return nil
 }

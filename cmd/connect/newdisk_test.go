@@ -378,11 +378,11 @@ func TestRecoverFromARejoinedReplica(t *testing.T) {
 	})
 	s.look()
 	s.stop(2)
-	if r := s.try("recover", "--apply", s.data(2)); r.code != 1 || !strings.Contains(r.stderr, "has a damaged log: stop it") {
+	if r := s.try("recover", "--apply", s.data(2)); r.code != 1 || !strings.Contains(r.stderr, "has a corrupted log: stop it") {
 		t.Errorf("recover beside running members: exit code %d\n%s", r.code, r.stderr)
 	}
 	s.stop(1, 3)
-	if out := s.run("recover", "--apply", s.data(1), s.data(2), s.data(3)); !strings.Contains(out, "member 2 goes on alone") {
+	if out := s.run("recover", "--apply", s.data(1), s.data(2), s.data(3)); !strings.Contains(out, "member 2 is now the only member") {
 		t.Fatalf("recover prints %q", out)
 	}
 	s.start(1, 2, 3)

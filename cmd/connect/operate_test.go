@@ -16,7 +16,7 @@ func TestTransferAndDrain(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
 	one := "--admin=" + f.address(1)
-	if r := expect(t, 0, "transfer", "2", one); r.stdout != "group 1: member 2 leads\n" {
+	if r := expect(t, 0, "transfer", "2", one); r.stdout != "group 1: member 2 is the leader\n" {
 		t.Errorf("transfer prints %q", r.stdout)
 	}
 	expect(t, 0, "transfer", "2", one) // is so already
@@ -62,7 +62,7 @@ func TestGroupListFollowsTheCatalog(t *testing.T) {
 		t.Errorf("a removed group is listed: %q", r.stdout)
 	}
 	f.set(func() { f.groups[8] = &admin.Membership{Group: 8} })
-	if r := expect(t, 1, "group", "list", one); !strings.Contains(r.stdout, "runs on no member that answers") {
+	if r := expect(t, 1, "group", "list", one); !strings.Contains(r.stdout, "not running on any reachable member") {
 		t.Errorf("the group that runs nowhere is not listed: %q", r.stdout)
 	}
 	f.set(func() { // a program has started a group of its own on each member

@@ -25,7 +25,7 @@ func TestAddByAnotherPort(t *testing.T) {
 			}
 		}()
 		r := connectUntilSaid(t, "waiting for", "member", "add", l.Addr().String(), "--admin="+f.address(1))
-		if !strings.Contains(r.stderr, "by its admin address") || strings.Contains(r.stderr, "join = true") {
+		if !strings.Contains(r.stderr, "the node's admin address") || strings.Contains(r.stderr, "join = true") {
 			t.Errorf("after the answer %q it says %q", answer, r.stderr)
 		}
 	}

@@ -59,19 +59,19 @@ type conversation struct {
 }
 
 func typeTwice(t *term.Terminal, user string) (string, error) {
-	first, err := t.ReadPassword("Password of " + user + ": ")
+	first, err := t.ReadPassword("Password for " + user + ": ")
 	if err != nil {
-		return "", fmt.Errorf("no password: %w", err) // Ctrl-C is the end of the input
+		return "", fmt.Errorf("cannot read password: %w", err) // Ctrl-C is the end of the input
 	}
 	if _, err := checkPassword(first); err != nil {
 		return "", err
 	}
-	second, err := t.ReadPassword("Again: ")
+	second, err := t.ReadPassword("Confirm password: ")
 	if err != nil {
-		return "", fmt.Errorf("no password: %w", err)
+		return "", fmt.Errorf("cannot read password: %w", err)
 	}
 	if first != second {
-		return "", errors.New("these are two different passwords")
+		return "", errors.New("passwords do not match")
 	}
 	return first, nil
 }
@@ -83,7 +83,7 @@ func firstLine(r io.Reader) (string, error) {
 		return "", err
 	}
 	if bytes.IndexByte(line, 0) >= 0 {
-		return "", errors.New("the password has zero bytes, as text in UTF-16 has; want UTF-8")
+		return "", errors.New("the password contains NUL bytes and may be UTF-16; want UTF-8")
 	}
 	return checkPassword(strings.TrimRight(input.Text(line), "\r\n"))
 }

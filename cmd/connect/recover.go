@@ -28,22 +28,22 @@ import (
 func newRecover() *cobra.Command {
 	var apply, abandon bool
 	var saved string
-	command := &cobra.Command{Use: "recover [DIR...]", Short: "Let a cluster go on that has lost its majority for good",
-		Long: `Look at what is left of a cluster that has lost the majority of its members for good: at the nodes that run,
-and at the data directories of stopped nodes, which are DIR or those that the cluster file names. It prints
-which survivor knows most, what may be missing, and the command that lets it go on. Nothing is changed.
+	command := &cobra.Command{Use: "recover [DIR...]", Short: "Recover a cluster that has permanently lost quorum",
+		Long: `Recover a cluster that has permanently lost quorum. The command inspects the running nodes and the data
+directories of stopped nodes (DIR, or by default the directories in the cluster file). Without --apply it is a dry run:
+it prints which survivor has the newest log, which writes may be lost, and the command that performs the recovery.
 
-With --apply that survivor goes on alone. The cluster has a new generation then: members of the one before are
-refused, also when they come back. The other directories are renamed, and their nodes join again with empty ones.
-Acknowledged writes may be lost. If a majority of the directories can be had, start those nodes instead.
+With --apply, that survivor becomes the only member of a new generation of the cluster. Members of the previous generation
+are rejected, even if they return. The other directories are renamed, and their nodes must rejoin with empty directories.
+Acknowledged writes may be lost. If the directories of a quorum are still available, start those nodes instead.
 
-Exit codes: 0 done, or it can be done; 1 refused, or not done; 2 wrong command line. After an interruption, give
-the same command again.`}
+Exit codes: 0 recovered, or recovery is possible; 1 recovery was rejected or failed; 2 usage error. If the command is
+interrupted, run it again.`}
 	f := command.Flags()
-	f.BoolVar(&apply, "apply", false, "do it")
+	f.BoolVar(&apply, "apply", false, "perform the recovery instead of a dry run")
 	f.BoolVar(&abandon, "abandon-living", false,
-		"do it although members live that would do without it, or that know more: what only they have is lost")
-	f.StringVar(&saved, "backup", "", "a backup, `file` or directory, to compare with what the survivors have")
+		"force recovery even if other members still have a quorum or a newer log; writes that exist only on those members are lost")
+	f.StringVar(&saved, "backup", "", "backup `file` or directory to compare with the surviving members")
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, dirs []string) error {
 		r := &rescue{cluster: c}
 		if err := r.look(ctx, dirs); err != nil {
@@ -84,7 +84,7 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 	for _, a := range r.Survey(ctx, remote.FirstGroup) {
 		if a.Status == nil {
 			if !isGone(a.Err) {
-				r.unclear = append(r.unclear, fmt.Sprintf("a node at %s answers, and does not say how it is: %v",
+				r.unclear = append(r.unclear, fmt.Sprintf("a node at %s is running but did not report its status: %v",
 					a.Member.Admin, a.Err))
 			}
 			continue
@@ -97,14 +97,14 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 		survivor := survivorOf(s, a.Member.Admin)
 		switch {
 		case s.NewDisk && len(survivor.Groups) == 0 && s.Log.LiveBytes > 0: // it does not tell what is left of its log, which may be more than the others have
-			r.unclear = append(r.unclear, fmt.Sprintf("member %d, which runs at %s, has a damaged log: stop it, and name its data "+
-				"directory too", s.Self.ID, a.Member.Admin))
+			r.unclear = append(r.unclear, fmt.Sprintf("member %d, running at %s, has a corrupted log: stop it and pass its "+
+				"data directory too", s.Self.ID, a.Member.Admin))
 		case s.State == admin.StateServing || s.State == admin.StateNotReady:
 			r.running = append(r.running, survivor)
 		}
 	}
 	if ctx.Err() != nil {
-		return cli.Failf("nothing was changed: the time ran out before all members were asked; use a longer --timeout")
+		return cli.Failf("nothing was changed: timed out before all members were queried; use a longer --timeout")
 	}
 	named := len(dirs) > 0
 	if !named {
@@ -112,27 +112,27 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 	}
 	for _, dir := range dirs {
 		if to := recovery.AsideOf(dir); to != "" { // by this command, when it was given before
-			r.Say("left out: %s was renamed to %s", dir, to)
+			r.Say("skipped: %s was renamed to %s", dir, to)
 			continue
 		}
 		s, err := recovery.Read(dir)
 		if err == nil && r.ID != "" && s.Cluster != "" && s.Cluster != r.ID { // the members of its cluster were not asked
-			err = fmt.Errorf("%s belongs to cluster %q, and the cluster file or --admin names %q", dir, s.Cluster, r.ID)
+			err = fmt.Errorf("%s belongs to cluster %q, but the cluster file or --admin refers to %q", dir, s.Cluster, r.ID)
 		}
 		switch files := wal.DescribeStrayFiles(vfs.OS{}, filepath.Join(dir, "wal")); {
 		case files != "" && !errors.Is(err, wal.ErrLocked) && (err != nil || !s.IsWhole()):
-			return cli.Failf("nothing was changed: the log is damaged, and %s. If they are of no use, move them out of that directory", files)
+			return cli.Failf("nothing was changed: the log is corrupted, and %s. If these files are not needed, "+
+				"move them out of that directory", files)
 		case errors.Is(err, wal.ErrLocked):
-			r.Say("a node runs on %s", dir)
+			r.Say("%s is in use by a running node", dir)
 			log, err := wal.Inspect(wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(dir, "wal")})
 			if err != nil || !answered[log.Incarnation] {
-				r.unclear = append(r.unclear, fmt.Sprintf("the node that runs on %s does not say how it is: stop it, and run "+
-					"the command again", dir))
+				r.unclear = append(r.unclear, fmt.Sprintf("the node using %s did not report its status: stop it and run the command again", dir))
 			}
 		case err != nil && named && !errors.Is(err, recovery.ErrNoLog):
 			return cli.Failf("%w", err)
 		case err != nil:
-			r.Say("left out: %v", err)
+			r.Say("skipped: %v", err)
 		default:
 			r.stopped = append(r.stopped, s)
 		}
@@ -188,7 +188,7 @@ func survivorOf(s *admin.Status, address string) *recovery.Survivor {
 			Damage: g.Failed,
 		}
 		if g.NewDisk {
-			survivor.Groups[g.Group].Damage = "new disk, no vote yet"
+			survivor.Groups[g.Group].Damage = "new disk, not a voter yet"
 		}
 	}
 	return survivor

@@ -29,18 +29,18 @@ func TestRecoverLeavesALivingClusterAlone(t *testing.T) {
 		}
 	}
 	f.set(func() { f.leader = 0 })
-	if r := expect(t, 1, "recover", one); !strings.Contains(r.stderr, "a majority is left: start the members 1 2 3") {
+	if r := expect(t, 1, "recover", one); !strings.Contains(r.stderr, "a quorum has survived: start members 1 2 3") {
 		t.Errorf("recover says %q", r.stderr)
 	}
 	f.nodes[2].server.Close()
 	f.nodes[3].server.Close()
-	if r := expect(t, 1, "recover", one); !strings.Contains(r.stderr, "member 1, which runs at "+f.address(1)) {
+	if r := expect(t, 1, "recover", one); !strings.Contains(r.stderr, "member 1, running at "+f.address(1)) {
 		t.Errorf("recover says %q", r.stderr)
 	}
 	shy := httptest.NewServer(http.NotFoundHandler())
 	defer shy.Close()
 	r := expect(t, 1, "recover", one+","+shy.Listener.Addr().String())
-	if !strings.Contains(r.stderr, "does not say how it is") {
+	if !strings.Contains(r.stderr, "did not report its status") {
 		t.Errorf("recover says %q", r.stderr)
 	}
 	expect(t, 1, "recover", one, t.TempDir())
@@ -57,11 +57,11 @@ func TestRecoverThatIsRepeated(t *testing.T) {
 	leave(t, three, 3, 1)
 	command := []string{"recover", "--apply", "--abandon-living", "--admin=" + f.address(1), one, three + "/"}
 	for range 3 {
-		if r := expect(t, 0, command...); !strings.Contains(r.stdout, "member 1 goes on alone") {
+		if r := expect(t, 0, command...); !strings.Contains(r.stdout, "member 1 is now the only member") {
 			t.Errorf("recover prints %q", r.stdout)
 		}
 	}
-	if r := expect(t, 1, append(command, three+"3")...); !strings.Contains(r.stderr, "has no log") {
+	if r := expect(t, 1, append(command, three+"3")...); !strings.Contains(r.stderr, "no write-ahead log found") {
 		t.Errorf("recover says %q of a directory that never was", r.stderr)
 	}
 }
@@ -95,7 +95,7 @@ func TestRecoverKeepsASilentNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := expect(t, 1, "recover", "--apply", "--admin="+f.address(1), stopped, runs)
-	if want := "the node that runs on " + runs + " does not say how it is"; !strings.Contains(r.stderr, want) {
+	if want := "the node using " + runs + " did not report its status"; !strings.Contains(r.stderr, want) {
 		t.Errorf("recover says %q, want %q", r.stderr, want)
 	}
 	if err := lock.Close(); err != nil {
@@ -126,7 +126,7 @@ func TestRecoverComparesABackup(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 1, 1) // which ends at entry 12 of term 7
 	for at, want := range map[backup.Position]string{
-		{Index: 13, Term: 7}: "more of group 1 than any survivor: entry 13, and they end at 12",
+		{Index: 13, Term: 7}: "ahead of all survivors in group 1: it ends at index 13, the survivors at 12",
 		{Index: 99, Term: 6}: "the survivors have everything",
 	} {
 		path := save(t, "test", backup.Group{ID: 1, Position: at})
@@ -135,7 +135,7 @@ func TestRecoverComparesABackup(t *testing.T) {
 		}
 	}
 	if r := expect(t, 1, "recover", "--backup", save(t, "other", backup.Group{ID: 1}),
-		"--admin="+f.address(1)); !strings.Contains(r.stderr, `the backup is of cluster "other"`) {
+		"--admin="+f.address(1)); !strings.Contains(r.stderr, `the backup is from cluster "other"`) {
 		t.Errorf("recover says %q of a backup of another cluster", r.stderr)
 	}
 }
@@ -152,7 +152,7 @@ func TestRecoverFindsALostGroupInABackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := expect(t, 0, "recover", "--backup", path, "--admin="+f.address(1), dir)
-	if !strings.Contains(r.stderr, "the backup has group 2, which goes on from no survivor") ||
+	if !strings.Contains(r.stderr, "the backup contains group 2, which cannot be recovered from any survivor") ||
 		!strings.Contains(r.stderr, "connect restore '"+path+"' --id 1 --data ") {
 		t.Errorf("recover says %q", r.stderr)
 	}
@@ -229,7 +229,7 @@ func TestRecoverWithoutTLSToTheMembers(t *testing.T) {
 	text += expect(t, 0, "cert", "--config", file, "--dir", filepath.Join(dir, "certs")).stdout
 	write()
 	r := expect(t, 1, "recover", "--config", file, filepath.Join(dir, "1"))
-	if !strings.Contains(r.stderr, "answers, and does not say how it is") {
+	if !strings.Contains(r.stderr, "is running but did not report its status") {
 		t.Errorf("recover says %q", r.stderr)
 	}
 }
@@ -250,7 +250,7 @@ func TestRecoverWithAWrongClusterFile(t *testing.T) {
 	}{
 		{"test", 2, 3, "group 1 has a leader, member 2"},
 		{"test", 3, 2, "group 1 has a leader, member 2"},
-		{"tset", 2, 3, `belongs to cluster "test", and the cluster file or --admin names "tset"`},
+		{"tset", 2, 3, `belongs to cluster "test", but the cluster file or --admin refers to "tset"`},
 	} {
 		text := fmt.Sprintf("[cluster]\nid = %q\n", test.cluster)
 		for i, at := range []uint64{1, test.two, test.three} {

@@ -28,17 +28,17 @@ func (r *rescue) compareBackup(v *recovery.Verdict, path string) error {
 	}
 	r.saved.path = path
 	if v.Cluster != "" && given.Full.Cluster != v.Cluster {
-		r.Say("the backup is of cluster %q, and cannot be compared with what is left of %q", given.Full.Cluster, v.Cluster)
+		r.Say("the backup is from cluster %q and cannot be compared with the survivors of %q", given.Full.Cluster, v.Cluster)
 		return nil
 	}
 	if len(v.Groups) > 0 && given.Full.Generation != string(v.Groups[0].Best.Generation) {
-		r.Say("the backup is of generation %s, and cannot be compared with what is left", cmp.Or(given.Full.Generation, "0"))
+		r.Say("the backup is from generation %s and cannot be compared with the survivors", cmp.Or(given.Full.Generation, "0"))
 		r.saved.hasMore, r.saved.hasLess = given.Full.Generation > string(v.Groups[0].Best.Generation), true
 		return nil
 	}
 	uuid := cmp.Or(given.Full.UUID, clusterid.Derive(v.Cluster, generation.ID(given.Full.Generation)).UUID)
 	if len(v.Groups) > 0 && cmp.Or(v.Groups[0].Best.UUID, uuid) != uuid {
-		r.Say("the backup is of another cluster with the same id, UUID %s, and cannot be compared with what is left", uuid)
+		r.Say("the backup is from another cluster with the same ID (UUID %s) and cannot be compared with the survivors", uuid)
 		r.saved.hasMore, r.saved.hasLess = true, true
 		return nil
 	}
@@ -47,7 +47,7 @@ func (r *rescue) compareBackup(v *recovery.Verdict, path string) error {
 		end := given.Ends[c.Group].Position
 		at, left := recovery.Position{Term: end.Term, Index: end.Index}, c.Best.Groups[c.Group].Last
 		if at.Compare(left) > 0 {
-			r.Say("the backup has more of group %d than any survivor: entry %d, and they end at %d", c.Group, at.Index,
+			r.Say("the backup is ahead of all survivors in group %d: it ends at index %d, the survivors at %d", c.Group, at.Index,
 				left.Index)
 			r.saved.hasMore = true
 		} else if at.Compare(left) < 0 {
@@ -57,7 +57,7 @@ func (r *rescue) compareBackup(v *recovery.Verdict, path string) error {
 	for _, group := range slices.Sorted(maps.Keys(given.Ends)) {
 		isLeft := slices.ContainsFunc(r.survivors(), func(s *recovery.Survivor) bool { return s.Groups[group] != nil })
 		if isLeft && !slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return c.Group == group }) {
-			r.Say("the backup has group %d, which goes on from no survivor", group)
+			r.Say("the backup contains group %d, which cannot be recovered from any survivor", group)
 			r.saved.hasMore = true
 		}
 	}
@@ -65,7 +65,7 @@ func (r *rescue) compareBackup(v *recovery.Verdict, path string) error {
 	case !r.saved.hasMore:
 		r.Say("the survivors have everything that is in the backup")
 	case r.saved.hasLess:
-		r.Say("groups of which a survivor has more than the backup: %s", overview.IDs(less))
+		r.Say("groups in which a survivor is ahead of the backup: %s", overview.IDs(less))
 	}
 	return nil
 }
@@ -74,12 +74,12 @@ func (r *rescue) compareBackup(v *recovery.Verdict, path string) error {
 // something that the backup lacks.
 func (r *rescue) proposeWithBackup(v *recovery.Verdict, abandon bool) error {
 	if r.saved.hasLess {
-		r.Say("neither has everything: go on with one of them, and see \"Copy lost data back\" in docs/incidents.md")
+		r.Say("neither the backup nor the survivors have all writes: choose one source, then see \"Copy lost data back\" in docs/incidents.md")
 		if err := r.propose(v, abandon); err != nil {
 			return err
 		}
 	} else {
-		r.Say("nothing was changed; a recovery would lack writes that the backup has")
+		r.Say("nothing was changed; recovery would lose writes that are in the backup")
 	}
 	r.proposeRestore()
 	return nil
@@ -98,10 +98,10 @@ func (r *rescue) proposeRestore() {
 	if len(r.stopped) > 0 {
 		member = fmt.Sprintf("--id %d --data %s", r.stopped[0].ID, overview.Word(r.stopped[0].Dir))
 	}
-	r.Say(`to begin a new cluster from the backup:
-  1. in the cluster file, replace the members whose machines are gone, or take them out; give all machines that file
+	r.Say(`to restore the backup into a new cluster:
+  1. in the cluster file, replace or remove the members whose machines are lost; copy the file to all machines
   2. stop all nodes, and move their data directories away
-  3. on the machine of each member, as the user of its node, run this with its own --id and --data:
+  3. on each member's machine, as the user that runs the node, run this command with that member's --id and --data:
     %s %s
   4. start the nodes`, command, member)
 }

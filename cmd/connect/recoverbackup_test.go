@@ -24,7 +24,7 @@ func TestRecoverProposesWhatHasMore(t *testing.T) {
 		r := expect(t, 0, append([]string{"recover", "--admin=" + f.address(1), dir}, args...)...)
 		return r.stdout + r.stderr
 	}
-	if said := look(); !strings.Contains(said, "add --backup") {
+	if said := look(); !strings.Contains(said, "with --backup") {
 		t.Errorf("without a backup recover says %q", said)
 	}
 	for _, test := range []struct {

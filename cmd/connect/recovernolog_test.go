@@ -21,15 +21,15 @@ func TestRecoverLeavesOutDirectoriesWithoutALog(t *testing.T) {
 	command := []string{"recover", "--apply", "--admin=" + f.address(1)}
 	for _, dir := range []string{unstarted, missing} {
 		r := expect(t, 0, append(command, survivor, dir)...)
-		if !strings.Contains(r.stdout, "member 1 goes on alone") || !strings.Contains(r.stderr, "left out: "+dir) {
+		if !strings.Contains(r.stdout, "member 1 is now the only member") || !strings.Contains(r.stderr, "skipped: "+dir) {
 			t.Errorf("recover prints %q and %q", r.stdout, r.stderr)
 		}
 	}
-	if r := expect(t, 1, append(command, unstarted, missing)...); !strings.Contains(r.stderr, "no survivor has anything") {
+	if r := expect(t, 1, append(command, unstarted, missing)...); !strings.Contains(r.stderr, "no survivor has recoverable data") {
 		t.Errorf("without a survivor, recover prints %q", r.stderr)
 	}
 	// An empty directory may be a disk that is not mounted.
-	if r := expect(t, 1, append(command, survivor, t.TempDir())...); !strings.Contains(r.stderr, "not the data directory") {
+	if r := expect(t, 1, append(command, survivor, t.TempDir())...); !strings.Contains(r.stderr, "not a data directory") {
 		t.Errorf("for an empty directory, recover prints %q", r.stderr)
 	}
 }

@@ -70,12 +70,12 @@ func (r *rescue) print(v *recovery.Verdict) error {
 	}
 	for _, s := range r.stopped {
 		if s.Ended != "" && slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return !slices.Contains(c.Present, s.ID) }) {
-			r.Printf("member %d has given up the log in %s, which does not count here and may have more: to compare it, name a "+
-				"copy of %s in which what has ended is back in its place\n", s.ID, s.Ended, s.Dir)
+			r.Printf("member %d archived its previous log in %s; that log was ignored but may be newer: to include it, copy %s, "+
+				"move the archived files back into place in the copy, and pass the copy\n", s.ID, s.Ended, s.Dir)
 		}
 	}
 	for _, s := range v.Behind {
-		r.Printf("member %d at %s is of an earlier generation: the cluster was restored or recovered without it\n", s.ID,
+		r.Printf("member %d at %s belongs to an earlier generation: the cluster was restored or recovered without it\n", s.ID,
 			cmp.Or(s.Dir, s.Admin))
 	}
 	return nil
@@ -83,13 +83,13 @@ func (r *rescue) print(v *recovery.Verdict) error {
 
 func (r *rescue) printChoice(c *recovery.Choice) {
 	g := c.Best.Groups[c.Group]
-	r.Printf("group %d: member %d knows most; of the voters %s there are %s\n", c.Group, c.Best.ID, overview.IDs(c.Voters),
+	r.Printf("group %d: member %d has the newest log; voters: %s; surviving: %s\n", c.Group, c.Best.ID, overview.IDs(c.Voters),
 		cmp.Or(overview.IDs(c.Present), "none"))
 	if !g.Until.IsZero() && !c.Majority {
 		r.Printf("  writes that were acknowledged after %s may be missing\n", timeText(g.Until))
 	}
 	if c.Uncertain > 0 && !c.Majority {
-		r.Printf("  entries at its end that are not known to be committed, and will count: %d\n", c.Uncertain)
+		r.Printf("  possibly uncommitted entries at the end of the log, which recovery will commit: %d\n", c.Uncertain)
 	}
 }
 
@@ -114,17 +114,17 @@ func (r *rescue) propose(v *recovery.Verdict, abandon bool) error {
 		words = append(words, overview.Word(s.Dir))
 	}
 	if v.Done {
-		r.Printf("member %d goes on alone already: start it\n", v.Target.ID)
+		r.Printf("member %d is already recovered as the only member: start it\n", v.Target.ID)
 		if len(v.Behind)+len(v.Sources) == 0 {
 			return nil
 		}
-		r.Printf("to rename the directories of the others:\n  %s\n", strings.Join(words, " "))
+		r.Printf("to rename the data directories of the other members:\n  %s\n", strings.Join(words, " "))
 		return nil
 	}
 	if r.saved.path == "" {
-		r.Printf("a backup may have more: to compare one first, add --backup with its file or directory\n")
+		r.Printf("a backup may be newer: to compare first, pass its file or directory with --backup\n")
 	}
-	r.Printf("nothing was changed; to let member %d go on alone, without the members that are lost:\n  %s\n", v.Target.ID,
+	r.Printf("nothing was changed; to recover the cluster with member %d as its only member:\n  %s\n", v.Target.ID,
 		strings.Join(words, " "))
 	return nil
 }
@@ -135,12 +135,12 @@ func (r *rescue) report(v *recovery.Verdict, result *recovery.Result) error {
 		return r.PrintJSON(map[string]any{"member": v.Target.ID, "directory": v.Target.Dir, "generation": result.Generation,
 			"renamed": result.Aside})
 	}
-	r.Printf("member %d goes on alone, as generation %s of cluster %q\n", v.Target.ID, result.Generation, v.Cluster)
+	r.Printf("member %d is now the only member, in generation %s of cluster %q\n", v.Target.ID, result.Generation, v.Cluster)
 	for _, dir := range slices.Sorted(maps.Keys(result.Aside)) {
 		r.Printf("%s was renamed to %s\n", dir, result.Aside[dir])
 	}
-	r.Printf("next:\n  start member %d on %s\n  start each other node on an empty directory, and run:\n    %s\n"+
-		"  leave out the address of a machine that is gone; for a new one see \"Recover without the majority\" in docs/incidents.md\n",
+	r.Printf("next:\n  start member %d on %s\n  start each other node with an empty directory, and run:\n    %s\n"+
+		"  omit the addresses of lost machines; to add a new machine, see \"Recover without the majority\" in docs/incidents.md\n",
 		v.Target.ID, v.Target.Dir, r.addCommand(v.Target.ID))
 	return nil
 }

@@ -19,13 +19,13 @@ import (
 func newMemberRemove() *cobra.Command {
 	var force bool
 	command := &cobra.Command{Use: "remove ID...", Args: wantSome(checkIDs),
-		Short: "Take members out, all at once",
-		Long: `Take members out, all at once. A leader hands over first. A node that was removed serves
-nobody any more and can be stopped; it can only come back with an empty directory.
+		Short: "Remove members from the cluster",
+		Long: `Remove members in a single membership change. A leader transfers leadership first. A removed node
+no longer serves clients and can be stopped. It can be added again only with an empty data directory.
 
-What would leave fewer than half of the voters has to be confirmed: on a terminal with a yes, elsewhere
-with --force.`}
-	command.Flags().BoolVar(&force, "force", false, "also when few voters are left")
+If fewer than half of the voters would remain, the command prompts for confirmation. When not running
+in a terminal, confirm with --force.`}
+	command.Flags().BoolVar(&force, "force", false, "skip the confirmation when fewer than half of the voters would remain")
 	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
 		list, err := parseIDs(args)
 		if err == nil {
@@ -50,21 +50,21 @@ func checkVotersLeft(m *admin.Membership, remove []uint64, force bool) error {
 	left := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool { return slices.Contains(remove, id) })
 	switch {
 	case len(left) == 0:
-		return fmt.Errorf("nobody would be left: the voters are %s", overview.IDs(voters))
+		return fmt.Errorf("cannot remove all voters: the voters are %s", overview.IDs(voters))
 	case force || 2*len(left) >= len(voters):
 		return nil
 	case len(left) == 1:
-		return &fewLeftError{fmt.Sprintf("of the %d voters %s one would be left, member %d, and the "+
-			"only copy of the data with it", len(voters), overview.IDs(voters), left[0])}
+		return &fewLeftError{fmt.Sprintf("of the %d voters (%s), only member %d would remain, "+
+			"holding the only copy of the data", len(voters), overview.IDs(voters), left[0])}
 	}
-	return &fewLeftError{fmt.Sprintf("of the %d voters %s only %s would be left, fewer than half",
+	return &fewLeftError{fmt.Sprintf("of the %d voters (%s), fewer than half would remain: %s",
 		len(voters), overview.IDs(voters), overview.IDs(left))}
 }
 
 // fewLeftError says that a removal would leave so few voters that it has to be confirmed.
 type fewLeftError struct{ text string }
 
-func (e *fewLeftError) Error() string { return e.text + "; if that is what you want, add --force" }
+func (e *fewLeftError) Error() string { return e.text + "; to proceed anyway, add --force" }
 
 // confirmRemoval asks the operator to confirm a removal that leaves some group few voters. It returns false and no
 // error if no group needs that.
@@ -104,7 +104,7 @@ func (c *cluster) yes(ctx context.Context, warning error) bool {
 	if !cli.IsTerminal(in) || !cli.IsTerminal(escape.Raw(c.ErrOrStderr())) {
 		return false
 	}
-	c.Say("%v\ngo on? [y/N]", warning)
+	c.Say("%v\ncontinue? [y/N]", warning)
 	said := make(chan string, 1)
 	go func() { // ends with the process at the latest
 		line, _ := bufio.NewReader(in).ReadString('\n') // a read error counts as no

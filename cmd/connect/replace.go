@@ -15,13 +15,13 @@ import (
 
 func newMemberReplace() *cobra.Command {
 	command := &cobra.Command{Use: "replace OLD=HOST:PORT...", Args: wantSome(checkPairs),
-		Short: "Put new nodes in the place of members, all at once",
-		Long: `Put the node at an admin address in the place of member OLD, which may be dead. The new
-node gets what it lacks; then, in one step, it becomes a voter and OLD is removed. The new node
-has an id of its own, which no member had before, or it is member OLD itself and has lost its log. Such
-a node needs this command only with replace_after = "never", or to rejoin before that time is over.
+		Short: "Replace members with new nodes",
+		Long: `Replace member OLD, which may be down, with the node at the given admin address. The new node
+catches up; then a single membership change promotes it to voter and removes OLD. The new node must either
+have a previously unused ID, or be member OLD after the loss of its log. In the second case, this command is
+needed only if replace_after = "never", or to rejoin before replace_after has elapsed.
 
-With several groups, the first group has both the old and the new voter until the others are done.`}
+With multiple groups, group 1 keeps both the old and the new voter until all other groups have been changed.`}
 	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
 		old, addresses, err := parsePairs(distinct(args))
 		if err == nil {
@@ -115,8 +115,8 @@ func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.
 	})
 	for i, id := range old {
 		if err == nil && votes[i] && !lacks[i] && !begun[i] {
-			return cli.Failf("the node in the place of member %d is member %d already, and would replace nobody; "+
-				"to take member %d out: %s", id, nodes[i].ID, id, c.Reach().Complete(fmt.Sprint("connect member remove ", id)))
+			return cli.Failf("the replacement for member %d is already member %d; "+
+				"to just remove member %d, run: %s", id, nodes[i].ID, id, c.Reach().Complete(fmt.Sprint("connect member remove ", id)))
 		}
 	}
 	return err
@@ -129,10 +129,10 @@ func fitToReplaceItself(s *admin.Status) error {
 	case hasNewLog(s):
 		return nil
 	case s.State == admin.StateServing || len(s.Groups) > 0 && s.Groups[0].Term != 0:
-		return &remote.FinalError{Err: fmt.Errorf("it is member %d itself, and has its log: there is nothing to replace. To move the member to "+
-			"another node, start that with an empty directory, with join = true and an id that was never used", s.Self.ID)}
+		return &remote.FinalError{Err: fmt.Errorf("this node is member %d and still has its log: there is nothing to replace. "+
+			"To move the member, start a new node with an empty directory, join = true and a previously unused ID", s.Self.ID)}
 	}
-	return fmt.Errorf("it does not wait for the place of member %d: %s", s.Self.ID, s.NotReady)
+	return fmt.Errorf("not waiting to replace member %d: %s", s.Self.ID, s.NotReady)
 }
 
 func checkPairs(args []string) error {
@@ -145,11 +145,10 @@ func parsePairs(args []string) (old []uint64, addresses []string, err error) {
 		id, address, ok := strings.Cut(arg, "=")
 		list, err := parseIDs([]string{id})
 		if err != nil || !ok || remote.CheckAddress(address) != nil {
-			return nil, nil, fmt.Errorf("%q: want the id of a member and the admin address of the node "+
-				"in its place, such as 3=127.0.0.1:7204", arg)
+			return nil, nil, fmt.Errorf("%q: want a member ID and the admin address of its replacement, such as 3=127.0.0.1:7204", arg)
 		}
 		if slices.Contains(old, list[0]) || slices.Contains(addresses, address) {
-			return nil, nil, fmt.Errorf("%q: want one new node for each member, and one member for each new node",
+			return nil, nil, fmt.Errorf("%q: each member and each replacement may appear only once",
 				arg)
 		}
 		old, addresses = append(old, list...), append(addresses, address)

@@ -16,14 +16,14 @@ import (
 
 func newReplay() *cobra.Command {
 	var to, group uint64
-	command := &cobra.Command{Use: "replay [flags] PROGRAM DIR [READ...]", Short: "Show a program's state as the log of a node has it",
+	command := &cobra.Command{Use: "replay [flags] PROGRAM DIR [READ...]", Short: "Replay a node's log offline and inspect the resulting state",
 		Args: cobra.MinimumNArgs(2),
-		Long: `Apply the log in the data directory of a node to the state of a program, up to an index, and print what the state is
-then: its size and its hash, which are the same on all members, or the answer to a read, such as "holder 1A". The node must not
-be running; nothing in the directory changes. PROGRAM is a directory with a Go program, or an executable, that calls server.Main.
+		Long: `Replay the log in a node's data directory through PROGRAM's state machine, up to an index. Print the size and hash of the
+resulting state, which are the same on all members, or the result of the read command READ, such as "holder 1A". The node must be
+stopped; the directory is not modified. PROGRAM is a directory with a Go program, or an executable, that calls server.Main.
 
-Exit codes: 0 done; 1 the log cannot be replayed so far; 2 wrong command line.`}
-	command.Flags().Uint64Var(&to, "to", 0, "the last `index` to apply (default all that the log knows to be committed)")
+Exit codes: 0 success; 1 the log cannot be replayed up to the index; 2 usage error.`}
+	command.Flags().Uint64Var(&to, "to", 0, "last `index` to apply (default the commit index stored in the log)")
 	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
 	command.Flags().SetInterspersed(false)
 	command.RunE = func(c *cobra.Command, args []string) error {

@@ -60,7 +60,7 @@ func TestLostLogDatesTheState(t *testing.T) {
 	followedFile(t, dir, 2, map[uint64]uint64{2: 21})
 	followedFile(t, dir, 3, map[uint64]uint64{2: 0})
 	followedFile(t, dir, 4, map[uint64]uint64{1: 11})
-	says(restore(), "the state is that of "+two, "group 2 ends at index 21, as of "+two+": the log after it was lost",
+	says(restore(), "restored the state as of "+two, "group 2 ends at index 21, as of "+two+": later writes are missing",
 		"the other groups are as of "+four)
 	says(expect(t, 0, "backup", "verify", dir).stdout, "as of "+two)
 	says(expect(t, 0, "backup", "verify", "--json", dir).stdout, `"as_of":"`+two, `"last":"`+four)
@@ -68,10 +68,10 @@ func TestLostLogDatesTheState(t *testing.T) {
 	if err := os.Truncate(followedFile(t, dir, 5, map[uint64]uint64{2: 30}), 100); err != nil {
 		t.Fatal(err)
 	}
-	says(expect(t, 1, "backup", "verify", dir).stderr, "lead to "+two)
+	says(expect(t, 1, "backup", "verify", dir).stderr, "cover writes up to "+two)
 
 	followedFile(t, dir, 5, map[uint64]uint64{2: 30})
-	if said := restore(); strings.Contains(said, "lost") || !strings.Contains(said, "the state is that of "+five) {
+	if said := restore(); strings.Contains(said, "lost") || !strings.Contains(said, "restored the state as of "+five) {
 		t.Errorf("a later file has the state of the group, and restore says:\n%s", said)
 	}
 }
@@ -84,7 +84,7 @@ func TestRestoreOfALostLogAlone(t *testing.T) {
 	if said := expect(t, 0, "backup", "verify", file).stdout; !strings.Contains(said, "lost") {
 		t.Errorf("verify says:\n%s", said)
 	}
-	if said := expect(t, 1, "restore", file, "--config", config, "--data", t.TempDir()).stderr; !strings.Contains(said, "first group") {
+	if said := expect(t, 1, "restore", file, "--config", config, "--data", t.TempDir()).stderr; !strings.Contains(said, "does not contain group 1") {
 		t.Errorf("restore says:\n%s", said)
 	}
 }

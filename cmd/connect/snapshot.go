@@ -18,16 +18,16 @@ import (
 func newSnapshot() *cobra.Command {
 	var group uint64
 	var all bool
-	command := &cobra.Command{Use: "snapshot ID...", Short: "Have members write a snapshot now",
+	command := &cobra.Command{Use: "snapshot ID...", Short: "Trigger a snapshot on members",
 		Args: cobra.MinimumNArgs(1),
-		Long: `Have members write a snapshot of a group now, one after the other, and wait until it is on their disks.
-A member whose newest snapshot has everything writes none. A member that refuses commands for lack of disk space
-also lets them use half of the space that is left, so that you can delete data. Use --all-groups there, because the
-groups share the disk. A snapshot that fails does not stop the others.
+		Long: `Take a snapshot of a group on each given member in turn, and wait until the snapshots are durable.
+A member whose latest snapshot is up to date is skipped. If a member is rejecting writes for lack of disk space, this
+command also allows writes to use half of the remaining space, so that you can delete data. Use --all-groups in that
+case, because the groups share the disk. If one snapshot fails, the command continues with the others.
 
-Exit codes: 0 all have one, 1 one of them has not, 2 wrong command line, 3 it is not known.`}
+Exit codes: 0 success; 1 a snapshot failed; 2 usage error; 3 outcome unknown.`}
 	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
-	command.Flags().BoolVar(&all, "all-groups", false, "every group that the member runs, the largest first")
+	command.Flags().BoolVar(&all, "all-groups", false, "snapshot all groups on the member, largest first")
 	command.MarkFlagsMutuallyExclusive("group", "all-groups")
 	return newAsk(command, changeLimit, func(ctx context.Context, c *cluster, args []string) error {
 		list, err := parseIDs(args)
@@ -93,7 +93,7 @@ func (c *cluster) groupsBySize(ctx context.Context, m admin.Member) (groups []ui
 		groups = append(groups, s.Groups[i].Group)
 	}
 	if len(groups) == 0 {
-		return nil, errors.New("it runs no group")
+		return nil, errors.New("no groups are running on this member")
 	}
 	return groups, nil
 }

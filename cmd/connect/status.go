@@ -15,22 +15,21 @@ import (
 func newStatus() *cobra.Command {
 	var group uint64
 	var wait, mayDiffer bool
-	command := &cobra.Command{Use: "status", Short: "Print a line for each member of a cluster",
+	command := &cobra.Command{Use: "status", Short: "Show the status of each cluster member",
 		Args: cobra.NoArgs,
-		Long: `Print a line for each member of a cluster: id, role, term, the leader it knows, committed
-and applied index, what it lacks, the sizes of its log and of its newest snapshot, and its health.
-A line below tells how far each snapshot is that a member is sending to another one, and how far
-each member is that rejoins with a new disk. One member that answers is enough to find the others.
+		Long: `Show each member's ID, role, term, leader, commit index, applied index, lag, log size, latest snapshot
+and health. The progress of snapshot transfers, and of members that are rejoining with a new disk, is shown
+below the table. One reachable member is enough to discover the others.
 
-Exit codes: 0 every member is healthy and a leader serves; 1 not so; 2 wrong command line or cluster
-file. With --wait it waits until it is so, at most for --timeout. It does not wait for members
-that serve but differ from each other. With --may-differ these do not change the exit code, so
-that a rolling restart can bring them a corrected program. With --wait a slow leader is named, but
-it is not waited for and does not change the exit code.`}
+With --wait, the command waits up to --timeout for the cluster to become healthy. It reports a slow leader without
+waiting or failing. It also does not wait for members that are serving but have diverged. With --may-differ,
+diverged members do not affect the exit code, so that a rolling restart can deploy a fix.
+
+Exit codes: 0 all members are healthy and a leader is serving; 1 the cluster is unhealthy; 2 usage error or invalid cluster file.`}
 	f := command.Flags()
 	f.Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group to show")
 	f.BoolVar(&wait, "wait", false, "wait until the cluster is healthy")
-	f.BoolVar(&mayDiffer, "may-differ", false, "exit with 0 also if members differ, as long as all of them serve")
+	f.BoolVar(&mayDiffer, "may-differ", false, "exit with 0 even if replicas have diverged, as long as all members are serving")
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, _ []string) error {
 		answers := c.Survey(ctx, group)
 		if err := remote.CutShort(answers); err != nil {
@@ -66,7 +65,7 @@ it is not waited for and does not change the exit code.`}
 				return err
 			}
 			if overview.Verdict(rows) != nil {
-				c.Say("all members serve%s", advice)
+				c.Say("all members are serving%s", advice)
 			} else {
 				c.Say("all members are healthy%s", advice)
 			}

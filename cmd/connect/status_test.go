@@ -80,7 +80,7 @@ func TestStatusOfAllMembers(t *testing.T) {
 	}
 	f.set(func() { f.nodes[3].reason = "catching up" })
 	r := expect(t, 1, "status", one)
-	if !strings.Contains(r.stderr, "a leader serves, but 1 of 3 members are not healthy") {
+	if !strings.Contains(r.stderr, "the cluster is available, but 1 of 3 members are not healthy") {
 		t.Errorf("status says %q", r.stderr)
 	}
 	f.nodes[2].server.Close()
@@ -94,7 +94,7 @@ func TestStatusOfAllMembers(t *testing.T) {
 	}
 	f.set(func() { f.leader = 3 })
 	r = expect(t, 1, "status", one)
-	if !strings.Contains(r.stderr, "no leader serves; 2 of 3 members are not healthy") {
+	if !strings.Contains(r.stderr, "no leader is serving; 2 of 3 members are not healthy") {
 		t.Errorf("status says %q", r.stderr)
 	}
 	expect(t, 1, "status", "--group=9", one)
@@ -136,14 +136,14 @@ func TestStatusOfTransfers(t *testing.T) {
 			{Peer: 3, Index: 5, Sending: true, Done: 1 << 20, Bytes: 4 << 20}}
 	})
 	text := lines(expect(t, 0, "status", "--admin="+f.address(1)).stdout)
-	if want := "node 1 sends node 3 the snapshot at 5: 1.0 MiB of 4.0 MiB (25 %)"; len(text) != 5 || text[4] != want {
+	if want := "node 1 is sending node 3 the snapshot at index 5: 1.0 MiB of 4.0 MiB (25 %)"; len(text) != 5 || text[4] != want {
 		t.Errorf("status prints %q, want %q at the end", text, want)
 	}
 	f.set(func() {
 		f.transfers = []admin.SnapshotTransfer{{Peer: 3, Sending: true, Bytes: 4 << 20, Rate: 1 << 10}}
 	})
 	out := expect(t, 0, "status", "--admin="+f.address(1)).stdout
-	if want := "snapshot.rate is 1.0 KiB a second, so the rest takes at least 1h8m16s"; !strings.Contains(out, want) {
+	if want := "snapshot.rate is 1.0 KiB per second, so at least 1h8m16s"; !strings.Contains(out, want) {
 		t.Errorf("status prints %q, want %q", out, want)
 	}
 }
@@ -159,7 +159,7 @@ func TestStatusOfMembersThatMayDiffer(t *testing.T) {
 	if r := expect(t, 1, "status", "--wait", one); !strings.Contains(r.stderr, "--may-differ") {
 		t.Errorf("status says %q", r.stderr)
 	}
-	if r := expect(t, 0, "status", "--wait", "--may-differ", one); !strings.Contains(r.stdout, "differs from members 1 2") {
+	if r := expect(t, 0, "status", "--wait", "--may-differ", one); !strings.Contains(r.stdout, "diverged from members 1 2") {
 		t.Errorf("status prints %q", r.stdout)
 	}
 	f.set(func() { f.nodes[3].reason = "catching up" })
@@ -174,7 +174,7 @@ func TestStatusDoesNotWaitForASlowLeader(t *testing.T) {
 	one := "--admin=" + f.address(1)
 	expect(t, 1, "status", one)
 	r := expect(t, 0, "status", "--wait", one)
-	if !strings.Contains(r.stdout, "slow: it waits 40ms") || !strings.Contains(r.stderr, "connect drain 1") ||
+	if !strings.Contains(r.stdout, "slow: CPU scheduling delay is 40ms") || !strings.Contains(r.stderr, "connect drain 1") ||
 		strings.Contains(r.stderr, "healthy") {
 		t.Errorf("status prints %q, and says %q", r.stdout, r.stderr)
 	}
@@ -193,7 +193,7 @@ func TestStatusWaits(t *testing.T) {
 	expect(t, 1, "status", "--wait", "--timeout=1s", one)
 	f.set(func() { f.nodes[2].told = func() { f.nodes[2].reason = "" } })
 	r := expect(t, 0, "status", "--wait", one)
-	if strings.Count(r.stderr, "waiting: a leader serves") != 1 {
+	if strings.Count(r.stderr, "waiting: the cluster is available") != 1 {
 		t.Errorf("status says %q", r.stderr)
 	}
 }
@@ -211,7 +211,7 @@ func TestStatusOfStrangers(t *testing.T) {
 	silent := porttest.Address(t)
 	all := []string{silent, listener(500, ""), listener(200, "<html>"), listener(200, "{}")}
 	got := rows(t, expect(t, 1, "status", "--json", "--admin", strings.Join(all, ",")).stdout)
-	for i, want := range []string{"refused", "500", "no JSON", "no status"} {
+	for i, want := range []string{"refused", "500", "not valid JSON", "invalid status"} {
 		if len(got) != 4 || got[i].Role != "unreachable" || !strings.Contains(got[i].Error, want) {
 			t.Errorf("status gives %v, want %q", got, want)
 		}
@@ -238,7 +238,7 @@ func TestStatusOfCluster(t *testing.T) {
 	c.Await("status says that there is no leader", func() bool {
 		r := connect(t, "status", "-config", file)
 		return r.code == 1 && strings.Count(r.stdout, "unreachable") == 2 &&
-			strings.Contains(r.stderr, "no leader serves")
+			strings.Contains(r.stderr, "no leader is serving")
 	})
 	for _, n := range c.Nodes {
 		if r := decode[report](t, expect(t, 0, "wal", "stat", "--json", n.Dir).stdout); r.NodeID != n.ID {
@@ -257,7 +257,7 @@ func TestStatusOfCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	r = expect(t, 1, "status", "--config", swapped)
-	if !strings.Contains(r.stdout, "answered as member 3") {
+	if !strings.Contains(r.stdout, "response is from member 3") {
 		t.Errorf("status prints %q", r.stdout)
 	}
 }
@@ -284,7 +284,7 @@ func TestStatusTellsFullDisks(t *testing.T) {
 		t.Errorf("status says %q, %q", r.stdout, r.stderr)
 	}
 	f.set(func() { f.nodes[2].full, f.nodes[1].full = false, true })
-	if r := expect(t, 1, "status", "--admin="+f.address(1)); !strings.Contains(r.stderr, "the leader refuses some or all writes") {
+	if r := expect(t, 1, "status", "--admin="+f.address(1)); !strings.Contains(r.stderr, "the leader is rejecting some or all writes") {
 		t.Errorf("status says %q", r.stderr)
 	}
 }
@@ -296,7 +296,7 @@ func TestStatusThatIsInterrupted(t *testing.T) {
 		f := newFake(t, 1, 1)
 		f.silent.Store(true)
 		r := connectUntil(t, f.unheard, append(args, "--admin="+f.address(1))...)
-		if r.code != 1 || r.stdout != "" || !strings.HasSuffix(r.stderr, ": interrupted before every member has answered\n") {
+		if r.code != 1 || r.stdout != "" || !strings.HasSuffix(r.stderr, ": interrupted before all members responded\n") {
 			t.Errorf("%q: exit code %d; it prints %q and says %q", args, r.code, r.stdout, r.stderr)
 		}
 	}

@@ -19,7 +19,7 @@ func TestStatusAskedAtACorruptedNode(t *testing.T) {
 		configured []admin.Member
 		says       string
 	}{
-		"its cluster file names the others": {[]admin.Member{f.nodes[1].self, f.nodes[2].self}, "a leader serves"},
+		"its cluster file names the others": {[]admin.Member{f.nodes[1].self, f.nodes[2].self}, "the cluster is available"},
 		"it has no admin address of theirs": {[]admin.Member{{ID: 1}, {ID: 2}}, "[new-disk]"},
 	} {
 		corrupted := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -14,12 +14,12 @@ import (
 
 func newTransfer() *cobra.Command {
 	var group uint64
-	command := &cobra.Command{Use: "transfer ID", Short: "Give the leadership of a group to a member",
+	command := &cobra.Command{Use: "transfer ID", Short: "Transfer leadership of a group to a member",
 		Args: cobra.ExactArgs(1),
-		Long: `Give the leadership of a group to a member, and wait until it leads. It must have a vote
-and be reachable; commands under way are not lost.
+		Long: `Transfer leadership of a group to a member, and wait until that member is the leader. The member must be
+a reachable voter. In-flight commands are not lost.
 
-Exit codes: 0 it leads, 1 it does not, 2 wrong command line, 3 it is not known.`}
+Exit codes: 0 success; 1 the transfer failed; 2 usage error; 3 outcome unknown.`}
 	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
 		list, err := parseIDs(args)
@@ -36,7 +36,7 @@ func (c *cluster) transfer(ctx context.Context, group, to uint64) error {
 	for {
 		answers := c.Survey(ctx, group)
 		if leads(answers, group, to) {
-			return c.done("group %d: member %d leads", group, to)
+			return c.done("group %d: member %d is the leader", group, to)
 		}
 		m := overview.Newest(answers, group)
 		if m == nil && !r.Unknown {
@@ -55,14 +55,14 @@ func (c *cluster) transfer(ctx context.Context, group, to uint64) error {
 		}
 		if err == nil {
 			if _, votes := m.Find(to); !votes {
-				return cli.Failf("group %d: member %d has no vote; the voters are %s", group, to, overview.IDs(voterIDs(m)))
+				return cli.Failf("group %d: member %d is not a voter; the voters are %s", group, to, overview.IDs(voterIDs(m)))
 			}
 			err = c.Call(ctx, http.MethodPost, address, "/v1/transfer", &admin.Transfer{Group: group, To: to},
 				new(admin.Done))
 		}
 		switch {
 		case err == nil:
-			return c.done("group %d: member %d leads", group, to)
+			return c.done("group %d: member %d is the leader", group, to)
 		case !r.Again(err):
 			return r.Refused(err)
 		}

@@ -20,16 +20,16 @@ import (
 )
 
 func newUpgrade() *cobra.Command {
-	check := &cobra.Command{Use: "check PROGRAM", Short: "Say whether a program will start, and whether the way back stays open",
+	check := &cobra.Command{Use: "check PROGRAM", Short: "Check whether a program is compatible with the stored data and can be rolled back",
 		Args: cobra.ExactArgs(1),
-		Long: `Compare the state and the arguments of the writes of a program with what each member has stored. Say whether the
-program would start there now, and what would keep the running program from coming back afterwards. Nothing is changed.
+		Long: `Compare PROGRAM's state type and command argument types with the data stored on each member. Report whether
+PROGRAM would start on each member, and what would prevent a later rollback to the running version. Nothing is modified.
 PROGRAM is a directory with a Go program, or an executable for this machine, that calls server.Main with typed commands.
-Before you go back, check the old program in the same way.
+Before a rollback, check the old version in the same way.
 
-Exit codes: 0 it starts on every member, 1 it does not fit the data of a member, 2 wrong command line, 3 a member
-cannot tell.`}
-	upgrade := family("upgrade", "Prepare the upgrade of a service")
+Exit codes: 0 compatible with all members; 1 incompatible with a member's data; 2 usage error; 3 a member
+could not be checked.`}
+	upgrade := family("upgrade", "Prepare a service upgrade")
 	upgrade.AddCommand(newAsk(check, changeLimit, func(ctx context.Context, c *cluster, args []string) error {
 		types, err := typesOfProgram(ctx, args[0])
 		if err != nil {
@@ -50,17 +50,17 @@ func typesOfProgram(ctx context.Context, program string) (json.RawMessage, error
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		said, _, _ := strings.Cut(string(exit.Stderr), "\n")
 		if strings.Contains(said, "not defined: -types") {
-			said = "it is built with an older Connect, or does not call server.Main"
+			said = "the program was built with an older Connect, or does not call server.Main"
 		}
 		err = fmt.Errorf("%w: %s", err, overview.Line(said))
 	}
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n") // the program may print something before it calls server.Main
 	types := json.RawMessage(lines[len(lines)-1])
 	if err == nil && !json.Valid(types) {
-		err = errors.New("it has printed no JSON")
+		err = errors.New("output is not valid JSON")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s does not tell its types: %w", program, err)
+		return nil, fmt.Errorf("cannot get the stored types of %s: %w", program, err)
 	}
 	return types, nil
 }
@@ -79,10 +79,10 @@ func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage) error
 			err = c.Call(ctx, http.MethodPost, a.Member.Admin, "/v1/upgrade/check", &admin.CheckProgram{Types: types}, &check)
 		}
 		if e, ok := errors.AsType[*admin.Error](err); ok && e.Kind == admin.KindNotFound {
-			err = errors.New("its program is built with an older Connect, which does not record types: upgrade Connect first")
+			err = errors.New("the member runs an older Connect, which does not record types: upgrade Connect first")
 		}
 		if err != nil {
-			unknown = append(unknown, fmt.Errorf("member %d at %s cannot tell: %s", a.Member.ID, a.Member.Admin, overview.Line(err.Error())))
+			unknown = append(unknown, fmt.Errorf("cannot check member %d at %s: %s", a.Member.ID, a.Member.Admin, overview.Line(err.Error())))
 			continue
 		}
 		checks = append(checks, check)
@@ -110,9 +110,9 @@ func (c *cluster) printChecks(checks []admin.ProgramCheck, startsOnAll bool) {
 	for _, check := range checks {
 		switch member := fmt.Sprintf("member %d: the program will ", check.Member); {
 		case len(check.Refusals) > 0:
-			c.printList(member+"be refused", check.Refusals)
+			c.printList(member+"be rejected", check.Refusals)
 		case len(check.Misreadings) > 0:
-			c.printList(member+"not be refused, but does not fit data from before types were recorded", check.Misreadings)
+			c.printList(member+"not be rejected, but is incompatible with data written before types were recorded", check.Misreadings)
 		default:
 			c.Printf("%sstart\n", member)
 		}
@@ -122,12 +122,12 @@ func (c *cluster) printChecks(checks []admin.ProgramCheck, startsOnAll bool) {
 		return
 	}
 	if len(unusable) > 0 {
-		c.printList("until every member runs it, nothing may use", unusable)
+		c.printList("until all members are upgraded, do not use", unusable)
 	}
 	if len(closedBy) > 0 {
-		c.printList("the way back stays open until", closedBy)
+		c.printList("rollback remains possible until", closedBy)
 	} else {
-		c.Printf("the way back stays open\n")
+		c.Printf("rollback remains possible\n")
 	}
 }
 

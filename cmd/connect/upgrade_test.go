@@ -16,7 +16,7 @@ func TestUpgradeCheck(t *testing.T) {
 	c.StartAll()
 	c.Ready()
 	at := "--config=" + c.Config
-	if r := expect(t, 0, "upgrade", "check", lock, at); r.stdout != "member 1: the program will start\nthe way back stays open\n" {
+	if r := expect(t, 0, "upgrade", "check", lock, at); r.stdout != "member 1: the program will start\nrollback remains possible\n" {
 		t.Errorf("the same program: %s", r.stdout)
 	}
 	says := func(r result, words ...string) {
@@ -27,8 +27,8 @@ func TestUpgradeCheck(t *testing.T) {
 			}
 		}
 	}
-	says(expect(t, 0, "upgrade", "check", seats, at), "nothing may use:\n", `  - the command "acquire"`+"\n",
-		"the way back stays open until:\n", `" is used`)
+	says(expect(t, 0, "upgrade", "check", seats, at), "do not use:\n", `  - the command "acquire"`+"\n",
+		"rollback remains possible until:\n", `" is used`)
 
 	conn, err := proctest.Dial(c.Nodes[0].Client)
 	if err != nil {
@@ -38,11 +38,11 @@ func TestUpgradeCheck(t *testing.T) {
 	if answer, err := conn.Do("acquire door ann 1h", waittest.Max); err != nil || strings.HasPrefix(answer, "-") {
 		t.Fatal(answer, err)
 	}
-	says(expect(t, 1, "upgrade", "check", seats, at), "member 1: the program will be refused", `"acquire" is missing`, "two snapshots")
+	says(expect(t, 1, "upgrade", "check", seats, at), "member 1: the program will be rejected", `"acquire" is missing`, "two snapshots")
 	if check := decode[admin.ProgramCheck](t, expect(t, 1, "upgrade", "check", seats, at, "--json").stdout); len(check.Refusals) != 1 {
 		t.Errorf("%+v", check)
 	}
 	says(expect(t, 2, "upgrade", "check", proctest.Build(t, "../../example/counter"), at), "has no stored types")
 	c.Kill(c.Nodes[0])
-	says(expect(t, 3, "upgrade", "check", lock, at), "member 1 at", "cannot tell")
+	says(expect(t, 3, "upgrade", "check", lock, at), "member 1 at", "cannot check")
 }

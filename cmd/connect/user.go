@@ -17,25 +17,25 @@ import (
 const defaultUsers = "users.toml"
 
 func newUser() *cobra.Command {
-	command := family("user", "Look at a file of users, and change it")
-	command.Long = command.Short + ". Nodes follow within a second or two; each has a file of its own.\n\n" +
-		"Exit codes: 0 done; 1 not done; 2 wrong command line."
-	file := command.PersistentFlags().String("users", defaultUsers, "the `file` that [access] names in the cluster file")
+	command := family("user", "Manage the users file")
+	command.Long = command.Short + ". Each node has its own copy, and reloads it within two seconds of a change.\n\n" +
+		"Exit codes: 0 success; 1 failure; 2 usage error."
+	file := command.PersistentFlags().String("users", defaultUsers, "users `file`, as set by access.users in the cluster file")
 	command.AddCommand(newUserAdd(file), newUserSet(file), newUserRemove(file), newUserList(file))
 	return command
 }
 
 const secretsHelp = `
 
-The command asks for the password on a terminal, and reads a line of standard input elsewhere. With --token-file it
-makes a token and writes it to a new file, which the other commands take with --token-file or $CONNECT_TOKEN_FILE.`
+The command prompts for the password in a terminal, and otherwise reads one line from standard input. With --token-file, it
+generates a token and writes it to a new file. Pass that file to other commands with --token-file or $CONNECT_TOKEN_FILE.`
 
 func newUserAdd(file *string) *cobra.Command {
 	var role, tokenFile string
 	command := &cobra.Command{Use: "add NAME", Short: "Add a user with a password or a token", Args: cobra.ExactArgs(1)}
 	command.Long = command.Short + "." + secretsHelp
-	command.Flags().StringVar(&role, "role", "", "`read`, write or admin; each includes the one before")
-	command.Flags().StringVar(&tokenFile, "token-file", "", "give the user a token, and write it to this new `file`")
+	command.Flags().StringVar(&role, "role", "", "the user's `role`: read, write (includes read) or admin (includes write)")
+	command.Flags().StringVar(&tokenFile, "token-file", "", "generate a token and write it to this new `file`")
 	command.RunE = func(c *cobra.Command, args []string) error {
 		if err := access.CheckName(args[0]); err != nil {
 			return err
@@ -49,7 +49,7 @@ func newUserAdd(file *string) *cobra.Command {
 			return cli.Failf("%w", err)
 		}
 		if _, err := users.Find(args[0]); err == nil {
-			return cli.Failf("%s has the user %s already; connect user set changes it", *file, args[0])
+			return cli.Failf("%s already contains user %s; use connect user set to change the user", *file, args[0])
 		}
 		return change(c, users, access.Entry{Name: args[0], Role: parsed}, tokenFile == "", tokenFile)
 	}
@@ -59,14 +59,14 @@ func newUserAdd(file *string) *cobra.Command {
 func newUserSet(file *string) *cobra.Command {
 	var role, tokenFile string
 	var password bool
-	command := &cobra.Command{Use: "set NAME", Short: "Give a user another role, password or token",
+	command := &cobra.Command{Use: "set NAME", Short: "Change a user's role, password or token",
 		Args: cobra.ExactArgs(1)}
-	command.Long = command.Short + `. The rest stays as it is.
+	command.Long = command.Short + `. Other settings are unchanged.
 
-Clients that have shown the old password or token have to authenticate again.` + secretsHelp
-	command.Flags().StringVar(&role, "role", "", "`read`, write or admin; each includes the one before")
-	command.Flags().BoolVar(&password, "password", false, "ask for another password")
-	command.Flags().StringVar(&tokenFile, "token-file", "", "make another token, and write it to this new `file`")
+Clients that authenticated with the old password or token must authenticate again.` + secretsHelp
+	command.Flags().StringVar(&role, "role", "", "the user's `role`: read, write (includes read) or admin (includes write)")
+	command.Flags().BoolVar(&password, "password", false, "prompt for a new password")
+	command.Flags().StringVar(&tokenFile, "token-file", "", "generate a new token and write it to this new `file`")
 	command.MarkFlagsOneRequired("role", "password", "token-file")
 	command.RunE = func(c *cobra.Command, args []string) error {
 		parsed, ok := access.ParseRole(role)
@@ -100,7 +100,7 @@ func change(c *cobra.Command, users *access.File, entry access.Entry, password b
 			return cli.Failf("%w", err)
 		}
 		if flaw := input.SecretFlaw(text); flaw != "" {
-			c.PrintErrf("the password %s, and clients have to send it exactly so\n", flaw)
+			c.PrintErrf("the password %s; clients must send it exactly as entered\n", flaw)
 		}
 		entry.Password = access.HashPassword(text)
 	}
@@ -126,7 +126,7 @@ func change(c *cobra.Command, users *access.File, entry access.Entry, password b
 }
 
 func newUserRemove(file *string) *cobra.Command {
-	return &cobra.Command{Use: "remove NAME", Short: "Remove a user, who can do nothing more", Args: cobra.ExactArgs(1),
+	return &cobra.Command{Use: "remove NAME", Short: "Remove a user", Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			users, err := access.Edit(*file)
 			if err == nil {
@@ -153,7 +153,7 @@ type userLine struct {
 func newUserList(file *string) *cobra.Command {
 	var asJSON bool
 	command := &cobra.Command{Use: "list", Short: "List the users", Args: cobra.NoArgs}
-	command.Flags().BoolVar(&asJSON, "json", false, "print JSON, an object in a line")
+	command.Flags().BoolVar(&asJSON, "json", false, "print JSON, one object per line")
 	command.RunE = func(c *cobra.Command, _ []string) error {
 		users, err := access.Edit(*file)
 		if err != nil {

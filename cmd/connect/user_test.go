@@ -39,9 +39,9 @@ func TestUsers(t *testing.T) {
 		{"user add w:b --role write", "hunter2", 2, "", "1 to 64 characters"},
 		{"user add web --role write", "\n", 1, "", "the password is empty"},
 		{"user add web --role write", "hunter2\n", 0, "web has the role write\n", ""},
-		{"user add web --role write", "hunter2\n", 1, "", "connect user set changes it"},
+		{"user add web --role write", "hunter2\n", 1, "", "use connect user set"},
 		{"user add ops --role admin --token-file token", "", 0, "ops has the role admin\n", ""},
-		{"user set ops --role read --token-file token", "", 1, "", "exists already"},
+		{"user set ops --role read --token-file token", "", 1, "", "already exists"},
 		{"user set ops", "", 2, "", "at least one"},
 		{"user set none --role read", "", 1, "", "no such user: none"},
 		{"user set ops --password", "hunter2", 0, "ops has the role admin\n", ""},
@@ -101,7 +101,7 @@ func TestTokens(t *testing.T) {
 	}
 	status := []string{"status", "--admin", strings.TrimPrefix(guard.URL, "http://")}
 	if r := inDir(t, dir, "", nil, status...); r.code != 1 || !strings.Contains(r.stdout, "--token-file") ||
-		!strings.Contains(r.stderr, "the members want to know who asks") || strings.Contains(r.stderr, "replace") {
+		!strings.Contains(r.stderr, "the members require authentication") || strings.Contains(r.stderr, "replace") {
 		t.Errorf("without a token: %+v", r)
 	}
 }

@@ -25,7 +25,7 @@ func newVersion() *cobra.Command {
 				runtime.Version(), runtime.GOOS, runtime.GOARCH)
 			return err
 		}}
-	command.Flags().BoolVar(&asJSON, "json", false, "print JSON, an object in a line")
+	command.Flags().BoolVar(&asJSON, "json", false, "print the result as one JSON object")
 	return command
 }
 

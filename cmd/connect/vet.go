@@ -10,12 +10,12 @@ import (
 )
 
 func newVet() *cobra.Command {
-	return &cobra.Command{Use: "vet [PACKAGES]", Short: "Find mistakes in the source of a service",
-		Long: `Read the Go packages that are named (default ./...), and those of the same module that they import. Report commands that
-use a clock, a random source, a file or anything else outside their state, changes that are lost or half done, and callers that
-cannot work. A comment //connect:allow REASON at the end of a line silences its finding.
+	return &cobra.Command{Use: "vet [PACKAGES]", Short: "Report common mistakes in a service's source code",
+		Long: `Analyze the given Go packages (default ./...) and their imports within the same module. Report commands that use
+a clock, a random source, a file or anything else outside their state, state changes that are lost or partially applied, and
+incorrect client calls. To suppress a finding, add the comment //connect:allow REASON at the end of the line.
 
-Exit codes: 0 nothing found; 1 findings; 2 wrong command line, or the packages do not build.`,
+Exit codes: 0 no findings; 1 findings reported; 2 usage error, or the packages do not build.`,
 		RunE: func(c *cobra.Command, patterns []string) error {
 			if len(patterns) == 0 {
 				patterns = []string{"./..."}

@@ -21,11 +21,11 @@ import (
 )
 
 func newWAL() *cobra.Command {
-	c := family("wal", "Look at the write-ahead log of a node")
+	c := family("wal", "Inspect the write-ahead log of a node")
 	c.Long = c.Short + `.
 
-DIR is the data directory of a node or the directory wal in it. The node may run: files are opened
-for reading only, no lock is taken, and nothing is created or changed.`
+DIR is a node's data directory or its wal subdirectory. The node may be running: files are opened
+read-only, no lock is taken, and nothing is created or modified.`
 	c.AddCommand(newDump(), newVerify(), newStat())
 	return c
 }
@@ -44,8 +44,8 @@ func newInspect(use, short, long string, do func(*inspection) error) *cobra.Comm
 	n.Command = &cobra.Command{Use: use + " DIR", Short: short, Args: cobra.ExactArgs(1),
 		Long: short + ".\n\n" + long + `
 
-DIR is the data directory of a node or the directory wal in it. The node may run.
-Exit codes: 0 the log is whole, 1 it is damaged, 2 it cannot be read.`,
+DIR is a node's data directory or its wal subdirectory. The node may be running.
+Exit codes: 0 the log is intact; 1 it is corrupted; 2 it cannot be read.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			var err error
 			if n.dir, err = logDir(args[0]); err != nil {
@@ -78,7 +78,7 @@ func logDir(dir string) (string, error) {
 			}
 		}
 	}
-	return "", fmt.Errorf("there is no log in %s", dir)
+	return "", fmt.Errorf("no write-ahead log found in %s", dir)
 }
 
 // read reads the log. The report has member numbers where the log has replica IDs.
@@ -120,18 +120,17 @@ func verdict(r *wal.Report) error {
 // printDamage writes a line for everything that is wrong.
 func printDamage(w io.Writer, r *wal.Report) {
 	for _, d := range r.Damage {
-		_, _ = fmt.Fprintf(w, "DAMAGE: %s\n", strings.TrimPrefix(strings.TrimPrefix(d.Error(), "wal: corruption in "), "wal: corruption: "))
+		_, _ = fmt.Fprintf(w, "CORRUPTION: %s\n", strings.TrimPrefix(strings.TrimPrefix(d.Error(), "wal: corruption in "), "wal: corruption: "))
 	}
 	for _, b := range r.BadPlaces {
 		if cited(r, b) {
 			continue
 		}
-		_, _ = fmt.Fprintf(w, "bad place: %s at offset %d: %s: expected %s, found %s\n", b.File,
+		_, _ = fmt.Fprintf(w, "invalid region: %s at offset %d: %s: expected %s, found %s\n", b.File,
 			b.Offset, consequence(b), b.Expected, b.Found)
 	}
 	if t := r.Torn; t != nil {
-		_, _ = fmt.Fprintf(w, "behind the end: %s at offset %d: a write under way or torn by a "+
-			"crash, of which nothing was acknowledged, or what the file held before\n", t.File, t.Offset)
+		_, _ = fmt.Fprintf(w, "torn tail: %s at offset %d: an incomplete, unacknowledged write, or stale data in a reused file\n", t.File, t.Offset)
 	}
 }
 
@@ -154,7 +153,7 @@ func consequence(b wal.CorruptRegion) string {
 		what += fmt.Sprintf(" with entries %d to %d", b.FirstIndex, b.LastIndex)
 	}
 	if b.Harmless {
-		return what + ", and nothing is lost by it"
+		return what + " (no data lost)"
 	}
 	return what
 }

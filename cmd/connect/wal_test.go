@@ -116,7 +116,7 @@ func TestWhole(t *testing.T) {
 			t.Errorf("verify gives %+v", r)
 		}
 		text := expect(t, 0, "wal", "verify", given)
-		if !strings.HasSuffix(text.stdout, dir+" is whole\n") || text.stderr != "" {
+		if !strings.HasSuffix(text.stdout, dir+" is intact\n") || text.stderr != "" {
 			t.Errorf("verify prints %q and %q", text.stdout, text.stderr)
 		}
 	}
@@ -264,7 +264,7 @@ func TestDumpOfAWrongRange(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	leave(t, dir, 1, 1)
-	if r := expect(t, 2, "wal", "dump", dir, "--from", "5", "--to", "2"); !strings.Contains(r.stderr, "--from 5 --to 2") || r.stdout != "" {
+	if r := expect(t, 2, "wal", "dump", dir, "--from", "5", "--to", "2"); !strings.Contains(r.stderr, "--from 5 must not be greater than --to 2") || r.stdout != "" {
 		t.Errorf("it prints %q and says %q", r.stdout, r.stderr)
 	}
 }

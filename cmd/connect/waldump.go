@@ -31,21 +31,21 @@ const (
 
 func newDump() *cobra.Command {
 	d := &dump{}
-	c := newInspect("dump", "Print every frame of a log", `One line for each frame: segment file,
-offset and length in bytes, sequence, kind, group, indexes and terms of its entries, the group's
-term/vote/commit behind it, and its condition: whole, damaged, or torn (behind the end of the log,
-which is no damage). A place without a readable header has "?" for its kind, and is always shown.
-stderr lists the damage again at the end.`,
+	c := newInspect("dump", "Print every frame of a log", `Each line shows a frame's segment file,
+offset, length in bytes, sequence number, kind, group, entry indexes and terms, the group's term/vote/commit
+after the frame, and its condition: "whole" (intact), "damaged" (corrupted) or "torn" (a harmless incomplete
+write at the end of the log). A region without a readable header has kind "?" and is always shown.
+Any corruption is also summarized on standard error.`,
 		func(n *inspection) error {
 			d.inspection = n
 			return d.run()
 		})
 	f := c.Flags()
-	f.Uint64Var(&d.group, "group", 0, "only frames of this group")
-	f.Uint64Var(&d.from, "from", 0, "only frames with entries of this `index` or above")
-	f.Uint64Var(&d.to, "to", 0, "only frames with entries of this `index` or below")
+	f.Uint64Var(&d.group, "group", 0, "show only frames of this group")
+	f.Uint64Var(&d.from, "from", 0, "show only frames with entries at or above this `index`")
+	f.Uint64Var(&d.to, "to", 0, "show only frames with entries at or below this `index`")
 	f.StringVar(&d.data, "data", "",
-		"show the entries, with their data `quoted|hex|commands` (JSON: always hex)")
+		"show entry data in the format `quoted|hex|commands` (always hex in JSON)")
 	f.Lookup("data").NoOptDefVal = dataQuoted
 	return c
 }
@@ -57,7 +57,7 @@ func (d *dump) run() error {
 		return fmt.Errorf("--data=%s: want quoted, hex or commands", d.data)
 	}
 	if d.to != 0 && d.from > d.to {
-		return fmt.Errorf("--from %d --to %d: want a range that begins before it ends", d.from, d.to)
+		return fmt.Errorf("--from %d must not be greater than --to %d", d.from, d.to)
 	}
 	if !d.json {
 		d.printf(dumpFormat, "SEGMENT", "OFFSET", "LENGTH", "SEQUENCE", "KIND", "GROUP", "ENTRIES",

@@ -18,10 +18,10 @@ import (
 )
 
 func newStat() *cobra.Command {
-	return newInspect("stat", "Print what a log holds", `The segment files with their use, size, live
-bytes (entries that a group still has) and frames, the other files, and for each group its first and
-last index, commit index, term, vote, bytes, floor (the last index that the superblock knows to have
-been durable) and whether it is fenced.`, (*inspection).stat)
+	return newInspect("stat", "Print statistics about a log", `List each segment file with its use, size, live
+bytes (entries not yet compacted) and frame count, followed by the other files. For each group, show the first and
+last index, commit index, term, vote, size, floor (the last index that the superblock records as
+durable) and whether the group is fenced.`, (*inspection).stat)
 }
 
 // otherFile is a file of the log that is no segment.

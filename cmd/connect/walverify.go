@@ -9,11 +9,11 @@ import (
 )
 
 func newVerify() *cobra.Command {
-	return newInspect("verify", "Say whether a log is whole", `Every checksum is computed, of
-frames and of each entry; frames must follow each other without a gap; and nothing may be missing
-that the superblock knows to have been durable. The log is judged by the code by which a node opens
-it. For each damage there is a line with file, offset, group, lost entries, and what was expected
-and found. A bad place by which no group has lost anything is told, but is no damage.`,
+	return newInspect("verify", "Check a log for corruption", `Verify the checksums of all frames
+and entries, that the frame sequence has no gaps, and that all data that the superblock records as durable
+is present. A node runs the same checks when it opens the log. Each corruption is reported with its
+file, offset, group, lost entries, and the expected and actual values. An invalid region that causes
+no data loss is reported, but does not count as corruption.`,
 		(*inspection).verify)
 }
 
@@ -47,12 +47,12 @@ func (n *inspection) verify() error {
 	n.printf("%s in %.2f s, %s/s\n", overview.Bytes(r.ReadBytes), n.took.Seconds(),
 		overview.Bytes(int64(float64(r.ReadBytes)/max(n.took.Seconds(), 1e-6))))
 	if r.Intact() {
-		n.printf("%s is whole\n", n.dir)
+		n.printf("%s is intact\n", n.dir)
 	} else {
 		if files := wal.DescribeStrayFiles(vfs.OS{}, n.dir); files != "" {
 			n.printf("%s\n", files)
 		}
-		n.printf("%s is DAMAGED\n", n.dir)
+		n.printf("%s is CORRUPTED\n", n.dir)
 	}
 	return verdict(r)
 }
@@ -63,11 +63,11 @@ func (n *inspection) printFloor(r *wal.Report) {
 		n.printf("floor: no valid superblock\n")
 		return
 	}
-	closed := "running or not closed"
+	closed := "in use or not closed cleanly"
 	if f.Clean {
 		closed = "closed"
 	}
-	n.printf("floor: frames below %d, to offset %d of %s (superblock %d, %s)\n", f.NextSequence,
+	n.printf("floor: frames below %d are durable, up to offset %d of %s (superblock %d, %s)\n", f.NextSequence,
 		f.Offset, f.File, f.Counter, closed)
 	n.printf("the log ends before frame %d\n", r.NextSequence)
 }

@@ -112,7 +112,7 @@ func TestFollowAndRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	isFollowed()
-	if !strings.Contains(said.String(), "does not go on after index") {
+	if !strings.Contains(said.String(), "is no longer available") {
 		t.Errorf("it does not say that it has missed a part of the log: %s", &said)
 	}
 
@@ -175,10 +175,10 @@ func TestBackupsOutliveTheirCluster(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- follower.Wait() }()
 	c.Await("the follower refuses the new cluster", func() bool { return len(ended) > 0 })
-	if err := <-ended; proctest.ExitCode(err) != 1 || !strings.Contains(said.String(), "begun anew") {
+	if err := <-ended; proctest.ExitCode(err) != 1 || !strings.Contains(said.String(), "bootstrapped again") {
 		t.Errorf("the follower ends with %v: %s", err, &said)
 	}
-	if code, said := o.Try("backup --output", file, "--config", c.Config); code != 1 || !strings.Contains(said, "begun anew") {
+	if code, said := o.Try("backup --output", file, "--config", c.Config); code != 1 || !strings.Contains(said, "bootstrapped again") {
 		t.Errorf("a backup of the new cluster ends with %d: %s", code, said)
 	}
 	for _, backup := range []string{file, dir} {
@@ -209,7 +209,7 @@ func TestBackupOutlivesItsMembers(t *testing.T) {
 	c.Add(0) // which writes the configuration
 	c.StartAll()
 	c.Ready()
-	if code, said := o.Try("backup --output", file, "--config", c.Config); code != 1 || !strings.Contains(said, "begun anew") {
+	if code, said := o.Try("backup --output", file, "--config", c.Config); code != 1 || !strings.Contains(said, "bootstrapped again") {
 		t.Errorf("a backup of the new cluster ends with %d: %s", code, said)
 	}
 }

@@ -86,7 +86,7 @@ func (d *drill) run() {
 	lost, left := d.loseMajority()
 	dirs := d.dirsOf(left)
 	if code, said := d.operator.Try("recover --config", d.Config, "--apply", d.dirsOf(d.Nodes)); code != 1 ||
-		!strings.Contains(said, "a majority is left") {
+		!strings.Contains(said, "a quorum has survived") {
 		d.Errorf("exit code %d with the directories of all members:\n%s", code, said)
 	}
 	said := d.operator.Run("recover --config", d.Config, dirs)
@@ -99,7 +99,7 @@ func (d *drill) run() {
 	d.operator.Run(command)
 	var survivor *proctest.Node
 	for _, n := range left {
-		if strings.Contains(said, fmt.Sprintf("to let member %d go on alone", n.ID)) {
+		if strings.Contains(said, fmt.Sprintf("with member %d as its only member", n.ID)) {
 			survivor = n
 		}
 	}

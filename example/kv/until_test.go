@@ -61,7 +61,7 @@ func TestRestoreUntil(t *testing.T) {
 	isKept()
 	_, _ = follower.Process.Kill(), follower.Wait()
 	follower = follow("--whole", "1s")
-	c.Await("there is another whole backup", func() bool { return strings.Count(said.String(), "a whole backup of") > 1 })
+	c.Await("there is another whole backup", func() bool { return strings.Count(said.String(), "full backup of") > 1 })
 
 	found := o.Run("backup log", dir, "--command FLUSHALL")
 	flushed, _, _ := strings.Cut(found, " ")
@@ -117,10 +117,10 @@ func TestRestoreUntil(t *testing.T) {
 
 	for _, until := range []time.Time{early.Add(-time.Hour), time.Now()} {
 		code, text := o.Try("restore", dir, "--until", until.Format(time.RFC3339Nano), "--config", c.Config, "--data", t.TempDir())
-		if code != 1 || !strings.Contains(text, "--until can be") {
+		if code != 1 || !strings.Contains(text, "valid ranges for --until") {
 			t.Fatalf("a moment that is not kept: %d, %s", code, text)
 		}
-		if _, closest, ok := strings.Cut(text, "closest earlier moment:"); ok != until.After(early) {
+		if _, closest, ok := strings.Cut(text, "closest earlier restore point:"); ok != until.After(early) {
 			t.Errorf("for %v: %s", until, text)
 		} else if ok {
 			o.Run("restore", dir, closest, "--config", c.Config, "--data", t.TempDir())

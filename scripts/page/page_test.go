@@ -34,7 +34,7 @@ func TestPageTellsWhoIsGone(t *testing.T) {
 
 	c.Kill(c.Nodes[2])
 	b.shows("header", "1 of 3 members are not healthy.")
-	b.shows("#members", "No answer for")
+	b.shows("#members", "No response for")
 	b.shows("#next", "connect status --wait --timeout 10m --admin 127.0.0.1:")
 	b.fits()
 	b.resize(1280, 800)
@@ -42,8 +42,8 @@ func TestPageTellsWhoIsGone(t *testing.T) {
 	b.quiet()
 
 	c.Kill(c.Nodes[0])
-	b.shows("header", "No answer from node 1 for")
-	b.shows("header", "What is below was so at")
+	b.shows("header", "No response from node 1 for")
+	b.shows("header", "Last updated at")
 	if !eval[bool](b, `document.body.classList.contains("old")`) {
 		t.Error("old figures look like current ones")
 	}
@@ -96,9 +96,9 @@ func TestMemberThatWasNotAsked(t *testing.T) {
 	b := browse(t, fakeNode(t, []overview.Answer{
 		{Member: m.Voters[0], Status: &admin.Status{Self: m.Voters[0], State: admin.StateServing, Groups: []admin.Group{
 			{Group: 1, Role: "leader", Leader: 1, Term: 2, Membership: m}}}},
-		{Member: m.Voters[1], Err: errors.New("this node has not heard of it yet")},
+		{Member: m.Voters[1], Err: errors.New("not yet in this node's membership")},
 	}), 1280)
-	b.shows("#members", "this node has not heard of it yet")
+	b.shows("#members", "not yet in this node's membership")
 	if eval[bool](b, `document.body.textContent.includes("NaN")`) {
 		t.Error("the page tells for how long a member is silent that was not asked")
 	}
@@ -123,12 +123,12 @@ func TestLineOfSubscribers(t *testing.T) {
 		{Count: 1000, Limit: 10_000, Reads: 200, Bytes: 1 << 20, LimitBytes: 1 << 30},
 		{Count: 9500, Limit: 10_000, Reads: 1000, Bytes: 3 << 20, LimitBytes: 1 << 30, Refused: 12},
 	}, []float64{475}), 360)
-	b.shows("#subscribers", "Followed reads: 10,500 subscribers to 1,200 reads, 950 answers/s, 4.0 MiB of memory, "+
-		"12 refused by a limit since the members started. Member 2 uses 95 % of limits.subscribers.")
+	b.shows("#subscribers", "Watches: 10,500 watchers on 1,200 reads, 950 updates/s, 4.0 MiB of memory, "+
+		"12 rejected by a limit since the members started. Member 2 uses 95 % of limits.subscribers.")
 	b.fits()
 
 	b.do(chromedp.Navigate(cluster([2]*admin.Subscribers{{Count: 1, Limit: 10, Reads: 1, Bytes: 800, LimitBytes: 1 << 30}}, nil)))
-	b.shows("#subscribers", "Followed reads: 1 subscriber to 1 read, 800 B of memory.")
+	b.shows("#subscribers", "Watches: 1 watcher on 1 read, 800 B of memory.")
 
 	b.do(chromedp.Navigate(cluster([2]*admin.Subscribers{{Limit: 10, LimitBytes: 1 << 30}}, nil)))
 	b.shows("#members", "follower")
@@ -179,7 +179,7 @@ func TestTextsStayText(t *testing.T) {
 		t.Error("a text has become markup")
 	}
 	b.fits()
-	b.shows("#counts", "1 of 1,000 in trouble")
+	b.shows("#counts", "1 of 1,000 unhealthy")
 	const shown = `document.querySelectorAll("#list tbody tr:not(.note)").length`
 	if rows := eval[int](b, shown); rows != 1 {
 		t.Errorf("%d groups are shown, want the one in trouble", rows)

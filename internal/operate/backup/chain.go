@@ -85,8 +85,8 @@ func List(dir string) ([]File, error) {
 	}
 	first := slices.IndexFunc(files, func(f File) bool { return f.IsWhole })
 	if first < 0 {
-		return nil, fmt.Errorf("%w: %s has no whole backup with the name that connect backup --follow gives it; "+
-			"for any other backup, name its file", ErrForeign, dir)
+		return nil, fmt.Errorf("%w: %s contains no full backup written by connect backup --follow; "+
+			"for a single backup, specify the file", ErrForeign, dir)
 	}
 	return files[first:], nil
 }
@@ -134,8 +134,8 @@ func (e Ends) Add(g *Group) (isNew bool, err error) {
 	case g.IsLog() && end.IsLost:
 		return false, nil
 	case g.IsLog() && (!begun || g.After.Index > end.Index):
-		return false, fmt.Errorf("backup: the log of group %d goes on after index %d, and what comes before it ends at "+
-			"%d: a backup is missing between them", g.ID, g.After.Index, end.Index)
+		return false, fmt.Errorf("backup: the log of group %d resumes after index %d, but the preceding data ends at %d: "+
+			"a backup file is missing", g.ID, g.After.Index, end.Index)
 	case g.Index < end.Index:
 		return false, nil
 	}

@@ -7,10 +7,10 @@ import (
 
 var (
 	// ErrForeign is returned by [NewReader] for something that is no backup, or one of another version.
-	ErrForeign = errors.New("backup: not a backup that this version reads")
+	ErrForeign = errors.New("backup: unrecognized format")
 	// ErrGivenUp is returned by [Reader.Next] and [Reader.Read] for a backup whose sender could not finish it, with its
 	// reason. Another attempt may succeed.
-	ErrGivenUp = errors.New("backup: the sender gave up")
+	ErrGivenUp = errors.New("backup: aborted by the sender")
 )
 
 // DamageError says that a backup is not what was written. Nothing of it may be used.
@@ -21,5 +21,5 @@ type DamageError struct {
 }
 
 func (e *DamageError) Error() string {
-	return fmt.Sprintf("backup: damaged at offset %d: expected %s, found %s", e.Offset, e.Expected, e.Found)
+	return fmt.Sprintf("backup: corrupted at offset %d: expected %s, found %s", e.Offset, e.Expected, e.Found)
 }

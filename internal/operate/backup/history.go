@@ -8,7 +8,7 @@ import (
 
 // ErrBegunAnew is returned by [History.Add] for a cluster that has lost its data directories and begun anew with empty
 // ones. It has the same name and generation as before.
-var ErrBegunAnew = errors.New("the cluster has begun anew without its data")
+var ErrBegunAnew = errors.New("the cluster lost its data and was bootstrapped again")
 
 // History is what the headers of successive backups say about the cluster. Its zero value has seen none.
 type History struct {
@@ -22,11 +22,11 @@ type History struct {
 // history, in which entries with the same index and term may differ.
 func (h *History) Add(next *Header) error {
 	if h.isKnown && (next.Cluster != h.cluster || next.Generation != h.generation) {
-		return fmt.Errorf("the earlier backups are of cluster %q, generation %q, and the later one is of cluster %q, generation %q",
+		return fmt.Errorf("the earlier backups are from cluster %q, generation %q, but the next backup is from cluster %q, generation %q",
 			h.cluster, h.generation, next.Cluster, next.Generation)
 	}
 	if h.isKnown && h.isAnew(next) {
-		return fmt.Errorf("%w: no member is left that had its present data directory before", ErrBegunAnew)
+		return fmt.Errorf("%w: every member's data directory has changed since the previous backup", ErrBegunAnew)
 	}
 	if !h.isKnown {
 		*h = History{isKnown: true, cluster: next.Cluster, generation: next.Generation, incarnations: make(map[uint64]uint64)}

@@ -32,8 +32,8 @@ func foreign(head []byte, rest io.Reader) error {
 	begin := string(head) + string(more)
 	for _, p := range packings {
 		if strings.HasPrefix(begin[min(p.offset, len(begin)):], p.mark) {
-			return fmt.Errorf("%w: it is packed with %s; unpack it, and name the result", ErrForeign, p.program)
+			return fmt.Errorf("%w: the file was created by %s; extract or decrypt it first", ErrForeign, p.program)
 		}
 	}
-	return fmt.Errorf("%w: it does not begin with %q; if it is compressed or encrypted, unpack it first", ErrForeign, magic)
+	return fmt.Errorf("%w: the file does not start with %q; if it is compressed or encrypted, extract or decrypt it first", ErrForeign, magic)
 }

@@ -16,8 +16,8 @@ func TestPackedFilesAreNamed(t *testing.T) {
 	if err := errors.Join(gzip.NewWriter(&zipped).Close(), tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: "a"})); err != nil {
 		t.Fatal(err)
 	}
-	for want, file := range map[string]*bytes.Buffer{"packed with gzip": &zipped, "packed with tar": &archive,
-		"does not begin with": bytes.NewBufferString("notes")} {
+	for want, file := range map[string]*bytes.Buffer{"created by gzip": &zipped, "created by tar": &archive,
+		"does not start with": bytes.NewBufferString("notes")} {
 		if _, err := backup.Verify(file, nil); !errors.Is(err, backup.ErrForeign) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

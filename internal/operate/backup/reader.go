@@ -38,10 +38,10 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, foreign(head[:n], r)
 	}
 	if err != nil {
-		return nil, b.damage("a version", "the end")
+		return nil, b.damage("a version", "end of file")
 	}
 	if v := binary.BigEndian.Uint32(head[len(magic):]); v != version {
-		return nil, fmt.Errorf("%w: it is of version %d, and this program reads version %d", ErrForeign, v, version)
+		return nil, fmt.Errorf("%w: the file has version %d, but this binary supports version %d", ErrForeign, v, version)
 	}
 	b.crc = checksum(0, head)
 	b.accept(head)
@@ -185,7 +185,7 @@ func (b *Reader) checkEnd() error {
 func (b *Reader) fill(p []byte, had int) error {
 	n, err := io.ReadFull(b.r, p)
 	if err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
-		return b.damage("more of the backup", fmt.Sprintf("its end after %d bytes", b.offset+int64(had+n)))
+		return b.damage("more data", fmt.Sprintf("end of file after %d bytes", b.offset+int64(had+n)))
 	}
 	return err
 }
@@ -198,7 +198,7 @@ func (b *Reader) accept(p []byte) {
 
 func (b *Reader) parse(into any) error {
 	if err := json.Unmarshal(b.frame[frameHeadBytes:], into); err != nil {
-		return b.damage("JSON of this version", err.Error())
+		return b.damage("valid JSON for this version", err.Error())
 	}
 	return nil
 }

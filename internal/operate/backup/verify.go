@@ -61,7 +61,7 @@ func (b *Reader) check(g *Group) (bytes int64, err error) {
 		}
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
 			return 0, b.damage(fmt.Sprintf("entries of group %d up to %d", g.ID, g.Index),
-				fmt.Sprintf("%d as the last one", last.Index))
+				fmt.Sprintf("last index %d", last.Index))
 		}
 		if err != nil {
 			return 0, err

@@ -158,7 +158,7 @@ func (b *Writer) Close() error {
 	if err := b.put(kindEnd, b.hash.Sum(nil)); err != nil {
 		return err
 	}
-	b.err = errors.New("backup: it has ended")
+	b.err = errors.New("backup: writer is closed")
 	return nil
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // ErrNoRoom is the failure of a request that a system has refused because it has no room for it.
-var ErrNoRoom = &Failure{Kind: "refused", Err: errors.New("the system has no room")}
+var ErrNoRoom = &Failure{Kind: "refused", Err: errors.New("the system is overloaded")}
 
 // Offer is [Run] for more requests than a system can take. The Conn's Send must submit a request directly to the
 // system, and its Receive must return [ErrNoRoom] for a refused request. Refusals are no failures, and the next request

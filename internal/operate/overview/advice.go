@@ -48,7 +48,8 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 		return a
 	}
 	if m == nil && len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.ID == 0 || !r.isSilent() }) {
-		return []Advice{{Situation: NoAnswer, Text: "No member answers: " + majorityAdvice + ". A node that stops by itself says why in its log output."}}
+		return []Advice{{Situation: NoAnswer, Text: "No member is reachable: " + majorityAdvice + ". If a node exited on its own, " +
+			"check its log output for the reason."}}
 	}
 	if m != nil && !serves && !slices.ContainsFunc(rows, isFull) {
 		var a *Advice
@@ -124,14 +125,14 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 	case r.Healthy, r.onlyDiffers, r.onlySlow, r.ID == 0:
 		return nil
 	case r.cause == causeNotAsked:
-		return &Advice{Situation: NotReady, Text: fmt.Sprintf("This node has not heard of member %d yet. To ask all members, and wait "+
-			"until they serve:", r.ID), Command: waitCommand + ask, waits: true}
+		return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d is not yet in this node's membership. To query all members and "+
+			"wait until they are ready:", r.ID), Command: waitCommand + ask, waits: true}
 	case r.cause == causeDenied:
 		return r.loginAdvice()
 	case r.cause == causeOtherCluster:
-		return &Advice{Situation: OtherCluster, Text: fmt.Sprintf("At the address of member %d there is a node of another cluster: "+
-			"check the cluster id and the addresses in the cluster file. If the id was changed there, the node is the right one: "+
-			"change it back, because a cluster cannot be renamed.", r.ID)}
+		return &Advice{Situation: OtherCluster, Text: fmt.Sprintf("The node at the address of member %d belongs to another cluster: "+
+			"check the cluster ID and the addresses in the cluster file. If the cluster ID was edited, revert the edit: "+
+			"a cluster cannot be renamed.", r.ID)}
 	case r.cannotStart():
 		return r.cannotStartAdvice(ask)
 	case r.cause == causeTLS:
@@ -139,12 +140,13 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 	case r.isSilent() && r.peerConnected && !r.timedOut: // a frozen process also keeps its connections
 		return r.adminMovedAdvice(ask)
 	case r.isSilent() && !mayReplace:
-		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, unless it was removed. If it has stopped by itself, its log output "+
-			"says why. %s. To wait until all serve:", r.startIt(), lastResort), Command: waitCommand + ask}
+		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, unless it was removed. If it exited on its own, check its log output "+
+			"for the reason. %s. To wait until all members are ready:", r.startIt(), lastResort), Command: waitCommand + ask}
 	case r.isSilent():
-		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, or on an empty one if that is lost. If it has stopped by itself or "+
-			"still runs, read its log. If it runs, check the network and the addresses in its own cluster file. Only if its machine "+
-			"is gone for good, see \"Replace a machine\" in docs/members.md. To wait until all serve:", r.startIt()),
+		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, or with an empty directory if the data is lost. If it exited on its "+
+			"own, check its log output. If it is still running, check its log output, the network and the addresses in its cluster file. "+
+			"Only if its machine is permanently lost, see \"Replace a machine\" in docs/members.md. "+
+			"To wait until all members are ready:", r.startIt()),
 			Command: waitCommand + ask}
 	case r.hasConflict: // with a later generation; aboutConflicts covers the rest
 		return r.generationAdvice(current)
@@ -152,17 +154,17 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 		return r.generationAdvice(current)
 	case r.Role == admin.StateWaiting && r.NewDisk == "", r.lostLog && !r.member,
 		r.Role == admin.StateRemoved && r.isEmpty && !r.member: // it is about to begin a new log
-		return &Advice{Situation: NotAdded, Text: fmt.Sprintf("Node %d waits to be added. If it is to take the place of a member, see "+
-			"\"Replace a machine\" in docs/members.md instead.", r.ID),
+		return &Advice{Situation: NotAdded, Text: fmt.Sprintf("Node %d is waiting to be added. If it should replace a member, "+
+			"see \"Replace a machine\" in docs/members.md instead.", r.ID),
 			Command: "connect member add " + Word(r.Admin) + ask}
 	case r.NewDisk != "" && !r.full && r.Role != "failed":
 		return r.newDiskAdvice(ask)
 	case r.Role == admin.StateRefused:
-		return r.newIDAdvice("has come back with another data directory, and takes part in nothing. If the others were bootstrapped by "+
-			"mistake, restart them on their former directories, and do none of the following", ask)
+		return r.newIDAdvice("restarted with a different data directory and is excluded from the cluster. If the other members were "+
+			"bootstrapped by mistake, restart them with their previous directories and skip the following steps", ask)
 	case r.Role == admin.StateRemoved && r.Groups.Groups == 0:
-		return &Advice{Situation: Removed, Text: fmt.Sprintf("Node %d was removed, and never rejoins by itself: stop it, and put its data "+
-			"directory aside. To get it back, start it on an empty one; connect status then has the command that adds it.", r.ID)}
+		return &Advice{Situation: Removed, Text: fmt.Sprintf("Node %d was removed and will not rejoin automatically: stop it and move its "+
+			"data directory aside. To add it again, start it with an empty directory; connect status then shows the command to run.", r.ID)}
 	case !r.member: // it has left only this group
 		return nil
 	case r.full, r.Error == memoryProblem: // see aboutDisks and aboutMemory
@@ -174,22 +176,24 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 		return a
 	}
 	if r.missesLeader {
-		return &Advice{Situation: CutOff, Text: fmt.Sprintf("Member %d runs, and does not hear from the leader. If that lasts, check the "+
-			"network between their peer addresses, in both directions; their logs say what fails. To wait until all serve:", r.ID),
+		return &Advice{Situation: CutOff, Text: fmt.Sprintf("Member %d is running but receives no messages from the leader. "+
+			"If this persists, check the network between their peer addresses in both directions, and check their log output for errors. "+
+			"To wait until all members are ready:", r.ID),
 			Command: waitCommand + ask}
 	}
 	if r.Role == "leader" && !r.serves {
-		return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d leads, but does not serve, and says what it waits for. If its "+
-			"state machine has not returned, a command such as a script takes long. If that lasts, or if it does not catch up, see "+
-			"\"A leader that does not serve\" in docs/incidents.md. To wait until all serve:", r.ID), Command: waitCommand + ask, waits: true}
+		return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d is the leader but is not serving; its status shows the reason. "+
+			"If the state machine is blocked, a slow command such as a script is running. If this persists or the member does not catch "+
+			"up, see \"A leader that does not serve\" in docs/incidents.md. "+
+			"To wait until all members are ready:", r.ID), Command: waitCommand + ask, waits: true}
 	}
-	return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d does not serve yet, and says what it waits for. To wait until "+
-		"all serve:", r.ID), Command: waitCommand + ask, waits: true}
+	return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d is not ready yet; its status shows the reason. "+
+		"To wait until all members are ready:", r.ID), Command: waitCommand + ask, waits: true}
 }
 
 // newIDAdvice is for a node that cannot come back under the id of its member.
 func (r *Row) newIDAdvice(why, ask string) *Advice {
-	return &Advice{Situation: NeedsNewID, Text: fmt.Sprintf("Node %d %s. Stop it and keep its directory. Start it with an empty one, "+
-		"with join = true and an id that was never used, and put it in the place of member %d.", r.ID, why, r.ID),
+	return &Advice{Situation: NeedsNewID, Text: fmt.Sprintf("Node %d %s. Stop the node and keep its data directory. Start it with an "+
+		"empty directory, join = true and a previously unused ID, then use it to replace member %d.", r.ID, why, r.ID),
 		Command: r.replaceCommand(ask)}
 }

@@ -108,11 +108,11 @@ func TestRowOfANewDisk(t *testing.T) {
 	s.Groups[0].Transfers = []admin.SnapshotTransfer{{Peer: 1, Done: 340<<20 + 5, Bytes: 1 << 30}}
 	expect("new disk, catching up: 340 of 1024 MiB")
 	s.State, s.Groups[0].Transfers, s.Groups[0].Applied = admin.StateNotReady, nil, 2
-	expect("new disk, catching up: 7 entries to go")
+	expect("new disk, catching up: 7 entries remaining")
 	s.Summary = admin.Summary{Groups: 5, NotReady: 3}
-	expect("new disk, catching up: 3 of 5 groups to go")
+	expect("new disk, catching up: 3 of 5 groups remaining")
 	silence(answers, 2)
-	expect("new disk, no answer")
+	expect("new disk, unreachable")
 }
 
 func TestNext(t *testing.T) {
@@ -124,56 +124,56 @@ func TestNext(t *testing.T) {
 	}{
 		{"all is well", func([]overview.Answer) {}, nil},
 		{"a member is dead", func(a []overview.Answer) { silence(a, 3) },
-			[]string{"start it on its data directory", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
+			[]string{"start it with its data directory", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 		{"a member is frozen", func(a []overview.Answer) { a[2].Status, a[2].Err = nil, overview.ErrNoAnswer },
 			[]string{"still holds its ports, so kill it first", "connect status --wait"}},
 		{"the leader is dead, and none is elected yet", func(a []overview.Answer) { silence(a, 1); leaderless(a) },
-			[]string{"A majority answers", "connect status --wait --timeout 10m --admin 127.0.0.1:7202",
-				"Member 1 does not answer", "connect status --wait"}},
+			[]string{"A quorum is reachable", "connect status --wait --timeout 10m --admin 127.0.0.1:7202",
+				"Member 1 is unreachable", "connect status --wait"}},
 		{"the cluster file has another name for the cluster", func(a []overview.Answer) {
 			for i := range a {
 				a[i].Err, a[i].Status = overview.Check(&admin.Status{Cluster: "main", Self: a[i].Member}, a[i].Member.ID, "mian"), nil
 			}
-		}, []string{"address of member 1 there is a node of another cluster", "",
-			"address of member 2 there is a node of another cluster", "",
-			"address of member 3 there is a node of another cluster", ""}},
+		}, []string{"address of member 1 belongs to another cluster", "",
+			"address of member 2 belongs to another cluster", "",
+			"address of member 3 belongs to another cluster", ""}},
 		{"the certificate of a member has expired", func(a []overview.Answer) { expire(a, 3) },
-			[]string{"Member 3 runs, and its certificate has expired", "connect cert --renew"}},
+			[]string{"Member 3 is running, but its certificate has expired", "connect cert --renew"}},
 		{"the certificates of two of three members have expired", func(a []overview.Answer) { expire(a, 2, 3); leaderless(a) },
-			[]string{"Member 2 runs, and its", "connect cert --renew", "Member 3 runs, and its", "connect cert --renew"}},
+			[]string{"Member 2 is running, but its", "connect cert --renew", "Member 3 is running, but its", "connect cert --renew"}},
 		{"this node has not heard of the leader", func(a []overview.Answer) { a[0].Status, a[0].Err = nil, overview.ErrNotAsked },
-			[]string{"has not heard of member 1", "connect status --wait"}},
+			[]string{"Member 1 is not yet in this node's membership", "connect status --wait"}},
 		{"a new disk at another address", func(a []overview.Answer) { loseLog(a, 3); move(a) },
-			[]string{"is not at the address of member 3", "connect member replace 3=127.0.0.1:7203"}},
+			[]string{"is not at the registered address of member 3", "connect member replace 3=127.0.0.1:7203"}},
 		{"a new disk at another address, and the member still runs", func(a []overview.Answer) {
 			loseLog(a, 3)
 			move(a)
 			a[0].Status.Peers, a[2].Status.Self.Incarnation = []admin.Peer{{ID: 3, Connected: true, Incarnation: 7}}, 8
-		}, []string{"still connected to another node with its id", "connect status --wait"}},
+		}, []string{"still connected to another node with the same ID", "connect status --wait"}},
 		{"an address that a shell would read", func(a []overview.Answer) {
 			loseLog(a, 3)
 			a[2].Status.Manual, a[2].Member.Admin = true, "[::1]:7203"
-		}, []string{"former disk", "connect member replace 3='[::1]:7203' --admin"}},
+		}, []string{"previous disk", "connect member replace 3='[::1]:7203' --admin"}},
 		{"a member is starting", func(a []overview.Answer) { start(a, 3) },
-			[]string{"Member 3 does not serve yet", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
+			[]string{"Member 3 is not ready yet", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 		{"two of three members are starting", func(a []overview.Answer) { start(a, 1, 2); leaderless(a) },
-			[]string{"A majority answers", "connect status --wait",
-				"Member 1 does not serve yet", "connect status --wait", "Member 2 does not serve yet", "connect status --wait"}},
+			[]string{"A quorum is reachable", "connect status --wait",
+				"Member 1 is not ready yet", "connect status --wait", "Member 2 is not ready yet", "connect status --wait"}},
 		{"no majority", func(a []overview.Answer) { silence(a, 1, 2); leaderless(a) },
-			[]string{"nothing can be changed without 2 of the voters 1 2 3", ""}},
+			[]string{"at least 2 of the voters (1 2 3) must be available", ""}},
 		{"nobody answers", func(a []overview.Answer) { silence(a, 1, 2, 3) },
-			[]string{"No member answers: start the missing ones", ""}},
+			[]string{"No member is reachable: start the missing members", ""}},
 		{"the group does not exist, and a member is dead", func(a []overview.Answer) {
 			silence(a, 3)
 			a[0].Status.Groups, a[1].Status.Groups = nil, nil
-		}, []string{"Member 3 does not answer: start it on its data directory, unless it was removed", "connect status --wait"}},
+		}, []string{"Member 3 is unreachable: start it with its data directory, unless it was removed", "connect status --wait"}},
 		{"the members want a token, and one is dead", func(a []overview.Answer) {
 			silence(a, 3)
 			for i := range 2 {
 				a[i].Status, a[i].Err = nil, &admin.Error{Kind: admin.KindDenied, Message: "NOAUTH"}
 			}
-		}, []string{"Member 1 runs, and gives its status only", "", "Member 2 runs, and gives its status only", "",
-			"Member 3 does not answer: start it on its data directory, unless it was removed", "connect status --wait"}},
+		}, []string{"Member 1 is running but requires authentication", "", "Member 2 is running but requires authentication", "",
+			"Member 3 is unreachable: start it with its data directory, unless it was removed", "connect status --wait"}},
 		{"the disk is full", func(a []overview.Answer) { a[1].Status.Log.Full = true },
 			[]string{"The disk of member 2 is full", ""}},
 		{"the disk of the leader is full", func(a []overview.Answer) { a[0].Status.Log.Full = true },
@@ -188,69 +188,69 @@ func TestNext(t *testing.T) {
 				m.Voters = []admin.Member{m.Voters[0], m.Voters[2]}
 			}
 			a[1].Status.Groups[0].Role, a[1].Status.Groups[0].NotReady = "absent", "node: removed"
-		}, []string{"Member 3 does not answer", "connect status --wait"}},
-		{"another data directory", func(a []overview.Answer) {
+		}, []string{"Member 3 is unreachable", "connect status --wait"}},
+		{"a different data directory", func(a []overview.Answer) {
 			a[2].Status.State, a[2].Status.NotReady = admin.StateRefused, "refused by the others"
 			a[2].Status.Groups = nil
-		}, []string{"another data directory", "connect member replace 3=127.0.0.1:7203 --admin 127.0.0.1:7201"}},
+		}, []string{"a different data directory", "connect member replace 3=127.0.0.1:7203 --admin 127.0.0.1:7201"}},
 		{"a new disk", func(a []overview.Answer) { loseLog(a, 3) },
-			[]string{"Member 3 has lost its log, and rejoins by itself", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
+			[]string{"Member 3 has lost its log and will rejoin automatically", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 		{"a new disk that waits for an operator", func(a []overview.Answer) { loseLog(a, 3); a[2].Status.Manual = true },
 			[]string{`replace_after is "never"`, "connect member replace 3=127.0.0.1:7203 --admin 127.0.0.1:7201"}},
 		{"a new disk that an operator has admitted", func(a []overview.Answer) {
 			loseLog(a, 3)
 			a[2].Status.Manual, a[0].Status.Groups[0].Membership.NewDisks = true, []uint64{3}
 			a[2].Status.Groups[0].Transfers = []admin.SnapshotTransfer{{Peer: 1, Bytes: 1 << 20}}
-		}, []string{"is admitted with its new disk, and copies the data", "connect member replace 3=127.0.0.1:7203"}},
+		}, []string{"was admitted with a new disk and is catching up", "connect member replace 3=127.0.0.1:7203"}},
 		{"a new disk that no member dials", func(a []overview.Answer) {
 			loseLog(a, 3)
 			a[2].Status.State, a[2].Status.Manual = admin.StateWaiting, true
-		}, []string{"check the addresses in its cluster file", "connect status --wait"}},
+		}, []string{"check the addresses in the node's cluster file", "connect status --wait"}},
 		{"a new disk, and the only other voter that could make a majority is dead", func(a []overview.Answer) {
 			silence(a, 2)
 			leaderless(a)
 			loseLog(a, 3)
-		}, []string{"start the missing ones", ""}},
+		}, []string{"start the missing members", ""}},
 		{"two of three logs are lost", func(a []overview.Answer) { leaderless(a); loseLog(a, 2, 3) },
-			[]string{"2 of the 3 voters have lost their log or its end (2 3)", "connect recover"}},
+			[]string{"2 of the 3 voters have lost all or part of their log (2 3)", "connect recover"}},
 		{"all logs are damaged", func(a []overview.Answer) { loseLog(a, 1, 2, 3) },
 			[]string{"3 of the 3 voters have lost", "connect recover"}},
 		{"one was not restored with the others", func(a []overview.Answer) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			stray(a[2:])
-		}, []string{"Member 3 has the data of an earlier generation", ""}},
+		}, []string{"Member 3 has data from an earlier generation", ""}},
 		{"one was not restored with the others, and has lost its log", func(a []overview.Answer) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			loseLog(a, 3)
-		}, []string{"Member 3 has the data of an earlier generation", ""}},
+		}, []string{"Member 3 has data from an earlier generation", ""}},
 		{"one was restored with the others, and has lost its log", func(a []overview.Answer) {
 			restored(a, "20261222063105-0123456789abcdef")
 			loseLog(a, 3)
-		}, []string{"rejoins by itself", "connect status --wait"}},
+		}, []string{"will rejoin automatically", "connect status --wait"}},
 		{"only one was restored", func(a []overview.Answer) {
 			restored(a[2:], "20261222063105-0123456789abcdef")
 			stray(a[2:])
-		}, []string{"Either stop these, put their data directories aside and restore them from the same backup", ""}},
+		}, []string{"Either stop the other members, move their data directories aside and restore them from the same backup", ""}},
 		{"all were restored from different backups", func(a []overview.Answer) {
 			restored(a[1:2], "20261222063105-0123456789abcdef")
 			restored(a[2:], "20261222063106-0123456789abcdef")
 			stray(a)
-		}, []string{"restore all of them from the same backup", ""}},
+		}, []string{"restore all of them from the newest backup", ""}},
 		{"the leader is out of reach, and one was not restored with the others", func(a []overview.Answer) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			stray(a[2:])
 			silence(a, 1)
-		}, []string{"Member 1 does not answer", "connect status --wait",
-			"Member 3 has the data of an earlier generation", ""}},
+		}, []string{"Member 1 is unreachable", "connect status --wait",
+			"Member 3 has data from an earlier generation", ""}},
 		{"one is cut off, and remembers that it has refused a node", func(a []overview.Answer) {
 			stray(a[2:])
 			a[2].Status.NotReady += "; this node refuses others (2)"
-		}, []string{"Member 3 runs, and does not hear from the leader", "connect status --wait"}},
+		}, []string{"Member 3 is running but receives no messages from the leader", "connect status --wait"}},
 		{"one catches up, and another one is dead", func(a []overview.Answer) {
 			silence(a, 3)
 			a[1].Status.State, a[1].Status.NotReady = admin.StateNotReady, "catching up"
-		}, []string{"Member 3 does not answer", "connect status --wait",
-			"Member 2 does not serve yet", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
+		}, []string{"Member 3 is unreachable", "connect status --wait",
+			"Member 2 is not ready yet", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
 	} {
 		answers := three()
 		test.change(answers)

@@ -45,11 +45,11 @@ func (a *Answer) isStarting() bool {
 func Check(s *admin.Status, member uint64, cluster string) error {
 	switch {
 	case s.Self.ID == 0:
-		return errors.New("answered something that is no status")
+		return errors.New("invalid status response")
 	case cluster != "" && s.Cluster != cluster:
-		return &StrangerError{fmt.Sprintf("answered for the cluster %q, not %q", s.Cluster, cluster), 0}
+		return &StrangerError{fmt.Sprintf("response is from cluster %q, not %q", s.Cluster, cluster), 0}
 	case member != 0 && s.Self.ID != member:
-		return &StrangerError{fmt.Sprintf("answered as member %d", s.Self.ID), s.Self.ID}
+		return &StrangerError{fmt.Sprintf("response is from member %d", s.Self.ID), s.Self.ID}
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ func (r *Row) cannotStart() bool {
 }
 
 func (r *Row) cannotStartAdvice(ask string) *Advice {
-	return &Advice{Situation: CannotStart, Text: fmt.Sprintf("Member %d waits for something on its machine, and says what. Unless "+
-		"the machine is still booting, correct that there, and keep the data directory. The node then starts by itself; if it has "+
-		"given up, start it again. To wait until all serve:", r.ID), Command: waitCommand + ask}
+	return &Advice{Situation: CannotStart, Text: fmt.Sprintf("Member %d cannot start until a local resource is available; "+
+		"its status shows which. Unless the machine is still booting, fix the problem and keep the data directory. Startup then continues "+
+		"automatically; if the node has exited, restart it. To wait until all members are ready:", r.ID), Command: waitCommand + ask}
 }

@@ -191,7 +191,7 @@ func groupsOf(answers []Answer) map[uint64]*Group {
 		case g.Trouble != "":
 			all.Trouble = fmt.Sprintf("member %d: %s", on, strings.TrimPrefix(g.Trouble, fmt.Sprintf("group %d: ", g.Group)))
 		case lag >= lagging:
-			all.Trouble = fmt.Sprintf("member %d lacks %d entries", on, lag)
+			all.Trouble = fmt.Sprintf("member %d is %d entries behind", on, lag)
 		}
 	})
 	for _, g := range groups {

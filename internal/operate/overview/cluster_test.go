@@ -40,7 +40,7 @@ func TestGroupsInTroubleComeFirst(t *testing.T) {
 		t.Errorf("got %d of %d groups, %d in trouble, %d shown", g.Found, g.All, g.Troubled, len(g.Shown))
 	}
 	for i, want := range []overview.Group{
-		{Group: 800, Trouble: "member 3 lacks 4900 entries"}, {Group: 900, Trouble: "member 3: catching up"}, {Group: 1},
+		{Group: 800, Trouble: "member 3 is 4900 entries behind"}, {Group: 900, Trouble: "member 3: catching up"}, {Group: 1},
 	} {
 		if got := g.Shown[i]; got.Group != want.Group || got.Trouble != want.Trouble || got.Leader != 1 {
 			t.Errorf("group %d of the list is %+v, want %+v", i, got, want)
@@ -85,7 +85,7 @@ func TestSnapshotsUnderWay(t *testing.T) {
 	}
 	changes := overview.Of(answers, nil, "").Changes
 	if len(changes) != 1 || changes[0].Group != 3 || changes[0].Part != 0.25 ||
-		changes[0].Text != "node 1 sends node 2 the snapshot at 7: 1.0 MiB of 4.0 MiB (25 %)" {
+		changes[0].Text != "node 1 is sending node 2 the snapshot at index 7: 1.0 MiB of 4.0 MiB (25 %)" {
 		t.Errorf("got %+v", changes)
 	}
 }

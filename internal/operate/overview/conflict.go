@@ -61,7 +61,7 @@ func markConflicts(rows []Row, answers []Answer) {
 		if isForeign {
 			r.hasConflict, r.member = true, true
 			r.Healthy, r.serves, r.onlyDiffers, r.onlySlow = false, false, false, false
-			r.Error = cmp.Or(r.Error, "it is in another cluster with the same id")
+			r.Error = cmp.Or(r.Error, "belongs to another cluster with the same ID")
 		}
 	}
 }
@@ -79,17 +79,17 @@ func (r *Row) isForeignTo(peer Answer) bool {
 // aboutConflicts returns the only advice while the nodes may be in several clusters, else nil. Each cluster may have the only copy
 // of some writes, so the advice keeps every directory. It has no command, which could move a node into the wrong cluster.
 func aboutConflicts(rows []Row) (list []Advice) {
-	const caution = "Delete no directory and change no member: see \"Two clusters with one id\" in docs/incidents.md."
+	const caution = "Do not delete any directory or change the membership: see \"Two clusters with one id\" in docs/incidents.md."
 	if histories := Histories(rows); len(histories) > 1 {
 		oldest := histories[0]
 		otherwise := "stop all nodes, and run connect recover on the directories of the older cluster only"
 		if oldest.hasLeader {
-			otherwise = "rename their present directories and keep them, and start the nodes with the older cluster's file"
+			otherwise = "move their current directories aside, keep them, and start the nodes with the older cluster's file"
 		}
 		for _, h := range histories[1:] {
-			list = append(list, Advice{Situation: TwoClusters, Text: fmt.Sprintf("Cluster %s (%s) is newer than cluster %s (%s), which "+
-				"has the same id. If a cluster file has a wrong address, correct it. Otherwise the newer one was probably bootstrapped "+
-				"by mistake: restart its nodes on their former directories. If there are none, %s. %s",
+			list = append(list, Advice{Situation: TwoClusters, Text: fmt.Sprintf("Cluster %s (%s) is newer than cluster %s (%s), "+
+				"which has the same ID. If a cluster file has a wrong address, correct it. Otherwise the newer cluster was probably "+
+				"bootstrapped by mistake: restart its nodes with their previous data directories. If those no longer exist, %s. %s",
 				h.UUID, membersText(h.Members), oldest.UUID, membersText(oldest.Members), otherwise, caution)})
 		}
 		return list
@@ -97,7 +97,7 @@ func aboutConflicts(rows []Row) (list []Advice) {
 	for _, r := range rows {
 		if r.hasConflict && !r.isSuperseded(rows) {
 			list = append(list, Advice{Situation: TwoClusters, Member: r.ID, Text: fmt.Sprintf("Node %d is not in the same cluster as "+
-				"some other nodes of the cluster file. If it has just started on an empty directory, ask again in a few seconds. "+
+				"some other nodes in the cluster file. If it has just started with an empty directory, retry in a few seconds. "+
 				"Check its addresses and its data directory, and then restart it. %s", r.ID, caution)})
 		}
 	}

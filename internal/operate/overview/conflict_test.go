@@ -44,7 +44,7 @@ func TestConflicts(t *testing.T) {
 			stray(a[2:])
 		}, overview.TwoClusters, "Cluster new (members 1 2) is newer"},
 		{"a member has bootstrapped alone", func(a []overview.Answer) { bootstrapped(a[:2], "old", 2020); bootstrapped(a[2:], "new", 2022) },
-			overview.TwoClusters, "rename their present directories and keep them"},
+			overview.TwoClusters, "move their current directories aside, keep them"},
 		{"a restore has left out a member", func(a []overview.Answer) {
 			restored(a[:2], restoredIn2021)
 			bootstrapped(a[2:], "old", 2020)
@@ -62,7 +62,7 @@ func TestConflicts(t *testing.T) {
 		{"an earlier release reports a conflict", func(a []overview.Answer) { stray(a[2:]); a[2].Status.Namesake = true },
 			overview.TwoClusters, "Node 3"},
 		{"an earlier release only refuses the directory", func(a []overview.Answer) { stray(a[2:]); a[2].Status.State = admin.StateRefused },
-			overview.NeedsNewID, "keep its directory"},
+			overview.NeedsNewID, "keep its data directory"},
 	} {
 		answers := three()
 		test.change(answers)

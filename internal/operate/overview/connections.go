@@ -9,9 +9,9 @@ const ConnectionsFull Situation = "connections-full"
 func aboutConnections(rows []Row) (list []Advice) {
 	for _, r := range rows {
 		if f := r.portFull; f != nil {
-			list = append(list, Advice{Situation: ConnectionsFull, Member: r.ID, Text: fmt.Sprintf("Member %d refuses new clients: all "+
-				"its %d connections are in use, %d of them from %q. On that machine, ss -tnp shows which program holds them. Restart or "+
-				"stop it if it does not close them. If all are needed, raise limits.connections and restart the nodes one by one.",
+			list = append(list, Advice{Situation: ConnectionsFull, Member: r.ID, Text: fmt.Sprintf("Member %d is rejecting new clients: "+
+				"all %d connections are in use, %d of them from %q. Run ss -tnp on that host to find the process, and restart or stop it "+
+				"if it leaks connections. If all connections are needed, raise limits.connections and restart the nodes one at a time.",
 				r.ID, f.Limit, f.Held, f.Host)})
 		}
 	}

@@ -72,7 +72,7 @@ func (all differences) describe(member uint64) string {
 			first = d
 		}
 	}
-	return fmt.Sprintf("differs from %s in %s; found at %s", membersText(others), first.What, first.Found.UTC().Format(time.RFC3339))
+	return fmt.Sprintf("diverged from %s in %s; detected at %s", membersText(others), first.What, first.Found.UTC().Format(time.RFC3339))
 }
 
 // markDifferences makes the members unhealthy that differ from the majority, or all that differ if no majority agrees. They still
@@ -107,7 +107,7 @@ func otherDifference(a *Answer, group uint64) (text string, in uint64) {
 	}
 	for _, other := range a.Status.Differing {
 		if other != group {
-			return fmt.Sprintf("differs from another member in group %d", other), other
+			return fmt.Sprintf("diverged from another member in group %d", other), other
 		}
 	}
 	return "", 0
@@ -138,33 +138,33 @@ func differenceVerdict(rows []Row) error {
 	all, odd := differing(rows, 0)
 	switch {
 	case len(odd) == 1:
-		return fmt.Errorf("a leader serves, but member %d differs from the majority", odd[0])
+		return fmt.Errorf("the cluster is available, but member %d has diverged from the majority", odd[0])
 	case len(odd) > 1:
-		return fmt.Errorf("a leader serves, but members %s differ from the majority", IDs(odd))
+		return fmt.Errorf("the cluster is available, but members %s have diverged from the majority", IDs(odd))
 	case len(all) == 1:
-		return fmt.Errorf("a leader serves, but member %d differs from another", all[0])
+		return fmt.Errorf("the cluster is available, but member %d has diverged from another member", all[0])
 	}
-	return fmt.Errorf("a leader serves, but members %s differ", IDs(all))
+	return fmt.Errorf("the cluster is available, but members %s have diverged", IDs(all))
 }
 
 // aboutDifferences says what to do about members that differ.
 func aboutDifferences(rows []Row, group uint64, ask string) (list []Advice) {
-	const cause = " A command probably depends on time.Now, a random number or the order of a Go map. Find it with smtest, and " +
-		"start a corrected program on one node after the other, with \"connect status --wait --may-differ\" in between."
+	const cause = " A command probably depends on time.Now, a random number or map iteration order. Find it with smtest, " +
+		"and deploy the fix one node at a time, running \"connect status --wait --may-differ\" after each restart."
 	const guide = " See \"Nodes that differ\" in docs/services.md."
 	all, odd := differing(rows, group)
 	for _, id := range odd {
-		list = append(list, Advice{Situation: MembersDiffer, Member: id, Text: fmt.Sprintf("Member %d differs from the majority, and "+
-			"still answers clients.%s If it differs after that, and all others are healthy, stop it, put its data directory aside, "+
-			"and start it on an empty one.%s", id, cause, guide)})
+		list = append(list, Advice{Situation: MembersDiffer, Member: id, Text: fmt.Sprintf("Member %d has diverged from the majority and "+
+			"is still serving clients.%s If the member still diverges and all others are healthy, stop it, move its data directory aside, "+
+			"and start it with an empty directory.%s", id, cause, guide)})
 	}
 	if len(all) > 0 && len(odd) == 0 {
-		list = append(list, Advice{Situation: MembersDiffer, Text: "No majority is known to agree, so no single member can be named. " +
-			"All still answer clients." + cause + guide})
+		list = append(list, Advice{Situation: MembersDiffer, Text: "Replicas have diverged and no majority is known to agree, " +
+			"so the faulty member cannot be identified. All members are still serving clients." + cause + guide})
 	}
 	if i := slices.IndexFunc(rows, func(r Row) bool { return r.member && r.Differs != "" && r.differsIn != group }); i >= 0 {
 		other := rows[i].differsIn
-		list = append(list, Advice{Situation: MembersDiffer, Text: fmt.Sprintf("Members differ in group %d. To see which of them:", other),
+		list = append(list, Advice{Situation: MembersDiffer, Text: fmt.Sprintf("Members have diverged in group %d. To list them:", other),
 			Command: fmt.Sprintf("connect status --group %d%s", other, ask)})
 	}
 	return list

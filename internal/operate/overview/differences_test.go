@@ -28,18 +28,18 @@ func TestMembersThatDiffer(t *testing.T) {
 		onlyDiffer      bool
 	}{
 		"the leader differs": {func(a []overview.Answer) { differ(a, 1, 2, 3); differ(a, 2, 1) },
-			`1: differs from members 2 3 in the answer to "book" at index 7; found at 2026-01-02T03:04:05Z`,
-			"a leader serves, but member 1 differs from the majority", "Member 1 differs from the majority", true},
+			`1: diverged from members 2 3 in the answer to "book" at index 7; detected at 2026-01-02T03:04:05Z`,
+			"the cluster is available, but member 1 has diverged from the majority", "Member 1 has diverged from the majority", true},
 		"all differ": {func(a []overview.Answer) { differ(a, 1, 2, 3); differ(a, 2, 1, 3) },
-			"3: differs from members 1 2", "a leader serves, but members 1 2 3 differ", "no single member can be named", true},
+			"3: diverged from members 1 2", "the cluster is available, but members 1 2 3 have diverged", "the faulty member cannot be identified", true},
 		"the third is not compared": {func(a []overview.Answer) { differ(a, 3, 1) },
-			"1: differs from member 3", "a leader serves, but members 1 3 differ", "no single member can be named", true},
+			"1: diverged from member 3", "the cluster is available, but members 1 3 have diverged", "the faulty member cannot be identified", true},
 		"the one that differs was stopped": {func(a []overview.Answer) { differ(a, 1, 3); differ(a, 2, 3); silence(a, 3) },
-			"3: connection refused", "a leader serves, but 1 of 3 members are not healthy", "Member 3 does not answer", false},
+			"3: connection refused", "the cluster is available, but 1 of 3 members are not healthy", "Member 3 is unreachable", false},
 		"an earlier release": {func(a []overview.Answer) { differ(a, 1) },
-			"1: it differs", "a leader serves, but member 1 differs from another", "Nodes that differ", true},
+			"1: it differs", "the cluster is available, but member 1 has diverged from another member", "Nodes that differ", true},
 		"another group": {func(a []overview.Answer) { a[1].Status.Differing, a[2].Status.Differing = []uint64{8}, []uint64{8} },
-			"2: differs from another member in group 8", "a leader serves, but members 2 3 differ", "connect status --group 8", true},
+			"2: diverged from another member in group 8", "the cluster is available, but members 2 3 have diverged", "connect status --group 8", true},
 	} {
 		answers := three()
 		test.change(answers)

@@ -16,9 +16,9 @@ func DiskProblem(s *admin.Status) string {
 	case s.Log.Full:
 		return FullDisk
 	case s.Disk.Shortage == admin.ShortageOnlySmall:
-		return "the disk is nearly full: no room for commands above 1 KiB"
+		return "the disk is nearly full: commands above 1 KiB are rejected"
 	case s.Disk.Shortage == admin.ShortageNoCommands:
-		return "the disk is nearly full: no room for commands"
+		return "the disk is nearly full: all writes are rejected"
 	}
 	return ""
 }
@@ -35,9 +35,10 @@ func aboutDisks(answers []Answer, rows []Row, ask string) (list []Advice) {
 			switch s := answers[i].Status; {
 			case !r.full || !r.member || r.files.NoInodes || s == nil || answers[i].Member.Admin != r.Admin:
 			case s.Log.Full:
-				list = append(list, Advice{Situation: DiskFull, Member: r.ID, Text: fmt.Sprintf("The disk of member %d is full: make "+
-					"room for at least one log segment (log.segment), by removing other files or enlarging the disk. If du finds "+
-					"less than df, a process holds a deleted file open: lsof +L1 names it. The member resumes by itself.%s", r.ID, aboutEnded(r.ID, &s.Disk))})
+				list = append(list, Advice{Situation: DiskFull, Member: r.ID, Text: fmt.Sprintf("The disk of member %d is full: "+
+					"free space for at least one log segment (log.segment) by removing other files or enlarging the disk. "+
+					"If du reports less usage than df, a process is holding a deleted file open: find it with lsof +L1. "+
+					"The member resumes automatically.%s", r.ID, aboutEnded(r.ID, &s.Disk))})
 			default:
 				short, ended = append(short, r.ID), ended+aboutEnded(r.ID, &s.Disk)
 				refusesAll = refusesAll || s.Disk.Shortage == admin.ShortageNoCommands
@@ -53,12 +54,12 @@ func aboutDisks(answers []Answer, rows []Row, ask string) (list []Advice) {
 	}
 	switch add := "." + ended + " Enlarge the disk, remove other files from it, or "; {
 	case serves:
-		text += "; another member leads" + add + "delete data and then run:"
+		text += "; another member is the leader" + add + "delete data and then run:"
 	case refusesAll:
-		text += ", and writes are refused" + add + "stop the clients that add data, let writes in again with this " +
-			"command, which does so even if a snapshot does not fit, and then delete data:"
+		text += ", and writes are rejected" + add + "stop the clients that add data, run the following command, and then delete data. " +
+			"The command re-enables writes even if a snapshot does not fit:"
 	default:
-		text += ", and commands above 1 KiB are refused" + add + "stop the clients that add data, delete data, and then run:"
+		text += ", and commands above 1 KiB are rejected" + add + "stop the clients that add data, delete data, and then run:"
 	}
 	return append(list, Advice{Situation: DiskShort, Text: text, Command: "connect snapshot " + IDs(short) + " --all-groups" + ask})
 }
@@ -68,6 +69,6 @@ func aboutEnded(id uint64, d *admin.Disk) string {
 	if len(d.Ended) == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" Member %d keeps %s of a former log in %s, which you can move to another disk.", id, Bytes(d.EndedBytes),
+	return fmt.Sprintf(" Member %d has %s of archived log files in %s, which you can move to another disk.", id, Bytes(d.EndedBytes),
 		strings.Join(d.Ended, " and "))
 }

@@ -15,9 +15,9 @@ func TestAdviceAboutShortDisks(t *testing.T) {
 		says, command string
 	}{
 		{[3]string{tight, tight, tight}, "", ""},
-		{[3]string{"", small, ""}, "member 2; another member leads. Member 2 keeps 1.0 MiB of a former log in data/wal.ended", "connect snapshot 2 "},
-		{[3]string{small, small, small}, "above 1 KiB are refused", "connect snapshot 1 2 3 --all-groups "},
-		{[3]string{none, small, none}, "let writes in again", "connect snapshot 1 2 3 "},
+		{[3]string{"", small, ""}, "member 2; another member is the leader. Member 2 has 1.0 MiB of archived log files in data/wal.ended", "connect snapshot 2 "},
+		{[3]string{small, small, small}, "above 1 KiB are rejected", "connect snapshot 1 2 3 --all-groups "},
+		{[3]string{none, small, none}, "re-enables writes", "connect snapshot 1 2 3 "},
 	} {
 		answers := three()
 		answers[1].Status.Disk = admin.Disk{Ended: []string{"data/wal.ended"}, EndedBytes: 1 << 20}

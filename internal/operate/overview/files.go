@@ -21,10 +21,11 @@ func aboutLastCopies(rows []Row, ask string) []Advice {
 	if !slices.ContainsFunc(rows, isDeleted) || slices.ContainsFunc(rows, isWhole) {
 		return nil
 	}
-	return []Advice{{Situation: AllLogsDeleted, Text: "Do not stop or restart any member: the logs of all that answer were deleted or " +
-		"moved, and their memory may hold the last copy of the data. If the directories were renamed, rename them back; copies do not " +
-		"help. Otherwise start the members that are down. If none of them has its data, take a backup now. Once you have it, stop " +
-		"all nodes, put their data directories aside even if they were empty, and see \"Restore\" in docs/backup.md. To take the backup:",
+	return []Advice{{Situation: AllLogsDeleted, Text: "Do not stop or restart any member: the logs of all reachable members were deleted " +
+		"or moved, so the last copy of the data may be in their memory. If the directories were renamed, rename them back; " +
+		"restoring copies does not help. Otherwise start the members that are down. If none of those has its data, take a backup now. " +
+		"Then stop all nodes, move their data directories aside even if they were empty, and see \"Restore\" in docs/backup.md. " +
+		"To take the backup:",
 		Command: "connect backup --output rescue.backup" + ask}}
 }
 
@@ -34,11 +35,11 @@ func (r *Row) filesAdvice(rows []Row, ask string) *Advice {
 	case r.files.LogDeleted:
 		return r.deletedLogAdvice(rows, ask)
 	case r.files.NoInodes:
-		return &Advice{Situation: NoInodes, Text: fmt.Sprintf("The disk of member %d has no inodes left (df -i): delete files of other "+
-			"programs there, however small. The member resumes by itself.", r.ID)}
+		return &Advice{Situation: NoInodes, Text: fmt.Sprintf("The disk of member %d has no inodes left (df -i): delete unrelated files "+
+			"of any size from it. The member resumes automatically.", r.ID)}
 	case r.files.SnapshotsDenied != "":
-		return &Advice{Situation: SnapshotsDenied, Text: fmt.Sprintf("The log of member %d only grows. Correct this, and the "+
-			"member resumes by itself: %s", r.ID, r.files.SnapshotsDenied)}
+		return &Advice{Situation: SnapshotsDenied, Text: fmt.Sprintf("Member %d cannot write snapshots, so its log keeps growing. "+
+			"Snapshots resume automatically once you fix this error: %s", r.ID, r.files.SnapshotsDenied)}
 	}
 	return nil
 }
@@ -57,17 +58,19 @@ func (r *Row) deletedLogAdvice(rows []Row, ask string) *Advice {
 		}
 		isLast = isLast && !other.files.LogDeleted
 	}
-	a := &Advice{Situation: LogDeleted, Text: fmt.Sprintf("The log of member %d was deleted or moved while it runs, so what it "+
-		"stores is not durable. If it was renamed, rename it back. If a copy was put in its place, delete that: it is out of date. ", r.ID)}
+	a := &Advice{Situation: LogDeleted, Text: fmt.Sprintf("The log of member %d was deleted or moved while the member was running, "+
+		"so its writes are not durable. If the log was renamed, rename it back. If it was replaced with a copy, "+
+		"delete the copy, which is stale. ", r.ID)}
 	switch {
 	case len(first) > 0:
-		a.Text += fmt.Sprintf("Do not restart it yet, because the majority may depend on it: see to %s first.", membersText(first))
+		a.Text += fmt.Sprintf("Do not restart this member yet, because the quorum may depend on it: repair %s first.", membersText(first))
 	case isLast:
-		a.Text += "Unless the log is back, restart this one: it copies the data from the others. To wait until all serve:"
+		a.Text += "If the log cannot be moved back, restart the member now: it will copy the data from its peers. " +
+			"To wait until all members are ready:"
 		a.Command = waitCommand + ask
 	default: // waitCommand would not end
-		a.Text += "Unless the log is back, restart this one: it copies the data from the others. connect status then says when to " +
-			"restart the next."
+		a.Text += "If the log cannot be moved back, restart the member now: it will copy the data from its peers. connect status then " +
+			"shows when to restart the next member."
 	}
 	return a
 }

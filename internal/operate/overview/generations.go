@@ -52,30 +52,30 @@ func (r *Row) keepsFormerData() bool { return r.lostLog && r.Role != admin.State
 // aboutGenerations is the advice when currentGeneration cannot decide. A member that does not answer may complete a majority of one
 // generation, whose writes a restore would lose.
 func aboutGenerations(rows []Row) *Advice {
-	step := "Stop them"
+	step := "Stop all members"
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.member && r.Role == RoleUnreachable }) {
-		step = "First bring back the members that do not answer: they may complete a majority. Only if they are gone for good, stop the others"
+		step = "First restart the unreachable members, which may restore quorum. Only if they are permanently lost, stop the others"
 	}
-	return &Advice{Situation: GenerationsDiffer, Text: "No leader serves, because the members have data of several generations, and " +
-		"these do not talk to each other. " + step + ", put their data directories aside, and restore all of them from the same backup, " +
-		"the newest that connect backup verify accepts: see docs/backup.md."}
+	return &Advice{Situation: GenerationsDiffer, Text: "The cluster is unavailable because its members come from different restores or " +
+		"recoveries (generations) and reject each other. " + step + ", move their data directories aside, and restore all of them from the newest backup " +
+		"that passes connect backup verify: see docs/backup.md."}
 }
 
 // generationAdvice says what to do about a member whose data does not fit that of the others; nil if it fits.
 func (r *Row) generationAdvice(current string) *Advice {
 	switch isBound := r.hasData() || r.keepsFormerData(); {
 	case isBound && r.Generation < current:
-		return &Advice{Situation: EarlierGeneration, Text: fmt.Sprintf("Member %d has the data of an earlier generation, and takes "+
-			"part in nothing: the cluster was restored or recovered without it. Stop it, put its data directory aside, and start it on an "+
-			"empty one.", r.ID)}
+		return &Advice{Situation: EarlierGeneration, Text: fmt.Sprintf("Member %d has data from an earlier generation and is excluded: "+
+			"the cluster was restored or recovered without it. To make it rejoin, stop it, move its data directory aside, "+
+			"and start it with an empty directory.", r.ID)}
 	case isBound && r.Generation > current:
-		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered, and the other members "+
-			"were not, or from another backup. Either stop these, put their data directories aside and restore them from the same "+
-			"backup, or stop member %d, put its data directory aside, and start it on an empty one.", r.ID, r.ID)}
+		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered, but the other members were "+
+			"not, or were restored from a different backup. Either stop the other members, move their data directories aside and restore "+
+			"them from the same backup, or stop member %d, move its data directory aside, and start it with an empty directory.", r.ID, r.ID)}
 	case r.missesLeader && r.newDir && strings.Contains(r.Error, "this node refuses others"): // in the words of package node
-		return &Advice{Situation: RestoredAgain, Text: fmt.Sprintf("Member %d knows the members that serve with other data directories. "+
-			"If they were restored again without it, it may have writes that they lack: stop it, put its data directory aside and keep "+
-			"that, and start it on an empty one.", r.ID)}
+		return &Advice{Situation: RestoredAgain, Text: fmt.Sprintf("Member %d rejects the serving members because their data directories "+
+			"have changed. If they were restored again without it, it may hold the only copy of some writes: stop it, "+
+			"move its data directory aside, and start it with an empty directory. Keep the old directory.", r.ID)}
 	}
 	return nil
 }

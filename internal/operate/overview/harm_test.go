@@ -25,18 +25,18 @@ func TestNextDoesNoHarm(t *testing.T) {
 		says, avoids string
 	}{
 		{"member 1 was recovered, and serves beyond a partition", 1, func(a []overview.Answer) { loseLog(a, 2, 3); silence(a, 1) },
-			"Member 1 does not answer", "[logs-lost]"},
+			"Member 1 is unreachable", "[logs-lost]"},
 		{"the member that is down may complete a generation", 1, func(a []overview.Answer) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			stray(a)
 			silence(a, 1)
-		}, "First bring back the members", "Stop them"},
+		}, "First restart the unreachable members", "Stop all members"},
 		{"a log is deleted while another member has a new disk", 1, func(a []overview.Answer) {
 			loseLog(a, 3)
 			a[1].Status.Files.LogDeleted = true
-		}, "see to member 3 first", "restart this one"},
+		}, "repair member 3 first", "restart the member now"},
 		{"two logs are deleted", 1, func(a []overview.Answer) { a[1].Status.Files.LogDeleted, a[2].Status.Files.LogDeleted = true, true },
-			"see to member 2 first", "--wait"},
+			"repair member 2 first", "--wait"},
 		{"two full disks prevent an election", 1, func(a []overview.Answer) {
 			stray(a)
 			a[1].Status.Log.Full, a[2].Status.Log.Full = true, true
@@ -51,15 +51,15 @@ func TestNextDoesNoHarm(t *testing.T) {
 		{"another group has no leader", 1, func(a []overview.Answer) {
 			a[0].Status.Summary = admin.Summary{Groups: 2, NoLeader: 1, NotReady: 1}
 		}, "connect status --group ID", "[logs-lost]"},
-		{"a long command holds up all members", 1, stall, "Member 1 leads, but does not serve", "no-leader"},
+		{"a long command holds up all members", 1, stall, "Member 1 is the leader but is not serving", "no-leader"},
 		{"and one of them is down", 1, func(a []overview.Answer) { stall(a); silence(a, 3) }, "[member-down]", "no-leader"},
 		{"a leader has lost its followers", 1, func(a []overview.Answer) { stall(a); leaderless(a[1:]) }, "[no-leader]", "[no-majority]"},
 		{"a new disk can be admitted at once", 1, newDisk, "connect member replace 3=", "recover"},
-		{"but not without a leader", 1, func(a []overview.Answer) { leaderless(a); newDisk(a) }, "rejoins by itself", "replace"},
+		{"but not without a leader", 1, func(a []overview.Answer) { leaderless(a); newDisk(a) }, "will rejoin automatically", "replace"},
 		{"nor while the member runs elsewhere", 1, func(a []overview.Answer) {
 			newDisk(a)
 			a[0].Status.Peers = []admin.Peer{{ID: 3, Connected: true, Incarnation: 7}}
-		}, "stop this one", "replace"},
+		}, "stop the duplicate", "replace"},
 	} {
 		answers := three()
 		test.change(answers)

@@ -24,7 +24,8 @@ func aboutLeader(answers []Answer, rows []Row, m *admin.Membership, ask string) 
 		if mayHaveMajority(m, answers, hidden) {
 			return nil, slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.isHidden() && !r.isSilent() })
 		}
-		return &Advice{Situation: NoMajority, Text: fmt.Sprintf("No majority: nothing can be changed without %d of the voters %s. Now %s.",
+		return &Advice{Situation: NoMajority, Text: fmt.Sprintf("No quorum: at least %d of the voters (%s) must be available. "+
+			"To restore quorum, %s.",
 			len(m.Voters)/2+1, IDs(idsOf(m.Voters)), majorityAdvice)}, hidden
 	case currentGeneration(rows) == severalGenerations:
 		return aboutGenerations(rows), slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.hasData() })
@@ -33,10 +34,10 @@ func aboutLeader(answers []Answer, rows []Row, m *admin.Membership, ask string) 
 	case slices.ContainsFunc(rows, func(r Row) bool { return r.member && (r.cannotStart() || r.logFull || r.hasConflict) }):
 		return nil, rows // a more likely cause than the network
 	}
-	return &Advice{Situation: NoLeader, Text: "A majority answers, and no leader serves yet. An election takes about a second. If there " +
-		"is none for longer, check that the members reach each other at their peer addresses; their logs say why not. If peers " +
-		"connect again and again, see \"Links that connect and stall\" in docs/incidents.md. " + lastResort +
-		". To wait until all serve:", Command: waitCommand + ask}, rows
+	return &Advice{Situation: NoLeader, Text: "A quorum is reachable, but there is no leader yet. An election takes about a second. " +
+		"If this persists, check that the members can reach each other's peer addresses, and check their log output for errors. " +
+		"If peers reconnect repeatedly, see \"Links that connect and stall\" in docs/incidents.md. " + lastResort +
+		". To wait until all members are ready:", Command: waitCommand + ask}, rows
 }
 
 // aboutOtherGroups points to the groups in which the leader of the rows' group knows no leader; nil if there are none. The rows do
@@ -46,8 +47,8 @@ func aboutOtherGroups(rows []Row) []Advice {
 	if i < 0 || slices.ContainsFunc(rows, func(r Row) bool { return r.Stop != nil }) {
 		return nil
 	}
-	return []Advice{{Situation: NoLeader, Text: fmt.Sprintf("Member %d knows no leader in %d of its groups. If that lasts, connect group "+
-		"list shows which, and connect status --group ID says what to do. %s.", rows[i].ID, rows[i].Groups.NoLeader, lastResort)}}
+	return []Advice{{Situation: NoLeader, Text: fmt.Sprintf("Member %d has no leader in %d of its groups. If this persists, "+
+		"run connect group list to find the groups, and connect status --group ID for advice. %s.", rows[i].ID, rows[i].Groups.NoLeader, lastResort)}}
 }
 
 // isHidden reports whether the member's state is not known, although nothing suggests that it is down.

@@ -15,6 +15,6 @@ func (r *Row) learnerAdvice(m *admin.Membership, ask string) *Advice {
 	if m == nil || !r.isSilent() || !slices.Contains(idsOf(m.Learners), r.ID) || slices.Contains(m.NewDisks, r.ID) {
 		return nil
 	}
-	return &Advice{Situation: LearnerDown, Text: fmt.Sprintf("%s. It is a learner, so no majority depends on it. If it is gone for good, "+
-		"remove it:", r.startIt()), Command: fmt.Sprintf("connect member remove %d%s", r.ID, ask)}
+	return &Advice{Situation: LearnerDown, Text: fmt.Sprintf("%s. It is a learner, so quorum is not affected. "+
+		"If it is permanently lost, remove it:", r.startIt()), Command: fmt.Sprintf("connect member remove %d%s", r.ID, ask)}
 }

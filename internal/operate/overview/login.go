@@ -11,15 +11,15 @@ import (
 func (r *Row) loginAdvice() *Advice {
 	switch {
 	case strings.Contains(r.Error, "WRONGPASS"):
-		return &Advice{Situation: LoginNeeded, Text: fmt.Sprintf("Member %d runs, and refuses the token or password: its file of users "+
-			"does not have it. Use another one, or correct that file, which needs no login and no restart; a secret from the "+
-			"environment needs one. See \"Locked out\" in docs/security.md.", r.ID)}
+		return &Advice{Situation: LoginNeeded, Text: fmt.Sprintf("Member %d is running but rejects the token or password, "+
+			"which is not in its users file. Use other credentials, or correct that file. Editing the file requires no login or restart; "+
+			"changing a secret in an environment variable requires a restart. See \"Locked out\" in docs/security.md.", r.ID)}
 	case strings.Contains(r.Error, saysOtherCA):
-		return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d runs, and does not trust the CA of the certificate that it is "+
-			"shown. %s", r.ID, alignCAs)}
+		return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d is running but does not trust the CA of the "+
+			"client certificate. %s", r.ID, alignCAs)}
 	}
-	return &Advice{Situation: LoginNeeded, Text: fmt.Sprintf("Member %d runs, and gives its status only after a login: show it a "+
-		"token or a certificate that it takes (docs/security.md).", r.ID)}
+	return &Advice{Situation: LoginNeeded, Text: fmt.Sprintf("Member %d is running but requires authentication: provide a valid token or "+
+		"certificate (docs/security.md).", r.ID)}
 }
 
 // refusesUs reports whether the member runs, and TLS or a login keeps its status from the one who asks.
@@ -32,8 +32,9 @@ func (r *Row) downAdvice(rows []Row, ask string) *Advice {
 		slices.ContainsFunc(rows, func(r Row) bool { return r.Leader != 0 }) {
 		return nil
 	}
-	return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, unless it was removed. If it runs, read its log: it opens no port "+
-		"until its certificates and its file of users are valid. To wait until all serve:", r.startIt()), Command: waitCommand + ask}
+	return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, unless it was removed. If it is running, check its log output: "+
+		"a node opens no ports until its certificates and users file are valid. "+
+		"To wait until all members are ready:", r.startIt()), Command: waitCommand + ask}
 }
 
 // unknownVerdict returns the verdict if no leader is seen and the answers cannot show that there is none, else nil.
@@ -54,9 +55,9 @@ func unknownVerdict(rows []Row) error {
 	}
 	switch {
 	case refusing > 0 && (leads || answering <= all/2):
-		return fmt.Errorf("it is not known whether a leader serves: %d of %d members run and cannot be asked", refusing, all)
+		return fmt.Errorf("cluster availability is unknown: %d of %d members are running but cannot be queried", refusing, all)
 	case all > 0 && answering == 0:
-		return errors.New("no member answers")
+		return errors.New("no member is reachable")
 	}
 	return nil
 }

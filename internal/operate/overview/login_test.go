@@ -26,15 +26,15 @@ func TestWordsAboutAccess(t *testing.T) {
 		not    string
 	}{
 		{"all have expired or are down", func(a []overview.Answer) { expire(a, 1, 3); silence(a, 2) },
-			[]string{"not known whether a leader serves: 2 of 3", "If that key is lost", "Member 2 does not answer"}, "recover"},
-		{"the leader has expired", func(a []overview.Answer) { expire(a, 1) }, []string{"not known whether"}, "recover"},
-		{"a majority knows no leader", func(a []overview.Answer) { expire(a, 1); leaderless(a) }, []string{"no leader serves;"}, "not known"},
-		{"none answers", func(a []overview.Answer) { silence(a, 1, 2, 3) }, []string{"no member answers", "cluster file"}, "no leader"},
-		{"one is down, and may have an old file", func(a []overview.Answer) { silence(a, 3) }, []string{"its own cluster file"}, "recover"},
+			[]string{"availability is unknown: 2 of 3", "If the CA key is lost", "Member 2 is unreachable"}, "recover"},
+		{"the leader has expired", func(a []overview.Answer) { expire(a, 1) }, []string{"availability is unknown"}, "recover"},
+		{"a majority knows no leader", func(a []overview.Answer) { expire(a, 1); leaderless(a) }, []string{"no leader is serving;"}, "unknown"},
+		{"none answers", func(a []overview.Answer) { silence(a, 1, 2, 3) }, []string{"no member is reachable", "cluster file"}, "no leader"},
+		{"one is down, and may have an old file", func(a []overview.Answer) { silence(a, 3) }, []string{"addresses in its cluster file"}, "recover"},
 		{"the token is refused, and one is down", func(a []overview.Answer) {
 			fail(a, &admin.Error{Kind: admin.KindDenied, Message: "WRONGPASS invalid"}, 1, 2)
 			silence(a, 3)
-		}, []string{"not known whether", "Locked out"}, "recover"},
+		}, []string{"availability is unknown", "Locked out"}, "recover"},
 		{"one has another CA, and one is down", func(a []overview.Answer) {
 			fail(a, &overview.TLSError{Err: errors.New(otherCA)}, 1)
 			silence(a, 2)

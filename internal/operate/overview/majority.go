@@ -27,9 +27,9 @@ func Majority(m *admin.Membership, answers []Answer) error {
 		g, err := a.Group(m.Group), a.Err
 		switch {
 		case a.hasLostLog(m.Group) && (g == nil || g.Leader == 0):
-			err = errors.New("it has lost its log")
+			err = errors.New("has lost its log")
 		case err == nil && (g == nil || len(g.Membership.Voters) == 0):
-			err = errors.New("it does not have the group")
+			err = errors.New("has no replica of the group")
 		case err == nil && g.Failed != "":
 			err, stopped = errors.New(Line(g.Failed)), append(stopped, a.Member.ID)
 		case err == nil && g.Leader != 0:
@@ -45,24 +45,24 @@ func Majority(m *admin.Membership, answers []Answer) error {
 		return nil
 	}
 	if len(here)+len(stopped) > len(m.Voters)/2 {
-		return &MajorityError{Stopped: true, text: fmt.Sprintf("the service has stopped on %s, and nothing can be changed until it "+
-			"runs again\n  %s\nconnect status says what helps", membersText(stopped), strings.Join(missing, "\n  "))}
+		return &MajorityError{Stopped: true, text: fmt.Sprintf("the service has stopped on %s; no changes are possible until it is "+
+			"running again\n  %s\nrun connect status for advice", membersText(stopped), strings.Join(missing, "\n  "))}
 	}
-	answer := "none answers"
+	available := "none"
 	if len(here) > 0 {
-		answer = fmt.Sprintf("only %s answers", IDs(here))
+		available = IDs(here)
 	}
-	return &MajorityError{text: fmt.Sprintf("no majority: of the voters %s %s, and nothing can be changed without "+
-		"%d of them\n  %s\n%s", IDs(idsOf(m.Voters)), answer, len(m.Voters)/2+1, strings.Join(missing, "\n  "),
+	return &MajorityError{text: fmt.Sprintf("no quorum: voters: %s; available: %s; "+
+		"required: %d\n  %s\n%s", IDs(idsOf(m.Voters)), available, len(m.Voters)/2+1, strings.Join(missing, "\n  "),
 		majorityAdvice)}
 }
 
 // majorityAdvice is what to do about members without which there is no majority.
-const majorityAdvice = "start the missing ones on their data directories, or, if they run, check the network and " +
-	"the addresses in the cluster file of each machine, this one too. " + lastResort
+const majorityAdvice = "start the missing members with their data directories. If they are already running, check the network and the " +
+	"addresses in the cluster file on every machine, including this one. " + lastResort
 
 // lastResort follows the harmless steps wherever a cluster has no leader.
-const lastResort = "Only if no majority comes back, see connect recover and \"A lost majority\" in docs/incidents.md"
+const lastResort = "Only if quorum cannot be restored, see connect recover and \"A lost majority\" in docs/incidents.md"
 
 func idsOf(members []admin.Member) (list []uint64) {
 	for _, m := range members {

@@ -22,8 +22,8 @@ func aboutMemory(rows []Row, ask string) []Advice {
 	if len(full) > 1 {
 		who = "members"
 	}
-	return []Advice{{Situation: MemoryFull, Text: fmt.Sprintf("Memory is nearly full on %s %s, so all members reject writes that may "+
-		"grow the state. Delete data, or raise the limit (limits.memory, GOMEMLIMIT or that of the container) and restart the nodes one "+
-		"by one. If deletes are rejected too, stop the clients that add data, allow writes again with this command, and then delete data:",
+	return []Advice{{Situation: MemoryFull, Text: fmt.Sprintf("Memory is nearly full on %s %s, so all members reject writes that may grow "+
+		"the state. Delete data, or raise the limit (limits.memory, GOMEMLIMIT or the container limit) and restart the nodes one at a "+
+		"time. If deletes are rejected too, stop the clients that add data, re-enable writes with this command, and then delete data:",
 		who, IDs(full)), Command: "connect snapshot " + IDs(full) + ask}}
 }

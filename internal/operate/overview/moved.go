@@ -52,12 +52,12 @@ func (r *Row) movedAdvice(ask string) *Advice {
 	case r.elsewhere.peer == "":
 		return nil
 	case r.elsewhere.connected:
-		return &Advice{Situation: DirectoryCopied, Text: fmt.Sprintf("The node at %s has the data directory of member %d, and that "+
-			"member is still connected at %s. If that lasts for more than 10 s, two nodes run on copies of one directory: stop the "+
-			"one that is not the member, and restart the other if it does not serve.", r.Admin, r.ID, r.elsewhere.peer)}
+		return &Advice{Situation: DirectoryCopied, Text: fmt.Sprintf("The node at %s has the data directory of member %d, "+
+			"but that member is still connected at %s. If this persists for more than 10 s, two nodes are running on copies of one "+
+			"directory: stop the duplicate, and restart the real member if it is not serving.", r.Admin, r.ID, r.elsewhere.peer)}
 	}
-	return &Advice{Situation: MemberMoved, Text: fmt.Sprintf("Member %d runs at new addresses, and the others look for it at %s. If "+
-		"that lasts, and it runs on its own data directory and not on an older copy, tell them:", r.ID, r.elsewhere.peer),
+	return &Advice{Situation: MemberMoved, Text: fmt.Sprintf("Member %d has new addresses, but its peers still dial %s. "+
+		"If this persists and the member is using its own data directory (not an older copy), update its addresses:", r.ID, r.elsewhere.peer),
 		Command: "connect member readdress " + Word(r.Admin) + ask}
 }
 
@@ -71,8 +71,8 @@ func isPeerConnected(id uint64, answers []Answer) bool {
 // adminMovedAdvice is for a member that its peers reach, but that is not at its admin address. Only the operator knows the
 // new address, so the command is part of the text.
 func (r *Row) adminMovedAdvice(ask string) *Advice {
-	return &Advice{Situation: MemberDown, Text: fmt.Sprintf("Member %d is connected to its peers, but does not respond at %s. If "+
-		"its cluster file has another admin address, give that to connect member readdress HOST:PORT%s. Otherwise check the "+
-		"network, or start the member again if it has just stopped. To wait until all serve:", r.ID, r.Admin, ask),
+	return &Advice{Situation: MemberDown, Text: fmt.Sprintf("Member %d is connected to its peers, but does not respond at %s. "+
+		"If its cluster file has a different admin address, pass that address to connect member readdress HOST:PORT%s. "+
+		"Otherwise check the network, or restart the member if it has just stopped. To wait until all members are ready:", r.ID, r.Admin, ask),
 		Command: waitCommand + ask}
 }

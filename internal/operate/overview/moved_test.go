@@ -16,7 +16,7 @@ func TestMemberWithAnotherAdminAddress(t *testing.T) {
 		want      string
 	}{
 		{"moved", true, errSilent, "connect member readdress HOST:PORT --admin 127.0.0.1:7201"},
-		{"down", false, errSilent, "start it on its data directory"},
+		{"down", false, errSilent, "start it with its data directory"},
 		{"frozen", true, overview.ErrNoAnswer, "kill it first"},
 	} {
 		answers := three()

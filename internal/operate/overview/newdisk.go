@@ -34,7 +34,7 @@ func newDiskOf(a *Answer, r *Row, m *admin.Membership) string {
 	case !r.member || r.Healthy:
 		return ""
 	case a.Status == nil && isLearner:
-		return "new disk, no answer"
+		return "new disk, unreachable"
 	case a.Status == nil || !a.Status.NewDisk:
 		return ""
 	case !isLearner && r.lostLog && r.Leader == 0:
@@ -45,10 +45,10 @@ func newDiskOf(a *Answer, r *Row, m *admin.Membership) string {
 		return text + ": " + partOf(done, all)
 	}
 	if n := a.Status.Summary.NotReady; n > 0 && a.Status.Summary.Groups > 1 {
-		return fmt.Sprintf("%s: %d of %d groups to go", text, n, a.Status.Summary.Groups)
+		return fmt.Sprintf("%s: %d of %d groups remaining", text, n, a.Status.Summary.Groups)
 	}
 	if r.Lag > 0 {
-		return fmt.Sprintf("%s: %d entries to go", text, r.Lag)
+		return fmt.Sprintf("%s: %d entries remaining", text, r.Lag)
 	}
 	return text
 }
@@ -139,20 +139,21 @@ func aboutLostLogs(answers []Answer, rows []Row, m *admin.Membership, ask string
 	}
 	if voters-len(lost) > voters/2 { // a repair could still restore the quorum
 		return []Advice{{Situation: LogsCorrupted, Text: fmt.Sprintf("No quorum: %d of the %d voters have corrupted or lost data (%s), "+
-			"and no peer has supplied what is missing on %s. If one can, the repair starts within seconds. If this lasts, "+
-			"waiting does not help: stop all nodes and continue with what is left in their data directories, or restore a backup. See "+
-			"\"A lost majority\" in docs/incidents.md.", len(unable), voters, IDs(unable), membersText(corrupted)),
+			"and no peer has supplied the data missing on %s. If a peer has the data, the repair starts within seconds. "+
+			"Otherwise waiting does not help: stop all nodes and recover from their data directories, or restore a backup. "+
+			"See \"A lost majority\" in docs/incidents.md.", len(unable), voters, IDs(unable), membersText(corrupted)),
 			Command: "connect recover " + directories(rows)}}
 	}
 	if slices.ContainsFunc(rows, func(r Row) bool { return strings.Contains(r.Error, "files that look like segments") }) {
-		return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No majority: %d of the %d voters have lost their log or its end (%s), "+
-			"and another program seems to have renamed or compressed its files. Do not recover yet. Stop these nodes, copy their data "+
-			"directories, put each file back under the name of its segment, unpacked, and start them: see \"Files changed under a node\" "+
-			"in docs/incidents.md. To wait until all serve:", len(lost), voters, IDs(lost)), Command: waitCommand + ask}}
+		return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No quorum: %d of the %d voters have lost all or part of their log (%s), "+
+			"and another program seems to have renamed or compressed the log files. Do not recover yet. Stop these nodes, "+
+			"copy their data directories, decompress the segment files and restore their original names, and start the nodes: "+
+			"see \"Files changed under a node\" in docs/incidents.md. "+
+			"To wait until all members are ready:", len(lost), voters, IDs(lost)), Command: waitCommand + ask}}
 	}
-	return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No majority, and waiting does not help: %d of the %d voters have lost "+
-		"their log or its end (%s). If a disk is only not mounted, start the node on it. Otherwise stop all nodes and go on with what is "+
-		"left in their data directories, or restore a backup: see \"A lost majority\" in docs/incidents.md.", len(lost), voters, IDs(lost)),
+	return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No quorum, and waiting does not help: %d of the %d voters have lost all or "+
+		"part of their log (%s). If a disk is just unmounted, mount it and restart the node. Otherwise stop all nodes and recover from "+
+		"their data directories, or restore a backup: see \"A lost majority\" in docs/incidents.md.", len(lost), voters, IDs(lost)),
 		Command: "connect recover " + directories(rows)}}
 }
 
@@ -194,28 +195,30 @@ func hasTwin(a *Answer, answers []Answer) bool {
 func (r *Row) newDiskAdvice(ask string) *Advice {
 	switch {
 	case r.ID > replicaid.RandomMemberMax:
-		return r.newIDAdvice("has lost its log, and its id is too high to rejoin by itself", ask)
+		return r.newIDAdvice("has lost its log, and its ID is too large for automatic rejoin", ask)
 	case r.hasTwin:
-		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Node %d has a new log, and the members are still connected to another "+
-			"node with its id. If that lasts, the other one is the member: stop this one.", r.ID), Command: waitCommand + ask, waits: true}
+		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Node %d has a new log, but the members are still connected to another node "+
+			"with the same ID. If this persists, the node with the new log is a duplicate: "+
+			"stop the duplicate.", r.ID), Command: waitCommand + ask, waits: true}
 	case r.Role == admin.StateWaiting && r.moved:
-		return &Advice{Situation: NewDiskWaits, Text: fmt.Sprintf("Node %d has lost its log, and is not at the address of member %d. "+
-			"If it belongs to another cluster, correct its cluster file. If the member has moved and its former disk is gone, put the "+
-			"node in its place.", r.ID, r.ID), Command: r.replaceCommand(ask)}
+		return &Advice{Situation: NewDiskWaits, Text: fmt.Sprintf("Node %d has lost its log and is not at the registered address of "+
+			"member %d. If it belongs to another cluster, correct its cluster file. If the member has moved and its previous disk is "+
+			"lost, replace the member with this node.", r.ID, r.ID), Command: r.replaceCommand(ask)}
 	case r.Role == admin.StateWaiting: // no member dials it
-		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Node %d has lost its log, and the members have not looked for it at its "+
-			"address yet. If that lasts while a leader serves, check the addresses in its cluster file.", r.ID),
+		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Node %d has lost its log, and no member has connected to it yet. "+
+			"If this persists while the cluster has a leader, check the addresses in the node's cluster file.", r.ID),
 			Command: waitCommand + ask, waits: true}
 	case r.needsReplace && r.admitted && r.Lag > 0:
-		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d is admitted with its new disk, and copies the data. The command "+
-			"that admitted it then gives it its vote. If that command has ended, run it again:", r.ID), Command: r.replaceCommand(ask),
+		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d was admitted with a new disk and is catching up. "+
+			"The command that admitted it will then promote it to voter. If that command has "+
+			"exited, run it again:", r.ID), Command: r.replaceCommand(ask),
 			waits: true}
 	case r.needsReplace:
-		return &Advice{Situation: NewDiskWaits, Text: fmt.Sprintf("Member %d has lost its log, and replace_after is \"never\". Make "+
-			"sure that its former disk is gone, and put the new one in its place.", r.ID), Command: r.replaceCommand(ask)}
+		return &Advice{Situation: NewDiskWaits, Text: fmt.Sprintf("Member %d has lost its log, and replace_after is \"never\". "+
+			"Make sure that its previous disk is permanently lost, then admit the new disk.", r.ID), Command: r.replaceCommand(ask)}
 	}
-	return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d has lost its log, and rejoins by itself; it says what it waits "+
-		"for. To wait until all serve:", r.ID), Command: waitCommand + ask, waits: true}
+	return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d has lost its log and will rejoin automatically; its status shows the "+
+		"progress. To wait until all members are ready:", r.ID), Command: waitCommand + ask, waits: true}
 }
 
 // admitAdvice offers to end the wait of a node whose new log the membership does not have yet; nil for other nodes. The caller has
@@ -224,8 +227,8 @@ func (r *Row) admitAdvice(ask string) []Advice {
 	if !r.lostLog || !r.newDir || r.Role != admin.StateRefused || r.hasTwin || r.moved || r.needsReplace {
 		return nil
 	}
-	return []Advice{{Situation: NewDisk, Member: r.ID, Text: fmt.Sprintf("If the former disk of member %d is only not mounted, restart "+
-		"the node on it. If it is gone for good, you need not wait for replace_after. To admit the new one at once:", r.ID),
+	return []Advice{{Situation: NewDisk, Member: r.ID, Text: fmt.Sprintf("If the previous disk of member %d is just unmounted, "+
+		"mount it and restart the node. If it is permanently lost, you need not wait for replace_after. To admit the new disk immediately:", r.ID),
 		Command: r.replaceCommand(ask), waits: true}}
 }
 

@@ -109,7 +109,7 @@ const (
 )
 
 // ErrNotAsked stands for the answer of a member whose address the asking node does not trust.
-var ErrNotAsked = errors.New("this node has not heard of it yet; ask another one")
+var ErrNotAsked = errors.New("not yet in this node's membership; query another node")
 
 func causeOf(a *Answer) cause {
 	if e, ok := errors.AsType[*admin.Error](a.Err); ok && (e.Kind == admin.KindDenied || e.Kind == admin.KindForbidden) {
@@ -137,7 +137,7 @@ const (
 )
 
 // FullDisk is what is wrong with a member whose log has no room.
-const FullDisk = "the disk is full: the log has no room for more"
+const FullDisk = "the disk is full: cannot append to the log"
 
 // Rows makes a row for each member, by id.
 func Rows(answers []Answer, group uint64) []Row {
@@ -194,7 +194,7 @@ func asLeaderHas(answers []Answer, group uint64) *admin.Group {
 	return nil
 }
 
-var errDisplaced = errors.New("another node answers at this address")
+var errDisplaced = errors.New("a different node is listening at this address")
 
 // displaced are the members without a row, because another node answers at their address.
 func displaced(membership *admin.Membership, rows []Row) (missing []Row) {
@@ -242,10 +242,10 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 		}
 		r.serves = r.Role == "leader" && r.Error == ""
 	} else if s.State == admin.StateServing {
-		r.Role, r.Error = RoleNone, fmt.Sprintf("group %d does not run here", group)
+		r.Role, r.Error = RoleNone, fmt.Sprintf("group %d is not running on this node", group)
 	}
 	if n := s.Summary.NotReady; n > 0 && r.Error == "" {
-		r.Error = fmt.Sprintf("%d of %d groups do not serve here", n, s.Summary.Groups)
+		r.Error = fmt.Sprintf("%d of %d groups are not ready on this node", n, s.Summary.Groups)
 	}
 	r.files, r.Error = s.Files, cmp.Or(r.Error, s.Files.SnapshotsDenied)
 	if r.memoryFull = s.Memory.Full; r.memoryFull {
@@ -270,7 +270,7 @@ func Verdict(rows []Row) error {
 	}
 	switch {
 	case len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.cause != causeDenied }):
-		return errors.New("the members want to know who asks")
+		return errors.New("the members require authentication")
 	case sides(rows) != nil:
 		return errSplitBrain
 	case serves && sick == 0:
@@ -278,19 +278,19 @@ func Verdict(rows []Row) error {
 	case OnlyDiffer(rows):
 		return differenceVerdict(rows)
 	case serves:
-		return fmt.Errorf("a leader serves, but %d of %d members are not healthy", sick, all)
+		return fmt.Errorf("the cluster is available, but %d of %d members are not healthy", sick, all)
 	}
 	if stopped := stoppedMembers(rows); len(stopped) > 0 {
 		return fmt.Errorf("the service has stopped on %d of %d members", len(stopped), all)
 	}
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.full && r.Role == "leader" }) {
-		return fmt.Errorf("the leader refuses some or all writes; %d of %d members are not healthy", sick, all)
+		return fmt.Errorf("the leader is rejecting some or all writes; %d of %d members are not healthy", sick, all)
 	}
 	if lacks && !runs {
-		return errors.New("the group runs on no member that answers; see connect group list")
+		return errors.New("the group is not running on any reachable member; see connect group list")
 	}
 	if err := unknownVerdict(rows); err != nil {
 		return err
 	}
-	return fmt.Errorf("no leader serves; %d of %d members are not healthy", sick, all)
+	return fmt.Errorf("no leader is serving; %d of %d members are not healthy", sick, all)
 }

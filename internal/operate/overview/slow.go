@@ -37,9 +37,9 @@ func slowText(s *admin.Slow) string {
 	}
 	own, others := rounded(s.Seconds), rounded(s.OthersSeconds)
 	if s.Cause == "disk" {
-		return fmt.Sprintf("a sync of its log takes %v, and %v on other members", own, others)
+		return fmt.Sprintf("WAL fsync takes %v, compared with %v on other members", own, others)
 	}
-	return fmt.Sprintf("it waits %v for a processor, and other members %v", own, others)
+	return fmt.Sprintf("CPU scheduling delay is %v, compared with %v on other members", own, others)
 }
 
 // aboutSlowMembers says what to do about slow members. It leaves out those that have another problem, which is more urgent and
@@ -51,18 +51,18 @@ func aboutSlowMembers(rows []Row, ask string) (list []Advice) {
 		}
 		a := Advice{Situation: MemberSlow, Member: r.ID, Text: fmt.Sprintf("Member %d is slow: %s. ", r.ID, slowText(r.Slow))}
 		if r.Slow.Cause == "disk" {
-			a.Text += "Check its disk, and what else writes to it. "
+			a.Text += "Check its disk and any other processes that write to that disk. "
 		} else {
-			a.Text += "Check its quota of processor time, and what else runs on its machine. "
+			a.Text += "Check its CPU quota and the other processes on its machine. "
 		}
 		switch {
 		case !r.Slow.Leads:
-			a.Text += "Commits do not wait for it while the other members are well, but its own clients do."
+			a.Text += "This delays its own clients, but does not delay commits while the other members are healthy."
 		case r.Slow.Stays:
-			a.Text += "It keeps leading because other members were slow not long ago, or have a full disk. If every leader " +
-				"becomes slow, all machines are too weak for the load. Otherwise take its leaderships away:"
+			a.Text += "It remains leader because other members were recently slow or have a full disk. If every leader becomes slow, " +
+				"the machines are undersized for the load. Otherwise drain the member:"
 		default:
-			a.Text += "It still leads, and tries to hand over within a minute. To do that now:"
+			a.Text += "It is still a leader, and will try to transfer leadership within a minute. To transfer now:"
 		}
 		if r.Slow.Leads {
 			a.Command = fmt.Sprintf("connect drain %d%s", r.ID, ask)

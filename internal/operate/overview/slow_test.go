@@ -14,11 +14,11 @@ func TestSlowMembers(t *testing.T) {
 		health, advice, command string
 	}{
 		"a follower": {slow: admin.Slow{Cause: "disk", Seconds: 0.40012, OthersSeconds: 0.0012},
-			advice: "Member 1 is slow: a sync of its log takes 400.1ms, and 1.2ms on other members. Check its disk"},
+			advice: "Member 1 is slow: WAL fsync takes 400.1ms, compared with 1.2ms on other members. Check its disk"},
 		"a leader": {admin.Slow{Cause: "processor", Seconds: 0.04, OthersSeconds: 0.0001, Leads: true},
-			"slow: it waits 40ms for a processor, and other members 100µs", "within a minute", "connect drain 1 --admin "},
+			"slow: CPU scheduling delay is 40ms, compared with 100µs on other members", "within a minute", "connect drain 1 --admin "},
 		"a leader that stays": {admin.Slow{Cause: "disk", Seconds: 1, OthersSeconds: 0.001, Leads: true, Stays: true},
-			"slow: a sync of its log takes 1s, and 1ms on other members", "too weak for the load", "connect drain 1 --admin "},
+			"slow: WAL fsync takes 1s, compared with 1ms on other members", "undersized for the load", "connect drain 1 --admin "},
 	} {
 		answers := three()
 		answers[0].Status.Slow = &test.slow

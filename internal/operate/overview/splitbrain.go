@@ -12,7 +12,7 @@ import (
 // that still were a majority.
 const SplitBrain Situation = "split-brain"
 
-var errSplitBrain = errors.New("split brain: several generations of the cluster have a leader, and take writes that the others lack")
+var errSplitBrain = errors.New("split brain: several generations of the cluster have a leader and accept writes independently")
 
 // sides returns the members of each generation that has a leader, the largest side first; nil unless there are several.
 func sides(rows []Row) [][]*Row {
@@ -42,7 +42,7 @@ func leaderOf(side []*Row) *Row {
 func markSplitBrain(rows []Row) {
 	for _, r := range slices.Concat(sides(rows)...) {
 		r.member, r.Healthy, r.onlyDiffers, r.onlySlow = true, false, false, false
-		r.Error = cmp.Or(r.Error, "another generation serves too")
+		r.Error = cmp.Or(r.Error, "another generation of the cluster is also serving")
 	}
 }
 
@@ -60,11 +60,12 @@ func aboutSplitBrain(rows []Row) (list []Advice) {
 		return IDs(ids)
 	}
 	for _, side := range all[1:] {
-		a := Advice{Situation: SplitBrain, Text: fmt.Sprintf("Two clusters serve, one of members %s and one of %s. Send all clients to "+
-			"%[1]s. Then stop %[2]s, put each data directory aside and keep it, and start on an empty one. See \"Split brain\" in "+
-			"docs/incidents.md to get the missing writes back.", names(all[0]), names(side))}
+		a := Advice{Situation: SplitBrain, Text: fmt.Sprintf("Two clusters are serving, one with members %s and one with members %s. "+
+			"Send all clients to members %[1]s. Then stop members %[2]s, move their data directories aside and keep them, "+
+			"and start those nodes with empty directories. See \"Split brain\" in docs/incidents.md to recover "+
+			"the missing writes.", names(all[0]), names(side))}
 		if leader := leaderOf(side); leader.Generation == currentGeneration(rows) { // a backup is always of the latest one
-			a.Text += fmt.Sprintf(" Before you stop %s, take a backup there:", names(side))
+			a.Text += fmt.Sprintf(" Before you stop members %s, back them up:", names(side))
 			a.Command = fmt.Sprintf("connect backup --output split-%d.backup --admin %s", leader.ID, Word(leader.Admin))
 		}
 		list = append(list, a)

@@ -52,8 +52,9 @@ func addHelp(rows []Row, m *admin.Membership) {
 			continue
 		}
 		if r.Stop.isAhead() {
-			r.Stop.Help = "A restart does not help. Stop the node, put its data directory aside and keep that, and start it on an empty " +
-				"one. To save what only it has, see \"A node that has more than its leader\" in docs/incidents.md."
+			r.Stop.Help = "A restart does not help. Stop the node, move its data directory aside, and start it with an empty directory. " +
+				"Keep the old directory: to recover writes that exist only there, see \"A node that has more than its leader\" in " +
+				"docs/incidents.md."
 			continue
 		}
 		stopped := 0
@@ -73,18 +74,18 @@ func (s *Stop) isAhead() bool {
 
 // help goes by the text of the reason where an older release has the same cause.
 func (s *Stop) help(onMost bool) string {
-	const correct = "correct the program so that it gets past this point (a command may answer with an error), and start every " +
-		"node with it. No acknowledged write is lost."
+	const correct = "fix the program so that it no longer fails here (a command may return an error instead), and deploy it to every " +
+		"node. No acknowledged write is lost."
 	switch {
 	case s.Cause == "" && strings.Contains(s.Reason, "statemachine: this program "):
-		return "Another version of the program has written this: start that version there. Nothing is lost."
+		return "The data was written by another version of the program: run that version on this node. No data is lost."
 	case !onMost:
-		return "Restart the node. If it stops again while the others serve, look for what is different there, such as its disk or " +
-			"its program. If they do not serve, correct the program."
+		return "Restart the node. If it stops again while the other members are serving, look for a local cause, such as its disk or " +
+			"binary. If the other members are not serving either, fix the program."
 	case strings.Contains(s.Reason, "panic in the state machine"):
 		return "A restart only replays the log: " + correct
 	}
-	return "If the cause is outside of the program, remove it and restart the nodes. Otherwise " + correct
+	return "If the cause is external to the program, resolve it and restart the nodes. Otherwise " + correct
 }
 
 // aboutStops returns one advice for all members that have stopped for the same reason.

@@ -24,7 +24,7 @@ func halt(answers []overview.Answer, group uint64, reason string, ids ...int) {
 
 func TestAStoppedService(t *testing.T) {
 	t.Parallel()
-	const replays, restart = "A restart only replays the log: correct the program", "Restart the node."
+	const replays, restart = "A restart only replays the log: fix the program", "Restart the node."
 	for _, c := range []struct {
 		name    string
 		change  func([]overview.Answer)
@@ -36,26 +36,26 @@ func TestAStoppedService(t *testing.T) {
 		{"the last member does not learn of the command", func(a []overview.Answer) { stray(a); halt(a, 1, popPanics, 1, 2) },
 			"the service has stopped on 2 of 3 members", [][]string{{"members 1 2: " + popPanics, replays}}},
 		{"on a follower", func(a []overview.Answer) { halt(a, 1, popPanics, 2) },
-			"a leader serves", [][]string{{"member 2: " + popPanics, restart}}},
+			"the cluster is available", [][]string{{"member 2: " + popPanics, restart}}},
 		{"on the leader, a moment ago", func(a []overview.Answer) { stray(a); halt(a, 1, popPanics, 1) },
 			"the service has stopped on 1 of 3 members", [][]string{{"member 1", restart}}},
 		{"on one, and another is dead", func(a []overview.Answer) { stray(a); halt(a, 1, popPanics, 1); silence(a, 3) },
-			"the service has stopped on 1 of 3 members", [][]string{{"member 1", restart}, {"Member 3 does not answer"}}},
+			"the service has stopped on 1 of 3 members", [][]string{{"member 1", restart}, {"Member 3 is unreachable"}}},
 		{"in another group", func(a []overview.Answer) {
 			halt(a, 7, popPanics, 1, 2, 3)
 			for i := range a {
 				a[i].Status.Stop = &admin.Stop{Group: 7, Reason: popPanics}
 			}
-		}, "a leader serves", [][]string{{"group 7 has stopped on members 1 2 3", replays}}},
+		}, "the cluster is available", [][]string{{"group 7 has stopped on members 1 2 3", replays}}},
 		{"in another group of an older release", func(a []overview.Answer) { halt(a, 7, popPanics, 1, 2, 3) },
-			"a leader serves", [][]string{{"members 1 2 3", popPanics, replays}}},
+			"the cluster is available", [][]string{{"members 1 2 3", popPanics, replays}}},
 		{"for a fatal error", func(a []overview.Answer) { halt(a, 1, "node: apply: entry 9: state machine: no room", 1, 2, 3) },
-			"the service has stopped", [][]string{{"no room", "outside of the program"}}},
+			"the service has stopped", [][]string{{"no room", "external to the program"}}},
 		{"for an old program", func(a []overview.Answer) {
 			halt(a, 1, `statemachine: this program does not know the command "pop" at index 9`, 3)
-		}, "a leader serves", [][]string{{"member 3", "Another version of the program"}}},
+		}, "the cluster is available", [][]string{{"member 3", "another version of the program"}}},
 		{"with a text for terminals", func(a []overview.Answer) { halt(a, 1, "a\n\x1b[2J", 3) },
-			"a leader serves", [][]string{{`a\n\x1b[2J`}}},
+			"the cluster is available", [][]string{{`a\n\x1b[2J`}}},
 	} {
 		answers := three()
 		c.change(answers)
@@ -70,7 +70,7 @@ func TestAStoppedService(t *testing.T) {
 					t.Errorf("%s: %q lacks %q", c.name, a.Text, want)
 				}
 			}
-			if strings.Contains(a.Text, "majority") || strings.Contains(a.Text, "election") {
+			if strings.Contains(a.Text, "quorum") || strings.Contains(a.Text, "majority") || strings.Contains(a.Text, "election") {
 				t.Errorf("%s: %q", c.name, a.Text)
 			}
 		}
@@ -84,7 +84,7 @@ func TestMajorityOfStoppedMembers(t *testing.T) {
 	m := overview.Newest(answers, 1)
 	halt(answers, 1, popPanics, 1, 2, 3)
 	if err := overview.Majority(m, answers); err == nil || !strings.Contains(err.Error(), popPanics) ||
-		strings.Contains(err.Error(), "majority") {
+		strings.Contains(err.Error(), "quorum") {
 		t.Errorf("all have stopped: %v", err)
 	}
 	silence(answers, 2, 3)

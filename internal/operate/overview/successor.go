@@ -14,8 +14,8 @@ func aboutSuccessors(list []Advice, rows []Row, ask string) (more []Advice) {
 	}
 	for _, r := range rows {
 		if !r.member && slices.ContainsFunc(list, func(a Advice) bool { return a.Situation == NotAdded && a.Member == r.ID }) {
-			more = append(more, Advice{Situation: NotAdded, Member: r.ID, Text: fmt.Sprintf("Only if the machine of member %d is gone "+
-				"for good, and node %d is to take its place, run this instead of adding it:", down[0].Member, r.ID),
+			more = append(more, Advice{Situation: NotAdded, Member: r.ID, Text: fmt.Sprintf("Only if the machine of member %d is "+
+				"permanently lost and node %d should replace it, run this command instead of adding the node:", down[0].Member, r.ID),
 				Command: fmt.Sprintf("connect member replace %d=%s%s", down[0].Member, Word(r.Admin), ask)})
 		}
 	}

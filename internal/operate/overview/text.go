@@ -68,13 +68,13 @@ func EventText(e *admin.Event) string {
 		fmt.Fprintf(&b, " in %v", e.Took.Round(time.Microsecond))
 	}
 	if e.Stood != 0 {
-		fmt.Fprintf(&b, ", nothing applied for %v", e.Stood.Round(time.Microsecond))
+		fmt.Fprintf(&b, ", apply paused for %v", e.Stood.Round(time.Microsecond))
 	}
 	if e.Detail != "" {
 		fmt.Fprintf(&b, ": %s", e.Detail)
 	}
 	if e.Missed != 0 {
-		fmt.Fprintf(&b, " (%d events before it are missing)", e.Missed)
+		fmt.Fprintf(&b, " (%d earlier events were dropped)", e.Missed)
 	}
 	return b.String()
 }
@@ -89,13 +89,13 @@ func Progress(p *admin.Progress) string {
 		case !m.Connected:
 			fmt.Fprintf(&b, "member %d is not connected", m.ID)
 		case m.Snapshot != 0:
-			fmt.Fprintf(&b, "member %d is being sent the snapshot at %d", m.ID, m.Snapshot)
+			fmt.Fprintf(&b, "member %d is receiving the snapshot at index %d", m.ID, m.Snapshot)
 		case m.Restoring:
 			fmt.Fprintf(&b, "member %d is restoring the snapshot", m.ID)
 		case m.Entries == 0:
-			fmt.Fprintf(&b, "member %d has everything", m.ID)
+			fmt.Fprintf(&b, "member %d has caught up", m.ID)
 		default:
-			fmt.Fprintf(&b, "member %d lacks %d entries (%s)", m.ID, m.Entries, Bytes(m.Bytes))
+			fmt.Fprintf(&b, "member %d is %d entries behind (%s)", m.ID, m.Entries, Bytes(m.Bytes))
 		}
 	}
 	return b.String()
@@ -103,13 +103,13 @@ func Progress(p *admin.Progress) string {
 
 // Transfer formats the progress of a snapshot that a node sends. It names the limit of the rate if that makes the rest take long.
 func Transfer(from uint64, t *admin.SnapshotTransfer) string {
-	text := fmt.Sprintf("node %d sends node %d the snapshot at %d: %s of %s (%d %%)", from, t.Peer, t.Index, Bytes(t.Done),
+	text := fmt.Sprintf("node %d is sending node %d the snapshot at index %d: %s of %s (%d %%)", from, t.Peer, t.Index, Bytes(t.Done),
 		Bytes(t.Bytes), t.Done*100/max(t.Bytes, 1))
 	if t.Rate <= 0 {
 		return text
 	}
 	if rest := time.Duration(min((t.Bytes-t.Done)/t.Rate, math.MaxInt32)) * time.Second; rest >= time.Minute {
-		text += fmt.Sprintf("; its snapshot.rate is %s a second, so the rest takes at least %v", Bytes(t.Rate), rest)
+		text += fmt.Sprintf("; snapshot.rate is %s per second, so at least %v remains", Bytes(t.Rate), rest)
 	}
 	return text
 }

@@ -38,36 +38,36 @@ const (
 const (
 	renewCommand = "connect cert --renew"
 	replaceCA    = `"Replace the CA" in docs/security.md`
-	renewAdvice  = "Make new certificates where the key of the CA is, and copy them to the nodes, which read them within seconds. " +
-		"If that key is lost, see " + replaceCA + "."
-	alignCAs = "Compare the file of ca in [tls] on all machines, this one too. If the CA is half replaced, put both CAs into " +
-		"each, and go on with " + replaceCA + "."
+	renewAdvice  = "Renew the certificates on the machine that has the CA key, and copy them to the nodes, which reload them within " +
+		"seconds. If the CA key is lost, see " + replaceCA + "."
+	alignCAs = "Compare the tls.ca file on all machines, including this one. If a CA rotation is incomplete, put both CAs in each file " +
+		"and continue with " + replaceCA + "."
 )
 
 // tlsAdvice says what to do about a member with which TLS fails.
 func (r *Row) tlsAdvice() *Advice {
 	switch {
 	case strings.Contains(r.Error, saysExpired):
-		return &Advice{Situation: CertificateExpired, Text: fmt.Sprintf("Member %d runs, and its certificate has expired. Do not "+
-			"restart it. %s", r.ID, renewAdvice), Command: renewCommand}
+		return &Advice{Situation: CertificateExpired, Text: fmt.Sprintf("Member %d is running, but its certificate has expired. "+
+			"Do not restart it. %s", r.ID, renewAdvice), Command: renewCommand}
 	case strings.Contains(r.Error, saysCAExpired):
-		return &Advice{Situation: CertificateExpired, Text: fmt.Sprintf("Member %d runs, and the CA of its certificate has expired. Do "+
-			"not restart it: see %s.", r.ID, replaceCA)}
+		return &Advice{Situation: CertificateExpired, Text: fmt.Sprintf("Member %d is running, but its CA certificate has expired. "+
+			"Do not restart it: see %s.", r.ID, replaceCA)}
 	case strings.Contains(r.Error, saysOtherCA):
-		return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d runs, and its certificate is from a CA that is not trusted "+
-			"here. %s", r.ID, alignCAs)}
+		return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d is running, but its certificate is signed by a CA that this "+
+			"machine does not trust. %s", r.ID, alignCAs)}
 	case strings.Contains(r.Error, saysPlain):
-		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d runs without TLS on its admin port, and is asked with TLS. If "+
-			"it should have TLS, give it its certificates and the [tls] table of the others, and restart it (docs/security.md).", r.ID)}
+		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d runs without TLS on its admin port, but the request used TLS. "+
+			"To enable TLS, install its certificates, copy the [tls] table from the other members, and restart it (docs/security.md).", r.ID)}
 	case strings.Contains(r.Error, saysTLSOnly):
-		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d takes only TLS on its admin port, and this node asks without "+
-			"it: check [tls] in the cluster file of this node (docs/security.md).", r.ID)}
+		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d requires TLS on its admin port, but this node connected without "+
+			"TLS: check [tls] in this node's cluster file (docs/security.md).", r.ID)}
 	case strings.Contains(r.Error, saysTooEarly):
-		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d runs, and its certificate is not valid yet: check the clock "+
-			"of this machine.", r.ID)}
+		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d is running, but its certificate is not valid yet: "+
+			"check the clock of this machine.", r.ID)}
 	}
-	return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d runs, and TLS with it fails: check [tls] in the cluster file and "+
-		"the certificates of both sides (docs/security.md).", r.ID)}
+	return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d is running, but the TLS handshake failed: check [tls] in the cluster "+
+		"file and the certificates of both sides (docs/security.md).", r.ID)}
 }
 
 // peerOfOtherCA returns a peer that a node cannot connect to because one does not trust the CA of the other; 0 = none.
@@ -85,8 +85,8 @@ func (r *Row) peerCAAdvice() *Advice {
 	if r.otherCA == 0 || r.Leader != 0 {
 		return nil
 	}
-	return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d cannot connect to member %d: one does not trust the CA of the "+
-		"other. %s", r.ID, r.otherCA, alignCAs)}
+	return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d cannot connect to member %d: one of them does not trust "+
+		"the other's CA. %s", r.ID, r.otherCA, alignCAs)}
 }
 
 // aboutCertificates names the members whose certificates lack their client addresses. They stay healthy: clients may dial
@@ -95,7 +95,8 @@ func aboutCertificates(rows []Row) (list []Advice) {
 	for _, r := range rows {
 		if r.certificateLacks != "" && r.member {
 			list = append(list, Advice{Situation: CertificateLacksAddress, Member: r.ID, Text: fmt.Sprintf("The certificate of member %d "+
-				"lacks %s, so clients that dial this address refuse it. %s", r.ID, r.certificateLacks, renewAdvice), Command: renewCommand})
+				"is not valid for %s, so clients that dial this "+
+				"address reject it. %s", r.ID, r.certificateLacks, renewAdvice), Command: renewCommand})
 		}
 	}
 	return list
@@ -105,7 +106,7 @@ func aboutCertificates(rows []Row) (list []Advice) {
 // the key would fail there, so it is only named.
 func (a *Advice) WithoutCAKey(dir string) {
 	if a.Command == renewCommand {
-		a.Text += fmt.Sprintf(" The key is not in %s; where it is, the command is %s.", Word(dir), renewCommand)
+		a.Text += fmt.Sprintf(" The CA key is not in %s; on the machine that has the key, run %s.", Word(dir), renewCommand)
 		a.Command = ""
 	}
 }

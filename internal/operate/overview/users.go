@@ -9,9 +9,9 @@ const UsersRejected Situation = "users-rejected"
 func aboutUsers(rows []Row) (list []Advice) {
 	for _, r := range rows {
 		if r.usersRejected {
-			list = append(list, Advice{Situation: UsersRejected, Member: r.ID, Text: fmt.Sprintf("Member %d cannot use its file of "+
-				"users, and keeps the users that it had: a token or password that was revoked since still works there. Do not restart "+
-				"it, because it would not start. Correct the file; its log says what is wrong, and it reads the file again by itself.", r.ID)})
+			list = append(list, Advice{Situation: UsersRejected, Member: r.ID, Text: fmt.Sprintf("Member %d failed to reload its users "+
+				"file and is using the previous version, so it still accepts tokens and passwords revoked since then. Do not restart it: "+
+				"startup would fail. Fix the error shown in its log output; the file is reloaded automatically.", r.ID)})
 		}
 	}
 	return list

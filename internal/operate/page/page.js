@@ -110,7 +110,7 @@ function verdict(c) {
   let spare = "";
   if (c.serves && voters > 1) {
     const lost = c.spare === 1 ? "one voter" : `${c.spare} voters`;
-    spare = c.spare === 0 ? "If another voter fails, the service stops." : `The service survives the loss of ${lost}.`;
+    spare = c.spare === 0 ? "If another voter fails, the cluster loses quorum." : `The cluster can tolerate the loss of ${lost}.`;
   }
   const healthy = c.members.filter((m) => m.healthy).length; // the others are nodes that are no members
   const all = healthy === 1 ? "The only member is healthy." : `All ${healthy} members are healthy.`;
@@ -126,17 +126,17 @@ function head() {
     const others = seen ? seen.members.filter((m) => m.id !== seen.self && m.term) : [];
     state = {
       level: "bad",
-      text: refusal || `No answer from ${seen ? "node " + seen.self : "this node"} for ${span(silent / 1000)}.`,
+      text: refusal || `No response from ${seen ? "node " + seen.self : "this node"} for ${span(silent / 1000)}.`,
       spare: [
-        seen && `What is below was so at ${clock(new Date(heard))}.`,
-        others.length > 0 && [" Ask another member: ", others.map((m, i) => [i > 0 && ", ", link(m.admin)])],
+        seen && `Last updated at ${clock(new Date(heard))}.`,
+        others.length > 0 && [" Try another member: ", others.map((m, i) => [i > 0 && ", ", link(m.admin)])],
       ],
     };
   } else if (seen) state = verdict(seen);
   else return;
   show(
     at("head"),
-    h("div", {}, h("h1", {}, seen ? seen.cluster : "Connect"), seen && h("p", { class: "from" }, `as node ${seen.self} hears it`,
+    h("div", {}, h("h1", {}, seen ? seen.cluster : "Connect"), seen && h("p", { class: "from" }, `as seen by node ${seen.self}`,
       h("span", { class: "time" }, clock(new Date(heard))))),
     h("p", { class: "state " + state.level }, mark(state.level), h("span", {}, h("b", {}, state.text), " ", state.spare)),
   );
@@ -178,7 +178,7 @@ function members(c) {
     const level = m.healthy ? "good" : m.term ? "warn" : "bad";
     const name = [mark(level), h("b", {}, m.id || "?"), " ", h("span", { class: "address" }, m.id === c.self ? m.admin : link(m.admin))];
     const gone = m.role === "unreachable";
-    const reason = gone && m.silent_seconds ? `No answer for ${span(m.silent_seconds)}: ${m.error}` : m.error; // some are never asked
+    const reason = gone && m.silent_seconds ? `No response for ${span(m.silent_seconds)}: ${m.error}` : m.error; // some are never asked
     const why = m.new_disk ? [h("b", {}, `Member ${m.id} (${m.new_disk}).`), " ", reason] : reason;
     const role = many && m.term ? `leads ${m.groups.leading || "none"} of ${m.groups.groups}` : m.role;
     const f = m.figures || {};
@@ -189,7 +189,7 @@ function members(c) {
       why,
       cells: [
         name,
-        gone ? "no answer" : role,
+        gone ? "unreachable" : role,
         known ? lag : none,
         known ? rate(last(f.writes)) : none,
         known ? rate(last(f.reads)) : none,
@@ -203,7 +203,7 @@ function members(c) {
   });
   return [
     h("h2", {}, "Members"),
-    table([["Member", "name"], ["Role", "word"], ["Lag", "n"], ["Writes/s", "n"], ["Reads/s", "n"], ["Write p99", "n"], ["Sync", "n"],
+    table([["Member", "name"], ["Role", "word"], ["Lag", "n"], ["Writes/s", "n"], ["Reads/s", "n"], ["Write p99", "n"], ["Fsync", "n"],
       ["Log", "n"], ["Snapshot", "n"], ["Disk free", "n"]], rows),
   ];
 }
@@ -213,19 +213,19 @@ function subscribers(c) {
   const s = c.subscribers;
   if (!s || s.count + s.answers + s.refused === 0) return [];
   const figures = [
-    `${counted(s.count, "subscriber")} to ${counted(s.reads, "read")}`,
-    s.answer_rate >= 0 && `${rate(s.answer_rate)} answers/s`,
+    `${counted(s.count, "watcher")} on ${counted(s.reads, "read")}`,
+    s.answer_rate >= 0 && `${rate(s.answer_rate)} updates/s`,
     `${bytes(s.bytes)} of memory`,
-    s.refused > 0 && `${count(s.refused)} refused by a limit since the members started`,
+    s.refused > 0 && `${count(s.refused)} rejected by a limit since the members started`,
   ];
-  return h("p", {}, h("b", {}, "Followed reads:"), " ", figures.filter(Boolean).join(", "), ". ",
+  return h("p", {}, h("b", {}, "Watches:"), " ", figures.filter(Boolean).join(", "), ". ",
     s.warning && h("b", { class: "warn" }, mark("warn"), sentence(s.warning)));
 }
 
 function changes(c) {
   if (c.changes.length === 0) return [];
   return [
-    h("h2", {}, "Under way"),
+    h("h2", {}, "In progress"),
     h("ul", {}, c.changes.map((x) => h("li", {}, `Group ${x.group}: ${x.text}`,
       x.part > 0 && h("progress", { value: x.part, max: 1, "aria-label": "done" }),
       x.begun && h("small", {}, ` since ${moment(x.begun)}, by node ${x.node}`)))),
@@ -280,14 +280,14 @@ function figures(c) {
   const longest = [...stages].sort((a, b) => b.stages.length - a.stages.length); // has them in their order
   const names = [...new Set(longest.flatMap((m) => m.stages.map((s) => s.name)))];
   return [
-    h("h2", {}, `Last ${width / 12} minutes `, h("small", {}, "by the member that clients asked")),
+    h("h2", {}, `Last ${width / 12} minutes `, h("small", {}, "by the member that received the request")),
     h("div", { class: "charts" },
       chart(c, width, "Writes/s", "writes", rate, false),
       chart(c, width, "Reads/s", "reads", rate, false),
       chart(c, width, "Write p99", "write_p99", took, true),
       chart(c, width, "Read p99", "read_p99", took, true)),
     names.length > 0 && [
-      h("h2", {}, "Stages of a write ", h("small", {}, "p99, and the median beside it, over the last minute")),
+      h("h2", {}, "Stages of a write ", h("small", {}, "p99 and median over the last minute")),
       table([["Member", "name"], ...names.map((n) => [n, "n"])], stages.map((m) => ({ cells: [h("b", {}, m.id), ...names.map((n) => {
         const s = m.stages.find((x) => x.name === n);
         return s ? [took(s.p99), h("small", {}, took(s.p50))] : none;
@@ -299,7 +299,7 @@ function figures(c) {
 function groups(c) {
   const g = c.groups;
   const looking = at("find").value.trim() !== "";
-  at("counts").textContent = g.troubled ? `${count(g.troubled)} of ${count(g.all)} in trouble` : `${count(g.all)}, all well`;
+  at("counts").textContent = g.troubled ? `${count(g.troubled)} of ${count(g.all)} unhealthy` : `${count(g.all)}, all healthy`;
   at("search").hidden = g.all <= 10;
   at("groups").hidden = g.all === 1 && !g.troubled; // the members have told it all
   const shown = looking || allGroups ? g.shown : g.shown.filter((x) => x.trouble);
@@ -312,9 +312,9 @@ function groups(c) {
   const left = g.found - shown.length;
   return [
     rows.length > 0 && table([["Group", "name"], ["Leader", "word"], ["Lag", "n"], ["Commit", "n"], ["Term", "n"], ["Runs on", "n"]], rows),
-    !looking && !allGroups && left > 0 && h("button", { type: "button", "data-groups": true }, `Show ${shown.length > 0 ? "the others" : "them"}`),
-    (looking || allGroups) && left > 0 && h("p", {}, `${count(left)} more. Type the beginning of an id to find one.`),
-    g.found === 0 && h("p", {}, "No group has such an id."),
+    !looking && !allGroups && left > 0 && h("button", { type: "button", "data-groups": true }, `Show ${shown.length > 0 ? "healthy groups" : "all groups"}`),
+    (looking || allGroups) && left > 0 && h("p", {}, `${count(left)} more. Type an ID prefix to search.`),
+    g.found === 0 && h("p", {}, "No matching group."),
   ];
 }
 
@@ -322,11 +322,11 @@ function events(c) {
   const list = allEvents ? c.events : c.events.slice(0, eventsFirst);
   return [
     h("h2", {}, "Events"),
-    list.length === 0 && h("p", {}, "Nothing has happened since the nodes have started."),
+    list.length === 0 && h("p", {}, "No events since the nodes started."),
     h("ol", {}, list.map((e) => h("li", { class: e.bad ? "warn" : "" },
       h("time", { datetime: e.time }, moment(e.time)),
       h("span", { class: "nodes" }, e.bad ? mark("warn") : "", `node ${e.nodes.join(" ")}`, e.group ? ` group ${e.group}` : ""),
-      h("span", { class: "text" }, e.text, e.more ? ` (and ${count(e.more)} more like it)` : "")))),
+      h("span", { class: "text" }, e.text, e.more ? ` (and ${count(e.more)} similar)` : "")))),
     list.length < c.events.length && h("button", { type: "button", "data-all": true }, `Show ${c.events.length - list.length} more`),
   ];
 }
@@ -341,9 +341,9 @@ function draw() {
   show(at("list"), groups(c));
   show(at("events"), events(c));
   const self = c.members.find((m) => m.id === c.self);
-  show(at("foot"), `Node ${c.self}`, self && self.version ? `, ${self.version}, up for ${span(self.uptime_seconds)}` : "", ". Also here: ",
+  show(at("foot"), `Node ${c.self}`, self && self.version ? `, ${self.version}, up for ${span(self.uptime_seconds)}` : "", ". See also: ",
     [["/v1/status", "status"], ["/metrics", "metrics"], ["/readyz", "readiness"]].map(([to, name], i) => [i > 0 && ", ", h("a", { href: to }, name)]),
-    ". This page only reads; the command line changes things.");
+    ". This page is read-only; use the CLI to make changes.");
 }
 
 // Asking
@@ -370,7 +370,7 @@ async function ask() {
     draw();
   } else {
     const error = answer.body && answer.body.error;
-    refusal = answer.broken ? "" : sentence((error && error.message) || "This node has refused to answer");
+    refusal = answer.broken ? "" : sentence((error && error.message) || "This node rejected the request");
   }
   head();
 }

@@ -52,7 +52,8 @@ func (v *Verdict) Apply() (*Result, error) {
 			}
 			to, err := setAside(s.Dir, r.Generation)
 			if err != nil {
-				return r, fmt.Errorf("member %d can go on, but %s was not renamed: %w; with its node stopped, move its content away",
+				return r, fmt.Errorf("member %d was recovered, but %s was not renamed: %w; stop its node and move the contents of "+
+					"the directory away",
 					v.Target.ID, s.Dir, err)
 			}
 			r.Aside[s.Dir] = to
@@ -89,7 +90,7 @@ func (v *Verdict) rewrite(g generation.ID) (err error) {
 		return err
 	}
 	if err := t.rewriteGroups(v); err != nil {
-		return fmt.Errorf("%w; no node starts on %s until the recovery is repeated", err, t.Dir)
+		return fmt.Errorf("%w; a node cannot start on %s until the recovery is run again", err, t.Dir)
 	}
 	return nil
 }
@@ -100,7 +101,7 @@ func (t *target) check() error {
 		last := t.log.Group(id).LastIndex()
 		term, err := t.log.Group(id).Term(last)
 		if g.ahead == nil && (err != nil || Position{term, last} != g.Last) {
-			return fmt.Errorf("the log of %s has changed meanwhile: give the command again", t.Dir)
+			return fmt.Errorf("the log in %s changed during recovery: run the command again", t.Dir)
 		}
 	}
 	return nil

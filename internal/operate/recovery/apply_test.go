@@ -415,7 +415,7 @@ func TestCommittedEntriesAfterAHole(t *testing.T) {
 		one.must(err)
 		survivors = append(survivors, s)
 	}
-	if _, err := recovery.Judge(survivors); err == nil || !strings.Contains(err.Error(), "member 1 knows entry 8 to be committed") {
+	if _, err := recovery.Judge(survivors); err == nil || !strings.Contains(err.Error(), "member 1 has committed entry 8") {
 		t.Errorf("the error is %v", err)
 	}
 }
@@ -489,7 +489,7 @@ func TestInterruptedRecovery(t *testing.T) {
 	if err := os.Rename(filepath.Join(two.dir, "wal"), hidden); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := v.Apply(); err == nil || !strings.Contains(err.Error(), "until the recovery is repeated") {
+	if _, err := v.Apply(); err == nil || !strings.Contains(err.Error(), "until the recovery is run again") {
 		t.Fatalf("applied: %v", err)
 	}
 	if n, err := one.open(); !errors.Is(err, generation.ErrUnfinished) {

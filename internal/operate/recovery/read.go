@@ -32,7 +32,7 @@ const (
 )
 
 // ErrNoLog is returned for a node's data directory whose log was never started, or is completely lost. It has nothing to recover.
-var ErrNoLog = errors.New("its log was never started, or is completely lost")
+var ErrNoLog = errors.New("the log was never initialized or is completely lost")
 
 // Read inspects the data directory of a stopped node, and changes nothing. The error is [wal.ErrLocked] if the node
 // runs, and [ErrNoLog] if it has no log.
@@ -44,7 +44,7 @@ func Read(dir string) (*Survivor, error) {
 		case err == nil:
 			s.Ended = ended
 		case !errors.Is(err, wal.ErrLocked):
-			err = fmt.Errorf("%w; its node has given up the log in %s: to let that count, move it back to %s", err, ended,
+			err = fmt.Errorf("%w; the node archived its previous log in %s: to use that log, move it back to %s", err, ended,
 				filepath.Join(dir, logDir))
 		}
 	}
@@ -57,7 +57,7 @@ func read(dir string) (*Survivor, error) {
 		return nil, fmt.Errorf("%s: %w", dir, ErrNoLog)
 	}
 	if _, err := os.Stat(filepath.Join(dir, logDir)); err != nil {
-		return nil, fmt.Errorf("%s has no log, so it is not the data directory of a node: %w", dir, err)
+		return nil, fmt.Errorf("%s is not a data directory: no write-ahead log found: %w", dir, err)
 	}
 	var err error
 	if s.Generation, err = generation.Before(dir); err != nil {
@@ -228,7 +228,7 @@ func (r *reader) findBase(mark wal.Mark) error {
 			ConfState: at.Members, Time: at.Clock}) {
 			reached = true
 			if r.ahead != before { // entries are in the log before they are applied
-				r.Damage = cmp.Or(r.Damage, fmt.Sprintf("its log lacks entry %d, which its state on disk has", at.Index))
+				r.Damage = cmp.Or(r.Damage, fmt.Sprintf("the log is missing entry %d, which the on-disk state has applied", at.Index))
 			}
 		}
 	default:
@@ -237,7 +237,7 @@ func (r *reader) findBase(mark wal.Mark) error {
 		}
 	}
 	if !reached {
-		r.Unusable = fmt.Sprintf("its log begins after entry %d, and no whole snapshot reaches that", mark.Index)
+		r.Unusable = fmt.Sprintf("the log starts after index %d, and no intact snapshot covers that index", mark.Index)
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ func Judge(survivors []*Survivor) (*Verdict, error) {
 		}
 		for _, s := range current {
 			if g := s.Groups[id]; g != nil && g.Unusable != "" {
-				v.Hopeless = append(v.Hopeless, fmt.Sprintf("group %d does not go on: at %s %s", id, s.place(), g.Unusable))
+				v.Hopeless = append(v.Hopeless, fmt.Sprintf("group %d cannot be recovered from %s: %s", id, s.place(), g.Unusable))
 			}
 		}
 	}
@@ -94,7 +94,7 @@ func (v *Verdict) sort(survivors []*Survivor) error {
 	for _, s := range survivors {
 		v.Cluster = cmp.Or(v.Cluster, s.Cluster)
 		if s.Cluster != v.Cluster {
-			return fmt.Errorf("%s belongs to cluster %q, and another one to cluster %q", s.place(), s.Cluster, v.Cluster)
+			return fmt.Errorf("%s belongs to cluster %q, but another survivor belongs to cluster %q", s.place(), s.Cluster, v.Cluster)
 		}
 	}
 	newest := newestOf(survivors)
@@ -105,11 +105,11 @@ func (v *Verdict) sort(survivors []*Survivor) error {
 		}
 		for _, other := range current {
 			if conflict(s.UUID, other.UUID) || conflict(s.Origin, other.Origin) { // equal terms and indexes do not mean equal entries
-				return fmt.Errorf("%s and %s belong to two clusters with the same id: stop all nodes, and name only the directories of "+
-					"one cluster; connect wal dump shows what each has", other.place(), s.place())
+				return fmt.Errorf("%s and %s belong to two clusters with the same ID: stop all nodes and pass only the directories of one "+
+					"cluster; use connect wal dump to inspect them", other.place(), s.place())
 			}
 			if other.ID == s.ID {
-				return fmt.Errorf("%s and %s are both of member %d: name only the one that it used last", other.place(), s.place(), s.ID)
+				return fmt.Errorf("%s and %s both belong to member %d: pass only the most recently used directory", other.place(), s.place(), s.ID)
 			}
 		}
 		current = append(current, s)
@@ -170,8 +170,8 @@ func choose(id uint64, survivors []*Survivor) (Choice, error) {
 			known = max(known, g.knew)
 		}
 		if known > best.Last.Index || here != 0 && there != 0 && here != there {
-			return c, fmt.Errorf("group %d: member %d knows entry %d to be committed, and member %d has the newer log "+
-				"without it: a disk has lost what was on it; name only the directories that are to count", id, s.ID, known,
+			return c, fmt.Errorf("group %d: member %d has committed entry %d, which is missing from the newer log of member %d: "+
+				"a disk has lost data; pass only the directories that you trust", id, s.ID, known,
 				c.Best.ID)
 		}
 	}
@@ -268,8 +268,8 @@ func (v *Verdict) findObjections(current []*Survivor) {
 	}
 	lacks := slices.ContainsFunc(v.Groups, func(c Choice) bool { return !c.Majority })
 	if interrupted := v.Target != nil && v.Target.Interrupted; !lacks && !interrupted && len(v.Groups) > 0 {
-		v.Objections = append(v.Objections, fmt.Sprintf("a majority is left: start the members %s on their directories, and "+
-			"nothing is lost", listed(v.Groups[0].Present)))
+		v.Objections = append(v.Objections, fmt.Sprintf("a quorum has survived: start members %s with their data directories, "+
+			"and no data is lost", listed(v.Groups[0].Present)))
 	}
 	if len(v.Objections) > 0 {
 		return
@@ -282,8 +282,8 @@ func (v *Verdict) findObjections(current []*Survivor) {
 			}
 		}
 		if len(most) > 0 {
-			v.Objections = append(v.Objections, fmt.Sprintf("member %d, which runs at %s, knows most about group %s: stop it, and "+
-				"name its data directory too, or a copy of it", s.ID, s.Admin, listed(most)))
+			v.Objections = append(v.Objections, fmt.Sprintf("member %d, running at %s, has the newest log of group %s: "+
+				"stop it and pass its data directory (or a copy) too", s.ID, s.Admin, listed(most)))
 		}
 	}
 }
@@ -292,10 +292,9 @@ func (v *Verdict) findObjections(current []*Survivor) {
 func (v *Verdict) Refuse() error {
 	switch {
 	case len(v.Groups) == 0:
-		return errors.New("no survivor has anything of the cluster that could go on")
+		return errors.New("no survivor has recoverable data")
 	case v.Target == nil:
-		return errors.New("there is no data directory of a stopped member: stop the member that knows most, and name its " +
-			"directory")
+		return errors.New("no data directory of a stopped member was found: stop the member with the newest log and pass its directory")
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ func (r *replay) loadStateOnDisk() (begun bool, err error) {
 		return false, nil
 	}
 	if r.Scratch == "" {
-		return false, errors.New("the state is on disk, and there is no room for a copy")
+		return false, errors.New("replaying an on-disk state requires a scratch directory")
 	}
 	dir := filepath.Join(r.Scratch, "state")
 	err = os.CopyFS(dir, os.DirFS(filepath.Join(r.Dir, "state", strconv.FormatUint(r.Group, 10))))

@@ -46,7 +46,7 @@ type State struct {
 func Run(o Options) (*State, error) {
 	logDir := filepath.Join(o.Dir, "wal")
 	if _, err := os.Stat(logDir); err != nil {
-		return nil, fmt.Errorf("%s has no log, so it is not the data directory of a node: %w", o.Dir, err)
+		return nil, fmt.Errorf("%s is not a data directory: no write-ahead log found: %w", o.Dir, err)
 	}
 	var s *State
 	err := wal.View(wal.InspectOptions{FS: vfs.OS{}, Dir: logDir}, o.Group, func(g *wal.Group) error {
@@ -73,7 +73,7 @@ type replay struct {
 func (r *replay) run() error {
 	state, last := r.log.State(), r.log.LastIndex()
 	if state == (wal.State{}) && last == 0 {
-		return errors.New("the log has nothing of the group")
+		return errors.New("the log contains no data for this group")
 	}
 	if err := r.loadBase(); err != nil {
 		return err
@@ -113,7 +113,7 @@ const entryBytes = 4 << 20 // read at once
 
 func (r *replay) beyond(last uint64) error {
 	if d := r.log.Corruption(); d != nil {
-		return fmt.Errorf("index %d: the log ends at %d, because %w", r.To, last, d)
+		return fmt.Errorf("index %d: the log ends at %d: %w", r.To, last, d)
 	}
 	return fmt.Errorf("index %d: the log ends at %d", r.To, last)
 }
@@ -143,8 +143,8 @@ func (r *replay) loadBase() error {
 		return r.restore(opened)
 	}
 	if mark.Index > 1 {
-		return fmt.Errorf("the log begins after index %d, and no snapshot leads there: %w", mark.Index,
-			cmp.Or(errors.Join(damage...), errors.New("none is old enough")))
+		return fmt.Errorf("the log starts after index %d, and no usable snapshot covers that index: %w", mark.Index,
+			cmp.Or(errors.Join(damage...), errors.New("no snapshot is old enough")))
 	}
 	r.stage.Init(apply.Position{Index: mark.Index, Term: mark.Term, Members: &pb.ConfState{}}, nil)
 	return nil

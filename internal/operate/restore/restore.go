@@ -37,7 +37,7 @@ import (
 )
 
 // ErrNotEmpty is returned for a directory that has something in it. It stays as it is.
-var ErrNotEmpty = errors.New("restore: the directory has something in it, and stays as it is")
+var ErrNotEmpty = errors.New("restore: the directory is not empty")
 
 // Target is a member of the new cluster, and where its data goes.
 type Target struct {
@@ -239,11 +239,11 @@ func write(ctx context.Context, m Target, dir string, backups []string) (err err
 	}
 	for group, c := range m.Cuts {
 		if end := w.ends[group]; end.Position != c.Last {
-			return fmt.Errorf("group %d ends at index %d, want %d: the backups have changed meanwhile", group, end.Index, c.Last.Index)
+			return fmt.Errorf("group %d ends at index %d, want %d: the backups changed during the restore", group, end.Index, c.Last.Index)
 		}
 	}
 	if w.ends[apply.FirstGroup].Index == 0 { // also if the backup only says that its log was lost
-		return errors.New("the backup lacks the first group")
+		return errors.New("the backup does not contain group 1")
 	}
 	return nil
 }
@@ -366,7 +366,7 @@ func (w *writer) writeEntries(g *backup.Group, end backup.Position, r *backup.Re
 			return nil
 		}
 		if index == end.Index && term != end.Term {
-			return fmt.Errorf("entry %d is of term %d, and of term %d before: these backups are not of one cluster",
+			return fmt.Errorf("entry %d has term %d, but term %d in the preceding backup: the backups are from different clusters",
 				index, term, end.Term)
 		}
 		if index <= end.Index {

@@ -82,7 +82,7 @@ func (c *check) run(ctx context.Context, data Data) error {
 		}
 		// The store does not list a snapshot that it knows to be damaged. The log of a new group begins after index 1.
 		if begins := data.Log.Group(group).Mark().Index; c.verifies && len(snapshots) == 0 && begins > 1 {
-			c.unread = cmp.Or(c.unread, fmt.Errorf("the log of group %d begins after index %d, and no snapshot leads there", group, begins))
+			c.unread = cmp.Or(c.unread, fmt.Errorf("the log of group %d starts after index %d, and no snapshot covers that index", group, begins))
 		}
 		if readsLog {
 			c.unread = cmp.Or(c.unread, data.readCommands(ctx, group, oldest, func(index uint64, name, args []byte) {
@@ -150,12 +150,12 @@ func (c *check) findings(w weight) (texts []string) {
 
 // advice says what to do about a program that is refused.
 func (c *check) advice() string {
-	when := "every member has written two snapshots since its last use"
+	when := "every member has written two snapshots since the command was last used"
 	if c.record.IsOnDisk {
-		when = "later writes have pushed it out of the log, which connect snapshot does not truncate for a state on disk"
+		when = "later writes have displaced the command from the log (connect snapshot does not truncate the log of an on-disk state)"
 	}
-	return "Keep fields in their order and with their types, and add new ones after the last. A command or its arguments can " +
-		"change once " + when + ": see \"Stored types\" in docs/upgrades.md"
+	return "Do not reorder fields or change their types, and add new fields at the end. A command or its " +
+		"arguments can change once " + when + ": see \"Stored types\" in docs/upgrades.md"
 }
 
 // hasChanges reports whether the program stores something in another way than the record says.

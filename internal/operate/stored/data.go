@@ -88,7 +88,7 @@ func (d Data) readCommands(ctx context.Context, group, after uint64, read func(i
 		entries, err := log.Entries(next, last+1, entryBytes)
 		if err != nil {
 			if log.FirstIndex() <= next {
-				return fmt.Errorf("the log of group %d from index %d: %w", group, next, err)
+				return fmt.Errorf("read the log of group %d from index %d: %w", group, next, err)
 			}
 			next = log.FirstIndex() // a running node has truncated its log meanwhile
 		}

@@ -42,7 +42,7 @@ func Admit(dir string, program *Types, data Data, log *slog.Logger) (*Record, er
 	before, err := Read(dir)
 	switch {
 	case err != nil:
-		log.Error("the types of this program are not compared with the stored ones, and a new record of them begins", "err", err)
+		log.Error("cannot read the stored type definitions; skipping the compatibility check and recording the current types", "error", err)
 		fallthrough
 	case before == nil:
 		before = &Record{Types: *program, Since: data.lastIndexes()}
@@ -54,12 +54,12 @@ func Admit(dir string, program *Types, data Data, log *slog.Logger) (*Record, er
 		return nil, err
 	}
 	if refusals := c.findings(certain); len(refusals) > 0 {
-		return nil, fmt.Errorf("this program does not fit the data in %s, which is unchanged: %s. Start the program that has written "+
-			"it. %s. If you are sure that this program reads the data correctly, remove %s",
+		return nil, fmt.Errorf("this program is incompatible with the data in %s, which was not modified: %s. Run the version that wrote "+
+			"the data. %s. If you are sure that this program reads the data correctly, remove %s",
 			dir, strings.Join(refusals, "; "), c.advice(), path)
 	}
 	for _, text := range c.findings(doubtful) {
-		log.Warn("this program and the previous one read older data differently, and it is not known which of them has written it",
+		log.Warn("this binary and the previous binary decode older data differently; cannot determine which of them wrote the data",
 			"difference", text)
 	}
 	next := c.nextRecord()
@@ -67,7 +67,7 @@ func Admit(dir string, program *Types, data Data, log *slog.Logger) (*Record, er
 		if c.hasChanges() { // the old record would misdescribe what this program stores
 			err = errors.Join(err, os.Remove(path))
 		}
-		log.Warn("the types of this program are not recorded until its next start", "err", err)
+		log.Warn("failed to record the type definitions; will retry at the next start", "error", err)
 	}
 	return next, nil
 }
@@ -100,10 +100,10 @@ func Read(dir string) (*Record, error) {
 	r := new(Record)
 	line, _, _ := bytes.Cut(content, []byte("\n"))
 	if !bytes.Equal(content, withChecksum(line)) {
-		return nil, fmt.Errorf("%s is damaged: its checksum is wrong", path)
+		return nil, fmt.Errorf("%s is corrupted: checksum mismatch", path)
 	}
 	if json.Unmarshal(line, r) != nil || r.Format != recordFormat || r.validate() != nil {
-		return nil, fmt.Errorf("%s is not of format %d: another version has written it", path, recordFormat)
+		return nil, fmt.Errorf("%s is not in format %d: it was written by another version", path, recordFormat)
 	}
 	return r, nil
 }

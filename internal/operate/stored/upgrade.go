@@ -24,9 +24,9 @@ func (r *Record) CheckUpgrade(ctx context.Context, running, next *Types, data Da
 	} else if err := c.needSnapshots(ctx, data); err != nil {
 		return admin.ProgramCheck{}, err
 	} else if c.unread != nil {
-		return admin.ProgramCheck{}, &admin.Error{Kind: admin.KindOther, Outcome: admin.NotDone, Message: fmt.Sprintf("a part of "+
-			"the data cannot be read: %v; after the next write to that group run connect snapshot ID --all-groups "+
-			"with the ID of this member, and check again", c.unread)}
+		return admin.ProgramCheck{}, &admin.Error{Kind: admin.KindOther, Outcome: admin.NotDone, Message: fmt.Sprintf("some data cannot "+
+			"be read: %v; after the next write to that group, run connect snapshot ID --all-groups with the ID of this "+
+			"member, and check again", c.unread)}
 	}
 	eachDifference(running, next, func(subject string, _ *value.Difference) {
 		answer.MustNotBeUsed = append(answer.MustNotBeUsed, subject)
@@ -60,8 +60,8 @@ func (c *check) needSnapshots(ctx context.Context, data Data) error {
 		}
 		if d := c.state.Differences[i]; hasWrites {
 			return &admin.Error{Kind: admin.KindOther, Outcome: admin.NotDone, Message: fmt.Sprintf("in the state, %s (stored: %s, "+
-				"this program: %s), and group %d has no snapshot that shows whether this affects a value: run connect snapshot "+
-				"ID --all-groups with the ID of this member, and check again", d.What, d.Stored, d.Now, group)}
+				"this program: %s), and group %d has no snapshot to check for affected values: run connect snapshot ID --all-groups with "+
+				"the ID of this member, and check again", d.What, d.Stored, d.Now, group)}
 		}
 	}
 	return nil

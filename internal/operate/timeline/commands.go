@@ -76,7 +76,7 @@ func eachWrite(e replica.Unpacked, visit func(Write) error) error {
 	for range e.Commands {
 		c, err := e.Next()
 		if err != nil {
-			return fmt.Errorf("a command: %w", err)
+			return fmt.Errorf("decode command: %w", err)
 		}
 		if !c.System {
 			err = visitCommand(c.Data, visit)

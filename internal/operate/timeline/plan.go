@@ -11,7 +11,7 @@ import (
 )
 
 // ErrNotKept is returned by [PlanFor] for a moment that the directory cannot restore. [Survey] says which ones it can.
-var ErrNotKept = errors.New("timeline: the moment is not kept")
+var ErrNotKept = errors.New("timeline: the backup does not cover the requested time")
 
 // Plan says how to restore a moment.
 type Plan struct {

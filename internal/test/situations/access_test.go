@@ -19,7 +19,7 @@ import (
 func accessRows() []row {
 	var leaked []net.Conn
 	return []row{
-		{situation: overview.LoginNeeded, secure: true, says: "show it a token",
+		{situation: overview.LoginNeeded, secure: true, says: "provide a valid token",
 			cause:  func(d *drill) { d.flags, _, _ = strings.Cut(d.flags, " --token-file") },
 			byHand: func(d *drill) { d.flags += " --token-file " + overview.Word(d.file("token")) }},
 		{situation: overview.TLSFails, secure: true, says: "Member 3 runs without TLS", byHand: restoreFiles, cause: func(d *drill) {
@@ -35,10 +35,10 @@ func accessRows() []row {
 				d.must(os.Remove(d.file("ca.key")))
 			},
 			byHand: replaceCA, then: startAll},
-		{situation: overview.CADiffers, secure: true, says: "put both CAs into each", cause: halfReplaceCA, byHand: func(d *drill) {
+		{situation: overview.CADiffers, secure: true, says: "put both CAs in each", cause: halfReplaceCA, byHand: func(d *drill) {
 			d.must(os.WriteFile(d.file("ca.crt"), []byte(read(d.t, d.file("new/ca.crt"))), 0o600))
 		}},
-		{situation: overview.CertificateLacksAddress, secure: true, says: "member 3 lacks 127.0.0.1", cause: dropAddress,
+		{situation: overview.CertificateLacksAddress, secure: true, says: "member 3 is not valid for 127.0.0.1", cause: dropAddress,
 			command: "connect cert --renew"},
 		{situation: overview.ConnectionsFull, config: "[limits]\nconnections = 8\n", says: `8 of them from "127.0.0.1"`,
 			cause: func(d *drill) {
@@ -58,7 +58,7 @@ func accessRows() []row {
 					d.must(conn.Close())
 				}
 			}},
-		{situation: overview.UsersRejected, secure: true, says: "revoked since still works",
+		{situation: overview.UsersRejected, secure: true, says: "still accepts tokens and passwords revoked",
 			cause: func(d *drill) {
 				d.must(os.Rename(d.file("users.toml"), d.file("users.away")))
 				for _, member := range []string{"Member 1", "Member 2", "Member 3"} {

@@ -43,7 +43,7 @@ func bootstrapUnmounted(d *drill) {
 
 func conflictRows() []row {
 	return []row{
-		{situation: overview.TwoClusters, cause: bootstrapUnmounted, says: "restart its nodes on their former directories",
+		{situation: overview.TwoClusters, cause: bootstrapUnmounted, says: "restart its nodes with their previous data directories",
 			byHand: restoreFiles},
 		{situation: overview.TwoClusters, variant: "one disk is left", cause: bootstrapUnmounted, says: "run connect recover",
 			byHand: func(d *drill) {
@@ -56,7 +56,7 @@ func conflictRows() []row {
 				d.connect("recover " + overview.Word(d.Nodes[0].Dir))
 				recoverAndAddMembers(d)
 			}},
-		{situation: overview.TwoClusters, variant: "bootstrapped alone", cause: bootstrapAlone, says: "rename their present directories",
+		{situation: overview.TwoClusters, variant: "bootstrapped alone", cause: bootstrapAlone, says: "move their current directories aside",
 			byHand: func(d *drill) {
 				d.Wipe(d.Nodes[2])
 				d.Nodes[2].Config = ""

@@ -24,14 +24,14 @@ func restartThird(d *drill) {
 
 func fileRows() []row {
 	return []row{
-		{situation: overview.LogDeleted, cause: deleteUnder("", 3), says: "restart this one", byHand: restartThird, command: waits},
+		{situation: overview.LogDeleted, cause: deleteUnder("", 3), says: "restart the member now", byHand: restartThird, command: waits},
 		{situation: overview.LogDeleted, variant: "on two", says: "when to restart the next", cause: deleteUnder("", 2, 3),
 			byHand: func(d *drill) {
 				kill(2)(d)
 				d.StartAll()
 			},
 			then: func(d *drill) {
-				command := d.advised(overview.LogDeleted, "To wait until all serve")
+				command := d.advised(overview.LogDeleted, "To wait until all members are ready")
 				restartThird(d)
 				d.paste(command)
 			}},

@@ -11,12 +11,12 @@ import (
 
 func generationRows() []row {
 	return []row{
-		{situation: overview.EarlierGeneration, says: "start it on an empty one", byHand: emptyDisk(3), cause: func(d *drill) {
+		{situation: overview.EarlierGeneration, says: "start it with an empty directory", byHand: emptyDisk(3), cause: func(d *drill) {
 			d.backUp()
 			d.restore(1, 1, 2)
 			d.startMajorityFirst()
 		}},
-		{situation: overview.EarlierGeneration, variant: "without its log", says: "start it on an empty one", byHand: emptyDisk(3),
+		{situation: overview.EarlierGeneration, variant: "without its log", says: "start it with an empty directory", byHand: emptyDisk(3),
 			cause: func(d *drill) {
 				d.backUp()
 				d.connect("snapshot 3")
@@ -24,12 +24,12 @@ func generationRows() []row {
 				deleteUnder("wal", 3)(d)
 				d.startMajorityFirst()
 			}},
-		{situation: overview.LaterGeneration, says: "start it on an empty one", byHand: emptyDisk(3), cause: func(d *drill) {
+		{situation: overview.LaterGeneration, says: "start it with an empty directory", byHand: emptyDisk(3), cause: func(d *drill) {
 			d.backUp()
 			d.restore(1, 3)
 			d.startMajorityFirst()
 		}},
-		{situation: overview.GenerationsDiffer, says: "restore all of them from the same backup",
+		{situation: overview.GenerationsDiffer, says: "restore all of them from the newest backup",
 			cause: func(d *drill) {
 				d.backUp()
 				d.restore(1, 2)
@@ -40,7 +40,7 @@ func generationRows() []row {
 				d.restore(1, 1, 2, 3)
 				d.StartAll()
 			}},
-		{situation: overview.RestoredAgain, says: "start it on an empty one", byHand: emptyDisk(3), cause: func(d *drill) {
+		{situation: overview.RestoredAgain, says: "start it with an empty directory", byHand: emptyDisk(3), cause: func(d *drill) {
 			d.backUp()
 			d.restore(1, 1, 2, 3)
 			d.StartAll()
@@ -64,7 +64,7 @@ func generationRows() []row {
 				}
 				emptyDisk(3)(d)
 			}},
-		{situation: overview.AheadOfLeader, cause: setBackMajority, says: "start it on an empty one", byHand: emptyDisk(3)},
+		{situation: overview.AheadOfLeader, cause: setBackMajority, says: "start it with an empty directory", byHand: emptyDisk(3)},
 	}
 }
 

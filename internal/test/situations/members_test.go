@@ -25,24 +25,24 @@ func kill(ids ...int) func(*drill) {
 
 func memberRows() []row {
 	return []row{
-		{situation: overview.MemberDown, secure: true, cause: kill(3), says: "start it on its data directory", byHand: startAll,
+		{situation: overview.MemberDown, secure: true, cause: kill(3), says: "start it with its data directory", byHand: startAll,
 			command: waits},
-		{situation: overview.NoMajority, cause: kill(2, 3), says: "start the missing ones", byHand: startAll},
-		{situation: overview.NoAnswer, cause: kill(1, 2, 3), says: "start the missing ones", byHand: startAll},
+		{situation: overview.NoMajority, cause: kill(2, 3), says: "start the missing members", byHand: startAll},
+		{situation: overview.NoAnswer, cause: kill(1, 2, 3), says: "start the missing members", byHand: startAll},
 		{situation: overview.NoLeader, cause: deafen(1, 2, 3), says: "reach each other", byHand: restoreFiles, command: waits},
 		{situation: overview.CutOff, cause: cutOff, says: "check the network", byHand: restoreFiles, command: waits},
-		{situation: overview.NotAdded, says: "Node 4 waits to be added", command: "connect member add ",
+		{situation: overview.NotAdded, says: "Node 4 is waiting to be added", command: "connect member add ",
 			cause: func(d *drill) { d.Start(d.Add(1)[0]) }},
 		{situation: overview.Removed, says: "stop it", byHand: func(d *drill) { d.Forget(d.Nodes[2]) },
 			cause: func(d *drill) { d.connect("member remove 3") }},
-		{situation: overview.Removed, variant: "by mistake", says: "start it on an empty one", byHand: emptyDisk(3),
+		{situation: overview.Removed, variant: "by mistake", says: "start it with an empty directory", byHand: emptyDisk(3),
 			cause: func(d *drill) {
 				d.connect("member remove 3")
 				d.advised(overview.Removed, "")
 				restartThird(d)
 			},
 			then: func(d *drill) { d.paste(d.advised(overview.NotAdded, "Node 3")) }},
-		{situation: overview.OtherCluster, says: "check the cluster id", byHand: restoreFiles,
+		{situation: overview.OtherCluster, says: "check the cluster ID", byHand: restoreFiles,
 			cause: func(d *drill) { d.restartEmpty(d.Nodes[2], `id = "test"`, `id = "other"`) }},
 		{situation: overview.TwoClusters, variant: "copied file", cause: copyFile, says: "Check its addresses", byHand: func(d *drill) {
 			d.flags = " --admin " + d.Nodes[0].Admin

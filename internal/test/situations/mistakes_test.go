@@ -15,7 +15,7 @@ func serviceRows() []row {
 			d.spoil(d.Nodes[2], panics)
 			d.write()
 		}},
-		{situation: overview.ServiceStopped, variant: "on all", says: "correct the program", byHand: correct(panics), cause: func(d *drill) {
+		{situation: overview.ServiceStopped, variant: "on all", says: "fix the program", byHand: correct(panics), cause: func(d *drill) {
 			for _, n := range d.Nodes {
 				d.spoil(n, panics)
 			}
@@ -32,7 +32,7 @@ func serviceRows() []row {
 				return stopped >= 2
 			})
 		}},
-		{situation: overview.NotReady, says: "says what it waits for", command: waits,
+		{situation: overview.NotReady, says: "its status shows the reason", command: waits,
 			cause: func(d *drill) {
 				d.Kill(d.Nodes[2])
 				d.spoil(d.Nodes[2], hangs)
@@ -40,7 +40,7 @@ func serviceRows() []row {
 				d.StartAll()
 			},
 			byHand: func(d *drill) { d.must(os.Remove(d.Nodes[2].Dir + hangs)) }},
-		{situation: overview.NotReady, variant: "all in one command", says: "leads, but does not serve", command: waits,
+		{situation: overview.NotReady, variant: "all in one command", says: "is the leader but is not serving", command: waits,
 			cause: func(d *drill) {
 				for _, n := range d.Nodes {
 					d.spoil(n, hangs)
@@ -59,7 +59,7 @@ func serviceRows() []row {
 					d.must(os.Remove(n.Dir + hangs))
 				}
 			}},
-		{situation: overview.MembersDiffer, says: "Member 3 differs from the majority", byHand: correct(miscounts), cause: func(d *drill) {
+		{situation: overview.MembersDiffer, says: "Member 3 has diverged from the majority", byHand: correct(miscounts), cause: func(d *drill) {
 			d.spoil(d.Nodes[2], miscounts)
 			d.await("the members notice", func() bool {
 				d.write()

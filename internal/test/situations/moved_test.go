@@ -11,12 +11,12 @@ import (
 func movedRows() []row {
 	var copied proctest.Node
 	return []row{
-		{situation: overview.MemberMoved, says: "tell them", command: "connect member readdress ", cause: func(d *drill) {
+		{situation: overview.MemberMoved, says: "update its addresses", command: "connect member readdress ", cause: func(d *drill) {
 			kill(1, 2, 3)(d) // members that keep running follow it by themselves
 			d.move(d.Nodes[2])
 			d.StartAll()
 		}},
-		{situation: overview.DirectoryCopied, says: "stop the one that is not the member", cause: func(d *drill) {
+		{situation: overview.DirectoryCopied, says: "stop the duplicate", cause: func(d *drill) {
 			d.Kill(d.Nodes[2])
 			copied = *d.Nodes[2]
 			copied.Dir += otherDir

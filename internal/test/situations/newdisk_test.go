@@ -18,17 +18,17 @@ func emptyDisk(ids ...int) func(*drill) {
 
 func newDiskRows() []row {
 	return []row{
-		{situation: overview.NewDisk, replaceAfter: "1h", cause: emptyDisk(3), says: "rejoins by itself", command: waits,
+		{situation: overview.NewDisk, replaceAfter: "1h", cause: emptyDisk(3), says: "will rejoin automatically", command: waits,
 			byHand: func(d *drill) { // in place of the hour: a short wait could be over before connect status has run
 				d.Kill(d.Nodes[2])
 				d.edit(d.Nodes[2], `"1h"`, `"1s"`)
 				d.StartAll()
 			}},
-		{situation: overview.NewDisk, variant: "at once", replaceAfter: "1h", cause: emptyDisk(3), says: "admit the new one at once",
+		{situation: overview.NewDisk, variant: "at once", replaceAfter: "1h", cause: emptyDisk(3), says: "admit the new disk immediately",
 			command: "connect member replace 3="},
 		{situation: overview.NewDiskWaits, secure: true, replaceAfter: "never", cause: emptyDisk(3),
-			says: "its former disk is gone", command: "connect member replace 3="},
-		{situation: overview.NeedsNewID, cause: loseHighID, says: "an id that was never used", command: "connect member replace 70000=",
+			says: "its previous disk is permanently lost", command: "connect member replace 3="},
+		{situation: overview.NeedsNewID, cause: loseHighID, says: "a previously unused ID", command: "connect member replace 70000=",
 			byHand: func(d *drill) {
 				d.Kill(d.Nodes[3])
 				d.Become(d.Nodes[3], 5)

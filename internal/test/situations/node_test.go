@@ -48,7 +48,8 @@ func TestReadyzKeepsTheClusterToItself(t *testing.T) {
 		_, body = n.Get("/readyz")
 		return strings.Contains(string(body), "connect status says")
 	})
-	if strings.Contains(string(body), "majority") || !strings.Contains(read(t, n.Log), "situation=no-majority") {
+	if strings.Contains(string(body), "majority") || strings.Contains(string(body), "No quorum") ||
+		!strings.Contains(read(t, n.Log), "situation=no-majority") {
 		t.Errorf("the advice belongs in the log only, and /readyz says: %s", body)
 	}
 }

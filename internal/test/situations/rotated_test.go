@@ -43,7 +43,7 @@ func putSegmentsBack(d *drill) {
 
 func rotatedRows() []row {
 	return []row{
-		{situation: overview.LogsLost, variant: "rotated", cause: rotateLogs, says: "put each file back", byHand: putSegmentsBack,
+		{situation: overview.LogsLost, variant: "rotated", cause: rotateLogs, says: "restore their original names", byHand: putSegmentsBack,
 			command: waits},
 	}
 }

@@ -9,7 +9,7 @@ import (
 func shortDiskRows() []row {
 	return []row{{situation: overview.DiskShort,
 		config: "[log]\nsegment = \"512KiB\"\n[limits]\nentry = \"32KiB\"\ncommand = \"32KiB\"\n",
-		cause:  outgrowDisk, says: "another member leads", command: "connect snapshot 3 ",
+		cause:  outgrowDisk, says: "another member is the leader", command: "connect snapshot 3 ",
 		byHand: func(d *drill) {
 			d.must(os.Remove(d.Nodes[2].Dir + bloats))
 			d.write()

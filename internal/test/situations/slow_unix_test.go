@@ -15,7 +15,7 @@ import (
 func slowRows() []row {
 	var lift func()
 	return []row{{situation: overview.MemberSlow, cause: func(d *drill) { lift = throttle(d, d.Nodes[d.AwaitLeader().ID%3].PID()) },
-		says: "for a processor", byHand: func(*drill) { lift() }}}
+		says: "CPU scheduling delay", byHand: func(*drill) { lift() }}}
 }
 
 // throttle gives a process a tenth of the time, as the quota of a container does. The periods are far longer than those of a

@@ -40,7 +40,7 @@ func (v *Verified) ageText(path string, now time.Time) string {
 	}
 	text := ""
 	if v.last.Lags && v.last.Taken.After(v.checked) {
-		text = fmt.Sprintf("the last entries are from member %d, which lagged or was cut off: they may lack acknowledged writes\n",
+		text = fmt.Sprintf("the last entries are from member %d, which was lagging or partitioned: acknowledged writes may be missing\n",
 			v.last.Member)
 	}
 	if age := now.Sub(v.asOf()); age >= silentAge {
@@ -53,7 +53,7 @@ func (v *Verified) ageText(path string, now time.Time) string {
 // checkAge fails if a state is older than limit; 0 = no limit.
 func checkAge(path string, now, asOf time.Time, limit time.Duration) error {
 	if age := now.Sub(asOf); limit > 0 && age > limit {
-		return cli.Failf("%s is TOO OLD: its state is that of %s, %s ago, and --max-age is %s", path, asOf.Format(time.RFC3339),
+		return cli.Failf("%s is TOO OLD: its state is as of %s (%s ago), and --max-age is %s", path, asOf.Format(time.RFC3339),
 			ageText(age), ageText(limit))
 	}
 	return nil

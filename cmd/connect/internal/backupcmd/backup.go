@@ -28,23 +28,23 @@ import (
 func NewBackup() *cobra.Command {
 	var output, rate, dir, keep string
 	var every time.Duration
-	command := &cobra.Command{Use: "backup", Short: "Take a backup of a running cluster, or look at one",
+	command := &cobra.Command{Use: "backup", Short: "Back up a running cluster, or inspect a backup",
 		Args: cobra.NoArgs,
-		Long: `Take a backup of all groups, while the cluster goes on, and write it to a file or to standard output.
-It has everything that was acknowledged before. It comes from the member that leads the fewest
-groups. The file gets its name when all of it is written and checked.
+		Long: `Take an online backup of all groups, and write it to a file or to standard output.
+The backup contains every write acknowledged before it started, and is read from the member that leads
+the fewest groups. The output file appears only after the backup is complete and verified.
 
-With --follow it goes on: every second what was written since is added to a directory, and now and then
-the whole state again. A restore from the directory then lacks the last seconds at most. With --keep
-the directory also has every moment of that period, for connect restore --until.
+With --follow, the command backs up continuously to a directory: it adds new log entries every second, and
+takes a full backup periodically. A restore from that directory loses at most the last few seconds. With --keep,
+you can use connect restore --until to restore any point in time within the retention period.
 
-Exit codes: 0 the backup is whole, 1 there is none, 2 wrong command line.`}
-	command.Flags().StringVarP(&output, "output", "o", "-", "the `file` to write, - for standard output")
-	command.Flags().StringVar(&rate, "rate", "64MiB", "take at most so many `bytes` a second; 0B = no limit")
-	command.Flags().StringVar(&dir, "follow", "", "keep a `directory` up to date with the cluster, until interrupted")
-	command.Flags().DurationVar(&every, "whole", time.Hour, "with --follow: how often to take a whole backup again")
-	command.Flags().StringVar(&keep, "keep", "", "with --follow: for how `long` every moment can be restored, such as 36h or 7d "+
-		"(default as the last time, or only since the last whole backup)")
+Exit codes: 0 success; 1 the backup failed; 2 usage error.`}
+	command.Flags().StringVarP(&output, "output", "o", "-", "output `file`, or - for standard output")
+	command.Flags().StringVar(&rate, "rate", "64MiB", "rate limit in `bytes` per second; 0B = no limit")
+	command.Flags().StringVar(&dir, "follow", "", "back up continuously to this `directory` until interrupted")
+	command.Flags().DurationVar(&every, "whole", time.Hour, "with --follow: interval between full backups")
+	command.Flags().StringVar(&keep, "keep", "", "with --follow: retention `period` for point-in-time restore, such as 36h or 7d (default "+
+		"the previous setting, or back to the latest full backup)")
 	command.MarkFlagsMutuallyExclusive("output", "follow")
 	remote.NewCommand(command, 0, func(ctx context.Context, c *remote.Cluster, _ []string) error {
 		bytes, err := config.ParseSize(rate)
@@ -52,7 +52,7 @@ Exit codes: 0 the backup is whole, 1 there is none, 2 wrong command line.`}
 			return fmt.Errorf("--rate %w", err)
 		}
 		if every <= 0 {
-			return fmt.Errorf("--whole %v: want a time longer than 0s, such as 1h", every)
+			return fmt.Errorf("--whole %v: want a positive duration, such as 1h", every)
 		}
 		var kept *time.Duration
 		if command.Flags().Changed("keep") {
@@ -92,12 +92,12 @@ func isStdout(path string) bool {
 // write error instead of the summary.
 func (t *backupClient) toOutput(ctx context.Context) error {
 	if cli.IsTerminal(os.Stdout) {
-		return errors.New("the backup would go to the terminal: name a file with --output FILE")
+		return errors.New("refusing to write a backup to the terminal: specify --output FILE")
 	}
 	begun := false
 	s, err := t.take(ctx, &admin.Backup{}, func() (io.Writer, error) {
 		if begun {
-			return nil, errors.New("standard output has a part of a backup already, which nothing reads as a whole one")
+			return nil, errors.New("cannot retry: an incomplete backup was already written to standard output and is unusable")
 		}
 		begun = true
 		return os.Stdout, nil
@@ -135,7 +135,7 @@ func checkReplaces(path string) error {
 	case err != nil:
 		return err
 	case !info.Mode().IsRegular():
-		return fmt.Errorf("%s exists and is no file: it stays as it is; without --output the backup goes to standard output", path)
+		return fmt.Errorf("%s exists and is not a regular file; refusing to overwrite it (omit --output to write to standard output)", path)
 	case info.Size() == 0:
 		return nil
 	}
@@ -145,7 +145,7 @@ func checkReplaces(path string) error {
 	}
 	defer func() { _ = f.Close() }()
 	if _, err = backup.NewReader(f); errors.Is(err, backup.ErrForeign) {
-		return fmt.Errorf("%s exists and is no backup: it stays as it is", path)
+		return fmt.Errorf("%s exists and is not a backup; refusing to overwrite it", path)
 	}
 	return nil
 }
@@ -159,8 +159,8 @@ func checkAnew(path string, h *backup.Header) error {
 	}
 	var history backup.History
 	if err := errors.Join(history.Add(before), history.Add(h)); errors.Is(err, backup.ErrBegunAnew) {
-		return cli.Failf("%s stays as it is, because it may be all that is left: since it was taken %w; name another file for the "+
-			"new cluster, or restore this one", path, err)
+		return cli.Failf("refusing to overwrite %s, which may be the only copy of the data: %w; restore this backup, or choose another "+
+			"file for the new cluster", path, err)
 	}
 	return nil
 }
@@ -249,7 +249,7 @@ func printBackup(w io.Writer, s *backup.Summary, json bool, path string) error {
 	for _, g := range shown.Groups {
 		what := "state"
 		if g.IsLost() {
-			what = "nothing: its log was lost"
+			what = "no data: log lost"
 		} else if g.IsLog() {
 			what = fmt.Sprintf("log after %d", g.After.Index)
 		}
@@ -259,9 +259,9 @@ func printBackup(w io.Writer, s *backup.Summary, json bool, path string) error {
 		return err
 	}
 	if len(shown.Groups) > 1 {
-		_, _ = fmt.Fprintln(w, "each group is as it was at its index; the groups are not of one moment")
+		_, _ = fmt.Fprintln(w, "each group is consistent at its own index; the groups were not captured at the same time")
 	}
-	_, err := fmt.Fprintf(w, "%s is a whole backup of %s: cluster %q, from member %d, begun %s\n", path,
+	_, err := fmt.Fprintf(w, "%s is an intact backup of %s: cluster %q, from member %d, started %s\n", path,
 		overview.Bytes(s.Bytes), s.Cluster, s.Member, s.Taken.Format(time.RFC3339))
 	return err
 }

@@ -57,8 +57,9 @@ func (t *backupClient) take(ctx context.Context, wanted *admin.Backup,
 		return nil, t.noSource(ctx, answers)
 	}
 	if others := passedOver(answers, sources); len(others) > 0 {
-		t.Say("warning: this backup lacks the writes of members %s. They serve an earlier generation or a second cluster. A backup is "+
-			"always of the oldest cluster of the latest generation, whichever member --admin names: see connect status", overview.IDs(others))
+		t.Say("warning: this backup does not include writes to members %s, which serve an earlier generation or a second cluster. "+
+			"Regardless of --admin, backups use the latest generation, and the oldest cluster if that generation has several: "+
+			"see connect status", overview.IDs(others))
 	}
 	slices.SortStableFunc(sources, func(a, b admin.Member) int { return t.lagged[a.ID].Compare(t.lagged[b.ID]) })
 	for _, m := range sources {
@@ -67,21 +68,21 @@ func (t *backupClient) take(ctx context.Context, wanted *admin.Backup,
 			return s, nil
 		}
 		if errors.Is(err, errNotWritten) {
-			return nil, cli.Failf("no backup: %w", err)
+			return nil, cli.Failf("backup failed: %w", err)
 		}
 		errs = append(errs, err)
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	return nil, cli.Failf("no backup: %w", errors.Join(errs...))
+	return nil, cli.Failf("backup failed: %w", errors.Join(errs...))
 }
 
 // noSource says why no member can deliver a backup.
 func (t *backupClient) noSource(ctx context.Context, answers []overview.Answer) error {
 	if m := overview.Newest(answers, remote.FirstGroup); m != nil {
 		if err := t.AskVoters(ctx, m); err != nil {
-			return cli.Failf("no backup: %w", err)
+			return cli.Failf("backup failed: %w", err)
 		}
 	}
 	return remote.NoAnswer(answers)
@@ -106,7 +107,7 @@ func (t *backupClient) takeOnce(ctx context.Context, m admin.Member, wanted *adm
 
 // errNotWritten says that the backup could not be written here, for example to a full disk. Asking another member would
 // not help.
-var errNotWritten = errors.New("what a member sends cannot be written")
+var errNotWritten = errors.New("cannot write the output")
 
 // output remembers the first write error.
 type output struct {
@@ -163,7 +164,7 @@ func (t *backupClient) takeFrom(ctx context.Context, address string, wanted *adm
 	w io.Writer) (*backup.Summary, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(backupSilence, func() { cancel(fmt.Errorf("it has sent nothing for %v", backupSilence)) })
+	silence := time.AfterFunc(backupSilence, func() { cancel(fmt.Errorf("no data received for %v", backupSilence)) })
 	defer silence.Stop()
 	path := "/v1/backup"
 	if len(wanted.Have) > 0 {

@@ -77,7 +77,7 @@ func follow(ctx context.Context, t *backupClient, dir string, every time.Duratio
 		if !errors.Is(err, errLockLost) {
 			return err
 		}
-		t.Say("%s: %v: starting again", dir, err)
+		t.Say("%s: %v; restarting", dir, err)
 		number = c.number
 		if c.keep > 0 {
 			keep = &c.keep
@@ -93,7 +93,7 @@ func (c *chain) run(ctx context.Context, keep *time.Duration) error {
 	lockPath := filepath.Join(c.dir, lockName)
 	lock, err := vfs.OS{}.Lock(lockPath)
 	if errors.Is(err, vfs.ErrLocked) {
-		return cli.Failf("%s is kept up to date by another process: %w", c.dir, err)
+		return cli.Failf("%s is in use by another backup process: %w", c.dir, err)
 	}
 	if err != nil {
 		return cli.Failf("%w", err)
@@ -146,7 +146,7 @@ func (c *chain) resume() error {
 	c.recall()
 	v, err := Verify(c.dir)
 	if err != nil {
-		c.Say("taking a whole backup, because what is there cannot be gone on with: %v", err)
+		c.Say("cannot resume from the existing files; taking a full backup: %v", err)
 		return nil
 	}
 	c.whole, c.at, c.since, c.asOf = v.Full, v.Full.Taken, v.logBytes, v.asOf()
@@ -251,7 +251,7 @@ func (c *chain) endWhole(w *wholeTaken) error {
 	}
 	if w.err != nil {
 		c.wants, c.rests = true, time.Now().Add(wholePause)
-		c.Say("no whole backup yet: %v", w.err)
+		c.Say("full backup failed, will retry: %v", w.err)
 		return nil
 	}
 	c.whole, c.newest = w.Summary, max(c.newest, w.number)
@@ -262,7 +262,7 @@ func (c *chain) endWhole(w *wholeTaken) error {
 	})
 	c.needed = slices.Insert(c.needed, 0, filepath.Join(c.dir, name))
 	if err := c.report(name, w.Summary); err != nil {
-		c.Say("the backups continue, but cannot be reported: %v", err)
+		c.Say("failed to print the backup summary; backups continue: %v", err)
 	}
 	return nil
 }
@@ -272,13 +272,13 @@ func (c *chain) check(h *backup.Header) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := c.mu.history.Add(h); err != nil {
-		return cli.Failf("%s %w, and stays as it is: %w; to follow the present cluster, name another directory; to go back to "+
-			"this one, see \"Restore\" in docs/backup.md", c.dir, errOtherHistory, err)
+		return cli.Failf("%s %w and was not modified: %w; to back up the current cluster, choose another directory; to restore the old "+
+			"cluster, see \"Restore\" in docs/backup.md", c.dir, errOtherHistory, err)
 	}
 	return nil
 }
 
-var errOtherHistory = errors.New("has a backup of another history")
+var errOtherHistory = errors.New("contains backups of a different cluster")
 
 // followLog adds what was written since the last time.
 func (c *chain) followLog(ctx context.Context) error {
@@ -298,7 +298,7 @@ func (c *chain) followLog(ctx context.Context) error {
 		return err
 	}
 	if err != nil {
-		c.Say("the log is not followed%s: %v", c.asOfText(), err)
+		c.Say("log backup failed%s: %v", c.asOfText(), err)
 		c.wants = c.wants || c.keep > 0 && errors.Is(err, syscall.ENOSPC) // the attempt removes what has expired
 		return nil
 	}
@@ -318,7 +318,7 @@ func (c *chain) followLog(ctx context.Context) error {
 			delete(c.mu.lost, g.ID)
 			continue
 		}
-		c.Say("the log of group %d does not go on after index %d any more: taking a whole backup", g.ID,
+		c.Say("the log of group %d after index %d is no longer available: taking a full backup", g.ID,
 			c.mu.have[g.ID].Index)
 		delete(c.mu.have, g.ID)
 		c.mu.lost[g.ID], c.wants = true, true
@@ -342,7 +342,7 @@ func (c *chain) report(name string, s *backup.Summary) error {
 			return err
 		}
 	} else {
-		c.Printf("%s %s: a whole backup of %s, %d groups, from member %d\n", time.Now().Format(time.RFC3339), name,
+		c.Printf("%s %s: full backup of %s, %d groups, from member %d\n", time.Now().Format(time.RFC3339), name,
 			overview.Bytes(s.Bytes), len(s.Groups), s.Member)
 	}
 	return cli.Flush(c.OutOrStdout())

@@ -27,7 +27,7 @@ func (c *chain) checkFiles() error {
 	}
 	for _, path := range c.nextToCheck() {
 		if isMissing(path) {
-			c.Say("%s was deleted: taking a whole backup", path)
+			c.Say("%s was deleted: taking a full backup", path)
 			c.needed, c.wants = nil, true
 			break
 		}

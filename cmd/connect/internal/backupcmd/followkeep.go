@@ -30,9 +30,9 @@ func (c *chain) settleKeep(given *time.Duration) error {
 		c.keep = *given
 		c.recordKeep()
 	case err != nil && !errors.Is(err, os.ErrNotExist):
-		return cli.Failf("%s does not say how long to keep the history (%w): give --keep", path, err)
+		return cli.Failf("cannot read the retention period from %s (%w): specify --keep", path, err)
 	case c.keep > 0:
-		c.Say("keeping %s of history, as --keep has said before", ageText(c.keep))
+		c.Say("retaining %s of history (previous --keep setting)", ageText(c.keep))
 	}
 	return nil
 }
@@ -40,7 +40,7 @@ func (c *chain) settleKeep(given *time.Duration) error {
 // recordKeep writes the value of --keep to the directory.
 func (c *chain) recordKeep() {
 	if err := vfs.ReplaceFile(vfs.OS{}, filepath.Join(c.dir, keepName), []byte(c.keep.String()+"\n")); err != nil {
-		c.Say("--keep is not recorded, so give it at the next start too: %v", err)
+		c.Say("failed to save the --keep setting; specify it again at the next start: %v", err)
 	}
 }
 

@@ -17,11 +17,11 @@ const lagsMax = 5
 func (c *chain) noteAnswer(s *backup.Summary) {
 	c.source = admin.Member{ID: s.Member, Admin: c.addressOf(s.Member)}
 	if time.Until(s.Taken) > aheadMax {
-		c.Say("the clock of member %d is ahead of this machine's: if it is wrong, the directory looks newer than it is", s.Member)
+		c.Say("the clock of member %d is ahead of the local clock: the backup may appear newer than it is", s.Member)
 	}
 	if s.Lags {
 		if c.lags++; c.lags >= lagsMax {
-			c.Say("member %d lags or is cut off%s: asking another member", s.Member, c.asOfText())
+			c.Say("member %d is lagging or partitioned%s: trying another member", s.Member, c.asOfText())
 			c.lags, c.source, c.lagged[s.Member] = 0, admin.Member{}, time.Now()
 		}
 		return
@@ -35,7 +35,7 @@ func (c *chain) noteAnswer(s *backup.Summary) {
 		err = vfs.ReplaceFile(vfs.OS{}, filepath.Join(c.dir, backup.CheckedName), content)
 	}
 	if err != nil {
-		c.Say("the directory is up to date, but will look older: %v", err)
+		c.Say("failed to update the backup timestamp; the backup is current but will appear older: %v", err)
 	}
 }
 

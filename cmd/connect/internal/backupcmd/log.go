@@ -22,17 +22,17 @@ const (
 
 func newBackupLog() *cobra.Command {
 	var from, until, name string
-	command := &cobra.Command{Use: "log DIR", Short: "List the writes in a directory of backups, with their times",
+	command := &cobra.Command{Use: "log DIR", Short: "List the writes in a continuous backup, with timestamps",
 		Args: cobra.ExactArgs(1),
-		Long: `List the writes in a directory that was written with --follow: time, group, index, command, and the
-beginning of the arguments. The writes of each group are in order. Give the time of a write to
-connect restore --until to get the state just before it. Times are in the zone of --from or --until, or in UTC.
+		Long: `List the writes in a directory created with --follow: time, group, index, command and abbreviated
+arguments. The writes of each group are listed in order. To restore the state just before a write, pass its time to
+connect restore --until. Times are shown in the time zone of --from or --until, or in UTC by default.
 
-Exit codes: 0 listed, 1 a file is damaged, 2 wrong command line, or no backup.`}
+Exit codes: 0 success; 1 a file is corrupted; 2 usage error or no backup found.`}
 	f := command.Flags()
-	f.StringVar(&from, "from", "", "only writes from this `time` on, such as 2026-12-22T14:00+01:00")
-	f.StringVar(&until, "until", "", "only writes before this `time`")
-	f.StringVar(&name, "command", "", "only commands with this `name`, in upper or lower case")
+	f.StringVar(&from, "from", "", "list only writes at or after this `time`, such as 2026-12-22T14:00+01:00")
+	f.StringVar(&until, "until", "", "list only writes before this `time`")
+	f.StringVar(&name, "command", "", "list only commands with this `name` (case-insensitive)")
 	command.RunE = func(c *cobra.Command, args []string) error {
 		first, errFrom := momentFlag(c, "from", from)
 		end, errUntil := momentFlag(c, "until", until)

@@ -34,18 +34,18 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 					return checkYear(at)
 				}
 				if at, err := time.Parse(date+clock+zone, today+" "+text); err == nil {
-					return time.Time{}, fmt.Errorf("it has no date: for today write %s", at.Format(time.RFC3339Nano))
+					return time.Time{}, fmt.Errorf("missing date: for today, use %s", at.Format(time.RFC3339Nano))
 				}
 			}
 			for _, whole := range []string{text, today + " " + text} {
 				if at, err := time.ParseInLocation(date+clock, whole, now.Location()); err == nil {
-					return time.Time{}, fmt.Errorf("want a date and a zone, so that it means the same on every machine: in the "+
-						"zone of this machine it is %s", at.Format(time.RFC3339Nano))
+					return time.Time{}, fmt.Errorf("want a date and a time zone, so that all machines use the same time: "+
+						"for the local time zone, use %s", at.Format(time.RFC3339Nano))
 				}
 			}
 		}
 	}
-	return time.Time{}, fmt.Errorf("want a date, a time and a zone, such as %s, or seconds since 1970", now.Format(time.RFC3339))
+	return time.Time{}, fmt.Errorf("want a date, time and time zone, such as %s, or a Unix timestamp in seconds", now.Format(time.RFC3339))
 }
 
 // checkYear refuses a time that does not fit the times in a log.
@@ -67,7 +67,7 @@ func parsePeriod(text string) (time.Duration, error) {
 	if period, err := time.ParseDuration(text); err == nil && period >= 0 {
 		return period, nil
 	}
-	return 0, errors.New("want a length of time, such as 90m, 36h or 7d")
+	return 0, errors.New("want a duration, such as 90m, 36h or 7d")
 }
 
 // ageText is a long duration for people.

@@ -25,30 +25,31 @@ import (
 func NewRestore() *cobra.Command {
 	var file, id, data, after, until string
 	var attempt uint
-	command := &cobra.Command{Use: "restore FILE|DIR", Short: "Begin a new cluster with the state in a backup",
+	command := &cobra.Command{Use: "restore FILE|DIR", Short: "Restore a backup into the data directories of a new cluster",
 		Args: cobra.ExactArgs(1),
-		Long: `Write the data directories with which the members of a new cluster begin, from a backup or from a
-directory that was written with --follow. Do it once for each member that the cluster file has without
-join, with the same backup and the same file: with --id on the machine of each member, or without it for
-all of them, each in a directory of its own under --data. Then start the nodes as usual. A directory that
-has something in it stays as it is. So does the backup.
+		Long: `Create the data directories of a new cluster from a backup file, or from a directory created with --follow.
+Restore every initial member (a member without join = true) with the same backup and the same cluster file.
+Either run the command with --id on each member's machine, or omit --id to restore all members into
+subdirectories of --data. Then start the nodes as usual. The command never overwrites a non-empty directory
+and never modifies the backup.
 
-With --until the state is that of just before a moment: it has every write that was acknowledged before,
-and none that was sent later. Give every member the same time. connect backup log lists the writes with
-their times, and connect backup verify the moments that a directory has.
+With --until, the restored state contains every write acknowledged before the given time, and no write sent
+after it. Use the same time for every member. Run connect backup log to list writes with their timestamps,
+and connect backup verify to list the time ranges that can be restored.
 
-Exit codes: 0 written; 1 not written, the backup is damaged, or it lacks the moment; 2 wrong command line, or no backup.`}
+Exit codes: 0 success; 1 the restore failed, or the backup is corrupted or does not cover --until; 2 usage error or no backup found.`}
 	f := command.Flags()
-	f.StringVar(&file, "config", "", "the `file` of the new cluster (default $CONNECT_CONFIG or cluster.toml)")
+	f.StringVar(&file, "config", "", "cluster `file` of the new cluster (default $CONNECT_CONFIG or cluster.toml)")
 	f.StringVar(&id, "id", "",
-		"the `id` of the member to write (default all members, each in its own directory under --data)")
-	f.StringVar(&data, "data", "", "the data `directory` (default $CONNECT_NODE_DATA or that of the cluster file)")
+		"`id` of the member to restore (default all members, each in its own directory under --data)")
+	f.StringVar(&data, "data", "", "data `directory` (default $CONNECT_NODE_DATA, or node.data in the cluster file)")
 	f.UintVar(&attempt, "attempt", 1,
-		"a `number` that is new when the same backup is restored again: the members of the attempts before are refused")
+		"attempt `number`; increase it when restoring the same backup again, so that members from earlier attempts are rejected")
 	f.StringVar(&after, "after", "",
-		"the `generation` of a cluster that was recovered or restored after the backup, as connect status shows it: its members are refused")
+		"`generation` to supersede (see connect status) if the cluster was recovered or restored after the backup; members of that "+
+			"generation are rejected")
 	f.StringVar(&until, "until", "",
-		"restore the state of just before this `time`, such as 2026-12-22T14:03:00+01:00 (default the newest state)")
+		"restore the state as of just before this `time`, such as 2026-12-22T14:03:00+01:00 (default the latest state)")
 	command.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := withCleanExit(c.Context())
 		defer stop()
@@ -111,15 +112,15 @@ Exit codes: 0 written; 1 not written, the backup is damaged, or it lacks the mom
 				continue
 			}
 			if err := restore.CheckEmpty(m.Dir); err != nil {
-				return cli.Failf("nothing was written: %w; stop its node and move the directory away, or name another one with --data", err)
+				return cli.Failf("nothing was written: %w; stop the node and move the directory away, or specify another directory with --data", err)
 			}
 		}
 		isWriting = true // from now on, repeating the command resumes it
 		if err := writeMembers(ctx, c.OutOrStdout(), c.ErrOrStderr(), members, source.files); err != nil {
 			return explainInterrupt(ctx, err)
 		}
-		_, err = fmt.Fprintf(c.OutOrStdout(), "generation %s, which must be the same for all members\n%s"+
-			"to replace this cluster later with another moment or backup, add --after %[1]s\n", g, source.report)
+		_, err = fmt.Fprintf(c.OutOrStdout(), "generation %s, which must be the same for all members\n"+
+			"%sto replace this cluster later with another backup or point in time, add --after %[1]s\n", g, source.report)
 		return err
 	}
 	return command
@@ -130,7 +131,7 @@ func explainInterrupt(ctx context.Context, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}
-	return cli.Failf("interrupted: no node starts on an unfinished data directory until you run the same command again")
+	return cli.Failf("interrupted: run the same command again to finish; a node cannot start on a partially restored data directory")
 }
 
 func isPipe(path string) bool {
@@ -187,10 +188,10 @@ func sourceOf(path string, until time.Time) (*restoreSource, error) {
 
 // restoredState says how old the state in a backup is, and which groups lack more than the others.
 func restoredState(v *Verified) string {
-	text, lost := fmt.Sprintf("the state is that of %s\n", v.asOf().Format(time.RFC3339)), v.lost()
+	text, lost := fmt.Sprintf("restored the state as of %s\n", v.asOf().Format(time.RFC3339)), v.lost()
 	for _, group := range lost {
-		text += fmt.Sprintf("group %d ends at index %d, as of %s: the log after it was lost before a whole backup had it, so "+
-			"later writes are missing\n", group, v.Ends[group].Index, v.lostSince(group).Format(time.RFC3339))
+		text += fmt.Sprintf("group %d ends at index %d, as of %s: later writes are missing, because their log entries were lost before "+
+			"the next full backup\n", group, v.Ends[group].Index, v.lostSince(group).Format(time.RFC3339))
 	}
 	if len(lost) > 0 && len(lost) < len(v.Ends) {
 		text += fmt.Sprintf("the other groups are as of %s\n", v.checked.Format(time.RFC3339))
@@ -203,7 +204,7 @@ func writeMembers(ctx context.Context, out, warnings io.Writer, members []restor
 	for _, m := range members {
 		what := "is ready to start"
 		if restore.IsWritten(m) {
-			what = "was written before the interruption, and stays as it is"
+			what = "was already restored by the interrupted run"
 		} else if err := restore.Write(ctx, m, backups); err != nil {
 			return cli.Failf("%w", err)
 		}
@@ -227,7 +228,7 @@ func RestoreTargets(file, id, data string) ([]restore.Target, error) {
 		return nil, err
 	}
 	if cfg.Node.Data == "" {
-		return nil, fmt.Errorf("%s names no data directory: do so with --data", file)
+		return nil, fmt.Errorf("%s does not set a data directory: specify --data", file)
 	}
 	if err := cli.CheckPath("the data directory", cfg.Node.Data); err != nil {
 		return nil, err
@@ -250,7 +251,7 @@ func RestoreTargets(file, id, data string) ([]restore.Target, error) {
 		}
 	}
 	if len(members) == 0 {
-		return nil, errors.New("a member with join = true gets its data from the others: start it with an empty directory")
+		return nil, errors.New("a member with join = true receives its data from the other members: start it with an empty directory")
 	}
 	return members, nil
 }

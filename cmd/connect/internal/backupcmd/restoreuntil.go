@@ -19,8 +19,7 @@ const aheadMax = 5 * time.Second
 // sourceUntil returns the state of a directory just before a moment.
 func sourceUntil(dir string, until time.Time) (*restoreSource, error) {
 	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
-		return nil, fmt.Errorf("--until needs a directory that connect backup --follow has written: %s is a single backup, "+
-			"which has one state", dir)
+		return nil, fmt.Errorf("--until needs a directory written by connect backup --follow: %s is a single backup", dir)
 	}
 	plan, err := timeline.PlanFor(dir, until)
 	if errors.Is(err, timeline.ErrNotKept) {
@@ -29,12 +28,12 @@ func sourceUntil(dir string, until time.Time) (*restoreSource, error) {
 	if err != nil {
 		return nil, err
 	}
-	text := fmt.Sprintf("the state is that of just before %s\n", until.Format(time.RFC3339Nano))
+	text := fmt.Sprintf("restored the state as of just before %s\n", until.Format(time.RFC3339Nano))
 	if plan.Ahead > aheadMax {
-		text += fmt.Sprintf("the times in the log were up to %s ahead of the clock of a member, so the state may be that much "+
-			"older: take the time from connect backup log %s\n", ageText(plan.Ahead), overview.Word(dir))
+		text += fmt.Sprintf("log timestamps were up to %s ahead of a member's clock, so the state may be that much older than requested: "+
+			"use a timestamp from connect backup log %s\n", ageText(plan.Ahead), overview.Word(dir))
 	}
-	text += fmt.Sprintf("keep %s as it is for another try, and follow the new cluster in another directory\n", dir)
+	text += fmt.Sprintf("keep %s unchanged in case you need to restore again, and back up the new cluster to another directory\n", dir)
 	return &restoreSource{files: plan.Files, cuts: plan.Cuts, before: plan.Base.Generation, at: until, identity: plan.Identity,
 		report: text}, nil
 }
@@ -45,14 +44,14 @@ func notKept(dir string, until time.Time) error {
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("nothing was written: %s cannot restore %s\n%s", dir, until.Format(time.RFC3339Nano),
+	text := fmt.Sprintf("nothing was written: %s does not cover %s\n%s", dir, until.Format(time.RFC3339Nano),
 		rangesText(kept.Ranges, until.Location()))
 	for _, damage := range kept.Damage {
 		text += fmt.Sprintf("%v\n", damage)
 	}
 	for _, r := range slices.Backward(kept.Ranges) {
 		if r.To.Before(until) {
-			text += fmt.Sprintf("the closest earlier moment: --until %s\n", r.To.In(until.Location()).Format(time.RFC3339Nano))
+			text += fmt.Sprintf("closest earlier restore point: --until %s\n", r.To.In(until.Location()).Format(time.RFC3339Nano))
 			break
 		}
 	}
@@ -62,14 +61,14 @@ func notKept(dir string, until time.Time) error {
 // rangesText lists the moments that a directory restores.
 func rangesText(ranges []timeline.Range, zone *time.Location) string {
 	if len(ranges) == 0 {
-		return "it has no moment for --until\n"
+		return "no restore points are available for --until\n"
 	}
 	var text strings.Builder
-	text.WriteString("--until can be\n")
+	text.WriteString("valid ranges for --until:\n")
 	for _, r := range ranges {
 		fmt.Fprintf(&text, "  from %s to %s", r.From.In(zone).Format(time.RFC3339Nano), r.To.In(zone).Format(time.RFC3339Nano))
 		if r.Lacking != 0 {
-			fmt.Fprintf(&text, ", after which a part of the log of group %d is missing", r.Lacking)
+			fmt.Fprintf(&text, ", followed by a gap in the log of group %d", r.Lacking)
 		}
 		text.WriteString("\n")
 	}

@@ -24,14 +24,15 @@ import (
 func newBackupVerify() *cobra.Command {
 	var asJSON bool
 	var maxAge string
-	command := &cobra.Command{Use: "verify FILE|DIR", Short: "Say whether a backup is whole, and what it has",
+	command := &cobra.Command{Use: "verify FILE|DIR", Short: "Verify a backup and summarize its contents",
 		Args: cobra.ExactArgs(1),
-		Long: `Read a backup to its end and compare every checksum. It needs no cluster. Of a directory that was
-written with --follow it reads all files, and says which moments connect restore --until can restore.
+		Long: `Read a backup and verify all checksums. No running cluster is required. For a directory created with
+--follow, verify all files and list the time ranges that connect restore --until can restore.
 
-Exit codes: 0 it is whole, 1 it is damaged or too old, 2 it is no backup or cannot be read.`}
-	command.Flags().BoolVar(&asJSON, "json", false, "print JSON, one object")
-	command.Flags().StringVar(&maxAge, "max-age", "0s", "fail if the newest state is older than this `time`, such as 5m or 2d; 0s = no limit")
+Exit codes: 0 the backup is intact; 1 it is corrupted or too old; 2 the input is unreadable or not a backup.`}
+	command.Flags().BoolVar(&asJSON, "json", false, "print the result as one JSON object")
+	command.Flags().StringVar(&maxAge, "max-age", "0s", "fail if the latest state is older than this `duration`, "+
+		"such as 5m or 2d; 0s = no limit")
 	command.RunE = func(c *cobra.Command, args []string) error {
 		limit, err := parsePeriod(maxAge)
 		if err != nil {
@@ -76,7 +77,7 @@ func verifyDirectory(dir string) (*Verified, error) {
 	}
 	// connect backup --follow may have removed expired files meanwhile.
 	if damage := slices.DeleteFunc(kept.Damage, func(err error) bool { return errors.Is(err, os.ErrNotExist) }); len(damage) > 0 {
-		return nil, cli.Failf("the history in %s is DAMAGED, but the newest state is whole: %w\n%s", dir, errors.Join(damage...),
+		return nil, cli.Failf("the history in %s is CORRUPTED, but the latest state is intact: %w\n%s", dir, errors.Join(damage...),
 			strings.TrimSpace(rangesText(kept.Ranges, time.UTC)))
 	}
 	v.ranges = kept.Ranges
@@ -96,7 +97,7 @@ func verifyFile(name string) (*backup.Summary, error) {
 func verifyStream(name string, r io.Reader) (*backup.Summary, error) {
 	s, err := backup.Verify(r, nil)
 	if damage, ok := errors.AsType[*backup.DamageError](err); ok {
-		return nil, cli.Failf("%s is DAMAGED: %w", name, damage)
+		return nil, cli.Failf("%s is CORRUPTED: %w", name, damage)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
@@ -143,8 +144,8 @@ func verifyChain(path string) (*Verified, error) {
 			}
 		}
 		if err != nil && i > 0 {
-			return nil, fmt.Errorf("%w\nthe files before it are whole and lead to %s: to use them, copy the directory without "+
-				"this file and those with higher numbers", err, v.asOf().Format(time.RFC3339))
+			return nil, fmt.Errorf("%w\nthe earlier files are intact and cover writes up to %s: to use them, copy the directory, "+
+				"omitting this file and all higher-numbered files", err, v.asOf().Format(time.RFC3339))
 		}
 		if err != nil {
 			return nil, err
@@ -239,14 +240,14 @@ func (v *Verified) print(w io.Writer, asJSON bool, dir string, now time.Time) er
 	for _, g := range shown.Groups {
 		note := ""
 		if g.Lost {
-			note = "the log after it was lost before a whole backup had it"
+			note = "later log entries were lost before the next full backup"
 		}
 		t.Line(g.Group, g.Index, g.Term, note)
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "%s is whole: cluster %q as of %s, in a backup of %s and %d parts of the log with %s\n%s%s",
+	_, err := fmt.Fprintf(w, "%s is intact: cluster %q as of %s, in a full backup of %s and %d log files totaling %s\n%s%s",
 		dir, v.Full.Cluster, shown.AsOf.Format(time.RFC3339), overview.Bytes(v.Full.Bytes), len(v.files)-1,
 		overview.Bytes(v.logBytes), rangesText(v.ranges, time.UTC), v.ageText(dir, now))
 	return err

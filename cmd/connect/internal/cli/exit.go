@@ -20,7 +20,7 @@ const (
 )
 
 // ErrFailed ends a command with ExitFailed, after the command has printed the reason.
-var ErrFailed = errors.New("not good")
+var ErrFailed = errors.New("command failed")
 
 // ExitError ends a command with a code of its own.
 type ExitError struct {

@@ -15,8 +15,8 @@ import (
 // the node may run as root.
 func KeepOwner(warnings io.Writer, dir string) {
 	if err := vfs.KeepOwner(dir, generation.FileName, "wal", "snap", "state"); err != nil {
-		_, _ = fmt.Fprintf(warnings, "warning: %q; unless the node runs as root, give its files to its user with chown -R before "+
-			"you start it\n", err.Error())
+		_, _ = fmt.Fprintf(warnings, "warning: %q; unless the node runs as root, use chown -R to make its user the owner of the files "+
+			"before starting it\n", err.Error())
 	}
 }
 
@@ -39,7 +39,7 @@ func ReplaceFile(path string, text []byte, mode os.FileMode) error {
 // CheckPath rejects a path that was probably not meant literally. what names it in the error.
 func CheckPath(what, path string) error {
 	if flaw := input.PathFlaw(path); flaw != "" {
-		return fmt.Errorf("%s %q: the path %s; want the plain path", what, path, flaw)
+		return fmt.Errorf("%s %q: the path %s; want a literal path", what, path, flaw)
 	}
 	return nil
 }

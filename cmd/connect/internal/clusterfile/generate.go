@@ -30,9 +30,9 @@ const (
 // Generate returns a cluster file with a member on each host.
 func Generate(cluster string, hosts []string, http bool) (string, error) {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# docs/configuration.md of Connect lists every key.\n[cluster]\n"+
-		"# If you copy this file for another cluster, change the id: it keeps their nodes apart.\nid = %q\n\n", cluster)
-	b.WriteString("# Each node is started with its own -id, and on one machine with its own -data.\n[node]\nid = 1\ndata = \"data\"\n")
+	fmt.Fprintf(&b, "# See Connect's docs/configuration.md for all keys.\n[cluster]\n"+
+		"# If you copy this file for another cluster, change the id, so that nodes cannot join the wrong cluster.\nid = %q\n\n", cluster)
+	b.WriteString("# Start each node with its own -id. Nodes that share a machine also need their own -data.\n[node]\nid = 1\ndata = \"data\"\n")
 	isPublic, before := false, map[string]int{}
 	for i, host := range hosts {
 		host, err := parseHost(host)
@@ -54,8 +54,8 @@ func Generate(cluster string, hosts []string, http bool) (string, error) {
 		}
 	}
 	if isPublic {
-		b.WriteString("\n# The nodes listen beyond loopback. Turn on TLS, with connect cert >> cluster.toml, or keep the ports in a\n" +
-			"# network that you trust.\n[listen]\npublic = true\n")
+		b.WriteString("\n# The nodes listen on non-loopback addresses. Enable TLS with connect cert >> cluster.toml, or restrict the\n" +
+			"# ports to a trusted network.\n[listen]\npublic = true\n")
 	}
 	_, err := config.Parse("the cluster file", []byte(b.String()), config.Overrides{})
 	return b.String(), err
@@ -69,7 +69,7 @@ func parseHost(arg string) (string, error) {
 		}
 	}
 	if flaw := input.AddressFlaw(arg); flaw != "" {
-		return "", fmt.Errorf("host %q: want a name or an IP address, and it %s", arg, flaw)
+		return "", fmt.Errorf("host %q: want a name or an IP address, but the value %s", arg, flaw)
 	}
 	return "", fmt.Errorf("host %q: want a name or an IP address", arg)
 }

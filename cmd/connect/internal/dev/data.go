@@ -27,7 +27,7 @@ func lockDev() (io.Closer, error) {
 	}
 	lock, err := vfs.OS{}.Lock(filepath.Join(clusterfile.DevDir, "lock"))
 	if errors.Is(err, vfs.ErrLocked) {
-		return nil, cli.Failf("another connect dev runs in this directory, and uses the data in %s: end it first", clusterfile.DevDir)
+		return nil, cli.Failf("another connect dev is running in this directory and using the data in %s: stop it first", clusterfile.DevDir)
 	}
 	if err != nil {
 		return nil, cli.Failf("%w", err)
@@ -68,7 +68,7 @@ func nodesInUse(cfg *config.Config) (list []uint64) {
 // removeData removes the data and the logs of the nodes, and nothing else that is in DevDir.
 func removeData(cfg *config.Config) error {
 	foreign := func(path string) error {
-		return fmt.Errorf("connect dev has not made %s, so nothing was removed: move it away", path)
+		return fmt.Errorf("%s was not created by connect dev, so nothing was removed: move it away", path)
 	}
 	var dirs, files []string
 	for _, id := range devNodeIDs(cfg) {
@@ -115,8 +115,8 @@ func ownsData(binary string) error {
 	case err != nil:
 		return cli.Failf("%w", err)
 	case string(owner) != info.Path:
-		return cli.Failf("%s has the data of %s, which %s cannot read: start without it, with connect dev --fresh, or remove "+
-			"only %s if the program has just got another name", clusterfile.DevDir, owner, info.Path, file)
+		return cli.Failf("%s contains data of %s, which %s cannot read: discard the data with connect dev --fresh, or remove only %s if "+
+			"the program was renamed", clusterfile.DevDir, owner, info.Path, file)
 	}
 	return nil
 }

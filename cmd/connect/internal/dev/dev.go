@@ -43,21 +43,21 @@ type devFlags struct {
 // NewCommand returns connect dev.
 func NewCommand() *cobra.Command {
 	var flags devFlags
-	command := &cobra.Command{Use: "dev [PROGRAM]", Short: "Run a cluster of a program on this machine",
-		Long: `Build the program in the present directory, or the one that is named (a directory with a Go program, or an executable),
-and run each member of the cluster file as a process until this command is interrupted. A process that ends is started
-again, so kill -9 shows what the cluster survives. If a node does not start, the others go on.
+	command := &cobra.Command{Use: "dev [PROGRAM]", Short: "Run a local development cluster",
+		Long: `Build PROGRAM and run one process for each member in the cluster file until interrupted. PROGRAM is a directory
+with a Go program (default the current directory) or an executable. A node that exits is restarted, so you can test
+failover with kill -9. If a node fails to start, the others keep running.
 
-When a file of the program changes, it is built again and the nodes are restarted one at a time. If it does not build,
-or a node does not start with it, the previous program keeps running.
+When a source file changes, the program is rebuilt and the nodes are restarted one at a time. If the build fails
+or a node fails to start with the new binary, the previous binary keeps running.
 
-The data stays in ` + clusterfile.DevDir + ` and is there the next time. Another program cannot read it, and is refused: --fresh removes it.
+Data is stored in ` + clusterfile.DevDir + ` and persists across runs. To run a different program, delete the data with --fresh.
 
-Without a cluster file there are three nodes, with the client ports 7001 to 7003, and for --http the ports 7301 to 7303.
-If a port is in use, all nodes move to free ports. The other commands find them there while this one runs.
+Without a cluster file, three nodes run on client ports 7001 to 7003, and with --http on HTTP ports 7301 to 7303.
+If a port is in use, all nodes switch to free ports. Other commands use those ports automatically while the cluster runs.
 
-Exit codes: 0 interrupted; 1 the program does not build at first, no node starts, or another connect dev runs in this
-directory; 2 wrong command line or cluster file.`,
+Exit codes: 0 interrupted; 1 the initial build failed, no node started, or another connect dev is running in this
+directory; 2 usage error or invalid cluster file.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			program := "."
@@ -67,10 +67,11 @@ directory; 2 wrong command line or cluster file.`,
 			return runDev(c.Context(), c.OutOrStdout(), program, flags)
 		}}
 	f := command.Flags()
-	f.StringVar(&flags.file, "config", "", "cluster `file` (default cluster.toml, if it is there)")
-	f.BoolVar(&flags.http, "http", false, "serve typed commands over HTTP too; a cluster file says so itself")
-	f.BoolVar(&flags.watch, "watch", true, "build and restart when a file changes; --watch=false does not")
-	f.BoolVar(&flags.fresh, "fresh", false, "remove the data and the logs of the nodes first")
+	f.StringVar(&flags.file, "config", "", "cluster `file` (default cluster.toml, if it exists)")
+	f.BoolVar(&flags.http, "http", false, "also serve typed commands over HTTP; if there is a cluster file, "+
+		"set the http addresses there instead")
+	f.BoolVar(&flags.watch, "watch", true, "rebuild and restart when a file changes; disable with --watch=false")
+	f.BoolVar(&flags.fresh, "fresh", false, "delete the nodes' data and logs before starting")
 	return command
 }
 
@@ -112,7 +113,7 @@ func runDev(ctx context.Context, out io.Writer, source string, flags devFlags) e
 	}
 	running := nodesInUse(d.cfg)
 	if len(running) > 0 && (flags.fresh || len(running) > len(d.cfg.Members)/2) {
-		return cli.Failf("other processes use the data of the nodes %s in %s: end them first", overview.IDs(running), clusterfile.DevDir)
+		return cli.Failf("other processes are using the data of nodes %s in %s: stop them first", overview.IDs(running), clusterfile.DevDir)
 	}
 	claim, err := d.place(running) // before the build, so that a command that follows at once finds the nodes
 	if err != nil {
@@ -148,7 +149,7 @@ func devConfig(file string, http bool) (string, *config.Config, error) {
 		return "", nil, err
 	}
 	if http && c.Members[0].HTTP == "" {
-		return "", nil, fmt.Errorf("--http: %s has no http addresses, add them there", file)
+		return "", nil, fmt.Errorf("--http: %s has no http addresses; add them to the file", file)
 	}
 	return filepath.Clean(file), c, nil
 }

@@ -51,8 +51,8 @@ func (d *dev) greet(ctx context.Context) {
 	}
 	if isFirst {
 		d.readdress(ctx, news[0])
-		d.say("the cluster serves; any node takes any command:")
-		defer d.say("kill -9 one of the processes to see what happens; an interrupt ends all")
+		d.say("the cluster is ready; every node accepts reads and writes:")
+		defer d.say("kill -9 a node to test failover; press Ctrl-C to stop the cluster")
 	}
 	flags, scheme := remote.ClientRoute(d.cfg)
 	for _, n := range news {
@@ -117,7 +117,7 @@ func (d *dev) tellDown() {
 	for _, n := range d.nodes {
 		if err := n.failure(); err != nil {
 			if down[n.ID] = d.health.down[n.ID] + 1; down[n.ID] == 2 {
-				d.say("%v\nconnect dev goes on, and keeps trying to start node %d", err, n.ID)
+				d.say("%v\nconnect dev keeps trying to start node %d", err, n.ID)
 			}
 		}
 	}
@@ -159,8 +159,8 @@ func (d *dev) examine(ctx context.Context) finding {
 // follows a line break.
 func (d *dev) advise(answers []overview.Answer, rows []overview.Row, lasts bool) string {
 	if m := overview.Newest(answers, remote.FirstGroup); m != nil && !lasts && len(d.misplaced(m)) > 0 {
-		return fmt.Sprintf("\nthe members %s were added at other ports, and it takes a majority without them to change that: "+
-			"start at the ports that connect member list shows; or %s", overview.IDs(remote.IDsOf(d.misplaced(m))), freshAdvice)
+		return fmt.Sprintf("\nmembers %s are registered with different ports, and updating them requires a quorum of the other members: "+
+			"use the ports that connect member list shows; or %s", overview.IDs(remote.IDsOf(d.misplaced(m))), freshAdvice)
 	}
 	advice := overview.Next(answers, rows, remote.FirstGroup)
 	if len(d.health.down) > 0 { // it would be to start or to replace them, and tellDown has said why that does not help
@@ -171,9 +171,9 @@ func (d *dev) advise(answers []overview.Answer, rows []overview.Row, lasts bool)
 	text := d.members.AdviceText(advice)
 	switch {
 	case lasts && d.watcher != nil:
-		text += "\nthe nodes get the corrected program when you save it; " + freshAdvice
+		text += "\nfix the program and save it to restart the nodes; " + freshAdvice
 	case lasts:
-		text += "\ncorrect the program and start connect dev again; " + freshAdvice
+		text += "\nfix the program and restart connect dev; " + freshAdvice
 	}
 	return text
 }
@@ -189,7 +189,7 @@ func (d *dev) examineWithoutToken(ctx context.Context) (f finding) {
 	if f.key == "" {
 		return finding{text: "the cluster is healthy again"}
 	}
-	f.text = "some nodes do not serve; connect status with a token tells more" + f.text
+	f.text = "some nodes are not ready; run connect status with a token for details" + f.text
 	return f
 }
 

@@ -17,7 +17,7 @@ import (
 const (
 	lastWordsMax = 64 << 10 // bytes at the end of a log that are searched
 	panicLines   = 12       // of a panic and its stack that are shown
-	freshAdvice  = "connect dev --fresh starts without the data of the nodes"
+	freshAdvice  = "run connect dev --fresh to discard the nodes' data"
 )
 
 // aboutData matches the errors with which a node refuses its data directory. Those of the server, such as a port in use or a
@@ -30,7 +30,7 @@ func (p *process) explain() error {
 		return p.err
 	}
 	words := lastWords(readEnd(p.log, p.from))
-	text := cli.Printable(words) + "\nits log is " + p.log
+	text := cli.Printable(words) + "\nsee the log in " + p.log
 	if aboutData.MatchString(words) && !strings.Contains(words, wal.ErrLocked.Error()) {
 		text += "; " + freshAdvice
 	}

@@ -102,10 +102,10 @@ func (n *devNode) keep(ctx context.Context) {
 		switch {
 		case short >= devTries:
 			pause = devLongPause
-			err := fmt.Errorf("node %d does not start: %w", n.ID, p.explain())
+			err := fmt.Errorf("node %d failed to start: %w", n.ID, p.explain())
 			n.down.Store(&err)
 		case !wasAsked || short == 0: // else the caller of restart tells
-			n.dev.say("node %d has ended (%v) and is started again", n.ID, p.err)
+			n.dev.say("node %d exited (%v); restarting", n.ID, p.err)
 		}
 		asked = n.wait(ctx, nil, time.After(pause))
 	}
@@ -125,7 +125,7 @@ func (n *devNode) wait(ctx context.Context, ended <-chan struct{}, timeout <-cha
 
 func (n *devNode) announce(p *process) {
 	if p.command.Process != nil {
-		n.dev.say("node %d runs as process %d", n.ID, p.command.Process.Pid)
+		n.dev.say("node %d started as process %d", n.ID, p.command.Process.Pid)
 	}
 }
 
@@ -157,7 +157,7 @@ func (n *devNode) start() *process {
 		return p
 	}
 	go func() {
-		p.err = cmp.Or(p.command.Wait(), errors.New("without an error"))
+		p.err = cmp.Or(p.command.Wait(), errors.New("exit status 0"))
 		close(p.ended)
 	}()
 	return p
@@ -196,7 +196,7 @@ func (n *devNode) status(ctx context.Context) (*admin.Status, error) {
 // ready returns nil if the node serves, or else why it does not. It needs no token.
 func (n *devNode) ready(ctx context.Context) error {
 	if n.failure() != nil { // what answers at its address is not this node
-		return errors.New("it does not start")
+		return errors.New("failed to start")
 	}
 	ctx, cancel := context.WithTimeout(ctx, remote.AskTimeout)
 	defer cancel()

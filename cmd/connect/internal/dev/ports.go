@@ -42,10 +42,11 @@ func (d *dev) place(running []uint64) (io.Closer, error) {
 		}
 		cfg, err := clusterfile.WriteMove(d.file, d.cfg.Members, shift)
 		if err != nil {
-			return nil, errors.Join(cli.Failf("%s is in use, and the nodes cannot move: %w", taken, err), claim.Close())
+			return nil, errors.Join(cli.Failf("%s is in use, and the nodes cannot switch to other ports: %w", taken, err), claim.Close())
 		}
-		d.say("%s is in use, so the nodes add %d to each port of %s: see %s\n"+
-			"the commands of connect find them there while connect dev runs; give your own clients the new ports", taken, shift, d.file, clusterfile.MovedFile)
+		d.say("%s is in use; adding %d to each port of %s: see %s\n"+
+			"the CLI uses the new ports automatically while connect dev runs; point your own "+
+			"clients to the new ports", taken, shift, d.file, clusterfile.MovedFile)
 		d.file, d.cfg = clusterfile.MovedFile, cfg
 		return claim, nil
 	}
@@ -76,7 +77,7 @@ func (d *dev) readdress(ctx context.Context, at *devNode) {
 		return m.Peer == now.Peer && m.Client != now.Client
 	}
 	if len(status.Groups) > 0 && slices.ContainsFunc(status.Groups[0].Membership.Voters, isStale) {
-		d.say("the nodes still send clients to their previous ports: build the program with this release of Connect; or %s", freshAdvice)
+		d.say("the nodes still redirect clients to their previous ports: build the program with this release of Connect; or %s", freshAdvice)
 	}
 	request := func(m *admin.Membership) (admin.ChangeRequest, error) {
 		return admin.ChangeRequest{Readdress: d.misplaced(m)}, nil
@@ -87,7 +88,7 @@ func (d *dev) readdress(ctx context.Context, at *devNode) {
 		}
 		if _, err := d.members.ChangeGroup(ctx, g.Group, request); err != nil {
 			if !errors.Is(ctx.Err(), context.Canceled) {
-				d.say("some members are still known by their previous ports; see connect member readdress: %v", err)
+				d.say("some members are still registered with their previous ports; see connect member readdress: %v", err)
 			}
 			return
 		}

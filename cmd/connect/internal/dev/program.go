@@ -68,7 +68,7 @@ func (p *devProgram) build(ctx context.Context) error {
 		return nil
 	}
 	if out, err := p.goCommand(ctx, "build", "-o", p.path, ".").CombinedOutput(); err != nil {
-		return cli.Failf("the program in %s does not build: %w\n%s", p.dir, err, cli.Printable(string(bytes.TrimSpace(out))))
+		return cli.Failf("failed to build the program in %s: %w\n%s", p.dir, err, cli.Printable(string(bytes.TrimSpace(out))))
 	}
 	return nil
 }

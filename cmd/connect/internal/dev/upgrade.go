@@ -17,7 +17,7 @@ func (d *dev) rebuild(ctx context.Context) {
 	for _, n := range d.nodes {
 		n.use(d.program.previous) // a node that ends meanwhile must not be the first to try the new program
 	}
-	d.say("a file of the program has changed")
+	d.say("file change detected")
 	d.watcher.watch(d.program.sources(ctx))
 	isNew := false
 	err := d.program.build(ctx)
@@ -31,14 +31,14 @@ func (d *dev) rebuild(ctx context.Context) {
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		d.say("%v\nthe nodes keep the program that they have", err)
+		d.say("%v\nthe nodes keep running their current binary", err)
 	case isNew || d.isMixed:
 		d.upgrade(ctx)
 	default:
 		for _, n := range d.nodes {
 			n.use(d.program.path)
 		}
-		d.say("the program is the one that the nodes have")
+		d.say("the binary is unchanged; not restarting")
 	}
 }
 
@@ -58,7 +58,7 @@ func (d *dev) upgrade(ctx context.Context) {
 			return
 		}
 		if err != nil {
-			d.say("node %d does not serve with the new program: %v", n.ID, err)
+			d.say("node %d failed with the new binary: %v", n.ID, err)
 			d.goBack(ctx, append(idle, n), serving[:i])
 			return
 		}
@@ -67,14 +67,14 @@ func (d *dev) upgrade(ctx context.Context) {
 		return
 	}
 	if err := d.program.keep(); err != nil {
-		d.say("the new program cannot be kept for the next change: %v", err)
+		d.say("failed to save a copy of the new binary for rollback: %v", err)
 	}
 	d.isMixed = false
 	if len(failed) > 0 {
-		d.say("the new program does not run on the nodes %s", overview.IDs(failed))
+		d.say("the new binary failed on nodes %s", overview.IDs(failed))
 		return
 	}
-	d.say("all nodes run the new program")
+	d.say("all nodes are running the new binary")
 }
 
 // byService divides the nodes into those that serve and those that do not. It waits through an election.
@@ -100,7 +100,7 @@ func (d *dev) restartIdle(ctx context.Context, nodes []*devNode) (failed []uint6
 	for i, n := range nodes {
 		if err, ok := errors.AsType[*programError](n.settle(ctx, processes[i], deadline)); ok && ctx.Err() == nil {
 			if failed = append(failed, n.ID); len(failed) == 1 { // the others most likely say the same
-				d.say("node %d does not serve with the new program: %v", n.ID, err)
+				d.say("node %d failed with the new binary: %v", n.ID, err)
 			}
 		}
 	}
@@ -119,7 +119,7 @@ func (d *dev) awaitService(ctx context.Context, n *devNode, p *process) error {
 			return ctx.Err()
 		}
 		if !isTold {
-			d.say("node %d does not serve yet, and the upgrade waits for it: %v", n.ID, err)
+			d.say("the upgrade is waiting for node %d to become ready: %v", n.ID, err)
 		}
 		d.tellHealth(ctx)
 		err = n.settle(ctx, p, time.Now())
@@ -140,9 +140,9 @@ func (d *dev) goBack(ctx context.Context, nodes, upgraded []*devNode) {
 	switch {
 	case ctx.Err() != nil:
 	case len(keep) > 0:
-		d.say("the nodes %s run the new program, and the others the previous one", overview.IDs(keep))
+		d.say("nodes %s are running the new binary; the others are running the previous binary", overview.IDs(keep))
 	default:
-		d.say("the nodes go on with the previous program")
+		d.say("rolled back to the previous binary")
 	}
 }
 
@@ -165,7 +165,7 @@ func (n *devNode) settle(ctx context.Context, p *process, deadline time.Time) er
 				if i >= 0 {
 					reason = errors.New(s.Groups[i].Failed)
 				}
-				return &programError{fmt.Errorf("%w\nits log is %s; %s", reason, logOf(n.ID), freshAdvice)}
+				return &programError{fmt.Errorf("%w\nsee the log in %s; %s", reason, logOf(n.ID), freshAdvice)}
 			}
 			if s.State == admin.StateRemoved || s.State == admin.StateWaiting && n.Join {
 				return reason

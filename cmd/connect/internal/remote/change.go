@@ -53,7 +53,7 @@ type groupChange struct {
 }
 
 // errOutdated says that an attempt went by a node whose members are out of date. The next attempt follows without a message.
-var errOutdated = errors.New("the node that answered lags")
+var errOutdated = errors.New("the responding node has a stale membership")
 
 // attempt sends the request to one member, and returns the members after the change.
 func (g *groupChange) attempt(ctx context.Context) (*admin.Membership, error) {
@@ -103,7 +103,7 @@ func (g *groupChange) confirmUnconcerned(ctx context.Context, address string) (*
 	case !request.Empty():
 		return nil, errOutdated
 	case now.Joint:
-		return nil, errors.New("a change is between its two halves")
+		return nil, errors.New("the group is still in a joint configuration")
 	}
 	return now, nil
 }
@@ -155,7 +155,7 @@ func (c *Cluster) membership(ctx context.Context, group uint64) (*admin.Membersh
 			path := fmt.Sprintf("/v1/members?group=%d", group)
 			errs[i] = c.Call(ctx, http.MethodGet, m.Admin, path, nil, answer)
 			if errs[i] == nil && answer.ToMembers() { // that node cannot address such a member by its id
-				errs[i] = fmt.Errorf("%s runs a release that does not know members with a new disk", m.Admin)
+				errs[i] = fmt.Errorf("%s runs a release that does not support members that rejoined with a new disk", m.Admin)
 			}
 			if errs[i] == nil {
 				answers[i] = answer
@@ -178,14 +178,14 @@ func (c *Cluster) membership(ctx context.Context, group uint64) (*admin.Membersh
 		return nil, nil, &FinalError{Err: ErrNowhere}
 	}
 	if best == nil {
-		return nil, nil, fmt.Errorf("no member tells who the members are: %w", cmp.Or(errors.Join(errs...),
-			errors.New("those that answer wait to be added themselves")))
+		return nil, nil, fmt.Errorf("cannot get the membership from any member: %w", cmp.Or(errors.Join(errs...),
+			errors.New("all reachable nodes are still waiting to be added")))
 	}
 	return best, holders, nil
 }
 
 // ErrNowhere says that no member runs a group.
-var ErrNowhere = errors.New("it runs on no member; see connect group list")
+var ErrNowhere = errors.New("not running on any member; see connect group list")
 
 // isNotFound reports whether a member has answered that the group does not run there.
 func isNotFound(err error) bool {
@@ -201,7 +201,7 @@ func (c *Cluster) postChange(ctx context.Context, address string, change admin.C
 	err := c.Stream(ctx, http.MethodPost, address, "/v1/members", &change, func(data []byte) error {
 		last = admin.Line{}
 		if err := json.Unmarshal(data, &last); err != nil {
-			return &wayError{address: address, err: errors.New("answered a line that is no JSON"),
+			return &wayError{address: address, err: errors.New("response line is not valid JSON"),
 				sent: true}
 		}
 		if last.Progress != nil {
@@ -224,7 +224,7 @@ func (c *Cluster) postChange(ctx context.Context, address string, change admin.C
 		return nil, last.Error
 	case last.Membership == nil:
 		return nil, &wayError{address: address, sent: true,
-			err: errors.New("the answer ended before the change did")}
+			err: errors.New("the response ended before the membership change completed")}
 	}
 	last.Membership.ToMembers()
 	return last.Membership, nil

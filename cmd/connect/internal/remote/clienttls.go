@@ -32,7 +32,7 @@ func (c *Cluster) ClientTLS() (*tls.Config, error) {
 	}
 	text, err := os.ReadFile(CertFile(dir, CAFile))
 	if err != nil {
-		return nil, fmt.Errorf("the client ports speak TLS: %w", err)
+		return nil, fmt.Errorf("the client ports require TLS: %w", err)
 	}
 	roots, err := certs.ParseRoots(text)
 	if err != nil {

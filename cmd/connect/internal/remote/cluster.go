@@ -75,21 +75,21 @@ func NewCommand(command *cobra.Command, timeout time.Duration,
 	c := &Cluster{Command: command}
 	f := command.Flags()
 	f.StringSliceVar(&c.admin, "admin", nil,
-		"admin addresses `host:port,...` to ask; one member knows the others")
+		"admin addresses `host:port,...` to contact; the other members are discovered automatically")
 	f.StringVar(&c.File, "config", "",
-		"cluster `file` to take them from (default $CONNECT_CONFIG or cluster.toml)")
+		"cluster `file` that lists the admin addresses (default $CONNECT_CONFIG or cluster.toml)")
 	command.MarkFlagsMutuallyExclusive("admin", "config")
 	f.StringVar(&c.self.file, "token-file", "",
-		"`file` with the token to show (default $CONNECT_TOKEN or $CONNECT_TOKEN_FILE)")
+		"`file` containing the authentication token (default $CONNECT_TOKEN or $CONNECT_TOKEN_FILE)")
 	f.StringVar(&c.certs, "certs", "",
-		"`directory` with the certificate of the operator (default $CONNECT_CERTS or that of ca in the cluster file)")
-	f.BoolVar(&c.JSON, "json", false, "print JSON, an object in a line")
+		"`directory` containing the operator certificate (default $CONNECT_CERTS, or the directory of tls.ca in the cluster file)")
+	f.BoolVar(&c.JSON, "json", false, "print JSON, one object per line")
 	if timeout > 0 {
-		f.DurationVar(&c.Timeout, "timeout", timeout, "how long to try and to wait")
+		f.DurationVar(&c.Timeout, "timeout", timeout, "timeout for the command, including retries")
 	}
 	command.RunE = func(_ *cobra.Command, args []string) error {
 		if timeout > 0 && c.Timeout <= 0 {
-			return fmt.Errorf("--timeout %v: want more than 0, such as 30s or 5m", c.Timeout)
+			return fmt.Errorf("--timeout %v: want a positive duration, such as 30s or 5m", c.Timeout)
 		}
 		if err := errors.Join(c.self.load(), c.Locate()); err != nil {
 			return err
@@ -142,7 +142,7 @@ func (c *Cluster) Locate() error {
 	cfg, err := config.Load(file, config.Overrides{NoNode: true})
 	if err != nil {
 		if c.File == "" {
-			return fmt.Errorf("%w\nname a member with --admin HOST:PORT, or the file with --config", err)
+			return fmt.Errorf("%w\nspecify a member with --admin HOST:PORT, or the cluster file with --config", err)
 		}
 		return err
 	}
@@ -191,7 +191,7 @@ func (c *Cluster) Clone() *Cluster {
 
 func CheckAddress(address string) error {
 	if flaw := input.AddressFlaw(address); flaw != "" {
-		return fmt.Errorf("%q: want host:port, and it %s", address, flaw)
+		return fmt.Errorf("%q: want host:port, but the value %s", address, flaw)
 	}
 	if host, port, ok := input.SplitAddress(address); !ok || host == "" || port == 0 {
 		return fmt.Errorf("%q: want host:port", address)
@@ -279,7 +279,7 @@ func Pause(ctx context.Context) bool { return cli.Sleep(ctx, pollPeriod) }
 // EndReason says how a context ended.
 func EndReason(ctx context.Context) string {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return "--timeout is over"
+		return "--timeout expired"
 	}
 	return "interrupted"
 }

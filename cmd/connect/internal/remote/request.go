@@ -76,10 +76,10 @@ func (c *Cluster) Request(ctx context.Context, method, address, path string, in 
 		return nil, f.Error
 	}
 	if overview.WantsTLS(data) {
-		err := &overview.TLSError{Err: errors.New("it speaks TLS: name the certificates with --certs")}
+		err := &overview.TLSError{Err: errors.New("the server requires TLS: specify the certificates with --certs")}
 		return nil, &wayError{address: address, err: err}
 	}
-	return nil, &wayError{address: address, err: fmt.Errorf("answered %s", response.Status)}
+	return nil, &wayError{address: address, err: fmt.Errorf("unexpected response: %s", response.Status)}
 }
 
 // Call sends a request and reads the answer into out.
@@ -93,7 +93,7 @@ func (c *Cluster) Call(ctx context.Context, method, address, path string, in, ou
 		return &wayError{address: address, err: PlainError(err), sent: true}
 	}
 	if err := json.Unmarshal(data, out); err != nil {
-		return &wayError{address: address, err: errors.New("answered something that is no JSON")}
+		return &wayError{address: address, err: errors.New("response is not valid JSON")}
 	}
 	return nil
 }
@@ -135,7 +135,7 @@ var ErrNoAnswer = overview.ErrNoAnswer
 var ErrInterrupted = errors.New("interrupted")
 
 // errHungUp says that the other side has closed the connection without an answer.
-var errHungUp = errors.New("the connection ended before the answer")
+var errHungUp = errors.New("connection closed before a response was received")
 
 // IsOtherPort reports whether a request has reached something that does not speak HTTP, such as the client port of a node, or
 // its peer port, which hangs up. A node that is just stopping may look the same.

@@ -35,8 +35,8 @@ func (r *Retrier) Again(err error) bool {
 // removed, so a refusal of the token does not mean that the earlier attempts had no effect.
 func (r *Retrier) Refused(err error) error {
 	if e, ok := errors.AsType[*admin.Error](err); ok && e.Kind == admin.KindDenied && r.Unknown {
-		return &cli.ExitError{Code: cli.ExitUnknown, Err: fmt.Errorf("group %d: outcome unknown, the change may stand half-way: %w\n"+
-			"give the same command again with a valid token: it goes on where it stands", r.Group, err)}
+		return &cli.ExitError{Code: cli.ExitUnknown, Err: fmt.Errorf("group %d: outcome unknown, the change may be partially applied: %w\n"+
+			"run the same command again with a valid token to resume", r.Group, err)}
 	}
 	return cli.Failf("group %d: %w", r.Group, err)
 }
@@ -46,15 +46,15 @@ func (r *Retrier) Refused(err error) error {
 func (r *Retrier) End(ctx context.Context, last error) error {
 	reason := EndReason(ctx)
 	if last != nil {
-		reason += "; at last: " + last.Error()
+		reason += "; last error: " + last.Error()
 	}
-	again := "give the same command again: it goes on where it stands"
+	again := "run the same command again to resume"
 	if e, lost := errors.AsType[*majorityError](last); lost && !e.Stopped {
-		again = "when a majority answers, " + again
+		again = "once a quorum is reachable, " + again
 	}
 	if r.Unknown {
-		return &cli.ExitError{Code: cli.ExitUnknown, Err: fmt.Errorf("group %d: outcome unknown, the change may go on or "+
-			"may stand half-way: %s\n%s", r.Group, reason, again)}
+		return &cli.ExitError{Code: cli.ExitUnknown, Err: fmt.Errorf("group %d: outcome unknown, the change may be in progress or "+
+			"partially applied: %s\n%s", r.Group, reason, again)}
 	}
 	return cli.Failf("group %d: not done: %s\n%s", r.Group, reason, again)
 }
@@ -65,7 +65,7 @@ func (c *Cluster) SayAgain(group uint64, err error) {
 		c.Say("group %d: %v", group, err) // the error says what the operator has to do first
 		return
 	}
-	c.Say("group %d: %v; trying again", group, err)
+	c.Say("group %d: %v; retrying", group, err)
 }
 
 // FinalError is an error that no further attempt can mend.

@@ -58,10 +58,10 @@ func SecureRoute(dir, cluster string) (Route, error) {
 	files := certs.Files{Cert: CertFile(dir, OperatorFile), Key: KeyFile(dir, OperatorFile), CA: CertFile(dir, CAFile)}
 	set, err := certs.Load(files, "")
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%w\nname the directory that `connect cert` has written with --certs or $CONNECT_CERTS", err)
+		err = fmt.Errorf("%w\nset --certs or $CONNECT_CERTS to the directory created by `connect cert`", err)
 	}
 	if err != nil {
-		return Route{}, fmt.Errorf("the admin ports ask for a certificate: %w", err)
+		return Route{}, fmt.Errorf("the admin ports require a client certificate: %w", err)
 	}
 	config := set.Config().Clone()
 	config.InsecureSkipVerify = true // a node is known by its name in the certificate, wherever it is

@@ -66,9 +66,9 @@ func (c *Cluster) GroupIDs(ctx context.Context) ([]uint64, error) {
 		if _, final := errors.AsType[*cli.ExitError](err); final {
 			return nil, err
 		}
-		c.Say("waiting to learn which groups there are: %v", err)
+		c.Say("waiting for the list of groups: %v", err)
 		if !Pause(ctx) {
-			return nil, cli.Failf("not done: %s; which groups there are is not known: %w", EndReason(ctx), err)
+			return nil, cli.Failf("not done: %s; cannot list the groups: %w", EndReason(ctx), err)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func (c *Cluster) catalog(ctx context.Context) ([]uint64, error) {
 	return list.Catalog, nil
 }
 
-var errNoLeader = errors.New("the first group has no leader")
+var errNoLeader = errors.New("group 1 has no leader")
 
 // GroupsAt asks a member for the groups that it runs, and for the ids of all.
 func (c *Cluster) GroupsAt(ctx context.Context, address string) (list admin.Groups, err error) {
@@ -194,7 +194,7 @@ func (c *Cluster) Ask(ctx context.Context, m admin.Member, group uint64) (*admin
 // CutShort returns an error if the command was interrupted during the survey: members that did not answer may be healthy.
 func CutShort(answers []overview.Answer) error {
 	if slices.ContainsFunc(answers, func(a overview.Answer) bool { return errors.Is(a.Err, ErrInterrupted) }) {
-		return cli.Failf("interrupted before every member has answered")
+		return cli.Failf("interrupted before all members responded")
 	}
 	return nil
 }
@@ -205,14 +205,14 @@ func NoAnswer(answers []overview.Answer) error {
 		return err
 	}
 	var errs []error
-	summary := "no member answers; name one that runs with --admin HOST:PORT"
+	summary := "no member is reachable; specify a running member with --admin HOST:PORT"
 	for _, a := range answers {
 		err := a.Err
 		if err == nil {
 			err = errors.New(a.Status.NotReady)
 		}
 		if a.Status != nil && a.Status.State != admin.StateWaiting && !a.IsOut() {
-			summary = "no member is ready; connect status says what to do"
+			summary = "no member is ready; run connect status for advice"
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", a.Member.Admin, err))
 	}

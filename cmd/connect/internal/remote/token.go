@@ -34,7 +34,7 @@ func (i *identity) sign(request *http.Request) {
 // explain adds advice to a member's refusal of the token.
 func (i *identity) explain(e *admin.Error) {
 	if e.Kind == admin.KindDenied && i.token == "" {
-		e.Message += " Name a token with --token-file, $" + access.TokenFileVariable + " or $" + access.TokenVariable
+		e.Message += " Specify a token with --token-file, $" + access.TokenFileVariable + " or $" + access.TokenVariable
 	}
 	if flaw := input.SecretFlaw(i.token); e.Kind == admin.KindDenied && flaw != "" {
 		e.Message += " The token " + flaw + "."

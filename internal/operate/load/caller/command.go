@@ -23,7 +23,7 @@ func ParseCommand(text string) (Command, error) {
 		return Command{}, fmt.Errorf("%q: %w", text, err)
 	}
 	if len(words) == 0 {
-		return Command{}, errors.New("an empty command")
+		return Command{}, errors.New("empty command")
 	}
 	return Command{words}, nil
 }

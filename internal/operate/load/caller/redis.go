@@ -153,7 +153,7 @@ func readAnswer(in *bufio.Reader) (refused error) {
 			return err
 		}
 		if len(line) < 3 {
-			return fmt.Errorf("no answer in RESP: %q", line)
+			return fmt.Errorf("invalid RESP response: %q", line)
 		}
 		kind, text := line[0], string(line[1:len(line)-2])
 		switch kind {
@@ -162,7 +162,7 @@ func readAnswer(in *bufio.Reader) (refused error) {
 		case '$', '*':
 			size, err := strconv.Atoi(text)
 			if err != nil {
-				return fmt.Errorf("no answer in RESP: %q", line)
+				return fmt.Errorf("invalid RESP response: %q", line)
 			}
 			if kind == '*' {
 				values += max(size, 0)

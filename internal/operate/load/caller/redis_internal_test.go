@@ -27,8 +27,8 @@ func TestReadAnswer(t *testing.T) {
 		"*2\r\n*2\r\n:1\r\n$1\r\nx\r\n+y\r\n": "",
 		"-TAKEN somebody else holds the seat\r\n": "TAKEN: TAKEN somebody else holds the seat",
 		"*2\r\n-NO way\r\n+y\r\n":                 "NO: NO way",
-		"$x\r\n":                                  `no answer in RESP: "$x\r\n"`,
-		"\r\n":                                    `no answer in RESP: "\r\n"`,
+		"$x\r\n":                                  `invalid RESP response: "$x\r\n"`,
+		"\r\n":                                    `invalid RESP response: "\r\n"`,
 		"$5\r\nabc":                               "EOF",
 	} {
 		in := bufio.NewReader(strings.NewReader(answer + "-NEXT\r\n"))
