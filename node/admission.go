@@ -54,7 +54,7 @@ func (a *admission) close() {
 }
 
 // errAdmissionClosed means that the group has stopped or the node is closing, so waiting for room is pointless.
-var errAdmissionClosed = errors.New("node: admission has ended")
+var errAdmissionClosed = errors.New("node: no longer accepting requests")
 
 // budget is one bound, in commands and in bytes. One command always fits an empty budget.
 //

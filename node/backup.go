@@ -54,7 +54,7 @@ func (g *Group) openNewest(ctx context.Context) (*SnapshotReader, error) {
 			return r, err
 		}
 	}
-	return nil, fmt.Errorf("node: snapshot %d of group %d is gone", index, g.id)
+	return nil, fmt.Errorf("node: snapshot %d of group %d no longer exists", index, g.id)
 }
 
 // backupPatience bounds how long a backup waits for the leader: another member may reach it.
@@ -92,7 +92,7 @@ func (g *Group) snapshotCommitted(ctx context.Context, index uint64) error {
 				return ErrClosed
 			}
 			if !more {
-				return fmt.Errorf("%w: the node has %d subscriptions to its events, and a snapshot of group %d needs one",
+				return fmt.Errorf("%w: all %d event subscriptions are in use; cannot wait for a snapshot of group %d",
 					ErrOverloaded, subscriptionsMax, g.id)
 			}
 			if e.Group == g.id && e.Kind == SnapshotFailed && e.Peer == 0 {
@@ -111,7 +111,7 @@ var ErrTruncated error = truncatedError{}
 
 type truncatedError struct{}
 
-func (truncatedError) Error() string { return "node: the log does not go on after this entry" }
+func (truncatedError) Error() string { return "node: log entry was compacted or has a different term" }
 
 // Advice says that nothing was applied, and that a retry is safe.
 func (truncatedError) Advice() Advice { return Advice{Outcome: NotApplied, RetrySafe: true} }

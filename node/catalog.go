@@ -220,7 +220,7 @@ func (k *groupReconciler) note(group uint64, err error) {
 	if err == nil || errors.Is(err, ErrClosed) || before != nil && before.Error() == err.Error() {
 		return
 	}
-	k.node.log.Error("group not kept as the catalog says", "group", group, "error", err)
+	k.node.log.Error("failed to start or remove group", "group", group, "error", err)
 	k.node.emit(Event{Kind: GroupFailed, Group: group, Detail: err.Error()})
 }
 
@@ -269,7 +269,7 @@ func (n *Node) startCreated(created apply.CreatedGroup) error {
 	}
 	machine, err := n.makeMachine(created.ID)
 	if err == nil && machine == nil {
-		err = errors.New("nil: want a state machine")
+		err = errors.New("Options.Machines returned nil")
 	}
 	if err != nil {
 		return fmt.Errorf("node: state machine of group %d: %w", created.ID, err)
@@ -367,7 +367,7 @@ func (n *Node) Catalog(ctx context.Context) ([]uint64, error) {
 		err = first.CatchUp(ctx)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("node: which groups exist: %w", err)
+		return nil, fmt.Errorf("node: list groups: %w", err)
 	}
 	return n.KnownGroups(), nil
 }
@@ -397,7 +397,7 @@ func (n *Node) catalogGroup(id uint64) (*Group, error) {
 func (n *Node) firstGroup() (*Group, error) {
 	first := n.Group(apply.FirstGroup)
 	if first == nil {
-		return nil, fmt.Errorf("node: group %d has the catalog and does not run here: %w",
+		return nil, fmt.Errorf("node: group %d, which stores the group catalog, is not running on this node: %w",
 			apply.FirstGroup, ErrNoGroup)
 	}
 	return first, nil
@@ -408,7 +408,7 @@ func (n *Node) firstGroup() (*Group, error) {
 func (g *Group) changeCatalog(ctx context.Context, command []byte) error {
 	result, uncertain, err := g.proposeSystem(ctx, command)
 	if err != nil && uncertain && !errors.Is(err, ErrUnknown) {
-		return fmt.Errorf("%w: an earlier submission may have been applied: %w", ErrUnknown, err)
+		return fmt.Errorf("%w: an earlier attempt may have been applied: %w", ErrUnknown, err)
 	}
 	if err != nil {
 		return err
@@ -453,8 +453,8 @@ func (n *Node) awaitGroup(ctx context.Context, id uint64,
 		case <-n.stopping:
 			return notFollowed(id, ErrClosed)
 		case <-ctx.Done():
-			return fmt.Errorf("node: group %d: the catalog has changed, and this node has not "+
-				"followed before %w", id, context.Cause(ctx))
+			return fmt.Errorf("node: group %d: the catalog change is committed but has not taken effect on this node: %w", id,
+				context.Cause(ctx))
 		}
 	}
 }
@@ -462,6 +462,6 @@ func (n *Node) awaitGroup(ctx context.Context, id uint64,
 // notFollowed is the error for a change of the catalog that is committed, and that this node could not carry out. It
 // wraps ErrUnknown so that callers do not take the change for refused.
 func notFollowed(id uint64, err error) error {
-	return fmt.Errorf("%w: group %d: the catalog has changed, and this node has not followed: %w",
+	return fmt.Errorf("%w: group %d: the catalog change is committed but has not taken effect on this node: %w",
 		ErrUnknown, id, err)
 }

@@ -90,10 +90,9 @@ func (e *ChangeError) Error() string {
 	for _, m := range e.Members {
 		switch {
 		case !m.Connected:
-			fmt.Fprintf(&b, "; node %d is not connected: start it with the option to join, at the "+
-				"address that was given", m.ID)
+			fmt.Fprintf(&b, "; node %d is not connected: start it at the specified address with the join option", m.ID)
 		case m.Snapshot != 0:
-			fmt.Fprintf(&b, "; node %d is being sent the snapshot up to %d", m.ID, m.Snapshot)
+			fmt.Fprintf(&b, "; node %d is receiving the snapshot at index %d", m.ID, m.Snapshot)
 		case m.Restoring:
 			fmt.Fprintf(&b, "; node %d is restoring a snapshot", m.ID)
 		default:
@@ -103,7 +102,7 @@ func (e *ChangeError) Error() string {
 	if e.Done != "" {
 		fmt.Fprintf(&b, "; now %s", e.Done)
 		if !errors.Is(e.Err, ErrInvalidChange) && !errors.Is(e.Err, ErrConflict) {
-			b.WriteString("; the same change again goes on from there")
+			b.WriteString("; retry the same change to resume")
 		}
 	}
 	return b.String()
@@ -120,7 +119,7 @@ func (c *Change) check() error {
 	for _, part := range c.parts() {
 		for _, id := range part.ids {
 			if id == 0 || id > replicaid.MemberMax {
-				return bad("%s node %d: ids are 1 to 2^62-1", part.name, id)
+				return bad("%s node %d: the ID must be from 1 to 2^62-1", part.name, id)
 			}
 			if before := used[id]; before != "" && (before != "add" || part.name != "remove") {
 				return bad("node %d appears twice: %s and %s", id, before, part.name)
@@ -129,7 +128,7 @@ func (c *Change) check() error {
 		}
 	}
 	if len(used) == 0 {
-		return bad("it changes nothing")
+		return bad("the change is empty")
 	}
 	for _, m := range slices.Concat(c.Add, c.Learn) {
 		if m.Address == "" {
@@ -220,27 +219,29 @@ func (c *Change) contradicts(now *Membership, seen map[uint64]bool) error {
 		is, ok := now.Member(m.ID)
 		switch {
 		case !ok && seen[m.ID]:
-			return fmt.Errorf("%w: another change has removed node %d meanwhile", ErrConflict, replicaid.Member(m.ID))
+			return fmt.Errorf("%w: node %d was removed by a concurrent change", ErrConflict, replicaid.Member(m.ID))
 		case ok && is.Address != "" && is.Address != m.Address:
-			return fmt.Errorf("%w: node %d is a member already, at %s: readdress it, or give the "+
-				"new node another id", ErrInvalidChange, replicaid.Member(m.ID), is.Address)
+			return fmt.Errorf("%w: node %d is already a member at %s: update its address, or give the new node a different "+
+				"ID", ErrInvalidChange, replicaid.Member(m.ID), is.Address)
 		}
 		for _, other := range now.all() {
 			if other.ID != m.ID && other.Address == m.Address &&
 				!slices.Contains(c.Remove, other.ID) {
-				return fmt.Errorf("%w: node %d is at %s already, so node %d can only replace it", ErrInvalidChange,
+				return fmt.Errorf("%w: node %d already uses address %s; node %d can use that address only by replacing that "+
+					"member", ErrInvalidChange,
 					replicaid.Member(other.ID), m.Address, replicaid.Member(m.ID))
 			}
 		}
 	}
 	for _, m := range c.Learn {
 		if now.votes(m.ID) {
-			return fmt.Errorf("%w: node %d is a voter; remove it instead", ErrInvalidChange, replicaid.Member(m.ID))
+			return fmt.Errorf("%w: node %d is a voter and cannot be demoted; remove it instead", ErrInvalidChange,
+				replicaid.Member(m.ID))
 		}
 	}
 	for _, id := range slices.Concat(c.Promote, idsOf(c.Readdress)) {
 		if !now.has(id) {
-			return fmt.Errorf("%w: node %d is no member; add it first", ErrInvalidChange, replicaid.Member(id))
+			return fmt.Errorf("%w: node %d is not a member; add it first", ErrInvalidChange, replicaid.Member(id))
 		}
 	}
 	for _, m := range now.Voters {
@@ -249,7 +250,7 @@ func (c *Change) contradicts(now *Membership, seen map[uint64]bool) error {
 		}
 	}
 	if len(c.Add)+len(c.Promote) == 0 {
-		return fmt.Errorf("%w: it leaves no voter", ErrInvalidChange)
+		return fmt.Errorf("%w: no voters would remain", ErrInvalidChange)
 	}
 	return nil
 }

@@ -70,16 +70,18 @@ func (n *Node) BeganApart() map[uint64]uint64 {
 // to an error, and is "" if no reason is known.
 func (n *Node) whyNoLeader() string {
 	if ids := n.registry.refusing(); len(ids) > 0 {
-		return fmt.Sprintf("; this node refuses others (%s), whose data directories are not those that it knows", formatMembers(ids))
+		return fmt.Sprintf("; this node refuses others (%s) because their data directories do not match the registered "+
+			"ones", formatMembers(ids))
 	}
 	own := n.drive.Identity().Cluster.Generation
 	for _, s := range n.drive.Condition().Foreign {
 		switch member, other := replicaid.Member(s.ID), s.Cluster.Generation; {
 		case other > own:
-			return fmt.Sprintf("; the cluster was restored or recovered without this node: its data is of generation %s, that of "+
-				"node %d of %s", own, member, other)
+			return fmt.Sprintf("; the cluster was restored or recovered without this node: this node has generation %s, but "+
+				"node %d has generation %s", own, member, other)
 		case other < own:
-			return fmt.Sprintf("; the data of node %d is of generation %s, and that of this node of a later one, %s", member, other, own)
+			return fmt.Sprintf("; node %d has data from before a restore or recovery: its generation is %s, but this node "+
+				"has generation %s", member, other, own)
 		default:
 			return fmt.Sprintf("; %v", n.drive.CheckCluster(&s.Identity))
 		}

@@ -247,7 +247,7 @@ type inflightLimitError struct {
 }
 
 func (e *inflightLimitError) Error() string {
-	return fmt.Sprintf("%v: group %d has %d commands in flight, all groups together %d", ErrOverloaded, e.group, e.its, e.all)
+	return fmt.Sprintf("%v: group %d has %d commands in flight (%d across all groups)", ErrOverloaded, e.group, e.its, e.all)
 }
 
 func (e *inflightLimitError) Unwrap() error { return ErrOverloaded }

@@ -43,8 +43,8 @@ type fileWatch struct {
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) LogDeleted() error {
 	if file := n.files.deleted.Load(); file != nil {
-		return fmt.Errorf("node: the log was deleted or moved while this node runs: %s is gone; before you stop the node, see: "+
-			"connect status", *file)
+		return fmt.Errorf("node: the log was deleted or moved while this node was running: %s is missing; before you stop "+
+			"the node, see: connect status", *file)
 	}
 	return nil
 }
@@ -77,17 +77,17 @@ func (n *Node) checkSegments() {
 		return
 	case d.Active:
 		if w.deleted.Swap(&d.File) == nil {
-			n.log.Error("the log is gone: the node behaves as on a full disk", "error", n.LogDeleted())
+			n.log.Error("active WAL segment is missing; treating the disk as full", "error", n.LogDeleted())
 		}
 		return
 	case w.deleted.Swap(nil) != nil:
-		n.log.Info("the log is back")
+		n.log.Info("active WAL segment is present again")
 	}
 	if len(d.Groups) == 0 || d.File == w.repairing && time.Since(w.requested) < repairPause {
 		return
 	}
 	w.repairing, w.requested = d.File, time.Now()
-	n.log.Warn("a file of the log was deleted: taking snapshots to replace it", "file", d.File, "groups", len(d.Groups))
+	n.log.Warn("a WAL segment was deleted; taking snapshots to replace it", "file", d.File, "groups", len(d.Groups))
 	for _, id := range d.Groups {
 		if g := n.driveGroup(id); g != nil {
 			g.CompactUnreadableLog()
@@ -124,7 +124,7 @@ func (n *Node) checkSnapshots() {
 	for _, g := range n.Groups() {
 		s := &g.drive.Snapshots
 		if m := s.Newest(); g.state == nil && m != nil && n.snaps.IsMissing(*m) && s.Newest() == m && !g.drive.GroupRemoved.Load() {
-			g.log.Warn("the newest snapshot was deleted: taking another", "index", m.Index)
+			g.log.Warn("the latest snapshot was deleted; taking a new snapshot", "index", m.Index)
 			g.drive.CompactUnreadableLog()
 		}
 	}

@@ -158,7 +158,7 @@ func TestDirectoryOfAnotherNode(t *testing.T) {
 		c.stopAllBut(0)
 		swapped, renamed := c.nodeOptions(1), c.nodeOptions(1)
 		swapped.Dir, renamed.ClusterID = c.nodeOptions(2).Dir, "other"
-		for want, o := range map[string]node.Options{"node 2 may need this directory": swapped, `set it back to "test"`: renamed} {
+		for want, o := range map[string]node.Options{"node 2 may need it": swapped, `set it back to "test"`: renamed} {
 			if _, err := open(o); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("Open returns %v, want %q", err, want)
 			}

@@ -83,7 +83,7 @@ func TestADamagedGenerationIsRefused(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(o.Dir, "generation"), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if n, err := open(o); err == nil || !strings.Contains(err.Error(), "is damaged") {
+		if n, err := open(o); err == nil || !strings.Contains(err.Error(), "is corrupt") {
 			t.Errorf("opened: %v, %v", n, err)
 		}
 	})

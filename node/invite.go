@@ -24,8 +24,8 @@ func (o *operation) invite(ctx context.Context) error {
 		if id := o.replicaAt(ctx, m, !wouldReuseID); id != 0 {
 			o.runs[m.ID] = id
 		} else if wouldReuseID {
-			return fmt.Errorf("%w: node %d was removed, and an id above %d can be added again only while it runs on its former "+
-				"data directory; give the node another id", ErrInvalidChange, m.ID, replicaid.RandomMemberMax)
+			return fmt.Errorf("%w: node %d was removed, and a node with an ID above %d can be added again only while running "+
+				"with its previous data directory; give the node a different ID", ErrInvalidChange, m.ID, replicaid.RandomMemberMax)
 		}
 	}
 	return nil

@@ -44,7 +44,7 @@ func (n *Node) Drain(ctx context.Context) error {
 		case <-n.done:
 			return n.err
 		case <-ctx.Done():
-			return fmt.Errorf("node: %d groups are still led by node %d, the first is group %d: %w",
+			return fmt.Errorf("node: %d groups are still led by node %d, including group %d: %w",
 				led, n.options.ID, first, context.Cause(ctx))
 		}
 	}
@@ -69,7 +69,7 @@ func (g *Group) TransferLeadership(ctx context.Context, to uint64) error {
 		if answers {
 			replica := a.Membership.replicaOf(to)
 			if a.IsLeader && !a.Membership.votes(replica) {
-				return fmt.Errorf("%w: node %d has no vote in group %d: %s", ErrInvalidChange, to,
+				return fmt.Errorf("%w: node %d is not a voter in group %d: %s", ErrInvalidChange, to,
 					g.id, a.Membership)
 			}
 			_, err = g.node.control.call(ctx, g, leader, controlRequest{Op: opTransfer, To: replica})

@@ -24,7 +24,7 @@ func TestLeaderWhoseMachineHangs(t *testing.T) {
 		if _, err := c.groups[other].Propose(background(t), number(1)); err != nil {
 			t.Errorf("a command under the next leader: %v", err)
 		}
-		if err := c.groups[hung].Ready(); err == nil || !strings.Contains(err.Error(), "has not returned") {
+		if err := c.groups[hung].Ready(); err == nil || !strings.Contains(err.Error(), "has been blocked") {
 			t.Errorf("the node whose state machine hangs says of its group %v", err)
 		}
 		release()

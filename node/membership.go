@@ -157,7 +157,7 @@ func (c *control) notifyRemoved(g *Group, id uint64, now Membership) {
 		return
 	}
 	if err := c.send(id, g.id, kindControl, 0, controlRequest{Op: opRemoved, Membership: &now}); err != nil {
-		g.log.Debug("removed node not told", "peer", id, "error", err)
+		g.log.Debug("failed to notify removed node", "peer", id, "error", err)
 	}
 }
 
@@ -185,8 +185,8 @@ func (g *Group) handleMembershipReport(from uint64, now *Membership) {
 	if now == nil || !g.drive.HandleMembershipReport(from, now.Version, now.has(self)) {
 		return
 	}
-	g.log.Info("a peer tells that this node is no member", "from", from)
-	g.learnRemoval(fmt.Sprintf("node %d is no member any more: %s", g.node.options.ID, now), now)
+	g.log.Info("peer reports that this node is not a member", "from", from)
+	g.learnRemoval(fmt.Sprintf("node %d is no longer a member: %s", g.node.options.ID, now), now)
 }
 
 // learnRemoval notes that this node was removed. now is the membership without it as a peer has reported it, or nil.

@@ -255,20 +255,20 @@ func TestChangesThatCannotBe(t *testing.T) {
 			change node.Change
 			say    string
 		}{
-			"nothing":    {node.Change{}, "changes nothing"},
+			"nothing":    {node.Change{}, "is empty"},
 			"no address": {node.Change{Add: []node.Member{{ID: 4}}}, "no address"},
-			"id 0":       {node.Change{Remove: []uint64{0}}, "ids are"},
+			"id 0":       {node.Change{Remove: []uint64{0}}, "the ID must be"},
 			"itself": {node.Change{Add: []node.Member{two}, Remove: []uint64{2}},
-				"never used again"},
+				"never been used"},
 			"another's address": {node.Change{Add: []node.Member{{ID: 4, Address: two.Address}}},
-				"node 2 is at"},
+				"node 2 already uses"},
 			"another address": {node.Change{Add: []node.Member{{ID: 2, Address: "127.0.0.1:1"}}},
-				"readdress"},
+				"update its address"},
 			"a learner that votes": {node.Change{Learn: []node.Member{two}}, "is a voter"},
-			"an unknown learner":   {node.Change{Promote: []uint64{7}}, "no member"},
+			"an unknown learner":   {node.Change{Promote: []uint64{7}}, "not a member"},
 			"an unknown address": {node.Change{Readdress: []node.Member{{ID: 7, Address: "x:1"}}},
-				"no member"},
-			"everybody": {node.Change{Remove: []uint64{1, 2, 3}}, "leaves no voter"},
+				"not a member"},
+			"everybody": {node.Change{Remove: []uint64{1, 2, 3}}, "no voters would remain"},
 		}
 		for name, test := range cases {
 			_, err := c.groups[1].ChangeMembership(background(t), test.change, nil)
@@ -295,7 +295,7 @@ func TestRemovalThatLosesTheQuorumIsRefused(t *testing.T) {
 			}
 		}
 		c.stop(others[0])
-		silent, stands := fmt.Sprintf("these are silent: [%d]", others[0]), fmt.Sprintf("node %d is a voter", others[1])
+		silent, stands := fmt.Sprintf("unreachable [%d]", others[0]), fmt.Sprintf("node %d is a voter", others[1])
 		c.within("it is refused for the one that is down, and no other", func() bool {
 			_, err := c.groups[leader].ChangeMembership(background(t), node.Change{Remove: []uint64{others[1]}}, nil)
 			if !errors.Is(err, node.ErrNoQuorum) {

@@ -82,11 +82,11 @@ func (s *membershipLoop) register() {
 	}
 	r.Steps = []memberStep{{r.Members[0].ID, becomesUpdated}}
 	if _, err := s.node.control.call(s.node.ctx, g, s.node.id(), r); err != nil {
-		g.log.Debug("incarnations not registered yet", "error", err)
+		g.log.Debug("failed to register member data directories; will retry", "error", err)
 		return
 	}
 	for _, m := range r.Members {
-		g.log.Info("incarnation registered", "member", m.ID, "incarnation", m.Incarnation)
+		g.log.Info("registered member data directory", "member", m.ID, "incarnation", m.Incarnation)
 	}
 }
 
@@ -123,7 +123,7 @@ func (s *membershipLoop) tellAddresses() {
 			continue
 		}
 		if err := s.node.control.send(p.ID, g.id, kindControl, 0, r); err != nil {
-			g.log.Debug("peer not told where the members are", "peer", p.ID, "error", err)
+			g.log.Debug("failed to send member addresses to peer", "peer", p.ID, "error", err)
 		}
 	}
 }

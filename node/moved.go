@@ -186,10 +186,10 @@ func (m *addressUpdater) store(g *Group, isReached bool) (done bool) {
 	}
 	r := controlRequest{Op: opChange, Version: d.Version, Members: members, Steps: []memberStep{{own.ID, becomesUpdated}}}
 	if _, _, err := g.askLeader(n.ctx, r); err != nil {
-		g.log.Debug("new addresses not stored yet", "error", err)
+		g.log.Debug("failed to update member addresses; will retry", "error", err)
 		return false
 	}
-	g.log.Info("new addresses stored", "members", formatMembers(idsOf(members)))
+	g.log.Info("updated member addresses", "members", formatMembers(idsOf(members)))
 	return true
 }
 

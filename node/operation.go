@@ -146,7 +146,7 @@ func (o *operation) decide() (step, error) {
 		return step{}, o.invalid
 	}
 	if v := o.change.Version; v != 0 && !o.begun && (v < o.since || v > o.now.Version) {
-		return step{}, fmt.Errorf("%w: it is at version %d (%s); look at it again and decide anew",
+		return step{}, fmt.Errorf("%w: the current version is %d (%s); review the membership before retrying",
 			ErrConflict, o.now.Version, o.now.String())
 	}
 	return o.change.plan(&o.now, o.leader, o.seen, o.closeBehind)
@@ -192,7 +192,8 @@ func (o *operation) majorityHasApplied(ctx context.Context) bool {
 func (o *operation) awaitKnown(ctx context.Context) error {
 	for o.leader != 0 && !o.majorityHasApplied(ctx) {
 		if err := o.rest(ctx); err != nil {
-			return fmt.Errorf("%w: no majority of the voters that stay has confirmed the removal of this node yet: keep it running", err)
+			return fmt.Errorf("%w: a quorum of the remaining voters has not yet confirmed the removal of this node: keep it "+
+				"running", err)
 		}
 	}
 	return nil
@@ -288,8 +289,9 @@ func (o *operation) resolve() error {
 	o.change = c
 	for _, m := range c.Add {
 		if member := replicaid.Member(m.ID); slices.Contains(asked.Remove, member) && (m.ID == member || connected[m.ID] == 0 && o.runs[member] == 0) {
-			return fmt.Errorf("%w: node %d cannot be replaced by itself: no node with a new disk is connected as member %d; start it "+
-				"at the member's address, or give the new node another id: an id is never used again", ErrInvalidChange, member, member)
+			return fmt.Errorf("%w: cannot replace node %d under the same ID: no node with a new disk is connected as member "+
+				"%d; start the new node at the member's address, or give it an ID that has never been used", ErrInvalidChange,
+				member, member)
 		}
 	}
 	return nil
@@ -373,7 +375,7 @@ func surelyNotMade(err error) bool {
 }
 
 // errChanged says that the membership is no longer the one that the step was planned for. The operation plans again.
-var errChanged = errors.New("node: the membership has changed meanwhile")
+var errChanged = errors.New("node: membership changed concurrently")
 
 // transfer has a leader that is to be removed transfer the leadership to a remaining voter. The first attempt goes to
 // the voter with the longest log, and each further attempt to the next one.
@@ -388,13 +390,13 @@ func (o *operation) transfer(ctx context.Context) error {
 		if time.Since(o.silent) < o.group.node.drive.ElectionTimeout() {
 			return errChanged // connections may come back
 		}
-		return fmt.Errorf("%w: no voter that stays answers the leader, node %d, which is to be "+
-			"removed", ErrNoQuorum, replicaid.Member(o.leader))
+		return fmt.Errorf("%w: cannot remove the leader, node %d: none of the remaining voters is responding", ErrNoQuorum,
+			replicaid.Member(o.leader))
 	}
 	o.silent = time.Time{}
 	if o.transfers++; o.transfers > transfersMax {
-		return fmt.Errorf("%w: from node %d, which is to be removed: remove the others first, or "+
-			"transfer by hand: connect transfer", ErrTransferFailed, replicaid.Member(o.leader))
+		return fmt.Errorf("%w: cannot remove node %d while it is the leader: remove the other nodes first, or transfer "+
+			"leadership manually: connect transfer", ErrTransferFailed, replicaid.Member(o.leader))
 	}
 	slices.SortFunc(stays, func(a, b memberProgress) int { return cmp.Compare(b.Match, a.Match) })
 	to := stays[(o.transfers-1)%len(stays)].ID
@@ -466,7 +468,7 @@ func (m *Membership) part(id uint64) string {
 	case m.learns(id):
 		return "a learner"
 	case m.has(id):
-		return "a voter that is leaving"
+		return "an outgoing voter"
 	}
-	return "no member"
+	return "not a member"
 }

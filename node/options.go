@@ -209,23 +209,23 @@ func (o Options) validate() error {
 		bad("Dir", o.Dir, "a directory")
 	}
 	if _, ok := o.member(o.ID); !ok {
-		bad("ID", o.ID, "the id of one of Members")
+		bad("ID", o.ID, "an ID listed in Members")
 	}
 	seen := map[uint64]bool{}
 	for _, m := range o.Members {
 		if m.ID == 0 || m.ID > replicaid.MemberMax || seen[m.ID] {
-			bad("Members", m.ID, "distinct ids from 1 to 2^62-1")
+			bad("Members", m.ID, "distinct IDs from 1 to 2^62-1")
 		}
 		seen[m.ID] = true
 	}
 	for _, m := range o.Others {
 		if m.ID == 0 || m.ID > replicaid.MemberMax || seen[m.ID] && m.ID != o.ID {
-			bad("Others", m.ID, "distinct ids from 1 to 2^62-1 that are none of Members")
+			bad("Others", m.ID, "distinct IDs from 1 to 2^62-1 that are not in Members")
 		}
 		seen[m.ID] = true
 	}
 	if o.ElectionTicks <= o.HeartbeatTicks || o.HeartbeatTicks < 1 {
-		bad("ElectionTicks", o.ElectionTicks, "more than HeartbeatTicks, which is at least 1")
+		bad("ElectionTicks", o.ElectionTicks, "more than HeartbeatTicks, which must be at least 1")
 	}
 	if o.CommandBytes < 1 || o.CommandBytes > commandBytesMax {
 		bad("CommandBytes", o.CommandBytes, fmt.Sprintf("1 to %d", commandBytesMax))

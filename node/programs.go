@@ -67,7 +67,7 @@ func (p *programs) announce(peer uint64) {
 	}
 	r := controlRequest{Op: opCommands, Commands: p.node.options.Commands, ExtraSessions: true}
 	if err := p.node.control.notify(peer, 0, r); err != nil {
-		p.node.log.Debug("commands not told", "peer", peer, "error", err)
+		p.node.log.Debug("failed to announce supported commands to peer", "peer", peer, "error", err)
 	}
 }
 

@@ -37,13 +37,13 @@ func (c *control) askOthers(ctx context.Context, group uint64, text []byte) ([][
 		return nil, drive.ErrGroupNotRunning
 	}
 	if len(text) > question.BytesMax {
-		return nil, fmt.Errorf("%w: a question to other nodes has at most %d bytes", ErrTooLarge, question.BytesMax)
+		return nil, fmt.Errorf("%w: a peer query is limited to %d bytes", ErrTooLarge, question.BytesMax)
 	}
 	select {
 	case c.outgoingQuestions <- struct{}{}:
 		defer func() { <-c.outgoingQuestions }()
 	case <-ctx.Done():
-		return nil, drive.UnknownOutcome("earlier questions to the other nodes are still unanswered")
+		return nil, drive.UnknownOutcome("too many peer queries are in flight")
 	}
 	m := g.membership()
 	others := slices.DeleteFunc(idsOf(slices.Concat(m.Voters, m.Leaving, m.Learners)), func(id uint64) bool {
@@ -92,7 +92,7 @@ func (c *control) askUntilSilent(ctx context.Context, group, peer uint64, text [
 		case c.isSilent(peer):
 			return nil, nil
 		default:
-			return nil, drive.UnknownOutcome(fmt.Sprintf("node %d did not answer", replicaid.Member(peer)))
+			return nil, drive.UnknownOutcome(fmt.Sprintf("node %d did not respond", replicaid.Member(peer)))
 		}
 	}
 }
@@ -137,7 +137,7 @@ func (c *control) handleQuestion(from, group, id uint64, text []byte) error {
 			err = c.node.transport.Send(from, group, kindQuestionResponse, append(binary.LittleEndian.AppendUint64(nil, id), answer...))
 		}
 		if err != nil {
-			c.node.log.Debug("control request not answered", "to", from, "error", err)
+			c.node.log.Debug("failed to respond to control request", "to", from, "error", err)
 		}
 	})
 	return nil

@@ -24,8 +24,8 @@ func (h handler) PeerRefused(peer uint64, removed bool, text string) {
 	if removed {
 		n.groups.each(func(g *Group) { g.drive.HandleRejection(peer, text) })
 	} else if isNew {
-		n.log.Error("this node is refused", "by", peer, "reason", text)
-		n.emit(Event{Kind: PeerRefused, Peer: peer, Detail: "this node is refused: " + text})
+		n.log.Error("peer rejected this node", "by", peer, "reason", text)
+		n.emit(Event{Kind: PeerRefused, Peer: peer, Detail: "peer rejected this node: " + text})
 	}
 }
 

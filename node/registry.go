@@ -147,7 +147,7 @@ func (r *registry) handleMoved(from, group, version uint64, members []Member) {
 	for _, m := range members {
 		r.mu.heard[m.ID] = m.Address
 	}
-	r.node.log.Info("a peer tells where the members are", "from", from, "version", version)
+	r.node.log.Info("received member addresses from peer", "from", from, "version", version)
 	r.placeLocked(d)
 }
 
@@ -232,11 +232,12 @@ func (r *registry) admit(peer, incarnation uint64) error {
 	r.mu.Unlock()
 
 	member := replicaid.Member(peer)
-	err := fmt.Errorf("the data directory of node %d is not the one that the cluster has registered: that one was lost, or this one "+
-		"belongs to another cluster with the same id", member)
+	err := fmt.Errorf("the data directory of node %d does not match the registered directory: either the original was "+
+		"lost, or the node belongs to another cluster with the same ID", member)
 	if p := r.node.peer(peer); p.Connected && p.Incarnation == registered {
-		err = fmt.Errorf("member %d runs at %s, and a second node (incarnation %x, not %x) has its id: if that one is of another "+
-			"cluster, correct the addresses in its cluster file and give its cluster an id of its own", member, p.Address, incarnation,
+		err = fmt.Errorf("member %d is running at %s, and a second node (incarnation %x, expected %x) uses the same ID: "+
+			"if the second node belongs to another cluster, correct the addresses in its cluster file and give that cluster "+
+			"a unique ID", member, p.Address, incarnation,
 			registered)
 	}
 	if isNew {

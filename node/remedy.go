@@ -16,8 +16,8 @@ func (n *Node) withRemedy(err error) error {
 		remedy = fmt.Sprintf("a cluster cannot be renamed: if id in [cluster] was changed, set it back to %q; "+
 			"otherwise start this node on its own data directory", e.Found.ClusterID)
 	} else if ok {
-		remedy = fmt.Sprintf("check the id of this node, and which volume is mounted there; node %d may need this directory, "+
-			"so keep it, and start each node on its own", e.Found.NodeID)
+		remedy = fmt.Sprintf("check this node's ID and the mounted volume; do not delete the directory, because node %d "+
+			"may need it; start each node with its own data directory", e.Found.NodeID)
 	}
 	if remedy == "" {
 		return err

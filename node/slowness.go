@@ -78,7 +78,7 @@ func (w *slowWatch) run() {
 		}
 		began := w.began.take()
 		if len(began) > 0 {
-			n.log.Warn("this node is slow: handing leaderships over", "groups", len(began))
+			n.log.Warn("this node is slow: transferring leadership", "groups", len(began))
 		}
 		v := w.judge.Step(slow.Input{Self: n.id(), Sample: sample, Peers: n.drive.Peers.Reports(), Groups: w.groups,
 			Began: began, Full: n.DiskFull()})
@@ -142,7 +142,8 @@ func (w *slowWatch) publish(v *slow.Verdict) {
 		s.Cause, s.Own, s.Others = SlowProcessor, v.Own.Late, v.Others.Late
 	}
 	if w.slowness.Swap(s) == nil {
-		log.Warn("this node is slow: it waits much longer than the other members", "for", s.Cause, "here", s.Own, "others", s.Others)
+		log.Warn("this node is slow: its disk or CPU latency is much higher than on other members", "for", s.Cause, "here",
+			s.Own, "others", s.Others)
 	}
 }
 

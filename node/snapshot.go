@@ -33,7 +33,7 @@ func (s *snapshots) TakeSnapshot(ctx context.Context) (index uint64, err error) 
 	case e := <-ended:
 		return e.index, e.err
 	case <-ctx.Done():
-		return 0, errors.Join(context.Cause(ctx), errors.New("node: the snapshot may still be written"))
+		return 0, errors.Join(context.Cause(ctx), errors.New("node: stopped waiting for the snapshot, which may still complete"))
 	}
 }
 

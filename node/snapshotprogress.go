@@ -186,8 +186,8 @@ func (s *snapshots) waitsFor() error {
 			l.size>>20)
 	}
 	if u := s.unstored.Load(); u != nil && s.group.drive.Applier.Applied() < u.index {
-		return fmt.Errorf("catching up needs the snapshot at index %d, and what node %d has sent could not "+
-			"be stored: %w", u.index, replicaid.Member(u.from), u.err)
+		return fmt.Errorf("cannot catch up: failed to store the snapshot at index %d from node %d: %w", u.index,
+			replicaid.Member(u.from), u.err)
 	}
 	return nil
 }

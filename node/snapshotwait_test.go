@@ -20,7 +20,7 @@ func TestReadyTellsThatASnapshotIsNotStored(t *testing.T) {
 		c.serve(behind)
 		c.within("the node says why it does not catch up", func() bool {
 			err := n.Group(1).Ready()
-			return errors.Is(err, fs.ErrNotExist) && strings.Contains(err.Error(), "could not be stored")
+			return errors.Is(err, fs.ErrNotExist) && strings.Contains(err.Error(), "failed to store the snapshot")
 		})
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			t.Fatal(err)

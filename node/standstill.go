@@ -8,7 +8,7 @@ import (
 // earlier releases ignore them.
 func (s groupEnvironment) SendPermitMessage(to uint64, note drive.PermitMessage) {
 	if err := s.node.control.notify(to, s.id, controlRequest{Op: opPermit, Permit: &note}); err != nil {
-		s.log.Debug("notice of a snapshot not sent", "to", to, "error", err)
+		s.log.Debug("failed to send snapshot permit message", "to", to, "error", err)
 	}
 }
 

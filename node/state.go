@@ -88,7 +88,7 @@ func (s *diskState) openEmpty() error {
 	}
 	found, err := s.open()
 	if found {
-		err = errors.New("the state machine has found a state in an empty directory")
+		err = errors.New("the state machine reported existing state in an empty directory")
 	}
 	return err
 }
@@ -101,7 +101,7 @@ func (s *diskState) Replace() error {
 		err = os.Rename(s.dir, aside)
 	}
 	if err != nil {
-		return fmt.Errorf("set aside a state: %w", err)
+		return fmt.Errorf("move the old state directory aside: %w", err)
 	}
 	return s.openEmpty()
 }

@@ -77,7 +77,7 @@ func (g *Group) Status() Status {
 
 // Temporary reasons why a group does not serve on a node. They pass by themselves.
 var (
-	errStandsStill = errors.New("the state machine writes a snapshot, and answers nothing meanwhile")
+	errStandsStill = errors.New("the state machine is blocked while it writes a snapshot")
 	errCatchingUp  = errors.New("catching up")
 )
 
@@ -119,13 +119,13 @@ func (g *Group) Ready() error {
 		return fmt.Errorf("group %d: %w", g.id, g.startupError())
 	}
 	if since := g.node.fsyncDuration(); since > g.node.options.SyncTimeout {
-		return fmt.Errorf("group %d: a sync of the log has been under way for %v", g.id, since)
+		return fmt.Errorf("group %d: WAL fsync has been stalled for %v", g.id, since)
 	}
 	if d.Node.Disk.Stopped() && !d.IsLeader() { // it cannot append, so its reads would fall behind
-		return fmt.Errorf("group %d: the log waits for room on the disk", g.id)
+		return fmt.Errorf("group %d: the WAL is waiting for free disk space", g.id)
 	}
 	if since := d.Applier.StalledFor(); since != 0 {
-		return fmt.Errorf("group %d: the state machine has not returned for %v", g.id, since)
+		return fmt.Errorf("group %d: the state machine has been blocked for %v", g.id, since)
 	}
 	if g.BlockedBySnapshot() {
 		return fmt.Errorf("group %d: %w", g.id, errStandsStill)

@@ -99,7 +99,7 @@ func TestRefusedOperations(t *testing.T) {
 		{"neither true nor false", "GET", "/v1/members?current=x", "", nil, 400, "want true or false"},
 		{"neither true nor false", "GET", "/v1/groups?catalog=2", "", nil, 400, "want true or false"},
 		{"no target", "POST", "/v1/transfer", `{"to":0}`, nil, 400, "want the id of a member"},
-		{"no voter", "POST", "/v1/transfer", `{"to":7}`, nil, 400, "node 7 has no vote"},
+		{"no voter", "POST", "/v1/transfer", `{"to":7}`, nil, 400, "node 7 is not a voter"},
 		{"the first group", "DELETE", "/v1/groups/1", "", nil, 400, "cannot be removed"},
 		{"a second machine", "POST", "/v1/groups", `{"group":2}`, nil, 400, "one state machine"},
 		{"the id of a replica", "POST", "/v1/members", `{"remove":[4611686018427387905]}`, nil, 400, "want the id of a member"},

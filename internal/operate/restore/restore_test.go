@@ -321,7 +321,7 @@ func TestNoNodeStartsOnAnUnfinishedDirectory(t *testing.T) {
 		err = n.Close()
 		t.Fatalf("it has started: %v", err)
 	}
-	if !strings.Contains(err.Error(), "connect restore again") {
+	if !strings.Contains(err.Error(), "connect restore command") {
 		t.Errorf("it does not say what to do: %v", err)
 	}
 	if err := restore.Write(t.Context(), member(dir), []string{write(t, state(40, 3, "forty"))}); err != nil {

@@ -159,7 +159,7 @@ func RemoveGroup(id uint64) []byte {
 // ParseCatalogResponse decodes the answer to a catalog command: nil, or one of the refusals of this package.
 func ParseCatalogResponse(answer []byte) error {
 	if len(answer) != 1 {
-		return fmt.Errorf("%w: answer of the catalog", ErrMalformed)
+		return fmt.Errorf("%w: catalog response", ErrMalformed)
 	}
 	switch answer[0] {
 	case catalogDone:
@@ -171,9 +171,9 @@ func ParseCatalogResponse(answer []byte) error {
 	case catalogUnknown:
 		return ErrNoGroup
 	case catalogFull:
-		return fmt.Errorf("%w: %d exist", ErrTooManyGroups, groupsMax)
+		return fmt.Errorf("%w: the limit is %d", ErrTooManyGroups, groupsMax)
 	case catalogScattered:
-		return fmt.Errorf("%w: the ids that were used have %d gaps", ErrTooManyGroups, idRunsMax)
+		return fmt.Errorf("%w: the used group IDs are too fragmented (limit: %d gaps)", ErrTooManyGroups, idRunsMax)
 	}
 	return ErrGroupID
 }
@@ -182,7 +182,7 @@ func ParseCatalogResponse(answer []byte) error {
 // first group.
 func (c *catalog) apply(data []byte, index uint64, state *pb.ConfState) ([]byte, error) {
 	if len(data) == 0 {
-		return nil, fmt.Errorf("%w: an empty command of the catalog", ErrMalformed)
+		return nil, fmt.Errorf("%w: empty catalog command", ErrMalformed)
 	}
 	d := codec.NewReader(data[1:])
 	var code byte
@@ -200,10 +200,10 @@ func (c *catalog) apply(data []byte, index uint64, state *pb.ConfState) ([]byte,
 			code = c.remove(id)
 		}
 	default:
-		return nil, fmt.Errorf("%w: command %d of the catalog: another version has written it",
+		return nil, fmt.Errorf("%w: unknown catalog command %d: another version has written it",
 			ErrMalformed, data[0])
 	}
-	return []byte{code}, checkEnd(&d, "command of the catalog")
+	return []byte{code}, checkEnd(&d, "catalog command")
 }
 
 func foundersOf(state *pb.ConfState, named []InitialMember) []InitialMember {

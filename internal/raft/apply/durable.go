@@ -52,9 +52,9 @@ func (s *Stage) Open(dir string) (found bool, err error) {
 	}
 	opened := s.emptyAt(Position{})
 	if err := opened.readRecords(records); errors.Is(err, errOtherVersion) {
-		return false, fmt.Errorf("the state in %s: %w", dir, err)
+		return false, fmt.Errorf("on-disk state in %s: %w", dir, err)
 	} else if err != nil {
-		return false, fmt.Errorf("%w: the records in %s: %w", statemachine.ErrCorrupt, dir, err)
+		return false, fmt.Errorf("%w: metadata records in %s: %w", statemachine.ErrCorrupt, dir, err)
 	}
 	*s = *opened
 	return true, nil
@@ -123,14 +123,14 @@ func (s *Stage) readRecords(records []statemachine.Record) (err error) {
 		case bytes.Equal(r.Key, catalogKey):
 			err = s.catalog.parse(r.Value)
 		default:
-			err = fmt.Errorf("%w: record %q: another version has written it", errOtherVersion, r.Key)
+			err = fmt.Errorf("%w: unknown record %q: another version has written it", errOtherVersion, r.Key)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	if s.at.Index == 0 || s.membership.State == nil {
-		return errors.New("some are missing")
+		return errors.New("the applied index or the membership is missing")
 	}
 	slices.SortFunc(sessions, func(a, b *session) int { return cmp.Compare(a.use, b.use) })
 	for _, one := range sessions {
@@ -149,7 +149,7 @@ func (s *Stage) readPosition(src []byte) error {
 	}
 	s.at.Index, s.at.Term, s.at.Clock = d.Uvarint(), d.Uvarint(), int64(d.Uvarint())
 	s.sessions.next = d.Uvarint()
-	return checkEnd(&d, "position of the state")
+	return checkEnd(&d, "applied position record")
 }
 
 // parseUsed decodes the record of a session: its use counter, then the session.
@@ -179,7 +179,7 @@ func parseWhole(src []byte) (*Membership, error) {
 	d := codec.NewReader(src)
 	encoded, state := d.Bytes(), &pb.ConfState{}
 	if d.Failed() {
-		return nil, checkEnd(&d, "members of the state")
+		return nil, checkEnd(&d, "membership record")
 	}
 	if err := proto.Unmarshal(encoded, state); err != nil {
 		return nil, err

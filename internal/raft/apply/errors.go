@@ -10,26 +10,25 @@ import (
 var (
 	// ErrSessionExpired means that the session does not exist. Its cached responses are gone, so its commands cannot be
 	// retried safely. The caller must open a new session.
-	ErrSessionExpired = errors.New("session expired: it was closed, not used for long, or made " +
-		"room for newer ones; open another")
+	ErrSessionExpired = errors.New("session expired: it was closed, evicted or idle for too long; open a new session")
 	// ErrSequenceTooOld means that the client has already acknowledged or abandoned this sequence number, so the
 	// response is no longer cached.
-	ErrSequenceTooOld = errors.New("sequence too old: the session has acknowledged it")
+	ErrSequenceTooOld = errors.New("sequence too old: the client has already acknowledged this sequence number")
 	// ErrSessionFull means that the session's response cache is full. The caller must acknowledge the responses that it
 	// has received, and retry with the same sequence number.
-	ErrSessionFull = errors.New("session full: too many answers are not acknowledged")
+	ErrSessionFull = errors.New("session full: too many unacknowledged responses")
 )
 
 // These errors reject a catalog command, identically on every replica.
 var (
 	// ErrGroupExists means that a group with this ID already exists.
-	ErrGroupExists = errors.New("the group exists already")
+	ErrGroupExists = errors.New("group already exists")
 	// ErrGroupRemoved means that the ID belonged to a removed group and cannot be reused.
-	ErrGroupRemoved = errors.New("a group of this id was removed, and ids never return")
+	ErrGroupRemoved = errors.New("the group was removed, and its ID cannot be reused")
 	// ErrNoGroup means that no group with this ID was ever created.
 	ErrNoGroup = errors.New("no such group")
 	// ErrGroupID means that the ID is outside the range of groups that can be created or removed.
-	ErrGroupID = errors.New("invalid id of a group: want 2 to 2^63")
+	ErrGroupID = errors.New("invalid group ID: want 2 to 2^63")
 	// ErrTooManyGroups means that the catalog is full.
 	ErrTooManyGroups = errors.New("too many groups")
 )

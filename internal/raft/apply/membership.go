@@ -98,7 +98,7 @@ func changedMembers(e *pb.Entry) ([]Member, error) {
 		context = c.GetContext()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("change of the configuration: %w", err)
+		return nil, fmt.Errorf("decode configuration change: %w", err)
 	}
 	if len(context) == 0 {
 		return nil, nil

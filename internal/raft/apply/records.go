@@ -10,7 +10,7 @@ import (
 func PositionOf(records []statemachine.Record) (Position, error) {
 	s := (&Stage{sessions: newSessions()}).emptyAt(Position{})
 	if err := s.readRecords(records); err != nil {
-		return Position{}, fmt.Errorf("apply: the records of a state on disk: %w", err)
+		return Position{}, fmt.Errorf("apply: metadata records of the on-disk state: %w", err)
 	}
 	return s.Position(), nil
 }

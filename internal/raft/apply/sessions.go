@@ -248,7 +248,7 @@ func (t *sessions) appendHead(dst []byte, count uint64) []byte {
 func (t *sessions) parseHead(src []byte) (count uint64, err error) {
 	d := codec.NewReader(src)
 	t.next, count = d.Uvarint(), d.Uvarint()
-	return count, checkEnd(&d, "head of the sessions")
+	return count, checkEnd(&d, "session table header")
 }
 
 // appendTo encodes the session's ID, time of last use, acknowledged sequence number and cached responses. Each

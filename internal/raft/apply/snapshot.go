@@ -84,7 +84,7 @@ func (b *blockWriter) add(appendTo func([]byte) []byte) {
 	b.buf = appendTo(append(b.buf, 0, 0, 0, 0))
 	n := len(b.buf) - at - 4
 	if n > blockBytesMax && b.err == nil {
-		b.err = fmt.Errorf("a block of %d bytes", n)
+		b.err = fmt.Errorf("snapshot block too large (%d bytes)", n)
 	}
 	binary.LittleEndian.PutUint32(b.buf[at:], uint32(n))
 	if len(b.buf) >= blockBufferBytes {
@@ -179,7 +179,7 @@ func readBlock(r io.Reader) ([]byte, error) {
 	}
 	n := int64(binary.LittleEndian.Uint32(head[:]))
 	if n > blockBytesMax {
-		return nil, fmt.Errorf("%w: a block of %d bytes", ErrMalformed, n)
+		return nil, fmt.Errorf("%w: snapshot block too large (%d bytes)", ErrMalformed, n)
 	}
 	block, err := io.ReadAll(io.LimitReader(r, n))
 	if err == nil && int64(len(block)) < n {

@@ -209,7 +209,7 @@ const (
 // applySystemCommand applies an internal command, which changes the session table or the group catalog.
 func (s *Stage) applySystemCommand(data []byte) (response []byte, err error) {
 	if len(data) == 0 {
-		return nil, fmt.Errorf("%w: an empty command of the system", ErrMalformed)
+		return nil, fmt.Errorf("%w: empty system command", ErrMalformed)
 	}
 	d := codec.NewReader(data[1:])
 	switch data[0] {
@@ -242,7 +242,7 @@ func (s *Stage) Sessions() (all, active int) { return s.sessions.count(s.at.Cloc
 func ParseSession(response []byte) (id uint64, err error) {
 	d := codec.NewReader(response)
 	id = d.Uvarint()
-	return id, checkEnd(&d, "response to open session")
+	return id, checkEnd(&d, "open session response")
 }
 
 // CloseSession returns the system command that closes a session.

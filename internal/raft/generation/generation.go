@@ -114,12 +114,12 @@ func Split(identity string) (cluster string, g ID) {
 
 // ErrUnfinished is what Read returns between Prepare and Commit. No node may start on the directory: its data is partly
 // that of the next generation.
-var ErrUnfinished = errors.New("generation: the recovery of this data directory was interrupted: repeat it")
+var ErrUnfinished = errors.New("generation: the recovery of this data directory was interrupted: run the recovery again")
 
 // ErrRestoring is what Read returns for a directory that package restore is writing, or was when it was interrupted. No
 // node may start on it, nor make anything in it: that would obstruct a repeated restore.
-var ErrRestoring = errors.New("generation: the restore of this data directory has not ended: if it was interrupted, give " +
-	"the same connect restore again")
+var ErrRestoring = errors.New("generation: the restore of this data directory is incomplete: if it was interrupted, " +
+	"rerun the same connect restore command")
 
 // Restoring is where package restore prepares a data directory, under that directory. It moves the log out of there last.
 const Restoring = "state/restoring"
@@ -206,19 +206,19 @@ func read(files vfs.FS, dir string) (ID, error) {
 	if g := ID(text); pattern.MatchString(text) && encode(g) == string(content) {
 		return g, nil
 	}
-	return "", fmt.Errorf("generation: %s is damaged: it has %q; copy it from another member of the cluster", path, content)
+	return "", fmt.Errorf("generation: %s is corrupt: it contains %q; copy it from another member of the cluster", path, content)
 }
 
 func write(files vfs.FS, dir string, g ID) error {
 	if !pattern.MatchString(string(g)) {
-		return fmt.Errorf("generation: %q is none that New has drawn", string(g))
+		return fmt.Errorf("generation: invalid value %q", string(g))
 	}
 	err := files.MkdirAll(dir)
 	if err == nil {
 		err = vfs.ReplaceFile(files, filepath.Join(dir, FileName), []byte(encode(g)))
 	}
 	if err != nil {
-		return fmt.Errorf("generation: write it to %s: %w", dir, err)
+		return fmt.Errorf("generation: write to %s: %w", dir, err)
 	}
 	return nil
 }

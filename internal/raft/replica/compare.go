@@ -33,8 +33,8 @@ import (
 // earlier. So the messages of an established leader need no comparison.
 
 // ErrLeaderMissingEntries: the leader does not have entries that this replica knows to be committed.
-var ErrLeaderMissingEntries = errors.New("replica: the leader lacks entries that this node knows to be committed: " +
-	"a disk has lost them, and this node may have the only copy; keep its data directory")
+var ErrLeaderMissingEntries = errors.New("replica: the leader lacks entries that this node has committed: a disk " +
+	"has lost data, and this node may have the only copy; keep its data directory")
 
 // compareWithLeader checks an append or a snapshot against the entries that are committed here. It reports true if it
 // has handled the message, and false if raft should get it.
@@ -54,8 +54,8 @@ func (r *Replica) compareWithLeader(m *pb.Message) (bool, error) {
 	named := namedBy(m, r.commit)
 	for _, theirs := range named {
 		if ours, denied := r.terms.contradicts(theirs); denied && theirs.index <= r.commit {
-			r.fault = fmt.Errorf("%w (group %d, entry %d is of term %d here, and entry %d of term %d at node %d, which "+
-				"leads term %d; committed up to %d)", ErrLeaderMissingEntries, r.config.Group, ours.index, ours.term, theirs.index,
+			r.fault = fmt.Errorf("%w (group %d: local entry %d has term %d, but entry %d has term %d on node %d, the leader "+
+				"of term %d; commit index %d)", ErrLeaderMissingEntries, r.config.Group, ours.index, ours.term, theirs.index,
 				theirs.term, replicaid.Member(m.GetFrom()), m.GetTerm(), r.commit)
 			return true, fmt.Errorf("%w: %w", ErrRejected, r.fault)
 		}

@@ -11,7 +11,7 @@ import (
 func NextConfState(state *pb.ConfState, e *pb.Entry) (*pb.ConfState, error) {
 	c, err := parseChange(e)
 	if err != nil {
-		return nil, fmt.Errorf("replica: the change of the membership at index %d: %w", e.GetIndex(), err)
+		return nil, fmt.Errorf("replica: membership change at index %d: %w", e.GetIndex(), err)
 	}
 	now, err := trackerOf(state)
 	if err != nil {

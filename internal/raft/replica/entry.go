@@ -97,7 +97,7 @@ func ParseCommand(src []byte) (c Command, rest []byte, err error) {
 	return c, rest[n:], nil
 }
 
-var errCommand = fmt.Errorf("%w: a command reaches beyond its end", errEntry)
+var errCommand = fmt.Errorf("%w: truncated command", errEntry)
 
 func (c *Command) parseSpecial(src []byte) (rest []byte, err error) {
 	for _, field := range [...]*uint64{&c.Session, &c.Sequence, &c.Acked} {

@@ -48,6 +48,6 @@ func (r *Replica) checkAckedEntries(m *pb.Message) error {
 		return nil
 	}
 	r.fault = ErrLogLost
-	return fmt.Errorf("%w: group %d: entry %d is of term %d here and of term %d at node %d, which knows this node to have had it: %w",
+	return fmt.Errorf("%w: group %d: acknowledged entry %d has term %d locally, but term %d on node %d: %w",
 		ErrRejected, r.config.Group, ours.index, ours.term, m.GetLogTerm(), replicaid.Member(m.GetFrom()), ErrLogLost)
 }

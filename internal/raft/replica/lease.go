@@ -31,7 +31,7 @@ import (
 //     membership change before it proposes the next, and drops its lease when it does.
 
 // errLeaseActive is why Campaign fails while the promise lasts.
-var errLeaseActive = errors.New("replica: a leader may have been heard of within an election timeout")
+var errLeaseActive = errors.New("replica: cannot campaign while a leader may still hold a lease")
 
 // campaignTransfer is how raft marks the vote requests of a leadership transfer.
 var campaignTransfer = []byte("CampaignTransfer")

@@ -15,20 +15,20 @@ import (
 // Errors for a membership change that certainly does not happen.
 var (
 	// ErrConflict: the membership is no longer the version that the change was based on.
-	ErrConflict = errors.New("replica: the membership has changed meanwhile")
+	ErrConflict = errors.New("replica: membership changed concurrently")
 	// ErrChangePending: another change waits already, or one in progress did not end in time.
-	ErrChangePending = errors.New("replica: another change of the membership is under way")
+	ErrChangePending = errors.New("replica: another membership change is in progress")
 	// ErrNoQuorum: too few members have answered the poll to commit entries, in the configuration before the change
 	// or after it. The leader waits one election timeout for silent members, and three for members with slow disks.
 	// The error's text names both kinds.
-	ErrNoQuorum = errors.New("replica: no majority of the members answers")
+	ErrNoQuorum = errors.New("replica: no response from a quorum")
 	// ErrNewVoters accompanies ErrNoQuorum if there would be a quorum with the new voters' answers. The caller can
 	// repeat the change when they are up.
-	ErrNewVoters = errors.New("replica: the new voters do not answer")
+	ErrNewVoters = errors.New("replica: no response from the new voters")
 	// ErrInvalidChange: the change would not result in a valid configuration.
-	ErrInvalidChange = errors.New("replica: invalid change of the membership")
+	ErrInvalidChange = errors.New("replica: invalid membership change")
 	// ErrTransferFirst: the change removes or demotes the leader, which must transfer its leadership first.
-	ErrTransferFirst = errors.New("replica: the leader must hand over first")
+	ErrTransferFirst = errors.New("replica: leadership must be transferred first")
 )
 
 // ConfProposal is a request for a membership change.
@@ -184,7 +184,7 @@ func (r *Replica) refuseChange(c ConfProposal) error {
 		return ErrNotLeader
 	}
 	if v := c.Version(); v != 0 && v != m.version {
-		return fmt.Errorf("%w: it is at version %d, the change was decided on %d", ErrConflict,
+		return fmt.Errorf("%w: current version is %d, expected %d", ErrConflict,
 			m.version, v)
 	}
 	if m.applied.term != status.GetTerm() || m.applied.index < m.logged || isJoint(m.state) ||
@@ -220,7 +220,7 @@ func checkChange(c *pb.ConfChangeV2) error {
 	}
 	for _, single := range c.GetChanges() {
 		if id := single.GetNodeId(); id == raft.None || raft.IsLocalMsgTarget(id) {
-			return fmt.Errorf("no node can have the id %d", id)
+			return fmt.Errorf("invalid node ID %d", id)
 		}
 	}
 	return nil
@@ -267,7 +267,7 @@ func (r *Replica) applyChange(e *pb.Entry) (*pb.ConfState, error) {
 		}
 	}
 	if err != nil {
-		r.config.Logger.Warningf("group %d: the change of the membership at index %d is refused: %v",
+		r.config.Logger.Warningf("group %d: rejected the membership change at index %d: %v",
 			r.config.Group, e.GetIndex(), err)
 		r.members.version = e.GetIndex() // apply.Membership counts refused changes too
 		return nil, fmt.Errorf("%w: %w", ErrInvalidChange, err)

@@ -198,7 +198,7 @@ func TestMemberWithHungDiskIsNoneOfTheQuorum(t *testing.T) {
 		c.tick()
 		c.forgets = func(id uint64, _ *replica.Append) bool { return id == hung }
 		_, err := c.change(1, what, 0)
-		slow := fmt.Sprintf("cannot vote now: [%d]", hung)
+		slow := fmt.Sprintf("unable to vote [%d]", hung)
 		if !errors.Is(err, replica.ErrNoQuorum) || !strings.Contains(err.Error(), slow) {
 			t.Errorf("the disk of node %d hangs, and the change %q ended with %v", hung, what, err)
 		}

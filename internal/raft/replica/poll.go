@@ -140,12 +140,12 @@ func (r *Replica) checkQuorum(answers func(id uint64) bool, configs ...tracker.C
 			}
 			silent := slices.DeleteFunc(slices.Clone(missing), r.isReachable)
 			if 2*len(silent) >= len(half) {
-				return fmt.Errorf("%w: of the voters %v these are silent: %v", ErrNoQuorum,
+				return fmt.Errorf("%w: voters %v, unreachable %v", ErrNoQuorum,
 					replicaid.Members(half.Slice()), replicaid.Members(silent))
 			}
 			slow := slices.DeleteFunc(missing, func(id uint64) bool { return !r.isReachable(id) })
-			return fmt.Errorf("%w: of the voters %v these are silent: %v, and these answer, but cannot vote now: %v "+
-				"(their disks are slow, or they have no log yet)", errSlowDisks, replicaid.Members(half.Slice()), replicaid.Members(silent),
+			return fmt.Errorf("%w: voters %v, unreachable %v, reachable but unable to vote %v (slow disk, or no log yet)",
+				errSlowDisks, replicaid.Members(half.Slice()), replicaid.Members(silent),
 				replicaid.Members(slow))
 		}
 	}

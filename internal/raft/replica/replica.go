@@ -20,7 +20,7 @@ var (
 	// ErrOverwritten means that another leader's entry was committed at the command's index.
 	ErrOverwritten = errors.New("replica: overwritten by another leader")
 	// ErrWithdrawn means that the caller canceled the command before it was proposed.
-	ErrWithdrawn = errors.New("replica: withdrawn")
+	ErrWithdrawn = errors.New("replica: proposal canceled")
 )
 
 // Config holds the parameters and the initial state of a replica.
@@ -249,7 +249,7 @@ func (r *Replica) Step(from uint64, m *pb.Message) error {
 	}
 	err = r.step(m)
 	if err != nil && !errors.Is(err, raft.ErrProposalDropped) && !errors.Is(err, raft.ErrStepPeerNotFound) {
-		return fmt.Errorf("replica: group %d: step %v of node %d: %w", r.config.Group, m.GetType(),
+		return fmt.Errorf("replica: group %d: step %v from node %d: %w", r.config.Group, m.GetType(),
 			replicaid.Member(from), err)
 	}
 	r.applyHint(m)

@@ -17,11 +17,11 @@ var (
 	// ErrTransferPending: another transfer is in progress, or Ready has not returned its result yet. It is also
 	// returned if the target is not known as a voter and the leader has not applied an entry of its term: an
 	// unapplied change may make the target one.
-	ErrTransferPending = errors.New("replica: a transfer of the leadership is under way")
+	ErrTransferPending = errors.New("replica: a leadership transfer is in progress")
 	// ErrTransferTarget: the target has no vote, or leads already.
-	ErrTransferTarget = errors.New("replica: the leadership cannot be transferred there")
+	ErrTransferTarget = errors.New("replica: invalid leadership transfer target")
 	// ErrTransferFailed: the target did not take over.
-	ErrTransferFailed = errors.New("replica: the leadership was not taken over")
+	ErrTransferFailed = errors.New("replica: the transfer target did not become leader")
 )
 
 // TransferResult says how a leadership transfer ended: Err is nil when To leads.
@@ -124,12 +124,12 @@ func (r *Replica) checkTransferEnd() {
 	case status.RaftState == raft.StateLeader && status.LeadTransferee == to:
 		return
 	case leader == r.config.ID:
-		end.Err = fmt.Errorf("%w: node %d did not answer within an election timeout",
+		end.Err = fmt.Errorf("%w: node %d did not respond within an election timeout",
 			ErrTransferFailed, replicaid.Member(to))
 	case leader != raft.None:
-		end.Err = fmt.Errorf("%w: node %d leads", ErrTransferFailed, replicaid.Member(leader))
+		end.Err = fmt.Errorf("%w: the leader is node %d", ErrTransferFailed, replicaid.Member(leader))
 	case r.transfer.ticks >= 2*r.config.ElectionTicks:
-		end.Err = fmt.Errorf("%w: nobody leads", ErrTransferFailed)
+		end.Err = fmt.Errorf("%w: there is no leader", ErrTransferFailed)
 	default:
 		return
 	}

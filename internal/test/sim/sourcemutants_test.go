@@ -87,7 +87,7 @@ var sourceMutants = []sourceMutant{
 		under(faultIsolate, faultKill, faultClog)},
 	{"transfer ends well whoever leads", []mutanttest.Edit{
 		{"internal/raft/replica/transfer.go",
-			"		end.Err = fmt.Errorf(\"%w: node %d leads\", ErrTransferFailed, replicaid.Member(leader))", ""}},
+			"		end.Err = fmt.Errorf(\"%w: the leader is node %d\", ErrTransferFailed, replicaid.Member(leader))", ""}},
 		under(faultMove, faultMove, faultClog).with(shortElections, load(1, 20, 100),
 			pace(200, 300))},
 	{"leader that is removed goes on", []mutanttest.Edit{

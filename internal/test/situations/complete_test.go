@@ -63,7 +63,7 @@ func TestOnlyOverviewAdvisesChanges(t *testing.T) {
 			t.Fatalf("%s: %d files, %v", pattern, len(files), err)
 		}
 		for _, file := range files {
-			source := strings.ReplaceAll(read(t, file), "the same connect restore again", "") // one node can know that it was interrupted
+			source := strings.ReplaceAll(read(t, file), "the same connect restore command", "") // one node can know that it was interrupted
 			if line := changes.FindString(source); line != "" && !strings.HasSuffix(file, "_test.go") {
 				t.Errorf("%s: %s", file, strings.TrimSpace(line))
 			}

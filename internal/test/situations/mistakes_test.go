@@ -51,7 +51,7 @@ func serviceRows() []row {
 						conn.Close()
 					}
 					d.try("connect status" + d.flags)
-					return strings.Contains(d.shown, "has not returned")
+					return strings.Contains(d.shown, "has been blocked")
 				})
 			},
 			byHand: func(d *drill) {
