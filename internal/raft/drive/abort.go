@@ -7,8 +7,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// finishLost ends the commands that the core has dropped without applying them here. A command whose entry was
-// overwritten was surely not applied, and is retried if its caller has asked for that.
+// finishLost fails the commands that the core has dropped without applying them. A command whose entry was overwritten was
+// definitely not applied, and is retried if Call.Retry is set.
 func (d *Driver) finishLost(lost replica.Lost) {
 	for _, p := range lost.Proposals {
 		c := p.(*Call)
@@ -28,8 +28,8 @@ func (d *Driver) finishLost(lost replica.Lost) {
 	}
 }
 
-// failPendingOnRemoval ends all commands, reads and changes that wait in the core of a removed node, which no member answers any
-// more. Commands that are in the log end as unknown: other members may have applied them.
+// failPendingOnRemoval fails all commands, reads and membership changes in the core of a removed node. Commands that are
+// already in the log have an unknown outcome, because other members may have applied them.
 func (d *Driver) failPendingOnRemoval() {
 	err := fmt.Errorf("%w: group %d", ErrRemoved, d.ID)
 	queued, placed := d.core.Pending()
@@ -38,7 +38,7 @@ func (d *Driver) failPendingOnRemoval() {
 	for _, r := range d.core.PendingReads() {
 		finishRead(r, err)
 	}
-	d.probing = d.CaughtUp.Load() // if not caught up, the node's own read has just ended, and must be sent again
+	d.probing = d.CaughtUp.Load() // a pending probe was dropped above, and must be submitted again
 	ends := d.core.PendingChanges()
 	for i := range ends {
 		ends[i].Err = cmp.Or(ends[i].Err, err)
@@ -47,15 +47,15 @@ func (d *Driver) failPendingOnRemoval() {
 	d.Applier.scheduleSweep()
 }
 
-// failPendingOnStop ends everything that waits in the inbox and the core of a stopped group. Commands that are in the log end as
-// unknown: other members may have applied them.
+// failPendingOnStop fails all calls in the inbox and the core of a stopped group. Commands that are already in the log have
+// an unknown outcome, because other members may have applied them.
 func (d *Driver) failPendingOnStop(in *Input) {
 	err := d.StopError()
 	finishAll(append(append(in.calls, in.retries...), d.retries...), err)
 	d.retries = nil
 	reads := in.reads
 	if d.core != nil {
-		for _, event := range in.funcs { // transfers and changes that were asked for too late end with the others
+		for _, event := range in.funcs { // registers late transfers and membership changes, so that they fail below
 			d.runRecovering(event)
 		}
 		queued, placed := d.core.Pending()
@@ -80,17 +80,17 @@ func (d *Driver) runRecovering(event func(*replica.Replica)) {
 	event(d.core)
 }
 
-// Close ends all remaining calls, after the node has closed and its event loops have ended.
+// Close fails all remaining calls. The event loop must no longer be running the group.
 func (d *Driver) Close() {
 	in := d.Events.Close()
 	d.failPendingOnStop(&in)
 }
 
-// leave takes the group out of its event loop after Halt. ended is called once the log writer has handled everything
-// that the group has put into the Ready channel. If that channel is full, a later turn continues.
-func (d *Driver) leave(ended func()) {
-	if ended != nil {
-		d.onLeft = ended
+// leave detaches the group from its event loop after Halt. done is called once the log writer has processed all of the
+// group's appends. If the Ready channel is full, resume calls leave again.
+func (d *Driver) leave(done func()) {
+	if done != nil {
+		d.onLeft = done
 	}
 	if d.onLeft == nil {
 		return

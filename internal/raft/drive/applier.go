@@ -14,39 +14,57 @@ import (
 	"github.com/connectraft/connect/internal/stop"
 )
 
-// Task is one step for the apply stage. Its fields are handled in this order, except that stop comes first.
+// Task is a unit of work for the apply stage. Any combination of fields may be set; perform defines their order.
 type Task struct {
-	restore      *pb.Snapshot        // restore this snapshot from a leader; the log is already marked with it
-	acks         []*pb.Message       // storage responses that had to wait for a restore
-	appends      uint8               // how many appends became durable with acks
-	apply        *replica.Apply      // committed entries
-	enqueuedAt   clocks.Moment       // when the entries were handed over
-	Reads        []replica.ReadRound // confirmed reads
-	sweep        bool                // end the reads whose callers have left
-	snapshotDone *snapshotResult     // the result of taking a snapshot
-	snapshot     bool                // take a snapshot now, for a peer
-	waiter       func(uint64, error) // take a snapshot now, and call this: see RequestSnapshot
-	commit       bool                // commit the state on disk
-	dropSnapshot bool                // remove the snapshot that was taken for peers
-	reclaim      *uint64             // see Group.Shed
-	Inspect      func()              // call this and do nothing else, unless the group has stopped
-	stop         bool                // refuse this task and all later ones
+	// apply holds committed entries, and enqueuedAt is when the event loop queued them.
+	apply      *replica.Apply
+	enqueuedAt clocks.Moment
+	// Reads holds reads that can be served once their index is applied.
+	Reads []replica.ReadRound
+	// sweep requests the removal of canceled reads.
+	sweep bool
+
+	// restore is a snapshot from the leader to install. Its marker is already durable in the WAL.
+	restore *pb.Snapshot
+	// acks and appends are the log writer's acknowledgements, which must reach the core after any pending restore.
+	acks    []*pb.Message
+	appends uint8
+
+	// snapshot requests a snapshot that can be sent to followers.
+	snapshot bool
+	// waiter requests a snapshot and receives the result; see RequestSnapshot.
+	waiter func(uint64, error)
+	// snapshotDone is the result of a snapshot that was completed in the background.
+	snapshotDone *snapshotResult
+
+	// commit requests a commit of an on-disk state machine.
+	commit bool
+	// dropSnapshot requests the removal of an on-disk state machine's snapshot once no follower needs it.
+	dropSnapshot bool
+	// reclaim is the argument of Group.ReclaimSpace.
+	reclaim *uint64
+
+	// Inspect, if set, is called instead of processing the fields above. It is not called if the group has stopped.
+	Inspect func()
+	// stop rejects this task and all later tasks.
+	stop bool
 }
 
-// Stage is the state of a replica, as package apply keeps it.
+// Stage is the replicated state: the user's state machine, the sessions, the membership and the catalog of groups.
+// [apply.Stage] implements it and documents the methods.
 type Stage interface {
 	Init(at apply.Position, members []apply.Member)
 	Restore(at apply.Position, r io.Reader) error
 	Snapshot(w io.Writer) error
 	Freeze() (write func(w io.Writer) error)
-	ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(i int, answer []byte, refusal error)) error
+	ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(i int, response []byte, rejection error)) error
 	Query(query []byte) ([]byte, error)
-	View() (query func([]byte) ([]byte, error)) // of a state on disk
-	IsQuick(query []byte) bool                  // Query may answer in place of View
+	View() (query func([]byte) ([]byte, error))
+	IsQuick(query []byte) bool
 	Position() apply.Position
 	Index() uint64
-	Running() string  // the name of the command in which Entry has panicked
-	Uncommitted() int // commands since the last commit of a state on disk
+	Running() string
+	Uncommitted() int
 	Membership() *apply.Membership
 	Catalog() *apply.Catalog
 	Sessions() (all, active int)
@@ -54,8 +72,15 @@ type Stage interface {
 
 var _ Stage = (*apply.Stage)(nil)
 
-// Applier is the apply stage of one group. Only it touches the state machine. Its queue is bounded by raft's limit on
-// unacknowledged apply bytes, and by admission.
+// Applier is the apply stage of one group. It applies committed entries, serves reads, and takes and installs snapshots.
+// Its task queue is bounded by raft's MaxCommittedSizePerReady and by the Limiter.
+//
+// Invariants:
+//
+//   - Tasks run one at a time, in order. After startup, only tasks modify the state machine.
+//   - Every call in a task is finished exactly once, even if the state machine panics.
+//   - After a task has failed, all later tasks are rejected.
+//   - At most one snapshot is being written at a time.
 type Applier struct {
 	group *Group
 
@@ -63,31 +88,45 @@ type Applier struct {
 	applied           atomic.Uint64
 	lastChange        atomic.Uint64 // see LastChange
 	membership        atomic.Pointer[apply.Membership]
-	equivalentVersion atomic.Uint64                 // see Since
-	removalApplied    atomic.Bool                   // the membership is known, and this node is not in it
-	learner           atomic.Bool                   // this node is a learner
-	busySince         atomic.Int64                  // the tick at which the current task began; 0 = there is none
-	sessions          atomic.Pointer[sessionCounts] // nil = no session yet
+	equivalentVersion atomic.Uint64 // see EquivalentVersion
+	// removalApplied is set if the applied membership no longer includes this node.
+	removalApplied atomic.Bool
+	// learner is set if this node is a learner in the applied membership.
+	learner atomic.Bool
+	// busySince is the tick at which the current task started, or 0 if the stage is idle.
+	busySince atomic.Int64
+	// sessions is nil until the first session is opened.
+	sessions atomic.Pointer[sessionCounts]
 
-	stage            Stage
-	batch            *replica.Batch // the commands of this node in the entry that is being applied
-	completed        int            // how many commands of batch are completed
-	done             func(i int, answer []byte, refusal error)
-	pendingReads     pendingReads
-	stopped          bool
-	partlyRestored   bool // a restore has failed, and the state machine may hold a part of its snapshot
-	snapshotting     bool // a snapshot is being written or synced beside the stage
-	neededForPeers   bool // a peer waits for a new snapshot
-	dryRunPassed     bool // the last snapshot was only measured: see SnapshotWriter.IsDryRun
-	snapshotFailures int  // consecutive snapshots that could not be taken
+	stage Stage
+	// batch holds the calls that are waiting for the entry being applied. It is nil if another node proposed the entry.
+	batch *replica.Batch
+	// completed counts the calls in batch that have finished.
+	completed int
+	// done caches the method value a.complete, to avoid an allocation per entry.
+	done         func(i int, response []byte, rejection error)
+	pendingReads pendingReads
+	stopped      bool
+	// partlyRestored is true if a restore has failed, which may have left the state machine inconsistent.
+	partlyRestored bool
+	// snapshotting is true while a snapshot is being written or fsynced in the background.
+	snapshotting bool
+	// neededForPeers is true while a follower is waiting for a new snapshot.
+	neededForPeers bool
+	// dryRunPassed is true if a dry run showed that the snapshot fits on disk, and the snapshot has not been written yet.
+	dryRunPassed bool
+	// snapshotFailures counts consecutive failed snapshots.
+	snapshotFailures int
 	snapshotWaiters  []snapshotWaiter
-	commits          commits // of a state on disk
-	// What was applied since the last snapshot, or since the log of a state on disk was truncated.
+	// commits is used only for an on-disk state machine.
+	commits commits
+	// entriesSince and bytesSince measure the log applied since the last snapshot or, for an on-disk state machine, since the
+	// last log compaction.
 	entriesSince uint64
 	bytesSince   int64
 }
 
-// NewApplier makes the apply stage of a group.
+// NewApplier returns the Applier for a group.
 func NewApplier(g *Group, stage Stage) *Applier {
 	a := &Applier{group: g, stage: stage}
 	a.done = a.complete
@@ -104,7 +143,7 @@ func (a *Applier) Membership() *apply.Membership { return a.membership.Load() }
 // MarkBusy marks the stage as busy until the next call of Do returns.
 func (a *Applier) MarkBusy() { a.busySince.Store(max(1, a.group.Node.Peers.Ticks())) }
 
-// Do performs a task.
+// Do runs a task. If the state machine returns an error or panics, Do stops the group.
 func (a *Applier) Do(t Task) {
 	defer a.busySince.Store(0)
 	if t.stop {
@@ -126,6 +165,7 @@ func (a *Applier) Do(t Task) {
 	}
 }
 
+// perform processes the fields of a task. In the common case only t.apply or t.Reads is set.
 func (a *Applier) perform(t *Task) error {
 	g := a.group
 	if t.Inspect != nil {
@@ -136,7 +176,8 @@ func (a *Applier) perform(t *Task) error {
 		if err := a.installSnapshot(t.restore); err != nil {
 			return err
 		}
-		// The core must know the version before the acknowledgement, after which it hands out further membership changes.
+		// Pass the restored membership version to the core first. After the acknowledgement below, the core starts to emit later
+		// membership changes.
 		version := a.Membership().Version
 		g.Do(func(r *replica.Replica) { r.Restored(version) })
 	}
@@ -144,7 +185,7 @@ func (a *Applier) perform(t *Task) error {
 		g.Events.Post(Event{Kind: EventUrgentAck, Messages: t.acks, Appends: t.appends})
 	}
 	if t.restore != nil {
-		g.Snapshots.restoring.Add(-1) // only now, so that later acknowledgements follow that of the snapshot
+		g.Snapshots.restoring.Add(-1) // after Post, so that later acknowledgements cannot overtake the snapshot's
 	}
 	if t.apply != nil {
 		if err := a.apply(t.apply, t.enqueuedAt); err != nil {
@@ -172,19 +213,20 @@ func (a *Applier) perform(t *Task) error {
 	return nil
 }
 
-// apply applies committed entries and acknowledges them. came is when they were handed over.
-func (a *Applier) apply(task *replica.Apply, came clocks.Moment) error {
-	g, changes := a.group, len(task.Members) > 0
+// apply applies committed entries and acknowledges them to the event loop, which continues in Driver.handleAcks.
+func (a *Applier) apply(task *replica.Apply, enqueuedAt clocks.Moment) error {
+	g, hasConfChange := a.group, len(task.Members) > 0
 	if err := a.applyEntries(task); err != nil {
 		return err
 	}
 	a.observeCatalog()
 	if task.Batches != nil {
-		g.Node.Process.Yield() // lets the callers send their next commands, which then share an entry
+		g.Node.Process.Yield() // lets callers submit their next commands in time to be batched into one entry
 	}
 	now := g.Node.Clock.Now()
-	g.time.Observe(a.stage.Position().Clock, came) // not now: the entries may have waited in the queue
-	if changes {                                   // raft may propose the next membership change
+	g.time.Observe(a.stage.Position().Clock, enqueuedAt) // so that queueing delay does not set the replicated clock back
+	if hasConfChange {
+		// Wake the event loop, because the next membership change may be waiting for this one.
 		g.Events.Post(Event{Kind: EventUrgentAck, Messages: task.Done})
 	} else {
 		g.Events.Post(Event{Kind: EventApplied, Messages: task.Done, Elapsed: now.Elapsed})
@@ -192,7 +234,7 @@ func (a *Applier) apply(task *replica.Apply, came clocks.Moment) error {
 	return nil
 }
 
-// applyEntries applies committed entries and completes the commands of this node among them.
+// applyEntries applies committed entries in order, and finishes the calls that are waiting for them.
 func (a *Applier) applyEntries(task *replica.Apply) error {
 	members := task.Members
 	for i, e := range task.Entries {
@@ -223,7 +265,7 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 	return nil
 }
 
-// finishSuperseded ends the commands of an entry that a restored snapshot contains. They were applied, but their answers are lost.
+// finishSuperseded fails the calls for an entry that a restored snapshot already covers. Their responses are not available.
 func finishSuperseded(batch *replica.Batch) {
 	if batch == nil {
 		return
@@ -234,6 +276,8 @@ func finishSuperseded(batch *replica.Batch) {
 	}
 }
 
+// applyEntry passes one entry to [apply.Stage.ApplyEntry], which runs its commands. If this node proposed the entry,
+// ApplyEntry calls complete with the result of each command.
 func (a *Applier) applyEntry(e *pb.Entry, members *pb.ConfState, batch *replica.Batch) error {
 	var done func(int, []byte, error)
 	if batch != nil {
@@ -252,13 +296,13 @@ func (a *Applier) applyEntry(e *pb.Entry, members *pb.ConfState, batch *replica.
 	return nil
 }
 
-// complete ends a command of this node, and removes it from the batch, so that a later failure in the task does not end it
-// again.
-func (a *Applier) complete(i int, answer []byte, refusal error) {
+// complete finishes the call for command i of the current entry. It removes the call from the batch, so that Reject does
+// not finish it again if a later command fails.
+func (a *Applier) complete(i int, response []byte, rejection error) {
 	call := a.batch.Proposals[i].(*Call)
 	a.batch.Proposals[i] = nil
 	a.completed++
-	call.Finish(Result{Index: a.stage.Index(), Answer: answer}, refusal)
+	call.Finish(Result{Index: a.stage.Index(), Answer: response}, rejection)
 }
 
 // publish makes the applied index and the membership visible to other goroutines.
@@ -272,14 +316,16 @@ func (a *Applier) publish() {
 	}
 }
 
-// observeCatalog passes the catalog of the first group to the node, which starts and removes the other groups accordingly.
+// observeCatalog passes the catalog, the list of groups that group 1 replicates, to the node. The node starts and removes
+// groups to match it.
 func (a *Applier) observeCatalog() {
 	if a.group.ID == apply.FirstGroup {
 		a.group.Node.Process.CatalogChanged(a.stage.Catalog())
 	}
 }
 
-// loadSnapshot restores the state machine from the snapshot at index.
+// loadSnapshot restores the state machine from the snapshot file at index. It is used at startup and by installSnapshot.
+// The committed entries after index then arrive as ordinary tasks; there is no separate replay code.
 func (a *Applier) loadSnapshot(index uint64) error {
 	g := a.group
 	r, err := g.Snapshots.Store.Load(index)
@@ -291,8 +337,8 @@ func (a *Applier) loadSnapshot(index uint64) error {
 	if err == nil {
 		_, err = io.Copy(io.Discard, r) // verifies the part that the state machine has not read
 	}
-	if closed := r.Close(); err == nil {
-		err = closed
+	if closeErr := r.Close(); err == nil {
+		err = closeErr
 	}
 	if err != nil {
 		return fmt.Errorf("node: restore snapshot %d of group %d: %w", index, g.ID, err)
@@ -305,8 +351,8 @@ func (a *Applier) loadSnapshot(index uint64) error {
 	return nil
 }
 
-// restoreStage restores the state from r, and turns a panic into an error: a starting group calls it on a goroutine without
-// another recover, and the caller has to close the snapshot.
+// restoreStage calls [apply.Stage.Restore] and converts a panic into an error. The recover in Do is not enough: it does not
+// cover startup, and loadSnapshot must still close the file.
 func (a *Applier) restoreStage(r SnapshotReader) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -319,17 +365,17 @@ func (a *Applier) restoreStage(r SnapshotReader) (err error) {
 		Members: meta.ConfState}, r)
 }
 
-// installSnapshot loads a snapshot that a leader sent in place of its log.
+// installSnapshot replaces the state with a snapshot that was received from the leader.
 func (a *Applier) installSnapshot(s *pb.Snapshot) error {
 	index, clock := s.GetMetadata().GetIndex(), a.group.Node.Clock
-	begun := clock.Now().Mono
+	start := clock.Now().Mono
 	if err := a.loadSnapshot(index); err != nil {
 		return err
 	}
 	if err := a.commitRestored(); err != nil {
 		return err
 	}
-	took := time.Duration(clock.Now().Mono - begun)
+	took := time.Duration(clock.Now().Mono - start)
 	a.group.Log.Info("snapshot restored", "index", index, "took", took)
 	a.group.Observer.Emit(Notification{Kind: SnapshotRestored, Index: index, Took: took})
 	if err := a.publishSnapshot(index); err != nil {
@@ -341,7 +387,7 @@ func (a *Applier) installSnapshot(s *pb.Snapshot) error {
 	return nil
 }
 
-// fail stops the group, and refuses the rest of the task and all later tasks.
+// fail stops the group, and rejects the rest of the task and all later tasks.
 func (a *Applier) fail(t *Task, err error) {
 	a.stopped = true
 	a.group.Fail(err)
@@ -349,8 +395,8 @@ func (a *Applier) fail(t *Task, err error) {
 	a.Reject(*t)
 }
 
-// Reject ends the commands and reads of a task that is not performed, and all snapshot waiters. The commands are committed, so
-// other nodes apply them: their outcome is unknown here.
+// Reject fails the calls of a task that will not run, and all snapshot waiters. Commands fail with an unknown outcome,
+// because they are committed and other members may apply them.
 func (a *Applier) Reject(t Task) {
 	err := a.group.StopError()
 	if t.waiter != nil {
@@ -382,18 +428,18 @@ func (a *Applier) Reject(t Task) {
 	}
 }
 
-// Close runs after the last task. It commits a state on disk, and refuses the reads and snapshot waiters that are left.
+// Close runs after the last task. It commits an on-disk state machine, and fails the remaining reads and snapshot waiters.
 func (a *Applier) Close() {
 	a.commitOnClose()
 	a.Reject(Task{Reads: a.pendingReads.take()})
 }
 
-// stallTimeouts is for how many election timeouts one task may run before the state machine counts as hung. It allows for a
-// large snapshot. After half of that time the node declines a transfer of leadership: it would soon transfer it again, perhaps
-// back to the same node.
+// stallTimeouts is the number of election timeouts that a task may run before the state machine is considered stalled. It
+// allows for a large snapshot. After half of this time the node declines leadership transfers, because it would soon have
+// to transfer leadership away again.
 const stallTimeouts = 5
 
-// StalledFor returns for how long the current task has run if that exceeds stallTimeouts, else 0.
+// StalledFor returns the running time of the current task if it exceeds stallTimeouts, and 0 otherwise.
 func (a *Applier) StalledFor() time.Duration {
 	ticks, options := a.busyTicks(), &a.group.Node.Options
 	if ticks <= int64(stallTimeouts*options.ElectionTicks) {
@@ -402,7 +448,7 @@ func (a *Applier) StalledFor() time.Duration {
 	return time.Duration(ticks) * options.Tick
 }
 
-// busyTicks returns for how many ticks the current task has run.
+// busyTicks returns the running time of the current task in ticks.
 func (a *Applier) busyTicks() int64 {
 	busy := a.busySince.Load()
 	if busy == 0 {

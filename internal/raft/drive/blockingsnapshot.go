@@ -8,71 +8,82 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// A state machine that cannot be frozen applies nothing while it writes a snapshot: that is a standstill. All members have the
-// same log, so all would be due at the same entry, and the service would stop. So they write one after the other:
+// A state machine that does not support Freeze cannot apply entries while it writes a snapshot. This is a blocking snapshot. All
+// members have the same log, so they would all reach the snapshot threshold together and the service would be unavailable.
+// To prevent that, the leader schedules blocking snapshots by granting permits:
 //
-//   - A follower asks the leader for a permit. During its standstill it still appends to its log, so that the leader can commit,
-//     and sends its reads to the leader (forwardreads.go). It releases the permit when it has applied what was committed meanwhile.
-//   - A leader waits until the followers that are due have written their snapshots. Then it transfers the leadership to the member
-//     with the newest snapshot, which will not be due soon, and asks for a permit as a follower.
-//   - A member in a standstill accepts no leadership, and campaigns only if no other member is elected.
-//   - If the last standstill was short, members need no permit. If no member has measured one yet, a follower writes first.
+//   - A follower requests a permit. While it writes the snapshot, it still appends to its log so that entries can commit, and it
+//     forwards reads to the leader (forwardreads.go). It releases the permit once it has applied the backlog.
+//   - The leader waits for followers whose snapshots are due. It then transfers leadership to the member with the newest
+//     snapshot, and requests a permit as a follower.
+//   - During a blocking snapshot, a member declines leadership transfers, and campaigns only if no other member is elected.
+//   - No permit is needed if the previous pause was short. If no pause has been measured yet, a follower goes first.
 //
-// The growth of the log bounds how long a member waits: see isOverdue. Nodes that do not know the notes ignore them, and write
-// as soon as they are due.
+// Permits affect only availability, not safety. A member stops waiting when its log has grown too much; see isOverdue. Nodes
+// whose release predates permits ignore the messages, and take snapshots as soon as they are due.
 //
-// Writing at different entries would not replace permits: when clients write faster, the standstills overlap again.
+// Staggering the snapshot thresholds would not be enough, because the pauses overlap again at higher write rates.
 //
-// This file has the member that wants to write. permits.go has the notes between the members, and the leader's part.
+// This file implements the member that takes the snapshot. permits.go implements the messages and the leader's scheduling.
 
-// blockingSnapshot is the state that the apply stage and the event loop of a group share. The apply stage says that a snapshot is due
-// (tryStartBlocking), the event loop decides when it may be written (tickBlockingSnapshot), and the apply stage writes it.
+// blockingSnapshot is the state that the apply stage and the event loop share. The apply stage marks a snapshot as due
+// (tryStartBlocking), the event loop decides when it may start (tickBlockingSnapshot), and the apply stage writes it.
+//
+// Invariant: only the apply stage enters and leaves phaseWriting.
 type blockingSnapshot struct {
 	phase atomic.Uint32 // one of the phases below
-	// intervals is how many budgets of the log were applied since the last snapshot: see intervalsUncoordinated.
-	intervals     atomic.Int64
-	requested     atomic.Bool   // an operator, or a peer without a log, waits for the snapshot
-	withoutPermit atomic.Bool   // the snapshot is written without a permit
-	newest        atomic.Uint64 // index of the last snapshot written in a standstill since the start; 0 = none
-	// duration is how long a standstill takes, in ns: as measured here, else as another member reports; 0 = unknown.
+	// intervals is the amount of log applied since the last snapshot, in snapshot intervals.
+	intervals atomic.Int64
+	// requested is set if an operator or a follower is waiting for the snapshot.
+	requested atomic.Bool
+	// withoutPermit is set while the snapshot is written without a permit.
+	withoutPermit atomic.Bool
+	// newest is the index of the last blocking snapshot since startup, or 0.
+	newest atomic.Uint64
+	// duration is the expected pause in nanoseconds, or 0 if it is unknown.
 	duration atomic.Int64
-	measured atomic.Bool  // duration was measured on this node
-	total    atomic.Int64 // sum of all standstills since the start, in ns
-	took     atomic.Int64 // how long the newest snapshot took until it was durable, in ns
+	// measured is set if duration was measured locally rather than reported by another member.
+	measured atomic.Bool
+	// total and took are the values of SnapshotStats, in nanoseconds.
+	total atomic.Int64
+	took  atomic.Int64
 }
 
-// The phases of a standstill, in their order.
+// The phases of a blocking snapshot, in order.
 const (
 	phaseIdle       uint32 = iota // no snapshot is due
 	phaseDue                      // a snapshot is due, and the member has no permit
-	phaseDraining                 // the member has a permit, and first answers the calls under way
-	phaseStarting                 // the apply stage was told to write, and has not begun yet
-	phaseWriting                  // the state machine writes
-	phaseCatchingUp               // the member applies what was committed meanwhile
+	phaseDraining                 // the member has a permit, and is finishing the reads in progress
+	phaseStarting                 // the snapshot task is queued
+	phaseWriting                  // the state machine is writing the snapshot
+	phaseCatchingUp               // the member is applying the backlog
 )
 
-// SnapshotStats is how long a group was at a standstill because its state machine wrote snapshots.
+// SnapshotStats describes the snapshots that a group has taken since startup.
 type SnapshotStats struct {
-	Total time.Duration // since the node has started
-	Took  time.Duration // the newest snapshot in all, until it was on disk; 0 = none was written since the start
+	// Total is the total time for which snapshots have paused apply.
+	Total time.Duration
+	// Took is how long the newest snapshot took to become durable, or 0 if none was taken.
+	Took time.Duration
 }
 
-// SnapshotStats returns the figures of the snapshots that the node has written since its start.
+// SnapshotStats returns the group's snapshot statistics.
 func (g *Group) SnapshotStats() SnapshotStats {
 	return SnapshotStats{time.Duration(g.blocking.total.Load()), time.Duration(g.blocking.took.Load())}
 }
 
-// BlockedBySnapshotFor returns how long the state machine has been writing a snapshot, or catching up after one. Meanwhile this node
-// answers no read from its own state. It returns 0 outside a standstill, and during one that is known to be short. The time
-// begins a moment before the state machine writes, so that reads go elsewhere in time.
+// BlockedBySnapshotFor returns how long a blocking snapshot has prevented this node from serving reads. It returns 0 if no
+// blocking snapshot is in progress, or if the pause is expected to be short. The result is non-zero from shortly before the
+// snapshot starts, so that reads are redirected in time, until the backlog is applied.
 func (g *Group) BlockedBySnapshotFor() time.Duration {
 	s := &g.blocking
 	switch s.phase.Load() {
 	case phaseDraining, phaseStarting:
 		return 1
 	case phaseWriting:
-		if stands := time.Duration(g.Applier.busyTicks()) * g.Node.Tick; !g.hasShortPause() || stands >= g.Node.shortPause() {
-			return max(stands, 1)
+		paused := time.Duration(g.Applier.busyTicks()) * g.Node.Tick
+		if !g.hasShortPause() || paused >= g.Node.shortPause() {
+			return max(paused, 1)
 		}
 	case phaseCatchingUp:
 		return time.Duration(s.duration.Load())
@@ -80,21 +91,21 @@ func (g *Group) BlockedBySnapshotFor() time.Duration {
 	return 0
 }
 
-// WritesWithoutPermit reports whether the state machine writes a snapshot without a permit: because the snapshot is overdue, the
-// standstill is short, or no other member could serve meanwhile.
+// WritesWithoutPermit reports whether a blocking snapshot is being written without a permit. That happens if the snapshot
+// is overdue, the pause is short, or no other member could serve requests.
 func (g *Group) WritesWithoutPermit() bool { return g.blocking.withoutPermit.Load() }
 
-// shortPause is how long the whole service may stop: a transfer of the leadership may take as long.
+// shortPause returns the longest pause that is not worth coordinating, because a leadership transfer may take just as long.
 func (o *Options) shortPause() time.Duration { return o.ElectionTimeout() / 4 }
 
-// hasShortPause reports whether the last standstill was so short that the next one needs no permit.
+// hasShortPause reports whether the last pause was short enough that the next snapshot needs no permit.
 func (g *Group) hasShortPause() bool {
-	lasts := time.Duration(g.blocking.duration.Load())
-	return lasts != 0 && lasts < g.Node.shortPause()
+	pause := time.Duration(g.blocking.duration.Load())
+	return pause != 0 && pause < g.Node.shortPause()
 }
 
-// tryStartBlocking reports whether the state machine may write a snapshot now. If not, it tells the event loop that a snapshot is
-// due.
+// tryStartBlocking enters phaseWriting and reports true if a blocking snapshot may start now. Otherwise it marks the
+// snapshot as due, and the event loop continues in tickBlockingSnapshot.
 func (a *Applier) tryStartBlocking(requested bool) bool {
 	g, s := a.group, &a.group.blocking
 	if s.phase.CompareAndSwap(phaseStarting, phaseWriting) {
@@ -118,20 +129,20 @@ func (a *Applier) tryStartBlocking(requested bool) bool {
 	return false
 }
 
-// cancel ends a standstill that has not begun. It is not needed when the leader has sent a snapshot meanwhile, or the state
-// machine can be frozen now.
+// cancel cancels a blocking snapshot that has not started, for example because a snapshot from the leader has made it
+// unnecessary.
 func (s *blockingSnapshot) cancel() {
 	for _, phase := range []uint32{phaseDue, phaseDraining, phaseStarting} {
 		s.phase.CompareAndSwap(phase, phaseIdle)
 	}
 }
 
-// finishBlocking notes that the state machine has written a snapshot, and for how long nothing was applied.
-func (a *Applier) finishBlocking(stood time.Duration) {
+// finishBlocking leaves phaseWriting, and records how long apply was paused.
+func (a *Applier) finishBlocking(paused time.Duration) {
 	g, s := a.group, &a.group.blocking
-	// The clock counts the time for which the machine was suspended, and ticks do not.
-	lasts := min(stood, time.Duration(a.busyTicks()+1)*g.Node.Tick)
-	s.duration.Store(max(1, int64(lasts)))
+	// Limit the measurement by the tick count, which excludes time during which the host was suspended.
+	pause := min(paused, time.Duration(a.busyTicks()+1)*g.Node.Tick)
+	s.duration.Store(max(1, int64(pause)))
 	s.measured.Store(true)
 	s.newest.Store(a.Applied())
 	s.withoutPermit.Store(false)
@@ -143,38 +154,50 @@ func (a *Applier) finishBlocking(stood time.Duration) {
 	g.Wake(g.Node.ID())
 }
 
-// A budget is how much may be applied between two snapshots: Options.SnapshotEntries or SnapshotBytes, whichever is used up first.
-// These constants say after how many budgets a member stops waiting.
+// A snapshot interval is Options.SnapshotEntries entries or SnapshotBytes bytes, whichever is reached first. These
+// constants are the number of intervals after which a member stops deferring its snapshot.
 const (
-	// intervalsUncoordinated holds for a member that has had no answer from a leader for an election timeout, and for a leader that no
-	// other member can take over from.
+	// intervalsUncoordinated applies to a member that has had no response from a leader for an election timeout, and to a
+	// leader without a possible successor.
 	intervalsUncoordinated = 2
-	// intervalsLeading is when a leader hands over: so the leadership moves half as often as snapshots are due.
+	// intervalsLeading applies to a leader, which then transfers leadership. A value of 2 halves the number of transfers.
 	intervalsLeading = 2
-	// intervalsQueued holds for a member that waits for other members. Under load the log may grow by several budgets during each
-	// of their standstills, and a member that did not wait would stop the service.
+	// intervalsQueued applies to a member that is queued behind other members. It is large because under load the log can grow
+	// by several intervals during each of their snapshots.
 	intervalsQueued = 16
 )
 
-// catchUpTimeouts is for how many election timeouts at most a member keeps its permit to catch up: its disk may hang.
+// catchUpTimeouts is the number of election timeouts for which a member may keep its permit while it applies the backlog.
+// The limit is needed because its disk may be stalled.
 const catchUpTimeouts = 10
 
-// permitState is what the event loop knows about the next standstill of this member, and about the other members. Times are ticks.
+// permitState is the event loop's state for the next blocking snapshot. Times are in ticks, and 0 means not yet.
 type permitState struct {
-	dueAt         int64             // when the snapshot became due; 0 = none is due
-	grantedAt     int64             // when the permit came; 0 = the member has none
-	respondedAt   int64             // when the member last learned that it has a permit, or that another member comes first
-	transferredAt int64             // when the member last began to transfer its leadership
-	announced     bool              // other members know of the standstill, and must be told of its end
-	delayReported bool              // SnapshotDeferred was emitted
-	sentGoFirst   bool              // as the leader, the member has asked a follower to write first
-	catchUpTo     uint64            // the standstill ends when this index is applied; 0 = not known yet
-	writtenAt     int64             // when catchUpTo was set
-	newestOf      map[uint64]uint64 // by member that has sent a note: the index of its last snapshot
-	table         permitTable       // used while the member leads
+	// dueAt is when the snapshot became due.
+	dueAt int64
+	// grantedAt is when the current permit was granted.
+	grantedAt int64
+	// respondedAt is when this member was last granted a permit or instructed to wait.
+	respondedAt int64
+	// transferredAt is when this member last started a leadership transfer.
+	transferredAt int64
+	// announced is true if permitRelease must be broadcast when the snapshot is finished.
+	announced bool
+	// delayReported is true once SnapshotDeferred has been emitted.
+	delayReported bool
+	// sentGoFirst is true once this leader has sent permitGoFirst.
+	sentGoFirst bool
+	// catchUpTo is the commit index when the snapshot was finished. phaseCatchingUp ends when it is applied.
+	catchUpTo uint64
+	// writtenAt is when catchUpTo was set.
+	writtenAt int64
+	// newestOf maps each member to the snapshot index in its last PermitMessage.
+	newestOf map[uint64]uint64
+	// table is used only on the leader.
+	table permitTable
 }
 
-// tickBlockingSnapshot moves the standstill through its phases. It runs in each tick of the group.
+// tickBlockingSnapshot advances the blocking snapshot through its phases.
 func (d *Driver) tickBlockingSnapshot() {
 	c, s, now := &d.permit, &d.blocking, d.Node.Peers.Ticks()
 	switch s.phase.Load() {
@@ -196,9 +219,9 @@ func (d *Driver) tickBlockingSnapshot() {
 		switch {
 		case s.phase.Load() == phaseStarting:
 			if d.State != nil {
-				d.requestSnapshot() // again: a full disk may have kept the stage from the commit before it
+				d.requestSnapshot() // retry, because a full disk may have prevented the preceding commit
 			}
-		case d.IsLeader() && d.BlockedBySnapshotFor() != 0: // a short standstill is over before another member leads
+		case d.IsLeader() && d.BlockedBySnapshotFor() != 0: // a short pause would end before the transfer
 			d.transferForSnapshot(now)
 		}
 	case phaseCatchingUp:
@@ -215,7 +238,7 @@ func (d *Driver) tickBlockingSnapshot() {
 	}
 }
 
-// releasePermit tells the other members that this one applies entries again.
+// releasePermit notifies the other members that this member is available again, and resets the permit state.
 func (d *Driver) releasePermit() {
 	c := &d.permit
 	if c.dueAt == 0 && !c.announced {
@@ -227,12 +250,13 @@ func (d *Driver) releasePermit() {
 	*c = permitState{newestOf: c.newestOf, table: c.table}
 }
 
-// acquirePermit asks for a permit for a snapshot that is due, and starts the standstill when it may.
+// acquirePermit runs on each tick while a snapshot is due. A follower requests a permit, drains its reads, and starts the
+// snapshot. A leader first transfers leadership.
 func (d *Driver) acquirePermit(now int64) {
 	c := &d.permit
 	leader := d.Leader.Load()
 	switch {
-	case d.NodeRemoved() || leader == d.Node.ID() && d.isOnlyVoter(): // no other member could go on meanwhile
+	case d.NodeRemoved(), leader == d.Node.ID() && d.isOnlyVoter(): // waiting would not improve availability
 		d.blocking.withoutPermit.Store(true)
 		d.startBlockingSnapshot()
 	case d.isOverdue(now):
@@ -249,8 +273,9 @@ func (d *Driver) acquirePermit(now int64) {
 	case c.grantedAt != 0:
 		d.renewPermit()
 		d.forwardPendingReads()
-		// Calls that only this node can answer would wait for the snapshot, so they go first.
-		if !d.core.HasUnservedReads() && d.Applier.pendingReads.count.Load() == 0 || now-c.grantedAt >= int64(d.Node.ElectionTicks) {
+		// Serve pending reads first, because the snapshot would block them.
+		drained := !d.core.HasUnservedReads() && d.Applier.pendingReads.count.Load() == 0
+		if drained || now-c.grantedAt >= int64(d.Node.ElectionTicks) {
 			d.startBlockingSnapshot()
 		}
 	case leader != raft.None:
@@ -262,13 +287,13 @@ func (d *Driver) acquirePermit(now int64) {
 	}
 }
 
-// dropPermit forgets a permit that was not used. The member has to ask again.
+// dropPermit discards an unused permit. The member must request a new one.
 func (d *Driver) dropPermit() {
 	d.permit.grantedAt = 0
 	d.blocking.phase.CompareAndSwap(phaseDraining, phaseDue)
 }
 
-// startBlockingSnapshot has the apply stage write the snapshot.
+// startBlockingSnapshot queues the snapshot task. The apply stage continues in Applier.maybeSnapshot.
 func (d *Driver) startBlockingSnapshot() {
 	s := &d.blocking
 	if s.phase.CompareAndSwap(phaseDraining, phaseStarting) || s.phase.CompareAndSwap(phaseDue, phaseStarting) {
@@ -279,21 +304,24 @@ func (d *Driver) startBlockingSnapshot() {
 // isOverdue reports whether the snapshot cannot wait for a permit any longer.
 func (d *Driver) isOverdue(now int64) bool {
 	c, s, timeout := &d.permit, &d.blocking, int64(d.Node.ElectionTicks)
-	switch {
-	case c.grantedAt != 0 && !d.IsLeader():
+	if c.grantedAt != 0 && !d.IsLeader() {
 		return false
-	case s.requested.Load() && d.quorumNeedsSnapshot(): // nothing commits meanwhile, so taking turns keeps nothing available
-	case c.respondedAt != 0 && now-c.respondedAt < timeout:
+	}
+	isQueued := c.respondedAt != 0 && now-c.respondedAt < timeout
+	blocksQuorum := s.requested.Load() && d.quorumNeedsSnapshot() // the group is unavailable until the snapshot is sent
+	if isQueued && !blocksQuorum {
 		return s.intervals.Load() >= intervalsQueued
 	}
-	// A peer without a log, or an operator, cannot wait until more was applied: that may take for ever.
 	waited := now - c.dueAt
-	return s.intervals.Load() >= intervalsUncoordinated && waited >= timeout || s.requested.Load() && waited >= 2*timeout
+	if s.requested.Load() && waited >= 2*timeout {
+		return true // a requested snapshot needs a time limit, because the log may never grow
+	}
+	return s.intervals.Load() >= intervalsUncoordinated && waited >= timeout
 }
 
 // quorumNeedsSnapshot reports whether this node leads, and too few live voters can catch up from its log to form a quorum.
 func (d *Driver) quorumNeedsSnapshot() bool {
-	isNewLeader := d.Node.Peers.Ticks()-d.LeaderSince.Load() < int64(d.Node.ElectionTicks) // it does not know the peers' logs yet
+	isNewLeader := d.Node.Peers.Ticks()-d.LeaderSince.Load() < int64(d.Node.ElectionTicks) // match indexes are not known yet
 	if !d.IsLeader() || isNewLeader {
 		return false
 	}
@@ -306,7 +334,7 @@ func (d *Driver) quorumNeedsSnapshot() bool {
 	})
 }
 
-// canKeepLeading reports whether this node leads and may still put its snapshot off.
+// canKeepLeading reports whether this node is the leader and may continue to defer its snapshot.
 func (d *Driver) canKeepLeading() bool {
 	s := &d.blocking
 	return d.IsLeader() && !s.requested.Load() && s.intervals.Load() < intervalsLeading && !d.isOnlyVoter()
@@ -315,8 +343,8 @@ func (d *Driver) canKeepLeading() bool {
 func (d *Driver) isOnlyVoter() bool { return len(OtherVoters(d.core.Members(), d.Node.ID())) == 0 }
 
 func (d *Driver) deferralReason(now int64) string {
-	switch answered := d.permit.respondedAt; {
-	case answered != 0 && now-answered < int64(d.Node.ElectionTicks):
+	switch at := d.permit.respondedAt; {
+	case at != 0 && now-at < int64(d.Node.ElectionTicks):
 		return "other members write theirs first"
 	case d.IsLeader():
 		return "no other member can take the leadership over"
@@ -324,13 +352,14 @@ func (d *Driver) deferralReason(now int64) string {
 	return "no leader answers"
 }
 
-// inBlockingSnapshot reports whether the state machine of this node writes a snapshot, or will do so in a moment.
+// inBlockingSnapshot reports whether this node is draining reads for a blocking snapshot, writing it, or applying the
+// backlog.
 func (d *Driver) inBlockingSnapshot() bool {
 	return d.blocking.phase.Load() >= phaseDraining
 }
 
-// skipsElection reports whether this node leaves an election to the others because its state machine writes a snapshot. It does
-// so for an election timeout after it has lost its leader.
+// skipsElection reports whether this node suspends its election timer because of a blocking snapshot. The timer resumes
+// once the group has had no leader for an election timeout.
 func (d *Driver) skipsElection() bool {
 	return d.inBlockingSnapshot() && !d.IsLeader() && (d.Leader.Load() != raft.None ||
 		d.Node.Peers.Ticks()-d.LeaderSince.Load() < int64(d.Node.ElectionTicks))
@@ -339,8 +368,8 @@ func (d *Driver) skipsElection() bool {
 // hasSnapshotWork reports whether the group needs ticks for a snapshot, and so must not quiesce.
 func (d *Driver) hasSnapshotWork() bool {
 	c, timeout := &d.permit, int64(d.Node.ElectionTicks)
-	waits := c.dueAt != 0 && d.Node.Peers.Ticks()-max(c.dueAt, c.respondedAt) < 2*timeout+2
-	isNew := c.dueAt == 0 && d.blocking.phase.Load() == phaseDue && !d.canKeepLeading() // the next tick deals with it
-	removes := d.State != nil && d.Snapshots.newest.Load() != nil                       // the snapshot that was written for a peer
-	return d.inBlockingSnapshot() || waits || isNew || removes
+	isWaiting := c.dueAt != 0 && d.Node.Peers.Ticks()-max(c.dueAt, c.respondedAt) < 2*timeout+2
+	isNew := c.dueAt == 0 && d.blocking.phase.Load() == phaseDue && !d.canKeepLeading() // not yet seen by a tick
+	needsCleanup := d.State != nil && d.Snapshots.newest.Load() != nil                  // see dropSnapshot
+	return d.inBlockingSnapshot() || isWaiting || isNew || needsCleanup
 }

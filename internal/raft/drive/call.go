@@ -9,39 +9,49 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Result is the answer to a command or a read.
+// Result is the response to a command or a read.
 type Result struct {
-	Index  uint64 // of the entry that carried the command; for a read, the last index that the answer reflects
+	// Index is the log index of the command. For a read, it is the last index that the response reflects.
+	Index uint64
+	// Answer is the state machine's response.
 	Answer []byte
 }
 
-// Level says how fresh the answer to a read must be.
+// Level is the consistency level of a read.
 type Level struct {
 	Freshness replica.Freshness
-	Local     bool   // no other node is asked
-	Index     uint64 // the answer must reflect the log up to here
+	// Local is true if the read is served without contacting another node.
+	Local bool
+	// Index is the lowest applied index at which the read may be served.
+	Index uint64
 }
 
-// Waiter is notified when a call that was made on this node has its outcome.
+// Waiter is notified when a local call finishes. node/call.go implements it.
 type Waiter interface {
 	Notify(*Call)
 }
 
-// Call is one command or one read on its way through the stages. Only the stage that holds the call may change it; the
-// caller shares only the state field with the stages.
+// Call is a command or a read in flight. It is in one of three states:
 //
-// A call starts as queued. Claim makes it claimed just before it is proposed or sent to the leader, and Unclaim queues
-// it again for a retry. It becomes abandoned, from either state, when its caller stops waiting. If a queued call is
-// abandoned, it is certainly not applied. A claimed call that is abandoned goes on, but is not retried.
+//   - callQueued: the call has not been proposed or forwarded. If the caller cancels now, the call is not applied.
+//   - callClaimed: the call has been proposed or forwarded (Claim). If the caller cancels now, the outcome is unknown.
+//     Unclaim returns the call to callQueued for a retry.
+//   - callAbandoned: the caller has canceled. The call is not proposed or retried any more.
 //
-// Every call gets its outcome exactly once: from Finish if it was admitted, else from Refuse.
+// Invariants:
+//
+//   - One stage owns the call at a time, and only the owner accesses its mutable, non-atomic fields.
+//   - The outcome is set exactly once: by Finish if the call was admitted, and by Reject otherwise.
 type Call struct {
-	state    atomic.Uint32
-	Group    *Group
-	Payload  []byte // the command or the query
-	Level    Level  // of a read
-	Retry    bool   // retry the command if a change of leader has certainly lost it
-	System   bool   // a command that is not for the state machine, or a read that only waits for this node to catch up
+	state   atomic.Uint32
+	Group   *Group
+	Payload []byte // the command or the query
+	// Level is used only for reads.
+	Level Level
+	// Retry enables retries of a command that was definitely not applied because the leader changed.
+	Retry bool
+	// System marks a call that does not reach the state machine: an internal command, or a read barrier.
+	System   bool
 	Session  *SessionCall
 	Waiter   Waiter
 	Result   Result
@@ -66,10 +76,10 @@ var (
 	_ replica.Read     = (*Call)(nil)
 )
 
-// Check returns why a call cannot be accepted. It does not check for room; Limiter.Reserve does. A leader accepts no commands while its
-// log has no room for the next segment: the rest of the current one is reserved for commands that were admitted before, for votes, and
-// for truncation. A follower in that state still forwards commands. A Shortage refuses commands before it comes to that.
+// Check returns an error if the group cannot accept c. Capacity is checked separately, by Limiter.Reserve.
 func (g *Group) Check(c *Call, command bool) error {
+	// A leader that is low on disk space reserves the remainder for admitted commands, votes and compaction. A follower still
+	// forwards commands.
 	if command && g.IsLeader() && g.Node.Disk.rejectsCommand(c) {
 		return ErrDiskFull
 	}
@@ -82,11 +92,11 @@ func (g *Group) Check(c *Call, command bool) error {
 	if g.Node.Closing.Load() {
 		return ErrClosed
 	}
-	absence := g.ParticipationError
-	if c.batch != nil {
-		absence = g.membershipError
+	checkMember := g.ParticipationError
+	if c.Forwarded() {
+		checkMember = g.membershipError
 	}
-	if err := absence(); err != nil {
+	if err := checkMember(); err != nil {
 		return err
 	}
 	if !g.Started.Load() {
@@ -101,22 +111,22 @@ func (g *Group) Check(c *Call, command bool) error {
 	return nil
 }
 
-// Propose queues an admitted command for the log.
+// Propose posts an admitted command to the event loop, which continues in [Driver.Step].
 func (g *Group) Propose(c *Call) {
 	if !g.Events.Post(Event{Kind: EventCommand, Call: c}) {
 		c.Finish(Result{}, g.StopError())
 	}
 }
 
-// Read gives an admitted read to the stage that serves its level.
+// Read posts an admitted read to the event loop. A local read goes directly to the apply stage.
 func (g *Group) Read(c *Call) {
-	var taken bool
+	var accepted bool
 	if c.Level.Local {
-		taken = g.ApplyStage.Enqueue(Task{Reads: []replica.ReadRound{{Index: c.Level.Index, Reads: []replica.Read{c}}}})
+		accepted = g.ApplyStage.Enqueue(Task{Reads: []replica.ReadRound{{Index: c.Level.Index, Reads: []replica.Read{c}}}})
 	} else {
-		taken = g.Events.Post(Event{Kind: EventRead, Call: c})
+		accepted = g.Events.Post(Event{Kind: EventRead, Call: c})
 	}
-	if !taken {
+	if !accepted {
 		c.Finish(Result{}, g.StopError())
 	}
 }
@@ -125,18 +135,20 @@ func (g *Group) Read(c *Call) {
 // waiting; then the call must not be proposed.
 func (c *Call) Claim() bool { return c.state.CompareAndSwap(callQueued, callClaimed) }
 
-// Finish releases the room of an admitted call and sets its outcome. A failed command of a session may be resubmitted
-// instead; then Finish is called again later.
+// Finish releases the resources of an admitted call and sets its outcome. If a session command has failed, Finish may
+// resubmit it instead, and is called again for the new attempt.
 func (c *Call) Finish(r Result, err error) {
 	c.unreserveMemory()
 	mayResubmit := true
 	if dropped := c.holdResponse(len(r.Answer)); dropped != nil {
 		r, err = Result{}, dropped
-		mayResubmit = c.Response.IsAwaited.Load() // only a waiting caller has a deadline that ends the attempts
+		mayResubmit = c.Response.IsAwaited.Load() // without a waiting caller, no deadline would stop the retries
 	}
 	if err != nil && c.Session != nil {
-		if mayResubmit && c.resubmit(err) {
-			return
+		if mayResubmit {
+			if resubmitted := c.resubmit(err); resubmitted {
+				return
+			}
 		}
 		err = c.Session.finalError(err)
 	}
@@ -148,8 +160,8 @@ func (c *Call) Finish(r Result, err error) {
 // Reject fails a call that was not admitted.
 func (c *Call) Reject(err error) { c.setOutcome(Result{}, err) }
 
-// setOutcome stores the outcome and notifies the waiter, or the frame of a forwarded call. The call's memory may be
-// reused at once.
+// setOutcome stores the outcome and delivers it: to the Waiter for a local call, or in the reply for a forwarded call. c
+// must not be accessed afterwards, because the caller may reuse it immediately.
 func (c *Call) setOutcome(r Result, err error) {
 	c.Result, c.Err = r, err
 	if s := c.Session; s != nil && s.Owner != nil {
@@ -170,17 +182,18 @@ func (c *Call) Command() replica.Command {
 	return replica.Command{System: c.System, Data: c.Payload}
 }
 
-// Unclaim queues a claimed call again that was certainly not applied, so that it can be retried. An abandoned call
-// stays abandoned.
+// Unclaim returns a claimed call to the queued state for a retry. The call must definitely not have been applied. An
+// abandoned call stays abandoned.
 func (c *Call) Unclaim() {
 	c.unreserveMemory()
 	c.state.CompareAndSwap(callClaimed, callQueued)
 }
 
-// Withdrawn reports whether the caller has stopped waiting. A forwarding node never reports that its caller has left, so for a
-// forwarded call the age of its batch decides.
+// Withdrawn reports whether the caller has stopped waiting. Cancellation is not propagated between nodes, so a forwarded
+// call counts as withdrawn once its batch has expired.
 func (c *Call) Withdrawn() bool {
-	return c.state.Load() == callAbandoned || c.batch != nil && c.batch.isExpired()
+	expired := c.Forwarded() && c.batch.isExpired()
+	return expired || c.state.Load() == callAbandoned
 }
 
 // MustNotForward reports whether only this node may propose the call. A forwarded call is not forwarded again.
@@ -242,7 +255,7 @@ func finishAll(proposals []replica.Proposal, err error) {
 	}
 }
 
-// finishRead fails a read. It ignores the node's own first read, which has no caller.
+// finishRead fails a read. It ignores a probe, which has no caller.
 func finishRead(r replica.Read, err error) {
 	if c, ok := r.(*Call); ok {
 		c.Finish(Result{}, err)
@@ -252,13 +265,15 @@ func finishRead(r replica.Read, err error) {
 // SessionCall is the position of a command in its session.
 type SessionCall struct {
 	ID, Sequence, Acked uint64
-	Owner               SessionOwner // nil when the sequences are counted elsewhere
-	uncertain           bool         // an earlier submission of the command may have been applied
+	// Owner is nil if a client or another node assigns the sequence numbers.
+	Owner SessionOwner
+	// uncertain is true if an earlier attempt may have been applied.
+	uncertain bool
 }
 
-// SessionOwner counts the sequences of a session on this node.
+// SessionOwner assigns the sequence numbers of a session that was opened on this node.
 type SessionOwner interface {
-	// Finished reports that the answer to a sequence will not be requested again.
+	// Finished reports that the response for a sequence number will not be requested again.
 	Finished(sequence uint64)
 	// Acknowledged returns the sequence up to which all commands have finished.
 	Acknowledged() uint64
@@ -267,7 +282,7 @@ type SessionOwner interface {
 // finalError returns the caller's error for a command whose last submission failed with err. s may be nil.
 func (s *SessionCall) finalError(err error) error {
 	if s != nil && s.Owner != nil && errors.Is(err, apply.ErrSequenceTooOld) {
-		// The owner has not acknowledged this sequence, so another session with the same id must have.
+		// The owner never acknowledged this sequence number, so the session ID now belongs to a different session.
 		err = fmt.Errorf("%w: %w", apply.ErrSessionExpired, err)
 	}
 	if s == nil || !s.uncertain || errors.Is(err, ErrUnknown) {
@@ -280,28 +295,29 @@ func (s *SessionCall) finalError(err error) error {
 // table applies each command only once, so it is safe to resubmit a command whose outcome is unknown.
 func (c *Call) resubmit(err error) bool {
 	if c.batch != nil || c.Group.stopped() {
-		return false // the forwarding node resubmits its own commands; a stopped group takes none
+		return false // a forwarded command is resubmitted by the node that forwarded it
 	}
 	s := c.Session
-	soon := false
-	switch fate, _ := Classify(err); {
+	immediately := false
+	switch class, _ := Classify(err); {
 	case errors.Is(err, ErrUnknown):
 		s.uncertain = true
 	case errors.Is(err, apply.ErrSessionFull) && s.Owner != nil:
-		// The answers that fill the session have already arrived here. The next submission acknowledges them.
+		// The session's response cache is full. The next attempt frees it by acknowledging the responses received so far.
 		acked := s.Owner.Acknowledged()
-		soon, s.Acked = acked > s.Acked, acked
+		immediately = acked > s.Acked
+		s.Acked = acked
 	case errors.Is(err, apply.ErrSessionFull):
-		return false // the client that counts the sequences has to acknowledge answers first
-	case s.uncertain && fate.RetrySafe && fate.Ask != AskNobody:
-		// This submission was refused, but the outcome of the earlier one is still unknown.
+		return false // the client must acknowledge responses first
+	case s.uncertain && class.RetrySafe && class.Ask != AskNobody:
+		// This attempt was rejected, but the outcome of an earlier attempt is still unknown.
 	default:
 		return false
 	}
 	if !c.state.CompareAndSwap(callClaimed, callQueued) {
-		return false // the caller has left
+		return false // the caller has canceled
 	}
-	if soon {
+	if immediately {
 		c.Group.Propose(c)
 	} else {
 		c.Group.retry([]replica.Proposal{c})

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// These limits decide when a state on disk is committed. Each commit costs syncs, so it should cover many commands. But its
-// writes grow with the changes, so very large commits save little, while they delay commands and keep the changes in memory.
+// These limits determine when an on-disk state machine commits. Each commit costs fsyncs, so it should cover many commands.
+// Very large commits save little more, delay commands, and hold their changes in memory.
 const (
 	commitCommands = 2000
 	commitBytes    = 8 << 20
@@ -19,10 +19,10 @@ const (
 	commitIdleTime = 200 * time.Millisecond
 )
 
-// dropTimeouts is after how many election timeouts without a request a snapshot for peers is removed.
+// dropTimeouts is the number of election timeouts after which an unused snapshot for followers is removed.
 const dropTimeouts = 10
 
-// commits tracks the commits of a state on disk. It belongs to the apply stage; any goroutine may use the atomic
+// commits tracks the commits of an on-disk state. It belongs to the apply stage; any goroutine may use the atomic
 // fields.
 type commits struct {
 	index     atomic.Uint64 // of the last commit
@@ -33,7 +33,7 @@ type commits struct {
 	tail      uint64        // the log is truncated up to here next
 	shared    uint64        // the last replica.Apply.Shared
 	snapshot  uint64        // index of the snapshot that is being taken
-	failure   error         // why the state on disk could not be used at the start
+	failure   error         // why the on-disk state could not be used at the start
 }
 
 // resetCommits resets the bookkeeping for a state that is committed up to index.
@@ -72,8 +72,8 @@ func (a *Applier) recordApplied(bytes int) error {
 }
 
 // commit makes the state durable and truncates the log. While the disk is full it postpones the commit, up to
-// commitCommandsMax, because a commit that finds no room would stop the group. It then truncates the log up to the last
-// commit, which may make room.
+// commitCommandsMax, because a commit that finds no space would stop the group. It then truncates the log up to the last
+// commit, which may make space.
 func (a *Applier) commit() error {
 	if a.group.Node.Disk.logIsFull() && a.stage.Uncommitted() < commitCommandsMax {
 		if c := &a.commits; c.tail < c.index.Load() {
@@ -103,8 +103,8 @@ func (a *Applier) commitState() error {
 	return nil
 }
 
-// trim truncates the log after a commit. As with snapshots, it keeps between one and two times what the options say, so
-// that a follower that was away briefly needs no snapshot. Without followers it truncates up to the commit.
+// trim compacts the log after a commit. It retains between one and two snapshot intervals, so that a follower that was
+// briefly down needs no snapshot. A group without followers compacts up to the commit.
 func (a *Applier) trim() {
 	c, o, s := &a.commits, &a.group.Node.Options, &a.group.Snapshots
 	index := c.index.Load()
@@ -127,16 +127,22 @@ func (a *Applier) trim() {
 // from when it is taken until it is sent, so trimTo limits the index itself during that time.
 func (a *Applier) trimTo(index uint64) {
 	s := &a.group.Snapshots
-	if held := s.pinned.Load(); a.snapshotting {
+	if a.snapshotting {
 		index = min(index, a.commits.snapshot)
-	} else if newest := s.index(); newest != 0 && (held == nil || len(*held) == 0) {
+	} else if newest := s.index(); newest != 0 && !s.hasPins() {
 		index = min(index, newest)
 	}
 	s.oldest.Store(index)
 	a.group.compact()
 }
 
-// serveConcurrently answers a possibly slow read outside the apply stage, from the last commit. If the read needs a later
+// hasPins reports whether any follower is catching up from a snapshot.
+func (s *Snapshots) hasPins() bool {
+	pinned := s.pinned.Load()
+	return pinned != nil && len(*pinned) > 0
+}
+
+// serveConcurrently serves a possibly slow read outside the apply stage, from the last commit. If the read needs a later
 // index, serveConcurrently commits first, and that commit serves all waiting reads.
 func (a *Applier) serveConcurrently(call *Call, index uint64) error {
 	if index > a.commits.index.Load() {
@@ -159,7 +165,7 @@ func (a *Applier) serveConcurrently(call *Call, index uint64) error {
 	return nil
 }
 
-// Committed returns the index that the state on disk reaches; 0 = the state is in memory.
+// Committed returns the index of an on-disk state machine's last commit, or 0 for an in-memory state machine.
 func (a *Applier) Committed() uint64 { return a.commits.index.Load() }
 
 // commitRestored commits a state that is new or was restored from a snapshot. That snapshot may be removed afterwards.
@@ -175,8 +181,8 @@ func (a *Applier) commitRestored() error {
 	return nil
 }
 
-// maintainState commits the state on disk if a task needs that. A caller of Snapshot is answered when the state is durable,
-// and a snapshot for peers is written from the last commit.
+// maintainState commits an on-disk state machine if the task requires it. RequestSnapshot is satisfied by a commit, and a
+// snapshot for followers is written from the last commit.
 func (a *Applier) maintainState(t *Task) error {
 	if a.group.State == nil {
 		return nil
@@ -186,8 +192,8 @@ func (a *Applier) maintainState(t *Task) error {
 	}
 	// Raft asks for a snapshot with every heartbeat, also while one is being taken. Do not commit for those requests: the
 	// snapshot holds a read transaction open, so each commit would grow the file by its list of free pages.
-	takes := t.snapshot && !a.snapshotting && a.group.Snapshots.forPeers(a.Membership().State) == nil
-	if t.commit || takes || t.waiter != nil {
+	startsSnapshot := t.snapshot && !a.snapshotting && a.group.Snapshots.forPeers(a.Membership().State) == nil
+	if t.commit || startsSnapshot || t.waiter != nil {
 		if err := a.commit(); err != nil {
 			return err
 		}
@@ -224,9 +230,10 @@ func (d *Driver) tickState() {
 	}
 	c, now := &d.Applier.commits, d.Node.Peers.Ticks()
 	isOver := func(since int64, limit time.Duration) bool { return time.Duration(now-since)*d.Node.Tick >= limit }
-	if first := c.first.Load(); first != 0 && (isOver(first, commitTime) || isOver(c.last.Load(), commitIdleTime)) &&
-		c.requested.CompareAndSwap(false, true) {
-		d.ApplyStage.Enqueue(Task{commit: true})
+	if first := c.first.Load(); first != 0 && (isOver(first, commitTime) || isOver(c.last.Load(), commitIdleTime)) {
+		if c.requested.CompareAndSwap(false, true) {
+			d.ApplyStage.Enqueue(Task{commit: true})
+		}
 	}
 	s := &d.Snapshots
 	// A member that repairs its log asks its peers in turn. Keep the snapshot until that member asks here again.
@@ -241,8 +248,8 @@ func (d *Driver) tickState() {
 // later tick tries again.
 func (a *Applier) dropSnapshot() {
 	g, s := a.group, &a.group.Snapshots
-	index, held := s.index(), s.pinned.Load()
-	if index == 0 || a.snapshotting || held != nil && len(*held) > 0 {
+	index := s.index()
+	if index == 0 || a.snapshotting || s.hasPins() {
 		return
 	}
 	s.newest.Store(nil)

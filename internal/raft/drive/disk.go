@@ -5,43 +5,43 @@ import (
 	"time"
 )
 
-// Disk is what a node knows of the disk under its log.
+// Disk is the health of the disk that holds the WAL.
 type Disk struct {
-	// Stalled says that a sync has not returned within Options.SyncTimeout. Such a sync reports no error, so without this flag a
+	// Stalled says that an fsync has not returned within Options.SyncTimeout. Such a sync reports no error, so without this flag a
 	// leader would keep sending heartbeats while no write can complete.
 	Stalled atomic.Bool
-	// full says that the disk has no room for the next segment of the log. It is updated once a tick, not for every command:
-	// the rest of the current segment has room for that long.
+	// full says that the disk has no space for the next segment of the log. It is updated once a tick, not forevery command:
+	// the rest of the current segment has space for that long.
 	full         atomic.Bool
-	stopped      atomic.Bool // an append waits for room; the log writer sets it
-	wasRejecting bool        // Refuses as of the last tick; only the first event loop uses it
+	stopped      atomic.Bool // an append waits for space; the log writer sets it
+	wasRejecting bool        // RejectsWrites as of the last tick; only the first event loop uses it
 
 	// Limit is set together with the Shortage.
 	Limit    SpaceLimit
 	shortage atomic.Int32 // a Shortage
 	received atomic.Int64 // bytes of entries from leaders since the log writer last finished a write
 
-	// syncing is for how long the current sync had run at the last tick, and slowest is its recent maximum; both in ns.
+	// syncing is for how long the current fsync had run at the last tick, and slowest is its recent maximum; both in ns.
 	syncing, slowest atomic.Int64
 	slowUntil        int64 // the tick at which slowest is forgotten; only the first event loop uses it
 }
 
-// RejectsWrites reports whether the leaders on this node refuse commands, or the large ones, for lack of space.
+// RejectsWrites reports whether the leaders on this node reject commands, or the large ones, for lack of space.
 func (d *Disk) RejectsWrites() bool { return d.logIsFull() || d.Shortage() >= OnlySmall }
 
 func (d *Disk) logIsFull() bool { return d.full.Load() || d.stopped.Load() }
 
-// Full reports whether the log has no room for its next segment, as of the last tick.
+// Full reports whether the log has no space for its next segment, as of the last tick.
 func (d *Disk) Full() bool { return d.full.Load() }
 
-// Stopped reports whether an append waits for room.
+// Stopped reports whether an append waits for space.
 func (d *Disk) Stopped() bool { return d.stopped.Load() }
 
-// SetStopped notes whether an append waits for room.
+// SetStopped records whether an append waits for space.
 func (n *Node) SetStopped(stopped bool) { n.Disk.stopped.Store(stopped) }
 
-// recordSync records for how long the current sync has run. The slowest sync is remembered until no sync has taken half as long
-// for memory ticks, so that a slow disk does not look fast at the beginning of each sync.
+// recordSync records for how long the current fsync has run. The slowest fsync is remembered until no fsync has taken half as long
+// for memory ticks, so that a slow disk does not look fast at the beginning of each fsync.
 func (d *Disk) recordSync(syncing, now, memory int64) {
 	d.syncing.Store(syncing)
 	slowest := d.slowest.Load()
@@ -54,7 +54,7 @@ func (d *Disk) recordSync(syncing, now, memory int64) {
 	}
 }
 
-// watchDisk notes whether the disk has room, and whether it hangs.
+// watchDisk records whether the disk has space, and whether it hangs.
 func (n *Node) watchDisk(full bool, syncing time.Duration) {
 	d := &n.Disk
 	d.full.Store(full)

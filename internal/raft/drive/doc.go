@@ -1,14 +1,29 @@
-// Package drive is the logic around the raft cores of a node, without goroutines, locks, clocks or files. It feeds
-// each core and routes its effects, batches writes to the log, applies committed entries, and forwards commands to
-// the leader. It also starts groups, repairs a damaged log, quiesces idle groups, bootstraps a cluster, and rejoins it
-// with a new replica ID after the log is lost (rejoin.go).
+// Package drive implements the Ready loop of a multi-Raft node. Each Raft group has a core, a replica.Replica, which wraps
+// raft.RawNode. This package steps the cores, batches their writes to the WAL, applies committed entries, forwards commands to
+// the leader, and takes and sends snapshots. It also starts groups, repairs a corrupt log, quiesces idle groups, bootstraps
+// a cluster, and rejoins the cluster under a new replica ID after the log is lost (rejoin.go).
 //
-// Package node runs this code with goroutines, a disk and sockets; the simulation runs it in virtual time. So nothing
-// here blocks, and nothing runs unless it is called. State that several stages of a group read is in atomic
-// variables, each written by one stage. All other state belongs to one stage, which the comment of its type names:
+// The package has no goroutines, locks, timers or files of its own. Package node provides them in production, and the
+// simulation runs the same code in virtual time.
 //
-//	event loop    Loop, Driver       one goroutine for many groups
-//	log writer    Writer             one goroutine for all groups
-//	apply stage   Applier            one goroutine at a time for each group
-//	any stage     Node, Group, Peers
+// The work is divided into three stages, as with raft's AsyncStorageWrites:
+//
+//	stage         types          runs on
+//	event loop    Loop, Driver   one goroutine for many groups
+//	log writer    Writer         one goroutine for all groups
+//	apply stage   Applier        one goroutine at a time for each group
+//
+// Each of these types is owned by its stage. All stages share Node, Group and Peers, and communicate through their atomic fields.
+//
+// # A write on a follower
+//
+//  1. [Group.Propose] posts the command to the event loop (call.go).
+//  2. [Driver.Step] passes it to the core, which returns it for forwarding (driver.go).
+//  3. Driver.forward sends it to the leader, where [Node.HandleForward] posts it to the event loop (forward.go).
+//  4. On the leader, Driver.Step proposes it, and Driver.dispatch passes the entry to the followers and the log writer.
+//  5. After the fsync, [Writer.Deliver] acknowledges the entry on each member (writer.go).
+//  6. Once the entry is committed, [Applier.Do] applies it and finishes the leader's call (applier.go).
+//  7. The leader replies, and [Node.HandleReply] finishes the follower's call (forward.go).
+//
+// snapshots.go and snapshotsend.go list the steps of taking, sending and installing a snapshot.
 package drive

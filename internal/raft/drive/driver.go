@@ -12,46 +12,67 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Driver calls the core of one group: it feeds the core its input, and hands the core's effects to the other stages.
-// Only the group's event loop uses it.
+// Driver runs the Ready loop of one group. It passes events to the core (replica.Replica, which wraps raft.RawNode), and
+// dispatches each resulting Ready to the network, the log writer and the apply stage.
+//
+// Invariants:
+//
+//   - Once the group has started, only its event loop calls the core. Other goroutines use Group.Do.
+//   - The driver requests a Ready only if the Ready channel has capacity, so dispatching never blocks.
+//   - A new term or configuration is published in View before the messages of the same Ready are sent.
 type Driver struct {
 	*Group
-	loop    *Loop
-	replica *localReplica    // that of the node when Start was called last
-	core    *replica.Replica // nil before the group has begun, and after it was removed
+	loop *Loop
+	// replica is the node's replica ID and WAL as of the last call of Start.
+	replica *localReplica
+	// core is nil before the group starts and after it is removed.
+	core *replica.Replica
 
-	retries       []replica.Proposal // go to the core again at the next tick
-	probing       bool               // the first read of this core was started: see observe
-	waits         replica.Waits      // as last passed to the inbox
-	lastStepError error              // why the core last refused a message
-	onLeft        func()             // called when the group has left the loop: see leave
+	// retries holds the commands that are proposed again at the next tick.
+	retries []replica.Proposal
+	// probing is true once the probe read has been submitted; see publishStatus.
+	probing bool
+	// waits is the value that was last passed to EventQueue.SetWaits.
+	waits replica.Waits
+	// lastStepError is used to avoid logging the same warning repeatedly.
+	lastStepError error
+	// onLeft is called when the group has been detached from the loop; see leave.
+	onLeft func()
 
-	// Which lists of the loop the group is in.
-	awakePosition         int // position in Loop.awake, from 1; 0 = gets no ticks
+	// awakePosition is the group's index in Loop.awake plus one, or 0 if it is not in that list.
+	awakePosition int
+	// isBlocked and needsFlush are true while the group is in Loop.blocked and Loop.unflushed, respectively.
 	isBlocked, needsFlush bool
 
-	idleTicks      int    // ticks for which nothing was asked of the group
-	quiescedAt     int64  // as Peers.Ticks
-	termSince      int64  // as Peers.Ticks
-	lastLeaderTerm uint64 // the last term whose leader this replica has known
+	// idleTicks counts the ticks since the last activity.
+	idleTicks int
+	// quiescedAt is the tick at which the group last quiesced.
+	quiescedAt int64
+	// termSince is the tick at which the current term was first observed.
+	termSince int64
+	// lastLeaderTerm is the latest term in which this replica had a leader.
+	lastLeaderTerm uint64
 
-	backoffs  transferBackoffs
-	transfers []transferWaiter // of the leadership
-	pins      pins             // snapshots that peers are being brought up to
-	permit    permitState
+	backoffs transferBackoffs
+	// transfers lists the callers that are waiting for a leadership transfer.
+	transfers []transferWaiter
+	// pins holds back log compaction for followers that are catching up from a snapshot.
+	pins pins
+	// permit coordinates blocking snapshots with the other members.
+	permit permitState
 }
 
-// NewDriver makes the driver of a group that belongs to an event loop.
+// NewDriver returns a driver that runs g on the event loop l.
 func NewDriver(g *Group, l *Loop) *Driver {
 	g.wal.Store(g.Node.Wal().Group(g.ID))
 	g.New.Store(g.IsNew())
 	return &Driver{Group: g, loop: l}
 }
 
-// Core returns the core of the group, which belongs to the event loop; nil before the group has begun.
+// Core returns the group's core, or nil if the group has not started. Only the event loop may call it.
 func (d *Driver) Core() *replica.Replica { return d.core }
 
-// Step feeds the input to the core, and hands the resulting effects to the other stages.
+// Step passes a batch of events to the core, and then processes the resulting Readys.
 func (d *Driver) Step(in *Input) {
 	if in.start != nil {
 		d.core = in.start
@@ -65,11 +86,11 @@ func (d *Driver) Step(in *Input) {
 		return
 	}
 	if d.core == nil {
-		return // a group that has not begun has admitted nothing, and messages are sent again
+		return // not started: no calls have been admitted, and raft tolerates lost messages
 	}
 	defer d.recover()
-	// Commands and reads go first, because the core only queues them. If a message then makes raft panic, they are
-	// found in the core and can be failed.
+	// Queue commands and reads before stepping messages. If a message makes raft panic, failPendingOnStop then finds the calls
+	// in the core and fails them.
 	d.retries = append(d.retries, in.retries...)
 	if len(in.calls) > 0 {
 		d.propose(in.calls)
@@ -80,23 +101,29 @@ func (d *Driver) Step(in *Input) {
 	d.wakeOnActivity(in)
 	d.handleAcks(in)
 	for _, r := range in.messages {
-		if !d.declinesTransfer(r.m) && !d.Node.dropsAppend(r.m) {
+		if d.declinesTransfer(r.m) {
+			continue
+		}
+		if admitted := d.Node.admitMessage(r.m); admitted {
 			d.handleStepError(r, d.core.Step(r.from, r.m))
 		}
 	}
-	for _, event := range in.funcs {
-		event(d.core)
+	for _, do := range in.funcs {
+		do(d.core)
 	}
 	d.processReady()
 	d.handleQuiesceRequests(in.quiesceRequests)
 }
 
-// propose passes commands to the core, and rejects those that exceed the SpaceLimit. Admission is too early for this check:
-// a command may wait there, or be retried after this node has become the leader.
+// propose queues commands in the core. The next Ready contains them as log entries on a leader, or in Ready.Forward on a
+// follower.
+//
+// A leader first rejects commands that exceed its disk space limit. That cannot be checked at admission, because a command
+// may wait there, or be retried after this node has become the leader.
 func (d *Driver) propose(calls []replica.Proposal) {
 	disk := &d.Node.Disk
-	// During an election the core queues commands, and appends them if it wins. A node that already rejects commands does not keep
-	// the leadership, so it must still be able to forward them.
+	// The limit also applies during an election, because this node appends the queued commands if it wins. The exception is a
+	// node whose disk is already full: it would transfer leadership, so it must still be able to forward commands.
 	mayWin := d.Leader.Load() == 0 && !disk.RejectsWrites()
 	if !d.IsLeader() && !mayWin {
 		d.core.Propose(calls)
@@ -104,17 +131,18 @@ func (d *Driver) propose(calls []replica.Proposal) {
 	}
 	accepted := calls[:0]
 	for _, p := range calls {
-		if c := p.(*Call); disk.Limit.reserve(c) {
+		c := p.(*Call)
+		if reserved := disk.Limit.reserve(c); reserved {
 			accepted = append(accepted, p)
 		} else {
-			c.Claim() // only a claimed call of a session is resubmitted if an earlier attempt may have been applied
+			c.Claim() // lets Finish resubmit a session command whose earlier attempt has an unknown outcome
 			c.Finish(Result{}, ErrDiskFull)
 		}
 	}
 	d.core.Propose(accepted)
 }
 
-// handleAcks tells the core what was stored, applied and answered.
+// handleAcks passes the acknowledgements from the log writer and the apply stage to the core.
 func (d *Driver) handleAcks(in *Input) {
 	for _, m := range in.acks {
 		d.core.Ack(m)
@@ -136,7 +164,7 @@ func (d *Driver) handleAcks(in *Input) {
 	}
 }
 
-// processReady hands the core's effects to the stages for as long as there are any and the Ready channel has room.
+// processReady dispatches Readys until the core has no more, or the Ready channel is full.
 func (d *Driver) processReady() {
 	d.core.SetBusy(d.loop.busy)
 	for d.core.HasReady() && d.Failure() == nil {
@@ -158,9 +186,11 @@ func (d *Driver) processReady() {
 	d.setWaitReason(d.core.Waits())
 }
 
-// dispatch gives each part of a Ready to its stage.
+// dispatch sends the messages of a Ready, and passes its committed entries to the apply stage and its new entries to the
+// log writer. A leader thus replicates entries in parallel with its own fsync. Responses that require the fsync are part of
+// rd.Append.
 func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
-	d.publishStatus(rd.Changed) // first: a peer that asks for the term must not hear an older one
+	d.publishStatus(rd.Changed) // before sending, so that a peer's term query never returns an older term
 	d.publishMembers(d.core)
 	d.send(rd.Messages)
 	d.failChanges(rd.Changes)
@@ -168,16 +198,17 @@ func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
 		d.finishTransfer(rd.Transferred)
 	}
 	if rd.Apply != nil || len(rd.Reads) > 0 {
-		d.ApplyStage.Enqueue(Task{apply: rd.Apply, enqueuedAt: now, Reads: rd.Reads})
+		d.ApplyStage.Enqueue(Task{apply: rd.Apply, enqueuedAt: now, Reads: rd.Reads}) // continues in Applier.Do
 	}
-	// Wake the log writer last, because the goroutine that is woken last runs first, and the disk takes longest.
+	// Wake the log writer last: the Go scheduler runs the most recently woken goroutine first, and the fsync is the slowest
+	// step.
 	if rd.Append != nil {
-		d.loop.persist(Ready{Driver: d, Append: rd.Append})
+		d.loop.persist(Ready{Driver: d, Append: rd.Append}) // continues in Writer.Collect
 	}
 	d.failOrForward(rd, d.core.Status().Leader)
 }
 
-// failOrForward fails the lost commands of a Ready, and forwards its commands for the leader.
+// failOrForward fails the commands that the core has dropped, and forwards a follower's commands to the leader.
 func (d *Driver) failOrForward(rd *replica.Ready, leader uint64) {
 	for _, lost := range rd.Lost {
 		d.finishLost(lost)
@@ -187,11 +218,10 @@ func (d *Driver) failOrForward(rd *replica.Ready, leader uint64) {
 	}
 }
 
-// send gives messages to the network.
+// send sends raft messages. On the receiving node they arrive in Driver.Step.
 func (d *Driver) send(messages []*pb.Message) { d.sendByPeer(messages, d.sendSnapshot) }
 
-// sendByPeer gives messages to the network, consecutive ones for the same peer in one call. It passes each MsgSnap to
-// snapshot instead.
+// sendByPeer sends messages, and batches consecutive messages to the same peer. A MsgSnap is passed to snapshot instead.
 func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *pb.Message)) {
 	for i := 0; i < len(messages); {
 		to, end := messages[i].GetTo(), i+1
@@ -208,7 +238,7 @@ func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *p
 	}
 }
 
-// setWaitReason tells the inbox which input the core cannot act on now.
+// setWaitReason declares which events the core cannot process yet, so that they do not wake the event loop.
 func (d *Driver) setWaitReason(w replica.Waits) {
 	if d.waits != w {
 		d.waits = w
@@ -216,7 +246,7 @@ func (d *Driver) setWaitReason(w replica.Waits) {
 	}
 }
 
-// recordTimestamp records the timestamp that this leader has given to new entries, if the last of them has commands.
+// recordTimestamp advances the group's replicated clock to the timestamp that this leader has assigned to new commands.
 func (d *Driver) recordTimestamp(a *replica.Append, clock int64, at clocks.Moment) {
 	if a == nil || len(a.Entries) == 0 || !d.IsLeader() {
 		return
@@ -226,24 +256,24 @@ func (d *Driver) recordTimestamp(a *replica.Append, clock int64, at clocks.Momen
 	}
 }
 
-// tick runs once for each tick of the clock. While the disk hangs, a leader transfers its leadership, and any other
-// replica gives raft no ticks, so that it starts no election.
-func (d *Driver) tick(diskHung bool) {
+// tick advances the group by one tick. While the disk is stalled, a leader tries to transfer leadership, and a follower
+// does not campaign.
+func (d *Driver) tick(diskStalled bool) {
 	if d.waits != (replica.Waits{}) || d.Settled.Load() != 0 {
-		d.Events.Drain() // nothing is deferred for longer than a tick
+		d.Events.Drain() // no event is deferred for longer than a tick
 	}
 	if d.core == nil || d.Failure() != nil {
 		return
 	}
 	defer d.recover()
-	leads := d.IsLeader()
-	if leads {
-		d.transferIfUnhealthy(diskHung)
+	isLeader := d.IsLeader()
+	if isLeader {
+		d.transferIfUnhealthy(diskStalled)
 	}
 	switch {
 	case d.NodeRemoved() && !d.removalOnlySuspected():
 		d.core.TickRemoved()
-	case diskHung && !leads || d.skipsElection() || d.awaitsVotes():
+	case diskStalled && !isLeader, d.skipsElection(), d.awaitsVotes():
 		d.core.TickStalled()
 	default:
 		d.core.Tick()
@@ -252,7 +282,7 @@ func (d *Driver) tick(diskHung bool) {
 		d.failPendingOnRemoval()
 	}
 	if d.Node.Peers.Ticks()%int64(d.Node.ElectionTicks) == 0 {
-		d.Applier.scheduleSweep() // a node that gives up its forwarded reads sends no word of that
+		d.Applier.scheduleSweep() // forwarded reads expire without a cancellation message
 	}
 	d.tickBlockingSnapshot()
 	d.tickPins()
@@ -261,7 +291,8 @@ func (d *Driver) tick(diskHung bool) {
 		d.retries = nil
 		d.propose(calls)
 	}
-	// Sweep even if a leader is known, because that leader may not answer: a learner may still follow a former leader.
+	// Remove canceled calls even if a leader is known. That leader may never respond: a learner may still follow a former
+	// leader.
 	withdrawn, reads := d.core.Sweep()
 	finishAll(withdrawn, ErrNoLeader)
 	for _, r := range reads {
@@ -271,7 +302,7 @@ func (d *Driver) tick(diskHung bool) {
 	d.tryQuiesce()
 }
 
-// flush has the core send its deferred messages.
+// flush sends the core's deferred messages.
 func (d *Driver) flush() {
 	if d.core == nil || d.Failure() != nil {
 		return
@@ -281,7 +312,7 @@ func (d *Driver) flush() {
 	d.processReady()
 }
 
-// publishStatus publishes the core's state, and starts the core's first read as soon as there is a leader.
+// publishStatus copies the core's status to View, and submits the probe read as soon as a leader is known.
 func (d *Driver) publishStatus(changed bool) {
 	s := d.core.Status()
 	d.Commit.Store(s.Commit)
@@ -289,13 +320,12 @@ func (d *Driver) publishStatus(changed bool) {
 		d.publishLeader(&s)
 	}
 	if s.Leader != raft.None && !d.probing && !d.NodeRemoved() {
-		// The first linearizable read proves that the group has caught up.
 		d.probing = true
 		d.core.Read([]replica.Read{probe{}})
 	}
 }
 
-// probe is the node's own first read of a group.
+// probe is an internal linearizable read that each group submits after startup. Once it is served, the group has caught up.
 type probe struct{}
 
 func (probe) Withdrawn() bool              { return false }
@@ -312,7 +342,7 @@ func (d *Driver) publishLeader(s *replica.Status) {
 	}
 	before := d.Leader.Load()
 	if before != s.Leader {
-		d.LeaderSince.Store(d.Node.Peers.Ticks()) // first, so that no reader sees the new leader with the old time
+		d.LeaderSince.Store(d.Node.Peers.Ticks()) // before Leader, so that a new leader is never read with the old time
 		d.Leader.Store(s.Leader)
 		if s.Leader != raft.None {
 			d.Node.expireForwards()
@@ -326,7 +356,7 @@ func (d *Driver) publishLeader(s *replica.Status) {
 		d.Observer.Emit(Notification{Kind: LeaderChanged, Peer: s.Leader, Term: s.Term, Index: s.Commit})
 	}
 	if s.Leader != raft.None {
-		d.removal.Store(nil) // another node counts this one as a member
+		d.removal.Store(nil) // a leader still treats this node as a member
 	}
 }
 
@@ -341,7 +371,7 @@ func RoleName(s raft.StateType) string {
 	return "follower"
 }
 
-// waitForCapacity schedules a call of resume for when the Ready channel has room again.
+// waitForCapacity schedules resume to run when the Ready channel has capacity again.
 func (d *Driver) waitForCapacity() {
 	if !d.isBlocked {
 		d.isBlocked = true
@@ -349,8 +379,8 @@ func (d *Driver) waitForCapacity() {
 	}
 }
 
-// forwardQueued forwards the queued commands to the leader while the Ready channel is full. Forwarding needs no room there,
-// and the channel may stay full for as long as the disk hangs or is full.
+// forwardQueued forwards queued commands to the leader without requesting a Ready. It is used while the Ready channel is
+// full, which can last as long as the disk is stalled or full.
 func (d *Driver) forwardQueued() {
 	rd, leader := d.core.Redirect()
 	d.failOrForward(&rd, leader)
@@ -364,14 +394,14 @@ func (d *Driver) resume() {
 		return
 	}
 	if d.core == nil {
-		return // the group has left meanwhile
+		return // the group was removed while it was blocked
 	}
 	defer d.recover()
 	d.processReady()
 }
 
-// handleStepError fails the group if the core has found a fault. Otherwise it logs the refused message: as a warning,
-// or at debug level if the error is the same as the previous one.
+// handleStepError stops the group if the core has detected a fatal error. Otherwise it logs the rejected message as a
+// warning, or at debug level if the error is a repeat.
 func (d *Driver) handleStepError(r peerMessage, err error) {
 	if err == nil {
 		return
@@ -398,8 +428,8 @@ func (d *Driver) recover() {
 	}
 }
 
-// PeerDisconnected says that something that was sent to a peer is lost. If it has started again, with an older program perhaps, it
-// has to say anew that it takes reads of others.
+// PeerDisconnected reports a peer as unreachable to raft. It also stops forwarding reads to the peer, which may restart
+// with an older release that does not support them.
 func (d *Driver) PeerDisconnected(peer uint64) {
 	d.readForwardTarget.CompareAndSwap(peer, raft.None)
 	if !d.IsLeader() && d.Leader.Load() != peer {

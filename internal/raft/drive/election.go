@@ -34,8 +34,8 @@ func (g *Group) hasLiveQuorum(members *pb.ConfState) bool {
 	return IsQuorum(members, func(id uint64) bool { return id == g.Node.ID() || g.Node.Peers.Alive(id) })
 }
 
-// electionSyncs is how many syncs an election may take. The candidate stores its vote before it asks, and a voter before it
-// answers, each after the sync that is under way.
+// electionSyncs is how many fsyncs an election may take. The candidate stores its vote before it asks, and a voter before it
+// answers, each after the fsync that is in progress.
 const electionSyncs = 4
 
 // awaitsVotes reports whether to hold raft's election timer, because this term's election may still be waiting for

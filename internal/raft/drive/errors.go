@@ -43,8 +43,7 @@ var (
 	ErrGroupNotRunning = errors.New("node: the group does not run there")
 )
 
-// OnlyVoterError explains why a node does not start: its log is damaged, and no other node can repair it. It names
-// the page that tells the operator what to do.
+// OnlyVoterError is the startup error of a node whose log is corrupt and cannot be repaired from a peer.
 func OnlyVoterError(damage error) error {
 	return fmt.Errorf("this node is the only voter, so no other one can tell what is missing; see "+
 		"\"What to do about damage\" in docs/incidents.md: %w", damage)
@@ -62,7 +61,7 @@ func (e *NotLeaderError) Error() string {
 	return fmt.Sprintf("node: not the leader; ask node %d", replicaid.Member(e.Leader))
 }
 
-// Outcome is what became of a command. The numbers are those of node.Outcome.
+// Outcome states whether a command was applied. The values match node.Outcome.
 type Outcome int
 
 // The outcomes.
@@ -72,10 +71,10 @@ const (
 	Unknown
 )
 
-// Ask says to which node a failed command can be sent again. The numbers are those of node.Ask.
+// Ask identifies the node on which a failed command can be retried. The values match node.Ask.
 type Ask int
 
-// Where to ask.
+// The retry targets.
 const (
 	AskNobody Ask = iota
 	AskAnyone
@@ -83,7 +82,7 @@ const (
 	AskLeader
 )
 
-// ErrorClass is what an error means for the command that it ends.
+// ErrorClass describes the outcome of a failed command, and how it can be retried.
 type ErrorClass struct {
 	Outcome   Outcome
 	RetrySafe bool // the same bytes can be sent again, without being applied twice

@@ -14,34 +14,43 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// A follower forwards commands to the leader in a request frame of the transport. They are never forwarded a second
-// time. The reply has an outcome for each command:
+// A follower forwards commands to the leader in its own request frame instead of raft's MsgProp, so that it receives an outcome
+// for each command:
 //
-//	forward: u64 id │ uvarint commands │ command × commands
-//	reply:   u64 id │ uvarint commands │ end × commands
-//	end:     u8 outcome │ uvarint index │ uvarint length │ bytes
+//  1. Driver.forward sends the commands.
+//  2. On the leader, Node.HandleForward creates a Call for each command and proposes it. It is never forwarded a second time.
+//  3. When all of these calls have finished, receivedBatch.replyIfLast sends the reply.
+//  4. On the follower, Node.HandleReply finishes the original calls, without waiting for the follower to apply the entries.
 //
-// Integers are little endian. A command is encoded as in an entry of the log, including its session;
-// bytes is the answer, or the text of the error.
+// The frames are:
+//
+//	forward: u64 id │ uvarint count │ command × count
+//	reply:   u64 id │ uvarint count │ outcome × count
+//	outcome: u8 code │ uvarint index │ uvarint length │ bytes
+//
+// Integers are little endian. A command is encoded as in a log entry, including its session. bytes is the response or the
+// error text.
 
-// SentBatch is a frame of calls that this node has sent to another node, which has not replied yet.
+// SentBatch holds the calls that this node has forwarded in one frame, until the reply arrives.
 type SentBatch struct {
 	to     uint64
 	group  *Group
 	calls  []*Call
-	sentAt int64 // as Peers.Ticks
+	sentAt int64 // in ticks
 	kind   transport.Kind
 }
 
-// Forwards holds the frames that wait for a reply; see [Requests]. Admission bounds their number.
+// Forwards tracks the batches that are awaiting a reply; see [Requests]. The Limiter bounds their number.
+//
+// Invariant: the goroutine that removes a batch owns its calls, and must finish or retry each of them.
 type Forwards interface {
 	Add(SentBatch) (id uint64)
 	Take(id uint64, wanted func(SentBatch) bool) (SentBatch, bool)
 	TakeAll(wanted func(SentBatch) bool) []SentBatch
 }
 
-// forward asks the leader to propose commands. While the leader misses its beats the commands wait here, because
-// commands sent to a dead leader would have an unknown outcome.
+// forward sends commands to the leader, which continues in [Node.HandleForward]. If the leader's node heartbeats have
+// stopped, the commands stay queued, because commands that are sent to a dead leader have an unknown outcome.
 func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
 	if d.Node.MissedHeartbeats(leader) {
 		d.core.Requeue(proposals)
@@ -110,8 +119,8 @@ func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size in
 	if err := g.Node.Network.Send(to, g.ID, kind, payload); err == nil {
 		return true
 	}
-	_, mine := forwards.Take(id, func(SentBatch) bool { return true })
-	return !mine
+	_, stillOwned := forwards.Take(id, func(SentBatch) bool { return true })
+	return !stillOwned
 }
 
 // receivedBatch holds the calls that another node has forwarded here in one frame. The reply is sent when all have finished.
@@ -121,15 +130,16 @@ type receivedBatch struct {
 	group      uint64
 	from       uint64
 	id         uint64
-	receivedAt int64 // when it came, as Peers.Ticks
+	receivedAt int64 // in ticks
 	calls      []*Call
 	unfinished atomic.Int64
 }
 
-// HandleForward handles a frame of commands from a peer; g is nil if the group does not run here.
+// HandleForward admits the commands that a follower has forwarded, and posts them to the event loop, which continues in
+// [Driver.Step]. g is nil if the group is not running on this node.
 //
-// Forwarded commands have a budget of their own, as large as that of this node's commands. They cannot wait for room,
-// so in a shared budget the local callers, which can wait, would starve them.
+// Forwarded commands have a separate in-flight limit, equal to the limit for local commands. They cannot wait for capacity,
+// so under a shared limit the waiting local callers would starve them.
 func (n *Node) HandleForward(g *Group, group, from uint64, kind transport.Kind, payload []byte) error {
 	batch, err := n.readFrame(g, group, from, kind, payload)
 	if err != nil {
@@ -137,34 +147,37 @@ func (n *Node) HandleForward(g *Group, group, from uint64, kind transport.Kind, 
 	}
 	proposals := make([]replica.Proposal, 0, len(batch.calls))
 	for _, c := range batch.calls {
-		if batch.admit(g, c) {
-			proposals = append(proposals, c)
+		if err := batch.admit(g, c); err != nil {
+			c.Reject(err)
+			continue
 		}
+		proposals = append(proposals, c)
 	}
-	if len(proposals) > 0 && !g.Events.Post(Event{Kind: EventCommands, Calls: proposals}) {
+	if len(proposals) == 0 {
+		return nil
+	}
+	if !g.Events.Post(Event{Kind: EventCommands, Calls: proposals}) {
 		finishAll(proposals, g.StopError())
 	}
 	return nil
 }
 
-// admit admits a call of the frame, or refuses it. Only a leader accepts reads, and no node accepts a [KindPass].
-func (f *receivedBatch) admit(g *Group, c *Call) bool {
-	if g == nil || f.kind == KindPass || f.kind == KindQuery && !g.IsLeader() {
-		c.Reject(&NotLeaderError{})
-		return false
+// admit checks a forwarded call and reserves capacity for it.
+func (f *receivedBatch) admit(g *Group, c *Call) error {
+	if g == nil || f.kind == KindPass { // KindPass is obsolete; only earlier releases send it
+		return &NotLeaderError{}
 	}
-	err := g.Check(c, f.kind != KindQuery)
-	if err == nil {
-		err = g.Limiter.Reserve(c)
+	isRead := f.kind == KindQuery
+	if isRead && !g.IsLeader() {
+		return &NotLeaderError{}
 	}
-	if err != nil {
-		c.Reject(err)
-		return false
+	if err := g.Check(c, !isRead); err != nil {
+		return err
 	}
-	return true
+	return g.Limiter.Reserve(c)
 }
 
-// readFrame reads the calls of a frame.
+// readFrame decodes a frame of forwarded calls.
 func (n *Node) readFrame(g *Group, group, from uint64, kind transport.Kind, payload []byte) (*receivedBatch, error) {
 	d := codec.NewReader(payload)
 	f := &receivedBatch{node: n, group: group, from: from, id: d.U64(), kind: kind, receivedAt: n.Peers.Ticks()}
@@ -196,7 +209,8 @@ func (c *Call) readCommand(d *codec.Reader) {
 	}
 }
 
-// replyIfLast counts one finished call, and sends the reply if it was the last of the frame.
+// replyIfLast records that one call has finished. After the last call it sends the reply, and the follower continues in
+// [Node.HandleReply].
 func (f *receivedBatch) replyIfLast() {
 	if f.unfinished.Add(-1) > 0 {
 		return
@@ -211,16 +225,16 @@ func (f *receivedBatch) replyIfLast() {
 	if err == nil {
 		return
 	}
-	// The answers may be too large for a frame, or for the room in the queue. Send those that fit, and report the others as
-	// unknown. If that fails too, the forwarding node times out.
+	// The reply may exceed the frame size limit or the free space in the send queue. Send the responses that fit, and report
+	// an unknown outcome for the rest. If that also fails, the follower times out.
 	f.node.Log.Warn("reply not sent", "to", f.from, "group", f.group, "bytes", len(payload), "error", err)
-	for _, room := range [...]int{replyBytesMax, inflight.SmallBytes * len(f.calls)} {
+	for _, remaining := range [...]int{replyBytesMax, inflight.SmallBytes * len(f.calls)} {
 		payload = f.encode(func(c *Call) (byte, []byte) {
 			reply, body := encodeOutcome(c)
-			if len(body) > room {
+			if len(body) > remaining {
 				return replyUnknown, []byte(err.Error())
 			}
-			room -= len(body)
+			remaining -= len(body)
 			return reply, body
 		})
 		if f.node.Network.Send(f.from, f.group, KindReply, payload) == nil {
@@ -229,16 +243,17 @@ func (f *receivedBatch) replyIfLast() {
 	}
 }
 
-// replyBytesMax is how many bytes of answers surely fit a frame.
+// replyBytesMax is a total response size that always fits in one frame.
 const replyBytesMax = 32 << 20
 
-// outcomeOverheadBytes is the usual limit of what a reply adds to each answer.
+// outcomeOverheadBytes estimates the encoding overhead of each response in a reply.
 const outcomeOverheadBytes = 16
 
-// sharedBytesMax is the size of a reply up to which its answers share its memory. One answer would keep all of a larger one alive.
+// sharedBytesMax is the largest reply whose responses alias the frame's buffer. Responses in a larger reply are copied, so
+// that retaining one of them does not retain the whole buffer.
 const sharedBytesMax = 1 << 20
 
-// encodeOutcome returns the code and the bytes that the reply has for a call.
+// encodeOutcome returns the reply code and the body for a finished call.
 func encodeOutcome(c *Call) (reply byte, body []byte) {
 	if c.Err != nil {
 		return replyOf(c.Err), []byte(c.Err.Error())
@@ -246,7 +261,7 @@ func encodeOutcome(c *Call) (reply byte, body []byte) {
 	return replyApplied, c.Result.Answer
 }
 
-func (f *receivedBatch) encode(end func(*Call) (reply byte, body []byte)) []byte {
+func (f *receivedBatch) encode(outcome func(*Call) (reply byte, body []byte)) []byte {
 	size := 0 // an estimate: growing a large reply step by step would allocate several times its size
 	for _, c := range f.calls {
 		size += len(c.Result.Answer) + outcomeOverheadBytes
@@ -254,7 +269,7 @@ func (f *receivedBatch) encode(end func(*Call) (reply byte, body []byte)) []byte
 	payload := binary.LittleEndian.AppendUint64(make([]byte, 0, outcomeOverheadBytes+min(size, replyBytesMax)), f.id)
 	payload = binary.AppendUvarint(payload, uint64(len(f.calls)))
 	for _, c := range f.calls {
-		reply, body := end(c)
+		reply, body := outcome(c)
 		payload = append(payload, reply)
 		payload = binary.AppendUvarint(payload, c.Result.Index)
 		payload = binary.AppendUvarint(payload, uint64(len(body)))
@@ -274,11 +289,11 @@ func (n *Node) HandleReply(from uint64, payload []byte) error {
 	if count != uint64(len(f.calls)) {
 		d.Fail()
 	}
-	var again []replica.Proposal
+	var retries []replica.Proposal
 	var reads []*Call
 	for _, c := range f.calls {
 		reply, index, body := d.U8(), d.Uvarint(), d.Bytes()
-		elsewhere := isNotLeaderReply(reply) || repliedError(reply) == ErrOverloaded
+		retryable := isNotLeaderReply(reply) || repliedError(reply) == ErrOverloaded
 		switch {
 		case d.Failed():
 			c.Finish(Result{}, UnknownOutcome("the leader's reply is malformed"))
@@ -287,11 +302,11 @@ func (n *Node) HandleReply(from uint64, payload []byte) error {
 				body = bytes.Clone(body)
 			}
 			c.Finish(Result{Index: index, Answer: body}, nil)
-		case f.kind == KindQuery && elsewhere:
+		case f.kind == KindQuery && retryable:
 			reads = append(reads, c)
-		case c.Retry && elsewhere:
+		case c.Retry && retryable:
 			c.Unclaim()
-			again = append(again, c)
+			retries = append(retries, c)
 		case isNotLeaderReply(reply):
 			c.Finish(Result{}, &NotLeaderError{Leader: f.group.Leader.Load()})
 		case repliedError(reply) != nil:
@@ -304,7 +319,7 @@ func (n *Node) HandleReply(from uint64, payload []byte) error {
 		f.group.readForwardTarget.CompareAndSwap(from, raft.None)
 	}
 	f.group.retryReads(reads)
-	f.group.retry(again)
+	f.group.retry(retries)
 	if d.Failed() {
 		return ErrFrame
 	}
@@ -321,40 +336,40 @@ func (n *Node) CloseForwards() {
 	n.failForwards(func(SentBatch) bool { return true }, "this node is closing")
 }
 
-// expireForwards fails the calls that were forwarded to a node that will not reply soon:
+// expireForwards fails forwarded calls whose reply is no longer expected. That is the case if:
 //
-//   - Another node leads now, and the old leader lags or has had time to reply. A leader that transfers its leadership
-//     still replies to the commands that it has accepted.
-//   - The node has been silent for two election timeouts, so a majority would have replaced it if there were one.
-//   - The frame is older than twice the patience, for example because the node cannot send its reply.
+//   - The leader has changed, and the old leader has missed heartbeats or has not replied within forwardTimeoutTicks. A
+//     leader that transfers leadership still replies to the commands that it has accepted.
+//   - The recipient has sent no heartbeat for two election timeouts, and no new leader has been elected.
+//   - The batch is older than twice forwardTimeoutTicks, for example because the recipient could not send its reply.
 //
-// The outcome is unknown: the commands may have been applied, and the node may yet propose them.
+// The outcome is unknown: the commands may have been applied, or may still be proposed.
 func (n *Node) expireForwards() {
-	now, timeout, patience := n.Peers.Ticks(), int64(n.ElectionTicks), n.forwardTimeoutTicks()
+	now, electionTimeout, forwardTimeout := n.Peers.Ticks(), int64(n.ElectionTicks), n.forwardTimeoutTicks()
 	n.failForwards(func(f SentBatch) bool {
-		if now-f.sentAt > 2*patience {
+		if now-f.sentAt > 2*forwardTimeout {
 			return true
 		}
-		leader, since := f.group.Leader.Load(), now-f.group.LeaderSince.Load()
-		// The frame may have gone to a newer leader, which the group cannot publish while the disk hangs: see redirect.
-		toNewer := now-f.sentAt < since
-		if leader == raft.None || leader == f.to || toNewer {
-			return n.Peers.ticksSinceHeartbeat(f.to) >= 2*timeout
+		leader, leaderAge := f.group.Leader.Load(), now-f.group.LeaderSince.Load()
+		// View.Leader can be out of date while the disk is stalled (see forwardQueued). So a batch that was sent after the last
+		// published leader change may have gone to a newer leader.
+		sentAfterChange := now-f.sentAt < leaderAge
+		if leader == raft.None || leader == f.to || sentAfterChange {
+			return n.Peers.ticksSinceHeartbeat(f.to) >= 2*electionTimeout
 		}
-		return n.MissedHeartbeats(f.to) || since >= patience
+		return n.MissedHeartbeats(f.to) || leaderAge >= forwardTimeout
 	}, "there was no reply in time")
 }
 
-// forwardTimeoutTicks is for how many ticks this node waits for the reply of a former leader that is still alive. That node's disk
-// or state machine may hang. A command may have to wait for a sync that is under way, and then for its own.
+// forwardTimeoutTicks returns how long this node waits for a reply from a former leader that is still alive, but whose disk
+// or state machine may be stalled. A command may have to wait for an fsync in progress, and then for its own fsync.
 func (n *Node) forwardTimeoutTicks() int64 {
 	return max(5*int64(n.ElectionTicks), int64(n.SyncTimeout/n.Tick))
 }
 
-// failForwards gives up the frames for which end reports true. Their commands fail as unknown, and their reads are
-// queued again.
-func (n *Node) failForwards(end func(SentBatch) bool, why string) {
-	for _, f := range n.Forwards.TakeAll(end) {
+// failForwards aborts the batches that match. Their commands fail with an unknown outcome, and their reads are retried.
+func (n *Node) failForwards(match func(SentBatch) bool, why string) {
+	for _, f := range n.Forwards.TakeAll(match) {
 		if f.kind == KindQuery {
 			f.group.retryReads(f.calls)
 			continue

@@ -15,10 +15,10 @@ import (
 //	queries: u64 id │ uvarint queries │ query × queries
 //	query:   u8 leased │ uvarint age in ns │ uvarint length │ bytes
 //
-// The answer is a reply, as for forwarded commands. The first release does not know this frame: see View.readForwardTarget.
+// The reply has the same format as for forwarded commands. Release 0.1 does not support this frame; see
+// View.readForwardTarget.
 
-// forwardReads sends the leader those reads that would otherwise wait here until the state machine has written a snapshot.
-// It returns the other reads. A read from another node is not sent on.
+// forwardReads forwards reads to the leader during a blocking snapshot, and returns the reads that must be served locally.
 func (d *Driver) forwardReads(reads []replica.Read) (rest []replica.Read) {
 	leader := d.Leader.Load()
 	if !d.inBlockingSnapshot() || leader == raft.None || leader == d.Node.ID() || d.readForwardTarget.Load() != leader {
@@ -63,14 +63,16 @@ func (g *Group) retryReads(calls []*Call) {
 
 // HandleQuery handles a frame of reads from a peer; g is nil when the group does not run here.
 func (n *Node) HandleQuery(g *Group, group, from uint64, payload []byte) error {
-	answer, err := n.readFrame(g, group, from, KindQuery, payload)
+	batch, err := n.readFrame(g, group, from, KindQuery, payload)
 	if err != nil {
 		return err
 	}
-	for _, c := range answer.calls {
-		if answer.admit(g, c) {
-			g.Read(c)
+	for _, c := range batch.calls {
+		if err := batch.admit(g, c); err != nil {
+			c.Reject(err)
+			continue
 		}
+		g.Read(c)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ const (
 	KindWake            transport.Kind = 10
 	KindHeartbeat       transport.Kind = 11
 	KindSnapshotRequest transport.Kind = 12
-	KindPass            transport.Kind = 13 // commands to pass on to the leader: earlier releases send it, and are refused
+	KindPass            transport.Kind = 13 // commands to pass on to the leader: earlier releases send it, and are rejected
 	KindQuery           transport.Kind = 14
 )
 

@@ -18,7 +18,9 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Group is one group on this node, as all its stages see it.
+// Group is the state of one Raft group that all stages on this node share.
+//
+// Invariant: the non-atomic fields are set before the group starts, and do not change afterwards.
 type Group struct {
 	ID   uint64
 	Node *Node
@@ -31,16 +33,23 @@ type Group struct {
 	SnapshotSender SnapshotSender
 	Observer       Observer
 
-	InitialMembers  []uint64 // the group's first members; a node that is not among them waits to be added
-	Created         bool     // the group was created at run time, so First comes from the first group's log
-	Applier         *Applier
-	Snapshots       Snapshots
-	State           StateStore                    // nil = the machine has its state in memory
-	openedState     atomic.Pointer[snap.Manifest] // describes the state on disk as it was opened; nil = there is none
-	Startup         atomic.Pointer[Startup]       // nil for a group that has begun without one
-	wal             atomic.Pointer[wal.Group]
-	progress        atomic.Pointer[groupProgress] // nil unless Rejoin has a report of the leader
-	missedBootstrap atomic.Bool                   // the group has begun without this node, although First names it
+	// InitialMembers lists the members that bootstrap the group. Any other node waits until it is added.
+	InitialMembers []uint64
+	// Created is true if the group was created at run time. InitialMembers then comes from the log of group 1.
+	Created   bool
+	Applier   *Applier
+	Snapshots Snapshots
+	// State stores the state of an on-disk state machine. It is nil for an in-memory state machine.
+	State StateStore
+	// openedState describes the on-disk state that was found at startup. It is nil if none was found.
+	openedState atomic.Pointer[snap.Manifest]
+	// Startup is nil if the group could start without querying its peers.
+	Startup atomic.Pointer[Startup]
+	wal     atomic.Pointer[wal.Group]
+	// progress is the leader's latest report on this replica during a rejoin, or nil.
+	progress atomic.Pointer[groupProgress]
+	// missedBootstrap is set if the group was bootstrapped without this node, although InitialMembers lists it.
+	missedBootstrap atomic.Bool
 	View
 	Lifecycle
 	time     clocks.Replicated
@@ -57,37 +66,45 @@ type View struct {
 	Role, Leader, Term, Commit atomic.Uint64
 	LeaderSince                atomic.Int64 // the tick at which Leader last changed
 	Quiesced                   atomic.Bool
-	// Settled is the commit index while acknowledgements at or below it have no further effect; else 0.
+	// Settled is the commit index if a follower's MsgAppResp at or below that index cannot cause the leader to send anything,
+	// and 0 otherwise. Such responses do not wake the event loop.
 	Settled atomic.Uint64
-	// compactable is the index up to which the log may be truncated: see Replica.AppliedUpTo.
+	// compactable is the applied index as reported to raft. The log must not be compacted beyond it.
 	compactable atomic.Uint64
 	// conf is the newest configuration that is known to be committed.
 	conf atomic.Pointer[pb.ConfState]
 	// confIsLatest is set if conf reflects every membership change in the log, committed or not.
 	confIsLatest atomic.Bool
-	// readForwardTarget is the leader that takes the reads of this node while it writes a snapshot; 0 = none. A leader shows that it
-	// knows such frames by answering a notice about a snapshot.
+	// readForwardTarget is the leader to which this node forwards reads during a blocking snapshot, or 0. It is set when the
+	// leader responds to a PermitMessage, which shows that the leader's release supports forwarded reads.
 	readForwardTarget atomic.Uint64
 }
 
-// Lifecycle says how far a group has started on this node, and whether it has stopped.
+// Lifecycle records the progress of a group on this node from startup to shutdown.
 type Lifecycle struct {
-	New          atomic.Bool  // the log is empty, and the group asks its peers whether it is new
-	Started      atomic.Bool  // the core and the state machine are running
-	startedAt    atomic.Int64 // the tick at which Begun was set
-	CaughtUp     atomic.Bool  // the group has served a linearizable read since it started here
-	GroupRemoved atomic.Bool  // the group was removed from the cluster
-	failed       atomic.Pointer[failure]
-	// removal is a peer's evidence that this node was removed from the group; nil = none.
-	removal          atomic.Pointer[Removal]
-	leaderlessRounds int // consecutive rounds without a leader; only PeersToQueryForRemoval uses it
+	// New is set while the log is empty and the node queries its peers to find out whether the group already exists.
+	New atomic.Bool
+	// Started is set once the core and the state machine are running.
+	Started atomic.Bool
+	// startedAt is the tick at which Started was set.
+	startedAt atomic.Int64
+	// CaughtUp is set once the group has served a linearizable read.
+	CaughtUp atomic.Bool
+	// GroupRemoved is set if the whole group was removed from the cluster.
+	GroupRemoved atomic.Bool
+	// failed is set when the group stops. It is never cleared.
+	failed atomic.Pointer[failure]
+	// removal is a peer's report that this node was removed from the group, or nil.
+	removal atomic.Pointer[Removal]
+	// leaderlessRounds counts the consecutive calls of PeersToQueryForRemoval that found no leader.
+	leaderlessRounds int
 }
 
-// failure is why a group has stopped, and the error for calls to it. It wraps no cause but a reason of the state machine,
-// because callers would take that cause for the outcome of their own call.
+// failure is the error that calls to a stopped group return. It wraps only ErrGroupFailed and a stop.Reason. If it wrapped
+// other causes, such as ErrDiskFull, callers would mistake them for the outcome of their own call.
 type failure struct {
 	text   string
-	reason *stop.Reason // nil = the code of the service is not the cause
+	reason *stop.Reason // nil unless the state machine caused the failure
 }
 
 func (f *failure) Error() string { return ErrGroupFailed.Error() + ": " + f.text }
@@ -154,10 +171,10 @@ type Observer interface {
 	Emit(Notification)
 }
 
-// MembersSettled reports whether this node knows every membership change in its log to be committed.
+// MembersSettled reports whether every membership change in the local log is known to be committed.
 func (v *View) MembersSettled() bool { return v.confIsLatest.Load() }
 
-// Failure returns why the group has stopped on this node, nil when it has not.
+// Failure returns the reason why the group stopped on this node, or nil if it has not stopped.
 func (l *Lifecycle) Failure() *string {
 	if f := l.failed.Load(); f != nil {
 		return &f.text
@@ -165,17 +182,17 @@ func (l *Lifecycle) Failure() *string {
 	return nil
 }
 
-// IsLeader reports whether this node leads the group, as far as it knows.
+// IsLeader reports whether the local replica is running and in the leader state.
 func (g *Group) IsLeader() bool {
 	return g.failed.Load() == nil && raft.StateType(g.Role.Load()) == raft.StateLeader
 }
 
-// Do runs do with the group's core, on the event loop. It reports false if the group has stopped.
+// Do schedules do to run on the event loop. It reports false if the event queue is closed.
 func (g *Group) Do(do func(*replica.Replica)) bool {
 	return g.Events.Post(Event{Kind: EventDo, Do: do})
 }
 
-// stopped reports whether the group serves nothing more on this node.
+// stopped reports whether the group has failed or was removed, or the node is closing.
 func (g *Group) stopped() bool {
 	return g.failed.Load() != nil || g.Node.Closing.Load() || g.GroupRemoved.Load()
 }

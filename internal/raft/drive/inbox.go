@@ -6,26 +6,41 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// EventKind says what a Mail is, and which of its fields are set.
+// EventKind identifies the type of an Event, and determines which of its fields are set.
 type EventKind uint8
 
-// The kinds of mail.
+// The kinds of events.
 const (
-	EventCommand     EventKind = iota // Call
-	EventCommands                     // Calls: the commands of one forwarded frame
-	EventRetry                        // Calls: go to the core again at the next tick
-	EventRead                         // Call
-	EventMessages                     // Messages from the node From
-	EventSnapshot                     // Messages[0] is a MsgSnap from the node From, whose body is already stored
-	EventAppended                     // an append is durable: Messages are its responses, Appends = 1 with new entries
-	EventApplied                      // entries were applied and answered at Elapsed: Messages are the responses
-	EventUrgentAck                    // as EventAppended or EventApplied, but always causes a turn
-	EventReadsServed                  // the reads of a round were answered
-	EventQuiesce                      // Note
-	EventDo                           // Do
-	EventStart                        // Core, with which the group begins
-	EventStep                         // no fields: only causes a turn
-	EventLeave                        // OnLeft is called when the group has left its loop and its appends are written
+	// EventCommand carries a local command in Call.
+	EventCommand EventKind = iota
+	// EventCommands carries the commands of one forwarded frame in Calls.
+	EventCommands
+	// EventRetry carries Calls that are proposed again at the next tick.
+	EventRetry
+	// EventRead carries a read in Call.
+	EventRead
+	// EventMessages carries raft Messages from the peer From.
+	EventMessages
+	// EventSnapshot carries a MsgSnap from the peer From in Messages[0]. The snapshot file is already stored.
+	EventSnapshot
+	// EventAppended reports a durable append. Messages holds raft's responses. Appends is 1 if the append contained entries.
+	EventAppended
+	// EventApplied reports that entries were applied at the time Elapsed. Messages holds raft's responses.
+	EventApplied
+	// EventUrgentAck is like EventAppended or EventApplied, but always wakes the event loop.
+	EventUrgentAck
+	// EventReadsServed reports that the reads of a ReadIndex round were served.
+	EventReadsServed
+	// EventQuiesce carries a request to quiesce or wake in Quiesce.
+	EventQuiesce
+	// EventDo runs the function Do on the event loop.
+	EventDo
+	// EventStart starts the group with Core.
+	EventStart
+	// EventStep only wakes the event loop.
+	EventStep
+	// EventLeave detaches the group from its event loop. OnLeft is called once the group's appends are written.
+	EventLeave
 )
 
 // Event is one event for a group's event loop.
@@ -43,22 +58,25 @@ type Event struct {
 	OnLeft   func()
 }
 
-// Inbox collects the input of a group's next turn. Many stages add to it, so package node guards it with a lock.
+// Inbox collects the events for a group's next [Driver.Step]. It is not safe for concurrent use; package node adds a lock.
 //
-// Input that the core could not act on now causes no turn ([replica.Waits]): commands while an append is in flight,
-// reads while a round of ReadIndex is, and acknowledgements that only update the core's bookkeeping. Such input stays
-// here until other input causes a turn, or until the next tick. So the event loop wakes up once for all of it.
+// To reduce wakeups, events that the core cannot process yet do not wake the event loop ([replica.Waits]). These are
+// commands while an append is in flight, reads while a ReadIndex round is in flight, and acknowledgements that only update
+// bookkeeping.
+//
+// Invariant: a deferred event is processed with the next event that wakes the loop, and at the next tick at the latest.
 type Inbox struct {
 	input  Input
-	closed bool          // Add refuses all mail
-	waits  replica.Waits // which input the core cannot act on, as of its last turn
+	closed bool
+	// waits describes the events that the core could not process after its last step.
+	waits replica.Waits
 	// spare has empty slices to reuse for messages and acknowledgements.
 	spare Input
-	// The numbers of commands and reads in the last turn, to size the next slices.
+	// lastCalls and lastReads count the commands and reads of the previous step. They are used to preallocate slices.
 	lastCalls, lastReads int
 }
 
-// Input is everything that has arrived for one turn.
+// Input holds the events for one [Driver.Step], grouped by kind.
 type Input struct {
 	calls           []replica.Proposal
 	reads           []replica.Read
@@ -71,9 +89,10 @@ type Input struct {
 	start           *replica.Replica
 	onLeft          func()
 
-	// The kinds of mail that have arrived; see due.
+	// urgent, durable and readsServed record which kinds of events have arrived; see needsStep.
 	urgent, durable, readsServed bool
-	appliedAt                    int64 // when entries were answered last, as Moment.Elapsed; 0 = none
+	// appliedAt is the Elapsed time of the latest EventApplied, or 0.
+	appliedAt int64
 }
 
 type peerMessage struct {
@@ -81,8 +100,9 @@ type peerMessage struct {
 	m    *pb.Message
 }
 
-// Add stores a mail. It reports whether the mail was accepted, and whether a turn is due now. settled is View.Settled.
-func (in *Inbox) Add(m *Event, settled uint64) (taken, due bool) {
+// Add stores an event. It reports whether the event was accepted, and whether the event loop must be woken. A MsgAppResp at
+// or below the index settled is redundant, and does not wake the loop.
+func (in *Inbox) Add(m *Event, settled uint64) (accepted, wake bool) {
 	if in.closed {
 		return false, false
 	}
@@ -98,10 +118,10 @@ func (in *Inbox) Add(m *Event, settled uint64) (taken, due bool) {
 			to.reads = make([]replica.Read, 0, in.lastReads+1)
 		}
 		to.reads = append(to.reads, m.Call)
-		to.urgent = to.urgent || m.Call.Level.Freshness != replica.Freshness{} // may need no round
+		to.urgent = to.urgent || m.Call.Level.Freshness != replica.Freshness{} // may not need ReadIndex
 	case EventMessages:
 		for _, one := range m.Messages {
-			if one.GetType() != pb.MsgSnap { // a MsgSnap counts only with its body, in EventSnapshot
+			if one.GetType() != pb.MsgSnap { // a MsgSnap is accepted only with its file, as EventSnapshot
 				to.messages = append(to.messages, peerMessage{m.From, one})
 			}
 			to.urgent = to.urgent || !isRedundantAck(one, settled)
@@ -122,7 +142,7 @@ func (in *Inbox) Add(m *Event, settled uint64) (taken, due bool) {
 	return true, in.needsStep()
 }
 
-// addUrgent stores a mail of the kinds that always cause a turn.
+// addUrgent stores an event that always wakes the event loop.
 func (to *Input) addUrgent(m *Event) {
 	switch m.Kind {
 	case EventCommands:
@@ -145,22 +165,36 @@ func (to *Input) addUrgent(m *Event) {
 	}
 }
 
-// isRedundantAck reports whether a message acknowledges entries that a majority has acknowledged already.
+// isRedundantAck reports whether m acknowledges only entries that are already committed.
 func isRedundantAck(m *pb.Message, settled uint64) bool {
 	return m.GetType() == pb.MsgAppResp && !m.GetReject() && settled != 0 && m.GetIndex() <= settled
 }
 
-// needsStep reports whether the stored input needs a turn now.
+// needsStep reports whether the core can process any of the stored events now.
 func (in *Inbox) needsStep() bool {
 	has, w := &in.input, &in.waits
-	return has.urgent ||
-		has.durable && !w.Appended || has.appliedAt != 0 && !w.Applied || has.readsServed && !w.ReadsServed ||
-		len(has.calls) > 0 && (w.Commands == replica.NoWait ||
-			w.Commands == replica.ForResponses && has.appliedAt != 0) ||
-		len(has.reads) > 0 && (w.Reads == replica.NoWait || w.Reads == replica.ForResponses && has.readsServed)
+	applied := has.appliedAt != 0
+	switch {
+	case has.urgent,
+		has.durable && !w.Appended,
+		applied && !w.Applied,
+		has.readsServed && !w.ReadsServed,
+		len(has.calls) > 0 && isWaitOver(w.Commands, applied),
+		len(has.reads) > 0 && isWaitOver(w.Reads, has.readsServed):
+		return true
+	}
+	return false
 }
 
-// Take removes and returns the input for a turn.
+// isWaitOver reports whether queued calls can proceed. responded is true if the preceding calls have received their responses.
+func isWaitOver(w replica.Wait, responded bool) bool {
+	if w == replica.ForResponses {
+		return responded
+	}
+	return w == replica.NoWait
+}
+
+// Take removes and returns the stored events.
 func (in *Inbox) Take() Input {
 	out := in.input
 	in.input, in.spare = in.spare, Input{}
@@ -168,7 +202,7 @@ func (in *Inbox) Take() Input {
 	return out
 }
 
-// Close removes and returns the input, and makes Add refuse all later mail.
+// Close removes and returns the stored events. Add rejects all later events.
 func (in *Inbox) Close() Input {
 	in.closed = true
 	return in.Take()
@@ -177,7 +211,7 @@ func (in *Inbox) Close() Input {
 // spareMessagesMax bounds the capacity of the slices that an inbox keeps for reuse, because most groups are idle.
 const spareMessagesMax = 32
 
-// Reuse keeps the slices of a finished turn for a later one.
+// Reuse recycles the slices of an Input that has been processed.
 func (in *Inbox) Reuse(used *Input) {
 	if cap(used.messages) > spareMessagesMax || cap(used.acks) > spareMessagesMax {
 		return
@@ -187,9 +221,8 @@ func (in *Inbox) Reuse(used *Input) {
 	in.spare = Input{messages: used.messages[:0], acks: used.acks[:0]}
 }
 
-// SetWaits records which input the core cannot act on from now on. It reports whether input that has waited so far needs
-// a turn now.
-func (in *Inbox) SetWaits(w replica.Waits) (due bool) {
+// SetWaits records which events the core cannot process. It reports whether a deferred event can now be processed.
+func (in *Inbox) SetWaits(w replica.Waits) (wake bool) {
 	in.waits = w
 	return in.needsStep()
 }

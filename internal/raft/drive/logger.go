@@ -50,7 +50,7 @@ func (l raftLogger) Warningf(format string, v ...any) { l.printf(slog.LevelWarn,
 func (l raftLogger) Error(v ...any)                   { l.print(slog.LevelError, v...) }
 func (l raftLogger) Errorf(format string, v ...any)   { l.printf(slog.LevelError, format, v...) }
 
-// Fatal and Panic mean that raft cannot go on. Both panic: the group's turn recovers and stops that group alone.
+// Fatal and Panic mean that raft cannot go on. Both panic: the group's step recovers and stops that group alone.
 func (l raftLogger) Fatal(v ...any)                 { panic(fmt.Sprint(v...)) }
 func (l raftLogger) Fatalf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
 func (l raftLogger) Panic(v ...any)                 { panic(fmt.Sprint(v...)) }

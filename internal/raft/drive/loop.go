@@ -7,64 +7,71 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Loop is the state of an event loop, without its goroutine. In one pass the owner calls Tick, Flush and Driver.Step as
-// needed, and then Finish.
+// Loop is the state of an event loop. The goroutine that runs it is in node/stages.go. In each iteration, that goroutine
+// calls Tick, Flush and Driver.Step as needed, and then Finish.
+//
+// Invariant: unread <= quota, so sending to the Ready channel never blocks the event loop.
 type Loop struct {
 	node *Node
 	env  LoopEnvironment
 
-	awake          []*Driver      // get ticks; Driver.place is the position in this list
-	blocked        []*Driver      // had no room in the Ready channel
-	unflushed      []*Driver      // their cores have deferred messages
-	busy           bool           // many groups had deferred messages at the last Flush: see Replica.Busy
-	quiesceBatches []quiesceBatch // for the other nodes
+	// awake lists the groups that receive ticks, that is, the groups that are not quiesced.
+	awake []*Driver
+	// blocked lists the groups that are waiting for capacity in the Ready channel.
+	blocked []*Driver
+	// unflushed lists the groups whose cores have deferred messages.
+	unflushed []*Driver
+	// busy is true if at least Options.BusyGroups groups had deferred messages at the last Flush.
+	busy bool
+	// quiesceBatches holds the quiesce and wake frames that Finish sends.
+	quiesceBatches []quiesceBatch
 	scratch        replica.Scratch
 
-	// unread counts the Readys of this loop that the log writer has not taken out of the Ready channel. It is at most
-	// quota, so that put never blocks.
-	unread    atomic.Int64
-	quota     int64
-	needsKick atomic.Bool // a group waits for room
+	// unread counts this loop's Readys in the Ready channel.
+	unread atomic.Int64
+	quota  int64
+	// needsKick is set if the log writer must wake the loop when the channel has capacity again.
+	needsKick atomic.Bool
 }
 
-// LoopEnvironment is what an event loop runs in.
+// LoopEnvironment provides the channel and the timers of an event loop.
 type LoopEnvironment interface {
-	// Persist puts a Ready into the Ready channel.
+	// Persist sends a Ready to the Ready channel. The log writer receives it and calls [Writer.Collect].
 	Persist(Ready)
 	// FlushAfter schedules a call of Flush, which may also come sooner.
 	FlushAfter(time.Duration)
-	// Kick schedules a pass. It may be called from any goroutine.
+	// Kick schedules a loop iteration. It may be called from any goroutine.
 	Kick()
 }
 
-// NewLoop makes an event loop that may have quota Readys in the Ready channel at once.
+// NewLoop returns an event loop that may have up to quota Readys in the Ready channel.
 func NewLoop(n *Node, quota int, env LoopEnvironment) *Loop {
 	return &Loop{node: n, env: env, quota: int64(quota)}
 }
 
-// Tick ticks the groups that are awake. A group may leave the list in its tick, and the last one takes its place, so
-// the list is walked from its end.
+// Tick ticks the groups that are awake. It iterates backwards, because a group that quiesces is swapped with the last
+// element.
 func (l *Loop) Tick() {
-	hung := l.node.Disk.Stalled.Load()
+	stalled := l.node.Disk.Stalled.Load()
 	for i := len(l.awake) - 1; i >= 0; i-- {
-		l.awake[i].tick(hung)
+		l.awake[i].tick(stalled)
 	}
 }
 
-// Finish ends a pass. It resumes the groups that waited for room in the Ready channel, if there is room now, and tells
-// the other nodes which groups have quiesced or woken.
+// Finish completes a loop iteration. It resumes blocked groups if the Ready channel has capacity, and notifies peers of the
+// groups that have quiesced or woken.
 func (l *Loop) Finish() {
 	if len(l.blocked) > 0 && l.hasCapacity() {
-		starved := l.blocked
+		blocked := l.blocked
 		l.blocked = nil
-		for _, d := range starved {
+		for _, d := range blocked {
 			d.resume()
 		}
 	}
 	l.sendQuiesceBatches()
 }
 
-// addAwake puts a group on the list of those that get ticks.
+// addAwake starts ticking a group.
 func (l *Loop) addAwake(d *Driver) {
 	if d.awakePosition == 0 {
 		l.awake = append(l.awake, d)
@@ -72,7 +79,7 @@ func (l *Loop) addAwake(d *Driver) {
 	}
 }
 
-// removeAwake removes a group from the list of those that get ticks.
+// removeAwake stops ticking a group.
 func (l *Loop) removeAwake(d *Driver) {
 	if d.awakePosition == 0 {
 		return
@@ -84,7 +91,7 @@ func (l *Loop) removeAwake(d *Driver) {
 	d.awakePosition = 0
 }
 
-// hasCapacity reports whether one more Ready fits the Ready channel. If not, taken schedules a pass once there is room.
+// hasCapacity reports whether the Ready channel can accept another Ready. If not, readyDequeued wakes the loop once it can.
 func (l *Loop) hasCapacity() bool {
 	if l.unread.Load() < l.quota {
 		return true
@@ -93,7 +100,7 @@ func (l *Loop) hasCapacity() bool {
 	return l.unread.Load() < l.quota
 }
 
-// readyDequeued is called by the log writer when it has taken a Ready of this loop out of the channel.
+// readyDequeued is called by the log writer when it receives one of this loop's Readys.
 func (l *Loop) readyDequeued() {
 	l.unread.Add(-1)
 	if l.needsKick.Load() && l.needsKick.CompareAndSwap(true, false) {
@@ -101,21 +108,21 @@ func (l *Loop) readyDequeued() {
 	}
 }
 
-// persist puts a Ready into the channel. The caller has checked room.
+// persist sends r to the log writer, which continues in [Writer.Collect]. The caller must have checked hasCapacity.
 func (l *Loop) persist(r Ready) {
 	l.unread.Add(1)
 	l.env.Persist(r)
 }
 
-// Unread returns how many Readys the log writer has not taken yet.
+// Unread returns the number of this loop's Readys in the Ready channel.
 func (l *Loop) Unread() int64 { return l.unread.Load() }
 
-// commitDelay is how long a leader may defer a new commit index so that the next entry can carry it. That is long
-// enough for a group under load to have a next entry, and far less than a tick, by which followers may lag anyway.
+// commitDelay is how long a leader may delay announcing a new commit index, in order to piggyback it on the next MsgApp. A
+// group under load has another entry within this time. The delay is much shorter than a tick.
 const commitDelay = 5 * time.Millisecond
 
-// busyDelay replaces commitDelay while many groups write. Leaders then also defer entries for members that the majority
-// does not need, and the delay is long enough to collect several entries.
+// busyDelay replaces commitDelay while many groups are writing. Leaders then also delay entries for followers that are not
+// needed for a quorum, so that several entries share one message.
 const busyDelay = 4 * commitDelay
 
 // scheduleFlush schedules a Flush for a group whose core has deferred messages.
@@ -134,7 +141,7 @@ func (l *Loop) scheduleFlush(d *Driver) {
 	}
 }
 
-// Flush has the cores send their deferred messages, including those that were deferred only a moment ago.
+// Flush sends all deferred messages, regardless of how long they have been deferred.
 func (l *Loop) Flush() {
 	holding := l.unflushed
 	l.unflushed = nil

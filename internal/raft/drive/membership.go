@@ -29,7 +29,7 @@ type Removal struct {
 	How     string // for people
 	Told    bool   // a member has reported a membership without this node
 	Version uint64 // of that membership
-	By      uint64 // the peer whose refusal is the only evidence; 0 = there is better evidence
+	By      uint64 // the peer whose rejection is the only evidence; 0 = there is better evidence
 }
 
 // AllIDs returns the ids of a configuration, sorted and without duplicates.
@@ -79,7 +79,7 @@ func (d *Driver) publishMembers(core *replica.Replica) {
 	}
 }
 
-// failChanges ends the changes of the configuration that the core has given up.
+// failChanges fails the configuration changes that the core has aborted.
 func (g *Group) failChanges(ends []replica.ChangeResult) {
 	for _, e := range ends {
 		err := e.Err
@@ -102,9 +102,9 @@ func completeChanges(members []replica.Membership, index uint64) []replica.Membe
 	return members
 }
 
-// updateEquivalentVersion updates Since for the new membership d, and reports whether only incarnations have changed. It must run
-// before d is published. Otherwise a reader could see d with the previous Since, and accept a version that has other
-// members.
+// updateEquivalentVersion updates EquivalentVersion for the new membership d, and reports whether only incarnations have
+// changed. It must run before d is published. Otherwise a reader could see d with the old value, and accept a version with
+// different members.
 func (a *Applier) updateEquivalentVersion(before, d *apply.Membership) (same bool) {
 	same = a.group.Started.Load() && sameMembers(before, d)
 	if !same {
@@ -135,7 +135,7 @@ func sameMembers(a, b *apply.Membership) bool {
 	return true
 }
 
-// observeMembership notes this node's role in a new membership, and passes the membership on to the node.
+// observeMembership records this node's role in a new membership, and notifies the Observer.
 func (a *Applier) observeMembership(d *apply.Membership, same bool) {
 	g, self := a.group, a.group.Node.ID()
 	isMember := IsMember(d.State, self)
@@ -164,8 +164,8 @@ func (g *Group) IsOnlyVoter() bool {
 	return g.MembersSettled() && len(OtherVoters(g.conf.Load(), g.Node.ID())) == 0
 }
 
-// removalOnlySuspected reports whether a peer's refusal is the only sign that this node was removed. The node still stands for election:
-// the peer may have refused it only because it has not started this group yet, and the other voters may need this node's vote or
+// removalOnlySuspected reports whether a peer's rejection is the only sign that this node was removed. The node still stands for election:
+// the peer may have rejected it only because it has not started this group yet, and the other voters may need this node's vote or
 // log. If the node really was removed, it gets no votes.
 func (g *Group) removalOnlySuspected() bool {
 	removal := g.removal.Load()
@@ -178,7 +178,7 @@ func (g *Group) Learner() bool { return g.Applier.learner.Load() }
 // Removal returns a peer's evidence that this node was removed, or nil.
 func (g *Group) Removal() *Removal { return g.removal.Load() }
 
-// LearnRemoval notes a peer's evidence that this node was removed.
+// LearnRemoval records a peer's evidence that this node was removed.
 func (g *Group) LearnRemoval(removal Removal) {
 	if before := g.removal.Load(); before != nil && before.Told && !removal.Told {
 		return // the stored evidence is better
@@ -195,7 +195,7 @@ func (g *Group) LearnRemoval(removal Removal) {
 
 // outdated reports whether this node has heard of a leader, or was added again, since the caller judged the evidence.
 // Either event clears the stored Removal, but may have come before it was stored. If the Removal then stayed, a leader
-// would keep leading and refuse all commands.
+// would keep leading and reject all commands.
 func (g *Group) outdated(removal *Removal) bool {
 	if !removal.Told {
 		return g.Leader.Load() != 0 && !g.Applier.removalApplied.Load()
@@ -207,7 +207,7 @@ func (g *Group) outdated(removal *Removal) bool {
 // HandleMembershipReport takes a membership that a peer has reported: its version, and whether it has this node. It reports
 // whether that proves this node's removal. A peer reports only what is committed, so a newer version without this node
 // does. So does the same version from a remaining member, if this node has applied its removal and waits for
-// confirmation. If the membership has this node, a refusal by the same peer is withdrawn.
+// confirmation. If the membership has this node, a rejection by the same peer is withdrawn.
 func (g *Group) HandleMembershipReport(from, version uint64, has bool) bool {
 	d := g.Applier.Membership()
 	if has {
@@ -221,14 +221,14 @@ func (g *Group) HandleMembershipReport(from, version uint64, has bool) bool {
 	return missed || confirmed
 }
 
-// HandleRejection takes the refusal of a peer that says that this node was removed. The peer may lag, so a group with a
-// leader ignores it; if the group loses its leader, the next attempt to connect brings the refusal again. A group that
-// is new here, or that asks its peers because its log is damaged, believes it, because all peers may refuse it. A group
+// HandleRejection takes the rejection of a peer that says that this node was removed. The peer may lag, so a group with a
+// leader ignores it; if the group loses its leader, the next attempt to connect brings the rejection again. A group that
+// is new here, or that asks its peers because its log is corrupt, believes it, because all peers may reject it. A group
 // that is only loading its state waits to hear from a leader.
 //
-// The refusal only means that this node is in none of the groups that the peer has begun, and the peer may not have
-// begun this group yet. So the only voter, without which no member can be removed, ignores it. Any other node keeps
-// asking the members (PeersToQueryForRemoval): the peer may accept connections again, and other members may never have refused
+// The rejection only means that this node is in none of the groups that the peer has started, and the peer may not have
+// started this group yet. So the only voter, without which no member can be removed, ignores it. Any other node keeps
+// asking the members (PeersToQueryForRemoval): the peer may accept connections again, and other members may never have rejected
 // them.
 func (g *Group) HandleRejection(peer uint64, text string) {
 	asks := g.New.Load() || !g.Started.Load() && g.Startup.Load() != nil
@@ -259,7 +259,7 @@ func (g *Group) PeersToQueryForRemoval(mayAsk bool) (others []uint64) {
 	return slices.DeleteFunc(AllIDs(g.Applier.Membership().State), func(id uint64) bool { return id == g.Node.ID() })
 }
 
-// ParticipationError returns why this node cannot take part in the group, apart from elections: it was removed, is refused, was
+// ParticipationError returns why this node cannot take part in the group, apart from elections: it was removed, is rejected, was
 // never added, or is in another cluster than its options describe. It returns nil if none of these is known.
 func (g *Group) ParticipationError() error {
 	n, condition := g.Node, g.Node.Condition()
@@ -275,7 +275,8 @@ func (g *Group) ParticipationError() error {
 	return nil
 }
 
-// membershipError is Absence for calls that other members forward. A mistake in this node's options does not concern those.
+// membershipError is the part of ParticipationError that also applies to forwarded calls. It ignores errors in this node's
+// configuration.
 func (g *Group) membershipError() error {
 	if g.Node.Retirement() != nil {
 		return nil // what peers say of this replica does not apply to the next one
@@ -300,7 +301,7 @@ func (g *Group) membershipError() error {
 	return nil
 }
 
-// markCaughtUp notes that the node's own first linearizable read was served.
+// markCaughtUp records that the probe read was served.
 func (g *Group) markCaughtUp() {
 	if !g.CaughtUp.Swap(true) {
 		g.Log.Info("caught up", "applied", g.Applier.Applied())

@@ -25,7 +25,8 @@ type Memory struct {
 	fullPeer atomic.Uint64 // a live member that is short of memory, as of the last tick; 0 = none
 }
 
-// heartbeatMemoryFull is a bit of the refusal in a beat. Earlier releases take it for a full disk, and only avoid the node as a leader.
+// heartbeatMemoryFull is a flag in the rejection level of a node heartbeat. Earlier releases interpret it as a full disk,
+// and merely avoid the node as a leader.
 const heartbeatMemoryFull = 1 << 7
 
 func (m *Memory) isFull() bool { return m.Full != nil && m.Full() }
@@ -74,7 +75,7 @@ func (c *Call) unreserveMemory() {
 	}
 }
 
-// watchPeerMemory notes which member has reported a shortage in its last beat.
+// watchPeerMemory records which member has reported a shortage in its last node heartbeat.
 func (n *Node) watchPeerMemory() {
 	full := uint64(0)
 	for _, id := range n.Process.Members() {

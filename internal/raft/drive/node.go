@@ -18,28 +18,34 @@ import (
 
 // Options are the options of package node that this package needs.
 type Options struct {
-	Tick            time.Duration
-	ElectionTicks   int
-	HeartbeatTicks  int
-	Lease           time.Duration // how long a leader may answer reads after the beginning of a round
-	SyncTimeout     time.Duration // a sync that takes longer counts as hung
-	ReplaceAfter    time.Duration // see rejoingroup.go; negative = never
-	CommandBytes    int
-	EntryBytes      int
-	InflightBytes   int64
-	BusyGroups      int // an event loop is busy when this many of its groups write at once; see Replica.Busy
+	Tick           time.Duration
+	ElectionTicks  int
+	HeartbeatTicks int
+	// Lease is how long a leader may serve lease reads, measured from the start of a ReadIndex round.
+	Lease time.Duration
+	// SyncTimeout is how long an fsync may take before the disk is considered stalled.
+	SyncTimeout   time.Duration
+	ReplaceAfter  time.Duration // see node.Options.ReplaceAfter
+	CommandBytes  int
+	EntryBytes    int
+	InflightBytes int64
+	// BusyGroups is the number of concurrently writing groups at which an event loop starts to batch more; see busyDelay.
+	BusyGroups      int
 	SnapshotEntries uint64
 	SnapshotBytes   int64
 
-	ClusterName        string
-	Member             uint64 // the member number of this node
-	HasConfiguredPeers bool   // the options name other nodes than this one
-	// Initial has the configured initial members, in order. If Join is set, this node is none of them although Initial names it.
+	ClusterName string
+	// Member is the node ID from the configuration. Unlike the replica ID, it does not change when the node rejoins.
+	Member uint64
+	// HasConfiguredPeers is true if the configuration lists any other node.
+	HasConfiguredPeers bool
+	// Initial lists the configured initial members in ascending order.
 	Initial []uint64
-	Join    bool
-	// Joining has the other configured nodes, which may know of an existing cluster. JoinTimeouts is for how many election timeouts
-	// a bootstrap waits for those of them that are unreachable.
-	Joining      []uint64
+	// Join is true if this node must join an existing cluster instead of bootstrapping, even if Initial lists it.
+	Join bool
+	// Joining lists the configured nodes that are not initial members. They may belong to an existing cluster.
+	Joining []uint64
+	// JoinTimeouts is the number of election timeouts that bootstrap waits for unreachable nodes in Joining.
 	JoinTimeouts int
 }
 
@@ -56,29 +62,30 @@ type Network interface {
 
 // Process is what this package needs from the program that runs the node: package node, or the simulation.
 type Process interface {
-	// Fail stops the node after its log has failed: nothing is acknowledged any more.
+	// Fail stops the node after a WAL failure. No further write is acknowledged.
 	Fail(err error)
-	// Maintain queues work for the log writer, which runs it between two writes. Later queues it after the next tick.
+	// Maintain queues work for the log writer, which runs it between two writes.
 	Maintain(work func())
+	// MaintainNextTick calls Maintain after one tick.
 	MaintainNextTick(work func())
-	// RunOnLogWriter runs work on the log writer, and Append appends an update. Both block until that is done. They are for a
-	// group that is starting.
+	// RunOnLogWriter runs work on the log writer and waits for the result. It is used only during startup.
 	RunOnLogWriter(work func() error) error
+	// Append appends an update to the WAL and waits for the result. It is used only during startup.
 	Append(wal.Update) error
 	// Read runs work, which reads the log for a peer, in the background. It drops work if too many such reads are
-	// running; the peer asks again.
+	// running; the peer retries.
 	Read(work func())
 	// Random returns a random number.
 	Random() uint64
-	// Emit reports an event of the node as a whole.
+	// Emit publishes a notification that concerns the whole node.
 	Emit(Notification)
-	// Rejection returns why a peer refuses this node's incarnation, or "" if none does.
+	// Rejection returns the reason why a peer rejects this node's incarnation, or "" if no peer does.
 	Rejection() string
-	// SetIdentity changes what the node says in handshakes, and reconnects all peers. They learn a new replica ID from that.
+	// SetIdentity changes the identity that the node sends in handshakes, and reconnects so that all peers receive it.
 	SetIdentity(transport.Identity)
 	// CatalogChanged starts and stops groups so that the running ones match the catalog.
 	CatalogChanged(*apply.Catalog)
-	// Members returns the other nodes that are members of a group here, connected or not.
+	// Members returns the other members of all local groups, whether or not they are connected.
 	Members() []uint64
 	// Yield lets other goroutines run, so that callers can submit their next commands.
 	Yield()
@@ -86,7 +93,7 @@ type Process interface {
 	Each(visit func(*Group))
 }
 
-// Node is what the groups of one process share.
+// Node is the state that all groups in a process share.
 type Node struct {
 	Options
 	Log       *slog.Logger
@@ -100,9 +107,9 @@ type Node struct {
 	Forwards  Forwards
 	Closing   atomic.Bool
 	Failed    atomic.Bool
-	// Responses bounds the responses that their receivers have not taken yet; nil = no bound.
+	// Responses limits the memory of responses that have not been delivered yet. If it is nil, there is no limit.
 	Responses *inflight.Responses
-	// Report is sent with each beat; nil = none yet.
+	// Report holds the latency statistics that are sent with each node heartbeat, or nil.
 	Report atomic.Pointer[slow.Report]
 	// ExtraSessions holds a Support: whether the other members can apply apply.OpenExtraSession.
 	ExtraSessions atomic.Int32
@@ -110,12 +117,12 @@ type Node struct {
 	replica   atomic.Pointer[localReplica] // see SetLog
 	identity  atomic.Pointer[Identity]
 	condition atomic.Pointer[Condition]
-	// hasPredecessor says that a peer has reported another replica of this member.
+	// hasPredecessor is set if a peer has reported another replica with this node's member ID.
 	hasPredecessor atomic.Bool
 }
 
-// OnTick runs once per tick, on the first event loop. full is true if the log has no room for its next segment.
-// syncing is how long the current sync has taken so far, 0 if there is none.
+// OnTick runs once per tick, on the first event loop. full is true if the WAL cannot allocate its next segment. syncing is
+// the elapsed time of the fsync in progress, or 0.
 func (n *Node) OnTick(full bool, syncing time.Duration) {
 	n.watchDisk(full, syncing)
 	n.tickHeartbeats()
@@ -123,7 +130,7 @@ func (n *Node) OnTick(full bool, syncing time.Duration) {
 	n.expireForwards()
 }
 
-// HandleLivenessFrame handles a quiesce frame, a wake frame or a beat; see quiesce.go.
+// HandleLivenessFrame handles a quiesce frame, a wake frame or a node heartbeat; see quiesce.go.
 func (n *Node) HandleLivenessFrame(from uint64, kind transport.Kind, payload []byte, group func(uint64) *Group) error {
 	if kind == KindHeartbeat {
 		return n.handleHeartbeat(from, payload)

@@ -21,7 +21,7 @@ const (
 	DiskResumed        = "disk_returned"
 )
 
-// Notification is something that has happened. Fields that its kind does not use are zero.
+// Notification is the internal form of a node.Event. Fields that its kind does not use are zero.
 type Notification struct {
 	Kind              string
 	Peer, Term, Index uint64

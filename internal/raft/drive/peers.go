@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// Peers knows which of the other nodes are alive. Every node sends a beat to each peer with every tick of its first
-// event loop. A peer that has not been heard for an election timeout is silent.
+// Peers tracks the liveness of the other nodes. Every node sends a node heartbeat to each peer on every tick, independently
+// of raft's heartbeats. A peer is considered silent after an election timeout without a heartbeat.
 type Peers struct {
 	run   uint64                           // a random number that identifies this run of the node
 	now   atomic.Int64                     // ticks since this run started
@@ -26,9 +26,9 @@ type peer struct {
 	alive     atomic.Bool
 	// slowest is Disk.slowest of the peer; 0 if its release does not send it.
 	slowest        atomic.Int64
-	rejectionLevel atomic.Uint32               // Disk.refusal of the peer; 0 likewise
-	report         atomic.Pointer[slow.Report] // nil if its last beat had none
-	// memoryFull is set if its last beat had heartbeatMemoryFull.
+	rejectionLevel atomic.Uint32               // Disk.rejectionLevel of the peer; 0 likewise
+	report         atomic.Pointer[slow.Report] // nil if its last node heartbeat had none
+	// memoryFull is set if its last node heartbeat had heartbeatMemoryFull.
 	memoryFull atomic.Bool
 }
 
@@ -48,7 +48,7 @@ func (p *Peers) Alive(id uint64) bool {
 	return known != nil && known.alive.Load()
 }
 
-// Run returns the run that a peer's last beat named, and how many ticks ago that run was first heard. Both are 0 for
+// Run returns the run that a peer's last node heartbeat named, and how many ticks ago that run was first heard. Both are 0 for
 // a peer that was never heard.
 func (p *Peers) Run(id uint64) (run uint64, ticks int64) {
 	known := (*p.known.Load())[id]
@@ -69,7 +69,7 @@ func (p *Peers) Reports() map[uint64]slow.Report {
 	return reports
 }
 
-// AvoidsLeading reports whether a peer has asked for no leadership in its last beat.
+// AvoidsLeading reports whether a peer has asked for no leadership in its last node heartbeat.
 func (p *Peers) AvoidsLeading(id uint64) bool {
 	known := (*p.known.Load())[id]
 	if known == nil {
@@ -88,13 +88,13 @@ func (p *Peers) ticksSinceHeartbeat(id uint64) int64 {
 	return p.now.Load() - known.lastSeen.Load()
 }
 
-// syncsWithin reports whether a peer is alive and none of its recent syncs has taken longer than limit.
+// syncsWithin reports whether a peer is alive and none of its recent fsyncs has taken longer than limit.
 func (p *Peers) syncsWithin(id uint64, limit time.Duration) bool {
 	known := (*p.known.Load())[id]
 	return known != nil && known.alive.Load() && known.slowest.Load() <= int64(limit)
 }
 
-// rejectionLevel returns the Disk.refusal in the last beat of a peer; 0 if it is unknown.
+// rejectionLevel returns the Disk.rejectionLevel in the last node heartbeat of a peer; 0 if it is unknown.
 func (p *Peers) rejectionLevel(id uint64) uint8 {
 	if known := (*p.known.Load())[id]; known != nil {
 		return uint8(known.rejectionLevel.Load())
@@ -102,7 +102,7 @@ func (p *Peers) rejectionLevel(id uint64) uint8 {
 	return 0
 }
 
-// recordHeartbeat records a beat, and reports whether the peer was silent or has restarted.
+// recordHeartbeat records a node heartbeat, and reports whether the peer was silent or has restarted.
 func (p *Peers) recordHeartbeat(id, run uint64) (news bool) {
 	for {
 		known := p.known.Load()
@@ -140,14 +140,14 @@ func (p *Peers) markSilent(limit int64) (silent []uint64) {
 	return silent
 }
 
-// MissedHeartbeats reports whether a peer has missed several beats in a row. Commands for such a peer wait. It may only be slow;
-// but if it is dead or partitioned, unsent commands can still go to the next leader.
+// MissedHeartbeats reports whether several consecutive node heartbeats from a peer are missing. Commands are not forwarded
+// to such a peer, so that they can still be sent to the next leader if the peer is dead or partitioned.
 func (n *Node) MissedHeartbeats(peer uint64) bool {
 	// The limit must exceed the jitter of two tickers and the network.
 	return n.Peers.ticksSinceHeartbeat(peer) >= max(3, int64(n.ElectionTicks)/3)
 }
 
-// tickHeartbeats sends the beats, and wakes groups whose leader, or one of whose followers, has fallen silent.
+// tickHeartbeats sends the node heartbeats, and wakes groups whose leader, or one of whose followers, has fallen silent.
 func (n *Node) tickHeartbeats() {
 	n.Peers.now.Add(1)
 	if n.Failed.Load() {
@@ -162,7 +162,7 @@ func (n *Node) tickHeartbeats() {
 }
 
 // SendHeartbeat tells peers that this node is alive, what its wall clock shows, and how slow or full it is. Errors are ignored:
-// a peer that gets no beats marks this node silent, which is correct.
+// a peer that gets no node heartbeats marks this node silent, which is correct.
 func (n *Node) SendHeartbeat(peers ...uint64) {
 	beat := binary.LittleEndian.AppendUint64(nil, n.Peers.run)
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Clock.Now().Wall))
@@ -177,7 +177,7 @@ func (n *Node) SendHeartbeat(peers ...uint64) {
 	}
 }
 
-// handleHeartbeat handles a beat. It wakes groups if the peer was silent, because it may lack entries of the groups led
+// handleHeartbeat handles a node heartbeat. It wakes groups if the peer was silent, because it may lack entries of the groups led
 // here, or if it has restarted, because it no longer leads its groups.
 func (n *Node) handleHeartbeat(from uint64, payload []byte) error {
 	d := codec.NewReader(payload)

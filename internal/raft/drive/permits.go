@@ -8,28 +8,32 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// The members exchange notes about their standstills, and the leader decides which member is next. blockingsnapshot.go has the rules.
+// This file implements the permit messages, and the leader's choice of the next member to take a blocking snapshot.
+// blockingsnapshot.go describes the protocol.
 
 // The values of PermitMessage.Kind. They are part of the peer protocol.
 const (
-	permitRequest = "ask"    // the sender wants a permit; a receiver that does not lead answers with permitWait
-	permitRenew   = "hold"   // the sender uses its permit, or goes on without one
-	permitRelease = "end"    // the sender has written its snapshot and caught up, or does not need to
-	permitGrant   = "permit" // the leader answers that the receiver has a permit
-	permitWait    = "wait"   // any other answer
-	permitGoFirst = "first"  // the leader does not know how long a standstill takes, and asks the receiver to write first
+	permitRequest = "ask"    // requests a permit; a non-leader responds with permitWait
+	permitRenew   = "hold"   // reports a snapshot in progress, with or without a permit
+	permitRelease = "end"    // reports that the sender has caught up, or no longer needs a permit
+	permitGrant   = "permit" // grants a permit
+	permitWait    = "wait"   // responds without granting a permit
+	permitGoFirst = "first"  // instructs a follower to take a snapshot before the leader does
 )
 
-// PermitMessage is a message between two members about their standstills. It may be lost.
+// PermitMessage coordinates blocking snapshots between two members. Delivery is best effort.
 type PermitMessage struct {
-	Kind          string `json:"kind"`
-	Term          uint64 `json:"term"`
-	RequestedAt   int64  `json:"asked,omitempty"` // when the question was sent, by the clock of its sender; the answer repeats it
-	SnapshotIndex uint64 `json:"since,omitempty"` // the index of the sender's last snapshot in a standstill
-	Duration      int64  `json:"lasts,omitempty"` // how long a standstill takes, in ns, as far as the sender knows
+	Kind string `json:"kind"`
+	Term uint64 `json:"term"`
+	// RequestedAt is when the request was sent, on the requester's clock. The response echoes it.
+	RequestedAt int64 `json:"asked,omitempty"`
+	// SnapshotIndex is the index of the sender's last blocking snapshot.
+	SnapshotIndex uint64 `json:"since,omitempty"`
+	// Duration is the sender's estimate of the pause, in nanoseconds.
+	Duration int64 `json:"lasts,omitempty"`
 }
 
-// HandlePermitMessage gives a note of another member to the event loop.
+// HandlePermitMessage posts a message from another member to the event loop, which continues in stepPermit.
 func (d *Driver) HandlePermitMessage(from uint64, n PermitMessage) {
 	d.Do(func(*replica.Replica) { d.stepPermit(from, n) })
 }
@@ -45,17 +49,22 @@ func (d *Driver) stepPermit(from uint64, n PermitMessage) {
 		c.newestOf = map[uint64]uint64{}
 	}
 	c.newestOf[from] = n.SnapshotIndex
-	if n.Duration != 0 && !s.measured.Load() && s.duration.Swap(n.Duration) == 0 && s.phase.Load() == phaseDue {
-		d.ApplyStage.Enqueue(Task{snapshot: true}) // it may need no permit
+	if n.Duration != 0 && !s.measured.Load() {
+		previous := s.duration.Swap(n.Duration)
+		if previous == 0 && s.phase.Load() == phaseDue {
+			d.ApplyStage.Enqueue(Task{snapshot: true}) // the pause may be short enough to need no permit
+		}
 	}
 	switch n.Kind {
 	case permitRequest:
-		answer := permitWait
-		// A member that does not know this leader cannot use a permit, and must not keep the others waiting.
-		if d.IsLeader() && n.Term == status.Term && !d.inBlockingSnapshot() && p.request(from, n.SnapshotIndex, now, timeout, d.permitsMax()) {
-			answer = permitGrant
+		response := permitWait
+		// A requester in a different term would ignore the permit, and the unused permit would delay the other members.
+		if d.IsLeader() && n.Term == status.Term && !d.inBlockingSnapshot() {
+			if granted := p.request(from, n.SnapshotIndex, now, timeout, d.permitsMax()); granted {
+				response = permitGrant
+			}
 		}
-		d.sendPermitMessage(from, answer, n.RequestedAt)
+		d.sendPermitMessage(from, response, n.RequestedAt)
 	case permitRenew:
 		if d.IsLeader() {
 			p.renew(from, now, timeout)
@@ -71,48 +80,52 @@ func (d *Driver) stepPermit(from uint64, n PermitMessage) {
 		}
 		c.respondedAt = now
 		d.readForwardTarget.Store(from)
-		// The leader counts the permit from a later moment on than this node, and for twice as long.
+		// Ignore a delayed grant. Its age is measured from the request, so a permit always expires here before it does on the
+		// leader.
 		fresh := d.Node.Clock.Now().Elapsed-n.RequestedAt < int64(d.Node.ElectionTimeout()/2)
-		if n.Kind == permitGrant && fresh && s.phase.CompareAndSwap(phaseDue, phaseDraining) {
+		if n.Kind != permitGrant || !fresh {
+			return
+		}
+		if s.phase.CompareAndSwap(phaseDue, phaseDraining) {
 			c.grantedAt = max(1, now)
 			d.renewPermit()
 		}
 	}
 }
 
-// permitsMax returns how many members may hold a permit at a time: as many as a majority can do without, less the voters that
-// are unreachable. It is at least one, because the other members answer meanwhile.
+// permitsMax returns the maximum number of concurrent permits: the number of failures that the group tolerates, minus the
+// unreachable voters. The minimum is 1, which is safe because a permit holder still acknowledges appends.
 func (d *Driver) permitsMax() int {
 	least := len(AllIDs(d.core.Members()))
 	for _, voters := range [][]uint64{d.core.Members().GetVoters(), d.core.Members().GetVotersOutgoing()} {
 		if len(voters) == 0 {
 			continue
 		}
-		silent := 0
+		unreachable := 0
 		for _, id := range voters {
 			if id != d.Node.ID() && !d.Node.Peers.Alive(id) {
-				silent++
+				unreachable++
 			}
 		}
-		least = min(least, (len(voters)-1)/2-silent)
+		least = min(least, (len(voters)-1)/2-unreachable)
 	}
 	return max(1, least)
 }
 
-// permits returns the permits of the present leadership.
+// permits returns the permit table for the current leadership.
 func (d *Driver) permits() *permitTable {
 	p, timeout := d.permit.table.forLeadership(d.LeaderSince.Load()), int64(d.Node.ElectionTicks)
 	p.stuckAfter = stuckTimeouts * timeout
-	if lasts := d.blocking.duration.Load(); lasts != 0 {
-		p.stuckAfter = max(hungTimeouts*timeout, stuckFactor*lasts/int64(d.Node.Tick))
+	if pause := d.blocking.duration.Load(); pause != 0 {
+		p.stuckAfter = max(hungTimeouts*timeout, stuckFactor*pause/int64(d.Node.Tick))
 	}
 	return p
 }
 
-func (d *Driver) sendPermitMessage(to uint64, kind string, asked int64) {
+func (d *Driver) sendPermitMessage(to uint64, kind string, requestedAt int64) {
 	s := &d.blocking
-	d.SnapshotSender.SendPermitMessage(to, PermitMessage{Kind: kind, Term: d.core.Status().Term, RequestedAt: asked, SnapshotIndex: s.newest.Load(),
-		Duration: s.duration.Load()})
+	d.SnapshotSender.SendPermitMessage(to, PermitMessage{Kind: kind, Term: d.core.Status().Term, RequestedAt: requestedAt,
+		SnapshotIndex: s.newest.Load(), Duration: s.duration.Load()})
 }
 
 func (d *Driver) broadcastPermitMessage(kind string) {
@@ -123,7 +136,7 @@ func (d *Driver) broadcastPermitMessage(kind string) {
 	}
 }
 
-// renewPermit tells the leader that this member is still in its standstill.
+// renewPermit notifies the leader that this member's blocking snapshot is still in progress.
 func (d *Driver) renewPermit() {
 	d.permit.announced = true
 	if leader := d.Leader.Load(); leader != raft.None && leader != d.Node.ID() {
@@ -131,58 +144,58 @@ func (d *Driver) renewPermit() {
 	}
 }
 
-// permitTimeouts is for how many election timeouts a permit lasts unless it is renewed. A permit that expires too early stops a
-// part of the service; one that expires late costs nothing.
+// permitTimeouts is the lifetime of a permit in election timeouts, unless it is renewed. It is generous because early
+// expiry lets pauses overlap, while late expiry only delays a snapshot.
 const permitTimeouts = 3
 
-// A state machine may hang while it writes its snapshot, and its node keeps renewing the permit. So a permit blocks other members
-// only for a limited time: stuckFactor times the duration of a standstill, but at least hungTimeouts election timeouts; or
-// stuckTimeouts while the duration is unknown.
+// If a state machine hangs during a snapshot, its node keeps renewing the permit. So a permit blocks other members for at
+// most stuckFactor times the expected pause, with a minimum of hungTimeouts election timeouts. If the pause is unknown, the
+// limit is stuckTimeouts election timeouts.
 const (
 	stuckTimeouts = 60
 	stuckFactor   = 4
 	hungTimeouts  = 10
 )
 
-// permitTable is the leader's record of the members that hold a permit or wait for one. Times are ticks of the leader's node.
+// permitTable is the leader's record of the members that hold or are waiting for a permit. Times are in the leader's ticks.
 //
-// A permit expires unless its holder renews it, which it does with every tick. A new leader knows of no permits, so it grants
-// none for an election timeout, in which the holders renew theirs.
+// Holders renew their permits on every tick. The table is not replicated, so a new leader grants no permits for one
+// election timeout, during which the renewals rebuild the table.
 type permitTable struct {
-	leaderSince int64                    // when the leadership began
+	leaderSince int64                    // when this node became the leader
 	grantedAt   map[uint64]int64         // by holder
 	expiresAt   map[uint64]int64         // by holder
-	stuckAfter  int64                    // for how many ticks a permit blocks other members
+	stuckAfter  int64                    // age at which a permit stops blocking other members
 	waiting     map[uint64]waitingMember // by member
 }
 
 // waitingMember is a member's last request for a permit.
 type waitingMember struct {
 	at     int64
-	newest uint64 // index of the member's last snapshot in a standstill
+	newest uint64 // index of the member's last blocking snapshot
 }
 
-// forLeadership returns the table of the leadership that began at a tick. It empties the table of an earlier leadership.
-func (p *permitTable) forLeadership(began int64) *permitTable {
-	if p.expiresAt == nil || p.leaderSince != began {
-		*p = permitTable{leaderSince: began, grantedAt: map[uint64]int64{}, expiresAt: map[uint64]int64{}, stuckAfter: math.MaxInt64,
+// forLeadership returns p, after resetting it if it belongs to an earlier leadership.
+func (p *permitTable) forLeadership(leaderSince int64) *permitTable {
+	if p.expiresAt == nil || p.leaderSince != leaderSince {
+		*p = permitTable{leaderSince: leaderSince, grantedAt: map[uint64]int64{}, expiresAt: map[uint64]int64{}, stuckAfter: math.MaxInt64,
 			waiting: map[uint64]waitingMember{}}
 	}
 	return p
 }
 
-// request records a member's request, and reports whether the member has a permit now. At most spare members hold one at a time.
-// The member with the oldest snapshot comes first; since is the index of this member's last one.
-func (p *permitTable) request(from, since uint64, now, timeout int64, spare int) bool {
+// request records a member's request, and reports whether a permit is granted. At most limit members hold a permit at a
+// time. The member with the lowest snapshotIndex has priority.
+func (p *permitTable) request(from, snapshotIndex uint64, now, timeout int64, limit int) bool {
 	if _, isWaiting := p.waiting[from]; !isWaiting {
 		p.grantedAt[from] = now // the member's previous snapshot is finished, even if its release has not arrived
 	}
-	p.waiting[from] = waitingMember{now, since}
+	p.waiting[from] = waitingMember{now, snapshotIndex}
 	if now < p.expiresAt[from] {
-		// The answer was lost, or is on its way; or the member has started again since it wrote one without a permit.
+		// The member already holds a permit. The grant was lost or is in flight, or the member has restarted.
 		until := p.expiresAt[from]
 		delete(p.expiresAt, from)
-		if p.held(now) < spare {
+		if p.held(now) < limit {
 			p.expiresAt[from] = until
 			p.grant(from, now, timeout)
 			return true
@@ -191,20 +204,20 @@ func (p *permitTable) request(from, since uint64, now, timeout int64, spare int)
 	if now < p.leaderSince+timeout {
 		return false
 	}
-	before := p.held(now)
+	ahead := p.held(now)
 	for id, a := range p.waiting {
-		if id != from && now-a.at < timeout/2 && a.newest < since && now >= p.expiresAt[id] {
-			before++
+		if id != from && now-a.at < timeout/2 && a.newest < snapshotIndex && now >= p.expiresAt[id] {
+			ahead++
 		}
 	}
-	if before >= spare {
+	if ahead >= limit {
 		return false
 	}
 	p.grant(from, now, timeout)
 	return true
 }
 
-// grant gives a member a permit, or prolongs the one that it holds.
+// grant issues or extends a member's permit.
 func (p *permitTable) grant(to uint64, now, timeout int64) {
 	if now >= p.expiresAt[to] {
 		p.grantedAt[to] = now
@@ -212,19 +225,19 @@ func (p *permitTable) grant(to uint64, now, timeout int64) {
 	p.expiresAt[to] = now + permitTimeouts*timeout
 }
 
-// renew notes that a member still needs its permit, or writes its snapshot without one.
+// renew extends a member's permit, or records a snapshot that started without one.
 func (p *permitTable) renew(holder uint64, now, timeout int64) {
 	delete(p.waiting, holder)
 	p.grant(holder, now, timeout)
 }
 
-// release takes a permit back.
+// release removes a member's permit and request.
 func (p *permitTable) release(holder uint64) {
 	delete(p.expiresAt, holder)
 	delete(p.waiting, holder)
 }
 
-// held counts the permits, except those of members whose state machine seems to hang.
+// held counts the permits that are neither expired nor stuck.
 func (p *permitTable) held(now int64) (n int) {
 	for id, until := range p.expiresAt {
 		if now < until && now-p.grantedAt[id] < p.stuckAfter {
@@ -234,25 +247,24 @@ func (p *permitTable) held(now int64) (n int) {
 	return n
 }
 
-// leaderMustWait reports whether the leader has to wait: another member holds a permit, or waits with a snapshot that is no newer than
-// the leader's, at index since; or the leadership is too young to know.
-func (p *permitTable) leaderMustWait(self, since uint64, now, timeout int64) bool {
+// leaderMustWait reports whether the leader must defer its own snapshot: the table is still being rebuilt, a waiting
+// member's snapshot is no newer than snapshotIndex, or a member holds a permit.
+func (p *permitTable) leaderMustWait(self, snapshotIndex uint64, now, timeout int64) bool {
 	if now < p.leaderSince+timeout {
 		return true
 	}
 	for id, a := range p.waiting {
-		if id != self && now-a.at < timeout/2 && a.newest <= since {
+		if id != self && now-a.at < timeout/2 && a.newest <= snapshotIndex {
 			return true
 		}
 	}
 	return p.held(now) > 0
 }
 
-// successorLagMax is how many entries a member may lack and still be given the leadership for the sake of a snapshot.
+// successorLagMax is the maximum lag, in entries, of the target of transferForSnapshot.
 const successorLagMax = 1000
 
-// transferForSnapshot transfers the leadership of a member whose snapshot is due, once no other member comes first, or that is
-// writing one already.
+// transferForSnapshot transfers leadership if the leader is next to take a blocking snapshot, or is already writing one.
 func (d *Driver) transferForSnapshot(now int64) {
 	c, timeout := &d.permit, int64(d.Node.ElectionTicks)
 	if c.transferredAt != 0 && now-c.transferredAt < retryTimeouts*timeout {
@@ -273,24 +285,26 @@ func (d *Driver) transferForSnapshot(now int64) {
 
 // leaderIsNext reports whether the leader itself is the next member to write a snapshot.
 func (d *Driver) leaderIsNext(p *permitTable, now int64) bool {
-	c, self, since := &d.permit, d.Node.ID(), d.blocking.newest.Load()
-	p.waiting[self] = waitingMember{now, since}
-	d.broadcastPermitMessage(permitRequest) // their answers tell how long it takes, and which snapshots they have
-	if p.leaderMustWait(self, since, now, int64(d.Node.ElectionTicks)) {
+	c, self, snapshotIndex := &d.permit, d.Node.ID(), d.blocking.newest.Load()
+	p.waiting[self] = waitingMember{now, snapshotIndex}
+	d.broadcastPermitMessage(permitRequest) // the responses carry each member's pause and snapshot index
+	if p.leaderMustWait(self, snapshotIndex, now, int64(d.Node.ElectionTicks)) {
 		c.respondedAt = now
 		return false
 	}
 	if now-c.dueAt < 2 {
-		return false // the others have not answered
+		return false // wait for the responses
 	}
-	if c.sentGoFirst || d.blocking.duration.Load() != 0 && !d.blocking.requested.Load() {
+	followerFirst := d.blocking.duration.Load() == 0 || d.blocking.requested.Load()
+	if c.sentGoFirst || !followerFirst {
 		return true
 	}
-	// A follower writes first. That measures the duration, and gives the next leader the snapshot that a joining peer needs.
+	// Let a follower take its snapshot first. That measures the pause, and gives the next leader a snapshot to send to a
+	// joining member.
 	for _, id := range OtherVoters(d.core.Members(), self) {
 		if d.successorRank(p, id, now) != 0 {
 			c.sentGoFirst, c.respondedAt = true, now
-			c.dueAt = now // gives the follower time to ask
+			c.dueAt = now // gives the follower time to request a permit
 			d.sendPermitMessage(id, permitGoFirst, 0)
 			return false
 		}
@@ -298,11 +312,11 @@ func (d *Driver) leaderIsNext(p *permitTable, now int64) bool {
 	return true
 }
 
-// successorRank ranks the members that can lead while this one writes a snapshot; 0 = a member cannot.
+// successorRank ranks a member as the target of transferForSnapshot. Higher is better, and 0 means ineligible.
 func (d *Driver) successorRank(p *permitTable, id uint64, now int64) uint64 {
-	last, answers := d.permit.newestOf[id]
+	last, hasResponded := d.permit.newestOf[id]
 	reached, _ := d.core.Reached(id)
-	if !answers || now < p.expiresAt[id] || !d.Node.Peers.Alive(id) || reached+successorLagMax < d.Commit.Load() {
+	if !hasResponded || now < p.expiresAt[id] || !d.Node.Peers.Alive(id) || reached+successorLagMax < d.Commit.Load() {
 		return 0
 	}
 	if d.Node.Peers.AvoidsLeading(id) {

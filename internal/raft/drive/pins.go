@@ -9,70 +9,80 @@ import (
 	"github.com/connectraft/connect/snap"
 )
 
-// A peer that has restored a snapshot continues with the log after it. The leader keeps taking snapshots and truncating its
-// log, so by then those entries could be gone, and the peer would need another snapshot. Therefore the leader has a pin for
-// each such peer. The pin keeps the entries after the snapshot, and later those after the end of the peer's log, until the peer
-// is past the newest snapshot.
+// A follower that installs a snapshot needs the entries after it. If the leader compacted them during the transfer, the follower
+// would need another snapshot. So the leader holds a pin for each such follower, which holds back log compaction. The pin starts at
+// the snapshot's index, advances with the follower's match index, and is released when the follower reaches the newest snapshot.
 //
-// After a failed send the leader offers the same snapshot again, even if there are newer ones, because the peer has a part of
-// that file. The pin stays for a while then, and keeps the file too.
+// After a failed transfer, the pin also retains the snapshot file for a limited time, so that the transfer can be resumed.
 //
-// The log that pins keep is bounded: see budget. A send that is over its budget still completes, because the file stays until
-// it is sent. Raft then finds that the log begins later and sends the newest snapshot, under a new pin. So a peer catches up
-// at the latest when the log grows more slowly than snapshots are sent.
+// retentionBudget limits the size of the pinned log. If the limit is exceeded, the log is compacted, but the transfer still
+// completes. Raft then sends the newest snapshot under a new pin. A follower therefore catches up provided that snapshots transfer
+// faster than the log grows.
 
 const (
-	// pinnedLogFactor is how many times Options.SnapshotBytes the log of a group may hold for a pin, unless the snapshot is
-	// larger.
+	// pinnedLogFactor limits the pinned log, as a multiple of Options.SnapshotBytes; see retentionBudget.
 	pinnedLogFactor = 8
-	// lostPinTimeouts is for how many election timeouts a pin stays after its send has failed or its peer was lost.
+	// lostPinTimeouts is the number of election timeouts after which a pin expires if its transfer failed or its peer
+	// disconnected.
 	lostPinTimeouts = 30
 )
 
-// pins has the pin of each peer that catches up from a snapshot. Only the event loop uses it.
+// pins maps each follower that is catching up from a snapshot to its pin. Only the event loop uses it.
 type pins map[uint64]pin
 
+// pin holds back compaction for one follower.
+//
+// Invariant: a pin is not removed while raft is waiting for the result of its transfer (pinSending, pinBackoff).
 type pin struct {
 	state    pinState
 	deadline int64 // a tick; its meaning depends on state
 	snapshot *pb.Snapshot
-	index    uint64 // the log keeps the entries after it
-	corrupt  bool   // the file of the snapshot cannot be read
-	failures int    // consecutive failed sends to the peer
+	// index is the highest index that may be compacted.
+	index uint64
+	// corrupt is true if the snapshot file cannot be read.
+	corrupt bool
+	// failures counts consecutive failed transfers to the follower.
+	failures int
 }
 
-// pinState says how far a peer is with its snapshot. The usual way is pinSending, then pinCatchingUp.
+// pinState is the progress of a snapshot transfer. The normal sequence is pinSending, pinCatchingUp.
 type pinState uint8
 
 const (
-	// pinSending: the snapshot is being sent, and raft waits for the result.
+	// pinSending means that the transfer is in progress.
 	pinSending pinState = iota
-	// pinCatchingUp: the peer has the snapshot and is sent the entries after it. The pin no longer keeps the file.
+	// pinCatchingUp means that the peer has the snapshot and is receiving the entries after it. The file is no longer
+	// retained.
 	pinCatchingUp
-	// pinBackoff: the send has failed, and not for the first time. Raft is told at the deadline, which leads to pinSendFailed.
+	// pinBackoff means that the transfer has failed repeatedly. At the deadline the failure is reported to raft, and the state
+	// becomes pinSendFailed.
 	pinBackoff
-	// pinSendFailed: raft knows that the send has failed. The next send uses the same snapshot if it can. The pin expires after
-	// the deadline.
+	// pinSendFailed means that the failure was reported to raft. The next transfer reuses the snapshot if possible. The pin
+	// expires at the deadline.
 	pinSendFailed
-	// pinPeerLost: the peer has the snapshot, and the connection to it was lost. The pin expires after the deadline, unless the
-	// peer is back and acknowledges more entries.
+	// pinPeerLost means that the peer disconnected after it received the snapshot. The pin expires at the deadline, unless the
+	// peer reconnects and acknowledges more entries.
 	pinPeerLost
 )
 
-// snapshotIndex returns the index that the snapshot reaches.
+// snapshotIndex returns the index of the pinned snapshot.
 func (p *pin) snapshotIndex() uint64 { return p.snapshot.GetMetadata().GetIndex() }
 
-// retention is a request to keep a part of the log, for a pin or a log reader. Other goroutines than the event loop see pins in
+// retention is a request to retain part of the log, for a follower or a backup. Pins are published to other goroutines in
 // this form.
 type retention struct {
-	index    uint64 // the log keeps the entries after it
-	snapshot uint64 // the index of the snapshot whose file is kept too; 0 = none
-	budget   int64  // the request is ignored while the log has more bytes than this
-	active   bool   // it is for a peer that is catching up now
+	// index is the highest index that may be compacted.
+	index uint64
+	// snapshot is the index of a snapshot file to retain, or 0.
+	snapshot uint64
+	// budget is the log size in bytes above which the request is ignored.
+	budget int64
+	// active is true for a follower that is currently receiving a snapshot or catching up.
+	active bool
 }
 
-// retentionBudget returns how many bytes the log of a group may hold for a peer that is sent a snapshot of size bytes. A log as large
-// as the snapshot costs no more than another snapshot would, and lets a large state be sent while clients write.
+// retentionBudget returns how many bytes of log may be retained for a follower that receives a snapshot of the given size.
+// The limit grows with the snapshot, so that a large state can be transferred under write load.
 func (o *Options) retentionBudget(size int64) int64 {
 	return max(size, pinnedLogFactor*o.SnapshotBytes)
 }
@@ -87,12 +97,12 @@ func (d *Driver) setPin(to uint64, p pin) {
 	d.publishPins()
 }
 
-// pinExpiry returns the deadline of a pin whose send fails, or whose peer is lost, now.
+// pinExpiry returns the deadline for a pin that starts to expire now.
 func (d *Driver) pinExpiry() int64 {
 	return d.Node.Peers.Ticks() + int64(lostPinTimeouts*d.Node.ElectionTicks)
 }
 
-// markPeerLost starts the expiry of the pin of a peer that was catching up. During a send, the result of the send decides.
+// markPeerLost starts the expiry of a disconnected peer's pin. If a transfer is in progress, reportSend does that instead.
 func (d *Driver) markPeerLost(peer uint64) {
 	if p, ok := d.pins[peer]; ok && p.state == pinCatchingUp {
 		p.state, p.deadline = pinPeerLost, d.pinExpiry()
@@ -100,8 +110,8 @@ func (d *Driver) markPeerLost(peer uint64) {
 	}
 }
 
-// tickPins runs in each tick. It advances each pin with the log of its peer. It removes a pin that has expired or whose peer is
-// past the newest snapshot, and all pins when this replica does not lead. A pin stays while raft waits for the result of its send.
+// tickPins advances each pin to its follower's match index. It releases a pin when the follower has caught up, the pin has
+// expired, or this node is no longer the follower's leader.
 func (d *Driver) tickPins() {
 	advanced, removed := false, false
 	now := d.Node.Peers.Ticks()
@@ -112,17 +122,18 @@ func (d *Driver) tickPins() {
 		if p.state == pinSending || p.state == pinBackoff {
 			continue
 		}
-		reached, follows := d.core.Reached(to)
-		enough := max(p.snapshotIndex(), d.Snapshots.index(), d.Snapshots.oldest.Load())
+		match, isFollower := d.core.Reached(to)
+		caughtUp := match >= max(p.snapshotIndex(), d.Snapshots.index(), d.Snapshots.oldest.Load())
+		expired := p.state != pinCatchingUp && now > p.deadline
 		switch {
-		case !follows, reached >= enough, p.state != pinCatchingUp && now > p.deadline:
+		case caughtUp, expired, !isFollower:
 			delete(d.pins, to)
 			removed = true
-		case reached > p.index:
-			p.index = reached
+		case match > p.index:
+			p.index = match
 			if d.connected(to) {
 				p.state = pinCatchingUp
-			} else if p.state == pinSendFailed { // the acknowledgement is from before the loss, so the deadline stays
+			} else if p.state == pinSendFailed { // the acknowledgement predates the disconnect, so keep the deadline
 				p.state = pinPeerLost
 			}
 			d.pins[to] = p
@@ -153,8 +164,8 @@ func (d *Driver) publishPins() {
 	d.Snapshots.pinned.Store(&all)
 }
 
-// retentions returns the requests of pins and log readers that can be met. When the log is over its budget, only the requests
-// for the oldest entries are left out: that may free enough.
+// retentions returns the retention requests that can be honored. If the log exceeds its budget, only the requests with the
+// lowest index are dropped, because that may free enough space.
 func (g *Group) retentions(oldest uint64) []retention {
 	all := g.readerRetentions()
 	if published := g.Snapshots.pinned.Load(); published != nil {
@@ -162,7 +173,9 @@ func (g *Group) retentions(oldest uint64) []retention {
 	}
 	first, level := g.Wal().FirstIndex(), g.Node.Disk.Shortage()
 	all = slices.DeleteFunc(all, func(h retention) bool {
-		return h.index+1 < first || level == NoCommands || level == OnlySmall && !h.active
+		alreadyCompacted := h.index+1 < first
+		idleOnLowDisk := level == OnlySmall && !h.active
+		return alreadyCompacted || idleOnLowDisk || level == NoCommands
 	})
 	slices.SortFunc(all, func(a, b retention) int { return cmp.Compare(a.index, b.index) })
 	if len(all) == 0 || all[0].index >= oldest {

@@ -22,8 +22,8 @@ import (
 //
 //	quiesce: { uvarint group │ uvarint term │ uvarint index } × groups
 //	wake:    { uvarint group } × groups
-//	beat:    u64 run of the sender │ i64 its wall clock, ns since 1970 │ i64 its slowest recent sync, ns │
-//	         u8 Disk.refusal │ slow.Report (older nodes neither send nor read some fields at the end)
+//	beat:    u64 run of the sender │ i64 its wall clock, ns since 1970 │ i64 its slowest recent fsync, ns │
+//	         u8 Disk.rejectionLevel │ slow.Report (older nodes neither send nor read some fields at the end)
 //
 // Waking. A group wakes on a node when
 //   - it gets a command, a read, a wake frame, or a raft message other than a late heartbeat response;
@@ -50,7 +50,7 @@ import (
 //
 // Losing any of these frames only costs time. A follower that misses a quiesce frame keeps ticking and asks for votes
 // after an election timeout, which wakes the leader; a learner, which asks for no votes, sends a wake frame then. A
-// lost wake frame has the same effect. If the leader's node dies, its beats stop; if it restarts, they name another
+// lost wake frame has the same effect. If the leader's node dies, its node heartbeats stop; if it restarts, they name another
 // run. A follower that wakes by mistake behaves like a follower that has missed a heartbeat.
 
 // QuiesceRequest asks a group to quiesce or to wake.
@@ -83,7 +83,7 @@ func (g *Group) Wake(from uint64) {
 	g.Events.Post(Event{Kind: EventQuiesce, Quiesce: QuiesceRequest{From: from}})
 }
 
-// handleQuiesceFrame posts the notes of a quiesce frame or a wake frame to their groups.
+// handleQuiesceFrame posts the requests in a quiesce frame or a wake frame to their groups.
 func handleQuiesceFrame(from uint64, kind transport.Kind, payload []byte, group func(uint64) *Group) error {
 	d := codec.NewReader(payload)
 	for len(d.Rest()) > 0 {
@@ -101,7 +101,7 @@ func handleQuiesceFrame(from uint64, kind transport.Kind, payload []byte, group 
 	return nil
 }
 
-// The degrees to which the input of a turn concerns a group.
+// The degrees to which the input of a step concerns a group.
 const (
 	activityNone = iota // leaves a quiesced group as it is
 	activityWake        // wakes it
@@ -136,7 +136,7 @@ func (in *Input) activity(leader uint64) (degree int, own bool) {
 	return degree, own
 }
 
-// wakeOnActivity runs at the beginning of a turn.
+// wakeOnActivity runs at the beginning of a step.
 func (d *Driver) wakeOnActivity(in *Input) {
 	leader := d.Leader.Load()
 	degree, own := in.activity(leader)
@@ -170,7 +170,7 @@ func (d *Driver) runMissedTicks(silent int64) {
 	}
 }
 
-// handleQuiesceRequests runs at the end of a turn. If the leader has asked, the group quiesces, or else wakes the leader.
+// handleQuiesceRequests runs at the end of a step. If the leader has asked, the group quiesces, or else wakes the leader.
 func (d *Driver) handleQuiesceRequests(list []QuiesceRequest) {
 	for _, note := range list {
 		if note.Term == 0 {
@@ -240,7 +240,7 @@ func (l *Loop) queueWake(peer, group uint64) {
 	}
 }
 
-// sendQuiesceBatches runs at the end of a pass.
+// sendQuiesceBatches runs at the end of a loop iteration.
 func (l *Loop) sendQuiesceBatches() {
 	for i := range l.quiesceBatches {
 		l.send(&l.quiesceBatches[i])

@@ -77,12 +77,12 @@ func (p *pendingReads) sweep() (left []replica.Read) {
 	return left
 }
 
-// hasWithdrawn reports whether the caller of any of the reads has left.
+// hasWithdrawn reports whether any of the reads was canceled.
 func hasWithdrawn(round replica.ReadRound) bool {
 	return slices.ContainsFunc(round.Reads, replica.Read.Withdrawn)
 }
 
-// sweep fails the parked reads whose callers have stopped waiting. On a removed node it fails all parked reads, because
+// sweep fails the pending reads whose callers have stopped waiting. On a removed node it fails all pending reads, because
 // that node applies no more entries.
 func (a *Applier) sweep() {
 	for _, r := range a.pendingReads.sweep() {
@@ -98,18 +98,18 @@ func (a *Applier) sweep() {
 	}
 }
 
-// scheduleSweep schedules a sweep if any reads are parked. A read may wait for an index that is never reached, and would
-// otherwise keep its room for ever.
+// scheduleSweep schedules a sweep if any reads are pending. A canceled read whose index is never reached would otherwise
+// hold its capacity forever.
 func (a *Applier) scheduleSweep() {
 	if a.pendingReads.count.Load() > 0 && a.pendingReads.due.CompareAndSwap(false, true) {
 		a.group.ApplyStage.Enqueue(Task{sweep: true})
 	}
 }
 
-// serveReads parks the confirmed reads of a task, and answers all parked reads whose index is applied.
+// serveReads queues the reads of a task, and serves all pending reads whose index is applied.
 func (a *Applier) serveReads(t *Task) error {
 	a.pendingReads.add(t.Reads)
-	// A caller that left before its read was parked has not requested a sweep.
+	// A read that was canceled before it arrived here has not triggered a sweep.
 	late := slices.ContainsFunc(t.Reads, hasWithdrawn)
 	confirmed := slices.ContainsFunc(t.Reads, func(r replica.ReadRound) bool { return r.Confirmed })
 	t.Reads = nil
@@ -127,7 +127,7 @@ func (a *Applier) serveReads(t *Task) error {
 		}
 	}
 	if confirmed {
-		a.group.Node.Process.Yield() // lets the callers send their next reads, which then share a round
+		a.group.Node.Process.Yield() // lets callers submit their next reads in time to share a ReadIndex round
 		a.group.Events.Post(Event{Kind: EventReadsServed})
 	}
 	return nil
@@ -155,8 +155,8 @@ func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
 	return a.finishQuery(call, applied, answer, err)
 }
 
-// query asks the state machine. A panic fails only this read, because a query changes nothing. A client without an answer asks
-// the next node, so otherwise one bad request would stop the group on all nodes.
+// query runs a query. A panic fails only this read, because a query does not modify the state. If it stopped the group, a
+// client that retries on other nodes would stop the group on all of them.
 func (a *Applier) query(ask func([]byte) ([]byte, error), payload []byte) (answer []byte, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -167,7 +167,7 @@ func (a *Applier) query(ask func([]byte) ([]byte, error), payload []byte) (answe
 	return ask(payload)
 }
 
-// finishQuery ends a read. It returns an error if the machine cannot go on.
+// finishQuery finishes a read. It returns an error if the state machine has failed.
 func (a *Applier) finishQuery(call *Call, applied uint64, answer []byte, err error) error {
 	if errors.Is(err, ErrQueryPanic) {
 		call.Finish(Result{}, err)

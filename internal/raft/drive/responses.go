@@ -7,7 +7,8 @@ import (
 	"github.com/connectraft/connect/internal/system/inflight"
 )
 
-// DroppedReadError ends a read whose response did not fit the budget. Package node repeats the read when there is room.
+// DroppedReadError fails a read whose response exceeded the response memory limit. Package node retries the read when
+// memory is available.
 type DroppedReadError struct{ Bytes int }
 
 func (e *DroppedReadError) Error() string {
@@ -16,16 +17,17 @@ func (e *DroppedReadError) Error() string {
 
 func (e *DroppedReadError) Unwrap() error { return ErrOverloaded }
 
-// Response is the share that a call has of the node's budget for responses; see package inflight.
+// Response tracks the memory of a call's response against the node's limit; see package inflight.
 type Response struct {
 	IsRead      bool
-	IsReserved  bool        // the caller has reserved room for the response
+	IsReserved  bool        // the caller has reserved memory for the response
 	IsAwaited   atomic.Bool // the caller is waiting for this call
 	IsDiscarded atomic.Bool // the caller will never wait for it
 	bytes       atomic.Int64
 }
 
-// holdResponse counts a response until ReleaseResponse. If there is no room, it returns the error that replaces the response.
+// holdResponse charges a response to the memory limit until ReleaseResponse. It returns an error if the response must be
+// dropped.
 func (c *Call) holdResponse(bytes int) error {
 	budgets, r := c.Group.Node.Responses, &c.Response
 	if bytes <= inflight.SmallBytes || budgets == nil || r.IsReserved {
@@ -46,7 +48,7 @@ func (c *Call) holdResponse(bytes int) error {
 	return nil
 }
 
-// ReleaseResponse stops counting the response of a call, which its receiver has taken or will never take. It is idempotent.
+// ReleaseResponse releases the memory of a response that was delivered or discarded. It is idempotent.
 func (c *Call) ReleaseResponse() {
 	if r := &c.Response; r.bytes.Load() != 0 {
 		c.Group.Node.Responses.Of(r.IsRead).Release(int(r.bytes.Swap(0)))

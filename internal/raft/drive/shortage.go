@@ -1,18 +1,18 @@
 package drive
 
-// Shortage says how short a node is of disk space for its snapshots and its log. Package node measures it (node/space.go).
-// Each level includes the measures of the lower ones.
+// Shortage is the level of disk space pressure on a node, as measured by package node. Each level includes the restrictions
+// of the lower levels.
 type Shortage int32
 
 // The levels.
 const (
 	NoShortage Shortage = iota
-	// Tight: a group keeps one snapshot, and only the log after it.
+	// Tight means that each group retains only one snapshot and the log after it.
 	Tight
-	// OnlySmall: leaders refuse commands above SmallCommandBytes, and the log is kept neither for backups nor for peers whose
-	// transfer has broken.
+	// OnlySmall means that leaders reject commands above SmallCommandBytes, and that no log is retained for backups or for
+	// interrupted snapshot transfers.
 	OnlySmall
-	// NoCommands: leaders refuse all commands for the state machine, and no log is kept for peers.
+	// NoCommands means that leaders reject all state machine commands, and that no log is retained for followers.
 	NoCommands
 )
 
@@ -26,14 +26,17 @@ func (d *Disk) Shortage() Shortage { return Shortage(d.shortage.Load()) }
 // SetShortage sets the level.
 func (d *Disk) SetShortage(s Shortage) { d.shortage.Store(int32(s)) }
 
-// rejectsCommand reports whether a leader refuses c for lack of space. System commands pass a shortage: a client needs a
-// session to delete data, and the removal of a group frees space.
+// rejectsCommand reports whether a leader rejects c for lack of disk space. System commands are accepted until the WAL is
+// full, because a client needs a session to delete data, and removing a group frees space.
 func (d *Disk) rejectsCommand(c *Call) bool {
 	s := d.Shortage()
-	return d.logIsFull() || !c.System && (s == NoCommands || s == OnlySmall && len(c.Payload) > SmallCommandBytes)
+	tooLarge := s == OnlySmall && len(c.Payload) > SmallCommandBytes
+	restricted := !c.System && (s == NoCommands || tooLarge)
+	return restricted || d.logIsFull()
 }
 
-// rejectionLevel ranks how much this node refuses as a leader: 0 is nothing. Beats carry it, so the values must not change.
+// rejectionLevel ranks the node's lack of disk space; at 0 it accepts all commands. Node heartbeats carry the value, so the
+// numbers must not change.
 func (d *Disk) rejectionLevel() uint8 {
 	switch s := d.Shortage(); {
 	case d.Stopped():
@@ -48,8 +51,8 @@ func (d *Disk) rejectionLevel() uint8 {
 	return 0
 }
 
-// transferToMoreSpace hands over to the member that refuses least, and returns it; 0 if none refuses less than this node.
-// Among equals it prefers one that is not slow.
+// transferToMoreSpace transfers leadership to the member with the lowest rejectionLevel, and returns its ID, or 0 if no
+// member has a lower level than this node. Ties are broken in favor of members that are not slow.
 func (d *Driver) transferToMoreSpace() (to uint64) {
 	own, speed := d.Node.Disk.rejectionLevel(), d.core.RankAvoiding(d.Node.Peers.AvoidsLeading)
 	return d.core.HandOverTo(func(id uint64) uint64 {
@@ -60,8 +63,8 @@ func (d *Driver) transferToMoreSpace() (to uint64) {
 	})
 }
 
-// ReclaimSpace removes what the group keeps only as a precaution: the snapshots before the one at index, and the log up to there. The
-// caller has verified that snapshot. A group with a state on disk truncates its log instead: see reclaimLog.
+// ReclaimSpace removes the snapshots before index and compacts the log up to index. The caller must have verified the
+// snapshot at index. For an on-disk state machine, see reclaimLog.
 func (g *Group) ReclaimSpace(index uint64) { g.ApplyStage.Enqueue(Task{reclaim: &index}) }
 
 func (a *Applier) reclaimSpace(index uint64) {
@@ -75,9 +78,9 @@ func (a *Applier) reclaimSpace(index uint64) {
 	}
 }
 
-// reclaimLog truncates the log of a state on disk, at most up to its last commit. A follower that lags behind the log needs a copy
-// of the state, for which this disk has no room. So a group with followers sheds its log only when commands are refused, and
-// the part that a follower lacks only when all are.
+// reclaimLog compacts the log of an on-disk state machine, at most up to its last commit. A follower that needs compacted
+// entries would require a snapshot, which does not fit on this disk. So a group with followers compacts replicated entries
+// only at OnlySmall, and entries that a follower still needs only at NoCommands.
 func (a *Applier) reclaimLog() {
 	c := &a.commits
 	index := c.index.Load()

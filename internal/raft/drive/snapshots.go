@@ -13,21 +13,22 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// How a node takes a snapshot:
+// Every member takes snapshots of its own state:
 //
-//  1. After each task the apply stage calls maybeSnapshot, which decides whether a snapshot is due.
-//  2. The state (apply/snapshot.go) is written into a new file of the SnapshotStore (node/snapshots.go, snap/writer.go). The file is
-//     made durable beside the apply stage.
-//  3. The result comes back to the apply stage as a task. finishSnapshot makes the file the newest snapshot.
-//  4. compact (pins.go) removes older snapshots and truncates the log.
+//  1. After each task, maybeSnapshot checks whether a snapshot is due.
+//  2. takeSnapshot writes the state (apply/snapshot.go) to a new file (snap/writer.go), and fsyncs it in the background.
+//  3. The result returns to the apply stage as a task. finishSnapshot publishes the file as the newest snapshot.
+//  4. compact removes older snapshots and compacts the log.
 //
-// snapshotsend.go describes how a snapshot reaches a follower.
+// An on-disk state machine is durable without snapshots, so it takes one only when a follower needs it.
+// snapshotsend.go describes how a snapshot is sent and installed.
 
-// snapshotsRetained is how many snapshots of a group stay on disk. The log is truncated only up to the oldest of them, so a node
-// can recover from a damaged newest snapshot by applying more entries. A node that is short of space keeps one.
+// snapshotsRetained is the number of snapshots that a group retains. The log is compacted only up to the oldest of them, so
+// a node whose newest snapshot is corrupt can recover from the older one. A node that is low on disk space retains only
+// one.
 const snapshotsRetained = 2
 
-// SnapshotStore keeps the snapshots of a group.
+// SnapshotStore stores the snapshot files of a group. Package node implements it on top of [snap.Store].
 type SnapshotStore interface {
 	List() []snap.Manifest // the newest first
 	Load(index uint64) (SnapshotReader, error)
@@ -51,25 +52,32 @@ type SnapshotWriter interface {
 	IsDryRun() bool
 }
 
-// Snapshots is what the stages of a group share about its snapshots.
+// Snapshots is the snapshot state that the stages of a group share.
+//
+// Invariant: the log is compacted only up to an index that a durable snapshot, or a commit of an on-disk state machine,
+// covers.
 type Snapshots struct {
 	Store SnapshotStore
 	// newest is the manifest of the snapshot that is sent to peers; nil when there is none. The apply stage writes it.
 	newest atomic.Pointer[snap.Manifest]
-	// stale says that peers cannot use newest, so another snapshot has to be taken for them.
+	// stale is set if newest cannot be sent, because it is corrupt or the entries after it are unavailable.
 	stale atomic.Bool
-	// requested says that a request for a snapshot waits in the queue of the apply stage. It keeps that queue short: raft asks with
-	// every heartbeat, and a state machine may spend hours on one task.
+	// requested is set while a snapshot request is queued for the apply stage. It deduplicates raft's requests, which repeat
+	// with every heartbeat and would pile up behind a slow task.
 	requested atomic.Bool
-	// pausedUntil is the tick before which raft's requests cause no new snapshot: see failSnapshot.
+	// pausedUntil is the tick until which raft's requests are ignored; see failSnapshot.
 	pausedUntil atomic.Int64
-	// logUnreadable says that an entry of the log cannot be read. The log is then truncated up to the next snapshot.
+	// logUnreadable is set if a log entry cannot be read. The log is then compacted up to the next snapshot.
 	logUnreadable atomic.Bool
-	lastUsed      atomic.Int64  // the tick at which newest was taken, or last requested for a peer
-	restoring     atomic.Int64  // how many snapshots raft has accepted and the state machine has not restored yet
-	corruptIndex  atomic.Uint64 // the index of the last snapshot that could not be read
-	oldest        atomic.Uint64 // the log may be truncated up to here, unless it is pinned; 0 = there are too few snapshots
-	// pinned is what the pins keep: see pins.go. The event loop writes it.
+	// lastUsed is the tick at which newest was taken or last requested for a peer.
+	lastUsed atomic.Int64
+	// restoring counts the snapshots that raft has accepted and the state machine has not restored yet.
+	restoring atomic.Int64
+	// corruptIndex is the index of the last snapshot that could not be read.
+	corruptIndex atomic.Uint64
+	// oldest is the index up to which this node no longer needs the log. It is 0 until enough snapshots exist.
+	oldest atomic.Uint64
+	// pinned lists the entries and files that followers still need; see pins.go. The event loop writes it.
 	pinned  atomic.Pointer[[]retention]
 	readers logReaders
 }
@@ -88,75 +96,89 @@ func (s *Snapshots) index() uint64 {
 	return 0
 }
 
-// maybeSnapshot takes a snapshot when enough was applied since the last one, or when a peer or a caller needs one. A state
-// machine that can be frozen writes its state beside the apply stage. Any other state machine writes it in the apply stage,
-// because the state must not change meanwhile, and only the sync of the file runs beside it. The members of a group do that
-// one after the other: see blockingsnapshot.go.
-func (a *Applier) maybeSnapshot(asked bool) {
+// maybeSnapshot takes a snapshot if enough of the log has been applied since the last one, or if a follower or a caller of
+// RequestSnapshot is waiting. forPeer is true if the current task requests a snapshot for a follower.
+func (a *Applier) maybeSnapshot(forPeer bool) {
 	g, o := a.group, &a.group.Node.Options
-	if asked {
-		g.Snapshots.requested.Store(false) // first: a later request may need a newer snapshot
+	if forPeer {
+		g.Snapshots.requested.Store(false) // cleared first, because a later request may need a newer snapshot
 		a.neededForPeers = true
 	}
+	if a.Applied() == 0 || a.snapshotting {
+		return // checked again after the next task
+	}
+	// An on-disk state machine is snapshotted only for a follower, and only from a committed transaction.
 	onDisk := g.State != nil
-	if a.Applied() == 0 || a.snapshotting || onDisk && (!asked || a.Committed() != a.Applied()) {
-		return // the next task checks again; a state on disk has to be committed first
+	if onDisk && (!forPeer || a.Committed() != a.Applied()) {
+		return
 	}
-	// The snapshot that raft waits for may have been taken meanwhile.
-	a.neededForPeers = a.neededForPeers && g.Snapshots.forPeers(a.Membership().State) == nil
-	due := !onDisk && (a.dryRunPassed || a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes)
-	called := a.neededForPeers || len(a.snapshotWaiters) > 0
-	if !due && !called {
+	if a.neededForPeers && g.Snapshots.forPeers(a.Membership().State) != nil {
+		a.neededForPeers = false // a usable snapshot was taken after the request
+	}
+	overThreshold := a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes
+	due := !onDisk && (overThreshold || a.dryRunPassed)
+	requested := a.neededForPeers || len(a.snapshotWaiters) > 0
+	if due || requested {
+		a.takeSnapshot(requested)
+	} else {
 		g.blocking.cancel()
+	}
+}
+
+// takeSnapshot starts a snapshot of the applied state. The result arrives in finishSnapshot.
+//
+// If the state machine supports Freeze, which captures a point-in-time view, the view is written in the background. Otherwise the
+// snapshot is blocking: the apply stage writes it, and only the fsync runs in the background. A blocking snapshot may be deferred,
+// so that the members do not all pause together (blockingsnapshot.go).
+func (a *Applier) takeSnapshot(requested bool) {
+	g := a.group
+	onDisk := g.State != nil
+	start := g.Node.Clock.Now().Mono
+	writeView := a.stage.Freeze()
+	isBlocking := writeView == nil
+	if !isBlocking {
+		g.blocking.cancel() // an earlier attempt may have scheduled a blocking snapshot
+	} else if started := a.tryStartBlocking(requested); !started {
 		return
 	}
-	begun := g.Node.Clock.Now().Mono
-	write := a.stage.Freeze()
-	if write != nil {
-		g.blocking.cancel() // a machine that could not be frozen before may have a permit
-	} else if !a.tryStartBlocking(called) {
-		return
-	}
-	a.neededForPeers, a.dryRunPassed = false, false // if this snapshot fails, raft asks again
+
+	// Reset the triggers even if this attempt fails. Raft repeats its request, and a periodic snapshot waits for another interval.
+	a.neededForPeers, a.dryRunPassed = false, false
 	if !onDisk {
-		a.entriesSince, a.bytesSince = 0, 0 // also after an error: the next attempt waits for as much again
+		a.entriesSince, a.bytesSince = 0, 0
 	}
-	w, err := a.writeSnapshot(write == nil)
-	stood := time.Duration(g.Node.Clock.Now().Mono - begun)
-	g.blocking.total.Add(int64(stood))
-	if write == nil {
-		a.finishBlocking(stood)
+
+	w, err := a.createSnapshot(isBlocking)
+	paused := time.Duration(g.Node.Clock.Now().Mono - start)
+	g.blocking.total.Add(int64(paused))
+	if isBlocking {
+		a.finishBlocking(paused)
 	}
 	if err != nil {
-		if g.State != nil && write != nil {
-			err = errors.Join(err, write(abortedWriter{})) // the frozen state holds a transaction open until write is called
+		if onDisk && !isBlocking {
+			err = errors.Join(err, writeView(abortedWriter{})) // releases the view's read transaction
 		}
 		a.failSnapshot(err)
 		return
 	}
+
 	a.snapshotting, a.commits.snapshot = true, a.Applied()
 	g.ApplyStage.RunInBackground(func() {
-		if write != nil {
-			if err := g.writeFrozen(write, w); err != nil {
-				g.ApplyStage.Enqueue(Task{snapshotDone: &snapshotResult{err: errors.Join(err, w.Abort())}})
-				return
-			}
-		}
-		m, err := w.Commit()
-		g.ApplyStage.Enqueue(Task{snapshotDone: &snapshotResult{m, time.Duration(g.Node.Clock.Now().Mono - begun), stood, w.IsDryRun(), err}})
+		m, err := g.commitSnapshot(w, writeView)
+		took := time.Duration(g.Node.Clock.Now().Mono - start)
+		g.ApplyStage.Enqueue(Task{snapshotDone: &snapshotResult{m, took, paused, w.IsDryRun(), err}})
 	})
 }
 
-// writeSnapshot creates the file for a snapshot of the present state. If stands is true the state is not frozen, and the state
-// machine writes it now.
-func (a *Applier) writeSnapshot(stands bool) (SnapshotWriter, error) {
+// createSnapshot creates the snapshot file. For a blocking snapshot it also writes the state.
+func (a *Applier) createSnapshot(isBlocking bool) (SnapshotWriter, error) {
 	at := a.stage.Position()
 	w, err := a.group.Snapshots.Store.Create(snap.Meta{Group: a.group.ID, Index: at.Index, Term: at.Term,
 		ConfState: at.Members, Time: at.Clock})
-	if err != nil || !stands {
+	if err != nil || !isBlocking {
 		return w, err
 	}
-	if a.group.State != nil { // a panic stops the group: a state on disk must not be committed after one
+	if a.group.State != nil { // let a panic stop the group, because the on-disk state must not be committed afterwards
 		err = a.stage.Snapshot(w)
 	} else {
 		err = a.group.writeState(a.stage.Snapshot, w)
@@ -167,22 +189,35 @@ func (a *Applier) writeSnapshot(stands bool) (SnapshotWriter, error) {
 	return w, nil
 }
 
-// snapshotResult is the result of taking a snapshot: a durable file, or an error.
+// commitSnapshot writes the frozen view, if there is one, and makes the file durable. It runs in the background.
+func (g *Group) commitSnapshot(w SnapshotWriter, writeView func(io.Writer) error) (snap.Manifest, error) {
+	if writeView != nil {
+		if s, ok := w.(interface{ SyncIncrementally() }); ok {
+			s.SyncIncrementally()
+		}
+		if err := g.writeState(writeView, cancelableWriter{g, w}); err != nil {
+			return snap.Manifest{}, errors.Join(err, w.Abort())
+		}
+	}
+	return w.Commit()
+}
+
+// snapshotResult is the result of takeSnapshot.
 type snapshotResult struct {
 	manifest snap.Manifest
-	took     time.Duration // in all
-	paused   time.Duration // the part of took during which nothing was applied
+	took     time.Duration // total duration
+	paused   time.Duration // how long apply was paused
 	isDryRun bool
 	err      error
 }
 
-// finishSnapshot handles the result of taking a snapshot, in the apply stage.
+// finishSnapshot publishes a snapshot that has become durable, or reports its failure.
 func (a *Applier) finishSnapshot(c *snapshotResult) {
 	a.snapshotting = false
 	err := c.err
 	a.dryRunPassed = c.isDryRun && err == nil
 	if a.dryRunPassed {
-		return // a peer that waits for the snapshot asks again
+		return // maybeSnapshot takes the real snapshot next
 	}
 	if err == nil {
 		err = a.publishSnapshot(c.manifest.Index)
@@ -200,12 +235,12 @@ func (a *Applier) finishSnapshot(c *snapshotResult) {
 		Paused: c.paused})
 }
 
-// publishSnapshot makes the snapshot at index the newest one, removes older ones, and has the log truncated up to the oldest
-// that is kept. Snapshots beyond index are left alone: they came from a leader, and raft has not accepted them yet.
+// publishSnapshot makes the snapshot at index the newest one, and compacts up to the oldest retained snapshot. It ignores
+// files with a higher index: they were received from a leader, and raft has not accepted them yet.
 func (a *Applier) publishSnapshot(index uint64) error {
 	g, s := a.group, &a.group.Snapshots
 	if index < s.index() {
-		return nil // a newer snapshot was adopted meanwhile
+		return nil // a newer snapshot has already been published
 	}
 	keep := snapshotsRetained
 	if g.Node.Disk.Shortage() >= Tight {
@@ -227,7 +262,7 @@ func (a *Applier) publishSnapshot(index uint64) error {
 		g.compactLog(index)
 		return nil
 	}
-	if len(kept) < keep || g.State != nil { // with a state on disk, its commits truncate the log
+	if len(kept) < keep || g.State != nil { // an on-disk state machine compacts the log when it commits
 		return nil
 	}
 	s.oldest.Store(kept[len(kept)-1].Index)
@@ -235,7 +270,7 @@ func (a *Applier) publishSnapshot(index uint64) error {
 	return nil
 }
 
-// compact removes the old snapshots and truncates the log, except for what this node, a pin or a log reader still
+// compact removes old snapshots and compacts the log. It retains the files and entries that a follower or a backup still
 // needs.
 func (g *Group) compact() {
 	s := &g.Snapshots
@@ -251,9 +286,9 @@ func (g *Group) compact() {
 		}
 	}
 	if newest := s.index(); g.State != nil && newest < upTo {
-		s.stale.Store(true) // the log no longer continues the newest snapshot
+		s.stale.Store(true) // compaction leaves a gap between the newest snapshot and the log
 	} else {
-		files = append(files, newest) // with a state on disk, it may be older than oldest
+		files = append(files, newest) // for an on-disk state machine, this index may be below s.oldest
 	}
 	g.ApplyStage.RunInBackground(func() {
 		if err := s.Store.RemoveBefore(oldest, files...); err != nil {
@@ -263,8 +298,8 @@ func (g *Group) compact() {
 	g.compactLog(upTo)
 }
 
-// compactLog has the log writer drop the entries up to index. It tries again later if the disk is full, or if raft does not know
-// yet that these entries are applied, which happens with a state on disk.
+// compactLog discards the entries up to index, on the log writer. It retries after a tick if the disk is full, or if raft's
+// applied index is still below index, which can happen with an on-disk state machine.
 func (g *Group) compactLog(index uint64) {
 	n := g.Node
 	n.Process.Maintain(func() {
@@ -276,7 +311,8 @@ func (g *Group) compactLog(index uint64) {
 			upTo = min(index, g.compactable.Load())
 		}
 		err := n.Wal().Compact(g.ID, upTo)
-		if errors.Is(err, wal.ErrDiskFull) || err == nil && upTo < index {
+		isPartial := err == nil && upTo < index
+		if isPartial || errors.Is(err, wal.ErrDiskFull) {
 			n.Process.MaintainNextTick(func() { g.compactLog(index) })
 			return
 		}
@@ -291,7 +327,7 @@ type abortedWriter struct{}
 
 func (abortedWriter) Write([]byte) (int, error) { return 0, errors.New("the snapshot was given up") }
 
-// writeState has a state machine write its state. A panic there fails only this snapshot.
+// writeState calls write and converts a panic into an error, so that only the snapshot fails.
 func (g *Group) writeState(write func(io.Writer) error, w io.Writer) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -302,15 +338,7 @@ func (g *Group) writeState(write func(io.Writer) error, w io.Writer) (err error)
 	return write(w)
 }
 
-// writeFrozen writes a frozen state, beside the apply stage.
-func (g *Group) writeFrozen(write func(io.Writer) error, w io.Writer) error {
-	if s, ok := w.(interface{ SyncIncrementally() }); ok {
-		s.SyncIncrementally()
-	}
-	return g.writeState(write, cancelableWriter{g, w})
-}
-
-// cancelableWriter is a writer that fails once the node closes or the group is removed, so that neither waits for a large state.
+// cancelableWriter fails once the node closes or the group is removed, so that shutdown does not wait for a large snapshot.
 type cancelableWriter struct {
 	group *Group
 	io.Writer
@@ -325,24 +353,24 @@ func (u cancelableWriter) Write(b []byte) (int, error) {
 
 // snapshotWaiter is a pending call of RequestSnapshot.
 type snapshotWaiter struct {
-	index uint64 // that the snapshot must reach
+	index uint64 // the lowest acceptable snapshot index
 	done  func(index uint64, err error)
 }
 
-// RequestSnapshot has the group take a snapshot now, unless the newest one is usable and contains all applied entries. end is
-// called once, with the index of the snapshot when that is on disk. A snapshot that a leader sends meanwhile also counts.
-func (g *Group) RequestSnapshot(end func(index uint64, err error)) {
-	if !g.ApplyStage.Enqueue(Task{waiter: end}) {
-		end(0, g.StopError())
+// RequestSnapshot takes a snapshot, unless the newest one is usable and covers all applied entries. done is called once,
+// with the index of the durable snapshot. A snapshot received from the leader can also satisfy the request.
+func (g *Group) RequestSnapshot(done func(index uint64, err error)) {
+	if !g.ApplyStage.Enqueue(Task{waiter: done}) {
+		done(0, g.StopError())
 	}
 }
 
-// notifyWaiters answers the waiters that the newest snapshot satisfies. If err is not nil, the other waiters fail with it.
+// notifyWaiters completes the waiters that the newest snapshot satisfies. If err is not nil, the other waiters fail with it.
 func (a *Applier) notifyWaiters(err error) {
 	newest, stale := a.group.Snapshots.index(), a.group.Snapshots.stale.Load()
 	a.snapshotWaiters = slices.DeleteFunc(a.snapshotWaiters, func(w snapshotWaiter) bool {
 		switch {
-		case w.index <= newest && !stale: // a stale snapshot may be damaged
+		case w.index <= newest && !stale: // a stale snapshot may be corrupt
 			w.done(newest, nil)
 		case err != nil:
 			w.done(0, err)
@@ -353,12 +381,12 @@ func (a *Applier) notifyWaiters(err error) {
 	})
 }
 
-// failSnapshot handles a snapshot that could not be taken. The log keeps its entries meanwhile.
+// failSnapshot reports a failed snapshot. The log is not compacted.
 //
-// Raft asks again with the next heartbeat, and a state machine that cannot be frozen would hardly do anything else. So from
-// the third failure in a row on, raft's requests are ignored for a growing pause, an election timeout at most.
+// Raft repeats its request with every heartbeat, and repeated blocking snapshots would starve apply. So after the third
+// consecutive failure, raft's requests are ignored for an exponentially growing period.
 func (a *Applier) failSnapshot(err error) {
-	pause := min(1<<min(max(a.snapshotFailures-1, 0), 10)-1, a.group.Node.ElectionTicks)
+	pause := a.group.Node.backoffTicks(max(a.snapshotFailures-1, 0))
 	a.group.Snapshots.pausedUntil.Store(a.group.Node.Peers.Ticks() + int64(pause))
 	a.snapshotFailures++
 	if !errors.Is(err, ErrClosed) {
@@ -368,8 +396,12 @@ func (a *Applier) failSnapshot(err error) {
 	a.notifyWaiters(fmt.Errorf("node: group %d: snapshot not taken: %w", a.group.ID, err))
 }
 
-// CompactUnreadableLog replaces the log by a snapshot, because the log has an entry that cannot be read, and that entry keeps the shared
-// log of all groups from shrinking. Peers that still need the truncated entries are sent the snapshot.
+// backoffTicks returns 2^n-1 ticks, limited to one election timeout.
+func (o *Options) backoffTicks(n int) int { return min(1<<min(n, 10)-1, o.ElectionTicks) }
+
+// CompactUnreadableLog takes a snapshot and compacts the log up to it, in order to discard an unreadable entry. Such an
+// entry prevents the WAL, which all groups share, from freeing segments. Followers that need the discarded entries receive
+// the snapshot.
 func (g *Group) CompactUnreadableLog() {
 	if g.Started.Load() {
 		g.Snapshots.logUnreadable.Store(true)

@@ -13,17 +13,18 @@ import (
 	"github.com/connectraft/connect/snap"
 )
 
-// How a leader sends a snapshot to a follower that needs entries which the log no longer has:
+// A leader sends a snapshot to a follower that needs compacted entries:
 //
-//  1. Raft calls storage.Snapshot, and puts the result into a MsgSnap. That is only the manifest, which names a file.
-//  2. Driver.send hands the message to sendSnapshot, which pins the log (pins.go) and has the node stream the file beside the
-//     event loop (node/snapshots.go, transport/snapshot_send.go).
-//  3. The follower's node stores the file (node/snapshots.go), and only then posts the message to its raft, as EventSnapshot.
-//  4. If raft accepts it, the log writer marks the log with the snapshot, and Group.deliver has the apply stage restore the
-//     state machine from the file (Applier.restore).
-//  5. The leader tells its raft how the send has ended (reportSend).
+//  1. Raft calls storage.Snapshot and emits a MsgSnap. The message contains only the manifest, which identifies the file.
+//  2. The event loop passes the message to sendSnapshot, which holds back log compaction and streams the file in the
+//     background (node/snapshots.go, transport/snapshot_send.go).
+//  3. The follower stores the file (node/snapshots.go), and then steps the MsgSnap. On the leader, reportSend reports the result
+//     of the transfer to raft.
+//  4. If the follower's raft accepts the snapshot, the log writer persists a snapshot marker and calls Group.deliver (writer.go).
+//  5. Applier.installSnapshot restores the state machine from the file (applier.go).
 
-// Snapshot implements raft.Storage. It returns the manifest of the newest snapshot, or of an older one whose send has failed.
+// Snapshot implements raft.Storage. It returns the manifest of the newest snapshot, unless an interrupted transfer of an
+// older snapshot can be resumed.
 func (s *storage) Snapshot() (*pb.Snapshot, error) {
 	if resumable := s.driver.resumableSnapshot(); resumable != nil {
 		return resumable, nil
@@ -37,7 +38,7 @@ func (s *storage) Snapshot() (*pb.Snapshot, error) {
 }
 
 // SnapshotForPeers returns the manifest of the newest snapshot, in raft's form. If there is no usable snapshot, it requests
-// one and returns raft.ErrSnapshotTemporarilyUnavailable; the caller asks again later.
+// one and returns raft.ErrSnapshotTemporarilyUnavailable; the caller retries later.
 func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
 	m := g.Snapshots.forPeers(g.conf.Load())
 	if m == nil {
@@ -55,31 +56,33 @@ func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
 		ConfState: proto.CloneOf(m.ConfState)}}, nil
 }
 
-// forPeers returns the newest snapshot if it can be sent to every member of now, else nil.
-func (s *Snapshots) forPeers(now *pb.ConfState) *snap.Manifest {
+// forPeers returns the newest snapshot if it can be sent to every member of conf, and nil otherwise.
+func (s *Snapshots) forPeers(conf *pb.ConfState) *snap.Manifest {
 	m := s.newest.Load()
-	if m == nil || s.stale.Load() || !includesMembers(m.ConfState, now) {
+	if m == nil || s.stale.Load() || !includesMembers(m.ConfState, conf) {
 		return nil
 	}
 	return m
 }
 
-// includesMembers reports whether a snapshot with the members of state can be sent to every member of now. A node ignores a snapshot
-// that does not list it as a member, and its leader would send that snapshot again for ever. So a new member cannot use a
-// snapshot from before it was added.
-func includesMembers(state, now *pb.ConfState) bool {
-	return !slices.ContainsFunc(AllIDs(now), func(id uint64) bool { return !IsMember(state, id) })
+// includesMembers reports whether a snapshot's configuration includes every current member. Raft ignores a snapshot that
+// does not list the recipient, and the leader would resend it forever. So a new member needs a snapshot taken after it was
+// added.
+func includesMembers(snapshot, current *pb.ConfState) bool {
+	return !slices.ContainsFunc(AllIDs(current), func(id uint64) bool { return !IsMember(snapshot, id) })
 }
 
-// requestSnapshot has the apply stage take a snapshot for peers, unless such a request is pending.
+// requestSnapshot requests a snapshot for followers, unless a request is already queued. The apply stage continues in
+// Applier.maybeSnapshot.
 func (g *Group) requestSnapshot() {
 	if g.Snapshots.requested.CompareAndSwap(false, true) {
 		g.ApplyStage.Enqueue(Task{snapshot: true})
 	}
 }
 
-// sendSnapshot sends the snapshot that m names to a peer. Within a term raft sends each peer one snapshot at a time. A send from
-// an earlier term may still be running: its result is ignored.
+// sendSnapshot starts streaming the snapshot file that m refers to. It sets a pin, which prevents the file and the entries
+// after it from being removed. Within a term, raft sends one snapshot at a time to each peer. If a transfer from an earlier
+// term is still running, its result is ignored.
 func (d *Driver) sendSnapshot(to uint64, m *pb.Message) {
 	snapshot := m.GetSnapshot()
 	p := pin{state: pinSending, snapshot: snapshot, index: snapshot.GetMetadata().GetIndex(), failures: d.pins[to].failures}
@@ -98,7 +101,8 @@ func (d *Driver) sendSnapshot(to uint64, m *pb.Message) {
 	})
 }
 
-// reportSend tells raft whether the snapshot of a pin has reached the peer. Raft sends the peer no entries until it knows.
+// reportSend reports the result of a transfer to raft, which has paused replication to the peer. The pin remains until the
+// peer has caught up or the pin expires.
 func (d *Driver) reportSend(r *replica.Replica, to uint64, p pin, err error) {
 	r.SnapshotSent(to, err)
 	switch {
@@ -112,12 +116,11 @@ func (d *Driver) reportSend(r *replica.Replica, to uint64, p pin, err error) {
 	d.setPin(to, p)
 }
 
-// failSend handles a failed send. Raft sends a snapshot again as soon as it learns of the failure, so a peer with a full disk would
-// get it hundreds of times a second. From the second failure in a row on, raft is therefore told after a growing delay, an
-// election timeout at most.
+// failSend handles a failed transfer. Raft retries as soon as the failure is reported, which would be hundreds of times per
+// second for a peer with a full disk. So repeated failures are reported with exponential backoff.
 func (d *Driver) failSend(r *replica.Replica, to uint64, p pin, err error) {
-	p.corrupt = p.snapshotIndex() == d.Snapshots.corruptIndex.Load() // distrusted remembers only one snapshot
-	delay := min(1<<min(p.failures, 10)-1, d.Node.ElectionTicks)
+	p.corrupt = p.snapshotIndex() == d.Snapshots.corruptIndex.Load() // copied because corruptIndex may be overwritten
+	delay := d.Node.backoffTicks(p.failures)
 	p.failures++
 	if delay == 0 {
 		d.reportSend(r, to, p, err)
@@ -129,23 +132,30 @@ func (d *Driver) failSend(r *replica.Replica, to uint64, p pin, err error) {
 
 var errSendFailed = errors.New("the snapshot was not sent")
 
-// resumableSnapshot returns the oldest snapshot whose send has failed and that the log still continues; nil if there is none.
+// resumableSnapshot returns the oldest usable snapshot whose transfer has failed, or nil. The peer may already have part of
+// that file.
 func (d *Driver) resumableSnapshot() *pb.Snapshot {
-	var found *pb.Snapshot
-	s, now := &d.Snapshots, d.conf.Load()
+	var oldest *pb.Snapshot
+	s := &d.Snapshots
 	for _, p := range d.pins {
-		meta := p.snapshot.GetMetadata()
-		if p.state == pinSendFailed && !p.corrupt && !s.stale.Load() && p.snapshotIndex() != s.corruptIndex.Load() &&
-			p.snapshotIndex()+1 >= d.Wal().FirstIndex() && includesMembers(meta.GetConfState(), now) &&
-			(found == nil || p.snapshotIndex() < found.GetMetadata().GetIndex()) {
-			found = p.snapshot
+		index := p.snapshotIndex()
+		isCorrupt := p.corrupt || index == s.corruptIndex.Load()
+		if p.state != pinSendFailed || isCorrupt || s.stale.Load() {
+			continue
+		}
+		hasLogGap := index+1 < d.Wal().FirstIndex()
+		if hasLogGap || !includesMembers(p.snapshot.GetMetadata().GetConfState(), d.conf.Load()) {
+			continue
+		}
+		if oldest == nil || index < oldest.GetMetadata().GetIndex() {
+			oldest = p.snapshot
 		}
 	}
-	return found
+	return oldest
 }
 
-// MarkSnapshotCorrupt stops the use of a snapshot that cannot be read. If that is the newest one, raft gets no snapshot until another is
-// taken.
+// MarkSnapshotCorrupt prevents an unreadable snapshot from being sent. If it is the newest snapshot, raft's next request
+// causes a new one to be taken.
 func (g *Group) MarkSnapshotCorrupt(index uint64) {
 	g.Snapshots.corruptIndex.Store(index)
 	if index == g.Snapshots.index() {

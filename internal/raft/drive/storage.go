@@ -41,11 +41,11 @@ func (s *storage) LastIndex() (uint64, error) { return s.Group.LastIndex(), nil 
 // Entries returns entries of the log from lo on, and stops before an entry that cannot be read. If the very first entry cannot
 // be read, there are two cases.
 //
-// An applied entry counts as compacted. A follower that needs it is sent a snapshot, which also replaces the damaged part of
+// An applied entry counts as compacted. A follower that needs it is sent a snapshot, which also replaces the corrupt part of
 // this log.
 //
 // An entry that is not applied yet has no substitute here. Raft gets the error and the group stops. The next start of the node
-// finds the damage and fetches the entry from the other members.
+// finds the corruption and fetches the entry from the other members.
 func (s *storage) Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 	if core := s.driver.core; core != nil && core.LooksForChanges() {
 		return s.placeholders(lo, hi), nil

@@ -65,11 +65,11 @@ func (d *Driver) transferIfUnhealthy(diskHangs bool) {
 // disks.
 const stuckSyncs = 5
 
-// transferToFasterDisk hands over to a member whose recent syncs took at most half as long as the one that hangs here, and
+// transferToFasterDisk transfers leadership to a member whose recent fsyncs took at most half as long as the one that hangs here, and
 // returns it; 0 when the leader stays. The others must have a majority of such disks. Otherwise every commit needs a slow disk
-// whoever leads, and so does the election, which fails again and again when a sync outlasts an election timeout.
+// whoever leads, and so does the election, which fails again and again when an fsync outlasts an election timeout.
 //
-// That majority is not required for ever: the others may have committed a change of the membership that this node cannot apply.
+// That majority is not required forever: the others may have committed a change of the membership that this node cannot apply.
 func (d *Driver) transferToFasterDisk() (to uint64) {
 	n := d.Node
 	syncing := time.Duration(n.Disk.syncing.Load())

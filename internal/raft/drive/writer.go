@@ -9,15 +9,18 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Ready is one element of the Ready channel: what one group wants persisted.
+// Ready is an element of the Ready channel, which connects the event loops to the log writer. It holds the part of a raft
+// Ready that must be persisted.
 type Ready struct {
-	Driver  *Driver
-	Append  *replica.Append // nil = nothing
-	OnFinal func()          // set in a group's last Ready, and called when its earlier ones are done
+	Driver *Driver
+	// Append is nil if there is nothing to persist.
+	Append *replica.Append
+	// OnFinal is set in a group's last Ready. It is called after all earlier Readys of the group have been processed.
+	OnFinal func()
 }
 
-// A batch is closed when it reaches one of these limits. It has to fit the cache of the log, from which raft reads the
-// entries once they are durable.
+// These constants limit the size of a batch. A batch must fit in the WAL's entry cache, from which raft reads the entries
+// once they are durable.
 const (
 	batchReadysMax = 512
 	batchBytesMax  = 16 << 20
@@ -34,18 +37,21 @@ func (r *Ready) bytes() (n int) {
 	return n
 }
 
-// Writer is the log writer without its goroutine. It combines all Readys that wait in the Ready channel into one write,
-// and delivers their responses in order when that write is durable.
+// Writer implements group commit: it combines the queued Readys of all groups into one WAL write and one fsync. For each
+// batch, the log writer goroutine (node/stages.go) calls Collect, passes Updates to wal.Log.Append, and then calls Deliver.
+//
+// Invariant: the responses of a Ready are delivered only after its append is durable, and in the order of the Readys.
 type Writer struct {
 	node    *Node
 	batch   []Ready
 	updates []wal.Update
-	states  []wal.State // of updates
-	// Shared is set if the last batch began and ended with different groups.
+	states  []wal.State // backing array for wal.Update.State
+	// Shared is true if the first and last Ready of the previous batch came from different groups. The log writer uses it as a
+	// hint that several groups are writing.
 	Shared bool
 }
 
-// NewWriter makes the log writer of a node.
+// NewWriter returns the Writer for a node.
 func NewWriter(n *Node) *Writer { return &Writer{node: n} }
 
 // Collect starts a batch with first, and adds Readys from next until there are no more or the batch is full.
@@ -64,7 +70,7 @@ func (w *Writer) Collect(first Ready, next func() (Ready, bool)) {
 	}
 }
 
-// Updates returns what the log has to write for the batch, nil when that is nothing.
+// Updates returns the WAL updates for the batch, or nil if nothing needs to be written.
 func (w *Writer) Updates() []wal.Update {
 	clear(w.updates)
 	w.updates = w.updates[:0]
@@ -86,6 +92,7 @@ func (w *Writer) Updates() []wal.Update {
 	return w.updates
 }
 
+// markOf returns the WAL's snapshot marker for a snapshot that raft has accepted from the leader, or nil if s is nil.
 func markOf(s *pb.Snapshot) *wal.Mark {
 	if s == nil {
 		return nil
@@ -109,10 +116,11 @@ func (w *Writer) Deliver() {
 	clear(w.batch)
 }
 
-// deliver sends the responses of a durable append: those for peers to the network, those for the core to the inbox.
+// deliver sends the responses of a durable append. Responses for peers go to the network. Responses for the local core go
+// to the event loop, which continues in Driver.handleAcks.
 func (g *Group) deliver(done *replica.Append) {
 	if done.Snapshot != nil {
-		// Count it before the leader gets the response: the leader may ask at once whether the snapshot is restored.
+		// Increment before responding, because the leader may immediately query whether the restore has finished.
 		g.Snapshots.restoring.Add(1)
 	}
 	own := g.sendResponses(done.Responses)
@@ -123,22 +131,22 @@ func (g *Group) deliver(done *replica.Append) {
 		}
 		return
 	}
-	// Peers were answered above. The response for this node's own core tells raft that the state machine has restored the snapshot. So
-	// that response, and all later ones, go through the apply stage and reach the core after the restore.
+	// Raft treats the local response to a snapshot as proof that the state machine has been restored. So that response and all
+	// later ones are routed through the apply stage, which posts them after Applier.installSnapshot.
 	g.ApplyStage.Enqueue(Task{restore: done.Snapshot, acks: own, appends: appends})
 }
 
-// sendResponses sends the responses for peers and returns those for the core. Raft puts the latter next to each other,
-// so the result is usually a subslice and needs no allocation.
+// sendResponses sends the responses for peers and returns the responses for the local core. Raft emits the local responses
+// consecutively, so the result is usually a subslice and needs no allocation.
 func (g *Group) sendResponses(responses []*pb.Message) (own []*pb.Message) {
 	for len(responses) > 0 {
-		mine, n := responses[0].GetTo() == g.Node.ID(), 1
-		for n < len(responses) && (responses[n].GetTo() == g.Node.ID()) == mine {
+		isLocal, n := responses[0].GetTo() == g.Node.ID(), 1
+		for n < len(responses) && (responses[n].GetTo() == g.Node.ID()) == isLocal {
 			n++
 		}
 		part := responses[:n:n]
 		switch {
-		case !mine:
+		case !isLocal:
 			g.sendByPeer(part, nil) // no response is a snapshot
 		case own == nil:
 			own = part
@@ -150,8 +158,8 @@ func (g *Group) sendResponses(responses []*pb.Message) (own []*pb.Message) {
 	return own
 }
 
-// Drop discards the batch and more after the log has failed. It sends no responses, so no peer or client learns of
-// anything that is not on the disk. It still calls Last, so that groups can finish leaving.
+// Drop discards the current batch and the given Readys after a WAL failure. It sends no responses, because nothing was
+// persisted. It still calls OnFinal, so that the removal of a group can complete.
 func (w *Writer) Drop(more ...Ready) {
 	for _, r := range more {
 		r.Driver.loop.readyDequeued()
@@ -164,8 +172,8 @@ func (w *Writer) Drop(more ...Ready) {
 	w.batch = nil
 }
 
-// Commits returns updates with the commit indexes that are not in the log yet. A closing node writes them last, so that
-// its next start knows them.
+// Commits returns WAL updates for the commit indexes that have not been persisted yet. The node writes them during
+// shutdown.
 func (n *Node) Commits() (updates []wal.Update) {
 	n.Process.Each(func(g *Group) {
 		state, commit := g.Wal().State(), g.Commit.Load()

@@ -210,7 +210,7 @@ var sourceMutants = []sourceMutant{
 			"if r.config.Group != 0 {"}},
 		under(faultFlip, faultKill).with(smallSegments, load(4, 0, 20), pace(500, 500))},
 	{"state machines of all members write snapshots at once", []mutanttest.Edit{
-		{"internal/raft/drive/permits.go", "	if before >= spare {", "	if before < 0 {"}},
+		{"internal/raft/drive/permits.go", "	if ahead >= limit {", "	if ahead < 0 {"}},
 		under(faultMove, faultKill).with(cluster(3, 0, 1), fastDisks, smallSnapshots, slowSnapshots(1000),
 			load(4, 0, 100), pace(3000, 500))},
 	{"snapshot names members that its state does not have yet", []mutanttest.Edit{
