@@ -198,9 +198,9 @@ func (g *Group) step() {
 
 func (s groupEnvironment) Drain() { s.step() }
 
-func (s groupEnvironment) SetWaits(w replica.Waits) {
+func (s groupEnvironment) SetDeferrable(w replica.Waits) {
 	s.inbox.Lock()
-	due := s.inbox.SetWaits(w)
+	due := s.inbox.SetDeferrable(w)
 	s.inbox.Unlock()
 	if due {
 		s.worker.schedule(s.Group)
@@ -263,7 +263,7 @@ func (a *logWriter) run() {
 			switch {
 			case a.node.drive.Disk.Full():
 				time.Sleep(diskFullBatchDelay)
-			case a.writer.Shared:
+			case a.writer.HadSeveralGroups:
 				yield() // lets the other groups add their appends to this write
 			}
 			a.writer.Collect(r, a.next)

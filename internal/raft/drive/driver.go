@@ -32,7 +32,7 @@ type Driver struct {
 	retries []replica.Proposal
 	// probing is true once the probe read has been submitted; see publishStatus.
 	probing bool
-	// waits is the value that was last passed to EventQueue.SetWaits.
+	// waits is the value that was last passed to EventQueue.SetDeferrable.
 	waits replica.Waits
 	// lastStepError is used to avoid logging the same warning repeatedly.
 	lastStepError error
@@ -80,7 +80,7 @@ func (d *Driver) Step(in *Input) {
 		d.loop.addAwake(d)
 	}
 	if d.Failure() != nil {
-		d.setWaitReason(replica.Waits{})
+		d.setDeferrable(replica.Waits{})
 		d.failPendingOnStop(in)
 		d.leave(in.onLeft)
 		return
@@ -183,7 +183,7 @@ func (d *Driver) processReady() {
 		d.loop.scheduleFlush(d)
 	}
 	d.Settled.Store(d.core.Settled())
-	d.setWaitReason(d.core.Waits())
+	d.setDeferrable(d.core.Waits())
 }
 
 // dispatch sends the messages of a Ready, and passes its committed entries to the apply stage and its new entries to the
@@ -238,11 +238,11 @@ func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *p
 	}
 }
 
-// setWaitReason declares which events the core cannot process yet, so that they do not wake the event loop.
-func (d *Driver) setWaitReason(w replica.Waits) {
+// setDeferrable declares which events the core cannot process yet, so that they do not wake the event loop.
+func (d *Driver) setDeferrable(w replica.Waits) {
 	if d.waits != w {
 		d.waits = w
-		d.Events.SetWaits(w)
+		d.Events.SetDeferrable(w)
 	}
 }
 

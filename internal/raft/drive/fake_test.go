@@ -106,8 +106,8 @@ func (f *fake) Post(m Event) bool {
 	return taken
 }
 
-func (f *fake) SetWaits(w replica.Waits) {
-	if f.inbox.SetWaits(w) {
+func (f *fake) SetDeferrable(w replica.Waits) {
+	if f.inbox.SetDeferrable(w) {
 		f.turns++
 	}
 }

@@ -121,8 +121,8 @@ type EventQueue interface {
 	// Post queues an event, which the event loop passes to [Driver.Step]. It reports false if the queue is closed.
 	// Any goroutine may call Post; only the event loop calls the other methods.
 	Post(Event) bool
-	// SetWaits declares which events the core cannot process yet. Those events do not wake the event loop.
-	SetWaits(replica.Waits)
+	// SetDeferrable declares which events the core cannot process yet. Those events do not wake the event loop.
+	SetDeferrable(replica.Waits)
 	// Drain passes all queued events to [Driver.Step] before it returns.
 	Drain()
 	// Close closes the queue and returns the remaining events.

@@ -221,8 +221,8 @@ func (in *Inbox) Reuse(used *Input) {
 	in.spare = Input{messages: used.messages[:0], acks: used.acks[:0]}
 }
 
-// SetWaits records which events the core cannot process. It reports whether a deferred event can now be processed.
-func (in *Inbox) SetWaits(w replica.Waits) (wake bool) {
+// SetDeferrable records which events the core cannot process. It reports whether a deferred event can now be processed.
+func (in *Inbox) SetDeferrable(w replica.Waits) (wake bool) {
 	in.waits = w
 	return in.needsStep()
 }

@@ -44,11 +44,11 @@ func TestInboxWaits(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var inbox Inbox
-			inbox.SetWaits(test.waits)
+			inbox.SetDeferrable(test.waits)
 			if taken, due := inbox.Add(&test.mail, 0); !taken || due != test.turn {
 				t.Errorf("taken %v, a turn is due: %v, want %v", taken, due, test.turn)
 			}
-			if !inbox.SetWaits(replica.Waits{}) {
+			if !inbox.SetDeferrable(replica.Waits{}) {
 				t.Error("no turn is due although nothing waits")
 			}
 			in := inbox.Close()
@@ -70,7 +70,7 @@ func TestAnswersCallForATurnWhenACallWaits(t *testing.T) {
 	} {
 		for first := range mails {
 			var inbox Inbox
-			inbox.SetWaits(replica.Waits{Commands: replica.ForResponses, Reads: replica.ForResponses, Applied: true,
+			inbox.SetDeferrable(replica.Waits{Commands: replica.ForResponses, Reads: replica.ForResponses, Applied: true,
 				ReadsServed: true})
 			if _, due := inbox.Add(&mails[first], 0); due {
 				t.Errorf("%s: a turn is due for half of it", name)

@@ -46,9 +46,9 @@ type Writer struct {
 	batch   []Ready
 	updates []wal.Update
 	states  []wal.State // backing array for wal.Update.State
-	// Shared is true if the first and last Ready of the previous batch came from different groups. The log writer uses it as a
+	// HadSeveralGroups is true if the first and last Ready of the previous batch came from different groups. The log writer uses it as a
 	// hint that several groups are writing.
-	Shared bool
+	HadSeveralGroups bool
 }
 
 // NewWriter returns the Writer for a node.
@@ -112,7 +112,7 @@ func (w *Writer) Deliver() {
 			r.OnFinal()
 		}
 	}
-	w.Shared = w.batch[0].Driver != w.batch[len(w.batch)-1].Driver
+	w.HadSeveralGroups = w.batch[0].Driver != w.batch[len(w.batch)-1].Driver
 	clear(w.batch)
 }
 

@@ -125,9 +125,9 @@ func (g *group) Post(m drive.Event) bool {
 	return taken
 }
 
-// SetWaits tells the inbox which messages need not wake the group.
-func (g *group) SetWaits(w replica.Waits) {
-	if g.inbox.SetWaits(w) {
+// SetDeferrable tells the inbox which messages need not wake the group.
+func (g *group) SetDeferrable(w replica.Waits) {
+	if g.inbox.SetDeferrable(w) {
 		g.p.schedule(g)
 	}
 }
