@@ -56,7 +56,7 @@ func TestRottenEntryIsToBeApplied(t *testing.T) {
 		c.flip(id, "needle") // the log was read, and is to be read again
 		c.serve(id)
 		c.within("the group stops", func() bool { return c.groups[id].Status().Failed != "" })
-		const want = "when this node is started again it fetches the entry from the other members"
+		const want = "restart this node to fetch the entry from the other members"
 		if got := c.groups[id].Status().Failed; !strings.Contains(got, want) {
 			t.Errorf("the group has stopped: %s; want %q", got, want)
 		}

@@ -132,7 +132,7 @@ func TestOperations(t *testing.T) {
 		dial(t, cfg).expect("incr\r\nincr\r\n", ":1", ":2")
 		two := statusOf(t, joining)
 		if two.State != admin.StateWaiting || two.Self.Peer != joining.Self().Peer ||
-			two.Self.Incarnation == 0 || !strings.Contains(two.NotReady, "waits to be added") {
+			two.Self.Incarnation == 0 || !strings.Contains(two.NotReady, "waiting to be added") {
 			t.Errorf("the node that waits says %+v", two)
 		}
 		await(t, "/readyz of the node that waits has the command", func() bool {

@@ -201,7 +201,7 @@ func TestHungSyncMovesTheLeadership(t *testing.T) {
 		t.Fatal(err)
 	}
 	k.most++
-	awaitLog(t, victim, "the disk hangs")
+	awaitLog(t, victim, "disk stalled")
 	var next *proctest.Node
 	c.Await("another node leads", func() bool {
 		next = c.Leader()

@@ -31,7 +31,7 @@ func awaitRefusal(t *testing.T, n *proctest.Node, text string) (why string) {
 	proctest.Within(t, time.Minute, "the node is refused with "+text, func() bool {
 		_, body := n.Get("/readyz")
 		why = string(body)
-		return strings.Contains(why, "refused by the others") && strings.Contains(why, text)
+		return strings.Contains(why, "rejected by peers") && strings.Contains(why, text)
 	})
 	return why
 }

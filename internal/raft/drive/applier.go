@@ -272,7 +272,7 @@ func finishSuperseded(batch *replica.Batch) {
 	}
 	for i, p := range batch.Proposals {
 		batch.Proposals[i] = nil
-		p.(*Call).Finish(Result{}, UnknownOutcome("a snapshot took the place of the entry"))
+		p.(*Call).Finish(Result{}, UnknownOutcome("the entry was superseded by a snapshot"))
 	}
 }
 
@@ -288,7 +288,7 @@ func (a *Applier) applyEntry(e *pb.Entry, members *pb.ConfState, batch *replica.
 		return stop.OfError(fmt.Errorf("node: %w", err), e.GetIndex())
 	}
 	if batch != nil && a.completed != len(batch.Proposals) {
-		panic(fmt.Sprintf("entry %d has %d commands, its batch %d", e.GetIndex(), a.completed,
+		panic(fmt.Sprintf("entry %d has %d commands, but its batch has %d", e.GetIndex(), a.completed,
 			len(batch.Proposals)))
 	}
 	a.batch = nil

@@ -260,7 +260,7 @@ func (d *Driver) acquirePermit(now int64) {
 		d.blocking.withoutPermit.Store(true)
 		d.startBlockingSnapshot()
 	case d.isOverdue(now):
-		d.Log.Warn("a snapshot cannot be put off any longer: nothing is applied here while it is written",
+		d.Log.Warn("starting overdue blocking snapshot; apply is paused until it is written",
 			"for", time.Duration(now-c.dueAt)*d.Node.Tick)
 		d.blocking.withoutPermit.Store(true)
 		d.startBlockingSnapshot()
@@ -345,11 +345,11 @@ func (d *Driver) isOnlyVoter() bool { return len(OtherVoters(d.core.Members(), d
 func (d *Driver) deferralReason(now int64) string {
 	switch at := d.permit.respondedAt; {
 	case at != 0 && now-at < int64(d.Node.ElectionTicks):
-		return "other members write theirs first"
+		return "waiting for other members to finish their snapshots"
 	case d.IsLeader():
-		return "no other member can take the leadership over"
+		return "no member is eligible for a leadership transfer"
 	}
-	return "no leader answers"
+	return "no response from a leader"
 }
 
 // inBlockingSnapshot reports whether this node is draining reads for a blocking snapshot, writing it, or applying the

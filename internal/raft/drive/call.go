@@ -103,7 +103,7 @@ func (g *Group) Check(c *Call, command bool) error {
 		return fmt.Errorf("%w: the group is starting", ErrNoLeader)
 	}
 	if n, limit := len(c.Payload), g.Node.CommandBytes; n > limit {
-		return fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrTooLarge, n, limit)
+		return fmt.Errorf("%w: %d bytes exceeds the limit of %d", ErrTooLarge, n, limit)
 	}
 	if command {
 		return g.Node.checkMemory(c)
@@ -231,7 +231,7 @@ func (c *Call) Withdraw(cause error) error {
 // withdrawnError explains why a withdrawn call was still waiting.
 func (c *Call) withdrawnError(cause error) error {
 	if applied := c.Group.Applier.Applied(); applied < c.Level.Index {
-		return fmt.Errorf("%w: %d of %d before %w", ErrBehind, applied, c.Level.Index, cause)
+		return fmt.Errorf("%w: applied index %d, requested index %d: %w", ErrBehind, applied, c.Level.Index, cause)
 	}
 	if c.Group.Leader.Load() == 0 {
 		return fmt.Errorf("%w before %w", ErrNoLeader, cause)

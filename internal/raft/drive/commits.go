@@ -218,7 +218,7 @@ func (a *Applier) commitOnClose() {
 		return
 	}
 	if err := a.commitState(); err != nil {
-		a.group.Log.Error("the state was not committed: the next start applies the log again", "error", err)
+		a.group.Log.Error("failed to commit on-disk state; the log will be replayed at the next startup", "error", err)
 	}
 }
 
@@ -256,7 +256,7 @@ func (a *Applier) dropSnapshot() {
 	a.trimTo(a.commits.tail)
 	g.ApplyStage.RunInBackground(func() {
 		if err := s.Store.RemoveBefore(index + 1); err != nil {
-			g.Log.Warn("snapshot not removed", "index", index, "error", err)
+			g.Log.Warn("failed to remove snapshot", "index", index, "error", err)
 		}
 	})
 }

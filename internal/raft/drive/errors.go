@@ -13,9 +13,9 @@ import (
 // The errors that end commands, reads and changes of the membership. Package node documents them for users.
 var (
 	ErrNoLeader       = errors.New("node: no leader")
-	ErrBehind         = errors.New("node: the index is not applied here")
+	ErrBehind         = errors.New("node: requested index is not applied on this node yet")
 	ErrOverloaded     = errors.New("node: overloaded")
-	ErrWithdrawn      = errors.New("node: not started")
+	ErrWithdrawn      = errors.New("node: request canceled while queued")
 	ErrTooLarge       = errors.New("node: command too large")
 	ErrDiskFull       = errors.New("node: disk full")
 	ErrMemoryFull     = errors.New("node: memory full")
@@ -24,28 +24,28 @@ var (
 	ErrQueryPanic     = errors.New("node: panic in a query")
 	ErrUnknown        = errors.New("node: outcome unknown")
 	ErrConflict       = errors.New("node: the membership has changed")
-	ErrChangePending  = errors.New("node: another change is under way")
-	ErrNoQuorum       = errors.New("node: no majority of the voters answers")
+	ErrChangePending  = errors.New("node: another membership change or leadership transfer is in progress")
+	ErrNoQuorum       = errors.New("node: no response from a quorum of voters")
 	ErrInvalidChange  = errors.New("node: invalid change")
-	ErrTransferFailed = errors.New("node: leadership not transferred")
-	ErrNotAdded       = errors.New("node: waits to be added")
+	ErrTransferFailed = errors.New("node: leadership transfer failed")
+	ErrNotAdded       = errors.New("node: waiting to be added")
 	ErrRemoved        = errors.New("node: removed")
-	ErrRefused        = errors.New("node: refused by the others")
+	ErrRefused        = errors.New("node: rejected by peers")
 	ErrNewDisk        = errors.New("node: new disk")
 )
 
 // Errors of requests between nodes that users do not see, because the node repeats the request.
 var (
 	ErrNotLeader       = errors.New("node: not the leader")
-	ErrTransferFirst   = errors.New("node: the leader must hand over first")
-	ErrNewVoters       = errors.New("node: the new voters do not answer")
-	ErrBusy            = errors.New("node: too many requests at once")
-	ErrGroupNotRunning = errors.New("node: the group does not run there")
+	ErrTransferFirst   = errors.New("node: leadership must be transferred first")
+	ErrNewVoters       = errors.New("node: no response from the new voters")
+	ErrBusy            = errors.New("node: too many concurrent requests")
+	ErrGroupNotRunning = errors.New("node: group not running on the target node")
 )
 
 // OnlyVoterError is the startup error of a node whose log is corrupt and cannot be repaired from a peer.
 func OnlyVoterError(damage error) error {
-	return fmt.Errorf("this node is the only voter, so no other one can tell what is missing; see "+
+	return fmt.Errorf("this node is the only voter, so its log cannot be repaired from a peer; see "+
 		"\"What to do about damage\" in docs/incidents.md: %w", damage)
 }
 
@@ -56,9 +56,9 @@ type NotLeaderError struct {
 
 func (e *NotLeaderError) Error() string {
 	if e.Leader == 0 {
-		return "node: not the leader, and the leader is not known"
+		return "node: not the leader; leader unknown"
 	}
-	return fmt.Sprintf("node: not the leader; ask node %d", replicaid.Member(e.Leader))
+	return fmt.Sprintf("node: not the leader; the leader is node %d", replicaid.Member(e.Leader))
 }
 
 // Outcome states whether a command was applied. The values match node.Outcome.

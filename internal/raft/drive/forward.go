@@ -227,7 +227,7 @@ func (f *receivedBatch) replyIfLast() {
 	}
 	// The reply may exceed the frame size limit or the free space in the send queue. Send the responses that fit, and report
 	// an unknown outcome for the rest. If that also fails, the follower times out.
-	f.node.Log.Warn("reply not sent", "to", f.from, "group", f.group, "bytes", len(payload), "error", err)
+	f.node.Log.Warn("failed to send reply to forwarded requests", "to", f.from, "group", f.group, "bytes", len(payload), "error", err)
 	for _, remaining := range [...]int{replyBytesMax, inflight.SmallBytes * len(f.calls)} {
 		payload = f.encode(func(c *Call) (byte, []byte) {
 			reply, body := encodeOutcome(c)
@@ -312,7 +312,7 @@ func (n *Node) HandleReply(from uint64, payload []byte) error {
 		case repliedError(reply) != nil:
 			c.Finish(Result{}, leaderError(reply, string(body)))
 		default:
-			c.Finish(Result{}, UnknownOutcome(fmt.Sprintf("the leader answered with code %d", reply)))
+			c.Finish(Result{}, UnknownOutcome(fmt.Sprintf("the leader replied with unknown code %d", reply)))
 		}
 	}
 	if len(reads) > 0 {
@@ -328,7 +328,7 @@ func (n *Node) HandleReply(from uint64, payload []byte) error {
 
 // FailForwards fails the calls that were forwarded to a peer whose connection broke. They may or may not have arrived.
 func (n *Node) FailForwards(peer uint64) {
-	n.failForwards(func(f SentBatch) bool { return f.to == peer }, "the connection to the leader broke")
+	n.failForwards(func(f SentBatch) bool { return f.to == peer }, "the connection to the leader was lost")
 }
 
 // CloseForwards fails all forwarded calls.
@@ -358,7 +358,7 @@ func (n *Node) expireForwards() {
 			return n.Peers.ticksSinceHeartbeat(f.to) >= 2*electionTimeout
 		}
 		return n.MissedHeartbeats(f.to) || leaderAge >= forwardTimeout
-	}, "there was no reply in time")
+	}, "timed out waiting for the leader's reply")
 }
 
 // forwardTimeoutTicks returns how long this node waits for a reply from a former leader that is still alive, but whose disk

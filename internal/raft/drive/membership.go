@@ -189,7 +189,7 @@ func (g *Group) LearnRemoval(removal Removal) {
 		return
 	}
 	if before == nil {
-		g.Log.Warn("this node was removed from the group, and can be stopped when the command that removed it has ended", "how", removal.How)
+		g.Log.Warn("this node was removed from the group; it can be stopped once the removal command has finished", "how", removal.How)
 	}
 }
 
@@ -212,7 +212,7 @@ func (g *Group) HandleMembershipReport(from, version uint64, has bool) bool {
 	d := g.Applier.Membership()
 	if has {
 		if removal := g.removal.Load(); removal != nil && removal.By == from && g.removal.CompareAndSwap(removal, nil) {
-			g.Log.Info("this node is a member all the same", "from", from)
+			g.Log.Info("peer confirmed that this node is still a member", "from", from)
 		}
 		return false
 	}

@@ -220,9 +220,9 @@ func (n *Node) compareClocks() {
 	switch {
 	case !news:
 	case verdict.Believed:
-		n.Log.Info("the clock of this node agrees with those of the other members again")
+		n.Log.Info("clock skew resolved")
 	default:
-		n.Log.Warn("the clock of this node is not believed: it is far from those of the other members",
+		n.Log.Warn("clock skew detected; ignoring this node's wall clock",
 			"clock", verdict.Own.UTC(), "members", verdict.Members.UTC())
 	}
 }

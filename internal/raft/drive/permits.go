@@ -280,7 +280,7 @@ func (d *Driver) transferForSnapshot(now int64) {
 	}
 	delete(p.waiting, d.Node.ID())
 	c.transferredAt, c.respondedAt = now, now
-	d.Log.Info("a snapshot is due, and nothing is applied while it is written: handing the leadership over", "to", to)
+	d.Log.Info("transferring leadership to take a blocking snapshot", "to", to)
 }
 
 // leaderIsNext reports whether the leader itself is the next member to write a snapshot.

@@ -189,7 +189,7 @@ func (g *Group) retentions(oldest uint64) []retention {
 		}
 	}
 	if size := g.Wal().Bytes(); size > budget {
-		g.Log.Info("log over budget: no longer kept for the peer or backup that lags most", "index", lowest, "bytes", size,
+		g.Log.Info("log retention limit exceeded; no longer retaining entries for the slowest follower or backup", "index", lowest, "bytes", size,
 			"budget", budget)
 		return slices.DeleteFunc(all, func(h retention) bool { return h.index == lowest })
 	}

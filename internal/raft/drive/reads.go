@@ -160,7 +160,7 @@ func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
 func (a *Applier) query(ask func([]byte) ([]byte, error), payload []byte) (answer []byte, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			a.group.logPanic("query of the state machine", v)
+			a.group.logPanic("state machine query", v)
 			err = fmt.Errorf("%w: %v", ErrQueryPanic, v)
 		}
 	}()

@@ -12,7 +12,7 @@ import (
 type DroppedReadError struct{ Bytes int }
 
 func (e *DroppedReadError) Error() string {
-	return fmt.Sprintf("%v: no room for a response of %d bytes", ErrOverloaded, e.Bytes)
+	return fmt.Sprintf("%v: a response of %d bytes would exceed the response memory limit", ErrOverloaded, e.Bytes)
 }
 
 func (e *DroppedReadError) Unwrap() error { return ErrOverloaded }
@@ -38,7 +38,7 @@ func (c *Call) holdResponse(bytes int) error {
 		if r.IsRead {
 			return &DroppedReadError{bytes}
 		}
-		return UnknownOutcome(fmt.Sprintf("the command was applied, but its response of %d bytes was dropped: too many are in flight", bytes))
+		return UnknownOutcome(fmt.Sprintf("the command was applied, but its %d-byte response was dropped: response memory limit reached", bytes))
 	}
 	r.bytes.Store(int64(bytes))
 	// The caller sets the state and then releases, so at least one side sees the other's write.

@@ -1,6 +1,6 @@
 package drive
 
-// Shortage is the level of disk space pressure on a node, as measured by package node. Each level includes the restrictions
+// Shortage is the level of disk space pressure on a node, as measured by package diskspace. Each level includes the restrictions
 // of the lower levels.
 type Shortage int32
 

@@ -253,7 +253,7 @@ func (a *Applier) publishSnapshot(index uint64) error {
 		}
 	}
 	if len(kept) == 0 || kept[0].Index != index {
-		return fmt.Errorf("node: snapshot %d of group %d is gone", index, g.ID)
+		return fmt.Errorf("node: snapshot %d of group %d no longer exists", index, g.ID)
 	}
 	s.lastUsed.Store(g.Node.Peers.Ticks())
 	s.newest.Store(&kept[0])
@@ -292,7 +292,7 @@ func (g *Group) compact() {
 	}
 	g.ApplyStage.RunInBackground(func() {
 		if err := s.Store.RemoveBefore(oldest, files...); err != nil {
-			g.Log.Warn("old snapshots not removed", "before", oldest, "error", err)
+			g.Log.Warn("failed to remove old snapshots", "before", oldest, "error", err)
 		}
 	})
 	g.compactLog(upTo)
@@ -317,7 +317,7 @@ func (g *Group) compactLog(index uint64) {
 			return
 		}
 		if err != nil {
-			n.Process.Fail(fmt.Errorf("node: truncate the log of group %d up to %d: %w", g.ID, upTo, err))
+			n.Process.Fail(fmt.Errorf("node: compact the log of group %d up to %d: %w", g.ID, upTo, err))
 		}
 	})
 }
@@ -325,13 +325,13 @@ func (g *Group) compactLog(index uint64) {
 // abortedWriter fails every write.
 type abortedWriter struct{}
 
-func (abortedWriter) Write([]byte) (int, error) { return 0, errors.New("the snapshot was given up") }
+func (abortedWriter) Write([]byte) (int, error) { return 0, errors.New("snapshot aborted") }
 
 // writeState calls write and converts a panic into an error, so that only the snapshot fails.
 func (g *Group) writeState(write func(io.Writer) error, w io.Writer) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			g.logPanic("the snapshot of a state machine", v)
+			g.logPanic("state machine snapshot", v)
 			err = stop.OfPanic(v, "", 0)
 		}
 	}()
@@ -390,10 +390,10 @@ func (a *Applier) failSnapshot(err error) {
 	a.group.Snapshots.pausedUntil.Store(a.group.Node.Peers.Ticks() + int64(pause))
 	a.snapshotFailures++
 	if !errors.Is(err, ErrClosed) {
-		a.group.Log.Error("snapshot not taken", "error", err)
-		a.group.Observer.Emit(Notification{Kind: SnapshotFailed, Detail: "not taken: " + err.Error()})
+		a.group.Log.Error("failed to take snapshot", "error", err)
+		a.group.Observer.Emit(Notification{Kind: SnapshotFailed, Detail: "failed to take snapshot: " + err.Error()})
 	}
-	a.notifyWaiters(fmt.Errorf("node: group %d: snapshot not taken: %w", a.group.ID, err))
+	a.notifyWaiters(fmt.Errorf("node: group %d: failed to take snapshot: %w", a.group.ID, err))
 }
 
 // backoffTicks returns 2^n-1 ticks, limited to one election timeout.

@@ -31,7 +31,7 @@ func (s *storage) Snapshot() (*pb.Snapshot, error) {
 	}
 	snapshot, err := s.driver.SnapshotForPeers()
 	if err != nil && !errors.Is(err, raft.ErrSnapshotTemporarilyUnavailable) {
-		s.driver.Log.Error("snapshot cannot be sent", "error", err)
+		s.driver.Log.Error("failed to prepare snapshot for sending", "error", err)
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	return snapshot, err
@@ -50,7 +50,7 @@ func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
 	g.Snapshots.lastUsed.Store(g.Node.Peers.Ticks())
 	data, err := m.AppendBinary(nil)
 	if err != nil {
-		return nil, fmt.Errorf("node: manifest of snapshot %d: %w", m.Index, err)
+		return nil, fmt.Errorf("node: encode manifest of snapshot %d: %w", m.Index, err)
 	}
 	return &pb.Snapshot{Data: data, Metadata: &pb.SnapshotMetadata{Index: new(m.Index), Term: new(m.Term),
 		ConfState: proto.CloneOf(m.ConfState)}}, nil
@@ -130,7 +130,7 @@ func (d *Driver) failSend(r *replica.Replica, to uint64, p pin, err error) {
 	d.setPin(to, p)
 }
 
-var errSendFailed = errors.New("the snapshot was not sent")
+var errSendFailed = errors.New("snapshot transfer failed")
 
 // resumableSnapshot returns the oldest usable snapshot whose transfer has failed, or nil. The peer may already have part of
 // that file.

@@ -69,10 +69,10 @@ func (s *storage) Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 		case !unreadable(err):
 			return nil, err
 		case next > g.Applier.Applied():
-			return nil, fmt.Errorf("entry %d is to be applied and %w; when this node is started again it fetches the "+
+			return nil, fmt.Errorf("entry %d is committed but %w; restart this node to fetch the "+
 				"entry from the other members: %w", next, errUnreadable, err)
 		}
-		g.Log.Error("entry cannot be read: a snapshot takes its place", "index", next, "error", err)
+		g.Log.Error("failed to read applied log entry; compacting the log to discard it", "index", next, "error", err)
 		g.Observer.Emit(Notification{Kind: CorruptionFound, Index: next, Detail: err.Error()})
 		g.CompactUnreadableLog()
 		return nil, raft.ErrCompacted

@@ -39,7 +39,7 @@ func (s *transferBackoff) start(now, timeout int64) {
 // transferIfUnhealthy transfers the leadership when this node's disk hangs or is full, or its state machine hangs. Only the leader
 // accepts and answers commands, so another member may be able to keep the group serving.
 func (d *Driver) transferIfUnhealthy(diskHangs bool) {
-	now, why, again := d.Node.Peers.Ticks(), "the disk hangs", (*transferBackoff)(nil)
+	now, why, again := d.Node.Peers.Ticks(), "disk stalled", (*transferBackoff)(nil)
 	handOver := func() uint64 { return d.core.HandOverAvoiding(d.Node.Peers.AvoidsLeading) }
 	switch {
 	case diskHangs:
@@ -47,7 +47,7 @@ func (d *Driver) transferIfUnhealthy(diskHangs bool) {
 	case d.Node.Disk.RejectsWrites() && now >= d.backoffs.full.until:
 		why, again, handOver = "the disk is full", &d.backoffs.full, d.transferToMoreSpace
 	case now >= d.backoffs.hung.until && d.Applier.StalledFor() != 0:
-		why, again = "the state machine does not return", &d.backoffs.hung
+		why, again = "state machine stalled", &d.backoffs.hung
 	default:
 		return
 	}
@@ -58,7 +58,7 @@ func (d *Driver) transferIfUnhealthy(diskHangs bool) {
 	if again != nil {
 		again.start(now, int64(d.Node.ElectionTicks))
 	}
-	d.Log.Warn(why+": handing the leadership over", "to", to)
+	d.Log.Warn(why+": transferring leadership", "to", to)
 }
 
 // stuckSyncs is after how many times SyncTimeout a leader transfers the leadership even if no majority has faster
@@ -118,7 +118,7 @@ func (d *Driver) finishTransfer(ended *replica.TransferResult) {
 	for _, w := range d.transfers {
 		switch {
 		case w.to != ended.To:
-			w.done(fmt.Errorf("%w: node %d was asked", ErrTransferFailed, replicaid.Member(ended.To)))
+			w.done(fmt.Errorf("%w: the transfer in progress was to node %d", ErrTransferFailed, replicaid.Member(ended.To)))
 		case ended.Err != nil:
 			w.done(FromCore(ended.Err))
 		default:

@@ -219,7 +219,7 @@ func (h *host) checkOpenError(err error) {
 
 // checkStopped checks that a group stops only for an allowed reason.
 func (g *group) checkStopped(err error) {
-	unreadable := g.p.h.misread && strings.Contains(err.Error(), "is to be applied and cannot be read")
+	unreadable := g.p.h.misread && strings.Contains(err.Error(), "is committed but cannot be read")
 	isShort := strings.Contains(err.Error(), replica.ErrLogLost.Error())
 	if isShort && !isFenced(err) {
 		g.w.violated("WAL reset", "the replica of node %d goes on although group %d stops: %v", g.p.h.id, g.id, err)
