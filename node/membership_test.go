@@ -485,7 +485,7 @@ func TestUnfinishedChangeSaysWhatStands(t *testing.T) {
 		if !ok || !errors.Is(err, context.DeadlineExceeded) || e.Phase != node.PhaseCatchingUp {
 			t.Fatalf("the change ended with %v", err)
 		}
-		for _, want := range []string{"node 4 is not connected", "node 4 is a learner", "again"} {
+		for _, want := range []string{"node 4 is not connected", "node 4 is a learner", "retry the same change"} {
 			if !strings.Contains(err.Error(), want) {
 				t.Errorf("%q does not say %q", err, want)
 			}
