@@ -32,7 +32,7 @@ type pooledCall struct {
 	node  *Node
 	done  chan struct{} // holds one token when the call is finished
 
-	answer answerTimer
+	timer responseTimer
 }
 
 // Go proposes a command asynchronously, and takes ownership of its memory. If the command cannot be admitted, the call
@@ -42,9 +42,26 @@ type pooledCall struct {
 // command that was dropped by a leader change fails with a [NotLeaderError], whereas Propose would retry it.
 func (g *Group) Go(command []byte) Call { return g.submit(newCall(g, command)).handle() }
 
+// GoSession is like [Session.Go], for a remote client that assigns its own sequence numbers. Each command needs a
+// unique sequence number, at most 1,024 above acked, and a retry must reuse that number. acked is the sequence
+// number up to which the client has received all responses.
+//
+// Derive the first sequence number from the current time, as [Session] does. This distinguishes two sessions that
+// have the same ID after a restore.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+func (g *Group) GoSession(session, sequence, acked uint64, command []byte) Call {
+	c := newSessionCall(g, command, drive.SessionCall{ID: session, Sequence: sequence, Acked: acked})
+	if session == 0 {
+		c.Reject(ErrSessionExpired)
+		return c.handle()
+	}
+	return g.submit(c).handle()
+}
+
 // submit admits a command and queues it for the log, or refuses it. It does not wait.
 func (g *Group) submit(c *pooledCall) *pooledCall {
-	c.sample()
+	c.sampleLatency()
 	if err := g.admit(&c.Call, true); err != nil {
 		c.Reject(err)
 		return c
@@ -53,61 +70,12 @@ func (g *Group) submit(c *pooledCall) *pooledCall {
 	return c
 }
 
-// Propose replicates a command and returns the state machine's response. It takes ownership of the command's memory. At
-// the in-flight limit, callers wait in FIFO order. A command that was certainly dropped by a leader change is retried
-// until ctx is done. Use [AdviceOf] to interpret an error.
-func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
-	c := newCall(g, command)
-	c.Retry = true
-	return g.submitAndWait(ctx, c)
-}
-
-// submitAndWait waits for room, queues a command for the log and waits for its outcome.
-func (g *Group) submitAndWait(ctx context.Context, c *pooledCall) (Result, error) {
-	c.sample()
-	if err := g.awaitAdmission(ctx, c, true); err != nil {
-		c.Reject(err)
-		return Result{}, err
-	}
-	g.drive.Propose(&c.Call)
-	return c.wait(ctx, nil, nil)
-}
-
 // admit reserves room for a call without waiting, or returns why it cannot.
 func (g *Group) admit(c *drive.Call, command bool) error {
 	if err := g.drive.Check(c, command); err != nil {
 		return err
 	}
 	return groupEnvironment{g}.Reserve(c)
-}
-
-// awaitAdmission reserves capacity for a call, and waits for it in the order of arrival. It rejects a call whose context has
-// ended: once the call is queued, withdrawing it would race with the event loop.
-func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, command bool) error {
-	if err := g.drive.Check(&c.Call, command); err != nil {
-		return err
-	}
-	switch err := g.admission.wait(ctx, len(c.Payload)); err {
-	case nil:
-		if ctx.Err() != nil {
-			g.admission.leave(len(c.Payload))
-			return c.Withdraw(context.Cause(ctx))
-		}
-		return nil
-	case errAdmissionClosed:
-		return g.drive.StopError()
-	default:
-		return capacityError(ctx, "too many commands are in flight")
-	}
-}
-
-// capacityError is the error of a call whose context ended while it waited for capacity. A cancellation is not overload: the
-// call might have been admitted a moment later.
-func capacityError(ctx context.Context, reason string) error {
-	if ctx.Err() == context.Canceled {
-		return fmt.Errorf("%w: %w", ErrWithdrawn, context.Cause(ctx))
-	}
-	return fmt.Errorf("%w: %s: %w", ErrOverloaded, reason, context.Cause(ctx))
 }
 
 // Reserve reserves room for a call, if there is room and no other call is waiting for it.
@@ -131,7 +99,7 @@ func (s groupEnvironment) admissionOf(c *drive.Call) *admission {
 
 // Notify wakes the caller. The stage that finishes or refuses the call calls it.
 func (c *pooledCall) Notify(*drive.Call) {
-	c.noteFinished()
+	c.recordFinished()
 	c.done <- struct{}{}
 }
 
@@ -150,18 +118,10 @@ func (c Call) WaitWhile(ctx context.Context, look <-chan time.Time, isWanted fun
 	return c.call.wait(ctx, look, isWanted)
 }
 
-// Discard replaces [Call.Wait] for a caller that does not need the outcome. The command is not withdrawn.
-func (c Call) Discard() {
-	if c.call.uses.CompareAndSwap(c.use, c.use+1) {
-		c.call.Response.IsDiscarded.Store(true)
-		c.call.ReleaseResponse()
-	}
-}
-
 var errCallerGone = fmt.Errorf("the caller has left: %w", context.Canceled)
 
 func (c *pooledCall) wait(ctx context.Context, look <-chan time.Time, isWanted func() bool) (Result, error) {
-	c.awaited()
+	c.recordWaitStart()
 	c.Response.IsAwaited.Store(true)
 	late := ctx.Done()
 	if late == nil && look == nil {
@@ -201,7 +161,7 @@ func (c *pooledCall) takeOutcome(ctx context.Context) (Result, error) {
 	if c.Err != nil {
 		err = public(c.Err)
 	}
-	c.answered()
+	c.recordDelivered()
 	n.signals.Put(c.done)
 	c.done = nil
 	if c.Session == nil { // a call of a session is part of a larger allocation: see newSessionCall
@@ -209,6 +169,63 @@ func (c *pooledCall) takeOutcome(ctx context.Context) (Result, error) {
 		n.calls.Put(c)
 	}
 	return result, err
+}
+
+// Propose replicates a command and returns the state machine's response. It takes ownership of the command's memory. At
+// the in-flight limit, callers wait in FIFO order. A command that was certainly dropped by a leader change is retried
+// until ctx is done. Use [AdviceOf] to interpret an error.
+func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
+	c := newCall(g, command)
+	c.Retry = true
+	return g.submitAndWait(ctx, c)
+}
+
+// submitAndWait waits for room, queues a command for the log and waits for its outcome.
+func (g *Group) submitAndWait(ctx context.Context, c *pooledCall) (Result, error) {
+	c.sampleLatency()
+	if err := g.awaitAdmission(ctx, c, true); err != nil {
+		c.Reject(err)
+		return Result{}, err
+	}
+	g.drive.Propose(&c.Call)
+	return c.wait(ctx, nil, nil)
+}
+
+// awaitAdmission reserves capacity for a call, and waits for it in the order of arrival. It rejects a call whose context has
+// ended: once the call is queued, withdrawing it would race with the event loop.
+func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, command bool) error {
+	if err := g.drive.Check(&c.Call, command); err != nil {
+		return err
+	}
+	switch err := g.admission.wait(ctx, len(c.Payload)); err {
+	case nil:
+		if ctx.Err() != nil {
+			g.admission.leave(len(c.Payload))
+			return c.Withdraw(context.Cause(ctx))
+		}
+		return nil
+	case errAdmissionClosed:
+		return g.drive.StopError()
+	default:
+		return capacityError(ctx, "too many commands are in flight")
+	}
+}
+
+// capacityError is the error of a call whose context ended while it waited for capacity. A cancellation is not overload: the
+// call might have been admitted a moment later.
+func capacityError(ctx context.Context, reason string) error {
+	if ctx.Err() == context.Canceled {
+		return fmt.Errorf("%w: %w", ErrWithdrawn, context.Cause(ctx))
+	}
+	return fmt.Errorf("%w: %s: %w", ErrOverloaded, reason, context.Cause(ctx))
+}
+
+// Discard replaces [Call.Wait] for a caller that does not need the outcome. The command is not withdrawn.
+func (c Call) Discard() {
+	if c.call.uses.CompareAndSwap(c.use, c.use+1) {
+		c.call.Response.IsDiscarded.Store(true)
+		c.call.ReleaseResponse()
+	}
 }
 
 func newCall(g *Group, payload []byte) *pooledCall {
@@ -227,6 +244,16 @@ func newCall(g *Group, payload []byte) *pooledCall {
 func (c *pooledCall) init(g *Group, payload []byte, done chan struct{}) {
 	c.Group, c.Payload, c.Waiter = g.drive.Group, payload, c
 	c.group, c.node, c.done = g, g.node, done
+}
+
+func newSessionCall(g *Group, command []byte, session drive.SessionCall) *pooledCall {
+	c := &struct {
+		pooledCall
+		session drive.SessionCall
+	}{session: session}
+	c.init(g, command, make(chan struct{}, 1))
+	c.Retry, c.Session = true, &c.session
+	return &c.pooledCall
 }
 
 // newSystemCall makes a call for a command that is not for the state machine. Such commands are safe to retry after any

@@ -1,25 +1,12 @@
 package node
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
-
-// Status returns this node's status for a handshake.
-func (h handler) Status(peer uint64) []byte { return h.node.drive.Status(peer, false) }
-
-// probe asks the node at a member's address for its status. isAdding lets an empty node join this cluster.
-func (n *Node) probe(ctx context.Context, m Member, isAdding bool) (drive.NodeStatus, error) {
-	received, err := n.transport.Probe(ctx, m.ID, m.Address, func() []byte { return n.drive.Status(m.ID, isAdding) })
-	status := drive.DecodeStatus(received)
-	status.Address = m.Address
-	return status, err
-}
 
 // ClusterInfo identifies the cluster that a node's data belongs to.
 type ClusterInfo struct {

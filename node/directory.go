@@ -2,8 +2,10 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +16,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -35,20 +38,6 @@ type directory struct {
 }
 
 var _ drive.Directory = (*directory)(nil)
-
-func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
-	n := d.node
-	o.FS, o.Dir, o.Now, o.Logger = n.options.logFS, n.path(walDir), n.options.logClock, n.log
-	o.SegmentBytes, o.CacheBytes = n.options.SegmentBytes, n.options.CacheBytes
-	o.KeepIfEndLost = true // the replica is retired then, and an operator may still put the missing files back
-	o.Snapshots = n.intactSnapshots
-	o.Unreadable = func(group uint64) {
-		if g := n.driveGroup(group); g != nil {
-			g.CompactUnreadableLog()
-		}
-	}
-	return wal.Open(o)
-}
 
 func (d *directory) OpenPlaceholder(owner wal.Identity) (log *wal.Log, err error) {
 	if d.lock, err = wal.Lock(vfs.OS{}, d.node.path(walDir)); err != nil {
@@ -188,4 +177,70 @@ func (n *Node) moveAside(part string) error {
 		}
 	}
 	return errors.Join(files.SyncDir(moving), os.Rename(moving, inside), files.SyncDir(dir))
+}
+
+func (n *Node) closeStorage() error {
+	return errors.Join(n.snaps.Close(), n.wal().Close(), n.directory.unlock())
+}
+
+// explainOpenError says what it means that the log cannot be opened. A missing or corrupted log is an error only without peers.
+func (n *Node) explainOpenError(err error) error {
+	damage, isDamage := errors.AsType[*wal.CorruptionError](err)
+	switch {
+	case errors.Is(err, wal.ErrMissing), isDamage && damage.Group == 0:
+		return n.withStrayFiles(fmt.Errorf("open the log: %w: put it back; if it is lost, so is what this node has stored since its "+
+			"newest snapshot: no other member is configured", err))
+	case isDamage:
+		return n.withStrayFiles(fmt.Errorf("open the log: %w", drive.OnlyVoterError(err)))
+	}
+	return fmt.Errorf("open the log: %w", err)
+}
+
+// withStrayFiles adds to an error about the log the files that may hold what it lacks. err may be nil.
+func (n *Node) withStrayFiles(err error) error {
+	if files := wal.DescribeStrayFiles(n.options.logFS, n.path(walDir)); err != nil && files != "" {
+		return fmt.Errorf("%w; %s", err, files)
+	}
+	return err
+}
+
+// removeUnfinished makes room for the log by removing the snapshots that an earlier process was writing or receiving. It reports
+// whether that has worked.
+func (n *Node) removeUnfinished() bool {
+	lock, err := wal.Lock(vfs.OS{}, n.path(walDir))
+	if err != nil {
+		return false
+	}
+	for _, group := range n.snaps.PartialGroups() {
+		n.snaps.RemovePartials(group, math.MaxUint64)
+	}
+	return errors.Join(n.snaps.RemoveUnfinished(), lock.Close()) == nil
+}
+
+// checkUnlocked returns wal.ErrLocked while another process uses the data directory. The snapshots are listed before
+// the log is locked, so a list from before that process has ended could lack its last snapshot.
+func (n *Node) checkUnlocked() error {
+	lock, err := wal.Lock(vfs.OS{}, n.path(walDir))
+	switch {
+	case err == nil:
+		return lock.Close()
+	case errors.Is(err, wal.ErrLocked):
+		return err
+	}
+	return nil // there is no log yet, or wal.Open reports the error
+}
+
+// Storage returns the log and the snapshots of all groups, for reading only. The node continues changing them.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+func (n *Node) Storage() (*wal.Log, *snap.Store) { return n.wal(), n.snaps }
+
+// intactSnapshots reads all snapshots of a group, and returns the positions of the undamaged ones.
+func (n *Node) intactSnapshots(group uint64) (ends []wal.Mark) {
+	for _, m := range n.snaps.List(group) {
+		if n.verifySnapshot(group, m.Index) == nil {
+			ends = append(ends, wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState})
+		}
+	}
+	return ends
 }

@@ -19,8 +19,6 @@ func (s groupEnvironment) OnMembershipChange(d *apply.Membership, same bool) {
 	s.followMembers(d, same)
 }
 
-func (s groupEnvironment) OnStart() { s.tasks.start() }
-
 func (s groupEnvironment) OnStartupResponse() { signal(s.startupWake) }
 
 func (s groupEnvironment) OnCaughtUp() {
@@ -31,8 +29,6 @@ func (s groupEnvironment) OnCaughtUp() {
 	}
 }
 
-func (s groupEnvironment) RunQuery(read func()) { s.queries.do(read) }
-
 func (s groupEnvironment) OnStop() { s.admission.close() }
 
 func (s groupEnvironment) Emit(e drive.Notification) { s.emit(eventOf(e)) }
@@ -42,13 +38,10 @@ type process struct{ *Node }
 
 var _ drive.Process = process{}
 
-func (p process) Fail(err error)               { p.fail(err) }
-func (p process) Maintain(work func())         { p.logWriter.maintenance.put(work) }
-func (p process) MaintainNextTick(work func()) { p.logWriter.later(work) }
+func (p process) Fail(err error) { p.fail(err) }
 
-func (p process) RunOnLogWriter(work func() error) error { return p.runOnLogWriter(work) }
-func (p process) Append(u wal.Update) error              { return p.appendNow(u) }
-func (p process) Read(work func())                       { p.readForPeer(work) }
+func (p process) Append(u wal.Update) error { return p.appendNow(u) }
+func (p process) Read(work func())          { p.readForPeer(work) }
 
 func (p process) Random() uint64                  { return rand.Uint64() }
 func (p process) Emit(e drive.Notification)       { p.emit(eventOf(e)) }

@@ -270,8 +270,8 @@ func (v *events) replaceLocked(list []*Subscription) {
 	v.subscriptions.Store(&list)
 }
 
-// slow reports a step of a stage that has taken longer than the limit.
-func (n *Node) slow(stage string, group uint64, begun time.Time) {
+// reportIfSlow reports a step of a stage that has taken longer than the limit.
+func (n *Node) reportIfSlow(stage string, group uint64, begun time.Time) {
 	if took := time.Since(begun); took > n.options.SlowStage {
 		n.emit(Event{Kind: SlowStage, Group: group, Took: took, Detail: stage})
 	}

@@ -68,7 +68,7 @@ func (s *membershipLoop) register() {
 			missing++
 		default:
 			m.ID, m.Incarnation = id, connected[id]
-			own := s.node.options.named(id)
+			own := s.node.options.configuredMember(id)
 			m.Client, m.Admin = cmp.Or(m.Client, own.Client), cmp.Or(m.Admin, own.Admin)
 			r.Members = append(r.Members, Member(m))
 		}

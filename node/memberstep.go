@@ -75,18 +75,18 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 	return g.await(ctx, c.done)
 }
 
-// changeNames returns the values of memberStep.Becomes, indexed by raft's ConfChangeType.
-func changeNames() []string {
+// changeTypeNames returns the values of memberStep.Becomes, indexed by raft's ConfChangeType.
+func changeTypeNames() []string {
 	return []string{pb.ConfChangeAddNode: becomesVoter, pb.ConfChangeAddLearnerNode: becomesLearner,
 		pb.ConfChangeRemoveNode: becomesRemoved, pb.ConfChangeUpdateNode: becomesUpdated}
 }
 
 func stepOf(s *pb.ConfChangeSingle) memberStep {
-	return memberStep{s.GetNodeId(), changeNames()[s.GetType()]}
+	return memberStep{s.GetNodeId(), changeTypeNames()[s.GetType()]}
 }
 
 func (s memberStep) single() (*pb.ConfChangeSingle, error) {
-	kind := slices.Index(changeNames(), s.Becomes)
+	kind := slices.Index(changeTypeNames(), s.Becomes)
 	if kind < 0 {
 		return nil, fmt.Errorf("%w: node %d cannot become %q", ErrInvalidChange, replicaid.Member(s.ID), s.Becomes)
 	}

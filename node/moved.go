@@ -33,7 +33,7 @@ import (
 // has no stored peer address, so the client and admin addresses from its registration are compared. If one of these is
 // unchanged and on the host of the peer address, the member only has a new port for the other.
 func (o *Options) placesElsewhere(stored apply.Member) bool {
-	named := o.named(stored.ID)
+	named := o.configuredMember(stored.ID)
 	differs := func(a, b string) bool { return a != "" && b != "" && a != b }
 	if stored.Address != "" {
 		return differs(stored.Address, named.Address) && isDialable(named.Address)
@@ -66,7 +66,7 @@ func (n *Node) hasMoved(d *apply.Membership) bool {
 func (n *Node) isRenumbered(d *apply.Membership) bool {
 	isAnyNamed := false
 	for _, m := range d.Members {
-		if m == (apply.Member{ID: m.ID}) || n.options.named(m.ID).Address == "" {
+		if m == (apply.Member{ID: m.ID}) || n.options.configuredMember(m.ID).Address == "" {
 			continue
 		}
 		if !n.options.placesElsewhere(m) {
@@ -80,7 +80,7 @@ func (n *Node) isRenumbered(d *apply.Membership) bool {
 // relocated returns a stored member with the addresses of the options, which are empty if these do not name it. A first
 // member stays without a peer address, so that each node keeps using its own options.
 func (o *Options) relocated(stored apply.Member) Member {
-	m := o.named(stored.ID)
+	m := o.configuredMember(stored.ID)
 	m.ID, m.Incarnation = stored.ID, stored.Incarnation
 	if stored.Address == "" {
 		m.Address = ""
@@ -93,7 +93,7 @@ func (n *Node) ownUpdate(d *apply.Membership) (Member, bool) {
 	stored, ok := d.Member(n.id())
 	own := n.options.relocated(stored)
 	if ok && stored.Incarnation != 0 && !hasAddress(stored) && own.Client+own.Admin != "" { // without these two, every first member looks cleared
-		own.Address = n.options.named(own.ID).Address
+		own.Address = n.options.configuredMember(own.ID).Address
 		return own, isDialable(own.Address)
 	}
 	own.Client, own.Admin = cmp.Or(own.Client, stored.Client), cmp.Or(own.Admin, stored.Admin)
@@ -203,7 +203,7 @@ func (m *addressUpdater) renumbering(d *apply.Membership) (members []Member) {
 	for _, stored := range d.Members {
 		to := n.options.relocated(stored)
 		lowest := n.registry.present(n.registry.fill(apply.Member{}, stored.ID))
-		if stored.ID != n.id() && lowest.Address != n.options.named(stored.ID).Address {
+		if stored.ID != n.id() && lowest.Address != n.options.configuredMember(stored.ID).Address {
 			continue // the lowest group contradicts the options
 		}
 		if p := n.peer(stored.ID); p.Connected && stored.Address != "" && p.Address != to.Address {
@@ -223,7 +223,7 @@ func (m *addressUpdater) isReached() bool {
 	n, g := m.node, m.node.registry.lowest()
 	return g != nil && slices.ContainsFunc(n.transport.Peers(), func(peer uint64) bool {
 		a, ok := g.membersAt(peer)
-		return ok && a.DialedAddress == n.options.named(n.options.ID).Address
+		return ok && a.DialedAddress == n.options.configuredMember(n.options.ID).Address
 	})
 }
 

@@ -263,8 +263,8 @@ func (o Options) closeListener() error {
 // member returns one of Members.
 func (o Options) member(id uint64) (Member, bool) { return find(o.Members, id) }
 
-// named returns the node with that id from Members or Others.
-func (o Options) named(id uint64) Member {
+// configuredMember returns the node with that id from Members or Others.
+func (o Options) configuredMember(id uint64) Member {
 	id = replicaid.Member(id)
 	if m, ok := find(o.Members, id); ok {
 		return m

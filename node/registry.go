@@ -93,7 +93,7 @@ func (r *registry) placeLocked(d *apply.Membership) {
 // placeMemberLocked tells the transport where to dial a member of d.
 func (r *registry) placeMemberLocked(d *apply.Membership, id uint64) {
 	m, _ := d.Member(id)
-	t, named := r.node.transport, r.node.options.named(id).Address
+	t, named := r.node.transport, r.node.options.configuredMember(id).Address
 	known, isKnown := (*r.known.Load())[id]
 	stored := cmp.Or(r.mu.heard[id], known.Address)
 	if !isKnown || named != "" { // else a renumbering may have cleared the address, so far only in the lowest group
@@ -126,8 +126,8 @@ func (r *registry) placeMemberLocked(d *apply.Membership, id uint64) {
 // so it is this node's stored address.
 func (r *registry) fallback(id uint64, address string) string {
 	o := &r.node.options
-	named := o.named(id).Address
-	if (named == "" || named == address) && address == o.named(o.ID).Address && !r.renumbered.Load() {
+	named := o.configuredMember(id).Address
+	if (named == "" || named == address) && address == o.configuredMember(o.ID).Address && !r.renumbered.Load() {
 		return (*r.known.Load())[r.node.drive.ID()].Address
 	}
 	return named
@@ -262,7 +262,7 @@ func (r *registry) refusing() (ids []uint64) {
 
 // fill completes a member from the lowest group, and then from the options.
 func (r *registry) fill(m apply.Member, id uint64) Member {
-	known, own := (*r.known.Load())[id], r.node.options.named(id)
+	known, own := (*r.known.Load())[id], r.node.options.configuredMember(id)
 	if m.Address == "" && known.Address == "" {
 		// The options say where this member is, so they count for all its addresses. The stored ones are a copy of the options
 		// of the leader that registered it, for nodes whose own options lack it.
@@ -283,7 +283,7 @@ func (r *registry) present(m Member) Member {
 	if !r.renumbered.Load() {
 		return m
 	}
-	named := r.node.options.named(m.ID)
+	named := r.node.options.configuredMember(m.ID)
 	named.ID, named.Incarnation = m.ID, m.Incarnation
 	return named
 }

@@ -32,18 +32,6 @@ func newRejoiner(n *Node) *rejoiner {
 		responses: make(chan *drive.RejoinResponse), requestSlots: make(chan struct{}, groupRequestsMax)}
 }
 
-// CheckHandshake rejects the nodes of other clusters. It also passes hellos on to the rejoiner.
-func (h handler) CheckHandshake(received transport.Handshake) error {
-	if received.Target != 0 {
-		select {
-		case h.node.rejoiner.hellos <- received:
-		default:
-		}
-	}
-	peer := drive.DecodeStatus(received)
-	return h.node.drive.CheckCluster(&peer.Identity)
-}
-
 // run steps the state machine until the node closes or fails.
 func (r *rejoiner) run() {
 	n, machine := r.node, drive.NewRejoin(r.node.drive)
@@ -83,7 +71,7 @@ func (r *rejoiner) execute(ctx context.Context, request drive.RejoinRequest) *dr
 	n, response := r.node, &drive.RejoinResponse{RejoinRequest: request}
 	switch request.Kind {
 	case drive.Probe:
-		response.Status, response.Err = n.probe(ctx, n.options.named(request.Peer), false)
+		response.Status, response.Err = n.probe(ctx, n.options.configuredMember(request.Peer), false)
 	case drive.WriteDisk:
 		n.directory.exclusive.Lock()
 		response.Err = request.Write()
@@ -100,6 +88,29 @@ func (r *rejoiner) execute(ctx context.Context, request drive.RejoinRequest) *dr
 		}
 	}
 	return response
+}
+
+// probe asks the node at a member's address for its status. isAdding lets an empty node join this cluster.
+func (n *Node) probe(ctx context.Context, m Member, isAdding bool) (drive.NodeStatus, error) {
+	received, err := n.transport.Probe(ctx, m.ID, m.Address, func() []byte { return n.drive.Status(m.ID, isAdding) })
+	status := drive.DecodeStatus(received)
+	status.Address = m.Address
+	return status, err
+}
+
+// Status returns this node's status for a handshake.
+func (h handler) Status(peer uint64) []byte { return h.node.drive.Status(peer, false) }
+
+// CheckHandshake rejects the nodes of other clusters. It also passes hellos on to the rejoiner.
+func (h handler) CheckHandshake(received transport.Handshake) error {
+	if received.Target != 0 {
+		select {
+		case h.node.rejoiner.hellos <- received:
+		default:
+		}
+	}
+	peer := drive.DecodeStatus(received)
+	return h.node.drive.CheckCluster(&peer.Identity)
 }
 
 // call sends a request about a group to a peer, and waits for the response. The leader responds to a change once Raft has committed it.
@@ -137,7 +148,7 @@ func (r *rejoiner) reportOf(a controlResponse) drive.GroupReport {
 	report.Membership = &apply.Membership{Version: a.Membership.Version, State: a.Membership.state()}
 	for _, m := range a.Membership.all() {
 		if m.Address == "" { // the peer knows the address only from a handshake
-			own := n.options.named(m.ID)
+			own := n.options.configuredMember(m.ID)
 			m.Address, m.Client, m.Admin = own.Address, own.Client, own.Admin
 		} else if slices.Contains(a.WithoutAddress, m.ID) {
 			m.Address = "" // each node keeps using the address in its own options
@@ -159,7 +170,7 @@ func (r *rejoiner) reportOf(a controlResponse) drive.GroupReport {
 // dialMembers dials the members that the options do not name. They do not know this replica yet.
 func (n *Node) dialMembers(now *Membership) {
 	for _, m := range now.all() {
-		if m.Address != "" && n.peer(m.ID).ID == 0 && n.options.named(m.ID).Address == "" {
+		if m.Address != "" && n.peer(m.ID).ID == 0 && n.options.configuredMember(m.ID).Address == "" {
 			n.transport.SetPeer(m.ID, m.Address)
 		}
 	}

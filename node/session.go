@@ -109,23 +109,6 @@ func (s *Session) Close(ctx context.Context) error {
 	return s.group.CloseSession(ctx, s.id)
 }
 
-// GoSession is like [Session.Go], for a remote client that assigns its own sequence numbers. Each command needs a
-// unique sequence number, at most 1,024 above acked, and a retry must reuse that number. acked is the sequence
-// number up to which the client has received all responses.
-//
-// Derive the first sequence number from the current time, as [Session] does. This distinguishes two sessions that
-// have the same ID after a restore.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (g *Group) GoSession(session, sequence, acked uint64, command []byte) Call {
-	c := newSessionCall(g, command, drive.SessionCall{ID: session, Sequence: sequence, Acked: acked})
-	if session == 0 {
-		c.Reject(ErrSessionExpired)
-		return c.handle()
-	}
-	return g.submit(c).handle()
-}
-
 // call makes the call of the next command, as soon as the window has room for it.
 func (s *Session) call(ctx context.Context, command []byte) (*pooledCall, error) {
 	for {
@@ -180,14 +163,4 @@ func (s sessionOwner) Acknowledged() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.acked
-}
-
-func newSessionCall(g *Group, command []byte, session drive.SessionCall) *pooledCall {
-	c := &struct {
-		pooledCall
-		session drive.SessionCall
-	}{session: session}
-	c.init(g, command, make(chan struct{}, 1))
-	c.Retry, c.Session = true, &c.session
-	return &c.pooledCall
 }

@@ -169,8 +169,8 @@ type unstored struct {
 	err         error
 }
 
-// noteStored records whether the last snapshot from a peer could be stored.
-func (s *snapshots) noteStored(from uint64, m *snap.Manifest, err error) {
+// recordStoreResult records whether the last snapshot from a peer could be stored.
+func (s *snapshots) recordStoreResult(from uint64, m *snap.Manifest, err error) {
 	if err == nil {
 		s.unstored.Store(nil)
 		return

@@ -54,24 +54,6 @@ func (s *snapshots) RemoveBefore(index uint64, except ...uint64) error {
 	return s.store().RemoveBeforeExcept(s.group.id, index, except...)
 }
 
-// Load opens a snapshot for the state machine to restore.
-func (s *snapshots) Load(index uint64) (drive.SnapshotReader, error) {
-	l := &loading{snapshots: s, index: index}
-	for _, m := range s.List() {
-		if m.Index == index {
-			l.size = m.Size
-		}
-	}
-	s.loading.Store(l)
-	r, err := s.store().Load(s.group.id, index)
-	if err != nil {
-		s.loading.Store(nil)
-		return nil, err
-	}
-	l.Reader = r
-	return l, nil
-}
-
 // RunInBackground runs slow work on snapshot files on a goroutine of its own.
 func (s groupEnvironment) RunInBackground(work func()) {
 	s.snapshots.work.Add(1)
@@ -136,17 +118,6 @@ func (s *snapshots) open(m *pb.Message) (*snap.File, error) {
 	return file, err
 }
 
-// checkCorruption stops the use of a snapshot if err shows that its file is damaged or missing. A peer that refuses a snapshot may
-// have found a wrong digest, so in that case this node verifies the file.
-func (s *snapshots) checkCorruption(index uint64, err error) {
-	if errors.Is(err, transport.ErrSnapshotRefused) {
-		err = s.group.node.verifySnapshot(s.group.id, index)
-	}
-	if _, damaged := errors.AsType[*snap.CorruptionError](err); damaged || isAny(err, snap.ErrNotFound, fs.ErrNotExist) {
-		s.group.drive.MarkSnapshotCorrupt(index)
-	}
-}
-
 // HandleSnapshot is where a snapshot from a peer arrives.
 func (h handler) HandleSnapshot(ctx context.Context, from, group uint64, m *pb.Message, size int64,
 	body io.Reader) error {
@@ -202,7 +173,7 @@ func (s *snapshots) save(ctx context.Context, from uint64, manifest snap.Manifes
 		&g.drive.GroupRemoved)
 	err := s.store().ReceiveContext(ctx, manifest, incoming{body, progress, s})
 	end()
-	s.noteStored(from, &manifest, err)
+	s.recordStoreResult(from, &manifest, err)
 	if g.drive.GroupRemoved.Load() { // the removal may have deleted the group's files before this one was stored
 		return errors.Join(ErrGroupRemoved, err, s.store().RemoveGroup(g.id))
 	}
@@ -215,6 +186,56 @@ func (s *snapshots) save(ctx context.Context, from uint64, manifest snap.Manifes
 	g.emit(Event{Kind: SnapshotReceived, Peer: from, Index: manifest.Index, Bytes: manifest.Size,
 		Took: time.Since(begin)})
 	g.log.Info("snapshot received", "from", from, "index", manifest.Index, "bytes", manifest.Size)
+	return nil
+}
+
+// Load opens a snapshot for the state machine to restore.
+func (s *snapshots) Load(index uint64) (drive.SnapshotReader, error) {
+	l := &loading{snapshots: s, index: index}
+	for _, m := range s.List() {
+		if m.Index == index {
+			l.size = m.Size
+		}
+	}
+	s.loading.Store(l)
+	r, err := s.store().Load(s.group.id, index)
+	if err != nil {
+		s.loading.Store(nil)
+		return nil, err
+	}
+	l.Reader = r
+	return l, nil
+}
+
+// checkCorruption stops the use of a snapshot if err shows that its file is damaged or missing. A peer that refuses a snapshot may
+// have found a wrong digest, so in that case this node verifies the file.
+func (s *snapshots) checkCorruption(index uint64, err error) {
+	if errors.Is(err, transport.ErrSnapshotRefused) {
+		err = s.group.node.verifySnapshot(s.group.id, index)
+	}
+	if _, damaged := errors.AsType[*snap.CorruptionError](err); damaged || isAny(err, snap.ErrNotFound, fs.ErrNotExist) {
+		s.group.drive.MarkSnapshotCorrupt(index)
+	}
+}
+
+// verifySnapshot checks the integrity of a snapshot file.
+func (n *Node) verifySnapshot(group, index uint64) error {
+	r, err := n.snaps.Load(group, index)
+	if err != nil {
+		return err
+	}
+	return r.Close()
+}
+
+// awaitLog waits while the log hangs or has no room. Meanwhile snapshots from a leader cannot be restored, and would pile up.
+func (n *Node) awaitLog(ctx context.Context) error {
+	for d := &n.drive.Disk; d.Stalled.Load() || d.Stopped(); {
+		select {
+		case <-time.After(n.options.Tick):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
 	return nil
 }
 
@@ -238,25 +259,4 @@ func asDiskFull(err error) error {
 		return fmt.Errorf("%w: %w", ErrDiskFull, err)
 	}
 	return err
-}
-
-// awaitLog waits while the log hangs or has no room. Meanwhile snapshots from a leader cannot be restored, and would pile up.
-func (n *Node) awaitLog(ctx context.Context) error {
-	for d := &n.drive.Disk; d.Stalled.Load() || d.Stopped(); {
-		select {
-		case <-time.After(n.options.Tick):
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-	return nil
-}
-
-// verifySnapshot checks the integrity of a snapshot file.
-func (n *Node) verifySnapshot(group, index uint64) error {
-	r, err := n.snaps.Load(group, index)
-	if err != nil {
-		return err
-	}
-	return r.Close()
 }

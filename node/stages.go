@@ -18,9 +18,9 @@ import (
 // This file runs the three stages of package drive, in the order in which a write passes them: the event loop (worker),
 // the log writer (logWriter) and the apply stage (Group.apply).
 
-// worker runs an event loop. Only it calls the cores of its groups. It never touches a disk or user code, and waits only for
+// eventLoop runs an event loop. Only it calls the cores of its groups. It never touches a disk or user code, and waits only for
 // its next event.
-type worker struct {
+type eventLoop struct {
 	node    *Node
 	loop    *drive.Loop
 	first   bool // the first worker also does the work of a tick that concerns the whole node
@@ -37,24 +37,24 @@ type worker struct {
 	spare []*Group // the slice runnable is swapped with
 }
 
-var _ drive.LoopEnvironment = (*worker)(nil)
+var _ drive.LoopEnvironment = (*eventLoop)(nil)
 
-// workersMax is the most event loops that a node has. They share the log writer and the transport, so further loops would only
+// eventLoopsMax is the most event loops that a node has. They share the log writer and the transport, so further loops would only
 // wait for those.
-const workersMax = 4
+const eventLoopsMax = 4
 
 // busyGroups is how many groups of one event loop have to write at once for the loop to count as busy: see
 // drive.Options.BusyGroups.
 const busyGroups = 8
 
-// newWorkers makes the event loops of a node: one for every two processors, because the other stages
+// newEventLoops makes the event loops of a node: one for every two processors, because the other stages
 // need the rest. With more loops each finds less to do in a pass, and the same work leaves in more and
 // smaller writes.
-func newWorkers(n *Node) []*worker {
+func newEventLoops(n *Node) []*eventLoop {
 	processors := min(runtime.GOMAXPROCS(0), runtime.NumCPU())
-	workers := make([]*worker, max(1, min(processors/2, workersMax)))
+	workers := make([]*eventLoop, max(1, min(processors/2, eventLoopsMax)))
 	for i := range workers {
-		w := &worker{node: n, first: i == 0, wake: make(chan struct{}, 1), stop: make(chan struct{}),
+		w := &eventLoop{node: n, first: i == 0, wake: make(chan struct{}, 1), stop: make(chan struct{}),
 			exited: make(chan struct{}), flush: time.NewTimer(time.Hour)}
 		w.flush.Stop()
 		w.loop = drive.NewLoop(n.drive, cap(n.ready)/len(workers), w)
@@ -63,8 +63,116 @@ func newWorkers(n *Node) []*worker {
 	return workers
 }
 
-// workerOf returns the event loop of a group.
-func (n *Node) workerOf(group uint64) *worker { return n.workers[group%uint64(len(n.workers))] }
+// eventLoopOf returns the event loop of a group.
+func (n *Node) eventLoopOf(group uint64) *eventLoop {
+	return n.eventLoops[group%uint64(len(n.eventLoops))]
+}
+
+func (s groupEnvironment) Post(m drive.Event) bool { return s.post(m) }
+
+// post puts a mail into the inbox, and schedules a turn if one is due. It reports false if the inbox is closed.
+func (g *Group) post(m drive.Event) bool {
+	settled := g.drive.Settled.Load()
+	g.inbox.Lock()
+	taken, due := g.inbox.Add(&m, settled)
+	if g.inbox.since == 0 {
+		g.inbox.since = g.timer.arrivalTime(&m)
+	}
+	g.inbox.Unlock()
+	if due {
+		g.eventLoop.schedule(g)
+	}
+	return taken
+}
+
+// schedule makes the loop run a turn of g soon.
+func (w *eventLoop) schedule(g *Group) {
+	if !g.scheduled.CompareAndSwap(false, true) {
+		return
+	}
+	w.mu.Lock()
+	w.mu.runnable = append(w.mu.runnable, g)
+	w.mu.Unlock()
+	w.Kick()
+}
+
+// Kick wakes the loop for another pass.
+func (w *eventLoop) Kick() { signal(w.wake) }
+
+// run is the event loop. A ticker holds at most one tick, so no burst of ticks follows a pause. Raft would mistake a burst for
+// a long silence of the leader.
+func (w *eventLoop) run() {
+	defer close(w.exited)
+	ticker := time.NewTicker(w.node.options.Tick)
+	defer ticker.Stop()
+	for {
+		var ticked bool
+		select {
+		case <-w.wake:
+		case <-ticker.C:
+			ticked = true
+		case <-w.flush.C:
+			w.flushed = time.Now()
+			w.loop.Flush()
+		case <-w.stop:
+			return
+		}
+		if w.node.inflight.commands()+w.node.forwarded.commands() > 1 {
+			runtime.Gosched() // lets clients submit their next calls, which then share this pass
+		}
+		begun := time.Now()
+		if ticked {
+			if w.first {
+				w.node.checkLog()
+				w.node.drive.OnTick(w.node.logRejectsWrites(), w.node.fsyncDuration())
+			}
+			w.loop.Tick()
+		}
+		runnable := w.takeRunnable()
+		for _, g := range runnable {
+			g.step()
+		}
+		clear(runnable)
+		w.loop.Finish()
+		w.node.transport.Flush()
+		w.node.reportIfSlow(StageLoop, 0, begun)
+	}
+}
+
+func (w *eventLoop) takeRunnable() []*Group {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	groups := w.mu.runnable
+	w.mu.runnable, w.spare = w.spare[:0], groups
+	return groups
+}
+
+// step gives the contents of the inbox to the driver. It runs on the event loop.
+func (g *Group) step() {
+	g.scheduled.Store(false)
+	g.inbox.Lock()
+	in, since := g.inbox.Take(), g.inbox.since
+	g.inbox.since = 0
+	g.inbox.Unlock()
+	g.timer.recordQueued(since, g.drive.Core())
+	g.drive.Step(&in)
+	g.timer.recordQueued(0, g.drive.Core())
+	g.inbox.Lock()
+	g.inbox.Reuse(&in)
+	g.inbox.Unlock()
+}
+
+// readyChannelSize is the capacity of the Ready channel. The event loops stop collecting Readys before
+// it is full.
+const readyChannelSize = 4096
+
+// Persist puts a Ready into the Ready channel, which has room for it.
+func (w *eventLoop) Persist(r drive.Ready) {
+	if r.Append != nil && r.Driver.IsLeader() {
+		r.Driver.Events.(groupEnvironment).timer.recordProposed(r.Append.Entries)
+	}
+	w.node.ready <- r
+}
 
 // HandleRaft posts raft's messages from a peer to the event loop.
 func (h handler) HandleRaft(from, group uint64, messages []*pb.Message) {
@@ -102,100 +210,6 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 	}
 }
 
-func (s groupEnvironment) Post(m drive.Event) bool { return s.post(m) }
-
-// post puts a mail into the inbox, and schedules a turn if one is due. It reports false if the inbox is closed.
-func (g *Group) post(m drive.Event) bool {
-	settled := g.drive.Settled.Load()
-	g.inbox.Lock()
-	taken, due := g.inbox.Add(&m, settled)
-	if g.inbox.since == 0 {
-		g.inbox.since = g.timer.arrived(&m)
-	}
-	g.inbox.Unlock()
-	if due {
-		g.worker.schedule(g)
-	}
-	return taken
-}
-
-// schedule makes the loop run a turn of g soon.
-func (w *worker) schedule(g *Group) {
-	if !g.scheduled.CompareAndSwap(false, true) {
-		return
-	}
-	w.mu.Lock()
-	w.mu.runnable = append(w.mu.runnable, g)
-	w.mu.Unlock()
-	w.Kick()
-}
-
-// Kick wakes the loop for another pass.
-func (w *worker) Kick() { signal(w.wake) }
-
-// run is the event loop. A ticker holds at most one tick, so no burst of ticks follows a pause. Raft would mistake a burst for
-// a long silence of the leader.
-func (w *worker) run() {
-	defer close(w.exited)
-	ticker := time.NewTicker(w.node.options.Tick)
-	defer ticker.Stop()
-	for {
-		var ticked bool
-		select {
-		case <-w.wake:
-		case <-ticker.C:
-			ticked = true
-		case <-w.flush.C:
-			w.flushed = time.Now()
-			w.loop.Flush()
-		case <-w.stop:
-			return
-		}
-		if w.node.inflight.commands()+w.node.forwarded.commands() > 1 {
-			runtime.Gosched() // lets clients submit their next calls, which then share this pass
-		}
-		begun := time.Now()
-		if ticked {
-			if w.first {
-				w.node.checkLog()
-				w.node.drive.OnTick(w.node.logRejectsWrites(), w.node.fsyncDuration())
-			}
-			w.loop.Tick()
-		}
-		runnable := w.takeRunnable()
-		for _, g := range runnable {
-			g.step()
-		}
-		clear(runnable)
-		w.loop.Finish()
-		w.node.transport.Flush()
-		w.node.slow(StageLoop, 0, begun)
-	}
-}
-
-func (w *worker) takeRunnable() []*Group {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	groups := w.mu.runnable
-	w.mu.runnable, w.spare = w.spare[:0], groups
-	return groups
-}
-
-// step gives the contents of the inbox to the driver. It runs on the event loop.
-func (g *Group) step() {
-	g.scheduled.Store(false)
-	g.inbox.Lock()
-	in, since := g.inbox.Take(), g.inbox.since
-	g.inbox.since = 0
-	g.inbox.Unlock()
-	g.timer.wait(since, g.drive.Core())
-	g.drive.Step(&in)
-	g.timer.wait(0, g.drive.Core())
-	g.inbox.Lock()
-	g.inbox.Reuse(&in)
-	g.inbox.Unlock()
-}
-
 func (s groupEnvironment) Drain() { s.step() }
 
 func (s groupEnvironment) SetDeferrable(w replica.Waits) {
@@ -203,7 +217,7 @@ func (s groupEnvironment) SetDeferrable(w replica.Waits) {
 	due := s.inbox.SetDeferrable(w)
 	s.inbox.Unlock()
 	if due {
-		s.worker.schedule(s.Group)
+		s.eventLoop.schedule(s.Group)
 	}
 }
 
@@ -213,17 +227,9 @@ func (s groupEnvironment) Close() drive.Input {
 	return s.inbox.Close()
 }
 
-// Persist puts a Ready into the Ready channel, which has room for it.
-func (w *worker) Persist(r drive.Ready) {
-	if r.Append != nil && r.Driver.IsLeader() {
-		r.Driver.Events.(groupEnvironment).timer.pack(r.Append.Entries)
-	}
-	w.node.ready <- r
-}
-
 // FlushAfter has the cores send their deferred messages after d, or at once if nothing was deferred for that long. A lone write has no
 // next entry to carry its commit index, and clients that follow a read on another member wait for that index.
-func (w *worker) FlushAfter(d time.Duration) {
+func (w *eventLoop) FlushAfter(d time.Duration) {
 	if time.Since(w.flushed) > d {
 		d = 0
 	}
@@ -273,7 +279,7 @@ func (a *logWriter) run() {
 				a.drain()
 				return
 			}
-			a.node.logged(updates)
+			a.node.recordLogged(updates)
 			a.node.space.RecordAppend(updates)
 			a.writer.Deliver()
 			a.node.transport.Flush()
@@ -306,7 +312,7 @@ func (a *logWriter) append(updates []wal.Update) error {
 	for {
 		begun := time.Now()
 		err := a.node.wal().Append(updates, true)
-		a.node.slow(StageLog, 0, begun)
+		a.node.reportIfSlow(StageLog, 0, begun)
 		if !errors.Is(err, wal.ErrDiskFull) {
 			a.node.drive.SetStopped(false)
 			return err
@@ -329,6 +335,31 @@ func (a *logWriter) maintain() {
 		work()
 	}
 	a.node.checkLog()
+}
+
+func (p process) Maintain(work func()) { p.logWriter.maintenance.put(work) }
+
+func (p process) MaintainNextTick(work func()) { p.logWriter.later(work) }
+
+func (p process) RunOnLogWriter(work func() error) error { return p.runOnLogWriter(work) }
+
+// runOnLogWriter runs work on the log writer and waits for it.
+func (n *Node) runOnLogWriter(work func() error) error {
+	result := make(chan error, 1)
+	n.logWriter.maintenance.put(func() { result <- work() })
+	return n.await(result)
+}
+
+// await waits for a result from the log writer, or for the node to close or fail.
+func (n *Node) await(result <-chan error) error {
+	select {
+	case err := <-result:
+		return err
+	case <-n.logWriter.exited:
+		return ErrClosed
+	case <-n.done:
+		return n.err
+	}
 }
 
 // later queues upkeep after one tick.
@@ -373,10 +404,14 @@ func (n *Node) fsyncDuration() time.Duration {
 // openApply creates the apply stage: a goroutine of the node's pool calls Group.apply for one task after the other.
 func (g *Group) openApply() { g.tasks = newSerial(g.node.pool, g.apply) }
 
+func (s groupEnvironment) OnStart() { s.tasks.start() }
+
 func (s groupEnvironment) Enqueue(t drive.Task) bool {
-	s.timer.commit(s.drive.Commit.Load())
+	s.timer.recordCommitted(s.drive.Commit.Load())
 	return s.tasks.put(t)
 }
+
+func (s groupEnvironment) RunQuery(read func()) { s.queries.do(read) }
 
 // apply runs in the apply stage.
 func (g *Group) apply(t drive.Task) {
@@ -384,7 +419,7 @@ func (g *Group) apply(t drive.Task) {
 	g.drive.Applier.MarkBusy()
 	g.drive.Applier.Do(t)
 	g.node.options.Memory.Observe()
-	g.node.slow(StageApply, g.id, begun)
+	g.node.reportIfSlow(StageApply, g.id, begun)
 }
 
 // closeApply ends the apply stage and refuses its queued tasks. It waits for the reads that the stage has begun.

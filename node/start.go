@@ -2,14 +2,245 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/divergence"
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/system/logqueue"
+	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/transport"
+	"github.com/connectraft/connect/wal"
 )
+
+// Open locks the data directory, recovers the log and starts listening for peers. Nothing is replicated
+// before StartGroup.
+func Open(options Options) (*Node, error) {
+	o := options.withDefaults()
+	if err := o.validate(); err != nil {
+		return nil, errors.Join(err, o.closeListener())
+	}
+	var endLog func()
+	o.Logger, endLog = logqueue.Protect(o.Logger)
+	n, err := open(o)
+	if err != nil {
+		endLog()
+		return nil, err
+	}
+	n.flushLog = endLog
+	return n, nil
+}
+
+// open is Open after the defaults are filled in and validated.
+func open(o Options) (*Node, error) {
+	n := &Node{options: o, log: replicaid.Logger(o.Logger).With("node", o.ID), peerReadSlots: make(chan struct{}, peerReadsMax),
+		observation: observe(o.Observer)}
+	n.ready, n.pool = make(chan drive.Ready, readyChannelSize), newPool()
+	n.stopping, n.done = make(chan struct{}), make(chan struct{})
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.directory.node = n
+	n.drive = &drive.Node{Options: n.driveOptions(), Log: n.log, Clock: clocks.New(o.readClocks), Process: process{n},
+		Directory: &n.directory, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch](),
+		Memory: drive.Memory{Full: o.Memory.Full, Frees: o.Frees, Allocates: o.Allocates,
+			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses}
+	if err := n.openStorage(); err != nil {
+		n.cancel()
+		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.withRemedy(err)), o.closeListener())
+	}
+	n.inflight.limit(o.NodeInflightCommands, o.NodeInflightBytes)
+	n.forwarded.limit(o.NodeInflightCommands, o.NodeInflightBytes)
+	n.control, n.registry, n.membershipLoop, n.reconciler = newControl(n), newRegistry(n), newMembershipLoop(n), newGroupReconciler(n)
+	n.programs, n.rejoiner, n.divergence, n.addressUpdater = newPrograms(n), newRejoiner(n), divergence.NewDetector(o.Commands), newAddressUpdater(n)
+	n.eventLoops = newEventLoops(n)
+	n.logWriter, n.space, n.slowWatch = newLogWriter(n), newSpaceManager(n), newSlowWatch(n)
+	if err := n.openTransport(); err != nil {
+		return nil, errors.Join(err, n.closeStorage())
+	}
+	n.drive.Network = n.transport
+	for _, w := range n.eventLoops {
+		go w.run()
+	}
+	go n.logWriter.run()
+	go n.reconciler.run()
+	n.background.Go(n.addressUpdater.run)
+	n.background.Go(n.membershipLoop.run)
+	n.background.Go(func() { n.divergence.Run(n.ctx, n.eachDivergenceGroup) })
+	n.background.Go(n.watchFiles)
+	n.background.Go(func() { n.space.Monitor(n.ctx) })
+	n.background.Go(func() { n.space.Reclaim(n.ctx) })
+	n.background.Go(n.slowWatch.run)
+	n.background.Go(func() { o.Memory.Run(n.ctx) })
+	n.transport.Start()
+	n.starting.Go(n.rejoiner.run)
+	n.background.Go(func() { n.programs.wait(context.Background()) }) // start the timeout now, not at the first command
+	return n, nil
+}
+
+// openStorage opens the snapshots and the log.
+func (n *Node) openStorage() (err error) {
+	// Leave a directory untouched if a restore or recovery of it is unfinished.
+	if _, err := generation.Read(n.options.Dir); err != nil {
+		return err
+	}
+	if err := n.checkUnlocked(); err != nil {
+		return fmt.Errorf("open the log: %w", err)
+	}
+	if n.snaps, err = snap.Open(n.path(snapDir), snap.Options{Logger: n.log}); err != nil {
+		return fmt.Errorf("open the snapshots: %w", err)
+	}
+	if err = n.drive.OpenLog(n.hasPeers()); errors.Is(err, wal.ErrDiskFull) && n.removeUnfinished() {
+		err = n.drive.OpenLog(n.hasPeers())
+	}
+	if err != nil {
+		return errors.Join(n.explainOpenError(err), n.directory.unlock(), n.snaps.Close())
+	}
+	err = n.snaps.RemoveUnfinished() // this process holds the log's lock now, so their writer is gone
+	if check := n.options.CheckStorage; err == nil && check != nil {
+		err = check(n.wal(), n.snaps)
+	}
+	if err != nil {
+		return errors.Join(err, n.closeStorage())
+	}
+	return nil
+}
+
+func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
+	n := d.node
+	o.FS, o.Dir, o.Now, o.Logger = n.options.logFS, n.path(walDir), n.options.logClock, n.log
+	o.SegmentBytes, o.CacheBytes = n.options.SegmentBytes, n.options.CacheBytes
+	o.KeepIfEndLost = true // the replica is retired then, and an operator may still put the missing files back
+	o.Snapshots = n.intactSnapshots
+	o.Unreadable = func(group uint64) {
+		if g := n.driveGroup(group); g != nil {
+			g.CompactUnreadableLog()
+		}
+	}
+	return wal.Open(o)
+}
+
+func (n *Node) openTransport() error {
+	self, _ := n.options.member(n.options.ID)
+	listener := n.options.PeerListener
+	if listener == nil {
+		var err error
+		if listener, err = net.Listen("tcp", self.Address); err != nil {
+			return fmt.Errorf("node %d: listen for peers: %w", n.options.ID, err)
+		}
+	}
+	t, err := transport.New(transport.Options{
+		ClusterID:   n.options.ClusterID,
+		NodeID:      n.id(),
+		Address:     self.Address,
+		Listener:    listener,
+		Dial:        n.options.PeerDial,
+		TLS:         n.options.PeerTLS,
+		TLSOptional: n.options.PeerTLSOptional,
+		Handler:     handler{n},
+		Logger:      n.options.Logger,
+
+		SnapshotRate: max(0, n.options.SnapshotRate),
+	})
+	if err != nil {
+		return errors.Join(err, listener.Close())
+	}
+	t.SetIdentity(n.drive.Identity().Handshake())
+	for _, m := range slices.Concat(n.options.Members, n.options.Others) {
+		t.SetPeer(m.ID, m.Address)
+	}
+	n.transport = t
+	return nil
+}
+
+// StartGroup starts a group with its state machine. A group that is new to this node's log starts with
+// Options.Members as its voters. The machine must be in its initial state, and belongs to the node from
+// now on. Starting can require the other members; until it is done, calls fail at once with ErrNoLeader.
+// [Group.Ready] reports when the group serves.
+//
+// Only the members that have bootstrapped the cluster, and still have that log, vote from the start. A member that was added later
+// or has lost its disk joins afterwards. If those are half of Options.Members or more, a further group elects no leader: use
+// [Node.CreateGroup] instead.
+func (n *Node) StartGroup(id uint64, machine statemachine.Machine) (*Group, error) {
+	if machine == nil {
+		return nil, fmt.Errorf("node %d: start group %d: machine = nil: want a state machine",
+			n.options.ID, id)
+	}
+	g := n.newGroup(id, machine, n.initialMembers())
+	if err := n.startNew(g); err != nil {
+		return nil, err
+	}
+	return g, nil
+}
+
+// newGroup makes a group that no other part of the node knows of yet. first lists its initial members.
+func (n *Node) newGroup(id uint64, machine statemachine.Machine, first []uint64) *Group {
+	w := n.eventLoopOf(id)
+	g := &Group{id: id, node: n, eventLoop: w, log: n.log.With("group", id), startupWake: make(chan struct{}, 1)}
+	g.snapshots.group = g
+	g.timer.observation, g.timer.group = &n.observation, id
+	env := groupEnvironment{g}
+	shared := &drive.Group{ID: id, Node: n.drive, Log: g.log, InitialMembers: first,
+		Events: env, ApplyStage: env, Limiter: env, SnapshotSender: env, Observer: env}
+	g.snapshots.space = n.space.NewGroup(shared, n.statePath(id), &g.snapshots)
+	shared.Snapshots.Store = &g.snapshots
+	g.divergence = n.divergence.NewGroup(shared, machine, divergenceHost{g})
+	stage := apply.New(g.divergence.Machine)
+	if stage.IsDurable() {
+		g.state, g.queries = &diskState{stage: stage, machine: g.divergence.Machine, dir: n.statePath(id)}, newQueries(n.pool)
+		shared.State = g.state
+	}
+	shared.Applier = drive.NewApplier(shared, timedStage{stage, &g.timer})
+	g.drive = drive.NewDriver(shared, w.loop)
+	g.openApply()
+	for _, a := range []*admission{&g.admission, &g.forwarded} {
+		a.group.limit(n.options.InflightCommands, n.options.InflightBytes)
+	}
+	g.admission.node, g.forwarded.node = &n.inflight, &n.forwarded
+	return g
+}
+
+// startNew registers a group and starts it.
+func (n *Node) startNew(g *Group) error {
+	err := n.register(g)
+	if err == nil {
+		err = g.launch()
+		g.starting.Done()
+		n.starting.Done()
+	}
+	if err != nil {
+		return fmt.Errorf("node %d: start group %d: %w", n.options.ID, g.id, n.withRemedy(err))
+	}
+	return nil
+}
+
+// register registers a group that is about to start. The caller must call Done on n.starting and
+// g.starting.
+func (n *Node) register(g *Group) error {
+	n.registerMu.Lock()
+	defer n.registerMu.Unlock()
+	if n.drive.Closing.Load() {
+		return ErrClosed
+	}
+	if err := n.Err(); err != nil {
+		return err
+	}
+	if !n.groups.add(g) {
+		return errors.New("it runs already")
+	}
+	n.starting.Add(1)
+	g.starting.Add(1)
+	return nil
+}
 
 // launch starts a group, usually from its own log. If the log is empty or damaged, or its snapshot is lost, a goroutine asks the peers
 // first.

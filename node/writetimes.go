@@ -77,18 +77,18 @@ type timedWrite struct {
 // several in flight.
 const timedWritesMax = 64
 
-// arrived returns the current time if the mail carries commands for the log, else 0.
-func (t *writeTimer) arrived(m *drive.Event) int64 {
+// arrivalTime returns the current time if the mail carries commands for the log, else 0.
+func (t *writeTimer) arrivalTime(m *drive.Event) int64 {
 	if t.Observer != nil && (m.Kind == drive.EventCommand || m.Kind == drive.EventCommands || m.Kind == drive.EventRetry) {
 		return t.now()
 	}
 	return 0
 }
 
-// wait records that commands which arrived at time came are about to reach the core; 0 = there are none.
+// recordQueued records that commands which arrived at time came are about to reach the core; 0 = there are none.
 // Earlier commands may have left the core since, because their callers gave up or they went to another
 // leader.
-func (t *writeTimer) wait(came int64, core *replica.Replica) {
+func (t *writeTimer) recordQueued(came int64, core *replica.Replica) {
 	if t.Observer == nil {
 		return
 	}
@@ -100,8 +100,8 @@ func (t *writeTimer) wait(came int64, core *replica.Replica) {
 	}
 }
 
-// pack notes that the leader has given entries to the log writer.
-func (t *writeTimer) pack(entries []*pb.Entry) {
+// recordProposed notes that the leader has given entries to the log writer.
+func (t *writeTimer) recordProposed(entries []*pb.Entry) {
 	if t.Observer == nil || len(entries) == 0 {
 		return
 	}
@@ -137,9 +137,9 @@ func (t *writeTimer) log(index uint64, now int64) {
 	})
 }
 
-// commit notes that the entries up to index are committed. Only writes that are on the local disk count,
+// recordCommitted notes that the entries up to index are committed. Only writes that are on the local disk count,
 // because the apply stage gets no others.
-func (t *writeTimer) commit(index uint64) {
+func (t *writeTimer) recordCommitted(index uint64) {
 	t.forEachUpTo(index, func(w *timedWrite) {
 		if w.committed == 0 && w.logged != 0 {
 			w.committed = t.now()
@@ -208,49 +208,49 @@ func (s timedStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int
 // answerSample is the sampling interval: the answer to one command in answerSample is timed.
 const answerSample = 64
 
-// answerTimer measures the time from the end of a call until its caller has the answer. It is part of
+// responseTimer measures the time from the end of a call until its caller has the answer. It is part of
 // the call struct, which is reused for many commands.
-type answerTimer struct {
+type responseTimer struct {
 	commands uint32 // how many have used this call struct
 	isTimed  bool
 	awaited  int64 // when the caller began to wait
 	ended    int64 // when the call ended
 }
 
-// sample chooses the commands whose answer is timed.
-func (c *pooledCall) sample() {
-	c.answer.commands++
-	count := uint64(c.answer.commands)
+// sampleLatency chooses the commands whose answer is timed.
+func (c *pooledCall) sampleLatency() {
+	c.timer.commands++
+	count := uint64(c.timer.commands)
 	if s := c.Session; s != nil { // calls of a session are not reused, so commands is always 1
 		count = s.ID + s.Sequence
 	}
-	c.answer.isTimed = count%answerSample == 1 && c.node.observation.Observer != nil
+	c.timer.isTimed = count%answerSample == 1 && c.node.observation.Observer != nil
 }
 
-// awaited notes that the caller begins to wait, which may be after the end of the call.
-func (c *pooledCall) awaited() {
-	if c.answer.isTimed {
-		c.answer.awaited = c.node.observation.now()
+// recordWaitStart notes that the caller begins to wait, which may be after the end of the call.
+func (c *pooledCall) recordWaitStart() {
+	if c.timer.isTimed {
+		c.timer.awaited = c.node.observation.now()
 	}
 }
 
-// noteFinished notes that the call has ended.
-func (c *pooledCall) noteFinished() {
-	if c.answer.isTimed {
-		c.answer.ended = c.node.observation.now()
+// recordFinished notes that the call has ended.
+func (c *pooledCall) recordFinished() {
+	if c.timer.isTimed {
+		c.timer.ended = c.node.observation.now()
 	}
 }
 
-// answered tells the observer how long the caller went on waiting after the call had ended.
-func (c *pooledCall) answered() {
-	if a := &c.answer; a.isTimed && c.Err == nil {
+// recordDelivered tells the observer how long the caller went on waiting after the call had ended.
+func (c *pooledCall) recordDelivered() {
+	if a := &c.timer; a.isTimed && c.Err == nil {
 		c.node.observation.Answered(time.Duration(c.node.observation.now() - max(a.awaited, a.ended)))
 	}
-	c.answer.isTimed = false
+	c.timer.isTimed = false
 }
 
-// logged tells the timers of the groups what the log writer has written.
-func (n *Node) logged(updates []wal.Update) {
+// recordLogged tells the timers of the groups what the log writer has written.
+func (n *Node) recordLogged(updates []wal.Update) {
 	if n.observation.Observer == nil {
 		return
 	}

@@ -26,14 +26,14 @@ func TestEachStageOfAWriteIsTimed(t *testing.T) {
 		timer := writeTimer{observation: &o, group: 7}
 		after := func(d time.Duration) int64 { time.Sleep(d); return timer.now() }
 
-		timer.wait(timer.now(), nil)
+		timer.recordQueued(timer.now(), nil)
 		after(time.Millisecond)
-		timer.pack([]*pb.Entry{entry(5, 2)})
-		timer.commit(5) // the others are faster than the disk of the leader
+		timer.recordProposed([]*pb.Entry{entry(5, 2)})
+		timer.recordCommitted(5) // the others are faster than the disk of the leader
 		timer.log(5, after(2*time.Millisecond))
 		after(4 * time.Millisecond)
-		timer.commit(4) // of another entry
-		timer.commit(5)
+		timer.recordCommitted(4) // of another entry
+		timer.recordCommitted(5)
 		after(8 * time.Millisecond)
 		timer.apply(entry(4, 2))
 		timer.apply(entry(5, 2))
@@ -56,13 +56,13 @@ func TestTheWriteOfAnotherLeaderIsNotTimed(t *testing.T) {
 	timer := writeTimer{observation: &o}
 	pass := func(index uint64) {
 		timer.log(index, timer.now())
-		timer.commit(index)
+		timer.recordCommitted(index)
 	}
-	timer.pack([]*pb.Entry{entry(5, 2)})
-	timer.pack([]*pb.Entry{entry(6, 2)})
+	timer.recordProposed([]*pb.Entry{entry(5, 2)})
+	timer.recordProposed([]*pb.Entry{entry(6, 2)})
 	pass(6)
 	timer.apply(entry(5, 3))
-	timer.pack([]*pb.Entry{entry(6, 4), entry(7, 4)}) // it leads again
+	timer.recordProposed([]*pb.Entry{entry(6, 4), entry(7, 4)}) // it leads again
 	pass(7)
 	timer.apply(entry(6, 4))
 	timer.apply(entry(7, 4))
@@ -77,7 +77,7 @@ func TestTimedWritesAreBounded(t *testing.T) {
 	o := observe(&told)
 	timer := writeTimer{observation: &o}
 	for i := range uint64(10 * timedWritesMax) {
-		timer.pack([]*pb.Entry{entry(i+1, 1)})
+		timer.recordProposed([]*pb.Entry{entry(i+1, 1)})
 	}
 	if n := len(timer.mu.writes); n != timedWritesMax {
 		t.Errorf("%d writes are timed at once, want %d", n, timedWritesMax)
