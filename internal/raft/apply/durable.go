@@ -15,8 +15,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// A machine with its state on disk also stores these records of the stage, in the same commits. A commit contains only
-// the records that have changed:
+// An on-disk state machine stores the Stage's metadata in the same transactions as the user's data. In this file,
+// "commit" refers to such a transaction, not to Raft. Each commit writes only the records that changed:
 //
 //	"at":            u8 format = 1 │ uvarint index │ uvarint term │ uvarint clock │ uvarint id of the next session
 //	"members":       uvarint length │ raft's ConfState, as protobuf │ membership, as in a snapshot
@@ -31,7 +31,7 @@ var (
 	sessionKeys = []byte("session")
 )
 
-// committed is the membership and the catalog as of the last commit. They are written again only when they have changed.
+// committed holds the membership and the catalog as of the last commit, so that unchanged records are not rewritten.
 type committed struct {
 	membership *Membership
 	catalog    *Catalog
@@ -40,11 +40,11 @@ type committed struct {
 // IsDurable reports whether the machine keeps its state on disk.
 func (s *Stage) IsDurable() bool { return s.durable != nil }
 
-// Open has the state machine open the state in a directory, and loads the records that were committed with it. It reports
-// false when there is no state: the caller then calls Begin or Restore, as for a state in memory.
+// Open opens the on-disk state machine in dir and loads the metadata records. If the directory holds no state,
+// found is false and the caller must call Init or Restore.
 //
-// Unreadable records are reported as [statemachine.ErrCorrupt]. Records of another version are not, because a damaged state is
-// replaced, and this one must still be there when the node returns to that version.
+// Unreadable records are reported as [statemachine.ErrCorrupt], which causes the state to be replaced. Records in
+// another version's format return a different error, so that the state is preserved for that version.
 func (s *Stage) Open(dir string) (found bool, err error) {
 	records, err := s.durable.Open(dir)
 	if err != nil || len(records) == 0 {
@@ -74,10 +74,10 @@ func (s *Stage) Commit() error {
 // Uncommitted returns how many commands were applied since the last commit.
 func (s *Stage) Uncommitted() int { return s.pending }
 
-// View returns a function that answers one read from the state as of the last commit. It may run on another goroutine.
+// View returns a function that serves one read from the last commit. The function may run on another goroutine.
 func (s *Stage) View() (query func([]byte) ([]byte, error)) { return s.durable.View() }
 
-// IsQuick reports whether a read of a state on disk is cheap enough for Query, so that it needs no View.
+// IsQuick reports whether an on-disk read is cheap enough to run through Query instead of View.
 func (s *Stage) IsQuick(query []byte) bool {
 	q, ok := s.durable.(statemachine.QuickReader)
 	return ok && q.Quick(query)
@@ -170,7 +170,7 @@ func parseUsed(src []byte) (*session, error) {
 func (d *Membership) appendWhole(dst []byte) []byte {
 	state, err := proto.Marshal(d.State)
 	if err != nil {
-		panic(err) // it was read from bytes, or made by raft
+		panic(err) // unreachable: the ConfState was decoded from protobuf or built by raft
 	}
 	return d.appendTo(appendBytes(dst, state))
 }

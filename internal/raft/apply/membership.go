@@ -12,21 +12,24 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// Member is what the group knows about one of its nodes, apart from whether it votes.
+// Member holds the replicated metadata of one member. Its role is in Membership.State.
 type Member struct {
-	ID      uint64
-	Address string // of the peer listener, host:port
-	Client  string // of the client listener, "" = none or not known
-	Admin   string // of the admin listener, "" = none or not known
-	// Incarnation tells a node from a later one under the same id; 0 = not known.
+	ID uint64
+	// Address is the host:port of the peer listener.
+	Address string
+	// Client is the address of the client listener, or empty.
+	Client string
+	// Admin is the address of the admin listener, or empty.
+	Admin string
+	// Incarnation identifies the member's data directory. It is 0 until the directory is registered.
 	Incarnation uint64
 }
 
-// Membership lists the members of a group. It is immutable once published: a change of the configuration makes a new one.
+// Membership lists the members of a group. It is immutable: each configuration change creates a new Membership.
 type Membership struct {
-	// Version is the index of the last change of the configuration.
+	// Version is the index of the last configuration change.
 	Version uint64
-	// Members has at most one element for each id of State, in the order of ids.
+	// Members is sorted by ID, and has at most one element for each ID in State.
 	Members []Member
 	// State lists the voters and learners. It is not part of the membership's encoding: a snapshot has it in its manifest.
 	State *pb.ConfState
@@ -37,7 +40,7 @@ type Membership struct {
 // removedMax bounds Membership.Removed. It shapes the replicated state, so it must be the same on every replica.
 const removedMax = 256
 
-// Member returns the member of an id.
+// Member returns the member with the given ID.
 func (d *Membership) Member(id uint64) (Member, bool) {
 	i, ok := slices.BinarySearchFunc(d.Members, id, byID)
 	if !ok {
@@ -48,7 +51,7 @@ func (d *Membership) Member(id uint64) (Member, bool) {
 
 func byID(m Member, id uint64) int { return cmp.Compare(m.ID, id) }
 
-// isMember reports whether a configuration has an id in any of its parts.
+// isMember reports whether id is a voter or a learner in state.
 func isMember(state *pb.ConfState, id uint64) bool {
 	return slices.Contains(state.GetVoters(), id) || slices.Contains(state.GetLearners(), id) ||
 		slices.Contains(state.GetVotersOutgoing(), id) ||
@@ -83,7 +86,7 @@ func (d *Membership) removedBy(state *pb.ConfState) (removed []uint64) {
 	return removed[max(0, len(removed)-removedMax):]
 }
 
-// changedMembers reads the members out of an entry that changes the configuration.
+// changedMembers decodes the member metadata in a configuration change entry.
 func changedMembers(e *pb.Entry) ([]Member, error) {
 	var context []byte
 	var err error
@@ -109,8 +112,7 @@ func changedMembers(e *pb.Entry) ([]Member, error) {
 // membersFormat is the first byte of encoded members.
 const membersFormat = 1
 
-// AppendMembers appends the encoding of members to dst: the Context of a change of the
-// configuration that adds or changes them.
+// AppendMembers encodes members for the Context of a configuration change that adds or updates them.
 //
 //	u8 format = 1 │ uvarint members │ member × members
 //	member: uvarint id │ address │ client │ admin │ uvarint incarnation
@@ -169,7 +171,7 @@ func parseMembership(src []byte, state *pb.ConfState) (*Membership, error) {
 	}
 	stored := &Membership{}
 	for _, m := range members {
-		stored.Removed = append(stored.Removed, m.ID) // with drops the present members from this list
+		stored.Removed = append(stored.Removed, m.ID) // Membership.with filters out the current members
 	}
 	return stored.with(version, state, members), nil
 }

@@ -1,7 +1,8 @@
-// Package clusterid identifies the history of a cluster, in handshakes and on disk.
+// Package clusterid identifies a cluster in peer handshakes and on disk.
 //
-// Raft treats two entries with the same index and term as equal, which holds only for logs of one history. The name of a cluster
-// does not identify a history, because two clusters can be bootstrapped with the same file. Its UUID does.
+// Raft assumes that entries with the same index and term are identical, which holds only within one cluster. The
+// name is not enough to identify a cluster, because two clusters can be bootstrapped from the same configuration
+// file. Each cluster therefore also has a UUID.
 package clusterid
 
 import (
@@ -21,8 +22,8 @@ type ID struct {
 	UUID string
 }
 
-// Derive returns the ID of a cluster that has no UUID from a bootstrap: a release up to 0.3 has bootstrapped it, or it was restored
-// or recovered.
+// Derive computes a cluster's UUID from its name and generation. It is used for clusters that were restored,
+// recovered, or bootstrapped by release 0.3 or earlier.
 func Derive(name string, g generation.ID) ID {
 	return ID{Name: name, Generation: g, UUID: NewUUID(g.Identity(name))}
 }
@@ -30,7 +31,7 @@ func Derive(name string, g generation.ID) ID {
 // IsDerived reports whether the ID is the result of Derive.
 func (c ID) IsDerived() bool { return c == Derive(c.Name, c.Generation) }
 
-// NewUUID returns the name-based UUID of a text: version 8 of RFC 9562, from SHA-256.
+// NewUUID returns a name-based UUID for text (RFC 9562 version 8, using SHA-256).
 func NewUUID(text string) string {
 	b := sha256.Sum256([]byte(text))
 	b[6], b[8] = b[6]&0x0f|0x80, b[8]&0x3f|0x80
@@ -42,8 +43,9 @@ const (
 	emptyTag = "~empty="
 )
 
-// Handshake returns the ID as the peer handshake has it. All releases connect only if these texts are equal. So a derived ID has the
-// text of the earlier releases, and a log without a UUID has a text that no other log has.
+// Handshake encodes the ID for the peer handshake. In every release, peers connect only if their strings are equal.
+// A derived ID therefore uses the encoding of earlier releases, and a node that has no UUID yet uses a unique
+// string.
 func (c ID) Handshake(incarnation uint64) string {
 	text := c.Generation.Identity(c.Name)
 	switch {
@@ -66,14 +68,15 @@ func Parse(text string) ID {
 	return Derive(name, g)
 }
 
-// Record is what a log stores about its cluster, as JSON in its metadata. A log with a derived ID stores nothing.
+// Record is the cluster identity stored as JSON in the WAL's metadata. Derived IDs are not stored.
 type Record struct {
 	UUID string `json:"uuid,omitempty"`
-	// Generation is the one in which UUID is valid. A recovery writes a new generation, and so voids the UUID.
+	// Generation is the generation in which UUID is valid. A recovery starts a new generation, which invalidates the
+	// UUID.
 	Generation generation.ID `json:"generation,omitempty"`
 	// Created is the time of the bootstrap, in Unix nanoseconds.
 	Created int64 `json:"created,omitempty"`
-	// Proposals are the UUIDs that this log has proposed for a bootstrap with the initial members Members.
+	// Proposals lists the UUIDs that this node has proposed for bootstrapping a cluster that consists of Members.
 	Proposals []string `json:"proposals,omitempty"`
 	Members   []uint64 `json:"members,omitempty"`
 }
@@ -87,7 +90,7 @@ func (r Record) Encode() []byte {
 	return b
 }
 
-// Decode returns the Record in the metadata of a log, in a data directory of generation g.
+// Decode parses WAL metadata. g is the generation of the data directory.
 func Decode(metadata []byte, g generation.ID) (Record, error) {
 	var r Record
 	if len(metadata) == 0 {

@@ -12,55 +12,54 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Errors for a membership change that certainly does not happen.
+// These errors mean that the membership change was definitely not applied.
 var (
-	// ErrConflict: the membership is no longer the version that the change was based on.
+	// ErrConflict means that the membership version does not match the expected version.
 	ErrConflict = errors.New("replica: membership changed concurrently")
-	// ErrChangePending: another change waits already, or one in progress did not end in time.
+	// ErrChangePending means that another change is queued, or that a change in progress did not finish in time.
 	ErrChangePending = errors.New("replica: another membership change is in progress")
-	// ErrNoQuorum: too few members have answered the poll to commit entries, in the configuration before the change
-	// or after it. The leader waits one election timeout for silent members, and three for members with slow disks.
-	// The error's text names both kinds.
+	// ErrNoQuorum means that no quorum of the old or of the new configuration responded to the poll. The leader waits
+	// one election timeout for unreachable members, and three for members with slow disks. The message lists both.
 	ErrNoQuorum = errors.New("replica: no response from a quorum")
-	// ErrNewVoters accompanies ErrNoQuorum if there would be a quorum with the new voters' answers. The caller can
-	// repeat the change when they are up.
+	// ErrNewVoters accompanies ErrNoQuorum if responses from the new voters would complete the quorum. The caller can
+	// retry once they are running.
 	ErrNewVoters = errors.New("replica: no response from the new voters")
-	// ErrInvalidChange: the change would not result in a valid configuration.
+	// ErrInvalidChange means that the resulting configuration would be invalid.
 	ErrInvalidChange = errors.New("replica: invalid membership change")
-	// ErrTransferFirst: the change removes or demotes the leader, which must transfer its leadership first.
+	// ErrTransferFirst means that the change removes or demotes the leader, which must transfer leadership first.
 	ErrTransferFirst = errors.New("replica: leadership must be transferred first")
 )
 
 // ConfProposal is a request for a membership change.
 type ConfProposal interface {
-	// ConfChange is the entry to propose. Several changes in one go through joint consensus; the
-	// joint configuration is left without another request.
+	// ConfChange returns the change to propose. Multiple changes use joint consensus, which ends automatically.
 	ConfChange() *pb.ConfChangeV2
-	// Version is the membership that the change is based on (Status.Version), 0 = any.
+	// Version returns the expected Status.Version, or 0 to skip the check.
 	Version() uint64
 }
 
-// ChangeResult says how a change ended that is not applied here.
+// ChangeResult describes a failed membership change.
 type ChangeResult struct {
 	Change ConfProposal
 	Err    error
-	// Unknown is set when the change may be committed nevertheless.
+	// Unknown is set if the change may still be committed.
 	Unknown bool
 }
 
-// Membership is the configuration of a group from an index on. A change of several members is
-// complete when the configuration has no outgoing voters any more.
+// Membership is the configuration that takes effect at an index. A joint change is complete when the configuration
+// has no outgoing voters.
 type Membership struct {
 	Index     uint64
 	ConfState *pb.ConfState
 	Change    ConfProposal // the request that led to it; nil if another replica proposed the change
 }
 
-// members is what a replica knows about the configuration of its group.
+// members tracks the group's configuration and the pending change. A change takes effect in raft when its committed
+// entry is queued for the apply stage.
 //
-// A change takes effect when its entry is handed out to be applied. The leader proposes the next change only after
-// that entry is acknowledged as applied, because raft would replace it with an empty entry until then. For the same
-// reason a new leader waits until its first entry is applied: there may be changes before that entry.
+// Invariant: the leader proposes a change only after the previous change is acknowledged as applied. Otherwise raft
+// would replace the new change with an empty entry. For the same reason, a new leader waits until the first entry
+// of its term is applied.
 type members struct {
 	state *pb.ConfState
 	// version is the index of the entry that led to state. After a snapshot it is versionUnknown until the caller
@@ -74,22 +73,25 @@ type members struct {
 	// meanwhile; see syncCommit.
 	unsyncedChanges int
 
-	waiting   ConfProposal // requested and not proposed yet
-	paused    bool         // raft had no room for the change: it waits, and so do new commands, until the log is applied
-	ticks     int          // how long the change has waited, other than for the poll
-	pollTicks int          // how long the change has waited for the poll
-	poll      poll         // of the waiting change
-	polls     uint64       // how many polls this replica has started
+	// waiting is the change that was requested and has not been proposed yet.
+	waiting ConfProposal
+	// paused is set if raft dropped the change at its limit of uncommitted bytes. The change and new commands then wait
+	// until the entire log is applied.
+	paused    bool
+	ticks     int    // how long the change has waited, other than for the poll
+	pollTicks int    // how long the change has waited for the poll
+	poll      poll   // of the waiting change
+	polls     uint64 // how many polls this replica has started
 }
 
 type position struct{ index, term uint64 }
 
 const versionUnknown = ^uint64(0)
 
-// ChangeMembers requests a change; its result comes in Apply.Members or Ready.Changes. The change waits up to an
-// election timeout for an earlier change or a leadership transfer to end. Then it waits for a quorum of both the old
-// and the new configuration to answer a poll; see ErrNoQuorum. If another change is already waiting, it fails at
-// once. Commands are delayed only while they leave the change no room under raft's limit of uncommitted bytes.
+// ChangeMembers requests a membership change. The result is returned in Apply.Members or Ready.Changes. The change
+// fails immediately if another change is queued. Otherwise it waits up to an election timeout for an earlier change
+// or a leadership transfer to finish, and then for quorums of the old and new configurations to respond to a poll.
+// Commands are delayed only if they keep raft at its limit of uncommitted bytes.
 func (r *Replica) ChangeMembers(c ConfProposal) {
 	if r.members.waiting != nil {
 		r.failChange(c, ErrChangePending)
@@ -107,11 +109,12 @@ func (r *Replica) canAdvanceChange() bool {
 	if r.members.waiting == nil {
 		return false
 	}
-	reason := r.refuseChange(r.members.waiting)
-	return !r.keepsWaiting(reason) || errors.Is(reason, ErrNoQuorum) && !r.members.poll.asked
+	reason := r.checkCanPropose(r.members.waiting)
+	needsPoll := errors.Is(reason, ErrNoQuorum) && !r.members.poll.asked
+	return needsPoll || !r.keepsWaiting(reason)
 }
 
-// keepsWaiting reports whether a change that is refused for this reason goes on waiting.
+// keepsWaiting reports whether a change that is blocked for this reason should keep waiting rather than fail.
 func (r *Replica) keepsWaiting(reason error) bool {
 	switch {
 	case errors.Is(reason, ErrChangePending) && r.members.paused:
@@ -128,13 +131,13 @@ func (r *Replica) keepsWaiting(reason error) bool {
 	return false
 }
 
-// proposeChange takes the waiting change one step further: it polls the members, proposes the change, or fails it.
+// proposeChange advances the waiting change: it polls the members, proposes the change, or fails it.
 func (r *Replica) proposeChange() {
 	c := r.members.waiting
 	if c == nil {
 		return
 	}
-	err := r.refuseChange(c)
+	err := r.checkCanPropose(c)
 	if errors.Is(err, ErrNoQuorum) && r.keepsWaiting(err) {
 		r.sendPoll()
 		return
@@ -146,7 +149,7 @@ func (r *Replica) proposeChange() {
 	if err == nil {
 		err = r.stepChange(c)
 		if errors.Is(err, raft.ErrProposalDropped) {
-			r.uncommittedFull, r.members.paused = true, true // no room for uncommitted bytes
+			r.uncommittedFull, r.members.paused = true, true // raft is at its limit of uncommitted bytes
 			return
 		}
 	}
@@ -156,8 +159,8 @@ func (r *Replica) proposeChange() {
 	}
 }
 
-// stepChange proposes a change. If raft believes another change to be pending, it returns no error but replaces the
-// entry in the message with an empty one.
+// stepChange proposes a change to raft. If another change is pending, raft returns no error but replaces the entry
+// in the message with an empty entry.
 func (r *Replica) stepChange(c ConfProposal) error {
 	data, err := proto.Marshal(c.ConfChange())
 	if err != nil {
@@ -177,8 +180,8 @@ func (r *Replica) stepChange(c ConfProposal) error {
 	return nil
 }
 
-// refuseChange returns why a change cannot be proposed now, or nil.
-func (r *Replica) refuseChange(c ConfProposal) error {
+// checkCanPropose returns why a change cannot be proposed now, or nil.
+func (r *Replica) checkCanPropose(c ConfProposal) error {
 	status, m := r.rn.BasicStatus(), &r.members
 	if status.RaftState != raft.StateLeader {
 		return ErrNotLeader
@@ -187,8 +190,9 @@ func (r *Replica) refuseChange(c ConfProposal) error {
 		return fmt.Errorf("%w: current version is %d, expected %d", ErrConflict,
 			m.version, v)
 	}
-	if m.applied.term != status.GetTerm() || m.applied.index < m.logged || isJoint(m.state) ||
-		status.LeadTransferee != raft.None || r.uncommittedFull || m.paused && m.applied.index < r.last {
+	mayHaveEarlierChange := m.applied.term != status.GetTerm() || m.applied.index < m.logged || isJoint(m.state)
+	isDraining := m.paused && m.applied.index < r.last
+	if mayHaveEarlierChange || isDraining || status.LeadTransferee != raft.None || r.uncommittedFull {
 		return ErrChangePending
 	}
 	if err := checkChange(c.ConfChange()); err != nil {
@@ -205,10 +209,10 @@ func (r *Replica) refuseChange(c ConfProposal) error {
 	if _, votes := next.Voters[0][r.config.ID]; !votes {
 		return ErrTransferFirst
 	}
-	return r.checkAnswers(now.Config, next.Config)
+	return r.checkPollResponses(now.Config, next.Config)
 }
 
-// checkChange refuses a change that would make raft panic, or enter a joint configuration that raft does not leave by itself.
+// checkChange rejects a change that would make raft panic, or enter a joint configuration that raft does not leave by itself.
 func checkChange(c *pb.ConfChangeV2) error {
 	switch c.GetTransition() {
 	case pb.ConfChangeTransitionAuto, pb.ConfChangeTransitionJointImplicit:
@@ -256,7 +260,7 @@ func configAfter(now tracker.ProgressTracker, c *pb.ConfChangeV2) (tracker.Progr
 	return now, err
 }
 
-// applyChange applies the change in a committed entry and returns the new membership. Every replica refuses an
+// applyChange applies the change in a committed entry and returns the new membership. Every replica rejects an
 // invalid change in the same way.
 func (r *Replica) applyChange(e *pb.Entry) (*pb.ConfState, error) {
 	c, err := parseChange(e)
@@ -269,7 +273,7 @@ func (r *Replica) applyChange(e *pb.Entry) (*pb.ConfState, error) {
 	if err != nil {
 		r.config.Logger.Warningf("group %d: rejected the membership change at index %d: %v",
 			r.config.Group, e.GetIndex(), err)
-		r.members.version = e.GetIndex() // apply.Membership counts refused changes too
+		r.members.version = e.GetIndex() // apply.Membership counts rejected changes too
 		return nil, fmt.Errorf("%w: %w", ErrInvalidChange, err)
 	}
 	state := r.rn.ApplyConfChange(c)
@@ -296,7 +300,7 @@ func (r *Replica) tickMembers() {
 	m := &r.members
 	switch {
 	case m.waiting == nil:
-	case errors.Is(r.refuseChange(m.waiting), ErrNoQuorum):
+	case errors.Is(r.checkCanPropose(m.waiting), ErrNoQuorum):
 		m.pollTicks++
 		m.poll.asked = m.poll.asked && m.pollTicks%r.config.HeartbeatTicks != 0
 	default:
@@ -335,7 +339,7 @@ func (r *Replica) Members() *pb.ConfState { return r.members.state }
 // MembersSettled reports whether Members reflects every membership change in the log, committed or not.
 func (r *Replica) MembersSettled() bool { return r.members.logged <= r.acks.handed.index }
 
-// PendingChanges removes and returns all requested changes, for a caller that stops serving them.
+// PendingChanges removes and returns all requested changes, so that the caller can fail them.
 func (r *Replica) PendingChanges() []ChangeResult {
 	ends := r.out.Changes
 	r.out.Changes = nil
@@ -360,7 +364,7 @@ func (r *Replica) PendingChanges() []ChangeResult {
 	return ends
 }
 
-// Progress is what a leader knows about a member.
+// Progress is the leader's view of one member's replication state.
 type Progress struct {
 	ID          uint64
 	Match, Next uint64 // its log is known to match up to Match; Next is the next index to send
@@ -370,8 +374,7 @@ type Progress struct {
 	Snapshot    uint64 // index of the snapshot it is being sent, 0 = none
 }
 
-// Progress returns what this replica knows about each member, itself among them; nil when it does not
-// lead.
+// Progress returns the progress of every member, including this replica. It returns nil on a non-leader.
 func (r *Replica) Progress() (list []Progress) {
 	if r.role != raft.StateLeader {
 		return nil

@@ -12,36 +12,44 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// poll checks that the members are up right before a change is proposed. Raft's own knowledge is too old for that: it
-// considers a dead member active for up to two election timeouts.
+// poll checks that a quorum is alive immediately before a membership change is proposed. Raft's RecentActive is too
+// stale for this purpose: it stays set for up to two election timeouts after a member fails.
 //
-// A poll is an extra round of heartbeats with a mark in their context, which the responses echo. It starts when
-// nothing else blocks the waiting change and is dropped as soon as something does, so only answers after that moment
-// count. The leader repeats the heartbeats, with the same id, every heartbeat interval: a message may be lost, and a
-// member that has answered may have died. An answer counts for two intervals after it arrives, so the majority was up
-// at about the same time. How long the answer travelled does not matter, because members may be far away.
+// A poll is an extra round of heartbeats with a poll ID in the context, which the responses echo. It starts when
+// nothing else blocks the change, and is discarded if the change becomes blocked again. The leader resends the
+// heartbeats with the same ID every heartbeat interval, because a message may be lost or a member may fail after
+// responding. A response is valid for two intervals after it arrives, which shows that the quorum was alive at
+// about the same time. Network latency is not limited, because members may be far apart.
 //
-// A member answers when its log is durable (mustBeDurable), because a member whose disk hangs still answers ordinary
-// heartbeats but cannot commit anything. The leader waits longer for such a member than for a silent one.
+// A member responds only after an fsync (mustBeDurable). A member with a stalled disk still responds to ordinary
+// heartbeats, but cannot help to commit entries. The leader waits longer for such a member than for an unreachable
+// one.
 //
-// To the members a poll is an ordinary heartbeat: it comes from the leader of its term, and its commit index is at
-// most what the member has acknowledged. The leader removes the mark before raft sees the response. A poll only
-// decides whether a change is proposed, so a wrong result can cost a group its quorum, but no committed entry.
+// Safety: a poll is a valid heartbeat, because it comes from the leader of its term and its commit index does not
+// exceed the member's match index. The leader removes the poll ID before passing the response to raft. A poll only
+// decides whether a change is proposed, so a wrong result can cost the group its quorum but cannot lose a committed
+// entry.
 //
-// The waiting change fails when the leadership ends, so a poll never outlives its term. No id is used twice in a run
-// of a node, and no node leads the same term in two runs. So id and term identify the poll that an answer belongs to.
+// Invariant: the ID and the term identify a poll uniquely. The change fails when leadership is lost, so a poll
+// never outlives its term. A process never reuses an ID, and a node is never leader in the same term after a
+// restart.
 type poll struct {
-	id       uint64 // with pollMark; 0 = none is under way
-	term     uint64
-	asked    bool           // in this heartbeat interval
-	own      bool           // the leader's own answer is still to be queued; see respondToOwnPoll
-	answered map[uint64]int // when each member last answered the poll, in members.pollTicks
-	heard    map[uint64]int // when each member last answered any heartbeat, in members.pollTicks
+	// id includes pollMark. It is 0 if no poll is in progress.
+	id   uint64
+	term uint64
+	// asked is set if the poll was already sent in this heartbeat interval.
+	asked bool
+	// own is set until the leader has queued its own response; see respondToOwnPoll.
+	own bool
+	// answered records each member's last response to the poll, as a value of members.pollTicks.
+	answered map[uint64]int
+	// heard records each member's last response to any heartbeat, in the same unit.
+	heard map[uint64]int
 }
 
-// slowTimeouts is for how many election timeouts a poll waits for members with slow disks. A sync may take an
-// election timeout without counting as hung, and an answer may wait for two syncs: the one in progress, and its own.
-// When a sync takes half an election timeout, most changes fail with a limit of one, and nearly all succeed with
+// slowTimeouts is the number of election timeouts that a poll waits for members with slow disks. An fsync may take
+// an election timeout without counting as stalled, and a response may wait for two fsyncs: the one in progress and
+// its own. With fsyncs of half an election timeout, most changes fail at a limit of one, and nearly all succeed at
 // three.
 const slowTimeouts = 3
 
@@ -80,15 +88,16 @@ func (r *Replica) sendPoll() {
 		if id == r.config.ID {
 			return
 		}
-		// The commit index is that of an ordinary heartbeat. A member that has lost its log refuses it (see admit),
-		// and so does not answer.
+		// Use the commit index of an ordinary heartbeat. A member that has lost its log rejects the message (see validate)
+		// and does not respond.
 		r.out.Messages = append(r.out.Messages, &pb.Message{Type: pb.MsgHeartbeat.Enum(),
 			From: new(r.config.ID), To: new(id), Term: new(p.term), Context: readID(p.id),
 			Commit: new(min(at.Match, status.GetCommit()))})
 	})
 }
 
-// respondToOwnPoll has the leader answer its own poll when its log is durable, like every other member.
+// respondToOwnPoll queues the leader's response to its own poll. As on other members, the response waits for an
+// fsync.
 func (r *Replica) respondToOwnPoll(out *Ready) {
 	if p := &r.members.poll; p.own {
 		p.own = false
@@ -116,8 +125,8 @@ func (r *Replica) recordPollResponse(m *pb.Message) {
 	}
 }
 
-// checkAnswers returns ErrNoQuorum if too few members have answered the poll, with ErrNewVoters if theirs would suffice.
-func (r *Replica) checkAnswers(now, next tracker.Config) error {
+// checkPollResponses returns ErrNoQuorum if too few members have answered the poll, with ErrNewVoters if theirs would suffice.
+func (r *Replica) checkPollResponses(now, next tracker.Config) error {
 	err := r.checkQuorum(r.hasAnswered, now, next)
 	if err == nil {
 		return nil
@@ -161,5 +170,6 @@ func (r *Replica) hasAnswered(id uint64) bool {
 // isReachable reports whether a member has recently answered any heartbeat.
 func (r *Replica) isReachable(id uint64) bool {
 	at, ok := r.members.poll.heard[id]
-	return id == r.config.ID || ok && r.members.pollTicks-at <= 2*r.config.HeartbeatTicks
+	isRecent := ok && r.members.pollTicks-at <= 2*r.config.HeartbeatTicks
+	return id == r.config.ID || isRecent
 }

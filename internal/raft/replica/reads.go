@@ -69,9 +69,13 @@ type round struct {
 	index       uint64 // the read index, once confirmed
 }
 
-// wanted reports whether a round is to begin once there is a leader to ask.
+// wanted reports whether a new round should start as soon as there is a leader.
 func (r *reads) wanted() bool {
-	return !r.open && (len(r.waiting) > 0 && !r.answering || r.renewal)
+	if r.open {
+		return false
+	}
+	hasReads := len(r.waiting) > 0 && !r.answering
+	return hasReads || r.renewal
 }
 
 // start begins a round and returns its id.

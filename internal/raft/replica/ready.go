@@ -148,9 +148,8 @@ func (r *Replica) Ready(clock, mono int64) Ready {
 //
 // On the leader:
 //
-//   - Raft has reached its limit of uncommitted bytes, or a system command is waiting for the new leader to apply
-//     an entry of its own term (uncommittedFull).
-//   - Config.Admit delayed the next command (delayed).
+//   - Raft has reached its limit of uncommitted bytes (uncommittedFull).
+//   - The next command must wait, because of Config.Admit or Config.ReviseSystem (delayed).
 //   - Config.AppendsAhead appends are already waiting for an fsync.
 //   - The previous entry is not applied yet, and waiting for it is likely to produce a larger batch (see pace).
 //   - A leadership transfer is in progress.
@@ -260,7 +259,7 @@ func (r *Replica) packOne(now int64, index uint64, out *Ready) (*Batch, []byte) 
 		if needsRevision && r.members.applied.term != r.rn.BasicStatus().GetTerm() {
 			// ReviseSystem needs all entries of earlier terms to be applied. The commands behind this one could not complete
 			// before then anyway.
-			r.uncommittedFull = true
+			r.delayed = true
 			break
 		}
 		if !queue[consumed].Claim() {

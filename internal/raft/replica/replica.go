@@ -95,9 +95,10 @@ type Replica struct {
 	// queue holds the commands that have not been proposed yet, in arrival order.
 	queue []Proposal
 	// uncommittedFull blocks the queue until the next Ack or Tick. It is set when raft reaches its limit of uncommitted
-	// bytes, or when Config.ReviseSystem cannot be called yet.
+	// bytes.
 	uncommittedFull bool
-	// delayed blocks the queue until the next Ack or Tick. It is set when Config.Admit delays a command.
+	// delayed blocks the queue until the next Ack or Tick. It is set when the next command must wait, because
+	// Config.Admit requires it or Config.ReviseSystem cannot be called yet.
 	delayed bool
 	// forwardFailed blocks the queue until the next Tick or leader change. It is set when commands could not be sent to
 	// the leader.
