@@ -212,7 +212,7 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 
 func (s groupEnvironment) Drain() { s.step() }
 
-func (s groupEnvironment) SetDeferrable(w replica.Waits) {
+func (s groupEnvironment) SetDeferrable(w replica.Deferrable) {
 	s.inbox.Lock()
 	due := s.inbox.SetDeferrable(w)
 	s.inbox.Unlock()

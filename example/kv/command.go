@@ -128,7 +128,7 @@ func (c *command) spec() server.CommandSpec {
 	}
 	switch {
 	case c.waits:
-		return spec.Waits()
+		return spec.Deferrable()
 	case c.isRead || slices.Contains(firstRelease, c.name):
 		return spec
 	}

@@ -260,8 +260,8 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 			return err
 		}
 	}
-	a.group.Wal().Applied(a.Applied(), task.Shared)
-	a.commits.shared = task.Shared
+	a.group.Wal().Applied(a.Applied(), task.MinMatch)
+	a.commits.shared = task.MinMatch
 	return nil
 }
 

@@ -31,7 +31,7 @@ type commits struct {
 	requested atomic.Bool   // a task that asks for a commit is queued
 	bytes     int64         // applied since the last commit
 	tail      uint64        // the log is truncated up to here next
-	shared    uint64        // the last replica.Apply.Shared
+	shared    uint64        // the last replica.Apply.MinMatch
 	snapshot  uint64        // index of the snapshot that is being taken
 	failure   error         // why the on-disk state could not be used at the start
 }

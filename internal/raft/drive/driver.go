@@ -33,7 +33,7 @@ type Driver struct {
 	// probing is true once the probe read has been submitted; see publishStatus.
 	probing bool
 	// waits is the value that was last passed to EventQueue.SetDeferrable.
-	waits replica.Waits
+	waits replica.Deferrable
 	// lastStepError is used to avoid logging the same warning repeatedly.
 	lastStepError error
 	// onLeft is called when the group has been detached from the loop; see leave.
@@ -80,7 +80,7 @@ func (d *Driver) Step(in *Input) {
 		d.loop.addAwake(d)
 	}
 	if d.Failure() != nil {
-		d.setDeferrable(replica.Waits{})
+		d.setDeferrable(replica.Deferrable{})
 		d.failPendingOnStop(in)
 		d.leave(in.onLeft)
 		return
@@ -183,7 +183,7 @@ func (d *Driver) processReady() {
 		d.loop.scheduleFlush(d)
 	}
 	d.Settled.Store(d.core.Settled())
-	d.setDeferrable(d.core.Waits())
+	d.setDeferrable(d.core.Deferrable())
 }
 
 // dispatch sends the messages of a Ready, and passes its committed entries to the apply stage and its new entries to the
@@ -239,7 +239,7 @@ func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *p
 }
 
 // setDeferrable declares which events the core cannot process yet, so that they do not wake the event loop.
-func (d *Driver) setDeferrable(w replica.Waits) {
+func (d *Driver) setDeferrable(w replica.Deferrable) {
 	if d.waits != w {
 		d.waits = w
 		d.Events.SetDeferrable(w)
@@ -259,7 +259,7 @@ func (d *Driver) recordTimestamp(a *replica.Append, clock int64, at clocks.Momen
 // tick advances the group by one tick. While the disk is stalled, a leader tries to transfer leadership, and a follower
 // does not campaign.
 func (d *Driver) tick(diskStalled bool) {
-	if d.waits != (replica.Waits{}) || d.Settled.Load() != 0 {
+	if d.waits != (replica.Deferrable{}) || d.Settled.Load() != 0 {
 		d.Events.Drain() // no event is deferred for longer than a tick
 	}
 	if d.core == nil || d.Failure() != nil {

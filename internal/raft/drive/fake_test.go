@@ -106,7 +106,7 @@ func (f *fake) Post(m Event) bool {
 	return taken
 }
 
-func (f *fake) SetDeferrable(w replica.Waits) {
+func (f *fake) SetDeferrable(w replica.Deferrable) {
 	if f.inbox.SetDeferrable(w) {
 		f.turns++
 	}

@@ -122,7 +122,7 @@ type EventQueue interface {
 	// Any goroutine may call Post; only the event loop calls the other methods.
 	Post(Event) bool
 	// SetDeferrable declares which events the core cannot process yet. Those events do not wake the event loop.
-	SetDeferrable(replica.Waits)
+	SetDeferrable(replica.Deferrable)
 	// Drain passes all queued events to [Driver.Step] before it returns.
 	Drain()
 	// Close closes the queue and returns the remaining events.

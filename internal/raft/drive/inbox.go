@@ -60,7 +60,7 @@ type Event struct {
 
 // Inbox collects the events for a group's next [Driver.Step]. It is not safe for concurrent use; package node adds a lock.
 //
-// To reduce wakeups, events that the core cannot process yet do not wake the event loop ([replica.Waits]). These are
+// To reduce wakeups, events that the core cannot process yet do not wake the event loop ([replica.Deferrable]). These are
 // commands while an append is in flight, reads while a ReadIndex round is in flight, and acknowledgements that only update
 // bookkeeping.
 //
@@ -69,7 +69,7 @@ type Inbox struct {
 	input  Input
 	closed bool
 	// waits describes the events that the core could not process after its last step.
-	waits replica.Waits
+	waits replica.Deferrable
 	// spare has empty slices to reuse for messages and acknowledgements.
 	spare Input
 	// lastCalls and lastReads count the commands and reads of the previous step. They are used to preallocate slices.
@@ -222,7 +222,7 @@ func (in *Inbox) Reuse(used *Input) {
 }
 
 // SetDeferrable records which events the core cannot process. It reports whether a deferred event can now be processed.
-func (in *Inbox) SetDeferrable(w replica.Waits) (wake bool) {
+func (in *Inbox) SetDeferrable(w replica.Deferrable) (wake bool) {
 	in.waits = w
 	return in.needsStep()
 }

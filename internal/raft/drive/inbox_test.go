@@ -19,27 +19,27 @@ func TestInboxWaits(t *testing.T) {
 	read := func(level Level) Event { return Event{Kind: EventRead, Call: &Call{Level: level}} }
 	for _, test := range []struct {
 		name  string
-		waits replica.Waits
+		waits replica.Deferrable
 		mail  Event
 		turn  bool
 	}{
-		{"command", replica.Waits{}, Event{Call: &Call{}}, true},
-		{"command that waits for the log", replica.Waits{Commands: replica.ForLog}, Event{Call: &Call{}}, false},
-		{"command that waits for answers", replica.Waits{Commands: replica.ForResponses}, Event{Call: &Call{}}, false},
-		{"command while reads wait", replica.Waits{Reads: replica.ForLog}, Event{Call: &Call{}}, true},
-		{"read that waits for a round", replica.Waits{Reads: replica.ForLog}, read(Level{}), false},
-		{"read that waits for answers", replica.Waits{Reads: replica.ForResponses}, read(Level{}), false},
-		{"read that the lease may answer", replica.Waits{Reads: replica.ForLog},
+		{"command", replica.Deferrable{}, Event{Call: &Call{}}, true},
+		{"command that waits for the log", replica.Deferrable{Commands: replica.ForLog}, Event{Call: &Call{}}, false},
+		{"command that waits for answers", replica.Deferrable{Commands: replica.ForResponses}, Event{Call: &Call{}}, false},
+		{"command while reads wait", replica.Deferrable{Reads: replica.ForLog}, Event{Call: &Call{}}, true},
+		{"read that waits for a round", replica.Deferrable{Reads: replica.ForLog}, read(Level{}), false},
+		{"read that waits for answers", replica.Deferrable{Reads: replica.ForResponses}, read(Level{}), false},
+		{"read that the lease may answer", replica.Deferrable{Reads: replica.ForLog},
 			read(Level{Freshness: replica.Freshness{Leased: true}}), true},
-		{"acknowledgement of an append", replica.Waits{Applied: true, ReadsServed: true},
+		{"acknowledgement of an append", replica.Deferrable{Applied: true, ReadsServed: true},
 			Event{Kind: EventAppended, Messages: ack}, true},
-		{"acknowledgement of an append that leads to nothing", replica.Waits{Appended: true},
+		{"acknowledgement of an append that leads to nothing", replica.Deferrable{Appended: true},
 			Event{Kind: EventAppended, Messages: ack}, false},
-		{"acknowledgement of applied entries", replica.Waits{Appended: true, ReadsServed: true},
+		{"acknowledgement of applied entries", replica.Deferrable{Appended: true, ReadsServed: true},
 			Event{Kind: EventApplied, Messages: ack, Elapsed: 1}, true},
-		{"acknowledgement of applied entries that leads to nothing", replica.Waits{Applied: true},
+		{"acknowledgement of applied entries that leads to nothing", replica.Deferrable{Applied: true},
 			Event{Kind: EventApplied, Messages: ack, Elapsed: 1}, false},
-		{"anything else", replica.Waits{Commands: replica.ForLog, Reads: replica.ForLog, Appended: true,
+		{"anything else", replica.Deferrable{Commands: replica.ForLog, Reads: replica.ForLog, Appended: true,
 			Applied: true, ReadsServed: true}, Event{Kind: EventDo}, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestInboxWaits(t *testing.T) {
 			if taken, due := inbox.Add(&test.mail, 0); !taken || due != test.turn {
 				t.Errorf("taken %v, a turn is due: %v, want %v", taken, due, test.turn)
 			}
-			if !inbox.SetDeferrable(replica.Waits{}) {
+			if !inbox.SetDeferrable(replica.Deferrable{}) {
 				t.Error("no turn is due although nothing waits")
 			}
 			in := inbox.Close()
@@ -70,7 +70,7 @@ func TestAnswersCallForATurnWhenACallWaits(t *testing.T) {
 	} {
 		for first := range mails {
 			var inbox Inbox
-			inbox.SetDeferrable(replica.Waits{Commands: replica.ForResponses, Reads: replica.ForResponses, Applied: true,
+			inbox.SetDeferrable(replica.Deferrable{Commands: replica.ForResponses, Reads: replica.ForResponses, Applied: true,
 				ReadsServed: true})
 			if _, due := inbox.Add(&mails[first], 0); due {
 				t.Errorf("%s: a turn is due for half of it", name)

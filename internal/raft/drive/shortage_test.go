@@ -82,7 +82,7 @@ func TestShortageKeepsTheLogOfAStateOnDiskForFollowers(t *testing.T) {
 	} {
 		d, _ := newCounted(t, test.members, 100)
 		d.Node.Disk.SetShortage(test.level)
-		if err := d.Applier.applyEntries(&replica.Apply{Shared: 90}); err != nil {
+		if err := d.Applier.applyEntries(&replica.Apply{MinMatch: 90}); err != nil {
 			t.Fatal(err)
 		}
 		d.Applier.commits.index.Store(100)

@@ -21,7 +21,7 @@ func TestStalledLeaderAwaitsApplied(t *testing.T) {
 	half := strings.Repeat("x", 600<<10) // of what may be uncommitted
 	first, second := &command{data: half}, &command{data: half}
 	awaited := false
-	c.beforeApplied = func(id uint64) { awaited = awaited || id == 1 && !c.cores[1].Waits().Applied }
+	c.beforeApplied = func(id uint64) { awaited = awaited || id == 1 && !c.cores[1].Deferrable().Applied }
 	c.cores[1].Propose(proposals(first))
 	ready := c.cores[1].Ready(0, c.mono)
 	c.cores[1].Propose(proposals(second))
@@ -36,7 +36,7 @@ func TestStalledLeaderAwaitsApplied(t *testing.T) {
 	if c.done[first] == 0 || c.done[second] == 0 {
 		t.Errorf("completed at %d and %d", c.done[first], c.done[second])
 	}
-	if !c.cores[1].Waits().Applied {
+	if !c.cores[1].Deferrable().Applied {
 		t.Error("the leader still waits, with nothing to propose")
 	}
 }
@@ -69,14 +69,14 @@ func TestManyBytesToApplyAreAwaited(t *testing.T) {
 	c.elect(1)
 	c.settle()
 	awaited := map[uint64]bool{}
-	c.beforeApplied = func(id uint64) { awaited[id] = awaited[id] || !c.cores[id].Waits().Applied }
+	c.beforeApplied = func(id uint64) { awaited[id] = awaited[id] || !c.cores[id].Deferrable().Applied }
 	c.cores[1].Propose(proposals(&command{data: strings.Repeat("x", 5<<20)}))
 	c.settle()
 	for id, core := range c.cores {
 		if !awaited[id] {
 			t.Errorf("node %d waited for no acknowledgement of 5 MiB", id)
 		}
-		if !core.Waits().Applied {
+		if !core.Deferrable().Applied {
 			t.Errorf("node %d still waits", id)
 		}
 	}
@@ -179,7 +179,7 @@ func TestAppendOfAnOlderTermIsStillAwaited(t *testing.T) {
 	second := step(3, before.Term+1, before.LastIndex+1)
 	c.persist(2, first)
 	own(first)
-	if follower.Waits().Appended {
+	if follower.Deferrable().Appended {
 		t.Error("no acknowledgement is awaited, and a committed entry is not known to be durable")
 	}
 	c.persist(2, second)

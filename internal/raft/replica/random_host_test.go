@@ -41,7 +41,7 @@ type host struct {
 	restoring int             // snapshots among that
 	state     state           // of the state machine
 	parked    []replica.ReadRound
-	waits     replica.Waits
+	waits     replica.Deferrable
 	kept      []keptAck
 }
 
@@ -84,7 +84,7 @@ func (h *host) begin() {
 	if err != nil {
 		h.violated("node %d does not start: %v", h.id, err)
 	}
-	h.core, h.waits = core, replica.Waits{}
+	h.core, h.waits = core, replica.Deferrable{}
 	h.say("node %d starts in term %d, applied %d, log up to %d, commit %d", h.id, h.disk.term,
 		h.state.index, h.disk.last(), h.disk.commit)
 }
@@ -192,7 +192,7 @@ func (h *host) ready() {
 	if h.core.Holding() && h.rng.IntN(4) == 0 {
 		h.core.Flush()
 	}
-	h.waits = h.core.Waits()
+	h.waits = h.core.Deferrable()
 	if slices.ContainsFunc(h.kept, func(k keptAck) bool { return !h.mayWait(k) }) {
 		h.giveKept()
 	}

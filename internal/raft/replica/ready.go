@@ -58,9 +58,9 @@ type Apply struct {
 	Members []Membership
 	// Done holds the messages that the caller passes to Replica.Ack after applying the entries.
 	Done []*pb.Message
-	// Shared is the highest index that this replica no longer needs to send to any peer. It is the lowest match index
+	// MinMatch is the highest index that this replica no longer needs to send to any peer. It is the lowest match index
 	// on the leader, and math.MaxUint64 on other replicas.
-	Shared uint64
+	MinMatch uint64
 }
 
 // Lost is a set of proposals that failed with the same error.
@@ -462,7 +462,7 @@ func lastIndexOf(entries []*pb.Entry) uint64 {
 // entries is acknowledged as applied. The apply stage receives the resulting membership with the entries, so that
 // each snapshot records the membership as of the snapshot's index.
 func (r *Replica) queueCommitted(m *pb.Message) (hasConfChange bool) {
-	a := &Apply{Entries: m.GetEntries(), Done: m.GetResponses(), Shared: r.shared()}
+	a := &Apply{Entries: m.GetEntries(), Done: m.GetResponses(), MinMatch: r.minMatch()}
 	r.committed = append(r.committed, a)
 	r.acks.handOutApply(a.Entries)
 	for i, e := range a.Entries {
@@ -486,8 +486,8 @@ func (r *Replica) queueCommitted(m *pb.Message) (hasConfChange bool) {
 // held back until the commit index is durable; syncCommit explains why.
 func (r *Replica) canApply() bool { return len(r.committed) > 0 && r.members.unsyncedChanges == 0 }
 
-// shared computes Apply.Shared.
-func (r *Replica) shared() uint64 {
+// minMatch computes Apply.MinMatch.
+func (r *Replica) minMatch() uint64 {
 	index := uint64(math.MaxUint64)
 	if r.role == raft.StateLeader {
 		r.rn.WithProgress(func(_ uint64, _ raft.ProgressType, p tracker.Progress) {
@@ -497,9 +497,9 @@ func (r *Replica) shared() uint64 {
 	return index
 }
 
-// Waits describes the input that the replica cannot act on yet. To avoid a useless wakeup, the caller may buffer
+// Deferrable describes the input that the replica cannot act on yet. To avoid a useless wakeup, the caller may buffer
 // such input until another event arrives.
-type Waits struct {
+type Deferrable struct {
 	// Commands is the event that new commands would wait for.
 	Commands Wait
 	// Reads is the event that reads would wait for if they need a new ReadIndex request.
@@ -518,9 +518,9 @@ const (
 	ForResponses      // wait until the previous entry is applied, or the previous reads are served
 )
 
-// Waits reports which input the replica cannot act on yet.
-func (r *Replica) Waits() Waits {
-	w := Waits{Appended: !r.awaitsAppended(), Applied: !r.awaitsApplied(),
+// Deferrable reports which input the replica cannot act on yet.
+func (r *Replica) Deferrable() Deferrable {
+	w := Deferrable{Appended: !r.awaitsAppended(), Applied: !r.awaitsApplied(),
 		ReadsServed: !r.reads.answering || len(r.reads.waiting) == 0}
 	switch {
 	case r.role != raft.StateLeader:

@@ -198,7 +198,7 @@ func (c *cluster) carry(id uint64, rd replica.Ready) {
 		c.persist(id, a)
 		for _, m := range a.Responses {
 			if m.GetTo() == id {
-				awaited := !core.Waits().Appended || a.Snapshot != nil
+				awaited := !core.Deferrable().Appended || a.Snapshot != nil
 				c.unawaited(core, !awaited, func() { core.Ack(m) })
 			} else {
 				c.network = append(c.network, m)
@@ -278,7 +278,7 @@ func (c *cluster) apply(id uint64, a *replica.Apply) {
 	}
 	for _, m := range a.Done {
 		core := c.cores[id]
-		awaited := !core.Waits().Applied || len(a.Members) > 0
+		awaited := !core.Deferrable().Applied || len(a.Members) > 0
 		c.unawaited(core, !awaited, func() { core.Ack(m) })
 	}
 }

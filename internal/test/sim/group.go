@@ -126,7 +126,7 @@ func (g *group) Post(m drive.Event) bool {
 }
 
 // SetDeferrable tells the inbox which messages need not wake the group.
-func (g *group) SetDeferrable(w replica.Waits) {
+func (g *group) SetDeferrable(w replica.Deferrable) {
 	if g.inbox.SetDeferrable(w) {
 		g.p.schedule(g)
 	}
