@@ -9,37 +9,45 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
+// This file is the caller's side of a write. Group.Go or Group.GoSession admits the command and posts it to the event loop
+// (stages.go). When the outcome is known, pooledCall.Notify wakes the caller in Call.Wait.
+
 // Result is the response to a command or a read.
 type Result struct {
-	// Index is the log index of the entry that carried the command; of a read, the index up to
-	// which the response reflects the log.
-	Index  uint64
-	Answer []byte // the state machine's response; belongs to the caller
+	// Index is the log index of the command's entry. For a read, it is the index up to which the response reflects the log.
+	Index uint64
+	// Answer is the state machine's response. The caller owns it.
+	Answer []byte
 }
 
 // Call is a pending command or read. [Call.Wait] must be called exactly once.
 type Call struct {
 	call *pooledCall
-	use  uint32 // call.uses when this Call was made; detects a second Wait
+	// use is the value of call.uses when this Call was created. A mismatch reveals a second Wait.
+	use uint32
 }
 
-// pooledCall is the memory behind a Call: a drive.Call and the channel that its caller waits on. It is reused once Wait
-// has returned the outcome.
+// pooledCall is the reusable state behind a Call.
+//
+// Invariant: a pooledCall returns to the pool only after its caller has received from done, when no stage references it any
+// more. An abandoned or discarded call is never reused.
 type pooledCall struct {
 	drive.Call
-	uses  atomic.Uint32 // how often Wait was called on it
+	// uses counts the calls of Wait and Discard.
+	uses  atomic.Uint32
 	group *Group
 	node  *Node
-	done  chan struct{} // holds one token when the call is finished
+	// done has capacity 1, and is signaled when the call finishes.
+	done chan struct{}
 
 	timer responseTimer
 }
 
-// Go proposes a command asynchronously, and takes ownership of its memory. If the command cannot be admitted, the call
-// fails immediately.
+// Go proposes a command asynchronously, and takes ownership of the slice. If the command cannot be admitted, the call fails
+// immediately.
 //
-// The calls of one goroutine are applied in order, except for those that are not applied at all. To keep that order, a
-// command that was dropped by a leader change fails with a [NotLeaderError], whereas Propose would retry it.
+// Commands from one goroutine are never applied out of order. To guarantee this, a command that is dropped by a leader
+// change fails with a [NotLeaderError], whereas Propose would retry it.
 func (g *Group) Go(command []byte) Call { return g.submit(newCall(g, command)).handle() }
 
 // GoSession is like [Session.Go], for a remote client that assigns its own sequence numbers. Each command needs a
@@ -59,7 +67,7 @@ func (g *Group) GoSession(session, sequence, acked uint64, command []byte) Call 
 	return g.submit(c).handle()
 }
 
-// submit admits a command and queues it for the log, or refuses it. It does not wait.
+// submit admits a command and posts it to the event loop, or rejects it. It does not block.
 func (g *Group) submit(c *pooledCall) *pooledCall {
 	c.sampleLatency()
 	if err := g.admit(&c.Call, true); err != nil {
@@ -70,15 +78,15 @@ func (g *Group) submit(c *pooledCall) *pooledCall {
 	return c
 }
 
-// admit reserves room for a call without waiting, or returns why it cannot.
-func (g *Group) admit(c *drive.Call, command bool) error {
-	if err := g.drive.Check(c, command); err != nil {
+// admit validates a call and reserves in-flight capacity for it, without blocking.
+func (g *Group) admit(c *drive.Call, isCommand bool) error {
+	if err := g.drive.Check(c, isCommand); err != nil {
 		return err
 	}
 	return groupEnvironment{g}.Reserve(c)
 }
 
-// Reserve reserves room for a call, if there is room and no other call is waiting for it.
+// Reserve reserves in-flight capacity for a call. It fails if the limit is reached or other calls are already waiting.
 func (s groupEnvironment) Reserve(c *drive.Call) error {
 	a := s.admissionOf(c)
 	if a.enter(len(c.Payload)) {
@@ -87,7 +95,7 @@ func (s groupEnvironment) Reserve(c *drive.Call) error {
 	return &inflightLimitError{s.id, a.group.commands(), a.node.commands()}
 }
 
-// Release frees the room of a finished call.
+// Release frees the in-flight capacity of a finished call.
 func (s groupEnvironment) Release(c *drive.Call) { s.admissionOf(c).leave(len(c.Payload)) }
 
 func (s groupEnvironment) admissionOf(c *drive.Call) *admission {
@@ -97,34 +105,34 @@ func (s groupEnvironment) admissionOf(c *drive.Call) *admission {
 	return &s.admission
 }
 
-// Notify wakes the caller. The stage that finishes or refuses the call calls it.
+// Notify wakes the caller. It runs on the stage that finishes or rejects the call.
 func (c *pooledCall) Notify(*drive.Call) {
 	c.recordFinished()
 	c.done <- struct{}{}
 }
 
 // Wait returns the result of the call. If ctx is done first, a call that has not been proposed yet is withdrawn
-// ([NotApplied]); the outcome of any other is [Unknown]. A second Wait panics.
+// ([NotApplied]), and a proposed call has the outcome [Unknown]. A second Wait panics.
 func (c Call) Wait(ctx context.Context) (Result, error) { return c.WaitWhile(ctx, nil, nil) }
 
-// WaitWhile is [Call.Wait] with polling, for a client that may disconnect unnoticed. It calls isWanted on each tick of
-// look. If the result is false, a call that has not been proposed yet is withdrawn; any other call continues.
+// WaitWhile is like [Call.Wait], but calls isWanted whenever the poll channel fires, for example to check that the client is still
+// connected. If isWanted returns false and the call has not been proposed yet, the call is withdrawn.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (c Call) WaitWhile(ctx context.Context, look <-chan time.Time, isWanted func() bool) (Result, error) {
+func (c Call) WaitWhile(ctx context.Context, poll <-chan time.Time, isWanted func() bool) (Result, error) {
 	if !c.call.uses.CompareAndSwap(c.use, c.use+1) {
-		panic("node: Call.Wait was called before")
+		panic("node: Call.Wait called twice")
 	}
-	return c.call.wait(ctx, look, isWanted)
+	return c.call.wait(ctx, poll, isWanted)
 }
 
-var errCallerGone = fmt.Errorf("the caller has left: %w", context.Canceled)
+var errCallerGone = fmt.Errorf("the caller disconnected: %w", context.Canceled)
 
-func (c *pooledCall) wait(ctx context.Context, look <-chan time.Time, isWanted func() bool) (Result, error) {
+func (c *pooledCall) wait(ctx context.Context, poll <-chan time.Time, isWanted func() bool) (Result, error) {
 	c.recordWaitStart()
 	c.Response.IsAwaited.Store(true)
-	late := ctx.Done()
-	if late == nil && look == nil {
+	canceled := ctx.Done()
+	if canceled == nil && poll == nil {
 		<-c.done
 		return c.takeOutcome(ctx)
 	}
@@ -137,9 +145,9 @@ func (c *pooledCall) wait(ctx context.Context, look <-chan time.Time, isWanted f
 		select {
 		case <-c.done:
 			return c.takeOutcome(ctx)
-		case <-late:
+		case <-canceled:
 			return Result{}, c.Abandon(context.Cause(ctx))
-		case <-look:
+		case <-poll:
 			if isWanted() {
 				continue
 			}
@@ -150,8 +158,7 @@ func (c *pooledCall) wait(ctx context.Context, look <-chan time.Time, isWanted f
 	}
 }
 
-// takeOutcome returns the outcome of a finished call and puts its memory back into the pool, which is safe because no
-// stage holds a finished call. An abandoned call is never reused: a stage may still hold it.
+// takeOutcome returns the outcome of a finished call, and recycles the call.
 func (c *pooledCall) takeOutcome(ctx context.Context) (Result, error) {
 	if dropped, ok := c.Err.(*drive.DroppedReadError); ok {
 		return c.group.repeatRead(ctx, &c.Call, dropped.Bytes)
@@ -164,23 +171,23 @@ func (c *pooledCall) takeOutcome(ctx context.Context) (Result, error) {
 	c.recordDelivered()
 	n.signals.Put(c.done)
 	c.done = nil
-	if c.Session == nil { // a call of a session is part of a larger allocation: see newSessionCall
+	if c.Session == nil { // a session call is part of a larger allocation: see newSessionCall
 		c.Call, c.group = drive.Call{}, nil
 		n.calls.Put(c)
 	}
 	return result, err
 }
 
-// Propose replicates a command and returns the state machine's response. It takes ownership of the command's memory. At
-// the in-flight limit, callers wait in FIFO order. A command that was certainly dropped by a leader change is retried
-// until ctx is done. Use [AdviceOf] to interpret an error.
+// Propose replicates a command and returns the state machine's response. It takes ownership of the slice. At the in-flight
+// limit, callers wait in FIFO order. A command that is known to have been dropped by a leader change is retried until ctx is
+// done. Use [AdviceOf] to interpret an error.
 func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
 	c := newCall(g, command)
 	c.Retry = true
 	return g.submitAndWait(ctx, c)
 }
 
-// submitAndWait waits for room, queues a command for the log and waits for its outcome.
+// submitAndWait waits for in-flight capacity, posts the command to the event loop, and waits for the outcome.
 func (g *Group) submitAndWait(ctx context.Context, c *pooledCall) (Result, error) {
 	c.sampleLatency()
 	if err := g.awaitAdmission(ctx, c, true); err != nil {
@@ -191,10 +198,10 @@ func (g *Group) submitAndWait(ctx context.Context, c *pooledCall) (Result, error
 	return c.wait(ctx, nil, nil)
 }
 
-// awaitAdmission reserves capacity for a call, and waits for it in the order of arrival. It rejects a call whose context has
-// ended: once the call is queued, withdrawing it would race with the event loop.
-func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, command bool) error {
-	if err := g.drive.Check(&c.Call, command); err != nil {
+// awaitAdmission is the blocking variant of admit. Callers wait in FIFO order. If ctx is already done, the call is rejected
+// here, because withdrawing it after it is queued would race with the event loop.
+func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, isCommand bool) error {
+	if err := g.drive.Check(&c.Call, isCommand); err != nil {
 		return err
 	}
 	switch err := g.admission.wait(ctx, len(c.Payload)); err {
@@ -211,8 +218,8 @@ func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, command bool)
 	}
 }
 
-// capacityError is the error of a call whose context ended while it waited for capacity. A cancellation is not overload: the
-// call might have been admitted a moment later.
+// capacityError returns the error for a call whose context was done before capacity became available. Only a timeout counts
+// as overload: a canceled call might have been admitted a moment later.
 func capacityError(ctx context.Context, reason string) error {
 	if ctx.Err() == context.Canceled {
 		return fmt.Errorf("%w: %w", ErrWithdrawn, context.Cause(ctx))
@@ -256,13 +263,13 @@ func newSessionCall(g *Group, command []byte, session drive.SessionCall) *pooled
 	return &c.pooledCall
 }
 
-// newSystemCall makes a call for a command that is not for the state machine. Such commands are safe to retry after any
-// outcome.
+// newSystemCall creates a call for an internal command, which bypasses the state machine. Such commands are always safe to
+// retry.
 func newSystemCall(g *Group, command []byte) *pooledCall {
 	c := newCall(g, command)
 	c.System, c.Retry = true, true
 	return c
 }
 
-// handle returns the Call that the caller gets.
+// handle returns the caller's handle for c.
 func (c *pooledCall) handle() Call { return Call{call: c, use: c.uses.Load()} }

@@ -14,126 +14,149 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// A control request asks one peer, usually the leader, for something that is not a command: its members, a step of a
-// change, or a leadership transfer. It is never forwarded. Request and answer are frames of the transport:
+// Control requests are RPCs between nodes for everything except commands and reads: membership queries, membership changes,
+// leadership transfers and so on. They are never forwarded. Each request and response is one transport frame:
 //
-//	control: u64 id │ JSON (controlRequest)
-//	answer:  u64 id │ JSON (controlResponse)
+//	request:  u64 ID │ JSON (controlRequest)
+//	response: u64 ID │ JSON (controlResponse)
 //
-// Integers are little endian. The node that asks waits for an answer with its id; a request with the id 0 is
-// a notice, and is not answered.
+// The ID is little endian, and matches a response to its request. A request with ID 0 is a notification, and has no response.
 const (
 	kindControl         transport.Kind = 7
 	kindControlResponse transport.Kind = 8
 )
 
 const (
-	controlBytesMax    = 256 << 10 // of a request
-	controlRequestsMax = 64        // requests of peers that a node works on at a time
+	// controlBytesMax limits the size of a frame, and controlRequestsMax the requests that a node serves concurrently.
+	controlBytesMax    = 256 << 10
+	controlRequestsMax = 64
 )
 
-// The values of controlRequest.Op.
+// The values of controlRequest.Op. The strings are part of the wire format. Earlier releases also send "sum", which is ignored.
 const (
-	opMembers  = "members"  // the members that the node knows; the group stays quiesced
-	opInspect  = "look"     // the members, and from a leader also their progress
-	opChange   = "change"   // make one change of the configuration
-	opTransfer = "transfer" // hand the leadership over
-	opRemoved  = "gone"     // a notice: the receiver was removed
-	opMoved    = "moved"    // a notice: the members' addresses as of Version
-	opCommands = "knows"    // a notice: which commands the program of the sender knows; its group is 0
-	opCompare  = "compare"  // exchange the checksums after Version; see compare.go. Earlier releases send "sum", which is ignored
-	opPermit   = "cut"      // a notice: who writes a snapshot, and who may; see drive.PermitMessage
-	opQuestion = "program"  // pass Question to the server; see question.go
+	opMembers  = "members"  // returns the membership without waking a quiesced group
+	opInspect  = "look"     // returns the membership and, on the leader, each member's progress
+	opChange   = "change"   // proposes one configuration change
+	opTransfer = "transfer" // transfers leadership
+	opCompare  = "compare"  // exchanges checksums: see package divergence
+	opQuestion = "program"  // passes an opaque request to package server: see question.go
+
+	// The remaining operations are notifications.
+	opRemoved  = "gone"  // reports that the receiver was removed from the group
+	opMoved    = "moved" // announces the members' addresses
+	opCommands = "knows" // announces the commands that the sender supports; the group ID is 0
+	opPermit   = "cut"   // coordinates blocking snapshots: see drive.PermitMessage
 )
 
 type controlRequest struct {
-	Op         string       `json:"ask"`
-	Version    uint64       `json:"version,omitempty"` // of the membership that the step was planned for
-	Steps      []memberStep `json:"steps,omitempty"`
-	Members    []Member     `json:"members,omitempty"` // addresses and incarnations to store
-	To         uint64       `json:"to,omitempty"`
-	Joining    []uint64     `json:"joining,omitempty"` // of opInspect: ask these learners what they have applied
-	Confirm    bool         `json:"confirm,omitempty"` // of opInspect: verify the leadership first; earlier releases ignore it
-	Membership *Membership  `json:"now,omitempty"`     // of a notice
+	Op string `json:"ask"`
+	// Version is the membership version that the request is based on. For opCompare it is the last index already compared.
+	Version uint64       `json:"version,omitempty"`
+	Steps   []memberStep `json:"steps,omitempty"`
+	// Members has the addresses and incarnations to store.
+	Members []Member `json:"members,omitempty"`
+	// To is the target of opTransfer.
+	To uint64 `json:"to,omitempty"`
+	// Joining lists the learners whose applied index opInspect must query.
+	Joining []uint64 `json:"joining,omitempty"`
+	// Confirm makes opInspect confirm leadership first. Earlier releases ignore it.
+	Confirm bool `json:"confirm,omitempty"`
+	// Membership is the sender's membership, for opRemoved.
+	Membership *Membership `json:"now,omitempty"`
 
-	Commands map[string]string     `json:"commands,omitempty"` // see Options.Commands
-	Sums     *divergence.Checksums `json:"sums,omitempty"`     // of opCompare
+	// These are the payloads of opCommands, opCompare, opPermit and opQuestion.
+	Commands map[string]string     `json:"commands,omitempty"`
+	Sums     *divergence.Checksums `json:"sums,omitempty"`
 	Permit   *drive.PermitMessage  `json:"cut,omitempty"`
-	Question []byte                `json:"question,omitempty"` // of opQuestion
+	Question []byte                `json:"question,omitempty"`
 
-	ExtraSessions bool `json:"extra_sessions,omitempty"` // of opCommands: the sender can apply apply.OpenExtraSession
+	// ExtraSessions is set in opCommands if the sender supports apply.OpenExtraSession.
+	ExtraSessions bool `json:"extra_sessions,omitempty"`
 
-	from uint64 // the peer that asks
+	// from is the sender's replica ID. The receiver sets it.
+	from uint64
 }
 
-// memberStep is one part of a change of the configuration: what an id becomes.
+// memberStep is the JSON form of a raftpb.ConfChangeSingle.
 type memberStep struct {
 	ID      uint64 `json:"id"`
-	Becomes string `json:"becomes"` // one of the following
+	Becomes string `json:"becomes"` // one of the constants below
 }
 
 const (
 	becomesVoter   = "voter"
 	becomesLearner = "learner"
-	becomesRemoved = "nothing" // is removed
-	becomesUpdated = "known"   // keeps its role; only its addresses or incarnation change
+	becomesRemoved = "nothing"
+	becomesUpdated = "known" // keeps its role; only its addresses or incarnation change
 )
 
 type controlResponse struct {
-	Code              string      `json:"code,omitempty"`  // of the error, "" = done
-	Error             string      `json:"error,omitempty"` // for people
-	Leader            uint64      `json:"leader,omitempty"`
-	IsLeader          bool        `json:"leads,omitempty"` // the node that answers: see Group.inspect
-	Membership        *Membership `json:"now,omitempty"`
-	EquivalentVersion uint64      `json:"since,omitempty"` // see drive.Applier.Since
-	// WithoutAddress has the members without an address in the membership. For these, Now has the address from the options of
-	// the node that answers.
-	WithoutAddress []uint64         `json:"unplaced,omitempty"`
-	Progress       []memberProgress `json:"members,omitempty"` // of a leader
-	// Applied is the applied index of the node that answers. Earlier releases leave it 0.
-	Applied   uint64 `json:"applied,omitempty"`
-	Restoring bool   `json:"restoring,omitempty"` // it is reading a snapshot
-	// DialedAddress is the address at which the node that answers is connected to the one that asks. Earlier releases leave it empty.
+	// Code and Error are the name and the message of the error. Both are empty on success.
+	Code   string `json:"code,omitempty"`
+	Error  string `json:"error,omitempty"`
+	Leader uint64 `json:"leader,omitempty"`
+	// IsLeader is set if the responder is the leader and has applied an entry of its own term.
+	IsLeader   bool        `json:"leads,omitempty"`
+	Membership *Membership `json:"now,omitempty"`
+	// EquivalentVersion is explained at drive.Applier.EquivalentVersion.
+	EquivalentVersion uint64 `json:"since,omitempty"`
+	// WithoutAddress lists the members that have no replicated address. Their addresses in Membership come from the
+	// responder's options.
+	WithoutAddress []uint64 `json:"unplaced,omitempty"`
+	// Progress is set only by the leader.
+	Progress []memberProgress `json:"members,omitempty"`
+	// Applied is the responder's applied index. Earlier releases leave it 0.
+	Applied uint64 `json:"applied,omitempty"`
+	// Restoring is set while the responder restores a snapshot.
+	Restoring bool `json:"restoring,omitempty"`
+	// DialedAddress is the address at which the responder is connected to the requester. Earlier releases leave it empty.
 	DialedAddress string `json:"dials,omitempty"`
-	// GroupRemoved says that the catalog has removed the group. Earlier releases never set it.
+	// GroupRemoved is set if the group was removed from the cluster. Earlier releases never set it.
 	GroupRemoved bool `json:"group_removed,omitempty"`
-	// Sums answers opCompare.
+	// Sums is the result of opCompare.
 	Sums *divergence.Checksums `json:"sums,omitempty"`
 
-	payload []byte // of a frame of kindQuestionResponse
+	// payload is the body of a kindQuestionResponse frame.
+	payload []byte
 }
 
-// memberProgress is a member's progress as the leader knows it.
+// memberProgress is the leader's view of a member's replication progress.
 type memberProgress struct {
-	ID          uint64 `json:"id"`
-	Entries     uint64 `json:"entries"` // behind the leader, in its log or in its state machine
-	Bytes       int64  `json:"bytes"`   // of these entries; estimated when they are many
-	Match       uint64 `json:"match"`
-	Connected   bool   `json:"connected"`
-	Replicating bool   `json:"replicating"` // neither probed nor sent a snapshot
+	ID uint64 `json:"id"`
+	// Entries is the number of entries by which the member's log or state machine lags. Bytes is their size, possibly
+	// estimated.
+	Entries   uint64 `json:"entries"`
+	Bytes     int64  `json:"bytes"`
+	Match     uint64 `json:"match"`
+	Connected bool   `json:"connected"`
+	// Replicating is set in Raft's StateReplicate.
+	Replicating bool   `json:"replicating"`
 	Snapshot    uint64 `json:"snapshot,omitempty"`
 	Restoring   bool   `json:"restoring,omitempty"`
 }
 
-// isCaughtUp reports whether a member is close enough behind the leader to get a vote.
+// isCaughtUp reports whether the member's lag is small enough for promotion to voter.
 func (p memberProgress) isCaughtUp() bool {
 	return p.Entries <= closeEntries && p.Bytes <= closeBytes && p.Connected && p.Replicating && !p.Restoring
 }
 
-// control sends control requests to peers, and serves theirs.
+// control is the client and the server for control requests.
 type control struct {
-	node              *Node
-	requestSlots      chan struct{} // one for each request of a peer that is being served
-	outgoingQuestions chan struct{} // one for each call of askOthers that is asking
-	incomingQuestions chan struct{} // one for each question of a peer that is being answered
-	activeQuestions   sync.Map      // has the questionID of each of those
-	pending           *requests[pendingRequest]
+	node *Node
+	// These semaphores limit the requests being served, and the opQuestion requests in each direction.
+	requestSlots      chan struct{}
+	outgoingQuestions chan struct{}
+	incomingQuestions chan struct{}
+	// activeQuestions has the questionID of each opQuestion being served.
+	activeQuestions sync.Map
+	pending         *requests[pendingRequest]
 }
 
-// pendingRequest is a request that waits for its answer.
+// pendingRequest is a sent request that awaits its response.
 type pendingRequest struct {
-	to       uint64
-	response chan controlResponse // has room for one
+	to uint64
+	// response has capacity 1. It is closed if the connection is lost or the response is malformed.
+	response chan controlResponse
 }
 
 func newControl(n *Node) *control {
@@ -145,16 +168,15 @@ func newControl(n *Node) *control {
 	return c
 }
 
-// timeout is how long a request may take: a change waits for an election timeout at most before it
-// is proposed, and a transfer for two.
+// timeout returns the time limit of a request. A membership change may wait one election timeout before it is proposed, and
+// a leadership transfer may take two.
 func (c *control) timeout() time.Duration {
 	return 5 * c.node.drive.ElectionTimeout()
 }
 
-// call sends a request to a node, which may be this one, and waits for the answer. After an error the request may still
-// have had its effect: see surelyNotMade.
-func (c *control) call(ctx context.Context, g *Group, to uint64, r controlRequest) (controlResponse,
-	error) {
+// call sends a request to a peer or to this node, and waits for the response. A request that returns an error may still have
+// taken effect.
+func (c *control) call(ctx context.Context, g *Group, to uint64, r controlRequest) (controlResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
 	if to == c.node.id() {
@@ -163,7 +185,7 @@ func (c *control) call(ctx context.Context, g *Group, to uint64, r controlReques
 	return c.callPeer(ctx, g.id, to, r)
 }
 
-// query asks a peer what it knows of a group, which need not run here, and waits a few ticks for the answer.
+// query sends a request to a peer with a timeout of a few ticks. The group need not be running on this node.
 func (c *control) query(group, to uint64, r controlRequest) (controlResponse, error) {
 	ctx, cancel := context.WithTimeout(c.node.ctx, 5*c.node.options.Tick)
 	defer cancel()
@@ -174,35 +196,35 @@ func (c *control) callPeer(ctx context.Context, group, to uint64, r controlReque
 	return c.callWithResend(ctx, group, to, r, nil)
 }
 
-// callWithResend sends the request once, and once more whenever again delivers. It takes the first answer to any of them.
-func (c *control) callWithResend(ctx context.Context, group, to uint64, r controlRequest, again <-chan time.Time) (controlResponse, error) {
+// callWithResend sends a request, repeats it whenever resend fires, and returns the first response.
+func (c *control) callWithResend(ctx context.Context, group, to uint64, r controlRequest, resend <-chan time.Time) (controlResponse, error) {
 	member := replicaid.Member(to)
-	answered := make(chan controlResponse, 1)
-	id := c.pending.Add(pendingRequest{to, answered})
+	responses := make(chan controlResponse, 1)
+	id := c.pending.Add(pendingRequest{to, responses})
 	defer c.pending.Take(id, func(pendingRequest) bool { return true })
 	for {
 		if err := c.send(to, group, kindControl, id, r); err != nil {
-			return controlResponse{}, fmt.Errorf("%w: node %d cannot be asked: %w", drive.ErrNotLeader, member, err)
+			return controlResponse{}, fmt.Errorf("%w: failed to send a request to node %d: %w", drive.ErrNotLeader, member, err)
 		}
 		select {
-		case a, ok := <-answered:
+		case resp, ok := <-responses:
 			if !ok {
-				return a, drive.UnknownOutcome(fmt.Sprintf("the connection to node %d broke", member))
+				return resp, drive.UnknownOutcome(fmt.Sprintf("the connection to node %d was lost", member))
 			}
-			return a, a.err(member)
+			return resp, resp.err(member)
 		case <-ctx.Done():
-			return controlResponse{}, drive.UnknownOutcome(fmt.Sprintf("node %d did not answer", member))
+			return controlResponse{}, drive.UnknownOutcome(fmt.Sprintf("node %d did not respond", member))
 		case <-c.node.stopping:
 			return controlResponse{}, drive.UnknownOutcome("this node is closing")
-		case <-again:
+		case <-resend:
 		}
 	}
 }
 
-// peerDisconnected ends the requests to a peer whose stream broke.
+// peerDisconnected fails the pending requests to a peer.
 func (c *control) peerDisconnected(peer uint64) {
-	for _, a := range c.pending.TakeAll(func(a pendingRequest) bool { return a.to == peer }) {
-		close(a.response)
+	for _, p := range c.pending.TakeAll(func(p pendingRequest) bool { return p.to == peer }) {
+		close(p.response)
 	}
 }
 
@@ -215,7 +237,7 @@ func (c *control) send(to, group uint64, kind transport.Kind, id uint64, body an
 	return c.node.transport.Send(to, group, kind, payload)
 }
 
-// notify sends a small notice that bulk traffic does not delay.
+// notify sends a small notification with priority over bulk traffic.
 func (c *control) notify(to, group uint64, r controlRequest) error {
 	b, err := json.Marshal(r)
 	if err != nil {
@@ -224,7 +246,7 @@ func (c *control) notify(to, group uint64, r controlRequest) error {
 	return c.node.transport.SendUrgent(to, group, kindControl, append(make([]byte, 8), b...))
 }
 
-// handle takes a control frame of a peer. A notice is handled at once, a request on a goroutine of its own.
+// handle dispatches a control frame from a peer. Notifications are handled inline, and each request in a new goroutine.
 func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte) error {
 	if kind == kindControlResponse {
 		return c.handleResponse(from, payload)
@@ -236,18 +258,7 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 	r.from = from
 	g := c.node.Group(group)
 	if id == 0 {
-		if r.Op == opCommands {
-			c.node.programs.handleAnnouncement(from, r)
-		}
-		if g != nil && r.Op == opPermit && r.Permit != nil {
-			g.drive.HandlePermitMessage(from, *r.Permit)
-		}
-		if g != nil && r.Op == opRemoved && r.Membership != nil {
-			g.handleMembershipReport(from, r.Membership)
-		}
-		if g != nil && r.Op == opMoved {
-			c.node.registry.handleMoved(from, group, r.Version, r.Members)
-		}
+		c.handleNotification(g, r)
 		return nil
 	}
 	if r.Op == opQuestion && c.node.options.Questions != nil {
@@ -262,13 +273,68 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 		defer func() { <-c.requestSlots }()
 		ctx, cancel := context.WithTimeout(c.node.ctx, c.timeout())
 		defer cancel()
-		a, err := c.serve(ctx, g, r)
-		a.GroupRemoved = c.node.reconciler.wanted.Load().Removed(group)
-		if err := c.send(from, group, kindControlResponse, id, responseWithError(a, err)); err != nil {
-			c.node.log.Debug("control request not answered", "to", from, "error", err)
+		resp, err := c.serve(ctx, g, r)
+		resp.GroupRemoved = c.node.reconciler.wanted.Load().Removed(group)
+		if err := c.send(from, group, kindControlResponse, id, responseWithError(resp, err)); err != nil {
+			c.node.log.Debug("failed to send control response", "to", from, "error", err)
 		}
 	})
 	return nil
+}
+
+// serve executes a request on this node.
+func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (controlResponse, error) {
+	if g == nil {
+		return controlResponse{}, drive.ErrGroupNotRunning
+	}
+	if reason := g.drive.Failure(); reason != nil {
+		return controlResponse{}, fmt.Errorf("%w: %s", ErrGroupFailed, *reason)
+	}
+	if !g.drive.Started.Load() {
+		return controlResponse{}, fmt.Errorf("%w: the group is starting", drive.ErrNotLeader)
+	}
+	var err error
+	switch r.Op {
+	case opMembers:
+		membership := g.membership()
+		return controlResponse{Membership: &membership, Leader: g.leader(), WithoutAddress: g.membersWithoutAddress(),
+			DialedAddress: c.node.dials(r.from), Applied: g.drive.Applier.Applied(), Restoring: g.drive.Snapshots.Restoring()}, nil
+	case opCompare:
+		sums, err := g.divergence.Serve(c.node.ctx, r.from, r.Version, r.Sums)
+		return controlResponse{Sums: sums}, err
+	case opInspect:
+		if r.Confirm {
+			err = g.confirmLeadership(ctx)
+		}
+	case opChange:
+		err = g.serveChange(ctx, r)
+	case opTransfer:
+		err = g.serveTransfer(ctx, r.To)
+	default: // includes "offer" from a leader of an earlier release, which then sends its snapshot itself
+		err = fmt.Errorf("%w: node %d does not support the operation %q: it runs a different version",
+			ErrInvalidChange, c.node.options.ID, r.Op)
+	}
+	if err != nil {
+		return controlResponse{Leader: g.leader()}, err
+	}
+	resp, err := g.inspect(ctx, r.Joining)
+	resp.WithoutAddress = g.membersWithoutAddress()
+	return resp, err
+}
+
+// handleNotification handles a request that has no response. g is nil if the group is not running on this node.
+func (c *control) handleNotification(g *Group, r controlRequest) {
+	switch {
+	case r.Op == opCommands:
+		c.node.programs.handleAnnouncement(r.from, r)
+	case g == nil:
+	case r.Op == opPermit && r.Permit != nil:
+		g.drive.HandlePermitMessage(r.from, *r.Permit)
+	case r.Op == opRemoved && r.Membership != nil:
+		g.handleMembershipReport(r.from, r.Membership)
+	case r.Op == opMoved:
+		c.node.registry.handleMoved(r.from, g.id, r.Version, r.Members)
+	}
 }
 
 // splitControl returns the ID and the JSON of a control request or response.
@@ -296,77 +362,37 @@ func (c *control) handleResponse(from uint64, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	a, ok := c.pending.Take(id, func(a pendingRequest) bool { return a.to == from })
+	p, ok := c.pending.Take(id, func(p pendingRequest) bool { return p.to == from })
 	if !ok {
-		return nil // no caller waits for it any more
+		return nil // the caller has stopped waiting
 	}
-	var answer controlResponse
-	if err := json.Unmarshal(body, &answer); err != nil {
-		close(a.response)
+	var resp controlResponse
+	if err := json.Unmarshal(body, &resp); err != nil {
+		close(p.response)
 		return fmt.Errorf("%w: %w", drive.ErrFrame, err)
 	}
-	a.response <- answer
+	p.response <- resp
 	return nil
 }
 
-// serve carries out a request on this node.
-func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (controlResponse, error) {
-	if g == nil {
-		return controlResponse{}, drive.ErrGroupNotRunning
-	}
-	if reason := g.drive.Failure(); reason != nil {
-		return controlResponse{}, fmt.Errorf("%w: %s", ErrGroupFailed, *reason)
-	}
-	if !g.drive.Started.Load() {
-		return controlResponse{}, fmt.Errorf("%w: the group is starting", drive.ErrNotLeader)
-	}
-	var err error
-	switch r.Op {
-	case opMembers:
-		now := g.membership()
-		return controlResponse{Membership: &now, Leader: g.leader(), WithoutAddress: g.membersWithoutAddress(), DialedAddress: c.node.dials(r.from),
-			Applied: g.drive.Applier.Applied(), Restoring: g.drive.Snapshots.Restoring()}, nil
-	case opCompare:
-		sums, err := g.divergence.Serve(c.node.ctx, r.from, r.Version, r.Sums)
-		return controlResponse{Sums: sums}, err
-	case opInspect:
-		if r.Confirm {
-			err = g.confirmLeadership(ctx)
-		}
-	case opChange:
-		err = g.serveChange(ctx, r)
-	case opTransfer:
-		err = g.serveTransfer(ctx, r.To)
-	default: // includes "offer" of an earlier release: that leader then sends its snapshot itself
-		err = fmt.Errorf("%w: node %d does not know %q: it runs another version",
-			ErrInvalidChange, c.node.options.ID, r.Op)
-	}
-	if err != nil {
-		return controlResponse{Leader: g.leader()}, err
-	}
-	a, err := g.inspect(ctx, r.Joining)
-	a.WithoutAddress = g.membersWithoutAddress()
-	return a, err
-}
-
-func responseWithError(a controlResponse, err error) controlResponse {
+func responseWithError(resp controlResponse, err error) controlResponse {
 	if err == nil {
-		return a
+		return resp
 	}
-	a.Code, a.Error = drive.ErrorName(err), err.Error()
-	return a
+	resp.Code, resp.Error = drive.ErrorName(err), err.Error()
+	return resp
 }
 
-// err returns the error in the answer, nil if the request has succeeded.
-func (a *controlResponse) err(from uint64) error {
-	if a.Code == "" {
+// err returns the error in the response, or nil on success.
+func (resp *controlResponse) err(from uint64) error {
+	if resp.Code == "" {
 		return nil
 	}
-	return fmt.Errorf("%w (node %d: %s)", drive.NamedError(a.Code), from, a.Error)
+	return fmt.Errorf("%w (node %d: %s)", drive.NamedError(resp.Code), from, resp.Error)
 }
 
-// membersAt asks a peer for the members that it knows, and waits a few ticks for the answer.
-func (g *Group) membersAt(peer uint64) (a controlResponse, ok bool) {
-	a, err := g.node.control.query(g.id, peer, controlRequest{Op: opMembers})
-	return a, err == nil && a.Membership != nil
+// membersAt queries a peer for its view of the membership.
+func (g *Group) membersAt(peer uint64) (resp controlResponse, ok bool) {
+	resp, err := g.node.control.query(g.id, peer, controlRequest{Op: opMembers})
+	return resp, err == nil && resp.Membership != nil
 }

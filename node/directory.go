@@ -20,20 +20,21 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// The parts of a data directory, besides stateDir. The files of a retired replica are kept in NAME.ended, or in NAME/ended if NAME
-// cannot be renamed.
+// The WAL and the snapshots are subdirectories of the data directory, like stateDir. When a replica is retired, each subdirectory
+// NAME is renamed to NAME.ended. If NAME cannot be renamed, for example because it is a mount point, its files move to NAME/ended.
 const (
 	walDir      = "wal"
 	snapDir     = "snap"
 	retiredName = diskspace.RetiredDir
 )
 
-// directory is the data directory, as package drive sees it.
+// directory implements drive.Directory. OpenLog is in start.go.
 type directory struct {
 	node *Node
-	// exclusive is held for writing during a drive.WriteDisk request, and for reading while a group starts or reads the log.
+	// exclusive is write-locked during a drive.WriteDisk request, which may replace the WAL. It is read-locked while a group
+	// starts or reads the WAL for a peer.
 	exclusive sync.RWMutex
-	// lock is that of the log's directory, while a placeholder is used instead of the log.
+	// lock is the file lock on the WAL directory. It is set only while an in-memory placeholder replaces the WAL.
 	lock io.Closer
 }
 
@@ -56,9 +57,9 @@ func (d *directory) unlock() (err error) {
 
 func (d *directory) Contents() drive.Contents {
 	n := d.node
-	beside, inside := n.retiredPaths(walDir)
+	sibling, nested := n.retiredPaths(walDir)
 	return drive.Contents{Snapshots: n.snaps.Groups(), States: n.statesOnDisk(),
-		HasRetiredLog: slices.ContainsFunc([]string{beside, inside, inside + ".part"}, exists)}
+		HasRetiredLog: slices.ContainsFunc([]string{sibling, nested, nested + ".part"}, exists)}
 }
 
 func exists(path string) bool {
@@ -66,6 +67,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
+// RetireLog moves the closed WAL aside. It can be repeated after a crash.
 func (d *directory) RetireLog() error {
 	if err := d.unlock(); err != nil {
 		return err
@@ -76,20 +78,21 @@ func (d *directory) RetireLog() error {
 		return err
 	}
 	mayHaveEntries := func(e fs.DirEntry) bool { return !strings.HasPrefix(e.Name(), "superblock.") }
-	_, inside := n.retiredPaths(walDir)
-	isHalfMoved := exists(inside + ".part") // then the superblocks are the old log's, and moveAside moves them too
+	_, nested := n.retiredPaths(walDir)
+	// After an interrupted moveAside, the remaining superblocks belong to the old WAL and must be moved too.
+	isHalfMoved := exists(nested + ".part")
 	if d.Contents().HasRetiredLog && !isHalfMoved && !slices.ContainsFunc(entries, mayHaveEntries) {
-		// A reset was interrupted while it created the new log. Keep the log that it has retired.
+		// A WAL reset crashed while creating the new WAL. Delete that WAL, and keep the one already retired.
 		for _, e := range entries {
 			err = errors.Join(err, os.Remove(filepath.Join(n.path(walDir), e.Name())))
 		}
 		return err
 	}
-	// Snapshots that were retired with an earlier log must not be taken for those of this one.
+	// Delete the snapshots and states of an earlier retirement, which do not match this WAL.
 	return errors.Join(n.removeRetired(snapDir), n.removeRetired(stateDir), n.moveAside(walDir))
 }
 
-// DeleteLog renames the log first, so that a crash does not leave a part of it.
+// DeleteLog renames the WAL before deleting it, so that a crash cannot leave a partial WAL.
 func (d *directory) DeleteLog() error {
 	if err := errors.Join(d.unlock(), d.node.moveAside(walDir)); err != nil {
 		return err
@@ -97,12 +100,14 @@ func (d *directory) DeleteLog() error {
 	return errors.Join(d.node.removeRetired(walDir), vfs.OS{}.SyncDir(d.node.options.Dir))
 }
 
+// RetireSnapshots moves the snapshots and the on-disk states aside.
 func (d *directory) RetireSnapshots() (err error) {
 	n := d.node
 	for _, g := range n.Groups() {
 		isEmpty := g.state != nil && g.state.opened && !g.drive.HasState()
 		err = errors.Join(err, g.closeState())
-		if isEmpty { // this run may have created it, and it must not replace a state that was retired before a crash
+		// An empty state may have been created after a crash, and must not overwrite the state retired before the crash.
+		if isEmpty {
 			err = errors.Join(err, os.RemoveAll(n.statePath(g.id)))
 		}
 	}
@@ -110,7 +115,7 @@ func (d *directory) RetireSnapshots() (err error) {
 		return err
 	}
 	for _, id := range slices.Concat(n.snaps.Groups(), n.snaps.PartialGroups()) {
-		err = errors.Join(err, n.snaps.RemoveGroup(id)) // the store forgets the files that have moved
+		err = errors.Join(err, n.snaps.RemoveGroup(id)) // drops the moved files from the store's index
 	}
 	return err
 }
@@ -128,21 +133,21 @@ func (d *directory) Origin(incarnation uint64) string {
 	return generation.ReadOrigin(d.node.options.logFS, d.node.path(walDir), incarnation)
 }
 
-func (n *Node) path(part string) string { return filepath.Join(n.options.Dir, part) }
+func (n *Node) path(subdir string) string { return filepath.Join(n.options.Dir, subdir) }
 
-// retiredPaths returns the two places where a part of the data directory is kept after its replica was retired.
-func (n *Node) retiredPaths(part string) (beside, inside string) {
-	return n.path(part + "." + retiredName), filepath.Join(n.path(part), retiredName)
+// retiredPaths returns the two possible locations of a retired subdirectory.
+func (n *Node) retiredPaths(subdir string) (sibling, nested string) {
+	return n.path(subdir + "." + retiredName), filepath.Join(n.path(subdir), retiredName)
 }
 
-func (n *Node) removeRetired(part string) error {
-	beside, inside := n.retiredPaths(part)
-	return errors.Join(os.RemoveAll(beside), os.RemoveAll(inside))
+func (n *Node) removeRetired(subdir string) error {
+	sibling, nested := n.retiredPaths(subdir)
+	return errors.Join(os.RemoveAll(sibling), os.RemoveAll(nested))
 }
 
-// filesOf returns the files with data in a part of the data directory.
-func (n *Node) filesOf(part string) ([]fs.DirEntry, error) {
-	entries, err := os.ReadDir(n.path(part))
+// filesOf lists the data files in a subdirectory.
+func (n *Node) filesOf(subdir string) ([]fs.DirEntry, error) {
+	entries, err := os.ReadDir(n.path(subdir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -151,23 +156,23 @@ func (n *Node) filesOf(part string) ([]fs.DirEntry, error) {
 	}), err
 }
 
-// moveAside moves the files of a part of the data directory aside, replacing those that were put aside
-// before. It does nothing if the part is empty. Usually this is one rename. If the part is on a disk of
-// its own the files move one by one, and a crash leaves some behind, so that the log reads as damaged.
-func (n *Node) moveAside(part string) error {
-	dir, files := n.path(part), vfs.OS{}
-	entries, err := n.filesOf(part)
+// moveAside moves a non-empty subdirectory to its retired location, replacing any files there. Normally this is one atomic
+// rename. If the subdirectory is a mount point or a symbolic link, the files are moved individually; after a crash in
+// between, the WAL is detected as corrupt.
+func (n *Node) moveAside(subdir string) error {
+	dir, files := n.path(subdir), vfs.OS{}
+	entries, err := n.filesOf(subdir)
 	if err != nil || len(entries) == 0 {
 		return err
 	}
-	beside, inside := n.retiredPaths(part)
-	if err := n.removeRetired(part); err != nil {
+	sibling, nested := n.retiredPaths(subdir)
+	if err := n.removeRetired(subdir); err != nil {
 		return err
 	}
-	if info, err := os.Lstat(dir); err == nil && info.IsDir() && os.Rename(dir, beside) == nil {
-		return errors.Join(files.SyncName(beside), files.MkdirAll(dir))
+	if info, err := os.Lstat(dir); err == nil && info.IsDir() && os.Rename(dir, sibling) == nil {
+		return errors.Join(files.SyncName(sibling), files.MkdirAll(dir))
 	}
-	moving := inside + ".part" // after a crash the next call moves the rest
+	moving := nested + ".part" // after a crash the next call moves the rest
 	if err := files.MkdirAll(moving); err != nil {
 		return err
 	}
@@ -176,27 +181,28 @@ func (n *Node) moveAside(part string) error {
 			return err
 		}
 	}
-	return errors.Join(files.SyncDir(moving), os.Rename(moving, inside), files.SyncDir(dir))
+	return errors.Join(files.SyncDir(moving), os.Rename(moving, nested), files.SyncDir(dir))
 }
 
 func (n *Node) closeStorage() error {
 	return errors.Join(n.snaps.Close(), n.wal().Close(), n.directory.unlock())
 }
 
-// explainOpenError says what it means that the log cannot be opened. A missing or corrupted log is an error only without peers.
+// explainOpenError adds advice to an error from opening the WAL. A missing or corrupt WAL is an error only on a node without
+// peers.
 func (n *Node) explainOpenError(err error) error {
-	damage, isDamage := errors.AsType[*wal.CorruptionError](err)
+	corruption, isCorrupt := errors.AsType[*wal.CorruptionError](err)
 	switch {
-	case errors.Is(err, wal.ErrMissing), isDamage && damage.Group == 0:
-		return n.withStrayFiles(fmt.Errorf("open the log: %w: put it back; if it is lost, so is what this node has stored since its "+
-			"newest snapshot: no other member is configured", err))
-	case isDamage:
+	case errors.Is(err, wal.ErrMissing), isCorrupt && corruption.Group == 0:
+		return n.withStrayFiles(fmt.Errorf("open the log: %w: restore the WAL files; without them, all writes since this node's "+
+			"newest snapshot are lost, because no other member is configured", err))
+	case isCorrupt:
 		return n.withStrayFiles(fmt.Errorf("open the log: %w", drive.OnlyVoterError(err)))
 	}
 	return fmt.Errorf("open the log: %w", err)
 }
 
-// withStrayFiles adds to an error about the log the files that may hold what it lacks. err may be nil.
+// withStrayFiles extends a WAL error with the names of unexpected files that may contain the missing data. err may be nil.
 func (n *Node) withStrayFiles(err error) error {
 	if files := wal.DescribeStrayFiles(n.options.logFS, n.path(walDir)); err != nil && files != "" {
 		return fmt.Errorf("%w; %s", err, files)
@@ -204,8 +210,7 @@ func (n *Node) withStrayFiles(err error) error {
 	return err
 }
 
-// removeUnfinished makes room for the log by removing the snapshots that an earlier process was writing or receiving. It reports
-// whether that has worked.
+// removeUnfinished frees space for the WAL by removing the incomplete snapshots of an earlier process. It reports success.
 func (n *Node) removeUnfinished() bool {
 	lock, err := wal.Lock(vfs.OS{}, n.path(walDir))
 	if err != nil {
@@ -217,8 +222,8 @@ func (n *Node) removeUnfinished() bool {
 	return errors.Join(n.snaps.RemoveUnfinished(), lock.Close()) == nil
 }
 
-// checkUnlocked returns wal.ErrLocked while another process uses the data directory. The snapshots are listed before
-// the log is locked, so a list from before that process has ended could lack its last snapshot.
+// checkUnlocked returns wal.ErrLocked if another process is using the data directory. Snapshots are listed before the WAL is
+// locked, so without this check the list could miss the last snapshot of an exiting process.
 func (n *Node) checkUnlocked() error {
 	lock, err := wal.Lock(vfs.OS{}, n.path(walDir))
 	switch {
@@ -227,20 +232,20 @@ func (n *Node) checkUnlocked() error {
 	case errors.Is(err, wal.ErrLocked):
 		return err
 	}
-	return nil // there is no log yet, or wal.Open reports the error
+	return nil // the WAL does not exist yet, or wal.Open will report the error
 }
 
-// Storage returns the log and the snapshots of all groups, for reading only. The node continues changing them.
+// Storage returns the WAL and the snapshot store. The caller must only read them; the node modifies them concurrently.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) Storage() (*wal.Log, *snap.Store) { return n.wal(), n.snaps }
 
-// intactSnapshots reads all snapshots of a group, and returns the positions of the undamaged ones.
-func (n *Node) intactSnapshots(group uint64) (ends []wal.Mark) {
+// intactSnapshots verifies all snapshots of a group, and returns the log positions of the intact ones.
+func (n *Node) intactSnapshots(group uint64) (marks []wal.Mark) {
 	for _, m := range n.snaps.List(group) {
 		if n.verifySnapshot(group, m.Index) == nil {
-			ends = append(ends, wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState})
+			marks = append(marks, wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState})
 		}
 	}
-	return ends
+	return marks
 }

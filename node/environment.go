@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// groupEnvironment implements the interfaces of a drive.Group. This file has drive.Observer; the other methods are next to the
-// stage that they belong to.
+// groupEnvironment implements the interfaces that a drive.Group requires. More methods are in stages.go, call.go and
+// snapshots.go.
 type groupEnvironment struct{ *Group }
 
 func (s groupEnvironment) OnMembershipChange(d *apply.Membership, same bool) {
@@ -33,7 +33,7 @@ func (s groupEnvironment) OnStop() { s.admission.close() }
 
 func (s groupEnvironment) Emit(e drive.Notification) { s.emit(eventOf(e)) }
 
-// process implements drive.Process.
+// process implements drive.Process. The methods that use the log writer's queue are in stages.go.
 type process struct{ *Node }
 
 var _ drive.Process = process{}

@@ -10,10 +10,10 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// Group is one raft group on this node. It is safe for concurrent use.
+// Group is this node's replica of one Raft group. It is safe for concurrent use.
 //
-// Three stages work for a group: the event loop calls its core, the log writer writes its part of the log, and the apply
-// stage calls its state machine. Package drive has their logic; this package adds goroutines and locks.
+// A group's work is divided among three stages: the event loop steps Raft, the log writer appends entries to the WAL, and
+// the apply stage calls the state machine.
 type Group struct {
 	id        uint64
 	node      *Node
@@ -21,31 +21,39 @@ type Group struct {
 	log       *slog.Logger
 	drive     *drive.Driver
 
-	admission admission // of this node's own calls
-	forwarded admission // of those that other nodes forward
-	inbox     struct {
+	// admission limits the in-flight calls of local clients, and forwarded limits those forwarded by peers.
+	admission admission
+	forwarded admission
+	// inbox holds the events for the event loop.
+	inbox struct {
 		sync.Mutex
 		drive.Inbox
-		since int64 // when the oldest command in the inbox arrived, 0 = there is none
+		// since is the arrival time of the oldest command in the inbox, or 0 if there is none.
+		since int64
 	}
-	timer      writeTimer
-	scheduled  atomic.Bool // a turn is due
-	tasks      *serial[drive.Task]
-	snapshots  snapshots
-	state      *diskState // nil = the state is in memory
-	queries    *queries   // of the state on disk
+	timer writeTimer
+	// scheduled is set while the group is waiting for its next step.
+	scheduled atomic.Bool
+	// tasks is the queue of the apply stage.
+	tasks     *serial[drive.Task]
+	snapshots snapshots
+	// state and queries are nil unless the state machine stores its state on disk.
+	state      *diskState
+	queries    *queries
 	divergence *divergence.Group
 
-	starting        sync.WaitGroup
-	startupWake     chan struct{}              // holds a token when a peer has answered
-	reportedMembers atomic.Pointer[Membership] // the newest membership from a peer that reported this node's removal
+	starting sync.WaitGroup
+	// startupWake wakes runStartup, for example after a response from a peer.
+	startupWake chan struct{}
+	// reportedMembers is the newest membership from a peer that reported this node's removal.
+	reportedMembers atomic.Pointer[Membership]
 }
 
-// ID returns the id of the group.
+// ID returns the group's ID.
 func (g *Group) ID() uint64 { return g.id }
 
-// Leader returns the node that leads the group as far as this node knows, 0 = none.
+// Leader returns the member ID of the last known leader, or 0 if there is none.
 func (g *Group) Leader() uint64 { return replicaid.Member(g.leader()) }
 
-// leader returns the replica ID of the leader, 0 = none.
+// leader returns the replica ID of the leader, or 0 if there is none.
 func (g *Group) leader() uint64 { return g.drive.Leader.Load() }

@@ -15,11 +15,12 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// confCall is one change of the raft configuration on its way through the core.
+// confCall is a pending Raft configuration change.
 type confCall struct {
 	conf    *pb.ConfChangeV2
 	version uint64
-	done    chan error // buffered; receives nil when the change is applied here
+	// done is buffered, and receives nil once the change is applied locally.
+	done chan error
 }
 
 var _ drive.ConfCall = (*confCall)(nil)
@@ -39,11 +40,11 @@ func (c *confCall) End(err error, isUnknown bool) {
 	}
 	select {
 	case c.done <- err:
-	default: // End was called before
+	default: // End was already called
 	}
 }
 
-// serveChange makes one step of a change as the leader, and returns when the step is applied here.
+// serveChange proposes one configuration change on the leader, and waits until it is applied locally.
 func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 	if !g.drive.IsLeader() {
 		return drive.ErrNotLeader
@@ -93,8 +94,8 @@ func (s memberStep) single() (*pb.ConfChangeSingle, error) {
 	return &pb.ConfChangeSingle{Type: new(pb.ConfChangeType(kind)), NodeId: new(s.ID)}, nil
 }
 
-// addIncarnation adds the incarnation of a new voter to the members that a step stores. The vote and the incarnation are
-// stored in one entry, so from its first vote on, another directory under the same id is refused.
+// addIncarnation adds a new voter's incarnation to members. The promotion and the incarnation are committed in the same
+// entry, so a different data directory can never vote under this replica ID.
 func (g *Group) addIncarnation(members []apply.Member, id uint64) ([]apply.Member, error) {
 	i := slices.IndexFunc(members, func(m apply.Member) bool { return m.ID == id })
 	if i < 0 {
@@ -116,7 +117,7 @@ func (g *Group) await(ctx context.Context, done <-chan error) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return drive.UnknownOutcome("it did not end in time")
+		return drive.UnknownOutcome("the operation timed out")
 	case <-g.node.stopping:
 		return drive.UnknownOutcome("the leader is closing")
 	case <-g.node.done:
@@ -124,9 +125,8 @@ func (g *Group) await(ctx context.Context, done <-chan error) error {
 	}
 }
 
-// inspect reports the membership as this node knows it, and on a leader the progress of each member. The answer has Leads
-// only once the leader has applied an entry of its own term: until then its membership may be older than one that the
-// previous leader has reported.
+// inspect returns the local membership and, on the leader, each member's progress. IsLeader is set only after the leader has
+// applied an entry of its own term. Until then its membership may be older than the previous leader's.
 func (g *Group) inspect(ctx context.Context, joining []uint64) (controlResponse, error) {
 	type view struct {
 		progress []replica.Progress
@@ -138,31 +138,30 @@ func (g *Group) inspect(ctx context.Context, joining []uint64) (controlResponse,
 	}
 	select {
 	case v := <-seen:
-		now := g.membership()
-		a := controlResponse{Leader: v.status.Leader, Membership: &now, IsLeader: v.status.Current,
-			EquivalentVersion: min(g.drive.Applier.EquivalentVersion(), now.Version)}
+		membership := g.membership()
+		resp := controlResponse{Leader: v.status.Leader, Membership: &membership, IsLeader: v.status.Current,
+			EquivalentVersion: min(g.drive.Applier.EquivalentVersion(), membership.Version)}
 		connected := g.node.connected()
 		for _, p := range v.progress {
-			a.Progress = append(a.Progress, g.progressOf(p, v.status.LastIndex, connected))
+			resp.Progress = append(resp.Progress, g.progressOf(p, v.status.LastIndex, connected))
 		}
-		g.queryApplied(ctx, a.Progress, joining, v.status.Commit)
-		return a, nil
+		g.queryApplied(ctx, resp.Progress, joining, v.status.Commit)
+		return resp, nil
 	case <-ctx.Done():
-		return controlResponse{}, drive.UnknownOutcome("the group did not answer in time")
+		return controlResponse{}, drive.UnknownOutcome("the group did not respond in time")
 	case <-g.node.stopping:
 		return controlResponse{}, ErrClosed
 	}
 }
 
-// confirmLeadership waits until this node has applied everything that was committed before the call. It fails on a deposed
-// leader. The only voter cannot be deposed, so it skips the wait, which may be long while the state machine writes a
-// snapshot.
+// confirmLeadership performs a linearizable read, which fails on a deposed leader. A sole voter cannot be deposed, so it
+// skips the read, which could be delayed by a blocking snapshot.
 func (g *Group) confirmLeadership(ctx context.Context) error {
 	if g.drive.IsOnlyVoter() {
 		return nil
 	}
 	if err := g.CatchUp(ctx); err != nil {
-		return fmt.Errorf("%w, or cannot tell: %w", drive.ErrNotLeader, err)
+		return fmt.Errorf("%w, or leadership could not be confirmed: %w", drive.ErrNotLeader, err)
 	}
 	return nil
 }
@@ -178,7 +177,7 @@ func (n *Node) connected() map[uint64]uint64 {
 	return list
 }
 
-// incarnationOf returns the incarnation of a node that is connected now, else 0.
+// incarnationOf returns the incarnation of a node, or 0 if it is not connected.
 func (n *Node) incarnationOf(id uint64) uint64 { return n.connected()[id] }
 
 // exactEntriesMax is the largest number of entries whose bytes are counted. Beyond it the bytes are estimated.
@@ -186,55 +185,54 @@ const exactEntriesMax = closeEntries
 
 func (g *Group) progressOf(p replica.Progress, last uint64,
 	connected map[uint64]uint64) memberProgress {
-	at := memberProgress{ID: p.ID, Match: p.Match, Snapshot: p.Snapshot,
+	progress := memberProgress{ID: p.ID, Match: p.Match, Snapshot: p.Snapshot,
 		Connected: connected[p.ID] != 0, Replicating: p.State == tracker.StateReplicate}
-	at.Entries = last - min(p.Match, last)
-	at.Bytes = g.bytesAfter(p.Match, last)
-	return at
+	progress.Entries = last - min(p.Match, last)
+	progress.Bytes = g.bytesAfter(p.Match, last)
+	return progress
 }
 
-// queryApplied asks joining members how far their state machines are. The leader only knows how far their logs are, and
-// a member acknowledges entries while its state machine is still restoring the snapshot before them. Until
-// then a new member does not answer the poll before a change (internal/raft/replica/poll.go).
+// queryApplied adds the apply lag of joining members to their progress. The match index is not sufficient, because a member
+// acknowledges entries while it is still restoring a snapshot. During the restore it would fail the liveness check that
+// precedes a promotion (internal/raft/replica/poll.go).
 func (g *Group) queryApplied(ctx context.Context, members []memberProgress, joining []uint64, commit uint64) {
 	ctx, cancel := context.WithTimeout(ctx, g.node.drive.ElectionTimeout())
 	defer cancel()
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for i := range members {
 		m := &members[i]
 		if !slices.Contains(joining, m.ID) || !m.Connected || !m.Replicating {
 			continue
 		}
-		asking.Go(func() {
-			a, err := g.node.control.call(ctx, g, m.ID, controlRequest{Op: opMembers})
+		wg.Go(func() {
+			resp, err := g.node.control.call(ctx, g, m.ID, controlRequest{Op: opMembers})
 			if err != nil {
 				m.Replicating = false // not known to be ready
 				return
 			}
-			m.Restoring = a.Restoring
-			if a.Applied != 0 && a.Applied < commit {
-				m.Entries = max(m.Entries, commit-a.Applied)
-				m.Bytes = max(m.Bytes, g.bytesAfter(a.Applied, commit))
+			m.Restoring = resp.Restoring
+			if resp.Applied != 0 && resp.Applied < commit {
+				m.Entries = max(m.Entries, commit-resp.Applied)
+				m.Bytes = max(m.Bytes, g.bytesAfter(resp.Applied, commit))
 			}
 		})
 	}
 }
 
-// bytesAfter returns the size of the entries after match, up to last. Truncated entries are not counted: a snapshot
-// takes their place.
+// bytesAfter returns the size of the entries in (match, last], excluding compacted entries.
 func (g *Group) bytesAfter(match, last uint64) int64 {
 	from, end := max(match+1, g.drive.Wal().FirstIndex()), min(last, g.drive.Wal().LastIndex())
 	if from > end {
 		return 0
 	}
 	count := end - from + 1
-	sample := min(count, exactEntriesMax) // the newest, which are in memory
+	sample := min(count, exactEntriesMax) // sample the newest entries, which are cached
 	bytes := int64(0)
 	for next := end + 1 - sample; next <= end; {
 		entries, err := g.drive.Wal().Entries(next, end+1, 4<<20)
 		if err != nil || len(entries) == 0 {
-			return bytes // truncated meanwhile
+			return bytes // compacted concurrently
 		}
 		for _, e := range entries {
 			bytes += int64(len(e.GetData()))

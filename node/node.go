@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Node hosts the groups of one process over one log, one snapshot store and one transport.
+// Node runs the Raft groups of one process. The groups share one WAL, one snapshot store and one transport.
 type Node struct {
 	options       Options
 	log           *slog.Logger
@@ -52,71 +52,81 @@ type stages struct {
 	pool       *pool // runs the apply stages
 }
 
-// budgets bound the commands that all groups together have accepted and not finished.
+// budgets limits the in-flight commands of all groups together.
 type budgets struct {
 	inflight  budget
 	forwarded budget // for commands that other nodes forward
 }
 
-// peerState holds what a node knows about the other nodes.
+// peerState holds the node's information about its peers.
 type peerState struct {
-	registry       *registry       // their addresses
-	membershipLoop *membershipLoop // keeps the registry up to date
-	addressUpdater *addressUpdater // tells them this node's new addresses
-	refusals       refusals        // why they refuse this node
-	programs       *programs       // which commands they know
+	// registry stores the peers' addresses, and membershipLoop keeps it up to date.
+	registry       *registry
+	membershipLoop *membershipLoop
+	// addressUpdater publishes this node's addresses after they have changed.
+	addressUpdater *addressUpdater
+	// refusals records why peers reject this node's connections.
+	refusals refusals
+	// programs records which commands each peer supports.
+	programs *programs
 }
 
-// callPools recycles the memory of finished calls.
+// callPools recycles finished calls and their done channels.
 type callPools struct {
-	signals sync.Pool // channels
-	calls   sync.Pool // calls that nothing refers to any more
+	signals sync.Pool
+	calls   sync.Pool
 }
 
-// lifecycle coordinates the start, the shutdown and the failure of a node.
+// lifecycle coordinates the startup, shutdown and failure of a node.
+//
+// Invariants: no group is registered after Close has started. err is written once, before done is closed.
 type lifecycle struct {
-	// registerMu is held while a group is registered, so that no group is registered once Close has begun.
+	// registerMu serializes group registration with Close.
 	registerMu sync.Mutex
-	starting   sync.WaitGroup // starting groups and the rejoiner, which need the log writer
-	background sync.WaitGroup // transfers and snapshots
+	// starting counts the starting groups and the rejoiner, which must finish before the log writer stops.
+	starting sync.WaitGroup
+	// background counts the other background goroutines.
+	background sync.WaitGroup
 	ctx        context.Context
 	cancel     context.CancelFunc
-	stopping   chan struct{} // closed when the node begins to close
-	closeOnce  sync.Once
-	closeErr   error
+	// stopping is closed when Close starts.
+	stopping  chan struct{}
+	closeOnce sync.Once
+	closeErr  error
 
 	failOnce sync.Once
-	done     chan struct{} // closed when the node has failed
-	err      error         // why it failed; written before done is closed
+	// done is closed when the node fails, and err is the cause.
+	done chan struct{}
+	err  error
 }
 
-// Group returns the running group with that id, or nil if there is none.
+// Group returns the running group with the given ID, or nil if there is none.
 func (n *Node) Group(id uint64) *Group { return n.groups.get(id) }
 
-// Groups returns the running groups, sorted by id.
+// Groups returns the running groups, sorted by ID.
 func (n *Node) Groups() []*Group { return n.groups.list() }
 
-// Incarnation returns the random number that was chosen when this node's data directory was created. It
-// distinguishes the node from others that have used the same id.
+// Incarnation returns the random number that was generated when the data directory was created. It distinguishes this node
+// from earlier nodes with the same ID.
 func (n *Node) Incarnation() uint64 { return n.wal().Identity().Incarnation }
 
 // wal returns the node's current log.
 func (n *Node) wal() *wal.Log { return n.drive.Wal() }
 
-// LogStats returns statistics of the log.
+// LogStats returns the WAL's statistics.
 func (n *Node) LogStats() wal.Stats { return n.wal().Stats() }
 
-// DiskFull reports whether this node's disk is full. The node then accepts no commands, or only small ones (see
+// DiskFull reports whether this node's disk is full. The node then rejects large commands or all commands (see
 // [Node.DiskShortage]), and leads a group only if no other member can.
 func (n *Node) DiskFull() bool { return n.drive.Disk.RejectsWrites() }
 
 // MemoryFull reports whether this node or another member is near its memory limit: see [ErrMemoryFull].
 func (n *Node) MemoryFull() bool { return n.drive.MemoryFullAt() != 0 }
 
-// Done is closed when the node has failed; Err says why.
+// Done returns a channel that is closed when the node fails. [Node.Err] returns the cause.
 func (n *Node) Done() <-chan struct{} { return n.done }
 
-// Err returns why the node failed, nil while Done is open.
+// Err returns the error that caused the node to fail, or nil if it has not failed.
 func (n *Node) Err() error {
 	select {
 	case <-n.done:
@@ -140,15 +150,15 @@ func (n *Node) fail(err error) {
 	})
 }
 
-// Close stops the node. Commands that are not finished end with ErrClosed or ErrUnknown. It is
-// idempotent, and returns when every goroutine has ended and every file is closed.
+// Close stops the node. Pending commands fail with ErrClosed or ErrUnknown. Close is idempotent, and returns after all
+// goroutines have exited and all files are closed.
 func (n *Node) Close() error {
 	n.closeOnce.Do(func() { n.closeErr = n.close() })
 	return n.closeErr
 }
 
 func (n *Node) close() error {
-	n.registerMu.Lock() // no group starts any more
+	n.registerMu.Lock()
 	n.drive.Closing.Store(true)
 	n.registerMu.Unlock()
 	close(n.stopping)
@@ -160,9 +170,9 @@ func (n *Node) close() error {
 	err := n.transport.Close()
 	<-n.reconciler.ended
 	n.starting.Wait()
-	for _, w := range n.eventLoops {
-		close(w.stop)
-		<-w.exited
+	for _, loop := range n.eventLoops {
+		close(loop.stop)
+		<-loop.exited
 	}
 	close(n.ready)
 	<-n.logWriter.exited
@@ -173,7 +183,7 @@ func (n *Node) close() error {
 	n.background.Wait()
 	n.drive.CloseForwards()
 	for _, g := range n.Groups() {
-		g.drive.Close() // the event loop has ended, so this goroutine owns its state now
+		g.drive.Close() // the event loop has exited, so this goroutine now owns the Raft state
 	}
 	n.events.close()
 	for _, g := range n.Groups() {
@@ -203,13 +213,14 @@ func (h handler) PeerLost(peer uint64) {
 
 func (h handler) PeerUp(peer, _ uint64) {
 	h.node.events.up(peer)
-	h.node.drive.SendHeartbeat(peer) // before any vote, which could make the peer leader
+	// Send this node's status before any vote, so that the peer has the status if it becomes leader.
+	h.node.drive.SendHeartbeat(peer)
 	h.node.programs.announce(peer)
 	h.node.refusals.lifted(peer)
 	h.node.membershipLoop.kick()
 }
 
-// peer returns what the transport knows of a peer.
+// peer returns the transport's statistics for a peer.
 func (n *Node) peer(id uint64) transport.PeerStats {
 	for _, p := range n.transport.Stats() {
 		if p.ID == id {

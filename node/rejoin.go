@@ -12,19 +12,26 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// rejoiner executes the requests of drive.Rejoin, which bootstraps a cluster, resets a lost log, and rejoins the groups. It asks the
-// leaders for the same steps as Group.ChangeMembership, so the other members need no special code.
+// rejoiner runs drive.Rejoin, the state machine that bootstraps a cluster or rejoins it after the WAL was lost, and performs
+// its I/O. It sends leaders the same requests as Group.ChangeMembership, so the other members need no special handling.
+//
+// Invariant: only the run method steps the state machine. Each request executes in its own goroutine, and yields one response.
 type rejoiner struct {
-	node         *Node
-	wake         chan struct{} // causes an early tick
-	hellos       chan transport.Handshake
-	responses    chan *drive.RejoinResponse
-	requestSlots chan struct{} // has a token for each running request about a group
+	node *Node
+	// wake steps the state machine without waiting for the timer.
+	wake chan struct{}
+	// hellos carries the handshakes of incoming connections.
+	hellos    chan transport.Handshake
+	responses chan *drive.RejoinResponse
+	// requestSlots is a semaphore for the control requests in flight.
+	requestSlots chan struct{}
 }
 
 const (
-	groupRequestsMax = 16 // requests about groups that run concurrently
-	hellosMax        = 64 // hellos that wait for the rejoiner; further ones are dropped, and repeated by their senders
+	// groupRequestsMax limits the concurrent control requests.
+	groupRequestsMax = 16
+	// hellosMax limits the queued handshakes. Excess handshakes are dropped, and their senders retry.
+	hellosMax = 64
 )
 
 func newRejoiner(n *Node) *rejoiner {
@@ -67,6 +74,7 @@ func (r *rejoiner) run() {
 	}
 }
 
+// execute performs one request of the state machine.
 func (r *rejoiner) execute(ctx context.Context, request drive.RejoinRequest) *drive.RejoinResponse {
 	n, response := r.node, &drive.RejoinResponse{RejoinRequest: request}
 	switch request.Kind {
@@ -79,18 +87,18 @@ func (r *rejoiner) execute(ctx context.Context, request drive.RejoinRequest) *dr
 		n.groups.each(func(g *Group) { signal(g.startupWake) })
 	default:
 		r.requestSlots <- struct{}{}
-		var a controlResponse
-		a, response.Err = r.call(ctx, request)
+		resp, err := r.call(ctx, request)
 		<-r.requestSlots
-		response.Report = r.reportOf(a)
-		if a.Membership == nil {
+		response.Report, response.Err = r.reportOf(resp), err
+		if resp.Membership == nil {
 			response.Err = cmp.Or(response.Err, drive.ErrFrame)
 		}
 	}
 	return response
 }
 
-// probe asks the node at a member's address for its status. isAdding lets an empty node join this cluster.
+// probe fetches the status of the node at m's address. If isAdding is set, the probe also invites an empty node to join this
+// cluster.
 func (n *Node) probe(ctx context.Context, m Member, isAdding bool) (drive.NodeStatus, error) {
 	received, err := n.transport.Probe(ctx, m.ID, m.Address, func() []byte { return n.drive.Status(m.ID, isAdding) })
 	status := drive.DecodeStatus(received)
@@ -101,9 +109,9 @@ func (n *Node) probe(ctx context.Context, m Member, isAdding bool) (drive.NodeSt
 // Status returns this node's status for a handshake.
 func (h handler) Status(peer uint64) []byte { return h.node.drive.Status(peer, false) }
 
-// CheckHandshake rejects the nodes of other clusters. It also passes hellos on to the rejoiner.
+// CheckHandshake rejects nodes of other clusters. It also passes the handshakes of incoming connections to the rejoiner.
 func (h handler) CheckHandshake(received transport.Handshake) error {
-	if received.Target != 0 {
+	if received.Target != 0 { // only the dialing side sets Target
 		select {
 		case h.node.rejoiner.hellos <- received:
 		default:
@@ -113,15 +121,16 @@ func (h handler) CheckHandshake(received transport.Handshake) error {
 	return h.node.drive.CheckCluster(&peer.Identity)
 }
 
-// call sends a request about a group to a peer, and waits for the response. The leader responds to a change once Raft has committed it.
+// call sends a control request to a peer, where control.serve handles it, and waits for the response. The leader responds to
+// a membership change after applying it.
 func (r *rejoiner) call(ctx context.Context, request drive.RejoinRequest) (controlResponse, error) {
 	n, g := r.node, r.node.Group(request.Group)
-	if request.Kind == drive.Inspect { // the group need not run here
-		a, err := n.control.query(request.Group, request.Peer, controlRequest{Op: opInspect})
-		if a.Membership != nil {
-			n.dialMembers(a.Membership)
+	if request.Kind == drive.Inspect { // works even if the group is not running locally
+		resp, err := n.control.query(request.Group, request.Peer, controlRequest{Op: opInspect})
+		if resp.Membership != nil {
+			n.dialMembers(resp.Membership)
 		}
-		return a, err
+		return resp, err
 	}
 	if g == nil {
 		return controlResponse{}, ErrGroupRemoved
@@ -139,24 +148,25 @@ func (r *rejoiner) call(ctx context.Context, request drive.RejoinRequest) (contr
 	return n.control.call(ctx, g, request.Peer, change)
 }
 
-func (r *rejoiner) reportOf(a controlResponse) drive.GroupReport {
+// reportOf converts a control response for drive.Rejoin.
+func (r *rejoiner) reportOf(resp controlResponse) drive.GroupReport {
 	n := r.node
-	report := drive.GroupReport{Leader: a.Leader, Leads: a.IsLeader, IsRemoved: a.GroupRemoved}
-	if a.Membership == nil {
+	report := drive.GroupReport{Leader: resp.Leader, Leads: resp.IsLeader, IsRemoved: resp.GroupRemoved}
+	if resp.Membership == nil {
 		return report
 	}
-	report.Membership = &apply.Membership{Version: a.Membership.Version, State: a.Membership.state()}
-	for _, m := range a.Membership.all() {
-		if m.Address == "" { // the peer knows the address only from a handshake
-			own := n.options.configuredMember(m.ID)
-			m.Address, m.Client, m.Admin = own.Address, own.Client, own.Admin
-		} else if slices.Contains(a.WithoutAddress, m.ID) {
-			m.Address = "" // each node keeps using the address in its own options
+	report.Membership = &apply.Membership{Version: resp.Membership.Version, State: resp.Membership.state()}
+	for _, m := range resp.Membership.all() {
+		if m.Address == "" { // the peer has neither a stored nor a configured address
+			configured := n.options.configuredMember(m.ID)
+			m.Address, m.Client, m.Admin = configured.Address, configured.Client, configured.Admin
+		} else if slices.Contains(resp.WithoutAddress, m.ID) {
+			m.Address = "" // the address is from the peer's configuration, and must not be replicated
 		}
 		report.Membership.Members = append(report.Membership.Members, apply.Member(m))
 	}
 	slices.SortFunc(report.Membership.Members, func(a, b apply.Member) int { return cmp.Compare(a.ID, b.ID) })
-	for _, p := range a.Progress {
+	for _, p := range resp.Progress {
 		if p.Connected {
 			report.Connected = append(report.Connected, p.ID)
 		}
@@ -167,9 +177,10 @@ func (r *rejoiner) reportOf(a controlResponse) drive.GroupReport {
 	return report
 }
 
-// dialMembers dials the members that the options do not name. They do not know this replica yet.
-func (n *Node) dialMembers(now *Membership) {
-	for _, m := range now.all() {
+// dialMembers connects to the members that are missing from this node's options. They would not dial a replica that is not
+// in their membership yet.
+func (n *Node) dialMembers(membership *Membership) {
+	for _, m := range membership.all() {
 		if m.Address != "" && n.peer(m.ID).ID == 0 && n.options.configuredMember(m.ID).Address == "" {
 			n.transport.SetPeer(m.ID, m.Address)
 		}

@@ -19,13 +19,18 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// snapshots stores, sends and receives the snapshot files of one group. Package drive decides when: its files snapshots.go and
-// snapshotsend.go list the steps.
+// snapshots performs the snapshot I/O of one group on behalf of package drive. A snapshot is written (Create), sent to a
+// follower (SendSnapshot), stored there (HandleSnapshot), and restored into the state machine (Load).
+//
+// Invariant: a received snapshot is durable before Raft sees its MsgSnap.
 type snapshots struct {
-	group    *Group
-	work     sync.WaitGroup           // the goroutines of RunInBackground
-	loading  atomic.Pointer[loading]  // the snapshot that the state machine is restoring
-	unstored atomic.Pointer[unstored] // the last snapshot from a peer, if it could not be stored
+	group *Group
+	// work counts the goroutines started by RunInBackground.
+	work sync.WaitGroup
+	// loading is the snapshot that the state machine is restoring, if any.
+	loading atomic.Pointer[loading]
+	// unstored describes the last received snapshot if storing it failed.
+	unstored atomic.Pointer[unstored]
 	inFlight snapshotsInFlight
 	space    *diskspace.Group
 }
@@ -54,7 +59,7 @@ func (s *snapshots) RemoveBefore(index uint64, except ...uint64) error {
 	return s.store().RemoveBeforeExcept(s.group.id, index, except...)
 }
 
-// RunInBackground runs slow work on snapshot files on a goroutine of its own.
+// RunInBackground runs slow snapshot I/O in a new goroutine.
 func (s groupEnvironment) RunInBackground(work func()) {
 	s.snapshots.work.Add(1)
 	s.node.background.Go(func() {
@@ -63,31 +68,33 @@ func (s groupEnvironment) RunInBackground(work func()) {
 	})
 }
 
-// isFromLeader tells a leader's snapshot from one that a starting node has asked a peer for. The latter has no term.
+// isFromLeader reports whether m is a leader's MsgSnap. A snapshot that a starting node has requested has no term in its
+// message.
 func isFromLeader(m *pb.Message) bool { return m.GetTerm() != 0 }
 
-// SendSnapshot sends the snapshot that m names to a peer, on a goroutine of its own.
-func (s groupEnvironment) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
-	work := func() { ended(s.snapshots.send(to, m)) }
+// SendSnapshot sends the MsgSnap m and its snapshot file to a peer in the background, and calls done with the result.
+func (s groupEnvironment) SendSnapshot(to uint64, m *pb.Message, done func(error)) {
+	work := func() { done(s.snapshots.send(to, m)) }
 	if isFromLeader(m) {
 		s.node.background.Go(work)
 		return
 	}
-	// A starting peer has asked for it. If this node already reads too much for peers, the peer has to ask again.
+	// A starting peer requested the snapshot. The request is dropped if too many reads are in progress, and the peer
+	// retries.
 	s.node.readForPeer(work)
 }
 
-// send streams the snapshot that m names to a peer, and logs the result.
+// send streams a snapshot to a peer, and logs the result.
 func (s *snapshots) send(to uint64, m *pb.Message) error {
-	g, index, begin := s.group, m.GetSnapshot().GetMetadata().GetIndex(), time.Now()
+	g, index, start := s.group, m.GetSnapshot().GetMetadata().GetIndex(), time.Now()
 	if err := s.stream(g.node.ctx, to, m); err != nil {
-		g.log.Warn("snapshot not sent", "to", to, "index", index, "error", err)
+		g.log.Warn("failed to send snapshot", "to", to, "index", index, "error", err)
 		s.checkCorruption(index, err)
 		g.emit(Event{Kind: SnapshotFailed, Peer: to, Index: index, Detail: "not sent: " + err.Error()})
 		return err
 	}
-	g.log.Info("snapshot sent", "to", to, "index", index, "took", time.Since(begin))
-	g.emit(Event{Kind: SnapshotSent, Peer: to, Index: index, Took: time.Since(begin)})
+	g.log.Info("snapshot sent", "to", to, "index", index, "took", time.Since(start))
+	g.emit(Event{Kind: SnapshotSent, Peer: to, Index: index, Took: time.Since(start)})
 	return nil
 }
 
@@ -98,14 +105,14 @@ func (s *snapshots) stream(ctx context.Context, to uint64, m *pb.Message) error 
 	}
 	defer file.Close()
 	g, size := s.group, file.Manifest().Size
-	progress, end := s.inFlight.begin(SnapshotTransfer{Peer: to, Index: file.Manifest().Index, Sending: true, Bytes: size,
+	progress, finish := s.inFlight.begin(SnapshotTransfer{Peer: to, Index: file.Manifest().Index, Sending: true, Bytes: size,
 		Rate: max(0, g.node.options.SnapshotRate)}, &g.drive.GroupRemoved)
-	defer end()
+	defer finish()
 	return g.node.transport.SendSnapshot(ctx, to, g.id, m, size, outgoing{file, progress})
 }
 
-// open opens the snapshot that m names. It fails if a snapshot from a peer has replaced that file since: the new file has the
-// same index and state, but other bytes.
+// open opens the file described by the manifest in m. It fails if a received snapshot has since replaced the file: the
+// replacement has the same index, but a different digest.
 func (s *snapshots) open(m *pb.Message) (*snap.File, error) {
 	wanted, err := snap.ParseManifest(m.GetSnapshot().GetData())
 	if err != nil {
@@ -113,23 +120,22 @@ func (s *snapshots) open(m *pb.Message) (*snap.File, error) {
 	}
 	file, err := s.store().OpenFile(s.group.id, wanted.Index)
 	if err == nil && file.Manifest().Digest != wanted.Digest {
-		return nil, errors.Join(fmt.Errorf("%w: snapshot %d is another one by now", snap.ErrNotFound, wanted.Index), file.Close())
+		return nil, errors.Join(fmt.Errorf("%w: snapshot %d has been replaced", snap.ErrNotFound, wanted.Index), file.Close())
 	}
 	return file, err
 }
 
-// HandleSnapshot is where a snapshot from a peer arrives.
+// HandleSnapshot is called by the transport for each incoming snapshot.
 func (h handler) HandleSnapshot(ctx context.Context, from, group uint64, m *pb.Message, size int64,
 	body io.Reader) error {
 	g := h.node.Group(group)
 	if g == nil {
-		return fmt.Errorf("node: group %d does not run here", group)
+		return fmt.Errorf("node: group %d is not running on this node", group)
 	}
 	return g.snapshots.receive(ctx, from, m, size, body)
 }
 
-// receive stores the body of a snapshot from a peer, and then hands the message to raft, which decides whether to restore it.
-// It returns when the snapshot is durable.
+// receive stores a snapshot from a peer, and then posts its MsgSnap to Raft, which decides whether to install it.
 func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, size int64, body io.Reader) error {
 	g := s.group
 	manifest, err := snap.ParseManifest(m.GetSnapshot().GetData())
@@ -139,52 +145,45 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 	meta := m.GetSnapshot().GetMetadata()
 	if manifest.Group != g.id || manifest.Index != meta.GetIndex() ||
 		manifest.Term != meta.GetTerm() || manifest.Size != size {
-		return fmt.Errorf("node: the manifest of snapshot %d is of another snapshot",
+		return fmt.Errorf("node: the manifest of snapshot %d does not match its Raft message",
 			meta.GetIndex())
 	}
-	startup := g.drive.Startup.Load()
-	switch {
-	case isFromLeader(m):
-		if !g.drive.Started.Load() || g.drive.Failure() != nil {
-			return fmt.Errorf("node: group %d takes no snapshot now", g.id)
-		}
-		if err := g.node.awaitLog(ctx); err != nil {
-			return err
-		}
-		if err := s.save(ctx, from, manifest, body); err != nil {
-			return err
-		}
-		// The sender need not be the leader: a follower of an earlier release sends its own snapshot with the leader's message.
-		// The leader has checked that its log continues that snapshot.
-		g.post(drive.Event{Kind: drive.EventSnapshot, From: m.GetFrom(), Messages: []*pb.Message{m}})
-		return nil
-	case startup.AcceptsSnapshot(manifest.Index): // of no leader: the group has asked for it
-		err := s.save(ctx, from, manifest, body)
-		startup.StoredSnapshot(from, m, err)
+	if !isFromLeader(m) {
+		return s.receiveAtStartup(ctx, from, m, manifest, body)
+	}
+	if !g.drive.Started.Load() || g.drive.Failure() != nil {
+		return fmt.Errorf("node: group %d cannot accept a snapshot: it is starting or has failed", g.id)
+	}
+	if err := g.node.awaitLog(ctx); err != nil {
 		return err
 	}
-	return errors.New("node: the group has not begun, and waits for no such snapshot")
+	if err := s.save(ctx, from, manifest, body); err != nil {
+		return err
+	}
+	// Use the message's sender instead of the connection's: in earlier releases a follower may send a snapshot on the leader's behalf.
+	g.post(drive.Event{Kind: drive.EventSnapshot, From: m.GetFrom(), Messages: []*pb.Message{m}})
+	return nil
 }
 
-// save writes a snapshot from a peer to disk, durably.
+// save writes a received snapshot to disk and fsyncs it.
 func (s *snapshots) save(ctx context.Context, from uint64, manifest snap.Manifest, body io.Reader) error {
-	g, begin := s.group, time.Now()
-	progress, end := s.inFlight.begin(SnapshotTransfer{Peer: from, Index: manifest.Index, Bytes: manifest.Size},
+	g, start := s.group, time.Now()
+	progress, finish := s.inFlight.begin(SnapshotTransfer{Peer: from, Index: manifest.Index, Bytes: manifest.Size},
 		&g.drive.GroupRemoved)
 	err := s.store().ReceiveContext(ctx, manifest, incoming{body, progress, s})
-	end()
+	finish()
 	s.recordStoreResult(from, &manifest, err)
 	if g.drive.GroupRemoved.Load() { // the removal may have deleted the group's files before this one was stored
 		return errors.Join(ErrGroupRemoved, err, s.store().RemoveGroup(g.id))
 	}
 	if err != nil {
-		g.log.Warn("snapshot not received", "from", from, "index", manifest.Index, "error", err)
+		g.log.Warn("failed to receive snapshot", "from", from, "index", manifest.Index, "error", err)
 		g.emit(Event{Kind: SnapshotFailed, Peer: from, Index: manifest.Index,
 			Detail: "not received: " + err.Error()})
 		return err
 	}
 	g.emit(Event{Kind: SnapshotReceived, Peer: from, Index: manifest.Index, Bytes: manifest.Size,
-		Took: time.Since(begin)})
+		Took: time.Since(start)})
 	g.log.Info("snapshot received", "from", from, "index", manifest.Index, "bytes", manifest.Size)
 	return nil
 }
@@ -207,13 +206,24 @@ func (s *snapshots) Load(index uint64) (drive.SnapshotReader, error) {
 	return l, nil
 }
 
-// checkCorruption stops the use of a snapshot if err shows that its file is damaged or missing. A peer that refuses a snapshot may
-// have found a wrong digest, so in that case this node verifies the file.
+// receiveAtStartup stores a snapshot that the starting group has requested to replace its lost snapshots.
+func (s *snapshots) receiveAtStartup(ctx context.Context, from uint64, m *pb.Message, manifest snap.Manifest, body io.Reader) error {
+	startup := s.group.drive.Startup.Load()
+	if !startup.AcceptsSnapshot(manifest.Index) {
+		return errors.New("node: the group did not request this snapshot")
+	}
+	err := s.save(ctx, from, manifest, body)
+	startup.StoredSnapshot(from, m, err)
+	return err
+}
+
+// checkCorruption marks a snapshot as corrupt if err shows that its file is corrupt or missing. A rejection by a peer may be
+// caused by a digest mismatch, so in that case the local file is verified.
 func (s *snapshots) checkCorruption(index uint64, err error) {
 	if errors.Is(err, transport.ErrSnapshotRefused) {
 		err = s.group.node.verifySnapshot(s.group.id, index)
 	}
-	if _, damaged := errors.AsType[*snap.CorruptionError](err); damaged || isAny(err, snap.ErrNotFound, fs.ErrNotExist) {
+	if _, isCorrupt := errors.AsType[*snap.CorruptionError](err); isCorrupt || isAny(err, snap.ErrNotFound, fs.ErrNotExist) {
 		s.group.drive.MarkSnapshotCorrupt(index)
 	}
 }
@@ -227,7 +237,8 @@ func (n *Node) verifySnapshot(group, index uint64) error {
 	return r.Close()
 }
 
-// awaitLog waits while the log hangs or has no room. Meanwhile snapshots from a leader cannot be restored, and would pile up.
+// awaitLog blocks while the WAL is stalled or out of space. Snapshots cannot be installed then, and would accumulate on
+// disk.
 func (n *Node) awaitLog(ctx context.Context) error {
 	for d := &n.drive.Disk; d.Stalled.Load() || d.Stopped(); {
 		select {
@@ -239,7 +250,7 @@ func (n *Node) awaitLog(ctx context.Context) error {
 	return nil
 }
 
-// snapshotWriter makes the errors of a full disk match ErrDiskFull.
+// snapshotWriter wraps out-of-space errors in ErrDiskFull.
 type snapshotWriter struct{ *snap.Writer }
 
 func (w snapshotWriter) Write(p []byte) (int, error) {

@@ -15,52 +15,60 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// This file runs the three stages of package drive, in the order in which a write passes them: the event loop (worker),
-// the log writer (logWriter) and the apply stage (Group.apply).
+// This file has the goroutines and queues of the three stages whose logic is in package drive. A write passes them in order:
+//
+//  1. The event loop takes the command from the group's inbox and steps Raft (Group.post, eventLoop.run). A follower forwards the
+//     command to the leader, where it arrives in handler.HandleRequest and is posted again.
+//  2. The log writer appends the new entries to the WAL and fsyncs it (eventLoop.Persist, logWriter.run).
+//  3. The apply stage applies committed entries to the state machine (groupEnvironment.Enqueue, Group.apply).
 
-// eventLoop runs an event loop. Only it calls the cores of its groups. It never touches a disk or user code, and waits only for
-// its next event.
+// eventLoop is the goroutine that steps Raft for a subset of the groups.
+//
+// Invariants: only this goroutine accesses the Raft state of its groups. It never performs disk I/O or runs user code, and
+// blocks only while waiting for the next event.
 type eventLoop struct {
-	node    *Node
-	loop    *drive.Loop
-	first   bool // the first worker also does the work of a tick that concerns the whole node
-	wake    chan struct{}
+	node *Node
+	loop *drive.Loop
+	// first is set on the event loop that also runs the node-wide work of each tick.
+	first bool
+	wake  chan struct{}
+	// flush is the timer of FlushAfter, and flushed is when it last fired.
 	flush   *time.Timer
-	flushed time.Time // when flush fired last
+	flushed time.Time
 	stop    chan struct{}
 	exited  chan struct{}
 
 	mu struct {
 		sync.Mutex
-		runnable []*Group // have something in their inbox
+		// runnable lists the groups with pending events.
+		runnable []*Group
 	}
-	spare []*Group // the slice runnable is swapped with
+	// spare is swapped with runnable to avoid allocations.
+	spare []*Group
 }
 
 var _ drive.LoopEnvironment = (*eventLoop)(nil)
 
-// eventLoopsMax is the most event loops that a node has. They share the log writer and the transport, so further loops would only
-// wait for those.
+// eventLoopsMax limits the event loops of a node. More would only contend for the shared log writer and transport.
 const eventLoopsMax = 4
 
-// busyGroups is how many groups of one event loop have to write at once for the loop to count as busy: see
+// busyGroups is the number of concurrently writing groups at which an event loop counts as busy. See
 // drive.Options.BusyGroups.
 const busyGroups = 8
 
-// newEventLoops makes the event loops of a node: one for every two processors, because the other stages
-// need the rest. With more loops each finds less to do in a pass, and the same work leaves in more and
-// smaller writes.
+// newEventLoops creates one event loop per two CPUs, leaving the rest to the other stages. More loops would produce smaller
+// batches, and therefore more writes for the same work.
 func newEventLoops(n *Node) []*eventLoop {
 	processors := min(runtime.GOMAXPROCS(0), runtime.NumCPU())
-	workers := make([]*eventLoop, max(1, min(processors/2, eventLoopsMax)))
-	for i := range workers {
-		w := &eventLoop{node: n, first: i == 0, wake: make(chan struct{}, 1), stop: make(chan struct{}),
+	loops := make([]*eventLoop, max(1, min(processors/2, eventLoopsMax)))
+	for i := range loops {
+		l := &eventLoop{node: n, first: i == 0, wake: make(chan struct{}, 1), stop: make(chan struct{}),
 			exited: make(chan struct{}), flush: time.NewTimer(time.Hour)}
-		w.flush.Stop()
-		w.loop = drive.NewLoop(n.drive, cap(n.ready)/len(workers), w)
-		workers[i] = w
+		l.flush.Stop()
+		l.loop = drive.NewLoop(n.drive, cap(n.ready)/len(loops), l)
+		loops[i] = l
 	}
-	return workers
+	return loops
 }
 
 // eventLoopOf returns the event loop of a group.
@@ -68,86 +76,87 @@ func (n *Node) eventLoopOf(group uint64) *eventLoop {
 	return n.eventLoops[group%uint64(len(n.eventLoops))]
 }
 
-func (s groupEnvironment) Post(m drive.Event) bool { return s.post(m) }
+func (s groupEnvironment) Post(e drive.Event) bool { return s.post(e) }
 
-// post puts a mail into the inbox, and schedules a turn if one is due. It reports false if the inbox is closed.
-func (g *Group) post(m drive.Event) bool {
+// post adds an event to the inbox, and schedules the group unless the event can be deferred. It returns false if the inbox
+// is closed.
+func (g *Group) post(e drive.Event) bool {
 	settled := g.drive.Settled.Load()
 	g.inbox.Lock()
-	taken, due := g.inbox.Add(&m, settled)
+	accepted, needsStep := g.inbox.Add(&e, settled)
 	if g.inbox.since == 0 {
-		g.inbox.since = g.timer.arrivalTime(&m)
+		g.inbox.since = g.timer.arrivalTime(&e)
 	}
 	g.inbox.Unlock()
-	if due {
+	if needsStep {
 		g.eventLoop.schedule(g)
 	}
-	return taken
+	return accepted
 }
 
-// schedule makes the loop run a turn of g soon.
-func (w *eventLoop) schedule(g *Group) {
+// schedule adds g to the next iteration of the event loop.
+func (l *eventLoop) schedule(g *Group) {
 	if !g.scheduled.CompareAndSwap(false, true) {
 		return
 	}
-	w.mu.Lock()
-	w.mu.runnable = append(w.mu.runnable, g)
-	w.mu.Unlock()
-	w.Kick()
+	l.mu.Lock()
+	l.mu.runnable = append(l.mu.runnable, g)
+	l.mu.Unlock()
+	l.Kick()
 }
 
-// Kick wakes the loop for another pass.
-func (w *eventLoop) Kick() { signal(w.wake) }
+// Kick wakes the event loop for another iteration.
+func (l *eventLoop) Kick() { signal(l.wake) }
 
-// run is the event loop. A ticker holds at most one tick, so no burst of ticks follows a pause. Raft would mistake a burst for
-// a long silence of the leader.
-func (w *eventLoop) run() {
-	defer close(w.exited)
-	ticker := time.NewTicker(w.node.options.Tick)
+// run is the event loop. time.Ticker drops missed ticks, so a process pause is not followed by a burst of ticks, which would
+// trigger an election.
+func (l *eventLoop) run() {
+	defer close(l.exited)
+	ticker := time.NewTicker(l.node.options.Tick)
 	defer ticker.Stop()
 	for {
 		var ticked bool
 		select {
-		case <-w.wake:
+		case <-l.wake:
 		case <-ticker.C:
 			ticked = true
-		case <-w.flush.C:
-			w.flushed = time.Now()
-			w.loop.Flush()
-		case <-w.stop:
+		case <-l.flush.C:
+			l.flushed = time.Now()
+			l.loop.Flush()
+		case <-l.stop:
 			return
 		}
-		if w.node.inflight.commands()+w.node.forwarded.commands() > 1 {
-			runtime.Gosched() // lets clients submit their next calls, which then share this pass
+		if l.node.inflight.commands()+l.node.forwarded.commands() > 1 {
+			runtime.Gosched() // lets clients submit their next calls, which then share this iteration
 		}
-		begun := time.Now()
+		start := time.Now()
 		if ticked {
-			if w.first {
-				w.node.checkLog()
-				w.node.drive.OnTick(w.node.logRejectsWrites(), w.node.fsyncDuration())
+			if l.first {
+				l.node.checkLog()
+				l.node.drive.OnTick(l.node.logRejectsWrites(), l.node.fsyncDuration())
 			}
-			w.loop.Tick()
+			l.loop.Tick()
 		}
-		runnable := w.takeRunnable()
+		runnable := l.takeRunnable()
 		for _, g := range runnable {
 			g.step()
 		}
 		clear(runnable)
-		w.loop.Finish()
-		w.node.transport.Flush()
-		w.node.reportIfSlow(StageLoop, 0, begun)
+		l.loop.Finish()
+		l.node.transport.Flush()
+		l.node.reportIfSlow(StageLoop, 0, start)
 	}
 }
 
-func (w *eventLoop) takeRunnable() []*Group {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	groups := w.mu.runnable
-	w.mu.runnable, w.spare = w.spare[:0], groups
+func (l *eventLoop) takeRunnable() []*Group {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	groups := l.mu.runnable
+	l.mu.runnable, l.spare = l.spare[:0], groups
 	return groups
 }
 
-// step gives the contents of the inbox to the driver. It runs on the event loop.
+// step passes all events in the inbox to the driver. It runs on the event loop.
 func (g *Group) step() {
 	g.scheduled.Store(false)
 	g.inbox.Lock()
@@ -162,26 +171,26 @@ func (g *Group) step() {
 	g.inbox.Unlock()
 }
 
-// readyChannelSize is the capacity of the Ready channel. The event loops stop collecting Readys before
-// it is full.
+// readyChannelSize is the capacity of the Ready channel, which carries appends from the event loops to the log writer.
 const readyChannelSize = 4096
 
-// Persist puts a Ready into the Ready channel, which has room for it.
-func (w *eventLoop) Persist(r drive.Ready) {
+// Persist queues an append for the log writer. It never blocks, because drive.Loop stays within its share of the channel's
+// capacity.
+func (l *eventLoop) Persist(r drive.Ready) {
 	if r.Append != nil && r.Driver.IsLeader() {
 		r.Driver.Events.(groupEnvironment).timer.recordProposed(r.Append.Entries)
 	}
-	w.node.ready <- r
+	l.node.ready <- r
 }
 
-// HandleRaft posts raft's messages from a peer to the event loop.
+// HandleRaft posts Raft messages from a peer to the event loop.
 func (h handler) HandleRaft(from, group uint64, messages []*pb.Message) {
 	if g := h.node.Group(group); g != nil {
 		g.post(drive.Event{Kind: drive.EventMessages, From: from, Messages: messages})
 	}
 }
 
-// HandleRequest dispatches all other frames from a peer.
+// HandleRequest dispatches the peer frames that are not Raft messages, such as forwarded commands and their replies.
 func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload []byte) {
 	n := h.node
 	var err error
@@ -206,17 +215,17 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 		err = fmt.Errorf("node: frame of unknown kind %d", kind)
 	}
 	if err != nil {
-		n.log.Warn("request dropped", "from", from, "group", group, "error", err)
+		n.log.Warn("dropped peer request", "from", from, "group", group, "error", err)
 	}
 }
 
 func (s groupEnvironment) Drain() { s.step() }
 
-func (s groupEnvironment) SetDeferrable(w replica.Deferrable) {
+func (s groupEnvironment) SetDeferrable(d replica.Deferrable) {
 	s.inbox.Lock()
-	due := s.inbox.SetDeferrable(w)
+	needsStep := s.inbox.SetDeferrable(d)
 	s.inbox.Unlock()
-	if due {
+	if needsStep {
 		s.eventLoop.schedule(s.Group)
 	}
 }
@@ -227,22 +236,24 @@ func (s groupEnvironment) Close() drive.Input {
 	return s.inbox.Close()
 }
 
-// FlushAfter has the cores send their deferred messages after d, or at once if nothing was deferred for that long. A lone write has no
-// next entry to carry its commit index, and clients that follow a read on another member wait for that index.
-func (w *eventLoop) FlushAfter(d time.Duration) {
-	if time.Since(w.flushed) > d {
+// FlushAfter schedules the sending of deferred Raft messages after d, or immediately if the last flush was more than d ago.
+// An isolated write has no later entry to piggyback its commit index on, and watchers on followers are waiting for that
+// index.
+func (l *eventLoop) FlushAfter(d time.Duration) {
+	if time.Since(l.flushed) > d {
 		d = 0
 	}
-	w.flush.Reset(d)
+	l.flush.Reset(d)
 }
 
-// logWriter is the log writer: one goroutine that takes everything waiting in the Ready channel,
-// writes it with one write and one sync, and then delivers the responses in order.
+// logWriter is the goroutine that appends to the WAL. It batches the queued appends of all groups into one write and one
+// fsync.
+//
+// Invariant: appends are acknowledged in order, and only after the fsync.
 type logWriter struct {
 	node   *Node
 	writer *drive.Writer
-	// maintenance queues work on the log other than appends, such as truncation. Each group has at most one
-	// truncation queued.
+	// maintenance queues WAL operations other than appends, such as compaction. Each group queues at most one compaction.
 	maintenance *queue[func()]
 	exited      chan struct{}
 }
@@ -252,94 +263,98 @@ func newLogWriter(n *Node) *logWriter {
 		exited: make(chan struct{})}
 }
 
-// run ends when the Ready channel is closed.
-func (a *logWriter) run() {
-	defer close(a.exited)
+// run processes appends until the Ready channel is closed.
+func (w *logWriter) run() {
+	defer close(w.exited)
 	for {
 		select {
-		case r, ok := <-a.node.ready:
+		case r, ok := <-w.node.ready:
 			if !ok {
-				a.finish()
+				w.finish()
 				return
 			}
-			if a.node.drive.Failed.Load() { // the log may be fenced: see Retire in package drive
-				a.writer.Drop(r)
+			// A failed node must not append: its WAL may have been fenced against further use.
+			if w.node.drive.Failed.Load() {
+				w.writer.Drop(r)
 				continue
 			}
 			switch {
-			case a.node.drive.Disk.Full():
+			case w.node.drive.Disk.Full():
 				time.Sleep(diskFullBatchDelay)
-			case a.writer.HadSeveralGroups:
+			case w.writer.HadSeveralGroups:
 				yield() // lets the other groups add their appends to this write
 			}
-			a.writer.Collect(r, a.next)
-			updates := a.writer.Updates()
-			if err := a.append(updates); err != nil {
-				a.node.fail(a.node.withRemedy(err))
-				a.drain()
+			w.writer.Collect(r, w.next)
+			updates := w.writer.Updates()
+			if err := w.append(updates); err != nil {
+				w.node.fail(w.node.withRemedy(err))
+				w.drain()
 				return
 			}
-			a.node.recordLogged(updates)
-			a.node.space.RecordAppend(updates)
-			a.writer.Deliver()
-			a.node.transport.Flush()
-		case <-a.maintenance.wake:
-			a.maintain()
+			w.node.recordLogged(updates)
+			w.node.space.RecordAppend(updates)
+			w.writer.Deliver()
+			w.node.transport.Flush()
+		case <-w.maintenance.wake:
+			w.maintain()
 		}
 	}
 }
 
-// diskFullBatchDelay is how long a write waits for more appends while the disk is full. Every write uses whole sectors and there
-// is no next segment, so without larger batches this node would run out of room and fall behind the other members.
+// diskFullBatchDelay is how long the log writer waits for more appends while the disk is full. Each write is padded to whole
+// sectors and no new segment can be allocated, so larger batches make the remaining space last longer.
 const diskFullBatchDelay = 10 * time.Millisecond
 
-// next takes another Ready out of the channel if there is one.
-func (a *logWriter) next() (drive.Ready, bool) {
+// next receives from the Ready channel without blocking.
+func (w *logWriter) next() (drive.Ready, bool) {
 	select {
-	case r, ok := <-a.node.ready:
+	case r, ok := <-w.node.ready:
 		return r, ok
 	default:
 		return drive.Ready{}, false
 	}
 }
 
-// append writes to the log. While the disk is full it retries, because raft cannot take back an append, and does the
-// upkeep meanwhile, because truncation may make room.
-func (a *logWriter) append(updates []wal.Update) error {
+// append writes updates to the WAL and fsyncs it. While the disk is full it retries, because Raft cannot cancel an append.
+// It runs maintenance between attempts, because compaction may free space.
+func (w *logWriter) append(updates []wal.Update) error {
 	if len(updates) == 0 {
 		return nil
 	}
 	for {
-		begun := time.Now()
-		err := a.node.wal().Append(updates, true)
-		a.node.reportIfSlow(StageLog, 0, begun)
+		start := time.Now()
+		err := w.node.wal().Append(updates, true)
+		w.node.reportIfSlow(StageLog, 0, start)
 		if !errors.Is(err, wal.ErrDiskFull) {
-			a.node.drive.SetStopped(false)
+			w.node.drive.SetStopped(false)
 			return err
 		}
-		a.node.drive.SetStopped(true)
+		w.node.drive.SetStopped(true)
 		select {
-		case <-a.maintenance.wake:
-			a.maintain()
-		case <-time.After(a.node.options.Tick):
-		case <-a.node.stopping:
+		case <-w.maintenance.wake:
+			w.maintain()
+		case <-time.After(w.node.options.Tick):
+		case <-w.node.stopping:
 			return err
 		}
 	}
 }
 
-// maintain does the upkeep, and then stops the node if the log has failed. The stage that asked for the work may react
-// to an error by stopping only its own group, but all groups share the log, and it may be that none appends again.
-func (a *logWriter) maintain() {
-	for _, work := range a.maintenance.take() {
+// maintain runs the queued maintenance, and then fails the node if the WAL has failed. The requester of the work may stop
+// only its own group, and on an idle node no append would reveal the failure to the other groups.
+func (w *logWriter) maintain() {
+	for _, work := range w.maintenance.take() {
 		work()
 	}
-	a.node.checkLog()
+	w.node.checkLog()
 }
 
+// Maintain queues work that the log writer runs between two appends.
 func (p process) Maintain(work func()) { p.logWriter.maintenance.put(work) }
 
-func (p process) MaintainNextTick(work func()) { p.logWriter.later(work) }
+func (p process) MaintainNextTick(work func()) {
+	time.AfterFunc(p.options.Tick, func() { p.Maintain(work) })
+}
 
 func (p process) RunOnLogWriter(work func() error) error { return p.runOnLogWriter(work) }
 
@@ -362,67 +377,63 @@ func (n *Node) await(result <-chan error) error {
 	}
 }
 
-// later queues upkeep after one tick.
-func (a *logWriter) later(work func()) {
-	time.AfterFunc(a.node.options.Tick, func() { a.maintenance.put(work) })
-}
-
 // drain discards all Readys after the log has failed, so that the event loops keep running.
-func (a *logWriter) drain() {
-	a.writer.Drop()
-	for r := range a.node.ready {
-		a.writer.Drop(r)
+func (w *logWriter) drain() {
+	w.writer.Drop()
+	for r := range w.node.ready {
+		w.writer.Drop(r)
 	}
 }
 
-// finish writes the commit indexes when the node closes.
-func (a *logWriter) finish() {
-	updates := a.node.drive.Commits()
+// finish persists the commit indexes at shutdown.
+func (w *logWriter) finish() {
+	updates := w.node.drive.Commits()
 	if len(updates) == 0 {
 		return
 	}
-	if err := a.node.wal().Append(updates, true); err != nil {
-		a.node.log.Warn("commit index not written at the end", "error", err)
+	if err := w.node.wal().Append(updates, true); err != nil {
+		w.node.log.Warn("failed to persist commit indexes at shutdown", "error", err)
 	}
 }
 
-// checkLog stops the node if its log has failed, even while no group appends.
+// checkLog fails the node if the WAL has failed.
 func (n *Node) checkLog() {
 	if err := n.wal().Err(); err != nil {
 		n.fail(err)
 	}
 }
 
-// fsyncDuration returns for how long the current sync of the log has run, 0 when there is none.
+// fsyncDuration returns how long the WAL's current fsync has been running, or 0 if none is in progress.
 func (n *Node) fsyncDuration() time.Duration {
-	if begun := n.wal().SyncStarted(); !begun.IsZero() {
-		return time.Since(begun)
+	if start := n.wal().SyncStarted(); !start.IsZero() {
+		return time.Since(start)
 	}
 	return 0
 }
 
-// openApply creates the apply stage: a goroutine of the node's pool calls Group.apply for one task after the other.
-func (g *Group) openApply() { g.tasks = newSerial(g.node.pool, g.apply) }
-
+// OnStart starts the apply stage. Until then, tasks are only queued.
 func (s groupEnvironment) OnStart() { s.tasks.start() }
 
+// Enqueue queues a task for the apply stage: a pooled goroutine that calls Group.apply for each of the group's tasks in
+// order.
 func (s groupEnvironment) Enqueue(t drive.Task) bool {
 	s.timer.recordCommitted(s.drive.Commit.Load())
 	return s.tasks.put(t)
 }
 
+// RunQuery runs a read of an on-disk state concurrently with the apply stage.
 func (s groupEnvironment) RunQuery(read func()) { s.queries.do(read) }
 
-// apply runs in the apply stage.
+// apply executes one task of the apply stage.
 func (g *Group) apply(t drive.Task) {
-	begun := time.Now()
+	start := time.Now()
 	g.drive.Applier.MarkBusy()
 	g.drive.Applier.Do(t)
 	g.node.options.Memory.Observe()
-	g.node.reportIfSlow(StageApply, g.id, begun)
+	g.node.reportIfSlow(StageApply, g.id, start)
 }
 
-// closeApply ends the apply stage and refuses its queued tasks. It waits for the reads that the stage has begun.
+// closeApply stops the apply stage, rejects its queued tasks, and waits for reads in progress.
 func (g *Group) closeApply() {
 	for _, t := range g.tasks.stop() {
 		g.drive.Applier.Reject(t)

@@ -24,25 +24,33 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Open locks the data directory, recovers the log and starts listening for peers. Nothing is replicated
-// before StartGroup.
+// Startup has two steps, which are the same after a clean shutdown and after a crash:
+//
+//  1. Open recovers the WAL, and starts the node's goroutines and the transport.
+//  2. Node.StartGroup restores a group's state machine from a snapshot and starts Raft. The apply stage then replays the
+//     committed entries after the snapshot.
+//
+// With an empty data directory or a lost WAL, groups wait until the rejoiner (rejoin.go) has bootstrapped or found the cluster.
+
+// Open locks the data directory, recovers the WAL and starts listening for peers. Call [Node.StartGroup] to start
+// replication.
 func Open(options Options) (*Node, error) {
 	o := options.withDefaults()
 	if err := o.validate(); err != nil {
 		return nil, errors.Join(err, o.closeListener())
 	}
-	var endLog func()
-	o.Logger, endLog = logqueue.Protect(o.Logger)
+	var flushLog func()
+	o.Logger, flushLog = logqueue.Protect(o.Logger)
 	n, err := open(o)
 	if err != nil {
-		endLog()
+		flushLog()
 		return nil, err
 	}
-	n.flushLog = endLog
+	n.flushLog = flushLog
 	return n, nil
 }
 
-// open is Open after the defaults are filled in and validated.
+// open implements Open for validated options.
 func open(o Options) (*Node, error) {
 	n := &Node{options: o, log: replicaid.Logger(o.Logger).With("node", o.ID), peerReadSlots: make(chan struct{}, peerReadsMax),
 		observation: observe(o.Observer)}
@@ -58,18 +66,21 @@ func open(o Options) (*Node, error) {
 		n.cancel()
 		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.withRemedy(err)), o.closeListener())
 	}
+
 	n.inflight.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.forwarded.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.control, n.registry, n.membershipLoop, n.reconciler = newControl(n), newRegistry(n), newMembershipLoop(n), newGroupReconciler(n)
-	n.programs, n.rejoiner, n.divergence, n.addressUpdater = newPrograms(n), newRejoiner(n), divergence.NewDetector(o.Commands), newAddressUpdater(n)
+	n.programs, n.rejoiner, n.addressUpdater = newPrograms(n), newRejoiner(n), newAddressUpdater(n)
+	n.divergence = divergence.NewDetector(o.Commands)
 	n.eventLoops = newEventLoops(n)
 	n.logWriter, n.space, n.slowWatch = newLogWriter(n), newSpaceManager(n), newSlowWatch(n)
 	if err := n.openTransport(); err != nil {
 		return nil, errors.Join(err, n.closeStorage())
 	}
 	n.drive.Network = n.transport
-	for _, w := range n.eventLoops {
-		go w.run()
+
+	for _, loop := range n.eventLoops {
+		go loop.run()
 	}
 	go n.logWriter.run()
 	go n.reconciler.run()
@@ -83,13 +94,14 @@ func open(o Options) (*Node, error) {
 	n.background.Go(func() { o.Memory.Run(n.ctx) })
 	n.transport.Start()
 	n.starting.Go(n.rejoiner.run)
-	n.background.Go(func() { n.programs.wait(context.Background()) }) // start the timeout now, not at the first command
+	// Commands wait a limited time for peers to announce which commands they support. Start that timeout now.
+	n.background.Go(func() { n.programs.wait(context.Background()) })
 	return n, nil
 }
 
-// openStorage opens the snapshots and the log.
+// openStorage opens the snapshot store and recovers the WAL. drive.Node.OpenLog calls directory.OpenLog below.
 func (n *Node) openStorage() (err error) {
-	// Leave a directory untouched if a restore or recovery of it is unfinished.
+	// Fail before modifying the directory if `connect restore` or `connect recover` was interrupted in it.
 	if _, err := generation.Read(n.options.Dir); err != nil {
 		return err
 	}
@@ -105,7 +117,8 @@ func (n *Node) openStorage() (err error) {
 	if err != nil {
 		return errors.Join(n.explainOpenError(err), n.directory.unlock(), n.snaps.Close())
 	}
-	err = n.snaps.RemoveUnfinished() // this process holds the log's lock now, so their writer is gone
+	// This process now holds the WAL's lock, so no other process can be writing a snapshot.
+	err = n.snaps.RemoveUnfinished()
 	if check := n.options.CheckStorage; err == nil && check != nil {
 		err = check(n.wal(), n.snaps)
 	}
@@ -115,11 +128,14 @@ func (n *Node) openStorage() (err error) {
 	return nil
 }
 
+// OpenLog implements drive.Directory. wal.Open performs the crash recovery.
 func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
 	n := d.node
 	o.FS, o.Dir, o.Now, o.Logger = n.options.logFS, n.path(walDir), n.options.logClock, n.log
 	o.SegmentBytes, o.CacheBytes = n.options.SegmentBytes, n.options.CacheBytes
-	o.KeepIfEndLost = true // the replica is retired then, and an operator may still put the missing files back
+	// Do not modify a WAL whose tail is lost. The replica will be retired, and an operator may still restore the missing
+	// files.
+	o.KeepIfEndLost = true
 	o.Snapshots = n.intactSnapshots
 	o.Unreadable = func(group uint64) {
 		if g := n.driveGroup(group); g != nil {
@@ -162,17 +178,18 @@ func (n *Node) openTransport() error {
 	return nil
 }
 
-// StartGroup starts a group with its state machine. A group that is new to this node's log starts with
-// Options.Members as its voters. The machine must be in its initial state, and belongs to the node from
-// now on. Starting can require the other members; until it is done, calls fail at once with ErrNoLeader.
-// [Group.Ready] reports when the group serves.
+// StartGroup starts a Raft group. The state machine must be in its initial state, and the node takes ownership of it. A
+// group that is not in the WAL yet is bootstrapped with Options.Members as its voters.
 //
-// Only the members that have bootstrapped the cluster, and still have that log, vote from the start. A member that was added later
-// or has lost its disk joins afterwards. If those are half of Options.Members or more, a further group elects no leader: use
+// Startup continues in the background if it needs other members. Until it completes, calls fail immediately with
+// ErrNoLeader. [Group.Ready] reports whether the group can serve requests.
+//
+// Members that were added after the cluster's bootstrap, or that have lost their disk, can join a new group only after it
+// has elected a leader. If this applies to half or more of Options.Members, the group cannot elect one: use
 // [Node.CreateGroup] instead.
 func (n *Node) StartGroup(id uint64, machine statemachine.Machine) (*Group, error) {
 	if machine == nil {
-		return nil, fmt.Errorf("node %d: start group %d: machine = nil: want a state machine",
+		return nil, fmt.Errorf("node %d: start group %d: the state machine must not be nil",
 			n.options.ID, id)
 	}
 	g := n.newGroup(id, machine, n.initialMembers())
@@ -182,17 +199,18 @@ func (n *Node) StartGroup(id uint64, machine statemachine.Machine) (*Group, erro
 	return g, nil
 }
 
-// newGroup makes a group that no other part of the node knows of yet. first lists its initial members.
-func (n *Node) newGroup(id uint64, machine statemachine.Machine, first []uint64) *Group {
-	w := n.eventLoopOf(id)
-	g := &Group{id: id, node: n, eventLoop: w, log: n.log.With("group", id), startupWake: make(chan struct{}, 1)}
+// newGroup creates a group without registering or starting it.
+func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers []uint64) *Group {
+	loop := n.eventLoopOf(id)
+	g := &Group{id: id, node: n, eventLoop: loop, log: n.log.With("group", id), startupWake: make(chan struct{}, 1)}
 	g.snapshots.group = g
 	g.timer.observation, g.timer.group = &n.observation, id
 	env := groupEnvironment{g}
-	shared := &drive.Group{ID: id, Node: n.drive, Log: g.log, InitialMembers: first,
+	shared := &drive.Group{ID: id, Node: n.drive, Log: g.log, InitialMembers: initialMembers,
 		Events: env, ApplyStage: env, Limiter: env, SnapshotSender: env, Observer: env}
 	g.snapshots.space = n.space.NewGroup(shared, n.statePath(id), &g.snapshots)
 	shared.Snapshots.Store = &g.snapshots
+	// The apply stage calls the state machine through a transparent wrapper that checksums its responses.
 	g.divergence = n.divergence.NewGroup(shared, machine, divergenceHost{g})
 	stage := apply.New(g.divergence.Machine)
 	if stage.IsDurable() {
@@ -200,8 +218,8 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, first []uint64)
 		shared.State = g.state
 	}
 	shared.Applier = drive.NewApplier(shared, timedStage{stage, &g.timer})
-	g.drive = drive.NewDriver(shared, w.loop)
-	g.openApply()
+	g.drive = drive.NewDriver(shared, loop.loop)
+	g.tasks = newSerial(n.pool, g.apply)
 	for _, a := range []*admission{&g.admission, &g.forwarded} {
 		a.group.limit(n.options.InflightCommands, n.options.InflightBytes)
 	}
@@ -223,8 +241,7 @@ func (n *Node) startNew(g *Group) error {
 	return nil
 }
 
-// register registers a group that is about to start. The caller must call Done on n.starting and
-// g.starting.
+// register adds g to the group table. On success the caller must call Done on n.starting and g.starting.
 func (n *Node) register(g *Group) error {
 	n.registerMu.Lock()
 	defer n.registerMu.Unlock()
@@ -235,15 +252,15 @@ func (n *Node) register(g *Group) error {
 		return err
 	}
 	if !n.groups.add(g) {
-		return errors.New("it runs already")
+		return errors.New("the group is already running")
 	}
 	n.starting.Add(1)
 	g.starting.Add(1)
 	return nil
 }
 
-// launch starts a group, usually from its own log. If the log is empty or damaged, or its snapshot is lost, a goroutine asks the peers
-// first.
+// launch starts a group. Normally drive.Driver.Start does so from local storage. If the group's log is empty or corrupt, or
+// its snapshot is lost, a goroutine completes the startup with the help of peers.
 func (g *Group) launch() error {
 	g.node.directory.exclusive.RLock()
 	defer g.node.directory.exclusive.RUnlock()
@@ -259,7 +276,7 @@ func (g *Group) launch() error {
 	r := drive.NewStartup(g.drive)
 	g.drive.Startup.Store(r)
 	if g.node.drive.Identity().Cluster.UUID == "" {
-		signal(g.node.rejoiner.wake) // the bootstrap waits for the first group
+		signal(g.node.rejoiner.wake) // the cluster is not bootstrapped until a group is starting
 	}
 	g.starting.Add(1)
 	g.node.starting.Go(func() {
@@ -271,7 +288,7 @@ func (g *Group) launch() error {
 	return nil
 }
 
-// runStartup returns when the group has started, or cannot start.
+// runStartup steps a startup that depends on peers until it succeeds or fails.
 func (g *Group) runStartup(r *drive.Startup) error {
 	ticker := time.NewTicker(g.node.options.Tick)
 	defer ticker.Stop()
@@ -297,39 +314,40 @@ func (g *Group) runStartup(r *drive.Startup) error {
 	}
 }
 
-// startupError says what a group that has not begun waits for, and what to do about it.
+// startupError explains why the group has not started yet. The CLI, including earlier releases, matches parts of these
+// messages.
 func (g *Group) startupError() error {
 	if n := g.node.drive; n.Identity().Cluster.UUID == "" {
-		return fmt.Errorf("the data directory is empty, waiting for the bootstrap (%s)", cmp.Or(n.Condition().Waits, "asking the other nodes"))
+		return fmt.Errorf("the data directory is empty, waiting for the bootstrap (%s)", cmp.Or(n.Condition().Waits, "probing the other nodes"))
 	}
 	r := g.drive.Startup.Load()
 	if r != nil && r.WantedIndex() != 0 {
-		return fmt.Errorf("the log begins at index %d and its snapshots are lost, asking the other "+
-			"members for one", r.WantedIndex()+1)
+		return fmt.Errorf("the log starts at index %d and its snapshots are lost, asking the other "+
+			"members for a snapshot", r.WantedIndex()+1)
 	}
 	members := ""
 	if r != nil {
 		members = g.describeAwaited(r.Awaited())
 	}
-	if damage := g.drive.Wal().Corruption(); damage != nil {
-		return fmt.Errorf("the log is damaged, asking the other members%s: %w", members, damage)
+	if corruption := g.drive.Wal().Corruption(); corruption != nil {
+		return fmt.Errorf("the log is damaged, asking the other members%s: %w", members, corruption)
 	}
-	return fmt.Errorf("the group is new to this node, asking the other members how far they are%s", members)
+	return fmt.Errorf("the group is new to this node, querying the other members for their state%s", members)
 }
 
 func (g *Group) describeAwaited(w drive.Awaited) string {
 	switch {
 	case len(w.Missing) > 0 && len(w.Answered) == 0:
-		return " (none of " + formatMembers(w.Missing) + " has answered)"
+		return " (none of nodes " + formatMembers(w.Missing) + " has responded)"
 	case len(w.Missing) > 0 && g.drive.New.Load():
 		return " (no response from nodes " + formatMembers(w.Missing) + "; a new group needs all its initial members)"
 	case len(w.Missing) > 0:
 		return " (no response from nodes " + formatMembers(w.Missing) + ")"
 	}
-	return " (if the others do not have what is missing, see \"What to do about damage\" in docs/incidents.md)"
+	return " (if no member has the missing data, see \"What to do about damage\" in docs/incidents.md)"
 }
 
-// formatMembers writes the members of some replicas as errors show them.
+// formatMembers formats replica IDs as a space-separated list of member IDs.
 func formatMembers(ids []uint64) string {
 	return strings.Trim(fmt.Sprint(replicaid.Members(ids)), "[]")
 }
