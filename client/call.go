@@ -247,7 +247,7 @@ func (a *attempts) oversizedError(address string) error {
 }
 
 func errOversized(address string) error {
-	return fmt.Errorf("%s: the answer exceeds Options.ReplyBytes", address)
+	return fmt.Errorf("%s: response exceeds Options.ReplyBytes", address)
 }
 
 func (a *attempts) handleStatus(route *route, address string, reply wire.Frame) (

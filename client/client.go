@@ -91,7 +91,7 @@ func Open(o Options) (*Client, error) {
 	}
 	errs := []error{o.trimAddresses()}
 	if o.Timeout < 0 || o.CommandBytes < 0 || o.Inflight < 0 || o.ReplyBytes < 0 {
-		errs = append(errs, errors.New("client: a number in Options is negative"))
+		errs = append(errs, errors.New("client: limits and timeouts in Options must not be negative"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err

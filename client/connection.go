@@ -114,7 +114,7 @@ func (c *connection) fail(err error) {
 }
 
 // errRetired: the connection takes no more requests.
-var errRetired = errors.New("the connection is no longer used")
+var errRetired = errors.New("connection is draining")
 
 // retire stops new requests on the connection, and closes it once the node has answered those in flight. Its
 // subscribers then move to another connection.

@@ -28,7 +28,7 @@ func (o *Options) trimAddresses() error {
 		o.Addresses[i] = a
 		problem, flaw := fmt.Errorf("client: Options.Addresses: %q: want host:port", a), input.AddressFlaw(a)
 		if flaw != "" {
-			problem = fmt.Errorf("%w, and it %s", problem, flaw)
+			problem = fmt.Errorf("%w; the address %s", problem, flaw)
 		}
 		if _, _, err := net.SplitHostPort(a); err != nil {
 			malformed = append(malformed, problem)

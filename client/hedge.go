@@ -17,7 +17,7 @@ import (
 const hedgeAfter = 3 * time.Second
 
 // errOvertaken ends the request to the first node when the second one has answered.
-var errOvertaken = errors.New("another node was quicker")
+var errOvertaken = errors.New("another node responded first")
 
 // hedged sends a repeatable request to p and, if p is slow, to a second node as well. When p refuses a write, the
 // second node may still have applied it: hedged then sets a.maybeApplied.

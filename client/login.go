@@ -71,7 +71,7 @@ func (o *Options) logIn(ctx context.Context, socket net.Conn) error {
 		reply, err = wire.ReadFrame(in, loginBytesMax)
 	}
 	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" { // in the words of crypto/tls
-		return &refusedError{socket.RemoteAddr().String(), "ERR the node does not take the certificate of this client: " +
+		return &refusedError{socket.RemoteAddr().String(), "ERR the node rejected the client certificate: " +
 			alert.Err.Error()}
 	}
 	if err != nil {

@@ -138,7 +138,7 @@ func (p *peer) noteResult(conn *connection, reply *wire.Frame, err error) error 
 		// Log in on a new connection: here the login would delay the requests after it, and the node closes a connection after a
 		// few failed logins.
 		p.retire(conn)
-		return fmt.Errorf("%w: %w: %s asks for a login again", errNotSent, errRetired, p.address)
+		return fmt.Errorf("%w: %w: %s requires reauthentication", errNotSent, errRetired, p.address)
 	}
 	return err
 }
@@ -226,7 +226,7 @@ func (p *peer) dialFailures() (times int, last error) {
 const redialTime = 100 * time.Millisecond
 
 // errJustClosed stands for the failure of a dial whose connection has not lasted.
-var errJustClosed = errors.New("the node has just ended a new connection")
+var errJustClosed = errors.New("the previous connection closed immediately after it was established")
 
 // recentDialFailure returns an error if there is no connection, although there was a dial within redialTime.
 func (p *peer) recentDialFailure() error {

@@ -25,7 +25,7 @@ func (r Result) Value() (any, error) {
 	return v, nil
 }
 
-func errNoRESP(b []byte) error { return fmt.Errorf("client: no answer in RESP: %.100q", b) }
+func errNoRESP(b []byte) error { return fmt.Errorf("client: invalid RESP response: %.100q", b) }
 
 // valueOf parses the first value in b, and returns it with its encoded size.
 func valueOf(b []byte) (v any, size int, err error) {

@@ -49,7 +49,7 @@ func (g *Group) OpenSession(ctx context.Context) (*Session, error) {
 func newSession(g *Group, r Result) (*Session, error) {
 	id, ok := wire.ParseSession(r.Answer)
 	if !ok {
-		return nil, fmt.Errorf("client: a node has answered with a session % x", r.Answer)
+		return nil, fmt.Errorf("client: invalid session ID in response: % x", r.Answer)
 	}
 	s := &Session{group: g, id: id}
 	s.mu.acked, s.mu.finished = initialSequence(time.Now()), map[uint64]struct{}{}
@@ -119,7 +119,7 @@ func (s *Session) acquireSequence(ctx context.Context) (sequence uint64, err err
 		select {
 		case <-moved:
 		case <-ctx.Done():
-			return 0, &requestError{ErrUnavailable, fmt.Errorf("%w: the oldest of %d writes of the session was not waited for",
+			return 0, &requestError{ErrUnavailable, fmt.Errorf("%w: session limit of %d pending writes reached; call Wait on the oldest write first",
 				context.Cause(ctx), sessionWindow)}
 		}
 	}

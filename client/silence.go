@@ -29,7 +29,7 @@ const (
 )
 
 // errSilent: the node has sent nothing, not even the answer to a probe.
-var errSilent = errors.New("the node is silent")
+var errSilent = errors.New("node is not responding")
 
 // checkSilence counts a silent step, and probes or gives up when it is time. It runs while requests are unanswered
 // or reads are followed.

@@ -91,7 +91,7 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 }
 
 // errWaited: only the first call of Wait returns the outcome.
-var errWaited = errors.New("Wait was called before")
+var errWaited = errors.New("Wait was already called")
 
 // finishFirstAttempt waits for the reply to the attempt that start has sent.
 func (p *pending) finishFirstAttempt(ctx context.Context, a *attempts) (_ Result, done bool, _ error) {

@@ -45,7 +45,7 @@ func TestSessionThatNobodyWaitsFor(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 		defer cancel()
 		_, err := s.Start(ctx, statemachine.Request{Command: []byte("x")}).Wait(t.Context())
-		if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "was not waited for") {
+		if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "call Wait on the oldest write") {
 			t.Errorf("%v, want one that tells", err)
 		}
 		if _, err := first.Wait(t.Context()); err != nil {

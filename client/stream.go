@@ -47,7 +47,7 @@ func (g *Group) Stream(ctx context.Context, request statemachine.Request, confir
 			request: wire.Frame{Kind: wire.Follow, Request: wire.Request{Group: g.id, Confirms: confirms}, Payload: request.Command}}
 		err := g.client.options.checkSize(request.Command)
 		if !request.IsRead {
-			err = &requestError{ErrRefused, errors.New("only a read can be followed")}
+			err = &requestError{ErrRefused, errors.New("only a read can be watched")}
 		}
 		if err == nil {
 			err = s.run(ctx)
@@ -59,7 +59,7 @@ func (g *Group) Stream(ctx context.Context, request statemachine.Request, confir
 }
 
 // errLoopLeft ends a stream whose caller wants no more items.
-var errLoopLeft = errors.New("the loop was left")
+var errLoopLeft = errors.New("watch stopped by the caller")
 
 // stream is one loop over Stream. It runs on the goroutine of that loop, and has a subscriber on at most one node at a time.
 type stream struct {

@@ -138,7 +138,7 @@ type question struct {
 }
 
 // errCannotFollow: the node has an older program.
-var errCannotFollow = errors.New("its program cannot follow reads: upgrade it")
+var errCannotFollow = errors.New("the node's version does not support watches; upgrade the node")
 
 // askToFollow returns the node's reply to wire.CanFollow. Only the first call on a connection sends the request.
 func (c *connection) askToFollow(ctx context.Context) (wire.Frame, error) {

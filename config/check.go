@@ -90,8 +90,8 @@ func (l *loader) checkMembers() {
 				kind, own, each = "address", m.canonicalAddress(*a.field), "member and listener"
 			}
 			if first, twice := seen[kind+own]; twice && !hasPortZero(own) {
-				l.report(path, fmt.Sprintf("the same as %s in line %d", label(first),
-					l.places[first].Line), "another "+kind+" for each "+each)
+				l.report(path, fmt.Sprintf("duplicate of %s on line %d", label(first),
+					l.places[first].Line), "a unique "+kind+" for each "+each)
 				continue
 			}
 			seen[kind+own] = path
@@ -136,8 +136,8 @@ func (l *loader) checkListeners(member int) {
 		l.checkPublic(now.path, now.at, p.example)
 		for _, other := range before {
 			if (now.own || other.own) && overlap(now.at, other.at) {
-				l.report(now.path, fmt.Sprintf("the same port as %s in line %d", label(other.path),
-					l.places[other.path].Line), "another port for each listener")
+				l.report(now.path, fmt.Sprintf("port conflicts with %s on line %d", label(other.path),
+					l.places[other.path].Line), "a unique port for each listener")
 			}
 		}
 		before = append(before, now)
@@ -188,9 +188,8 @@ func (l *loader) checkHost(path, key, address, example string) {
 		l.report(path, "", `host:port, such as "`+example+`"`)
 	}
 	if key != "admin" && key != "http" && isWildcard(host) {
-		l.report(path, "nobody can dial this address",
-			fmt.Sprintf("an address at which the others reach this member, such as %q, "+
-				"and this one as listen_%s", example, key))
+		l.report(path, "cannot advertise a wildcard address",
+			fmt.Sprintf("an address that other hosts can reach, such as %q; set the wildcard address in listen_%s", example, key))
 	}
 }
 
@@ -205,6 +204,6 @@ func (l *loader) checkPublic(path, address, example string) {
 	if err != nil || notIP == nil && ip.Unmap().IsLoopback() || strings.EqualFold(host, "localhost") {
 		return
 	}
-	l.report(path, "beyond loopback, and public is false in [listen]",
+	l.report(path, "not a loopback address, but public is false in [listen]",
 		fmt.Sprintf("a loopback address such as %q, or public = true in [listen]", example))
 }

@@ -203,7 +203,7 @@ func read(path string) ([]byte, error) {
 	defer func() { _ = file.Close() }()
 	data, err := io.ReadAll(io.LimitReader(file, fileBytesMax+1))
 	if err == nil && len(data) > fileBytesMax {
-		err = errors.New("the file is larger")
+		err = errors.New("file is too large")
 	}
 	return data, err
 }
@@ -222,7 +222,7 @@ func (c *Config) Member(id uint64) (Member, bool) {
 func (c *Config) Self() Member {
 	m, ok := c.Member(c.Node.ID)
 	if !ok {
-		panic(fmt.Sprintf("config: node %d is no member, which Load does not let through", c.Node.ID))
+		panic(fmt.Sprintf("config: node %d is not a member; use Load or Validate to check the configuration", c.Node.ID))
 	}
 	return m
 }

@@ -154,32 +154,32 @@ func TestProblems(t *testing.T) {
 		{"address of another type", line(10, `admin = 7201`), config.Overrides{}, []string{
 			`cluster.toml:10: member.admin = 7201: ` + host + `7201"`}},
 		{"not loopback", line(8, `peer = "10.0.0.1:7101"`), config.Overrides{}, []string{
-			`cluster.toml:8: member.peer = "10.0.0.1:7101": beyond loopback, and public is false in ` +
+			`cluster.toml:8: member.peer = "10.0.0.1:7101": not a loopback address, but public is false in ` +
 				`[listen]; want a loopback address such as "127.0.0.1:7101", or public = true in [listen]`}},
 		{"host name", line(8, `peer = "db1.example:7101"`), config.Overrides{}, []string{
-			`cluster.toml:8: member.peer = "db1.example:7101": beyond loopback, and public is false in ` +
+			`cluster.toml:8: member.peer = "db1.example:7101": not a loopback address, but public is false in ` +
 				`[listen]; want a loopback address such as "127.0.0.1:7101", or public = true in [listen]`}},
 		{"address of no host", line(8, `peer = "0.0.0.0:7101"`) + "[listen]\npublic = true\n",
-			config.Overrides{}, []string{`cluster.toml:8: member.peer = "0.0.0.0:7101": nobody can ` +
-				`dial this address; want an address at which the others reach this member, such as ` +
-				`"127.0.0.1:7101", and this one as listen_peer`}},
+			config.Overrides{}, []string{`cluster.toml:8: member.peer = "0.0.0.0:7101": cannot advertise ` +
+				`a wildcard address; want an address that other hosts can reach, such as ` +
+				`"127.0.0.1:7101"; set the wildcard address in listen_peer`}},
 		{"listeners beyond loopback", valid + "listen_peer = \":7101\"\nlisten_client = \"[::]:7001\"\n",
 			config.Overrides{}, []string{
-				`cluster.toml:11: member.listen_peer = ":7101": beyond loopback, and public is false in ` +
+				`cluster.toml:11: member.listen_peer = ":7101": not a loopback address, but public is false in ` +
 					`[listen]; want a loopback address such as "127.0.0.1:7101", or public = true in [listen]`,
-				`cluster.toml:12: member.listen_client = "[::]:7001": beyond loopback, and public is false in ` +
+				`cluster.toml:12: member.listen_client = "[::]:7001": not a loopback address, but public is false in ` +
 					`[listen]; want a loopback address such as "127.0.0.1:7001", or public = true in [listen]`}},
 		{"listeners with one port", valid + "listen_admin = \":7001\"\n[listen]\npublic = true\n",
-			config.Overrides{}, []string{`cluster.toml:11: member.listen_admin = ":7001": the same port as ` +
-				`member.client in line 9; want another port for each listener`}},
+			config.Overrides{}, []string{`cluster.toml:11: member.listen_admin = ":7001": port conflicts with ` +
+				`member.client on line 9; want a unique port for each listener`}},
 		{"a listener without a port", valid + "listen_peer = \"0.0.0.0\"\n", config.Overrides{}, []string{
 			`cluster.toml:11: member.listen_peer = "0.0.0.0": want host:port or :port, such as ":7101"`}},
 		{"same address twice", line(10, `admin = "127.0.0.1:7101"`), config.Overrides{}, []string{
-			`cluster.toml:10: member.admin = "127.0.0.1:7101": the same as member.peer in line 8; ` +
-				`want another address for each member and listener`}},
+			`cluster.toml:10: member.admin = "127.0.0.1:7101": duplicate of member.peer on line 8; ` +
+				`want a unique address for each member and listener`}},
 		{"duplicate id", valid + strings.Replace(second, "id = 2", "id = 1", 1), config.Overrides{},
-			[]string{`cluster.toml:12: member.id = 1: the same as member.id in line 7; ` +
-				`want another id for each member`}},
+			[]string{`cluster.toml:12: member.id = 1: duplicate of member.id on line 7; ` +
+				`want a unique id for each member`}},
 		{"missing keys of a member", valid + "\n[[member]]\nid = 3\n", config.Overrides{}, []string{
 			`cluster.toml:12: member.peer: missing; ` + host + `7101"`,
 			`cluster.toml:12: member.client: missing; ` + host + `7001"`,
@@ -201,28 +201,28 @@ func TestProblems(t *testing.T) {
 			`command line: -id = "3": no such member; want the id of a member: 1 or 2`}},
 		{"bad environment", valid, config.Overrides{Environ: func(name string) string {
 			return map[string]string{"CONNECT_NODE_ID": "one"}[name]
-		}}, []string{`environment: CONNECT_NODE_ID = "one": want a number of 1 or more, below 2^62`}},
+		}}, []string{`environment: CONNECT_NODE_ID = "one": want a number from 1 to 2^62-1`}},
 		{"bad format", valid, config.Overrides{Format: "xml"}, []string{
 			`command line: -format = "xml": want "text" or "json"`}},
 		{"bad level", valid + "[output]\nlevel = \"loud\"\n", config.Overrides{}, []string{
 			`cluster.toml:12: output.level = "loud": want "debug", "info", "warn" or "error"`}},
 		{"bad data directory", valid, config.Overrides{Data: "a\x00"}, []string{
-			`command line: -data = "a\u0000": it has an invisible character; want a directory of this node alone, such as "data/1"`}},
+			`command line: -data = "a\u0000": the value has an invisible character; want a directory used only by this node, such as "data/1"`}},
 		{"no node", strings.Replace(valid, "[node]\nid = 1\ndata = \"data\"\n", "", 1),
 			config.Overrides{}, []string{
-				`cluster.toml:1: node.id: missing; want a number of 1 or more, below 2^62 here, by --id or by ` +
+				`cluster.toml:1: node.id: missing; want a number from 1 to 2^62-1, set in this file, with --id or with ` +
 					`CONNECT_NODE_ID`,
-				`cluster.toml:1: node.data: missing; want a directory of this node alone, such as ` +
-					`"data/1" here, by --data or by CONNECT_NODE_DATA`}},
+				`cluster.toml:1: node.data: missing; want a directory used only by this node, such as ` +
+					`"data/1", set in this file, with --data or with CONNECT_NODE_DATA`}},
 		{"id out of range", line(7, `id = 0`), config.Overrides{}, []string{
-			`cluster.toml:7: member.id = 0: want a number of 1 or more, below 2^62`}},
+			`cluster.toml:7: member.id = 0: want a number from 1 to 2^62-1`}},
 		{"id of a replica", line(7, `id = 4611686018427387904`), config.Overrides{ID: "4611686018427387905"}, []string{
-			`command line: -id = "4611686018427387905": want a number of 1 or more, below 2^62`,
-			`cluster.toml:7: member.id = 4611686018427387904: want a number of 1 or more, below 2^62`}},
+			`command line: -id = "4611686018427387905": want a number from 1 to 2^62-1`,
+			`cluster.toml:7: member.id = 4611686018427387904: want a number from 1 to 2^62-1`}},
 		{"replacement too soon", valid + "[raft]\nreplace_after = \"999ms\"\n", config.Overrides{}, []string{
-			`cluster.toml:12: raft.replace_after = "999ms": want a time from "1s" to "24h", or "never"`}},
+			`cluster.toml:12: raft.replace_after = "999ms": want a duration from "1s" to "24h", or "never"`}},
 		{"replacement of another type", valid + "[raft]\nreplace_after = [\"never\"]\n", config.Overrides{}, []string{
-			`cluster.toml:12: raft.replace_after = ["never"]: want a time from "1s" to "24h", or "never"`}},
+			`cluster.toml:12: raft.replace_after = ["never"]: want a duration from "1s" to "24h", or "never"`}},
 		{"cluster id", line(2, `id = "Test"`), config.Overrides{}, []string{
 			`cluster.toml:2: cluster.id = "Test": want 1 to 63 characters of a-z, 0-9 and -`}},
 		{"unknown keys", valid + "colour = 'red'\n[raft]\ntik = \"1s\"\n[rafts]\na.b = 1\n",
@@ -235,7 +235,7 @@ func TestProblems(t *testing.T) {
 					`[log], [snapshot], [limits], [listen], [redis], [output], [access] or [tls]`}},
 		{"dotted keys", "raft.tick = \"1h\"\nlog.\"segment\" = 7\n" + valid, config.Overrides{},
 			[]string{
-				`cluster.toml:1: raft.tick = "1h": want a time from "10ms" to "10s"`,
+				`cluster.toml:1: raft.tick = "1h": want a duration from "10ms" to "10s"`,
 				`cluster.toml:2: log.segment = 7: want a size from "64KiB" to "1GiB" in B, KiB, MiB or GiB`}},
 		{"sizes", valid + "[limits]\ncommand = \"1.5MiB\"\nentry = \"1MB\"\n" +
 			"inflight_bytes = \"99999999999999GiB\"\n", config.Overrides{}, []string{
@@ -259,12 +259,12 @@ func TestProblems(t *testing.T) {
 		{"public of another type", valid + "[listen]\npublic = \"yes\"\n", config.Overrides{},
 			[]string{`cluster.toml:12: listen.public = "yes": want true or false`}},
 		{"access without users", valid + "[access]\n", config.Overrides{}, []string{
-			`cluster.toml:11: access.users: missing; want the path of a file of users`}},
+			`cluster.toml:11: access.users: missing; want the path of a users file`}},
 		{"TLS without its files", valid + "[tls]\ncert = \"a.crt\"\nclients = \"mutual\"\n", config.Overrides{}, []string{
 			`cluster.toml:11: tls.key: missing; want a PEM file, such as "certs/node-{id}.key"`,
 			`cluster.toml:11: tls.ca: missing; want a PEM file, such as "certs/ca.crt"`}},
 		{"HTTP at every address", valid + "http = \"0.0.0.0:7301\"\n", config.Overrides{}, []string{
-			`cluster.toml:11: member.http = "0.0.0.0:7301": beyond loopback, and public is false in [listen]; want a loopback ` +
+			`cluster.toml:11: member.http = "0.0.0.0:7301": not a loopback address, but public is false in [listen]; want a loopback ` +
 				`address such as "127.0.0.1:7301", or public = true in [listen]`}},
 		{"TLS without a key", valid + "[tls]\n# cert = \"a.crt\"\n", config.Overrides{}, []string{
 			`cluster.toml:11: tls.cert: missing; want a PEM file, such as "certs/node-{id}.crt"`,
@@ -283,9 +283,9 @@ func TestProblems(t *testing.T) {
 		{"all at once", "[cluster]\nid = \"A B\"\n[node]\nid = -1\n[limits]\nconnections = 0\n" + second,
 			config.Overrides{ID: "2"}, []string{
 				`cluster.toml:2: cluster.id = "A B": want 1 to 63 characters of a-z, 0-9 and -`,
-				`cluster.toml:3: node.data: missing; want a directory of this node alone, such as ` +
-					`"data/1" here, by --data or by CONNECT_NODE_DATA`,
-				`cluster.toml:4: node.id = -1: want a number of 1 or more, below 2^62`,
+				`cluster.toml:3: node.data: missing; want a directory used only by this node, such as ` +
+					`"data/1", set in this file, with --data or with CONNECT_NODE_DATA`,
+				`cluster.toml:4: node.id = -1: want a number from 1 to 2^62-1`,
 				`cluster.toml:6: limits.connections = 0: want a number from 1 to 1000000`}},
 	} {
 		_, err := config.Parse("cluster.toml", []byte(test.text), test.over)
@@ -362,7 +362,7 @@ func TestSameAddress(t *testing.T) {
 		"[::ffff:127.0.0.1]:7101"} {
 		text := strings.Replace(valid, `"127.0.0.1:7001"`, strconv.Quote(other), 1)
 		_, err := config.Parse("f", []byte(text), config.Overrides{})
-		if err == nil || !strings.Contains(err.Error(), "the same as member.peer in line 8") {
+		if err == nil || !strings.Contains(err.Error(), "duplicate of member.peer on line 8") {
 			t.Errorf("%s beside 127.0.0.1:7101: %v", other, err)
 		}
 	}
@@ -374,7 +374,7 @@ func TestSameAddress(t *testing.T) {
 		member(1, "10.0.0.1") + member(2, "db-2.example")
 	parse(t, text, config.Overrides{})
 	if _, err := config.Parse("f", []byte(text+member(3, "10.0.0.1")), config.Overrides{}); err == nil ||
-		strings.Count(err.Error(), "the same as") != 3 {
+		strings.Count(err.Error(), "duplicate of") != 3 {
 		t.Errorf("two members with every address of one machine: %v", err)
 	}
 }

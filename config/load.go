@@ -60,7 +60,7 @@ func syntaxProblem(file, text string, err error) Problem {
 		p.Line, p.Key, p.Reason = max(e.Position.Line, 1), e.LastKey, e.Message
 	}
 	if strings.Contains(text, "\x00") {
-		p.Reason = "the file has zero bytes, as when >> of Windows PowerShell appends UTF-16"
+		p.Reason = "the file contains NUL bytes, possibly UTF-16 text appended by >> in Windows PowerShell"
 	}
 	return p
 }
@@ -209,7 +209,7 @@ func (l *loader) setting(path string) setting {
 			}
 		}
 	}
-	panic("config: no key " + path)
+	panic("config: unknown key " + path)
 }
 
 // missing reports a required key that is not there, in the line of the table that lacks it.
@@ -219,7 +219,7 @@ func (l *loader) missing(table string, s setting) {
 	p.Reason, p.Want = "missing", s.value.want()
 	for _, o := range (Overrides{}).list() {
 		if table == o.table && s.key == o.key {
-			p.Want += fmt.Sprintf(" here, by -%s or by %s", o.flag, o.variable) // o.flag has one dash; every program accepts two
+			p.Want += fmt.Sprintf(", set in this file, with -%s or with %s", o.flag, o.variable) // o.flag has one dash; every program accepts two
 		}
 	}
 	l.problems = append(l.problems, p)

@@ -10,7 +10,7 @@ func (l *loader) checkPaths() {
 	for _, p := range []struct{ key, path string }{{"node.data", c.Node.Data}, {"access.users", c.Access.Users},
 		{"tls.cert", t.Cert}, {"tls.key", t.Key}, {"tls.ca", t.CA}} {
 		if flaw := input.PathFlaw(p.path); flaw != "" && l.good[p.key] {
-			l.report(p.key, "the path "+flaw, "the plain path; if that is really its name, create it first")
+			l.report(p.key, "the path "+flaw, "a literal path; if this name is intended, create the path first")
 		}
 	}
 }
@@ -25,5 +25,5 @@ func flawOf(key value, v any) string {
 	if flaw == "" {
 		return ""
 	}
-	return "it " + flaw
+	return "the value " + flaw
 }

@@ -78,7 +78,7 @@ func (c *Config) sections() []section {
 			{"level", choice[string]{&c.Output.Level, []string{"debug", "info", "warn", "error"}}},
 			{"slow_write", duration{&c.Output.SlowWrite, 0, time.Hour}},
 		}},
-		{accessTable, []setting{{"users", optionalFile{&c.Access.Users, "a file of users"}}}},
+		{accessTable, []setting{{"users", optionalFile{&c.Access.Users, "a users file"}}}},
 		{tlsTable, c.TLS.settings()},
 	}
 }

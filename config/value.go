@@ -52,7 +52,7 @@ func (p path) set(v any) bool {
 	return ok
 }
 
-func (p path) want() string   { return `a directory of this node alone, such as "data/1"` }
+func (p path) want() string   { return `a directory used only by this node, such as "data/1"` }
 func (p path) String() string { return quote(*p.field) }
 
 // optionalFile is the name of an optional file.
@@ -132,7 +132,7 @@ func (n number[T]) set(v any) bool {
 
 func (n number[T]) want() string {
 	if uint64(n.max) == replicaid.MemberMax {
-		return fmt.Sprintf("a number of %d or more, below 2^62", n.min)
+		return fmt.Sprintf("a number from %d to 2^62-1", n.min)
 	}
 	return fmt.Sprintf("a number from %d to %d", n.min, n.max)
 }
@@ -159,7 +159,7 @@ func (d duration) set(v any) bool {
 }
 
 func (d duration) want() string {
-	return fmt.Sprintf(`a time from "%s" to "%s"`, shortDuration(d.min), shortDuration(d.max))
+	return fmt.Sprintf(`a duration from "%s" to "%s"`, shortDuration(d.min), shortDuration(d.max))
 }
 
 func (d duration) String() string { return quote(shortDuration(*d.field)) }

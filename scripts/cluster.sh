@@ -1,24 +1,24 @@
 #!/usr/bin/env bash
-# A cluster on this machine, for trying things out. Needs bash and Go, nothing else.
+# Runs a local cluster for experiments. Requires only bash and Go.
 #
-#   start      builds the service, starts its nodes and waits until a leader serves
-#   stop       ends the nodes with SIGTERM
+#   start      builds the service, starts its nodes and waits until a leader is ready
+#   stop       stops the nodes with SIGTERM
 #   status     prints one line for each node: id, role, term, applied index, pid
-#   kill N     ends node N with kill -9
-#   restart N  starts node N on its data, and stops it before if it runs
-#   logs N     prints the end of node N's log; logs N -f goes on printing
-#   join       starts one more node and makes it a member
-#   leave N    takes node N out of the cluster and ends it
-#   connect …  runs the command line of the framework on the cluster, such as: connect status
-#   demo       shows what the cluster survives, in a temporary directory that it removes again
+#   kill N     kills node N with SIGKILL
+#   restart N  stops node N if it is running, and starts it with its existing data
+#   logs N     prints the end of node N's log; logs N -f follows the log
+#   join       starts one more node and adds it to the cluster
+#   leave N    removes node N from the cluster and stops it
+#   connect …  runs the connect CLI against the cluster, for example: connect status
+#   demo       demonstrates failover and crash recovery on a temporary cluster
 #   clean      stops the nodes and removes the directory with all data
 #
-# Settings, which later commands remember from start:
+# Environment variables (start saves the cluster's settings for later commands):
 #
 #   CLUSTER_NODES  number of nodes (3)
-#   CLUSTER_APP    the service: a directory of example/ (counter), or the path of any program or of its directory
-#   CLUSTER_DIR    where binary, configuration, logs and data are (.cluster)
-#   CLUSTER_TLS    1 has the nodes speak TLS with each other, and with clients that want it; certificates are in certs
+#   CLUSTER_APP    the service: a directory in example/ (counter), or the path of a binary or its source directory
+#   CLUSTER_DIR    directory for binaries, configuration, logs and data (.cluster)
+#   CLUSTER_TLS    1 enables TLS between nodes and optional TLS for clients; certificates are in CLUSTER_DIR/certs
 #   CLUSTER_BASE   node N has the client port BASE+N, peer port +100, admin port +200 (7000)
 set -euo pipefail
 export LC_ALL=C
@@ -77,10 +77,10 @@ check_settings() {
 	[[ $base =~ ^[0-9]{4,5}$ && $base -ge 1024 && $base -le 65300 ]] ||
 		fail "CLUSTER_BASE is $base: want a port from 1024 to 65300"
 	if [[ $app == */* ]]; then
-		[[ -e $app && $(basename "$app") =~ ^[A-Za-z0-9_.-]+$ ]] || fail "CLUSTER_APP is $app: there is no such program"
+		[[ -e $app && $(basename "$app") =~ ^[A-Za-z0-9_.-]+$ ]] || fail "CLUSTER_APP is $app: no such program"
 	else
 		[[ $app =~ ^[a-z0-9_-]+$ && -d $root/example/$app ]] ||
-			fail "CLUSTER_APP is $app: want a directory of $root/example, or a path with a slash"
+			fail "CLUSTER_APP is $app: want a directory in $root/example, or a path with a slash"
 	fi
 }
 
@@ -102,11 +102,11 @@ load_settings() {
 	check_settings
 }
 
-need_cluster() { load_settings || fail "there is no cluster in $dir; 'cluster.sh start' makes one"; }
+need_cluster() { load_settings || fail "there is no cluster in $dir; 'cluster.sh start' creates one"; }
 
 need_node() {
 	need_cluster
-	[[ ${1:-} =~ ^[1-9][0-9]?$ && $1 -le $nodes ]] || fail "want the number of a node, 1 to $nodes"
+	[[ ${1:-} =~ ^[1-9][0-9]?$ && $1 -le $nodes ]] || fail "want a node ID from 1 to $nodes"
 	[[ ! -e $dir/$1.left ]] || fail "node $1 has left the cluster"
 }
 
@@ -180,7 +180,7 @@ end() {
 	kill "-$2" "$pid" 2>/dev/null || true
 	while pid_of "$1" >/dev/null; do
 		if ((SECONDS >= deadline)); then
-			echo "node $1 does not end; killing it" >&2
+			echo "node $1 did not exit; sending SIGKILL" >&2
 			kill -KILL "$pid" 2>/dev/null || true
 			deadline=$((SECONDS + 10))
 		fi
@@ -309,7 +309,7 @@ show_logs() {
 
 # secure makes the certificates that the cluster does not have yet. This script itself asks without TLS.
 secure() {
-	connect cert --dir "$dir/certs" >"$dir/tls" 2>/dev/null || fail "no certificates: see connect cert"
+	connect cert --dir "$dir/certs" >"$dir/tls" 2>/dev/null || fail "failed to create certificates: see connect cert"
 	[[ ! -s $dir/tls ]] || { cat "$dir/tls" && printf 'clients = "optional"\noperators = "optional"\n'; } >>"$dir/cluster.toml"
 	rm "$dir/tls"
 }
@@ -322,19 +322,19 @@ start() {
 	local n started=()
 	for n in $(every_node); do
 		if pid_of "$n" >/dev/null; then
-			echo "node $n runs already"
+			echo "node $n is already running"
 		else
 			launch "$n"
 			started+=("$n")
 		fi
 	done
 	if ! wait_serving; then
-		local why="no leader serves after $((SECONDS - wait_began)) s; the nodes are stopped again"
-		some_run || why="every node has ended"
+		local why="no leader is ready after $((SECONDS - wait_began)) s; stopped the nodes"
+		some_run || why="all nodes have exited"
 		show_logs $(every_node)
 		for n in ${started[@]+"${started[@]}"}; do end "$n" TERM; done
 		! tail -qn 1 "$dir"/*.log | grep -q 'address already in use' ||
-			why+="; 'cluster.sh clean', then CLUSTER_BASE=$((base + 1000)) for other ports"
+			why+="; run 'cluster.sh clean', then set CLUSTER_BASE=$((base + 1000)) to use other ports"
 		fail "$why"
 	fi
 	status
@@ -348,10 +348,10 @@ start() {
 	first=$(every_node | head -n 1) last=$(every_node | tail -n 1)
 	cat <<-TEXT
 
-		Any node takes any request:
+		Send requests to any node:
 		  printf '$incr\r\n' | nc -q1 127.0.0.1 $(client_port "$first")
 		  redis-cli -p $(client_port "$last") $incr
-		What it does:     http://127.0.0.1:$(admin_port "$first")/status and /metrics
+		Monitor it:       http://127.0.0.1:$(admin_port "$first")/status and /metrics
 		Try to break it:  scripts/cluster.sh kill $first; scripts/cluster.sh restart $first
 	TEXT
 }
@@ -370,7 +370,7 @@ status() {
 }
 
 kill_node() {
-	pid_of "$1" >/dev/null || fail "node $1 does not run"
+	pid_of "$1" >/dev/null || fail "node $1 is not running"
 	end "$1" KILL
 }
 
@@ -382,14 +382,14 @@ restart() {
 	until ready "$1"; do
 		# A node with a new log waits for raft.replace_after, a minute by default, in which nothing moves.
 		if [[ $(http "$1" /readyz) == *"waiting until the member's previous replica"* ]]; then
-			[[ -n $told ]] || echo "node $1 rejoins: $(http "$1" /readyz | tail -n 1)"
+			[[ -n $told ]] || echo "node $1 is rejoining: $(http "$1" /readyz | tail -n 1)"
 			told=1 wait_moved=$SECONDS
 			sleep 0.5
 		fi
 		if ! moves || ! pid_of "$1" >/dev/null; then
 			show_logs "$1"
-			pid_of "$1" >/dev/null || fail "node $1 has ended"
-			fail "node $1 runs but is not ready after $((SECONDS - wait_began)) s: $(http "$1" /readyz | tail -n 1)"
+			pid_of "$1" >/dev/null || fail "node $1 has exited"
+			fail "node $1 is running but not ready after $((SECONDS - wait_began)) s: $(http "$1" /readyz | tail -n 1)"
 		fi
 		sleep 0.05
 	done
@@ -399,7 +399,7 @@ restart() {
 # interrupted it goes on with that node.
 join() {
 	if [[ ! -e $dir/$nodes.joins || -e $dir/$nodes.left ]]; then
-		((nodes < 32)) || fail "there are 32 nodes already"
+		((nodes < 32)) || fail "the cluster already has the maximum of 32 nodes"
 		! grep -Eq "^[[:space:]]*id[[:space:]]*=[[:space:]]*$((nodes + 1))([^0-9]|$)" "$dir/cluster.toml" ||
 			fail "$dir/cluster.toml has a member $((nodes + 1)) already: start it yourself and run" \
 				"'cluster.sh connect member add', or remove it from the file"
@@ -428,7 +428,7 @@ clean() {
 		end_all TERM
 		rm -rf "$dir"
 	elif [[ -e $dir ]]; then
-		fail "$dir is not the directory of a cluster; it stays"
+		fail "$dir is not a cluster directory; not removing it"
 	fi
 }
 
@@ -440,7 +440,7 @@ connect) words=$# ;;
 *) words=1 ;;
 esac
 if (($# > words)); then
-	echo "cluster.sh: too many words: $*; 'cluster.sh help' shows what there is" >&2
+	echo "cluster.sh: too many arguments: $*; see 'cluster.sh help'" >&2
 	exit 2
 fi
 

@@ -22,7 +22,7 @@ demo() {
 
 	step "starting $nodes nodes"
 	demo_start
-	done_in "node $(leader || echo '?') leads"
+	done_in "node $(leader || echo '?') is the leader"
 	status
 
 	step "incrementing through every node in turn"
@@ -34,39 +34,39 @@ demo() {
 
 	local victim
 	victim=$(wait_leader)
-	step "kill -9 of the leader, node $victim, in the middle of it"
+	step "kill -9 of the leader, node $victim, during writes"
 	kill_node "$victim"
 	wait_acks 30
-	done_in "30 more increments acknowledged by the others"
+	done_in "30 more increments acknowledged by the remaining nodes"
 	check
 
-	step "restarting node $victim on its data"
+	step "restarting node $victim with its existing data"
 	restart "$victim"
 	check "$victim"
-	done_in "it has caught up and answers $value"
+	done_in "node $victim has caught up and returns $value"
 
-	step "kill -9 of all $nodes nodes at once, in the middle of it"
+	step "kill -9 of all $nodes nodes simultaneously, during writes"
 	end_all KILL
-	done_in "none is left"
+	done_in "all nodes are down"
 
-	step "restarting them on their data"
+	step "restarting all nodes with their existing data"
 	local n
 	for n in $(every_node); do launch "$n"; done
-	wait_serving || demo_fail "no leader serves"
-	all_run || demo_fail "a node has ended"
-	done_in "node $(leader || echo '?') leads"
+	wait_serving || demo_fail "no leader is ready"
+	all_run || demo_fail "a node has exited"
+	done_in "node $(leader || echo '?') is the leader"
 	for n in $(every_node); do check "$n"; done
 
-	step "going on where they were"
+	step "resuming writes"
 	wait_acks 30
 	writer_stop
 	for n in $(every_node); do check "$n"; done
-	done_in "30 more increments acknowledged, all nodes answer $value"
+	done_in "30 more increments acknowledged, all nodes return $value"
 	status
 
 	echo
-	echo "$(acks) increments acknowledged, $(unknowns) without an answer, the counter is at $value:"
-	echo "no acknowledged increment is lost. $(elapsed "$began") s in all."
+	echo "$(acks) increments acknowledged, $(unknowns) with unknown outcome, the counter is at $value:"
+	echo "no acknowledged increment is lost. $(elapsed "$began") s total."
 }
 
 # step announces what comes, done_in tells how it went and how long it took.
@@ -90,7 +90,7 @@ demo_start() {
 			create
 			for n in $(every_node); do launch "$n"; done
 			wait_serving && return
-			all_run && demo_fail "no leader serves"
+			all_run && demo_fail "no leader is ready"
 			end_all KILL # somebody else was faster to take a port
 			for n in $(every_node); do rm -rf "${dir:?}/$n"; done
 		fi
@@ -117,7 +117,7 @@ all_run() {
 wait_leader() {
 	begin_wait
 	until leader; do
-		moves || demo_fail "no leader serves"
+		moves || demo_fail "no leader is ready"
 		sleep 0.05
 	done
 }
@@ -168,15 +168,15 @@ check() {
 		for n in ${1:-$(every_node)}; do
 			reply=$(ask "$n" get) && [[ $reply == :* ]] && break 2
 		done
-		moves || demo_fail "nobody tells the counter: ${reply:-no answer}"
+		moves || demo_fail "failed to read the counter: ${reply:-no response}"
 		sleep 0.05
 	done
 	value=${reply#:}
 	if ((value < answers || value < last)); then
-		demo_fail "LOST: the counter is $value after $answers answers, the last of them $last"
+		demo_fail "LOST: the counter is $value after $answers acknowledged increments; the last returned $last"
 	fi
 	[[ -z $(sed -n '/^[0-9]/p' "$dir/acks" | sort -n | uniq -d) ]] ||
-		demo_fail "LOST: two increments were given the same answer"
+		demo_fail "LOST: two increments returned the same value"
 }
 
 demo_fail() {

@@ -46,7 +46,7 @@ benchmarks() {
 # random_scripts compares scripts with a Redis server of its own. Redis compares strings by its locale.
 random_scripts() {
 	local socket=$work/redis.sock server status=0
-	command -v redis-server >/dev/null || { echo "install redis-server 7.0, or leave this step out" && return 1; }
+	command -v redis-server >/dev/null || { echo "install redis-server 7.0, or skip this step" && return 1; }
 	LC_ALL=C redis-server --port 0 --unixsocket "$socket" --save "" --dir "$work" >"$work/redis.log" &
 	server=$!
 	while [[ ! -S $socket ]] && kill -0 "$server"; do sleep 0.1; done
@@ -60,14 +60,14 @@ step "prepare" prepare
 prove "long tests of real processes" $(long_tests) -processes
 prove "race detector, slow packages" -race "${slow_under_race[@]}"
 prove "nodes on a network with jitter, 3 times" ./node -count=3 -node.jitter
-prove "broken transfers of snapshots, 4 rounds" ./server -run 'TransfersThatBreak' -transfer.rounds=4
-prove "lost majorities, 6 rounds" ./example/kv -run 'TestLostMajority$' -recover.rounds=6
-prove "subscribers of killed nodes, 20 rounds" ./server/internal/follow -run 'TestSubscribersOutliveKills$' -follow.rounds=20
-prove "scripts and commands that wait, 60 killed leaders" ./internal/test/torture -run 'TestStructuresOutliveLeaders$' -torture.kills=60
+prove "interrupted snapshot transfers, 4 rounds" ./server -run 'TransfersThatBreak' -transfer.rounds=4
+prove "quorum loss, 6 rounds" ./example/kv -run 'TestLostMajority$' -recover.rounds=6
+prove "watchers on killed nodes, 20 rounds" ./server/internal/follow -run 'TestSubscribersOutliveKills$' -follow.rounds=20
+prove "scripts and blocking commands, 60 killed leaders" ./internal/test/torture -run 'TestStructuresOutliveLeaders$' -torture.kills=60
 prove "crash images, 20,000 of them, and a fault in every operation" ./wal -wal.images=20000 -wal.faults=1 -wal.long
 prove "random trials, 300 seeds, and their mutants" ./internal/raft/replica -run 'TestRandom$|Mutants' \
 	-random.seeds=300 -random.mutants
-prove_by "random scripts, 100,000 of them, beside Redis" random_scripts
+prove_by "random scripts, 100,000 of them, compared with Redis" random_scripts
 # Seeds that go test ./... has not run.
 prove "simulation, seeds 31 to 60" ./internal/test/sim -run 'TestSeeds$' -sim.seed=31 -sim.seeds=30
 prove "simulation, 3,000 seeds" ./internal/test/sim -run 'TestSeeds$' -sim.seed=1000 -sim.seeds=3000
@@ -76,5 +76,5 @@ prove "simulation, mutants" ./internal/test/sim -run 'MutantsAreCaught$' -sim.mu
 # In the foreground, or Ctrl-C would not reach it.
 prove_by "torture, 3 minutes" timeout --foreground "$limit" scripts/torture.sh -duration 3m
 prove_by "torture, 40 rounds of accidents" timeout --foreground "$limit" scripts/torture.sh -rounds 40
-prove_by "benchmarks for moments" benchmarks
+prove_by "benchmarks, smoke test" benchmarks
 summary

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# Breaks a cluster of real processes in every way it knows while clients use it, and checks what they
-# saw; docs/internals/testing.md says how. Needs bash and Go; a full disk is tried only where root can mount one.
+# Injects faults into a cluster of real processes under client load, and checks the clients' history;
+# see docs/internals/testing.md. Requires bash and Go. Disk-full faults also require permission to mount.
 #
-#   -duration 45s  how long faults are made; the first round of them is finished in any case
-#   -seed N        the faults and their order, and the first round; without it one is drawn and printed
+#   -duration 45s  how long to inject faults; the first pass over the faults always completes
+#   -seed N        seed for the fault schedule and the first round; by default a random seed is chosen and printed
 #   -nodes 3       size of the cluster, 3 to 5
-#   -rounds N      so many short rounds of accidents that meet, each on a cluster of its own, and no faults;
-#                  without it there are 8 after the faults. Round 2 has the next seed
+#   -rounds N      run only N short rounds of combined faults, each on a new cluster and with the next seed;
+#                  by default 8 rounds run after the fault schedule
 #   -parallel 4    how many rounds run at a time
 #
-# Exit code 0: valid. 1: the cluster did what it must not do. 2: inconclusive, the run proves nothing.
+# Exit code 0: valid. 1: the cluster violated a guarantee. 2: inconclusive, the run proves nothing.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 

@@ -30,7 +30,7 @@ func TestADataDirectoryWithAStrangeNameStaysInUse(t *testing.T) {
 		log := new(logBuffer)
 		s := openWith(t, cfg, seatsService(), server.Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
 		closeServer(t, s)
-		if !strings.Contains(log.String(), "the path of the data directory has a variable") {
+		if !strings.Contains(log.String(), "the path of the data directory contains an unexpanded variable") {
 			t.Errorf("no warning:\n%s", log)
 		}
 		if loaded, err := config.Load(file, config.Overrides{}); err != nil || loaded.Node.Data != cfg.Node.Data {

@@ -218,7 +218,7 @@ func TestCheckBeforeTheLog(t *testing.T) {
 			}))
 		}, "")
 		dial(t, cfg).expect("size bad\r\nsize panic\r\nsize good\r\nmulti\r\nsize bad\r\nexec\r\n", "-BAD want good",
-			"-ERR the service panicked when it looked at the arguments of 'size': as asked", ":4",
+			"-ERR the service panicked while decoding or validating the arguments of 'size': as asked", ":4",
 			"+OK", "-BAD want good", aborted)
 		c := openClient(t, s.ClientAddr().String())
 		_, err := c.Write(t.Context(), client.Command("size", "bad"))

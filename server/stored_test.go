@@ -274,7 +274,7 @@ func TestUnsetFieldLeavesTheWayBackOpen(t *testing.T) {
 		d.runs(limitedRacks(5), snapshotted)
 		d.runs(old)
 		d.runs(old)
-		d.refuses(limitedRacks(7), "Limit was removed, and its position is back with another initial value")
+		d.refuses(limitedRacks(7), "Limit was removed, and its position is now reused with a different initial value")
 		d.runs(limitedRacks(5), hasLimit(5), sent(setLimit, 0), snapshotted)
 		d.refuses(old, "in the state, Limit is missing") // zero is not its initial value
 		d.runs(limitedRacks(5), hasLimit(0), sent(setLimit, 5), snapshotted)
@@ -303,7 +303,7 @@ func TestUnsetFieldInTheSnapshotOfAPeer(t *testing.T) {
 				back := serve(t, configs[2], func() server.Service { return racks[rack, putArgs]() })
 				time.Sleep(10 * time.Second)
 				if err := back.Node().Group(1).Ready(); limit == 0 {
-					if err == nil || !strings.Contains(err.Error(), "has a value in a field") {
+					if err == nil || !strings.Contains(err.Error(), "the data sets a field") {
 						t.Fatalf("the limit is set, and the old program: %v", err)
 					}
 				} else {

@@ -149,7 +149,7 @@ func TestFollowInTheProcess(t *testing.T) {
 		panics.expectLast(node.ErrQueryPanic)
 
 		for _, err := range b.pin.Watch(t.Context(), s, pin{}) {
-			if err == nil || !strings.Contains(err.Error(), "only a read can be followed") {
+			if err == nil || !strings.Contains(err.Error(), "only a read can be watched") {
 				t.Errorf("a write: %v", err)
 			}
 		}

@@ -111,7 +111,7 @@ func TestTypedCommandsAsWords(t *testing.T) {
 	c.expect("reserve 1A bob 1m more\r\n",
 		"-ERR wrong number of arguments for 'reserve' command, want: reserve seat who for")
 	c.expect("reserve 1A bob soon\r\n", `-ERR for = "soon": want a duration such as 1m30s`)
-	c.expect("reserve 1A bob -1s\r\n", "-ERR want a seat, a name and a time to hold it")
+	c.expect("reserve 1A bob -1s\r\n", "-ERR want a seat, a name and a positive duration")
 	c.expect("holder 2B\r\n", "*4", "$3", "who", "$0", "", "$5", "until", "$-1")
 }
 
@@ -132,7 +132,7 @@ func TestTypedCommandsOverHTTP(t *testing.T) {
 		{"POST", "/holder", `"1A"`, "", 200, `{"who":"ann"`},
 		{"GET", "/holder?seat=1A", "", "", 200, `{"who":"ann"`},
 		{"GET", "/reserve?seat=1A", "", "", 405, `want POST`},
-		{"GET", "/holder?seat=1A&seat=2B", "", "", 400, `seat is there 2 times`},
+		{"GET", "/holder?seat=1A&seat=2B", "", "", 400, `seat is specified 2 times`},
 		{"GET", "/holder?seat=%zz", "", "", 400, `invalid URL escape`},
 		{"POST", "/holder?seat=1A", "", "", 400, `want the arguments in the body`},
 		{"GET", "/holder", `"1A"`, "", 400, `want the arguments in the query`},

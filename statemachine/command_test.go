@@ -201,7 +201,7 @@ func TestStateThatCannotBeReadIsNotAsked(t *testing.T) {
 		t.Fatal(err)
 	}
 	newer := []byte("\x01\x82\x61a\x61b") // whose second field is a text
-	if err := m.Restore(bytes.NewReader(newer)); err == nil || !strings.Contains(err.Error(), "start the one that has written it") {
+	if err := m.Restore(bytes.NewReader(newer)); err == nil || !strings.Contains(err.Error(), "run the version that wrote it") {
 		t.Errorf("%v, want one that tells", err)
 	}
 }
@@ -215,7 +215,7 @@ func TestStateWithAnUnknownColor(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = m.Restore(strings.NewReader("\x01\x81\x67color 2"))
-	if err == nil || !strings.Contains(err.Error(), "start the one that has written it") ||
+	if err == nil || !strings.Contains(err.Error(), "run the version that wrote it") ||
 		!strings.Contains(err.Error(), "unknown color") {
 		t.Errorf("%v, want one that tells", err)
 	}
@@ -236,17 +236,17 @@ func TestRefusedServices(t *testing.T) {
 	}{
 		{func() (statemachine.Machine, error) {
 			return statemachine.NewMachine(func() *hidden { return new(hidden) }, count)
-		}, []string{"hidden.count: an unexported field would be lost"}},
+		}, []string{"hidden.count: an unexported field cannot be stored"}},
 		{func() (statemachine.Machine, error) { return statemachine.NewMachine(newSeats, holder, holder) },
 			[]string{"command holder is declared twice"}},
 		{func() (statemachine.Machine, error) { return statemachine.NewMachine(newSeats, byPointer) },
 			[]string{"arguments cannot be a pointer"}},
 		{func() (statemachine.Machine, error) { return statemachine.NewMachine(newSeats, early) },
-			[]string{"command early has no function"}},
+			[]string{"command early was declared with a nil function"}},
 		{func() (statemachine.Machine, error) {
 			return statemachine.NewMachine(func() *seats { return nil }, holder)
 		},
-			[]string{"the new state is a nil *statemachine_test.seats"}},
+			[]string{"the initial state is a nil *statemachine_test.seats"}},
 		{func() (statemachine.Machine, error) { return statemachine.NewMachine(newSeats) },
 			[]string{"at least one command"}},
 		{func() (statemachine.Machine, error) { return statemachine.NewMachine(newSeats, shout) },
@@ -272,7 +272,7 @@ func TestUnknownCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := older.Apply(statemachine.Meta{Index: 7}, request.Command); err == nil ||
-		!strings.Contains(err.Error(), `the command "reserve" at index 7`) {
+		!strings.Contains(err.Error(), `command "reserve" at index 7`) {
 		t.Errorf("%v, want one that names the command", err)
 	}
 	if answer, err := older.Query(request.Command); err != nil {
@@ -369,7 +369,7 @@ func TestChecksThatPanic(t *testing.T) {
 	d := statemachine.Write("pick", func(*seats, statemachine.Meta, picky) (int, error) { return 0, nil }).Declaration()
 	_, err := d.EncodeWords(nil)
 	for _, err := range []error{err, d.Check([]byte{0x80})} {
-		if err == nil || !strings.Contains(err.Error(), "panicked when it looked at the arguments of 'pick'") {
+		if err == nil || !strings.Contains(err.Error(), "panicked while decoding or validating the arguments of 'pick'") {
 			t.Errorf("%v, want one that tells", err)
 		}
 	}

@@ -69,7 +69,7 @@ func (c *Commands[S]) apply(state S, meta Meta, command []byte) (answer []byte, 
 	name, args, err := typed.Split(command)
 	b := c.bindings[string(name)]
 	if err == nil && b == nil {
-		err = errors.New("it is not declared")
+		err = errors.New("command is not declared")
 	}
 	if err != nil {
 		return nil, unknownCommand(meta, string(name), err)
@@ -88,7 +88,7 @@ func (c *Commands[S]) apply(state S, meta Meta, command []byte) (answer []byte, 
 func (c *Commands[S]) Running() string { return string(c.running) }
 
 func unknownCommand(meta Meta, name string, err error) error {
-	return fmt.Errorf("statemachine: this program does not know the command %q at index %d, start one that does: %w",
+	return fmt.Errorf("statemachine: this program does not support command %q at index %d; run a version that supports it: %w",
 		name, meta.Index, err)
 }
 
@@ -120,7 +120,7 @@ type binding[S any] interface {
 
 func (c *Command[S, A, R]) bind() (binding[S], error) {
 	if c.apply == nil && c.query == nil {
-		return nil, fmt.Errorf("command %s has no function: it was nil when the command was declared", c.declaration.Name)
+		return nil, fmt.Errorf("command %s was declared with a nil function", c.declaration.Name)
 	}
 	return &bound[S, A, R]{command: c, scratch: newScratch[A, R]()}, nil
 }
@@ -143,7 +143,7 @@ func (b *bound[S, A, R]) parse(args []byte) error {
 func (b *bound[S, A, R]) apply(state S, meta Meta, args []byte) ([]byte, error) {
 	err := b.parse(args)
 	if err == nil && b.command.apply == nil {
-		err = errors.New("it only reads")
+		err = errors.New("command is declared as a read")
 	}
 	if err != nil {
 		return nil, unknownCommand(meta, b.command.declaration.Name, err)
@@ -173,7 +173,7 @@ func (b *bound[S, A, R]) query(state S, encoded []byte) ([]byte, error) {
 	d, args, answer := b.command.declaration, new(A), new(R)
 	err := d.ParseArgs(encoded, reflect.ValueOf(args).Elem())
 	if err == nil && b.command.query == nil {
-		err = errors.New("the command does not only read")
+		err = errors.New("command is declared as a write")
 	}
 	if err != nil {
 		return typed.AppendFailure(nil, failureOf(err)), nil

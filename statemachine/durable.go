@@ -46,7 +46,7 @@ type Durable interface {
 type Record struct{ Key, Value []byte }
 
 // ErrCorrupt is wrapped by the error of [Durable.Open] when the state in the directory is unusable.
-var ErrCorrupt = errors.New("statemachine: the state on disk is damaged")
+var ErrCorrupt = errors.New("statemachine: on-disk state is corrupt")
 
 // DurableOf returns machine as a [Durable], following any Unwrap() Machine methods. It returns nil if the state is in
 // memory.

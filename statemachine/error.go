@@ -26,12 +26,12 @@ type Error struct {
 // reaches its caller as ERR. An error without a text is only for errors.Is, and may have any code.
 func NewError(code, text string) *Error {
 	if !isCode(code) {
-		panic(fmt.Sprintf("statemachine: NewError(%q, …): want one word of the letters A to Z", code))
+		panic(fmt.Sprintf("statemachine: NewError(%q, …): the code must consist of the letters A to Z", code))
 	}
 	if text != "" && typed.IsClusterCode(code) && isInitializing() {
-		panic(fmt.Sprintf("statemachine: %s: NewError(%q, …): %[2]s is a code of the cluster, so callers would misjudge whether "+
+		panic(fmt.Sprintf("statemachine: %s: NewError(%q, …): %[2]s is a reserved error code, so callers would misjudge whether "+
 			"their write was applied; choose another code. To match the cluster's own error, or if a running service "+
-			"answers with this code, see \"Errors of your service\" in docs/errors.md", stop.Caller(), code))
+			"already returns this code, see \"Errors of your service\" in docs/errors.md", stop.Caller(), code))
 	}
 	return &Error{code: code, text: text}
 }

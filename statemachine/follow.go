@@ -12,14 +12,14 @@ import (
 var (
 	// ErrUnconfirmed says that the last response may be out of date, because no node that can be reached has a leader. The next response
 	// is yielded even if it equals the last one.
-	ErrUnconfirmed = errors.New("statemachine: no node can confirm the answer")
+	ErrUnconfirmed = errors.New("statemachine: response may be stale: no reachable node can confirm it")
 	// ErrHistoryReset says that the cluster was restored from a backup, or recovered after a loss of quorum. The next response may be older
 	// than those before it.
-	ErrHistoryReset = errors.New("statemachine: the cluster has begun another history")
+	ErrHistoryReset = errors.New("statemachine: cluster history was reset by a restore or recovery")
 )
 
 // ErrWatchLimit ends a [Command.Watch] when the nodes have reached limits.subscribers or limits.subscribed_bytes.
-var ErrWatchLimit = ParseError("FOLLOWLIMIT too many reads are followed")
+var ErrWatchLimit = ParseError("FOLLOWLIMIT too many watches")
 
 // Watch yields the current response of a read, and then each new response, until ctx is done or the loop exits:
 //
@@ -65,7 +65,7 @@ func (c *Command[S, A, R]) updates(ctx context.Context, streamer Streamer, args 
 	return func(yield func(Update[R], error) bool) {
 		request, err := c.With(args)
 		if err == nil && !request.IsRead {
-			err = unsentError{fmt.Errorf("statemachine: '%s' is a write: only a read can be followed", c.declaration.Name)}
+			err = unsentError{fmt.Errorf("statemachine: '%s' is a write: only a read can be watched", c.declaration.Name)}
 		}
 		if err != nil {
 			yield(Update[R]{}, err)

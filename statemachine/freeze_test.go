@@ -416,7 +416,7 @@ func TestLargePartsAreNotFrozen(t *testing.T) {
 				s.Items.Set(-1, append(s.Items.At(-1), mebibyte))
 			}
 		}, true},
-		{"state.Items: one command", func(s *state) {
+		{"state.Items: a single command", func(s *state) {
 			for key := range 33 {
 				s.Items.Set(key, []string{mebibyte})
 			}

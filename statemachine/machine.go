@@ -50,18 +50,18 @@ func (m *machine[S]) initState() error {
 	m.state = m.newState()
 	v := reflect.ValueOf(m.state)
 	if v.Kind() == reflect.Pointer && v.IsNil() {
-		return fmt.Errorf("statemachine: the new state is a nil %T: want one that commands can change", m.state)
+		return fmt.Errorf("statemachine: the initial state is a nil %T: want a non-nil pointer", m.state)
 	}
 	m.reschedule(m.state)
 	if _, ok := any(m.state).(Snapshotter); ok {
 		return nil
 	}
 	if v.Kind() != reflect.Pointer {
-		return fmt.Errorf("statemachine: the state is a %T: want a pointer, or the methods Snapshot and Restore", m.state)
+		return fmt.Errorf("statemachine: the state is a %T: want a pointer, or a type that implements Snapshot and Restore", m.state)
 	}
 	whole, err := value.Of(v.Type().Elem())
 	if err != nil {
-		return fmt.Errorf("statemachine: the state needs the methods Snapshot and Restore: %w", err)
+		return fmt.Errorf("statemachine: cannot encode the state by reflection; implement Snapshot and Restore: %w", err)
 	}
 	m.whole, m.tracker = whole, footprint.New(whole, v.Elem())
 	m.freezer = value.NewFreezer(whole)
@@ -136,14 +136,14 @@ func (m *machine[S]) read(r io.Reader) error {
 	}
 	var format [1]byte
 	if _, err := io.ReadFull(r, format[:]); err != nil {
-		return fmt.Errorf("statemachine: read a state: %w", err)
+		return fmt.Errorf("statemachine: read snapshot: %w", err)
 	}
 	if format[0] != wholeFormat {
-		return fmt.Errorf("statemachine: a state of format %d: this program reads %d", format[0], wholeFormat)
+		return fmt.Errorf("statemachine: unsupported snapshot format %d: this binary supports format %d", format[0], wholeFormat)
 	}
 	err := m.whole.Read(r, reflect.ValueOf(m.state).Elem())
 	if errors.Is(err, value.ErrMalformed) {
-		return fmt.Errorf("statemachine: this program cannot read the state, start the one that has written it: %w", err)
+		return fmt.Errorf("statemachine: this program cannot decode the snapshot; run the version that wrote it: %w", err)
 	}
 	return err
 }

@@ -300,7 +300,7 @@ func TestSnapshotOfANewerProgram(t *testing.T) {
 	if got, err := name.DecodeResponse(answer); got != "aa" || err != nil {
 		t.Errorf("%q, %v, want both jobs", got, err)
 	}
-	if err := restore(newJob{"a", []string{"b"}}); err == nil || !strings.Contains(err.Error(), "start the one that has written it") {
+	if err := restore(newJob{"a", []string{"b"}}); err == nil || !strings.Contains(err.Error(), "run the version that wrote it") {
 		t.Errorf("a field that is used: %v", err)
 	}
 }

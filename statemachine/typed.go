@@ -11,7 +11,7 @@ import (
 )
 
 // ErrNoQuery is the response to a read if the machine does not implement [Querier].
-var ErrNoQuery = errors.New("statemachine: this service answers no reads")
+var ErrNoQuery = errors.New("statemachine: this service does not support reads")
 
 // fatalError is an error that stops the machine.
 type fatalError struct {
@@ -101,8 +101,8 @@ func (t *wrapped[C, R]) apply(meta Meta, command []byte) ([]byte, error) {
 	if err != nil {
 		// The same codec checks commands before they enter the log, so this entry is damaged or comes from a newer
 		// version. Continuing would let the replicas diverge.
-		return nil, fmt.Errorf("statemachine: this program does not know the command at index %d, "+
-			"start one that does: %w", meta.Index, err)
+		return nil, fmt.Errorf("statemachine: this program does not support the command at index %d; run a version that supports it: "+
+			"%w", meta.Index, err)
 	}
 	t.running = command
 	answer, err := t.machine.Apply(meta, c)

@@ -47,7 +47,7 @@ func (s *store) readSections(in *reader) {
 	for tag := in.number(); tag != endTag; tag = in.number() {
 		i := slices.IndexFunc(sections, func(c section) bool { return c.tag == tag })
 		if i < 0 {
-			in.fail(fmt.Errorf("section %d, which a later program has written", tag))
+			in.fail(fmt.Errorf("unknown section %d, written by a newer version", tag))
 			return
 		}
 		sections[i].read(s, in)
@@ -77,7 +77,7 @@ func (s *store) readDatabases(in *reader) {
 	s.numbers = in.number()
 	for i := in.number(); i != 0; i = in.number() {
 		if i >= databaseCount {
-			in.fail(fmt.Errorf("database %d, this program has %d", i, databaseCount))
+			in.fail(fmt.Errorf("database %d is out of range: this binary supports %d databases", i, databaseCount))
 			return
 		}
 		d := &s.databases[i]

@@ -96,7 +96,7 @@ func (s *store) Restore(r io.Reader) error {
 		restored.readRest(in)
 	}
 	if in.err != nil {
-		return fmt.Errorf("kv: snapshot of %d keys: %w", count, in.err)
+		return fmt.Errorf("kv: restore snapshot with %d keys: %w", count, in.err)
 	}
 	*s = *restored
 	return nil
@@ -112,7 +112,7 @@ func (d *database) readValues(in *reader, count uint64) {
 func (s *store) readRest(in *reader) {
 	format := in.number()
 	if format != plainFormat && format != sectionsFormat {
-		in.fail(fmt.Errorf("format %d, this program reads %d and %d", format, plainFormat, sectionsFormat))
+		in.fail(fmt.Errorf("unsupported format %d: this binary supports formats %d and %d", format, plainFormat, sectionsFormat))
 	}
 	s.clock.restart(int64(in.number()))
 	s.setTime(time.UnixMicro(s.clock.last))
@@ -131,7 +131,7 @@ func (d *database) readCollections(in *reader, freezes uint64) {
 		key := in.text()
 		c := newCollection(kind(in.number()))
 		if c == nil {
-			in.fail(errors.New("a key of a kind that this program does not know"))
+			in.fail(errors.New("unknown key type"))
 			return
 		}
 		c.read(in)

@@ -245,7 +245,7 @@ func readBlock(in *reader) block {
 		b.entries = append(b.entries, e)
 	}
 	if b.entries = slices.Clip(b.entries); len(b.entries) == 0 {
-		in.fail(errors.New("a stream with an empty block"))
+		in.fail(errors.New("stream contains an empty block"))
 	}
 	return b
 }

@@ -42,12 +42,12 @@ func Declare(name string, isRead bool, args, answer reflect.Type) *Declaration {
 	d := &Declaration{Name: name, IsRead: isRead}
 	var errs [4]error
 	if name == "" || len(name) > NameBytes || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-_.:") != "" {
-		errs[0] = fmt.Errorf("name %q: want 1 to %d of a-z, 0-9, ., :, - and _", name, NameBytes)
+		errs[0] = fmt.Errorf("name %q: want 1 to %d characters of a-z, 0-9, ., :, - and _", name, NameBytes)
 	}
 	d.args, errs[1] = value.Of(args)
 	d.answer, errs[2] = value.Of(answer)
 	if args.Kind() == reflect.Pointer {
-		errs[3] = fmt.Errorf("%v: arguments cannot be a pointer, which a caller could leave nil: want %v", args, args.Elem())
+		errs[3] = fmt.Errorf("%v: arguments cannot be a pointer, because a caller could pass nil: want %v", args, args.Elem())
 	}
 	if err := errors.Join(errs[:]...); err != nil {
 		d.Err = fmt.Errorf("command %s: %w", name, err)
@@ -116,7 +116,7 @@ func (d *Declaration) encodeFrom(parse func(args reflect.Value) error) (command 
 // admitted, and one client's arguments must not crash a node.
 func (d *Declaration) recoverPanic(err *error) {
 	if v := recover(); v != nil {
-		*err = fmt.Errorf("the service panicked when it looked at the arguments of '%s': %v", d.Name, v)
+		*err = fmt.Errorf("the service panicked while decoding or validating the arguments of '%s': %v", d.Name, v)
 	}
 }
 

@@ -86,18 +86,18 @@ func (d *Declaration) ParseAnswer(src []byte, answer reflect.Value) (*Failure, e
 	var failure *Failure
 	switch form := r.U8(); {
 	case r.Failed() || form > answerError:
-		return nil, errors.New("malformed answer")
+		return nil, errors.New("malformed response")
 	case form == answerError:
 		failure = &Failure{Code: r.String(), Text: r.String()}
 		if r.Failed() {
-			return nil, errors.New("malformed answer")
+			return nil, errors.New("malformed response")
 		}
 		if r.Done() {
 			return failure, nil
 		}
 	}
 	if err := d.answer.ParseKnown(r.Rest(), answer); err != nil {
-		return nil, fmt.Errorf("answer to %s: %w", d.Name, err)
+		return nil, fmt.Errorf("decode response to %s: %w", d.Name, err)
 	}
 	return failure, nil
 }
@@ -107,7 +107,7 @@ func (d *Declaration) ParseAnswer(src []byte, answer reflect.Value) (*Failure, e
 func (d *Declaration) Tree(src []byte) (_ any, _ *Failure, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = fmt.Errorf("the service panicked while formatting the answer to '%s': %v", d.Name, v)
+			err = fmt.Errorf("the service panicked while formatting the response to '%s': %v", d.Name, v)
 		}
 	}()
 	answer := reflect.New(d.answer.Go()).Elem()

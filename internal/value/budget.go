@@ -36,6 +36,6 @@ func (r *budget) spend(count uint64, size uintptr) bool {
 func (t *Type) entrySize() uintptr { return t.key.size + t.elem.size }
 
 func errOverBudget(name string) error {
-	return fmt.Errorf("%s: the items are too many: they may take %d MiB of memory, and %d bytes more for each byte that was sent",
+	return fmt.Errorf("%s: too many items: decoding is limited to %d MiB of memory plus %d bytes per input byte",
 		cmp.Or(name, "the arguments"), untrustedBytes>>20, untrustedFactor)
 }

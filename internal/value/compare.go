@@ -137,7 +137,7 @@ func (c comparer) compareFields(p *pair, path string) {
 		case i >= len(n.Fields):
 			e.difference = c.note(Missing, at, p, "%s is missing", at)
 		case to < 0 && slices.Contains(stored, now[i]):
-			e.difference = c.note(Changed, at, p, "%s was removed and %s has its position", at, n.Fields[i])
+			e.difference = c.note(Changed, at, p, "%s was removed and %s is now in its position", at, n.Fields[i])
 		default:
 			e = c.compare(s.Of[i], n.Of[i], at, p)
 		}

@@ -89,7 +89,7 @@ func TestDifferencesThatAffectAValue(t *testing.T) {
 		"inserted":            {ab{1, 2}, struct{ A, X, B int }{}, "B was field 2 and is now field 3"},
 		"inserted first":      {struct{ A int }{1}, inserted{}, "A was field 1 and is now field 2"},
 		"inserted and longer": {struct{ In struct{ A int } }{struct{ A int }{1}}, struct{ X, In ab }{}, "In was field 1 and is now field 2"},
-		"first removed":       {ab{1, 2}, struct{ B int }{}, "A was removed and B has its position"},
+		"first removed":       {ab{1, 2}, struct{ B int }{}, "A was removed and B is now in its position"},
 		"last removed":        {ab{1, 2}, struct{ A int }{}, "B is missing"},
 		"int to string":       {struct{ A int }{1}, struct{ A string }{}, "A was int and is now string"},
 		"float":               {float32(1), 1.0, "the type was float32 and is now float64"},

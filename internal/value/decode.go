@@ -9,7 +9,7 @@ import (
 )
 
 // ErrMalformed is wrapped by the errors for bytes that do not encode a value of the requested type.
-var ErrMalformed = errors.New("not a value of this type")
+var ErrMalformed = errors.New("invalid encoding for this type")
 
 // Parse reads a value that is the whole of src into v, which must be addressable and zero: omitted fields stay zero. It
 // refuses fields that the type does not have. Nothing of src is kept.
@@ -37,7 +37,7 @@ func (t *Type) ParseUntrusted(src []byte, v reflect.Value) error {
 func (t *Type) parseAll(d *decoder, v reflect.Value) error {
 	t.decode(d, address(v))
 	if d.err == nil && d.at != len(d.buffer) {
-		d.fail("%d bytes after the value", len(d.buffer)-d.at)
+		d.fail("%d trailing bytes after the value", len(d.buffer)-d.at)
 	}
 	return d.err
 }
@@ -48,10 +48,10 @@ func (t *Type) Read(r io.Reader, v reflect.Value) error {
 	d := decoder{r: r, fromService: true, isState: true, unset: unsetOf(r), budget: noBudgetLimit}
 	t.decode(&d, address(v))
 	if d.err == nil && (d.at < len(d.buffer) || d.fill(1)) {
-		d.fail("bytes after the value")
+		d.fail("trailing bytes after the value")
 	}
 	if len(d.unset.changed()) > 0 {
-		d.fail("it has a value in a field that %v lacks here", t.goType)
+		d.fail("the data sets a field that %v does not have in this binary", t.goType)
 	}
 	return d.err
 }
@@ -191,7 +191,7 @@ func (t *Type) decodeStruct(d *decoder, at unsafe.Pointer) {
 	}
 	count := d.expect(majorArray, t)
 	if count > uint64(len(t.fields)) && !d.isLenient {
-		d.fail("%v has %d fields here, and the value %d", t.goType, len(t.fields), count)
+		d.fail("%v has %d fields in this binary, but the encoded value has %d", t.goType, len(t.fields), count)
 		return
 	}
 	for i := uint64(0); i < count && d.err == nil; i++ {

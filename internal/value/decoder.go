@@ -60,7 +60,7 @@ func (d *decoder) fill(n int) bool {
 // next returns the next n bytes, which are valid until the next call.
 func (d *decoder) next(n uint64) []byte {
 	if uint64(len(d.buffer)-d.at) < n && (n > math.MaxInt32 || !d.fill(int(n))) {
-		d.fail("it ends too soon")
+		d.fail("unexpected end of data")
 		return nil
 	}
 	b := d.buffer[d.at : d.at+int(n)]
@@ -71,7 +71,7 @@ func (d *decoder) next(n uint64) []byte {
 // head reads the first bytes of an item. An item without a number has its first byte.
 func (d *decoder) head() (major byte, n uint64) {
 	if d.at == len(d.buffer) && !d.fill(1) {
-		d.fail("it ends too soon")
+		d.fail("unexpected end of data")
 		return majorSimple, 0
 	}
 	first := d.buffer[d.at]
@@ -81,7 +81,7 @@ func (d *decoder) head() (major byte, n uint64) {
 		return major, uint64(low)
 	}
 	if low > 27 {
-		d.fail("an item of no fixed size")
+		d.fail("indefinite-length items are not supported")
 		return majorSimple, 0
 	}
 	for _, b := range d.next(1 << (low - 24)) {
@@ -103,7 +103,7 @@ func (d *decoder) expect(want byte, t *Type) uint64 {
 // reserve charges count items of a size to the memory budget, before they are allocated.
 func (d *decoder) reserve(count uint64, size uintptr) {
 	if !d.budget.spend(count, size) {
-		d.fail("it has too many items for its size")
+		d.fail("too many items for the size of the input")
 	}
 }
 
@@ -191,7 +191,7 @@ func (d *decoder) time(t *Type) time.Time {
 // skip reads one item of any kind.
 func (d *decoder) skip() {
 	if d.depth == depthMax {
-		d.fail("nested too deep")
+		d.fail("nested too deeply")
 		return
 	}
 	major, n := d.head()

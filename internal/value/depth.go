@@ -16,7 +16,7 @@ const (
 
 var (
 	errDepth      = fmt.Errorf("value: nested deeper than %d, or a cycle of pointers", depthMax)
-	errStateDepth = fmt.Errorf("value: the state is nested deeper than %d: keep a long list in a slice or a Map", stateDepthMax)
+	errStateDepth = fmt.Errorf("value: the state is nested deeper than %d: use a slice or a Map instead of a long linked list", stateDepthMax)
 	errCycle      = errors.New("value: the state has a cycle of pointers")
 )
 

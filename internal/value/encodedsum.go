@@ -38,7 +38,7 @@ func (d *decoder) sum() (sum uint64) {
 		return Mix(uint64(major), n)
 	}
 	if d.depth == depthMax {
-		d.fail("nested too deep")
+		d.fail("nested too deeply")
 	}
 	d.depth++
 	for i := uint64(0); i < n && d.err == nil; i++ {

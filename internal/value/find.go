@@ -44,7 +44,7 @@ type finder struct {
 	renewed []string               // see Initial.Renewed
 }
 
-var errUnfit = errors.New("value: it does not fit the layout")
+var errUnfit = errors.New("value: data does not match the type layout")
 
 func (f *finder) run(position string) []*Difference {
 	f.value(0, f.root, position)
@@ -128,7 +128,7 @@ func (f *finder) part(p *Part, of *pair, i int, position string) {
 		}
 		if at := slices.Index(f.renewed, position); at >= 0 && e.difference == nil {
 			f.renewed = slices.Delete(f.renewed, at, at+1)
-			f.note(&Difference{What: p.Fields[i] + " was removed, and its position is back with another initial value",
+			f.note(&Difference{What: p.Fields[i] + " was removed, and its position is now reused with a different initial value",
 				Path: p.Fields[i], Stored: f.stored.show(of.stored), Now: f.now.show(of.now)})
 		}
 	}

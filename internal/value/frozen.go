@@ -30,8 +30,8 @@ func (f *Freezer) Freeze(v reflect.Value) *Frozen {
 	z.addState(v)
 	if z.fields.isFull {
 		z.Close()
-		f.giveUp(z.fields.largest, "the slices, maps and pointers outside Maps take more than "+mebibytes(fieldBytesMax),
-			"keep this data in a statemachine.Map that is not reached through a pointer or a slice")
+		f.giveUp(z.fields.largest, "the slices, maps and pointers outside Maps use more than "+mebibytes(fieldBytesMax),
+			"store this data in a statemachine.Map that is not reached through a pointer or a slice")
 		return nil
 	}
 	if len(z.guards) > 0 { // the state refers to the guards and not to z, so the collector finds a z that was abandoned
@@ -141,7 +141,7 @@ type fieldBuffer struct {
 	largestBytes int
 }
 
-var errFull = errors.New("value: too large to be encoded into memory")
+var errFull = errors.New("value: too large to encode in memory")
 
 // encode adds a field, and returns its encoding.
 func (b *fieldBuffer) encode(t *Type, at unsafe.Pointer, path string, depth int) ([]byte, error) {

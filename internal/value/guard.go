@@ -55,8 +55,8 @@ func (g *Guard) Keep(elem reflect.Value) Kept {
 	encoded, err := e.out, e.err
 	g.checkElement(len(encoded))
 	if g.freezer.kept.Add(int64(len(encoded)+(1+references)*keptOverhead)) > waitBytesMax {
-		g.freezer.giveUp(g.path, "one command has looked at more than "+mebibytes(waitBytesMax)+" of elements during a snapshot",
-			"do not loop over a whole Map in a write or in Wake: keep an index in another Map")
+		g.freezer.giveUp(g.path, "a single command accessed more than "+mebibytes(waitBytesMax)+" of elements during a snapshot",
+			"do not loop over a whole Map in a write or in Wake; maintain an index in a separate Map")
 	}
 	return func(e *encoder) {
 		e.out = append(e.out, encoded...)
@@ -70,7 +70,7 @@ func (g *Guard) encoder(out []byte) encoder {
 
 func (g *Guard) checkElement(bytes int) {
 	if bytes > waitBytesMax {
-		g.freezer.giveUp(g.path, "an element takes more than "+mebibytes(waitBytesMax), "divide it into many elements of a Map")
+		g.freezer.giveUp(g.path, "an element is larger than "+mebibytes(waitBytesMax), "split the element into smaller Map elements")
 	}
 }
 

@@ -139,7 +139,7 @@ func (t *Type) decodeInPlace(d *decoder, at unsafe.Pointer) {
 		case u.dropped[u.position] != "":
 			u.skip(d, u.position)
 		default:
-			d.fail("%v has %d fields here, and the value %d", t.goType, len(t.fields), count)
+			d.fail("%v has %d fields in this binary, but the encoded value has %d", t.goType, len(t.fields), count)
 		}
 	}
 	u.position = of

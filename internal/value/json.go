@@ -29,7 +29,7 @@ func (t *Type) ParseJSON(src []byte, v reflect.Value) error {
 func (t *Type) parseJSON(src []byte, v reflect.Value, name string, left *budget) error {
 	tree, err := decodeJSON(src)
 	if err != nil {
-		return fmt.Errorf("%sthis is no JSON: %w", prefix(name), err)
+		return fmt.Errorf("%sinvalid JSON: %w", prefix(name), err)
 	}
 	return t.fromJSON(tree, v, name, left)
 }
@@ -41,7 +41,7 @@ func decodeJSON(src []byte) (any, error) {
 	tree, err := readJSON(decoder, 0)
 	if err == nil {
 		if _, extra := decoder.Token(); !errors.Is(extra, io.EOF) {
-			err = errors.New("something follows the value")
+			err = errors.New("unexpected data after the value")
 		}
 	}
 	if !utf8.Valid(src) || err == nil && hasLoneSurrogate(src) { // encoding/json would replace invalid characters
@@ -197,7 +197,7 @@ func (t *Type) fromString(text string, v reflect.Value, name string) error {
 func (t *Type) fromList(list []any, v reflect.Value, name string, left *budget) error {
 	switch {
 	case t.kind == kindSlice && uint64(len(list))*uint64(t.elem.size) > untrustedBytes:
-		return fmt.Errorf("%s: %d are too many: a list in JSON may take %d MiB of memory", cmp.Or(name, "the arguments"), len(list),
+		return fmt.Errorf("%s: too many elements (%d): a JSON array is limited to %d MiB of memory", cmp.Or(name, "the arguments"), len(list),
 			untrustedBytes>>20)
 	case t.kind == kindSlice && !left.spend(uint64(len(list)), t.elem.size):
 		return errOverBudget(name)
@@ -262,7 +262,7 @@ func shortPath(name string) string {
 	return "…" + strings.ToValidUTF8(name[len(name)-pathBytes/2:], "")
 }
 
-func errTwice(name string) error { return fmt.Errorf("%s is there 2 times: want it once", name) }
+func errTwice(name string) error { return fmt.Errorf("%s is specified 2 times: want one value", name) }
 
 func (t *Type) putEntry(key string, item any, v reflect.Value, name string, left *budget) error {
 	if !left.spend(1, t.entrySize()) {

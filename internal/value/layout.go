@@ -82,7 +82,7 @@ func (l *Layout) add(t *Type, added map[*Type]int) int {
 // Validate checks a layout that was read from a file or from the network. The other functions rely on it.
 func (l Layout) Validate() error {
 	if len(l) == 0 {
-		return errors.New("a layout without types")
+		return errors.New("the layout contains no types")
 	}
 	for _, p := range l {
 		want := 0

@@ -127,7 +127,7 @@ func (p *shapeParser) parse() *shape {
 }
 
 // ErrUnknownField says that a value has a field that a type with a shape does not have.
-var ErrUnknownField = errors.New("a field is not known there")
+var ErrUnknownField = errors.New("value has a field that the target type does not define")
 
 // FitsShape checks that a program whose type has a shape can read an encoded value. Any text after the shape is
 // ignored.
@@ -160,7 +160,7 @@ func (s *shape) check(d *decoder) {
 		case s.form == '(' && i >= uint64(len(s.parts)):
 			d.err = ErrUnknownField
 		case len(s.parts) == 0:
-			d.fail("no such shape")
+			d.fail("invalid type shape")
 		default:
 			s.parts[int(i)%len(s.parts)].check(d)
 		}

@@ -110,7 +110,7 @@ func (b *builder) of(t reflect.Type, path string) *Type {
 	b.known[t] = result
 	result.isText = hasText(t)
 	if embedded := promotedMarshaler(t); embedded != nil {
-		b.refuse(path, fmt.Sprintf("the methods of the embedded %v would write it alone: give that field a name", embedded))
+		b.refuse(path, fmt.Sprintf("the marshal methods of the embedded %v would omit the other fields; use a named field", embedded))
 		return result
 	}
 	switch {
@@ -235,7 +235,7 @@ func (b *builder) structure(result *Type, t reflect.Type, path string) {
 		}
 		at := path + "." + f.Name
 		if !f.IsExported() {
-			b.refuse(at, "an unexported field would be lost")
+			b.refuse(at, "an unexported field cannot be stored")
 			continue
 		}
 		result.fields = append(result.fields, field{Type: b.of(f.Type, at), index: f.Index[0], offset: f.Offset,

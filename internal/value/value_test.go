@@ -179,7 +179,7 @@ func TestRefusedTypes(t *testing.T) {
 	if err == nil {
 		t.Fatal("accepted")
 	}
-	for _, want := range []string{"value_test.withMutex.Held[].mu: an unexported field would be lost",
+	for _, want := range []string{"value_test.withMutex.Held[].mu: an unexported field cannot be stored",
 		"value_test.withMutex.Ready: a chan int cannot be stored"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: want %q", err, want)
@@ -286,19 +286,19 @@ func TestJSON(t *testing.T) {
 	}
 	for src, want := range map[string]string{
 		`{"seat":1}`:                 `seat = "1": want string`,
-		`{"seats":"1A"}`:             `seats is unknown: want seat, who, for, count, tags`,
+		`{"seats":"1A"}`:             `unknown field seats: want seat, who, for, count, tags`,
 		`{"tags":["a",{}]}`:          `tags[1] = "{}": want string`,
-		`{"count":1.5}`:              `count = "1.5": want a whole number (int)`,
-		`{"seat":"1A"} {"seat":"2"}`: `something follows`,
+		`{"count":1.5}`:              `count = "1.5": want an integer (int)`,
+		`{"seat":"1A"} {"seat":"2"}`: `unexpected data after the value`,
 		`[]`:                         `the arguments = "[]": want an object with seat, who, for, count, tags`,
-		`{"seat":"1A","seat":"2B"}`:  `seat is there 2 times: want it once`,
-		`{"seat":"1A","Seat":"2B"}`:  `seat is there 2 times: want it once`,
-		"{\"seat\":\"\xff\"}":        `this is no JSON: want UTF-8`,
-		`{"seat":"\ud83d"}`:          `this is no JSON: want UTF-8`,
-		`{"seat":"\ud83d\u0041"}`:    `this is no JSON: want UTF-8`,
-		`{"seat":"\\\ude00\ud83d"}`:  `this is no JSON: want UTF-8`,
+		`{"seat":"1A","seat":"2B"}`:  `seat is specified 2 times: want one value`,
+		`{"seat":"1A","Seat":"2B"}`:  `seat is specified 2 times: want one value`,
+		"{\"seat\":\"\xff\"}":        `invalid JSON: want UTF-8`,
+		`{"seat":"\ud83d"}`:          `invalid JSON: want UTF-8`,
+		`{"seat":"\ud83d\u0041"}`:    `invalid JSON: want UTF-8`,
+		`{"seat":"\\\ude00\ud83d"}`:  `invalid JSON: want UTF-8`,
 		`{"seat":{"b":[1],"a":{}}}`:  `seat = "{\"b\":[1],\"a\":{}}": want string`,
-		`{"seat":"1A"`:               `this is no JSON: unexpected EOF`,
+		`{"seat":"1A"`:               `invalid JSON: unexpected EOF`,
 	} {
 		r = reserve{}
 		if err := of.ParseJSON([]byte(src), v); err == nil || !strings.Contains(err.Error(), want) {
@@ -311,8 +311,8 @@ func TestJSON(t *testing.T) {
 func TestNamesInMaps(t *testing.T) {
 	for src, want := range map[string]string{
 		`{"a":{"x":1,"y":2}}`:         "",
-		`{"a":{"x":1,"y":2,"x":3}}`:   "a.x is there 2 times: want it once",
-		`{"a":{"x":1},"b":{},"a":{}}`: "a is there 2 times: want it once",
+		`{"a":{"x":1,"y":2,"x":3}}`:   "a.x is specified 2 times: want one value",
+		`{"a":{"x":1},"b":{},"a":{}}`: "a is specified 2 times: want one value",
 	} {
 		v := reflect.New(reflect.TypeFor[map[string]map[string]int]()).Elem()
 		err := typeOf(t, v.Interface()).ParseJSON([]byte(src), v)
@@ -334,7 +334,7 @@ func TestErrorsOfJSONWithoutFields(t *testing.T) {
 		into      any
 		src, want string
 	}{
-		{new(int), `1.5`, `the arguments = "1.5": want a whole number (int)`},
+		{new(int), `1.5`, `the arguments = "1.5": want an integer (int)`},
 		{new([]byte), `"?"`, `the arguments = "?": want base64`},
 		{new([]byte), `{"a":1}`, `the arguments = "{\"a\":1}": want base64`},
 		{new(struct{ Data json.RawMessage }), `{"data":5}`, `data = "5": want base64`},
@@ -358,9 +358,9 @@ func TestNamesOfCallers(t *testing.T) {
 		into      any
 		key, want string
 	}{
-		{&r, "a\n\x1b[31m", `a\n\x1b[31m is unknown: want seat, who, for, count, tags`},
-		{&r, strings.Repeat("x", 1000), strings.Repeat("x", 64) + `… is unknown: want seat, who, for, count, tags`},
-		{&none, "a", `a is unknown: want no fields`},
+		{&r, "a\n\x1b[31m", `unknown field a\n\x1b[31m: want seat, who, for, count, tags`},
+		{&r, strings.Repeat("x", 1000), "unknown field " + strings.Repeat("x", 64) + `…: want seat, who, for, count, tags`},
+		{&none, "a", `unknown field a: want no fields`},
 	} {
 		v := reflect.ValueOf(test.into).Elem()
 		src, err := json.Marshal(map[string]int{test.key: 1})
@@ -399,10 +399,10 @@ func TestFields(t *testing.T) {
 		want   string
 	}{
 		{&r, map[string][]string{"seat": {"1A"}, "tags": {"a", "b"}}, ""},
-		{&r, map[string][]string{"seat": {"1A", "2B"}}, "seat is there 2 times"},
-		{&r, map[string][]string{"seat": {"1A"}, "Seat": {"2B"}}, "seat is there 2 times"},
+		{&r, map[string][]string{"seat": {"1A", "2B"}}, "seat is specified 2 times"},
+		{&r, map[string][]string{"seat": {"1A"}, "Seat": {"2B"}}, "seat is specified 2 times"},
 		{&seat, map[string][]string{"seat": {"1A"}}, ""},
-		{&seat, map[string][]string{"seat": {"1A", "2B"}}, "seat is there 2 times"},
+		{&seat, map[string][]string{"seat": {"1A", "2B"}}, "seat is specified 2 times"},
 		{&seat, map[string][]string{"seat": {"1A"}, "who": {"ann"}}, "2 values: want one"},
 	} {
 		v := reflect.ValueOf(test.into).Elem()

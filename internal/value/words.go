@@ -149,7 +149,7 @@ func (t *Type) notA(name, text string, err error) error {
 	case kindBool:
 		want = "true or false"
 	case kindInt, kindUint:
-		want = fmt.Sprintf("a whole number (%v)", t.goType)
+		want = fmt.Sprintf("an integer (%v)", t.goType)
 	case kindFloat32, kindFloat64:
 		want = "a number"
 	case kindStruct:
@@ -213,7 +213,7 @@ func (t *Type) parseText(text string, v reflect.Value) error {
 // and zero. For any other type, fields has one entry, under any name.
 func (t *Type) ParseFields(fields map[string][]string, v reflect.Value) error {
 	if t.kind != kindStruct && len(fields) > 1 {
-		return fmt.Errorf("%d values: want one", len(fields))
+		return fmt.Errorf("got %d values: want one", len(fields))
 	}
 	size := 0
 	for _, words := range fields {
@@ -241,7 +241,7 @@ func (t *Type) ParseFields(fields map[string][]string, v reflect.Value) error {
 			part, at = f.Type, v.Field(f.index)
 		}
 		if len(words) > 1 && !part.takesRest() {
-			return fmt.Errorf("%s is there %d times: want it once", name, len(words))
+			return fmt.Errorf("%s is specified %d times: want one value", name, len(words))
 		}
 		if err := part.parseRest(words, at, name, &left); err != nil {
 			return err
@@ -270,7 +270,7 @@ func shown(name string) string {
 }
 
 func (t *Type) unknownField(name string) error {
-	return fmt.Errorf("%s is unknown: want %s", name, t.fieldNames())
+	return fmt.Errorf("unknown field %s: want %s", name, t.fieldNames())
 }
 
 func (t *Type) fieldNames() string {

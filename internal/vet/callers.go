@@ -57,8 +57,9 @@ func (p *program) checkSentinels(c typedCall) {
 				continue
 			}
 			if slices.ContainsFunc(p.reach(c.command.entry, ""), func(s step) bool { return p.mentions(s.node, sentinel) }) {
-				p.report(id, nil, fmt.Sprintf("the error of Call never matches %s: of an error made with errors.New only the text reaches the caller", id.Name),
-					fmt.Sprintf(`Declare it with statemachine.NewError("CODE", "text") at %s, and test it with errors.Is.`, p.place(p.resolve(id))))
+				p.report(id, nil, fmt.Sprintf("the error from Call never matches %s: callers receive only the text of an error created "+
+					"with errors.New", id.Name),
+					fmt.Sprintf(`Declare the error with statemachine.NewError("CODE", "text") at %s, and test it with errors.Is.`, p.place(p.resolve(id))))
 			}
 		}
 	}
@@ -89,9 +90,10 @@ func (p *program) checkRetry(c typedCall) {
 		}
 	}
 	if repeats && !varies {
-		p.report(c, nil, fmt.Sprintf("the loop repeats %s after any error: a call whose outcome is unknown may have been applied, "+
+		p.report(c, nil, fmt.Sprintf("the loop retries %s after any error: a call whose outcome is unknown may have been applied, "+
 			"and the next Call is a second write", c.command.title),
-			"Call once, with a longer deadline: the client retries safely by itself. Or repeat only after errors that say the write was not applied.")
+			"Call once, with a longer deadline: the client retries safely by itself. Or retry only after errors that guarantee that the "+
+				"write was not applied.")
 	}
 }
 
@@ -161,7 +163,7 @@ func (p *program) checkRace(first, second typedCall) {
 		return is[*ast.BinaryExpr](p.resolve(e)) && p.mentions(e, first.answer)
 	})
 	if sameField && sameKey && (decides || computes) {
-		p.report(second, nil, fmt.Sprintf("%s relies on the answer of %s at %s, but another caller can change the state between the two calls",
+		p.report(second, nil, fmt.Sprintf("%s relies on the response of %s at %s, but another caller can change the state between the two calls",
 			second.command.title, first.command.title, p.place(first)), "Move the check or the computation into the write.")
 	}
 }

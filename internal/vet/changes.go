@@ -19,8 +19,9 @@ func (p *program) checkChanges() {
 		case p.method(r.state, nil, "Snapshot") == nil: // else the state may have caches that are not replicated
 			for n := range ast.Preorder(r.fn.body) {
 				if target := p.changeOf(n, r.fn.params[0], 3); target != nil {
-					p.report(n, r.chain(), fmt.Sprintf("a read changes the state through %s: only the node that answers has the change, "+
-						"so the nodes differ", types.ExprString(target)), "Change a copy, or declare the command with statemachine.Write.")
+					p.report(n, r.chain(), fmt.Sprintf("a read changes the state through %s: only the node that serves the read is "+
+						"modified, so the replicas diverge", types.ExprString(target)),
+						"Change a copy, or declare the command with statemachine.Write.")
 				}
 			}
 		}
@@ -54,8 +55,8 @@ func (p *program) checkRollback(r *root) {
 				isTested := has(guard.Cond, func(e ast.Expr) bool { return types.ExprString(e) == types.ExprString(target) })
 				isUndone := j > i && slices.ContainsFunc(block.List[i+1:j], func(s ast.Stmt) bool { return p.undoes(s, target, state) })
 				if j > i && (isHalfDone || isTested) && !isUndone || isBatch && p.isEmpty(refusal.Results[0]) {
-					p.report(change, r.chain(), fmt.Sprintf("this change stays when the write returns the error at %s: "+
-						"an error rolls nothing back", p.place(refusal)), "Check everything first, and change the state afterwards.")
+					p.report(change, r.chain(), fmt.Sprintf("this change is not rolled back when the write returns the error at %s",
+						p.place(refusal)), "Check everything first, and change the state afterwards.")
 				}
 			}
 		}

@@ -15,7 +15,7 @@ func (p *program) checkCopies(r *root, s step) {
 			continue
 		}
 		isState := isCommand && v == r.fn.params[0]
-		remedy := "Take a pointer: write *" + types.TypeString(v.Type(), types.RelativeTo(v.Pkg())) + "."
+		remedy := "Use a pointer: *" + types.TypeString(v.Type(), types.RelativeTo(v.Pkg())) + "."
 		if v.Kind() == types.LocalVar {
 			remedy = "Store the copy back, with Set or an assignment."
 			if len(p.values[v]) != 1 || operand(p.values[v][0]) == nil && !is[*ast.Ident](p.values[v][0]) && p.call(p.values[v][0], getters) == nil {

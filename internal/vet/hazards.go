@@ -10,15 +10,15 @@ type hazard struct {
 }
 
 const (
-	inArguments = "Let the caller do that, and pass the result in the arguments."
-	outside     = "Note the work in the state, and let a worker follow a read and do it; pass what the command needs in its arguments."
+	inArguments = "Perform the operation in the caller, and pass the result in the arguments."
+	outside     = "Record the task in the state and run it in a worker that watches a read. Pass external inputs as arguments."
 )
 
 var (
-	zone = &hazard{write | read, true, "uses the time zone of the machine", "Call .UTC() on the time, or .In with a zone that the state names.",
+	zone = &hazard{write | read, true, "uses the local time zone", "Call .UTC() on the time, or .In with a zone whose name is stored in the state.",
 		"time.Local time.Time.Local"}
-	concurrency = &hazard{write, false, "runs or waits for code outside the order of the log",
-		"Do the work in the command itself. For later work use NextWake and Wake; to tell others, let them follow a read.",
+	concurrency = &hazard{write, false, "introduces concurrency that the Raft log does not order",
+		"Do the work in the command itself. Use NextWake and Wake for deferred work, and watches to notify clients.",
 		"sync.WaitGroup.Go golang.org/x/sync/errgroup.Group.Go"}
 )
 
@@ -26,24 +26,24 @@ var (
 var hazards = []*hazard{
 	zone,
 	concurrency,
-	{write | read, true, "reads the clock of the node", "In a write use meta.Time. In a read answer with the deadline, or declare it Volatile().",
+	{write | read, true, "reads the local clock", "In a write, use meta.Time. In a read, return the deadline, or declare the read Volatile().",
 		"time.Now time.Since time.Until"},
-	{write | read, false, "waits for the clock of the node", "Keep a deadline in the state, and give the state the methods NextWake and Wake.",
+	{write | read, false, "waits on the local clock", "Store a deadline in the state, and implement NextWake and Wake.",
 		"time.Sleep time.After time.AfterFunc time.Tick time.NewTimer time.NewTicker context.WithTimeout* context.WithDeadline*"},
 	{write | read, true, "is a random source",
-		"Let the caller choose the value and pass it in the arguments, or count in the state. Declare a read Volatile().",
+		"Pass the value as an argument, or use a counter in the state. If the command is a read, declare it Volatile().",
 		`math/rand.Int* math/rand.Uint* math/rand.Float* math/rand.Perm math/rand.Shuffle math/rand.Read math/rand.NormFloat64 math/rand.ExpFloat64
 		math/rand/v2.Int* math/rand/v2.Uint* math/rand/v2.Float* math/rand/v2.Perm math/rand/v2.Shuffle math/rand/v2.N
 		math/rand/v2.NormFloat64 math/rand/v2.ExpFloat64 crypto/rand.* hash/maphash.MakeSeed golang.org/x/crypto/bcrypt.GenerateFromPassword
 		github.com/google/uuid.New github.com/google/uuid.NewString github.com/google/uuid.NewRandom github.com/google/uuid.NewUUID
 		github.com/google/uuid.NewV* github.com/oklog/ulid/v2.Make github.com/rs/xid.New github.com/segmentio/ksuid.New`},
-	{write | read, true, "depends on the machine or the process", "Keep the setting in the state and change it with a write, or make it a constant.",
+	{write | read, true, "depends on the host or the process", "Store the setting in the state and change it with a write, or make it a constant.",
 		`os.Getenv os.LookupEnv os.Environ os.ExpandEnv os.Args os.Hostname os.Getpid os.Getppid os.Getuid os.Getwd os.Executable os.User* os.TempDir
 		os/user.Current flag.* github.com/spf13/pflag.* github.com/spf13/viper.Get* net.Interface*
 		runtime.NumCPU runtime.NumGoroutine runtime.GOMAXPROCS runtime.GOOS runtime.GOARCH runtime.Version runtime.ReadMemStats`},
-	{write | read, false, "reads the files of the node", inArguments,
+	{write | read, false, "reads local files", inArguments,
 		"os.Open os.ReadFile os.ReadDir os.Stat os.Lstat os.DirFS os.Stdin io/ioutil.ReadFile io/ioutil.ReadDir path/filepath.Glob path/filepath.Walk*"},
-	{write, false, "changes the files or the environment of the node", outside,
+	{write, false, "modifies local files or the environment", outside,
 		`os.Create* os.OpenFile os.WriteFile os.Remove* os.Rename os.Mkdir* os.Truncate os.Setenv os.File.Write* io/ioutil.WriteFile
 		io/ioutil.Temp*`},
 	{write | read, false, "uses the network", outside,
@@ -52,10 +52,10 @@ var hazards = []*hazard{
 	{write | read, false, "uses a database outside the state", outside,
 		"database/sql.Open database/sql.DB.* github.com/jackc/pgx/v5/pgxpool.Pool.* github.com/redis/go-redis/v9.cmdable.*"},
 	{write | read, false, "runs another process", outside, "os/exec.Command* os.StartProcess"},
-	{write | read, false, "calls a service, and waits for ever if that is its own",
-		"Call the function of the other command directly. Leave calls of other services to a worker.",
+	{write | read, false, "calls a service, and deadlocks if the service calls itself",
+		"Call the other command's function directly. Call other services from a worker.",
 		"statemachine.Command.Call statemachine.Command.Start client.Client.* client.Session.*"},
-	{write | read | volatile, false, "ends the process", "Return an error, or refuse the arguments in Validate.",
+	{write | read | volatile, false, "terminates the process", "Return an error, or reject the arguments in Validate.",
 		"os.Exit log.Fatal* log.Logger.Fatal* runtime.Goexit"},
 }
 
@@ -71,11 +71,11 @@ const zoned = `time.Time.Format time.Time.AppendFormat time.Time.String time.Tim
 func (h *hazard) harm(k kind) string {
 	switch {
 	case k == write && h.isValue:
-		return "each node, and each replay of the log, gets another result"
+		return "the result differs between nodes and between log replays"
 	case k == write:
-		return "that happens on every node and again at each replay of the log, and may end differently each time"
+		return "the operation runs on every node and on every log replay, possibly with different results"
 	case h.kinds&volatile != 0:
 		return "any caller can stop a node"
 	}
-	return "the answer does not follow from the state, so nodes answer differently and subscribers miss changes"
+	return "the response is not determined by the state, so nodes return different results and watchers miss changes"
 }

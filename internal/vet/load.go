@@ -23,7 +23,7 @@ import (
 const framework = "github.com/connectraft/connect/"
 
 // ErrNoSource is wrapped by the error of [Check] if there is no go command, no module or no package.
-var ErrNoSource = errors.New("no source to read")
+var ErrNoSource = errors.New("source code not available")
 
 // listed is a package as go list describes it.
 type listed struct {
@@ -76,11 +76,11 @@ func load(ctx context.Context, dir string, patterns []string, withTests bool) (*
 			p.sources = append(p.sources, file)
 		}
 		if own[l.ImportPath], err = config.Check(l.ImportPath, p.files, p.sources[first:], &p.Info); err != nil {
-			return nil, fmt.Errorf("%w\nthe package compiles, so this program may need to be built with a newer Go", err)
+			return nil, fmt.Errorf("%w\nthe package compiles, so this binary may need to be rebuilt with a newer Go version", err)
 		}
 	}
 	if len(own) == 0 {
-		return nil, fmt.Errorf("%w: %s names no package of the module in %s", ErrNoSource, strings.Join(patterns, " "), dir)
+		return nil, fmt.Errorf("%w: %s matches no package of the module in %s", ErrNoSource, strings.Join(patterns, " "), dir)
 	}
 	return p, nil
 }

@@ -137,8 +137,8 @@ func (p *program) checkDeclarations() {
 			return matches(p.selected(use), "Call Start With DecodeResponse Watch Updates Answer Follow") // the last two are deprecated
 		})
 		if isServed && isOnlyCalled && isGlobal(v) {
-			p.report(r.entry, nil, fmt.Sprintf("no service lists %s, so the cluster refuses %s as unknown", v.Name(), r.title),
-				"Add it to the commands of server.Typed or server.OnDisk.")
+			p.report(r.entry, nil, fmt.Sprintf("no service registers %s, so the cluster rejects %s as unknown", v.Name(), r.title),
+				"Pass the command to server.Typed or server.OnDisk.")
 		}
 		wake := p.method(r.state, nil, "Wake")
 		next, _, _ := types.LookupFieldOrMethod(r.state, true, nil, "NextWake")

@@ -54,13 +54,13 @@ func (v *variables) check(id *ast.Ident, s step) {
 	}
 	for _, from := range inputs {
 		if source := v.source(from, map[types.Object]bool{o: true}); source != "" {
-			v.report(id, s.chain, fmt.Sprintf("%s has its value from %s, so it may differ between nodes and after a restart", id.Name, source),
-				"Keep the value in the state and change it with a write, or make it a constant.")
+			v.report(id, s.chain, fmt.Sprintf("%s gets its value from %s, so it may differ between nodes and after a restart", id.Name, source),
+				"Store the value in the state and change it with a write, or make it a constant.")
 		}
 	}
 	if i := slices.IndexFunc(v.changed[o], v.isAfterStart); i >= 0 {
-		v.report(id, s.chain, fmt.Sprintf("the package variable %s changes at %s, and is no part of the state: snapshots lack it, "+
-			"so it differs after a restart and on a new member", id.Name, v.place(v.changed[o][i])), "Make it a field of the state.")
+		v.report(id, s.chain, fmt.Sprintf("the package variable %s is modified at %s but is not part of the state or its snapshots, so "+
+			"its value differs after a restart and on a new member", id.Name, v.place(v.changed[o][i])), "Move the variable into the state.")
 	}
 }
 

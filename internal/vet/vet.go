@@ -37,7 +37,7 @@ func (f Finding) String() string {
 }
 
 // Hint says how to silence a finding. Print it once, after the findings.
-const Hint = "If a line is right as it is, end it with the comment " + allowMark + " REASON"
+const Hint = "To suppress a finding, end its line with the comment " + allowMark + " REASON"
 
 const allowMark = "//connect:allow"
 
@@ -61,7 +61,7 @@ func Check(ctx context.Context, dir string, patterns ...string) (findings []Find
 // recoverInto turns a panic into an error, so that a bug in a rule does not end connect dev and its nodes. It must be deferred.
 func recoverInto(err *error) {
 	if r := recover(); r != nil {
-		*err = fmt.Errorf("the checker has failed, which is a fault of Connect: %v\n%s", r, debug.Stack())
+		*err = fmt.Errorf("internal error in the analyzer (this is a bug in Connect): %v\n%s", r, debug.Stack())
 	}
 }
 

@@ -82,10 +82,10 @@ func (m *machine) open() (err error) {
 		return err
 	}
 	if err := (vfs.OS{}).SyncDir(m.dir); err != nil { // bbolt syncs the file, but not its directory entry
-		return fmt.Errorf("bolt: open the state: %w", err)
+		return fmt.Errorf("bolt: open database: %w", err)
 	}
 	if err := m.db.Update(m.makeBuckets); err != nil { // committed at once, so that reads see them
-		return fmt.Errorf("bolt: make the buckets: %w", err)
+		return fmt.Errorf("bolt: create buckets: %w", err)
 	}
 	m.tx, err = m.db.Begin(true)
 	return err
@@ -112,9 +112,9 @@ func openError(path string, err error) error {
 	case errors.Is(err, bbolterrors.ErrTimeout):
 		return fmt.Errorf("bolt: %s is in use by another process", path)
 	case errors.Is(err, syscall.ENOMEM):
-		return fmt.Errorf("bolt: map %s: %w: the process needs address space for the whole file (ulimit -v, LimitAS)", path, err)
+		return fmt.Errorf("bolt: mmap %s: %w: the process needs address space for the whole file (ulimit -v, LimitAS)", path, err)
 	case isPath || isSystem:
-		return fmt.Errorf("bolt: open the state: %w", err)
+		return fmt.Errorf("bolt: open database: %w", err)
 	}
 	return fmt.Errorf("bolt: %w: %s: %w", statemachine.ErrCorrupt, path, err)
 }
@@ -129,7 +129,7 @@ func (m *machine) check(path string) error {
 	_, doubted := os.Stat(doubt)
 	err = m.db.View(func(tx *bbolt.Tx) (err error) {
 		if tx.Size() > info.Size() {
-			return fmt.Errorf("bolt: %w: %s has %d of %d bytes", statemachine.ErrCorrupt, path, info.Size(), tx.Size())
+			return fmt.Errorf("bolt: %w: %s is truncated to %d of %d bytes", statemachine.ErrCorrupt, path, info.Size(), tx.Size())
 		}
 		if doubted != nil {
 			return nil

@@ -19,7 +19,7 @@ func Buckets(names ...string) func(...statemachine.On[*bbolt.Tx]) (statemachine.
 		table, err := statemachine.NewCommands(commands...)
 		for _, name := range names {
 			if name == "" || strings.HasPrefix(name, "\x00") || len(name) > bbolt.MaxKeySize {
-				err = errors.Join(err, fmt.Errorf("bolt: bucket %q: want a name that does not begin with a zero byte", name))
+				err = errors.Join(err, fmt.Errorf("bolt: bucket %q: name is empty, too long, or starts with a zero byte", name))
 			}
 		}
 		if err != nil {
@@ -54,7 +54,7 @@ var (
 )
 
 // errNotOpen is returned to a program that uses the machine as if its state was in memory.
-var errNotOpen = errors.New("bolt: the state is not open: a node opens it, and in a test Open of statemachine.Durable does")
+var errNotOpen = errors.New("bolt: database is not open; outside a node, call statemachine.Durable.Open first")
 
 // Apply executes a command in the open transaction.
 func (m *machine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
@@ -87,7 +87,7 @@ func (m *machine) View() func([]byte) ([]byte, error) {
 	tx, err := m.db.Begin(false)
 	return func(query []byte) ([]byte, error) {
 		if err != nil {
-			return nil, fmt.Errorf("bolt: begin to read: %w", err)
+			return nil, fmt.Errorf("bolt: begin read transaction: %w", err)
 		}
 		defer func() { _ = tx.Rollback() }() // it only reads
 		return m.query(tx, query)

@@ -46,7 +46,7 @@ func writeState(tx *bbolt.Tx, w io.Writer) error {
 		return s.bucket(name, b)
 	})
 	if err != nil {
-		return fmt.Errorf("bolt: write the state: %w", err)
+		return fmt.Errorf("bolt: write snapshot: %w", err)
 	}
 	_ = s.WriteByte(itemEnd)
 	return s.Flush()
@@ -121,7 +121,7 @@ type loader struct {
 	size   int           // memory used since the last commit, in bytes
 }
 
-var errStream = errors.New("this is no state of package bolt")
+var errStream = errors.New("invalid bolt snapshot")
 
 func (l *loader) load() error {
 	format, err := l.r.ReadByte()
@@ -129,7 +129,7 @@ func (l *loader) load() error {
 		return err
 	}
 	if format != streamFormat {
-		return fmt.Errorf("%w of format %d: found %d", errStream, streamFormat, format)
+		return fmt.Errorf("%w: expected format %d, found %d", errStream, streamFormat, format)
 	}
 	for {
 		item, err := l.r.ReadByte()

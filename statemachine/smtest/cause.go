@@ -12,23 +12,23 @@ import (
 // advice has the name of each cause, and what to do about it.
 var advice = map[vet.Cause][2]string{
 	vet.ByClock: {"the clock: time.Now, time.Since or time.Until",
-		"Nodes apply a command at different moments, and again after a restart. Use meta.Time."},
-	vet.ByTimer: {"a timer", "Only commands may change the state. Give it the methods of statemachine.Waker to act at a deadline."},
+		"Nodes apply a command at different times, and again after a restart. Use meta.Time."},
+	vet.ByTimer: {"a timer", "Only commands may change the state. Implement statemachine.Waker to act at a deadline."},
 	vet.ByRandom: {"a random number",
-		"Let the client draw it and pass it as an argument, or keep a counter or the seed of a generator in the state."},
+		"Generate the number in the client and pass it as an argument, or store a counter or a seed in the state."},
 	vet.ByMapOrder:  {"the order of a Go map", "Use a statemachine.Map, or range over slices.Sorted(maps.Keys(m))."},
 	vet.ByGoroutine: {"a goroutine or a select", "Do the work in the command itself, in a fixed order."},
 	vet.ByVariable: {"a package-level variable",
-		"It is not in snapshots, and starts anew with each process. Make it a field of the state."},
-	vet.ByAddress: {"the address of a pointer", "Use an id from a counter in the state."},
-	vet.ByMemory: {"memory of the command that the state keeps",
-		"A node reuses that memory after Apply. Copy what you keep, with bytes.Clone or string(b)."},
-	vet.ByZone: {"the local time zone", "Call .UTC() on what time.Unix and time.Parse return, and do not use time.Local."},
-	vet.ByProcess: {"something that differs between processes: the process id, the host, or a package-level variable that is set at the start",
-		"Pass it as an argument, or keep it in the state."},
-	vet.ByEnvironment: {"an environment variable", "It may differ between nodes. Set the value with a write, and keep it in the state."},
+		"The variable is not included in snapshots and is reset on restart. Move the variable into the state."},
+	vet.ByAddress: {"the address of a pointer", "Use an ID from a counter in the state."},
+	vet.ByMemory: {"a retained reference to the command's buffer",
+		"A node reuses the buffer after Apply. Copy the data with bytes.Clone or string(b)."},
+	vet.ByZone: {"the local time zone", "Call .UTC() on the results of time.Unix and time.Parse, and do not use time.Local."},
+	vet.ByProcess: {"a value that differs between processes: the process ID, the host, or a package-level variable set at startup",
+		"Pass the value as an argument, or store it in the state."},
+	vet.ByEnvironment: {"an environment variable", "The environment may differ between nodes. Store the value in the state with a write."},
 	vet.ByOutside: {"a file, the network or another program",
-		"Every node runs a write, and runs it again after a restart. Let a client do this, and pass the result as an argument."},
+		"Every node runs a write, and runs it again after a restart. Perform the I/O in a client, and pass the result as an argument."},
 }
 
 // experiments is how many copies run to tell one cause from another. Two keys of a Go map change places one time in eight.
@@ -103,8 +103,8 @@ func (c *check) report(d *divergence, causes []vet.Cause) error {
 	got, want := d.got.variation.name, d.want.variation.name
 	i := d.after - 1
 	if i < 0 {
-		return fmt.Errorf("%s begins with another state%s than %s: %s.\nEvery node makes its own new state, so it must always be the same.\n%s",
-			strings.TrimSuffix(got, ", which got the same commands,"), c.place(c.newState), want, d.state, c.blame(causes, c.newState))
+		return fmt.Errorf("%s has a different initial state%s than %s: %s.\nThe state's constructor must be deterministic.\n%s",
+			strings.TrimSuffix(got, " with the same commands"), c.place(c.newState), want, d.state, c.blame(causes, c.newState))
 	}
 	var text string
 	functions := []any{c.method("Apply")}
@@ -112,12 +112,12 @@ func (c *check) report(d *divergence, causes []vet.Cause) error {
 		functions[0] = declared.Func
 	}
 	if _, isExact := d.got.States[i]; d.state == "" {
-		text = fmt.Sprintf("%s answers %s with %s, and %s with %s.", got, c.command(i), describeAnswer(c.requests[i], d.got.Answers[i]),
+		text = fmt.Sprintf("%s responded to %s with %s, but %s returned %s.", got, c.command(i), describeAnswer(c.requests[i], d.got.Answers[i]),
 			want, describeAnswer(c.requests[i], d.want.Answers[i]))
 	} else if isExact {
-		text = fmt.Sprintf("%s has another state than %s after %s: %s.", got, want, c.command(i), d.state)
+		text = fmt.Sprintf("%s diverged from %s after %s: %s.", got, want, c.command(i), d.state)
 	} else {
-		text = fmt.Sprintf("%s has another state than %s after %d commands: %s.", got, want, d.after, d.state)
+		text = fmt.Sprintf("%s diverged from %s after %d commands: %s.", got, want, d.after, d.state)
 		functions = c.writes()
 	}
 	if d.got.Woken[i] || d.want.Woken[i] {

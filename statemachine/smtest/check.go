@@ -79,7 +79,7 @@ func commandsOf[S any](requests []statemachine.Request) (commands []statemachine
 		}
 		command, ok := d.Source.(statemachine.On[S])
 		if !ok {
-			return nil, fmt.Errorf("command %s is of another state: %T", d.Name, d.Source)
+			return nil, fmt.Errorf("command %s is declared for a different state type: %T", d.Name, d.Source)
 		}
 		known[d.Name] = true
 		commands = append(commands, command)
@@ -225,7 +225,7 @@ func (c *check) compareVariations(want *trace, variations []variation) error {
 
 // compareCounted finds what only the earliest copy does differently, such as filling a package-level map.
 func (c *check) compareCounted() error {
-	c.counted.variation.name = "an earlier copy"
+	c.counted.variation.name = "an earlier replica"
 	d, err := c.diverge(c.first, &c.counted)
 	if d == nil || err != nil {
 		return err
@@ -238,7 +238,7 @@ func (c *check) checkSharing() error {
 	if c.seed != c.seeds[0] {
 		return nil
 	}
-	idle, err := c.copyOf("a new copy")
+	idle, err := c.copyOf("a new replica")
 	if err != nil {
 		return err
 	}
@@ -249,7 +249,7 @@ func (c *check) checkSharing() error {
 	a, b := reflect.ValueOf(idle.state()), reflect.ValueOf(busy.state())
 	var shared string
 	if c.newState != nil && a.Kind() == reflect.Pointer && a.Type().Elem().Size() > 0 && a.Equal(b) {
-		shared = "it is the same pointer each time"
+		shared = "the constructor returns the same pointer each time"
 	} else if c.hasClock { // so no goroutine uses the state
 		before := fieldsOf(idle.state())
 		snapshot, err := idle.write()
@@ -260,13 +260,13 @@ func (c *check) checkSharing() error {
 			shared = fieldsOf(idle.state()).difference(before)
 		}
 		if shared != "" {
-			shared = "after commands for another copy, " + shared + " before"
+			shared = "after commands were applied to another replica, " + shared + " before"
 		}
 	}
 	if shared == "" {
 		return nil
 	}
-	return fmt.Errorf("new states%s share memory: %s.\nA node makes a new state for each group and for each snapshot that it restores. "+
+	return fmt.Errorf("new states%s share memory: %s.\nA node creates a new state for each group and for each snapshot that it restores. "+
 		"Return a new value, with new maps and slices, each time", c.place(c.newState), shared)
 }
 
@@ -275,7 +275,7 @@ const readers = 4
 
 // read answers reads between the commands, several at a time.
 func (c *check) read(first *replica) error {
-	reader, err := c.copyOf("a copy that answers reads meanwhile")
+	reader, err := c.copyOf("a replica serving concurrent reads")
 	if err != nil {
 		return err
 	}
@@ -305,7 +305,7 @@ func (r *replica) readNearby() error {
 		}
 		if _, err := r.carryOut(i); err != nil {
 			if _, ok := err.(*panicError); ok {
-				return fmt.Errorf("%s stops at the read %s: %w", r.name, describe(request), err)
+				return fmt.Errorf("%s failed on the read %s: %w", r.name, describe(request), err)
 			}
 		}
 	}

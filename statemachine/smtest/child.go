@@ -82,7 +82,7 @@ func (l *childRun) run(c *check) error {
 	for _, one := range k.records {
 		records[string(one.Key)] = string(one.Value)
 	}
-	like := &replica{check: c, name: "a copy that was never killed", answers: l.Answers}
+	like := &replica{check: c, name: "a replica that was never killed", answers: l.Answers}
 	die := l.killer(r)
 	if !l.Restored && r.IntN(3) == 0 {
 		if err := l.restore(k, die); err != nil {
@@ -104,7 +104,7 @@ func (l *childRun) run(c *check) error {
 
 // open opens the state and finds out how many commands it has.
 func (l *childRun) open(c *check) (*durableReplica, error) {
-	name := fmt.Sprintf("a copy that was killed %d times", l.Number)
+	name := fmt.Sprintf("a replica that was killed %d times", l.Number)
 	k, err := c.open(name, l.Dir)
 	if err != nil {
 		return nil, err
@@ -118,7 +118,7 @@ func (l *childRun) open(c *check) (*durableReplica, error) {
 			return nil, err
 		}
 		if l.Committed > 0 && !l.Restoring {
-			return nil, fmt.Errorf("%s has no state, and had committed command %d", name, l.Committed)
+			return nil, fmt.Errorf("%s lost its state after committing command %d", name, l.Committed)
 		}
 		return k, nil
 	}
@@ -128,10 +128,10 @@ func (l *childRun) open(c *check) (*durableReplica, error) {
 	}
 	var sum uint64
 	if _, err := fmt.Sscanf(records[atKey], "%d %d", &k.applied, &sum); err != nil || sum != sumOf(records) {
-		return nil, fmt.Errorf("%s has records of several commits: %q", name, records)
+		return nil, fmt.Errorf("%s has a mix of records from different commits: %q", name, records)
 	}
 	if k.applied < l.Committed {
-		return nil, fmt.Errorf("%s has lost a commit: it is at command %d and was at %d", name, k.applied, l.Committed)
+		return nil, fmt.Errorf("%s lost a commit: recovered to command %d, but had committed command %d", name, k.applied, l.Committed)
 	}
 	return k, nil
 }
@@ -167,7 +167,7 @@ func (l *childRun) commit(k *durableReplica, r *rand.Rand, records map[string]st
 		die()
 	}
 	if err := k.durable.Commit(changed); err != nil {
-		return fmt.Errorf("%s does not commit: %w", k.name, err)
+		return fmt.Errorf("%s failed to commit: %w", k.name, err)
 	}
 	fmt.Printf("%s%d\n", commitMark, k.applied)
 	return nil
@@ -181,7 +181,7 @@ func (l *childRun) restore(k *durableReplica, die func()) error {
 	fmt.Println(restoreMark)
 	die()
 	if err := k.machine.Restore(bytes.NewReader(state)); err != nil {
-		return fmt.Errorf("%s does not read what Snapshot has written after command %d: %w", k.name, l.SnapshotAt, err)
+		return fmt.Errorf("%s failed to restore the snapshot taken after command %d: %w", k.name, l.SnapshotAt, err)
 	}
 	k.applied = l.SnapshotAt
 	return nil

@@ -113,7 +113,7 @@ func foreignGoroutine() string {
 	stacks := make([]byte, 256<<10)
 	n := runtime.Stack(stacks, true)
 	if n == len(stacks) {
-		return "many goroutines are running"
+		return "too many goroutines are running"
 	}
 	for _, after := range strings.Split(string(stacks[:n]), "\ncreated by ")[1:] {
 		isOwn := func(prefix string) bool { return strings.HasPrefix(after, prefix) }

@@ -42,7 +42,7 @@ func TestWorkerOutsideTheState(t *testing.T) {
 		return true, nil
 	})))
 	wantFailure(t, r)
-	if !strings.Contains(r.log, "did not run with other clocks, because a goroutine that was started at clock_test.go:") {
+	if !strings.Contains(r.log, "were not tested with skewed clocks, because a goroutine that was started at clock_test.go:") {
 		t.Errorf("the log does not say that the clock is off:\n%s", r.log)
 	}
 }

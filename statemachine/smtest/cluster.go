@@ -123,7 +123,7 @@ func (c *Cluster) Server(id uint64) *server.Server {
 func (c *Cluster) Leader() uint64 {
 	c.t.Helper()
 	var leader uint64
-	c.wait("no node leads", func() error {
+	c.wait("no leader elected", func() error {
 		for i, m := range c.nodes {
 			if m.server != nil && m.server.IsLeader() && m.server.Node().Group(1).Ready() == nil {
 				leader = uint64(i + 1)
@@ -167,7 +167,7 @@ func (c *Cluster) Start(id uint64) {
 	c.t.Helper()
 	m := c.member(id)
 	if m.server != nil {
-		c.t.Fatalf("smtest: node %d runs", id)
+		c.t.Fatalf("smtest: node %d is already running", id)
 	}
 	m.isDead = false
 	c.updateLinks()
@@ -191,7 +191,7 @@ func (c *Cluster) Kill(id uint64) {
 	c.updateLinks()
 	// Close the node first, so that the server cannot transfer leadership.
 	if err := errors.Join(m.server.Node().Close(), m.server.Close()); err != nil {
-		c.t.Fatalf("smtest: end node %d: %v", id, err)
+		c.t.Fatalf("smtest: stop node %d: %v", id, err)
 	}
 	m.server = nil
 }
@@ -254,7 +254,7 @@ func (c *Cluster) String() string {
 		state := "down"
 		if m.server != nil {
 			s := m.server.Node().Group(1).Status()
-			state = fmt.Sprintf("%s in term %d, log up to %d, applied %d", s.Role, s.Term, s.LastIndex, s.Applied)
+			state = fmt.Sprintf("%s in term %d, last index %d, applied %d", s.Role, s.Term, s.LastIndex, s.Applied)
 		}
 		text += fmt.Sprintf("node %d: %s\n", i+1, state)
 	}

@@ -38,7 +38,8 @@ func (s *subject) judgeMethods(t, capability reflect.Type) {
 	}
 	for m := range capability.Methods() {
 		if own, ok := t.MethodByName(m.Name); ok {
-			s.warn("Connect never calls the method %s%s of %v. For that the type needs exactly%s", m.Name, s.place(own.Func.Interface()), t, want)
+			s.warn("Connect never calls the method %s%s of %v, because the type does not have exactly these methods:%s", m.Name,
+				s.place(own.Func.Interface()), t, want)
 			return
 		}
 	}

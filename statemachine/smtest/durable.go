@@ -81,7 +81,7 @@ func (d *durability) run(t testing.TB) error {
 	if err := d.checkClocks(); err != nil {
 		return err
 	}
-	whole, err := d.open("a copy that was never killed", filepath.Join(d.dir, "whole"))
+	whole, err := d.open("a replica that was never killed", filepath.Join(d.dir, "whole"))
 	if err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func (d *durability) onDisk(use func(*replica) error) error {
 	}
 	defer k.close()
 	if err := k.durable.Commit(nil); err != nil { // as for every copy, before its first command
-		return fmt.Errorf("%s does not commit: %w", k.name, err)
+		return fmt.Errorf("%s failed to commit: %w", k.name, err)
 	}
 	return use(&k.replica)
 }
@@ -180,10 +180,10 @@ func (d *durability) runChildren(ctx context.Context, l *childRun) error {
 		case err == nil:
 			return nil
 		case c.ProcessState == nil || c.ProcessState.ExitCode() > 0 && complaints.Len() > 0:
-			return fmt.Errorf("process %d has ended: %w\n%s%s", l.Number+1, err, text, complaints.String())
+			return fmt.Errorf("process %d exited: %w\n%s%s", l.Number+1, err, text, complaints.String())
 		}
 	}
-	return fmt.Errorf("smtest: %d processes did not get through %d commands", childRunsMax, len(d.requests))
+	return fmt.Errorf("smtest: %d processes did not finish applying %d commands", childRunsMax, len(d.requests))
 }
 
 // testPattern returns the -test.run pattern for exactly one test or subtest.
@@ -209,7 +209,7 @@ func (c *check) open(name, dir string) (*durableReplica, error) {
 	}
 	k := &durableReplica{replica: *r, durable: statemachine.DurableOf(r.machine)}
 	if k.durable == nil {
-		return nil, fmt.Errorf("smtest: %T keeps its state in memory: want a statemachine.Durable", r.machine)
+		return nil, fmt.Errorf("smtest: %T stores its state in memory: want a statemachine.Durable", r.machine)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -227,7 +227,7 @@ func (k *durableReplica) close() { _ = k.durable.Close() }
 func (k *durableReplica) reach(until int, r *rand.Rand) error {
 	for k.applied < until {
 		if err := k.durable.Commit(nil); err != nil {
-			return fmt.Errorf("%s does not commit: %w", k.name, err)
+			return fmt.Errorf("%s failed to commit: %w", k.name, err)
 		}
 		ended, err := k.checkViews()
 		if err != nil {
@@ -272,7 +272,7 @@ func (k *durableReplica) checkViews() (ended <-chan error, err error) {
 			for _, r := range reads {
 				got, err := r.view(r.request.Command)
 				if err != nil || !bytes.Equal(got, r.want) {
-					return fmt.Errorf("a View after command %d answers %s with %s, %v, and then it was %s", at, describe(r.request),
+					return fmt.Errorf("a View created after command %d responded to %s with %s (error: %v); want %s", at, describe(r.request),
 						describeAnswer(r.request, got), err, describeAnswer(r.request, r.want))
 				}
 			}
@@ -281,7 +281,7 @@ func (k *durableReplica) checkViews() (ended <-chan error, err error) {
 			}
 			err := write(&frozen)
 			if err == nil && bytes.Equal(before.Bytes(), again.Bytes()) && !bytes.Equal(before.Bytes(), frozen.Bytes()) {
-				err = errors.New("it differs from what Snapshot has written then")
+				err = errors.New("output differs from the output of Snapshot at the same command")
 			}
 			if err != nil {
 				return fmt.Errorf("the state that was frozen after command %d: %w", at, err)

@@ -127,9 +127,9 @@ func (m *fileMachine) Close() error { return nil }
 func TestCheckDurable(t *testing.T) {
 	for mistake, want := range map[string]string{
 		"none":       "",
-		"two files":  "a copy that was",
+		"two files":  "a replica that was",
 		"one commit": "commit",
-		"old view":   "a View after command",
+		"old view":   "a View created after command",
 	} {
 		t.Run(mistake, func(t *testing.T) {
 			r := &recorder{TB: t}

@@ -76,11 +76,11 @@ func (s *subject) judgeWrite(n *count) error {
 	}
 	text := fmt.Sprintf("the write %s%s was applied %d times and never changed the state", d.Name, s.place(d.Func), n.applied)
 	exempt := fmt.Sprintf("If this is intended, call smtest.Exempt(t, %q)", d.Name)
-	hint := "It may change the copy of an element and not store it with Set, or change something that is not in the snapshot. " +
+	hint := "The write may be modifying a copy of an element without calling Set, or data that is not in the snapshot. " +
 		"If it only reads, declare it with Read."
 	for _, found := range s.suspects(d.Func) {
 		if found.Cause == vet.ByVariable {
-			hint = fmt.Sprintf("It changes %s (%v). %s", advice[vet.ByVariable][0], found, advice[vet.ByVariable][1])
+			hint = fmt.Sprintf("The write changes %s (%v). %s", advice[vet.ByVariable][0], found, advice[vet.ByVariable][1])
 		}
 	}
 	s.warn("%s.\n%s %s", text, hint, exempt)
@@ -110,8 +110,8 @@ func (c *check) judgeKeys() {
 			values[step] = len(fieldsOf(r.state()))
 		}
 		if values[0] < values[1] {
-			c.warn("%s overwrites what the previous command has stored if both have the same meta.Index and meta.Time.\n"+
-				"Commands that arrive together share both. Take ids from a counter in the state", c.command(i))
+			c.warn("%s overwrites the data of the previous command if both have the same meta.Index and meta.Time.\n"+
+				"Commands in one batch share these values. Generate IDs from a counter in the state", c.command(i))
 		}
 	}
 }
@@ -128,7 +128,8 @@ func (c *check) judgeValues(first *trace) error {
 		}
 		for _, found := range c.suspects(append(c.writes(), c.newState)...) {
 			if isUsed && !isDrawn && found.What == "os.Hostname" {
-				return fmt.Errorf("the state or the answer to a write contains %q, the name of this host (%v).\nEach node has another one. %s",
+				return fmt.Errorf("the state or the response to a write contains %q, the name of this host (%v).\nHost names differ "+
+					"between nodes. %s",
 					host, found, advice[vet.ByProcess][1])
 			}
 		}
@@ -140,8 +141,8 @@ func (c *check) judgeValues(first *trace) error {
 	values := fieldsOf(r.state())
 	for _, path := range slices.Sorted(maps.Keys(values)) {
 		if values[path] == "NaN" {
-			c.warn("%s is NaN%s. It equals nothing, spreads through sums, and its bits differ between processors. "+
-				"Check for a division by zero, and refuse NaN in Validate", path, cmp.Or(c.firstWith(path, "NaN"), " in the end"))
+			c.warn("%s is NaN%s. NaN never compares equal, propagates through arithmetic, and has CPU-dependent bits. "+
+				"Check for a division by zero, and reject NaN in Validate", path, cmp.Or(c.firstWith(path, "NaN"), " in the final state"))
 			break
 		}
 	}

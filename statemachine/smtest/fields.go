@@ -40,7 +40,7 @@ func (f fields) difference(other fields) string {
 	var parts []string
 	for _, path := range slices.Sorted(maps.Keys(both)) {
 		if f[path] != other[path] && len(parts) < 3 {
-			parts = append(parts, fmt.Sprintf("%s is %.100s against %.100s", path, cmp.Or(f[path], "missing"), cmp.Or(other[path], "missing")))
+			parts = append(parts, fmt.Sprintf("%s is %.100s vs. %.100s", path, cmp.Or(f[path], "missing"), cmp.Or(other[path], "missing")))
 		}
 	}
 	return strings.Join(parts, "; ")

@@ -149,7 +149,7 @@ func TestMistakesInWrites(t *testing.T) {
 			return true, nil
 		}, want: []string{`the same pointer as state.Shared["a"]`, "refer to it by key"}},
 		"panic": {write: func(d *desk, _ meta, a order) (bool, error) { return d.List[a.Count] == "", nil },
-			want: []string{"stops at command 1, do", "index out of range", here, "Validate"}},
+			want: []string{"failed on command 1, do", "index out of range", here, "Validate"}},
 		"pointer left out": {write: func(d *desk, _ meta, a order) (bool, error) { d.Counts[a.Key] += *a.Limit; return true, nil },
 			want: []string{`"limit":null`, "nil pointer", here, "Validate"}},
 		"negative": {write: func(d *desk, _ meta, a order) (bool, error) { d.Last = strings.Repeat("x", a.Count); return true, nil },
@@ -159,7 +159,7 @@ func TestMistakesInWrites(t *testing.T) {
 			h := d.Holds.At(a.Key)
 			h.Who = a.Who
 			return h.Who != "", nil
-		}, warning: "never changed the state.\nIt may change the copy of an element"},
+		}, warning: "never changed the state.\nThe write may be modifying a copy of an element"},
 		"always refused": {write: func(*desk, meta, order) (bool, error) { return false, errNo },
 			want: []string{"do (mistakes_test.go:", "never applied", `8000 "NO not now"`, "Earlier", `Exempt(t, "do")`}},
 		"error after a change": {write: func(d *desk, _ meta, a order) (bool, error) {
@@ -199,9 +199,9 @@ func TestMistakesInNewStates(t *testing.T) {
 	}{
 		"one value":  {func() *desk { return theDesk }, []string{"new states (mistakes_test.go:", "the same pointer"}},
 		"shared map": {func() *desk { return &desk{Counts: defaults} }, []string{"share memory", `state.Counts["a"]`}},
-		"nil map":    {func() *desk { return new(desk) }, []string{"nil map", "Make the map"}},
+		"nil map":    {func() *desk { return new(desk) }, []string{"nil map", "Initialize the map"}},
 		"clock": {func() *desk { return &desk{Counts: map[string]int{}, Last: time.Now().Format(time.DateOnly)} },
-			[]string{"begins with another state (mistakes_test.go:", "state.Last", "cause is the clock"}},
+			[]string{"has a different initial state (mistakes_test.go:", "state.Last", "cause is the clock"}},
 		"key of the test": {func(key string) func() *desk {
 			return func() *desk { return &desk{Counts: map[string]int{}, Last: key} }
 		}(crand.Text()), nil},
@@ -238,7 +238,7 @@ func (n *notebook) Snapshot(w io.Writer) error      { _, err := w.Write(n.last);
 func (n *notebook) Restore(r io.Reader) (err error) { n.last, err = io.ReadAll(r); return err }
 
 func TestMistakesWithMemory(t *testing.T) {
-	for mistake, want := range map[string]string{"keeps": "bytes.Clone", "modifies": "change a copy", "lends": "Return a copy"} {
+	for mistake, want := range map[string]string{"keeps": "bytes.Clone", "modifies": "modify a copy", "lends": "Return a copy"} {
 		r := &recorder{TB: t}
 		smtest.CheckMachine(r, func([]statemachine.Request) (statemachine.Machine, error) { return &notebook{mistake: mistake}, nil },
 			func(r *rand.Rand) (statemachine.Request, error) {
@@ -278,11 +278,11 @@ func TestMistakesInMethods(t *testing.T) {
 	})
 	r := &recorder{TB: t}
 	smtest.Check(r, func() *kettle { return new(kettle) }, func(*rand.Rand) (statemachine.Request, error) { return boil.With(true) })
-	wantFailure(t, r, "without a command", "state.isHot is false against true", "(time.AfterFunc at mistakes_test.go:", "Waker")
+	wantFailure(t, r, "without a command", "state.isHot is false vs. true", "(time.AfterFunc at mistakes_test.go:", "Waker")
 
 	r = &recorder{TB: t}
 	smtest.Check(r, func() *kettle { return &kettle{seed: rand.Uint64()} }, func(*rand.Rand) (statemachine.Request, error) { return boil.With(false) })
-	wantFailure(t, r, "different results of Hash (mistakes_test.go:")
+	wantFailure(t, r, "different values from Hash (mistakes_test.go:")
 	if !strings.Contains(r.log, "never calls the method Wake (mistakes_test.go:") {
 		t.Errorf("the log lacks the warning about Wake:\n%s", r.log)
 	}

@@ -27,10 +27,10 @@ func catchPanic(isRead bool, err *error) {
 	if value == nil {
 		return
 	}
-	advice := "Give the arguments a method Validate() error that refuses what the command cannot handle, " +
+	advice := "Reject invalid input in a Validate() error method of the argument type, " +
 		"or check the state and return an error."
 	if strings.Contains(fmt.Sprint(value), "nil map") {
-		advice = "Make the map in the function that returns the new state, or before the first assignment. A statemachine.Map needs neither."
+		advice = "Initialize the map in the state's constructor or before the first assignment, or use a statemachine.Map."
 	}
 	if !isRead {
 		advice = "A write that panics stops the service on every node, and again after each restart. " + advice
@@ -42,7 +42,7 @@ func catchPanic(isRead bool, err *error) {
 func guarded(f func() error) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
-			err = &panicError{value, panicLines(), "It has to handle every state that commands can produce, and a new one."}
+			err = &panicError{value, panicLines(), "The method must handle the initial state and every state that commands can produce."}
 		}
 	}()
 	return f()

@@ -44,9 +44,9 @@ func (c *check) probeArguments() error {
 		if now := running.Load(); now != watched || now == nil {
 			watched, waited, heap = now, 0, heapBytes()
 		} else if heapBytes() > heap+probeBytes { // a goroutine cannot be stopped, and this one would take all memory
-			panic(printable(fmt.Sprintf("smtest: a copy allocates memory without end at %s", *watched)))
+			panic(printable(fmt.Sprintf("smtest: unbounded memory allocation in %s", *watched)))
 		} else if waited += interval; waited > limit {
-			return fmt.Errorf("a copy does not return within %v from %s", limit.Round(time.Second), *watched)
+			return fmt.Errorf("a replica timed out after %v in %s", limit.Round(time.Second), *watched)
 		}
 	}
 }
@@ -59,7 +59,7 @@ func heapBytes() uint64 {
 
 // probe applies the writes and their variants to a copy. While one runs, running has the text for its failure.
 func (c *check) probe(running *atomic.Pointer[string]) error {
-	r, err := c.copyOf("a copy")
+	r, err := c.copyOf("a replica")
 	if err != nil {
 		return err
 	}
@@ -81,13 +81,13 @@ func (c *check) probe(running *atomic.Pointer[string]) error {
 			commands = append(commands, unusualArguments(d, request.Command)...)
 		}
 		for _, request.Command = range commands {
-			text := fmt.Sprintf("%s%s.\nThis copy also got commands with a field left out or negative, which any client can send "+
-				"unless Validate refuses them. smtest.Exempt(t, %q) turns that off for a command", describe(request), place, d.Name)
+			text := fmt.Sprintf("%s%s.\nThis replica also received commands with an omitted or negative field, which any client can send "+
+				"unless Validate rejects them. smtest.Exempt(t, %q) disables this check", describe(request), place, d.Name)
 			running.Store(&text)
 			_, err := r.execute(request, c.meta(i))
 			running.Store(nil)
 			if _, ok := errors.AsType[*panicError](err); ok {
-				return fmt.Errorf("a copy stops at %s.\n%w", text, err)
+				return fmt.Errorf("a replica failed on %s.\n%w", text, err)
 			} else if err != nil {
 				return nil // the service has chosen to stop
 			}

@@ -125,7 +125,7 @@ func (s *subject) compareProcess(checks []*check) (seed uint64, err error) {
 		return 0, nil
 	}
 	if s.source().HasTestMain(startDir) {
-		s.note("no copy ran in another process: the package has a TestMain, which may do what must not happen twice")
+		s.note("skipped the child process check: the package has a TestMain, which may not be safe to run twice")
 		return 0, nil
 	}
 	for _, c := range checks {
@@ -133,11 +133,11 @@ func (s *subject) compareProcess(checks []*check) (seed uint64, err error) {
 	}
 	report, err := s.runChild(order)
 	if err != nil {
-		s.note("no copy ran in another process: %v", err)
+		s.note("skipped the child process check: %v", err)
 		return 0, nil
 	}
 	if report.Commands != checks[0].identity() {
-		s.note("no copy ran in another process: the test has other commands there")
+		s.note("skipped the child process check: the test generated different commands in the child process")
 		return 0, nil
 	}
 	if order.SetsClock {
@@ -149,7 +149,7 @@ func (s *subject) compareProcess(checks []*check) (seed uint64, err error) {
 	for i, c := range checks {
 		d, causes, err := c.divergeElsewhere(report.Traces[i], c.first)
 		if err != nil {
-			s.note("the copy in another process was not compared: %v", err)
+			s.note("the replica in another process was not compared: %v", err)
 			break
 		}
 		if d == nil {
@@ -174,8 +174,8 @@ func (s *subject) dependsOnProcess() bool {
 }
 
 func (c *check) divergeElsewhere(traces [2]*trace, want *trace) (*divergence, []vet.Cause, error) {
-	traces[0].variation = variation{name: "a copy in another process", isElsewhere: true}
-	traces[1].variation = variation{name: "a copy in another time zone", isElsewhere: true}
+	traces[0].variation = variation{name: "a replica in another process", isElsewhere: true}
+	traces[1].variation = variation{name: "a replica in another time zone", isElsewhere: true}
 	if d, err := c.diverge(traces[0], want); d != nil || err != nil {
 		return d, []vet.Cause{vet.ByProcess, vet.ByEnvironment, vet.ByVariable, vet.ByRandom, vet.ByClock}, err
 	}
@@ -198,7 +198,7 @@ func (c *check) explainElsewhere(order processOrder, d *divergence, causes []vet
 
 func (s *subject) runChild(order processOrder) (report processReport, err error) {
 	if hasStuckChild.Load() {
-		return report, errors.New("an earlier one did not end")
+		return report, errors.New("an earlier child process did not exit")
 	}
 	program, err := os.Executable()
 	if err != nil {
@@ -229,11 +229,11 @@ func (s *subject) runChild(order processOrder) (report processReport, err error)
 	errRun := child.Run()
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		hasStuckChild.Store(true)
-		s.warn("this test was run again in a child process, which did not end within %v. It may wait for a lock or a port that this "+
+		s.warn("this test was run again in a child process, which did not exit within %v. The child may be waiting for a lock or a port that this "+
 			"process holds: call smtest.OneProcess(t)", limit.Round(time.Second))
 	}
 	if encoded, err = os.ReadFile(order.Report); err != nil {
-		return report, errors.Join(errors.New("the test did not get to this call there"), errRun)
+		return report, errors.Join(errors.New("the child process did not reach this call"), errRun)
 	}
 	err = json.Unmarshal(encoded, &report)
 	return report, err

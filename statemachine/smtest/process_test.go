@@ -107,7 +107,7 @@ func TestChildRunsOnlyWithAReason(t *testing.T) {
 func TestChildThatWaitsIsEnded(t *testing.T) {
 	t.Parallel()
 	output, _ := asUser(t, ".", "locked")
-	for _, want := range []string{"--- PASS: TestOfAUser/locked", "call smtest.OneProcess(t)", "an earlier one did not end"} {
+	for _, want := range []string{"--- PASS: TestOfAUser/locked", "call smtest.OneProcess(t)", "an earlier child process did not exit"} {
 		if !strings.Contains(output, want) {
 			t.Errorf("the output lacks %q:\n%s", want, output)
 		}
@@ -117,7 +117,7 @@ func TestChildThatWaitsIsEnded(t *testing.T) {
 func TestWriteThatNeverReturns(t *testing.T) {
 	t.Parallel()
 	output, _ := asUser(t, ".", "endless")
-	for _, want := range []string{"--- FAIL: TestOfAUser/endless", "does not return", `"count":-1`, "(process_test.go:"} {
+	for _, want := range []string{"--- FAIL: TestOfAUser/endless", "a replica timed out", `"count":-1`, "(process_test.go:"} {
 		if !strings.Contains(output, want) {
 			t.Errorf("the output lacks %q:\n%s", want, output)
 		}

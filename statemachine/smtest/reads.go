@@ -76,7 +76,7 @@ func (withCopy copies) ask(t testing.TB, answersEvery, stateEvery int) error {
 }
 
 // readsCopy is the name of the copy of checkReads.
-const readsCopy = "a copy that answers reads several times"
+const readsCopy = "a replica that runs each read several times"
 
 // inMemory calls use with a new copy in memory.
 func (c *check) inMemory(use func(*replica) error) error {
@@ -189,8 +189,8 @@ func (q question) checkState() error {
 	if a, b, found := firstChange(replies); found {
 		answers = q.show(a) + " and then " + q.show(b)
 	}
-	return stateChange{fmt.Errorf("the read %s changes the state: it answers %s, and afterwards %s.\n"+
-		"Only the node that is asked runs a read, so the nodes would diverge. Make the change in a write",
+	return stateChange{fmt.Errorf("the read %s changes the state: it returned %s, and afterwards %s.\n"+
+		"A read runs on only one node, so the replicas would diverge. Make the change in a write",
 		q.read(), answers, q.changeSince(before)), q.applied}
 }
 
@@ -203,13 +203,13 @@ func (q question) explain(replies []reply) error {
 	answers := q.show(a) + " and then " + q.show(b)
 	cause := otherCause
 	if early, late, ok := q.blameClock(); ok {
-		answers = fmt.Sprintf("%s when the clock shows %s, and %s when it shows %s (Meta.Time is %s)", q.show(early),
+		answers = fmt.Sprintf("%s at clock time %s, and %s at clock time %s (Meta.Time is %s)", q.show(early),
 			showTime(early.clock), q.show(late), showTime(late.clock), showTime(q.times[q.applied]))
 		cause = clockCause
 	} else if isPermutation(a.answer, b.answer) {
 		cause = orderCause
 	} else if len(q.askAtOtherTimes()) == 0 {
-		cause += " It may also be time.Now, which this test cannot set."
+		cause += " It may also be time.Now, which this test cannot control."
 	}
 	for _, found := range q.suspects(q.request.Declaration().Func) {
 		if (found.Cause == vet.ByClock) == (cause == clockCause) && found.Cause <= vet.ByVariable {
@@ -217,17 +217,17 @@ func (q question) explain(replies []reply) error {
 			break
 		}
 	}
-	return fmt.Errorf("the read %s changes its answer without a write: it answers %s.\n%s\n"+
-		"A client that follows the read is not told of such a change. If no client follows it, declare it with Read(…).Volatile()",
+	return fmt.Errorf("the read %s changes its response without a write: it returned %s.\n%s\n"+
+		"Watchers are not notified of such a change. If no client watches the read, declare it with Read(…).Volatile()",
 		q.read(), answers, cause)
 }
 
 const (
-	clockCause = "The likely cause is time.Now, time.Since or time.Until. Answer with the deadline and let the client compare it, " +
-		"or keep the time in the state: a statemachine.Waker changes the state when a deadline has passed."
-	orderCause = "The likely cause is the order of a Go map, or a shuffle. Sort the answer, or use a statemachine.Map."
+	clockCause = "The likely cause is time.Now, time.Since or time.Until. Return the deadline and let the client compare it, " +
+		"or store the time in the state: a statemachine.Waker changes the state when a deadline has passed."
+	orderCause = "The likely cause is the order of a Go map, or a shuffle. Sort the response, or use a statemachine.Map."
 	otherCause = "The likely cause is a random number, a loop over a Go map, or a variable that the read changes, such as a " +
-		"package-level counter. Take random numbers as arguments, sort the keys or use a statemachine.Map, and count in a write."
+		"package-level counter. Pass random numbers as arguments, sort the keys or use a statemachine.Map, and update counters in a write."
 )
 
 // blameClock returns two replies that differ, if the answer depends on the clock and on nothing else.

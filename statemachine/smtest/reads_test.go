@@ -71,12 +71,12 @@ func wantFailure(t *testing.T, r *recorder, texts ...string) {
 
 func TestReadsThatChange(t *testing.T) {
 	var calls atomic.Int64
-	clock := []string{"when the clock shows", "time.Now", "Waker", "Volatile"}
+	clock := []string{"at clock time", "time.Now", "Waker", "Volatile"}
 	for name, c := range map[string]struct {
 		read bookCommand
 		want []string
 	}{
-		"minutes":   {overdue(5 * time.Minute), append(clock, "answers false when", "and true when")},
+		"minutes":   {overdue(5 * time.Minute), append(clock, "returned false at", "and true at")},
 		"weeks":     {overdue(21 * 24 * time.Hour), clock},
 		"decades":   {overdue(30 * 365 * 24 * time.Hour), clock},
 		"date":      {ask(func(*loans, string) string { return time.Now().Format(time.DateOnly) }), clock},
@@ -104,7 +104,7 @@ func TestReadsThatChange(t *testing.T) {
 		}), []string{"a loop over a Go map"}},
 		"counter": {ask(func(*loans, string) int64 { return calls.Add(1) }), []string{"package-level counter"}},
 		"counts in the state": {ask(func(l *loans, _ string) int { l.Asked++; return l.Asked }),
-			[]string{"changes the state", "answers 1 and then 2", "in a write"}},
+			[]string{"changes the state", "returned 1 and then 2", "in a write"}},
 		"counts silently": {ask(func(l *loans, _ string) bool { l.Asked++; return true }), []string{"changes the state"}},
 		"takes": {ask(func(l *loans, book string) bool {
 			_, ok := l.Since[book]
@@ -158,7 +158,7 @@ func TestReadsOnAVirtualClock(t *testing.T) {
 		smtest.Check(t, newLoans, drawFrom(lend, ask(func(l *loans, _ string) int { return len(l.Since) })))
 		r := &recorder{TB: t}
 		smtest.Check(r, newLoans, drawFrom(lend, ask(func(*loans, string) int { return rand.IntN(100) })))
-		wantFailure(t, r, "a random number", "cannot set")
+		wantFailure(t, r, "a random number", "cannot control")
 	})
 }
 

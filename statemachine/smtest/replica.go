@@ -29,7 +29,7 @@ func (c *check) copyOf(name string) (*replica, error) {
 
 // restored returns a new copy that has read a snapshot.
 func (c *check) restored(snapshot []byte) (*replica, error) {
-	r, err := c.copyOf("a copy that has read a snapshot")
+	r, err := c.copyOf("a replica restored from a snapshot")
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (r *replica) apply(until int, like *replica) error {
 		}
 		r.answers[i] = answer
 		if like != nil && r.isCompared(i) && !bytes.Equal(answer, like.answers[i]) {
-			return fmt.Errorf("%s answers %s with %s, and %s with %s", r.name, r.command(i),
+			return fmt.Errorf("%s responded to %s with %s, but %s returned %s", r.name, r.command(i),
 				describeAnswer(r.requests[i], answer), like.name, describeAnswer(r.requests[i], like.answers[i]))
 		}
 	}
@@ -54,7 +54,7 @@ func (r *replica) apply(until int, like *replica) error {
 }
 
 func (r *replica) stopped(i int, err error) error {
-	return fmt.Errorf("%s stops at %s: %w", r.name, r.command(i), err)
+	return fmt.Errorf("%s failed on %s: %w", r.name, r.command(i), err)
 }
 
 func (r *replica) carryOut(i int) ([]byte, error) { return r.execute(r.requests[i], r.meta(i)) }
@@ -68,7 +68,7 @@ func (r *replica) execute(request statemachine.Request, meta statemachine.Meta) 
 	command := bytes.Clone(request.Command)
 	answer, err = r.machine.Apply(meta, command)
 	if err == nil && !bytes.Equal(command, request.Command) {
-		err = fmt.Errorf("it modifies the bytes of the command, to %.100q. A node sends the same bytes to its peers: change a copy", command)
+		err = fmt.Errorf("the command's buffer was modified to %.100q. A node sends the same buffer to its peers, so modify a copy", command)
 	}
 	if r.reusesMemory {
 		answer = bytes.Clone(answer)
@@ -105,7 +105,7 @@ func (r *replica) compare(like *replica) error {
 	if again, err := r.write(); err != nil || !isPermutation(got, again) { // the snapshot has a time, which has passed
 		return err
 	}
-	return fmt.Errorf("%s has another state in the end than %s, although it has answered the same: %s", r.name, like.name,
+	return fmt.Errorf("%s has a different final state than %s, although all responses matched: %s", r.name, like.name,
 		cmp.Or(fieldsOf(r.state()).difference(fieldsOf(like.state())), snapshotsDiffer))
 }
 
@@ -145,7 +145,7 @@ func (r *replica) write() (_ []byte, err error) {
 
 func (r *replica) restore(snapshot []byte) error {
 	if err := guarded(func() error { return r.machine.Restore(bytes.NewReader(snapshot)) }); err != nil {
-		return fmt.Errorf("smtest: Restore%s cannot read what Snapshot wrote: %w", r.methodPlace("Restore"), err)
+		return fmt.Errorf("smtest: Restore%s cannot read the output of Snapshot: %w", r.methodPlace("Restore"), err)
 	}
 	return nil
 }

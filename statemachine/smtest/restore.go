@@ -10,17 +10,17 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-var errHash = errors.New("equal states have different results of Hash")
+var errHash = errors.New("equal states return different values from Hash")
 
 // restore restores the snapshot of one copy over the used state of another, and applies the remaining commands. It returns the number
 // of commands before the snapshot.
 func (c *check) restore(first *replica) (at int, err error) {
 	at = 1 + c.random.IntN(len(c.requests))
-	source, err := c.copyOf("the copy that writes a snapshot")
+	source, err := c.copyOf("the replica that writes a snapshot")
 	if err != nil {
 		return at, err
 	}
-	restored, err := c.copyOf(fmt.Sprintf("a copy that has read a snapshot of command %d", at))
+	restored, err := c.copyOf(fmt.Sprintf("a replica restored from a snapshot at command %d", at))
 	if err != nil {
 		return at, err
 	}
@@ -48,7 +48,7 @@ func (c *check) restore(first *replica) (at int, err error) {
 		return at, err
 	}
 	if h, ok := restored.machine.(statemachine.Hasher); ok && h.Hash() != first.machine.(statemachine.Hasher).Hash() {
-		return at, fmt.Errorf("%w%s: %s has the same state as %s, so nodes would be reported to differ.\nHash must not depend on the "+
+		return at, fmt.Errorf("%w%s: %s has the same state as %s, so nodes would be reported as diverged.\nHash must not depend on the "+
 			"order of a Go map, on a random seed, or on a field that Restore does not set",
 			errHash, c.methodPlace("Hash"), restored.name, first.name)
 	}
@@ -74,33 +74,33 @@ func (c *check) explainRestore(at int, failure error) error {
 	}
 	lost := fieldsWithZones(fresh.state()).difference(fieldsWithZones(source.state()))
 	if change := source.changeByRead(); lost != "" && change != "" {
-		return fmt.Errorf("%w\n%s. Only the node that is asked runs a read: make the change in a write", failure, change)
+		return fmt.Errorf("%w\n%s. A read runs on only one node; make the change in a write", failure, change)
 	}
 	write := statemachine.FreezeOf(source.machine)
 	var frozen bytes.Buffer
 	if write != nil && source.apply(len(c.requests), nil) == nil && guarded(func() error { return write(&frozen) }) == nil {
 		if change, _ := c.compareSnapshots(frozen.Bytes(), snapshot); change != "" {
 			if c.newState != nil && c.method("Freeze") == nil {
-				return fmt.Errorf("%w\nLater commands change a snapshot that is being written: %s at that time. An element of a Map "+
+				return fmt.Errorf("%w\nLater commands change a snapshot that is being written: %s when the snapshot started. An element of a Map "+
 					"shares a part of a slice or of a struct with another value. Store a copy, or refer to it by key. "+
-					"Or give the state a method Freeze that returns nil: commands then wait for snapshots", failure, change)
+					"Or add a Freeze method that returns nil, so that snapshots block commands", failure, change)
 			}
-			return fmt.Errorf("%w\nLater commands change what Freeze%s has frozen: %s at that time. Copy whatever commands change in place",
+			return fmt.Errorf("%w\nLater commands change the state captured by Freeze%s: %s when frozen. Copy all data that commands modify in place",
 				failure, c.methodPlace("Freeze"), change)
 		}
 	}
 	switch {
 	case lost != "" && c.method("Snapshot") != nil:
-		return fmt.Errorf("%w\nAfter the restore, %s before. Snapshot%s has to write, and Restore%s to read, everything that commands "+
+		return fmt.Errorf("%w\nAfter the restore, %s before. Snapshot%s and Restore%s must cover all data that commands "+
 			"depend on. Packages json and gob skip unexported fields", failure, lost, c.methodPlace("Snapshot"), c.methodPlace("Restore"))
 	case lost != "":
-		return fmt.Errorf("%w\nAfter the restore, %s before. A snapshot does not preserve the sharing of pointers or the zone of a time. "+
-			"Keep each value in one place and refer to it by key, and keep the name of a zone in a field", failure, lost)
+		return fmt.Errorf("%w\nAfter the restore, %s before. A snapshot does not preserve pointer aliasing or time zones. "+
+			"Store each value in one place and refer to it by key, and store the time zone name in a field", failure, lost)
 	case c.newState == nil:
-		return fmt.Errorf("%w\nRestore%s has to replace the whole state: the machine may hold an older one", failure, c.methodPlace("Restore"))
+		return fmt.Errorf("%w\nRestore%s must replace the whole state, including any existing data", failure, c.methodPlace("Restore"))
 	}
 	return fmt.Errorf("%w\nThe commands depend on something that a snapshot does not preserve, such as slices or maps that share memory, "+
-		"the capacity of a slice, or a comparison of times with ==. Keep each value in one place, and compare times with Equal", failure)
+		"the capacity of a slice, or a comparison of times with ==. Store each value in one place, and compare times with Equal", failure)
 }
 
 // changeByRead describes a read that changes a field, or returns "". That alone is no mistake: the field may be a cache.

@@ -28,7 +28,7 @@ const (
 func Simulate(t *testing.T, service server.Service, draw Draw) {
 	t.Helper()
 	if m, err := service.NewMachine(); err == nil && statemachine.DurableOf(m) != nil {
-		t.Fatal("smtest: the state of this service is on disk, and the simulated one is in memory: use CheckDurable and NewCluster")
+		t.Fatal("smtest: Simulate does not support on-disk state; use CheckDurable and NewCluster")
 	}
 	s := newSubject(t, simulateSeeds, func([]statemachine.Request) (statemachine.Machine, error) { return service.NewMachine() }, draw)
 	s.isSimulated = true
@@ -58,7 +58,7 @@ func (c *check) simulate(t *testing.T, service server.Service) error {
 		draw = func(r *rand.Rand) (statemachine.Request, error) { return c.requests[r.IntN(len(c.requests))], nil }
 	}
 	if err := sim.Run(t, c.seed, simulateTime, sim.Subject{New: service.NewMachine, Draw: draw}); err != nil {
-		return fmt.Errorf("the simulated cluster has gone wrong: %w", err)
+		return fmt.Errorf("cluster simulation failed: %w", err)
 	}
 	return nil
 }

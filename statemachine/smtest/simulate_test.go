@@ -41,7 +41,7 @@ func TestSimulate(t *testing.T) {
 	t.Parallel()
 	const seed = "CONNECT_SEED="
 	for mistake, want := range map[string]string{"clock": seed, "map": seed, "snapshot": seed, "clock in a read": seed,
-		"never drawn": "draw never yields it"} {
+		"never drawn": "Draw function never generates it"} {
 		command := exec.Command(os.Args[0], "-test.run", "^TestMistake$")
 		command.Env = append(os.Environ(), mistakeVariable+"="+mistake)
 		out, err := command.CombinedOutput()

@@ -102,7 +102,7 @@ func (s *subject) timeLimit() time.Duration {
 
 func (s *subject) fail(seed uint64, err error) {
 	s.t.Helper()
-	s.t.Errorf("%s\nseed %d repeats it: %s=%d go test -run '^%s$'", printable(err.Error()), seed, seedVariable, seed, s.t.Name())
+	s.t.Errorf("%s\nto reproduce seed %d: %s=%d go test -run '^%s$'", printable(err.Error()), seed, seedVariable, seed, s.t.Name())
 }
 
 // warn reports something that is usually a mistake, and does not fail the test.
@@ -126,7 +126,7 @@ func (s *subject) note(format string, args ...any) {
 func (s *subject) log() {
 	s.t.Helper()
 	if s.noClock != "" {
-		s.note("writes did not run with other clocks, because %s", s.noClock)
+		s.note("writes were not tested with skewed clocks, because %s", s.noClock)
 	}
 	s.t.Logf("\n%s", printable(s.tally.String()))
 	for _, text := range s.notes {

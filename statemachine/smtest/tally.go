@@ -79,7 +79,7 @@ func (t tally) names() []string { return slices.Sorted(maps.Keys(t)) }
 func (t tally) String() string {
 	var text strings.Builder
 	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "command\tapplied\trefused\tleft out\twhy")
+	fmt.Fprintln(w, "command\tapplied\trejected\tskipped\treason")
 	for _, name := range t.names() {
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%s\n", name, t[name].applied, t[name].refused.total, t[name].leftOut.total, t[name].why())
 	}
@@ -90,10 +90,10 @@ func (t tally) String() string {
 func (n *count) why() string {
 	var parts []string
 	if n.refused.total > 0 {
-		parts = append(parts, "refused: "+n.refused.String())
+		parts = append(parts, "rejected: "+n.refused.String())
 	}
 	if n.leftOut.total > 0 {
-		parts = append(parts, "left out: "+n.leftOut.String())
+		parts = append(parts, "skipped: "+n.leftOut.String())
 	}
 	return strings.Join(parts, "; ")
 }
@@ -127,7 +127,7 @@ func (c *check) count(withCopy copies) error {
 		c.tally.of(declaredName(one.request), one.request.Declaration()).leftOut.add(one.err.Error(), one.err.Error())
 	}
 	if len(c.requests) == 0 {
-		return fmt.Errorf("smtest: none of %d commands that were drawn is valid: %.300v", checkCommands, c.leftOut[0].err.Error())
+		return fmt.Errorf("smtest: all %d generated commands are invalid: %.300v", checkCommands, c.leftOut[0].err.Error())
 	}
 	return withCopy(func(r *replica) error {
 		r.name = firstCopy.name
@@ -166,7 +166,7 @@ func (s *subject) blameCode(name string, d *typed.Declaration, code string) erro
 	if d != nil {
 		place = s.place(d.Func)
 	}
-	return fmt.Errorf("smtest: the command %s%s answers with an error whose code is %s. That code is the cluster's, so clients get "+
+	return fmt.Errorf("smtest: the command %s%s returns the error code %s. That code is reserved, so clients get "+
 		"ERR instead.\nChoose another code: see \"Errors of your service\" in docs/errors.md", name, place, code)
 }
 
@@ -193,11 +193,11 @@ func (s *subject) judge() error {
 			s.warn("the command %s was never applied: %s", name, n.why())
 			continue
 		case n.refused.total > 0:
-			why = n.why() + ".\nDraw arguments that it accepts: smtest.Earlier returns the ids and tokens in earlier answers"
+			why = n.why() + ".\nGenerate arguments that the command accepts: smtest.Earlier provides IDs and tokens from earlier responses"
 		case n.leftOut.total > 0:
-			why = n.why() + ".\nMend the command, or draw arguments that are valid"
+			why = n.why() + ".\nFix the command, or generate valid arguments"
 		default:
-			why = "draw never yields it.\nAdd it to draw"
+			why = "the Draw function never generates it.\nAdd the command to the Draw function"
 		}
 		errs = append(errs, fmt.Errorf("the command %s%s was never applied, so it is not tested: %s. "+
 			"If this is intended, call smtest.Exempt(t, %q)",

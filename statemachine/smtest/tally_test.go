@@ -30,7 +30,7 @@ func TestCommandThatIsLeftOut(t *testing.T) {
 	r := &recorder{TB: t}
 	smtest.Check(r, newShelf, draw)
 	wantFailure(t, r, "add (tally_test.go:", "never applied", `want a maximum\x1b`)
-	if !regexp.MustCompile(`add +0 +0 +\d{4} +left out: \d+ "want a maximum.*\nshelve +\d{4} +0 +0`).MatchString(r.log) {
+	if !regexp.MustCompile(`add +0 +0 +\d{4} +skipped: \d+ "want a maximum.*\nshelve +\d{4} +0 +0`).MatchString(r.log) {
 		t.Errorf("the log lacks the counts:\n%s", r.log)
 	}
 	smtest.Exempt(t, "add")
@@ -42,7 +42,7 @@ func TestErrorWithACodeOfTheCluster(t *testing.T) {
 	buy := statemachine.Write("buy", func(*shelf, meta, int) (int, error) { return 0, statemachine.NewError("CLOSED", "shut") })
 	r := &recorder{TB: t}
 	smtest.Check(r, newShelf, func(*rand.Rand) (statemachine.Request, error) { return buy.With(1) })
-	wantFailure(t, r, "buy (tally_test.go:", "code is CLOSED", "Choose another code")
+	wantFailure(t, r, "buy (tally_test.go:", "error code CLOSED", "Choose another code")
 }
 
 // TestEarlier draws a token that no Draw could guess. The test fails unless redeem is applied.
@@ -67,7 +67,7 @@ func TestEarlier(t *testing.T) {
 	r := &recorder{TB: t}
 	smtest.Check(r, newDesk, draw)
 	wantFailure(t, r)
-	if !regexp.MustCompile(`redeem +\d{4} +\d{4} +0 +refused: \d+ "NO not now"`).MatchString(r.log) {
+	if !regexp.MustCompile(`redeem +\d{4} +\d{4} +0 +rejected: \d+ "NO not now"`).MatchString(r.log) {
 		t.Errorf("redeem was not applied and refused:\n%s", r.log)
 	}
 	t.Setenv("CONNECT_SEED", "1")

@@ -21,18 +21,19 @@ type variation struct {
 }
 
 var (
-	firstCopy = variation{name: "the first copy"}
-	otherCopy = variation{name: "another copy, which got the same commands,"}
+	firstCopy = variation{name: "the first replica"}
+	otherCopy = variation{name: "another replica with the same commands"}
 	// The standing clocks are before and after any deadline.
-	earlyClock = variation{name: "a copy whose clock is years before Meta.Time", hasClock: true, offset: clockOffsets[0]}
-	lateClock  = variation{name: "a copy whose clock is years after Meta.Time", hasClock: true, offset: clockOffsets[len(clockOffsets)-1]}
-	reuse      = variation{name: "a copy whose commands are overwritten after Apply", reusesMemory: true}
+	earlyClock = variation{name: "a replica whose clock is years before Meta.Time", hasClock: true, offset: clockOffsets[0]}
+	lateClock  = variation{name: "a replica whose clock is years after Meta.Time", hasClock: true, offset: clockOffsets[len(clockOffsets)-1]}
+	reuse      = variation{name: "a replica whose command buffers are overwritten after Apply", reusesMemory: true}
 )
 
 // nearClock returns a variation whose clock runs near Meta.Time, at another distance for each seed.
 func nearClock(seed uint64) variation {
 	offset := clockOffsets[1+seed%uint64(len(clockOffsets)-2)]
-	return variation{name: fmt.Sprintf("a copy whose clock runs %v from Meta.Time", offset), hasClock: true, offset: offset, keepsPace: true}
+	return variation{name: fmt.Sprintf("a replica whose clock is offset by %v from Meta.Time", offset), hasClock: true, offset: offset,
+		keepsPace: true}
 }
 
 // trace is what a copy did. A child process sends it as JSON.
@@ -92,8 +93,8 @@ func (c *check) recordHere(v variation, until int, isDetailed bool) (*trace, err
 	}
 	for i, answer := range tr.Answers {
 		if !bytes.Equal(answer, r.answers[i]) {
-			return nil, fmt.Errorf("the answer to %s was %s, and later commands have changed it to %s.\n"+
-				"A node may send an answer after later commands have run. Return a copy, not memory of the state or a buffer that is reused",
+			return nil, fmt.Errorf("the response to %s was %s, but later commands changed it to %s.\n"+
+				"A node may send a response after later commands have run. Return a copy, not a reference to the state or to a reused buffer",
 				c.command(i), describeAnswer(c.requests[i], answer), describeAnswer(c.requests[i], r.answers[i]))
 		}
 	}

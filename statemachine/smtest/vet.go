@@ -97,6 +97,6 @@ func (c *check) checkBolt() error {
 	if report.Len() == 0 {
 		return nil
 	}
-	return fmt.Errorf("commands depend on when a node commits its bbolt transaction, and each node does so at a different moment:\n%s%s",
+	return fmt.Errorf("commands depend on when a node commits its bbolt transaction, but nodes commit at different times:\n%s%s",
 		&report, vet.Hint)
 }

@@ -37,7 +37,7 @@ type AcquireArgs struct {
 // Validate refuses invalid arguments before they enter the log.
 func (a AcquireArgs) Validate() error {
 	if a.Name == "" || a.Owner == "" || a.For < 0 {
-		return errors.New("want a name, an owner and a time")
+		return errors.New("want a name, an owner and a non-negative duration")
 	}
 	return nil
 }

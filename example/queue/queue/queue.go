@@ -53,7 +53,7 @@ type SubmitArgs struct{ Job string }
 // Validate refuses invalid arguments before they enter the log.
 func (a SubmitArgs) Validate() error {
 	if a.Job == "" {
-		return errors.New("want a job")
+		return errors.New("job must not be empty")
 	}
 	return nil
 }
@@ -71,7 +71,7 @@ type ClaimArgs struct{ For time.Duration }
 // Validate refuses invalid arguments before they enter the log.
 func (a ClaimArgs) Validate() error {
 	if a.For <= 0 || a.For > 24*time.Hour {
-		return fmt.Errorf("a lease for %v: want more than 0, and at most 24h", a.For)
+		return fmt.Errorf("invalid lease duration %v: want more than 0, and at most 24h", a.For)
 	}
 	return nil
 }

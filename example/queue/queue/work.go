@@ -57,7 +57,7 @@ func (w *worker) takeJob(ctx context.Context) error {
 		_, err = Finish.Call(leased, w.cluster, FinishArgs{Token: lease.Token})
 	}
 	if err != nil {
-		log.Printf("job %d is not finished: %v", lease.ID, err)
+		log.Printf("failed to finish job %d: %v", lease.ID, err)
 	}
 	return nil
 }

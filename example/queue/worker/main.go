@@ -15,7 +15,7 @@ import (
 
 func main() {
 	nodes := flag.String("nodes", "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003", "client `addresses` of the nodes")
-	leaseTime := flag.Duration("lease", 10*time.Second, "how long a worker that has died keeps its job")
+	leaseTime := flag.Duration("lease", 10*time.Second, "lease duration, after which the job of a failed worker is reassigned")
 	jobTime := flag.Duration("takes", time.Second, "how long a job takes")
 	flag.Parse()
 	c, err := client.Open(client.Options{Addresses: strings.Split(*nodes, ",")})

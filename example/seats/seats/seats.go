@@ -29,7 +29,7 @@ type ReserveArgs struct {
 // Validate runs on the node that receives the command. A command that fails it never enters the log.
 func (a ReserveArgs) Validate() error {
 	if a.Seat == "" || a.Who == "" || a.For <= 0 {
-		return errors.New("want a seat, a name and a time to hold it")
+		return errors.New("want a seat, a name and a positive duration")
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 
 func main() {
 	nodes := flag.String("nodes", "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003", "client `addresses` of the nodes")
-	prefix := flag.String("prefix", "", "print only the keys that begin with this `text`")
+	prefix := flag.String("prefix", "", "print only the keys that start with this `text`")
 	every := flag.Bool("every", false, "print each change from now on")
 	flag.Parse()
 	c, err := client.Open(client.Options{Addresses: strings.Split(*nodes, ",")})

@@ -23,7 +23,7 @@ type Change struct {
 // Validate runs on the node that receives the command. A command that fails it never enters the log.
 func (c Change) Validate() error {
 	if c.Item == "" || len(c.Item) > bbolt.MaxKeySize {
-		return errors.New("want the name of an item")
+		return errors.New("item name is empty or too long")
 	}
 	return nil
 }

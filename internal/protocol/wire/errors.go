@@ -8,10 +8,10 @@ import (
 var (
 	// ErrPreamble: the other side does not speak this protocol, or not this version of it. The
 	// connection is of no use.
-	ErrPreamble = errors.New("wire: not a preamble of this protocol version")
+	ErrPreamble = errors.New("wire: invalid preamble or unsupported protocol version")
 	// ErrChecksum: a frame was damaged on its way. What follows it cannot be trusted, so the
 	// connection must be closed.
-	ErrChecksum = errors.New("wire: frame checksum does not match")
+	ErrChecksum = errors.New("wire: frame checksum mismatch")
 	// ErrFrame: a frame has a valid checksum, but its content does not match its kind. The sender is at fault.
 	ErrFrame = errors.New("wire: malformed frame")
 	// ErrCommand: the bytes are not an encoded command.
@@ -26,5 +26,5 @@ type SizeError struct {
 }
 
 func (e *SizeError) Error() string {
-	return fmt.Sprintf("wire: frame of %d bytes: want %d to %d", e.Declared, bodyMin, e.Limit)
+	return fmt.Sprintf("wire: invalid frame size of %d bytes: want %d to %d", e.Declared, bodyMin, e.Limit)
 }

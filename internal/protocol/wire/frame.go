@@ -195,7 +195,7 @@ func parseBody(body []byte) (Frame, error) {
 	}
 	var ok bool
 	if f.Request, f.Payload, ok = parseRequest(f.Kind, f.Payload); !ok {
-		return Frame{}, fmt.Errorf("%w: request of kind %d", ErrFrame, body[8])
+		return Frame{}, fmt.Errorf("%w: invalid request of kind %d", ErrFrame, body[8])
 	}
 	return f, nil
 }
@@ -203,14 +203,14 @@ func parseBody(body []byte) (Frame, error) {
 func parseReply(f Frame) (Frame, error) {
 	rest := f.Payload
 	if len(rest) < replyBytes {
-		return Frame{}, fmt.Errorf("%w: reply of %d bytes", ErrFrame, len(rest))
+		return Frame{}, fmt.Errorf("%w: reply is too short (%d bytes)", ErrFrame, len(rest))
 	}
 	f.Status = Status(rest[0])
 	f.Index = binary.LittleEndian.Uint64(rest[1:])
 	size := int(rest[9])
 	rest = rest[replyBytes:]
 	if len(rest) < size {
-		return Frame{}, fmt.Errorf("%w: leader of %d bytes in %d", ErrFrame, size, len(rest))
+		return Frame{}, fmt.Errorf("%w: leader address length %d exceeds the available %d bytes", ErrFrame, size, len(rest))
 	}
 	f.Leader = string(rest[:size])
 	f.Payload = rest[size:]

@@ -28,10 +28,10 @@ type File struct {
 var ErrNoUser = errors.New("no such user")
 
 // ErrChanged: somebody else has changed the file since it was read.
-var ErrChanged = errors.New("the file was changed meanwhile, and stays as it is: give the command again")
+var ErrChanged = errors.New("the file was modified concurrently and was not updated; run the command again")
 
 // ErrNotDurable: the file has the new users, and the disk has failed to confirm that.
-var ErrNotDurable = errors.New("the file was changed, but a power cut may undo that")
+var ErrNotDurable = errors.New("the file was updated, but the update may not survive a power failure")
 
 // Edit reads a file to change it. A missing file has no users.
 func Edit(path string) (*File, error) {
@@ -90,7 +90,7 @@ func (f *File) Remove(name string) error {
 		return err
 	}
 	if len(f.entries) == 1 {
-		return fmt.Errorf("%s: %s is the last user, and nodes do not take over a file without users", f.path, name)
+		return fmt.Errorf("%s: cannot remove the last user %s: nodes reject an empty users file", f.path, name)
 	}
 	i := f.index(name)
 	return f.setText(f.without(i), slices.Delete(slices.Clone(f.entries), i, i+1))
@@ -119,7 +119,7 @@ func (f *File) without(i int) string {
 // setText adopts a new text if it parses to the wanted users. That can fail if the file is laid out differently from
 // what Put writes.
 func (f *File) setText(text string, wanted []Entry) error {
-	byHand := fmt.Errorf("%s has its users in a form that can only be changed by hand", f.path)
+	byHand := fmt.Errorf("%s uses TOML syntax that this command cannot update; edit the file manually", f.path)
 	if _, line := decode(text); line > 0 { // Parse would name a line of the new text, which is never saved
 		return byHand
 	}

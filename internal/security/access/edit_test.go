@@ -102,7 +102,7 @@ func TestEditKeepsWhatIsWritten(t *testing.T) {
 	if err := f.Remove("a"); err == nil {
 		t.Errorf("removed from a list in one line:\n%s", f.text)
 	}
-	if err := f.Put(Entry{"new", Read, "env:N", ""}); err == nil || !strings.Contains(err.Error(), "changed by hand") {
+	if err := f.Put(Entry{"new", Read, "env:N", ""}); err == nil || !strings.Contains(err.Error(), "edit the file manually") {
 		t.Errorf("added to a list in one line: %v", err)
 	}
 }

@@ -15,9 +15,9 @@ func TestProblemsOfAFile(t *testing.T) {
 		want       []string
 	}{
 		{"empty", "", []string{"u:1: user: missing; want " + wantUsers}},
-		{"no TOML", "[[user]]\nname = \"a\"\npassword = hunter2\n", []string{"u:3: not TOML from here on; want valid TOML"}},
+		{"no TOML", "[[user]]\nname = \"a\"\npassword = hunter2\n", []string{"u:3: syntax error; want valid TOML"}},
 		{"twice", "[[user]]\nname = \"a\"\npassword = \"hunter2\"\npassword = \"hunter2\"\n", []string{
-			"u:4: not TOML from here on (the table has this key already); want valid TOML"}},
+			"u:4: syntax error (duplicate key); want valid TOML"}},
 		{"another form", "user = \"hunter2\"", []string{"u:1: user: not an array of tables; want " + wantUsers}},
 		{"unknown keys", "hunter = \"hunter2\"\n[[user]]\nname = \"a\"\nrole = \"read\"\npasword = \"hunter2\"\n" +
 			"token = \"" + token + "\"", []string{"u:1: hunter: unknown key; want [[user]]",
@@ -33,8 +33,8 @@ func TestProblemsOfAFile(t *testing.T) {
 			"u:1: user.password: missing; want a password or a token",
 			"u:1: user.role: missing; want " + wantRole}},
 		{"the same", strings.Repeat("[[user]]\nname = \"a\"\nrole = \"read\"\ntoken = \""+token+"\"\n", 2), []string{
-			"u:6: user.name: the same as in line 2; want another name for each user",
-			"u:8: user.token: the same as in line 4; want another token for each user"}},
+			"u:6: user.name: duplicate of line 2; want a unique name for each user",
+			"u:8: user.token: duplicate of line 4; want a unique token for each user"}},
 	} {
 		_, err := Parse("u", []byte(c.text))
 		if err == nil {

@@ -87,7 +87,7 @@ func (u *Users) fromEnviron(r *reader, path, stored string, least int) []string 
 	text := u.environ(name)
 	if len(text) < least {
 		r.report(path, strconv.Quote(stored), "too short, or not set",
-			fmt.Sprintf("the environment of this process to have %s with at least %d characters", name, least))
+			fmt.Sprintf("environment variable %s set to at least %d characters", name, least))
 	}
 	spaceless := input.TrimSpace(text)
 	bare := input.TrimSpace(input.Unquote(spaceless))
@@ -96,7 +96,7 @@ func (u *Users) fromEnviron(r *reader, path, stored string, least int) []string 
 		flaw = input.SecretFlaw(text)
 	}
 	if flaw != "" {
-		u.logger.Warn("a secret in the environment "+flaw+", and clients have to send it exactly so", "variable", name)
+		u.logger.Warn("a secret in the environment "+flaw+"; clients must send the secret verbatim", "variable", name)
 		return []string{text}
 	}
 	return slices.Compact([]string{text, spaceless, bare})

@@ -33,13 +33,13 @@ func OwnToken(environ func(string) string) (string, error) {
 func ReadToken(path string) (string, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return "", fmt.Errorf("the token file %q: %s", path, input.WhyUnreadable(path, err))
+		return "", fmt.Errorf("cannot read token file %q: %s", path, input.WhyUnreadable(path, err))
 	}
 	switch token := input.TrimSpace(input.Text(data)); {
 	case token == "":
 		return "", fmt.Errorf("%s is empty: want a token", path)
 	case len(token) > tokenBytesMax || strings.ContainsFunc(token, unicode.IsControl) || strings.Contains(token, " "):
-		return "", fmt.Errorf("%s: want a token and nothing else, in one line", path)
+		return "", fmt.Errorf("%s: want a single line containing only the token", path)
 	default:
 		return token, nil
 	}

@@ -14,9 +14,9 @@ import (
 
 var (
 	// ErrWrong: there is no such user, or the password or token is wrong.
-	ErrWrong = errors.New("access: no such user, or not with this password or token")
+	ErrWrong = errors.New("access: invalid user name, password or token")
 	// ErrBusy: the password was not checked in time, because many others are waiting. The client may try again.
-	ErrBusy = errors.New("access: too many passwords are waiting to be checked")
+	ErrBusy = errors.New("access: too many pending password checks")
 )
 
 // refreshPeriod is how often Run looks at the file.
@@ -95,11 +95,11 @@ func (u *Users) Refresh() {
 	}
 	u.isStale.Store(err != nil)
 	if err != nil {
-		u.logger.Error("the file of users cannot be used; the users stay as they were", "error", err)
+		u.logger.Error("failed to reload users file; continuing with the previous users", "error", err)
 		return
 	}
 	close(u.current.Swap(next).replaced)
-	u.logger.Info("users read", "file", u.file, "users", len(next.users))
+	u.logger.Info("loaded users file", "file", u.file, "users", len(next.users))
 }
 
 // IsStale reports whether the file cannot be used, so that the users are those of an earlier one.

@@ -86,8 +86,8 @@ func TestFormsOfASecretInTheEnvironment(t *testing.T) {
 		{value: `"` + s + `'`, wrong: []string{s}},
 		{value: `""`, wrong: []string{`"`}, warning: "quotes"},
 		{value: "\n", warning: "newline"},
-		{value: "${SOME_VARIABLE_NAME}", warning: "not expanded"},
-		{value: `"${SOME_VARIABLE_NAME}"`, wrong: []string{"${SOME_VARIABLE_NAME}"}, warning: "not expanded"},
+		{value: "${SOME_VARIABLE_NAME}", warning: "unexpanded"},
+		{value: `"${SOME_VARIABLE_NAME}"`, wrong: []string{"${SOME_VARIABLE_NAME}"}, warning: "unexpanded"},
 	} {
 		text, hasToken := "[[user]]\nname = 'a'\nrole = 'read'\npassword = 'env:S'\n", len(test.value) >= environTokenMin
 		if hasToken {

@@ -112,13 +112,13 @@ func (k *Keeper) poll() {
 	if err != nil {
 		if now != k.logged {
 			k.logged = now
-			k.logger.Error("new certificates are unusable: the ones before stay", "problem", err)
+			k.logger.Error("failed to reload certificates; continuing with the previous certificates", "error", err)
 		}
 		return
 	}
 	k.loaded, k.logged = now, content{}
 	k.current.Store(set)
-	k.logger.Info("certificates read again", "cert", k.files.Cert, "expires", set.Expires())
+	k.logger.Info("reloaded certificates", "cert", k.files.Cert, "expires", set.Expires())
 }
 
 // warn logs a warning if this node's certificate or its CA expires soon.
@@ -129,12 +129,12 @@ func (k *Keeper) warn(now time.Time) {
 	set := k.Set()
 	if set.CAExpires().Sub(now) <= expirySoon {
 		k.warned = now
-		k.logger.Warn("the CA of this node expires soon, and renewed certificates expire with it: replace the CA, see docs/security.md",
+		k.logger.Warn("CA certificate expires soon, which also invalidates renewed node certificates; replace the CA (see docs/security.md)",
 			"ca", k.files.CA, "expires", set.CAExpires())
 	}
 	if set.Expires().Sub(now) <= expirySoon && set.Expires().Before(set.CAExpires()) { // else a renewal does not help
 		k.warned = now
-		k.logger.Warn("the certificate of this node expires soon, and other nodes refuse it then: replace the file",
+		k.logger.Warn("node certificate expires soon and will then be rejected by peers; replace the certificate file",
 			"cert", k.files.Cert, "expires", set.Expires())
 	}
 }

@@ -36,7 +36,7 @@ func TestNewCertificatesAreReadAgain(t *testing.T) {
 		t.Error("not taken at the second look")
 	}
 	k.poll()
-	if n := strings.Count(log.String(), "certificates read again"); n != 1 {
+	if n := strings.Count(log.String(), "reloaded certificates"); n != 1 {
 		t.Errorf("told %d times:\n%s", n, log)
 	}
 }
@@ -77,7 +77,7 @@ func TestBrokenCertificatesChangeNothing(t *testing.T) {
 		if k.Set() != before {
 			t.Fatal("taken")
 		}
-		if n := strings.Count(log.String(), "the ones before stay"); n != 1 {
+		if n := strings.Count(log.String(), "failed to reload certificates"); n != 1 {
 			t.Errorf("told %d times:\n%s", n, log)
 		}
 	}
@@ -171,7 +171,7 @@ func TestTheEndOfTheCADoesNotHideThatOfTheNode(t *testing.T) {
 		s.issue(t, NodeName("main", 1))
 		k, log := newTestKeeper(t, s)
 		k.warn(time.Now())
-		if said := log.String(); !strings.Contains(said, "the CA of this node") || !strings.Contains(said, "the certificate of this node") {
+		if said := log.String(); !strings.Contains(said, "CA certificate expires soon") || !strings.Contains(said, "node certificate expires soon") {
 			t.Errorf("the log has %q", said)
 		}
 	})

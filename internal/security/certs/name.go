@@ -85,7 +85,7 @@ func CheckClient(chain []*x509.Certificate, roots Roots, cluster string) error {
 
 func check(chain []*x509.Certificate, roots Roots, want string, isNamed func([]string) bool) error {
 	if len(chain) == 0 {
-		return fmt.Errorf("there is no certificate; want one with the URI %s", want)
+		return fmt.Errorf("no certificate provided; want a certificate with the URI %s", want)
 	}
 	if err := verify(chain, roots); err != nil {
 		return err
@@ -95,7 +95,7 @@ func check(chain []*x509.Certificate, roots Roots, want string, isNamed func([]s
 	case isNamed(found):
 		return nil
 	case len(found) == 0:
-		return fmt.Errorf("the certificate has no URI that begins with %s://; want %s", scheme, want)
+		return fmt.Errorf("the certificate has no URI that starts with %s://; want %s", scheme, want)
 	}
 	return fmt.Errorf("the certificate is for %s; want %s", strings.Join(found, " and "), want)
 }
@@ -131,7 +131,7 @@ func timeProblem(c *x509.Certificate, now time.Time) string {
 	case now.After(c.NotAfter):
 		return "the certificate expired on " + c.NotAfter.UTC().Format(time.RFC3339)
 	case now.Before(c.NotBefore):
-		return "the certificate counts only from " + c.NotBefore.UTC().Format(time.RFC3339) + " on"
+		return "the certificate counts only from " + c.NotBefore.UTC().Format(time.RFC3339) + " (not yet valid)"
 	}
 	return ""
 }

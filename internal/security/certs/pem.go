@@ -61,17 +61,17 @@ func blocks(file []byte, kind string) (found []*pem.Block) {
 
 // errNone says why a file has no PEM block of a kind.
 func errNone(file []byte, kind string) error {
-	text := "there is no " + strings.ToLower(kind) + " in it"
+	text := "no " + strings.ToLower(kind) + " found"
 	decoded, _ := base64.StdEncoding.DecodeString(input.Trim(input.Text(file)))
 	switch {
 	case len(bytes.TrimSpace(file)) == 0:
-		text += ": it is empty"
+		text += ": the file is empty"
 	case bytes.Contains(tidy(file), []byte(kind+"-----")):
-		text += ": its text is cut off or damaged"
+		text += ": the PEM data is truncated or corrupt"
 	case beginLine.Match(decoded):
-		text += ": it is encoded in base64 once more"
+		text += ": the PEM data has an extra layer of base64 encoding"
 	case file[0] == 0x30 && len(file) > 1 && file[1] > 0x80: // an ASN.1 sequence
-		text += ": it is binary, DER or PKCS #12"
+		text += ": the file is binary (DER or PKCS #12)"
 	}
 	return errors.New(text)
 }
@@ -110,7 +110,7 @@ func keyBlock(file []byte) (*pem.Block, error) {
 		return nil, errNone(file, "PRIVATE KEY")
 	}
 	if strings.HasPrefix(keys[0].Type, "ENCRYPTED") || keys[0].Headers["DEK-Info"] != "" {
-		return nil, errors.New("the key is encrypted with a passphrase, which `openssl pkey` removes")
+		return nil, errors.New("the key is encrypted with a passphrase (decrypt it with `openssl pkey`)")
 	}
 	return keys[0], nil
 }

@@ -56,12 +56,12 @@ func TestProblemsNameTheFile(t *testing.T) {
 	}{
 		{"no certificate", "cert", "no such file", func(t *testing.T, s shelf) { _ = os.Remove(s.Cert) }},
 		{"no key", "key", "no such file", func(t *testing.T, s shelf) { _ = os.Remove(s.Key) }},
-		{"a directory", "ca", "not a file", func(t *testing.T, s shelf) {
+		{"a directory", "ca", "is a directory (Docker", func(t *testing.T, s shelf) {
 			_ = os.Remove(s.CA)
 			_ = os.Mkdir(s.CA, 0o700)
 		}},
-		{"an empty CA", "ca", "no certificate in it", func(t *testing.T, s shelf) { write(t, s.CA, nil) }},
-		{"a key as the certificate", "cert", "no certificate in it", func(t *testing.T, s shelf) {
+		{"an empty CA", "ca", "no certificate found", func(t *testing.T, s shelf) { write(t, s.CA, nil) }},
+		{"a key as the certificate", "cert", "no certificate found", func(t *testing.T, s shelf) {
 			write(t, s.Cert, s.issue(t, NodeName("main", 1)).Key)
 		}},
 		{"the key of another", "key", "does not match", func(t *testing.T, s shelf) {

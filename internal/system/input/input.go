@@ -65,27 +65,27 @@ type flaw struct {
 	description string
 }
 
-const unexpanded = "has a variable that was not expanded"
+const unexpanded = "contains an unexpanded variable"
 
 // secretFlaws are unlikely even in a password.
 var secretFlaws = []flaw{
 	{regexp.MustCompile(byteOrderMark), "has a byte order mark"},
-	{regexp.MustCompile(`\r`), "has a carriage return, as from a file with Windows line endings"},
+	{regexp.MustCompile(`\r`), "has a carriage return, possibly from Windows line endings"},
 	{regexp.MustCompile(`\n`), "has a newline"},
-	{regexp.MustCompile(`^[\s\pZ]|[\s\pZ]$`), "begins or ends with a space"},
-	{regexp.MustCompile(`^[` + quotes + `].*[` + quotes + `]$`), "has quotes as a part of the value"},
+	{regexp.MustCompile(`^[\s\pZ]|[\s\pZ]$`), "has leading or trailing whitespace"},
+	{regexp.MustCompile(`^[` + quotes + `].*[` + quotes + `]$`), "contains literal quotes"},
 	{regexp.MustCompile(`^\$(\{\w+\}|\(\w+\))$`), unexpanded},
 }
 
 // otherFlaws are unlikely in all other values.
 var otherFlaws = []flaw{
-	{regexp.MustCompile(`\s#`), "has a comment as a part of the value"},
-	{regexp.MustCompile(`^[` + quotes + `]|[` + quotes + `]$`), "has quotes as a part of the value"},
-	{regexp.MustCompile(`\s[/\\]`), "has a space at the end of a name"},
+	{regexp.MustCompile(`\s#`), "contains a trailing comment"},
+	{regexp.MustCompile(`^[` + quotes + `]|[` + quotes + `]$`), "contains literal quotes"},
+	{regexp.MustCompile(`\s[/\\]`), "has a space before a path separator"},
 	{regexp.MustCompile(`\$[{(A-Za-z_]|%[A-Za-z_]\w*%|\{\{|\{id\}`), unexpanded},
-	{regexp.MustCompile(`^~`), "begins with a ~ that was not expanded"},
+	{regexp.MustCompile(`^~`), "starts with an unexpanded ~"},
 	{regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+]+:/`), "is a URL"}, // filepath.Join leaves one slash
-	{regexp.MustCompile(`^--?[a-z]+(=|$)`), "is a flag, so the value before it may be missing"},
+	{regexp.MustCompile(`^--?[a-z]+(=|$)`), "looks like a flag (the preceding flag may be missing its value)"},
 	{regexp.MustCompile(`^\pC|\pC$`), "has an invisible character"},
 }
 

@@ -47,10 +47,10 @@ func WhyMissing(path string) string {
 		return " (the path " + f + ")"
 	}
 	if target, err := os.Readlink(path); err == nil {
-		return fmt.Sprintf(" (it is a symbolic link to %q, which is missing)", target)
+		return fmt.Sprintf(" (broken symbolic link to %q)", target)
 	}
 	if dir, err := os.Getwd(); err == nil && !filepath.IsAbs(path) {
-		return fmt.Sprintf(" (a relative path begins at the working directory, %q)", dir)
+		return fmt.Sprintf(" (relative to the working directory %q)", dir)
 	}
 	return ""
 }

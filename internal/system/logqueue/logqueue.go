@@ -166,7 +166,7 @@ func (q *queue) run() {
 }
 
 func missingLines(count uint64) slog.Record {
-	r := slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were dropped: the log was not read in time", 0)
+	r := slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were dropped because the log output is too slow", 0)
 	r.Add("lines", count)
 	return r
 }

@@ -175,7 +175,7 @@ func (m *Monitor) updateLocked() (total, collectAt int64) {
 func (m *Monitor) setFull(full bool, u usage) {
 	switch was := m.full.Swap(full); {
 	case full && !was:
-		m.log.Error("memory is nearly full: writes that may grow the state are rejected", "live", u.live, "total", u.total, "limit", m.limit)
+		m.log.Error("memory is nearly full; rejecting writes that may grow the state", "live", u.live, "total", u.total, "limit", m.limit)
 	case was && !full:
 		m.log.Info("memory is available again", "live", u.live, "limit", m.limit)
 	}

@@ -41,7 +41,7 @@ type Order struct {
 
 func (o Order) Validate() error {
 	if o.Count > time.Now().Year() {
-		log.Fatal("too many") // want ends the process
+		log.Fatal("too many") // want terminates the process
 	}
 	return nil
 }
@@ -63,14 +63,14 @@ var (
 	Put     = sm.Write("put", func(s *State, _ sm.Meta, o Order) (int, error) { s.Stock[o.Name] = o.Count; return 0, nil })
 	Left    = sm.Read("left", func(s *State, name string) (int, error) { return s.Stock[name], nil })
 	Look    = sm.Read("look", (*State).look)
-	Age     = sm.Read("age", func(*State, int) (time.Time, error) { return time.Now(), nil }) // want subscribers miss changes
+	Age     = sm.Read("age", func(*State, int) (time.Time, error) { return time.Now(), nil }) // want watchers miss changes
 	Now     = sm.Read("now", func(*State, int) (time.Time, error) { return time.Now(), nil }).Volatile()
-	Spare   = sm.Read("spare", (*State).look) // want no service lists Spare
+	Spare   = sm.Read("spare", (*State).look) // want no service registers Spare
 )
 
 func Service(serial int) server.Service {
 	return server.Typed(func() *State {
-		return &State{Serial: serial} // want serial has its value from os.Getpid
+		return &State{Serial: serial} // want serial gets its value from os.Getpid
 	}, Outside, Globals, Quiet, Copies, Next, Move, Take, Batch, Undo, Add, Put, Left, Look, Age, Now)
 }
 
@@ -83,7 +83,7 @@ type spool struct{}
 func (spool) notify() { _ = os.WriteFile("spool", nil, 0o600) } // want "outside" -> outside -> notify
 
 var (
-	clock           = time.Now // want reads the clock
+	clock           = time.Now // want reads the local clock
 	post   notifier = spool{}
 	events          = make(chan int)
 )
@@ -93,16 +93,16 @@ func pick[T any](list []T) T { return list[rand.IntN(len(list))] } // want rando
 func (s *State) outside(meta sm.Meta, o Order) (int, error) {
 	post.notify()
 	s.Serial = clock().Second()
-	s.Stock[time.Now().Weekday().String()]++ // want reads the clock
+	s.Stock[time.Now().Weekday().String()]++ // want reads the local clock
 	id := make([]byte, 8)
 	_, _ = crand.Read(id) // want random source
 	at := time.Unix(int64(o.Count), 0)
 	s.Trail = append(s.Trail, pick(o.Names), at.UTC().Format(time.DateOnly))
 	s.Serial = at.Add(time.Hour).Day() // want time zone
-	go s.quiet(meta, o)                // want outside the order of the log
-	events <- 1                        // want outside the order of the log
+	go s.quiet(meta, o)                // want introduces concurrency
+	events <- 1                        // want introduces concurrency
 	time.Sleep(1)                      //connect:allow a reason
-	time.Sleep(2)                      /* want waits for the clock */ //connect:allow
+	time.Sleep(2)                      /* want waits on the local clock */ //connect:allow
 	return Left.Call(nil, nil, "")     // want calls a service
 }
 
@@ -126,7 +126,7 @@ func Flags()          { flag.IntVar(&options.fee, "fee", 1, "") }
 func Ban(name string) { banned[name] = true }
 
 func (s *State) globals(_ sm.Meta, o Order) (int, error) {
-	s.Serial = limit       // want limit has its value from os.Getenv
+	s.Serial = limit       // want limit gets its value from os.Getenv
 	s.Serial = options.fee // want flag.IntVar
 	serial++
 	s.Serial = serial   // want package variable serial
@@ -193,7 +193,7 @@ func (s State) next(sm.Meta, int) (int, error) {
 
 func (s *State) move(_ sm.Meta, o Order) (int, error) {
 	s.Tries[o.Name] += 1
-	s.Stock[o.To] += o.Count // want rolls nothing back
+	s.Stock[o.To] += o.Count // want not rolled back
 	if s.Stock[o.Name] < o.Count {
 		return 0, ErrShort
 	}
@@ -202,7 +202,7 @@ func (s *State) move(_ sm.Meta, o Order) (int, error) {
 }
 
 func (s *State) take(_ sm.Meta, o Order) (int, error) {
-	s.Stock[o.Name] -= o.Count // want rolls nothing back
+	s.Stock[o.Name] -= o.Count // want not rolled back
 	if s.Stock[o.Name] < 0 {
 		return 0, fmt.Errorf("%w: %s", ErrShort, o.Name)
 	}
@@ -214,7 +214,7 @@ func (s *State) batch(_ sm.Meta, o Order) (int, error) {
 		if s.Stock[name] == 0 {
 			return 0, ErrShort
 		}
-		s.Stock[name]-- // want rolls nothing back
+		s.Stock[name]-- // want not rolled back
 	}
 	return 0, nil
 }
