@@ -20,7 +20,7 @@ var (
 	_ statemachine.Starter = (*Session)(nil)
 )
 
-// Call sends a command to the first group and returns its response; see [Group.Call].
+// Call sends a command to group 1 and returns its response; see [Group.Call].
 func (c *Client) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
 	return c.first.Call(ctx, request)
 }
@@ -29,9 +29,10 @@ func (c *Client) Call(ctx context.Context, request statemachine.Request) ([]byte
 //
 //	hold, err := seats.Reserve.Call(ctx, group, seats.ReserveArgs{Seat: "1A", Who: "ann", For: time.Minute})
 //
-// A write is applied once, also when nodes and connections fail: the client sends it in a session, and repeats it until it has
-// the response. It ends with [ErrUnknown] if ctx is done first, or if the cluster has lost the session meanwhile. After any other
-// error it was not applied and never will be. See also Options.AtMostOnce.
+// A write is applied exactly once, even if nodes or connections fail: the client sends the write in a session and
+// retries until it receives a response. Call returns [ErrUnknown] if ctx is done or the session expires while the
+// outcome is unknown. Any other error means that the write was not applied and never will be. See also
+// Options.AtMostOnce.
 //
 // Reads are linearizable; for other levels see [Group.At].
 func (g *Group) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {

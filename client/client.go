@@ -14,34 +14,37 @@ import (
 	"github.com/connectraft/connect/internal/system/deadline"
 )
 
-// Options say which nodes a client talks to. In every field but Addresses, the zero value selects the default.
+// Options configures a [Client]. In every field except Addresses, the zero value selects the default.
 type Options struct {
 	// Addresses are the client addresses (host:port) of members; one running member is enough. Reads that any node can
-	// answer go to the first address that works, so list the nearest first. White space and quotes around an
-	// address are ignored. A name may have the addresses of several members: when a node cannot serve, the client
-	// resolves the name again and tries its other addresses.
+	// serve go to the first address that works, so list the nearest first. White space and quotes around an address are
+	// ignored. A DNS name may resolve to several members. If a node is unavailable, the client resolves the name again and
+	// tries its other addresses.
 	Addresses []string
-	// TLS is for clusters with [tls]; nil = plain TCP. RootCAs holds the cluster's CA, and Certificates holds
-	// the client's certificate if the cluster asks for one. A node's certificate must match the host in its address.
+	// TLS is the configuration for connecting to a cluster that uses TLS. If it is nil, the client uses plain TCP. RootCAs
+	// holds the cluster's CA, and Certificates holds the client's certificate if the cluster requires one. A node's
+	// certificate must match the host in its address.
 	TLS *tls.Config
-	// Timeout bounds a request whose context has no deadline; such a request may take up to a sixteenth longer. It also
-	// bounds how long a repeatable request (a read, or a write in a session) waits for any one node. Default 10 s.
+	// Timeout applies to requests whose context has no deadline. Requests share timers, so the timeout may fire up to
+	// Timeout/16 late. Timeout also limits each attempt of a retryable request (a read, or a write in a session). The
+	// default is 10 s.
 	Timeout time.Duration
-	// CommandBytes is the largest command or query that is sent; default 1 MiB, which is also the
-	// default of the cluster's limits.command.
+	// CommandBytes is the maximum size of a command or query. The default is 1 MiB, which matches the default of
+	// limits.command in the cluster configuration.
 	CommandBytes int
-	// Inflight is how many requests may be in flight to one node; others wait. Default 1,024.
+	// Inflight is the maximum number of requests in flight to one node. Further requests wait. The default is 1,024.
 	Inflight int
-	// ReplyBytes bounds the responses that are accepted; default 64 MiB.
+	// ReplyBytes is the maximum size of a response. The default is 64 MiB.
 	ReplyBytes int
-	// User and Password are for a cluster with users; an empty User means the user "default". A cluster without users
-	// accepts any password.
+	// User and Password authenticate the client. An empty User means the user "default". A cluster with authentication
+	// disabled accepts any password.
 	User, Password string
-	// Dialer opens the connections to nodes; nil = TCP. TLS runs over the connections that it returns. Unless it
-	// is a *net.Dialer, it gets names unresolved and chooses among their addresses itself.
+	// Dialer opens connections to nodes. If it is nil, the client dials TCP. TLS is layered on top of the returned
+	// connections. A Dialer other than *net.Dialer must resolve host names itself.
 	Dialer Dialer
-	// AtMostOnce makes Call and Start send writes without a session, as Write does. A write then ends with ErrUnknown as
-	// soon as its connection breaks or its leader dies. By default the client sends it again, and it is applied once.
+	// AtMostOnce makes Call and Start send writes without a session, as Write does. A write then fails with ErrUnknown as
+	// soon as its connection breaks or the leader fails. By default, the client retries and the cluster deduplicates the
+	// write.
 	AtMostOnce bool
 }
 
@@ -57,9 +60,9 @@ type Result struct {
 	// Index is the log index of the entry that carried the command; for a read, it is the index up to which the response
 	// reflects the log.
 	Index uint64
-	// Answer is the state machine's response, and belongs to the caller. A RESP service answers with a RESP value, such
-	// as ":1\r\n". A value that begins with '-' is an error of the service: the command was applied, and the service
-	// rejected it.
+	// Answer is the state machine's response, and belongs to the caller. A RESP service returns a RESP value, such as
+	// ":1\r\n". A value that starts with '-' is an application error: the state machine executed the command and returned
+	// an error.
 	Answer []byte
 }
 
@@ -84,7 +87,7 @@ type Client struct {
 	}
 }
 
-// Open makes a client. It connects when the first request is made, so an error means that the options are invalid.
+// Open creates a client. The client connects on the first request, so Open fails only if the options are invalid.
 func Open(o Options) (*Client, error) {
 	if len(o.Addresses) == 0 {
 		return nil, errors.New("client: Options.Addresses is empty: want at least one host:port")
@@ -122,26 +125,27 @@ func Command(name string, args ...string) []byte {
 	return wire.AppendCommand(make([]byte, 0, size), strings.ToLower(name), words)
 }
 
-// Write sends a command to the first group; see [Group.Write].
+// Write sends a command to group 1; see [Group.Write].
 func (c *Client) Write(ctx context.Context, command []byte) (Result, error) {
 	return c.first.Write(ctx, command)
 }
 
-// Read sends a linearizable query to the first group; see [Group.Read].
+// Read sends a linearizable query to group 1; see [Group.Read].
 func (c *Client) Read(ctx context.Context, query []byte) (Result, error) {
 	return c.first.Read(ctx, query, Linearizable)
 }
 
-// OpenSession opens a session of the first group; see [Session].
+// OpenSession opens a session in group 1; see [Session].
 func (c *Client) OpenSession(ctx context.Context) (*Session, error) {
 	return c.first.OpenSession(ctx)
 }
 
-// Group returns a group by its id; the first one is 1. Reuse the Group, because it remembers where the leader is.
+// Group returns a handle for the Raft group with the given ID. IDs start at 1. Reuse the handle, because it caches the
+// group's leader.
 func (c *Client) Group(id uint64) *Group { return newGroup(c, id) }
 
-// Close ends all connections. Writes in flight end with ErrUnknown. It first closes the sessions that the client has opened
-// for Call and Start, and waits at most half a second for that.
+// Close closes the sessions that the client opened for Call and Start, waiting at most half a second, and then closes
+// all connections. Writes in flight fail with [ErrUnknown].
 func (c *Client) Close() error {
 	c.closeSessions(c.pools.close()...)
 	c.mu.Lock()

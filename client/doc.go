@@ -12,8 +12,9 @@
 //	hold, err := seats.Holder.Call(ctx, c, "1A")
 //	for hold, err := range seats.Holder.Watch(ctx, c, "1A") { … }
 //
-// For a RESP service, encode a request with [Command], send it with [Client.Write] or [Client.Read], and decode the
-// response with [Result.Value]. The methods of Client use Raft group 1; [Client.Group] selects another.
+// For a service that defines its own Redis commands (a RESP service), encode a request with [Command], send it with
+// [Client.Write] or [Client.Read], and decode the response with [Result.Value]. The methods of Client use Raft group 1;
+// [Client.Group] selects another.
 //
 // # Errors and retries
 //

@@ -7,23 +7,22 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Errors that a request may end with. All but ErrUnknown mean that a write was not applied and
-// never will be.
+// Errors returned by requests. All except ErrUnknown mean that a write was not applied and never will be.
 var (
-	// ErrUnknown: the write may have been applied, or may yet be. Repeat it only if it can be
-	// applied twice.
+	// ErrUnknown means that the write may have been applied, or may be applied later. Retry only if the write is
+	// idempotent.
 	ErrUnknown = errors.New("client: outcome unknown")
-	// ErrUnavailable: no node accepted the request before the context ended. It can be repeated.
+	// ErrUnavailable means that no node accepted the request before the context was done. It is safe to retry.
 	ErrUnavailable = errors.New("client: cluster unavailable")
-	// ErrRefused: the service does not know the command, rejects its form, or panicked on this read. Repeating the
-	// request does not help.
+	// ErrRefused means that the request was rejected: for example, the command is unknown, its arguments are invalid, or a
+	// read panicked. Retrying does not help.
 	ErrRefused = errors.New("client: refused")
-	// ErrTooLarge: the command or the response to a read exceeds the limit of the cluster or of this client.
+	// ErrTooLarge means that the command or the response to a read exceeds the limit of the cluster or of this client.
 	ErrTooLarge = errors.New("client: command too large")
-	// ErrClosed: the client was closed before the request was sent.
+	// ErrClosed means that the client was closed before the request was sent.
 	ErrClosed = errors.New("client: closed")
-	// ErrSessionExpired: the cluster does not know the session any more. The write was not applied,
-	// unless the error matches ErrUnknown too. Open another session.
+	// ErrSessionExpired means that the session no longer exists in the cluster. The write was not applied, unless the
+	// error also matches ErrUnknown. Open a new session.
 	ErrSessionExpired = errors.New("client: session expired")
 )
 

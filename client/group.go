@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 )
 
-// Group is one raft group of the cluster. It is safe for concurrent use.
+// Group is one Raft group of the cluster. It is safe for concurrent use.
 type Group struct {
 	client *Client
 	id     uint64
@@ -24,15 +24,14 @@ func newGroup(c *Client, id uint64) *Group {
 	return g
 }
 
-// Write sends a command, which is applied at most once. A nil error means that it was applied and is on the disks of a
+// Write sends a command, which is applied at most once. A nil error means that it was applied and is durable on a
 // quorum. After an error that matches [ErrUnknown] it may or may not be applied. After any other error it was not
-// applied and never will be. The command is not used after Write returns.
+// applied and never will be. Write does not retain command.
 func (g *Group) Write(ctx context.Context, command []byte) (Result, error) {
 	return g.do(ctx, attempts{request: wire.Frame{Kind: wire.Write, Payload: command}})
 }
 
-// Read sends a query, which is answered from a state as fresh as level requires. The query is not used after Read
-// returns.
+// Read executes a query at the given consistency level. Read does not retain query.
 func (g *Group) Read(ctx context.Context, query []byte, level ReadLevel) (Result, error) {
 	return g.do(ctx, attempts{request: wire.Frame{Kind: wire.Read, Payload: query,
 		Request: wire.Request{Level: level.level, Bound: level.bound}}})

@@ -18,16 +18,17 @@ var (
 	// Linearizable reads reflect every write that was acknowledged anywhere before the read began.
 	Linearizable = ReadLevel{}
 	// Lease reads give the same guarantee as long as the nodes' clocks run at about the same speed. They are faster,
-	// because a leader that holds a lease does not ask a quorum.
+	// because a leader that holds a lease does not contact a quorum.
 	Lease = ReadLevel{level: wire.Lease}
 )
 
-// AtLeast returns the level of a read that reflects the log up to index. With the Result.Index of a write, the read
-// sees that write on any node: the node waits until it has applied the index.
+// AtLeast returns a read level at which the serving node first waits until it has applied index. Pass the Result.Index
+// of a write to read that write from any node.
 func AtLeast(index uint64) ReadLevel { return ReadLevel{wire.AtLeast, index} }
 
-// Stale returns the level of a read that any node can answer, and that reflects every write acknowledged more than
-// maxAge before the read began. A maxAge of 0 or less allows any age, and the node then asks no other node.
+// Stale returns a read level with bounded staleness. Any node can serve the read, and the response is at most maxAge
+// out of date when the read starts. If maxAge is 0 or less, staleness is unbounded and the node responds without
+// contacting its peers.
 func Stale(maxAge time.Duration) ReadLevel {
 	if maxAge <= 0 {
 		return ReadLevel{level: wire.Stale}

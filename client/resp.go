@@ -9,8 +9,9 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Value returns the response of a RESP service as a Go value: an int64, a string, nil, or a []any of these. An error of the
-// service is a *statemachine.Error, returned as the error; within a list it is one of the values.
+// Value returns the response of a RESP service as a Go value: an int64, a string, nil, or a []any of these. An
+// application error is returned as an error of type [*statemachine.Error]. An error nested in an array becomes an
+// element of the []any.
 func (r Result) Value() (any, error) {
 	v, n, err := valueOf(r.Answer)
 	if err == nil && n != len(r.Answer) {

@@ -10,9 +10,9 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Session makes writes exactly-once: the cluster remembers the responses to what a session has sent, so a write whose
-// connection broke, or whose leader died, can be retried until it is answered. It is safe for concurrent use.
-// [Group.Call] and [Group.Start] need none, because the client opens sessions for them.
+// Session provides exactly-once writes. The cluster stores the responses to a session's writes and deduplicates
+// retries, so a write can be retried safely after a connection or leader failure. A Session is safe for concurrent use.
+// Most programs do not need to open one, because [Group.Call] and [Group.Start] manage sessions automatically.
 //
 // Several writes of one session may be in flight; they are then applied in any order. A session expires after an hour
 // without use. When a group has thousands of sessions, the least recently used one may expire sooner.
@@ -36,7 +36,7 @@ type Session struct {
 // this many answers for a session.
 const sessionWindow = 1024
 
-// OpenSession opens a session of the group.
+// OpenSession opens a session in the group.
 func (g *Group) OpenSession(ctx context.Context) (*Session, error) {
 	r, err := g.do(ctx, attempts{request: wire.Frame{Kind: wire.OpenSession}})
 	if err != nil {
@@ -66,8 +66,8 @@ func initialSequence(now time.Time) uint64 { return uint64(now.UnixMicro()) }
 // response. If ctx is done first, an error that matches [ErrUnknown] means that the command may have been applied; any
 // other error means that it was not and never will be. After [ErrSessionExpired] the session cannot be used any more.
 //
-// The cluster recognizes only the retries within one call of Do: calling Do again applies the command again. So give
-// ctx a deadline that outlasts an outage. Without a deadline, Do ends after Options.Timeout.
+// The cluster deduplicates only the retries within one call of Do: calling Do again applies the command again. So give
+// ctx a deadline that outlasts an outage. Without a deadline, Do times out after Options.Timeout.
 func (s *Session) Do(ctx context.Context, command []byte) (Result, error) {
 	ctx, cancel := s.group.withDeadline(ctx)
 	defer cancel()
@@ -80,8 +80,8 @@ func (s *Session) Do(ctx context.Context, command []byte) (Result, error) {
 		Payload: command, Request: wire.Request{Session: s.id, Sequence: sequence}}})
 }
 
-// Close makes the cluster forget the session. Writes in flight end with ErrSessionExpired, or with ErrUnknown when they
-// may have been applied before. After an error, call Close again.
+// Close removes the session from the cluster. Writes in flight fail with [ErrSessionExpired], or with [ErrUnknown] if
+// they may already have been applied. If Close fails, call it again.
 func (s *Session) Close(ctx context.Context) error {
 	s.mu.Lock()
 	s.mu.closed = true

@@ -10,16 +10,17 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Start sends a command and returns without its response, so that one goroutine can have many commands in flight. It
-// blocks only to connect, for one attempt to open a session, and while the node has Options.Inflight unanswered requests.
-// The caller must call Wait, which retries the command as [Group.Call] would. Commands in flight together may be applied in
-// any order.
+// Start sends a command without waiting for the response, so that one goroutine can have many commands in flight. Start
+// blocks only while connecting, while making one attempt to open a session, or while Options.Inflight requests to the
+// node are already pending. The caller must call Wait, which retries the command as [Group.Call] would. Commands in
+// flight together may be applied in any order.
 func (g *Group) Start(ctx context.Context, request statemachine.Request) statemachine.Pending {
 	return g.start(ctx, g.attemptsOf(request))
 }
 
-// Start sends a command that is applied exactly once; see [Group.Start] and [Session.Do]. A session allows at most
-// 1,024 writes, counted from the oldest one that was not waited for: wait for that one before you start more.
+// Start sends a command that is applied exactly once; see [Group.Start] and [Session.Do]. A session has a sliding
+// window of 1,024 writes, which starts at the oldest write whose Wait has not been called. When the window is full,
+// call Wait on that write before starting another.
 func (s *Session) Start(ctx context.Context, request statemachine.Request) statemachine.Pending {
 	if request.IsRead {
 		return s.group.Start(ctx, request)
@@ -107,7 +108,7 @@ func (p *pending) finishFirstAttempt(ctx context.Context, a *attempts) (_ Result
 	return p.group.handleResult(a, p.peer.address, reply, err)
 }
 
-// Start sends a command to the first group; see [Group.Start].
+// Start sends a command to group 1; see [Group.Start].
 func (c *Client) Start(ctx context.Context, request statemachine.Request) statemachine.Pending {
 	return c.first.Start(ctx, request)
 }

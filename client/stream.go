@@ -20,31 +20,31 @@ var (
 	_ statemachine.Streamer = (*Session)(nil)
 )
 
-// Stream watches a read of the first group; see [Group.Stream].
-func (c *Client) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
-	return c.first.Stream(ctx, request, confirms)
+// Stream watches a read in group 1; see [Group.Stream].
+func (c *Client) Stream(ctx context.Context, request statemachine.Request, progressNotify bool) iter.Seq2[statemachine.StreamEvent, error] {
+	return c.first.Stream(ctx, request, progressNotify)
 }
 
 // Stream watches a read of the session's group; see [Group.Stream]. Like any read it does not use the session, and does not
 // keep it from expiring.
-func (s *Session) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
-	return s.group.Stream(ctx, request, confirms)
+func (s *Session) Stream(ctx context.Context, request statemachine.Request, progressNotify bool) iter.Seq2[statemachine.StreamEvent, error] {
+	return s.group.Stream(ctx, request, progressNotify)
 }
 
 // Stream watches a read. Programs usually call it through a declared command:
 //
 //	for hold, err := range seats.Holder.Watch(ctx, group, "1A") { … }
 //
-// Any node can serve the read, over the connection that it shares with other requests. If that node fails, is silent or has no
-// leader, the sequence continues with another node. If no node can serve it, it yields one error that matches
-// [statemachine.ErrUnconfirmed], and keeps trying: Options.Timeout does not end it.
+// Any node can serve a watch, and watches share connections with other requests. If the node fails, stops responding or
+// has no leader, the watch moves to another node. If no node is available, Stream yields one error that matches
+// [statemachine.ErrUnconfirmed] and keeps retrying, regardless of Options.Timeout.
 //
-// Any other error is the last item. It is one that [Group.Call] may return, or it matches [statemachine.ErrWatchLimit].
-// Nodes whose version does not support watches are skipped; if there are no others, the error matches [ErrRefused].
-func (g *Group) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
+// Any other error ends the stream: either [statemachine.ErrWatchLimit] or an error that [Group.Call] can return. Nodes
+// whose version does not support watches are skipped. If no node supports watches, the error matches [ErrRefused].
+func (g *Group) Stream(ctx context.Context, request statemachine.Request, progressNotify bool) iter.Seq2[statemachine.StreamEvent, error] {
 	return func(yield func(statemachine.StreamEvent, error) bool) {
 		s := &stream{group: g, yield: yield,
-			request: wire.Frame{Kind: wire.Follow, Request: wire.Request{Group: g.id, Confirms: confirms}, Payload: request.Command}}
+			request: wire.Frame{Kind: wire.Follow, Request: wire.Request{Group: g.id, Confirms: progressNotify}, Payload: request.Command}}
 		err := g.client.options.checkSize(request.Command)
 		if !request.IsRead {
 			err = &requestError{ErrRefused, errors.New("only a read can be watched")}

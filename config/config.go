@@ -1,7 +1,7 @@
 // Package config reads the TOML file that describes a cluster.
 //
-// One file serves all nodes of a cluster. It lists every member, both the initial ones and those that join later. Each
-// node learns its own id from the file, the environment or a flag.
+// All nodes of a cluster can share one file. It lists every member, both the initial ones and those that join later.
+// Each node gets its own ID from the file, the environment or a flag.
 //
 // The smallest file describes a cluster of one node:
 //
@@ -18,8 +18,8 @@
 // in [Overrides], or fills in the result of [Default] and checks it with [Config.Validate].
 //
 // Parsing is strict. An unknown key, a value out of range or a malformed address is a [Problem] that names the file,
-// line, key, value and what is allowed. All problems of a file are reported at once. The package writes and starts
-// nothing, and reads only the file and the certificates that it names.
+// line, key, value and what is allowed. All problems of a file are reported together. Loading has no side effects, and
+// reads only the file and the certificates that it references.
 //
 // docs/configuration.md shows every key with its default and its range.
 package config
@@ -34,12 +34,13 @@ import (
 	"github.com/connectraft/connect/internal/system/input"
 )
 
-// Config is a valid configuration. Load makes one from a file, and Parse from bytes; Validate checks one that a program
-// has built itself. Nothing modifies a Config afterwards.
+// Config is the configuration of a node and its cluster. Create it with [Load] or [Parse], or build it in code and
+// check it with [Config.Validate]. A Config must not be modified once it is in use.
 type Config struct {
-	Cluster  Cluster
-	Node     Node
-	Members  []Member // in the order of the file; at least one
+	Cluster Cluster
+	Node    Node
+	// Members lists the members in file order. At least one is required.
+	Members  []Member
 	Raft     Raft
 	Log      Log
 	Snapshot Snapshot
@@ -53,117 +54,152 @@ type Config struct {
 
 // Cluster identifies the cluster.
 type Cluster struct {
-	ID string // 1 to 63 of a-z, 0-9 and -; nodes of another cluster are rejected
+	// ID is the cluster's name: 1 to 63 characters of a-z, 0-9 and -. Peers with a different cluster ID are rejected.
+	ID string
 }
 
-// Node says which member this process is, and where it keeps its data.
+// Node holds the settings that are specific to the local node.
 type Node struct {
-	ID   uint64 // the id of one of the members
-	Data string // directory of this node alone; relative to the working directory
+	// ID is the member ID of this node.
+	ID uint64
+	// Data is the data directory, which must not be shared with another node. A relative path is resolved from the working
+	// directory.
+	Data string
 }
 
-// Member is one node of the cluster with its three listeners, each host:port.
+// Member describes one node of the cluster. Its addresses have the form host:port.
 type Member struct {
-	ID     uint64 // from 1 to 2^62-1
-	Peer   string // for the other members
-	Client string // for clients
-	Admin  string // for operators: health, status, metrics and changes over HTTP
-	HTTP   string // for clients that send typed commands as JSON; "" = there is no such listener
-	Join   bool   // not an initial member: the node waits until it is added
+	// ID is the member ID, from 1 to 2^62-1.
+	ID uint64
+	// Peer is the address advertised to other members.
+	Peer string
+	// Client is the address advertised to clients.
+	Client string
+	// Admin is the HTTP address for health checks, status, metrics and administration.
+	Admin string
+	// HTTP is the address of the HTTP/JSON API for typed commands. If it is empty, that API is disabled.
+	HTTP string
+	// Join marks a member that does not bootstrap the cluster, but waits to be added to it.
+	Join bool
 
-	// The addresses that this member binds, each host:port or :port; "" = the matching address above. Set them when the
-	// address above is not local to the machine, as with NAT or a port mapping.
+	// ListenPeer, ListenClient and ListenAdmin are the addresses to bind, as host:port or :port. They default to Peer,
+	// Client and Admin. Set them if the advertised addresses are not local, as with NAT or port mapping.
 	ListenPeer   string
 	ListenClient string
 	ListenAdmin  string
 
-	Leads Leads // its preference for leading groups
+	// Leads is the member's leadership priority.
+	Leads Leads
 }
 
 // Leads is a member's leadership priority; "" means LeadsNormal. LeadsPreferred is the highest, and LeadsSpared the
 // lowest.
 type Leads string
 
-// A member leads a group only while no voter with a higher preference is reachable.
+// A member leads a group only while no voter with a higher priority is reachable.
 const (
 	LeadsPreferred Leads = "preferred"
 	LeadsNormal    Leads = "normal"
 	LeadsSpared    Leads = "spared"
 )
 
-// Raft has the timing of elections and replacements.
+// Raft configures elections, leader balancing and automatic rejoin.
 type Raft struct {
-	Tick           time.Duration // unit of the two below
-	ElectionTicks  int           // without a leader for one to two times this, a node campaigns
-	HeartbeatTicks int           // a leader sends heartbeats at least this often
-	Balance        bool          // members spread the leaderships of the groups among them
+	// Tick is the duration of one Raft tick.
+	Tick time.Duration
+	// ElectionTicks is the election timeout in ticks. The actual timeout is randomized, up to twice this value.
+	ElectionTicks int
+	// HeartbeatTicks is the heartbeat interval in ticks.
+	HeartbeatTicks int
+	// Balance spreads the leaders of the Raft groups evenly across the members.
+	Balance bool
 
-	// ReplaceAfter applies to a node that has lost its log. It is how long the leaders must have heard nothing from the
-	// member's former disk before the node replaces that disk automatically; 0 = a minute, negative = "never".
+	// ReplaceAfter delays the automatic rejoin of a node that has lost its log. The node replaces its old replicas only
+	// after the leaders have received no message from those replicas for this long. Zero means one minute, and a negative
+	// value ("never" in the file) disables automatic replacement.
 	ReplaceAfter time.Duration
 }
 
-// Log bounds the write-ahead log.
+// Log configures the write-ahead log.
 type Log struct {
-	Segment int64 // bytes of a file of the log
-	Cache   int64 // bytes of recent entries kept in memory
+	// Segment is the size of a WAL segment file in bytes.
+	Segment int64
+	// Cache is the size in bytes of the in-memory cache of recent entries.
+	Cache int64
 }
 
-// Snapshot says when a snapshot is written and the log before it is dropped: after Entries log entries or Bytes bytes
-// of them, whichever comes first.
+// Snapshot configures snapshots and log compaction. A node takes a snapshot when the log has grown by Entries entries
+// or by Bytes bytes, whichever comes first.
 type Snapshot struct {
 	Entries uint64
 	Bytes   int64
-	Rate    int64 // bytes per second of all snapshots that a node sends; 0 = no limit
+	// Rate limits a node's total outgoing snapshot traffic, in bytes per second. Zero means no limit.
+	Rate int64
 }
 
-// Limits bounds what clients may ask of a node.
+// Limits configures a node's resource limits.
 type Limits struct {
-	Command          int64         // bytes of the largest command
-	Entry            int64         // bytes of commands packed into one log entry
-	InflightCommands int           // commands admitted and not finished
-	InflightBytes    int64         // the same in bytes
-	Connections      int           // client connections
-	RequestTimeout   time.Duration // after which a client is told that the outcome is unknown
-	Subscribers      int           // watched reads, counted once for each client; 0 = the default
-	SubscribedBytes  int64         // the memory of those reads and their responses; 0 = the default
-	Memory           int64         // of the process; 0 = GOMEMLIMIT, else the limit of the cgroup
+	// Command is the maximum size of a command in bytes.
+	Command int64
+	// Entry is the maximum total size in bytes of the commands batched into one log entry.
+	Entry int64
+	// InflightCommands is the maximum number of commands in progress.
+	InflightCommands int
+	// InflightBytes is the maximum total size of the commands in progress.
+	InflightBytes int64
+	// Connections is the maximum number of client connections.
+	Connections int
+	// RequestTimeout is how long a request may take before the node reports its outcome as unknown.
+	RequestTimeout time.Duration
+	// Subscribers is the maximum number of watches, summed over all clients. Zero selects the default.
+	Subscribers int
+	// SubscribedBytes limits the memory used by watches and their responses. Zero selects the default.
+	SubscribedBytes int64
+	// Memory is the memory limit of the process in bytes. Zero selects GOMEMLIMIT if it is set, and otherwise the cgroup
+	// limit.
+	Memory int64
 }
 
-// Listen says from where the listeners can be reached.
+// Listen restricts the addresses that a node may listen on.
 type Listen struct {
-	Public bool // without it a member listens at loopback addresses only
+	// Public allows listening on non-loopback addresses.
+	Public bool
 }
 
 // Redis configures how the nodes present themselves to Redis clients.
 type Redis struct {
-	Cluster bool // advertise Redis Cluster mode to client libraries that detect it automatically
+	// Cluster advertises Redis Cluster mode to client libraries that detect it automatically.
+	Cluster bool
 }
 
 // Output configures a node's logging.
 type Output struct {
-	Format    string        // text or json; "" = text
-	Level     string        // debug, info, warn or error; "" = info
-	SlowWrite time.Duration // writes that take this long are logged; 0 = never
+	// Format is "text" (the default) or "json".
+	Format string
+	// Level is "debug", "info" (the default), "warn" or "error".
+	Level string
+	// SlowWrite is the latency at which a write is logged as slow. Zero disables this logging.
+	SlowWrite time.Duration
 }
 
 // Access configures authentication and authorization. The zero value disables both.
 type Access struct {
-	Users string // the file of users; a relative path is resolved from the working directory
+	// Users is the path of the users file. A relative path is resolved from the working directory.
+	Users string
 }
 
 // fileBytesMax bounds what is read of a configuration file.
 const fileBytesMax = 1 << 20
 
-// Validate checks a configuration that a program has built itself, as Load checks a file. Line numbers in the problems
-// refer to the output of String.
+// Validate applies the checks of [Parse] to a configuration that was built in code. Line numbers in the problems refer
+// to the output of String.
 func (c *Config) Validate() error {
 	_, err := Parse("configuration", []byte(c.String()), Overrides{})
 	return err
 }
 
-// Default returns the configuration of a file that sets nothing. It is not valid: it has no cluster
-// id and no members.
+// Default returns a Config with all default values. It is not valid until the caller sets the cluster ID, the members
+// and the node.
 func Default() *Config {
 	return &Config{
 		Raft:     Raft{Tick: 100 * time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1, Balance: true, ReplaceAfter: time.Minute},
@@ -208,7 +244,7 @@ func read(path string) ([]byte, error) {
 	return data, err
 }
 
-// Member returns the member with an id.
+// Member returns the member with the given ID.
 func (c *Config) Member(id uint64) (Member, bool) {
 	for _, m := range c.Members {
 		if m.ID == id {
@@ -218,7 +254,7 @@ func (c *Config) Member(id uint64) (Member, bool) {
 	return Member{}, false
 }
 
-// Self returns this node's own member.
+// Self returns the entry of Members that describes this node.
 func (c *Config) Self() Member {
 	m, ok := c.Member(c.Node.ID)
 	if !ok {

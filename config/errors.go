@@ -6,8 +6,7 @@ import (
 	"unicode"
 )
 
-// Error lists every problem of a configuration, ordered by line. Load and Parse return it; nothing has been started or
-// written. The user corrects the file, the environment or the flags.
+// Error lists every problem of a configuration, ordered by line. It is returned by [Load] and [Parse].
 type Error struct {
 	Problems []Problem
 }
@@ -34,23 +33,23 @@ func (e *Error) Unwrap() []error {
 type Problem struct {
 	// File is the path of the file, or "environment" or "command line".
 	File string
-	// Line counts from 1. For a key that is missing it is the line of the table that lacks it, or 1. It is 0 where
-	// there are no lines.
+	// Line is the 1-based line number, or 0 if no line applies. For a missing key, Line is the line of the enclosing
+	// table, or 1 if the table is also missing.
 	Line int
-	// Key is the full name of the key, such as raft.tick or member.peer, of the environment
-	// variable or of the flag; empty for a problem of the file as a whole.
+	// Key is the full name of the configuration key (such as raft.tick), environment variable or flag. It is empty if the
+	// problem concerns the whole file.
 	Key string
 	// Value is the value as it was written; empty if there is none.
 	Value string
-	// Reason says what is wrong where Want does not say it.
+	// Reason describes the problem. It is empty if Want is a sufficient explanation.
 	Reason string
-	// Want says what is allowed.
+	// Want describes the allowed values.
 	Want string
-	// Err is the cause for a file that cannot be read or a certificate that cannot be used, else nil.
+	// Err is the underlying error for an unreadable file or an unusable certificate, and nil otherwise.
 	Err error
 }
 
-// Error returns the problem as one line: file:line: key = value: reason; want what is allowed.
+// Error returns the problem in the format "File:Line: Key = Value: Reason; want Want".
 func (p *Problem) Error() string {
 	var b strings.Builder
 	if strings.ContainsFunc(p.File, unicode.IsControl) {

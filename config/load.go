@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/internal/system/positions"
 )
 
-// Parse is [Load] for bytes, except that it does not read the files of [tls]; file is the name used in problems. It
-// never panics, whatever data is.
+// Parse is like [Load], but parses data and does not read the TLS certificate files. The file argument is the name
+// shown in errors. Parse does not panic on any input.
 func Parse(file string, data []byte, over Overrides) (*Config, error) {
 	return parse(file, data, over)
 }

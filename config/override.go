@@ -11,10 +11,11 @@ import (
 type Overrides struct {
 	// ID and Data are the values of the flags -id and -data; empty when not given.
 	ID, Data string
-	// Format and Level are those of the flags -format and -level.
+	// Format and Level are the values of the flags -format and -level.
 	Format, Level string
-	// Environ is usually os.Getenv; it is asked for CONNECT_NODE_ID, CONNECT_NODE_DATA, CONNECT_OUTPUT_FORMAT and
-	// CONNECT_OUTPUT_LEVEL, where empty means not set. nil means no environment.
+	// Environ looks up environment variables, and is usually os.Getenv. The variables are CONNECT_NODE_ID,
+	// CONNECT_NODE_DATA, CONNECT_OUTPUT_FORMAT and CONNECT_OUTPUT_LEVEL; an empty value means unset. If Environ is nil,
+	// the environment is ignored.
 	Environ func(string) string
 	// NoNode is for a tool that reads the cluster file but is not a member. [node] may then be missing, and Config.Self
 	// must not be called.

@@ -129,8 +129,8 @@ func (s setting) unset() bool {
 	return false
 }
 
-// String returns the effective configuration, defaults and overrides included, as TOML that Load
-// reads as the same configuration. It leaves out [redis], [tls] and raft.replace_after while they have their defaults.
+// String returns the effective configuration, defaults and overrides included, as TOML that Load can read back. It
+// omits [redis], [tls] and raft.replace_after while they have their defaults.
 func (c *Config) String() string {
 	var b strings.Builder
 	print := func(header string, settings []setting) {

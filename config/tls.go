@@ -11,16 +11,17 @@ import (
 
 // TLS configures encryption, and which clients and nodes need a certificate. It is off unless all three files are set.
 type TLS struct {
-	// Cert, Key and CA are files in PEM: the certificate of this node, its private key, and the CAs that are trusted.
-	// {id} stands for the id of the node, so that one cluster file serves all of them.
+	// Cert, Key and CA are the paths of PEM files with the node's certificate, its private key and the trusted CAs. In
+	// each path, {id} is replaced by the node ID, so that all nodes can share one configuration file.
 	Cert, Key, CA string
 
-	// What each port requires of a connection: "off" = no TLS, "optional" = TLS or plain, "tls" = TLS, and "mutual" =
-	// TLS with a client certificate. Peers must be "optional" or "mutual".
+	// Peers, Clients and Operators set the TLS mode of the peer, client and admin ports: "off" (plaintext only),
+	// "optional" (TLS or plaintext), "tls" (TLS only) or "mutual" (TLS with a client certificate). Peers must be
+	// "optional" or "mutual".
 	Peers, Clients, Operators string
 }
 
-// Enabled reports whether there is TLS at all.
+// Enabled reports whether TLS is configured.
 func (t TLS) Enabled() bool { return t.Cert != "" }
 
 // ForNode returns the settings for one node, with {id} replaced and defaults filled in.

@@ -9,12 +9,12 @@ import (
 )
 
 // Versioner is an optional interface of a state, or of a [StateMachine]: it reports whether the value under a key has
-// changed. With it, the WATCH of the Redis protocol watches single keys. Without it, any command applied after WATCH
-// aborts EXEC, so on a busy service a transaction may need many attempts.
+// changed. With it, the Redis WATCH command tracks individual keys. Without it, any command applied after WATCH aborts
+// EXEC, so on a busy service a transaction may need many attempts.
 type Versioner interface {
-	// Version returns a number that stays the same while the key's value does, and most likely differs after a change.
-	// A hash of the value will do, or the [Meta.Index] of its last change. Version decides whether transactions are
-	// applied, so like Apply it must depend only on the state.
+	// Version returns a number that changes when the key's value changes, and only then. A hash of the value is
+	// sufficient, as is the [Meta.Index] of the last change. The result determines whether transactions are applied, so it
+	// must be deterministic.
 	Version(key string) uint64
 }
 

@@ -10,16 +10,16 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// Command is a command of a service whose state has type S, with arguments of type A and responses of type R. [Write] and
-// [Read] declare one, in a variable that the service and the programs that call it share.
+// Command is a command of a service whose state has type S, with arguments of type A and responses of type R. [Write]
+// and [Read] create commands. Store each command in a package-level variable that the service and its clients share.
 //
-// Arguments and responses may be made of booleans, numbers, strings, times, durations, lists, maps, pointers and structs
-// whose fields are exported, and of types that have MarshalBinary or MarshalText and their counterparts. If the
-// arguments have a method Validate() error, a command that fails it does not enter the log.
+// Arguments and responses may contain booleans, numbers, strings, times, durations, slices, arrays, maps, pointers,
+// structs with exported fields, and types that implement binary or text marshaling and unmarshaling. If the argument
+// type has a Validate() error method, commands that fail validation are rejected before they are proposed.
 //
-// Commands stay in the log for a long time, and the nodes of a cluster are upgraded one by one. So add fields only at
-// the end, where they decode as zero from older commands. Do not remove, reorder or retype fields. Renaming them is
-// safe. A server refuses to start on a log that its types would misread.
+// Argument types must stay compatible across log replays and rolling upgrades. Add fields only at the end of a struct;
+// older commands decode with zero values in the new fields. Renaming a field is safe, but removing it, moving it or
+// changing its type is not. A server fails to start if its types are incompatible with the commands in its log.
 type Command[S, A, R any] struct {
 	declaration *typed.Declaration
 	apply       func(S, Meta, A) (R, error) // nil = it only reads
@@ -50,12 +50,13 @@ func Write[S, A, R any](name string, apply func(state S, meta Meta, args A) (R, 
 	return c
 }
 
-// Read declares a command that only reads the state. The node that receives it answers it, once its state reflects
-// every write that was acknowledged earlier.
+// Read declares a command that only reads the state. Reads are linearizable by default, and are served by the node that
+// receives the request.
 //
-// Clients can watch any read, and a node looks for a new response only after a write. So query must depend on the state
-// and the arguments alone: not on a clock, a random number or the order of a Go map. Let a [Waker] change the state when
-// a deadline passes. Package smtest finds reads that break this rule; [Command.Volatile] exempts a read.
+// Clients can watch any read, and a node re-evaluates a watched read only after a write. The query function must
+// therefore depend only on the state and the arguments, not on a clock, a random number or Go map iteration order. To
+// expire data at a deadline, use a [Waker]. Package smtest detects reads that break this rule; [Command.Volatile]
+// exempts a read.
 func Read[S, A, R any](name string, query func(state S, args A) (R, error)) *Command[S, A, R] {
 	c := declare[S, A, R](name, true)
 	c.query, c.declaration.Func = query, query
@@ -69,15 +70,15 @@ func declare[S, A, R any](name string, isRead bool) *Command[S, A, R] {
 	return c
 }
 
-// Doc sets the command's help text, which tools such as redis-cli show, and returns the command.
+// Doc sets the help text that tools such as redis-cli show for the command. Doc returns c.
 func (c *Command[S, A, R]) Doc(summary string) *Command[S, A, R] {
 	c.declaration.Summary = summary
 	return c
 }
 
-// Volatile declares that the response of a read may change without a write, because it uses a clock or a random number, and
-// returns the command. Package smtest then does not compare its responses. While a client watches it, nodes also run it once
-// in an election timeout, and its responses on different nodes need not be in order.
+// Volatile marks a read whose response may change without a write, because the read uses a clock or a random number.
+// Package smtest does not compare the responses of a volatile read. A watched volatile read is also re-evaluated once
+// per election timeout, and responses from different nodes may be out of order. Volatile returns c.
 func (c *Command[S, A, R]) Volatile() *Command[S, A, R] {
 	d := c.declaration
 	if d.IsVolatile = d.IsRead; !d.IsRead {
@@ -86,8 +87,8 @@ func (c *Command[S, A, R]) Volatile() *Command[S, A, R] {
 	return c
 }
 
-// Frees declares that a write does not grow the state, as is usual for one that deletes data, and returns the command. A cluster that
-// is near its memory limit rejects all other writes.
+// Frees marks a write that does not grow the state, such as a delete. A cluster that is near its memory limit accepts
+// only writes with this mark. Frees returns c.
 func (c *Command[S, A, R]) Frees() *Command[S, A, R] {
 	c.declaration.Frees = true
 	return c
@@ -103,13 +104,13 @@ type Request struct {
 	declaration *typed.Declaration
 }
 
-// Declaration returns the declaration that made the request, or nil.
+// Declaration returns the declaration of the request's command, or nil.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (r Request) Declaration() *typed.Declaration { return r.declaration }
 
-// Caller sends requests to a service. A client.Client, client.Group or client.Session does so from another process, and
-// a server.Server in its own.
+// Caller sends requests to a service. It is implemented by client.Client, client.Group and client.Session for remote
+// calls, and by server.Server for in-process calls.
 type Caller interface {
 	// Call returns the encoded response to a request. The decoded response may share this memory, so the Caller must not
 	// write to it again. An error means that delivery failed, or that the service rejected the request.
@@ -123,9 +124,9 @@ type Starter interface {
 	Start(ctx context.Context, request Request) Pending
 }
 
-// Pending is a request that was sent.
+// Pending is a request in flight.
 type Pending interface {
-	// Wait returns what Call would have returned. It must be called once.
+	// Wait blocks until the request finishes, and returns the same results as [Caller.Call]. It must be called once.
 	Wait(ctx context.Context) (answer []byte, err error)
 }
 
@@ -146,9 +147,9 @@ func (c *Command[S, A, R]) Start(ctx context.Context, starter Starter, args A) (
 	}
 }
 
-// Call sends the command through caller and returns the response. If the command's function returned an error, errors.Is
-// matches that error, and the response returned with it is delivered too. Any other error comes from caller, and says
-// whether the command may have been applied.
+// Call sends the command through caller and returns the response. If the command's function returned both a response
+// and an error, Call returns both, and errors.Is matches errors declared with [NewError]. Delivery errors come from the
+// [Caller], and indicate whether the command may have been applied.
 func (c *Command[S, A, R]) Call(ctx context.Context, caller Caller, args A) (R, error) {
 	var none R
 	scratch := c.scratch.Get().(*scratch[A, R]) // not returned to the pool after an error
@@ -165,7 +166,7 @@ func (c *Command[S, A, R]) Call(ctx context.Context, caller Caller, args A) (R, 
 	return answer, err
 }
 
-// With encodes the command with its arguments, for a [Caller].
+// With encodes the command and its arguments as a request that a [Caller] can send.
 func (c *Command[S, A, R]) With(args A) (Request, error) {
 	scratch := c.scratch.Get().(*scratch[A, R])
 	command, err := c.encode(scratch, args)

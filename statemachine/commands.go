@@ -18,12 +18,16 @@ type Commands[S any] struct {
 	After func(state S) error
 
 	bindings map[string]binding[S]
-	streaks  map[string]*readStreak // by name, for read commands
-	blocks   blocks
-	running  []byte // the name of the write that is being applied
+	// streaks counts the consecutive fast executions of each read, by command name. See Quick.
+	streaks map[string]*readStreak
+	// blocks applies transactions (Redis MULTI/EXEC), which package block encodes as single commands.
+	blocks blocks
+	// running is the name of the write that is being applied.
+	running []byte
 }
 
-// NewCommands binds commands for one machine. It rejects invalid declarations, such as a name that is declared twice.
+// NewCommands returns the command table for one state machine. It rejects invalid declarations, such as a name that is
+// declared twice.
 func NewCommands[S any](commands ...On[S]) (*Commands[S], error) {
 	c := &Commands[S]{bindings: make(map[string]binding[S], len(commands)), streaks: map[string]*readStreak{}}
 	var errs []error
@@ -48,9 +52,9 @@ func NewCommands[S any](commands ...On[S]) (*Commands[S], error) {
 	return c, nil
 }
 
-// Apply implements [Machine.Apply] for a state. Only one goroutine at a time may call it. An unknown command stops the
-// machine: commands are checked before they enter the log, so it comes from a newer binary, and continuing would let
-// the replicas diverge.
+// Apply implements [Machine.Apply] on the given state. Calls must not be concurrent. An unknown command returns an
+// error, which stops the replica. Commands are validated before they are proposed, so an unknown command must come from
+// a newer binary, and skipping it would make the replicas diverge.
 func (c *Commands[S]) Apply(state S, meta Meta, command []byte) (answer []byte, err error) {
 	before := c.blocks.advance(meta)
 	switch {
@@ -65,6 +69,7 @@ func (c *Commands[S]) Apply(state S, meta Meta, command []byte) (answer []byte, 
 	return c.apply(state, meta, command)
 }
 
+// apply executes a single write, which may be part of a transaction.
 func (c *Commands[S]) apply(state S, meta Meta, command []byte) (answer []byte, err error) {
 	name, args, err := typed.Split(command)
 	b := c.bindings[string(name)]
@@ -83,17 +88,20 @@ func (c *Commands[S]) apply(state S, meta Meta, command []byte) (answer []byte, 
 	return answer, err
 }
 
-// Running returns the name of the write in which Apply has panicked, and otherwise "". If your machine has a method Running
-// that returns this, the status of a stopped service names the command. Do not call it concurrently with Apply.
+// Running returns the name of the write that was executing when Apply panicked, or "" if Apply did not panic. Forward
+// this method from your [Machine] to include the command name in the node's status after a panic. Running must not be
+// called concurrently with Apply.
 func (c *Commands[S]) Running() string { return string(c.running) }
 
+// unknownCommand returns the error for a committed command that this binary cannot apply. The connect status command
+// matches the prefix "statemachine: this program ".
 func unknownCommand(meta Meta, name string, err error) error {
 	return fmt.Errorf("statemachine: this program does not support command %q at index %d; run a version that supports it: %w",
 		name, meta.Index, err)
 }
 
-// Query implements [Machine.Query] for a state. Several goroutines may call it, concurrently with Apply. An unknown
-// query fails only that read.
+// Query implements [Machine.Query] on the given state. It may be called concurrently with itself and with Apply. An
+// unknown query gets an error response and does not stop the replica.
 func (c *Commands[S]) Query(state S, query []byte) (answer []byte, err error) {
 	if block.IsVersionsOf(query) {
 		return block.Versions(query, versionOf(state)), nil
@@ -107,12 +115,13 @@ func (c *Commands[S]) Query(state S, query []byte) (answer []byte, err error) {
 		return typed.AppendFailure(nil, failureOf(fmt.Errorf("unknown command %q", name))), nil
 	}
 	if p := c.streaks[string(name)]; p != nil {
-		defer func(begun time.Time) { p.record(time.Since(begun)) }(time.Now())
+		defer func(start time.Time) { p.record(time.Since(start)) }(time.Now())
 	}
 	return b.query(state, args)
 }
 
-// binding is a command bound to one state machine. Only one goroutine at a time calls apply; several may call query.
+// binding decodes and executes one command for one state machine, hiding the command's argument and response types.
+// Calls to apply must not be concurrent; calls to query may be.
 type binding[S any] interface {
 	apply(state S, meta Meta, args []byte) (answer []byte, err error)
 	query(state S, args []byte) (answer []byte, err error)
@@ -129,11 +138,12 @@ func (c *Command[S, A, R]) bind() (binding[S], error) {
 type bound[S, A, R any] struct {
 	command *Command[S, A, R]
 	*scratch[A, R]
-	bytes int // size of the last answer, used as the capacity for the next
+	// bytes is the size of the last response, used to preallocate the next response.
+	bytes int
 }
 
-// answerBytesKeep bounds the capacity that is allocated for an answer in advance.
-const answerBytesKeep = 1 << 10
+// responsePreallocMax limits the buffer capacity that is preallocated for a response.
+const responsePreallocMax = 1 << 10
 
 func (b *bound[S, A, R]) parse(args []byte) error {
 	b.args = *new(A)
@@ -152,23 +162,23 @@ func (b *bound[S, A, R]) apply(state S, meta Meta, args []byte) ([]byte, error) 
 	if fatal := asFatal(err); fatal != nil {
 		return nil, fatal.in(b.command.declaration.Name)
 	}
-	encoded := appendAnswer(make([]byte, 0, b.bytes), b.command.declaration, b.answerValue, err)
-	b.bytes = min(len(encoded), answerBytesKeep)
+	encoded := appendResponse(make([]byte, 0, b.bytes), b.command.declaration, b.answerValue, err)
+	b.bytes = min(len(encoded), responsePreallocMax)
 	return encoded, nil
 }
 
-// appendAnswer appends an answer and the service's own error. An answer that cannot be encoded becomes an error for the
-// caller. It must not stop the machine, which would happen on every node.
-func appendAnswer(dst []byte, d *typed.Declaration, answer reflect.Value, err error) []byte {
-	encoded, unfit := d.AppendAnswer(dst, answer, failureOf(err))
-	if unfit != nil {
+// appendResponse appends the encoded result and error of a command to dst. If the result cannot be encoded, the client
+// receives an error response. Treating that as fatal would stop every replica.
+func appendResponse(dst []byte, d *typed.Declaration, answer reflect.Value, err error) []byte {
+	encoded, encodeErr := d.AppendAnswer(dst, answer, failureOf(err))
+	if encodeErr != nil {
 		return typed.AppendFailure(nil, failureOf(fmt.Errorf("'%s' was carried out, and its answer cannot be sent: %w", d.Name,
-			unfit)))
+			encodeErr)))
 	}
 	return encoded
 }
 
-// query allocates its own arguments and answer, so that reads can run concurrently.
+// query executes a read. It does not use the scratch memory, so that reads can run concurrently.
 func (b *bound[S, A, R]) query(state S, encoded []byte) ([]byte, error) {
 	d, args, answer := b.command.declaration, new(A), new(R)
 	err := d.ParseArgs(encoded, reflect.ValueOf(args).Elem())
@@ -182,5 +192,5 @@ func (b *bound[S, A, R]) query(state S, encoded []byte) ([]byte, error) {
 	if fatal := asFatal(err); fatal != nil {
 		return nil, fatal.in(b.command.declaration.Name)
 	}
-	return appendAnswer(nil, d, reflect.ValueOf(answer).Elem(), err), nil
+	return appendResponse(nil, d, reflect.ValueOf(answer).Elem(), err), nil
 }

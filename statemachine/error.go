@@ -10,20 +10,20 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// Error is an error of a service that remote callers can recognize: its code travels with the response, and errors.Is
+// Error is an application error that remote callers can recognize: its code travels with the response, and errors.Is
 // compares codes.
 type Error struct {
 	code, text string
 	original   string // the service's code, if errorOf has replaced it
 }
 
-// NewError makes an error with a code, one word in capitals such as TAKEN, and a human-readable message. Create it once, in a
-// variable of the package that declares the commands. It panics if the code is malformed.
+// NewError returns an error with a code and a human-readable message. The code is one uppercase word, such as TAKEN;
+// NewError panics if the code is malformed. Store the error in a package-level variable next to the commands.
 //
-// The codes in the first table of docs/errors.md are reserved, except ERR: they tell a caller that its write was not
-// applied, or that its outcome is unknown. NewError panics if a package declares an error with one of them while it is
-// initialized. Later it does not, because that would stop a running service: a typed command's error with such a code
-// reaches its caller as ERR. An error without a text is only for errors.Is, and may have any code.
+// Connect reserves the codes in the first table of docs/errors.md, except ERR, to report that a write was not applied
+// or that its outcome is unknown. During package initialization, NewError panics on a reserved code. After
+// initialization, a panic would stop a running service, so NewError accepts the code, and clients of a typed command
+// receive ERR instead. An error with an empty message may have any code; use it as a target for errors.Is.
 func NewError(code, text string) *Error {
 	if !isCode(code) {
 		panic(fmt.Sprintf("statemachine: NewError(%q, …): the code must consist of the letters A to Z", code))
@@ -52,8 +52,7 @@ func isCode(word string) bool {
 	return word != "" && strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == ""
 }
 
-// ParseError reads an error from its form in the Redis protocol: its code, a space and its text. A text without a code
-// gets the general one, ERR.
+// ParseError parses an error in the Redis format "CODE message". If text has no code, the code is ERR.
 func ParseError(text string) *Error {
 	if code, rest, ok := strings.Cut(text, " "); ok && isCode(code) {
 		return &Error{code: code, text: rest}

@@ -10,11 +10,11 @@ import (
 
 // Errors that [Command.Watch] yields without ending the watch.
 var (
-	// ErrUnconfirmed says that the last response may be out of date, because no node that can be reached has a leader. The next response
-	// is yielded even if it equals the last one.
+	// ErrUnconfirmed means that the last response may be stale, because no reachable node has a leader. When the watch
+	// recovers, it yields the current response even if that response has not changed.
 	ErrUnconfirmed = errors.New("statemachine: response may be stale: no reachable node can confirm it")
-	// ErrHistoryReset says that the cluster was restored from a backup, or recovered after a loss of quorum. The next response may be older
-	// than those before it.
+	// ErrHistoryReset means that the cluster was restored from a backup or recovered from quorum loss. The next response
+	// may reflect an older state than earlier responses did.
 	ErrHistoryReset = errors.New("statemachine: cluster history was reset by a restore or recovery")
 )
 
@@ -28,10 +28,11 @@ var ErrWatchLimit = ParseError("FOLLOWLIMIT too many watches")
 // The first response is linearizable, and later ones never go back in time. The latest response always arrives, even
 // across leader changes, node failures and reconnects. Unlike an etcd watch, Watch delivers states, not events: it may
 // skip intermediate responses, and miss a change that is quickly undone. To receive every event, store numbered events
-// in the state, and watch a read of those after the last one seen.
+// in the state, and watch a read that returns the events after a given number.
 //
 // The watch continues after an error returned by the read's own function, after [ErrUnconfirmed] and after
-// [ErrHistoryReset]. Any other error ends it, such as that of ctx, invalid arguments or a missing permission.
+// [ErrHistoryReset]. Any other error ends the watch, for example a canceled context, invalid arguments or a missing
+// permission.
 func (c *Command[S, A, R]) Watch(ctx context.Context, streamer Streamer, args A) iter.Seq2[R, error] {
 	return func(yield func(R, error) bool) {
 		var none R
@@ -46,22 +47,23 @@ func (c *Command[S, A, R]) Watch(ctx context.Context, streamer Streamer, args A)
 // Update is a response of a watched read, with its log index.
 type Update[R any] struct {
 	Answer R
-	// Index is a log index at which the read returns Answer. It never decreases, unless IsAnew is set. It is 0 with any
-	// error that does not come from the read's function.
+	// Index is a log index at which the read returns Answer. It never decreases, unless IsAnew is set. Index is 0 if the
+	// update accompanies an error from Connect rather than from the read's function.
 	Index uint64
-	// IsChanged is false if the update only confirms the previous response, up to Index.
+	// IsChanged is false in a progress notification, which means that the previous response is still valid at Index.
 	IsChanged bool
 	// IsAnew reports that the cluster's history was reset, so this update may be older than the previous one.
 	// [Command.Watch] yields [ErrHistoryReset] in this case.
 	IsAnew bool
 }
 
-// Updates is [Command.Watch] with the index of each response. While nothing changes it confirms the response every few seconds.
+// Updates is like [Command.Watch], but also reports the log index of each response. While the response is unchanged,
+// Updates yields a progress notification every few seconds.
 func (c *Command[S, A, R]) Updates(ctx context.Context, streamer Streamer, args A) iter.Seq2[Update[R], error] {
 	return c.updates(ctx, streamer, args, true)
 }
 
-func (c *Command[S, A, R]) updates(ctx context.Context, streamer Streamer, args A, confirms bool) iter.Seq2[Update[R], error] {
+func (c *Command[S, A, R]) updates(ctx context.Context, streamer Streamer, args A, progressNotify bool) iter.Seq2[Update[R], error] {
 	return func(yield func(Update[R], error) bool) {
 		request, err := c.With(args)
 		if err == nil && !request.IsRead {
@@ -72,7 +74,7 @@ func (c *Command[S, A, R]) updates(ctx context.Context, streamer Streamer, args 
 			return
 		}
 		var seen history
-		for notice, err := range streamer.Stream(ctx, request, confirms) {
+		for notice, err := range streamer.Stream(ctx, request, progressNotify) {
 			if err != nil {
 				if seen.isInDoubt = true; !yield(Update[R]{}, err) {
 					return
@@ -80,7 +82,7 @@ func (c *Command[S, A, R]) updates(ctx context.Context, streamer Streamer, args 
 				continue
 			}
 			u := Update[R]{Index: notice.Index}
-			if u.IsChanged, u.IsAnew = seen.add(notice); !u.IsChanged && !confirms {
+			if u.IsChanged, u.IsAnew = seen.add(notice); !u.IsChanged && !progressNotify {
 				continue
 			}
 			u.Answer, err = c.DecodeResponse(bytes.Clone(seen.last.Answer)) // the caller may change what it gets
@@ -118,17 +120,19 @@ func (h *history) add(n StreamEvent) (isChanged, isAnew bool) {
 type Streamer interface {
 	Caller
 	// Stream yields the encoded response of a read, and again whenever it may have changed, so duplicates are possible. If
-	// confirms is set, it also yields a progress notification every few seconds. After an error that wraps [ErrUnconfirmed]
-	// it continues, and the next event has a response. Any other error is the last item. The sequence always ends with an
-	// error, unless the loop exits.
-	Stream(ctx context.Context, request Request, confirms bool) iter.Seq2[StreamEvent, error]
+	// progressNotify is set, it also yields a progress notification every few seconds. The stream continues after an error that
+	// wraps [ErrUnconfirmed], and the next event contains a response. Any other error ends the stream. The stream never
+	// ends without an error, unless the caller stops iterating.
+	Stream(ctx context.Context, request Request, progressNotify bool) iter.Seq2[StreamEvent, error]
 }
 
 // StreamEvent is a response or a progress notification from a [Streamer].
 type StreamEvent struct {
-	// Generation names the history of the cluster that Index belongs to; "" until the cluster is restored or recovered.
+	// Generation changes when the cluster is restored from a backup or recovered from quorum loss; it is initially "".
+	// Indexes are comparable only within one generation.
 	Generation string
 	Index      uint64
-	// Answer is the encoded response at Index, and must not be changed. nil means that the previous response holds up to Index.
+	// Answer is the encoded response at Index, and must not be changed. It is nil in a progress notification, which means
+	// that the previous response is still valid at Index.
 	Answer []byte
 }

@@ -11,10 +11,10 @@ import (
 // applies commands. Without it, no command is applied while Snapshot runs. A state that is encoded by reflection and keeps its
 // data in [Map] fields does not need it.
 type Freezer interface {
-	// Freeze returns quickly with a function that writes, like Snapshot, the state as it is now. The function runs
-	// concurrently with later commands, so they must not modify what it reads; a copy-on-write tree such as
-	// github.com/tidwall/btree ensures that. The function is called at most once. If it is nil, the node calls
-	// Snapshot.
+	// Freeze captures the current state and returns a function that writes it in the same format as Snapshot. Freeze must
+	// return quickly. The function runs concurrently with later commands, so those commands must not modify the captured
+	// data; a copy-on-write tree such as github.com/tidwall/btree ensures this. The function is called at most once. If
+	// Freeze returns nil, the node calls Snapshot instead.
 	Freeze() (write func(w io.Writer) error)
 }
 
@@ -35,7 +35,7 @@ func (m *machine[S]) Freeze() func(io.Writer) error {
 	if write := FreezeOf(m.state); write != nil || m.freezer == nil {
 		return write
 	}
-	if _, hasRefused := any(m.state).(Freezer); hasRefused && !m.whole.IsFlat() { // a copy of a flat state is always exact
+	if _, hasRefused := any(m.state).(Freezer); hasRefused && !m.stateType.IsFlat() { // a copy of a flat state is always exact
 		return nil
 	}
 	frozen := m.freezer.Freeze(reflect.ValueOf(m.state).Elem())

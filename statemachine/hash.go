@@ -6,12 +6,13 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// Hasher is an optional interface of a state, or of a [StateMachine]. Replicas compare their responses and their states. Without a
-// Hasher they compare only a sample of a large state, and nothing of a state that writes its own snapshots.
+// Hasher is an optional interface of a state, or of a [StateMachine]. Replicas detect divergence by comparing checksums
+// of their responses and states. Without a Hasher, a large state is only sampled, and a state that implements its own
+// Snapshot method is not compared.
 type Hasher interface {
-	// Hash returns a number that is the same for equal states, also after a restore, and most likely different for different
-	// states. It should be quick, such as a sum over the entries that is kept up to date by each change. 0 is not compared.
-	// Commands wait while it runs, so it must not block. The node calls a slow Hash less often.
+	// Hash returns a hash of the state. Equal states must have equal hashes, including after a restore. A result of 0
+	// skips the comparison. Hash delays commands while it runs, so it should be fast and must not block; for example,
+	// maintain a checksum incrementally. If Hash is slow, the node calls it less often.
 	Hash() uint64
 }
 
@@ -38,13 +39,13 @@ func (t *wrapped[C, R]) StateType() reflect.Type { return reflect.TypeOf(t.machi
 // Digest returns the checksum of a state that Connect encodes itself, and no sums for any other: a state with its own Snapshot
 // may have fields that are not replicated. It is for package node.
 func (m *machine[S]) Digest() value.Digest {
-	if _, isHasher := any(m.state).(Hasher); isHasher || m.whole == nil {
+	if _, isHasher := any(m.state).(Hasher); isHasher || m.stateType == nil {
 		return value.Digest{}
 	}
 	if m.freezer.LockForRead() {
 		defer m.freezer.Unlock()
 	}
-	return m.whole.Digest(reflect.ValueOf(m.state).Elem())
+	return m.stateType.Digest(reflect.ValueOf(m.state).Elem())
 }
 
 var _ value.Indexed = stored[int, int]{}

@@ -11,19 +11,20 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// Snapshotter is an optional interface of the state of typed commands: the state writes and reads its own snapshots.
+// Snapshotter is an optional interface that lets the state of a typed service encode and decode its own snapshots.
 // Without it, the state is encoded by reflection, so all its fields must be exported.
 type Snapshotter interface {
 	// Snapshot writes the whole state to w.
 	Snapshot(w io.Writer) error
-	// Restore reads what Snapshot wrote into a new state.
+	// Restore loads the snapshot in r. It is called on a newly created state.
 	Restore(r io.Reader) error
 }
 
 // NewMachine builds a [Machine] from a state and its typed commands. newState returns a pointer to the initial state;
 // it is called again for each snapshot that is restored.
 //
-// An unknown command, or one with fields that this binary does not know, stops the machine, as [Typed] says.
+// Applying a command that this binary does not declare, or that has unknown argument fields, stops the replica; see
+// [Commands.Apply].
 func NewMachine[S any](newState func() S, commands ...On[S]) (Machine, error) {
 	table, err := NewCommands(commands...)
 	m := &machine[S]{newState: newState, commands: table}
@@ -33,14 +34,19 @@ func NewMachine[S any](newState func() S, commands ...On[S]) (Machine, error) {
 	return m, nil
 }
 
+// machine is the in-memory [Machine] of a typed service.
 type machine[S any] struct {
 	alarm
 	newState func() S
 	state    S
-	whole    *value.Type // the type that state points to; nil = the state is a Snapshotter
-	commands *Commands[S]
-	tracker  *footprint.Tracker // nil = the state can change unnoticed
-	freezer  *value.Freezer     // nil = the state is a Snapshotter
+	// stateType encodes and decodes the state by reflection. It is nil if the state is a Snapshotter.
+	stateType *value.Type
+	commands  *Commands[S]
+	// tracker records which keys each command changes, so that unaffected watches are not re-evaluated. It is nil if the
+	// state's type does not support tracking.
+	tracker *footprint.Tracker
+	// freezer lets a snapshot be written concurrently with commands. It is nil if the state is a Snapshotter.
+	freezer *value.Freezer
 }
 
 var _ Machine = (*machine[*struct{}])(nil)
@@ -59,15 +65,17 @@ func (m *machine[S]) initState() error {
 	if v.Kind() != reflect.Pointer {
 		return fmt.Errorf("statemachine: the state is a %T: want a pointer, or a type that implements Snapshot and Restore", m.state)
 	}
-	whole, err := value.Of(v.Type().Elem())
+	stateType, err := value.Of(v.Type().Elem())
 	if err != nil {
 		return fmt.Errorf("statemachine: cannot encode the state by reflection; implement Snapshot and Restore: %w", err)
 	}
-	m.whole, m.tracker = whole, footprint.New(whole, v.Elem())
-	m.freezer = value.NewFreezer(whole)
+	m.stateType, m.tracker = stateType, footprint.New(stateType, v.Elem())
+	m.freezer = value.NewFreezer(stateType)
 	return nil
 }
 
+// Apply calls the state's Wake method if it is due, and then executes the command. A tick is a no-op command that only
+// advances the replicated time; it is unrelated to Raft ticks.
 func (m *machine[S]) Apply(meta Meta, command []byte) ([]byte, error) {
 	if m.freezer.LockForCommand() {
 		defer m.freezer.Unlock()
@@ -85,10 +93,10 @@ func (m *machine[S]) Apply(meta Meta, command []byte) ([]byte, error) {
 	return m.commands.Apply(m.state, meta, command)
 }
 
-// Running is [Commands.Running].
+// Running forwards to [Commands.Running].
 func (m *machine[S]) Running() string { return m.commands.Running() }
 
-// Query answers a read. An unknown query fails only that read.
+// Query executes a read. An unknown query gets an error response and does not stop the replica.
 func (m *machine[S]) Query(query []byte) ([]byte, error) {
 	if m.freezer.LockForRead() {
 		defer m.freezer.Unlock()
@@ -96,7 +104,7 @@ func (m *machine[S]) Query(query []byte) ([]byte, error) {
 	return m.commands.Query(m.state, query)
 }
 
-const wholeFormat = typed.StateFormat
+const stateFormat = typed.StateFormat
 
 func (m *machine[S]) Snapshot(w io.Writer) error {
 	if s, ok := any(m.state).(Snapshotter); ok {
@@ -108,12 +116,12 @@ func (m *machine[S]) Snapshot(w io.Writer) error {
 	if err := m.writeFormat(w); err != nil {
 		return err
 	}
-	return m.whole.Write(w, reflect.ValueOf(m.state).Elem())
+	return m.stateType.Write(w, reflect.ValueOf(m.state).Elem())
 }
 
-// writeFormat writes what precedes a state that is encoded by reflection.
+// writeFormat writes the format byte that starts a snapshot encoded by reflection.
 func (m *machine[S]) writeFormat(w io.Writer) error {
-	_, err := w.Write([]byte{wholeFormat})
+	_, err := w.Write([]byte{stateFormat})
 	return err
 }
 
@@ -129,7 +137,7 @@ func (m *machine[S]) Restore(r io.Reader) error {
 	return nil
 }
 
-// read reads what Snapshot has written into a new state.
+// read decodes a snapshot into m.state, which must be newly created.
 func (m *machine[S]) read(r io.Reader) error {
 	if s, ok := any(m.state).(Snapshotter); ok {
 		return s.Restore(r)
@@ -138,10 +146,10 @@ func (m *machine[S]) read(r io.Reader) error {
 	if _, err := io.ReadFull(r, format[:]); err != nil {
 		return fmt.Errorf("statemachine: read snapshot: %w", err)
 	}
-	if format[0] != wholeFormat {
-		return fmt.Errorf("statemachine: unsupported snapshot format %d: this binary supports format %d", format[0], wholeFormat)
+	if format[0] != stateFormat {
+		return fmt.Errorf("statemachine: unsupported snapshot format %d: this binary supports format %d", format[0], stateFormat)
 	}
-	err := m.whole.Read(r, reflect.ValueOf(m.state).Elem())
+	err := m.stateType.Read(r, reflect.ValueOf(m.state).Elem())
 	if errors.Is(err, value.ErrMalformed) {
 		return fmt.Errorf("statemachine: this program cannot decode the snapshot; run the version that wrote it: %w", err)
 	}

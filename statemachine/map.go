@@ -13,20 +13,25 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// Map is a map for states. The zero value is empty and ready to use. It has three advantages over a Go map:
+// Map is an ordered map for use in a replicated state. The zero value is empty and ready to use. It has three
+// advantages over a Go map:
 //
-//   - Its keys are sorted, so a command that ranges over it does the same on every node.
-//   - Nodes write a Map of any size to a snapshot while they apply commands, if it is a field of the state or of a struct or
-//     array in it. Its elements may have slices, maps, pointers and Maps, and commands may change those in place. Such an element
-//     is encoded in one piece while commands wait, so prefer many small elements to a few large ones.
-//   - A watched read runs again only when a key that it has looked at changes, or a field outside the Maps does. So keep
-//     a counter that most commands change in a Map too. For that, the state's struct must consist of Maps, numbers, strings,
-//     times, and structs or arrays of these. The same holds for the elements of the Maps, except that they must not contain Maps.
+//   - Its keys are sorted, so iteration is deterministic.
+//   - Snapshotting a Map does not block writes, regardless of its size. This requires the Map to be a field of the
+//     state, directly or through nested structs or arrays. Elements may contain slices, maps, pointers and Maps, and
+//     commands may modify them in place. Commands do wait while one such element is being encoded, so prefer many small
+//     elements to a few large ones.
+//   - A watched read is re-evaluated only when a key that it accessed changes, or when a field outside the Maps
+//     changes. Frequently updated values, such as counters, therefore also belong in a Map. This optimization requires
+//     a state that contains only Maps, numbers, strings, times, and structs or arrays of these types. Map elements have
+//     the same restriction, and must not contain Maps.
 //
-// Snapshots do not preserve sharing: a command that changes a value which several elements refer to must store it in all of them.
-// Commands must not change memory that elements share in part, as a slice and a part of it do, or a struct and a pointer to its field.
+// Snapshots do not preserve aliasing: if several elements point to the same value, each has its own copy after a
+// restore. A command that changes such a value must therefore update every element. Commands must not modify memory
+// that overlaps between elements, such as a slice and its subslice, or a struct and a pointer to one of its fields.
 //
-// It is encoded as a Go map is, so either can replace the other. A copy of a Map shares its content: pass a pointer.
+// A Map has the same encoding as a Go map, so a field can be changed from one type to the other. Do not copy a Map,
+// because the copies share their contents; pass a pointer.
 type Map[K cmp.Ordered, V any] struct {
 	tree    btree.Map[K, boxed[V]]
 	changes uint64              // counts Set and Delete, so that a running loop notices them
@@ -38,7 +43,7 @@ type Map[K cmp.Ordered, V any] struct {
 // a command that holds a pointer to one would change the wrong value.
 type boxed[V any] struct{ elem V }
 
-// Get returns the element with a key, and whether there is one.
+// Get returns the element stored under key, and reports whether key is present.
 func (m *Map[K, V]) Get(key K) (V, bool) {
 	if m.notes != nil {
 		m.notes.Key(key)
@@ -50,7 +55,7 @@ func (m *Map[K, V]) Get(key K) (V, bool) {
 	return box.elem, ok
 }
 
-// At returns the element with a key, or its zero value.
+// At returns the element stored under key, or the zero value if key is absent.
 func (m *Map[K, V]) At(key K) V {
 	elem, _ := m.Get(key)
 	return elem
@@ -66,7 +71,7 @@ func (m *Map[K, V]) Set(key K, elem V) {
 	}
 }
 
-// Delete removes a key and its element if they are there.
+// Delete removes key from the map, if it is present.
 func (m *Map[K, V]) Delete(key K) {
 	m.changes++
 	keys := m.tree.Len()
@@ -84,7 +89,8 @@ func (m *Map[K, V]) Len() int {
 	return m.tree.Len()
 }
 
-// All yields all keys in their order with their elements. The loop may change the map, and sees its changes to later keys.
+// All yields the keys and elements in ascending key order. The loop body may modify the map, and the iteration reflects
+// changes to keys that it has not reached yet.
 func (m *Map[K, V]) All() iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		var noted footprint.Scan
@@ -95,7 +101,7 @@ func (m *Map[K, V]) All() iter.Seq2[K, V] {
 	}
 }
 
-// From yields the keys that are not less than first, as All does.
+// From is like All, but starts at the smallest key that is greater than or equal to first.
 func (m *Map[K, V]) From(first K) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		var noted footprint.Scan
@@ -145,11 +151,11 @@ func (m *Map[K, V]) DeleteFunc(del func(key K, elem V) bool) {
 	}
 }
 
-// MarshalJSON writes the map as a Go map, for a state that writes itself with package encoding/json. A struct that
-// embeds a Map has this method too, and its other fields are not written: use a named field instead.
+// MarshalJSON encodes the map as a JSON object, for states that write their snapshots with encoding/json. Do not embed
+// a Map in such a state: this method would be promoted, and the struct's other fields would be omitted.
 func (m Map[K, V]) MarshalJSON() ([]byte, error) { return json.Marshal(maps.Collect(m.All())) }
 
-// UnmarshalJSON replaces the content by that of a Go map.
+// UnmarshalJSON replaces the contents of the map with the given JSON object.
 func (m *Map[K, V]) UnmarshalJSON(src []byte) error {
 	var read map[K]V
 	if err := json.Unmarshal(src, &read); err != nil {

@@ -7,9 +7,9 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// QuickReader is an optional interface of a [Durable] machine. View sees only the last commit, so a read that must reflect
-// later commands waits for the next commit. A quick read is instead answered by Query, between two commands. That is
-// much cheaper, but a slow read would delay the commands.
+// QuickReader is an optional interface of a [Durable] machine. Reads normally use [Durable.View], which sees only
+// committed data, so a read may have to wait for the next [Durable.Commit]. If Quick returns true, the node instead
+// calls Query between two commands. This avoids the wait, but blocks writes while the read runs.
 type QuickReader interface {
 	// Quick reports whether a read is expected to be quick.
 	Quick(query []byte) bool
@@ -39,7 +39,8 @@ func (p *readStreak) record(took time.Duration) {
 	}
 }
 
-// Quick reports whether reads of the same command have been quick so far. Use it to implement [QuickReader].
+// Quick reports whether recent executions of the query's command each took less than a millisecond. Use it to implement
+// [QuickReader].
 func (c *Commands[S]) Quick(query []byte) bool {
 	name, _, err := typed.Split(query)
 	if err != nil {

@@ -2,7 +2,7 @@
 //
 // # Typed services
 //
-// Most services are a Go struct with methods. [Write] and [Read] turn the methods into commands, which the service and
+// A typed service is a Go struct with methods. [Write] and [Read] turn the methods into commands, which the service and
 // its clients share:
 //
 //	type Counter struct{ Value int }
@@ -53,9 +53,10 @@
 //
 // # Other kinds of state machine
 //
-// Package bolt keeps the state of a typed service on disk; [Durable] and [Commands] let you use another store. A RESP
-// service, which defines its own Redis commands, implements [StateMachine] and passes it to server.RESP. Package node
-// drives the byte-level [Machine]: [NewMachine] builds one from typed commands, and [Typed] from a StateMachine.
+// Package bolt stores the state of a typed service on disk; [Durable] and [Commands] let you use another storage
+// engine. A RESP service defines its own commands in the Redis protocol (RESP): it implements [StateMachine] and runs
+// with server.RESP. Package node works with the byte-level [Machine] interface. [NewMachine] builds a Machine from
+// typed commands, and [Typed] builds a Machine from a StateMachine.
 package statemachine
 
 import (
@@ -68,10 +69,10 @@ type Meta struct {
 	// Index is the log index of the entry that carried the command. Several commands may share one entry, so Index
 	// never decreases but may repeat.
 	Index uint64
-	// Time is the replicated time, the same on every node. Use it for leases and expiry instead of time.Now. It never
-	// goes back, and between two commands it advances at least as much as a monotonic clock. So a lease never outlasts
-	// its duration, except briefly when the leader changes. Time is close to the real time as long as most members'
-	// clocks are right. If most clocks were ahead once, it stays ahead.
+	// Time is the replicated time, the same on every node. Use it for leases and expiry instead of time.Now. Time never
+	// decreases, and between two commands it advances at least as much as a monotonic clock. A lease therefore never
+	// outlasts its duration, except briefly during a leader change. Time is close to wall-clock time as long as a majority
+	// of members have accurate clocks. If a majority of clocks jump ahead, Time stays ahead even after they are corrected.
 	Time time.Time
 }
 
@@ -80,28 +81,28 @@ type Meta struct {
 // All methods of one machine are called by one goroutine at a time. An error from Apply or Query is the service's
 // response to the client. It is part of the replicated behaviour, not a failure of the node.
 //
-// To stop a machine that cannot continue (its disk failed, its state is broken), return an error made by [Fatal], or
-// panic in Apply. A command that stops the machine does so on every node, and again after a restart, until the nodes
+// To stop a machine that cannot continue (its disk failed, its state is broken), return an error wrapped with [Fatal],
+// or panic in Apply. A command that stops the machine does so on every node, and again after a restart, until the nodes
 // run a binary whose Apply handles it. A panic in Query fails only that read.
 type StateMachine[C, R any] interface {
-	// Apply executes one committed command and returns its response. It must copy any part of command that it keeps.
+	// Apply executes one committed command and returns its response. It must copy any part of command that it retains.
 	Apply(meta Meta, command C) (R, error)
 	// Snapshot writes the whole state to w.
 	Snapshot(w io.Writer) error
-	// Restore replaces the whole state by what Snapshot wrote. The machine may hold an older state: drop it before
-	// reading, or the node needs memory for both.
+	// Restore replaces the whole state with the snapshot in r. Release any existing state before reading, or the node
+	// needs memory for both states.
 	Restore(r io.Reader) error
 }
 
-// Querier is an optional interface of a [StateMachine]: it answers commands that only read. A
-// machine without it answers reads with [ErrNoQuery].
+// Querier is an optional interface of a [StateMachine] that serves read-only commands. Without it, reads fail with
+// [ErrNoQuery].
 type Querier[C, R any] interface {
-	// Query answers command from the current state and must not change it. Replicated time does not advance while nothing
-	// is applied, so a lease that has expired since the last command is still in the state. Where that matters, ask
-	// with a write, and let its Meta.Time decide, or let a [Waker] remove the lease.
+	// Query executes a read-only command, and must not modify the state. Replicated time advances only when a command is
+	// applied, so Query may see a lease that has expired since the last write. To avoid this, remove expired leases with a
+	// [Waker], or check the lease against Meta.Time in a write.
 	//
-	// A query of server.RESP may compare with time.Now instead, which is correct only if the nodes' clocks are right and
-	// always have been. A typed read must not: see [Read].
+	// A RESP service may call time.Now in Query, but the result is correct only if the nodes' clocks have always been
+	// accurate. A typed read must not call time.Now; see [Read].
 	Query(command C) (R, error)
 }
 
@@ -110,13 +111,13 @@ type Querier[C, R any] interface {
 type Machine interface {
 	// Apply executes one committed command. The response belongs to the caller; command is valid only until Apply returns
 	// and must not be modified: the same bytes are sent to other replicas. An error or a panic means that the machine
-	// cannot continue: the node stops the group and applies nothing more. The service's own errors belong inside
-	// answer.
+	// cannot continue: the node stops the group and applies nothing more. Application errors must be encoded in the
+	// response instead.
 	Apply(meta Meta, command []byte) (answer []byte, err error)
-	// Query answers a read from the current state; an error means the same as in Apply. A panic fails only that read.
+	// Query executes a read on the current state; an error means the same as in Apply. A panic fails only that read.
 	Query(query []byte) (answer []byte, err error)
 	// Snapshot writes the whole state to w.
 	Snapshot(w io.Writer) error
-	// Restore replaces the whole state by what Snapshot wrote.
+	// Restore replaces the whole state with the snapshot in r.
 	Restore(r io.Reader) error
 }

@@ -22,9 +22,9 @@ type fatalError struct {
 func (e *fatalError) Error() string { return e.err.Error() }
 func (e *fatalError) Unwrap() error { return e.err }
 
-// Fatal marks err as a failure of the machine itself. If Apply or Query of a typed machine returns it, the machine's
-// group stops on this node, and the error is not the command's response. The node's status shows its text, and where
-// Fatal was called.
+// Fatal marks err as a failure of the state machine itself. If a command returns such an error, the node stops its
+// replica of the Raft group instead of sending the error as the response. The node's status shows the error message and
+// the source location of the Fatal call.
 func Fatal(err error) error { return &fatalError{err, stop.Caller()} }
 
 // asFatal returns the fatal error in err, or nil if there is none.
@@ -38,8 +38,7 @@ func asFatal(err error) *fatalError {
 // in returns the error with which a command stops the machine.
 func (e *fatalError) in(command string) error { return stop.MarkFatal(e.err, command, e.place) }
 
-// Codec turns typed commands and responses into bytes and back. Its methods are called from many
-// goroutines at once.
+// Codec turns typed commands and responses into bytes and back. Its methods are called concurrently.
 type Codec[C, R any] interface {
 	// AppendCommand appends the encoding of a command to dst.
 	AppendCommand(dst []byte, command C) []byte
@@ -111,7 +110,7 @@ func (t *wrapped[C, R]) apply(meta Meta, command []byte) ([]byte, error) {
 	return encoded, err
 }
 
-// Running is as [Commands.Running].
+// Running is like [Commands.Running].
 func (t *wrapped[C, R]) Running() string {
 	if t.running == nil || t.replier == nil {
 		return ""

@@ -5,12 +5,12 @@ import "time"
 // Waker is an optional interface of a state, or of a [StateMachine]: the node calls Wake at a time that the state
 // chooses, even if no client sends a command. Use it to expire leases.
 type Waker interface {
-	// NextWake returns when Wake is to be called next, in the replicated time of [Meta]; zero means not at all. It is
-	// called after every command, so it should be quick.
+	// NextWake returns the replicated time (see [Meta]) at which Wake should next be called, or the zero time if nothing
+	// is scheduled. NextWake is called after every command, so it should be fast.
 	NextWake() time.Time
-	// Wake changes the state as a command does. Every node calls it at the same point in the log: before the first
-	// command whose time is not before NextWake, or soon after that time if no command comes. It is called again at
-	// once if NextWake then returns a later time that is also due.
+	// Wake may modify the state, like a write. Every replica calls Wake at the same log position: just before the first
+	// command whose time is at or after NextWake. If the service is idle, a no-op command is proposed to trigger the call.
+	// Wake is called again immediately if NextWake then returns a later time that is also due.
 	//
 	// Wake should do all the work that is due by meta.Time. While NextWake keeps returning the same due time, Wake is
 	// called once before each command, and every 100 ms.

@@ -9,10 +9,10 @@ import (
 	bbolterrors "go.etcd.io/bbolt/errors"
 )
 
-// Ascend yields the keys of b that are at least from, in ascending order, with their values. An empty from starts at the
-// first key. The value is nil for a nested bucket, and only then.
+// Ascend yields the keys and values of b in ascending order, for all keys >= from. If from is empty, iteration starts
+// at the first key. A nil value indicates a nested bucket.
 //
-// Unlike a cursor, it lets the loop change b: each step continues with the next greater key that b has by then.
+// Unlike with a cursor, the loop body may modify b. Each step continues at the next greater key in the modified bucket.
 func Ascend(b *bbolt.Bucket, from []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		c := b.Cursor()
@@ -30,10 +30,10 @@ func Ascend(b *bbolt.Bucket, from []byte) iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// Descend yields the keys of b that are less than below, in descending order, with their values. An empty below starts at
-// the last key. The value is nil for a nested bucket, and only then. It replaces Cursor.Prev.
+// Descend yields the keys and values of b in descending order, for all keys < below. If below is empty, iteration
+// starts at the last key. A nil value indicates a nested bucket. Use Descend instead of Cursor.Prev.
 //
-// The loop may change b. Keys that it inserts may be left out, but the same ones on every node.
+// The loop body may modify b. Keys inserted during the iteration may be skipped, but every replica skips the same keys.
 func Descend(b *bbolt.Bucket, below []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		c := reverseCursor{cursor: b.Cursor()}
@@ -96,7 +96,7 @@ func normalize(b *bbolt.Bucket, key, value []byte) []byte {
 }
 
 // BucketNames returns the names of the service's top-level buckets, in ascending order. It replaces Tx.ForEach and
-// Tx.Cursor, which also see the bucket with the node's own records.
+// Tx.Cursor, which also return Connect's internal bucket.
 func BucketNames(tx *bbolt.Tx) (names [][]byte) {
 	for name := range Ascend(rootBucket(tx), nil) {
 		if !bytes.Equal(name, recordsBucket) {
@@ -110,11 +110,11 @@ func rootBucket(tx *bbolt.Tx) *bbolt.Bucket { return tx.Cursor().Bucket() }
 
 var errMoveIntoItself = errors.New("bolt: a bucket cannot be moved into itself")
 
-// MoveBucket moves the bucket with a name from src to dst; nil stands for the top level. It replaces Tx.MoveBucket and
+// MoveBucket moves the named bucket from src to dst; nil stands for the top level. It replaces Tx.MoveBucket and
 // Bucket.MoveBucket. It copies the content, so time and memory grow with the size of the bucket.
 //
-// It returns an error and changes nothing if src has no such bucket, if dst already has the name, or if dst is the moved
-// bucket or inside it.
+// It returns an error and changes nothing if src has no such bucket, if the name already exists in dst, or if dst is
+// the moved bucket or inside it.
 func MoveBucket(tx *bbolt.Tx, name []byte, src, dst *bbolt.Bucket) error {
 	if src == nil {
 		src = rootBucket(tx)

@@ -11,9 +11,9 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Buckets returns a constructor of machines for server.OnDisk. Their state is in bbolt and always has the named
-// buckets. When a new version of the service needs another bucket, add its name here. Commands may also create and
-// delete other buckets.
+// Buckets returns a state machine constructor for server.OnDisk. The machine stores its state in bbolt, and creates the
+// named buckets if they do not exist. When a new version of the service needs another bucket, add its name here.
+// Commands may also create and delete other buckets.
 func Buckets(names ...string) func(...statemachine.On[*bbolt.Tx]) (statemachine.Machine, error) {
 	return func(commands ...statemachine.On[*bbolt.Tx]) (statemachine.Machine, error) {
 		table, err := statemachine.NewCommands(commands...)

@@ -14,8 +14,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Records reads the [statemachine.Durable] records of a state on disk, without needing the service's program. It
-// returns none if the directory has no complete state. It changes nothing. The node must not be running.
+// Records reads the [statemachine.Durable] records of a state on disk, without needing the service's binary. It returns
+// no records if dir contains no complete state. Records does not modify the directory. The node must not be running.
 func Records(dir string) (records []statemachine.Record, err error) {
 	path := filepath.Join(dir, stateFile)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {

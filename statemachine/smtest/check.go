@@ -39,25 +39,26 @@ func seeds(t testing.TB, count int) (list []uint64) {
 	return list
 }
 
-// Check applies random typed commands to copies of a state, and fails the test if
+// Check applies random typed commands to replicas of a state, and fails the test if
 //
-//   - two copies answer the same commands differently, or reach different states. The copies run with other clocks, with other random
-//     numbers and orders of maps, and in a child process that has another time zone;
-//   - a copy answers differently after a snapshot was restored over its state: the snapshot omits something, or Restore
-//     keeps something old;
-//   - a command panics, or a write panics or does not return with a field of its arguments left out or negative;
+//   - two replicas return different responses or reach different states. The replicas run with different clocks, random
+//     numbers and map iteration orders, and in a child process with a different time zone;
+//   - a replica responds differently after restoring a snapshot, because Snapshot omits data or Restore retains old
+//     data;
+//   - a command panics, or a write panics or hangs when an argument field is omitted or negative;
 //   - a write changes only a copy of the state, because it has a value receiver;
 //   - reads change the state, or are unsafe to run concurrently (run the test with -race to find all such cases);
 //   - a typed read changes its response without a write, which its watchers would miss: it depends on a clock, a random
 //     number or the order of a map. [statemachine.Command.Volatile] exempts a read;
-//   - draw yields a command that is never applied, because it is always invalid or always returns an error. See [Exempt].
-//     For a command that is not typed this is only a warning.
+//   - draw yields a command that is never applied, because it is always invalid or always returns an error. See
+//     [Exempt]. For a RESP command, this is only a warning.
 //
-// Check logs how often each command was applied, rejected and left out, and warns of what is usually a mistake.
+// Check logs how often each command was applied, rejected and skipped, and warns about likely mistakes.
 //
-// The other clocks are those of testing/synctest. Check does without them in a benchmark and in a test that already runs on such a
-// clock, and for writes if the service has goroutines or channels; see also [RealClock]. The child process runs the test again, and only
-// if the source of the service shows an input that differs between processes; see [OneProcess].
+// Check simulates clock skew with testing/synctest. Skew is disabled in benchmarks and in tests that already use
+// synctest. It is also disabled for writes if the service uses goroutines or channels; see [RealClock]. Check reruns
+// the test in a child process only if the service's source code uses an input that differs between processes; see
+// [OneProcess].
 func Check[S any](t testing.TB, newState func() S, draw Draw) {
 	t.Helper()
 	CheckMachine(t, func(requests []statemachine.Request) (statemachine.Machine, error) {
@@ -87,8 +88,8 @@ func commandsOf[S any](requests []statemachine.Request) (commands []statemachine
 	return commands, nil
 }
 
-// CheckMachine is [Check] for any state machine; newMachine returns a machine in its initial state, and is told the
-// requests that the machine will receive.
+// CheckMachine is like [Check], but tests any [statemachine.Machine]. The newMachine function receives the requests
+// that the test will send, and must return a machine in its initial state.
 func CheckMachine(t testing.TB, newMachine func([]statemachine.Request) (statemachine.Machine, error), draw Draw) {
 	t.Helper()
 	newSubject(t, checkSeeds, newMachine, draw).run(func(c *check) error {

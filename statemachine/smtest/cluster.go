@@ -39,12 +39,12 @@ type member struct {
 // segments of 64 MiB a short test would do little else.
 const segmentBytes = 2 << 20
 
-// NewCluster starts a cluster with the given number of nodes, and waits until all of them serve. The cluster is closed
-// when the test ends.
+// NewCluster starts a cluster with the given number of nodes, and waits until all of them are ready. The cluster is
+// closed when the test ends.
 //
 // The nodes have the default timeouts. On a busy machine the leader may change at any moment. A typed call through
-// [Cluster.Client] is applied once all the same; any other write that is in flight then has an unknown outcome. The methods
-// that wait do so for as long as the nodes make progress.
+// [Cluster.Client] is still applied exactly once; any other write in flight during a leader change has an unknown
+// outcome. Blocking methods keep waiting as long as the nodes make progress.
 func NewCluster(t testing.TB, service server.Service, nodes int) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, service: service}
@@ -105,7 +105,7 @@ func (c *Cluster) member(id uint64) *member {
 	return c.nodes[id-1]
 }
 
-// Client returns a client of the cluster. It is closed with the cluster. A call whose context has no deadline ends
+// Client returns a client of the cluster. It is closed with the cluster. A call whose context has no deadline times out
 // after a minute.
 func (c *Cluster) Client() *client.Client { return c.client }
 
@@ -119,7 +119,7 @@ func (c *Cluster) Server(id uint64) *server.Server {
 	return s
 }
 
-// Leader waits until some node leads and returns its id.
+// Leader waits until a leader is elected and returns its ID.
 func (c *Cluster) Leader() uint64 {
 	c.t.Helper()
 	var leader uint64
@@ -179,7 +179,7 @@ func (c *Cluster) Start(id uint64) {
 	m.server = s
 }
 
-// Kill stops a node abruptly: the others only notice its silence, and its commands in flight end with an unknown
+// Kill stops a node abruptly, without notifying its peers. Commands in flight on that node fail with an unknown
 // outcome.
 func (c *Cluster) Kill(id uint64) {
 	c.t.Helper()

@@ -1,9 +1,9 @@
-// Package smtest finds mistakes in state machines that would let the nodes of a cluster diverge, or let a client that
-// watches a read miss a change.
+// Package smtest finds state machine bugs that would make replicas diverge or make watchers miss a change.
 //
-// [Check] applies random commands to several copies of a state and compares their responses and their states: with other clocks, in
-// another process, after a snapshot, and during concurrent reads. [Simulate] runs the state in a simulated cluster, whose nodes crash,
-// lose messages and have wrong clocks. [NewCluster] starts real nodes in the process of the test. [Vet] reads the source.
+// [Check] applies random commands to several replicas of a state and compares their responses and states. The replicas
+// run with skewed clocks, in another process, after a snapshot restore, and with concurrent reads. [Simulate] runs the
+// state in a simulated cluster, whose nodes crash, lose messages and have wrong clocks. [NewCluster] starts real nodes
+// in the test process. [Vet] analyzes the source code.
 //
 // A test needs little more than a function that generates random commands:
 //
@@ -13,6 +13,7 @@
 //
 //	func TestSeats(t *testing.T) { smtest.Check(t, seats.New, draw) }
 //
-// A failure names the command, its line and the likely cause. CONNECT_SEED=N go test -run NAME repeats the run of one seed alone.
-// go test -v shows how often each command was applied, rejected and left out; a command that was never applied fails the test.
+// A failure reports the command, its source line and the likely cause. To reproduce a failure, run "CONNECT_SEED=N go
+// test -run NAME". With -v, the test logs how often each command was applied, rejected and skipped. A command that was
+// never applied fails the test.
 package smtest

@@ -10,12 +10,13 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Draw returns a random command, usually from the With method of a declared command. A draw that returns an error is left out, and
-// counted. All randomness has to come from r. [Earlier] gives it the responses to earlier commands.
+// Draw generates a random command, usually by calling [statemachine.Command.With]. If it returns an error, the command
+// is counted as skipped. All randomness must come from r. Use [Earlier] to access the responses to earlier commands.
 type Draw func(r *rand.Rand) (statemachine.Request, error)
 
-// Earlier returns one of the latest responses that a command gave without an error, so that a [Draw] can use the ids and tokens that
-// the service hands out. r must be the argument of the Draw. If there is no such answer yet, Earlier returns the zero value and false.
+// Earlier returns a recent successful response of command, so that a [Draw] function can use IDs and tokens that the
+// service has issued. Pass the Draw function's own argument as r. If the command has not succeeded yet, Earlier returns
+// the zero value and false.
 //
 //	lease, _ := smtest.Earlier(r, queue.Claim)
 //	return queue.Finish.With(queue.FinishArgs{Token: lease.Token})

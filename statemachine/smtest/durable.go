@@ -26,18 +26,18 @@ const (
 	childRunsMax = 200
 )
 
-// CheckDurable tests whether a machine keeps what [statemachine.Durable] promises. It applies random commands in
-// processes that kill themselves at any moment, in a commit or while a snapshot is restored, and fails the test if
+// CheckDurable tests that a machine satisfies the [statemachine.Durable] contract. It applies random commands in child
+// processes that crash at random points, including during commits and snapshot restores. It fails the test if
 //
 //   - the source of a command uses bbolt in a way that depends on when a node commits; see package bolt;
-//   - a commit that has returned is lost, or a commit is stored only in part;
+//   - a successful commit is lost, or a commit is not atomic;
 //   - the state gives different responses after a crash than without one;
-//   - later commands change what the functions from View and Freeze see;
+//   - later commands are visible to the functions returned by View and Freeze;
 //   - a read changes the state, or changes its response without a write, as in [Check];
-//   - copies with other clocks answer differently, or a command is never applied, as in [Check].
+//   - replicas with skewed clocks respond differently, or a command is never applied, as in [Check].
 //
-// The processes run the test binary again, with this test alone. CheckDurable does not simulate a power failure, so it
-// cannot tell whether the machine syncs its files.
+// Each child process reruns only the current test. CheckDurable does not simulate power failures, so it cannot detect a
+// missing fsync.
 func CheckDurable[S any](t testing.TB, newMachine func(...statemachine.On[S]) (statemachine.Machine, error), draw Draw) {
 	t.Helper()
 	checkDurable(t, func(requests []statemachine.Request) (statemachine.Machine, error) {

@@ -7,9 +7,10 @@ import (
 	"testing"
 )
 
-// Exempt names commands that need not be applied in this test and its subtests: draw may never yield them, and they may always be
-// rejected. The tests also stop judging what these commands do, such as changing the state before they return an error, and do not
-// try them with other arguments than those drawn. Copies of the state must still agree on them.
+// Exempt relaxes the checks for the named commands in this test and its subtests. The test no longer fails if these
+// commands are never generated or are always rejected. Their effects are not checked for likely mistakes, such as
+// modifying the state before returning an error, and their arguments are not mutated. The commands must still be
+// deterministic.
 func Exempt(t testing.TB, commands ...string) {
 	configure(t, func(o *options) { o.exempt = append(o.exempt, commands...) })
 }
@@ -18,8 +19,8 @@ func Exempt(t testing.TB, commands ...string) {
 // then miss a command that calls time.Now. Use it if a test crashes with "from outside bubble".
 func RealClock(t testing.TB) { configure(t, func(o *options) { o.hasRealClock = true }) }
 
-// OneProcess keeps [Check], [CheckMachine] and [Simulate] from running this test again in a child process. Use it if the test does
-// something that must not happen twice.
+// OneProcess prevents [Check], [CheckMachine] and [Simulate] from running this test again in a child process. Use it if
+// the test does something that must not happen twice.
 func OneProcess(t testing.TB) { configure(t, func(o *options) { o.hasOneProcess = true }) }
 
 // options are the settings of one test.

@@ -18,13 +18,13 @@ const (
 )
 
 // Simulate runs the state machine of a service in simulated clusters, in virtual time: nodes crash, lose power, are
-// partitioned, fill their disks, get snapshots from each other, and have wrong clocks. The replicas must have equal
-// states all the time, and the cluster must serve again in the end. draw returns commands of the service. It also runs a short
-// [Check], and fails if the service has a typed command that draw never yields; see [Exempt].
+// partitioned, fill their disks, get snapshots from each other, and have wrong clocks. The replicas must never diverge,
+// and the cluster must recover after the faults. Simulate also runs a short [Check], and fails if the service has a
+// typed command that draw never generates; see [Exempt].
 //
 // For a service whose state is on disk, use [CheckDurable] and [NewCluster] instead.
 //
-// [Check] finds most mistakes sooner, and names the command that shows them.
+// [Check] finds most mistakes sooner, and reports the command that causes them.
 func Simulate(t *testing.T, service server.Service, draw Draw) {
 	t.Helper()
 	if m, err := service.NewMachine(); err == nil && statemachine.DurableOf(m) != nil {

@@ -14,10 +14,10 @@ import (
 	"github.com/connectraft/connect/internal/vet"
 )
 
-// Vet reads the source of the package under test, and of the packages of its module that it imports. It fails the test for each
-// line where a command uses a clock, a random source, a file or anything else outside its state, where a change is lost or half
-// done, where a use of bbolt is unsafe, or where a caller cannot work. A comment //connect:allow REASON at the end of a line
-// silences its finding.
+// Vet statically analyzes the package under test and the packages that it imports from the same module. It fails the
+// test for each finding: a command that uses a clock, a random source, a file or other input outside its state; a lost
+// or partial update; an unsafe use of bbolt; or an incorrect call in client code. To suppress a finding, end its line
+// with the comment //connect:allow REASON.
 //
 // It skips the test if there is no go command or no source. The command connect vet does the same for a whole module.
 func Vet(t testing.TB) {
