@@ -279,7 +279,7 @@ func TestCertOfARenamedHost(t *testing.T) {
 	runIn(t, dir, "init", "old.example")
 	runIn(t, dir, "cert")
 	renamed := linkTo(t, strings.ReplaceAll(readText(t, "cluster.toml"), "old.example", "new.example"))
-	if _, _, stderr := runIn(t, dir, "cert", "--config", renamed); !strings.Contains(stderr, "node-1.crt was not replaced, but it lacks new.example") {
+	if _, _, stderr := runIn(t, dir, "cert", "--config", renamed); !strings.Contains(stderr, "node-1.crt was not replaced, but the certificate is not valid for new.example") {
 		t.Errorf("it says %q", stderr)
 	}
 	if err := os.Remove(remote.CertFile("certs", "node-1")); err != nil {

@@ -95,7 +95,7 @@ func TestPeersReplaceAState(t *testing.T) {
 			t.Fatalf("the state was %s", name)
 		}
 	}
-	c.Await("the node says that its state was damaged", func() bool { return says(t, hit, "the state on disk is damaged") })
+	c.Await("the node says that its state was damaged", func() bool { return says(t, hit, "on-disk state is corrupt") })
 	c.Await("no snapshot is left", func() bool { return snapshots(t, c) == 0 })
 }
 
