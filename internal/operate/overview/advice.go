@@ -48,8 +48,8 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 		return a
 	}
 	if m == nil && len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.ID == 0 || !r.isSilent() }) {
-		return []Advice{{Situation: NoAnswer, Text: "No member is reachable: " + majorityAdvice + ". If a node exited on its own, " +
-			"check its log output for the reason."}}
+		return []Advice{{Situation: NoAnswer, Text: "No member is reachable: " + majorityAdvice +
+			". If a node exited on its own, check its log output for the reason."}}
 	}
 	if m != nil && !serves && !slices.ContainsFunc(rows, isFull) {
 		var a *Advice

@@ -36,7 +36,7 @@ func aboutDisks(answers []Answer, rows []Row, ask string) (list []Advice) {
 			case !r.full || !r.member || r.files.NoInodes || s == nil || answers[i].Member.Admin != r.Admin:
 			case s.Log.Full:
 				list = append(list, Advice{Situation: DiskFull, Member: r.ID, Text: fmt.Sprintf("The disk of member %d is full: "+
-					"free space for at least one log segment (log.segment) by removing other files or enlarging the disk. "+
+					"free up space for at least one log segment (log.segment) by removing other files or enlarging the disk. "+
 					"If du reports less usage than df, a process is holding a deleted file open: find it with lsof +L1. "+
 					"The member resumes automatically.%s", r.ID, aboutEnded(r.ID, &s.Disk))})
 			default:

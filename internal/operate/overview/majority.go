@@ -52,9 +52,8 @@ func Majority(m *admin.Membership, answers []Answer) error {
 	if len(here) > 0 {
 		available = IDs(here)
 	}
-	return &MajorityError{text: fmt.Sprintf("no quorum: voters: %s; available: %s; "+
-		"required: %d\n  %s\n%s", IDs(idsOf(m.Voters)), available, len(m.Voters)/2+1, strings.Join(missing, "\n  "),
-		majorityAdvice)}
+	return &MajorityError{text: fmt.Sprintf("no quorum: voters: %s; available: %s; required: %d\n  %s\n%s",
+		IDs(idsOf(m.Voters)), available, len(m.Voters)/2+1, strings.Join(missing, "\n  "), majorityAdvice)}
 }
 
 // majorityAdvice is what to do about members without which there is no majority.

@@ -57,15 +57,15 @@ func aboutSplitBrain(rows []Row) (list []Advice) {
 		for _, r := range side {
 			ids = append(ids, r.ID)
 		}
-		return IDs(ids)
+		return membersText(ids)
 	}
 	for _, side := range all[1:] {
-		a := Advice{Situation: SplitBrain, Text: fmt.Sprintf("Two clusters are serving, one with members %s and one with members %s. "+
-			"Send all clients to members %[1]s. Then stop members %[2]s, move their data directories aside and keep them, "+
-			"and start those nodes with empty directories. See \"Split brain\" in docs/incidents.md to recover "+
+		a := Advice{Situation: SplitBrain, Text: fmt.Sprintf("Two clusters are serving, one with %s and one with %s. "+
+			"Send all clients to %[1]s. Then stop %[2]s, move each data directory aside and keep it, "+
+			"and restart each stopped node with an empty directory. See \"Split brain\" in docs/incidents.md to recover "+
 			"the missing writes.", names(all[0]), names(side))}
 		if leader := leaderOf(side); leader.Generation == currentGeneration(rows) { // a backup is always of the latest one
-			a.Text += fmt.Sprintf(" Before you stop members %s, back them up:", names(side))
+			a.Text += fmt.Sprintf(" Before you stop %s, take a backup of that cluster:", names(side))
 			a.Command = fmt.Sprintf("connect backup --output split-%d.backup --admin %s", leader.ID, Word(leader.Admin))
 		}
 		list = append(list, a)

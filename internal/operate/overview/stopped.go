@@ -83,7 +83,7 @@ func (s *Stop) help(onMost bool) string {
 		return "Restart the node. If it stops again while the other members are serving, look for a local cause, such as its disk or " +
 			"binary. If the other members are not serving either, fix the program."
 	case strings.Contains(s.Reason, "panic in the state machine"):
-		return "A restart only replays the log: " + correct
+		return "A restart would replay the log and panic again: " + correct
 	}
 	return "If the cause is external to the program, resolve it and restart the nodes. Otherwise " + correct
 }

@@ -24,7 +24,7 @@ func halt(answers []overview.Answer, group uint64, reason string, ids ...int) {
 
 func TestAStoppedService(t *testing.T) {
 	t.Parallel()
-	const replays, restart = "A restart only replays the log: fix the program", "Restart the node."
+	const replays, restart = "A restart would replay the log and panic again: fix the program", "Restart the node."
 	for _, c := range []struct {
 		name    string
 		change  func([]overview.Answer)

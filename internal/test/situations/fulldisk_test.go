@@ -15,7 +15,7 @@ func fullDiskRows() []row {
 	const config = "[log]\nsegment = \"1MiB\"\n[limits]\nentry = \"64KiB\"\ncommand = \"64KiB\"\n"
 	makeRoom := func(d *drill) { d.must(os.RemoveAll(fillerOf(d.Nodes[2]))) }
 	return []row{
-		{situation: overview.DiskFull, config: config, cause: fillDisk(1 << 20), says: "free space", byHand: makeRoom},
+		{situation: overview.DiskFull, config: config, cause: fillDisk(1 << 20), says: "free up space", byHand: makeRoom},
 		{situation: overview.NoInodes, config: config, cause: fillDisk(0), says: "delete unrelated files", byHand: makeRoom},
 	}
 }

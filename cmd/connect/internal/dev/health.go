@@ -60,7 +60,7 @@ func (d *dev) greet(ctx context.Context) {
 		if n.HTTP != "" {
 			line += ", or " + scheme + "://" + n.HTTP
 		}
-		d.say("%s; state: %s://%s/status", line, d.members.Route.Scheme, n.Admin)
+		d.say("%s; status: %s://%s/status", line, d.members.Route.Scheme, n.Admin)
 		g.introduced = append(g.introduced, n.ID)
 	}
 }
