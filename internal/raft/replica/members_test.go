@@ -178,7 +178,7 @@ func TestChangeThatLosesQuorumIsRefused(t *testing.T) {
 		}
 		_, err := c.change(1, "r2", 0)
 		if !errors.Is(err, replica.ErrNoQuorum) || errors.Is(err, replica.ErrNewVoters) ||
-			!strings.Contains(err.Error(), "silent: [3]") {
+			!strings.Contains(err.Error(), "unreachable [3]") {
 			t.Errorf("the removal of the member that answers ended with %v", err)
 		}
 	}
@@ -251,7 +251,7 @@ func TestOldAnswersToAPollDoNotCount(t *testing.T) {
 		c.settle()
 	}
 	_, ends, err := c.end(1, asked)
-	if ends != 1 || !errors.Is(err, replica.ErrNoQuorum) || !strings.Contains(err.Error(), "silent: [2 4]") {
+	if ends != 1 || !errors.Is(err, replica.ErrNoQuorum) || !strings.Contains(err.Error(), "unreachable [2 4]") {
 		t.Errorf("the change ended %d times, with %v", ends, err)
 	}
 	c.cut[2] = false
