@@ -95,7 +95,7 @@ func laggingRadio(lag *atomic.Int64) server.Service {
 	return server.RESPGroups(func(uint64) (statemachine.StateMachine[server.Command, any], error) {
 		return &radio{Values: map[string]string{}, lag: lag}, nil
 	}, server.Write("publish", 3), server.Write("spublish", 3), server.Write("set", -3), server.Write("claim", 3), server.Write("fade", 3),
-		server.Write("clear", 1), server.Read("get", -2), server.Read("await", 2).Deferrable())
+		server.Write("clear", 1), server.Read("get", -2), server.Read("await", 2).Waits())
 }
 
 // onRadio runs a test on one node, on the virtual clock. bytes is limits.subscribed_bytes.

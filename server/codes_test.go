@@ -30,7 +30,7 @@ func (shop) Query(c server.Command) (any, error) {
 }
 
 func shopService() server.Service {
-	return server.RESP(shop{}, server.Write("buy", 2), server.Read("look", 2), server.Write("queue", 2).Deferrable())
+	return server.RESP(shop{}, server.Write("buy", 2), server.Read("look", 2), server.Write("queue", 2).Waits())
 }
 
 func TestWordsDoNotAnswerWithACodeOfTheCluster(t *testing.T) {

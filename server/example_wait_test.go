@@ -44,7 +44,7 @@ func (d *doors) Restore(r io.Reader) error {
 }
 
 func doorsService() server.Service {
-	return server.RESP(&doors{map[string]string{}}, server.Write("lock", 3).Deferrable(), server.Write("unlock", 3))
+	return server.RESP(&doors{map[string]string{}}, server.Write("lock", 3).Waits(), server.Write("unlock", 3))
 }
 
 // "LOCK name owner" waits up to ten seconds for "UNLOCK name owner" of the holder.

@@ -39,7 +39,7 @@ func TestRetryWithOtherArguments(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, func() server.Service {
-			return server.RESP(new(tail), server.Write("add", 2), server.Read("after", 2).Deferrable())
+			return server.RESP(new(tail), server.Write("add", 2), server.Read("after", 2).Waits())
 		}, "")
 		awaitReady(t, s)
 		c := dial(t, cfg)

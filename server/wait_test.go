@@ -88,7 +88,7 @@ func pilesService(hasVersions bool) (func() server.Service, *atomic.Int64) {
 			machine = versionedPiles{p}
 		}
 		return server.RESP(machine, server.Write("put", -3), server.Write("later", 3), server.Write("try", -3),
-			server.Write("take", -3).Deferrable(), server.Read("peek", -3).Deferrable())
+			server.Write("take", -3).Waits(), server.Read("peek", -3).Waits())
 	}, takes
 }
 
@@ -432,7 +432,7 @@ func TestWaiterIsWokenByAChangeThatTheHubMisses(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		s, cfg := open(t, func() server.Service {
-			return server.RESP(new(blinking), server.Write("early", 1).Deferrable(), server.Write("once", 1).Deferrable())
+			return server.RESP(new(blinking), server.Write("early", 1).Waits(), server.Write("once", 1).Waits())
 		}, "")
 		awaitReady(t, s)
 		waitWith(t, cfg, "early") // so the key is followed already

@@ -128,7 +128,7 @@ func (c *command) spec() server.CommandSpec {
 	}
 	switch {
 	case c.waits:
-		return spec.Deferrable()
+		return spec.Waits()
 	case c.isRead || slices.Contains(firstRelease, c.name):
 		return spec
 	}
