@@ -20,7 +20,7 @@ func TestRefusedChangeIsNotToBeRepeated(t *testing.T) {
 	for err, again := range map[error]bool{ErrNoLeader: true, ErrConflict: false,
 		ErrInvalidChange: false} {
 		e := &ChangeError{Err: err, Done: "node 1 is a voter"}
-		if strings.Contains(e.Error(), "again") != again {
+		if strings.Contains(e.Error(), "retry the same change") != again {
 			t.Errorf("%v: %v", err, e)
 		}
 	}
