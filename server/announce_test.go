@@ -220,7 +220,7 @@ func TestChannelsBelongToAGroup(t *testing.T) {
 		}
 		second, p := dial(t, cfg), dial(t, cfg)
 		second.expectFlat("hello 3\nselect 2\nsubscribe a\nselect 1\nsubscribe b", "…", "+OK", ">3|subscribe|a|:1", "+OK",
-			"-ERR the subscriptions of a connection belong to one group…")
+			"-ERR all subscriptions of a connection must be in the same group…")
 		p.expectFlat("publish a one\nselect 2\npublish a two", ":1", "+OK", ":1")
 		first.expectFlat("ping", "*3|message|a|one", "*2|pong|")
 		second.expectFlat("ping", ">3|message|a|two", "+PONG")

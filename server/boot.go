@@ -28,7 +28,7 @@ func startWait(flag string) (time.Duration, error) {
 	text := cmp.Or(flag, os.Getenv(waitVariable), defaultWait)
 	limit, err := time.ParseDuration(input.Trim(text))
 	if err != nil || limit < 0 {
-		return 0, fmt.Errorf("-wait or $%s = %q: want a duration such as %s, or 0 for no wait", waitVariable, text, defaultWait)
+		return 0, fmt.Errorf("-wait or $%s = %q: want a duration such as %s, or 0 to disable waiting", waitVariable, text, defaultWait)
 	}
 	return limit, nil
 }

@@ -87,7 +87,7 @@ func TestPubSubFailsRatherThanCountTooFew(t *testing.T) {
 		c := dial(t, follower.cfg)
 		follower.dialer.block(third.cfg.Self().Peer) // it hears the third node, and cannot ask it
 		begun := time.Now()
-		c.expectFlat("pubsub numpat\npubsub numpat", "-UNKNOWN no answer in time…", "-UNKNOWN…")
+		c.expectFlat("pubsub numpat\npubsub numpat", "-UNKNOWN the read timed out…", "-UNKNOWN…")
 		if took := time.Since(begun); took > 3*time.Second {
 			t.Errorf("the batch took %v", took)
 		}

@@ -32,8 +32,8 @@ func warnOfOtherData(file, data string, logger *slog.Logger) {
 		return err == nil
 	}
 	if other := filepath.Join(filepath.Dir(file), data); !filepath.IsAbs(data) && !hasLog(data) && hasLog(other) {
-		logger.Warn("the data directory is empty, and a relative path begins at the working directory: if the one next to the "+
-			"cluster file was meant, stop the node and give its absolute path", "data", data, "other", other)
+		logger.Warn("data directory is empty; relative paths are resolved from the working directory: to use the data directory next "+
+			"to the cluster file, stop the node and specify its absolute path", "data", data, "other", other)
 	}
 }
 
@@ -45,7 +45,7 @@ func dataDir(c *config.Config, logger *slog.Logger) string {
 		dir = c.Node.Data
 	}
 	if flaw := input.Flaw(c.Node.Data); flaw != "" {
-		logger.Warn("the path of the data directory "+flaw+": if the data was meant to be elsewhere, stop the node, move the "+
+		logger.Warn("the path of the data directory "+flaw+": if this is unintended, stop the node, move the "+
 			"directory and correct the path", "data", dir)
 	}
 	return dir

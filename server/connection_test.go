@@ -53,7 +53,7 @@ func TestStateOfConnections(t *testing.T) {
 			{"use nobody", "-ERR no such tenant"},
 			{"use panic", "-ERR the service panicked on 'use': as asked"},
 			{"use", "-ERR wrong number of arguments for 'use' command"},
-			{"use " + strings.Repeat("x", 1025), "-ERR the state of a connection has at most 1024 bytes"},
+			{"use " + strings.Repeat("x", 1025), "-ERR per-connection state exceeds the limit of 1024 bytes"},
 			{"get", "$3 ann"},
 			{"multi", "+OK"},
 			{"use bob", "-ERR Command not allowed inside a transaction"},

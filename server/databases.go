@@ -52,7 +52,7 @@ func RESPDatabases(count int, newMachine func(group uint64) (DatabaseMachine, er
 	}
 	for name := range service.commands {
 		if databases.IsCommand(name) {
-			service.err = errors.Join(service.err, fmt.Errorf("server: command %s: the server uses that name, choose another", name))
+			service.err = errors.Join(service.err, fmt.Errorf("server: command %s: the name is reserved by the server", name))
 		}
 	}
 	return service

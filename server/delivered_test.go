@@ -50,7 +50,7 @@ func TestARelativeDataDirectoryFromAnotherWorkingDirectory(t *testing.T) {
 		p.within("it serves", func() bool { return strings.Contains(log.String(), "serving") })
 		p.signal(os.Kill)
 		p.end(waitMax)
-		if strings.Contains(log.String(), "a relative path begins at the working directory") == (work == home) {
+		if strings.Contains(log.String(), "relative paths are resolved from the working directory") == (work == home) {
 			t.Errorf("with the cluster file in %s, the log in %s has:\n%s", home, work, log)
 		}
 	}

@@ -18,7 +18,7 @@ func (s *Server) logFreezes(group uint64, machine statemachine.Machine) {
 	log := s.backend.Logger
 	s.logReferencesOnce.Do(func() { logReferences(log, m.Freezer()) })
 	m.Freezer().OnGiveUp = func(field, reason, remedy string) {
-		log.Warn("from now on this node applies no commands while it writes a snapshot; members take turns",
+		log.Warn("falling back to blocking snapshots: apply pauses while a snapshot is written, on one member at a time",
 			"group", group, "field", field, "reason", reason, "remedy", remedy)
 	}
 }
@@ -26,11 +26,11 @@ func (s *Server) logFreezes(group uint64, machine statemachine.Machine) {
 func logReferences(log *slog.Logger, f *value.Freezer) {
 	inElements, outside := f.References()
 	if len(inElements) > 0 {
-		log.Info("elements of Maps have references or marshal methods: snapshots are written in the background, "+
-			"and a write first encodes the elements that it looks at", "fields", strings.Join(inElements, " "))
+		log.Info("Map elements contain references or have marshal methods: during a background snapshot, "+
+			"each write first encodes the elements that it accesses", "fields", strings.Join(inElements, " "))
 	}
 	if len(outside) > 0 {
-		log.Info("fields outside Maps have references or marshal methods: commands wait while a snapshot encodes them, "+
-			"and for the whole snapshot once they are large", "fields", strings.Join(outside, " "))
+		log.Info("state fields outside Maps contain references or have marshal methods: apply pauses while a snapshot encodes these "+
+			"fields, or for the entire snapshot if they grow large", "fields", strings.Join(outside, " "))
 	}
 }

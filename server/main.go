@@ -64,15 +64,15 @@ func run(ctx context.Context, name string, args []string, service Service,
 	flags := flag.NewFlagSet(name, flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	file := flags.String("config", "", "cluster `file` (default $CONNECT_CONFIG or cluster.toml)")
-	id := flags.String("id", "", "`number` of this node (default $CONNECT_NODE_ID or the file's)")
-	data := flags.String("data", "", "data `directory` (default $CONNECT_NODE_DATA or the file's)")
-	format := flags.String("format", "", "`form` of the log, text or json (default $CONNECT_OUTPUT_FORMAT or the file's)")
-	level := flags.String("level", "", "least `level` of the log (default $CONNECT_OUTPUT_LEVEL or the file's)")
-	wait := flags.String("wait", "", "longest `time` to wait for a port, file or disk (default $CONNECT_START_WAIT or "+defaultWait+")")
+	id := flags.String("id", "", "`ID` of this node (default $CONNECT_NODE_ID or the value in the cluster file)")
+	data := flags.String("data", "", "data `directory` (default $CONNECT_NODE_DATA or the value in the cluster file)")
+	format := flags.String("format", "", "log `format`, text or json (default $CONNECT_OUTPUT_FORMAT or the value in the cluster file)")
+	level := flags.String("level", "", "minimum log `level` (default $CONNECT_OUTPUT_LEVEL or the value in the cluster file)")
+	wait := flags.String("wait", "", "maximum `time` to wait for a port, file or disk (default $CONNECT_START_WAIT or "+defaultWait+")")
 	version := flags.Bool("version", false, "print the version and exit")
 	types := flags.Bool("types", false, "print the stored types, for connect upgrade check, and exit")
 	replayTo := flags.String("replay", "", "apply the log in the data directory up to `index` and show the state; 0 = all")
-	group := flags.Uint64("group", backend.FirstGroup, "the `group` of -replay")
+	group := flags.Uint64("group", backend.FirstGroup, "`group` to replay with -replay")
 	err := flags.Parse(args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -111,7 +111,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 	if err != nil {
 		_, _ = fmt.Fprintln(stderr, err)
 		if p, ok := errors.AsType[*config.Problem](err); ok && *file == "" && p.Key == "" && errors.Is(p, fs.ErrNotExist) {
-			_, _ = fmt.Fprintf(stderr, "%s: name the cluster file with -config or $CONNECT_CONFIG\n", name)
+			_, _ = fmt.Fprintf(stderr, "%s: specify the cluster file with -config or $CONNECT_CONFIG\n", name)
 		}
 		return exitConfig
 	}

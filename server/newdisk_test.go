@@ -147,7 +147,7 @@ func TestNodeWithANewLogIsNoProxyOfAnotherCluster(t *testing.T) {
 		if s := statusOf(t, lost); s.UUID != "" {
 			t.Errorf("the node has joined cluster %s, which does not dial it", s.UUID)
 		}
-		dial(t, lost).expect("incr\r\n", "-CLUSTERDOWN no leader in time; not applied, try again")
+		dial(t, lost).expect("incr\r\n", "-CLUSTERDOWN timed out waiting for a leader; not applied, try again")
 		dial(t, others[0]).expect("get\r\n", ":0")
 		if m := statusOf(t, others[0]).Groups[0].Membership; len(m.NewDisks) > 0 || !slices.Contains(m.Voters, statusOf(t, others[2]).Self) {
 			t.Errorf("the members of the other cluster are %+v", m)

@@ -74,14 +74,14 @@ func TestRefusedOperations(t *testing.T) {
 			"Origin"},
 		{"web page that reads", "GET", "/v1/status", "", []string{"Origin", "null"}, 403, "Origin"},
 		{"form", "POST", "/v1/drain", "a=1", []string{"Content-Type",
-			"application/x-www-form-urlencoded"}, 403, "want application/json"},
-		{"text", "POST", "/v1/members", "{}", []string{"Content-Type", "text/plain"}, 403, "want appl"},
-		{"deletion by a form", "DELETE", "/v1/groups/2", "", []string{"Content-Type", ""}, 403, "want"},
+			"application/x-www-form-urlencoded"}, 403, "must use application/json"},
+		{"text", "POST", "/v1/members", "{}", []string{"Content-Type", "text/plain"}, 403, "must use appl"},
+		{"deletion by a form", "DELETE", "/v1/groups/2", "", []string{"Content-Type", ""}, 403, "must use"},
 		{"change by GET", "GET", "/v1/drain", "", nil, 405, "want POST"},
-		{"unknown path", "POST", "/v1/frobnicate", "{}", nil, 404, "there is no /v1/frobnicate"},
+		{"unknown path", "POST", "/v1/frobnicate", "{}", nil, 404, "unknown route /v1/frobnicate"},
 		{"no JSON", "POST", "/v1/transfer", "{", nil, 400, "body: unexpected EOF"},
 		{"unknown field", "POST", "/v1/transfer", `{"too":1}`, nil, 400, `unknown field \"too\"`},
-		{"two objects", "POST", "/v1/transfer", `{"to":1}{}`, nil, 400, "nothing behind it"},
+		{"two objects", "POST", "/v1/transfer", `{"to":1}{}`, nil, 400, "unexpected data after"},
 		{"large body", "POST", "/v1/members", `{"add":[` + strings.Repeat(member+",", 2000) + member +
 			"]}", nil, 400, "too large"},
 		{"many members", "POST", "/v1/members", `{"add":[` + strings.Repeat(member+",", 64) + member +
@@ -91,18 +91,18 @@ func TestRefusedOperations(t *testing.T) {
 		{"every problem", "POST", "/v1/members",
 			`{"add":[{"id":0,"peer":"0.0.0.0:1","client":"x","admin":"0.0.0.0:3"}],"remove":[0]}`, nil,
 			400, `add[0].id = 0: want a number from 1 to 2^62-1\nadd[0].peer = \"0.0.0.0:1\": want ` +
-				`host:port at which others reach the member\nadd[0].client = \"x\": want host:port at which ` +
-				`others reach the member\nremove[0] = 0: want the id of a member`},
+				`the member's advertised host:port\nadd[0].client = \"x\": want the member's ` +
+				`advertised host:port\nremove[0] = 0: want a member ID`},
 		{"no such group", "POST", "/v1/members", `{"group":9,"remove":[1]}`, nil, 404, "does not run"},
 		{"no such group", "GET", "/v1/members?group=9", "", nil, 404, "does not run"},
 		{"no group", "GET", "/v1/members?group=x", "", nil, 400, "want a number of 1 or more"},
 		{"neither true nor false", "GET", "/v1/members?current=x", "", nil, 400, "want true or false"},
 		{"neither true nor false", "GET", "/v1/groups?catalog=2", "", nil, 400, "want true or false"},
-		{"no target", "POST", "/v1/transfer", `{"to":0}`, nil, 400, "want the id of a member"},
+		{"no target", "POST", "/v1/transfer", `{"to":0}`, nil, 400, "want a member ID"},
 		{"no voter", "POST", "/v1/transfer", `{"to":7}`, nil, 400, "node 7 is not a voter"},
 		{"the first group", "DELETE", "/v1/groups/1", "", nil, 400, "cannot be removed"},
-		{"a second machine", "POST", "/v1/groups", `{"group":2}`, nil, 400, "one state machine"},
-		{"the id of a replica", "POST", "/v1/members", `{"remove":[4611686018427387905]}`, nil, 400, "want the id of a member"},
+		{"a second machine", "POST", "/v1/groups", `{"group":2}`, nil, 400, "supports only group 1"},
+		{"the id of a replica", "POST", "/v1/members", `{"remove":[4611686018427387905]}`, nil, 400, "want a member ID"},
 		{"group 0", "POST", "/v1/groups", `{"group":0}`, nil, 400, "want a number of 1 or more"},
 	} {
 		status, body := operate(t, cfg, test.method, test.path, test.body, test.header...)

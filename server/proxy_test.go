@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	noMember = "-CLOSED this node is no member of the cluster, see /readyz; not applied, ask another node"
+	noMember = "-CLOSED this node is not a member of the cluster, see /readyz; not applied, try another node"
 	noGroup2 = "-NOGROUP group 2 does not run on this node; not applied"
 )
 

@@ -21,10 +21,10 @@ import (
 func replayLog(out, warnings io.Writer, service Service, dir string, group uint64, index string, words []string) error {
 	to, err := strconv.ParseUint(index, 10, 64)
 	if err != nil {
-		return fmt.Errorf("-replay %s: want an index of the log, or 0 for all that is committed", index)
+		return fmt.Errorf("-replay %s: want a log index, or 0 for all committed entries", index)
 	}
 	if dir == "" {
-		return errors.New("-replay: name the data directory of the node with -data")
+		return errors.New("-replay: specify the node's data directory with -data")
 	}
 	var read commands.Admitted
 	if len(words) > 0 {
@@ -55,7 +55,7 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 		return err
 	}
 	if state.Damage != nil && to == 0 {
-		_, _ = fmt.Fprintf(warnings, "this is the state at index %d; what followed may be lost: %v\n", state.Index, state.Damage)
+		_, _ = fmt.Fprintf(warnings, "this is the state at index %d; later entries may be lost: %v\n", state.Index, state.Damage)
 	}
 	if len(words) > 0 {
 		return answerRead(out, machine, &read)
@@ -63,11 +63,11 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 	_, err = fmt.Fprintf(out, "group %d, index %d, term %d, time %s\n", group, state.Index, state.Term,
 		state.Time.Format(time.RFC3339Nano))
 	if state.Index > state.Committed {
-		_, _ = fmt.Fprintf(out, "the log knows entries up to %d to be committed; later ones may yet be replaced\n", state.Committed)
+		_, _ = fmt.Fprintf(out, "the stored commit index is %d; later entries may still be overwritten\n", state.Committed)
 	}
 	_, _ = fmt.Fprintf(out, "state of %d bytes, sha256 %x\n", state.Bytes, state.Hash)
 	if h, ok := machine.(statemachine.Hasher); ok && h.Hash() != 0 {
-		_, _ = fmt.Fprintf(out, "hash of the service %016x\n", h.Hash())
+		_, _ = fmt.Fprintf(out, "state machine hash %016x\n", h.Hash())
 	}
 	return err
 }
@@ -76,7 +76,7 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 func (s Service) readOf(words []string) (commands.Admitted, error) {
 	a, err := s.commands.CheckWords(NewCommand(words[0], words[1:]...).words.Append(nil), s.databases, "")
 	if err == nil && a.Spec.Kind != commands.Read {
-		err = fmt.Errorf("%s changes the state: want a read", words[0])
+		err = fmt.Errorf("%s is a write: want a read", words[0])
 	}
 	return a, err
 }

@@ -85,8 +85,8 @@ func TestClientCommands(t *testing.T) {
 		{"client setinfo lib-name go", []string{"+OK"}},
 		{"client setinfo nosuch go", []string{"-ERR Unrecognized option 'nosuch'"}},
 		{"client no-evict on", []string{"+OK"}},
-		{"client tracking on", []string{"-ERR changes of keys are not tracked: only OFF and, in version 3 of the protocol, " +
-			"ON OPTIN are supported"}},
+		{"client tracking on", []string{"-ERR this service does not track key changes: only OFF and " +
+			"ON OPTIN (with RESP3) are supported"}},
 		{"auth x", []string{"-ERR AUTH <password> called without any password configured for the default user. " +
 			"Are you sure your configuration is correct?"}},
 		{"auth default x", []string{"+OK"}},
@@ -105,7 +105,7 @@ func TestClientCommands(t *testing.T) {
 		{"config get save appendonl?", []string{"*4", "$10", "appendonly", "$3", "yes", "$4", "save", "$0", ""}},
 		{"config got save", []string{"-ERR unknown subcommand 'got'"}},
 		{"config get", []string{"-ERR wrong number of arguments for 'config|get' command"}},
-		{"config set save 1", []string{"-ERR only CONFIG GET is supported: the cluster file has the configuration"}},
+		{"config set save 1", []string{"-ERR only CONFIG GET is supported: edit the cluster file to change the configuration"}},
 		{"info cluster", []string{"$30", "# Cluster", "cluster_enabled:0", ""}},
 	} {
 		c.expect(s.send+"\r\n", s.want...)
@@ -197,7 +197,7 @@ func TestDatabases(t *testing.T) {
 		{"config get databases", "*2 $9 databases $2 16"},
 	})
 	_, err := server.Open(cfg, seatsService().WithDatabases(2), nil)
-	if err == nil || !strings.Contains(err.Error(), "service of words") {
+	if err == nil || !strings.Contains(err.Error(), "requires a RESP service") {
 		t.Errorf("databases of typed commands: %v", err)
 	}
 }
@@ -218,7 +218,7 @@ func TestCheckBeforeTheLog(t *testing.T) {
 			}))
 		}, "")
 		dial(t, cfg).expect("size bad\r\nsize panic\r\nsize good\r\nmulti\r\nsize bad\r\nexec\r\n", "-BAD want good",
-			"-ERR the service panicked while decoding or validating the arguments of 'size': as asked", ":4",
+			"-ERR the service panicked while checking the arguments of 'size': as asked", ":4",
 			"+OK", "-BAD want good", aborted)
 		c := openClient(t, s.ClientAddr().String())
 		_, err := c.Write(t.Context(), client.Command("size", "bad"))

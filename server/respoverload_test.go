@@ -39,7 +39,7 @@ func TestTransactionsOfOneGroup(t *testing.T) {
 				server.Write("incr", 1), server.Read("get", 1))
 		}, "")
 		createGroup(t, s, openClient(t, cfg.Self().Client), 2)
-		const refused = "-ERR a transaction has commands and watched keys of one group; not applied"
+		const refused = "-ERR all commands and watched keys of a transaction must be in the same group; not applied"
 		c := dial(t, cfg)
 		c.expect("multi\r\nincr\r\nselect 2\r\nincr\r\nexec\r\nget\r\n", "+OK", "+QUEUED", refused, "+QUEUED", aborted, ":0")
 		c.expect("watch n\r\nselect 2\r\nwatch n\r\nmulti\r\nincr\r\nexec\r\nget\r\n",

@@ -112,9 +112,9 @@ func TestSubscribeRefusesAllOrNothing(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := dialAt(t, openTyped(t, newBoardService().service(), server.Options{}).ClientAddr().String())
 		for channel, want := range map[string]string{
-			"":         "-ERR a channel is the name of a read…",
+			"":         "-ERR the channel name must be a read command…",
 			"news":     "-ERR unknown read 'news'…",
-			"pin a b":  "-ERR 'pin' is a write: only a read can be followed (channel 'pin a b'); nothing was subscribed",
+			"pin a b":  "-ERR 'pin' is a write: only a read can be watched (channel 'pin a b'); nothing was subscribed",
 			"note a b": "-ERR wrong number of arguments…",
 			"note 'a":  "-ERR unbalanced quotes…",
 		} {
@@ -216,7 +216,7 @@ func TestSubscribeInTheSelectedGroup(t *testing.T) {
 		c := dialAt(t, s.ClientAddr().String())
 		c.expectFlat("hello 3\nselect 2\n"+`subscribe "note a"`+"\nselect 1", "…", "+OK", ">3|subscribe|note a|:1", "+OK",
 			`>3|message|note a|"second"`)
-		c.expectFlat(`subscribe "note a"`, "-ERR this connection follows the read in group 2…")
+		c.expectFlat(`subscribe "note a"`, "-ERR this connection is already watching the read in group 2…")
 	})
 }
 

@@ -137,7 +137,7 @@ func TestPanicInATransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	dial(t, cfg).expect("multi\r\nincr n\r\nget panic\r\nexec\r\n", "+OK", "+QUEUED", "+QUEUED", "*2", ":1",
-		"-ERR the service panicked on this read, see the log of the node")
+		"-ERR the service panicked on this read, see the node's log")
 	closeServer(t, s)
 	if text := logged.String(); !strings.Contains(text, "as asked") || !strings.Contains(text, "(*counters).Query") {
 		t.Errorf("the log does not tell of the panic:\n%s", text)

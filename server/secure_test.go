@@ -171,7 +171,7 @@ func TestPublicWithoutTLSIsToldOnce(t *testing.T) {
 			var log strings.Builder
 			closeServer(t, serveWith(t, cfg, seatsService(), server.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}))
 			n := strings.Count(log.String(), "level=WARN")
-			if n != test.lines || n > 0 && !strings.Contains(log.String(), "there is no TLS") {
+			if n != test.lines || n > 0 && !strings.Contains(log.String(), "TLS is disabled") {
 				t.Errorf("%s: %d warnings:\n%s", test.name, n, log.String())
 			}
 		}
@@ -196,7 +196,7 @@ func TestTheGoClientSaysWhyItIsRefused(t *testing.T) {
 			"without a certificate":   {known["TLS"], client.ErrRefused, "certificate required"},
 			"of another cluster":      {known["client of another cluster"], client.ErrRefused, "bad certificate"},
 			"without a trusted CA":    {&tls.Config{RootCAs: x509.NewCertPool()}, client.ErrUnavailable, "unknown authority"},
-			"that does not speak TLS": {nil, client.ErrUnavailable, "this port speaks TLS only"},
+			"that does not speak TLS": {nil, client.ErrUnavailable, "this port requires TLS"},
 		} {
 			c := openClientWith(t, client.Options{Addresses: []string{s.ClientAddr().String()}, TLS: test.who,
 				Timeout: 2 * time.Second, Dialer: stallingDialer{nettest.Dialer(t), time.Now().Add(time.Second)}})

@@ -89,7 +89,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 		}
 	}()
 	if service.machines == nil {
-		return nil, errors.New("server: the service is empty: make one with Typed, RESP or RESPGroups")
+		return nil, errors.New("server: the service is empty: create one with Typed, RESP or RESPGroups")
 	}
 	if service.err != nil {
 		return nil, service.err
@@ -176,8 +176,7 @@ func (s *Server) serveHTTP(ctx context.Context, address string) error {
 		return nil
 	}
 	if !s.backend.Commands.AreTyped() {
-		return errors.New("server: there is an address for HTTP, and the commands of the service are not typed: " +
-			"make the service with Typed, or leave out http in [[member]]")
+		return errors.New("server: the HTTP port requires a typed service: create the service with Typed, or remove http from [[member]]")
 	}
 	l, err := s.awaitListener(ctx, s.options.HTTPListener, "http", address, "")
 	if err != nil {
@@ -252,7 +251,7 @@ func (s *Server) Close() error {
 	case <-s.beginClose():
 		return s.closeErr
 	case <-time.After(closeTime):
-		return fmt.Errorf("server: not closed after %v: a command of the service or a disk operation is still running: %w",
+		return fmt.Errorf("server: shutdown timed out after %v: a command or a disk operation is still running: %w",
 			closeTime, context.DeadlineExceeded)
 	}
 }
@@ -332,7 +331,7 @@ func (s *Server) handOver() {
 	ctx, cancel := context.WithTimeout(context.Background(), handOverTime)
 	defer cancel()
 	if err := s.backend.Node.Drain(ctx); err != nil {
-		s.backend.Logger.Warn("leadership not handed over", "error", err)
+		s.backend.Logger.Warn("failed to transfer leadership before shutdown", "error", err)
 	}
 }
 
@@ -349,10 +348,10 @@ func runWith(ctx context.Context, cfg *config.Config, service Service, o Options
 	s, err := open(ctx, cfg, service, o)
 	switch {
 	case ctx.Err() != nil && (errors.Is(err, boot.ErrStopped) || errors.Is(err, ctx.Err())):
-		logger.Info("stopped before it could start", "reason", context.Cause(ctx))
+		logger.Info("stopped while waiting to start", "reason", context.Cause(ctx))
 		return nil
 	case err != nil && ctx.Err() != nil && errors.Is(err, node.ErrClosed):
-		logger.Info("stopped before the recovery had ended", "reason", context.Cause(ctx))
+		logger.Info("stopped during recovery", "reason", context.Cause(ctx))
 		return nil
 	case err != nil:
 		return err

@@ -272,7 +272,7 @@ func TestRESP(t *testing.T) {
 		{"select 0\r\n", []string{"+OK"}},
 		{"select 1\r\n", []string{"+OK"}},
 		{"select 2\r\n", []string{"-NOGROUP group 2 does not run on this node; not applied"}},
-		{"select x\r\n", []string{"-ERR invalid DB index: want the id of a group"}},
+		{"select x\r\n", []string{"-ERR invalid DB index: want a group ID"}},
 		{"select\r\n", []string{"-ERR wrong number of arguments for 'select' command"}},
 		{"command docs nosuch\r\n", []string{"*0"}},
 		{"config get save\r\n", []string{"*2", "$4", "save", "$0", ""}},
@@ -453,17 +453,17 @@ func TestServiceThatCannotBeServed(t *testing.T) {
 	t.Parallel()
 	type point struct{}
 	services := map[string]server.Service{
-		"declared twice":     server.RESP(new(counter), server.Write("a", 1), server.Read("A", 1)),
-		"arity 0":            server.RESP(new(counter), server.Write("a", 0)),
-		"name \"\"":          server.RESP(new(counter), server.Write("", 1)),
-		"at least one":       server.RESP(new(counter)),
-		"no RESP form":       server.RESP(answering[point]{}, server.Write("a", 1)),
-		"RESP form":          server.RESP(answering[complex128]{}, server.Write("a", 1)),
-		"without spaces":     server.RESP(new(counter), server.Write("a b c", 3)),
-		"no method Query":    server.RESP(answering[int]{}, server.Read("a", 1)),
-		"machine is nil":     server.RESP[int](nil, server.Write("a", 1)),
-		"service is empty":   {},
-		"want 1 to 255 byte": server.RESP(new(counter), server.Write(strings.Repeat("a", 256), 1)),
+		"declared twice": server.RESP(new(counter), server.Write("a", 1), server.Read("A", 1)),
+		"arity 0":        server.RESP(new(counter), server.Write("a", 0)),
+		"name \"\"":      server.RESP(new(counter), server.Write("", 1)),
+		"at least one":   server.RESP(new(counter)),
+		"cannot be encoded in RESP: server_test.point": server.RESP(answering[point]{}, server.Write("a", 1)),
+		"cannot be encoded in RESP: complex128":        server.RESP(answering[complex128]{}, server.Write("a", 1)),
+		"without spaces":                               server.RESP(new(counter), server.Write("a b c", 3)),
+		"no method Query":                              server.RESP(answering[int]{}, server.Read("a", 1)),
+		"machine is nil":                               server.RESP[int](nil, server.Write("a", 1)),
+		"service is empty":                             {},
+		"want 1 to 255 byte":                           server.RESP(new(counter), server.Write(strings.Repeat("a", 256), 1)),
 	}
 	for want, service := range services {
 		dir := t.TempDir()
@@ -491,7 +491,7 @@ func TestServiceIsForOneServer(t *testing.T) {
 	if err == nil {
 		closeServer(t, again)
 	}
-	if err == nil || !strings.Contains(err.Error(), "was served before") {
+	if err == nil || !strings.Contains(err.Error(), "has already been used") {
 		t.Errorf("the second server: %v", err)
 	}
 }

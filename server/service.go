@@ -32,7 +32,7 @@ type Service struct {
 // NewMachine makes a state machine of the service, in its initial state, for tests and tools.
 func (s Service) NewMachine() (statemachine.Machine, error) {
 	if s.err != nil || s.machines == nil {
-		return nil, errors.Join(errors.New("server: the service cannot be served"), s.err)
+		return nil, errors.Join(errors.New("server: invalid service"), s.err)
 	}
 	machine, _, err := s.machines(backend.FirstGroup, false)
 	return machine, err
@@ -58,11 +58,11 @@ func (s Service) checkGroup(id uint64) error {
 func (s Service) WithDatabases(count int) Service {
 	s.databases = count
 	if s.numbered > 0 {
-		s.err = errors.Join(s.err, errors.New("server: a service of RESPDatabases has its databases: leave out WithDatabases"))
+		s.err = errors.Join(s.err, errors.New("server: WithDatabases cannot be combined with RESPDatabases"))
 	}
 	for _, spec := range s.commands {
 		if spec.Declaration != nil || count < 1 {
-			s.err = errors.Join(s.err, fmt.Errorf("server: %d databases: want one or more, and a service of words", count))
+			s.err = errors.Join(s.err, fmt.Errorf("server: WithDatabases(%d): requires a RESP service and a count of at least 1", count))
 			break
 		}
 	}
@@ -105,13 +105,11 @@ func RESP[R any](machine statemachine.StateMachine[Command, R], commands ...Comm
 	var served atomic.Bool
 	service := RESPGroups(func(group uint64) (statemachine.StateMachine[Command, R], error) {
 		if group != backend.FirstGroup {
-			return nil, fmt.Errorf("server: the service has one state machine, for group %d: "+
-				"use RESPGroups", backend.FirstGroup)
+			return nil, fmt.Errorf("server: a service created with RESP supports only group %d: use RESPGroups", backend.FirstGroup)
 		}
 		// The log would be applied to a state that has it already.
 		if served.Swap(true) {
-			return nil, errors.New("server: the service was served before, and its state machine " +
-				"holds that state: make another one with a new state machine")
+			return nil, errors.New("server: the service has already been used by a server: create a new service with a new state machine")
 		}
 		return machine, nil
 	}, commands...)
@@ -129,7 +127,7 @@ func RESPGroups[R any](
 	answer := reflect.TypeFor[R]()
 	if answer.Kind() != reflect.Interface {
 		if problem := answerProblem(answer, nil); problem != "" {
-			err = errors.Join(err, fmt.Errorf("server: answers of type %v have no RESP form: %s", answer, problem))
+			err = errors.Join(err, fmt.Errorf("server: responses of type %v cannot be encoded in RESP: %s", answer, problem))
 		}
 	}
 	machines := func(group uint64, mayBlock bool) (statemachine.Machine, any, error) {

@@ -40,7 +40,7 @@ func (s Service) storedTypes() *stored.Types {
 	return &types
 }
 
-var errNoTypes = errors.New("the service has no stored types: its commands are words, and it writes its snapshots itself")
+var errNoTypes = errors.New("the service has no stored types: a RESP service has string arguments and its own snapshot format")
 
 // printTypes prints the types for connect upgrade check.
 func (s Service) printTypes(out io.Writer) error {

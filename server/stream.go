@@ -54,7 +54,7 @@ type localStream struct {
 func (l *localStream) run(ctx context.Context, request statemachine.Request) error {
 	b := l.server.backend
 	if !request.IsRead {
-		return refuse(errors.New("ERR only a read can be followed"))
+		return refuse(errors.New("ERR only a read can be watched"))
 	}
 	read, err := l.server.admitRequest(request)
 	if err != nil {

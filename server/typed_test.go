@@ -134,9 +134,9 @@ func TestTypedCommandsOverHTTP(t *testing.T) {
 		{"GET", "/reserve?seat=1A", "", "", 405, `want POST`},
 		{"GET", "/holder?seat=1A&seat=2B", "", "", 400, `seat is specified 2 times`},
 		{"GET", "/holder?seat=%zz", "", "", 400, `invalid URL escape`},
-		{"POST", "/holder?seat=1A", "", "", 400, `want the arguments in the body`},
-		{"GET", "/holder", `"1A"`, "", 400, `want the arguments in the query`},
-		{"POST", "/release", "", "", 404, `there is no command /release: want holder, reserve`},
+		{"POST", "/holder?seat=1A", "", "", 400, `pass the arguments in the request body`},
+		{"GET", "/holder", `"1A"`, "", 400, `pass the arguments in the query`},
+		{"POST", "/release", "", "", 404, `unknown command /release: want holder, reserve`},
 		{"POST", "/holder", `"1A"`, "Origin: http://example.com", 403, `web pages`},
 		{"POST", "/holder", `"1A"`, "Connect-Group: 7", 404, `group \"7\" does not run`},
 		{"POST", "/holder", `"` + strings.Repeat("x", 2<<20) + `"`, "", 400, `"TOOLARGE","text":"the body exceeds limits.command`},
@@ -366,7 +366,7 @@ func TestOwnRegistry(t *testing.T) {
 func TestHTTPNeedsTypedCommands(t *testing.T) {
 	t.Parallel()
 	_, err := server.OpenWith(anyPort(t), counterService(), server.Options{})
-	if err == nil || !strings.Contains(err.Error(), "not typed") {
+	if err == nil || !strings.Contains(err.Error(), "requires a typed service") {
 		t.Errorf("%v, want one that tells", err)
 	}
 }

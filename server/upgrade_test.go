@@ -68,12 +68,12 @@ func TestRollingUpgrade(t *testing.T) {
 			isLast := i == len(configs)-1
 			for j, at := range servers[:i+1] {
 				_, err := clearAll.Call(t.Context(), at, struct{}{})
-				if isUpgrading := err != nil && strings.Contains(err.Error(), "does not know 'clear' yet"); isUpgrading == isLast ||
+				if isUpgrading := err != nil && strings.Contains(err.Error(), "does not support 'clear' yet"); isUpgrading == isLast ||
 					isLast && err != nil {
 					t.Errorf("%d of 3 nodes are upgraded, node %d: the new command: %v", i+1, j+1, err)
 				}
 				_, err = payAfter.Call(t.Context(), at, payNew{Amount: 1, Fee: 1})
-				if isUpgrading := err != nil && strings.Contains(err.Error(), "does not know all arguments of 'pay'"); isUpgrading ==
+				if isUpgrading := err != nil && strings.Contains(err.Error(), "does not support all arguments of 'pay'"); isUpgrading ==
 					isLast || isLast && err != nil {
 					t.Errorf("%d of 3 nodes are upgraded, node %d: the new argument: %v", i+1, j+1, err)
 				}
@@ -247,7 +247,7 @@ func TestTransactionsDuringAnUpgrade(t *testing.T) {
 			awaitReady(t, s)
 		}
 		transaction := "multi\r\nmake double\r\nexec\r\n"
-		upgrading := "-UPGRADING the program of node 3 does not know transactions yet; not applied, start the new one there first"
+		upgrading := "-UPGRADING node 3 does not support transactions yet; not applied, upgrade that node first"
 		c := dialAt(t, servers[0].ClientAddr().String())
 		c.send("hello 3\r\nclient setname x\r\n")
 		for c.line() != "+OK" {

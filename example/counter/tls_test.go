@@ -164,7 +164,7 @@ func (c *secureCluster) refusals(t *testing.T) {
 		t.Error(err)
 	} else {
 		defer conn.Close()
-		if answer, err := conn.Do("get", waittest.Patience); answer != "-ERR this port speaks TLS only" {
+		if answer, err := conn.Do("get", waittest.Patience); answer != "-ERR this port requires TLS" {
 			t.Errorf("client port, no TLS: %q, %v", answer, err)
 		}
 	}

@@ -86,7 +86,7 @@ func TestDatabases(t *testing.T) {
 		"swapdb 1 16 = (error) ERR DB index", "swapdb 1 2 = OK", "pexpiretime l = (integer) 4102444800000", `get k = "1"`,
 		"multi = OK", "select 3 = QUEUED", "incr k = QUEUED", "select 0 = QUEUED", "get k = QUEUED", "select 4 = QUEUED",
 		`exec = [OK (integer) 4 OK "0" OK]`, `get k = "4"`,
-		"partdb 1 = OK the databases were apart already", "select 0 = OK", `get k = "0"`,
+		"partdb 1 = OK the databases were already separate", "select 0 = OK", `get k = "0"`,
 		"databases.part 1 1 = (error) ERR unknown command",
 		"flushall = OK", "select 14 = OK", "dbsize = (integer) 0", "set soon x px 1 = OK")
 	n.Await("the key is removed", func() bool { return afterSelect(t, n, 14, "dbsize")[0] == ":0" })
@@ -138,7 +138,7 @@ func TestDatabasesBesideGroups(t *testing.T) {
 		`eval "redis.call('select', 4)" 0 = (error) ERR there is only one database`)
 	o.Run("group remove 3 --admin", n.Admin)
 	newDialog(t, n).say("select 3 = (error) NOGROUP",
-		"partdb 0 = OK the databases were apart already: no key has moved. These numbers are groups: 2", "select 3 = OK")
+		"partdb 0 = OK the databases were already separate: no keys were moved. These numbers select groups: 2", "select 3 = OK")
 	if code, said := o.Try("group create 3 --admin", n.Admin); code != 1 || !strings.Contains(said, "removed") {
 		t.Fatalf("a removed group returns, exit code %d: %s", code, said)
 	}

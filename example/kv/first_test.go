@@ -72,7 +72,7 @@ func partOlder(t *testing.T, n *proctest.Node) {
 		say("multi = OK", "get n = QUEUED", `exec = ["42"]`, "watch n = OK").then(zero, "incr n = (integer) 43").
 		say("multi = OK", "exec = (nil array)", "watch none = OK")
 	waiter := newDialog(t, n).say("select 1 = OK").startWaiting(n, "blpop jobs 0")
-	zero.say("partdb 2 = (error) ERR want 0 or 1", "partdb 1 = OK the databases are apart: the keys are in database 1",
+	zero.say("partdb 2 = (error) ERR want 0 or 1", "partdb 1 = OK the databases are now separate: the keys are in database 1",
 		"dbsize = (integer) 0", "rpush jobs wrong = (integer) 1", "select 2 = OK")
 	one.say("multi = OK", "exec = (nil array)", "incr n = (integer) 44", "rpush jobs right = (integer) 1")
 	waiter.say(`= ["jobs" "right"]`)

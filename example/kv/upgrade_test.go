@@ -175,8 +175,8 @@ func TestUpgradeAndPart(t *testing.T) {
 	empty()
 	wantNumbers(t, c, map[int]string{0: `"old"`, 1: `"old"`})
 
-	newDialog(t, first).say("partdb 0 = OK the databases are apart: the keys are in database 0, and database 1 is empty. " +
-		"These numbers are groups: 2")
+	newDialog(t, first).say("partdb 0 = OK the databases are now separate: the keys are in database 0, and database 1 is empty. " +
+		"These numbers select groups: 2")
 	queued.say("exec = [OK]", "exists queued k = (integer) 1", "select 0 = OK", "exists queued = (integer) 0")
 	parted := map[int]string{0: `"old"`, 1: "(nil)", 2: `"group"`, 15: "(nil)"}
 	wantNumbers(t, c, parted)

@@ -49,7 +49,7 @@ func accessRows() []row {
 				}
 				d.await("member 1 logs that it refuses clients", func() bool {
 					d.meanwhile()
-					return strings.Contains(read(d.t, d.Nodes[0].Log), "new clients are refused")
+					return strings.Contains(read(d.t, d.Nodes[0].Log), "rejecting new client connections")
 				})
 			},
 			byHand: func(d *drill) {

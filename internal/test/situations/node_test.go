@@ -46,7 +46,7 @@ func TestReadyzKeepsTheClusterToItself(t *testing.T) {
 	var body []byte
 	d.await("/readyz points to connect status", func() bool {
 		_, body = n.Get("/readyz")
-		return strings.Contains(string(body), "connect status says")
+		return strings.Contains(string(body), "run connect status for the next steps")
 	})
 	if strings.Contains(string(body), "majority") || strings.Contains(string(body), "No quorum") ||
 		!strings.Contains(read(t, n.Log), "situation=no-majority") {

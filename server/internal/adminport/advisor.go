@@ -30,7 +30,7 @@ const (
 	// So an ordinary start or election goes without advice.
 	adviceEvery = 2
 	adviceShown = 4
-	askStatus   = "connect status says what to do next"
+	askStatus   = "run connect status for the next steps"
 )
 
 func (v *advisor) start() {
@@ -85,7 +85,7 @@ func (v *advisor) look(ctx context.Context) []overview.Advice {
 // publish logs the advice that is new, and keeps the text for /readyz. Probes need no login, so where the status needs one
 // they learn nothing about other members.
 func (v *advisor) publish(list, logged []overview.Advice) {
-	lines := []string{"as this node sees the cluster:"}
+	lines := []string{"advice based on this node's view of the cluster:"}
 	for _, a := range list {
 		if !slices.Contains(logged, a) {
 			v.port.backend.Logger.Warn("next step", "situation", string(a.Situation), "advice", a.Text, "command", a.Command)

@@ -59,7 +59,7 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 		return // the caller has left
 	}
 	if err := b.send(r.Context()); err != nil {
-		a.backend.Logger.Warn("backup not sent", "to", r.RemoteAddr, "err", err)
+		a.backend.Logger.Warn("failed to send backup", "to", r.RemoteAddr, "error", err)
 		_ = b.out.Fail(err) // the caller may be gone
 		return
 	}
@@ -210,7 +210,7 @@ func (b *backupStream) awaitGroup(ctx context.Context, id uint64) (*node.Group, 
 		case <-ctx.Done():
 		}
 		if g == nil {
-			return nil, errors.New("it does not run on this member")
+			return nil, errors.New("the group is not running on this member")
 		}
 		return g, nil // using it returns the reason
 	}

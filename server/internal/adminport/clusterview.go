@@ -155,7 +155,7 @@ func (a *Port) askMember(ctx context.Context, m admin.Member, path string, r *ht
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, overview.ErrNoAnswer
 	case errors.Is(err, io.EOF):
-		return nil, errors.New("the connection ended before the answer")
+		return nil, errors.New("connection closed before a response was received")
 	case err != nil:
 		return nil, err
 	}
@@ -168,13 +168,14 @@ func (a *Port) askMember(ctx context.Context, m admin.Member, path string, r *ht
 		case json.Unmarshal(text, &f) == nil && f.Error != nil:
 			return nil, f.Error
 		case overview.WantsTLS(text):
-			return nil, &overview.TLSError{Err: errors.New("it takes TLS only; operators in [tls] is another one here")}
+			// Package overview matches the start of this text, also in earlier releases.
+			return nil, &overview.TLSError{Err: errors.New("it takes TLS only: tls.operators differs between that member and this node")}
 		}
-		return nil, fmt.Errorf("answered %s", response.Status)
+		return nil, fmt.Errorf("unexpected HTTP status %s", response.Status)
 	}
 	status := new(admin.Status)
 	if err := json.NewDecoder(body).Decode(status); err != nil {
-		return nil, errors.New("answered something that is no status")
+		return nil, errors.New("invalid status response")
 	}
 	if err := overview.Check(status, m.ID, a.backend.Config.Cluster.ID); err != nil {
 		return nil, err

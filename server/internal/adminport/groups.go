@@ -28,7 +28,7 @@ func (a *Port) postGroups(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := operationContext(r)
 	defer cancel()
-	a.backend.Logger.Info("new group asked for", "group", wanted.Group, "from", r.RemoteAddr)
+	a.backend.Logger.Info("group creation requested", "group", wanted.Group, "from", r.RemoteAddr)
 	if err = a.backend.CreateGroup(ctx, wanted.Group); errors.Is(err, databases.ErrHasKeys) {
 		err = invalid("%v", err)
 	}
@@ -39,7 +39,7 @@ func (a *Port) postGroups(w http.ResponseWriter, r *http.Request) {
 func (a *Port) deleteGroup(w http.ResponseWriter, r *http.Request) {
 	id, err := parseGroup(r.PathValue("group"))
 	if err == nil && id == backend.FirstGroup {
-		err = invalid("group %d: the first group knows of all others and cannot be removed", id)
+		err = invalid("group %d: this group stores the group catalog and cannot be removed", id)
 	}
 	if err != nil {
 		answerError(w, err)
@@ -47,6 +47,6 @@ func (a *Port) deleteGroup(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := operationContext(r)
 	defer cancel()
-	a.backend.Logger.Info("removal of a group asked for", "group", id, "from", r.RemoteAddr)
+	a.backend.Logger.Info("group removal requested", "group", id, "from", r.RemoteAddr)
 	answerDone(w, a.backend.Node.RemoveGroup(ctx, id))
 }

@@ -40,5 +40,6 @@ func (a *Port) postLog(w http.ResponseWriter, r *http.Request) {
 
 func errNoLevel() error {
 	return &admin.Error{Kind: admin.KindNotFound, Outcome: admin.NotDone,
-		Message: fmt.Sprintf("the program of this node has a log of its own: it has not set %s", "server.Options.Level")}
+		Message: fmt.Sprintf("cannot access the log level: this node's binary uses a custom logger and does not set %s",
+			"server.Options.Level")}
 }

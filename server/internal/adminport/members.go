@@ -49,7 +49,7 @@ func (a *Port) findGroup(id uint64) (*node.Group, error) {
 		return g, nil
 	}
 	return nil, &admin.Error{Kind: admin.KindNotFound, Outcome: admin.NotDone, Message: fmt.Sprintf(
-		"group %d does not run on node %d; GET /v1/groups lists those that do", cmp.Or(id, backend.FirstGroup),
+		"group %d does not run on node %d; GET /v1/groups lists the running groups", cmp.Or(id, backend.FirstGroup),
 		a.backend.Config.Node.ID)}
 }
 
@@ -74,7 +74,7 @@ func (a *Port) postMembers(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer release()
-	a.backend.Logger.Info("change of members asked for", "group", g.ID(), "from", r.RemoteAddr,
+	a.backend.Logger.Info("membership change requested", "group", g.ID(), "from", r.RemoteAddr,
 		"change", fmt.Sprintf("%+v", wanted))
 	a.followChange(r.Context(), s, g, changeOf(&wanted))
 }
@@ -149,7 +149,7 @@ func (a *Port) postTransfer(w http.ResponseWriter, r *http.Request) {
 	var wanted admin.Transfer
 	err := decode(w, r, &wanted)
 	if err == nil && (wanted.To == 0 || wanted.To > replicaid.MemberMax) {
-		err = invalid("to = %d: want the id of a member", wanted.To)
+		err = invalid("to = %d: want a member ID", wanted.To)
 	}
 	var g *node.Group
 	if err == nil {
@@ -181,7 +181,7 @@ func checkChange(c *admin.ChangeRequest) error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if c.Empty() {
-		bad("a change of nothing: want add, learn, promote, remove or readdress")
+		bad("empty membership change: want add, learn, promote, remove or readdress")
 	}
 	named := 0
 	for _, list := range []struct {
@@ -200,12 +200,12 @@ func checkChange(c *admin.ChangeRequest) error {
 		named += len(list.ids)
 		for i, id := range list.ids {
 			if id == 0 || id > replicaid.MemberMax {
-				bad("%s[%d] = %d: want the id of a member", list.name, i, id)
+				bad("%s[%d] = %d: want a member ID", list.name, i, id)
 			}
 		}
 	}
 	if named > changeMembersMax {
-		bad("%d members are named: want at most %d", named, changeMembersMax)
+		bad("the change lists %d members: want at most %d", named, changeMembersMax)
 	}
 	if len(errs) > 0 {
 		return invalid("%v", errors.Join(errs...))
@@ -220,7 +220,7 @@ func checkMember(where string, m *admin.Member, bad func(format string, args ...
 	for _, a := range []struct{ name, address string }{{"peer", m.Peer}, {"client", m.Client},
 		{"admin", m.Admin}} {
 		if !isDialable(a.address, a.name == "admin") {
-			bad("%s.%s = %q: want host:port at which others reach the member", where, a.name, a.address)
+			bad("%s.%s = %q: want the member's advertised host:port", where, a.name, a.address)
 		}
 	}
 }

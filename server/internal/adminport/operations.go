@@ -61,7 +61,7 @@ func (a *Port) operations() http.Handler {
 func checkNotFromPage(r *http.Request) error {
 	if r.Header.Get("Origin") != "" {
 		return &admin.Error{Kind: admin.KindForbidden, Outcome: admin.NotDone,
-			Message: "a request with an Origin header comes from a web page, and is refused"}
+			Message: "requests from web pages (with an Origin header) are not allowed"}
 	}
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return nil
@@ -69,7 +69,7 @@ func checkNotFromPage(r *http.Request) error {
 	given := r.Header.Get("Content-Type")
 	if kind, _, err := mime.ParseMediaType(given); err != nil || kind != "application/json" {
 		return &admin.Error{Kind: admin.KindForbidden, Outcome: admin.NotDone, Message: fmt.Sprintf(
-			"Content-Type is %q: want application/json with every request that changes something", given)}
+			"Content-Type is %q: mutating requests must use application/json", given)}
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func answerNoHandler(w http.ResponseWriter, r *http.Request, handler http.Handle
 	recorder := &statusRecorder{header: make(http.Header)}
 	handler.ServeHTTP(recorder, r)
 	e := &admin.Error{Kind: admin.KindNotFound, Outcome: admin.NotDone,
-		Message: fmt.Sprintf("there is no %s; docs/admin-api.md lists what there is", r.URL.Path)}
+		Message: fmt.Sprintf("unknown route %s; see docs/admin-api.md", r.URL.Path)}
 	if allow := recorder.header.Get("Allow"); allow != "" {
 		w.Header().Set("Allow", allow)
 		e.Message = fmt.Sprintf("%s %s: want %s", r.Method, r.URL.Path, allow)
@@ -108,7 +108,7 @@ func decodeUpTo(w http.ResponseWriter, r *http.Request, bytesMax int64, into any
 	err := decoder.Decode(into)
 	if err == nil {
 		if _, more := decoder.Token(); more != io.EOF {
-			err = errors.New("want one object and nothing behind it")
+			err = errors.New("unexpected data after the JSON object")
 		}
 	}
 	// The answer may take longer than the request may.

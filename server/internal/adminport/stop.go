@@ -28,5 +28,5 @@ func (a *Port) hideStop(notReady error) error {
 	if !ok || !a.needsLogin() {
 		return notReady
 	}
-	return errors.New(strings.ReplaceAll(notReady.Error(), r.Error(), r.Where()+"; connect status has the message"))
+	return errors.New(strings.ReplaceAll(notReady.Error(), r.Error(), r.Where()+"; run connect status for the full message"))
 }

@@ -33,7 +33,7 @@ func (a *Port) openStreamOf(w http.ResponseWriter, r *http.Request, contentType 
 	case a.streams <- struct{}{}:
 	default:
 		return nil, nil, &admin.Error{Kind: admin.KindOverloaded, Outcome: admin.NotDone,
-			Message: "too many streams are open on this node; ask again later, or another node"}
+			Message: "too many streams are open on this node; retry later or use another node"}
 	}
 	s = &stream{w: w, r: r, controller: http.NewResponseController(w)}
 	w.Header().Set("Content-Type", contentType)

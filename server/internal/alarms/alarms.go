@@ -180,7 +180,7 @@ func (a *Clock) tick(ctx context.Context, groups []*node.Group) {
 	}
 	for i, call := range calls {
 		if _, err := call.Wait(ctx); err != nil {
-			a.backend.Logger.Debug("a group was not told the time", "group", groups[i].ID(), "error", err)
+			a.backend.Logger.Debug("failed to propose a timer tick", "group", groups[i].ID(), "error", err)
 		}
 	}
 }

@@ -101,7 +101,7 @@ func (h *Hub) Answer(ctx context.Context, group uint64, text []byte) []byte {
 }
 
 // ErrTooManyNames says that the answer of a node would have exceeded its limit.
-var ErrTooManyNames = errors.New("another node has too many such channels or patterns to send their names")
+var ErrTooManyNames = errors.New("another node has too many matching channels or patterns")
 
 // Add adds the answer of another node.
 func (c Counts) Add(answer []byte) error {
@@ -115,7 +115,7 @@ func (c Counts) Add(answer []byte) error {
 		c[name] += int64(r.Uvarint())
 	}
 	if r.Failed() || outcome != isComplete {
-		return errors.New("another node has sent counts that this release cannot read")
+		return errors.New("cannot decode the subscription counts of another node")
 	}
 	return nil
 }

@@ -4,8 +4,8 @@ import "errors"
 
 // Why a mailbox ends.
 var (
-	errSkipped = errors.New("this node was restored from a snapshot, and has not seen the messages before it")
-	errTooSlow = errors.New("the client lags most, and the messages that wait exceed a quarter of limits.subscribed_bytes")
+	errSkipped = errors.New("this node installed a snapshot and missed the messages published before the snapshot")
+	errTooSlow = errors.New("queued messages exceed a quarter of limits.subscribed_bytes, and this client has the largest backlog")
 )
 
 // Mailbox queues the messages for one connection. One goroutine calls its methods.

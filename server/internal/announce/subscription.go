@@ -46,7 +46,7 @@ func (m *Mailbox) Subscribe(group uint64, kind Kind, names []string) ([]*Subscri
 		wildBytes += h.wildBytesLocked(scope, name)
 	}
 	if wildBytes > wildBytesMax {
-		return nil, fmt.Errorf("%w: their patterns would have more than %d bytes, each counted from its first * or [",
+		return nil, fmt.Errorf("%w: subscribed patterns would exceed %d bytes in total (counting each pattern from its first * or [)",
 			statemachine.ErrWatchLimit, wildBytesMax)
 	}
 	if err := h.admitLocked(names); err != nil {
@@ -87,7 +87,7 @@ func (h *Hub) admitLocked(names []string) error {
 		size += bytesOf(name)
 	}
 	if h.subscribed.used+size > h.subscribed.limit {
-		return fmt.Errorf("%w: their channels, patterns and prefixes would exceed a quarter of limits.subscribed_bytes, %d bytes",
+		return fmt.Errorf("%w: subscribed channels, patterns and prefixes would exceed a quarter of limits.subscribed_bytes (%d bytes)",
 			statemachine.ErrWatchLimit, h.subscribed.limit)
 	}
 	h.subscribed.used += size

@@ -22,7 +22,7 @@ func (b *Backend) Admit(payload []byte, kind commands.Kind, user string) (a comm
 		a, err = b.Commands.CheckWords(payload, b.Databases, user)
 	}
 	if err == nil && a.Spec.Kind != kind {
-		err = fmt.Errorf("ERR '%s' is sent as the wrong kind of request", a.Spec.Name)
+		err = fmt.Errorf("ERR '%s' was sent as the wrong kind of request (read or write)", a.Spec.Name)
 	}
 	if err == nil {
 		err = b.CheckKnown(a.Spec, a.Command)
@@ -41,7 +41,7 @@ func (b *Backend) checkTyped(payload []byte) (a commands.Admitted, err error) {
 	case spec == nil:
 		return a, errors.New(commands.Unknown(name, nil))
 	case spec.Declaration == nil:
-		return a, fmt.Errorf("ERR '%s' takes words here and no typed arguments", spec.Name)
+		return a, fmt.Errorf("ERR '%s' is a RESP command and does not accept typed arguments", spec.Name)
 	}
 	if err := spec.Declaration.Check(args); err != nil {
 		return a, errors.New(commands.RefusalText(err))
@@ -53,7 +53,7 @@ func (b *Backend) checkTyped(payload []byte) (a commands.Admitted, err error) {
 // the error.
 func (b *Backend) CheckFeature(feature, what string) error {
 	for _, p := range b.Node.CommandMismatches(context.Background(), feature) {
-		return fmt.Errorf("UPGRADING the program of node %d does not know %s yet; not applied, start the new one there first",
+		return fmt.Errorf("UPGRADING node %d does not support %s yet; not applied, upgrade that node first",
 			p.Member, what)
 	}
 	return nil
@@ -64,12 +64,12 @@ func (b *Backend) CheckFeature(feature, what string) error {
 func (b *Backend) CheckKnown(spec *commands.Spec, command []byte) error {
 	hasSetting, hasText := wire.HasSetting(command)
 	if hasSetting {
-		if err := b.CheckFeature(commands.SettingFeature, "databases and version 3 of the protocol"); err != nil {
+		if err := b.CheckFeature(commands.SettingFeature, "databases and RESP3"); err != nil {
 			return err
 		}
 	}
 	if hasText {
-		if err := b.CheckFeature(commands.TextFeature, "the state of connections"); err != nil {
+		if err := b.CheckFeature(commands.TextFeature, "per-connection state"); err != nil {
 			return err
 		}
 	}
@@ -87,15 +87,15 @@ func (b *Backend) CheckKnownInLog(spec *commands.Spec, command []byte) error {
 		ctx = b.noWait
 	}
 	for _, p := range b.Node.CommandMismatches(ctx, spec.Name) {
-		why := "does not know '" + spec.Name + "'"
+		why := "does not support '" + spec.Name + "'"
 		if p.IsKnown && spec.Declaration != nil {
 			_, args, err := typed.Split(command)
 			if err != nil || value.FitsShape(args, p.Form) == nil {
 				continue
 			}
-			why = "does not know all arguments of '" + spec.Name + "'"
+			why = "does not support all arguments of '" + spec.Name + "'"
 		}
-		return fmt.Errorf("UPGRADING the program of node %d %s yet; not applied, start the new one there first", p.Member,
+		return fmt.Errorf("UPGRADING node %d %s yet; not applied, upgrade that node first", p.Member,
 			why)
 	}
 	return nil
@@ -112,8 +112,8 @@ func (b *Backend) orUpgrading(command []byte, err error) error {
 	}
 	for _, p := range b.Node.CommandMismatches(b.noWait, string(name)) {
 		if p.IsKnown && value.FitsShape(args, p.Form) == nil {
-			return fmt.Errorf("UPGRADING the program of node %d does not know '%s' in this form yet, that of node %d does; "+
-				"not applied, start the new one there first", b.Config.Node.ID, name, p.Member)
+			return fmt.Errorf("UPGRADING node %d does not support '%s' with these arguments yet, but node %d does; not applied, "+
+				"finish the upgrade first", b.Config.Node.ID, name, p.Member)
 		}
 	}
 	return err

@@ -24,15 +24,15 @@ var certainFailures = [...]struct {
 	Failure
 }{
 	{node.ErrSessionExpired, Failure{wire.SessionExpired,
-		"SESSIONEXPIRED the session is not known any more; not applied by this attempt"}},
+		"SESSIONEXPIRED the session has expired or was closed; not applied by this attempt"}},
 	{node.ErrSequenceTooOld, Failure{wire.SequenceTooOld,
-		"SEQUENCETOOOLD its answer was acknowledged before; this attempt changes nothing"}},
+		"SEQUENCETOOOLD the client has already acknowledged the response for this sequence number; this attempt has no effect"}},
 	{node.ErrSessionFull, Failure{wire.SessionFull,
-		"SESSIONFULL too many answers are not acknowledged; not applied, try again later"}},
+		"SESSIONFULL the session has too many unacknowledged responses; not applied, try again later"}},
 	{node.ErrBehind, Failure{wire.Behind,
-		"BEHIND this node has not applied so much in time; not applied, ask another node"}},
+		"BEHIND timed out waiting for this node to catch up; not applied, try another node"}},
 	{node.ErrNoLeader, Failure{wire.NoLeader,
-		"CLUSTERDOWN no leader in time; not applied, try again"}},
+		"CLUSTERDOWN timed out waiting for a leader; not applied, try again"}},
 	{node.ErrOverloaded, Failure{wire.Overloaded,
 		"OVERLOADED too many commands in flight; not applied, try again later"}},
 	{node.ErrWithdrawn, Failure{wire.Behind, // a status that clients of all releases know as not applied
@@ -40,23 +40,23 @@ var certainFailures = [...]struct {
 	{node.ErrTooLarge, Failure{wire.TooLarge,
 		"TOOLARGE the command exceeds limits.command; not applied"}},
 	{node.ErrDiskFull, Failure{wire.DiskFull,
-		"DISKFULL no room for more commands; not applied, reads go on"}},
+		"DISKFULL not enough disk space; not applied, reads still work"}},
 	{node.ErrClosed, Failure{wire.Closed,
-		"CLOSED this node is shutting down; not applied, ask another node"}},
+		"CLOSED this node is shutting down; not applied, try another node"}},
 	{node.ErrNotAdded, notMember()},
 	{node.ErrRemoved, notMember()},
 	{node.ErrRefused, notMember()},
 	{node.ErrGroupFailed, Failure{wire.Failed,
-		"FAILED the service stopped on this node, see /status; not applied, ask another node"}},
+		"FAILED the service stopped on this node, see /status; not applied, try another node"}},
 	{node.ErrQueryPanic, Failure{wire.Refused,
-		"ERR the service panicked on this read, see the log of the node; not applied"}},
+		"ERR the service panicked on this read, see the node's log; not applied"}},
 	{node.ErrGroupRemoved, Failure{wire.NoGroup,
-		"NOGROUP the group was removed; not applied, and it does not come back"}},
+		"NOGROUP the group was removed permanently; not applied"}},
 }
 
 func notMember() Failure {
 	return Failure{wire.Closed,
-		"CLOSED this node is no member of the cluster, see /readyz; not applied, ask another node"}
+		"CLOSED this node is not a member of the cluster, see /readyz; not applied, try another node"}
 }
 
 // failureOf translates an error of the node. address gives the client address of a node.
@@ -76,20 +76,20 @@ func failureOf(err error, kind commands.Kind, address func(id uint64) string) Fa
 			strings.TrimPrefix(err.Error(), "node: "))}
 	}
 	if errors.Is(err, statemachine.ErrWatchLimit) {
-		return Failure{wire.FollowLimit, fmt.Sprintf("FOLLOWLIMIT %v; not applied, ask another node", err)}
+		return Failure{wire.FollowLimit, fmt.Sprintf("FOLLOWLIMIT %v; not applied, try another node", err)}
 	}
 	if e, ok := errors.AsType[*node.NotLeaderError](err); ok && !isUnknown {
 		ask := "try again"
 		if a := address(e.Leader); a != "" {
 			ask = "ask " + a
 		}
-		return Failure{wire.NotLeader, "NOTLEADER this node does not lead; not applied, " + ask}
+		return Failure{wire.NotLeader, "NOTLEADER this node is not the leader; not applied, " + ask}
 	}
 	if kind == commands.Read {
-		return Failure{wire.Unknown, fmt.Sprintf("UNKNOWN no answer in time: %v", err)}
+		return Failure{wire.Unknown, fmt.Sprintf("UNKNOWN the read timed out: %v", err)}
 	}
 	return Failure{wire.Unknown,
-		fmt.Sprintf("UNKNOWN outcome unknown, it may have been applied or may yet be: %v", err)}
+		fmt.Sprintf("UNKNOWN outcome unknown, the command may have been applied or may be applied later: %v", err)}
 }
 
 // Failure translates an error of the node for a client.

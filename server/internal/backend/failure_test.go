@@ -39,7 +39,7 @@ func TestFailures(t *testing.T) {
 			wire.Unknown, "UNKNOWN "},
 		{node.ErrUnknown, commands.Write, wire.Unknown, "UNKNOWN outcome unknown"},
 		{errors.New("something new"), commands.Write, wire.Unknown, "UNKNOWN outcome unknown"},
-		{node.ErrUnknown, commands.Read, wire.Unknown, "UNKNOWN no answer"},
+		{node.ErrUnknown, commands.Read, wire.Unknown, "UNKNOWN the read timed out"},
 	}
 	for _, test := range tests {
 		f := failureOf(test.err, test.kind, address)

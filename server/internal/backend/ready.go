@@ -71,7 +71,7 @@ func (b *Backend) groupReady(g *node.Group) error {
 		return err
 	}
 	if err := b.UndecidedNow(g, commands.Write); err != nil {
-		return fmt.Errorf("finding out whether the cluster is new: %w", err)
+		return fmt.Errorf("checking whether the cluster is new: %w", err)
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func (b *Backend) checkOtherGroups() (first error) {
 		}
 	}
 	if count > 1 {
-		return fmt.Errorf("%d groups are not served here: %w", count, first)
+		return fmt.Errorf("%d groups are not ready on this node: %w", count, first)
 	}
 	return first
 }

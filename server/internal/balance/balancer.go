@@ -79,13 +79,13 @@ func (b *Balancer) rebalance(ctx context.Context) {
 		err := g.TransferLeadership(limited, move.To)
 		cancel()
 		if err != nil { // the next plan shows whether the move is still wanted
-			b.backend.Logger.Debug("leadership not taken over", "group", move.Group, "from", move.From, "error", err)
+			b.backend.Logger.Debug("failed to acquire leadership for rebalancing", "group", move.Group, "from", move.From, "error", err)
 			break
 		}
 		taken++
 	}
 	if taken > 0 {
-		b.backend.Logger.Info("took over leaderships, to spread them over the members", "groups", taken)
+		b.backend.Logger.Info("acquired leadership of groups to rebalance leaders", "groups", taken)
 	}
 }
 

@@ -49,8 +49,8 @@ func (w *Waiter) CheckMounted(root fs.FS, dataDir string) error {
 	}
 	for _, m := range configuredMounts(root) {
 		if point := resolve(m.point); contains(point, logDir) && len(point) > len(nearest) {
-			return fmt.Errorf("server: data directory %s has no log, and %s is %w, although /%s lists it: mount it; "+
-				"if this node is not meant to use that disk, start it once with -wait 0", dataDir, m.point, errNotMounted, m.file)
+			return fmt.Errorf("server: data directory %s has no log, and %s is %w, although /%s lists it: mount the disk, "+
+				"or start the node once with -wait 0 if the node should not use that disk", dataDir, m.point, errNotMounted, m.file)
 		}
 	}
 	return nil

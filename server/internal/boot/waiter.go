@@ -17,7 +17,7 @@ const (
 )
 
 // ErrStopped is returned by [Waiter.Do] when its context ends during the wait.
-var ErrStopped = errors.New("server: stopped while it waited to start")
+var ErrStopped = errors.New("server: stopped while waiting to start")
 
 // Waiter runs the steps of a start, one at a time. A nil Waiter tries each step once.
 //

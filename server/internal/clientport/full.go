@@ -39,7 +39,7 @@ func (p *Port) turnAway(conn net.Conn) {
 	}
 	if full := p.Full(); full != nil {
 		p.warnedFull = time.Now()
-		p.backend.Logger.Warn("new clients are refused: all of limits.connections are in use",
+		p.backend.Logger.Warn("rejecting new client connections: limits.connections reached",
 			"connections", full.Limit, "most_from", full.Host, "held_by_it", full.Held)
 	}
 }

@@ -62,7 +62,7 @@ type Port struct {
 func New(b *backend.Backend, l net.Listener, limit int, binary, redis Protocol) *Port {
 	limits, files := b.Config.Limits, socket.OpenFiles()
 	if limit < limits.Connections {
-		b.Logger.Warn("fewer client connections than limits.connections: raise the limit of open files",
+		b.Logger.Warn("the open file limit is too low for limits.connections; accepting fewer client connections until the limit is raised",
 			"connections", limit, "configured", limits.Connections, "open_files", files)
 	}
 	ended, end := context.WithCancel(context.Background())
@@ -95,7 +95,7 @@ func (p *Port) accept() {
 			return
 		}
 		if err != nil {
-			p.backend.Logger.Warn("client listener cannot accept", "error", err, "pause", pause)
+			p.backend.Logger.Warn("failed to accept client connection", "error", err, "pause", pause)
 			select {
 			case <-time.After(pause):
 			case <-p.stop:
@@ -156,7 +156,7 @@ func (p *Port) serve(tcp net.Conn, id int64) {
 	defer func() { _ = tcp.Close() }()
 	conn, err := p.handshake(tcp)
 	if err != nil {
-		p.backend.Logger.Debug("client refused", "client", tcp.RemoteAddr(), "error", err)
+		p.backend.Logger.Debug("client handshake failed", "client", tcp.RemoteAddr(), "error", err)
 		return
 	}
 	in := socket.NewBuffer(p.backend.Memory)

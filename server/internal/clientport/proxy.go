@@ -47,7 +47,7 @@ func (p *Port) DialMember() net.Conn {
 		if err == nil {
 			return member
 		}
-		p.backend.Logger.Debug("member not reached for a client", "address", address, "error", err)
+		p.backend.Logger.Debug("failed to connect to a member to proxy a client", "address", address, "error", err)
 	}
 	<-p.proxied
 	return nil

@@ -113,6 +113,6 @@ func (p *Port) Linger(conn net.Conn) {
 	}
 	_, err := io.CopyN(io.Discard, conn, lingerBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
-		p.backend.Logger.Debug("client connection ended", "client", conn.RemoteAddr(), "error", err)
+		p.backend.Logger.Debug("client disconnected", "client", conn.RemoteAddr(), "error", err)
 	}
 }

@@ -36,7 +36,7 @@ func (p *Port) handshake(conn net.Conn) (net.Conn, error) {
 		if s.Clients == guard.TLSOptional {
 			return begun, nil
 		}
-		_, _ = conn.Write([]byte("-ERR this port speaks TLS only\r\n")) // the first write does not block
+		_, _ = conn.Write([]byte("-ERR this port requires TLS\r\n")) // the first write does not block
 		p.Linger(conn)
 		return nil, errNoTLS
 	}
@@ -51,4 +51,4 @@ func (p *Port) handshake(conn net.Conn) (net.Conn, error) {
 	return c, p.ReadUntil(conn, time.Time{})
 }
 
-var errNoTLS = errors.New("the client does not speak TLS")
+var errNoTLS = errors.New("the client did not use TLS")

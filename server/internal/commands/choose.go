@@ -118,15 +118,15 @@ func unknownSubcommand(w Words) error {
 func (t Table) extend(spec *Spec) error {
 	if spec.Extends == "" {
 		if spec.When != nil {
-			return fmt.Errorf("server: command %s is declared with When: want Extends too, with the name that clients call", spec.Name)
+			return fmt.Errorf("server: command %s is declared with When, which requires Extends with the name that clients call", spec.Name)
 		}
 		return nil
 	}
 	older := t[spec.Extends]
 	if older == nil || older == spec || older.Extension != nil || older.isSubcommand != spec.isSubcommand ||
 		older.Kind != spec.Kind && spec.When == nil {
-		return fmt.Errorf("server: command %s extends %s: want a command that no other one extends, with as many words in its name, "+
-			"and of the same kind unless When chooses between them", spec.Name, spec.Extends)
+		return fmt.Errorf("server: command %s extends %s: the base command must exist and be extended only once; "+
+			"both or neither must be subcommands; and without When, both must be reads or both writes", spec.Name, spec.Extends)
 	}
 	older.Extension = spec
 	return nil

@@ -124,23 +124,24 @@ func (s *Spec) validate() error {
 	first, second, _ := strings.Cut(s.Name, " ")
 	if first == "" || len(s.Name) > wire.NameBytes || strings.ContainsAny(first+second, " \t\r\n") ||
 		first != s.Name && (second == "" || !s.isSubcommand) {
-		return fmt.Errorf("server: command name %q: want 1 to %d bytes without spaces, but for one before a subcommand of words",
+		return fmt.Errorf("server: command name %q: want 1 to %d bytes without spaces, except for one space before a RESP subcommand",
 			s.Name, wire.NameBytes)
 	}
 	if max(s.Arity, -s.Arity) < s.NameWords() {
-		return fmt.Errorf("server: command %s: arity %d: want at least %d, the name counts", s.Name, s.Arity, s.NameWords())
+		return fmt.Errorf("server: command %s: arity %d: want at least %d, because arity includes the name", s.Name, s.Arity, s.NameWords())
 	}
 	if s.Waits && s.Change != nil {
-		return fmt.Errorf("server: command %s sets the state of a connection, and cannot wait", s.Name)
+		return fmt.Errorf("server: command %s is declared with Connection and cannot use Waits", s.Name)
 	}
 	if s.HasCaller && s.Change != nil {
-		return fmt.Errorf("server: command %s sets the state of a connection, and cannot have a caller", s.Name)
+		return fmt.Errorf("server: command %s is declared with Connection and cannot use WithCaller", s.Name)
 	}
 	if s.IsAtEnd && (s.isSubcommand || s.Extends != "" || s.Waits) {
-		return fmt.Errorf("server: command %s is for the end of a connection: want a name of one word, without Extends and Waits", s.Name)
+		return fmt.Errorf("server: command %s is declared with OnDisconnect and cannot be a subcommand or use Extends or Waits", s.Name)
 	}
 	if k := s.Keys; k != (KeyPositions{}) && (k.First < 1 || k.Step < 1 || k.Last >= 0 && k.Last < k.First) {
-		return fmt.Errorf("server: command %s: keys %d to %d by %d: want a first one of 1 or more, and a step",
+		return fmt.Errorf("server: command %s: invalid Keys(%d, %d, %d): first and step must be at least 1, "+
+			"and last must be negative or at least first",
 			s.Name, k.First, k.Last, k.Step)
 	}
 	return nil
@@ -150,7 +151,7 @@ func (s *Spec) validate() error {
 func (s *Spec) CheckArguments(w Words) (err error) {
 	defer func() {
 		if v := recover(); v != nil { // one client's arguments must not crash the node
-			err = fmt.Errorf("ERR the service panicked when it looked at the arguments of '%s': %v", s.Name, v)
+			err = fmt.Errorf("ERR the service panicked while checking the arguments of '%s': %v", s.Name, v)
 		}
 	}()
 	if err := (*s.Check)(w); err != nil {

@@ -27,7 +27,7 @@ func NewTable(specs []*Spec) (Table, error) {
 			errs = append(errs, fmt.Errorf("server: command %s is declared twice", spec.Name))
 		}
 		if spec.IsAtEnd && table.AtEnd() != nil {
-			errs = append(errs, fmt.Errorf("server: command %s: want at most one command for the end of a connection", spec.Name))
+			errs = append(errs, fmt.Errorf("server: command %s: a service can have at most one OnDisconnect command", spec.Name))
 		}
 		table[spec.Name] = spec
 	}
@@ -160,9 +160,9 @@ func (t Table) CheckWords(payload []byte, databases int, user string) (Admitted,
 	}
 	switch {
 	case spec.Change != nil:
-		err = fmt.Errorf("ERR '%s' is for connections of the Redis protocol", spec.Name)
+		err = fmt.Errorf("ERR '%s' is only available over the Redis protocol", spec.Name)
 	case parsed.Setting.Text != "": // only a command declared with Connection sets it, after the service has agreed
-		err = errors.New("ERR the state of a connection is for connections of the Redis protocol")
+		err = errors.New("ERR per-connection state is only available over the Redis protocol")
 	case spec.IsInternal():
 		err = errors.New(Unknown([]byte(spec.Name), nil))
 	case spec.HasCaller:

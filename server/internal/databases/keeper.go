@@ -14,7 +14,8 @@ import (
 )
 
 // ErrHasKeys refuses a group whose number is that of a database with keys.
-var ErrHasKeys = errors.New("the database of this number has keys, which the group would hide: move or flush them, or choose another id")
+var ErrHasKeys = errors.New("the database with the same number has keys, which would become inaccessible: move or flush them, " +
+	"or choose another group ID")
 
 // retryPeriod is the pause between two attempts to find out whether the cluster is new.
 const retryPeriod = 20 * time.Millisecond
@@ -156,7 +157,8 @@ func (k *Keeper) Part(ctx context.Context, keeper uint64) (before, after Set, er
 		}
 	}
 	if err != nil {
-		return 0, 0, fmt.Errorf("%w: the databases are parted, but a group that was created meanwhile may hide one: %v", node.ErrUnknown, err)
+		return 0, 0, fmt.Errorf("%w: the databases were separated, "+
+			"but a concurrently created group may shadow the database with the same number: %v", node.ErrUnknown, err)
 	}
 	return before, (before | added) &^ groups, nil
 }
@@ -176,7 +178,7 @@ func (k *Keeper) CreateGroup(ctx context.Context, id uint64) error {
 	switch err = k.node.CreateGroup(ctx, id); {
 	case err == nil:
 		if _, err := k.reserve(ctx, id); err != nil { // Part may have run meanwhile
-			return fmt.Errorf("%w: group %d is created, but may hide a database: %v", node.ErrUnknown, id, err)
+			return fmt.Errorf("%w: group %d was created, but may shadow the database with the same number: %v", node.ErrUnknown, id, err)
 		}
 	case wasDatabase && (errors.Is(err, node.ErrGroupRemoved) || errors.Is(err, node.ErrTooManyGroups)):
 		_, failed := k.propose(ctx, partCommand, "0", decimal(Only(id)))

@@ -67,7 +67,7 @@ func (f *feed) catchUp(patience time.Duration, insists bool) error {
 		err := f.group.CatchUp(ctx)
 		switch {
 		case err != nil && ctx.Err() != nil:
-			return fmt.Errorf("%w: this node could not confirm in time that it is up to date", node.ErrNoLeader)
+			return fmt.Errorf("%w: timed out confirming that this node is up to date", node.ErrNoLeader)
 		case err == nil || !insists || !mayPass(err):
 			return err
 		}

@@ -105,7 +105,7 @@ func (h *Hub) admitLocked(bytes int64) error {
 	switch {
 	case h.mu.Subscribers >= h.options.Subscribers:
 		h.mu.Refused++
-		return fmt.Errorf("%w: this node has %d subscribers, as limits.subscribers allows", statemachine.ErrWatchLimit, h.mu.Subscribers)
+		return fmt.Errorf("%w: this node has reached limits.subscribers (%d watchers)", statemachine.ErrWatchLimit, h.mu.Subscribers)
 	case h.mu.Bytes+bytes > h.options.Bytes:
 		h.mu.Refused++
 		return h.noMemory()
@@ -114,7 +114,7 @@ func (h *Hub) admitLocked(bytes int64) error {
 }
 
 func (h *Hub) noMemory() error {
-	return fmt.Errorf("%w: they and their answers would exceed limits.subscribed_bytes, %d bytes", statemachine.ErrWatchLimit,
+	return fmt.Errorf("%w: watches and their responses would exceed limits.subscribed_bytes (%d bytes)", statemachine.ErrWatchLimit,
 		h.options.Bytes)
 }
 

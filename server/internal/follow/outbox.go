@@ -73,7 +73,7 @@ func (o *Outbox) Subscribe(to Subscription) error {
 	case o.subscribers == nil || h.mu.isClosed:
 		return node.ErrClosed
 	case isOverdue: // other nodes may have a leader, and the client should not wait here
-		return fmt.Errorf("%w: this node has had none for a while", node.ErrNoLeader)
+		return fmt.Errorf("%w: this node has been without a leader for too long", node.ErrNoLeader)
 	}
 	var r *read
 	f, bytes := h.feedOf(to.Group.ID()), subscriberBytes+to.Bytes

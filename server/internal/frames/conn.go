@@ -221,13 +221,13 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 	if group == nil {
 		c.mayProxy.Store(true)
 		if f.Kind == wire.Follow && c.backend.MayStart(f.Group) { // a subscriber takes NoGroup for final
-			return wire.Behind, "BEHIND this node has not started the group yet; not applied, ask another node"
+			return wire.Behind, "BEHIND this node has not started the group yet; not applied, try another node"
 		}
 		return wire.NoGroup, backend.NoGroup(f.Group)
 	}
 	if needsLeader(f) && group.LeaderIsOverdue() {
 		// The other members may have a leader that this node cannot reach. Waiting here would use up the client's time.
-		return wire.NoLeader, "CLUSTERDOWN this node has no leader; not applied, ask another node"
+		return wire.NoLeader, "CLUSTERDOWN this node has no leader; not applied, try another node"
 	}
 	call := pendingCall{id: f.ID, group: group, started: time.Now()}
 	kind := queueWrites
@@ -242,7 +242,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 		kind, call.session = queueSessions, &session
 	case wire.Read:
 		if isLocalRead(f) && group.BlockedBySnapshot() {
-			return wire.Behind, "BEHIND this node is writing a snapshot; not applied, ask another node"
+			return wire.Behind, "BEHIND this node is writing a snapshot; not applied, try another node"
 		}
 		kind, call.kind = queueReads+int(f.Level), commands.Read
 		if isLocalRead(f) && f.Bound <= group.Applied() {
@@ -252,7 +252,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 	if call.session == nil {
 		if call.kind == commands.Write && !c.backend.Node.PeerCommandsKnown() && c.backend.Commands.AreTyped() {
 			// Do not wait here: that would delay the answers to the client's liveness probes on this connection.
-			return wire.NoLeader, "CLUSTERDOWN this node has just started and waits for other members; not applied, try again"
+			return wire.NoLeader, "CLUSTERDOWN this node has just started and is waiting for other members; not applied, try again"
 		}
 		err := c.backend.UndecidedNow(group, call.kind)
 		if err != nil {

@@ -39,7 +39,7 @@ type Guard struct {
 const (
 	ErrNoAuth        = accessError("NOAUTH Authentication required.")
 	ErrWrongPassword = accessError("WRONGPASS invalid username-password pair or user is disabled.")
-	ErrBusy          = accessError("OVERLOADED too many clients authenticate at the same time; try again later")
+	ErrBusy          = accessError("OVERLOADED too many concurrent authentication attempts; try again later")
 )
 
 // accessError is an error in RESP form.
@@ -48,7 +48,7 @@ type accessError string
 func (e accessError) Error() string { return string(e) }
 
 // ErrOwnToken is matched by the error of Open when the file with this node's token cannot be used.
-var ErrOwnToken = errors.New("server: the token of this node")
+var ErrOwnToken = errors.New("server: cannot load this node's token")
 
 // Open reads the file of users and follows its changes until Close. It returns nil if file is "".
 func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Guard, error) {

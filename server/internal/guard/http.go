@@ -63,11 +63,11 @@ func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 		}
 		if g.Role(&grant) < needed {
 			g.Deny(a.Port, httpAddr(r.RemoteAddr), grant.User(), metrics.DeniedRole)
-			a.Refuse(w, r, http.StatusForbidden, "NOPERM User "+grant.User()+" needs the role "+needed.String()+" for this")
+			a.Refuse(w, r, http.StatusForbidden, "NOPERM User "+grant.User()+" needs the role "+needed.String()+" for this request")
 			return
 		}
 		if needed == access.Admin && r.URL.Path != a.Unlogged {
-			g.logger.Info("change asked for", "user", grant.User(), "from", r.RemoteAddr, "method", r.Method, "path", r.URL.Path)
+			g.logger.Info("admin operation requested", "user", grant.User(), "from", r.RemoteAddr, "method", r.Method, "path", r.URL.Path)
 		}
 		if a.Rechecks {
 			r = r.WithContext(context.WithValue(r.Context(), grantKey{}, new(grant)))
@@ -88,7 +88,7 @@ func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 }
 
 // ErrRevoked is why a request has ended whose sender may no longer make it.
-var ErrRevoked = errors.New("the user was removed, or has another password, token or role")
+var ErrRevoked = errors.New("the user was removed, or the user's password, token or role changed")
 
 // grantKey is the key of the *access.Grant in the context of a request.
 type grantKey struct{}

@@ -35,7 +35,7 @@ func OpenTLS(c *config.Config, dialer dial.Dialer, logger *slog.Logger) (*TLS, e
 	if !s.Enabled() {
 		s.Peers, s.Clients, s.Operators = TLSOff, TLSOff, TLSOff
 		if c.Listen.Public {
-			logger.Warn("there is no TLS, and public = true in [listen]: " + exposure(c))
+			logger.Warn("TLS is disabled and listen.public is true: " + exposure(c))
 		}
 		return s, nil
 	}
@@ -46,12 +46,12 @@ func OpenTLS(c *config.Config, dialer dial.Dialer, logger *slog.Logger) (*TLS, e
 		return nil, err
 	}
 	if s.Peers == TLSOptional {
-		logger.Warn("nodes are taken without TLS too: whoever reaches the peer port can pretend to be one, until peers is " +
-			"mutual in [tls]")
+		logger.Warn("peer connections without TLS are accepted: anyone who can reach the peer port can impersonate a node; " +
+			"set tls.peers to mutual")
 	}
 	if c.Listen.Public && s.Operators != TLSMutual && c.Access.Users == "" {
-		logger.Warn("operators need no certificate: whoever reaches the admin port can remove members, until operators is "+
-			"mutual in [tls]", "operators", s.Operators)
+		logger.Warn("the admin port does not require client certificates: anyone who can reach it can remove members; "+
+			"set tls.operators to mutual", "operators", s.Operators)
 	}
 	return s, nil
 }
@@ -59,11 +59,11 @@ func OpenTLS(c *config.Config, dialer dial.Dialer, logger *slog.Logger) (*TLS, e
 // exposure describes the risk of public ports without TLS.
 func exposure(c *config.Config) string {
 	if c.Access.Users != "" {
-		return "whoever reaches the peer port can pretend to be a node and so change everything, and passwords can be read " +
-			"on their way; see docs/security.md"
+		return "anyone who can reach the peer port can impersonate a node and modify all data, and passwords are sent in plaintext; " +
+			"see docs/security.md"
 	}
-	return "whoever reaches the ports of this node can read and change everything, remove members and pretend " +
-		"to be one; see docs/security.md"
+	return "anyone who can reach this node's ports can read and modify all data, remove members and impersonate a node; " +
+		"see docs/security.md"
 }
 
 // Close stops following the certificate files.

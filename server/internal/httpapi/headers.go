@@ -51,10 +51,10 @@ func parseFollowing(h http.Header, spec *commands.Spec) (f following, err error)
 	case !f.isStream && after == "" && wait == "":
 		return f, nil
 	case spec.Kind != commands.Read:
-		return f, fmt.Errorf("'%s' is a write, and only a read can be followed: want it without %s and %s; not applied",
+		return f, fmt.Errorf("'%s' is a write, and only a read can be watched: omit %s and %s; not applied",
 			spec.Name, afterHeader, waitHeader)
 	case f.isStream && wait != "":
-		return f, errors.New("a stream of events has no time limit: want " + waitHeader + " or Accept: " + eventStreamType + ", not both")
+		return f, errors.New("an event stream has no timeout: use either " + waitHeader + " or Accept: " + eventStreamType + ", not both")
 	}
 	// A library that reconnects repeats the headers of its first request, and adds the newer Last-Event-ID.
 	if last := valueOf(lastEventHeader); f.isStream && last != "" {
@@ -62,10 +62,10 @@ func parseFollowing(h http.Header, spec *commands.Spec) (f following, err error)
 	}
 	var ok bool
 	if f.after, ok = parseID(after); !ok && after != "" {
-		return f, fmt.Errorf("%s is %.80q: want the %s of a response or the id of an event, unchanged", from, after, idHeader)
+		return f, fmt.Errorf("%s is %.80q: want the unmodified %s of a response or ID of an event", from, after, idHeader)
 	}
 	if f.wait, ok = parseWait(wait); !ok {
-		return f, fmt.Errorf("%s is %.80q: want a time from 0s to 10m, such as 45s, or a number of seconds", waitHeader, wait)
+		return f, fmt.Errorf("%s is %.80q: want a duration from 0s to 10m, such as 45s, or a number of seconds", waitHeader, wait)
 	}
 	return f, nil
 }

@@ -55,10 +55,10 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 			if spec.Kind == commands.Read {
 				w.Header().Set("Allow", "GET, HEAD, POST")
 			}
-			answerFailure(w, http.StatusMethodNotAllowed, "ERR", "want POST, or GET for a command that only reads")
+			answerFailure(w, http.StatusMethodNotAllowed, "ERR", "want POST, or GET for a read-only command")
 			return
 		}
-		answerFailure(w, http.StatusNotFound, "ERR", fmt.Sprintf("there is no command %s: want %s", r.URL.Path, names))
+		answerFailure(w, http.StatusNotFound, "ERR", fmt.Sprintf("unknown command %s: want %s", r.URL.Path, names))
 	})
 	for name, spec := range b.Commands {
 		handle("POST /"+name, spec.Kind, a.handler(spec))
@@ -82,7 +82,7 @@ func screen(security *guard.TLS, next http.Handler) http.Handler {
 			return
 		}
 		if r.Header.Get("Origin") != "" || cmp.Or(r.Header.Get("Sec-Fetch-Site"), "none") != "none" {
-			answerFailure(w, http.StatusForbidden, "ERR", "requests of web pages are refused")
+			answerFailure(w, http.StatusForbidden, "ERR", "requests from web pages are not allowed")
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -169,7 +169,7 @@ func (a *api) refuse(w http.ResponseWriter, status int, text string) {
 func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands.Spec) ([]byte, error) {
 	if r.Method != http.MethodPost { // GET or HEAD
 		if n, _ := r.Body.Read(make([]byte, 1)); n > 0 { // a body of unknown size may be empty
-			return nil, errors.New("want the arguments in the query of the URL; a body needs POST")
+			return nil, errors.New("pass the arguments in the query string, or use POST to send a body")
 		}
 		fields, err := url.ParseQuery(r.URL.RawQuery)
 		if err != nil {
@@ -178,11 +178,11 @@ func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands
 		return spec.Declaration.EncodeQuery(fields)
 	}
 	if r.URL.RawQuery != "" {
-		return nil, errors.New("want the arguments in the body, and not in the URL")
+		return nil, errors.New("pass the arguments in the request body, not in the URL")
 	}
 	body, err := a.decodeBody(w, r)
 	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return nil, statemachine.NewError("TOOLARGE", fmt.Sprintf("the body exceeds limits.command, %d bytes", tooLarge.Limit))
+		return nil, statemachine.NewError("TOOLARGE", fmt.Sprintf("the body exceeds limits.command (%d bytes)", tooLarge.Limit))
 	}
 	if err != nil {
 		return nil, err

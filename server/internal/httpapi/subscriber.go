@@ -19,7 +19,7 @@ import (
 const rightsPeriod = 2 * time.Second
 
 // errTimeUp says that no message has come in the time given.
-var errTimeUp = errors.New("httpapi: the time is up")
+var errTimeUp = errors.New("httpapi: wait timed out")
 
 // subscriber is a request that follows a read: a stream of events, or a long request. It runs on the goroutine of its handler.
 type subscriber struct {
@@ -43,7 +43,8 @@ func (a *api) follow(w http.ResponseWriter, r *http.Request, spec *commands.Spec
 		defer func() { <-a.subscribers }()
 	default:
 		a.backend.Metrics.Refused.Inc()
-		a.answerClusterError(w, fmt.Errorf("%w: %d HTTP connections follow a read, and the rest of limits.connections is kept for "+
+		a.answerClusterError(w, fmt.Errorf("%w: %d HTTP connections are in use by watches, "+
+			"and the rest of limits.connections is reserved for "+
 			"other requests", statemachine.ErrWatchLimit, cap(a.subscribers)), commands.Read)
 		return
 	}

@@ -57,7 +57,7 @@ func (c NodeCollector) collectCertificates(metrics chan<- prometheus.Metric) {
 	}
 	set := c.Certificates.Set()
 	desc := prometheus.NewDesc("connect_certificate_expires_timestamp_seconds",
-		"When a certificate expires, in seconds since 1970.", []string{"certificate"}, nil)
+		"Certificate expiration time, in seconds since the Unix epoch.", []string{"certificate"}, nil)
 	for certificate, end := range map[string]time.Time{"node": set.Expires(), "ca": set.CAExpires(), "operator": c.OperatorExpires} {
 		if !end.IsZero() {
 			metrics <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(end.Unix()), certificate)
@@ -68,7 +68,7 @@ func (c NodeCollector) collectCertificates(metrics chan<- prometheus.Metric) {
 // collectGroups gives each group a label of its own, or all together the label "all".
 func (c NodeCollector) collectGroups(metrics chan<- prometheus.Metric) {
 	groups := c.Node.Groups()
-	sample{metrics: metrics}.gauge("connect_groups", "Groups that run on this node.", float64(len(groups)))
+	sample{metrics: metrics}.gauge("connect_groups", "Number of Raft groups running on this node.", float64(len(groups)))
 	apart := len(groups) <= groupSeriesMax || c.Groups != nil
 	var sum []groupMetric
 	for _, g := range groups {
@@ -123,38 +123,38 @@ func groupMetrics(g *node.Group) []groupMetric {
 	s, membership := g.Status(), g.Membership()
 	sending, receiving := transferred(g.SnapshotTransfers())
 	return []groupMetric{
-		{"connect_raft_is_leader", "1 on the leader of the group.", zeroOrOne(s.Role == "leader")},
+		{"connect_raft_is_leader", "1 if this node is the leader of the group.", zeroOrOne(s.Role == "leader")},
 		{"connect_raft_term", "Raft term.", float64(s.Term)},
-		{"connect_raft_commit_index", "Last committed entry that this node knows of.", float64(s.Commit)},
-		{"connect_raft_applied_index", "Last entry in the state of this node.", float64(s.Applied)},
-		{"connect_raft_first_index", "First entry in the log of this node.", float64(s.FirstIndex)},
-		{"connect_raft_last_index", "Last entry in the log of this node.", float64(s.LastIndex)},
-		{"connect_raft_snapshot_index", "Last entry in the newest snapshot of this node.",
+		{"connect_raft_commit_index", "Commit index on this node.", float64(s.Commit)},
+		{"connect_raft_applied_index", "Index of the last entry applied on this node.", float64(s.Applied)},
+		{"connect_raft_first_index", "Index of the first entry in this node's log.", float64(s.FirstIndex)},
+		{"connect_raft_last_index", "Index of the last entry in this node's log.", float64(s.LastIndex)},
+		{"connect_raft_snapshot_index", "Index of this node's latest snapshot.",
 			float64(s.SnapshotIndex)},
-		{"connect_raft_snapshot_bytes", "Size of the newest snapshot of this node.",
+		{"connect_raft_snapshot_bytes", "Size of this node's latest snapshot.",
 			float64(s.SnapshotBytes)},
-		{"connect_raft_snapshot_age_seconds", "Age of the state in the newest snapshot of this node.", s.SnapshotAge},
-		{"connect_raft_snapshot_took_seconds", "How long the newest snapshot took that this node has written, in all.",
+		{"connect_raft_snapshot_age_seconds", "Age of the state in this node's latest snapshot.", s.SnapshotAge},
+		{"connect_raft_snapshot_took_seconds", "Time taken to write the latest snapshot created by this node.",
 			s.SnapshotTook},
-		{"connect_raft_standstill_seconds_total", "Time in which nothing was applied because a snapshot was written.",
+		{"connect_raft_standstill_seconds_total", "Total time that apply was paused for snapshots.",
 			s.Standstill},
-		{"connect_raft_snapshot_sending_bytes", "Size of the snapshots that this node is sending to others.",
+		{"connect_raft_snapshot_sending_bytes", "Total size of the outgoing snapshots in progress.",
 			sending.all},
-		{"connect_raft_snapshot_sending_done_bytes", "What of them has been sent.", sending.done},
-		{"connect_raft_snapshot_receiving_bytes", "Size of the snapshots that others are sending to this node.",
+		{"connect_raft_snapshot_sending_done_bytes", "Bytes sent so far for the outgoing snapshots in progress.", sending.done},
+		{"connect_raft_snapshot_receiving_bytes", "Total size of the incoming snapshots in progress.",
 			receiving.all},
-		{"connect_raft_snapshot_receiving_done_bytes", "What of them is here.", receiving.done},
-		{"connect_raft_inflight_commands", "Commands admitted on this node and not finished.",
+		{"connect_raft_snapshot_receiving_done_bytes", "Bytes received so far for the incoming snapshots in progress.", receiving.done},
+		{"connect_raft_inflight_commands", "Number of commands in flight on this node.",
 			float64(s.Inflight)},
-		{"connect_raft_failed", "1 when the group stopped on this node; /status says why.",
+		{"connect_raft_failed", "1 if the group has failed on this node; see /status for the reason.",
 			zeroOrOne(s.Failed != "")},
-		{"connect_raft_differs", "1 when the state here differs from that of another member; /status says which.",
+		{"connect_raft_differs", "1 if this replica's state has diverged from another member's; see /status for details.",
 			zeroOrOne(s.Differs != "")},
-		{"connect_raft_voters", "Members with a vote, as far as this node knows.",
+		{"connect_raft_voters", "Number of voters in this node's view of the membership.",
 			float64(len(membership.Voters))},
-		{"connect_raft_learners", "Members without a vote, as far as this node knows.",
+		{"connect_raft_learners", "Number of learners in this node's view of the membership.",
 			float64(len(membership.Learners))},
-		{"connect_raft_ready", "1 while the group serves on this node; /readyz says why not.",
+		{"connect_raft_ready", "1 if the group is ready on this node; otherwise see /readyz for the reason.",
 			zeroOrOne(g.Ready() == nil)},
 	}
 }
@@ -176,23 +176,23 @@ func transferred(transfers []node.SnapshotTransfer) (sending, receiving progress
 
 func (c NodeCollector) collectLog(metrics chan<- prometheus.Metric) {
 	s, plain := c.Node.LogStats(), sample{metrics: metrics}
-	plain.gauge("connect_log_segments", "Files of the log.", float64(s.Segments))
-	plain.gauge("connect_log_disk_bytes", "Size of the files of the log.", float64(s.DiskBytes))
+	plain.gauge("connect_log_segments", "Number of WAL segment files.", float64(s.Segments))
+	plain.gauge("connect_log_disk_bytes", "Total size of the WAL files.", float64(s.DiskBytes))
 	plain.gauge("connect_log_live_bytes",
-		"Bytes of entries in the log that groups still need.", float64(s.LiveBytes))
-	plain.gauge("connect_log_full", "1 while the disk has no room for more of the log.",
+		"Size of the WAL entries that have not been compacted.", float64(s.LiveBytes))
+	plain.gauge("connect_log_full", "1 if the WAL cannot grow because the disk is full.",
 		zeroOrOne(s.Full))
 	plain.gauge("connect_disk_shortage",
-		"1 while the node keeps less to save space, 2 while it refuses large commands, 3 while it refuses all.",
+		"Disk pressure: 0 = none, 1 = retention is reduced, 2 = large writes are rejected, 3 = all writes are rejected.",
 		float64(c.Node.DiskShortage()))
 	if disk := DiskOf(c.Dir); disk.FreeBytes >= 0 {
-		plain.gauge("connect_disk_free_bytes", "Room on the file system of the data directory.",
+		plain.gauge("connect_disk_free_bytes", "Free space on the file system of the data directory.",
 			float64(disk.FreeBytes))
 	}
-	plain.counter("connect_log_syncs_total", "Syncs of the log.", float64(s.Syncs))
-	plain.counter("connect_log_sync_seconds_total", "Time spent in syncs of the log.",
+	plain.counter("connect_log_syncs_total", "Total number of WAL fsyncs.", float64(s.Syncs))
+	plain.counter("connect_log_sync_seconds_total", "Total time spent in WAL fsyncs.",
 		s.SyncTime.Seconds())
-	plain.counter("connect_log_rotations_total", "Changes to a new file of the log.",
+	plain.counter("connect_log_rotations_total", "Total number of WAL segment rotations.",
 		float64(s.Rotations))
 }
 
@@ -201,7 +201,7 @@ func (c NodeCollector) collectPeers(metrics chan<- prometheus.Metric) {
 		label := sample{metrics, "peer", strconv.FormatUint(s.ID, 10)}
 		label.gauge("connect_peer_connected", "1 while messages can be sent to the peer.",
 			zeroOrOne(s.Connected))
-		label.gauge("connect_peer_queue_bytes", "Bytes that wait to be sent to the peer.",
+		label.gauge("connect_peer_queue_bytes", "Bytes queued for sending to the peer.",
 			float64(s.QueueBytes))
 		label.counter("connect_peer_sent_bytes_total", "Bytes sent to the peer.",
 			float64(s.SentBytes))
@@ -212,10 +212,10 @@ func (c NodeCollector) collectPeers(metrics chan<- prometheus.Metric) {
 		label.counter("connect_peer_received_frames_total", "Frames received from the peer.",
 			float64(s.ReceivedFrames))
 		label.counter("connect_peer_dropped_frames_total",
-			"Frames for the peer that were dropped; raft sends again what matters.",
+			"Outgoing frames dropped for the peer. Raft retransmits as needed.",
 			float64(s.Drops))
 		label.counter("connect_peer_damaged_total",
-			"Connections from the peer that ended with a damaged frame.", float64(s.Damaged))
+			"Connections from the peer that were closed because of a corrupt frame.", float64(s.Damaged))
 	}
 }
 
@@ -223,7 +223,7 @@ func (c NodeCollector) collectSlowness(metrics chan<- prometheus.Metric) {
 	s := c.Node.Slowness()
 	for _, cause := range []string{node.SlowDisk, node.SlowProcessor} {
 		sample{metrics, "cause", cause}.gauge("connect_slow",
-			"1 while this node waits much longer for its disk or a processor than a majority of the members.",
+			"1 if disk or CPU scheduling latency is much higher on this node than on a majority of the members.",
 			zeroOrOne(s != nil && s.Cause == cause))
 	}
 }
@@ -231,7 +231,7 @@ func (c NodeCollector) collectSlowness(metrics chan<- prometheus.Metric) {
 func (c NodeCollector) collectClocks(metrics chan<- prometheus.Metric) {
 	for id, ahead := range c.Node.ClockOffsets() {
 		sample{metrics, "peer", strconv.FormatUint(id, 10)}.gauge("connect_peer_clock_offset_seconds",
-			"How far the wall clock of the peer is ahead of that of this node.", ahead.Seconds())
+			"Offset of the peer's wall clock from this node's; positive if the peer is ahead.", ahead.Seconds())
 	}
 }
 

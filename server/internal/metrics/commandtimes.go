@@ -22,7 +22,7 @@ const transactionLabel = "exec"
 func newCommandTimes(table commands.Table) commandTimes {
 	all := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "connect_service_command_seconds",
-		Help:    "Time from the start of a command on this node to its outcome, by the name that the service has declared.",
+		Help:    "Command latency on this node, by command name.",
 		Buckets: prometheus.ExponentialBuckets(100e-6, 4, 10), // 100 microseconds to 26 seconds
 	}, []string{"command"})
 	t := commandTimes{all: all, of: make(map[string]*atomic.Pointer[prometheus.Observer], len(table))}

@@ -35,11 +35,11 @@ func eventKinds() []node.EventKind {
 func newEventCounts() *eventCounts {
 	c := &eventCounts{
 		byKind: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "connect_events_total", Help: "What has happened on this node, as connect events shows it.",
+			Name: "connect_events_total", Help: "Total number of events on this node, by kind. Run connect events for details.",
 		}, []string{"kind"}),
-		missed: counter("connect_events_missed_total", "Events that connect_events_total lacks, because too many came at once."),
+		missed: counter("connect_events_missed_total", "Events dropped during bursts and not counted in connect_events_total."),
 		pauses: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "connect_snapshot_pause_seconds", Help: "Time in which a group applied nothing because a snapshot was written.",
+			Name: "connect_snapshot_pause_seconds", Help: "Duration of apply pauses caused by snapshots.",
 			Buckets: prometheus.ExponentialBuckets(100e-6, 4, 10), // 100 microseconds to 26 seconds
 		}),
 	}

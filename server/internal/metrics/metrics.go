@@ -47,11 +47,11 @@ func New(table commands.Table) *Metrics {
 	m := &Metrics{registry: prometheus.NewRegistry(), byName: newCommandTimes(table)}
 	outcomes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "connect_commands_total",
-		Help: "Commands of the service that clients sent to this node, by kind and outcome.",
+		Help: "Service commands received by this node, by kind and outcome.",
 	}, []string{"kind", "outcome"})
 	seconds := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "connect_command_seconds",
-		Help:    "Time from the start of a command on this node to its outcome.",
+		Help:    "Command latency on this node.",
 		Buckets: prometheus.ExponentialBuckets(50e-6, 2, 20), // 50 microseconds to 26 seconds
 	}, []string{"kind"})
 	for kind, kindLabel := range [2]string{commands.Write: "write", commands.Read: "read"} {
@@ -61,16 +61,16 @@ func New(table commands.Table) *Metrics {
 		}
 	}
 	m.Builtin = counter("connect_builtin_commands_total",
-		"Commands that the server answers itself, such as PING.")
+		"Built-in commands handled by the server, such as PING.")
 	m.Refused = counter("connect_refused_commands_total",
-		"Commands that the service does not know, or not with so many arguments.")
+		"Commands rejected before execution, for example for an unknown name or a wrong number of arguments.")
 	m.ProtocolErrors = counter("connect_protocol_errors_total",
-		"Client connections that were closed because of what came over them.")
+		"Client connections closed because of a protocol error.")
 	m.TurnedAway = counter("connect_connections_refused_total",
-		"Client connections beyond limits.connections.")
+		"Client connections rejected because limits.connections was reached.")
 	m.denied = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "connect_access_denied_total",
-		Help: "Requests that were refused because of who sent them, by port and reason.",
+		Help: "Requests that failed authentication or authorization, by port and reason.",
 	}, []string{"port", "reason"})
 	for _, port := range []string{PortClient, PortHTTP, PortAdmin} {
 		for _, why := range []Denial{DeniedAnonymous, DeniedWrong, DeniedBusy, DeniedRole} {
@@ -78,7 +78,7 @@ func New(table commands.Table) *Metrics {
 		}
 	}
 	m.Connections = prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "connect_connections", Help: "Client connections that are open."})
+		Name: "connect_connections", Help: "Number of open client connections."})
 	m.stages, m.events = newWriteStages(), newEventCounts()
 	m.own = []prometheus.Collector{outcomes, seconds, m.byName.all, m.stages.all, m.events.byKind, m.events.missed,
 		m.events.pauses, m.Builtin, m.Refused, m.ProtocolErrors, m.TurnedAway, m.denied, m.Connections}
@@ -98,7 +98,7 @@ func (m *Metrics) Register(r prometheus.Registerer, node *NodeCollector) error {
 	m.program, m.node = r, &closableCollector{of: node}
 	for _, c := range append([]prometheus.Collector{m.node}, m.own...) {
 		if err := r.Register(c); err != nil {
-			return fmt.Errorf("server: Options.Registry: %w; two servers need prometheus.WrapRegistererWith", err)
+			return fmt.Errorf("server: Options.Registry: %w; use prometheus.WrapRegistererWith to share a registry between servers", err)
 		}
 		m.added = append(m.added, c)
 	}

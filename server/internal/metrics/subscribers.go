@@ -25,12 +25,12 @@ func (c subscriberCollector) Describe(descs chan<- *prometheus.Desc) {
 
 func (c subscriberCollector) Collect(metrics chan<- prometheus.Metric) {
 	s, plain := c.figures(), sample{metrics: metrics}
-	plain.gauge("connect_subscribers", "Subscribers on this node, each of which follows one read.", float64(s.Count))
+	plain.gauge("connect_subscribers", "Number of watchers on this node.", float64(s.Count))
 	plain.gauge("connect_subscribers_limit", "The value of limits.subscribers.", float64(s.Limit))
-	plain.gauge("connect_subscribed_reads", "Distinct reads that are followed on this node.", float64(s.Reads))
-	plain.gauge("connect_subscribed_bytes", "Memory that is counted for subscribers, their reads and the answers.", float64(s.Bytes))
+	plain.gauge("connect_subscribed_reads", "Number of distinct reads being watched on this node.", float64(s.Reads))
+	plain.gauge("connect_subscribed_bytes", "Memory accounted to watchers, including their queries and responses.", float64(s.Bytes))
 	plain.gauge("connect_subscribed_limit_bytes", "The value of limits.subscribed_bytes.", float64(s.LimitBytes))
-	plain.counter("connect_subscribed_read_runs_total", "Runs of followed reads.", float64(s.Runs))
-	plain.counter(answersSent, "Answers that were sent to subscribers.", float64(s.Answers))
-	plain.counter("connect_subscribers_refused_total", "Subscribers that a limit has refused or ended.", float64(s.Refused))
+	plain.counter("connect_subscribed_read_runs_total", "Total number of executions of watched reads.", float64(s.Runs))
+	plain.counter(answersSent, "Total number of responses sent to watchers.", float64(s.Answers))
+	plain.counter("connect_subscribers_refused_total", "Watchers rejected or canceled because a limit was reached.", float64(s.Refused))
 }

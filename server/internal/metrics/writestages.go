@@ -17,7 +17,8 @@ type writeStages struct {
 func newWriteStages() writeStages {
 	all := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "connect_write_stage_seconds",
-		Help: "Time of writes at each stage: queue, log, replicate and apply on the leader, answer on the node of the client.",
+		Help: "Write latency by stage. The leader measures 'queue', 'log', 'replicate' and 'apply'; " +
+			"the node that received the request measures 'answer'.",
 
 		Buckets: prometheus.ExponentialBuckets(10e-6, 2, 22), // 10 microseconds to 21 seconds
 	}, []string{"stage"})

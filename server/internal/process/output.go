@@ -18,7 +18,7 @@ type TimeoutWriter struct {
 	gaveUp bool
 }
 
-var errUnread = errors.New("server: the output is not read")
+var errUnread = errors.New("server: timed out writing output")
 
 func (w *TimeoutWriter) Write(p []byte) (int, error) {
 	if w.gaveUp {

@@ -89,7 +89,7 @@ func (p recording) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func named(w http.ResponseWriter, r *http.Request) {
 	p := pprof.Lookup(r.PathValue("name"))
 	if p == nil {
-		fail(w, http.StatusNotFound, "unknown profile; /debug/pprof/ lists them")
+		fail(w, http.StatusNotFound, "unknown profile; see /debug/pprof/ for the list")
 		return
 	}
 	debug, _ := strconv.Atoi(r.FormValue("debug"))

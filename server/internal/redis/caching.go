@@ -25,8 +25,7 @@ func (c *connection) clientTracking(dst []byte, args [][]byte) []byte {
 	case is(args[0], "on") && len(args) == 2 && is(args[1], "optin") && c.client.version == resp.V3:
 		c.client.caching = mayCache
 	default:
-		return resp.AppendError(dst, "ERR changes of keys are not tracked: only OFF and, in version 3 of the protocol, "+
-			"ON OPTIN are supported")
+		return resp.AppendError(dst, "ERR this service does not track key changes: only OFF and ON OPTIN (with RESP3) are supported")
 	}
 	return resp.AppendOK(dst)
 }

@@ -54,7 +54,7 @@ func (c *connection) reportEnd() {
 	defer cancel()
 	for _, at := range c.presence.places {
 		if err := c.reportEndTo(ctx, at); err != nil {
-			c.backend.Logger.Warn("the service was not told that a connection has ended", "group", at.group.ID(), "error", err)
+			c.backend.Logger.Warn("failed to notify the service of a client disconnect", "group", at.group.ID(), "error", err)
 		}
 	}
 }

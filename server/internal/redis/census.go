@@ -52,13 +52,13 @@ func answerPubSub(c *connection, dst []byte, words [][]byte) []byte {
 		census.Kind = announce.Pattern
 		return c.appendCensus(dst, census, func(counts announce.Counts) []byte { return resp.AppendInt(dst, int64(len(counts))) })
 	case "help":
-		return appendFlags(dst, resp.V2, "These subcommands tell about the subscriptions on all nodes:", "CHANNELS [pattern]",
+		return appendFlags(dst, resp.V2, "These subcommands report the subscriptions on all nodes:", "CHANNELS [pattern]",
 			"NUMSUB [channel ...]", "NUMPAT", "SHARDCHANNELS [pattern]", "SHARDNUMSUB [shardchannel ...]")
 	}
 	return unknownSubcommand(dst, words)
 }
 
-const censusLate = "UNKNOWN no answer in time: the subscriptions were not counted, try again"
+const censusLate = "UNKNOWN timed out counting subscriptions; try again"
 
 // appendCensus counts on all nodes, and appends an error or lets appendCounts append the reply.
 func (c *connection) appendCensus(dst []byte, census announce.Census, appendCounts func(announce.Counts) []byte) []byte {
@@ -71,7 +71,8 @@ func (c *connection) appendCensus(dst []byte, census announce.Census, appendCoun
 	case errors.Is(err, node.ErrTooLarge):
 		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE the pattern exceeds %d KiB", question.BytesMax>>10))
 	case errors.Is(err, announce.ErrTooManyNames):
-		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE %v: they exceed %d MiB; ask for fewer", err, question.AnswerBytesMax>>20))
+		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE %v: their names exceed %d MiB; narrow the query", err,
+			question.AnswerBytesMax>>20))
 	case err != nil:
 		c.mayProxy = c.mayProxy || errors.Is(err, node.ErrRefused)
 		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)

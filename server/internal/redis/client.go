@@ -75,7 +75,7 @@ func (c *connection) parseSelect(index []byte) (group *node.Group, database uint
 		return c.client.group, id, ""
 	}
 	if err != nil {
-		return nil, 0, "ERR invalid DB index: want the id of a group"
+		return nil, 0, "ERR invalid DB index: want a group ID"
 	}
 	if k := c.backend.Numbers; k != nil && id < uint64(k.Count()) {
 		return c.chooseNumber(id)

@@ -21,7 +21,8 @@ import (
 
 // addPart adds the command that parts the databases.
 func (t builtinTable) addPart() {
-	t["partdb"] = &builtin{declare("partdb", 2, "0|1", "Parts the databases of an older cluster, and leaves its keys in this one."), part, true}
+	t["partdb"] = &builtin{declare("partdb", 2, "0|1",
+		"Enables separate databases on an upgraded cluster. Existing keys go to the given database."), part, true}
 }
 
 // chooseNumber is parseSelect for a number that may be a database.
@@ -44,7 +45,7 @@ func (c *connection) chooseNumber(number uint64) (group *node.Group, database ui
 	}
 	c.mayProxy = true
 	if problem = backend.NoGroup(number); !slices.Contains(b.Node.KnownGroups(), number) {
-		problem += ". It is no database either until an operator sends PARTDB"
+		problem += ". To use this number as a database, an operator must run PARTDB"
 	}
 	return nil, 0, problem
 }
@@ -109,17 +110,17 @@ func part(c *connection, dst []byte, words [][]byte) []byte {
 		return resp.AppendError(dst, err.Error())
 	}
 	k := c.backend.Numbers
-	c.backend.Logger.Info("parting of the databases asked for", "keeper", keeper, "from", c.conn.RemoteAddr())
+	c.backend.Logger.Info("database separation (PARTDB) requested", "keeper", keeper, "from", c.conn.RemoteAddr())
 	before, after, err := k.Part(c.timeout.Context(), keeper)
 	if err != nil {
 		return resp.AppendError(dst, c.failure(err, &commands.Spec{Kind: commands.Write}).Error())
 	}
-	text := fmt.Sprintf("OK the databases are apart: the keys are in database %d, and database %d is empty", keeper, 1-keeper)
+	text := fmt.Sprintf("OK the databases are now separate: the keys are in database %d, and database %d is empty", keeper, 1-keeper)
 	if before.IsParted() {
-		text = "OK the databases were apart already: no key has moved"
+		text = "OK the databases were already separate: no keys were moved"
 	}
 	if after.Len() < k.Count() {
-		text += ". These numbers are groups:"
+		text += ". These numbers select groups:"
 		for number := range uint64(k.Count()) {
 			if !after.Has(number) {
 				text += " " + strconv.FormatUint(number, 10)
@@ -136,14 +137,14 @@ func (c *connection) admitPart(arg string) (keeper uint64, err error) {
 		return 0, fmt.Errorf("NOPERM User %s has no permissions to run the 'partdb' command", grant.User())
 	}
 	if keeper, err = strconv.ParseUint(arg, 10, 1); err != nil {
-		return 0, errors.New("ERR want 0 or 1: the database that keeps the keys")
+		return 0, errors.New("ERR want 0 or 1: the database that receives the existing keys")
 	}
-	if err = c.backend.CheckFeature(databases.Feature, "databases that are apart"); err != nil {
+	if err = c.backend.CheckFeature(databases.Feature, "separate databases"); err != nil {
 		return 0, err
 	}
 	if silent := c.backend.Node.Unconfirmed(databases.Feature); len(silent) > 0 { // this step cannot be undone
-		return 0, fmt.Errorf("UPGRADING node %d has not told this node which program it runs; not applied, start the new one there "+
-			"or remove the member", silent[0])
+		return 0, fmt.Errorf("UPGRADING node %d has not reported its version; not applied, "+
+			"start that node with the new binary or remove it", silent[0])
 	}
 	return keeper, nil
 }

@@ -98,7 +98,7 @@ func mebibytes(s measure.Sample) string {
 func answerConfig(c *connection, dst []byte, words [][]byte) []byte {
 	switch {
 	case is(words[1], "set"), is(words[1], "rewrite"), is(words[1], "resetstat"):
-		return resp.AppendError(dst, "ERR only CONFIG GET is supported: the cluster file has the configuration")
+		return resp.AppendError(dst, "ERR only CONFIG GET is supported: edit the cluster file to change the configuration")
 	case !is(words[1], "get"):
 		return unknownSubcommand(dst, words)
 	case len(words) < 3:

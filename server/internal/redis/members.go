@@ -53,7 +53,7 @@ func (c *connection) otherMembers() (list []endpoint) {
 }
 
 // nodeIsDown refuses a question for the master. Libraries ask their next address then.
-const nodeIsDown = "CLUSTERDOWN this node does not serve clients now, see /readyz; ask another node"
+const nodeIsDown = "CLUSTERDOWN this node is not ready, see /readyz; try another node"
 
 // canBeMaster reports whether clients should use this node. They should during a usual election, because commands wait for its end.
 func (c *connection) canBeMaster() bool {

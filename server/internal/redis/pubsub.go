@@ -24,13 +24,14 @@ func (t builtinTable) addPubSub() {
 	for kind, noun := range [...]string{announce.Channel: "channel", announce.Pattern: "pattern", announce.Shard: "shardchannel"} {
 		kind, prefix := announce.Kind(kind), kindPrefixes[kind]
 		t[prefix+"subscribe"] = &builtin{
-			Spec:   declare(prefix+"subscribe", -2, noun+" ["+noun+" ...]", "Receives the messages that are published from now on."),
+			Spec:   declare(prefix+"subscribe", -2, noun+" ["+noun+" ...]", "Subscribes to messages published from now on."),
 			answer: func(c *connection, dst []byte, words [][]byte) []byte { return c.subscribeTo(dst, kind, words[1:]) }}
 		t[prefix+"unsubscribe"] = &builtin{
-			Spec:   declare(prefix+"unsubscribe", -1, "["+noun+" ...]", "Ends these subscriptions, or all of their kind."),
+			Spec: declare(prefix+"unsubscribe", -1, "["+noun+" ...]",
+				"Cancels the given subscriptions, or all of this type if none is given."),
 			answer: func(c *connection, dst []byte, words [][]byte) []byte { return c.unsubscribeFrom(dst, kind, words[1:]) }}
 	}
-	t["pubsub"] = &builtin{Spec: declare("pubsub", -2, "subcommand [argument ...]", "Tells about the subscriptions on all nodes."),
+	t["pubsub"] = &builtin{Spec: declare("pubsub", -2, "subcommand [argument ...]", "Reports the subscriptions on all nodes."),
 		answer: answerPubSub}
 }
 
@@ -59,7 +60,7 @@ func (l *listener) confirmed(kind announce.Kind) int {
 func (c *connection) subscribeTo(dst []byte, kind announce.Kind, names [][]byte) []byte {
 	l, isInTransaction := c.listen(), len(dst) > 0 // dst has the start of the reply to EXEC
 	if l.count() > 0 && l.group != c.client.group {
-		return resp.AppendError(dst, "ERR the subscriptions of a connection belong to one group; nothing was subscribed")
+		return resp.AppendError(dst, "ERR all subscriptions of a connection must be in the same group; nothing was subscribed")
 	}
 	added, err := c.addSubscriptions(kind, names)
 	switch {

@@ -22,7 +22,7 @@ func countReplicas(c *connection, dst []byte, words [][]byte) []byte {
 	case timeout < 0:
 		return resp.AppendError(dst, "ERR timeout is negative")
 	case timeout == 0 && wanted > replicas: // the client may take any number for success
-		return resp.AppendError(dst, fmt.Sprintf("ERR WAIT counts only the replicas of a majority; ask for at most %d", replicas))
+		return resp.AppendError(dst, fmt.Sprintf("ERR WAIT counts only the replicas in a quorum; numreplicas must be at most %d", replicas))
 	default:
 		return resp.AppendInt(dst, replicas)
 	}

@@ -18,7 +18,7 @@ func (c *connection) changeState(spec *commands.Spec, words [][]byte) {
 	call := commands.Words{Name: spec.Name, Args: words[spec.NameWords():], Setting: c.setting()}
 	next, reply, err := spec.ChangeConnection(c.client.state, call, c.client.version)
 	if err == nil && len(next) > stateBytesMax {
-		err = fmt.Errorf("the state of a connection has at most %d bytes", stateBytesMax)
+		err = fmt.Errorf("per-connection state exceeds the limit of %d bytes", stateBytesMax)
 	}
 	if err != nil {
 		c.refuse(commands.ErrorText(err))

@@ -43,10 +43,14 @@ func (t builtinTable) addSubscribe(service commands.Table) {
 		return
 	}
 	for _, b := range []builtin{
-		{Spec: declare("subscribe", -2, "read [read ...]", "Sends the answers of reads now, and when they change."), answer: subscribe},
-		{Spec: declare("unsubscribe", -1, "[read ...]", "Stops following these reads, or all."), answer: unsubscribe},
-		{Spec: declare("punsubscribe", -1, "[pattern ...]", "Changes nothing: there are no patterns."), answer: punsubscribe},
-		{Spec: declare("sunsubscribe", -1, "[channel ...]", "Changes nothing: there are no shard channels."), answer: sunsubscribe},
+		{Spec: declare("subscribe", -2, "read [read ...]", "Watches reads: sends each result immediately and whenever it changes."),
+			answer: subscribe},
+		{Spec: declare("unsubscribe", -1, "[read ...]", "Stops watching the given reads, or all reads if none is given."),
+			answer: unsubscribe},
+		{Spec: declare("punsubscribe", -1, "[pattern ...]", "Has no effect: this service does not support patterns."),
+			answer: punsubscribe},
+		{Spec: declare("sunsubscribe", -1, "[channel ...]", "Has no effect: this service does not support shard channels."),
+			answer: sunsubscribe},
 	} {
 		t[b.Name] = &b
 	}
@@ -116,19 +120,19 @@ func (c *connection) parseChannel(name []byte) (*channel, error) {
 		return nil, fmt.Errorf("ERR %w", err)
 	}
 	if len(words) == 0 {
-		return nil, errors.New("ERR a channel is the name of a read and its arguments")
+		return nil, errors.New("ERR the channel name must be a read command and its arguments")
 	}
 	spec := c.backend.Commands.Find(words)
 	switch {
 	case spec == nil:
-		return nil, fmt.Errorf("ERR unknown read '%.*s': a channel is the name of a read and its arguments, in one word",
+		return nil, fmt.Errorf("ERR unknown read '%.*s': the channel name must be a read command and its arguments, quoted as one string",
 			commands.EchoBytes, words[0])
 	case spec.Kind != commands.Read:
-		return nil, fmt.Errorf("ERR '%s' is a write: only a read can be followed", spec.Name)
+		return nil, fmt.Errorf("ERR '%s' is a write: only a read can be watched", spec.Name)
 	}
 	ch := &channel{name: string(name), group: c.client.group, declaration: spec.Declaration}
 	if old := c.subscriptions.find(ch.name); old != nil && old.group != ch.group {
-		return nil, fmt.Errorf("ERR this connection follows the read in group %d", old.group.ID())
+		return nil, fmt.Errorf("ERR this connection is already watching the read in group %d", old.group.ID())
 	}
 	ch.query, err = c.admit(spec, words)
 	return ch, err

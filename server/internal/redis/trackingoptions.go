@@ -178,7 +178,7 @@ func (c *connection) addPrefixes(prefixes []string) error {
 // checkPrefixes refuses prefixes of which one key could have two.
 func checkPrefixes(old, added []string) error {
 	if len(old)+len(added) > prefixesMax {
-		return fmt.Errorf("ERR a connection has at most %d prefixes", prefixesMax)
+		return fmt.Errorf("ERR a connection can track at most %d prefixes", prefixesMax)
 	}
 	const text = "ERR Prefix '%.*s' overlaps with %s prefix '%.*s'. Prefixes for a single client must not overlap."
 	for i, prefix := range added {

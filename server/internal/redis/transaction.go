@@ -47,11 +47,11 @@ const watchedMax = 1000
 
 const (
 	execAborted     = "EXECABORT Transaction discarded because of previous errors."
-	otherGroup      = "ERR a transaction has commands and watched keys of one group; not applied"
+	otherGroup      = "ERR all commands and watched keys of a transaction must be in the same group; not applied"
 	notInside       = "ERR Command not allowed inside a transaction"
 	queuedBytes     = 256 // of memory for a queued command, besides its words
-	answersTooLarge = "UNKNOWN the answers of the transaction are too large, or take too long; its writes were applied"
-	readPanicked    = "ERR the service panicked on this read, see the log of the node"
+	answersTooLarge = "UNKNOWN the transaction's writes were applied, but its responses are too large or took too long to compute"
+	readPanicked    = "ERR the service panicked on this read, see the node's log"
 )
 
 func (t *transaction) isUnused() bool { return !t.isOpen && t.watched == 0 }
@@ -364,7 +364,7 @@ func (c *connection) appendAnswers(dst []byte, v resp.Version, parts []blockPart
 			continue
 		}
 		if len(answers) == 0 {
-			return resp.AppendError(dst, "ERR the answer is not there")
+			return resp.AppendError(dst, "ERR missing response for a command of the transaction")
 		}
 		switch a := answers[0]; a.Outcome {
 		case block.Panicked:

@@ -21,9 +21,10 @@ import (
 const waiterCheckPeriod = time.Second
 
 var (
-	errLeft        = errors.New("the client has ended its side of the connection") // is never sent
-	errUnheard     = errors.New("CLOSED the connection would miss messages, and is closed; not applied")
-	errHoldsMemory = errors.New("TOOLARGE a command cannot wait so long if it is large, or has large input after it; not applied")
+	errLeft        = errors.New("the client closed its side of the connection") // is never sent
+	errUnheard     = errors.New("CLOSED closing the connection because its subscriptions would miss messages; not applied")
+	errHoldsMemory = errors.New("TOOLARGE the command blocked for too long while holding a large request or pipeline in memory; " +
+		"not applied")
 )
 
 // answerWaiting runs a command that may wait, and appends its reply.

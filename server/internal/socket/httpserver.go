@@ -78,7 +78,7 @@ func (h *HTTPServer) bounded(next http.Handler) http.Handler {
 		case h.slots <- struct{}{}:
 			defer func() { <-h.slots }()
 		default:
-			http.Error(w, "too many requests, or the server closes", http.StatusServiceUnavailable)
+			http.Error(w, "too many requests, or the server is shutting down", http.StatusServiceUnavailable)
 			return
 		}
 		if r.ContentLength != 0 {

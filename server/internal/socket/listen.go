@@ -22,11 +22,11 @@ func Listen(ctx context.Context, name, address, instead string, logger *slog.Log
 	switch {
 	case !errors.Is(err, syscall.EADDRNOTAVAIL) || instead != "":
 	case name == "http": // there is no listen_http
-		err = fmt.Errorf("%w: this machine does not have the address; want one that it has, or %q for all", err,
+		err = fmt.Errorf("%w: the address is not assigned to this machine; use a local address, or %q for all interfaces", err,
 			"0.0.0.0:"+portOf(address))
 	default:
-		err = fmt.Errorf("%w: this machine does not have the address; if others reach it there all the same, say "+
-			"with listen_%s in [[member]] where it listens, such as %q", err, name, ":"+portOf(address))
+		err = fmt.Errorf("%w: the address is not assigned to this machine; if it is an external address (NAT), "+
+			"set listen_%s in [[member]] to the local address, such as %q", err, name, ":"+portOf(address))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("server: %s listener: %w", name, err)
@@ -148,7 +148,7 @@ func (l *namedListener) move(ctx context.Context) {
 		l.mu.listener = next
 		l.mu.Unlock()
 		_ = present.Close()
-		l.logger.Info("the name has another address: listening there", "listener", l.name, "host", l.host,
+		l.logger.Info("host name resolves to a new address; moved the listener", "listener", l.name, "host", l.host,
 			"before", present.Addr(), "address", next.Addr())
 		return
 	}
