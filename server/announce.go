@@ -2,19 +2,20 @@ package server
 
 import "github.com/connectraft/connect/server/internal/announce"
 
-// Publisher is an optional interface of the state machine of a RESP service: its commands publish messages. The server then
-// answers SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE, the matching UNSUBSCRIBE commands and PUBSUB for Redis clients. PUBSUB counts on all nodes.
+// Publisher is an optional interface for a RESP state machine whose commands publish messages. If it is implemented, the
+// server handles SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE, the matching UNSUBSCRIBE commands and PUBSUB. PUBSUB reports
+// cluster-wide counts.
 //
-// The responses of a state machine have to be the same on all nodes, so it cannot learn how many clients a message has reached. If the
-// service has a write "publish" or "spublish" that answers with an integer, a Redis client gets in its place the number of
-// subscriptions to the first argument on the client's node.
+// A state machine must be deterministic, so it has no access to the number of clients that received a message. If a write
+// named "publish" or "spublish" returns an integer, the server replaces that integer with the number of subscriptions to
+// the channel (the first argument) on the node that the Redis client is connected to.
 type Publisher interface {
-	// SetChannels is called once, before any command. The state has to keep the argument across Restore.
+	// SetChannels is called once, before any command. The state machine must retain the argument across Restore.
 	SetChannels(Channels)
 }
 
-// Channels sends messages to the clients of this node that have subscribed in the group of the state machine. Every node applies every
-// command, so a message reaches the subscribers of all nodes, in the order of the log.
+// Channels delivers messages to this node's subscribers in the state machine's Raft group. Every node applies every
+// command, so messages reach the subscribers on all nodes, in log order.
 //
 // Call its methods only from Apply or Wake. They copy their arguments, and never wait for a client. The zero value does nothing.
 type Channels struct{ source *announce.Source }
@@ -33,25 +34,26 @@ func (c Channels) PublishToShard(channel, message []byte) {
 	}
 }
 
-// Invalidator is an optional interface of the state machine of a RESP service: it reports which keys it reads and changes. The
-// server then answers CLIENT TRACKING in full, so Redis clients can cache responses until they are told of a change.
+// Invalidator is an optional interface for a RESP state machine that reports the keys that it reads and changes. If it is
+// implemented, the server supports all modes of CLIENT TRACKING, which Redis clients use for client-side caching.
 type Invalidator interface {
-	// SetTracking is called once, before any command. The state has to keep the argument across Restore.
+	// SetTracking is called once, before any command. The state machine must retain the argument across Restore.
 	SetTracking(Tracking)
 }
 
-// Tracking receives the reports of an [Invalidator]. A change that is not reported leaves a stale response in the
-// caches of clients; a redundant report only costs them a read. Restore need not report anything.
+// Tracking is used by an [Invalidator] to report key accesses. An unreported change leaves stale data in client caches; a
+// redundant report only causes a cache miss. Restore does not need to report anything.
 //
-// Call its methods only from Apply, Wake or Query. They never wait for a client, and cost almost nothing while no client caches. The zero
-// value does nothing.
+// Call its methods only from Apply, Wake or Query. They never wait for a client, and are cheap when no client uses
+// tracking. The zero value does nothing.
 type Tracking struct{ source *announce.Source }
 
-// IsActive reports whether reports may have an effect during the current command. A state can skip work that only they need.
+// IsActive reports whether any client may be tracking keys during the current command. If not, the state machine can skip
+// reporting.
 func (t Tracking) IsActive() bool { return t.source != nil && t.source.IsTracked() }
 
-// Read reports that the response of a command depends on a key, which need not exist. The client of the command, if it
-// caches, is told of the next change of the key.
+// Read reports that the current command's response depends on a key, whether or not the key exists. If the calling client
+// uses tracking, it is notified when the key next changes.
 func (t Tracking) Read(key string) {
 	if t.IsActive() {
 		t.source.Read(key)
@@ -65,8 +67,8 @@ func (t Tracking) Changed(key string) {
 	}
 }
 
-// Expired is Changed for an expiry, as in Wake. It also reaches a client that has asked not to be told of its own
-// changes. If both are called for one change, call Expired first.
+// Expired reports that a key has expired, for example in Wake. Unlike Changed, it notifies the calling client even if that
+// client uses NOLOOP. If both are called for the same change, call Expired first.
 func (t Tracking) Expired(key string) {
 	if t.IsActive() {
 		t.source.Changed(key, true)

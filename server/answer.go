@@ -13,7 +13,8 @@ type Simple string
 // Verbatim is a RESP verbatim string, which redis-cli prints without quoting.
 type Verbatim string
 
-// Formatted is a [Verbatim] in another format than txt, such as mkd. Format has three bytes; another length is cut, or padded with spaces.
+// Formatted is a RESP verbatim string with an explicit format, such as "mkd"; [Verbatim] always uses "txt". Format is
+// truncated or padded with spaces to three bytes.
 type Formatted struct{ Format, Text string }
 
 // BigNumber is a RESP big number: an integer of any size, in decimal.
@@ -23,8 +24,8 @@ type BigNumber string
 // suitable.
 type Double string
 
-// ExactError is an error that reaches the client without "ERR" before it, whatever its first word. Use it to pass on the errors of
-// others. Only a reserved code still gets the prefix.
+// ExactError is an error that is sent to the client unchanged, without the "ERR " prefix. Use it to relay errors from
+// another source, such as a script. The prefix is still added if the text starts with a reserved code.
 type ExactError = commands.ExactError
 
 // Map is an ordered map response: keys alternate with their values.

@@ -43,7 +43,7 @@ func (c Command) Float(i int) (float64, error) {
 	return f, nil
 }
 
-// Duration returns argument i, such as 1m30s, as a duration. A missing argument is an error.
+// Duration parses argument i as a duration, such as 1m30s. A missing argument is an error.
 func (c Command) Duration(i int) (time.Duration, error) {
 	text, _ := c.Lookup(i)
 	d, err := time.ParseDuration(text)

@@ -16,21 +16,20 @@ import (
 
 var _ statemachine.Starter = (*Server)(nil)
 
-// Call runs a command on the first group from the server's own process, without a socket. Usually it is called through
-// the command:
+// Call runs a command on group 1, in-process. It is usually called through the command's Call method:
 //
 //	hold, err := seats.Reserve.Call(ctx, s, seats.ReserveArgs{Seat: "1A", Who: "ann", For: time.Minute})
 //
-// A RESP command, made by client.Command, is answered in RESP.
+// For a RESP request, created with client.Command, the response is RESP-encoded.
 //
-// Any node accepts any command. For an error that does not come from the service, node.OutcomeOf tells whether the
-// command may have been applied, and node.AdviceOf what to do. Without a deadline in ctx the call ends after
+// Any node accepts any command. For errors other than the service's own, node.OutcomeOf reports whether the command may
+// have been applied, and node.AdviceOf reports whether and where to retry. If ctx has no deadline, the call times out after
 // limits.request_timeout.
 func (s *Server) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
 	return s.call(ctx, s.backend.First, request)
 }
 
-// Group returns a caller for the commands of the group with that id.
+// Group returns a caller that sends commands to the given Raft group.
 func (s *Server) Group(id uint64) statemachine.Caller { return groupCaller{s, id} }
 
 type groupCaller struct {
@@ -80,8 +79,8 @@ func (s *Server) withDefaultTimeout(ctx context.Context) (context.Context, conte
 	return context.WithTimeout(ctx, s.backend.Config.Limits.RequestTimeout)
 }
 
-// Start sends a command to the first group and returns without its answer; see [Server.Call]. Each command must be waited
-// for once. Until then, or until the Pending is garbage collected, its response counts against the node's budget for responses.
+// Start is the asynchronous form of [Server.Call]. Call Wait exactly once on the result. Until then, or until the result is
+// garbage collected, the response counts against the node's memory budget for responses.
 func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine.Pending {
 	if ctx.Err() != nil {
 		return &pending{err: fmt.Errorf("%w: %w", node.ErrWithdrawn, context.Cause(ctx))}
@@ -130,22 +129,23 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	return p.Answer(p.server.unshared(p.server.backend.First, result.Answer)), nil
 }
 
-// Node returns the node of the server, for its events, its status and changes of its members. The server owns it: do
-// not close it.
+// Node returns the underlying node, which provides events, status and membership changes. The server owns the node; do not
+// close it.
 func (s *Server) Node() *node.Node { return s.backend.Node }
 
-// Snapshot has this node write the state of the first group to disk now; see node.Group.Snapshot.
+// Snapshot takes a snapshot of group 1 on this node; see node.Group.Snapshot.
 func (s *Server) Snapshot(ctx context.Context) error {
 	_, err := s.backend.First.Snapshot(ctx)
 	return err
 }
 
-// IsLeader reports whether this node leads the first group. Leadership may end at any moment, so use it to choose which
-// node does some work, and not as a lock. For a lock, use a command of the service.
+// IsLeader reports whether this node is the leader of group 1. Leadership can change at any time, so use the result as a
+// hint for where to run work, not for mutual exclusion. Implement locks as commands of the service.
 func (s *Server) IsLeader() bool { return s.backend.First.Leader() == s.backend.Config.Node.ID }
 
-// WaitReady waits until the node serves clients, as /readyz reports it. If ctx is done first, the error says why the node
-// is not ready. It fails at once if the node or its service has failed, or the server is closed.
+// WaitReady waits until the node is ready to serve clients, as reported by /readyz. If ctx is done first, the error
+// includes the reason why the node is not ready. WaitReady returns an error immediately if the node or its state machine
+// has failed, or the server is closed.
 func (s *Server) WaitReady(ctx context.Context) error {
 	ticker := time.NewTicker(readyPeriod)
 	defer ticker.Stop()

@@ -8,15 +8,15 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// Command is one request of a client: the name of a declared command and its arguments. Its
-// number of arguments is within the declared arity. The arguments are memory that is only valid
-// during the call that got the Command; [Command.Arg] copies.
+// Command is a request to a RESP service: the name of a declared command and its arguments. The server has already checked
+// the number of arguments against the declared arity. A Command is valid only during the call that receives it; use
+// [Command.Arg] to copy an argument.
 type Command struct{ words commands.Words }
 
 // copiedArgMax is the length above which NewCommand shares the memory of an argument.
 const copiedArgMax = 4 << 10
 
-// NewCommand makes a command, for tests of a service's state machine.
+// NewCommand creates a Command, for testing a state machine.
 func NewCommand(name string, args ...string) Command {
 	c := Command{commands.Words{Name: strings.ToLower(name), Args: make([][]byte, len(args))}}
 	for i, arg := range args {
@@ -32,7 +32,7 @@ func NewCommand(name string, args ...string) Command {
 // Name returns the name as it was declared, in lower case.
 func (c Command) Name() string { return c.words.Name }
 
-// Len returns the number of arguments, the name not counted.
+// Len returns the number of arguments, excluding the command name.
 func (c Command) Len() int { return len(c.words.Args) }
 
 // Arg returns a copy of argument i, 0 being the first after the name. It panics if i is out of range.

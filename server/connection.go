@@ -5,23 +5,22 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// Connection declares a command that sets the service's state for a connection, such as a tenant or a user. It runs on
-// the client's node: change gets the state, which is empty at first, and returns the next state and
-// the response. After an error the state is unchanged. Later commands of the connection find the state in
-// [Command.Connection], also in [CommandSpec.Check].
+// Connection declares a command that sets per-connection state, such as a tenant or a user. The command is not replicated.
+// The change function receives the current state, initially empty, and returns the new state and the response. If it
+// returns an error, the state is unchanged. Later commands on the connection, and their [CommandSpec.Check] functions, read
+// the state with [Command.Connection].
 //
-// change may be called concurrently. The command is for clients of the Redis protocol. Arity counts as
-// for [Write].
+// The function may be called concurrently. The command is available only to Redis clients. See [Write] for arity.
 func Connection(
-	name string, arity int, change func(state string, c Command) (next string, answer any, err error),
+	name string, arity int, change func(state string, c Command) (next string, response any, err error),
 ) CommandSpec {
 	s := Write(name, arity)
 	s.spec.Change = new(commands.ChangeFunc(func(state string, w commands.Words, v resp.Version) (string, []byte, error) {
-		next, answer, err := change(state, Command{w})
+		next, response, err := change(state, Command{w})
 		if err != nil {
 			return "", nil, err
 		}
-		return next, appendReply(nil, v, answer), nil
+		return next, appendReply(nil, v, response), nil
 	}))
 	return s
 }

@@ -10,33 +10,34 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// DatabaseMachine is a state machine with numbered databases, for [RESPDatabases]. Apply and Query work on the one that
-// [Command.Database] names. Its methods must depend only on the state, like Apply.
+// DatabaseMachine is a state machine with numbered databases, for [RESPDatabases]. Apply and Query operate on the database
+// given by [Command.Database]. All methods must be deterministic.
 type DatabaseMachine interface {
 	statemachine.StateMachine[Command, any]
 	statemachine.Querier[Command, any]
 
-	// Databases returns what SetDatabases has stored, 0 at first. Bit n is set if database n is in use. A command that names another
-	// database in its arguments has to check that bit.
+	// Databases returns the bit set last passed to SetDatabases, initially 0. Bit n is set if database n is enabled. A command
+	// that takes a database number as an argument must check that database's bit.
 	Databases() uint64
-	// SetDatabases stores a part of the state, which belongs in its snapshots. An earlier release of the service must reject a
-	// snapshot in which it is not 0.
+	// SetDatabases stores the bit set of enabled databases. The set is part of the state and must be included in snapshots.
+	// Versions of the service without database support must reject a snapshot with a nonzero set.
 	SetDatabases(set uint64)
 	// IsEmpty reports whether a database has no data.
 	IsEmpty(database int) bool
 	// Swap exchanges the data of two databases.
 	Swap(a, b int)
-	// VersionIn is [statemachine.Versioner] for a key of a database.
+	// VersionIn returns the version of a key in a database; see [statemachine.Versioner].
 	VersionIn(database int, key string) uint64
 }
 
-// RESPDatabases makes a service as [RESPGroups] does, whose first group has count databases, from 2 to 64. SELECT n chooses group n if
-// n is 2 or more and there is such a group, and otherwise database n of the first group. The other groups have only database 0.
+// RESPDatabases is like [RESPGroups], but group 1 has count databases (2 to 64). SELECT n selects Raft group n if n >= 2
+// and that group exists. Otherwise it selects database n of group 1. The other groups have only database 0.
 //
-// A new cluster has all databases at once. A cluster that has run the service with RESPGroups continues as before, with 0 and 1 as one
-// database, until an operator sends PARTDB. docs/kv.md has the rules.
+// In a new cluster, all databases are enabled. In a cluster upgraded from RESPGroups, SELECT 0 and SELECT 1 refer to the
+// same database until an operator enables separate databases with the PARTDB command; see docs/kv.md.
 //
-// The admin port rejects a group that would hide the data of a database. CreateGroup of [Server.Node] does not check that.
+// The admin API refuses to create group n while database n has data, because the data would become inaccessible. Calling
+// CreateGroup on [Server.Node] bypasses this check.
 func RESPDatabases(count int, newMachine func(group uint64) (DatabaseMachine, error), commands ...CommandSpec) Service {
 	service := RESPGroups(func(group uint64) (statemachine.StateMachine[Command, any], error) {
 		machine, err := newMachine(group)

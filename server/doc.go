@@ -1,5 +1,6 @@
 // Package server runs a state machine as a replicated service. A server consists of a Raft node, a client port and an
-// admin port, all described by one configuration file.
+// admin port, all described by one configuration file. A cluster can run several Raft groups. Group 1 always exists, and
+// is the default for all commands.
 //
 // # Typed services
 //
@@ -52,20 +53,20 @@
 //	TOOLARGE     not applied: larger than limits.command
 //	DISKFULL     not applied: the leader's disk is full; reads still work
 //	MEMORYFULL   not applied: a member is near its memory limit; reads and commands that free memory still work
-//	CLOSED       not applied: the node is shutting down or is not a member, or the client has closed its side
-//	FAILED       not applied: the service stopped on this node; try another node
+//	CLOSED       not applied: the node is shutting down or is not a member, or the client closed the connection
+//	FAILED       not applied: the state machine failed on this node; try another node
 //	NOGROUP      not applied: the group does not run on this node, or was removed
 //	UPGRADING    not applied: the named member does not support the command, or one of its arguments, yet
 //	NOAUTH       not applied: the client has not authenticated
 //	WRONGPASS    not applied: wrong password
 //	NOPERM       not applied: the user may not use the command
 //	EXECABORT    not applied: a command of the transaction was rejected
-//	FOLLOWLIMIT  the node has reached its limit of watchers or of their memory; try another node
-//	UNKNOWN      a write may have been applied, or may be applied later; a read timed out
+//	FOLLOWLIMIT  the node has reached its count or memory limit for watches; try another node
+//	UNKNOWN      a write may have been applied, or may be applied later; for a read, a timeout
 //
-// These codes are reserved. A service can return only ERR, and a RESP service also NOAUTH, WRONGPASS, NOPERM and
-// EXECABORT. See [statemachine.NewError] for codes of your own. After "ERR Protocol error" the server closes the
-// connection, because it cannot find the start of the next command.
+// These codes are reserved for the server, with two exceptions: any service may return ERR, and a RESP service may also
+// return NOAUTH, WRONGPASS, NOPERM and EXECABORT. Use [statemachine.NewError] to define your own codes. After "ERR Protocol
+// error" the server closes the connection, because it cannot find the start of the next command.
 //
 // # Admin port
 //

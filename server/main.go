@@ -25,32 +25,34 @@ const (
 	exitConfig  = 2 // the command line or the configuration is wrong; nothing was started
 )
 
-// Main runs a service as the main function of a program. It reads the flags
+// Main runs a service as the main function of a program. It accepts these flags:
 //
-//	-config FILE  the cluster file; else $CONNECT_CONFIG, else cluster.toml
-//	-id N         this node's ID; else $CONNECT_NODE_ID, else the file's
-//	-data DIR     its data directory; else $CONNECT_NODE_DATA, else the file's
-//	-format FORM  text or json, of the log; else $CONNECT_OUTPUT_FORMAT, else the file's
-//	-level LEVEL  the minimum log level: debug, info, warn or error; else $CONNECT_OUTPUT_LEVEL, else the file's
-//	-wait TIME    how long to wait at the start for each thing that is not ready, such as a port in use, a
-//	              certificate or a disk; else $CONNECT_START_WAIT, else 90s. 0 = do not wait,
-//	              and do not check that the disk is mounted
-//	-version      prints the version and exits
-//	-types        prints the stored types of the service, for connect upgrade check, and exits
-//	-replay N     applies the log of a stopped node, in the directory of -data, up to index N, prints
-//	              what the state is then, and exits; if a read follows the flags, prints its response.
-//	              N = 0: all that is known to be committed
-//	-group N      the group of -replay, 1 unless it is given
+//	-config FILE    cluster file ($CONNECT_CONFIG, default cluster.toml)
+//	-id N           ID of this node ($CONNECT_NODE_ID)
+//	-data DIR       data directory ($CONNECT_NODE_DATA)
+//	-format FORMAT  log format: text or json ($CONNECT_OUTPUT_FORMAT)
+//	-level LEVEL    minimum log level: debug, info, warn or error ($CONNECT_OUTPUT_LEVEL)
+//	-wait TIME      how long to wait at startup for each unavailable port, certificate or disk
+//	                ($CONNECT_START_WAIT, default 90s); 0 also skips the check that the disk is mounted
+//	-version        print the version and exit
+//	-types          print the schema of the state and commands, for "connect upgrade check", and exit
+//	-replay N       replay the log of the stopped node in -data up to index N (0 = all committed entries),
+//	                print a summary of the state and exit; if a read command follows the flags,
+//	                print its response instead
+//	-group N        group to replay (default 1)
 //
-// and serves until SIGTERM or SIGINT, when it finishes what is in flight; a second signal ends it at once
-// if it comes more than a second later. SIGHUP does nothing. It logs to stderr and does not return: it exits
-// with 0 after a signal, 1 after a failure, and 2, having started nothing, when the flags or the
-// configuration are wrong, after printing every problem to stderr. When -wait expires, the exit code is
-// that of the error: 2 for the files of certificates and users, else 1.
+// Flags override environment variables, which override the cluster file.
 //
-// A reader of stdout or stderr that hangs does not block the process, and one that exits does not end it. The log
-// tells how many lines were dropped meanwhile. On Linux this also holds for what the service prints itself, which
-// is dropped silently.
+// Main logs to stderr and never returns. SIGTERM or SIGINT starts a graceful shutdown; another signal more than one second
+// later terminates the process immediately. SIGHUP is ignored.
+//
+// The exit code is 0 after a graceful shutdown, 1 after a failure, and 2 if the flags or the configuration are invalid. In
+// the last case Main prints every problem and starts nothing. If -wait expires, the exit code is 2 for an unavailable
+// certificate or users file, and 1 otherwise.
+//
+// A blocked or closed stdout or stderr pipe neither blocks nor terminates the process. Log lines are dropped instead, and
+// their number is logged later. On Linux the service's own output is protected in the same way, but its dropped lines are
+// not counted.
 func Main(service Service) {
 	log := process.LogOutput()
 	stderr := &process.TimeoutWriter{Writer: log}

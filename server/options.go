@@ -13,29 +13,29 @@ import (
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
-// Options are further settings for a program that embeds a server. The zero value has the defaults.
+// Options holds additional settings for an embedded server. The zero value selects the defaults.
 type Options struct {
-	// Logger receives the log of the server; nil = no log. See [Open].
+	// Logger receives the server's log. If nil, logging is disabled. See [Open].
 	Logger *slog.Logger
-	// Level lets operators change the level of the log with connect log level. Give the same variable to the handler of
-	// Logger. nil = operators cannot change it.
+	// Level, if not nil, lets operators change the log level with "connect log level". Logger's handler must use the same
+	// variable.
 	Level *slog.LevelVar
-	// Registry gets the metrics of the server until Close, in addition to /metrics; nil = only /metrics has them.
+	// Registry, if not nil, is where the server registers its metrics until Close. They are served at /metrics in any case.
 	Registry prometheus.Registerer
 
-	// Listeners to use instead of the addresses in the configuration. The server closes them, also when it fails to
+	// These listeners, if not nil, are used instead of the configured addresses. The server closes them, even if it fails to
 	// open.
 	PeerListener, ClientListener, AdminListener, HTTPListener net.Listener
-	// Dialer opens the connections to the peer, client and admin ports of other members; nil = TCP. TLS runs over the
-	// connections that it returns.
+	// Dialer opens connections to the peer, client and admin ports of other members. If nil, TCP is used. If TLS is
+	// configured, the server adds it on top of these connections.
 	Dialer Dialer
 
 	waiter *boot.Waiter // of Main; nil = every error ends the start
 }
 
-// Dialer opens connections, as a [net.Dialer] does. With a Dialer and the listeners of [Options], a server can run on
-// another network, such as one in memory for a test on the virtual clock of testing/synctest. DialContext is called
-// from several goroutines, and has to return when ctx is done. Its connections have to support deadlines.
+// Dialer opens connections, like [net.Dialer]. Together with the listeners in [Options], it lets a server run on a custom
+// network, such as an in-memory network in a testing/synctest test. DialContext is called concurrently, and must return
+// when ctx is done. The connections must support deadlines.
 type Dialer interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -63,7 +63,7 @@ func checkConfig(cfg *config.Config) error {
 	return checked.Validate()
 }
 
-// ClientAddr returns the address of the client port, with the real port if the configuration says 0.
+// ClientAddr returns the address of the client listener. If port 0 was configured, the address has the assigned port.
 func (s *Server) ClientAddr() net.Addr { return s.clients.Addr() }
 
 // HTTPAddr returns the address of the HTTP port for typed commands, or nil if there is none.

@@ -63,20 +63,19 @@ type Server struct {
 	closeErr  error // is set before closed is closed
 }
 
-// Open starts the node that cfg describes and serves the service: it checks that the ports are free, locks the data
-// directory, recovers its contents and begins to accept clients. It returns before the cluster has a leader; /readyz
-// says when it has one. On an error nothing is left running. The service must not be used for another server.
-// Unlike [Main], Open does not wait for a port, a file or a disk that is not ready.
+// Open starts the node that cfg describes and serves the service. It checks that the ports are free, locks the data
+// directory, recovers the state and starts accepting clients. It does not wait for a leader; use [Server.WaitReady] for
+// that. If Open fails, nothing is left running. The service must not be reused for another server. Unlike [Main], Open
+// fails immediately if a port, file or disk is unavailable.
 //
-// The admin port answers from the first moment: /healthz says that the process runs, and /readyz how far the recovery
-// is. The client port refuses connections until the recovery has ended, so that clients and load balancers go to
-// another node at once.
+// The admin port is available during recovery: /healthz reports that the process is alive, and /readyz reports the
+// progress. The client port refuses connections until recovery is complete, so that clients and load balancers fail over
+// immediately.
 //
-// A nil logger logs nothing. A logger whose handler blocks does not hold up the server: a separate goroutine calls the
-// handler, in the order of the lines, until Close returns.
+// A nil logger disables logging. A slow log handler does not block the server: records are passed to the handler in order,
+// on a separate goroutine, until Close returns.
 //
-// Open checks cfg as config.Load checks a file, except for listen.public: a program that builds its own configuration
-// decides where to listen.
+// Open validates cfg like config.Load, except that non-loopback addresses do not require listen.public.
 func Open(cfg *config.Config, service Service, logger *slog.Logger) (*Server, error) {
 	return open(context.Background(), cfg, service, Options{Logger: logger})
 }
@@ -233,19 +232,19 @@ func (s *Server) recover(ctx context.Context) error {
 	return err
 }
 
-// Done is closed when the node has failed, for example because an fsync of its log failed. Err tells why; the caller then
-// has to call Close.
+// Done returns a channel that is closed when the node fails, for example after a failed WAL fsync. [Server.Err] then
+// returns the cause, and the caller must still call Close.
 func (s *Server) Done() <-chan struct{} { return s.backend.Node.Done() }
 
-// Err returns why the node has failed, or nil.
+// Err returns the error that caused the node to fail, or nil.
 func (s *Server) Err() error { return s.backend.Node.Err() }
 
-// Close stops accepting, gives the commands of clients five seconds to finish, and ends everything that Open started.
-// What was acknowledged is on disk.
+// Close stops accepting connections, waits up to five seconds for commands in flight, and shuts the server down. All
+// acknowledged writes are already durable.
 //
-// Close returns within ten seconds. If a function of the service or a disk operation is still running then, the error
-// matches [context.DeadlineExceeded]. The shutdown continues in the background, and the data directory stays locked until
-// it completes. Close may be called again, and then waits again.
+// Close returns within ten seconds. If a state machine call or a disk operation is still running by then, the error matches
+// [context.DeadlineExceeded]. The shutdown continues in the background, and the data directory stays locked until it
+// completes. Call Close again to continue waiting.
 func (s *Server) Close() error {
 	select {
 	case <-s.beginClose():

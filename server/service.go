@@ -15,8 +15,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Service is what a server serves: state machines and the commands that reach them. Each server needs a service of its
-// own.
+// Service combines a state machine constructor with the commands that clients can call. Create one with [Typed], [OnDisk]
+// or [RESP]. A Service must not be shared between servers.
 type Service struct {
 	// machines creates the machine of a group. For a RESP service, state is the user's state machine inside it. The machine responds
 	// with a commands.Wait only if mayBlock is true, so tests and tools never see one.
@@ -29,7 +29,7 @@ type Service struct {
 	err        error // why it cannot be served; reported when a server is opened with it
 }
 
-// NewMachine makes a state machine of the service, in its initial state, for tests and tools.
+// NewMachine creates the service's state machine in its initial state, for tests and tools.
 func (s Service) NewMachine() (statemachine.Machine, error) {
 	if s.err != nil || s.machines == nil {
 		return nil, errors.Join(errors.New("server: invalid service"), s.err)
@@ -53,8 +53,8 @@ func (s Service) checkGroup(id uint64) error {
 	return err
 }
 
-// WithDatabases returns a RESP service with count numbered databases, like the 16 of Redis. SELECT then chooses a
-// database instead of a group, and [Command.Database] returns its number.
+// WithDatabases returns a copy of a RESP service with count numbered databases, as in Redis. SELECT then selects a database
+// instead of a Raft group, and [Command.Database] returns the selected number.
 func (s Service) WithDatabases(count int) Service {
 	s.databases = count
 	if s.numbered > 0 {
@@ -69,10 +69,10 @@ func (s Service) WithDatabases(count int) Service {
 	return s
 }
 
-// RESP creates a service from a typed state machine and its commands. Clients reach it with the
-// Redis protocol, with a plain line of text, or with package client.
+// RESP creates a service from a state machine and the declarations of its commands. Clients use the Redis protocol,
+// including inline commands, or package client.
 //
-// R is the type of the machine's responses; with R = any each response may be of another type:
+// R is the response type; use any if it varies by command. Responses are encoded as follows:
 //
 //	Go                           RESP3                    RESP2
 //	integers                     integer, big number      integer, bulk string
@@ -88,17 +88,19 @@ func (s Service) WithDatabases(count int) Service {
 //	slices, arrays               array                    array
 //	map[K]V                      map, sorted by its keys  array of keys and values
 //	map[K]struct{}               set, sorted              array
-//	structs of exported fields   map with their names     array of names and values
-//	Map, Set                     map, set, as they are    array
-//	Pairs                        array of arrays of two   array
-//	PairedMap                    map, as it is            array of arrays of two
-//	ExactError                   error, as it is          error, as it is
+//	structs of exported fields   map by field name        array of names and values
+//	Map, Set                     map, set, in given order array
+//	Pairs                        array of pairs           array
+//	PairedMap                    map, in given order      array of pairs
+//	ExactError                   error, unchanged         error, unchanged
 //	nil, nil pointers            null                     null
 //	NullArray                    null                     null array
 //
-// What implements encoding.TextMarshaler is a bulk string. An error of Apply or Query becomes an error with the code of
-// a [statemachine.Error]; any other gets the prefix "ERR " unless its text begins with a word in capitals. So does an error
-// whose code the documentation of the package reserves for the cluster. See also [ExactError].
+// A value that implements encoding.TextMarshaler is encoded as a bulk string.
+//
+// An error from Apply or Query is sent as a RESP error. A [statemachine.Error] is sent with its code. Other errors are
+// prefixed with "ERR ", unless their first word is in upper case and so already forms a code. Reserved codes (see the
+// package documentation) are always prefixed. See also [ExactError].
 //
 // The service has only group 1; see [RESPGroups].
 func RESP[R any](machine statemachine.StateMachine[Command, R], commands ...CommandSpec) Service {
@@ -117,8 +119,8 @@ func RESP[R any](machine statemachine.StateMachine[Command, R], commands ...Comm
 	return service
 }
 
-// RESPGroups makes a service as [RESP] does that has a state machine for each group of the cluster: newMachine makes
-// it, in its initial state, whenever the group starts on the server's node. It may be called concurrently.
+// RESPGroups is like [RESP], but each Raft group has its own state machine. newMachine is called whenever a group starts on
+// this node, and must return a machine in its initial state. It may be called concurrently.
 func RESPGroups[R any](
 	newMachine func(group uint64) (statemachine.StateMachine[Command, R], error),
 	commands ...CommandSpec,

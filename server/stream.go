@@ -19,17 +19,17 @@ var (
 	_ statemachine.Streamer = groupCaller{}
 )
 
-// Stream watches a read of the first group from the server's own process. Usually it is called through the command:
+// Stream watches a read command on group 1, in-process. It is usually called through the command's Watch method:
 //
 //	for hold, err := range seats.Holder.Watch(ctx, s, "1A") { … }
 //
-// While this node has no leader the sequence reports statemachine.ErrUnconfirmed once, and waits. It ends with node.ErrClosed when the
-// server is closed.
+// If this node loses its leader, the iterator yields statemachine.ErrUnconfirmed once and then waits for a new leader. When
+// the server is closed, the iterator yields node.ErrClosed and stops.
 func (s *Server) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
 	return groupCaller{s, backend.FirstGroup}.Stream(ctx, request, confirms)
 }
 
-// GroupStreamer is [Server.Group] for a program that also watches reads.
+// GroupStreamer is like [Server.Group], but the result also supports watches.
 func (s *Server) GroupStreamer(id uint64) statemachine.Streamer { return groupCaller{s, id} }
 
 func (c groupCaller) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {

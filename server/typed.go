@@ -10,18 +10,19 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Typed creates a service from a state and its typed commands. Go programs call the commands directly, through package
-// client from another process and through [Server] from the same one. Redis clients send strings, which fill the fields of
-// the arguments in order. Other programs send JSON over HTTP, if the configuration has an address for it.
+// Typed creates a service from a state and its typed commands. Go programs call the commands through package client, or
+// in-process through [Server]. Redis clients send strings, which are assigned in order to the fields of the command's
+// argument struct. If an HTTP address is configured, clients can also send JSON.
 //
-// newState returns a pointer to the initial state. Each group of the cluster has a state of its own.
+// newState returns a pointer to the initial state. Each Raft group has its own state.
 func Typed[S any](newState func() S, commands ...statemachine.On[S]) Service {
 	create := func() (statemachine.Machine, error) { return statemachine.NewMachine(newState, commands...) }
 	return typedService(create, func() stored.Types { return typesOfState(newState()) }, commands)
 }
 
-// OnDisk is [Typed] for a state on disk. newMachine makes a [statemachine.Durable] machine, as bolt.Buckets("held")
-// does. It is called for each group and must touch no file: the node opens the state in its data directory.
+// OnDisk is like [Typed], for a state that is stored on disk. newMachine creates a [statemachine.Durable] machine;
+// bolt.Buckets returns such a function. newMachine is called for each group and must not access any files, because the node
+// opens the machine later, in the data directory.
 func OnDisk[S any](newMachine func(...statemachine.On[S]) (statemachine.Machine, error), commands ...statemachine.On[S]) Service {
 	create := func() (statemachine.Machine, error) { return newMachine(commands...) }
 	state := stored.Types{State: value.OwnLayout("a state on disk"), IsOnDisk: true}

@@ -9,10 +9,11 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Waits declares a command that may wait for a change of the state, as BLPOP does; see [WouldBlock].
+// Waits declares that the command may block until the state changes, like BLPOP; see [WouldBlock].
 //
-// It implies [CommandSpec.RequiresUpgrade]. Do not add it to a command that an earlier release of the service had: during the upgrade the
-// replicas would answer differently. Declare a new command, with [CommandSpec.Extends] if it should keep the name.
+// Waits implies [CommandSpec.RequiresUpgrade]. Do not add it to a command that is already deployed, because replicas would
+// return different responses during the upgrade. Declare a new command instead, and use [CommandSpec.Extends] to keep the
+// name.
 func (s CommandSpec) Waits() CommandSpec {
 	s.spec.Waits = true
 	return s.RequiresUpgrade()
@@ -25,23 +26,24 @@ func (s CommandSpec) Waits() CommandSpec {
 //		return nil, server.WouldBlock(timeout, false, name)
 //	}
 //
-// The client's node runs the command again when the [statemachine.Versioner] of the state reports another version for
-// one of the keys. Without keys, or without a Versioner, it does so after any other write. When the timeout has passed
-// since the command arrived, the client gets final as the response, which may be an error. A timeout of 0 means no
-// limit, and a negative one expires immediately.
+// The node that received the command retries it when the version of one of the keys changes; see [statemachine.Versioner].
+// Without keys or without a Versioner, the node retries after every other write. If the timeout expires, measured from the
+// arrival of the command, the client receives final, which may be an error. A timeout of 0 means no limit, and a negative
+// timeout expires immediately.
 //
-// Only clients of the Redis protocol wait, and not inside a transaction. All others get final at once.
+// Commands block only for Redis clients outside a transaction. In all other cases the client receives final immediately.
 func WouldBlock(timeout time.Duration, final any, keys ...string) error {
 	return &nothingYet{timeout: timeout, final: final, keys: keys}
 }
 
-// RetryWith returns an error of [WouldBlock] that retries the command with different arguments, so that it can remember
-// what its first attempt saw. For example, to wait for lines that are appended to a log from now on:
+// RetryWith takes an error from [WouldBlock] and sets the arguments to use when the command is retried. This lets the first
+// attempt pass information to later ones. For example, to wait for lines beyond the current end of a log:
 //
 //	return nil, server.RetryWith(server.WouldBlock(timeout, nil, name), name, strconv.Itoa(len(s.logs[name])))
 //
-// The command with these arguments must block too, and they must fit its arity. Any other error is returned as it is.
-// Like [CommandSpec.Waits], this is not for a command that an earlier release of the service had.
+// The new arguments must match the command's arity, and must also block in the current state. If err is not from
+// WouldBlock, it is returned unchanged. As with [CommandSpec.Waits], do not add RetryWith to a command that is already
+// deployed.
 func RetryWith(err error, args ...string) error {
 	yet, ok := errors.AsType[*nothingYet](err)
 	if !ok {
