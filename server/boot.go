@@ -46,8 +46,8 @@ func awaitConfig(ctx context.Context, file string, over config.Overrides, limit 
 	if fileErr != nil {
 		return nil, err
 	}
-	logger, endLog := logqueue.Protect(slog.New(process.NewLogHandler(log, cfg.Output, new(slog.LevelVar))))
-	defer endLog()
+	logger, flushLog := logqueue.Protect(slog.New(process.NewLogHandler(log, cfg.Output, new(slog.LevelVar))))
+	defer flushLog()
 	waiter := boot.Waiter{Limit: limit, Logger: logger}
 	err = waiter.Do(ctx, func() (err error) {
 		cfg, err = loadConfig(file, over)

@@ -52,7 +52,7 @@ func (s *Server) call(ctx context.Context, g *node.Group, r statemachine.Request
 	}
 	ctx, cancel := s.withDefaultTimeout(ctx)
 	defer cancel()
-	if err := s.backend.Undecided(ctx, g, a.Spec.Kind); err != nil {
+	if err := s.backend.AwaitDatabaseLayout(ctx, g, a.Spec.Kind); err != nil {
 		return nil, err
 	}
 	result, err := s.backend.Execute(ctx, g, a.Command, a.Spec)
@@ -86,10 +86,10 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 		return &pending{err: fmt.Errorf("%w: %w", node.ErrWithdrawn, context.Cause(ctx))}
 	}
 	a, err := s.admitRequest(r)
-	if err == nil && !s.backend.Numbers.IsDecided() {
+	if err == nil && !s.backend.DatabaseLayout.IsDecided() {
 		ctx, cancel := s.withDefaultTimeout(ctx)
 		defer cancel()
-		err = s.backend.Undecided(ctx, s.backend.First, a.Spec.Kind)
+		err = s.backend.AwaitDatabaseLayout(ctx, s.backend.First, a.Spec.Kind)
 	}
 	if err != nil {
 		return &pending{err: err}
@@ -172,7 +172,7 @@ const readyPeriod = 10 * time.Millisecond
 func (s *Server) admitRequest(r statemachine.Request) (a commands.Admitted, err error) {
 	if d := r.Declaration(); d != nil {
 		if spec := s.backend.Commands[d.Name]; spec != nil && spec.Declaration == d {
-			return commands.Admitted{Command: r.Command, Spec: spec}, refuse(s.backend.CheckKnown(spec, r.Command))
+			return commands.Admitted{Command: r.Command, Spec: spec}, refuse(s.backend.CheckSupported(spec, r.Command))
 		}
 	}
 	a, err = s.backend.Admit(r.Command, kindOf(r), "")

@@ -118,8 +118,8 @@ func run(ctx context.Context, name string, args []string, service Service,
 		return exitConfig
 	}
 	from := new(slog.LevelVar)
-	logger, endLog := logqueue.Protect(slog.New(process.NewLogHandler(log, cfg.Output, from)))
-	defer endLog()
+	logger, flushLog := logqueue.Protect(slog.New(process.NewLogHandler(log, cfg.Output, from)))
+	defer flushLog()
 	warnOfOtherData(clusterFile(*file), cfg.Node.Data, logger)
 	cfg.Limits.Memory = memory.Limit(cfg.Limits.Memory) // before the next line changes the limit of the runtime
 	process.LimitHeap(cfg.Limits.Memory)

@@ -77,9 +77,9 @@ func (s *Server) HTTPAddr() net.Addr {
 // AdminAddr returns the address of the admin port.
 func (s *Server) AdminAddr() net.Addr { return s.admin.Addr() }
 
-// connectionsOfPort returns how many connections each port for clients can take with a limit of so many open files. The
+// connectionsPerPort returns how many connections each port for clients can take with a limit of so many open files. The
 // client port and the HTTP port share the limit.
-func (s *Server) connectionsOfPort(files int) int {
+func (s *Server) connectionsPerPort(files int) int {
 	ports := 1
 	if s.backend.Config.Self().HTTP != "" || s.options.HTTPListener != nil {
 		ports = 2

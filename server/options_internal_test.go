@@ -13,7 +13,7 @@ func TestPortsShareTheFiles(t *testing.T) {
 		cfg := config.Default()
 		cfg.Node.ID, cfg.Members = 1, []config.Member{{ID: 1, HTTP: http}}
 		s := &Server{backend: &backend.Backend{Config: cfg}}
-		if few, enough := s.connectionsOfPort(1024), s.connectionsOfPort(1<<20); few != want.few || enough != want.enough {
+		if few, enough := s.connectionsPerPort(1024), s.connectionsPerPort(1<<20); few != want.few || enough != want.enough {
 			t.Errorf("HTTP at %q: %d and %d connections, want %+v", http, few, enough, want)
 		}
 	}

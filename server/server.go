@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"sync"
-	"time"
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/stored"
@@ -29,21 +28,12 @@ import (
 	"github.com/connectraft/connect/server/internal/socket"
 )
 
-// shutdownTime is how long Close waits for commands in flight before it ends them.
-const shutdownTime = 5 * time.Second
-
-// closeTime bounds Close as a whole. A running function of the service cannot be interrupted, and neither can an fsync.
-const closeTime = 2 * shutdownTime
-
-// handOverTime is how long Close tries to hand the leadership to another node.
-const handOverTime = 2 * time.Second
-
 // Server is a running node of the cluster with its client and admin listeners.
 type Server struct {
-	backend *backend.Backend // the node, and everything else that the ports share
-	service Service
-	options Options
-	endLog  func() // writes the lines that are still queued
+	backend  *backend.Backend // the node, and everything else that the ports share
+	service  Service
+	options  Options
+	flushLog func() // writes the lines that are still queued
 
 	// The types of the program and those in the data directory, once the node is open; nil for a service of words.
 	types  *stored.Types
@@ -96,13 +86,13 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	if err := checkConfig(cfg); err != nil {
 		return nil, err
 	}
-	logger, endLog := logqueue.Protect(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
+	logger, flushLog := logqueue.Protect(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
 	b := backend.New(cfg, service.commands, service.databases, logger)
 	b.WaitsFor = o.waiter.Reason
-	s := &Server{backend: b, service: service, options: o, endLog: endLog}
+	s := &Server{backend: b, service: service, options: o, flushLog: flushLog}
 	s.alarms = alarms.New(b)
 	s.balancer = balance.NewBalancer(b)
-	if err := s.open(ctx); err != nil {
+	if err := s.start(ctx); err != nil {
 		return nil, errors.Join(err, s.closeAndWait())
 	}
 	logger.Info("serving", "node", cfg.Node.ID, "cluster", cfg.Cluster.ID, "version", s.backend.Version,
@@ -110,12 +100,12 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	return s, nil
 }
 
-// open starts the parts of the server in order. It checks the ports first, so that a port in use is found before the
+// start starts the parts of the server in order. It checks the ports first, so that a port in use is found before the
 // data directory is touched. The admin port comes before the others, so that /readyz can say what the server waits for.
-func (s *Server) open(ctx context.Context) error {
+func (s *Server) start(ctx context.Context) error {
 	b := s.backend
 	self := b.Config.Self()
-	if err := s.options.waiter.Do(ctx, s.openGuards); err != nil {
+	if err := s.options.waiter.Do(ctx, s.loadCredentials); err != nil {
 		return err
 	}
 	admin, err := s.awaitListener(ctx, s.options.AdminListener, "admin", self.Admin, self.ListenAdmin)
@@ -131,14 +121,14 @@ func (s *Server) open(ctx context.Context) error {
 	if err := s.awaitFreePort(ctx, s.options.HTTPListener, "http", self.HTTP, ""); err != nil {
 		return err
 	}
-	if err := s.recover(ctx); err != nil {
+	if err := s.startNode(ctx); err != nil {
 		return err
 	}
 	client, err := s.awaitListener(ctx, s.options.ClientListener, "client", self.Client, self.ListenClient)
 	if err != nil {
 		return err
 	}
-	s.clients = clientport.New(b, client, s.connectionsOfPort(socket.OpenFiles()),
+	s.clients = clientport.New(b, client, s.connectionsPerPort(socket.OpenFiles()),
 		frames.New(b), redis.New(b))
 	s.clients.Start()
 	if err := s.serveHTTP(ctx, self.HTTP); err != nil {
@@ -155,42 +145,11 @@ func (s *Server) open(ctx context.Context) error {
 	return nil
 }
 
-// openGuards reads the users and the certificates. After an error it may be called again.
-func (s *Server) openGuards() (err error) {
-	b := s.backend
-	if b.Guard == nil {
-		if b.Guard, err = guard.Open(b.Config.Access.Users, b.Logger, b.Metrics); err != nil {
-			return err
-		}
-	}
-	if b.TLS, err = guard.OpenTLS(b.Config, s.options.Dialer, b.Logger); err != nil {
-		return fmt.Errorf("server: %w", err)
-	}
-	return nil
-}
-
-// serveHTTP starts the HTTP port for typed commands, if the server has one.
-func (s *Server) serveHTTP(ctx context.Context, address string) error {
-	if address == "" && s.options.HTTPListener == nil {
-		return nil
-	}
-	if !s.backend.Commands.AreTyped() {
-		return errors.New("server: the HTTP port requires a typed service: create the service with Typed, or remove http from [[member]]")
-	}
-	l, err := s.awaitListener(ctx, s.options.HTTPListener, "http", address, "")
-	if err != nil {
-		return err
-	}
-	s.http = httpapi.New(s.backend, l, s.connectionsOfPort(socket.OpenFiles()))
-	s.http.Start()
-	return nil
-}
-
-// recover opens the node and starts its first group, unless ctx ends.
-func (s *Server) recover(ctx context.Context) error {
+// startNode opens the node and starts its first group, unless ctx ends.
+func (s *Server) startNode(ctx context.Context) error {
 	self, options := s.backend.Config.Self(), nodeOptions(s.backend.Config, &s.service, s.backend.Logger)
 	options.Machines = s.newMachine
-	options.CheckStorage = s.admitProgram
+	options.CheckStorage = s.checkStoredTypes
 	options.Questions = &s.backend.Questions
 	options.Memory, options.Responses = s.backend.Heap, s.backend.Responses
 	options.Frees = func(command []byte) bool {
@@ -227,111 +186,75 @@ func (s *Server) recover(ctx context.Context) error {
 	}
 	s.backend.First, err = n.StartGroup(backend.FirstGroup, machine)
 	if err == nil && s.service.numbered > 0 {
-		s.backend.Numbers = databases.StartKeeper(n, s.backend.First, s.service.numbered, s.backend.ElectionTimeout())
+		s.backend.DatabaseLayout = databases.StartKeeper(n, s.backend.First, s.service.numbered, s.backend.ElectionTimeout())
 	}
 	return err
 }
 
-// Done returns a channel that is closed when the node fails, for example after a failed WAL fsync. [Server.Err] then
-// returns the cause, and the caller must still call Close.
-func (s *Server) Done() <-chan struct{} { return s.backend.Node.Done() }
-
-// Err returns the error that caused the node to fail, or nil.
-func (s *Server) Err() error { return s.backend.Node.Err() }
-
-// Close stops accepting connections, waits up to five seconds for commands in flight, and shuts the server down. All
-// acknowledged writes are already durable.
-//
-// Close returns within ten seconds. If a state machine call or a disk operation is still running by then, the error matches
-// [context.DeadlineExceeded]. The shutdown continues in the background, and the data directory stays locked until it
-// completes. Call Close again to continue waiting.
-func (s *Server) Close() error {
-	select {
-	case <-s.beginClose():
-		return s.closeErr
-	case <-time.After(closeTime):
-		return fmt.Errorf("server: shutdown timed out after %v: a command or a disk operation is still running: %w",
-			closeTime, context.DeadlineExceeded)
+// nodeOptions converts the configuration to the options of the node.
+func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.Options {
+	o := node.Options{
+		Commands:         service.forms(),
+		ClusterID:        c.Cluster.ID,
+		ID:               c.Node.ID,
+		Dir:              c.Node.Data,
+		Tick:             c.Raft.Tick,
+		ElectionTicks:    c.Raft.ElectionTicks,
+		HeartbeatTicks:   c.Raft.HeartbeatTicks,
+		ReplaceAfter:     c.Raft.ReplaceAfter,
+		SegmentBytes:     c.Log.Segment,
+		CacheBytes:       c.Log.Cache,
+		SnapshotEntries:  c.Snapshot.Entries,
+		SnapshotBytes:    c.Snapshot.Bytes,
+		SnapshotRate:     cmp.Or(c.Snapshot.Rate, -1), // -1 = no limit
+		CommandBytes:     backend.CommandBytes(c),
+		EntryBytes:       int(c.Limits.Entry),
+		InflightCommands: c.Limits.InflightCommands,
+		InflightBytes:    c.Limits.InflightBytes,
+		Logger:           logger,
 	}
+	for _, m := range c.Members {
+		member := backend.NodeMember(m)
+		if m.Join && m.ID != c.Node.ID {
+			// It is no founding member, and only the group knows whether it has joined since.
+			o.Others = append(o.Others, member)
+			continue
+		}
+		o.Members = append(o.Members, member)
+	}
+	o.Join = c.Self().Join
+	return o
 }
 
-// closeAndWait is Close without a time limit, for callers that cannot return a server to wait on.
-func (s *Server) closeAndWait() error {
-	<-s.beginClose()
-	return s.closeErr
-}
-
-// beginClose starts the shutdown once, and returns the channel that is closed when it is complete.
-func (s *Server) beginClose() <-chan struct{} {
-	s.closeOnce.Do(func() {
-		s.closed = make(chan struct{})
-		go func() {
-			defer close(s.closed)
-			s.closeErr = s.close()
-		}()
-	})
-	return s.closed
-}
-
-func (s *Server) close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
-	defer cancel()
-	s.balancer.Stop()
-	s.backend.Guard.Close()
-	if s.backend.IsOpen() && s.hasOtherVoters() {
-		s.handOver()
-	}
-	s.backend.Metrics.Unregister()
-	s.alarms.Stop()
-	s.backend.Numbers.Stop()
-	s.backend.MarkStopping()
-	s.backend.Follow.Close()    // first: a connection with a subscriber would never finish
-	var draining sync.WaitGroup // both at once, so that neither uses up the time of the other
-	if s.http != nil {
-		draining.Go(func() { s.http.Drain(ctx) })
-	}
-	if s.clients != nil {
-		s.clients.Drain(ctx)
-	}
-	draining.Wait()
-	var err error
-	if s.backend.Node != nil {
-		err = s.backend.Node.Close() // finishes the calls that are left
-		s.backend.Metrics.WaitForEvents()
-	}
-	if s.clients != nil {
-		s.clients.Close()
-	}
-	if s.http != nil {
-		s.http.Close()
-	}
-	if s.admin != nil {
-		s.admin.Close()
-	}
-	if s.backend.TLS != nil {
-		s.backend.TLS.Close()
-	}
-	s.endLog()
-	return err
-}
-
-// hasOtherVoters reports whether any group has another voter to hand its leadership to.
-func (s *Server) hasOtherVoters() bool {
-	for _, g := range s.backend.Node.Groups() {
-		if len(g.Membership().Voters) > 1 {
-			return true
+// loadCredentials reads the users and the certificates. After an error it may be called again.
+func (s *Server) loadCredentials() (err error) {
+	b := s.backend
+	if b.Guard == nil {
+		if b.Guard, err = guard.Open(b.Config.Access.Users, b.Logger, b.Metrics); err != nil {
+			return err
 		}
 	}
-	return false
+	if b.TLS, err = guard.OpenTLS(b.Config, s.options.Dialer, b.Logger); err != nil {
+		return fmt.Errorf("server: %w", err)
+	}
+	return nil
 }
 
-// handOver transfers this node's leaderships, so that the other members need not wait for an election timeout.
-func (s *Server) handOver() {
-	ctx, cancel := context.WithTimeout(context.Background(), handOverTime)
-	defer cancel()
-	if err := s.backend.Node.Drain(ctx); err != nil {
-		s.backend.Logger.Warn("failed to transfer leadership before shutdown", "error", err)
+// serveHTTP starts the HTTP port for typed commands, if the server has one.
+func (s *Server) serveHTTP(ctx context.Context, address string) error {
+	if address == "" && s.options.HTTPListener == nil {
+		return nil
 	}
+	if !s.backend.Commands.AreTyped() {
+		return errors.New("server: the HTTP port requires a typed service: create the service with Typed, or remove http from [[member]]")
+	}
+	l, err := s.awaitListener(ctx, s.options.HTTPListener, "http", address, "")
+	if err != nil {
+		return err
+	}
+	s.http = httpapi.New(s.backend, l, s.connectionsPerPort(socket.OpenFiles()))
+	s.http.Start()
+	return nil
 }
 
 // Run opens a server and serves until ctx is done or the node fails. Cancellation is not an error. Run returns when the
@@ -341,8 +264,8 @@ func Run(ctx context.Context, cfg *config.Config, service Service, logger *slog.
 }
 
 func runWith(ctx context.Context, cfg *config.Config, service Service, o Options) error {
-	logger, endLog := logqueue.Protect(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
-	defer endLog()
+	logger, flushLog := logqueue.Protect(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
+	defer flushLog()
 	o.Logger = logger
 	s, err := open(ctx, cfg, service, o)
 	switch {

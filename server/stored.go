@@ -54,8 +54,8 @@ func (s Service) printTypes(out io.Writer) error {
 	return json.NewEncoder(out).Encode(types)
 }
 
-// admitProgram refuses a program that would misread the data of its node.
-func (s *Server) admitProgram(log *wal.Log, snapshots *snap.Store) (err error) {
+// checkStoredTypes refuses a program that would misread the data of its node.
+func (s *Server) checkStoredTypes(log *wal.Log, snapshots *snap.Store) (err error) {
 	if s.types = s.service.storedTypes(); s.types != nil {
 		s.record, err = stored.Admit(s.backend.Config.Node.Data, s.types, stored.Data{Log: log, Snapshots: snapshots}, s.backend.Logger)
 	}

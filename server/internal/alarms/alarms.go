@@ -169,7 +169,7 @@ func (a *Clock) followerDelay() time.Duration { return 3 * a.backend.ElectionTim
 
 // tick proposes a tick to each group. Hook.AfterApply sets the next alarm when the tick is applied.
 func (a *Clock) tick(ctx context.Context, groups []*node.Group) {
-	if !a.backend.IsKnownNow(commands.TickFeature) {
+	if !a.backend.IsSupported(commands.TickFeature) {
 		return // some member has yet to be upgraded, and a tick would stop its group
 	}
 	ctx, cancel := context.WithTimeout(ctx, alarmTime)

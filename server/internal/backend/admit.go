@@ -16,7 +16,7 @@ import (
 func (b *Backend) Admit(payload []byte, kind commands.Kind, user string) (a commands.Admitted, err error) {
 	if typed.Is(payload) {
 		if a, err = b.checkTyped(payload); err != nil {
-			err = b.orUpgrading(payload, err)
+			err = b.upgradingErrorOr(payload, err)
 		}
 	} else {
 		a, err = b.Commands.CheckWords(payload, b.Databases, user)
@@ -25,7 +25,7 @@ func (b *Backend) Admit(payload []byte, kind commands.Kind, user string) (a comm
 		err = fmt.Errorf("ERR '%s' was sent as the wrong kind of request (read or write)", a.Spec.Name)
 	}
 	if err == nil {
-		err = b.CheckKnown(a.Spec, a.Command)
+		err = b.CheckSupported(a.Spec, a.Command)
 	}
 	return a, err
 }
@@ -59,9 +59,9 @@ func (b *Backend) CheckFeature(feature, what string) error {
 	return nil
 }
 
-// CheckKnown returns an error in RESP form if the program of some member could not apply a command, which would stop
+// CheckSupported returns an error in RESP form if the program of some member could not apply a command, which would stop
 // the service there. A read is checked only for its settings.
-func (b *Backend) CheckKnown(spec *commands.Spec, command []byte) error {
+func (b *Backend) CheckSupported(spec *commands.Spec, command []byte) error {
 	hasSetting, hasText := wire.HasSetting(command)
 	if hasSetting {
 		if err := b.CheckFeature(commands.SettingFeature, "databases and RESP3"); err != nil {
@@ -76,12 +76,12 @@ func (b *Backend) CheckKnown(spec *commands.Spec, command []byte) error {
 	if spec.Kind == commands.Read {
 		return nil
 	}
-	return b.CheckKnownInLog(spec, command)
+	return b.CheckSupportedInLog(spec, command)
 }
 
-// CheckKnownInLog returns an error in RESP form if the program of some member does not know a command, or one of its
+// CheckSupportedInLog returns an error in RESP form if the program of some member does not know a command, or one of its
 // arguments. A read needs this check when it enters the log as part of a block.
-func (b *Backend) CheckKnownInLog(spec *commands.Spec, command []byte) error {
+func (b *Backend) CheckSupportedInLog(spec *commands.Spec, command []byte) error {
 	ctx := context.Background()
 	if spec.Declaration == nil { // do not wait: even a node that reports no commands knows words
 		ctx = b.noWait
@@ -101,9 +101,9 @@ func (b *Backend) CheckKnownInLog(spec *commands.Spec, command []byte) error {
 	return nil
 }
 
-// orUpgrading replaces the error for a typed command that this node does not know, or not with these arguments, if the
+// upgradingErrorOr replaces the error for a typed command that this node does not know, or not with these arguments, if the
 // program of another member knows it. The client is then newer than this node, and may try again after the upgrade.
-func (b *Backend) orUpgrading(command []byte, err error) error {
+func (b *Backend) upgradingErrorOr(command []byte, err error) error {
 	name, args, malformed := typed.Split(command)
 	spec := b.Commands[string(name)]
 	if malformed != nil || spec != nil && (spec.Declaration == nil ||
@@ -119,8 +119,8 @@ func (b *Backend) orUpgrading(command []byte, err error) error {
 	return err
 }
 
-// IsKnownNow reports whether the programs of all members are known to have a feature. It does not wait for members that
+// IsSupported reports whether the programs of all members are known to have a feature. It does not wait for members that
 // have not reported yet.
-func (b *Backend) IsKnownNow(feature string) bool {
+func (b *Backend) IsSupported(feature string) bool {
 	return len(b.Node.CommandMismatches(b.noWait, feature)) == 0
 }

@@ -1,5 +1,5 @@
 // Package backend is the node of a server as its ports see it. Every protocol admits a command with [Backend.Admit] or
-// [Backend.CheckKnown], starts it on a [Backend.Group], counts it with [Backend.Observe] and explains an error with
+// [Backend.CheckSupported], starts it on a [Backend.Group], counts it with [Backend.Observe] and explains an error with
 // [Backend.Failure], so that all of them behave alike.
 package backend
 
@@ -61,9 +61,9 @@ type Backend struct {
 	WaitsFor func() error
 
 	// These are set before the ports for clients start. The admin port starts earlier, and uses them once IsOpen is true.
-	Node    *node.Node // see SetNode
-	First   *node.Group
-	Numbers *databases.Keeper // nil unless SELECT chooses both databases and groups
+	Node           *node.Node // see SetNode
+	First          *node.Group
+	DatabaseLayout *databases.Keeper // nil unless SELECT chooses both databases and groups
 
 	phase     atomic.Int32 // see ready.go
 	earlyNode atomic.Pointer[node.Node]
@@ -130,18 +130,18 @@ func (b *Backend) MayStart(id uint64) bool {
 	return b.First.Ready() != nil || slices.Contains(b.Node.KnownGroups(), id)
 }
 
-// Undecided returns an error of the node while a write to a group has to wait for [databases.Keeper.Await]. It waits until ctx ends.
-func (b *Backend) Undecided(ctx context.Context, g *node.Group, kind commands.Kind) error {
-	if b.Numbers.IsDecided() || kind == commands.Read || g != b.First {
+// AwaitDatabaseLayout returns an error of the node while a write to a group has to wait for [databases.Keeper.Await]. It waits until ctx ends.
+func (b *Backend) AwaitDatabaseLayout(ctx context.Context, g *node.Group, kind commands.Kind) error {
+	if b.DatabaseLayout.IsDecided() || kind == commands.Read || g != b.First {
 		return nil
 	}
-	return b.Numbers.Await(ctx)
+	return b.DatabaseLayout.Await(ctx)
 }
 
 // CreateGroup creates a group, unless that would hide a database.
 func (b *Backend) CreateGroup(ctx context.Context, id uint64) error {
-	if b.Numbers != nil {
-		return b.Numbers.CreateGroup(ctx, id)
+	if b.DatabaseLayout != nil {
+		return b.DatabaseLayout.CreateGroup(ctx, id)
 	}
 	return b.Node.CreateGroup(ctx, id)
 }
@@ -151,9 +151,9 @@ func NoGroup(id uint64) string {
 	return fmt.Sprintf("NOGROUP group %d does not run on this node; not applied", id)
 }
 
-// UndecidedNow is Undecided without a wait.
-func (b *Backend) UndecidedNow(g *node.Group, kind commands.Kind) error {
-	return b.Undecided(b.noWait, g, kind)
+// CheckDatabaseLayout is AwaitDatabaseLayout without a wait.
+func (b *Backend) CheckDatabaseLayout(g *node.Group, kind commands.Kind) error {
+	return b.AwaitDatabaseLayout(b.noWait, g, kind)
 }
 
 // Start proposes a write or starts a linearizable read, and does not wait. The node takes ownership of payload.

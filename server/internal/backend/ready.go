@@ -70,7 +70,7 @@ func (b *Backend) groupReady(g *node.Group) error {
 	if err := g.Ready(); err != nil {
 		return err
 	}
-	if err := b.UndecidedNow(g, commands.Write); err != nil {
+	if err := b.CheckDatabaseLayout(g, commands.Write); err != nil {
 		return fmt.Errorf("checking whether the cluster is new: %w", err)
 	}
 	return nil

@@ -26,9 +26,9 @@ func (p *Port) Full() *admin.PortFull {
 	return full
 }
 
-// turnAway refuses a connection with the error text of Redis. The socket's buffer is empty, so the write does not
+// reject refuses a connection with the error text of Redis. The socket's buffer is empty, so the write does not
 // block; the text may get lost. Only the accepting goroutine calls it.
-func (p *Port) turnAway(conn net.Conn) {
+func (p *Port) reject(conn net.Conn) {
 	p.backend.Metrics.TurnedAway.Inc()
 	if c := p.backend.TLS.Clients; c == guard.TLSOff || c == guard.TLSOptional {
 		_, _ = conn.Write([]byte("-ERR max number of clients reached\r\n"))

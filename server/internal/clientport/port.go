@@ -48,7 +48,7 @@ type Port struct {
 	search  memberSearch
 
 	stalls     stallDetector
-	warnedFull time.Time // see turnAway
+	warnedFull time.Time // see reject
 
 	mu struct {
 		sync.Mutex
@@ -108,7 +108,7 @@ func (p *Port) accept() {
 			p.served.Go(func() { p.serve(conn, id) })
 			continue
 		}
-		p.turnAway(conn)
+		p.reject(conn)
 	}
 }
 

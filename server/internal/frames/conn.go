@@ -29,6 +29,7 @@ const (
 	queueLength       = 1024     // requests of one queue that are started and not answered
 	sessionChangesMax = 128      // sessions that are being opened or closed at a time
 	repliesMax        = 64       // replies that wait for the writer
+	writeBytes        = 64 << 10 // frames are collected up to this size into one write
 	skipBytesMax      = 64 << 20 // an oversized frame is skipped up to this size; a larger one is a protocol error
 )
 
@@ -56,15 +57,15 @@ type connection struct {
 	queues     map[queueKey]chan *pendingCall // used by the reader only; the calls come from callPool
 	waiters    sync.WaitGroup                 // one for each queue
 	replies    chan outgoing
-	unanswered atomic.Int64 // requests in the queues
+	inFlight   atomic.Int64 // requests in the queues
 	readBudget readBudget
 	mayProxy   atomic.Bool // check before the next request whether another member has to serve the client
-	member     net.Conn    // that takes the connection over; nil = none
+	proxyConn  net.Conn    // that takes the connection over; nil = none
 	login      loginState
 	// subscribers is nil until the client follows a read.
 	subscribers atomic.Pointer[subscribers]
-	// hasLastDeadline: the server is stopping, and lastRequestsReader has set the last read deadline.
-	hasLastDeadline bool
+	// hasDrainDeadline: the server is stopping, and drainingReader has set the last read deadline.
+	hasDrainDeadline bool
 }
 
 // outgoing is a reply that waits for the writer. The writer releases its share of the read budget. The zero value only
@@ -99,7 +100,7 @@ func newConnection(b *backend.Backend, client clientport.Client) *connection {
 		queues:  make(map[queueKey]chan *pendingCall),
 		replies: make(chan outgoing, repliesMax),
 	}
-	c.in = bufio.NewReader(io.MultiReader(bytes.NewReader(client.In.Unused()), lastRequestsReader{c}))
+	c.in = bufio.NewReader(io.MultiReader(bytes.NewReader(client.In.Unused()), drainingReader{c}))
 	c.readBudget.init()
 	c.mayProxy.Store(true)
 	return c
@@ -115,10 +116,10 @@ func (c *connection) serve() {
 	c.waiters.Wait()
 	close(c.replies)
 	writer.Wait()
-	if c.member != nil {
+	if c.proxyConn != nil {
 		in := socket.NewBuffer(c.backend.Memory)
 		defer in.Release()
-		c.port.Proxy(c.conn, c.member, in,
+		c.port.Proxy(c.conn, c.proxyConn, in,
 			io.MultiReader(bytes.NewReader(wire.AppendPreamble(nil)), c.in))
 	}
 	if err != nil {
@@ -131,7 +132,7 @@ func (c *connection) serve() {
 // broke the protocol.
 func (c *connection) readRequests() error {
 	if err := wire.ReadPreamble(c.in); err != nil {
-		return protocolFault(err)
+		return protocolError(err)
 	}
 	limit := int(c.backend.Config.Limits.Command) + wire.Overhead
 	for {
@@ -140,17 +141,17 @@ func (c *connection) readRequests() error {
 		}
 		if c.mayProxy.Load() {
 			c.mayProxy.Store(false)
-			if c.member = c.port.DialMember(); c.member != nil {
+			if c.proxyConn = c.port.DialMember(); c.proxyConn != nil {
 				if c.login.grant.User() != "" { // the member does not know the login, so the client has to reconnect
-					c.port.CancelProxy(c.member)
-					c.member = nil
+					c.port.CancelProxy(c.proxyConn)
+					c.proxyConn = nil
 				}
 				return nil
 			}
 		}
 		f, err := c.readFrame(c.sizeLimit(limit))
 		if err != nil {
-			return protocolFault(err)
+			return protocolError(err)
 		}
 		if f.Kind == wire.Reply {
 			return wire.ErrFrame
@@ -233,7 +234,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 	kind := queueWrites
 	switch f.Kind {
 	case wire.Follow:
-		return c.follow(group, &f)
+		return c.startWatch(group, &f)
 	case wire.OpenSession, wire.CloseSession:
 		if err := c.permit(commands.Write, "session"); err != nil {
 			return wire.Refused, err.Error()
@@ -254,7 +255,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 			// Do not wait here: that would delay the answers to the client's liveness probes on this connection.
 			return wire.NoLeader, "CLUSTERDOWN this node has just started and is waiting for other members; not applied, try again"
 		}
-		err := c.backend.UndecidedNow(group, call.kind)
+		err := c.backend.CheckDatabaseLayout(group, call.kind)
 		if err != nil {
 			if errors.Is(err, node.ErrRefused) {
 				c.mayProxy.Store(true)
@@ -275,7 +276,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 		}
 		call.call = start(group, f)
 	}
-	c.unanswered.Add(1)
+	c.inFlight.Add(1)
 	waiting := callPool.Get().(*pendingCall)
 	*waiting = call
 	c.queue(f.Group, kind) <- waiting
@@ -323,7 +324,7 @@ func (c *connection) queue(group uint64, kind int) chan<- *pendingCall {
 	if queue == nil {
 		queue = make(chan *pendingCall, queueLength)
 		c.queues[key] = queue
-		wait := c.awaitAnswers
+		wait := c.awaitResponses
 		if kind == queueSessions {
 			wait = c.changeSessions
 		}
@@ -332,9 +333,9 @@ func (c *connection) queue(group uint64, kind int) chan<- *pendingCall {
 	return queue
 }
 
-// awaitAnswers waits for the calls of one queue in order, and passes the replies to the writer. Calls that started at
+// awaitResponses waits for the calls of one queue in order, and passes the replies to the writer. Calls that started at
 // about the same time share a context, because a context costs as much as the rest of a call.
-func (c *connection) awaitAnswers(calls <-chan *pendingCall) {
+func (c *connection) awaitResponses(calls <-chan *pendingCall) {
 	timeout := c.backend.Config.Limits.RequestTimeout
 	ctx, cancel := context.WithCancel(context.Background())
 	var shared time.Time
@@ -353,7 +354,7 @@ func (c *connection) awaitAnswers(calls <-chan *pendingCall) {
 			c.readBudget.recordAnswer(len(result.Answer), call.reserved)
 		}
 		c.send(outgoing{Frame: c.reply(call, result, err), reserved: call.reserved}, call.kind)
-		c.unanswered.Add(-1)
+		c.inFlight.Add(-1)
 	}
 	cancel()
 }
@@ -386,8 +387,66 @@ func (c *connection) reply(call pendingCall, result node.Result, err error) wire
 	return f
 }
 
-// protocolFault returns err if the client broke the protocol, and nil if the connection just ended.
-func protocolFault(err error) error {
+// writer sends all frames of a connection. After an error it closes the connection, which stops the reader, and discards
+// further replies so that their senders do not block.
+type writer struct {
+	*connection
+	out    []byte // frames that are not written yet
+	failed bool
+}
+
+// writeReplies runs the writer until c.replies is closed.
+func (c *connection) writeReplies() {
+	w := writer{connection: c}
+	for f := range c.replies {
+		w.sendReplies(f)
+		if s := c.subscribers.Load(); s != nil {
+			w.runWithWatches(s)
+			return
+		}
+	}
+}
+
+// sendReplies sends a reply, and those that are waiting, in one write.
+func (w *writer) sendReplies(f outgoing) {
+	var reserved int64
+	for more := true; more; {
+		if f.Kind == wire.Reply {
+			w.out = wire.AppendFrame(w.out, f.Frame)
+			reserved += f.reserved
+		}
+		if f.written != nil {
+			defer close(f.written)
+		}
+		if len(w.out) >= writeBytes {
+			break
+		}
+		select {
+		case f, more = <-w.replies:
+		default:
+			more = false
+		}
+	}
+	w.flush()
+	w.readBudget.release(reserved)
+}
+
+func (w *writer) flush() {
+	w.write(w.out)
+	if w.out = w.out[:0]; cap(w.out) > 2*writeBytes {
+		w.out = nil
+	}
+}
+
+func (w *writer) write(b []byte) {
+	if len(b) > 0 && !w.failed && socket.Write(w.conn, b, w.backend.Config.Limits.RequestTimeout) != nil {
+		w.failed = true
+		_ = w.conn.Close()
+	}
+}
+
+// protocolError returns err if the client broke the protocol, and nil if the connection just ended.
+func protocolError(err error) error {
 	_, isSize := errors.AsType[*wire.SizeError](err)
 	for _, fault := range []error{wire.ErrPreamble, wire.ErrChecksum, wire.ErrFrame} {
 		if isSize || errors.Is(err, fault) {

@@ -18,7 +18,7 @@ func (c *connection) changeSessions(calls <-chan *pendingCall) {
 			defer cancel()
 			result, err := call.changeSession(ctx)
 			c.replies <- outgoing{Frame: c.reply(*call, result, err)}
-			c.unanswered.Add(-1)
+			c.inFlight.Add(-1)
 		})
 	}
 }

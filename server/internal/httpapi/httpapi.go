@@ -111,7 +111,7 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 			a.refuse(w, http.StatusBadRequest, "ERR "+err.Error())
 			return
 		}
-		if err := a.backend.CheckKnown(spec, command); err != nil {
+		if err := a.backend.CheckSupported(spec, command); err != nil {
 			a.refuse(w, http.StatusServiceUnavailable, err.Error())
 			return
 		}

@@ -63,7 +63,7 @@ func (c *connection) reportEndTo(ctx context.Context, at place) error {
 	group, setting := at.group, c.settingFor(c.atEnd)
 	setting.Database = at.database
 	command := wire.AppendCommandWith(nil, setting, c.atEnd.Name, nil)
-	if err := c.backend.CheckKnown(c.atEnd, command); err != nil {
+	if err := c.backend.CheckSupported(c.atEnd, command); err != nil {
 		return err
 	}
 	for {

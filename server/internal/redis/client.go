@@ -77,7 +77,7 @@ func (c *connection) parseSelect(index []byte) (group *node.Group, database uint
 	if err != nil {
 		return nil, 0, "ERR invalid DB index: want a group ID"
 	}
-	if k := c.backend.Numbers; k != nil && id < uint64(k.Count()) {
+	if k := c.backend.DatabaseLayout; k != nil && id < uint64(k.Count()) {
 		return c.chooseNumber(id)
 	}
 	if group = c.backend.Group(id); group == nil {

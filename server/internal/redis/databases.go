@@ -52,7 +52,7 @@ func (c *connection) chooseNumber(number uint64) (group *node.Group, database ui
 
 // refreshDatabases asks the first group which numbers are databases. The error is in RESP form.
 func (c *connection) refreshDatabases() error {
-	set, err := c.backend.Numbers.Current(c.timeout.Context())
+	set, err := c.backend.DatabaseLayout.Current(c.timeout.Context())
 	if err != nil {
 		return c.failure(err, &commands.Spec{Kind: commands.Read})
 	}
@@ -67,7 +67,7 @@ func (c *connection) awaitDecision(spec *commands.Spec) error {
 	if c.isLate { // the commands of a batch share one timeout
 		cancel()
 	}
-	if err := c.backend.Undecided(ctx, c.client.group, spec.Kind); err != nil {
+	if err := c.backend.AwaitDatabaseLayout(ctx, c.client.group, spec.Kind); err != nil {
 		c.isLate = true
 		return c.failure(err, spec)
 	}
@@ -96,7 +96,7 @@ func (c *connection) numberedVersions(keys []string) (names []string, v versions
 
 // databaseCount is for CONFIG GET.
 func (c *connection) databaseCount() int {
-	if k := c.backend.Numbers; k != nil && k.Local(c.timeout.Context()).IsParted() {
+	if k := c.backend.DatabaseLayout; k != nil && k.Local(c.timeout.Context()).IsParted() {
 		return k.Count()
 	}
 	return max(c.backend.Databases, 1)
@@ -109,7 +109,7 @@ func part(c *connection, dst []byte, words [][]byte) []byte {
 	if err != nil {
 		return resp.AppendError(dst, err.Error())
 	}
-	k := c.backend.Numbers
+	k := c.backend.DatabaseLayout
 	c.backend.Logger.Info("database separation (PARTDB) requested", "keeper", keeper, "from", c.conn.RemoteAddr())
 	before, after, err := k.Part(c.timeout.Context(), keeper)
 	if err != nil {

@@ -67,7 +67,7 @@ func (c *connection) submit(part blockPart) {
 // canHold reports whether a read may enter the log, where all members execute it. The first call of a command may not,
 // because it is not known yet to be quick.
 func (c *connection) canHold(read *blockPart) bool {
-	return read.spec.IsQuick.Load() && c.backend.CheckKnownInLog(read.spec, read.command) == nil
+	return read.spec.IsQuick.Load() && c.backend.CheckSupportedInLog(read.spec, read.command) == nil
 }
 
 // blockReadsMax returns how many reads a block may have. Their answers have to fit one message even if each is as large

@@ -42,7 +42,7 @@ func New(b *backend.Backend) *Protocol {
 	timeout := clientport.ShortTimeout(&b.Config.Limits) // never longer: client libraries give up soon after it
 	builtins := newBuiltinTable()
 	builtins.addSubscribe(b.Commands)
-	if b.Numbers != nil {
+	if b.DatabaseLayout != nil {
 		builtins.addPart()
 	}
 	p := &Protocol{backend: b, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),

@@ -153,7 +153,7 @@ func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err err
 			q.words = [][]byte{nil, bytes.Clone(words[1])}
 		}
 		if q.command, err = c.admit(spec, words); err == nil && spec.Kind == commands.Read {
-			err = c.backend.CheckKnownInLog(spec, q.command)
+			err = c.backend.CheckSupportedInLog(spec, q.command)
 		}
 		return q, err
 	}
@@ -231,7 +231,7 @@ func watch(c *connection, dst []byte, words [][]byte) []byte {
 	}
 	var v versions
 	var err error
-	if c.backend.Numbers != nil && group == c.backend.First {
+	if c.backend.DatabaseLayout != nil && group == c.backend.First {
 		names, v, err = c.numberedVersions(names)
 	} else {
 		v, err = c.versions(names)
@@ -240,7 +240,7 @@ func watch(c *connection, dst []byte, words [][]byte) []byte {
 		return resp.AppendError(dst, err.Error())
 	}
 	t.watched, t.group = t.watched+len(keys), group
-	if v.numbers == nil || c.client.database > 0 && c.backend.Numbers == nil || c.client.state != "" {
+	if v.numbers == nil || c.client.database > 0 && c.backend.DatabaseLayout == nil || c.client.state != "" {
 		// The service has no versions of keys, or none for this client's database or state: watch the whole group.
 		if t.guard.After == 0 {
 			t.guard.After = v.index

@@ -5,12 +5,20 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/follow"
+	"github.com/connectraft/connect/server/internal/guard"
+	"github.com/connectraft/connect/server/internal/metrics"
+)
+
+const (
+	copiedBytesMax = 16 << 10    // a larger answer to a subscriber is written from the memory that all subscribers share
+	rightsPeriod   = time.Second // how often the rights of subscribers are checked while they get no messages
 )
 
 // subscribers are the reads that a connection follows. The reader adds and cancels them, and the writer takes their messages.
@@ -25,8 +33,8 @@ type subscribers struct {
 	}
 }
 
-// follow admits a read and adds its subscriber. It returns wire.OK, or the status and text of a refusal.
-func (c *connection) follow(group *node.Group, f *wire.Frame) (wire.Status, string) {
+// startWatch admits a read and adds its subscriber. It returns wire.OK, or the status and text of a refusal.
+func (c *connection) startWatch(group *node.Group, f *wire.Frame) (wire.Status, string) {
 	read, err := c.backend.Admit(f.Payload, commands.Read, c.login.grant.User())
 	if err == nil {
 		err = c.permit(commands.Read, read.Spec.Name)
@@ -132,4 +140,97 @@ func (s *subscribers) next() (m follow.Message, read commands.Admitted, ok bool)
 		delete(s.mu.reads, m.Tag)
 	}
 	return m, read, true
+}
+
+// runWithWatches is the writer's loop once the client has followed a read. Replies and messages of subscribers take turns, one write each.
+// A message is taken only after the previous write has returned, so a slow client skips answers.
+func (w *writer) runWithWatches(s *subscribers) {
+	atOnce := make(chan struct{})
+	close(atOnce)
+	messages := s.outbox.Wake()
+	var rightsAreDue <-chan time.Time // nil = no check is planned
+	for {
+		hasSubscribers := false
+		select {
+		case f, ok := <-w.replies:
+			if !ok {
+				// The connection may go on with another member, which does not know the subscribers.
+				w.endAll(s.close(), w.lastMessage(0, node.ErrClosed))
+				return
+			}
+			w.sendReplies(f)
+		case <-messages:
+			hasSubscribers = w.checkRights(s)
+			if messages = s.outbox.Wake(); w.sendMessages(s) {
+				messages = atOnce
+			}
+		case <-rightsAreDue:
+			rightsAreDue, hasSubscribers = nil, w.checkRights(s)
+		}
+		if hasSubscribers && rightsAreDue == nil && w.backend.Guard != nil {
+			rightsAreDue = time.After(rightsPeriod)
+		}
+		if w.failed {
+			s.close()
+		}
+	}
+}
+
+// sendMessages sends about one write of messages, and reports whether more may be waiting.
+func (w *writer) sendMessages(s *subscribers) (hasMore bool) {
+	defer w.flush()
+	// The subscribers of one read come in a row. If they have asked in words, they share the conversion of its answer.
+	var last struct {
+		answer *follow.Answer
+		words  []byte
+	}
+	for len(w.out) < writeBytes {
+		m, read, ok := s.next()
+		if !ok {
+			return false
+		}
+		if m.Err != nil {
+			w.out = wire.AppendFrame(w.out, w.lastMessage(m.Tag, m.Err))
+			continue
+		}
+		notice := wire.Notice{Generation: m.Generation, Index: m.Index}
+		switch {
+		case m.Answer == nil:
+		case !read.ConvertsAnswer():
+			notice.Answer = m.Answer.Bytes
+		case m.Answer != last.answer:
+			last.answer, last.words = m.Answer, read.Answer(m.Answer.Bytes)
+			fallthrough
+		default:
+			notice.Answer = last.words
+		}
+		w.out = wire.AppendNoticeHead(w.out, m.Tag, notice)
+		if len(notice.Answer) > copiedBytesMax {
+			w.flush()
+			w.write(notice.Answer)
+			return true
+		}
+		w.out = append(w.out, notice.Answer...)
+	}
+	return true
+}
+
+// checkRights ends all subscribers if their user may not read any more. It reports whether the connection has subscribers.
+func (w *writer) checkRights(s *subscribers) bool {
+	revoked, left := s.checkRights(w.backend.Guard.Role)
+	if len(revoked) > 0 {
+		w.backend.Guard.Deny(metrics.PortClient, w.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+		w.endAll(revoked, wire.Frame{Kind: wire.Reply, Status: wire.Refused, Payload: []byte(guard.ErrNoAuth)})
+	}
+	return left > 0
+}
+
+// endAll sends the same last reply to subscribers that were removed.
+func (w *writer) endAll(ids []uint64, reply wire.Frame) {
+	for _, reply.ID = range ids {
+		if w.out = wire.AppendFrame(w.out, reply); len(w.out) >= writeBytes {
+			w.flush()
+		}
+	}
+	w.flush()
 }

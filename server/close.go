@@ -1,0 +1,119 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// shutdownTime is how long Close waits for commands in flight before it ends them.
+const shutdownTime = 5 * time.Second
+
+// closeTime bounds Close as a whole. A running function of the service cannot be interrupted, and neither can an fsync.
+const closeTime = 2 * shutdownTime
+
+// handOverTime is how long Close tries to hand the leadership to another node.
+const handOverTime = 2 * time.Second
+
+// Done returns a channel that is closed when the node fails, for example after a failed WAL fsync. [Server.Err] then
+// returns the cause, and the caller must still call Close.
+func (s *Server) Done() <-chan struct{} { return s.backend.Node.Done() }
+
+// Err returns the error that caused the node to fail, or nil.
+func (s *Server) Err() error { return s.backend.Node.Err() }
+
+// Close stops accepting connections, waits up to five seconds for commands in flight, and shuts the server down. All
+// acknowledged writes are already durable.
+//
+// Close returns within ten seconds. If a state machine call or a disk operation is still running by then, the error matches
+// [context.DeadlineExceeded]. The shutdown continues in the background, and the data directory stays locked until it
+// completes. Call Close again to continue waiting.
+func (s *Server) Close() error {
+	select {
+	case <-s.beginClose():
+		return s.closeErr
+	case <-time.After(closeTime):
+		return fmt.Errorf("server: shutdown timed out after %v: a command or a disk operation is still running: %w",
+			closeTime, context.DeadlineExceeded)
+	}
+}
+
+// closeAndWait is Close without a time limit, for callers that cannot return a server to wait on.
+func (s *Server) closeAndWait() error {
+	<-s.beginClose()
+	return s.closeErr
+}
+
+// beginClose starts the shutdown once, and returns the channel that is closed when it is complete.
+func (s *Server) beginClose() <-chan struct{} {
+	s.closeOnce.Do(func() {
+		s.closed = make(chan struct{})
+		go func() {
+			defer close(s.closed)
+			s.closeErr = s.close()
+		}()
+	})
+	return s.closed
+}
+
+func (s *Server) close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
+	defer cancel()
+	s.balancer.Stop()
+	s.backend.Guard.Close()
+	if s.backend.IsOpen() && s.hasOtherVoters() {
+		s.handOver()
+	}
+	s.backend.Metrics.Unregister()
+	s.alarms.Stop()
+	s.backend.DatabaseLayout.Stop()
+	s.backend.MarkStopping()
+	s.backend.Follow.Close()    // first: a connection with a subscriber would never finish
+	var draining sync.WaitGroup // both at once, so that neither uses up the time of the other
+	if s.http != nil {
+		draining.Go(func() { s.http.Drain(ctx) })
+	}
+	if s.clients != nil {
+		s.clients.Drain(ctx)
+	}
+	draining.Wait()
+	var err error
+	if s.backend.Node != nil {
+		err = s.backend.Node.Close() // finishes the calls that are left
+		s.backend.Metrics.WaitForEvents()
+	}
+	if s.clients != nil {
+		s.clients.Close()
+	}
+	if s.http != nil {
+		s.http.Close()
+	}
+	if s.admin != nil {
+		s.admin.Close()
+	}
+	if s.backend.TLS != nil {
+		s.backend.TLS.Close()
+	}
+	s.flushLog()
+	return err
+}
+
+// hasOtherVoters reports whether any group has another voter to hand its leadership to.
+func (s *Server) hasOtherVoters() bool {
+	for _, g := range s.backend.Node.Groups() {
+		if len(g.Membership().Voters) > 1 {
+			return true
+		}
+	}
+	return false
+}
+
+// handOver transfers this node's leaderships, so that the other members need not wait for an election timeout.
+func (s *Server) handOver() {
+	ctx, cancel := context.WithTimeout(context.Background(), handOverTime)
+	defer cancel()
+	if err := s.backend.Node.Drain(ctx); err != nil {
+		s.backend.Logger.Warn("failed to transfer leadership before shutdown", "error", err)
+	}
+}
