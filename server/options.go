@@ -30,7 +30,7 @@ type Options struct {
 	// configured, the server adds it on top of these connections.
 	Dialer Dialer
 
-	waiter *boot.Waiter // of Main; nil = every error ends the start
+	waiter *boot.Waiter // retries startup steps for Main; nil = no retries
 }
 
 // Dialer opens connections, like [net.Dialer]. Together with the listeners in [Options], it lets a server run on a custom

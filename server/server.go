@@ -33,15 +33,16 @@ type Server struct {
 	backend  *backend.Backend // the node, and everything else that the ports share
 	service  Service
 	options  Options
-	flushLog func() // writes the lines that are still queued
+	flushLog func() // flushes the asynchronous logger
 
-	// The types of the program and those in the data directory, once the node is open; nil for a service of words.
+	// types is the schema of this binary's state and commands, and record is the schema stored in the data directory. Both are
+	// set before any state machine is created for a group. They are nil for a RESP service.
 	types  *stored.Types
 	record *stored.Record
 
 	clients *clientport.Port
 	admin   *adminport.Port
-	http    *socket.HTTPServer // nil = the configuration has no address for it
+	http    *socket.HTTPServer // nil unless an HTTP address is configured
 
 	alarms   *alarms.Clock
 	balancer *balance.Balancer
@@ -50,7 +51,7 @@ type Server struct {
 
 	closeOnce sync.Once
 	closed    chan struct{}
-	closeErr  error // is set before closed is closed
+	closeErr  error // valid once the closed channel is closed
 }
 
 // Open starts the node that cfg describes and serves the service. It checks that the ports are free, locks the data
@@ -70,7 +71,7 @@ func Open(cfg *config.Config, service Service, logger *slog.Logger) (*Server, er
 	return open(context.Background(), cfg, service, Options{Logger: logger})
 }
 
-// open is Open that gives up when ctx ends.
+// open implements Open. Canceling ctx aborts the startup.
 func open(ctx context.Context, cfg *config.Config, service Service, o Options) (_ *Server, err error) {
 	defer func() {
 		if err != nil {
@@ -100,8 +101,11 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	return s, nil
 }
 
-// start starts the parts of the server in order. It checks the ports first, so that a port in use is found before the
-// data directory is touched. The admin port comes before the others, so that /readyz can say what the server waits for.
+// start starts the admin port, then the node, then the client ports. The admin port is first so that /readyz can report
+// progress. The client ports are checked early, so that a port conflict is detected before the data directory is modified,
+// but they accept connections only after recovery.
+//
+// Under Main, waiter.Do and the await methods retry temporary errors, such as a port in use, until -wait expires.
 func (s *Server) start(ctx context.Context) error {
 	b := s.backend
 	self := b.Config.Self()
@@ -121,9 +125,11 @@ func (s *Server) start(ctx context.Context) error {
 	if err := s.awaitFreePort(ctx, s.options.HTTPListener, "http", self.HTTP, ""); err != nil {
 		return err
 	}
+
 	if err := s.startNode(ctx); err != nil {
 		return err
 	}
+
 	client, err := s.awaitListener(ctx, s.options.ClientListener, "client", self.Client, self.ListenClient)
 	if err != nil {
 		return err
@@ -145,22 +151,12 @@ func (s *Server) start(ctx context.Context) error {
 	return nil
 }
 
-// startNode opens the node and starts its first group, unless ctx ends.
+// startNode opens the node and starts group 1. The node starts any other groups itself, from the catalog stored in group 1.
+// The steps are the same after a crash and after a clean shutdown.
 func (s *Server) startNode(ctx context.Context) error {
-	self, options := s.backend.Config.Self(), nodeOptions(s.backend.Config, &s.service, s.backend.Logger)
-	options.Machines = s.newMachine
-	options.CheckStorage = s.checkStoredTypes
-	options.Questions = &s.backend.Questions
-	options.Memory, options.Responses = s.backend.Heap, s.backend.Responses
-	options.Frees = func(command []byte) bool {
-		return s.service.commands.Frees(command) || databases.Commands.Frees(command)
-	}
-	options.Allocates = s.service.commands.Allocates(s.backend.Heap.Limit())
-	options.Observer = s.backend.Observer()
-	s.backend.TLS.Configure(&options)
-	if d := s.options.Dialer; d != nil {
-		options.PeerDial = func(ctx context.Context, address string) (net.Conn, error) { return d.DialContext(ctx, "tcp", address) }
-	}
+	self, options := s.backend.Config.Self(), s.nodeOptions()
+
+	// Lock the data directory and recover the WAL.
 	var n *node.Node
 	err := s.options.waiter.Do(ctx, func() (err error) {
 		if err := s.options.waiter.CheckMounted(os.DirFS("/"), options.Dir); err != nil {
@@ -169,7 +165,7 @@ func (s *Server) startNode(ctx context.Context) error {
 		if options.PeerListener, err = s.listenOr(ctx, s.options.PeerListener, "peer", self.Peer, self.ListenPeer); err != nil {
 			return err
 		}
-		n, err = node.Open(options) // which closes the listener
+		n, err = node.Open(options) // takes ownership of the listener, even on error
 		return err
 	})
 	if err != nil {
@@ -178,6 +174,8 @@ func (s *Server) startNode(ctx context.Context) error {
 	s.backend.Metrics.CountEvents(n)
 	s.backend.SetNode(n)
 	s.admin.StartRecording()
+
+	// Start group 1 with an empty state machine. The node restores the latest snapshot into it and replays the log.
 	stop := context.AfterFunc(ctx, func() { _ = n.Close() }) // Server.Close reports the error
 	defer stop()
 	machine, err := s.newMachine(backend.FirstGroup)
@@ -185,16 +183,17 @@ func (s *Server) startNode(ctx context.Context) error {
 		return err
 	}
 	s.backend.First, err = n.StartGroup(backend.FirstGroup, machine)
-	if err == nil && s.service.numbered > 0 {
+	if err == nil && s.service.numbered > 0 { // only for RESPDatabases
 		s.backend.DatabaseLayout = databases.StartKeeper(n, s.backend.First, s.service.numbered, s.backend.ElectionTimeout())
 	}
 	return err
 }
 
-// nodeOptions converts the configuration to the options of the node.
-func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.Options {
+// nodeOptions builds the node's options from the configuration and the service.
+func (s *Server) nodeOptions() node.Options {
+	b, c := s.backend, s.backend.Config
 	o := node.Options{
-		Commands:         service.forms(),
+		Commands:         s.service.forms(),
 		ClusterID:        c.Cluster.ID,
 		ID:               c.Node.ID,
 		Dir:              c.Node.Data,
@@ -211,22 +210,34 @@ func nodeOptions(c *config.Config, service *Service, logger *slog.Logger) node.O
 		EntryBytes:       int(c.Limits.Entry),
 		InflightCommands: c.Limits.InflightCommands,
 		InflightBytes:    c.Limits.InflightBytes,
-		Logger:           logger,
+		Logger:           b.Logger,
+		Machines:         s.newMachine,
+		CheckStorage:     s.checkStoredTypes,
+		Questions:        &b.Questions, // node-to-node requests for PUBSUB counts
+		Memory:           b.Heap,
+		Responses:        b.Responses,
+		Observer:         b.Observer(),
+		Allocates:        b.Commands.Allocates(b.Heap.Limit()),
+		Frees:            func(command []byte) bool { return b.Commands.Frees(command) || databases.Commands.Frees(command) },
 	}
 	for _, m := range c.Members {
 		member := backend.NodeMember(m)
 		if m.Join && m.ID != c.Node.ID {
-			// It is no founding member, and only the group knows whether it has joined since.
+			// m is not an initial member, so it is excluded from the bootstrap configuration.
 			o.Others = append(o.Others, member)
 			continue
 		}
 		o.Members = append(o.Members, member)
 	}
 	o.Join = c.Self().Join
+	b.TLS.Configure(&o)
+	if d := s.options.Dialer; d != nil {
+		o.PeerDial = func(ctx context.Context, address string) (net.Conn, error) { return d.DialContext(ctx, "tcp", address) }
+	}
 	return o
 }
 
-// loadCredentials reads the users and the certificates. After an error it may be called again.
+// loadCredentials loads the users file and the TLS certificates. It may be retried after an error.
 func (s *Server) loadCredentials() (err error) {
 	b := s.backend
 	if b.Guard == nil {

@@ -54,7 +54,7 @@ func (s Service) printTypes(out io.Writer) error {
 	return json.NewEncoder(out).Encode(types)
 }
 
-// checkStoredTypes refuses a program that would misread the data of its node.
+// checkStoredTypes returns an error if this binary's types are incompatible with the data in the WAL or the snapshots.
 func (s *Server) checkStoredTypes(log *wal.Log, snapshots *snap.Store) (err error) {
 	if s.types = s.service.storedTypes(); s.types != nil {
 		s.record, err = stored.Admit(s.backend.Config.Node.Data, s.types, stored.Data{Log: log, Snapshots: snapshots}, s.backend.Logger)

@@ -11,8 +11,11 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// Admit checks a user's encoded command. Every member can apply a command that passes, so one bad request cannot stop the
-// service. Words that call a typed command are converted to it. The error is in RESP form.
+// Admit validates an encoded command before it is proposed. It accepts only commands that every member can apply, so that a
+// bad request cannot stop a state machine. If a RESP request names a typed command, Admit converts it to the typed
+// encoding.
+//
+// The errors in this file are sent to clients unchanged, so each starts with an error code.
 func (b *Backend) Admit(payload []byte, kind commands.Kind, user string) (a commands.Admitted, err error) {
 	if typed.Is(payload) {
 		if a, err = b.checkTyped(payload); err != nil {
@@ -49,18 +52,17 @@ func (b *Backend) checkTyped(payload []byte) (a commands.Admitted, err error) {
 	return commands.Admitted{Command: payload, Spec: spec}, nil
 }
 
-// CheckFeature returns an error in RESP form if the program of some member lacks a feature. what names the feature in
-// the error.
-func (b *Backend) CheckFeature(feature, what string) error {
+// CheckFeature returns an error if a member does not support a feature. The error refers to the feature by description.
+func (b *Backend) CheckFeature(feature, description string) error {
 	for _, p := range b.Node.CommandMismatches(context.Background(), feature) {
 		return fmt.Errorf("UPGRADING node %d does not support %s yet; not applied, upgrade that node first",
-			p.Member, what)
+			p.Member, description)
 	}
 	return nil
 }
 
-// CheckSupported returns an error in RESP form if the program of some member could not apply a command, which would stop
-// the service there. A read is checked only for its settings.
+// CheckSupported returns an error if a member could not apply a command. Reads do not enter the log, so for a read it
+// checks only the connection state that the command carries, such as the selected database and the RESP version.
 func (b *Backend) CheckSupported(spec *commands.Spec, command []byte) error {
 	hasSetting, hasText := wire.HasSetting(command)
 	if hasSetting {
@@ -79,11 +81,11 @@ func (b *Backend) CheckSupported(spec *commands.Spec, command []byte) error {
 	return b.CheckSupportedInLog(spec, command)
 }
 
-// CheckSupportedInLog returns an error in RESP form if the program of some member does not know a command, or one of its
-// arguments. A read needs this check when it enters the log as part of a block.
+// CheckSupportedInLog returns an error if a member does not support a command or one of its arguments. Reads need this
+// check only as part of a transaction, which enters the log.
 func (b *Backend) CheckSupportedInLog(spec *commands.Spec, command []byte) error {
 	ctx := context.Background()
-	if spec.Declaration == nil { // do not wait: even a node that reports no commands knows words
+	if spec.Declaration == nil { // a member that has not reported its commands is assumed to support a RESP command, so do not wait
 		ctx = b.noWait
 	}
 	for _, p := range b.Node.CommandMismatches(ctx, spec.Name) {
@@ -101,14 +103,17 @@ func (b *Backend) CheckSupportedInLog(spec *commands.Spec, command []byte) error
 	return nil
 }
 
-// upgradingErrorOr replaces the error for a typed command that this node does not know, or not with these arguments, if the
-// program of another member knows it. The client is then newer than this node, and may try again after the upgrade.
+// upgradingErrorOr returns an UPGRADING error if another member supports a typed command that this node does not, and err
+// otherwise. UPGRADING means that the client can retry after this node has been upgraded.
 func (b *Backend) upgradingErrorOr(command []byte, err error) error {
 	name, args, malformed := typed.Split(command)
-	spec := b.Commands[string(name)]
-	if malformed != nil || spec != nil && (spec.Declaration == nil ||
-		value.FitsShape(args, spec.Declaration.Shape()) == nil) {
+	if malformed != nil {
 		return err
+	}
+	if spec := b.Commands[string(name)]; spec != nil {
+		if spec.Declaration == nil || value.FitsShape(args, spec.Declaration.Shape()) == nil {
+			return err // the rejection is unrelated to this node's version
+		}
 	}
 	for _, p := range b.Node.CommandMismatches(b.noWait, string(name)) {
 		if p.IsKnown && value.FitsShape(args, p.Form) == nil {
@@ -119,8 +124,8 @@ func (b *Backend) upgradingErrorOr(command []byte, err error) error {
 	return err
 }
 
-// IsSupported reports whether the programs of all members are known to have a feature. It does not wait for members that
-// have not reported yet.
+// IsSupported reports whether all members support a feature. It does not wait for members that have not reported their
+// features yet.
 func (b *Backend) IsSupported(feature string) bool {
 	return len(b.Node.CommandMismatches(b.noWait, feature)) == 0
 }

@@ -130,7 +130,8 @@ func (b *Backend) MayStart(id uint64) bool {
 	return b.First.Ready() != nil || slices.Contains(b.Node.KnownGroups(), id)
 }
 
-// AwaitDatabaseLayout returns an error of the node while a write to a group has to wait for [databases.Keeper.Await]. It waits until ctx ends.
+// AwaitDatabaseLayout blocks a write to group 1 until the node has determined, at startup, whether the cluster uses
+// separate Redis databases. This applies only to a service created with server.RESPDatabases; see [databases.Keeper.Await].
 func (b *Backend) AwaitDatabaseLayout(ctx context.Context, g *node.Group, kind commands.Kind) error {
 	if b.DatabaseLayout.IsDecided() || kind == commands.Read || g != b.First {
 		return nil
@@ -151,7 +152,7 @@ func NoGroup(id uint64) string {
 	return fmt.Sprintf("NOGROUP group %d does not run on this node; not applied", id)
 }
 
-// CheckDatabaseLayout is AwaitDatabaseLayout without a wait.
+// CheckDatabaseLayout is like AwaitDatabaseLayout, but returns an error instead of blocking.
 func (b *Backend) CheckDatabaseLayout(g *node.Group, kind commands.Kind) error {
 	return b.AwaitDatabaseLayout(b.noWait, g, kind)
 }
@@ -181,15 +182,15 @@ func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, sp
 	return r, err
 }
 
-// HoldResponse counts a response that a port has taken from the node, until the port has written it and calls release.
+// HoldResponse charges a response to the node's memory budget. The caller calls release after writing the response.
 func (b *Backend) HoldResponse(kind commands.Kind, bytes int) (release func()) {
 	budget := b.Responses.Of(kind == commands.Read)
 	budget.Add(bytes)
 	return func() { budget.Release(bytes) }
 }
 
-// Observe counts a finished command. It logs a slow write if another node leads the group; the leader logs its own
-// through Observer. spec is nil for a block.
+// Observe records the metrics of a finished command. It logs a slow write only on a follower; the leader logs slow writes
+// through Observer. spec is nil for a transaction.
 func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind, err error, took time.Duration) {
 	b.Metrics.Observe(spec, kind, err, took)
 	if kind != commands.Write || !b.slow.IsSlow(took) {

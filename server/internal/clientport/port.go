@@ -1,6 +1,6 @@
-// Package clientport is the client port of a server, up to the point where a [Protocol] takes a connection over. It
-// accepts and limits connections, speaks TLS, tells the protocols apart by the first byte, and drains the connections
-// when the server stops. While the node has no log to serve from, it is a proxy to another member.
+// Package clientport accepts client connections and passes each one to a [Protocol]. It enforces the connection limit,
+// terminates TLS, detects the protocol from the first byte, and drains connections on shutdown. If the node has lost its
+// log, the port proxies clients to another member.
 package clientport
 
 import (
@@ -18,17 +18,17 @@ import (
 
 // Protocol is a protocol that clients speak on the port.
 type Protocol interface {
-	// Serve answers a client until the client leaves, a read fails or the protocol ends the connection. It is called on a
-	// goroutine of its own for each client. The port closes the connection and releases the buffer afterwards.
+	// Serve handles a client's requests until the connection fails or either side closes it. Each client has its own
+	// goroutine. After Serve returns, the port closes the connection and releases the buffer.
 	Serve(Client)
 }
 
 // Client is a connection that has sent its first bytes.
 type Client struct {
 	Port *Port
-	Conn net.Conn       // with TLS, if the client speaks it
+	Conn net.Conn       // a TLS connection if the client uses TLS
 	In   *socket.Buffer // holds the first bytes
-	ID   int64          // counts the connections of the port, from 1
+	ID   int64          // sequence number of the connection, starting at 1
 }
 
 // Port accepts clients and serves each on a goroutine of its own.
@@ -40,10 +40,10 @@ type Port struct {
 	served        sync.WaitGroup // the accepting goroutine and one for each connection
 
 	stop  chan struct{}   // closed by Drain
-	ended context.Context // ends with Close
+	ended context.Context // canceled by Close
 	end   context.CancelFunc
 
-	// See proxy.go. proxied has a token for each client that a member serves.
+	// proxied is a semaphore that limits the number of proxied clients; see proxy.go.
 	proxied chan struct{}
 	search  memberSearch
 
@@ -53,12 +53,13 @@ type Port struct {
 	mu struct {
 		sync.Mutex
 		connections map[net.Conn]struct{}
-		accepted    int64 // since the start; numbers the connections
-		stopping    bool  // no connection is added any more
+		accepted    int64 // total connections accepted, and the last Client.ID
+		stopping    bool  // new connections are rejected
 	}
 }
 
-// New makes a port that takes at most limit connections. Clients that begin with wire.Magic speak binary, all others redis.
+// New creates a port that accepts at most limit connections. A connection whose first byte is wire.Magic uses the binary
+// protocol; all others use the Redis protocol.
 func New(b *backend.Backend, l net.Listener, limit int, binary, redis Protocol) *Port {
 	limits, files := b.Config.Limits, socket.OpenFiles()
 	if limit < limits.Connections {
@@ -74,7 +75,7 @@ func New(b *backend.Backend, l net.Listener, limit int, binary, redis Protocol) 
 	return p
 }
 
-// Start begins to accept clients.
+// Start starts accepting clients.
 func (p *Port) Start() {
 	p.served.Go(p.accept)
 	p.served.Go(func() { p.stalls.run(p.stop) })
@@ -85,8 +86,7 @@ const (
 	acceptPauseMax = time.Second
 )
 
-// accept runs until the listener is closed. Other errors, such as too many open files, are temporary: it pauses, longer
-// each time.
+// accept runs until the listener is closed. It retries other errors, such as too many open files, with exponential backoff.
 func (p *Port) accept() {
 	pause := acceptPauseMin
 	for {
@@ -150,7 +150,7 @@ func (p *Port) Number() int {
 	return 0
 }
 
-// serve finds out which protocol a client speaks, and hands the connection to it.
+// serve detects the client's protocol and passes the connection to its handler.
 func (p *Port) serve(tcp net.Conn, id int64) {
 	defer p.remove(tcp)
 	defer func() { _ = tcp.Close() }()

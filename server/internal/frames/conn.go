@@ -1,8 +1,15 @@
-// Package frames speaks the binary protocol of package client on the client port. docs/internals/protocol.md describes it, and
-// package wire encodes it.
+// Package frames serves the binary protocol of package client. docs/internals/protocol.md describes the protocol, and package
+// wire encodes it.
 //
-// conn.go has the path of a request from its frame to its reply, follow.go has the reads that a client follows, and writer.go
-// sends the frames of both.
+// The client port accepts a connection, completes the TLS handshake and calls [Protocol.Serve]. From there, conn.go has the
+// whole path of a write, in this order:
+//
+//  1. readRequests reads a frame.
+//  2. startRequest and startCommand validate the command and submit it to the node, without waiting for the result.
+//  3. awaitResponses waits for the result and builds the reply.
+//  4. writeReplies writes the reply to the connection.
+//
+// The path is the same on the leader and on a follower, because forwarding is done by the node.
 package frames
 
 import (
@@ -25,11 +32,11 @@ import (
 )
 
 const (
-	queuesMax         = 16       // per connection; groups that come later share theirs
-	queueLength       = 1024     // requests of one queue that are started and not answered
-	sessionChangesMax = 128      // sessions that are being opened or closed at a time
-	repliesMax        = 64       // replies that wait for the writer
-	writeBytes        = 64 << 10 // frames are collected up to this size into one write
+	queuesMax         = 16       // queues per connection before additional groups share queues
+	queueLength       = 1024     // requests in flight per queue
+	sessionChangesMax = 128      // concurrent requests to open or close a session
+	repliesMax        = 64       // replies queued for the writer
+	writeBytes        = 64 << 10 // frames are batched into one socket write up to this size
 	skipBytesMax      = 64 << 20 // an oversized frame is skipped up to this size; a larger one is a protocol error
 )
 
@@ -38,60 +45,76 @@ type Protocol struct{ backend *backend.Backend }
 
 var _ clientport.Protocol = (*Protocol)(nil)
 
-// New makes the protocol for a server.
+// New creates the protocol handler for a server.
 func New(b *backend.Backend) *Protocol { return &Protocol{b} }
 
-// Serve answers a client until it leaves, breaks the protocol, or the server stops.
+// Serve handles a client's requests until the client disconnects or violates the protocol, or the server stops.
 func (p *Protocol) Serve(client clientport.Client) { newConnection(p.backend, client).serve() }
 
-// connection serves one client. Its own goroutine reads requests, starts them, and puts them in queues by group and
-// kind. One goroutine for each queue waits for the answers in the order of the requests, so a slow read does not delay
-// the replies to writes, nor one group those of another. One goroutine writes all replies.
+// connection serves one client, with three kinds of goroutines. The reader starts requests and queues them by group and
+// kind. One waiter per queue waits for the results, so that a slow read does not delay writes, and a slow group does not
+// delay other groups. The writer sends all replies.
 //
-// When a queue is full the reader stops reading, which slows the client down.
+// Invariants:
+//   - Commands are submitted to the node in the order in which they arrive.
+//   - Every queued request produces exactly one reply. The replies to the commands of one queue are in request order.
+//   - Queues are bounded. The reader blocks on a full queue, which applies backpressure to the client.
 type connection struct {
-	backend    *backend.Backend
-	port       *clientport.Port
-	conn       net.Conn
-	in         *bufio.Reader
-	queues     map[queueKey]chan *pendingCall // used by the reader only; the calls come from callPool
-	waiters    sync.WaitGroup                 // one for each queue
-	replies    chan outgoing
-	inFlight   atomic.Int64 // requests in the queues
-	readBudget readBudget
-	mayProxy   atomic.Bool // check before the next request whether another member has to serve the client
-	proxyConn  net.Conn    // that takes the connection over; nil = none
-	login      loginState
-	// subscribers is nil until the client follows a read.
-	subscribers atomic.Pointer[subscribers]
-	// hasDrainDeadline: the server is stopping, and drainingReader has set the last read deadline.
+	backend *backend.Backend
+	port    *clientport.Port
+	conn    net.Conn
+
+	// These fields are owned by the reader.
+	in     *bufio.Reader
+	queues map[queueKey]chan *pendingCall
+	login  loginState
+	// proxyConn, if not nil, is the connection to the member that this client will be proxied to.
+	proxyConn net.Conn
+	// hasDrainDeadline is true once drainingReader has set the read deadline for shutdown.
 	hasDrainDeadline bool
+
+	// These fields are shared between the goroutines.
+	waiters    sync.WaitGroup
+	replies    chan outgoing
+	readBudget readBudget
+	// inFlight counts the queued requests that have no reply yet.
+	inFlight atomic.Int64
+	// mayProxy makes the reader call switchToProxy before the next request.
+	mayProxy atomic.Bool
+	// subscribers is nil until the client starts a watch.
+	subscribers atomic.Pointer[subscribers]
 }
 
-// outgoing is a reply that waits for the writer. The writer releases its share of the read budget. The zero value only
-// wakes the writer.
+// outgoing is a reply queued for the writer. The zero value only wakes the writer.
 type outgoing struct {
 	wire.Frame
+	// reserved is the number of bytes that the writer returns to the read budget.
 	reserved int64
-	written  chan struct{} // if not nil, the writer closes it when the frame is written
+	// written, if not nil, is closed after the frame has been written.
+	written chan struct{}
 }
 
-// pendingCall is a request that waits for its answer.
+// pendingCall is a request in flight: either a command, or a request to open or close a session.
 type pendingCall struct {
-	commands.Admitted // of a command of the service
-	id                uint64
-	group             *node.Group
-	kind              commands.Kind
-	call              node.Call   // of a command
-	session           *wire.Frame // a request to open or close a session; nil = a command
-	started           time.Time
-	reserved          int64 // of the read budget
+	id      uint64
+	group   *node.Group
+	started time.Time
+
+	// These fields are set for a command.
+	commands.Admitted
+	kind commands.Kind
+	call node.Call
+	// reserved is the number of bytes that a read has reserved in the read budget.
+	reserved int64
+
+	// session is the request to open or close a session. It is nil for a command.
+	session *wire.Frame
 }
 
 // callPool recycles calls. The queues hold pointers, because a queue is long and usually almost empty.
 var callPool = sync.Pool{New: func() any { return new(pendingCall) }}
 
-// newConnection makes a connection that first reads the bytes that the port has read already.
+// newConnection creates a connection. Its input starts with the bytes that the port read to detect the protocol.
 func newConnection(b *backend.Backend, client clientport.Client) *connection {
 	c := &connection{
 		backend: b,
@@ -106,6 +129,7 @@ func newConnection(b *backend.Backend, client clientport.Client) *connection {
 	return c
 }
 
+// serve runs the reader, and then waits until all pending replies are written.
 func (c *connection) serve() {
 	var writer sync.WaitGroup
 	writer.Go(c.writeReplies)
@@ -128,8 +152,8 @@ func (c *connection) serve() {
 	}
 }
 
-// readRequests starts requests until the connection ends or a member takes it over; an error means that the client
-// broke the protocol.
+// readRequests reads and starts requests until the connection is closed or switches to a proxy. It returns an error only
+// for a protocol violation.
 func (c *connection) readRequests() error {
 	if err := wire.ReadPreamble(c.in); err != nil {
 		return protocolError(err)
@@ -140,12 +164,7 @@ func (c *connection) readRequests() error {
 			return nil
 		}
 		if c.mayProxy.Load() {
-			c.mayProxy.Store(false)
-			if c.proxyConn = c.port.DialMember(); c.proxyConn != nil {
-				if c.login.grant.User() != "" { // the member does not know the login, so the client has to reconnect
-					c.port.CancelProxy(c.proxyConn)
-					c.proxyConn = nil
-				}
+			if switched := c.switchToProxy(); switched {
 				return nil
 			}
 		}
@@ -153,29 +172,21 @@ func (c *connection) readRequests() error {
 		if err != nil {
 			return protocolError(err)
 		}
-		if f.Kind == wire.Reply {
+		switch {
+		case f.Kind == wire.Reply:
 			return wire.ErrFrame
-		}
-		if c.backend.Guard != nil && f.IsLogin() {
-			if !c.logIn(f) {
+		case c.backend.Guard != nil && f.IsLogin():
+			if keepOpen := c.logIn(f); !keepOpen {
 				return nil
 			}
-			continue
-		}
-		if f.Kind == wire.Unfollow {
+		case f.Kind == wire.Unfollow: // cancels a watch
 			c.subscribers.Load().cancel(f.ID)
-			continue
-		}
-		if f.IsCanFollow() {
+		case f.IsCanFollow(): // queries whether this server supports watches
 			c.replies <- outgoing{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Leader: c.leaderIfLoggedIn()}}
-			continue
-		}
-		if status, text := c.startRequest(f); status != wire.OK {
-			if f.Group != wire.ProbeGroup {
-				c.backend.Metrics.Refused.Inc()
+		default: // the normal case: a write, a read, or a session or watch request
+			if status, text := c.startRequest(f); status != wire.OK {
+				c.reject(&f, status, text)
 			}
-			c.replies <- outgoing{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Status: status,
-				Payload: []byte(text)}}
 		}
 	}
 }
@@ -189,7 +200,7 @@ func (c *connection) readFrame(limit int) (wire.Frame, error) {
 	}
 	length := int64(wire.Length(header))
 	if length <= int64(min(limit, socket.LargeBytes)) || length > skipBytesMax {
-		return wire.ReadFrame(c.in, limit) // which refuses the latter
+		return wire.ReadFrame(c.in, limit) // ReadFrame returns an error if length exceeds limit
 	}
 	due := time.Now().Add(c.backend.Config.Limits.RequestTimeout)
 	if err := c.readUntil(due); err != nil {
@@ -202,104 +213,102 @@ func (c *connection) readFrame(limit int) (wire.Frame, error) {
 	return f, c.readUntil(time.Time{})
 }
 
-// startRequest checks a request, starts it and queues it. It returns wire.OK, or the status and text of a refusal.
+// startRequest checks a request, starts it and queues it. It returns wire.OK, or the status and text of a rejection.
 func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 	if status, text := c.checkLogin(&f); status != wire.OK {
 		return status, text
 	}
-	if c.port.IsStopping() && f.Group != wire.ProbeGroup {
-		closed := c.backend.Failure(node.ErrClosed, commands.Write)
-		return closed.Status, closed.Text
-	}
-	switch f.Kind {
-	case frameTooLarge:
-		tooLarge := c.backend.Failure(node.ErrTooLarge, commands.Write)
-		return tooLarge.Status, tooLarge.Text
-	case frameNoMemory:
+	switch {
+	case c.port.IsStopping() && f.Group != wire.ProbeGroup:
+		return c.failure(node.ErrClosed, commands.Write)
+	case f.Kind == frameTooLarge:
+		return c.failure(node.ErrTooLarge, commands.Write)
+	case f.Kind == frameNoMemory:
 		return wire.Overloaded, socket.ErrNoMemory.Error()
 	}
 	group := c.backend.Group(f.Group)
 	if group == nil {
 		c.mayProxy.Store(true)
-		if f.Kind == wire.Follow && c.backend.MayStart(f.Group) { // a subscriber takes NoGroup for final
+		if f.Kind == wire.Follow && c.backend.MayStart(f.Group) { // a client does not retry a watch after NoGroup
 			return wire.Behind, "BEHIND this node has not started the group yet; not applied, try another node"
 		}
 		return wire.NoGroup, backend.NoGroup(f.Group)
 	}
 	if needsLeader(f) && group.LeaderIsOverdue() {
-		// The other members may have a leader that this node cannot reach. Waiting here would use up the client's time.
+		// This node may be partitioned from the leader. Fail fast, so that the client has time to try another node.
 		return wire.NoLeader, "CLUSTERDOWN this node has no leader; not applied, try another node"
 	}
-	call := pendingCall{id: f.ID, group: group, started: time.Now()}
-	kind := queueWrites
+
 	switch f.Kind {
+	case wire.Write:
+		return c.startCommand(group, &f, commands.Write, queueWrites)
+	case wire.Read:
+		return c.startRead(group, &f)
 	case wire.Follow:
 		return c.startWatch(group, &f)
-	case wire.OpenSession, wire.CloseSession:
-		if err := c.permit(commands.Write, "session"); err != nil {
-			return wire.Refused, err.Error()
-		}
-		session := f // a copy, so that f does not escape to the heap for commands
-		kind, call.session = queueSessions, &session
-	case wire.Read:
-		if isLocalRead(f) && group.BlockedBySnapshot() {
-			return wire.Behind, "BEHIND this node is writing a snapshot; not applied, try another node"
-		}
-		kind, call.kind = queueReads+int(f.Level), commands.Read
-		if isLocalRead(f) && f.Bound <= group.Applied() {
-			kind = queueLocalReads
-		}
+	default: // wire.OpenSession or wire.CloseSession
+		return c.startSessionChange(group, f)
 	}
-	if call.session == nil {
-		if call.kind == commands.Write && !c.backend.Node.PeerCommandsKnown() && c.backend.Commands.AreTyped() {
-			// Do not wait here: that would delay the answers to the client's liveness probes on this connection.
-			return wire.NoLeader, "CLUSTERDOWN this node has just started and is waiting for other members; not applied, try again"
-		}
-		err := c.backend.CheckDatabaseLayout(group, call.kind)
-		if err != nil {
-			if errors.Is(err, node.ErrRefused) {
-				c.mayProxy.Store(true)
-			}
-			failure := c.backend.Failure(err, call.kind)
-			return failure.Status, failure.Text
-		}
-		call.Admitted, err = c.backend.Admit(f.Payload, call.kind, c.login.grant.User())
-		if err == nil {
-			err = c.permit(call.kind, call.Spec.Name)
-		}
-		if err != nil {
-			return wire.Refused, err.Error()
-		}
-		f.Payload = call.Command
-		if call.kind == commands.Read {
-			call.reserved = c.readBudget.reserve()
-		}
-		call.call = start(group, f)
+}
+
+// startCommand validates a write or a read, submits it to the node, and queues the pending call.
+func (c *connection) startCommand(group *node.Group, f *wire.Frame, kind commands.Kind, queue int) (wire.Status, string) {
+	call := pendingCall{id: f.ID, group: group, kind: kind, started: time.Now()}
+
+	// Shortly after startup, the peers may not have reported their commands yet. Reject a write instead of blocking
+	// the reader, which also responds to the client's liveness probes.
+	if kind == commands.Write && !c.backend.Node.PeerCommandsKnown() && c.backend.Commands.AreTyped() {
+		return wire.NoLeader, "CLUSTERDOWN this node has just started and is waiting for other members; not applied, try again"
 	}
-	c.inFlight.Add(1)
-	waiting := callPool.Get().(*pendingCall)
-	*waiting = call
-	c.queue(f.Group, kind) <- waiting
+	err := c.backend.CheckDatabaseLayout(group, kind) // always nil unless the service has numbered Redis databases
+	if err != nil {
+		return c.failure(err, kind)
+	}
+
+	// Admit checks that the command is well formed and that every member supports it. permit checks the user's role.
+	call.Admitted, err = c.backend.Admit(f.Payload, kind, c.login.grant.User())
+	if err == nil {
+		err = c.permit(kind, call.Spec.Name)
+	}
+	if err != nil {
+		return wire.Refused, err.Error()
+	}
+
+	// The Go methods do not wait for the result. On a follower, the node forwards a write to the leader.
+	switch {
+	case kind == commands.Write && f.Session != 0: // the session deduplicates retries
+		call.call = group.GoSession(f.Session, f.Sequence, f.Acked, call.Command)
+	case kind == commands.Write:
+		call.call = group.Go(call.Command)
+	default:
+		call.reserved = c.readBudget.reserve()
+		call.call = group.GoRead(call.Command, readLevel(f.Level, f.Bound))
+	}
+	c.enqueue(f.Group, queue, call)
 	return wire.OK, ""
 }
 
-// needsLeader reports whether a request can only be answered with the help of a leader.
-func needsLeader(f wire.Frame) bool {
-	return f.Kind != wire.Read || f.Level != wire.AtLeast && f.Level != wire.Stale
-}
-
-// start proposes a write or starts a read, and does not wait. On a follower the node forwards the write to the leader.
-func start(g *node.Group, f wire.Frame) node.Call {
-	switch {
-	case f.Kind == wire.Read:
-		return g.GoRead(f.Payload, readLevel(f.Level, f.Bound))
-	case f.Session != 0:
-		return g.GoSession(f.Session, f.Sequence, f.Acked, f.Payload)
+// startRead selects the queue for a read, and starts the read.
+func (c *connection) startRead(group *node.Group, f *wire.Frame) (wire.Status, string) {
+	queue := queueReads + int(f.Level)
+	if isLocalRead(*f) {
+		if group.BlockedBySnapshot() {
+			return wire.Behind, "BEHIND this node is writing a snapshot; not applied, try another node"
+		}
+		if f.Bound <= group.Applied() {
+			queue = queueLocalReads
+		}
 	}
-	return g.Go(f.Payload)
+	return c.startCommand(group, f, commands.Read, queue)
 }
 
-// queueKey names the queue for one kind of requests to a group.
+// needsLeader reports whether a request can only be served if the group has a leader.
+func needsLeader(f wire.Frame) bool {
+	isWeakLevel := f.Level == wire.AtLeast || f.Level == wire.Stale
+	return f.Kind != wire.Read || !isWeakLevel
+}
+
+// queueKey identifies the queue for one kind of request to one group.
 type queueKey struct {
 	group uint64 // 0 = all groups without a queue of their own
 	kind  int
@@ -308,13 +317,12 @@ type queueKey struct {
 const (
 	queueWrites     = 0
 	queueSessions   = 1
-	queueLocalReads = 2 // reads that this node can answer at once
-	queueReads      = 3 // other reads; the read level is added
+	queueLocalReads = 2 // reads that this node can serve immediately
+	queueReads      = 3 // other reads use queueReads + their consistency level
 )
 
-// queue returns the queue for a kind of requests to a group, and starts its goroutine on first use. Beyond queuesMax,
-// new groups share their queues.
-func (c *connection) queue(group uint64, kind int) chan<- *pendingCall {
+// enqueue adds a call to the queue for its group and kind. It creates the queue and starts its waiter on first use.
+func (c *connection) enqueue(group uint64, kind int, call pendingCall) {
 	key := queueKey{max(group, 1), kind}
 	queue := c.queues[key]
 	if queue == nil && len(c.queues) >= queuesMax {
@@ -330,23 +338,26 @@ func (c *connection) queue(group uint64, kind int) chan<- *pendingCall {
 		}
 		c.waiters.Go(func() { wait(queue) })
 	}
-	return queue
+	c.inFlight.Add(1)
+	pooled := callPool.Get().(*pendingCall)
+	*pooled = call
+	queue <- pooled
 }
 
 // awaitResponses waits for the calls of one queue in order, and passes the replies to the writer. Calls that started at
-// about the same time share a context, because a context costs as much as the rest of a call.
+// about the same time share a timeout context, because creating one per call is expensive.
 func (c *connection) awaitResponses(calls <-chan *pendingCall) {
 	timeout := c.backend.Config.Limits.RequestTimeout
 	ctx, cancel := context.WithCancel(context.Background())
-	var shared time.Time
-	for waiting := range calls {
-		call := *waiting
-		*waiting = pendingCall{}
-		callPool.Put(waiting)
-		if call.started.Sub(shared) > timeout/100 {
+	var ctxStarted time.Time
+	for pooled := range calls {
+		call := *pooled
+		*pooled = pendingCall{}
+		callPool.Put(pooled)
+		if call.started.Sub(ctxStarted) > timeout/100 {
 			cancel()
-			shared = call.started
-			ctx, cancel = context.WithDeadline(context.Background(), shared.Add(timeout))
+			ctxStarted = call.started
+			ctx, cancel = context.WithDeadline(context.Background(), ctxStarted.Add(timeout))
 		}
 		result, err := call.call.Wait(ctx)
 		c.backend.Observe(call.group, call.Spec, call.kind, err, time.Since(call.started))
@@ -359,7 +370,8 @@ func (c *connection) awaitResponses(calls <-chan *pendingCall) {
 	cancel()
 }
 
-// send passes a reply to the writer. It waits until a large one is written, so that a slow client holds only one for each queue.
+// send passes a reply to the writer. For a large reply it blocks until the reply is written, so that a slow client pins at
+// most one large reply per queue.
 func (c *connection) send(reply outgoing, kind commands.Kind) {
 	if len(reply.Payload) < writeBytes {
 		c.replies <- reply
@@ -371,7 +383,7 @@ func (c *connection) send(reply outgoing, kind commands.Kind) {
 	<-reply.written
 }
 
-// reply makes the frame for the outcome of a call.
+// reply builds the reply frame for a call. On a follower, the frame includes the leader's address as a hint for the client.
 func (c *connection) reply(call pendingCall, result node.Result, err error) wire.Frame {
 	f := wire.Frame{ID: call.id, Kind: wire.Reply, Index: result.Index, Payload: result.Answer,
 		Leader: c.backend.LeaderHint(call.group)}
@@ -379,11 +391,8 @@ func (c *connection) reply(call pendingCall, result node.Result, err error) wire
 		f.Payload = call.Answer(f.Payload)
 		return f
 	}
-	if errors.Is(err, node.ErrRefused) {
-		c.mayProxy.Store(true)
-	}
-	failure := c.backend.Failure(err, call.kind)
-	f.Status, f.Payload = failure.Status, []byte(failure.Text)
+	status, text := c.failure(err, call.kind)
+	f.Status, f.Payload = status, []byte(text)
 	return f
 }
 
@@ -407,7 +416,7 @@ func (c *connection) writeReplies() {
 	}
 }
 
-// sendReplies sends a reply, and those that are waiting, in one write.
+// sendReplies batches f and any other queued replies into one socket write.
 func (w *writer) sendReplies(f outgoing) {
 	var reserved int64
 	for more := true; more; {
@@ -433,19 +442,57 @@ func (w *writer) sendReplies(f outgoing) {
 
 func (w *writer) flush() {
 	w.write(w.out)
-	if w.out = w.out[:0]; cap(w.out) > 2*writeBytes {
+	w.out = w.out[:0]
+	if cap(w.out) > 2*writeBytes {
 		w.out = nil
 	}
 }
 
 func (w *writer) write(b []byte) {
-	if len(b) > 0 && !w.failed && socket.Write(w.conn, b, w.backend.Config.Limits.RequestTimeout) != nil {
+	if len(b) == 0 || w.failed {
+		return
+	}
+	if err := socket.Write(w.conn, b, w.backend.Config.Limits.RequestTimeout); err != nil {
 		w.failed = true
 		_ = w.conn.Close()
 	}
 }
 
-// protocolError returns err if the client broke the protocol, and nil if the connection just ended.
+// reject replies to a request that was not started.
+func (c *connection) reject(f *wire.Frame, status wire.Status, text string) {
+	if f.Group != wire.ProbeGroup {
+		c.backend.Metrics.Refused.Inc()
+	}
+	c.replies <- outgoing{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Status: status, Payload: []byte(text)}}
+}
+
+// failure converts an error from the node to the status and text of a reply. If the cluster has rejected this node, the
+// client's next request may be proxied.
+func (c *connection) failure(err error, kind commands.Kind) (wire.Status, string) {
+	if errors.Is(err, node.ErrRefused) {
+		c.mayProxy.Store(true)
+	}
+	failure := c.backend.Failure(err, kind)
+	return failure.Status, failure.Text
+}
+
+// switchToProxy connects to another member if this node has lost its log and cannot serve clients. It reports whether the
+// reader must stop.
+func (c *connection) switchToProxy() bool {
+	c.mayProxy.Store(false)
+	member := c.port.DialMember()
+	if member == nil {
+		return false
+	}
+	if c.login.grant.User() == "" {
+		c.proxyConn = member
+	} else {
+		c.port.CancelProxy(member) // a login cannot be transferred, so the client must reconnect
+	}
+	return true
+}
+
+// protocolError returns err if it is a protocol violation, and nil if it is an I/O error.
 func protocolError(err error) error {
 	_, isSize := errors.AsType[*wire.SizeError](err)
 	for _, fault := range []error{wire.ErrPreamble, wire.ErrChecksum, wire.ErrFrame} {

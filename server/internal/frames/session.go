@@ -2,10 +2,21 @@ package frames
 
 import (
 	"context"
+	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 )
+
+// startSessionChange queues a request to open or close a session. f is a copy, so that the frames of commands do not escape to the heap.
+func (c *connection) startSessionChange(group *node.Group, f wire.Frame) (wire.Status, string) {
+	if err := c.permit(commands.Write, "session"); err != nil {
+		return wire.Refused, err.Error()
+	}
+	c.enqueue(f.Group, queueSessions, pendingCall{id: f.ID, group: group, started: time.Now(), session: &f})
+	return wire.OK, ""
+}
 
 // changeSessions opens and closes sessions, many at a time, because each change waits for the log.
 func (c *connection) changeSessions(calls <-chan *pendingCall) {

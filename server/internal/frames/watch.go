@@ -1,7 +1,6 @@
 package frames
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -59,11 +58,8 @@ func (c *connection) startWatch(group *node.Group, f *wire.Frame) (wire.Status, 
 
 // lastMessage makes the reply with which a subscriber ends.
 func (c *connection) lastMessage(id uint64, err error) wire.Frame {
-	if errors.Is(err, node.ErrRefused) {
-		c.mayProxy.Store(true)
-	}
-	failure := c.backend.Failure(err, commands.Read)
-	return wire.Frame{ID: id, Kind: wire.Reply, Status: failure.Status, Payload: []byte(failure.Text)}
+	status, text := c.failure(err, commands.Read)
+	return wire.Frame{ID: id, Kind: wire.Reply, Status: status, Payload: []byte(text)}
 }
 
 // add adds a subscriber, in the place of any with the same id.
