@@ -35,9 +35,7 @@ func (d *Driver) failPendingOnRemoval() {
 	queued, placed := d.core.Pending()
 	finishAll(queued, err)
 	finishAll(placed, UnknownOutcome(err.Error()))
-	for _, r := range d.core.PendingReads() {
-		finishRead(r, err)
-	}
+	failReads(d.core.PendingReads(), err)
 	d.probing = d.CaughtUp.Load() // a pending probe was dropped above, and must be submitted again
 	ends := d.core.PendingChanges()
 	for i := range ends {
@@ -64,9 +62,7 @@ func (d *Driver) failPendingOnStop(in *Input) {
 		reads = append(reads, d.core.PendingReads()...)
 		d.failChanges(d.core.PendingChanges())
 	}
-	for _, r := range reads {
-		finishRead(r, err)
-	}
+	failReads(reads, err)
 	for _, w := range d.transfers {
 		w.done(err)
 	}

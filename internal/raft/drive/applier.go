@@ -248,7 +248,7 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 			state, members = members[0].ConfState, members[1:]
 		}
 		if index <= a.Applied() {
-			finishSuperseded(batch) // a restored snapshot already contains the entry
+			failBatch(batch, "the entry was superseded by a snapshot")
 			task.Members = completeChanges(task.Members, index)
 			continue
 		}
@@ -265,14 +265,17 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 	return nil
 }
 
-// finishSuperseded fails the calls for an entry that a restored snapshot already covers. Their responses are not available.
-func finishSuperseded(batch *replica.Batch) {
+// failBatch fails the unfinished calls of a committed entry whose responses are not available on this node. batch may be
+// nil.
+func failBatch(batch *replica.Batch, reason string) {
 	if batch == nil {
 		return
 	}
 	for i, p := range batch.Proposals {
-		batch.Proposals[i] = nil
-		p.(*Call).Finish(Result{}, UnknownOutcome("the entry was superseded by a snapshot"))
+		if p != nil {
+			batch.Proposals[i] = nil
+			p.(*Call).Finish(Result{}, UnknownOutcome(reason))
+		}
 	}
 }
 
@@ -410,21 +413,11 @@ func (a *Applier) Reject(t Task) {
 			}
 		}
 		for _, b := range t.apply.Batches {
-			if b == nil {
-				continue
-			}
-			for i, p := range b.Proposals {
-				if p != nil {
-					b.Proposals[i] = nil
-					p.(*Call).Finish(Result{}, UnknownOutcome(err.Error()))
-				}
-			}
+			failBatch(b, err.Error())
 		}
 	}
 	for _, round := range t.Reads {
-		for _, r := range round.Reads {
-			finishRead(r, err)
-		}
+		failReads(round.Reads, err)
 	}
 }
 

@@ -255,10 +255,12 @@ func finishAll(proposals []replica.Proposal, err error) {
 	}
 }
 
-// finishRead fails a read. It ignores a probe, which has no caller.
-func finishRead(r replica.Read, err error) {
-	if c, ok := r.(*Call); ok {
-		c.Finish(Result{}, err)
+// failReads fails reads. It skips a probe, which has no caller.
+func failReads(reads []replica.Read, err error) {
+	for _, r := range reads {
+		if c, ok := r.(*Call); ok {
+			c.Finish(Result{}, err)
+		}
 	}
 }
 

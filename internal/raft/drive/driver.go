@@ -295,9 +295,7 @@ func (d *Driver) tick(diskStalled bool) {
 	// leader.
 	withdrawn, reads := d.core.Sweep()
 	finishAll(withdrawn, ErrNoLeader)
-	for _, r := range reads {
-		finishRead(r, ErrNoLeader)
-	}
+	failReads(reads, ErrNoLeader)
 	d.processReady()
 	d.tryQuiesce()
 }

@@ -20,7 +20,7 @@ import (
 
 // Group is the state of one Raft group that all stages on this node share.
 //
-// Invariant: the non-atomic fields are set before the group starts, and do not change afterwards.
+// Invariant: the exported, non-atomic fields are set before the group starts, and are not reassigned afterwards.
 type Group struct {
 	ID   uint64
 	Node *Node

@@ -231,10 +231,12 @@ func (g *Group) HandleMembershipReport(from, version uint64, has bool) bool {
 // asking the members (PeersToQueryForRemoval): the peer may accept connections again, and other members may never have rejected
 // them.
 func (g *Group) HandleRejection(peer uint64, text string) {
-	asks := g.New.Load() || !g.Started.Load() && g.Startup.Load() != nil
+	isNew := g.New.Load()
+	isRecovering := !g.Started.Load() && g.Startup.Load() != nil
 	alone := g.Leader.Load() == 0 || g.RemovalUnconfirmed()
 	members := g.Applier.Membership().State
-	if asks || g.Started.Load() && alone && IsMember(members, peer) && len(OtherVoters(members, g.Node.ID())) > 0 {
+	isPlausible := g.Started.Load() && alone && IsMember(members, peer) && len(OtherVoters(members, g.Node.ID())) > 0
+	if isNew || isRecovering || isPlausible {
 		g.LearnRemoval(Removal{How: text, By: peer})
 	}
 }
@@ -248,7 +250,9 @@ const leaderlessRoundsMax = 4
 // If mayAsk is false the group stays due for the next call.
 func (g *Group) PeersToQueryForRemoval(mayAsk bool) (others []uint64) {
 	removal := g.removal.Load()
-	if g.Leader.Load() != 0 && !g.RemovalUnconfirmed() || !g.Started.Load() || removal != nil && removal.By == 0 {
+	hasLeader := g.Leader.Load() != 0 && !g.RemovalUnconfirmed()
+	isConfirmed := removal != nil && removal.By == 0
+	if hasLeader || isConfirmed || !g.Started.Load() {
 		g.leaderlessRounds = 0
 		return nil
 	}

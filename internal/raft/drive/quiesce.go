@@ -91,7 +91,8 @@ func handleQuiesceFrame(from uint64, kind transport.Kind, payload []byte, group 
 		if kind == KindQuiesce {
 			note.Term, note.Index = d.Uvarint(), d.Uvarint()
 		}
-		if d.Failed() || kind == KindQuiesce && note.Term == 0 {
+		missingTerm := kind == KindQuiesce && note.Term == 0
+		if d.Failed() || missingTerm {
 			return ErrFrame
 		}
 		if g := group(id); g != nil {

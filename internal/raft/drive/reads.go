@@ -85,16 +85,12 @@ func hasWithdrawn(round replica.ReadRound) bool {
 // sweep fails the pending reads whose callers have stopped waiting. On a removed node it fails all pending reads, because
 // that node applies no more entries.
 func (a *Applier) sweep() {
-	for _, r := range a.pendingReads.sweep() {
-		finishRead(r, ErrNoLeader)
-	}
+	failReads(a.pendingReads.sweep(), ErrNoLeader)
 	if !a.group.NodeRemoved() {
 		return
 	}
 	for _, round := range a.pendingReads.take() {
-		for _, r := range round.Reads {
-			finishRead(r, fmt.Errorf("%w: group %d", ErrRemoved, a.group.ID))
-		}
+		failReads(round.Reads, fmt.Errorf("%w: group %d", ErrRemoved, a.group.ID))
 	}
 }
 

@@ -60,9 +60,9 @@ func (l *sessionLimit) revise(command []byte, index uint64) []byte {
 	l.proposed = append(l.proposed[:to], index)
 
 	support := Support(l.group.Node.ExtraSessions.Load())
-	hasGrown := counts.all > apply.SessionsKept // so all members have announced their support before
-	isNeeded := counts.active+len(l.proposed) > apply.SessionsKept
-	if isExtra := hasGrown && support != Unsupported || isNeeded && support == Supported; !isExtra {
+	staysGrown := counts.all > apply.SessionsKept && support != Unsupported // all members announced support when it grew
+	grows := counts.active+len(l.proposed) > apply.SessionsKept && support == Supported
+	if !staysGrown && !grows {
 		return command
 	}
 	if !l.isLogged {
