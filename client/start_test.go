@@ -79,7 +79,7 @@ func TestWaitIsForOnce(t *testing.T) {
 			if (err == nil) != (text == "soon") {
 				t.Errorf("%s: %v", text, err)
 			}
-			if _, err := p.Wait(t.Context()); !errors.Is(err, client.ErrUnknown) || !strings.Contains(err.Error(), "before") {
+			if _, err := p.Wait(t.Context()); !errors.Is(err, client.ErrUnknown) || !strings.Contains(err.Error(), "already called") {
 				t.Errorf("%s: the second Wait ends with %v, want one that tells", text, err)
 			}
 		}

@@ -80,7 +80,7 @@ var (
 		delivery{"escaped newlines", replacing("\n", `\n`), ""},
 		delivery{"nothing", func(string) string { return "" }, "the file is empty"},
 		delivery{"cut off", func(s string) string { return s[:len(s)/2] }, "truncated"},
-		delivery{"commented out", around("# ", ""), " found; want a PEM file"},
+		delivery{"commented out", around("# ", ""), " found: the PEM data"},
 		delivery{"base64", func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }, "base64"},
 		delivery{"DER", func(s string) string { block, _ := pem.Decode([]byte(s)); return string(block.Bytes) }, "DER"},
 	)
