@@ -92,68 +92,6 @@ func (s *Store) completePartial(f *os.File, m Manifest, body io.Reader) (held bo
 	return false, verifyAndSync(f, m)
 }
 
-// resumeOffset returns the size of f. A file that is larger than most cannot be a prefix of the snapshot, and
-// is emptied.
-func resumeOffset(f *os.File, most int64) (int64, error) {
-	info, err := f.Stat()
-	if err != nil {
-		return 0, &WriteError{Op: "stat", File: f.Name(), Err: err}
-	}
-	if info.Size() <= most {
-		return info.Size(), nil
-	}
-	if err := f.Truncate(0); err != nil {
-		return 0, &WriteError{Op: "truncate", File: f.Name(), Err: err}
-	}
-	return 0, nil
-}
-
-// hasIntactCopy reports whether the store has the file that m describes. It verifies the whole file.
-func (s *Store) hasIntactCopy(m Manifest) bool {
-	for _, known := range s.List(m.Group) {
-		if known.Digest != m.Digest || known.Size != m.Size {
-			continue
-		}
-		r, err := s.Load(m.Group, m.Index)
-		if err != nil {
-			return false
-		}
-		return r.Close() == nil && r.Meta().Term == m.Term
-	}
-	return false
-}
-
-// verifyAndSync verifies all of f against m and syncs it.
-func verifyAndSync(f *os.File, m Manifest) error {
-	found, err := verify(f)
-	if damage, ok := errors.AsType[*CorruptionError](err); ok {
-		return fmt.Errorf("%w: %s: expected %s, found %s",
-			ErrMismatch, damage.What, damage.Expected, damage.Found)
-	}
-	if err != nil {
-		return err
-	}
-	if err := checkManifest(m, found); err != nil {
-		return err
-	}
-	if err := f.Sync(); err != nil {
-		return &WriteError{Op: "sync", File: f.Name(), Err: err}
-	}
-	return nil
-}
-
-// bodyError wraps an error that the body returned at offset at of the file.
-type bodyError struct {
-	at, size int64
-	err      error
-}
-
-func (e *bodyError) Error() string {
-	return fmt.Sprintf("snap: receive failed after %d of %d bytes: %v", e.at, e.size, e.err)
-}
-
-func (e *bodyError) Unwrap() error { return e.err }
-
 // idleReadsMax is how many reads in a row may return neither bytes nor an error.
 const idleReadsMax = 100
 
@@ -187,6 +125,25 @@ func copyBody(f *os.File, at, size int64, body io.Reader) error {
 	}
 }
 
+// verifyAndSync verifies all of f against m and syncs it.
+func verifyAndSync(f *os.File, m Manifest) error {
+	found, err := verify(f)
+	if damage, ok := errors.AsType[*CorruptionError](err); ok {
+		return fmt.Errorf("%w: %s: expected %s, found %s",
+			ErrMismatch, damage.What, damage.Expected, damage.Found)
+	}
+	if err != nil {
+		return err
+	}
+	if err := checkManifest(m, found); err != nil {
+		return err
+	}
+	if err := f.Sync(); err != nil {
+		return &WriteError{Op: "sync", File: f.Name(), Err: err}
+	}
+	return nil
+}
+
 // checkManifest compares two manifests by their encodings, so that no field is left out.
 func checkManifest(promised, found Manifest) error {
 	want, err := promised.AppendBinary(nil)
@@ -204,3 +161,46 @@ func checkManifest(promised, found Manifest) error {
 	}
 	return nil
 }
+
+// resumeOffset returns the size of f. A file that is larger than most cannot be a prefix of the snapshot, and
+// is emptied.
+func resumeOffset(f *os.File, most int64) (int64, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return 0, &WriteError{Op: "stat", File: f.Name(), Err: err}
+	}
+	if info.Size() <= most {
+		return info.Size(), nil
+	}
+	if err := f.Truncate(0); err != nil {
+		return 0, &WriteError{Op: "truncate", File: f.Name(), Err: err}
+	}
+	return 0, nil
+}
+
+// hasIntactCopy reports whether the store has the file that m describes. It verifies the whole file.
+func (s *Store) hasIntactCopy(m Manifest) bool {
+	for _, known := range s.List(m.Group) {
+		if known.Digest != m.Digest || known.Size != m.Size {
+			continue
+		}
+		r, err := s.Load(m.Group, m.Index)
+		if err != nil {
+			return false
+		}
+		return r.Close() == nil && r.Meta().Term == m.Term
+	}
+	return false
+}
+
+// bodyError wraps an error that the body returned at offset at of the file.
+type bodyError struct {
+	at, size int64
+	err      error
+}
+
+func (e *bodyError) Error() string {
+	return fmt.Sprintf("snap: receive failed after %d of %d bytes: %v", e.at, e.size, e.err)
+}
+
+func (e *bodyError) Unwrap() error { return e.err }

@@ -49,14 +49,6 @@ type Writer struct {
 	syncEachBatch bool     // see SyncIncrementally
 }
 
-// pauseMax bounds the pause after each batch with SyncIncrementally.
-const pauseMax = 500 * time.Millisecond
-
-// SyncIncrementally makes Write sync each full batch, and then pause four times as long as the batch took, to leave
-// disk and processor to the commands. Use it for snapshots that are written while commands run: one large fsync
-// at the end would block other fsyncs, including those of the log.
-func (w *Writer) SyncIncrementally() { w.syncEachBatch = true }
-
 // Create starts a snapshot. It does no I/O; the file is created after the first 4 MiB or at Commit. It returns
 // [ErrInvalid] for a meta that does not fit into a manifest.
 func (s *Store) Create(meta Meta) (*Writer, error) {
@@ -69,9 +61,6 @@ func (s *Store) Create(meta Meta) (*Writer, error) {
 	}
 	return &Writer{store: s, meta: meta, temp: temp, chunk: newChunk()}, nil
 }
-
-// newChunk makes a chunk without data; it grows with what is written to it.
-func newChunk() []byte { return make([]byte, chunkCRCBytes, 4<<10) }
 
 // Write appends a copy of p to the stream, and writes to the file every 4 MiB. Without SyncIncrementally it waits for
 // the disk only once, for a small fsync when the file is created. It returns a [*WriteError], after which the
@@ -95,6 +84,51 @@ func (w *Writer) Write(p []byte) (int, error) {
 	w.bytes += uint64(n)
 	return n, nil
 }
+
+// Commit ends the stream and returns when the snapshot is durable under its final name and listed;
+// a snapshot of the same group, index and term is replaced. It reads the file once to hash it and
+// syncs it. On an error there is no file, except that a failed fsync of the directory leaves the
+// complete snapshot listed: it may not survive a crash. The Writer is finished either way.
+func (w *Writer) Commit() (Manifest, error) {
+	if w.err != nil {
+		return Manifest{}, w.err
+	}
+	if len(w.chunk) > chunkCRCBytes {
+		w.batch = append(w.batch, w.chunk)
+	}
+	size, err := w.closeDB()
+	if err != nil {
+		return Manifest{}, w.fail("write", err)
+	}
+	m, err := w.writeTrailer(size)
+	if err != nil {
+		return Manifest{}, w.fail("write", err)
+	}
+	if err := w.store.publish(w.temp, m); err != nil {
+		return Manifest{}, w.fail("rename", err)
+	}
+	w.cleanUp(ErrFinished)
+	return m, nil
+}
+
+// Abort drops the snapshot and removes its file. After Commit it does nothing.
+func (w *Writer) Abort() error {
+	if w.err != nil {
+		return nil
+	}
+	return w.cleanUp(ErrFinished)
+}
+
+// pauseMax bounds the pause after each batch with SyncIncrementally.
+const pauseMax = 500 * time.Millisecond
+
+// SyncIncrementally makes Write sync each full batch, and then pause four times as long as the batch took, to leave
+// disk and processor to the commands. Use it for snapshots that are written while commands run: one large fsync
+// at the end would block other fsyncs, including those of the log.
+func (w *Writer) SyncIncrementally() { w.syncEachBatch = true }
+
+// newChunk makes a chunk without data; it grows with what is written to it.
+func newChunk() []byte { return make([]byte, chunkCRCBytes, 4<<10) }
 
 // sealChunk adds the full chunk to the batch, and flushes the batch if that is full.
 func (w *Writer) sealChunk() error {
@@ -178,40 +212,6 @@ func (w *Writer) createDB() error {
 			return err
 		})
 	})
-}
-
-// Commit ends the stream and returns when the snapshot is durable under its final name and listed;
-// a snapshot of the same group, index and term is replaced. It reads the file once to hash it and
-// syncs it. On an error there is no file, except that a failed fsync of the directory leaves the
-// complete snapshot listed: it may not survive a crash. The Writer is finished either way.
-func (w *Writer) Commit() (Manifest, error) {
-	if w.err != nil {
-		return Manifest{}, w.err
-	}
-	if len(w.chunk) > chunkCRCBytes {
-		w.batch = append(w.batch, w.chunk)
-	}
-	size, err := w.closeDB()
-	if err != nil {
-		return Manifest{}, w.fail("write", err)
-	}
-	m, err := w.writeTrailer(size)
-	if err != nil {
-		return Manifest{}, w.fail("write", err)
-	}
-	if err := w.store.publish(w.temp, m); err != nil {
-		return Manifest{}, w.fail("rename", err)
-	}
-	w.cleanUp(ErrFinished)
-	return m, nil
-}
-
-// Abort drops the snapshot and removes its file. After Commit it does nothing.
-func (w *Writer) Abort() error {
-	if w.err != nil {
-		return nil
-	}
-	return w.cleanUp(ErrFinished)
 }
 
 // closeDB writes the last batch and the meta bucket, and closes the database. It returns the size of the

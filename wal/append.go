@@ -64,34 +64,6 @@ func (l *Log) flushStaged(sync bool) error {
 	return l.afterAppend(rotated)
 }
 
-// afterAppend does the housekeeping after a write: it frees segments and refreshes the superblock.
-func (l *Log) afterAppend(rotated bool) error {
-	l.retireDeadSegments()
-	if err := l.refreshSuperblock(rotated); err != nil {
-		return err
-	}
-	if rotated { // last, because its unsynced write would delay the superblock
-		if err := l.unpinOldest(); err != nil {
-			return err
-		}
-	}
-	l.scheduleIdleSuperblock()
-	return nil
-}
-
-// stagedMustSync reports whether the staged frames hold more than commit indexes and compactions, which a group
-// can afford to lose.
-func (l *Log) stagedMustSync() bool {
-	for i := range l.staged {
-		f := &l.staged[i]
-		now, before := f.header.state, f.group.state
-		if len(f.source.entries) > 0 || f.mark != nil || now.Term != before.Term || now.Vote != before.Vote {
-			return true
-		}
-	}
-	return false
-}
-
 // writeStaged encodes and writes the staged frames. It rotates to the next segment if the active one has no
 // room.
 func (l *Log) writeStaged() (rotated bool, _ error) {
@@ -213,6 +185,34 @@ func (l *Log) syncActive() error {
 		return l.poison(fmt.Errorf("fsync segment %d: %w", l.active.id, err))
 	}
 	l.durable, l.mustSync = l.active.end, false
+	return nil
+}
+
+// stagedMustSync reports whether the staged frames hold more than commit indexes and compactions, which a group
+// can afford to lose.
+func (l *Log) stagedMustSync() bool {
+	for i := range l.staged {
+		f := &l.staged[i]
+		now, before := f.header.state, f.group.state
+		if len(f.source.entries) > 0 || f.mark != nil || now.Term != before.Term || now.Vote != before.Vote {
+			return true
+		}
+	}
+	return false
+}
+
+// afterAppend does the housekeeping after a write: it frees segments and refreshes the superblock.
+func (l *Log) afterAppend(rotated bool) error {
+	l.retireDeadSegments()
+	if err := l.refreshSuperblock(rotated); err != nil {
+		return err
+	}
+	if rotated { // last, because its unsynced write would delay the superblock
+		if err := l.unpinOldest(); err != nil {
+			return err
+		}
+	}
+	l.scheduleIdleSuperblock()
 	return nil
 }
 

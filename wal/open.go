@@ -34,26 +34,38 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-const lockName = "lock"
-
-// Lock prevents the log in dir from being opened until the result is closed. It returns [ErrLocked] if the log
-// is open. A nil fs means the operating system's.
-func Lock(fs vfs.FS, dir string) (io.Closer, error) {
-	lock, err := orOS(fs).Lock(filepath.Join(dir, lockName))
-	if errors.Is(err, vfs.ErrLocked) {
-		return nil, fmt.Errorf("%w: %s", ErrLocked, dir)
+// recover reads the log and makes it ready for appends. Every start takes these steps:
+//
+//  1. Find the segment files that make up the log (chain.go).
+//  2. Read their frames up to the end of the log, or up to a torn write (readsegment.go), and rebuild the
+//     groups from them (replay.go).
+//  3. Check whether durable data was lost (lostend.go, damage.go). After an ordinary crash none was: a torn
+//     write is not damage.
+//  4. Resume (resume.go): in place after a clean close, otherwise in a new segment, to which the frames that
+//     may not be durable are copied (move.go).
+func (l *Log) recover() error {
+	super, err := l.super.open(l.o.FS, l.o.Dir, l.o.Repair)
+	if err != nil {
+		return err
+	}
+	if super != nil {
+		l.metadata, l.hasSuperblock = super.metadata, true
+	}
+	r := &recovery{log: l, super: super, sequence: 1,
+		replay: &replay{log: l, info: make(map[*Group]*groupReplay)}}
+	err = r.readLog()
+	if err == nil {
+		err = r.fenceCorruptGroups()
+	}
+	if err == nil && l.o.KeepIfEndLost && l.hasLostTail() {
+		err = r.openReadOnly()
+	} else if err == nil {
+		err = r.resume()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("wal: lock %s: %w", dir, err)
+		return errors.Join(err, r.closeUnusedFiles())
 	}
-	return lock, nil
-}
-
-func newLog(o Options, lock io.Closer) *Log {
-	l := &Log{o: o, lock: lock, opened: o.Now(), sequence: 1, cache: cache{limit: o.CacheBytes}}
-	l.groups.byID = make(map[uint64]*Group)
-	l.worker = newWorker(l)
-	return l
+	return nil
 }
 
 // recovery is the state of one Open or Inspect. It changes nothing on disk before resume.
@@ -88,40 +100,6 @@ type recovery struct {
 
 	bytesRead, bytesTotal int64
 	bytesReported         int64
-}
-
-// recover reads the log and makes it ready for appends. Every start takes these steps:
-//
-//  1. Find the segment files that make up the log (chain.go).
-//  2. Read their frames up to the end of the log, or up to a torn write (readsegment.go), and rebuild the
-//     groups from them (replay.go).
-//  3. Check whether durable data was lost (lostend.go, damage.go). After an ordinary crash none was: a torn
-//     write is not damage.
-//  4. Resume (resume.go): in place after a clean close, otherwise in a new segment, to which the frames that
-//     may not be durable are copied (move.go).
-func (l *Log) recover() error {
-	super, err := l.super.open(l.o.FS, l.o.Dir, l.o.Repair)
-	if err != nil {
-		return err
-	}
-	if super != nil {
-		l.metadata, l.hasSuperblock = super.metadata, true
-	}
-	r := &recovery{log: l, super: super, sequence: 1,
-		replay: &replay{log: l, info: make(map[*Group]*groupReplay)}}
-	err = r.readLog()
-	if err == nil {
-		err = r.fenceCorruptGroups()
-	}
-	if err == nil && l.o.KeepIfEndLost && l.hasLostTail() {
-		err = r.openReadOnly()
-	} else if err == nil {
-		err = r.resume()
-	}
-	if err != nil {
-		return errors.Join(err, r.closeUnusedFiles())
-	}
-	return nil
 }
 
 // readLog finds the chain of segments and rebuilds the groups from it.
@@ -208,4 +186,26 @@ func (r *recovery) closeUnusedFiles() error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func newLog(o Options, lock io.Closer) *Log {
+	l := &Log{o: o, lock: lock, opened: o.Now(), sequence: 1, cache: cache{limit: o.CacheBytes}}
+	l.groups.byID = make(map[uint64]*Group)
+	l.worker = newWorker(l)
+	return l
+}
+
+const lockName = "lock"
+
+// Lock prevents the log in dir from being opened until the result is closed. It returns [ErrLocked] if the log
+// is open. A nil fs means the operating system's.
+func Lock(fs vfs.FS, dir string) (io.Closer, error) {
+	lock, err := orOS(fs).Lock(filepath.Join(dir, lockName))
+	if errors.Is(err, vfs.ErrLocked) {
+		return nil, fmt.Errorf("%w: %s", ErrLocked, dir)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("wal: lock %s: %w", dir, err)
+	}
+	return lock, nil
 }

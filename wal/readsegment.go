@@ -152,6 +152,54 @@ func (c *cursor) step() (bool, error) {
 	return c.skipCorruption(status, &h, known)
 }
 
+// replayFrame applies the next frame in sequence and advances past it.
+func (c *cursor) replayFrame(h *header, payload []byte, locations []location, lost bool) error {
+	if observe := c.replay.observe; observe != nil {
+		if err := observe(h, payload, locations, c.file.segment, c.at); err != nil {
+			return err
+		}
+	}
+	if err := c.replay.apply(h, payload, locations, c.file.segment, lost); err != nil {
+		return err
+	}
+	c.sequence = h.sequence + 1
+	c.seenDurable = max(c.seenDurable, int64(h.durable))
+	c.at += h.frameBytes()
+	c.goodEnd, c.lastFrameCorrupt = c.at, lost
+	return nil
+}
+
+// skipPadding moves over the zeros at the end of a write.
+func (c *cursor) skipPadding() (bool, error) {
+	next := alignUp(c.at, sectorBytes)
+	zero, err := c.file.scan.isPadding(c.at, next)
+	if zero && err == nil {
+		c.at = next
+	}
+	return zero, err
+}
+
+// knownDurable returns the offset up to which the segment is known to have been synced.
+func (c *cursor) knownDurable() (int64, error) {
+	if c.file.sealedEnd >= 0 {
+		return c.file.sealedEnd, nil
+	}
+	if c.knownEnd >= 0 {
+		return c.knownEnd, nil
+	}
+	end, headers, err := c.file.scan.highestDurable(c.at)
+	if err != nil {
+		return 0, err
+	}
+	c.headersFollow = headers
+	end = max(end, c.seenDurable, c.file.syncedEnd)
+	if c.super != nil && c.super.segment == c.file.id {
+		end = max(end, c.super.durable)
+	}
+	c.knownEnd = end
+	return end, nil
+}
+
 // checkEndReadable is called at the end of the log, and returns the disk's error if the bytes there could not
 // be read. They must not be dropped as a torn write, because they may hold an acknowledged append. They do not
 // matter if the superblock of a clean close says that the log ends here.
@@ -175,33 +223,6 @@ func (c *cursor) checkPreambleEnd() {
 		c.replay.dropGroupsWithoutCheckpoint(c.file.id, c.sequence)
 	}
 	c.preamble = preamblePassed
-}
-
-// skipPadding moves over the zeros at the end of a write.
-func (c *cursor) skipPadding() (bool, error) {
-	next := alignUp(c.at, sectorBytes)
-	zero, err := c.file.scan.isPadding(c.at, next)
-	if zero && err == nil {
-		c.at = next
-	}
-	return zero, err
-}
-
-// replayFrame applies the next frame in sequence and advances past it.
-func (c *cursor) replayFrame(h *header, payload []byte, locations []location, lost bool) error {
-	if observe := c.replay.observe; observe != nil {
-		if err := observe(h, payload, locations, c.file.segment, c.at); err != nil {
-			return err
-		}
-	}
-	if err := c.replay.apply(h, payload, locations, c.file.segment, lost); err != nil {
-		return err
-	}
-	c.sequence = h.sequence + 1
-	c.seenDurable = max(c.seenDurable, int64(h.durable))
-	c.at += h.frameBytes()
-	c.goodEnd, c.lastFrameCorrupt = c.at, lost
-	return nil
 }
 
 // skipCorruption records a lost region and advances to the next valid header, or to the end of the durable part. In
@@ -251,27 +272,6 @@ func (c *cursor) skipCorruption(status frameStatus, h *header, known int64) (boo
 // the cursor.
 func (c *cursor) superblockCovers() bool {
 	return c.newest && c.super != nil && c.super.segment == c.file.id && c.super.sequence > c.sequence
-}
-
-// knownDurable returns the offset up to which the segment is known to have been synced.
-func (c *cursor) knownDurable() (int64, error) {
-	if c.file.sealedEnd >= 0 {
-		return c.file.sealedEnd, nil
-	}
-	if c.knownEnd >= 0 {
-		return c.knownEnd, nil
-	}
-	end, headers, err := c.file.scan.highestDurable(c.at)
-	if err != nil {
-		return 0, err
-	}
-	c.headersFollow = headers
-	end = max(end, c.seenDurable, c.file.syncedEnd)
-	if c.super != nil && c.super.segment == c.file.id {
-		end = max(end, c.super.durable)
-	}
-	c.knownEnd = end
-	return end, nil
 }
 
 // checkLink records a lost region if f, segment i of the chain, has no valid header or if the segment before it

@@ -5,61 +5,6 @@ import (
 	"slices"
 )
 
-// lostRegion is a part of the log that was durable and cannot be read.
-type lostRegion struct {
-	file     string
-	offset   int64
-	expected string
-	found    string
-	// firstLost to lastLost are the sequences of the lost frames; lastLost is 0 if unknown. A later frame
-	// claims a lost one for its group by naming it as its previous frame.
-	firstLost, lastLost uint64
-	claimed             map[uint64]bool
-	// groupsKnown is set if the affected groups are known without claims, so the region fences no other group.
-	groupsKnown bool
-	// preamble is the id of the segment if the region begins within its preamble, otherwise 0.
-	preamble uint64
-}
-
-// resolved reports whether the group of every lost frame is known.
-func (r *lostRegion) resolved() bool {
-	return r.groupsKnown || r.lastLost != 0 && uint64(len(r.claimed)) >= r.lastLost+1-r.firstLost
-}
-
-// groupReplay is what recovery knows of a group besides the group itself.
-type groupReplay struct {
-	// regionsCleared counts the regions, from the first on, that precede the group's last frame. Only later
-	// regions can hide a loss of the group that replay has not seen.
-	regionsCleared int
-	// checkpoint is the id of the segment with the group's last checkpoint.
-	checkpoint uint64
-	// cause is the region that damaged the group. floor is the highest index among its lost entries.
-	cause *lostRegion
-	floor uint64
-	// confLost is set if the membership at the mark is lost, lostTail if the group's last frames are.
-	confLost, lostTail bool
-	// lost is set if this recovery has found something missing, whether or not the group was fenced before.
-	lost bool
-	// commit is the commit index of the last frame other than a fill. No later frame, lost or not, has replaced
-	// entries up to it.
-	commit uint64
-	// claims are lost frames that this group's frames name as previous. They are claimed at the next frame that
-	// is not a fill.
-	claims []uint64
-	// removedAt is the sequence of the frame that last removed the group, or 0.
-	removedAt uint64
-	// pendingFills are consecutive fills that were read before any other frame of the group.
-	pendingFills []pendingFill
-}
-
-// pendingFill is a fill in the oldest segment whose group has lost its checkpoint there. It cannot be applied
-// until the group's next frame describes the log that the entries belong to.
-type pendingFill struct {
-	header    header
-	locations []location
-	segment   *segment
-}
-
 // replay rebuilds the groups from frames, in log order. Entries that may have been in lost frames are marked
 // missing. The header of the group's next frame shows what its log looked like before that frame; for an idle
 // group the next checkpoint does.
@@ -72,40 +17,6 @@ type replay struct {
 	afterPreamble uint64
 	// observe, if not nil, is called for every frame before it is applied, with the arguments of apply.
 	observe func(h *header, payload []byte, locations []location, s *segment, offset int64) error
-}
-
-func (r *replay) group(id uint64) (*Group, *groupReplay) {
-	g := r.log.Group(id)
-	info := r.info[g]
-	if info == nil {
-		info = &groupReplay{}
-		r.info[g] = info
-	}
-	return g, info
-}
-
-// addLostRegion records a lost region. Entries that are found missing from now on are blamed on it.
-func (r *replay) addLostRegion(region *lostRegion) {
-	region.claimed = make(map[uint64]bool)
-	r.regions = append(r.regions, region)
-	r.log.o.Logger.Warn("WAL corruption detected", "file", region.file, "offset", region.offset,
-		"expected", region.expected, "found", region.found)
-}
-
-func (r *replay) lastRegion() *lostRegion {
-	if len(r.regions) == 0 {
-		return nil
-	}
-	return r.regions[len(r.regions)-1]
-}
-
-// claim records that the lost frame with this sequence belonged to a group that has later frames.
-func (r *replay) claim(sequence uint64) {
-	for _, region := range r.regions {
-		if sequence >= region.firstLost && sequence <= region.lastLost {
-			region.claimed[sequence] = true
-		}
-	}
 }
 
 // apply applies a frame of segment s to its group. If the frame's payload is damaged, lost is true and
@@ -185,20 +96,6 @@ func (r *replay) apply(h *header, payload []byte, locations []location, s *segme
 	return nil
 }
 
-// deferFill keeps a fill until the next frame of its group.
-func (i *groupReplay) deferFill(h *header, locations []location, s *segment) {
-	if !i.followsPendingFills(h) {
-		i.pendingFills = nil
-	}
-	i.pendingFills = append(i.pendingFills, pendingFill{header: *h, locations: slices.Clone(locations), segment: s})
-}
-
-// followsPendingFills reports whether h directly follows the pending fills, with no lost frame in between.
-func (i *groupReplay) followsPendingFills(h *header) bool {
-	n := len(i.pendingFills)
-	return n > 0 && i.pendingFills[n-1].header.sequence == h.previous
-}
-
 // applyHead applies the membership and the fence from the head of a payload.
 func (r *replay) applyHead(g *Group, info *groupReplay, h *header, payload []byte,
 	lost bool) error {
@@ -228,6 +125,151 @@ func (r *replay) applyHead(g *Group, info *groupReplay, h *header, payload []byt
 		g.setFence(h.has(flagFence), floor)
 	}
 	return nil
+}
+
+// appendEntries adds the entries of a frame to the index, as missing entries if the payload is damaged.
+func (r *replay) appendEntries(g *Group, info *groupReplay, h *header, locations []location, s *segment) {
+	if locations != nil {
+		g.index.pushAll(locations, uint32(s.id))
+		return
+	}
+	if h.entries > 0 {
+		info.cause = r.lastRegion()
+		info.floor = max(info.floor, h.last())
+	}
+	for range h.entries {
+		g.index.push(location{})
+	}
+}
+
+// applyFill applies a fill: it supplies missing entries and gives moved entries their new locations. If it kept
+// the old locations, every start would have to move the same entries out of the oldest segment again.
+func (r *replay) applyFill(g *Group, h *header, locations []location, s *segment) {
+	for i, p := range locations {
+		index := h.first + uint64(i)
+		if !g.index.has(index) {
+			continue
+		}
+		if old := g.index.at(index); old.missing() || old.term == p.term {
+			p.segment = uint32(s.id)
+			g.index.set(index, p)
+		}
+	}
+}
+
+// dropGroupsWithoutCheckpoint is called after the intact preamble of segment id, with the sequence of the
+// next frame. A group without a checkpoint in it had been removed.
+func (r *replay) dropGroupsWithoutCheckpoint(id, sequence uint64) {
+	r.afterPreamble = sequence
+	for _, g := range r.log.sortedGroups() {
+		if info := r.info[g]; info != nil && g.sequence != 0 && info.checkpoint != id {
+			g.clear()
+			delete(r.info, g)
+		}
+	}
+}
+
+func (r *replay) group(id uint64) (*Group, *groupReplay) {
+	g := r.log.Group(id)
+	info := r.info[g]
+	if info == nil {
+		info = &groupReplay{}
+		r.info[g] = info
+	}
+	return g, info
+}
+
+// lostRegion is a part of the log that was durable and cannot be read.
+type lostRegion struct {
+	file     string
+	offset   int64
+	expected string
+	found    string
+	// firstLost to lastLost are the sequences of the lost frames; lastLost is 0 if unknown. A later frame
+	// claims a lost one for its group by naming it as its previous frame.
+	firstLost, lastLost uint64
+	claimed             map[uint64]bool
+	// groupsKnown is set if the affected groups are known without claims, so the region fences no other group.
+	groupsKnown bool
+	// preamble is the id of the segment if the region begins within its preamble, otherwise 0.
+	preamble uint64
+}
+
+// resolved reports whether the group of every lost frame is known.
+func (r *lostRegion) resolved() bool {
+	return r.groupsKnown || r.lastLost != 0 && uint64(len(r.claimed)) >= r.lastLost+1-r.firstLost
+}
+
+// groupReplay is what recovery knows of a group besides the group itself.
+type groupReplay struct {
+	// regionsCleared counts the regions, from the first on, that precede the group's last frame. Only later
+	// regions can hide a loss of the group that replay has not seen.
+	regionsCleared int
+	// checkpoint is the id of the segment with the group's last checkpoint.
+	checkpoint uint64
+	// cause is the region that damaged the group. floor is the highest index among its lost entries.
+	cause *lostRegion
+	floor uint64
+	// confLost is set if the membership at the mark is lost, lostTail if the group's last frames are.
+	confLost, lostTail bool
+	// lost is set if this recovery has found something missing, whether or not the group was fenced before.
+	lost bool
+	// commit is the commit index of the last frame other than a fill. No later frame, lost or not, has replaced
+	// entries up to it.
+	commit uint64
+	// claims are lost frames that this group's frames name as previous. They are claimed at the next frame that
+	// is not a fill.
+	claims []uint64
+	// removedAt is the sequence of the frame that last removed the group, or 0.
+	removedAt uint64
+	// pendingFills are consecutive fills that were read before any other frame of the group.
+	pendingFills []pendingFill
+}
+
+// pendingFill is a fill in the oldest segment whose group has lost its checkpoint there. It cannot be applied
+// until the group's next frame describes the log that the entries belong to.
+type pendingFill struct {
+	header    header
+	locations []location
+	segment   *segment
+}
+
+// addLostRegion records a lost region. Entries that are found missing from now on are blamed on it.
+func (r *replay) addLostRegion(region *lostRegion) {
+	region.claimed = make(map[uint64]bool)
+	r.regions = append(r.regions, region)
+	r.log.o.Logger.Warn("WAL corruption detected", "file", region.file, "offset", region.offset,
+		"expected", region.expected, "found", region.found)
+}
+
+func (r *replay) lastRegion() *lostRegion {
+	if len(r.regions) == 0 {
+		return nil
+	}
+	return r.regions[len(r.regions)-1]
+}
+
+// claim records that the lost frame with this sequence belonged to a group that has later frames.
+func (r *replay) claim(sequence uint64) {
+	for _, region := range r.regions {
+		if sequence >= region.firstLost && sequence <= region.lastLost {
+			region.claimed[sequence] = true
+		}
+	}
+}
+
+// deferFill keeps a fill until the next frame of its group.
+func (i *groupReplay) deferFill(h *header, locations []location, s *segment) {
+	if !i.followsPendingFills(h) {
+		i.pendingFills = nil
+	}
+	i.pendingFills = append(i.pendingFills, pendingFill{header: *h, locations: slices.Clone(locations), segment: s})
+}
+
+// followsPendingFills reports whether h directly follows the pending fills, with no lost frame in between.
+func (i *groupReplay) followsPendingFills(h *header) bool {
+	n := len(i.pendingFills)
+	return n > 0 && i.pendingFills[n-1].header.sequence == h.previous
 }
 
 // matchPrior makes the log of a group end at index prior with term priorTerm, as a frame header says it did.
@@ -276,47 +318,5 @@ func (r *replay) markMissingIfReplaced(g *Group, commit, lastTerm uint64) {
 func (r *replay) markMissingFrom(g *Group, index uint64) {
 	for i := index; i <= g.index.last; i++ {
 		g.index.set(i, location{})
-	}
-}
-
-// appendEntries adds the entries of a frame to the index, as missing entries if the payload is damaged.
-func (r *replay) appendEntries(g *Group, info *groupReplay, h *header, locations []location, s *segment) {
-	if locations != nil {
-		g.index.pushAll(locations, uint32(s.id))
-		return
-	}
-	if h.entries > 0 {
-		info.cause = r.lastRegion()
-		info.floor = max(info.floor, h.last())
-	}
-	for range h.entries {
-		g.index.push(location{})
-	}
-}
-
-// applyFill applies a fill: it supplies missing entries and gives moved entries their new locations. If it kept
-// the old locations, every start would have to move the same entries out of the oldest segment again.
-func (r *replay) applyFill(g *Group, h *header, locations []location, s *segment) {
-	for i, p := range locations {
-		index := h.first + uint64(i)
-		if !g.index.has(index) {
-			continue
-		}
-		if old := g.index.at(index); old.missing() || old.term == p.term {
-			p.segment = uint32(s.id)
-			g.index.set(index, p)
-		}
-	}
-}
-
-// dropGroupsWithoutCheckpoint is called after the intact preamble of segment id, with the sequence of the
-// next frame. A group without a checkpoint in it had been removed.
-func (r *replay) dropGroupsWithoutCheckpoint(id, sequence uint64) {
-	r.afterPreamble = sequence
-	for _, g := range r.log.sortedGroups() {
-		if info := r.info[g]; info != nil && g.sequence != 0 && info.checkpoint != id {
-			g.clear()
-			delete(r.info, g)
-		}
 	}
 }

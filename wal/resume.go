@@ -71,45 +71,6 @@ func (r *recovery) endsAtCleanClose() bool {
 		r.super.sequence == r.sequence && !r.headersAfterEnd
 }
 
-// createLog gives a new log its identity. It writes the superblock before any segment, so the incarnation
-// survives a crash from then on.
-func (r *recovery) createLog() error {
-	l := r.log
-	l.identity = l.o.Identity
-	if l.identity.Incarnation == 0 {
-		var b [8]byte
-		if _, err := io.ReadFull(l.o.Rand, b[:]); err != nil {
-			return fmt.Errorf("wal: generate incarnation ID: %w", err)
-		}
-		l.identity.Incarnation = binary.LittleEndian.Uint64(b[:]) | 1
-	}
-	if err := l.super.create(l.o.FS, l.o.Dir); err != nil {
-		return err
-	}
-	l.metadata, l.hasSuperblock = l.o.Metadata, true
-	if err := l.super.reserve(superblockSize(0, l.metadata)); err != nil {
-		return wrapDiskFull(err)
-	}
-	s := superblock{counter: 1, identity: l.identity, sequence: 1, metadata: l.metadata}
-	l.super.counter = 1
-	if err := l.super.write(s.encode()); err != nil {
-		return fmt.Errorf("wal: %w", err)
-	}
-	return nil
-}
-
-// unusedID returns a segment id above every id that was ever in use.
-func (r *recovery) unusedID() uint64 {
-	id := uint64(1)
-	if r.super != nil {
-		id = r.super.segment + 1
-	}
-	if n := len(r.files); n > 0 {
-		id = max(id, r.files[n-1].id+1)
-	}
-	return id
-}
-
 // startSegment activates a new segment after the chain, and copies the tail that may not be durable into it.
 func (r *recovery) startSegment() error {
 	l := r.log
@@ -139,30 +100,6 @@ func (r *recovery) startSegment() error {
 		return wrapDiskFull(errors.Join(err, s.release()))
 	}
 	return nil
-}
-
-// newSegment returns an empty segment of at least size bytes.
-func (r *recovery) newSegment(size int64) (*segment, error) {
-	l := r.log
-	if len(r.spares) == 0 {
-		return createSegment(l.o.FS, l.o.Dir, r.nextID, size, fillByWriting, nil)
-	}
-	s := r.spares[0].segment
-	if s.size < size {
-		if err := growSegment(s, size); err != nil {
-			return nil, err
-		}
-	}
-	r.spares[0].handedOver, r.spares = true, r.spares[1:]
-	return s, nil
-}
-
-// wrapDiskFull makes an out-of-space error match ErrDiskFull.
-func wrapDiskFull(err error) error {
-	if errors.Is(err, vfs.ErrNoSpace) {
-		return fmt.Errorf("%w: %w", ErrDiskFull, err)
-	}
-	return err
 }
 
 // choosePredecessor returns the segment that the new one will follow (nil if none), and the offset from which
@@ -221,6 +158,34 @@ func (r *recovery) writePreamble(s *segment, previous *segmentFile, tail segment
 	r.nextID = max(r.nextID, s.id+1)
 	l.o.Logger.Info("started a new WAL segment", "segment", s.id, "previous", id, "end", end)
 	return nil
+}
+
+// newSegment returns an empty segment of at least size bytes.
+func (r *recovery) newSegment(size int64) (*segment, error) {
+	l := r.log
+	if len(r.spares) == 0 {
+		return createSegment(l.o.FS, l.o.Dir, r.nextID, size, fillByWriting, nil)
+	}
+	s := r.spares[0].segment
+	if s.size < size {
+		if err := growSegment(s, size); err != nil {
+			return nil, err
+		}
+	}
+	r.spares[0].handedOver, r.spares = true, r.spares[1:]
+	return s, nil
+}
+
+// unusedID returns a segment id above every id that was ever in use.
+func (r *recovery) unusedID() uint64 {
+	id := uint64(1)
+	if r.super != nil {
+		id = r.super.segment + 1
+	}
+	if n := len(r.files); n > 0 {
+		id = max(id, r.files[n-1].id+1)
+	}
+	return id
 }
 
 // countLiveBytes adds up the live entries of each group and of each segment.
@@ -298,4 +263,39 @@ func (l *Log) freeSparseSegments() error {
 		}
 	}
 	return l.syncActive()
+}
+
+// createLog gives a new log its identity. It writes the superblock before any segment, so the incarnation
+// survives a crash from then on.
+func (r *recovery) createLog() error {
+	l := r.log
+	l.identity = l.o.Identity
+	if l.identity.Incarnation == 0 {
+		var b [8]byte
+		if _, err := io.ReadFull(l.o.Rand, b[:]); err != nil {
+			return fmt.Errorf("wal: generate incarnation ID: %w", err)
+		}
+		l.identity.Incarnation = binary.LittleEndian.Uint64(b[:]) | 1
+	}
+	if err := l.super.create(l.o.FS, l.o.Dir); err != nil {
+		return err
+	}
+	l.metadata, l.hasSuperblock = l.o.Metadata, true
+	if err := l.super.reserve(superblockSize(0, l.metadata)); err != nil {
+		return wrapDiskFull(err)
+	}
+	s := superblock{counter: 1, identity: l.identity, sequence: 1, metadata: l.metadata}
+	l.super.counter = 1
+	if err := l.super.write(s.encode()); err != nil {
+		return fmt.Errorf("wal: %w", err)
+	}
+	return nil
+}
+
+// wrapDiskFull makes an out-of-space error match ErrDiskFull.
+func wrapDiskFull(err error) error {
+	if errors.Is(err, vfs.ErrNoSpace) {
+		return fmt.Errorf("%w: %w", ErrDiskFull, err)
+	}
+	return err
 }
