@@ -7,15 +7,15 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// Append writes updates in order as one write. With sync, it makes everything appended so far durable before it
-// returns; without updates it only syncs. The updates become visible through Group just before Append returns.
+// Append writes the updates, in order, with a single write. If sync is true, everything appended so far is durable when
+// Append returns; updates may be empty to request only the fsync. The updates become visible through [Group] just
+// before Append returns.
 //
-// An append normally costs one fsync. If earlier appends have left entries, a mark, a term or a vote unsynced,
-// an append with updates and sync first syncs those, so that later corruption of them is not mistaken for a torn
-// write.
+// A synchronous append normally takes one fsync. It takes two if an earlier append wrote entries, a snapshot, a term or
+// a vote without an fsync.
 //
-// ErrInvalid and ErrDiskFull leave the log unchanged. Any other error poisons it: the updates may or may not be
-// on disk, and every later call returns the same error.
+// [ErrInvalid] and [ErrDiskFull] leave the log unchanged. After an I/O error, the updates may or may not be on disk,
+// and all later writes fail with [ErrPoisoned].
 func (l *Log) Append(updates []Update, sync bool) error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
@@ -23,8 +23,10 @@ func (l *Log) Append(updates []Update, sync bool) error {
 		return err
 	}
 	if l.o.Inline && l.Full() {
-		l.worker.requestSegment() // an inline log has no retry timer
+		l.worker.requestSegment() // there is no background goroutine to retry the preallocation
 	}
+
+	// Validate each update and add one frame for it to l.staged. This does no I/O.
 	l.resetStaged()
 	for i := range updates {
 		if err := l.stageUpdate(&updates[i]); err != nil {
@@ -34,17 +36,18 @@ func (l *Log) Append(updates []Update, sync bool) error {
 	return l.flushStaged(sync)
 }
 
-// flushStaged writes the staged frames, syncs them if asked to, makes them visible and does the housekeeping.
+// flushStaged writes the staged frames, fsyncs them if sync is true, and then makes them visible to readers.
 func (l *Log) flushStaged(sync bool) error {
 	defer l.stopIOClock(l.startIOClock())
 	if sync && l.mustSync && len(l.staged) > 0 {
-		// Writes that share a sync reach the disk in any order. Later damage to the earlier write would look
-		// like a crash during that sync, and recovery would drop both writes. Syncing first lets the staged
-		// frames record the earlier write as durable.
+		// Rare: an earlier append was not fsynced. Writes that share an fsync reach the disk in any order, so
+		// recovery would mistake corruption of the earlier write for a torn write, and discard both. With a
+		// separate fsync, the new frames record that the earlier write is durable.
 		if err := l.syncActive(); err != nil {
 			return err
 		}
 	}
+
 	rotated, err := l.writeStaged()
 	if err != nil {
 		return err
@@ -56,6 +59,8 @@ func (l *Log) flushStaged(sync bool) error {
 	} else {
 		l.mustSync = l.mustSync || l.stagedMustSync()
 	}
+
+	// Update the in-memory hard state, entry index and entry cache of each group.
 	for i := range l.staged {
 		l.publish(&l.staged[i])
 	}
@@ -64,8 +69,7 @@ func (l *Log) flushStaged(sync bool) error {
 	return l.afterAppend(rotated)
 }
 
-// writeStaged encodes and writes the staged frames. It rotates to the next segment if the active one has no
-// room.
+// writeStaged encodes and writes the staged frames. It rotates to the next segment if the active segment is full.
 func (l *Log) writeStaged() (rotated bool, _ error) {
 	need := int64(0)
 	for i := range l.staged {
@@ -80,20 +84,26 @@ func (l *Log) writeStaged() (rotated bool, _ error) {
 	if need == 0 {
 		return false, nil
 	}
-	if need = alignUp(need, sectorBytes); need > payloadBytesMax {
+	need = alignUp(need, sectorBytes)
+	if need > payloadBytesMax {
 		return false, fmt.Errorf("%w: append of %d bytes exceeds the limit of %d", ErrInvalid, need,
 			payloadBytesMax)
 	}
 	rotated, err := l.tryWrite(need)
 	full := errors.Is(err, ErrDiskFull) && !errors.Is(err, vfs.ErrNoHandles)
-	if full && !l.hasStagedCommands() && l.releaseBallast() {
-		rotated, err = l.tryWrite(need)
+	if full && !l.hasStagedCommands() {
+		// Votes and compactions must succeed on a full disk, so delete the ballast file and retry.
+		if l.releaseBallast() {
+			return l.tryWrite(need)
+		}
 	}
 	return rotated, err
 }
 
-// tryWrite is one attempt of writeStaged, for frames of need bytes. It may be retried after ErrDiskFull.
+// tryWrite makes one attempt to write the staged frames. need is their encoded size. It may be retried after
+// ErrDiskFull.
 func (l *Log) tryWrite(need int64) (rotated bool, _ error) {
+	// Check for space first, so that a full disk leaves the log unchanged.
 	if err := l.checkReserve(need); err != nil {
 		return false, err
 	}
@@ -104,6 +114,7 @@ func (l *Log) tryWrite(need int64) (rotated bool, _ error) {
 	l.attempt++
 	l.buf.reset()
 	if at+need > target.size {
+		// Rotate: fsync the active segment, and write the frames to the next one, after its header and checkpoints.
 		next, err := l.reserveNext(need)
 		if err != nil {
 			return false, err
@@ -126,15 +137,18 @@ func (l *Log) tryWrite(need int64) (rotated bool, _ error) {
 	return rotated, nil
 }
 
-// encodeStaged appends the staged frames to the buffer, which will be written at offset at of target.
+// encodeStaged numbers the staged frames and encodes them into l.buf. at is the offset in target where the buffer will
+// be written.
 func (l *Log) encodeStaged(target *segment, at int64, sequence uint64) {
+	// Each header records the fsynced offset of its segment. Recovery uses it to distinguish a torn write from
+	// corruption.
 	durable := uint64(0)
 	if target == l.active {
 		durable = uint64(l.durable)
 	}
 	for i := range l.staged {
 		f := &l.staged[i]
-		t := l.encodingTip(f.group)
+		t := l.encodingTip(f.group) // tracks the sequence number of the group's previous frame
 		f.offset = at + int64(l.buf.size())
 		f.header.durable = durable
 		f.header.sequence, f.header.previous = sequence, t.sequence
@@ -148,9 +162,9 @@ func (l *Log) encodeStaged(target *segment, at int64, sequence uint64) {
 // blockBytes is the unit in which most file systems read and write.
 const blockBytes = 4 << 10
 
-// padToBlock pads the write [at, end) with zeros to the end of its last block, if it is the first write to that
-// block. For a partial block the kernel would first have to read the rest, which is seldom cached if the
-// segment was prepared long ago.
+// padToBlock pads the write [at, end) with zeros to the end of its last block, if it is the first write to that block.
+// For a partial block the kernel would first have to read the rest, which is seldom cached if the segment was
+// preallocated long ago.
 func (l *Log) padToBlock(at, end, size int64) {
 	block := end &^ (blockBytes - 1)
 	if block >= at && block < end && block+blockBytes <= size {
@@ -158,8 +172,8 @@ func (l *Log) padToBlock(at, end, size int64) {
 	}
 }
 
-// writeBuffer writes the buffer to a segment. If the disk is full and nothing was written, the log is
-// unchanged. Any other failure poisons it.
+// writeBuffer writes the buffer to a segment. If the disk is full and nothing was written, the log is unchanged. Any
+// other failure makes the log unusable (ErrPoisoned).
 func (l *Log) writeBuffer(target *segment, at int64) error {
 	n, err := target.file.WriteVectorAt(l.buf.vector(), at)
 	switch {
@@ -188,8 +202,8 @@ func (l *Log) syncActive() error {
 	return nil
 }
 
-// stagedMustSync reports whether the staged frames hold more than commit indexes and compactions, which a group
-// can afford to lose.
+// stagedMustSync is the equivalent of raft.MustSync for the staged frames. It is false if they contain only commit
+// indexes and compactions, which are safe to lose.
 func (l *Log) stagedMustSync() bool {
 	for i := range l.staged {
 		f := &l.staged[i]
@@ -201,13 +215,15 @@ func (l *Log) stagedMustSync() bool {
 	return false
 }
 
-// afterAppend does the housekeeping after a write: it frees segments and refreshes the superblock.
+// afterAppend frees the segments without live entries and updates the superblock if it is due.
 func (l *Log) afterAppend(rotated bool) error {
 	l.retireDeadSegments()
 	if err := l.refreshSuperblock(rotated); err != nil {
 		return err
 	}
-	if rotated { // last, because its unsynced write would delay the superblock
+	if rotated {
+		// Copy the remaining live entries out of the oldest segment, so that it can be freed. This must follow
+		// refreshSuperblock, which the unsynced copies would delay.
 		if err := l.unpinOldest(); err != nil {
 			return err
 		}
@@ -219,11 +235,12 @@ func (l *Log) afterAppend(rotated bool) error {
 // startIOClock sets the time that SyncStarted returns, unless an outer call has set it. Pass the result to
 // stopIOClock.
 func (l *Log) startIOClock() bool {
+	// Add 1 because 0 means that no I/O is in progress.
 	return l.syncStarted.Load() == 0 && l.syncStarted.CompareAndSwap(0, int64(l.o.Now().Sub(l.opened))+1)
 }
 
-func (l *Log) stopIOClock(began bool) {
-	if began {
+func (l *Log) stopIOClock(started bool) {
+	if started {
 		l.syncStarted.Store(0)
 	}
 }

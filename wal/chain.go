@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -20,7 +21,7 @@ type segmentFile struct {
 	// file size in that header.
 	hasHeader    bool
 	declaredSize int64
-	// syncedEnd is an offset up to which the file was synced. It comes from the header of a later segment whose
+	// syncedEnd is an offset up to which the file was fsynced. It comes from the header of a later segment whose
 	// preamble was torn.
 	syncedEnd int64
 	// sealedEnd is where the frames end according to the header of the next segment, or -1 if that is unknown.
@@ -70,12 +71,7 @@ func scanDir(fs vfs.FS, dir string, super *superblock, flag int) (*dirScan, erro
 		}
 		v.files = append(v.files, &segmentFile{segment: s, sealedEnd: -1})
 	}
-	slices.SortFunc(v.files, func(a, b *segmentFile) int {
-		if a.id < b.id {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(v.files, func(a, b *segmentFile) int { return cmp.Compare(a.id, b.id) })
 	return v, v.readHeaders()
 }
 

@@ -1,7 +1,7 @@
 package wal
 
-// fenceCorruptGroups finds the groups that have lost durable data, or are still fenced from an earlier run. With
-// Options.Repair it fences them; without, it returns the damage of the first.
+// fenceCorruptGroups finds the groups that have lost fsynced data or are still fenced from an earlier run. With
+// Options.Repair it fences them. Otherwise it returns the CorruptionError of the first such group.
 func (r *recovery) fenceCorruptGroups() error {
 	r.dropRemovedGroups()
 	r.compareWithSuperblock()

@@ -15,17 +15,18 @@ import (
 // Log is the write-ahead log of one process. Its methods may be called from any goroutine; those that write
 // (Append, Compact, RemoveGroup, Repair, Fence, Unfence, Rejoin, Close) are serialised.
 //
-// A write is encoded, written and synced in the calling goroutine, which the comments call the appender. One
-// background goroutine, the worker, prepares segments, writes superblocks and removes files. Short-lived
-// goroutines read entries ahead.
+// Writes and fsyncs run in the calling goroutine. A background worker preallocates segments, writes superblocks and
+// removes files. Short-lived goroutines prefetch entries.
 type Log struct {
 	o        Options
 	identity Identity
 	lock     io.Closer
 	worker   *worker
-	readOnly bool // nothing is written: see Options.KeepIfEndLost
+	// readOnly is set if Options.KeepIfEndLost has taken effect.
+	readOnly bool
 
-	// writeMu serialises the calls that write. It is held across I/O on purpose.
+	// writeMu serialises the methods that write, and is held across their I/O. The goroutine that holds it is called
+	// the appender.
 	writeMu sync.Mutex
 
 	groups struct {
@@ -51,23 +52,29 @@ type Log struct {
 	ahead       readAhead
 	hadDeletion atomic.Bool // Deleted has reported a segment
 
-	// Only the appender uses the fields below.
+	// writeMu guards the fields below.
 
 	active    *segment
 	rotatedAt time.Time // time of the last rotation; zero before the first
 	// next is a prepared segment that a rotation has reserved but not yet activated.
 	next *segment
-	// durable is the offset up to which the active segment is synced. The next write goes to active.end.
+	// durable is the offset up to which the active segment is fsynced. The next write goes to active.end.
+	//
+	// Invariant: durable <= active.end, and all sealed segments are fsynced.
 	durable int64
 	// mustSync is set if the unsynced frames include entries, a mark, a term or a vote.
 	mustSync bool
-	sequence uint64 // of the next frame
-	round    uint64 // counts appends, see tip
-	attempt  uint64 // counts attempts to write the staged frames
-	staged   []stagedFrame
-	buf      buffer
-	cache    cache
-	super    superblockState
+	// sequence is the sequence number of the next frame.
+	sequence uint64
+	// round counts the calls of resetStaged. Incrementing it invalidates the staged state of all groups.
+	round uint64
+	// attempt counts the calls of tryWrite.
+	attempt uint64
+	// staged holds the validated frames of the write in progress.
+	staged []stagedFrame
+	buf    buffer
+	cache  cache
+	super  superblockState
 	// metadata is part of every superblock. hasSuperblock is false if Open has found none in an existing log.
 	metadata      []byte
 	hasSuperblock bool
@@ -102,8 +109,8 @@ func (l *Log) sortedGroups() []*Group {
 		func(a, b *Group) int { return cmp.Compare(a.id, b.id) })
 }
 
-// Group returns the log of a group. An id that the log does not know gives an empty group, which
-// fills when something is appended to it. The same id always gives the same pointer.
+// Group returns the log of a group, which is empty if nothing has been appended for that ID. Repeated calls return the
+// same pointer.
 func (l *Log) Group(id uint64) *Group {
 	l.groups.RLock()
 	g := l.groups.byID[id]
@@ -121,7 +128,7 @@ func (l *Log) Group(id uint64) *Group {
 	return g
 }
 
-// Err returns the error that poisoned the log, or nil.
+// Err returns the I/O error that made the log unusable (see [ErrPoisoned]), or nil.
 func (l *Log) Err() error {
 	if p := l.failed.Load(); p != nil {
 		return *p
@@ -129,9 +136,9 @@ func (l *Log) Err() error {
 	return nil
 }
 
-// SyncStarted returns when the append or fsync in flight began, by Options.Now, or the zero time if none is in
-// flight. It covers the write, the fsync and the wait for the next segment, because a hung disk can block any of
-// them. A leader uses it to notice a hung disk and transfer leadership.
+// SyncStarted returns the start time of the append or fsync in progress, or the zero time if there is none. The clock
+// is Options.Now. An append includes the write, the fsync and any wait for a new segment, because a stalled disk can
+// block each of them. A leader uses SyncStarted to detect a disk stall and transfer leadership.
 func (l *Log) SyncStarted() time.Time {
 	n := l.syncStarted.Load()
 	if n == 0 {
@@ -149,7 +156,7 @@ func (l *Log) poison(cause error) error {
 	return *l.failed.Load()
 }
 
-// usable returns an error if the log is closed, poisoned or kept as it is.
+// usable returns an error if the log is closed, poisoned or read-only.
 func (l *Log) usable() error {
 	if l.closed.Load() {
 		return ErrClosed
@@ -167,8 +174,8 @@ func (l *Log) usableForReads() error {
 	return nil
 }
 
-// Close syncs everything appended, waits for the worker, writes the superblock and unlocks the directory. A
-// poisoned log is closed without writing. Later calls return nil.
+// Close fsyncs the log, stops background work, records the clean shutdown in the superblock and unlocks the directory.
+// After [ErrPoisoned], Close writes nothing. Repeated calls return nil.
 func (l *Log) Close() error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()

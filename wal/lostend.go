@@ -116,16 +116,17 @@ func (r *recovery) fenceOnlyWithPeers(region *lostRegion) *lostRegion {
 	return region
 }
 
-// hasLostTail reports whether a group has damage that Log.Repair cannot repair.
+// hasLostTail reports whether a group has corruption that Log.Repair cannot repair.
 func (l *Log) hasLostTail() bool {
 	return slices.ContainsFunc(l.sortedGroups(), func(g *Group) bool { return g.corruption != nil && !g.corruption.IsHole() })
 }
 
-// openReadOnly takes the place of resume: it makes the log ready for reads, and writes nothing.
+// openReadOnly is called instead of resume. It makes the log ready for reads, and writes nothing.
 //
-// resume has to write the fence, because its new segment and superblock replace the evidence of the loss. Here the evidence
-// stays, and the log takes no vote and no entry. So the next Open judges as if this one had not happened: it fences the
-// groups again, unless the missing bytes are back. The evidence may be a superblock that a killed process has not synced.
+// resume must persist the fence, because its new segment and superblock overwrite the evidence of the data loss. A
+// read-only log preserves that evidence and accepts no votes or entries. The next Open therefore fences the same groups
+// again, unless the missing data has been restored. The superblock is fsynced because it may be the only evidence, and
+// the previous process may have crashed before fsyncing it.
 func (r *recovery) openReadOnly() error {
 	l := r.log
 	if err := l.super.syncNewest(); err != nil {

@@ -10,10 +10,11 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// Open opens or creates the log in a directory, and reads all of it. It returns ErrLocked, ErrMissing, an
-// *IdentityError, a *CorruptionError, an error that matches ErrDiskFull, or an error of the file system. The first
-// four leave the log on disk unchanged. With Options.Repair it returns a *CorruptionError only if it cannot tell
-// which groups the log had.
+// Open creates a log in o.Dir, or recovers the existing log by reading all of its segments.
+//
+// If Open returns [ErrLocked], [ErrMissing], an [*IdentityError] or a [*CorruptionError], the log on disk is unchanged.
+// It may also return [ErrDiskFull] or a file system error. With Options.Repair, corruption is an error only if the list
+// of groups cannot be recovered.
 func Open(o Options) (*Log, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
@@ -34,16 +35,14 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// recover reads the log and makes it ready for appends. Every start takes these steps:
+// recover reads the log and makes it ready for appends.
 //
-//  1. Find the segment files that make up the log (chain.go).
-//  2. Read their frames up to the end of the log, or up to a torn write (readsegment.go), and rebuild the
-//     groups from them (replay.go).
-//  3. Check whether durable data was lost (lostend.go, damage.go). After an ordinary crash none was: a torn
-//     write is not damage.
-//  4. Resume (resume.go): in place after a clean close, otherwise in a new segment, to which the frames that
-//     may not be durable are copied (move.go).
-func (l *Log) recover() error {
+// A crash may leave an incomplete (torn) write at the end of the log. That write was never acknowledged, so it is
+// discarded. Frame headers and the superblock record how far the log was fsynced; an invalid frame before that position
+// is reported as corruption instead.
+func (l *Log) recover() (err error) {
+	// The superblock records a lower bound of the fsynced position, and whether the last shutdown was clean. It is
+	// nil for a new log.
 	super, err := l.super.open(l.o.FS, l.o.Dir, l.o.Repair)
 	if err != nil {
 		return err
@@ -53,47 +52,59 @@ func (l *Log) recover() error {
 	}
 	r := &recovery{log: l, super: super, sequence: 1,
 		replay: &replay{log: l, info: make(map[*Group]*groupReplay)}}
-	err = r.readLog()
-	if err == nil {
-		err = r.fenceCorruptGroups()
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, r.closeUnusedFiles())
+		}
+	}()
+
+	// Rebuild each group's hard state and entry index, up to the end of the log or the first torn write.
+	if err := r.readLog(); err != nil {
+		return err
 	}
-	if err == nil && l.o.KeepIfEndLost && l.hasLostTail() {
-		err = r.openReadOnly()
-	} else if err == nil {
-		err = r.resume()
+
+	// A crash loses no fsynced data, so these two steps normally do nothing.
+	if err := r.fenceCorruptGroups(); err != nil {
+		return err
 	}
-	if err != nil {
-		return errors.Join(err, r.closeUnusedFiles())
+	if l.o.KeepIfEndLost && l.hasLostTail() {
+		return r.openReadOnly()
 	}
-	return nil
+
+	// After a crash, seal the last segment and start a new one, which discards any torn write.
+	return r.resume()
 }
 
-// recovery is the state of one Open or Inspect. It changes nothing on disk before resume.
+// recovery is the state of one call of Open or Inspect.
+//
+// Invariants:
+//   - Nothing on disk is modified before resume is called.
+//   - After readLog, each segment file is in exactly one of chain, spares and obsolete, and durable <= end.
 type recovery struct {
 	log   *Log
 	super *superblock
 	*dirScan
 	replay *replay
 
-	// chain holds the segments that make up the log, oldest first. spares are prepared segments, by ascending
-	// id. obsolete are files to remove.
+	// chain holds the segments that make up the log, oldest first. spares are preallocated empty segments, ordered by
+	// ID. obsolete are files to remove.
 	chain    []*segmentFile
 	spares   []*segmentFile
 	obsolete []*segmentFile
 	// nextID is above every segment id in use.
 	nextID uint64
 
-	// sequence is the number that the next frame must have; 0 accepts any.
+	// sequence is the expected sequence number of the next frame, or 0 if it is unknown.
 	sequence uint64
-	// In the newest segment, end is where the frames end and durable is how far it is known to have been
-	// synced.
+	// end is the offset after the last frame of the newest segment. durable is the offset up to which that segment is
+	// known to have been fsynced.
 	end, durable int64
-	// lastFrameCorrupt is set if the last frame was durable and does not verify. The damage may extend past it,
-	// over frames of any group.
+	// lastFrameCorrupt is set if the last frame was fsynced but fails its checksum. Later frames of any group may then
+	// be lost too.
 	lastFrameCorrupt bool
 	// headersAfterEnd is set if valid frame headers follow end.
 	headersAfterEnd bool
-	// skippedToSnapshot is set if a group now begins after a snapshot and no frame on disk records that yet.
+	// skippedToSnapshot is set if recovery has compacted a group's log, so far only in memory, to skip corrupt entries.
 	skippedToSnapshot bool
 	// concurrentWriter is set if another process may write the log while it is read.
 	concurrentWriter bool
@@ -103,8 +114,8 @@ type recovery struct {
 }
 
 // readLog finds the chain of segments and rebuilds the groups from it.
-func (r *recovery) readLog() error {
-	var err error
+func (r *recovery) readLog() (err error) {
+	// Open the segment files and read their headers.
 	r.dirScan, err = scanDir(r.log.o.FS, r.log.o.Dir, r.super, os.O_RDWR)
 	if err != nil {
 		return err
@@ -115,6 +126,8 @@ func (r *recovery) readLog() error {
 	if err := r.checkNewLog(); err != nil {
 		return err
 	}
+	// Each header links to the previous segment. Follow these links to sort the files into r.chain, r.spares and
+	// r.obsolete.
 	if err := r.buildChain(); err != nil {
 		return err
 	}
@@ -124,6 +137,7 @@ func (r *recovery) readLog() error {
 	return r.checkGroupsKnown()
 }
 
+// checkIdentity verifies that an existing log belongs to this node and cluster.
 func (r *recovery) checkIdentity() error {
 	want := r.log.o.Identity
 	if r.identity == (Identity{}) {
@@ -136,9 +150,9 @@ func (r *recovery) checkIdentity() error {
 	return nil
 }
 
-// checkNewLog checks a directory in which no superblock or segment header gives an identity. That is normal for
-// a new log, whose segment files, if any, are all zero because the superblock is written first. Other content
-// is refused even with Repair: without the identity the salt of every checksum is lost.
+// checkNewLog verifies that a directory without a valid superblock or segment header is really a new log. The
+// superblock is written first, so any segment files must contain only zeros. Other content is an error even with
+// Options.Repair: checksums are salted with the log's identity, so no frame could be verified.
 func (r *recovery) checkNewLog() error {
 	if r.identity != (Identity{}) {
 		return nil
@@ -163,8 +177,8 @@ func (r *recovery) checkNewLog() error {
 	return nil
 }
 
-// checkGroupsKnown refuses a log that has neither a superblock nor an intact preamble, even with Repair. Only
-// those list all groups. A lost group could not be fenced and would start again empty.
+// checkGroupsKnown returns an error, even with Options.Repair, if the list of groups is lost. Only the superblock and
+// the segment preambles contain that list. Without it, a group could lose all its data unnoticed.
 func (r *recovery) checkGroupsKnown() error {
 	if r.super != nil || r.identity == (Identity{}) || r.replay.afterPreamble != 0 {
 		return nil
@@ -197,8 +211,8 @@ func newLog(o Options, lock io.Closer) *Log {
 
 const lockName = "lock"
 
-// Lock prevents the log in dir from being opened until the result is closed. It returns [ErrLocked] if the log
-// is open. A nil fs means the operating system's.
+// Lock prevents the log in dir from being opened until the returned Closer is closed. It returns [ErrLocked] if the log
+// is open. If fs is nil, the OS file system is used.
 func Lock(fs vfs.FS, dir string) (io.Closer, error) {
 	lock, err := orOS(fs).Lock(filepath.Join(dir, lockName))
 	if errors.Is(err, vfs.ErrLocked) {

@@ -11,7 +11,7 @@ const (
 
 // prescan holds the frames of a segment that a goroutine has read and verified ahead of the replay: valid
 // frames from the start of the segment on, and the padding between them. It stops at anything else, or at
-// prescanBytes. From there the replay reads the file itself, so only the replay judges damage.
+// prescanBytes. From there the replay reads the file itself, so only the replay judges corruption.
 type prescan struct {
 	frames    []scannedFrame
 	locations []location

@@ -2,7 +2,8 @@ package wal
 
 import "fmt"
 
-// readChain replays the segments of the chain in order. The next few segments are prescanned in parallel.
+// readChain replays the segments in order. As an optimization, background goroutines read and checksum (prescan) the
+// next few segments in parallel.
 func (r *recovery) readChain() error {
 	for _, f := range r.chain {
 		r.bytesTotal += f.readEnd()
@@ -12,25 +13,28 @@ func (r *recovery) readChain() error {
 			f.scan.prescanned.wait()
 		}
 	}()
-	var array []byte
-	used := make([]*prescan, r.log.prescanCount())
+	// The read buffer and the memory of the prescans are reused from segment to segment.
+	var buffer []byte
+	prescans := make([]*prescan, r.log.prescanCount())
 	for i, f := range r.chain {
 		if f.scan.prescanned != nil {
 			r.addProgress(f.scan.prescanned.wait())
 		} else {
-			for k, next := range r.chain[i+1 : min(i+1+len(used), len(r.chain))] {
-				next.prescan(next.readEnd(), used[k])
-				used[k] = next.scan.prescanned
+			for k, next := range r.chain[i+1 : min(i+1+len(prescans), len(r.chain))] {
+				next.prescan(next.readEnd(), prescans[k])
+				prescans[k] = next.scan.prescanned
 			}
 		}
-		f.scan.progress, f.scan.array = r.addProgress, array
+		f.scan.progress, f.scan.array = r.addProgress, buffer
 		r.checkLink(f, i)
 		if err := r.readSegment(f, i == len(r.chain)-1); err != nil {
 			return fmt.Errorf("wal: read segment %d: %w", f.id, err)
 		}
-		array = f.scan.array
+		buffer = f.scan.array
 		f.scan.buf, f.scan.array, f.scan.prescanned = nil, nil, nil
 	}
+	// Check whether the log ends before the position in the superblock, or files are truncated or missing. A crash
+	// causes neither.
 	r.detectLostTail()
 	if r.log.o.Progress != nil && len(r.chain) > 0 {
 		r.log.o.Progress(r.bytesTotal, r.bytesTotal)
@@ -38,15 +42,14 @@ func (r *recovery) readChain() error {
 	return nil
 }
 
-// readSegment replays the frames of one segment. For the newest segment it sets end, durable and
-// headersAfterEnd.
+// readSegment replays the frames of one segment. For the newest segment it also sets r.end, r.durable and
+// r.headersAfterEnd.
 //
-// Where no valid frame follows, the question is whether that offset was durable. In a sealed segment everything
-// before sealedEnd was. In the newest segment everything was that a later frame or the superblock records as
-// durable.
+// The meaning of a missing or invalid frame depends on its offset:
 //
-//   - Not durable: this is the end of the log, or a torn write. Reading stops, even if valid frames follow.
-//   - Durable: this is damage. It is recorded as a lost region, and reading continues after it.
+//   - After the fsynced part of the segment, it is the end of the log or a torn write. Reading stops, even if valid
+//     frames follow.
+//   - Within the fsynced part, it is corruption. The region is recorded as lost, and reading continues after it.
 func (r *recovery) readSegment(f *segmentFile, newest bool) error {
 	c := &cursor{recovery: r, file: f, newest: newest, at: sectorBytes, knownEnd: -1, goodEnd: sectorBytes}
 	if !f.hasHeader {
@@ -67,22 +70,23 @@ func (r *recovery) readSegment(f *segmentFile, newest bool) error {
 	if !newest {
 		return nil
 	}
-	known, err := c.knownDurable()
+	durableEnd, err := c.knownDurable()
 	if err != nil {
 		return err
 	}
-	r.durable = min(known, r.end)
+	r.durable = min(durableEnd, r.end)
 	if c.headersFollow || c.knownEnd < 0 || c.concurrentWriter {
 		_, r.headersAfterEnd, err = f.scan.highestDurable(r.end)
 	}
 	return err
 }
 
-// cursor is the state of reading one segment.
+// cursor is the read position in one segment.
 type cursor struct {
 	*recovery
-	file     *segmentFile
-	newest   bool
+	file   *segmentFile
+	newest bool
+	// at is the file offset of the next frame.
 	at       int64
 	preamble preambleState
 	// seenDurable is the highest durable offset in the frames replayed so far. knownEnd caches the result of
@@ -90,19 +94,20 @@ type cursor struct {
 	seenDurable, knownEnd int64
 	// headersFollow is set if knownDurable found valid frame headers at or after the cursor.
 	headersFollow bool
-	// goodEnd is where the last replayed frame ends. reread is set, with a concurrent writer, once the buffer
-	// holds only bytes that were read after knownEnd was determined.
+	// goodEnd is the offset after the last replayed frame.
 	goodEnd int64
-	reread  bool
+	// reread is set once the read buffer has been discarded because of a concurrent writer.
+	reread bool
 }
 
-// preambleState says how the cursor has found the preamble of its segment so far.
+// preambleState tracks the cursor's progress through the segment's preamble: the segment header and the checkpoints of
+// all groups.
 type preambleState uint8
 
 const (
-	preambleIntact  preambleState = iota // the cursor is within it, and no header was lost
-	preambleCorrupt                      // the cursor is within it, and a segment or frame header was lost
-	preamblePassed                       // the cursor is past it
+	preambleIntact  preambleState = iota // inside the preamble; all headers so far are valid
+	preambleCorrupt                      // inside the preamble; a segment or frame header is corrupt
+	preamblePassed                       // past the preamble
 )
 
 // step reads the frame or padding at the cursor and advances. It reports false at the end of the log.
@@ -112,35 +117,41 @@ func (c *cursor) step() (bool, error) {
 		return false, err
 	}
 	c.checkPreambleEnd()
-	if status == frameNone {
+	inOrder := status != frameNone && (c.sequence == 0 || h.sequence == c.sequence)
+	if inOrder && status == frameValid {
+		return true, c.replayFrame(&h, payload, c.file.scan.locations, false)
+	}
+	if status == frameNone { // no valid frame header
 		skipped, err := c.skipPadding()
 		if skipped || err != nil {
 			return skipped, err
 		}
 	}
-	inOrder := status != frameNone && (c.sequence == 0 || h.sequence == c.sequence)
-	if inOrder && status == frameValid {
-		return true, c.replayFrame(&h, payload, c.file.scan.locations, false)
-	}
-	known, err := c.knownDurable()
+
+	// The expected frame is not here. Whether that is corruption depends on how far the segment was fsynced.
+	durableEnd, err := c.knownDurable()
 	if err != nil {
 		return false, err
 	}
-	if status != frameNone && h.sequence > c.sequence && c.goodEnd < known {
-		// Frames are missing, so the zeros that were skipped as padding are damage.
+	if status != frameNone && h.sequence > c.sequence && c.goodEnd < durableEnd {
+		// Frames are missing, so the zeros that were skipped as padding are corruption.
 		c.at, status = c.goodEnd, frameNone
 	}
-	if c.at >= known {
+	if c.at >= durableEnd {
+		// This is the end of the log, possibly followed by a torn write.
 		return false, c.checkEndReadable(status, &h)
 	}
 	if c.concurrentWriter && !c.reread {
-		// The buffer may have been filled before the writer wrote here. Read again from the last good frame:
-		// the bytes below knownEnd no longer change.
+		// Inspect is reading the log of a running node, so the buffer may be stale. Read again from the last good
+		// frame: the bytes below knownEnd no longer change.
 		c.reread, c.at = true, c.goodEnd
 		c.file.scan.buf = nil
 		return true, nil
 	}
+
+	// Fsynced data is corrupt.
 	if inOrder {
+		// Only the payload is affected, so the header still identifies the lost entries.
 		c.replay.addLostRegion(&lostRegion{file: segmentName(c.file.id), offset: c.at, groupsKnown: true,
 			expected: fmt.Sprintf("frame %d with %d bytes", h.sequence, h.frameBytes()),
 			found:    "a checksum mismatch"})
@@ -149,7 +160,7 @@ func (c *cursor) step() (bool, error) {
 	if c.preamble == preambleIntact {
 		c.preamble = preambleCorrupt
 	}
-	return c.skipCorruption(status, &h, known)
+	return c.skipCorruption(status, &h, durableEnd)
 }
 
 // replayFrame applies the next frame in sequence and advances past it.
@@ -169,7 +180,7 @@ func (c *cursor) replayFrame(h *header, payload []byte, locations []location, lo
 	return nil
 }
 
-// skipPadding moves over the zeros at the end of a write.
+// skipPadding skips the zeros that pad a write to a sector boundary.
 func (c *cursor) skipPadding() (bool, error) {
 	next := alignUp(c.at, sectorBytes)
 	zero, err := c.file.scan.isPadding(c.at, next)
@@ -179,7 +190,8 @@ func (c *cursor) skipPadding() (bool, error) {
 	return zero, err
 }
 
-// knownDurable returns the offset up to which the segment is known to have been synced.
+// knownDurable returns the offset up to which the segment is known to have been fsynced. For a sealed segment, the next
+// segment's header has this offset. Otherwise it is the highest offset recorded in any header or in the superblock.
 func (c *cursor) knownDurable() (int64, error) {
 	if c.file.sealedEnd >= 0 {
 		return c.file.sealedEnd, nil
@@ -187,6 +199,8 @@ func (c *cursor) knownDurable() (int64, error) {
 	if c.knownEnd >= 0 {
 		return c.knownEnd, nil
 	}
+	// Each frame header records the fsynced offset at the time of its write. Search the rest of the file for the
+	// highest such offset.
 	end, headers, err := c.file.scan.highestDurable(c.at)
 	if err != nil {
 		return 0, err
@@ -200,9 +214,9 @@ func (c *cursor) knownDurable() (int64, error) {
 	return end, nil
 }
 
-// checkEndReadable is called at the end of the log, and returns the disk's error if the bytes there could not
-// be read. They must not be dropped as a torn write, because they may hold an acknowledged append. They do not
-// matter if the superblock of a clean close says that the log ends here.
+// checkEndReadable returns the I/O error, if any, from reading the bytes at the apparent end of the log. Unreadable
+// bytes may contain an acknowledged append, so they must not be discarded as a torn write. The error is ignored if a
+// clean shutdown recorded this offset as the end.
 func (c *cursor) checkEndReadable(status frameStatus, h *header) error {
 	if s := c.super; s != nil && s.clean && s.segment == c.file.id && s.durable == c.at {
 		return nil
@@ -214,7 +228,8 @@ func (c *cursor) checkEndReadable(status frameStatus, h *header) error {
 	return c.file.scan.readError(c.at, c.at+size)
 }
 
-// checkPreambleEnd notices when the cursor has passed the preamble. If that was intact, it lists all groups.
+// checkPreambleEnd handles the cursor reaching the end of the preamble. An intact preamble lists all existing groups,
+// so any other group is dropped.
 func (c *cursor) checkPreambleEnd() {
 	if c.preamble == preamblePassed || c.at < c.file.preambleEnd {
 		return
@@ -228,9 +243,9 @@ func (c *cursor) checkPreambleEnd() {
 // skipCorruption records a lost region and advances to the next valid header, or to the end of the durable part. In
 // the newest segment it also accepts a header right at that end, because that frame may be the one that
 // recorded the end as durable.
-func (c *cursor) skipCorruption(status frameStatus, h *header, known int64) (bool, error) {
+func (c *cursor) skipCorruption(status frameStatus, h *header, durableEnd int64) (bool, error) {
 	from, at := c.at, c.at
-	limit := known
+	limit := durableEnd
 	if c.newest && c.file.sealedEnd < 0 {
 		limit += frameAlign
 	}
@@ -259,7 +274,7 @@ func (c *cursor) skipCorruption(status frameStatus, h *header, known int64) (boo
 		region.found += fmt.Sprintf(" before offset %d", at)
 		c.sequence, c.at = next.sequence, at
 	} else {
-		c.at = known
+		c.at = durableEnd
 	}
 	if c.file.hasHeader && c.preamble != preamblePassed {
 		region.preamble = c.file.id

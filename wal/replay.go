@@ -5,22 +5,23 @@ import (
 	"slices"
 )
 
-// replay rebuilds the groups from frames, in log order. Entries that may have been in lost frames are marked
-// missing. The header of the group's next frame shows what its log looked like before that frame; for an idle
-// group the next checkpoint does.
+// replay rebuilds the in-memory state of the groups from frames, in log order. Entries stay on disk; each group's index
+// stores only their terms and file locations.
+//
+// Every frame header repeats the group's hard state and log bounds. If frames are lost to corruption, the group's next
+// frame therefore shows which entries are affected, and replay marks them as missing.
 type replay struct {
 	log     *Log
 	info    map[*Group]*groupReplay
 	regions []*lostRegion
-	// afterPreamble is the sequence that follows the last intact preamble. A group that has no checkpoint
-	// there, and no frame since, had been removed.
+	// afterPreamble is the sequence number of the first frame after the last intact preamble.
 	afterPreamble uint64
 	// observe, if not nil, is called for every frame before it is applied, with the arguments of apply.
 	observe func(h *header, payload []byte, locations []location, s *segment, offset int64) error
 }
 
-// apply applies a frame of segment s to its group. If the frame's payload is damaged, lost is true and
-// locations is nil.
+// apply replays one frame of segment s. locations are the file positions of its entries. If the payload is corrupt,
+// lost is true and locations is nil.
 func (r *replay) apply(h *header, payload []byte, locations []location, s *segment, lost bool) error {
 	g, info := r.group(h.group)
 	if h.previous == 0 && g.sequence != 0 && h.kind != frameRemove {
@@ -29,44 +30,41 @@ func (r *replay) apply(h *header, payload []byte, locations []location, s *segme
 		info = &groupReplay{}
 		r.info[g] = info
 	}
-	known := g.sequence != 0
-	// linked is false if the group's previous frame is lost. If the base has changed too, that frame may have
-	// been a mark.
+	exists := g.sequence != 0
+
+	// Each header has the sequence number of the group's previous frame. The frame is linked if that previous frame
+	// was replayed. Otherwise it was in a deleted segment or is corrupt, and it may have installed a snapshot.
 	linked := h.previous == g.sequence
-	markLost := !linked && (!known || h.base != g.mark.Index)
-	if !linked {
-		info.claims = append(info.claims, h.previous)
-	}
+	markLost := !linked && (!exists || h.base != g.mark.Index)
 	gap := !linked && info.regionsCleared < len(r.regions)
-	if h.kind != frameFill { // a fill does not describe the group's log
-		info.regionsCleared = len(r.regions)
-		for _, sequence := range info.claims {
-			r.claim(sequence)
-		}
-		info.claims = info.claims[:0]
-	}
-	if h.kind == frameRemove {
+	r.claimLostFrames(info, h, linked)
+
+	switch h.kind {
+	case frameRemove:
 		g.clear()
 		r.info[g] = &groupReplay{removedAt: h.sequence}
 		return nil
-	}
-	commit := info.commit
-	g.state = h.state
-	// A fill after a lost frame does not advance the sequence, so that the next frame still notices the gap.
-	if h.kind != frameFill || linked {
-		g.sequence = h.sequence
-	}
-	if h.kind == frameFill {
-		if known {
+	case frameFill: // relocated or repaired entries
+		g.state = h.state
+		if linked { // otherwise the group's next frame must still detect the lost frame
+			g.sequence = h.sequence
+		}
+		if exists {
 			r.applyFill(g, h, locations, s)
 		} else {
 			info.deferFill(h, locations, s)
 		}
 		return nil
 	}
+
+	// 1. Restore the hard state.
+	commit := info.commit
+	g.state, g.sequence = h.state, h.sequence
 	info.commit = h.state.Commit
-	// The base goes back only if the group was removed and created again.
-	if h.has(flagMark) || !known || h.base < g.mark.Index {
+
+	// 2. Restore the compaction point (h.base) and its membership. The log restarts there if the frame installs a
+	// snapshot, or if the group is new or was recreated.
+	if h.has(flagMark) || !exists || h.base < g.mark.Index {
 		g.index.reset(h.base)
 		g.mark = Mark{Index: h.base, Term: h.baseTerm}
 		g.conf = nil
@@ -82,6 +80,8 @@ func (r *replay) apply(h *header, payload []byte, locations []location, s *segme
 		g.mark.Index, g.mark.Term = h.base, h.baseTerm
 		g.index.compact(h.base)
 	}
+
+	// 3. Truncate the log to the entry before h.first, and append the entries of the frame.
 	r.matchPrior(g, info, h.first-1, h.priorTerm, commit, gap)
 	if info.followsPendingFills(h) {
 		for _, f := range info.pendingFills {
@@ -96,9 +96,8 @@ func (r *replay) apply(h *header, payload []byte, locations []location, s *segme
 	return nil
 }
 
-// applyHead applies the membership and the fence from the head of a payload.
-func (r *replay) applyHead(g *Group, info *groupReplay, h *header, payload []byte,
-	lost bool) error {
+// applyHead restores the group's ConfState and fence, which precede the entries in a frame's payload.
+func (r *replay) applyHead(g *Group, info *groupReplay, h *header, payload []byte, lost bool) error {
 	if lost {
 		if h.has(flagConf) && g.mark.ConfState == nil {
 			info.confLost, info.cause = true, r.lastRegion()
@@ -127,7 +126,7 @@ func (r *replay) applyHead(g *Group, info *groupReplay, h *header, payload []byt
 	return nil
 }
 
-// appendEntries adds the entries of a frame to the index, as missing entries if the payload is damaged.
+// appendEntries adds the entries of a frame to the index, as missing entries if the payload is corrupt.
 func (r *replay) appendEntries(g *Group, info *groupReplay, h *header, locations []location, s *segment) {
 	if locations != nil {
 		g.index.pushAll(locations, uint32(s.id))
@@ -142,8 +141,8 @@ func (r *replay) appendEntries(g *Group, info *groupReplay, h *header, locations
 	}
 }
 
-// applyFill applies a fill: it supplies missing entries and gives moved entries their new locations. If it kept
-// the old locations, every start would have to move the same entries out of the oldest segment again.
+// applyFill replays a fill frame, which contains entries that were repaired or copied from an older segment. It points
+// the index at the new copies; otherwise every restart would have to copy the same entries again.
 func (r *replay) applyFill(g *Group, h *header, locations []location, s *segment) {
 	for i, p := range locations {
 		index := h.first + uint64(i)
@@ -157,8 +156,8 @@ func (r *replay) applyFill(g *Group, h *header, locations []location, s *segment
 	}
 }
 
-// dropGroupsWithoutCheckpoint is called after the intact preamble of segment id, with the sequence of the
-// next frame. A group without a checkpoint in it had been removed.
+// dropGroupsWithoutCheckpoint drops the groups that have no checkpoint in the intact preamble of segment id. They were
+// removed before that segment was started. sequence is the number of the first frame after the preamble.
 func (r *replay) dropGroupsWithoutCheckpoint(id, sequence uint64) {
 	r.afterPreamble = sequence
 	for _, g := range r.log.sortedGroups() {
@@ -179,16 +178,18 @@ func (r *replay) group(id uint64) (*Group, *groupReplay) {
 	return g, info
 }
 
+// The rest of this file handles frames that are missing or corrupt.
+
 // lostRegion is a part of the log that was durable and cannot be read.
 type lostRegion struct {
 	file     string
 	offset   int64
 	expected string
 	found    string
-	// firstLost to lastLost are the sequences of the lost frames; lastLost is 0 if unknown. A later frame
-	// claims a lost one for its group by naming it as its previous frame.
+	// firstLost to lastLost are the sequence numbers of the lost frames; lastLost is 0 if unknown.
 	firstLost, lastLost uint64
-	claimed             map[uint64]bool
+	// claimed contains the lost frames whose group is known, because a later frame links to them.
+	claimed map[uint64]bool
 	// groupsKnown is set if the affected groups are known without claims, so the region fences no other group.
 	groupsKnown bool
 	// preamble is the id of the segment if the region begins within its preamble, otherwise 0.
@@ -197,17 +198,18 @@ type lostRegion struct {
 
 // resolved reports whether the group of every lost frame is known.
 func (r *lostRegion) resolved() bool {
-	return r.groupsKnown || r.lastLost != 0 && uint64(len(r.claimed)) >= r.lastLost+1-r.firstLost
+	allClaimed := r.lastLost != 0 && uint64(len(r.claimed)) >= r.lastLost+1-r.firstLost
+	return r.groupsKnown || allClaimed
 }
 
-// groupReplay is what recovery knows of a group besides the group itself.
+// groupReplay is the per-group state that is needed only during recovery.
 type groupReplay struct {
-	// regionsCleared counts the regions, from the first on, that precede the group's last frame. Only later
-	// regions can hide a loss of the group that replay has not seen.
+	// regionsCleared is the number of lost regions before the group's last replayed frame. Their effect on the group is
+	// already accounted for.
 	regionsCleared int
 	// checkpoint is the id of the segment with the group's last checkpoint.
 	checkpoint uint64
-	// cause is the region that damaged the group. floor is the highest index among its lost entries.
+	// cause is the region in which the group lost data. floor is the highest index among its lost entries.
 	cause *lostRegion
 	floor uint64
 	// confLost is set if the membership at the mark is lost, lostTail if the group's last frames are.
@@ -234,7 +236,7 @@ type pendingFill struct {
 	segment   *segment
 }
 
-// addLostRegion records a lost region. Entries that are found missing from now on are blamed on it.
+// addLostRegion records a lost region. Entries that are found missing from now on are attributed to it.
 func (r *replay) addLostRegion(region *lostRegion) {
 	region.claimed = make(map[uint64]bool)
 	r.regions = append(r.regions, region)
@@ -249,13 +251,23 @@ func (r *replay) lastRegion() *lostRegion {
 	return r.regions[len(r.regions)-1]
 }
 
-// claim records that the lost frame with this sequence belonged to a group that has later frames.
-func (r *replay) claim(sequence uint64) {
-	for _, region := range r.regions {
-		if sequence >= region.firstLost && sequence <= region.lastLost {
-			region.claimed[sequence] = true
+// claimLostFrames attributes lost frames to the group of h, so that other groups are not fenced because of them.
+func (r *replay) claimLostFrames(info *groupReplay, h *header, linked bool) {
+	if !linked {
+		info.claims = append(info.claims, h.previous)
+	}
+	if h.kind == frameFill {
+		return // a fill frame does not record the bounds of the group's log
+	}
+	info.regionsCleared = len(r.regions)
+	for _, sequence := range info.claims {
+		for _, region := range r.regions {
+			if sequence >= region.firstLost && sequence <= region.lastLost {
+				region.claimed[sequence] = true
+			}
 		}
 	}
+	info.claims = info.claims[:0]
 }
 
 // deferFill keeps a fill until the next frame of its group.
@@ -295,7 +307,8 @@ func (r *replay) matchPrior(g *Group, info *groupReplay, prior, priorTerm, commi
 		return
 	}
 	p := g.index.at(prior)
-	if p.term != priorTerm && (!p.missing() || gap && !longer) {
+	mayBeOverwritten := gap && !longer
+	if p.term != priorTerm && (!p.missing() || mayBeOverwritten) {
 		info.cause = r.lastRegion()
 		r.markMissingFrom(g, max(commit, g.mark.Index)+1)
 	}

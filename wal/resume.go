@@ -9,18 +9,11 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// resume makes the log ready for appends.
-//
-// After a clean close the log continues in its newest segment, if that file is intact. Otherwise resume starts
-// a new segment and copies into it the frames after the last offset that is known to be synced. Syncing them in
-// place would not do: after a failed sync of an earlier process, the kernel may consider those pages clean. The
-// new header records where the old segment ends, so the copied frames and a torn write after them are never
-// read again. The whole step takes effect when its single write is durable.
-//
-// The directory is synced first. A killed process may have left file names that are not durable yet, and the
-// log is about to write to those files and remove others.
+// resume makes the recovered log ready for appends. After a clean shutdown, appends continue in the newest segment.
+// After a crash, they go to a new segment.
 func (r *recovery) resume() error {
 	l := r.log
+	// The previous process may have crashed before its directory changes were durable.
 	if err := l.o.FS.SyncDir(l.o.Dir); err != nil {
 		return fmt.Errorf("wal: fsync %s: %w", l.o.Dir, err)
 	}
@@ -50,9 +43,9 @@ func (r *recovery) resume() error {
 	return r.finishOpen()
 }
 
-// canAppendInPlace reports whether the log can continue in its newest segment. It cannot if the file is shorter
-// than its header says, even if all frames are there: after the next crash, recovery would take the short file
-// as a sign of a lost end.
+// canAppendInPlace reports whether appends can continue in the newest segment, which requires a clean shutdown and no
+// corruption. A truncated file is not reused even if all its frames are present, because recovery after the next crash
+// would report its size as data loss.
 func (r *recovery) canAppendInPlace() bool {
 	if len(r.replay.regions) > 0 || r.skippedToSnapshot || !r.endsAtCleanClose() {
 		return false
@@ -61,7 +54,8 @@ func (r *recovery) canAppendInPlace() bool {
 	return f.scan.size >= f.declaredSize
 }
 
-// endsAtCleanClose reports whether the superblock is from a clean close and the log ends exactly where it says.
+// endsAtCleanClose reports whether the log ends exactly at the position that a clean shutdown recorded in the
+// superblock.
 func (r *recovery) endsAtCleanClose() bool {
 	if r.super == nil || !r.super.clean || len(r.chain) == 0 {
 		return false
@@ -71,10 +65,17 @@ func (r *recovery) endsAtCleanClose() bool {
 		r.super.sequence == r.sequence && !r.headersAfterEnd
 }
 
-// startSegment activates a new segment after the chain, and copies the tail that may not be durable into it.
+// startSegment seals the newest segment at its last known fsynced offset and starts a new segment.
+//
+// Valid frames after that offset (the tail) are copied to the new segment. Fsyncing them in place would be unsafe: if
+// an fsync failed in the previous process, the kernel may have marked their pages clean without writing them.
+//
+// The new segment's header records where the old segment ends, so the old tail and any torn write are never read again.
+// The switch is atomic: it takes effect once the header and all copies are durable.
 func (r *recovery) startSegment() error {
 	l := r.log
 	previous, tail := r.choosePredecessor()
+	// moved contains a checkpoint of each group, followed by the entries read back from the tail.
 	moved, err := l.framesToMove(tail)
 	if err != nil {
 		return err
@@ -86,8 +87,9 @@ func (r *recovery) startSegment() error {
 	size := l.segmentSize(need)
 	s, err := r.newSegment(size)
 	if errors.Is(err, vfs.ErrNoSpace) {
-		var dropped bool
-		if dropped, err = removeBallast(l.o.FS, l.o.Dir); dropped {
+		// Delete the ballast file to free space, and retry.
+		var removed bool
+		if removed, err = removeBallast(l.o.FS, l.o.Dir); removed {
 			s, err = r.newSegment(size)
 		} else if err == nil {
 			err = vfs.ErrNoSpace
@@ -102,18 +104,20 @@ func (r *recovery) startSegment() error {
 	return nil
 }
 
-// choosePredecessor returns the segment that the new one will follow (nil if none), and the offset from which
-// frames have to be copied. The newest segment is replaced entirely if none of it is known to be durable. It is
-// also replaced if it holds only its preamble; otherwise a crash loop would fill the disk with such segments.
+// choosePredecessor returns the segment that will precede the new segment (nil if none), and the tail to copy.
 func (r *recovery) choosePredecessor() (*segmentFile, segmentTail) {
 	n := len(r.chain)
 	if n == 0 {
 		return nil, segmentTail{}
 	}
 	f := r.chain[n-1]
-	if r.durable > 0 && (r.end > f.preambleEnd || len(r.replay.regions) > 0) {
+	hasContent := r.end > f.preambleEnd || len(r.replay.regions) > 0
+	if r.durable > 0 && hasContent {
 		return f, segmentTail{segment: f.segment, offset: r.durable}
 	}
+
+	// Replace the newest segment entirely: no part of it is known to be durable, or it has only a preamble. A crash
+	// loop would otherwise fill the disk with such segments.
 	r.obsolete = append(r.obsolete, f)
 	r.chain = r.chain[:n-1]
 	if n == 1 {
@@ -122,7 +126,8 @@ func (r *recovery) choosePredecessor() (*segmentFile, segmentTail) {
 	return r.chain[n-2], segmentTail{segment: f.segment}
 }
 
-// writePreamble writes and syncs the preamble of a new segment, and points the index at the copied entries.
+// writePreamble writes and fsyncs the header and initial frames of the new segment s. It then points the index at the
+// copied entries and makes s the active segment.
 func (r *recovery) writePreamble(s *segment, previous *segmentFile, tail segmentTail,
 	frames []stagedFrame) error {
 	l := r.log
@@ -235,7 +240,7 @@ func (r *recovery) finishOpen() error {
 	l.resetStaged()
 	l.retireDeadSegments()
 	if r.super != nil && r.super.clean {
-		// The clean flag must be gone before the first append.
+		// The clean-shutdown flag must be cleared before the first append.
 		if err := l.writeSuperblock(false); err != nil {
 			return err
 		}
@@ -253,8 +258,8 @@ func (r *recovery) finishOpen() error {
 // sparseSegmentsKept is how many segments Open keeps, however few live entries they have.
 const sparseSegmentsKept = 4
 
-// freeSparseSegments frees old segments with few live entries. Each start after a kill leaves such a segment,
-// and they would pile up in a log that is not compacted.
+// freeSparseSegments frees old segments with few live entries. Each restart after a crash leaves such a segment, and
+// they would pile up in a log that is not compacted.
 func (l *Log) freeSparseSegments() error {
 	for n := 0; n != len(l.segs.list) && len(l.segs.list) > sparseSegmentsKept; {
 		n = len(l.segs.list)
