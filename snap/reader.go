@@ -32,11 +32,13 @@ type Reader struct {
 	err    error  // the error, or io.EOF, that ended the stream
 }
 
-// Load verifies the whole file of a snapshot against its digest, and then opens its stream. It returns
-// [ErrNotFound], a [*CorruptionError], after which the snapshot is no longer listed, or an error of the operating
-// system. The caller closes the Reader; the file is not removed before that.
+// Load verifies a snapshot file against its digest and returns a Reader for its data. The caller must close the Reader;
+// the file is not removed while it is open.
+//
+// Load returns [ErrNotFound], a [*CorruptionError] or an OS error. After a CorruptionError, [Store.List] omits the
+// snapshot.
 func (s *Store) Load(group, index uint64) (*Reader, error) {
-	e, err := s.pin(group, index)
+	e, err := s.pin(group, index) // prevents removal of the file until Close
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +65,7 @@ func (r *Reader) open() error {
 		return errors.Join(readErrorToCorruption(r.path, err), f.Close())
 	}
 	r.meta = m.Meta
-	var systemErr error // a failure to map or lock the file, which is not damage
+	var systemErr error // a failure to map or lock the file, which is not corruption
 	err = catchPanic(func() error {
 		r.db, systemErr = bbolt.Open(r.path, 0, &bbolt.Options{
 			ReadOnly: true, Timeout: lockTimeout, NoStatistics: true,
@@ -129,7 +131,8 @@ func (r *Reader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// readChunk copies the next chunk out of the mapped file, where it could still change, and checks the copy.
+// readChunk copies the next chunk into r.buffer and verifies it. It verifies the copy because memory-mapped data could
+// change after the check.
 func (r *Reader) readChunk() error {
 	if r.next == r.chunks && r.bytes == 0 {
 		return io.EOF
@@ -155,7 +158,8 @@ func (r *Reader) readChunk() error {
 		return err
 	}
 	r.rest = r.buffer[chunkCRCBytes:]
-	if r.next++; r.next%batchChunks == 0 {
+	r.next++
+	if r.next%batchChunks == 0 {
 		releasePages(r.db, r.tx.Size())
 	}
 	r.bytes -= uint64(len(r.rest))

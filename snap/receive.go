@@ -12,8 +12,8 @@ import (
 // Resumer is an optional interface of the body given to [Store.Receive]. It lets the sender skip the bytes that
 // the store already has.
 type Resumer interface {
-	// Resume is called once, before the first Read, with the length of the file's prefix that the store has. It
-	// returns the offset at which the body begins: have, or 0 if the sender cannot skip.
+	// Resume is called once, before the first Read. have is the number of bytes that are already stored. The result is
+	// the file offset at which reading starts: either have, or 0 if the sender cannot seek.
 	Resume(have int64) (from int64, err error)
 }
 
@@ -22,64 +22,67 @@ func (s *Store) Receive(m Manifest, body io.Reader) error {
 	return s.ReceiveContext(context.Background(), m, body)
 }
 
-// ReceiveContext stores a snapshot file that another node sends. body must yield exactly m.Size bytes and then
-// io.EOF. The bytes go into a partial file, which is read back and verified against m: size, digest and
-// trailer. On return the snapshot is durable and listed, and has replaced any of the same group, index and
-// term. It returns [ErrMismatch], a [*WriteError] or body's own error.
+// ReceiveContext stores a snapshot file sent by another node. body must yield exactly m.Size bytes and then io.EOF. The
+// data is written to a partial file, verified against m, fsynced and renamed. On success the snapshot is durable,
+// appears in [Store.List], and replaces any snapshot with the same group, index and term.
 //
-// If body is a [Resumer] and fails with its own error, the partial file is kept. The next transfer of a file
-// with the same digest resumes at its end, from any node. After every other error nothing is left of the
-// snapshot (but see [Writer.Commit] for the last fsync).
+// ReceiveContext returns [ErrMismatch], a [*WriteError] or the error from reading body. If reading fails and body is a
+// [Resumer], the partial file is retained, and the next transfer of the same file resumes from there, even from a
+// different node. After any other error the file is removed, with the exception described at [Writer.Commit].
 //
-// If the same file is already being received, the call waits until that transfer or ctx is done, and then resumes
-// the file.
+// If the same file is already being received, ReceiveContext first waits until that transfer ends or ctx is done.
 func (s *Store) ReceiveContext(ctx context.Context, m Manifest, body io.Reader) error {
 	if _, err := m.AppendBinary(nil); err != nil {
 		return err
 	}
+	// Acquire exclusive use of the partial file for this snapshot.
 	p, err := s.claimPartial(ctx, m)
 	if err != nil {
 		return err
 	}
 	err = s.receive(filepath.Join(s.dir, p.name), m, body)
-	_, broken := errors.AsType[*bodyError](err)
-	_, resumes := body.(Resumer)
-	return errors.Join(err, s.releasePartial(p, broken && resumes))
+
+	// Retain the partial file only if a later transfer can resume it.
+	_, interrupted := errors.AsType[*bodyError](err)
+	_, resumable := body.(Resumer)
+	return errors.Join(err, s.releasePartial(p, interrupted && resumable))
 }
 
-// receive completes the partial file at path and publishes it. The store may have the snapshot already, if the
-// reply to an earlier transfer was lost.
+// receive writes body to the partial file at path, and turns the file into a snapshot.
 func (s *Store) receive(path string, m Manifest, body io.Reader) error {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return &WriteError{Op: "create", File: path, Err: err}
 	}
-	held, err := s.completePartial(f, m, body)
+	duplicate, err := s.completePartial(f, m, body)
 	if e := f.Close(); err == nil && e != nil {
 		err = &WriteError{Op: "close", File: path, Err: e}
 	}
-	if held || err != nil {
+	if duplicate || err != nil {
 		return err
 	}
+	// Rename the file, add it to the store and fsync the directory.
 	return s.publish(path, m)
 }
 
-// completePartial appends the rest of body to f, and verifies and syncs f. It reports held if the store already
-// has the snapshot and the sender has skipped all of it.
-func (s *Store) completePartial(f *os.File, m Manifest, body io.Reader) (held bool, err error) {
+// completePartial appends the rest of body to f, and then verifies and fsyncs f. duplicate is true if nothing was
+// transferred because the store already has the snapshot, which happens if the response to an earlier transfer was
+// lost.
+func (s *Store) completePartial(f *os.File, m Manifest, body io.Reader) (duplicate bool, err error) {
 	from := int64(0)
 	if r, ok := body.(Resumer); ok {
 		have, err := resumeOffset(f, m.Size)
 		if err != nil {
 			return false, err
 		}
-		if held = s.hasIntactCopy(m); held {
+		duplicate = s.hasIntactCopy(m)
+		if duplicate {
 			have = m.Size
 		}
 		if from, err = r.Resume(have); err != nil {
 			return false, &bodyError{0, m.Size, err}
 		}
-		if held && from == m.Size {
+		if duplicate && from == m.Size {
 			return true, nil
 		}
 	}
@@ -95,16 +98,16 @@ func (s *Store) completePartial(f *os.File, m Manifest, body io.Reader) (held bo
 // idleReadsMax is how many reads in a row may return neither bytes nor an error.
 const idleReadsMax = 100
 
-// copyBody copies body to f, from offset at up to exactly size. It returns a *bodyError for a failed read and a
-// *WriteError for a failed write.
+// copyBody copies the byte range [at, size) of the snapshot from body to f. It returns a *bodyError for a failed read
+// and a *WriteError for a failed write.
 func copyBody(f *os.File, at, size int64, body io.Reader) error {
 	buffer := make([]byte, hashBytes)
-	for idle := 0; ; {
+	for idle := 0; idle <= idleReadsMax; {
 		n, err := body.Read(buffer)
-		if n > 0 || err != nil {
+		if n > 0 {
 			idle = 0
-		} else if idle++; idle > idleReadsMax {
-			return &bodyError{at, size, io.ErrNoProgress}
+		} else {
+			idle++
 		}
 		if int64(n) > size-at {
 			return fmt.Errorf("%w: received more than the expected %d bytes", ErrMismatch, size)
@@ -123,14 +126,15 @@ func copyBody(f *os.File, at, size int64, body io.Reader) error {
 			return &bodyError{at, size, err}
 		}
 	}
+	return &bodyError{at, size, io.ErrNoProgress}
 }
 
-// verifyAndSync verifies all of f against m and syncs it.
+// verifyAndSync verifies all of f against m and fsyncs it.
 func verifyAndSync(f *os.File, m Manifest) error {
 	found, err := verify(f)
-	if damage, ok := errors.AsType[*CorruptionError](err); ok {
+	if corruption, ok := errors.AsType[*CorruptionError](err); ok {
 		return fmt.Errorf("%w: %s: expected %s, found %s",
-			ErrMismatch, damage.What, damage.Expected, damage.Found)
+			ErrMismatch, corruption.What, corruption.Expected, corruption.Found)
 	}
 	if err != nil {
 		return err
@@ -145,8 +149,8 @@ func verifyAndSync(f *os.File, m Manifest) error {
 }
 
 // checkManifest compares two manifests by their encodings, so that no field is left out.
-func checkManifest(promised, found Manifest) error {
-	want, err := promised.AppendBinary(nil)
+func checkManifest(expected, found Manifest) error {
+	want, err := expected.AppendBinary(nil)
 	if err != nil {
 		return err
 	}
@@ -157,19 +161,19 @@ func checkManifest(promised, found Manifest) error {
 	if string(want) != string(got) {
 		return fmt.Errorf("%w: received index %d, term %d, digest %x; expected index %d, term %d, "+
 			"digest %x", ErrMismatch, found.Index, found.Term, found.Digest,
-			promised.Index, promised.Term, promised.Digest)
+			expected.Index, expected.Term, expected.Digest)
 	}
 	return nil
 }
 
-// resumeOffset returns the size of f. A file that is larger than most cannot be a prefix of the snapshot, and
-// is emptied.
-func resumeOffset(f *os.File, most int64) (int64, error) {
+// resumeOffset returns the number of bytes already received in f. A file that exceeds the snapshot's size is invalid,
+// and is truncated to zero.
+func resumeOffset(f *os.File, size int64) (int64, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return 0, &WriteError{Op: "stat", File: f.Name(), Err: err}
 	}
-	if info.Size() <= most {
+	if info.Size() <= size {
 		return info.Size(), nil
 	}
 	if err := f.Truncate(0); err != nil {

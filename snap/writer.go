@@ -29,18 +29,19 @@ var (
 	streamKey    = []byte("stream")
 )
 
-// Writer writes the stream of a state machine to a new snapshot. It is used by one goroutine at a time; Commit
-// may run in another goroutine than Write did.
+// Writer writes a state machine's serialized state to a new snapshot. It is not safe for concurrent use, but Write and
+// Commit may be called from different goroutines.
 //
-// The caller finishes every Writer with Commit or Abort. The first error also finishes it, and removes its
-// file.
+// The caller must call Commit or Abort. Any error aborts the snapshot and removes its file.
 type Writer struct {
 	store *Store
 	meta  Meta
 	temp  string
 	db    *bbolt.DB // nil until the first batch is full
 
-	chunk         []byte   // the chunk that is being filled; it starts with room for its checksum
+	// The data is split into chunks, each of which is one bbolt value. A batch of chunks is one transaction.
+	// Invariant: the data written so far is the chunks in db, followed by batch, followed by chunk.
+	chunk         []byte   // the chunk that is being filled; it starts with space for its checksum
 	batch         [][]byte // full chunks that are not in the database yet
 	spare         [][]byte // reusable memory of chunks that are in the database
 	chunks        uint64   // chunks in the database
@@ -50,7 +51,7 @@ type Writer struct {
 }
 
 // Create starts a snapshot. It does no I/O; the file is created after the first 4 MiB or at Commit. It returns
-// [ErrInvalid] for a meta that does not fit into a manifest.
+// [ErrInvalid] if meta is invalid or too large.
 func (s *Store) Create(meta Meta) (*Writer, error) {
 	if _, err := meta.appendBinary(nil); err != nil {
 		return nil, err
@@ -62,20 +63,19 @@ func (s *Store) Create(meta Meta) (*Writer, error) {
 	return &Writer{store: s, meta: meta, temp: temp, chunk: newChunk()}, nil
 }
 
-// Write appends a copy of p to the stream, and writes to the file every 4 MiB. Without SyncIncrementally it waits for
-// the disk only once, for a small fsync when the file is created. It returns a [*WriteError], after which the
-// Writer is finished.
+// Write appends p to the snapshot. Data is buffered and written in batches of 4 MiB. Unless SyncIncrementally was
+// called, Write fsyncs only once, when it creates the file. A failure aborts the snapshot and returns a [*WriteError].
 func (w *Writer) Write(p []byte) (int, error) {
 	if w.err != nil {
 		return 0, w.err
 	}
 	n := len(p)
 	for len(p) > 0 {
-		room := chunkCRCBytes + chunkBytes - len(w.chunk)
-		fits := min(room, len(p))
+		free := chunkCRCBytes + chunkBytes - len(w.chunk)
+		fits := min(free, len(p))
 		w.chunk = append(w.chunk, p[:fits]...)
 		p = p[fits:]
-		if fits == room {
+		if fits == free {
 			if err := w.sealChunk(); err != nil {
 				return 0, err
 			}
@@ -85,10 +85,12 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// Commit ends the stream and returns when the snapshot is durable under its final name and listed;
-// a snapshot of the same group, index and term is replaced. It reads the file once to hash it and
-// syncs it. On an error there is no file, except that a failed fsync of the directory leaves the
-// complete snapshot listed: it may not survive a crash. The Writer is finished either way.
+// Commit completes the snapshot: it computes the digest, fsyncs the file, renames it and fsyncs the directory. The
+// snapshot then appears in [Store.List], and replaces any snapshot with the same group, index and term. The Writer
+// cannot be used afterwards.
+//
+// On error the file is removed, with one exception: if only the directory fsync fails, the snapshot remains available
+// but may not survive a crash.
 func (w *Writer) Commit() (Manifest, error) {
 	if w.err != nil {
 		return Manifest{}, w.err
@@ -104,6 +106,7 @@ func (w *Writer) Commit() (Manifest, error) {
 	if err != nil {
 		return Manifest{}, w.fail("write", err)
 	}
+	// Rename the file, add it to the store and fsync the directory.
 	if err := w.store.publish(w.temp, m); err != nil {
 		return Manifest{}, w.fail("rename", err)
 	}
@@ -122,18 +125,18 @@ func (w *Writer) Abort() error {
 // pauseMax bounds the pause after each batch with SyncIncrementally.
 const pauseMax = 500 * time.Millisecond
 
-// SyncIncrementally makes Write sync each full batch, and then pause four times as long as the batch took, to leave
-// disk and processor to the commands. Use it for snapshots that are written while commands run: one large fsync
-// at the end would block other fsyncs, including those of the log.
+// SyncIncrementally throttles the Writer: Write fsyncs after every 4 MiB, and then sleeps four times as long as that
+// write and fsync took, up to 500 ms. Use it for snapshots that are written while the node serves requests, because one
+// large fsync at the end would stall the fsyncs of the WAL.
 func (w *Writer) SyncIncrementally() { w.syncEachBatch = true }
 
-// newChunk makes a chunk without data; it grows with what is written to it.
+// newChunk returns an empty chunk with space reserved for its checksum.
 func newChunk() []byte { return make([]byte, chunkCRCBytes, 4<<10) }
 
-// sealChunk adds the full chunk to the batch, and flushes the batch if that is full.
+// sealChunk adds the full chunk to the batch, and flushes the batch when it is full.
 func (w *Writer) sealChunk() error {
 	w.batch = append(w.batch, w.chunk)
-	w.chunk = newChunkFrom(&w.spare)
+	w.chunk = w.nextChunk()
 	if len(w.batch) < batchChunks {
 		return nil
 	}
@@ -145,13 +148,14 @@ func (w *Writer) sealChunk() error {
 	return nil
 }
 
-func newChunkFrom(spare *[][]byte) []byte {
-	if len(*spare) == 0 {
+// nextChunk returns an empty chunk, reusing a spare buffer if there is one.
+func (w *Writer) nextChunk() []byte {
+	if len(w.spare) == 0 {
 		return newChunk()
 	}
-	last := len(*spare) - 1
-	chunk := (*spare)[last][:chunkCRCBytes]
-	*spare = (*spare)[:last]
+	last := len(w.spare) - 1
+	chunk := w.spare[last][:chunkCRCBytes]
+	w.spare = w.spare[:last]
 	return chunk
 }
 
@@ -163,7 +167,7 @@ func (w *Writer) flush() error {
 		}
 	}
 	var size int64
-	began := time.Now()
+	start := time.Now()
 	err := catchPanic(func() error {
 		return w.db.Update(func(tx *bbolt.Tx) error {
 			size = tx.Size()
@@ -179,21 +183,22 @@ func (w *Writer) flush() error {
 		})
 	})
 	w.chunks += uint64(len(w.batch))
-	if err == nil {
-		releasePages(w.db, size)
+	if err != nil {
+		return err
 	}
-	if err == nil && w.syncEachBatch {
+	releasePages(w.db, size) // keeps the memory-mapped file out of the resident set
+	if w.syncEachBatch {
 		err = w.db.Sync()
-		time.Sleep(min(pauseMax, 4*time.Since(began)))
+		time.Sleep(min(pauseMax, 4*time.Since(start)))
 	}
 	return err
 }
 
 func chunkKey(number uint64) []byte { return binary.BigEndian.AppendUint64(nil, number) }
 
-// createDB creates the temporary file with its buckets. bbolt's syncs are off, except for the first four pages
-// of a new file; Commit syncs the whole file. It uses the array freelist, which always picks the first pages
-// that fit, so the same stream yields the same file. The map freelist picks any.
+// createDB creates the temporary file with its buckets. bbolt's fsyncs are off, except for the first four pages of a new
+// file; Commit fsyncs the whole file. The array freelist, unlike the map freelist, allocates pages deterministically, so
+// the same data yields the same file.
 func (w *Writer) createDB() error {
 	return catchPanic(func() error {
 		db, err := bbolt.Open(w.temp, 0o600, &bbolt.Options{
@@ -247,8 +252,7 @@ func (w *Writer) closeDB() (size int64, err error) {
 	return size, db.Close()
 }
 
-// writeTrailer writes the trailer after the first size bytes and syncs the temporary file: step 2 of the
-// package comment.
+// writeTrailer appends the metadata and the digest to the database, which is size bytes long, and fsyncs the file.
 func (w *Writer) writeTrailer(size int64) (m Manifest, err error) {
 	f, err := os.OpenFile(w.temp, os.O_RDWR, 0)
 	if err != nil {
@@ -281,7 +285,7 @@ func (w *Writer) writeTrailer(size int64) (m Manifest, err error) {
 	return readTrailer(f)
 }
 
-// fail finishes the Writer with a *WriteError for op, and removes the file.
+// fail aborts the Writer with a *WriteError for op, and removes the file.
 func (w *Writer) fail(op string, err error) error {
 	if _, ok := errors.AsType[*WriteError](err); !ok && !errors.Is(err, ErrClosed) {
 		err = &WriteError{Op: op, File: w.temp, Err: err}
@@ -289,9 +293,9 @@ func (w *Writer) fail(op string, err error) error {
 	return errors.Join(err, w.cleanUp(err))
 }
 
-// cleanUp releases the Writer's memory and removes its temporary file. Later calls return why.
-func (w *Writer) cleanUp(why error) error {
-	w.err = why
+// cleanUp releases the Writer's memory and removes its temporary file. Later calls return cause.
+func (w *Writer) cleanUp(cause error) error {
+	w.err = cause
 	w.chunk, w.batch, w.spare = nil, nil, nil
 	var err error
 	if db := w.db; db != nil {

@@ -9,8 +9,8 @@ import (
 
 // Resumer is implemented by the body of a snapshot. It lets a handler skip the bytes that it already has.
 type Resumer interface {
-	// Resume may be called once, before the first Read, with the length of the body's prefix that the handler
-	// has. It returns the offset at which the body then begins: have, or 0 if the sender cannot skip.
+	// Resume may be called once, before the first Read. have is the number of bytes that the handler has already
+	// stored. The result is the offset at which reading starts: either have, or 0 if the sender cannot seek.
 	Resume(have int64) (from int64, err error)
 }
 
@@ -29,7 +29,7 @@ type snapshotBody struct {
 var _ Resumer = (*snapshotBody)(nil)
 
 func newSnapshotBody(r *snapshotReceiver, o snapshotHeader) *snapshotBody {
-	b := &snapshotBody{receiver: r, header: o, offsetKnown: !o.resumes}
+	b := &snapshotBody{receiver: r, header: o, offsetKnown: !o.resumable}
 	b.reader, b.writer = io.Pipe()
 	b.left.Store(o.size)
 	if o.size == 0 {

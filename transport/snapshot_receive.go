@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -29,19 +30,21 @@ type snapshotReceiver struct {
 	writing chan struct{}
 }
 
-// receiveSnapshot serves a connection of the snapshot lane, which carries one snapshot.
-func (t *Transport) receiveSnapshot(conn net.Conn, greeting hello, p *peer) {
+// receiveSnapshot serves an inbound connection that carries one snapshot. request is the sender's handshake, and the
+// welcome is the response to it. sendSnapshot describes the protocol.
+func (t *Transport) receiveSnapshot(conn net.Conn, request hello, p *peer) {
+	// Reject the handshake if too many snapshots are in progress.
 	select {
 	case t.snapshots <- struct{}{}:
 		defer func() { <-t.snapshots }()
 	default:
-		w := t.newWelcome(greeting)
+		w := t.newWelcome(request)
 		w.reason = tooMany
 		w.text = fmt.Sprintf("node %d is already receiving %d snapshots", t.options.NodeID, snapshotsMax)
 		conn.Write(w.encode())
 		return
 	}
-	if t.sendWelcome(conn, greeting) != nil {
+	if t.sendWelcome(conn, request) != nil {
 		return
 	}
 	r := snapshotReceiver{
@@ -58,21 +61,23 @@ func (t *Transport) receiveSnapshot(conn net.Conn, greeting hello, p *peer) {
 	}
 }
 
+// run reads the snapshot header and calls Handler.HandleSnapshot in a new goroutine. It passes the incoming chunks to
+// the handler through a pipe, and the handler's result goes back to the sender.
 func (r *snapshotReceiver) run() error {
-	opening, err := r.readHeader()
+	header, err := r.readHeader()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(r.peer.ctx)
 	defer cancel()
-	body := newSnapshotBody(r, opening)
+	body := newSnapshotBody(r, header)
 	var running sync.WaitGroup
 	running.Go(func() { r.ping(ctx, cancel) })
 	var linger *time.Timer
 	var handlerErr error
 	running.Go(func() {
 		handler := r.transport.options.Handler
-		handlerErr = handler.HandleSnapshot(ctx, r.peer.id, opening.group, opening.message, opening.size, body)
+		handlerErr = handler.HandleSnapshot(ctx, r.peer.id, header.group, header.message, header.size, body)
 		// From here on, unread chunks are discarded.
 		body.reader.CloseWithError(errBodyAbandoned)
 		body.abandoned.Store(true)
@@ -83,10 +88,7 @@ func (r *snapshotReceiver) run() error {
 	cancel()
 	running.Wait()
 	linger.Stop()
-	if err == nil {
-		err = handlerErr
-	}
-	return err
+	return cmp.Or(err, handlerErr)
 }
 
 // errBodyAbandoned is returned by writes to the body once the handler has returned.
@@ -96,8 +98,10 @@ var errBodyAbandoned = errors.New("snapshot handler has already returned")
 type snapshotHeader struct {
 	group   uint64
 	message *raftpb.Message
-	size    int64 // of the body
-	resumes bool  // the sender waits for a frameResume
+	// size is the length of the body in bytes.
+	size int64
+	// resumable is true if the sender waits for a frameResume before it sends the body.
+	resumable bool
 }
 
 // readHeader reads the first frame of the stream.
@@ -139,10 +143,10 @@ func (r *snapshotReceiver) readChunks(body *snapshotBody) error {
 			err = body.feed(payload)
 		}
 		if err != nil {
-			ended := errors.Is(err, io.EOF) && body.left.Load() == 0 ||
-				body.abandoned.Load() && !errors.Is(err, errCorruptFrame)
+			complete := errors.Is(err, io.EOF) && body.left.Load() == 0
+			handlerDone := body.abandoned.Load() && !errors.Is(err, errCorruptFrame)
 			body.writer.CloseWithError(unexpectedEOF(err))
-			if ended {
+			if complete || handlerDone {
 				return nil
 			}
 			return err
@@ -151,7 +155,7 @@ func (r *snapshotReceiver) readChunks(body *snapshotBody) error {
 }
 
 // ping sends pings to the sender while the handler runs.
-func (r *snapshotReceiver) ping(ctx context.Context, broken context.CancelFunc) {
+func (r *snapshotReceiver) ping(ctx context.Context, cancel context.CancelFunc) {
 	ticker := time.NewTicker(refreshInterval)
 	defer ticker.Stop()
 	for {
@@ -161,7 +165,7 @@ func (r *snapshotReceiver) ping(ctx context.Context, broken context.CancelFunc) 
 		case <-ticker.C:
 		}
 		if r.write(pingFrame()) != nil {
-			broken()
+			cancel()
 			return
 		}
 	}
@@ -181,7 +185,7 @@ func (r *snapshotReceiver) write(frame []byte) error {
 func (r *snapshotReceiver) sendResult(handlerErr error) (linger *time.Timer) {
 	var b batch
 	b.openFrame()
-	kind := Kind(0)
+	kind := Kind(0) // 0 is success, 1 is failure
 	if handlerErr != nil {
 		kind = 1
 		text := handlerErr.Error()

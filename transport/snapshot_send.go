@@ -15,18 +15,19 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// snapshotChunkBytes is large enough for the frame around a chunk to cost nothing, and small
-// enough for a slow disk to show progress.
+// snapshotChunkBytes is large enough to make the framing overhead negligible, and small enough for a slow disk to show
+// progress.
 const snapshotChunkBytes = 256 << 10
 
-// SendSnapshot streams size bytes of body to a peer on a connection of its own. It blocks, and returns nil only
-// after the receiver's handler has returned nil. ErrSnapshotRefused means that the handler returned an error.
-// After any error other than ErrUnknownPeer and ErrFrameTooLarge, the receiver may still have stored the
-// snapshot. Cancelling ctx closes the connection. SendSnapshot waits for a Read of body in progress, so body is
-// not used after it returns.
+// SendSnapshot sends the MsgSnap m and size bytes of body to a peer over a dedicated connection. It blocks until the
+// peer's [Handler.HandleSnapshot] returns, and returns [ErrSnapshotRefused] if that handler fails. After any error
+// other than [ErrUnknownPeer] and [ErrFrameTooLarge], the peer may still have stored the snapshot.
 //
-// If body is an io.Seeker at offset 0, and the peer already has a prefix of it, only the rest is sent. All
-// snapshots share Options.SnapshotRate.
+// If body is an io.Seeker, it must be at offset 0, and an interrupted transfer resumes where it stopped.
+// Options.SnapshotRate limits the transfer rate.
+//
+// Cancelling ctx closes the connection. SendSnapshot still waits for a pending body.Read, so body is never used after
+// SendSnapshot returns.
 func (t *Transport) SendSnapshot(
 	ctx context.Context, to, group uint64, m *raftpb.Message, size int64, body io.Reader,
 ) error {
@@ -60,6 +61,14 @@ func (t *Transport) SendSnapshot(
 	return nil
 }
 
+// sendSnapshot runs the sender's side of the snapshot protocol:
+//
+//  1. The sender connects and sends a header with the MsgSnap and the size of the body.
+//  2. If the transfer is resumable, the receiver responds with the offset to start from.
+//  3. The sender streams the body in chunks.
+//  4. The receiver responds with the result of Handler.HandleSnapshot.
+//
+// Both sides send pings throughout, so that a slow disk does not cause a timeout.
 func (t *Transport) sendSnapshot(
 	ctx context.Context, p *peer, group uint64, m *raftpb.Message, size int64, body io.Reader,
 ) error {
@@ -67,7 +76,7 @@ func (t *Transport) sendSnapshot(
 	defer cancel()
 	stopPeer := context.AfterFunc(p.ctx, cancel)
 	defer stopPeer()
-	conn, w, err := t.connect(ctx, p, p.address(), laneSnapshot)
+	conn, handshake, err := t.connect(ctx, p, p.address(), laneSnapshot)
 	if err != nil {
 		return err
 	}
@@ -83,12 +92,12 @@ func (t *Transport) sendSnapshot(
 	result := make(chan error, 1)
 	running.Go(func() {
 		result <- s.readResult(size)
-		cancel() // ends a write that the receiver no longer reads
+		cancel() // unblocks a pending write, because the receiver has stopped reading
 	})
 	running.Go(func() { s.ping(ctx) })
 
 	var seeker io.Seeker
-	if w.features&featureResume != 0 {
+	if handshake.features&featureResume != 0 {
 		seeker, _ = body.(io.Seeker)
 	}
 	sendErr := s.writeHeader(group, m, size, seeker != nil)
@@ -106,7 +115,7 @@ func (t *Transport) sendSnapshot(
 	return <-result
 }
 
-// errRemoved is why a snapshot ends when RemovePeer is called meanwhile.
+// errRemoved is returned if RemovePeer is called during a snapshot transfer.
 var errRemoved = errors.New("peer was removed")
 
 // errBody marks errors of the body given to SendSnapshot.
@@ -138,13 +147,13 @@ func (s *snapshotSender) write(b *batch) error {
 }
 
 // writeHeader writes the first frame of the stream.
-func (s *snapshotSender) writeHeader(group uint64, m *raftpb.Message, size int64, resumes bool) error {
+func (s *snapshotSender) writeHeader(group uint64, m *raftpb.Message, size int64, resumable bool) error {
 	var b batch
 	b.openFrame()
 	b.uint64(uint64(size))
 	b.messages([]*raftpb.Message{m})
 	kind := snapshotPlain
-	if resumes {
+	if resumable {
 		kind = snapshotResumable
 	}
 	b.closeFrame(frameSnapshot, kind, group)
@@ -191,8 +200,7 @@ func (s *snapshotSender) writeChunks(
 	return nil
 }
 
-// ping shows the receiver that the sender is alive while the body is slow to read or the receiver is busy with
-// it.
+// ping sends keepalives, so that the connection does not time out while either side waits for its disk.
 func (s *snapshotSender) ping(ctx context.Context) {
 	ticker := time.NewTicker(pingInterval)
 	defer ticker.Stop()
@@ -210,7 +218,8 @@ func (s *snapshotSender) ping(ctx context.Context) {
 	}
 }
 
-// readResult waits for the receiver's result, for as long as pings arrive.
+// readResult waits for the receiver's result. It passes a resume offset to s.resumed, and times out if the receiver's
+// pings stop.
 func (s *snapshotSender) readResult(size int64) error {
 	defer close(s.resumed)
 	r := newFrameReader(s.conn, handshakeBodyBytes, handshakeBodyBytes)
