@@ -31,14 +31,14 @@
 //	meta: format u8 = 1 | group u64 | index u64 | term u64 | time i64 | version u32 |
 //	      machine length u8, machine | membership length u16, membership (protobuf)
 //
-// The digest is the SHA-256 of everything before it: database and meta. The crc covers the meta, the digest,
-// the file size and the meta length. Chunks are numbered from 0 without a gap, and all but the last are full.
-// They carry their own checksums because the pages are read again after the digest was checked, and a failing
-// disk may return other bytes then.
+// The digest is the SHA-256 of everything before it: database and meta. The crc covers the meta, the digest, the file
+// size and the meta length. Chunks are numbered from 0 without a gap, and all but the last are full. They carry their
+// own checksums because the pages are read again after the digest was checked, and a failing disk may return different
+// bytes the second time.
 //
-// bbolt checks only its meta pages and trusts every other byte. So [Store.Load] verifies the digest before it
-// opens the database, opens it read-only, and turns a panic or a memory fault in bbolt into a [*CorruptionError].
-// bbolt never reads past the last page that its meta pages count, so it does not see the trailer.
+// bbolt checksums only its meta pages. Therefore [Store.Load] verifies the digest before it opens the database, opens
+// it read-only, and turns a panic or a memory fault in bbolt into a [*CorruptionError]. bbolt ignores the trailer,
+// because it never reads past its own last page.
 //
 // # Names
 //
@@ -51,16 +51,16 @@
 //
 // # Crash safety
 //
-// Writing a snapshot, from a state machine or from another node, is four steps:
+// Writing a snapshot, from a state machine or from another node, takes four steps:
 //
 //  1. The file is written under its temporary or partial name.
-//  2. The file is synced: all bytes, trailer included, are durable under that name.
+//  2. The file is fsynced: all bytes, trailer included, are durable under that name.
 //  3. The file is renamed to its final name. This is the commit point.
-//  4. The directory is synced; only then do [Writer.Commit] and [Store.Receive] return.
+//  4. The directory is fsynced; only then do [Writer.Commit] and [Store.Receive] return.
 //
-// A crash before step 3 leaves a temporary file, which [Store.RemoveUnfinished] removes, or a partial file. A
-// partial file is not used before all of it has been verified, so a power cut may corrupt it: it is then
-// removed, and the transfer starts over.
+// A crash before step 3 leaves a temporary file, which [Store.RemoveUnfinished] removes, or a partial file. A power
+// failure may corrupt a partial file. Verification at the end of the transfer detects this; the file is then removed,
+// and the transfer starts over.
 //
 // A crash between steps 3 and 4 leaves the complete file under either its old or its final name, so the
 // snapshot is absent or complete. Both are safe, because the call has not returned and the caller has not yet

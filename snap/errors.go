@@ -7,8 +7,7 @@ import (
 )
 
 var (
-	// ErrNotFound is returned by Load and OpenFile for a snapshot the store does not
-	// have. Nothing has changed; List tells what there is.
+	// ErrNotFound is returned by Load and OpenFile if the snapshot does not exist.
 	ErrNotFound = errors.New("snap: no such snapshot")
 	// ErrClosed is returned by all methods of a closed Store, and by Commit of a Writer whose
 	// store was closed meanwhile; the unfinished file has been removed.
@@ -18,7 +17,7 @@ var (
 	// ErrInvalid is returned for a Meta that cannot be encoded and for bytes that are not a manifest. Nothing
 	// was written, and a retry does not help.
 	ErrInvalid = errors.New("snap: invalid manifest")
-	// ErrMismatch is returned by Receive for a body that does not match its manifest. Nothing of it is kept;
+	// ErrMismatch is returned by Receive for a body that does not match its manifest. The received data is discarded;
 	// the sender may try again.
 	ErrMismatch = errors.New("snap: body does not match its manifest")
 )
@@ -33,7 +32,7 @@ type CorruptionError struct {
 	Offset int64
 	// What names the part that was checked.
 	What string
-	// Expected and Found are the two values that should have been the same.
+	// Expected and Found describe the mismatch.
 	Expected, Found string
 }
 
@@ -59,7 +58,7 @@ func readErrorToCorruption(file string, err error) error {
 // The unfinished file is removed, and all other snapshots are untouched. If the disk is full, errors.Is(err,
 // syscall.ENOSPC) holds, and a later snapshot may succeed.
 type WriteError struct {
-	// Op is what was attempted: create, write, sync, rename.
+	// Op is the failed operation, such as "create", "write", "sync" or "rename".
 	Op string
 	// File is the path of the unfinished file.
 	File string

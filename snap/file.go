@@ -55,7 +55,7 @@ func (f *File) Read(p []byte) (int, error) {
 	return n, f.checkRead(err)
 }
 
-// Seek implements io.Seeker, for a receiver that has a part of the file already.
+// Seek implements io.Seeker, so that an interrupted transfer can resume.
 func (f *File) Seek(offset int64, whence int) (int64, error) { return f.file.Seek(offset, whence) }
 
 // ReadAt implements io.ReaderAt, and fails as Read does.

@@ -30,11 +30,11 @@ type Meta struct {
 	// ConfState is the membership at Index. This package never returns nil here, and treats nil as an empty
 	// membership. The value is shared and must not be modified.
 	ConfState *raftpb.ConfState
-	// Time is the replicated clock at Index, in nanoseconds since 1970.
+	// Time is the state machine's replicated clock at Index, in Unix nanoseconds.
 	Time int64
-	// Machine is the kind of the state machine, free text of at most 64 bytes.
+	// Machine names the type of the state machine. It is free text of at most 64 bytes.
 	Machine string
-	// Version is the version of the state machine's stream, chosen by the machine.
+	// Version is the version of the snapshot's data format, as defined by the state machine.
 	Version uint32
 }
 
@@ -47,8 +47,8 @@ type Manifest struct {
 	Digest [32]byte
 }
 
-// AppendBinary appends the encoding of the manifest to b, at most 1 KiB. It returns [ErrInvalid]
-// for a machine name or a membership that does not fit.
+// AppendBinary appends the encoding of the manifest to b, at most 1 KiB. It returns [ErrInvalid] if Machine or
+// ConfState is too large.
 func (m Manifest) AppendBinary(b []byte) ([]byte, error) {
 	b, err := m.Meta.appendBinary(b)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"slices"
 )
 
-// RemoveBefore removes the snapshots of a group that end before index, including corrupt ones. A snapshot that
-// is open is no longer listed, and is removed when its last Reader or File is closed.
+// RemoveBefore removes the snapshots of a group whose index is below index, including corrupt ones. A snapshot that is
+// open is no longer listed, and is removed when its last Reader or File is closed.
 func (s *Store) RemoveBefore(group, index uint64) error { return s.RemoveBeforeExcept(group, index) }
 
 // RemoveBeforeExcept is RemoveBefore, but keeps the snapshots at the indexes in except.

@@ -13,9 +13,9 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// Options of a [Store]. The zero value is ready to use.
+// Options configures a [Store]. The zero value is ready to use.
 type Options struct {
-	// Logger gets one record for each corrupt or removed file; nil discards them.
+	// Logger logs corrupt and removed files. Nil disables logging.
 	Logger *slog.Logger
 }
 
@@ -52,9 +52,9 @@ type entry struct {
 	removeLater bool             // marked for removal at the last unpin; no longer listed
 }
 
-// Open opens the store in dir and creates the directory if it does not exist. It reads the trailer of
-// every snapshot, but no bodies. A file with a corrupt trailer is logged and kept, is not listed, and
-// Load of it returns its [*CorruptionError].
+// Open opens the store in dir and creates the directory if it does not exist. It reads the trailer of every snapshot,
+// but no bodies. A file with a corrupt trailer is logged and left on disk. List omits it, and Load returns a
+// [*CorruptionError].
 func Open(dir string, o Options) (*Store, error) {
 	s := &Store{dir: dir, logger: o.Logger}
 	if s.logger == nil {
@@ -202,8 +202,8 @@ func (s *Store) tempName(id identity) (string, error) {
 	return filepath.Join(s.dir, name), nil
 }
 
-// publish gives a complete, synced file its final name and lists it: steps 3 and 4 of the package
-// comment. It replaces a snapshot of the same group, index and term.
+// publish renames a complete, fsynced file to its final name, adds it to the store and fsyncs the directory. It
+// replaces any snapshot with the same group, index and term.
 func (s *Store) publish(temp string, m Manifest) error {
 	s.namesMu.Lock()
 	defer s.namesMu.Unlock()

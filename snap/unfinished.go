@@ -12,8 +12,8 @@ import (
 // snapshots by then.
 const partialAgeMax = 24 * time.Hour
 
-// RemoveUnfinished removes the temporary files and the outdated partial files that Open has found. The caller
-// must know that no other process is writing them, and must call it before writing to the store.
+// RemoveUnfinished removes the temporary files and the outdated partial files that Open has found. The caller must
+// ensure that no other process is writing them, and must call it before writing to the store.
 func (s *Store) RemoveUnfinished() error {
 	for _, name := range s.partials.names() {
 		if path := filepath.Join(s.dir, name); s.isOutdated(path, name) {

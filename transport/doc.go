@@ -17,11 +17,10 @@
 // Every node dials every peer. A connection carries data in one direction only, from the dialler to the acceptor, so
 // that the two directions never wait for each other. There are two such connections to each peer, called lanes. The
 // urgent lane carries votes, heartbeats, acknowledgements and ReadIndex messages; the bulk lane carries appends and
-// requests. So a backlog of appends never delays the heartbeats that prevent elections. Each snapshot has a connection
-// of its own.
+// requests. A backlog of appends therefore never delays heartbeats. Each snapshot has a connection of its own.
 //
-// Sending never blocks. Messages that cannot be sent are dropped and reported through Handler.PeerLost. The
-// caller knows what was in flight, and decides what to send again.
+// Sending never blocks. Messages that cannot be sent are dropped and reported through Handler.PeerLost. Retransmission
+// is up to the caller.
 //
 // The bytes on the wire are described in docs/internals/peer-protocol.md.
 package transport

@@ -7,21 +7,21 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Kind tells opaque request frames apart. Its values belong to the caller.
+// Kind is the type of a request sent with [Transport.Send]. The caller defines its values.
 type Kind uint8
 
-// Handler receives what peers send. Its methods are called from the goroutines that read the connections:
-// concurrently for different connections, and in order for one lane of one peer. A method that blocks stalls
-// that lane, so only HandleSnapshot may block.
+// Handler receives messages, requests and snapshots from peers. Its methods are called from the goroutines that read
+// the connections: concurrently for different connections, and in order for one lane of one peer. A method that blocks
+// stalls that lane, so only HandleSnapshot may block.
 type Handler interface {
-	// HandleRaft receives raft messages of one group from an authenticated peer, in lane order. The handler
-	// owns msgs. It must not block.
+	// HandleRaft receives raft messages of one group from an authenticated peer. Messages on the same lane arrive in
+	// order. The handler owns msgs. It must not block.
 	//
-	// The transport has checked that the frame is intact and that it comes from the node
-	// that the handshake named. It has not checked the messages themselves.
+	// The transport has checked that the frame is intact and that it comes from the node identified in the handshake.
+	// It has not checked the messages themselves.
 	HandleRaft(from, group uint64, msgs []*raftpb.Message)
 
-	// HandleRequest receives an opaque frame. The handler owns payload. It must not block.
+	// HandleRequest receives a payload sent with Send or SendUrgent. The handler owns payload. It must not block.
 	HandleRequest(from, group uint64, kind Kind, payload []byte)
 
 	// HandleSnapshot receives a snapshot stream. m is the MsgSnap. body yields exactly size bytes and then
@@ -29,29 +29,28 @@ type Handler interface {
 	// and may block. ctx is done when the connection breaks or the transport is closed. The handler returns nil
 	// once the snapshot is durable and handed to raft.
 	//
-	// body is also a Resumer. A handler that has the beginning of the body calls Resume, and then reads only the rest.
+	// body is also a Resumer. To continue an interrupted transfer, the handler calls Resume and reads only the
+	// remaining bytes.
 	HandleSnapshot(
 		ctx context.Context, from, group uint64, m *raftpb.Message, size int64, body io.Reader,
 	) error
 
-	// PeerLost reports that unanswered messages to peer, or its responses, may be lost: a connection to or from
-	// it broke, its queue overflowed, or messages were dropped because it is unknown or not connected. It must
-	// not block.
+	// PeerLost reports that messages to or from peer may have been lost: a connection broke, the send queue overflowed,
+	// or the peer is unknown or disconnected. It must not block.
 	PeerLost(peer uint64)
 
-	// PeerUp reports that all lanes to peer are connected, so messages to it are no longer dropped. incarnation
-	// is the one in the peer's handshake.
+	// PeerUp reports that all lanes to peer are connected, so messages to it are no longer dropped. incarnation is the
+	// peer's Options.Incarnation.
 	//
 	// PeerLost and PeerUp are called one at a time, and a lost connection is reported before the PeerUp of the
 	// next one. Losses in quick succession are merged into one call. PeerUp must not block.
 	PeerUp(peer, incarnation uint64)
 }
 
-// Admitter is an optional interface of a Handler. AdmitPeer accepts or rejects a peer whose handshake is
-// otherwise valid. It is called for dialled and accepted connections, before any frame is sent or delivered.
-// This is where a node whose disk was wiped is rejected, because it has its old id and a new incarnation. The
-// error's text reaches the peer and both logs, so it should say what to do. AdmitPeer is called concurrently
-// and must not block.
+// Admitter is an optional interface of a Handler. AdmitPeer accepts or rejects a peer whose handshake is otherwise
+// valid. It is called for dialled and accepted connections, before any frame is sent or delivered. Use it to reject a
+// node whose disk was wiped: such a node has its old ID but a new incarnation. The error is sent to the peer and logged
+// on both nodes, so it should include advice for the operator. AdmitPeer is called concurrently and must not block.
 type Admitter interface {
 	AdmitPeer(peer, incarnation uint64, address string) error
 }

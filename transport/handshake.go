@@ -51,7 +51,7 @@ const (
 	handshakeStringBytes = 1024 // of each string in a body
 )
 
-// ProtocolVersion is the newest version of the protocol between nodes that this package speaks.
+// ProtocolVersion is the newest version of the protocol between nodes that this package supports.
 const ProtocolVersion = protocolVersion
 
 // The lanes, as numbered in a hello.

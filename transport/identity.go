@@ -2,32 +2,40 @@ package transport
 
 import "maps"
 
-// Identity is what a node says about itself in a handshake.
+// Identity identifies a node in a handshake.
 type Identity struct {
-	ClusterID           string // two nodes connect only if theirs are equal
-	Origin              string // see [OriginHandler], which takes precedence
+	// ClusterID identifies the cluster. Two nodes connect only if their cluster IDs are equal.
+	ClusterID string
+	// Origin is an opaque string that earlier releases use to distinguish clusters with the same ClusterID. An
+	// [OriginHandler] overrides it.
+	Origin string
+	// NodeID is the node's Raft ID. For Incarnation, see [Options].
 	NodeID, Incarnation uint64
 }
 
-// Handshake is a hello or its response, as received from another node.
+// Handshake is a handshake request or response received from another node.
 type Handshake struct {
 	Identity
-	Status  []byte // see [HandshakeHandler]; empty from releases up to 0.3
-	Target  uint64 // the node ID that a hello is meant for; 0 in a response
-	IsProbe bool   // the hello is from [Transport.Probe]
+	// Status is the result of the sender's [HandshakeHandler.Status]. Releases up to 0.3 send none.
+	Status []byte
+	// Target is the ID of the node that the sender intended to reach. It is 0 in a response.
+	Target uint64
+	// IsProbe is true if the request was sent by [Transport.Probe].
+	IsProbe bool
 }
 
 // HandshakeHandler is an optional interface of a Handler. Its methods are called concurrently, and must not block.
 type HandshakeHandler interface {
-	// Status returns at most 1 KiB to send in a handshake with peer.
+	// Status returns up to 1 KiB of caller-defined data to send in a handshake with peer.
 	Status(peer uint64) []byte
-	// CheckHandshake is called for each authenticated hello, and for each response that accepts a connection. An error rejects the
-	// connection as belonging to another cluster.
+	// CheckHandshake is called for each authenticated handshake request, and for each response that accepts a
+	// connection. An error rejects the connection as belonging to another cluster.
 	CheckHandshake(Handshake) error
 }
 
-// SetIdentity changes what this node says in handshakes, and reconnects all peers. id.NodeID must belong to the same member. Once
-// SetIdentity has returned, the handler hears of no rejection of the previous identity.
+// SetIdentity changes the identity that this node sends in handshakes, and reconnects all peers. id.NodeID may be a new
+// Raft ID, but must belong to the same cluster member. After SetIdentity returns, rejections of the previous identity
+// are no longer reported to the handler.
 func (t *Transport) SetIdentity(id Identity) {
 	t.reporting.Lock()
 	t.self.Store(&id)

@@ -20,21 +20,21 @@ const (
 
 // Options configures a Transport. ClusterID, NodeID, Address, Listener and Handler are required.
 type Options struct {
-	// ClusterID names the cluster, and its generation if that is not zero. Peers with another ClusterID are
-	// rejected.
+	// ClusterID identifies the cluster. Peers with a different ClusterID are rejected.
 	ClusterID string
-	// NodeID is this node's id, not zero.
+	// NodeID is this node's ID. It must not be zero.
 	NodeID uint64
-	// Incarnation tells apart different logs, such as before and after a disk was wiped, that use one node id.
+	// Incarnation identifies this node's WAL. It changes when the disk is wiped, so peers can detect that the node has
+	// lost its data.
 	Incarnation uint64
-	// Address is where other nodes dial this one. The handshake tells it to peers.
+	// Address is the address that this node advertises to peers in the handshake.
 	Address string
-	// Listener accepts connections of peers. The transport owns it from Start on.
+	// Listener accepts connections from peers. Start takes ownership of it.
 	Listener net.Listener
 	// Dial opens connections. Nil means net.Dialer over tcp, which resolves names on each call.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// TLS returns the configuration for the next connection; a nil func means plain TCP. Its Certificates are
-	// this node's, and its RootCAs sign those of all nodes. A certificate identifies a node by the URI
+	// TLS returns the configuration for the next connection; a nil func means plain TCP. Certificates holds this node's
+	// certificate, and RootCAs verifies the certificates of peers. A certificate identifies a node by the URI
 	// connect://CLUSTER/node/ID; host names are ignored.
 	TLS func() *tls.Config
 	// TLSOptional also accepts and dials peers without TLS, so that a running cluster can turn TLS on node by
@@ -47,9 +47,9 @@ type Options struct {
 	// MaxFrameBytes bounds one frame in both directions. A frame that claims to be larger is rejected before
 	// memory is allocated for it. Zero means 64 MiB.
 	MaxFrameBytes int64
-	// SnapshotRate bounds the bytes per second of all snapshots that this node sends, together. Zero means no limit.
+	// SnapshotRate limits the combined rate of all outgoing snapshots, in bytes per second. Zero means no limit.
 	SnapshotRate int64
-	// Logger gets one record for each change of a connection's state. Nil means slog.Default.
+	// Logger logs connection state changes. Nil means slog.Default.
 	Logger *slog.Logger
 }
 

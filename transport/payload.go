@@ -4,9 +4,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// EncodeMessages returns the payload of a raft frame, exactly as a lane writes it. It is for tools
-// and simulations that carry payloads themselves. The error says which message cannot travel
-// between nodes; messages are only read.
+// EncodeMessages encodes raft messages in the transport's wire format, for tools and simulations. It returns an error
+// for a message that cannot be sent to a peer. It does not modify the messages.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func EncodeMessages(messages []*raftpb.Message) ([]byte, error) {
@@ -39,8 +38,8 @@ func payloadBytes(messages []*raftpb.Message) int {
 	return n
 }
 
-// DecodeMessages decodes the payload of a raft frame, exactly as a lane reads it, and takes ownership of
-// payload. limit bounds the memory, in bytes, of the messages besides their data.
+// DecodeMessages is the inverse of [EncodeMessages]. It takes ownership of payload. limit is the maximum number of
+// bytes to allocate for the decoded messages, excluding their data.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func DecodeMessages(payload []byte, limit int64) ([]*raftpb.Message, error) {

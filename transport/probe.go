@@ -9,8 +9,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// Probe exchanges handshakes with a member at an address, and closes the connection. It works between different clusters, and makes
-// neither node a peer of the other. status is called in place of [HandshakeHandler.Status].
+// Probe exchanges handshakes with a member at an address, and closes the connection. It works between different
+// clusters, and neither node adds the other as a peer. status is called in place of [HandshakeHandler.Status].
 func (t *Transport) Probe(ctx context.Context, member uint64, address string, status func() []byte) (Handshake, error) {
 	var w welcome
 	err := t.withConnection(ctx, member, address, func(conn net.Conn) (err error) {

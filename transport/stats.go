@@ -4,23 +4,31 @@ import "time"
 
 // PeerStats describes one peer in Transport.Stats. Counters start at zero in New.
 type PeerStats struct {
-	ID             uint64
-	Address        string // where the peer is dialled
-	Connected      bool   // both lanes towards the peer are established
-	Heard          bool   // the peer has a connection to this node
-	Incarnation    uint64 // as of the last handshake, or zero
-	QueueBytes     int64  // waiting in both lanes
+	ID uint64
+	// Address is the address at which this node dials the peer.
+	Address string
+	// Connected is true if both outbound connections to the peer are established.
+	Connected bool
+	// Heard is true if there is an inbound connection from the peer.
+	Heard bool
+	// Incarnation is the peer's incarnation in the last handshake, or zero.
+	Incarnation uint64
+	// QueueBytes is the number of bytes waiting to be sent to the peer.
+	QueueBytes     int64
 	SentFrames     uint64
 	SentBytes      uint64
 	ReceivedFrames uint64
 	ReceivedBytes  uint64
-	Drops          uint64 // frames dropped before or while they were written
-	Damaged        uint64 // connections from the peer that ended with a corrupt frame
-	LastError      string // the last reason why a connection to the peer ended or was rejected
-	LastErrorAt    time.Time
+	// Drops counts the outbound frames that were dropped.
+	Drops uint64
+	// Damaged counts the inbound connections that were closed because of a corrupt frame.
+	Damaged uint64
+	// LastError is the most recent reason why a connection to the peer was closed or rejected.
+	LastError   string
+	LastErrorAt time.Time
 
-	// DialledBy is the incarnation of the last node that has dialled this node with the peer's id. RefusedBy is
-	// that of the last node that was dialled as the peer and did not admit this node. Zero means none. They
-	// differ when two nodes use the same id.
+	// DialledBy is the peer's incarnation on the last inbound connection. RefusedBy is its incarnation on the last
+	// outbound connection that its [Admitter] rejected. Each is zero if there was no such connection. Different values
+	// indicate that two nodes use the same ID.
 	DialledBy, RefusedBy uint64
 }

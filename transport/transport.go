@@ -17,8 +17,7 @@ import (
 // learnedMax bounds the peers that are known only because they dialled this node.
 const learnedMax = 1024
 
-// Transport is a node's end of all its peer connections. Its methods are safe for concurrent
-// use.
+// Transport manages all peer connections of a node. Its methods are safe for concurrent use.
 type Transport struct {
 	options    Options // NodeID is the member's number; its replica ID is in self
 	logger     *slog.Logger
@@ -50,8 +49,7 @@ type Transport struct {
 	}
 }
 
-// New checks o and returns a Transport that does nothing until Start. It returns an error that
-// lists every problem of o.
+// New checks o and returns a Transport that does nothing until Start. The error lists all invalid options.
 func New(o Options) (*Transport, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
@@ -109,9 +107,11 @@ func (t *Transport) SetPeer(id uint64, address string) {
 	}
 }
 
-// SetFallback sets a second address for a peer; "" means none. It is dialled if another node of the cluster
-// answers at the peer's address and the peer has not announced a new one, or if the peer announces this address.
-// It has no effect on an unknown peer.
+// SetFallback sets a second address for a peer; "" clears it. Unknown peers are ignored. The fallback is dialled in two
+// cases:
+//
+//   - The peer advertises the fallback address.
+//   - A different member responds at the configured address, and the peer has not advertised a new address.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (t *Transport) SetFallback(id uint64, address string) {
@@ -122,9 +122,9 @@ func (t *Transport) SetFallback(id uint64, address string) {
 	}
 }
 
-// SetAddressHint marks a peer as possibly moved; "" clears the mark. After each failed dial of the peer's address, the
-// next dial uses the address from its latest handshake, or the hint if there was no handshake. It has no effect on an
-// unknown peer.
+// SetAddressHint sets an alternative address for a peer that may have moved; "" clears it. While a hint is set, each
+// failed dial of the configured address is followed by a dial of the address that the peer last advertised, or of the
+// hint if the peer has not advertised any. Unknown peers are ignored.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (t *Transport) SetAddressHint(id uint64, address string) {
@@ -145,8 +145,8 @@ func (t *Transport) RemovePeer(id uint64) {
 	t.forgetLocked(id)
 }
 
-// Readmit accepts the handshakes of a removed peer again. Unlike SetPeer it needs no address, because the
-// peer's handshake has one.
+// Readmit accepts the handshakes of a removed peer again. Unlike SetPeer it needs no address, because the peer
+// advertises its address in the handshake.
 func (t *Transport) Readmit(id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -229,7 +229,8 @@ func (t *Transport) runLocked(p *peer) {
 // the next PeerUp. The transport takes ownership of msgs. It reads the messages and their entries until they
 // are written, and never modifies them.
 //
-// Votes, heartbeats, acknowledgements and ReadIndex messages overtake appends. Use SendSnapshot for snapshots.
+// Votes, heartbeats, acknowledgements and ReadIndex messages use a separate connection and may overtake appends. Use
+// SendSnapshot for snapshots.
 func (t *Transport) SendRaft(to, group uint64, msgs []*raftpb.Message) {
 	p := (*t.peers.Load())[to]
 	if p == nil {
@@ -243,9 +244,9 @@ func (t *Transport) SendRaft(to, group uint64, msgs []*raftpb.Message) {
 	p.send(p.lanes[laneBulk], group, bulk)
 }
 
-// Flush sends what SendRaft has queued. It may be called from any goroutine and never blocks. It writes as much
-// as the kernel accepts at once itself, because waking another goroutine takes longer, and leaves the rest to
-// the lanes' goroutines.
+// Flush sends the messages queued by SendRaft. It may be called from any goroutine and never blocks. To avoid the
+// latency of waking a goroutine, it writes directly to the sockets; data that does not fit into a socket buffer is sent
+// in the background.
 func (t *Transport) Flush() {
 	for _, p := range *t.peers.Load() {
 		for _, l := range p.lanes {
@@ -330,7 +331,7 @@ func (t *Transport) send(to, group uint64, kind Kind, payload []byte, lane uint8
 	return nil
 }
 
-// Peers returns the ids of the known peers that are connected, in no order.
+// Peers returns the ids of the known peers that are connected, in unspecified order.
 func (t *Transport) Peers() []uint64 {
 	peers := *t.peers.Load()
 	ids := make([]uint64, 0, len(peers))

@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// Compact discards the entries of a group up to index, and frees the segments that have no live entries left.
-// An index at or below the mark does nothing; one above LastIndex is ErrInvalid. Compact syncs only if a
-// segment can be freed, because the compaction has to be durable before the file is removed. The file is
-// removed in the background.
+// Compact discards the entries of a group up to index, and frees the segments that have no live entries left. It does
+// nothing if index is already compacted, and returns ErrInvalid if index is above LastIndex. Compact fsyncs only if a
+// segment can be freed, because the compaction has to be durable before the file is removed. The file is removed in the
+// background.
 func (l *Log) Compact(group, index uint64) error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()

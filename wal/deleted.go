@@ -13,20 +13,20 @@ import (
 // Deletion describes segments that were deleted or moved while the log was open. The log keeps reading and writing them
 // through its open files, but the next Open will not find them.
 type Deletion struct {
-	// File is the path of the newest such segment, "" if there is none.
+	// File is the path of the newest deleted segment, or "" if no segment was deleted.
 	File string
-	// Active says that appends go to that segment, so they are not durable.
+	// Active is true if File is the active segment. New appends are then not durable.
 	Active bool
-	// Groups have entries in that segment or an earlier one. The log is complete again once they have compacted those
-	// entries. It is nil if the segment is active.
+	// Groups lists the groups with entries in File or an older segment. The log is complete again once those entries
+	// are compacted. Groups is nil if Active is true.
 	Groups []uint64
 }
 
-// Deleted lists the directory of the log, and reports the segments that are missing there. It does not wait for appends.
+// Deleted reports segments that are in use but missing from the log's directory. It does not wait for appends.
 //
-// Once a segment was missing, a copy under its name counts as missing too: a move to another file system and back leaves
-// copies, and appends still go to the deleted files. Until then names are enough, because some file systems do not keep the
-// identity of a file.
+// Deleted normally compares only file names, because some file systems have no stable inode numbers. After it has found
+// a segment missing, it also compares inodes. A copy that was moved back from another file system is therefore still
+// reported: the log continues to write to the deleted original.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (l *Log) Deleted() (d Deletion, err error) {

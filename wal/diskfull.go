@@ -30,8 +30,8 @@ const (
 	fullRetry    = time.Second
 )
 
-// Full says that the last attempt to prepare a segment found no space, or no file handle. While it
-// is true new commands should be rejected; it turns false automatically when an attempt succeeds.
+// Full reports whether the last attempt to preallocate a segment ran out of disk space or file descriptors. The caller
+// should reject new proposals while Full is true. The log retries automatically.
 func (l *Log) Full() bool {
 	l.worker.mu.Lock()
 	defer l.worker.mu.Unlock()

@@ -1,8 +1,8 @@
 // Package wal is the write-ahead log that all raft groups of a process share.
 //
-// One [Log] owns one directory. An append for any number of groups is one write and, as a rule, one fsync. One
-// [Update] of a group (entries, hard state, the mark of a snapshot) is one frame on disk, so it survives a
-// crash entirely or not at all. A [Group] reads the log of one raft group with the semantics of raft.Storage.
+// A [Log] stores its files in one directory. Appending the updates of any number of groups takes one write and normally
+// one fsync. Each [Update] is atomic: it survives a crash entirely or not at all. A [Group] reads the log of one raft
+// group with the semantics of raft.Storage.
 //
 // # Usage
 //
@@ -12,42 +12,40 @@
 //  2. Turn each raft.Ready into an [Update], and pass the updates of all groups to one [Log.Append].
 //  3. Call [Log.Compact] once a snapshot is durable, and [Log.Close] at shutdown.
 //
-// Tools read a log without changing it through [Inspect] and [View].
+// [Inspect] and [View] give tools read-only access to a log.
+//
+// # Files
+//
+//   - The log is a sequence of preallocated segment files. Appends go to the last (active) segment; the others are
+//     sealed.
+//   - A segment contains checksummed records, called frames. Each Update is one frame.
+//   - A segment starts with a preamble: a header that links to the previous segment, and a checkpoint of each group's
+//     hard state and log bounds.
+//   - An entry is live until it is compacted or overwritten. Old segments without live entries are recycled or deleted.
+//   - The superblock is a small file, stored in two copies, that periodically records how much of the log has been
+//     fsynced.
+//
+// docs/internals/wal-format.md describes the byte format and explains why each operation is crash-safe.
 //
 // # Guarantees
 //
-// What the log promises:
+//   - Once [Log.Append] returns with sync set, the updates survive any crash. The hard state never regresses, and
+//     overwritten entries never reappear.
+//   - If the process crashes before an append is fsynced, any prefix of its updates may survive. [Open] discards the
+//     incomplete rest (a torn write).
+//   - After a failed write or fsync, the log rejects all further writes ([ErrPoisoned]). The exception is a full disk:
+//     the caller can retry ([ErrDiskFull]).
 //
-//   - Updates for which a synced [Log.Append] has returned survive any crash. Term, vote and commit never go
-//     back, and a suffix that an append has discarded never comes back.
-//   - Corrupt data that was acknowledged is never silently truncated or returned. It is reported as a
-//     [CorruptionError]: by [Open] or, with Options.Repair, by [Group.Corruption] of the affected groups.
-//   - After a failed write or fsync the log accepts no more writes ([ErrPoisoned]). A full disk is temporary
-//     ([ErrDiskFull]).
+// # Corruption
 //
-// What it does not promise:
+// Corruption is the loss of data that had been fsynced. The log never returns corrupt data or silently truncates it. By
+// default, [Open] fails with a [CorruptionError].
 //
-//   - If the last append before a crash was not synced, or its fsync had not returned, any prefix of its updates
-//     may survive.
-//   - If a log was not closed and corruption hits only its newest bytes, which no later frame and no superblock
-//     confirms, the corruption looks like a torn write. An idle log is confirmed within two seconds, usually much
-//     sooner.
+// With Options.Repair, Open succeeds and marks the affected groups as fenced. A fenced group may be missing entries
+// that it acknowledged, so the caller must not let it participate in Raft. [Group.Corruption] reports the missing
+// entries, and [Log.Repair] fills a gap in the log with entries from a peer.
 //
-// # Terms
-//
-//   - A segment is one file of the log. It begins with its preamble: a header and a checkpoint frame for each
-//     group. The chain is the list of segments that make up the log; the last one is active, the others are
-//     sealed.
-//   - The superblock is a small file that records how far the log was durable.
-//   - A write is torn if a crash interrupted it before it was durable. Recovery drops it. Corruption is the loss of
-//     bytes that were durable.
-//   - A group is fenced while it lacks entries that it may have acknowledged. Its floor is the highest index
-//     that it is known to have held.
-//   - An entry is live until its group compacts or overwrites it.
-//
-// # Where to start reading
-//
-// A write: append.go, stage.go, publish.go; rotate.go when the segment is full. A start: open.go, which lists
-// the further steps. The byte format and the crash-safety argument for every operation are in
-// docs/internals/wal-format.md.
+// Detection has one limit. An fsync is recorded only by the next frame or superblock. If the process crashes before
+// then, corruption of the last append is indistinguishable from a torn write. An idle log writes a superblock within
+// two seconds, usually much sooner.
 package wal

@@ -9,21 +9,21 @@ var (
 	// ErrLocked is returned by Open when another Log, in this process or another one, has the directory open.
 	// Nothing was read or changed.
 	ErrLocked = errors.New("wal: directory is locked by another process")
-	// ErrPoisoned matches the error of every call after a failed write or fsync. It is unknown how much of the
-	// last append reached the disk, so the log accepts no more writes. The error wraps the first failure. The
-	// caller gives up leadership and exits; the next Open finds out what survived.
+	// ErrPoisoned is returned, together with the original error, by all writes after a failed write or fsync. It is
+	// unknown how much of the last append reached the disk. The caller should step down and exit; the next Open
+	// recovers the log.
 	ErrPoisoned = errors.New("wal: log is unusable after an I/O error")
 	// ErrDiskFull is returned by Append and Compact when there is no space and nothing was written. The log is
-	// unchanged, and the same call succeeds once space is available. It also matches the error of a log that
-	// cannot open its next segment because too many files are open; the caller retries in the same way.
+	// unchanged, and the same call succeeds once space is available. ErrDiskFull is also returned if the process has no
+	// file descriptor left for the next segment.
 	ErrDiskFull = errors.New("wal: no space left on the device")
-	// ErrMissing is returned by Open with Options.Existing when there is no log. Open has not created one.
+	// ErrMissing is returned by Open if Options.Existing is set and the directory contains no log.
 	ErrMissing = errors.New("wal: the log is missing")
 	// ErrClosed is returned by calls after Close.
 	ErrClosed = errors.New("wal: log is closed")
-	// ErrInvalid matches the error of a call that contradicts the log: entries that leave a gap or lie before
-	// the mark, an update over a size limit, a repair that does not fit. Nothing was written. The cause is a
-	// bug in the caller or, for Log.Repair, entries from a peer that do not match the log.
+	// ErrInvalid is returned for invalid arguments, such as entries that leave a gap or are already compacted, or an
+	// update that exceeds a size limit. Nothing was written. The cause is a bug in the caller or, for Log.Repair,
+	// entries from a peer that do not match the log.
 	ErrInvalid = errors.New("wal: invalid argument")
 )
 
@@ -45,34 +45,34 @@ func (e *IdentityError) Error() string {
 		e.Dir, e.Found.NodeID, e.Found.ClusterID, e.Want.NodeID, e.Want.ClusterID)
 }
 
-// CorruptionError describes a part of the log that was durable and is now lost. Without Options.Repair, Open
-// returns it and changes nothing. Group.Corruption returns it for a fenced group.
+// CorruptionError describes fsynced data that is now corrupt or missing. [Open] returns it unless Options.Repair is
+// set. [Group.Corruption] returns it for a fenced group.
 type CorruptionError struct {
-	// File is the name of the file inside the log's directory, and Offset the first bad byte. File is
-	// empty if the log was lost as a whole, or the corruption was found in an earlier run.
+	// File is the name of the file inside the log's directory, and Offset the first bad byte. File is empty if the
+	// entire log was lost, or the corruption was found in an earlier run.
 	File   string `json:"file"`
 	Offset int64  `json:"offset"`
 	// Group is the affected raft group. 0 means that the whole log is unreadable.
 	Group uint64 `json:"group"`
-	// FirstIndex to LastIndex are the missing entries. LastIndex is 0 if the end of the hole is unknown.
+	// FirstIndex to LastIndex are the missing entries. LastIndex is 0 if the end of the gap is unknown.
 	FirstIndex uint64 `json:"first_index"`
 	LastIndex  uint64 `json:"last_index"`
-	// Floor is the highest index that the group is known to have held durably.
+	// Floor is the highest index that is known to have been durable before the corruption.
 	Floor uint64 `json:"floor"`
-	// Resume is the index of the first intact entry after the hole, or 0 if there is none. The entries given to
-	// Log.Repair must end with it.
+	// Resume is the index of the first intact entry after the gap, or 0 if there is none. The entries given to
+	// Log.Repair must end at this index.
 	Resume uint64 `json:"resume"`
-	// OpenEnd says that entries after Floor may be missing too.
+	// OpenEnd is true if entries after Floor may be missing too.
 	OpenEnd bool `json:"open_end,omitempty"`
-	// Rejoined is the term that was given to Log.Rejoin. It is 0 if the group has not rejoined, or has lost
-	// something since.
+	// Rejoined is the term passed to Log.Rejoin. It is 0 if Rejoin was not called, or if more data was lost afterwards.
 	Rejoined uint64 `json:"rejoined,omitempty"`
 	// Expected and Found describe the corruption at File and Offset.
 	Expected string `json:"expected"`
 	Found    string `json:"found"`
 }
 
-// IsHole reports whether intact entries follow the corruption, and nothing says that the end is lost too.
+// IsHole reports whether the missing entries are a gap in the middle of the log, and the tail of the log is intact.
+// [Log.Repair] can fill such a gap.
 func (e *CorruptionError) IsHole() bool { return e.Resume != 0 && !e.OpenEnd && e.Rejoined == 0 }
 
 func (e *CorruptionError) Error() string {

@@ -6,11 +6,14 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Repair fills the first hole of a fenced group with entries from a peer. The hole must be followed by intact
-// entries. entries run from Corruption().FirstIndex to Corruption().Resume inclusive, and the last one must have the
-// same term as the log's entry at Resume: by the log matching property the entries then fit. On return they are
-// durable, and Group.Corruption is nil unless there is another hole or the end of the log is lost too. Entries that do
-// not fit return ErrInvalid and change nothing.
+// Repair fills the first gap in a fenced group's log with entries from a peer. The gap must be followed by intact
+// entries.
+//
+// entries must range from Corruption().FirstIndex to Corruption().Resume inclusive. The last entry overlaps the local
+// log and must have the same term there; by the Log Matching property, the earlier entries are then correct too.
+// Otherwise Repair returns [ErrInvalid] and changes nothing.
+//
+// On success the entries are durable, and the fence is cleared unless the log has another gap or a missing tail.
 func (l *Log) Repair(group uint64, entries []*raftpb.Entry) error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
@@ -50,9 +53,9 @@ func (l *Log) Repair(group uint64, entries []*raftpb.Entry) error {
 	return l.flushStaged(true)
 }
 
-// Unfence durably lifts the fence of a group that has no hole, and accepts the current end of its log. The
-// caller has made sure that no acknowledgement of later entries counts any more. For a group with intact
-// entries after a hole it returns ErrInvalid: Repair the hole, or append over it.
+// Unfence durably clears a group's fence and accepts the loss of any entries after LastIndex. The caller must ensure
+// that no leader still relies on this replica's acknowledgement of those entries. If the log has a gap, Unfence returns
+// [ErrInvalid]; fill the gap with [Log.Repair] or overwrite it with [Log.Append] first.
 func (l *Log) Unfence(group uint64) error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
@@ -71,9 +74,9 @@ func (l *Log) Unfence(group uint64) error {
 	return l.flushStaged(true)
 }
 
-// Fence durably fences a group. The caller knows that the group has acknowledged entries that this log lacks,
-// because the whole directory was lost or because the entries after a hole are abandoned. The group may be
-// unknown to the log. Group.Corruption is not nil from then on, across restarts, until Unfence.
+// Fence durably marks a group as missing entries that it has acknowledged. Call it if the directory was lost, or if a
+// gap in the log cannot be repaired. The group need not exist yet. [Group.Corruption] then returns non-nil, even after
+// a restart, until [Log.Unfence] is called.
 func (l *Log) Fence(group uint64) error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
@@ -87,9 +90,9 @@ func (l *Log) Fence(group uint64) error {
 	return l.raiseFence(g, max(g.floor, g.index.last)|openEndBit)
 }
 
-// Rejoin records that a fenced group without a hole takes part again, without a vote. term is the last term in
-// which the group may have acknowledged the lost entries; a higher term must be durable. The fence stays,
-// across restarts too, and Group.Corruption reports term until the group loses something again.
+// Rejoin records that a fenced group has resumed replication without voting. Its log must have no gap. term is the last
+// term in which the group may have acknowledged the lost entries; a higher term must already be durable. The group
+// remains fenced, even after a restart, and CorruptionError.Rejoined reports term until more data is lost.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (l *Log) Rejoin(group, term uint64) error {

@@ -11,8 +11,8 @@ import (
 // Group reads the log of one raft group, with the semantics of raft.Storage. Its methods may be called from any
 // goroutine, even during Append, and see the result of the last finished Append.
 //
-// A group with a hole (see Corruption) appears to end before it: LastIndex is the last entry before the hole.
-// Intact entries after the hole are kept for Log.Repair.
+// If corruption left a gap in the log, LastIndex is the last entry before the gap. The entries after the gap become
+// visible once [Log.Repair] has filled it.
 type Group struct {
 	id  uint64
 	log *Log
@@ -50,10 +50,10 @@ type Group struct {
 	evictable atomic.Uint64 // entries up to this index need not be cached
 }
 
-// Applied tells the cache that entries up to applied are applied here, and that entries up to shared are
-// replicated to every member. Entries that are both are evicted first: they are not read again, and each cached
-// entry costs the garbage collector time. Entries that are only applied may use up to half of the cache, for
-// members that lag a little.
+// Applied gives the entry cache an eviction hint. applied is the local applied index, and shared is the highest index
+// that is replicated to all members. Entries up to min(applied, shared) will not be read again and are evicted first,
+// which reduces garbage collection work. Other applied entries may use up to half of the cache, to serve lagging
+// followers.
 func (g *Group) Applied(applied, shared uint64) {
 	g.applied.Store(applied)
 	g.evictable.Store(min(applied, shared))
@@ -67,33 +67,33 @@ func (g *Group) State() State {
 	return g.state
 }
 
-// Mark returns where the log begins: Index and Term of the entry before FirstIndex, and the ConfState of the
-// last mark that was appended.
+// Mark returns the group's compaction point: the index and term of the entry before FirstIndex, and the ConfState of
+// the most recent Update.Mark.
 func (g *Group) Mark() Mark {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return g.mark
 }
 
-// FirstIndex is the index of the first entry, or of the one to come if the log is empty.
+// FirstIndex returns the index of the first entry. For an empty log it returns LastIndex()+1.
 func (g *Group) FirstIndex() uint64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return g.mark.Index + 1
 }
 
-// LastIndex is the index of the last entry, or that of the mark if the log is empty.
+// LastIndex returns the index of the last entry. For an empty log it returns Mark().Index.
 func (g *Group) LastIndex() uint64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return g.visible
 }
 
-// Bytes returns the encoded bytes of the group's entries.
+// Bytes returns the encoded size of the group's entries.
 func (g *Group) Bytes() int64 { return g.bytes.Load() }
 
-// Term returns the term of the entry at index, which lies in [FirstIndex-1, LastIndex];
-// raft.ErrCompacted before that and raft.ErrUnavailable after it.
+// Term returns the term of the entry at index. It returns raft.ErrCompacted if index is below FirstIndex-1, and
+// raft.ErrUnavailable if index is above LastIndex.
 func (g *Group) Term(index uint64) (uint64, error) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -108,9 +108,11 @@ func (g *Group) Term(index uint64) (uint64, error) {
 	return g.index.at(index).term, nil
 }
 
-// Corruption is not nil for a group that is fenced: it may not vote, campaign or acknowledge entries
-// up to Floor before Log.Repair or Log.Unfence has lifted the fence. A mark does not lift it, because
-// the floor is only a lower bound of what the group has acknowledged. The fence survives a restart.
+// Corruption describes the entries that the group has lost, or returns nil if its log is intact. While the result is
+// non-nil, the group is fenced: it must not vote, campaign or acknowledge entries up to CorruptionError.Floor.
+//
+// The fence persists across restarts until [Log.Repair] or [Log.Unfence] clears it. Installing a snapshot does not
+// clear it, because the group may have acknowledged entries beyond Floor.
 func (g *Group) Corruption() *CorruptionError {
 	g.mu.RLock()
 	defer g.mu.RUnlock()

@@ -13,14 +13,14 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// InspectOptions says what [Inspect] looks at. Dir is required.
+// InspectOptions configures [Inspect]. Dir is required.
 type InspectOptions struct {
-	// FS is the file system. Nil means that of the operating system.
+	// FS is the file system. Nil means the OS file system.
 	FS vfs.FS
 	// Dir is the directory of the log.
 	Dir string
-	// Visit, if not nil, is called for each frame in log order, and for each lost region. If it returns an
-	// error, Inspect stops and returns that error. The frame is valid until Visit returns.
+	// Visit, if not nil, is called for each frame in log order, and for each unreadable region. If it returns an error,
+	// Inspect stops and returns that error. The frame is valid until Visit returns.
 	Visit func(*Frame) error
 	// Progress, if not nil, is called after about every 64 MiB read, with the bytes read and the
 	// bytes to read.
@@ -34,9 +34,9 @@ const (
 	scanDirAttempts = 20
 )
 
-// Inspect reads and verifies a whole log and reports what it holds. It uses the same code as Open, so both
-// agree about what is corruption. Corruption is listed in the report and is not an error. An error means that the
-// directory could not be read, or comes from Visit.
+// Inspect reads and verifies a whole log and reports its contents. It uses the same code as Open, so both detect the
+// same corruption. Corruption is listed in the report and is not an error. An error means that the directory could not
+// be read or that Visit failed.
 //
 // Inspect opens files read-only and takes no lock, so another process may write the log meanwhile. A write in
 // progress or a segment that is being freed can look like corruption. Therefore a log that looks corrupt is read

@@ -6,42 +6,42 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Conditions of a [Frame].
+// Values of Frame.Condition.
 const (
-	// FrameIntact: every checksum matches.
+	// FrameIntact means that all checksums match.
 	FrameIntact = "whole"
-	// FrameCorrupt: it was durable once and does not verify.
+	// FrameCorrupt means that the frame had been fsynced but fails verification.
 	FrameCorrupt = "damaged"
-	// FrameTorn: it lies after the end of the log and nothing records it as durable. It is a write in progress
-	// or one that a crash has torn, and is not corruption.
+	// FrameTorn means that the frame belongs to an incomplete write after the end of the log. The write is still in
+	// progress or was interrupted by a crash. This is not corruption.
 	FrameTorn = "torn"
 )
 
-// Frame describes one frame, or one lost region, for [Inspect].
+// Frame describes one log record, or one unreadable region, found by [Inspect].
 type Frame struct {
 	File   string `json:"file"`
 	Offset int64  `json:"offset"`
-	// Length is 0 where no header can be read, and so are the fields that come from it.
+	// Length is the size of the frame in bytes. If the header is unreadable, Length and the other header fields are 0.
 	Length   int64  `json:"length"`
 	Sequence uint64 `json:"sequence"`
-	// Kind is append, mark (an append that restarts the log at a snapshot), compact, remove, checkpoint,
-	// fill, fence or unfence; empty where no header can be read.
+	// Kind is "append", "mark" (an append that resets the log to a snapshot), "compact", "remove", "checkpoint", "fill"
+	// (relocated or repaired entries), "fence" or "unfence". It is empty if the header is unreadable.
 	Kind  string `json:"kind"`
 	Group uint64 `json:"group"`
 	// FirstIndex to LastIndex are the entries in the frame; both are 0 if there are none.
 	FirstIndex uint64 `json:"first_index"`
 	LastIndex  uint64 `json:"last_index"`
-	// Term, Vote and Commit are the hard state after the frame. Base and BaseTerm identify the entry before the
-	// group's first one.
+	// Term, Vote and Commit are the hard state after the frame. Base and BaseTerm are the index and term of the group's
+	// last compacted entry.
 	Term     uint64 `json:"term"`
 	Vote     uint64 `json:"vote"`
 	Commit   uint64 `json:"commit"`
 	Base     uint64 `json:"base"`
 	BaseTerm uint64 `json:"base_term"`
-	// Condition is FrameIntact, FrameCorrupt or FrameTorn, and Problem says more about the latter two.
+	// Condition is FrameIntact, FrameCorrupt or FrameTorn. Problem describes the defect, if any.
 	Condition string `json:"condition"`
 	Problem   string `json:"problem,omitempty"`
-	// Entries are only there if the frame is intact.
+	// Entries is set only if the frame is intact.
 	Entries []FrameEntry `json:"-"`
 }
 
@@ -52,7 +52,7 @@ type FrameEntry struct {
 	Data        []byte
 }
 
-// Report is what [Inspect] found.
+// Report is the result of [Inspect].
 type Report struct {
 	ClusterID   string `json:"cluster"`
 	NodeID      uint64 `json:"node"`
@@ -61,37 +61,37 @@ type Report struct {
 	Frames    uint64 `json:"frames"`
 	Entries   uint64 `json:"entries"`
 	ReadBytes int64  `json:"read_bytes"`
-	// DiskBytes is the size of all segments, and LiveBytes that of the entries that groups still have.
+	// DiskBytes is the size of all segments, and LiveBytes is the size of all live entries.
 	DiskBytes int64 `json:"disk_bytes"`
 	LiveBytes int64 `json:"live_bytes"`
-	// NextSequence is the sequence that the next frame will get.
+	// NextSequence is the sequence number of the next frame.
 	NextSequence uint64          `json:"next_sequence"`
 	Segments     []SegmentReport `json:"segments"`
 	Groups       []GroupReport   `json:"groups"`
 	// Floor is the newest superblock, nil if none is valid.
 	Floor *SuperblockReport `json:"floor"`
-	// Damage has one element for each run of entries that a group lost. It is empty if and only
-	// if Open would take the log without Options.Repair.
+	// Damage has one element for each range of entries that a group lost. It is empty if and only if Open would accept
+	// the log without Options.Repair.
 	Damage []*CorruptionError `json:"damage"`
-	// BadPlaces are all regions that were durable and do not verify, including the harmless ones.
+	// BadPlaces lists all corrupt regions, including those that caused no data loss.
 	BadPlaces []CorruptRegion `json:"bad_places"`
-	// Torn is the first frame after the end that is not zero, nil if there is none.
+	// Torn describes the incomplete write after the end of the log, or is nil if there is none.
 	Torn *Frame `json:"torn"`
 }
 
 // SegmentReport is one segment file.
 type SegmentReport struct {
 	File string `json:"file"`
-	// Use is sealed, active, prepared (not in use yet) or unused (the next Open removes it).
+	// Use is "sealed", "active", "prepared" (preallocated for later use) or "unused" (the next Open removes the file).
 	Use       string `json:"use"`
 	Bytes     int64  `json:"bytes"`
 	LiveBytes int64  `json:"live_bytes"`
-	// Frames counts those that are intact, and End is where the last frame ends.
+	// Frames is the number of intact frames, and End is the offset at which the last frame ends.
 	Frames uint64 `json:"frames"`
 	End    int64  `json:"end"`
 }
 
-// GroupReport is one raft group. A group with a hole ends before the hole.
+// GroupReport describes the log of one raft group. If the log has a gap, LastIndex is the last entry before the gap.
 type GroupReport struct {
 	Group      uint64 `json:"group"`
 	FirstIndex uint64 `json:"first_index"`
@@ -100,36 +100,35 @@ type GroupReport struct {
 	Vote       uint64 `json:"vote"`
 	Commit     uint64 `json:"commit"`
 	Bytes      int64  `json:"bytes"`
-	// Floor is the last index that the superblock knows to have been durable, 0 if it does not
-	// list the group.
+	// Floor is the group's last durable index according to the superblock, or 0 if the superblock does not list the
+	// group.
 	Floor  uint64 `json:"floor"`
 	Fenced bool   `json:"fenced"`
 }
 
-// SuperblockReport is the newest superblock: everything before Offset in File, and every frame below NextSequence,
-// was durable.
+// SuperblockReport describes the newest superblock. When it was written, the log had been fsynced up to Offset in File,
+// which includes all frames numbered below NextSequence.
 type SuperblockReport struct {
 	Counter      uint64 `json:"counter"`
 	File         string `json:"file"`
 	Offset       int64  `json:"offset"`
 	NextSequence uint64 `json:"next_sequence"`
-	// Clean says that the log was closed and nothing was written since.
+	// Clean is true if the log was closed and nothing was written since.
 	Clean bool `json:"clean"`
 }
 
-// CorruptRegion is a part of a file that was durable and does not verify.
+// CorruptRegion is a part of a file that had been fsynced but fails verification.
 type CorruptRegion struct {
 	File     string `json:"file"`
 	Offset   int64  `json:"offset"`
 	Expected string `json:"expected"`
 	Found    string `json:"found"`
-	// Group and the index range are known if the header of the frame is intact; otherwise they
-	// are 0, and every group may have lost something here.
+	// Group and the index range are known if the header of the frame is intact; otherwise they are 0, and any group may
+	// be affected.
 	Group      uint64 `json:"group"`
 	FirstIndex uint64 `json:"first_index"`
 	LastIndex  uint64 `json:"last_index"`
-	// Harmless says that no group lost anything here: a later frame repeats the content, or no group needs it
-	// any more.
+	// Harmless is true if no data was lost, because the content is obsolete or is repeated in a later frame.
 	Harmless bool `json:"harmless"`
 }
 

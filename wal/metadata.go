@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Metadata returns the bytes that the owner of the log has stored with it, nil if there are none. ok is false if that is unknown,
-// because both superblocks were lost. The caller must not modify the result.
+// Metadata returns the caller-defined data stored by [Log.SetMetadata] or Options.Metadata, or nil if there is none. ok
+// is false if the metadata was lost along with both copies of the superblock. The caller must not modify the result.
 func (l *Log) Metadata() (metadata []byte, ok bool) {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()

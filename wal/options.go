@@ -11,33 +11,32 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// Identity names the owner of a log. It is stored in every segment and superblock.
+// Identity identifies the node that owns a log. It is stored in every segment and superblock.
 type Identity struct {
 	// ClusterID has 1 to 63 bytes.
 	ClusterID string
 	// NodeID is the raft id of the node.
 	NodeID uint64
-	// Incarnation is drawn at random when the log is created and never changes; a node whose disk
-	// was wiped comes back with another one.
+	// Incarnation is a random ID that is generated when the log is created. A node whose disk was wiped therefore
+	// restarts with a different incarnation.
 	Incarnation uint64
 }
 
 // Options configures Open. Dir and Identity are required.
 type Options struct {
-	// FS is the file system. Nil means that of the operating system; only Connect's own tests use another.
+	// FS is the file system. Nil means the OS file system; only Connect's own tests use another.
 	FS vfs.FS
 	// Dir is the directory of the log. Open creates it if necessary.
 	Dir string
-	// Identity of the log. A new log takes Incarnation from here, or draws it from Rand if it is
-	// 0. An existing one must have the same ClusterID and NodeID, else Open returns an
-	// *IdentityError; Incarnation is then ignored.
+	// Identity identifies the node. For a new log, an Incarnation of 0 is replaced by a random value. For an existing
+	// log, Incarnation is ignored, and Open returns an *IdentityError unless ClusterID and NodeID match.
 	Identity Identity
 	// Metadata is the initial [Log.Metadata] of a new log. It is ignored for an existing one.
 	Metadata []byte
-	// Rand is read when a log is created. Nil means crypto/rand.Reader.
+	// Rand generates the Incarnation of a new log. Nil means crypto/rand.Reader.
 	Rand io.Reader
-	// SegmentBytes is the size of a segment file, 4 KiB to 1 GiB. 0 means 64 MiB. A single append
-	// that is larger gets a segment that holds it.
+	// SegmentBytes is the size of a segment file, 4 KiB to 1 GiB. 0 means 64 MiB. A segment is enlarged if a single
+	// append exceeds this size.
 	SegmentBytes int64
 	// CacheBytes bounds the memory for recent entries of all groups, counted as payload plus a fixed cost for
 	// each entry. Applied entries use at most half of it (see Group.Applied). 0 means 32 MiB.
@@ -48,28 +47,28 @@ type Options struct {
 	// Repair decides how Open handles corruption. If false, Open fails with a *CorruptionError. If true, Open succeeds
 	// and fences the affected groups (see Group.Corruption).
 	Repair bool
-	// KeepIfEndLost is for a caller that gives up a log whose end is lost. If a group has corruption that is not a hole (see
-	// CorruptionError.IsHole), Open with Repair then changes nothing on disk, and the log rejects all writes with ErrInvalid.
+	// KeepIfEndLost, together with Repair, opens the log read-only if any group may have lost the tail of its log (see
+	// CorruptionError.IsHole). The files stay unmodified, and all writes return ErrInvalid. Set it if you replace such
+	// a log instead of repairing it.
 	KeepIfEndLost bool
-	// Existing says that there was a log before: Open returns ErrMissing instead of making a new one.
+	// Existing requires the log to exist: Open returns ErrMissing instead of creating it.
 	Existing bool
-	// Snapshots, if not nil, returns the marks of a group's intact snapshots, in any order. Open calls it when
-	// a group lacks entries. If a snapshot covers them, the group's log begins after that snapshot and does not
-	// count as corrupt.
+	// Snapshots, if not nil, lists a group's intact snapshots in any order. Open calls it if entries are missing. If a
+	// snapshot covers those entries, Open compacts the log to that snapshot instead of reporting corruption.
 	Snapshots func(group uint64) []Mark
-	// Unreadable, if not nil, is called when the log cannot read entries of a group that it wants to move out
-	// of its oldest segment. No segment can be removed until the group compacts those entries. Unreadable must
-	// not call the log.
+	// Unreadable, if not nil, is called when a read error prevents the log from moving a group's live entries out of
+	// the oldest segment. No segment can be removed until those entries are compacted. The callback must not call
+	// methods of the Log.
 	Unreadable func(group uint64)
-	// Inline makes the log start no goroutine: segments are prepared, the superblock is written
-	// and files are removed within Append, Compact and Close. Deterministic simulation needs it.
+	// Inline disables background goroutines, for deterministic simulation. Their work is done synchronously in Append,
+	// Compact and Close.
 	Inline bool
 	// Now is the clock for Log.SyncStarted and for scheduling superblocks. Nil means time.Now.
 	Now func() time.Time
 	// Progress, if not nil, is called during Open after about every 64 MiB read, with the bytes
 	// read and the bytes to read.
 	Progress func(done, total int64)
-	// Logger gets one record for each change of state. Nil discards.
+	// Logger logs state changes. Nil disables logging.
 	Logger *slog.Logger
 }
 

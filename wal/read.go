@@ -50,8 +50,8 @@ func (g *Group) Entries(lo, hi, maxBytes uint64) ([]*raftpb.Entry, error) {
 	}
 }
 
-// NextConfChange returns the index of the first entry in [lo, hi) that is not of type EntryNormal, or hi if there is none. It
-// does not read the disk. An entry that the log does not have counts as a change.
+// NextConfChange returns the index of the first entry in [lo, hi) that is not of type EntryNormal, or hi if there is
+// none. It does not read the disk. A missing entry is treated as a configuration change.
 func (g *Group) NextConfChange(lo, hi uint64) uint64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()

@@ -2,7 +2,8 @@ package wal
 
 import "errors"
 
-// SaveSpace makes the log keep only one prepared segment while on is true. It removes the others in the background.
+// SaveSpace(true) limits the log to one preallocated spare segment; other spares are removed in the background.
+// SaveSpace(false) removes the limit.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (l *Log) SaveSpace(on bool) {

@@ -42,7 +42,7 @@ const (
 	tempSuffix    = ".tmp"
 )
 
-// FormatVersion is the version of the log's files that this package writes. It reads no newer one.
+// FormatVersion is the version of the file format that this package writes. Newer versions cannot be read.
 const FormatVersion = formatVersion
 
 // segmentHeader is the first sector of a segment.

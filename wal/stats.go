@@ -4,31 +4,32 @@ import "time"
 
 // Stats describes the log at one moment.
 type Stats struct {
-	// Segments counts the files that hold frames. DiskBytes is their size plus that of the prepared segments.
+	// Segments counts the files that hold frames. DiskBytes is their size plus the size of the preallocated spare
+	// segments.
 	Segments  int
 	DiskBytes int64
-	// LiveBytes are the encoded bytes of entries that groups still have.
+	// LiveBytes is the encoded size of all live entries.
 	LiveBytes int64
 	// Syncs counts the fsyncs of the active segment since Open, and SyncTime is the time spent in them.
 	// Rotations counts the switches to a new segment.
 	Syncs     uint64
 	SyncTime  time.Duration
 	Rotations uint64
-	// Full says that the disk has no space for the next segment: see ErrDiskFull.
+	// Full is true if the disk has no space for the next segment: see ErrDiskFull.
 	Full bool
-	// PinnedBy is the largest group whose first entry is in the oldest segment, or 0 if there is none. When the
-	// log is over its budget, this is the group to ask for a snapshot.
+	// PinnedBy is the ID of the largest group whose first entry is in the oldest segment, or 0 if there is none. To
+	// free disk space, snapshot and compact this group first.
 	PinnedBy uint64
 	Groups   []GroupStats
 }
 
-// GroupStats is one group's share of Stats.
+// GroupStats contains the statistics of one group.
 type GroupStats struct {
 	Group                 uint64
 	FirstIndex, LastIndex uint64
-	// Bytes are the encoded bytes of its entries.
+	// Bytes is the encoded size of the group's entries.
 	Bytes int64
-	// Fenced says that Group.Corruption is not nil.
+	// Fenced is true if Group.Corruption is not nil.
 	Fenced bool
 }
 
@@ -75,7 +76,8 @@ func (g *Group) stats() (GroupStats, uint32, bool) {
 		Bytes: g.bytes.Load(), Fenced: g.fenced}, first, g.sequence != 0
 }
 
-// Syncs returns Stats.Syncs and Stats.SyncTime. Unlike Stats it takes no lock, and its cost does not grow with the groups.
+// Syncs returns Stats.Syncs and Stats.SyncTime. Unlike Stats it takes no lock, and its cost does not depend on the
+// number of groups.
 func (l *Log) Syncs() (count uint64, took time.Duration) {
 	return l.syncs.Load(), time.Duration(l.syncNanos.Load())
 }

@@ -14,25 +14,26 @@ func (s State) merge(other State) State {
 	return s
 }
 
-// Mark is a group's compaction point: its log begins after Index. A snapshot covers everything up to Index.
+// Mark is a group's compaction point, similar to raftpb.SnapshotMetadata. A snapshot covers all entries up to Index,
+// and the log starts at Index+1.
 type Mark struct {
 	Index, Term uint64
-	// ConfState is the membership of the last mark that was given to Append. Compact advances Index and Term
-	// but leaves ConfState alone. The log keeps the pointer, so the caller must not modify it.
+	// ConfState is the membership from the most recent Update.Mark. Compact advances Index and Term but does not update
+	// ConfState. The log retains the pointer, so the caller must not modify the value.
 	ConfState *raftpb.ConfState
 }
 
-// Update is what one Ready of one group has to persist. It becomes one frame, so it is atomic.
+// Update is the part of one group's raft.Ready that must be persisted. It is written atomically.
 type Update struct {
 	Group uint64
-	// State replaces the hard state; nil leaves it unchanged. The term must not go back, and a vote other than
-	// 0 must not change within its term.
+	// State replaces the hard state; nil leaves it unchanged. The term must not decrease, and a vote other than 0 must
+	// not change within its term.
 	State *State
-	// Mark, if not nil, empties the log of the group and lets it begin after the mark: a
-	// snapshot that was installed, or the beginning of a new group. Entries come after it.
+	// Mark, if not nil, discards the group's entries and restarts its log at Mark.Index+1. Set it when installing a
+	// snapshot or creating a group. It is applied before Entries.
 	Mark *Mark
-	// Entries are contiguous. An entry at index i discards all existing entries from i on. The first index is
-	// above the mark and at most one above the last index of the log. The log keeps the pointers and writes
-	// large data without copying it, so the caller must not modify the entries or their data from the call on.
+	// Entries must be contiguous, and must start between the group's FirstIndex and LastIndex+1. Appending at index i
+	// discards all existing entries from i on. The log retains the entries without copying them, so the caller must not
+	// modify them or their data afterwards.
 	Entries []*raftpb.Entry
 }

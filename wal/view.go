@@ -5,34 +5,33 @@ import (
 	"errors"
 )
 
-// View reads a log as [Inspect] does, and calls see with one group, which is readable until see returns. A
-// corrupt group ends before its hole; see [Group.Corruption]. View changes nothing. Use it only on the log of a
-// stopped node: a running node may remove the entries that see reads.
-func View(o InspectOptions, group uint64, see func(*Group) error) error {
+// View reads a log without modifying it, and calls fn with the given group. The group is valid until fn returns. If its
+// log has a gap, only the entries before the gap are visible; see [Group.Corruption]. Use View only on a stopped node,
+// because a running node may remove entries while fn reads them.
+func View(o InspectOptions, group uint64, fn func(*Group) error) error {
 	n, err := startInspection(o)
 	if err != nil {
 		return err
 	}
 	if err = n.run(); err == nil {
-		err = see(n.log.Group(group))
+		err = fn(n.log.Group(group))
 	}
 	return cmp.Or(err, n.close())
 }
 
-// ViewStopped is [View] for all groups at once, by id. snapshots has the meaning of Options.Snapshots. It holds
-// the log's lock until see returns, so that no node starts meanwhile, and returns [ErrLocked] if one is
-// running.
+// ViewStopped is like [View], but passes all groups to fn, keyed by ID. It locks the log until fn returns, and returns
+// [ErrLocked] if a node is running. For snapshots, see Options.Snapshots.
 func ViewStopped(o InspectOptions, snapshots func(group uint64) []Mark,
-	see func(id Identity, groups map[uint64]*Group) error) error {
+	fn func(id Identity, groups map[uint64]*Group) error) error {
 	lock, err := Lock(o.FS, o.Dir)
 	if err != nil {
 		return err
 	}
-	return errors.Join(viewAll(o, snapshots, see), lock.Close())
+	return errors.Join(viewAll(o, snapshots, fn), lock.Close())
 }
 
 func viewAll(o InspectOptions, snapshots func(group uint64) []Mark,
-	see func(id Identity, groups map[uint64]*Group) error) error {
+	fn func(id Identity, groups map[uint64]*Group) error) error {
 	n, err := startInspection(o)
 	if err != nil {
 		return err
@@ -43,7 +42,7 @@ func viewAll(o InspectOptions, snapshots func(group uint64) []Mark,
 		for _, id := range n.log.Groups() {
 			groups[id] = n.log.Group(id)
 		}
-		err = see(n.identity, groups)
+		err = fn(n.identity, groups)
 	}
 	return cmp.Or(err, n.close())
 }
