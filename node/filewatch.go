@@ -53,12 +53,7 @@ func (n *Node) LogDeleted() error {
 func (n *Node) watchFiles() {
 	ticker := time.NewTicker(n.options.Tick * time.Duration(n.options.ElectionTicks))
 	defer ticker.Stop()
-	for round := 1; ; round++ {
-		select {
-		case <-ticker.C:
-		case <-n.stopping:
-			return
-		}
+	for round := 1; n.awaitWakeup(ticker.C, nil); round++ {
 		if n.checkSegments(); n.LogDeleted() != nil {
 			continue
 		}

@@ -42,7 +42,7 @@ func (o *operation) replicaAt(ctx context.Context, m Member, mayJoin bool) uint6
 		if err == nil && n.drive.Identity().SameCluster(&status.Identity) {
 			return status.ID
 		}
-		if err != nil || status.Cluster.UUID != "" || o.rest(ctx) != nil {
+		if err != nil || status.Cluster.UUID != "" || n.sleep(ctx, n.options.Tick) != nil {
 			return 0
 		}
 	}

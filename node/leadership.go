@@ -79,8 +79,8 @@ func (g *Group) TransferLeadership(ctx context.Context, to uint64) error {
 			handed = err == nil
 		}
 		// Other errors are retried: the next look shows who leads.
-		if err := g.pauseForLeader(ctx, err); err != nil {
-			return err
+		if waitErr := g.pause(ctx); waitErr != nil {
+			return errors.Join(waitErr, err)
 		}
 	}
 }
@@ -94,15 +94,6 @@ func (g *Group) askLeader(ctx context.Context, r controlRequest) (a controlRespo
 	}
 	a, err = g.node.control.call(ctx, g, leader, r)
 	return a, leader, err
-}
-
-// pauseForLeader waits a moment before the leader is asked again.
-func (g *Group) pauseForLeader(ctx context.Context, last error) error {
-	o := operation{group: g}
-	if err := o.pause(ctx); err != nil {
-		return errors.Join(err, last)
-	}
-	return nil
 }
 
 // serveTransfer runs on the leader. It transfers the leadership, and returns when the result is known.

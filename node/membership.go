@@ -186,20 +186,12 @@ func (g *Group) handleMembershipReport(from uint64, now *Membership) {
 		return
 	}
 	g.log.Info("peer reports that this node is not a member", "from", from)
-	g.learnRemoval(fmt.Sprintf("node %d is no longer a member: %s", g.node.options.ID, now), now)
-}
-
-// learnRemoval notes that this node was removed. now is the membership without it as a peer has reported it, or nil.
-func (g *Group) learnRemoval(how string, now *Membership) {
-	removal := drive.Removal{How: how}
-	if now != nil {
-		if before := g.reportedMembers.Load(); before != nil && before.Version > now.Version {
-			now = before // this peer lags
-		}
-		g.reportedMembers.Store(now)
-		removal.Told, removal.Version = true, now.Version
+	reason := fmt.Sprintf("node %d is no longer a member: %s", g.node.options.ID, now)
+	if before := g.reportedMembers.Load(); before != nil && before.Version > now.Version {
+		now = before // this peer lags
 	}
-	g.drive.LearnRemoval(removal)
+	g.reportedMembers.Store(now)
+	g.drive.LearnRemoval(drive.Removal{How: reason, Told: true, Version: now.Version})
 }
 
 // initialMembers returns the voters that a new group begins with, according to the options.

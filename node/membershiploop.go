@@ -33,13 +33,7 @@ func (s *membershipLoop) kick() { signal(s.wake) }
 func (s *membershipLoop) run() {
 	ticker := time.NewTicker(s.node.drive.ElectionTimeout() / 2)
 	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-s.wake:
-		case <-s.node.stopping:
-			return
-		}
+	for s.node.awaitWakeup(ticker.C, s.wake) {
 		s.node.registry.sweep()
 		s.node.removePartials()
 		s.node.programs.update()

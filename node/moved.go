@@ -5,7 +5,6 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -139,15 +138,10 @@ func (m *addressUpdater) take() (groups []*Group) {
 }
 
 func (m *addressUpdater) run() {
-	for {
-		select {
-		case <-m.wake:
-		case <-m.node.stopping:
-			return
-		}
+	for m.node.awaitWakeup(nil, m.wake) {
 		for groups := m.take(); len(groups) > 0; groups = m.take() {
 			m.round(groups)
-			if !m.node.rest() {
+			if m.node.sleep(m.node.ctx, m.node.drive.ElectionTimeout()/2) != nil {
 				return
 			}
 		}
@@ -233,15 +227,4 @@ func (n *Node) dials(peer uint64) string {
 		return p.Address
 	}
 	return ""
-}
-
-// rest waits for half an election timeout, and reports whether the node is still running.
-func (n *Node) rest() bool {
-	select {
-	case <-time.After(n.drive.ElectionTimeout() / 2):
-		return true
-	case <-n.stopping:
-	case <-n.done:
-	}
-	return false
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/raft/divergence"
@@ -192,6 +193,31 @@ func (n *Node) close() error {
 	err = errors.Join(err, n.closeStorage())
 	n.flushLog()
 	return err
+}
+
+// sleep waits for d. It returns early with an error if ctx is done, or if the node closes or fails.
+func (n *Node) sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-n.stopping:
+		return ErrClosed
+	case <-n.done:
+		return n.err
+	}
+}
+
+// awaitWakeup blocks a background loop until timer or wake fires; either may be nil. It returns false when the node closes.
+func (n *Node) awaitWakeup(timer <-chan time.Time, wake <-chan struct{}) bool {
+	select {
+	case <-timer:
+	case <-wake:
+	case <-n.stopping:
+		return false
+	}
+	return true
 }
 
 // handler receives the frames and events of the transport.

@@ -92,7 +92,7 @@ func (o *operation) run(ctx context.Context) error {
 			return err
 		}
 		if o.lags() {
-			if err := o.pause(ctx); err != nil {
+			if err := o.group.pause(ctx); err != nil {
 				return err
 			}
 			continue
@@ -116,7 +116,7 @@ func (o *operation) run(ctx context.Context) error {
 		if err != nil && !o.goesOn(err) {
 			return err
 		}
-		waitErr := o.pause(ctx)
+		waitErr := o.group.pause(ctx)
 		if errors.Is(waitErr, ErrRemoved) && o.removedSelf() {
 			return o.awaitKnown(ctx)
 		}
@@ -191,7 +191,7 @@ func (o *operation) majorityHasApplied(ctx context.Context) bool {
 // change began, and there is nothing more to learn.
 func (o *operation) awaitKnown(ctx context.Context) error {
 	for o.leader != 0 && !o.majorityHasApplied(ctx) {
-		if err := o.rest(ctx); err != nil {
+		if err := o.group.node.sleep(ctx, o.group.node.options.Tick); err != nil {
 			return fmt.Errorf("%w: a quorum of the remaining voters has not yet confirmed the removal of this node: keep it "+
 				"running", err)
 		}
@@ -236,7 +236,7 @@ func (o *operation) look(ctx context.Context) error {
 		if err != nil && !o.goesOn(err) {
 			return err
 		}
-		if waitErr := o.pause(ctx); waitErr != nil {
+		if waitErr := o.group.pause(ctx); waitErr != nil {
 			return errors.Join(waitErr, err)
 		}
 	}
@@ -415,9 +415,8 @@ func (o *operation) goesOn(err error) bool {
 }
 
 // pause waits for a tick, and returns an error if this node can no longer finish the change.
-func (o *operation) pause(ctx context.Context) error {
-	g := o.group
-	if err := o.rest(ctx); err != nil {
+func (g *Group) pause(ctx context.Context) error {
+	if err := g.node.sleep(ctx, g.node.options.Tick); err != nil {
 		return err
 	}
 	if g.drive.Failure() != nil {
@@ -427,23 +426,6 @@ func (o *operation) pause(ctx context.Context) error {
 		return nil // a remaining member will confirm the removal soon
 	}
 	return g.drive.ParticipationError()
-}
-
-// rest waits for a tick, unless ctx ends or the node stops.
-func (o *operation) rest(ctx context.Context) error {
-	g := o.group
-	timer := time.NewTimer(g.node.options.Tick)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-g.node.stopping:
-		return ErrClosed
-	case <-g.node.done:
-		return g.node.err
-	}
-	return nil
 }
 
 // standing describes the present role of each node that the change names.

@@ -144,9 +144,7 @@ func (p *programs) update() {
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) CommandMismatches(ctx context.Context, command string) []CommandMismatch {
-	select {
-	case <-n.programs.heard:
-	default:
+	if !n.PeerCommandsKnown() {
 		n.programs.wait(ctx)
 	}
 	if elsewhere := n.programs.elsewhere.Load(); elsewhere != nil {

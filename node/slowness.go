@@ -102,9 +102,7 @@ func (w *slowWatch) measure() (s slow.Sample, ok bool) {
 	var naps, napped time.Duration
 	for time.Since(begun) < slow.Period {
 		nap := rand.N(napMax)
-		select {
-		case <-time.After(nap):
-		case <-w.node.stopping:
+		if !w.node.awaitWakeup(time.After(nap), nil) {
 			return s, false
 		}
 		naps, napped = naps+1, napped+nap

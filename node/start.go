@@ -299,10 +299,7 @@ func (g *Group) runStartup(r *drive.Startup) error {
 		if done || err != nil {
 			return err
 		}
-		select {
-		case <-ticker.C:
-		case <-g.startupWake:
-		case <-g.node.stopping:
+		if !g.node.awaitWakeup(ticker.C, g.startupWake) {
 			return ErrClosed
 		}
 		if g.drive.GroupRemoved.Load() {
