@@ -25,16 +25,16 @@ var (
 //
 // If this node loses its leader, the iterator yields statemachine.ErrUnconfirmed once and then waits for a new leader. When
 // the server is closed, the iterator yields node.ErrClosed and stops.
-func (s *Server) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
-	return groupCaller{s, backend.FirstGroup}.Stream(ctx, request, confirms)
+func (s *Server) Stream(ctx context.Context, request statemachine.Request, progressNotify bool) iter.Seq2[statemachine.StreamEvent, error] {
+	return groupCaller{s, backend.FirstGroup}.Stream(ctx, request, progressNotify)
 }
 
 // GroupStreamer is like [Server.Group], but the result also supports watches.
 func (s *Server) GroupStreamer(id uint64) statemachine.Streamer { return groupCaller{s, id} }
 
-func (c groupCaller) Stream(ctx context.Context, request statemachine.Request, confirms bool) iter.Seq2[statemachine.StreamEvent, error] {
+func (c groupCaller) Stream(ctx context.Context, request statemachine.Request, progressNotify bool) iter.Seq2[statemachine.StreamEvent, error] {
 	return func(yield func(statemachine.StreamEvent, error) bool) {
-		l := &localStream{groupCaller: c, yield: yield, confirms: confirms}
+		l := &localStream{groupCaller: c, yield: yield, progressNotify: progressNotify}
 		if err := l.run(ctx, request); err != nil {
 			yield(statemachine.StreamEvent{}, err)
 		}
@@ -44,10 +44,10 @@ func (c groupCaller) Stream(ctx context.Context, request statemachine.Request, c
 // localStream is one loop over Stream. It runs on the goroutine of that loop.
 type localStream struct {
 	groupCaller
-	yield    func(statemachine.StreamEvent, error) bool
-	confirms bool
-	servedAt time.Time // when the stream began or last had a message
-	isTold   bool      // ErrUnconfirmed was yielded since
+	yield          func(statemachine.StreamEvent, error) bool
+	progressNotify bool
+	servedAt       time.Time // when the stream began or last had a message
+	isTold         bool      // ErrUnconfirmed was yielded since
 }
 
 // run returns the error that ends the stream, or nil if the loop was left.
@@ -67,7 +67,7 @@ func (l *localStream) run(ctx context.Context, request statemachine.Request) err
 	outbox := b.Follow.NewOutbox()
 	defer outbox.Close()
 	for l.servedAt = time.Now(); ctx.Err() == nil; {
-		if err = outbox.Subscribe(follow.Subscription{Group: g, Query: read.Command, Confirms: l.confirms}); err == nil {
+		if err = outbox.Subscribe(follow.Subscription{Group: g, Query: read.Command, Confirms: l.progressNotify}); err == nil {
 			err = l.receive(ctx, outbox, &read)
 		}
 		if err == nil || ctx.Err() == nil && !isPassing(err) {

@@ -165,7 +165,6 @@ func edges() []edge {
 		{"server/internal/guard", "server/internal/commands", "writes need another role than reads"},
 		{"server/internal/guard", "server/internal/metrics", "refusals are counted"},
 
-
 		{"server/internal/follow", "internal/typed", "a typed answer is shown by its declaration"},
 		{"server/internal/follow", "internal/typed/footprint", "reads that cannot have changed are not run"},
 		{"server/internal/follow", "node", "followed reads are ordinary reads of a group"},

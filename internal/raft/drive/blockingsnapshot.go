@@ -274,7 +274,7 @@ func (d *Driver) acquirePermit(now int64) {
 		d.renewPermit()
 		d.forwardPendingReads()
 		// Serve pending reads first, because the snapshot would block them.
-		drained := !d.core.HasUnservedReads() && d.Applier.pendingReads.count.Load() == 0
+		drained := !d.core.HasRequestsInFlight() && d.Applier.pendingReads.count.Load() == 0
 		if drained || now-c.grantedAt >= int64(d.Node.ElectionTicks) {
 			d.startBlockingSnapshot()
 		}

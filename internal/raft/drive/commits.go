@@ -222,7 +222,7 @@ func (a *Applier) commitOnClose() {
 	}
 }
 
-// maintainState runs in each tick. It asks the apply stage to commit the state when that is due, and to remove a snapshot
+// tickState runs in each tick. It asks the apply stage to commit the state when that is due, and to remove a snapshot
 // that no peer needs.
 func (d *Driver) tickState() {
 	if d.State == nil {

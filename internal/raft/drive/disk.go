@@ -10,7 +10,7 @@ type Disk struct {
 	// Stalled says that an fsync has not returned within Options.SyncTimeout. Such a sync reports no error, so without this flag a
 	// leader would keep sending heartbeats while no write can complete.
 	Stalled atomic.Bool
-	// full says that the disk has no space for the next segment of the log. It is updated once a tick, not forevery command:
+	// full says that the disk has no space for the next segment of the log. It is updated once a tick, not for every command:
 	// the rest of the current segment has space for that long.
 	full         atomic.Bool
 	stopped      atomic.Bool // an append waits for space; the log writer sets it

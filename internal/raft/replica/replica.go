@@ -397,9 +397,9 @@ func (r *Replica) TakeReads(wanted func(Read) bool) (reads []Read) {
 	return reads
 }
 
-// HasUnservedReads reports whether any request in flight depends on the local state machine: a read waiting for a
+// HasRequestsInFlight reports whether any request in flight depends on the local state machine: a read waiting for a
 // ReadIndex response, or an uncommitted command that this replica proposed.
-func (r *Replica) HasUnservedReads() bool {
+func (r *Replica) HasRequestsInFlight() bool {
 	return len(r.proposed)+len(r.uncommitted.list)+len(r.reads.current) > 0
 }
 

@@ -35,7 +35,7 @@ func OpenTLS(c *config.Config, dialer dial.Dialer, logger *slog.Logger) (*TLS, e
 	if !s.Enabled() {
 		s.Peers, s.Clients, s.Operators = TLSOff, TLSOff, TLSOff
 		if c.Listen.Public {
-			logger.Warn("TLS is disabled and listen.public is true: " + exposure(c))
+			logger.Warn("listen.public is true and TLS is disabled: " + exposure(c))
 		}
 		return s, nil
 	}
