@@ -23,7 +23,7 @@ import (
 type table struct {
 	mu      sync.Mutex
 	machine echoes
-	stage   *apply.Stage
+	stage   *apply.State
 	opened  int
 	// fault, unless nil, may change a reply after the request was applied. It is called with mu held.
 	fault func(request wire.Frame, reply *wire.Frame)

@@ -9,13 +9,13 @@ import (
 )
 
 // admission bounds the calls that are accepted and not finished, for one group and for the whole node. While there is
-// room, admitting a call costs one atomic addition for each of the two budgets.
+// capacity, admitting a call costs one atomic addition for each of the two budgets.
 type admission struct {
 	group budget
 	node  *budget // shared by all groups
 }
 
-// enter admits a command of n bytes, or reports false if there is no room.
+// enter admits a command of n bytes, or reports false if there is no capacity.
 func (a *admission) enter(n int) bool {
 	if !a.group.enter(n) {
 		return false
@@ -27,13 +27,13 @@ func (a *admission) enter(n int) bool {
 	return false
 }
 
-// wait admits a command of n bytes once there is room and all earlier waiters are admitted. It fails with the cause of
+// wait admits a command of n bytes once there is capacity and all earlier waiters are admitted. It fails with the cause of
 // ctx, or with errAdmissionClosed.
 func (a *admission) wait(ctx context.Context, n int) error {
 	if err := a.group.wait(ctx, n); err != nil {
 		return err
 	}
-	// A caller that waits here holds room in its group. That cannot deadlock: the node's room is held only by commands
+	// A caller that waits here holds capacity in its group. That cannot deadlock: the node's capacity is held only by commands
 	// that have both, and those finish without waiting for more.
 	if err := a.node.waitFor(ctx, n, &a.group); err != nil {
 		a.group.leave(n)
@@ -47,23 +47,23 @@ func (a *admission) leave(n int) {
 	a.group.leave(n)
 }
 
-// close refuses the group's calls that wait for either budget, and those that would have to wait later.
+// close rejects the group's calls that wait for either budget, and those that would have to wait later.
 func (a *admission) close() {
 	a.group.close()
 	a.node.dismiss(&a.group)
 }
 
-// errAdmissionClosed means that the group has stopped or the node is closing, so waiting for room is pointless.
+// errAdmissionClosed means that the group has stopped or the node is closing, so waiting for capacity is pointless.
 var errAdmissionClosed = errors.New("node: no longer accepting requests")
 
 // budget is one bound, in commands and in bytes. One command always fits an empty budget.
 //
-// Waiting calls form a queue. A call that frees room admits waiters from the head of the queue, and wakes one for each
+// Waiting calls form a queue. A call that frees capacity admits waiters from the head of the queue, and wakes one for each
 // command that fits. No new call overtakes the queue.
 type budget struct {
 	commandsMax, bytesMax uint64
 	// used counts bytes in its low budgetBytesBits bits, and commands in the others. It exceeds the bounds
-	// briefly when a call finds that there is no room.
+	// briefly when a call finds that there is no capacity.
 	used    atomic.Uint64
 	waiting atomic.Int64 // the length of the queue
 	mu      struct {
@@ -73,7 +73,7 @@ type budget struct {
 	closed atomic.Bool // changes with the mutex held
 }
 
-// waiter is one call that waits for room.
+// waiter is one call that waits for capacity.
 type waiter struct {
 	bytes    int
 	of       *budget   // the group's budget, whose closing also ends the wait; nil = none
@@ -97,7 +97,7 @@ func cost(n int) uint64 { return 1<<budgetBytesBits + uint64(n) }
 // commands returns how many commands are admitted.
 func (g *budget) commands() int64 { return int64(g.used.Load() >> budgetBytesBits) }
 
-// enter admits a command of n bytes. It reports false if there is no room or other calls wait for room.
+// enter admits a command of n bytes. It reports false if there is no capacity or other calls wait for capacity.
 func (g *budget) enter(n int) bool {
 	if g.waiting.Load() != 0 {
 		return false
@@ -116,8 +116,8 @@ func (g *budget) count(n int) bool {
 	return commands <= g.commandsMax && (bytes <= g.bytesMax || commands == 1)
 }
 
-// leave frees the room of a command. No wake-up is lost: a waiter looks for room after it has joined the queue, and
-// leave looks for waiters after it has made room.
+// leave frees the capacity of a command. No wake-up is lost: a waiter looks for capacity after it has joined the queue, and
+// leave looks for waiters after it has freed capacity.
 func (g *budget) leave(n int) {
 	g.used.Add(-cost(n))
 	if g.waiting.Load() != 0 {
@@ -148,7 +148,7 @@ func (g *budget) removeLocked(e *list.Element) {
 // wait admits a command of n bytes, in the order of arrival.
 func (g *budget) wait(ctx context.Context, n int) error { return g.waitFor(ctx, n, nil) }
 
-// waitFor is wait for a command that already holds room in the budget of. Closing that budget also ends the wait.
+// waitFor is wait for a command that already holds capacity in the budget of. Closing that budget also ends the wait.
 func (g *budget) waitFor(ctx context.Context, n int, of *budget) error {
 	if g.enter(n) {
 		return nil
@@ -175,7 +175,7 @@ func (g *budget) waitFor(ctx context.Context, n int, of *budget) error {
 	}
 }
 
-// abandon removes a waiter from the queue, or frees its room if it was admitted meanwhile.
+// abandon removes a waiter from the queue, or frees its capacity if it was admitted meanwhile.
 func (g *budget) abandon(w *waiter, place *list.Element) {
 	g.mu.Lock()
 	select {
@@ -191,7 +191,7 @@ func (g *budget) abandon(w *waiter, place *list.Element) {
 	}
 }
 
-// close refuses all calls that wait, and those that would have to wait later.
+// close rejects all calls that wait, and those that would have to wait later.
 func (g *budget) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -202,7 +202,7 @@ func (g *budget) close() {
 	}
 }
 
-// dismiss refuses the waiters that hold room in the budget of, which was closed.
+// dismiss rejects the waiters that hold capacity in the budget of, which was closed.
 func (g *budget) dismiss(of *budget) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -48,7 +48,7 @@ type pooledCall struct {
 //
 // Commands from one goroutine are never applied out of order. To guarantee this, a command that is dropped by a leader
 // change fails with a [NotLeaderError], whereas Propose would retry it.
-func (g *Group) Go(command []byte) Call { return g.submit(newCall(g, command)).handle() }
+func (g *Group) Go(command []byte) Call { return g.submit(newCall(g, command)).asCall() }
 
 // GoSession is like [Session.Go], for a remote client that assigns its own sequence numbers. Each command needs a
 // unique sequence number, at most 1,024 above acked, and a retry must reuse that number. acked is the sequence
@@ -62,9 +62,9 @@ func (g *Group) GoSession(session, sequence, acked uint64, command []byte) Call 
 	c := newSessionCall(g, command, drive.SessionCall{ID: session, Sequence: sequence, Acked: acked})
 	if session == 0 {
 		c.Reject(ErrSessionExpired)
-		return c.handle()
+		return c.asCall()
 	}
-	return g.submit(c).handle()
+	return g.submit(c).asCall()
 }
 
 // submit admits a command and posts it to the event loop, or rejects it. It does not block.
@@ -271,5 +271,5 @@ func newSystemCall(g *Group, command []byte) *pooledCall {
 	return c
 }
 
-// handle returns the caller's handle for c.
-func (c *pooledCall) handle() Call { return Call{call: c, use: c.uses.Load()} }
+// asCall returns the caller's handle for c.
+func (c *pooledCall) asCall() Call { return Call{call: c, use: c.uses.Load()} }

@@ -105,7 +105,7 @@ func (k *groupReconciler) run() {
 func (k *groupReconciler) follow(c *apply.Catalog, jobs *sync.WaitGroup) {
 	n := k.node
 	n.groups.each(func(g *Group) {
-		if g.drive.Created && c.Removed(g.id) {
+		if g.drive.CreatedAtRuntime && c.Removed(g.id) {
 			k.do(jobs, g.id, func() error { return n.removeGroup(g) })
 		}
 	})
@@ -152,7 +152,7 @@ func (k *groupReconciler) do(jobs *sync.WaitGroup, group uint64, work func() err
 // the group was being started.
 func (k *groupReconciler) runsRemoved(group uint64) bool {
 	g := k.node.Group(group)
-	return g != nil && g.drive.Created && k.wanted.Load().Removed(group)
+	return g != nil && g.drive.CreatedAtRuntime && k.wanted.Load().Removed(group)
 }
 
 // sweep deletes what removed groups have left on disk because the node stopped too early or could not
@@ -281,9 +281,9 @@ func (n *Node) startCreated(created apply.CreatedGroup) error {
 		isNew = isNew || f.ID == n.id() && (f.Incarnation == n.Incarnation() || replicaid.IsRandom(f.ID))
 	}
 	g := n.newGroup(created.ID, machine, first)
-	g.drive.Created = true
+	g.drive.CreatedAtRuntime = true
 	if isNew {
-		g.drive.New.Store(false) // the group is new, and was not lost
+		g.drive.NeedsVoterConfirmation.Store(false) // the group is new, and was not lost
 	}
 	return n.startNew(g)
 }
@@ -314,7 +314,7 @@ func (n *Node) CreateGroup(ctx context.Context, id uint64) error {
 	if n.options.Machines == nil {
 		return errors.New("node: create group: Options.Machines is not set")
 	}
-	if g := n.Group(id); g != nil && !g.drive.Created {
+	if g := n.Group(id); g != nil && !g.drive.CreatedAtRuntime {
 		return fmt.Errorf("node: create group %d: %w", id, ErrGroupExists)
 	}
 	command := apply.CreateGroup(id, rand.Uint64(), n.founders(first))
@@ -354,7 +354,7 @@ func (n *Node) RemoveGroup(ctx context.Context, id uint64) error {
 		// failure concerns the removal only once the removal has begun.
 		removed, busy := n.reconciler.wanted.Load().Removed(id), n.reconciler.isBusy(id)
 		g := n.Group(id) // after isBusy, so that a start that has just ended is seen
-		here := g != nil && g.drive.Created
+		here := g != nil && g.drive.CreatedAtRuntime
 		return removed && !busy && !here, here && g.drive.GroupRemoved.Load()
 	})
 }

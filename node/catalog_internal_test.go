@@ -229,7 +229,7 @@ func TestCreationEndsWhenTheGroupFailsBeforeItBegins(t *testing.T) {
 		n := openAlone(t)
 		catalogs(t, n)
 		g := n.newGroup(6, blank{}, []uint64{1})
-		g.drive.Created = true
+		g.drive.CreatedAtRuntime = true
 		if err := n.register(g); err != nil {
 			t.Fatal(err)
 		}

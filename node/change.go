@@ -28,8 +28,8 @@ type Change struct {
 	Remove []uint64
 	// Readdress updates the addresses of existing members. Empty address fields are left unchanged.
 	//
-	// Always set Address for an initial member that is missing from the leader's Options. Until a change stores an
-	// initial member's peer address, each node uses the address from its own Options.
+	// An initial member's peer address is not replicated until a change stores it. If the leader's Options no longer list that
+	// member, set Address even if it is unchanged.
 	Readdress []Member
 }
 

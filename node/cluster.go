@@ -24,7 +24,7 @@ type ClusterInfo struct {
 
 // Cluster returns the identity of this node's cluster.
 func (n *Node) Cluster() ClusterInfo {
-	own := n.drive.Identity()
+	own := n.drive.AdvertisedIdentity()
 	info := ClusterInfo{UUID: own.Cluster.UUID}
 	if own.Created != 0 {
 		info.Created = time.Unix(0, own.Created)
@@ -37,7 +37,7 @@ func (n *Node) Cluster() ClusterInfo {
 
 // Generation returns an identifier that changes each time the cluster is restored from a backup or recovered after
 // losing its quorum. It is initially "". A node rejects peers with a different generation.
-func (n *Node) Generation() string { return string(n.drive.Identity().Cluster.Generation) }
+func (n *Node) Generation() string { return string(n.drive.AdvertisedIdentity().Cluster.Generation) }
 
 // BeganApart returns the configured peers that belong to a different cluster with the same ClusterID and
 // generation. It maps each peer's ID to its [Member.Incarnation].
@@ -60,7 +60,7 @@ func (n *Node) whyNoLeader() string {
 		return fmt.Sprintf("; this node refuses others (%s) because their data directories do not match the registered "+
 			"ones", formatMembers(ids))
 	}
-	own := n.drive.Identity().Cluster.Generation
+	own := n.drive.AdvertisedIdentity().Cluster.Generation
 	for _, s := range n.drive.Condition().Foreign {
 		switch member, other := replicaid.Member(s.ID), s.Cluster.Generation; {
 		case other > own:

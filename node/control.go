@@ -137,7 +137,7 @@ type memberProgress struct {
 
 // isCaughtUp reports whether the member's lag is small enough for promotion to voter.
 func (p memberProgress) isCaughtUp() bool {
-	return p.Entries <= closeEntries && p.Bytes <= closeBytes && p.Connected && p.Replicating && !p.Restoring
+	return p.Entries <= promotionLagEntriesMax && p.Bytes <= promotionLagBytesMax && p.Connected && p.Replicating && !p.Restoring
 }
 
 // control is the client and the server for control requests.
@@ -163,7 +163,7 @@ func newControl(n *Node) *control {
 	c := &control{node: n, requestSlots: make(chan struct{}, controlRequestsMax), outgoingQuestions: make(chan struct{}, questionsAtOnce),
 		incomingQuestions: make(chan struct{}, answersAtOnce), pending: newRequests[pendingRequest]()}
 	if exchange := n.options.Questions; exchange != nil {
-		exchange.AskOthers = c.askOthers
+		exchange.AskOthers = c.queryPeers
 	}
 	return c
 }
@@ -298,7 +298,7 @@ func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (contro
 	case opMembers:
 		membership := g.membership()
 		return controlResponse{Membership: &membership, Leader: g.leader(), WithoutAddress: g.membersWithoutAddress(),
-			DialedAddress: c.node.dials(r.from), Applied: g.drive.Applier.Applied(), Restoring: g.drive.Snapshots.Restoring()}, nil
+			DialedAddress: c.node.dialedAddress(r.from), Applied: g.drive.Applier.Applied(), Restoring: g.drive.Snapshots.Restoring()}, nil
 	case opCompare:
 		sums, err := g.divergence.Serve(c.node.ctx, r.from, r.Version, r.Sums)
 		return controlResponse{Sums: sums}, err
@@ -326,7 +326,7 @@ func (c *control) serve(ctx context.Context, g *Group, r controlRequest) (contro
 func (c *control) handleNotification(g *Group, r controlRequest) {
 	switch {
 	case r.Op == opCommands:
-		c.node.programs.handleAnnouncement(r.from, r)
+		c.node.peerCommands.handleAnnouncement(r.from, r)
 	case g == nil:
 	case r.Op == opPermit && r.Permit != nil:
 		g.drive.HandlePermitMessage(r.from, *r.Permit)

@@ -22,7 +22,7 @@ func TestMemberThatHasLeftDiffersNoMore(t *testing.T) {
 			members := apply.New(blank{})
 			members.Init(apply.Position{Index: version, Term: 1, Members: &pb.ConfState{Voters: voters}}, nil)
 			g.drive.Applier = drive.NewApplier(g.drive.Group, members)
-			g.followMembers(members.Membership(), false)
+			g.onMembershipChange(members.Membership(), false)
 		}
 		become(1, 1, 3)
 		_, _ = g.divergence.Machine.Apply(statemachine.Meta{Index: 1}, nil)

@@ -16,7 +16,7 @@ import (
 type groupEnvironment struct{ *Group }
 
 func (s groupEnvironment) OnMembershipChange(d *apply.Membership, same bool) {
-	s.followMembers(d, same)
+	s.onMembershipChange(d, same)
 }
 
 func (s groupEnvironment) OnStartupResponse() { signal(s.startupWake) }
@@ -50,11 +50,11 @@ func (p process) Members() []uint64               { return p.registry.members() 
 func (p process) Yield()                          { runtime.Gosched() }
 func (p process) Each(do func(*drive.Group))      { p.groups.each(func(g *Group) { do(g.drive.Group) }) }
 
-func (p process) Rejection() string { return p.refusals.ofIncarnation() }
+func (p process) Rejection() string { return p.rejections.ofIncarnation() }
 
 func (p process) SetIdentity(id transport.Identity) {
 	p.transport.SetIdentity(id)
-	p.refusals.clear()
+	p.rejections.clear()
 }
 
 // driveGroup returns the drive.Group with this ID, or nil if the group is not running.

@@ -146,7 +146,7 @@ func (r holdingRead) Withdrawn() bool {
 }
 
 // FillDisk has n believe that its log has no room, until the next append.
-func FillDisk(n *Node) { n.drive.SetStopped(true) }
+func FillDisk(n *Node) { n.drive.SetWaitingForSpace(true) }
 
 // BreakLog has every append from now on fail.
 func BreakLog(n *Node) {
@@ -205,7 +205,7 @@ func DurableCommit(g *Group) uint64 { return g.drive.Wal().State().Commit }
 // RefusedAsRemoved reports whether a member has refused n because it has seen it leave.
 func RefusedAsRemoved(n *Node, member uint64) bool {
 	return slices.ContainsFunc(n.transport.Stats(), func(p transport.PeerStats) bool {
-		return replicaid.Same(p.ID, member) && n.refusals.saysRemoved(p.ID)
+		return replicaid.Same(p.ID, member) && n.rejections.saysRemoved(p.ID)
 	})
 }
 

@@ -72,7 +72,7 @@ func (n *Node) checkSegments() {
 		return
 	case d.Active:
 		if w.deleted.Swap(&d.File) == nil {
-			n.log.Error("active WAL segment is missing; treating the disk as full", "error", n.LogDeleted())
+			n.log.Error("active WAL segment is missing; rejecting writes until the file is restored", "error", n.LogDeleted())
 		}
 		return
 	case w.deleted.Swap(nil) != nil:
@@ -146,7 +146,7 @@ func (n *Node) checkSnapshotDir() {
 		w.denied.Store(nil)
 		return
 	}
-	err = fmt.Errorf("snapshots cannot be written: %w", n.withRemedy(err))
+	err = fmt.Errorf("snapshots cannot be written: %w", n.withAdvice(err))
 	w.suspect.Store(true)
 	if w.denied.Swap(&err) == nil {
 		n.log.Error("the log cannot be truncated", "error", err)

@@ -43,7 +43,7 @@ type Group struct {
 	divergence *divergence.Group
 
 	starting sync.WaitGroup
-	// startupWake wakes runStartup, for example after a response from a peer.
+	// startupWake wakes runDeferredStart, for example after a response from a peer.
 	startupWake chan struct{}
 	// reportedMembers is the newest membership from a peer that reported this node's removal.
 	reportedMembers atomic.Pointer[Membership]

@@ -39,7 +39,7 @@ func (o *operation) replicaAt(ctx context.Context, m Member, mayJoin bool) uint6
 	defer cancel()
 	for {
 		status, err := n.probe(ctx, m, mayJoin)
-		if err == nil && n.drive.Identity().SameCluster(&status.Identity) {
+		if err == nil && n.drive.AdvertisedIdentity().SameCluster(&status.Identity) {
 			return status.ID
 		}
 		if err != nil || status.Cluster.UUID != "" || n.sleep(ctx, n.options.Tick) != nil {

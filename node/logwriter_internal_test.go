@@ -17,7 +17,7 @@ import (
 
 // bareNode is a node that has nothing but its log.
 func bareNode(log *wal.Log) *Node {
-	n := &Node{log: slog.New(slog.DiscardHandler), stages: stages{ready: make(chan drive.Ready)}}
+	n := &Node{log: slog.New(slog.DiscardHandler), stages: stages{ready: make(chan drive.AppendRequest)}}
 	n.done = make(chan struct{})
 	n.drive = &drive.Node{Log: n.log, Process: process{n}, Peers: drive.NewPeers(1),
 		Forwards: newRequests[drive.SentBatch](), Options: drive.Options{Tick: time.Second, SyncTimeout: time.Minute}}
@@ -109,11 +109,11 @@ func TestNothingIsAcknowledgedAfterAFailure(t *testing.T) {
 	n := bareNode(log)
 	n.logWriter = newLogWriter(n)
 	go n.logWriter.run()
-	n.fail(errors.New("the log has lost its end"))
+	n.fail(errors.New("the log has lost its tail"))
 	d := drive.NewDriver(&drive.Group{ID: 1, Node: n.drive}, drive.NewLoop(n.drive, 8, nil))
 	ended := make(chan struct{})
-	n.ready <- drive.Ready{Driver: d, Append: &replica.Append{State: &pb.HardState{Term: new(uint64(7))}, Sync: true}}
-	n.ready <- drive.Ready{Driver: d, OnFinal: func() { close(ended) }}
+	n.ready <- drive.AppendRequest{Driver: d, Append: &replica.Append{State: &pb.HardState{Term: new(uint64(7))}, Sync: true}}
+	n.ready <- drive.AppendRequest{Driver: d, OnFinal: func() { close(ended) }}
 	<-ended
 	close(n.ready)
 	<-n.logWriter.exited

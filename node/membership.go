@@ -30,7 +30,7 @@ type Membership struct {
 	// role, but cannot be relied on to vote yet.
 	NewDisks []uint64 `json:"new_disks,omitempty"`
 
-	unplaced []uint64 // controlResponse.Unplaced, for planAddresses
+	unplaced []uint64 // controlResponse.WithoutAddress, for planAddresses
 }
 
 // Member returns the voter or learner with the given ID.
@@ -129,16 +129,16 @@ func (g *Group) Member(id uint64) (Member, bool) {
 	return Member{}, false
 }
 
-// followMembers runs in the apply stage when the group begins, and after each change of the membership. It updates the
+// onMembershipChange runs in the apply stage when the group begins, and after each change of the membership. It updates the
 // peer registry and notifies removed members. same says that only incarnations have changed.
-func (g *Group) followMembers(d *apply.Membership, same bool) {
+func (g *Group) onMembershipChange(d *apply.Membership, same bool) {
 	hadAddress := g.node.registry.hasOwnAddress(g.id)
 	removed := g.node.registry.update(g.id, d)
 	if hadAddress && !g.node.registry.hasOwnAddress(g.id) && g.drive.CaughtUp.Load() {
 		g.node.addressUpdater.check(g)
 	}
 	g.divergence.Forget(removed)
-	g.node.programs.update()
+	g.node.peerCommands.update()
 	m := g.node.registry.membership(d)
 	for _, id := range removed {
 		g.node.control.notifyRemoved(g, id, m)

@@ -36,14 +36,14 @@ func (s *membershipLoop) run() {
 	for s.node.awaitWakeup(ticker.C, s.wake) {
 		s.node.registry.sweep()
 		s.node.removePartials()
-		s.node.programs.update()
+		s.node.peerCommands.update()
 		s.register()
 		s.tellAddresses()
 		s.askWhetherRemoved()
 	}
 }
 
-// register stores the incarnations of the members in the lowest group, if this node leads it: see drive.Admission.Incarnation.
+// register stores the incarnations of the members in the lowest group, if this node leads it: see drive.PeerFilter.Incarnation.
 func (s *membershipLoop) register() {
 	g := s.node.registry.lowest()
 	if g == nil || !g.drive.IsLeader() {

@@ -139,7 +139,7 @@ func (g *Group) inspect(ctx context.Context, joining []uint64) (controlResponse,
 	select {
 	case v := <-seen:
 		membership := g.membership()
-		resp := controlResponse{Leader: v.status.Leader, Membership: &membership, IsLeader: v.status.Current,
+		resp := controlResponse{Leader: v.status.Leader, Membership: &membership, IsLeader: v.status.HasAppliedOwnTerm,
 			EquivalentVersion: min(g.drive.Applier.EquivalentVersion(), membership.Version)}
 		connected := g.node.connected()
 		for _, p := range v.progress {
@@ -181,7 +181,7 @@ func (n *Node) connected() map[uint64]uint64 {
 func (n *Node) incarnationOf(id uint64) uint64 { return n.connected()[id] }
 
 // exactEntriesMax is the largest number of entries whose bytes are counted. Beyond it the bytes are estimated.
-const exactEntriesMax = closeEntries
+const exactEntriesMax = promotionLagEntriesMax
 
 func (g *Group) progressOf(p replica.Progress, last uint64,
 	connected map[uint64]uint64) memberProgress {

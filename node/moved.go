@@ -221,8 +221,8 @@ func (m *addressUpdater) isReached() bool {
 	})
 }
 
-// dials returns the address at which a peer is connected, or "".
-func (n *Node) dials(peer uint64) string {
+// dialedAddress returns the address at which a peer is connected, or "".
+func (n *Node) dialedAddress(peer uint64) string {
 	if p := n.peer(peer); p.Connected {
 		return p.Address
 	}

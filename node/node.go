@@ -48,7 +48,7 @@ type Node struct {
 // stages are the goroutines that a command passes through.
 type stages struct {
 	eventLoops []*eventLoop
-	ready      chan drive.Ready // the Ready channel
+	ready      chan drive.AppendRequest // the Ready channel
 	logWriter  *logWriter
 	pool       *pool // runs the apply stages
 }
@@ -66,10 +66,10 @@ type peerState struct {
 	membershipLoop *membershipLoop
 	// addressUpdater publishes this node's addresses after they have changed.
 	addressUpdater *addressUpdater
-	// refusals records why peers reject this node's connections.
-	refusals refusals
-	// programs records which commands each peer supports.
-	programs *programs
+	// rejections records why peers reject this node's connections.
+	rejections rejections
+	// peerCommands records which commands each peer supports.
+	peerCommands *peerCommands
 }
 
 // callPools recycles finished calls and their done channels.
@@ -241,8 +241,8 @@ func (h handler) PeerUp(peer, _ uint64) {
 	h.node.events.up(peer)
 	// Send this node's status before any vote, so that the peer has the status if it becomes leader.
 	h.node.drive.SendHeartbeat(peer)
-	h.node.programs.announce(peer)
-	h.node.refusals.lifted(peer)
+	h.node.peerCommands.announce(peer)
+	h.node.rejections.lifted(peer)
 	h.node.membershipLoop.kick()
 }
 

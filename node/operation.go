@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// closeEntries and closeBytes are how far behind the leader a learner may be to become a voter.
-	closeEntries = 1000
-	closeBytes   = 4 << 20
+	// promotionLagEntriesMax and promotionLagBytesMax are how far behind the leader a learner may be to become a voter.
+	promotionLagEntriesMax = 1000
+	promotionLagBytesMax   = 4 << 20
 	// transfersMax is how often a leader that is to be removed is asked to transfer the leadership.
 	transfersMax = 8
 )
@@ -171,7 +171,7 @@ func (o *operation) majorityHasApplied(ctx context.Context) bool {
 		asking.Go(func() {
 			a, err := n.control.call(ctx, o.group, id, controlRequest{Op: opMembers})
 			knows := err == nil && a.Membership != nil && a.Membership.Version >= version
-			answers <- knows || removesSelf && n.refusals.saysRemoved(id) // a member that has applied the removal refuses this node
+			answers <- knows || removesSelf && n.rejections.saysRemoved(id) // a member that has applied the removal refuses this node
 		})
 	}
 	known := 0

@@ -30,8 +30,8 @@ const (
 	answersAtOnce   = 16
 )
 
-// askOthers is [question.Exchange.AskOthers].
-func (c *control) askOthers(ctx context.Context, group uint64, text []byte) ([][]byte, error) {
+// queryPeers is [question.Exchange.AskOthers].
+func (c *control) queryPeers(ctx context.Context, group uint64, text []byte) ([][]byte, error) {
 	g := c.node.Group(group)
 	if g == nil {
 		return nil, drive.ErrGroupNotRunning

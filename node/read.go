@@ -53,10 +53,10 @@ func (g *Group) GoRead(query []byte, level ReadLevel) Call {
 	c := newRead(g, query, level)
 	if err := g.admit(&c.Call, false); err != nil {
 		c.Reject(err)
-		return c.handle()
+		return c.asCall()
 	}
 	g.drive.Read(&c.Call)
-	return c.handle()
+	return c.asCall()
 }
 
 // Read runs a query on the state machine at the given consistency level. Like Propose, it blocks while the group is

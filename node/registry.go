@@ -27,7 +27,7 @@ type registry struct {
 	renumbered atomic.Bool
 	mu         struct {
 		sync.Mutex
-		*drive.Admission
+		*drive.PeerFilter
 		moved   bool              // Node.hasMoved for the lowest group
 		placed  map[uint64]bool   // members whose address the transport has from here
 		refused map[uint64]uint64 // incarnation that was refused last, by id
@@ -41,7 +41,7 @@ type registry struct {
 func newRegistry(n *Node) *registry {
 	r := &registry{node: n}
 	r.known.Store(&map[uint64]apply.Member{})
-	r.mu.Admission = drive.NewAdmission(n.drive)
+	r.mu.PeerFilter = drive.NewPeerFilter(n.drive)
 	r.mu.placed = map[uint64]bool{}
 	r.mu.refused = map[uint64]uint64{}
 	return r

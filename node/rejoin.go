@@ -151,7 +151,7 @@ func (r *rejoiner) call(ctx context.Context, request drive.RejoinRequest) (contr
 // reportOf converts a control response for drive.Rejoin.
 func (r *rejoiner) reportOf(resp controlResponse) drive.GroupReport {
 	n := r.node
-	report := drive.GroupReport{Leader: resp.Leader, Leads: resp.IsLeader, IsRemoved: resp.GroupRemoved}
+	report := drive.GroupReport{Leader: resp.Leader, IsLeader: resp.IsLeader, IsRemoved: resp.GroupRemoved}
 	if resp.Membership == nil {
 		return report
 	}

@@ -19,7 +19,7 @@ type serial[T any] struct {
 		spare []T
 		begun bool          // until then values are only queued
 		runs  bool          // the pool has the task
-		ended bool          // put refuses values
+		ended bool          // put rejects values
 		quiet chan struct{} // closed when the task ends; nil while no goroutine waits for that
 	}
 }
@@ -99,7 +99,7 @@ func (s *serial[T]) nextBatch() []T {
 	return items
 }
 
-// stop refuses further values, waits until the task has ended, and returns the values that were not
+// stop rejects further values, waits until the task has ended, and returns the values that were not
 // processed. Only the first call returns any.
 func (s *serial[T]) stop() []T {
 	s.mu.Lock()

@@ -95,9 +95,9 @@ func (s *Session) Go(ctx context.Context, command []byte) Call {
 	if err != nil {
 		c = newCall(s.group, command)
 		c.Reject(err)
-		return c.handle()
+		return c.asCall()
 	}
-	return s.group.submit(c).handle()
+	return s.group.submit(c).asCall()
 }
 
 // Close closes the session. Commands still in flight fail.

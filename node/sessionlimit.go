@@ -4,7 +4,7 @@ import "github.com/connectraft/connect/internal/raft/drive"
 
 // extraSessionsLocked returns whether the other members have announced that they can keep more than 4,096 sessions of a group.
 // speaks has the members that this node hears.
-func (p *programs) extraSessionsLocked(members []uint64, speaks map[uint64]bool) drive.Support {
+func (p *peerCommands) extraSessionsLocked(members []uint64, speaks map[uint64]bool) drive.Support {
 	if len(p.node.options.Commands) == 0 { // such nodes announce nothing
 		return drive.Unsupported
 	}

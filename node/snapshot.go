@@ -15,7 +15,7 @@ func (g *Group) Snapshot(ctx context.Context) (index uint64, err error) {
 	if err = g.Ready(); errors.Is(err, errCatchingUp) {
 		err = g.CatchUp(ctx)
 	}
-	if err != nil && !errors.Is(err, errStandsStill) {
+	if err != nil && !errors.Is(err, errBlockedBySnapshot) {
 		return 0, err
 	}
 	return g.snapshots.TakeSnapshot(ctx)

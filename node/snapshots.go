@@ -154,7 +154,7 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 	if !g.drive.Started.Load() || g.drive.Failure() != nil {
 		return fmt.Errorf("node: group %d cannot accept a snapshot: it is starting or has failed", g.id)
 	}
-	if err := g.node.awaitLog(ctx); err != nil {
+	if err := g.node.awaitWritableWAL(ctx); err != nil {
 		return err
 	}
 	if err := s.save(ctx, from, manifest, body); err != nil {
@@ -208,7 +208,7 @@ func (s *snapshots) Load(index uint64) (drive.SnapshotReader, error) {
 
 // receiveAtStartup stores a snapshot that the starting group has requested to replace its lost snapshots.
 func (s *snapshots) receiveAtStartup(ctx context.Context, from uint64, m *pb.Message, manifest snap.Manifest, body io.Reader) error {
-	startup := s.group.drive.Startup.Load()
+	startup := s.group.drive.DeferredStart.Load()
 	if !startup.AcceptsSnapshot(manifest.Index) {
 		return errors.New("node: the group did not request this snapshot")
 	}
@@ -237,10 +237,10 @@ func (n *Node) verifySnapshot(group, index uint64) error {
 	return r.Close()
 }
 
-// awaitLog blocks while the WAL is stalled or out of space. Snapshots cannot be installed then, and would accumulate on
+// awaitWritableWAL blocks while the WAL is stalled or out of space. Snapshots cannot be installed then, and would accumulate on
 // disk.
-func (n *Node) awaitLog(ctx context.Context) error {
-	for d := &n.drive.Disk; d.Stalled.Load() || d.Stopped(); {
+func (n *Node) awaitWritableWAL(ctx context.Context) error {
+	for d := &n.drive.Disk; d.Stalled.Load() || d.IsWaitingForSpace(); {
 		select {
 		case <-time.After(n.options.Tick):
 		case <-ctx.Done():

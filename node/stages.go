@@ -81,7 +81,7 @@ func (s groupEnvironment) Post(e drive.Event) bool { return s.post(e) }
 // post adds an event to the inbox, and schedules the group unless the event can be deferred. It returns false if the inbox
 // is closed.
 func (g *Group) post(e drive.Event) bool {
-	settled := g.drive.Settled.Load()
+	settled := g.drive.RedundantAckIndex.Load()
 	g.inbox.Lock()
 	accepted, needsStep := g.inbox.Add(&e, settled)
 	if g.inbox.since == 0 {
@@ -176,7 +176,7 @@ const readyChannelSize = 4096
 
 // Persist queues an append for the log writer. It never blocks, because drive.Loop stays within its share of the channel's
 // capacity.
-func (l *eventLoop) Persist(r drive.Ready) {
+func (l *eventLoop) Persist(r drive.AppendRequest) {
 	if r.Append != nil && r.Driver.IsLeader() {
 		r.Driver.Events.(groupEnvironment).timer.recordProposed(r.Append.Entries)
 	}
@@ -287,7 +287,7 @@ func (w *logWriter) run() {
 			w.writer.Collect(r, w.next)
 			updates := w.writer.Updates()
 			if err := w.append(updates); err != nil {
-				w.node.fail(w.node.withRemedy(err))
+				w.node.fail(w.node.withAdvice(err))
 				w.drain()
 				return
 			}
@@ -306,12 +306,12 @@ func (w *logWriter) run() {
 const diskFullBatchDelay = 10 * time.Millisecond
 
 // next receives from the Ready channel without blocking.
-func (w *logWriter) next() (drive.Ready, bool) {
+func (w *logWriter) next() (drive.AppendRequest, bool) {
 	select {
 	case r, ok := <-w.node.ready:
 		return r, ok
 	default:
-		return drive.Ready{}, false
+		return drive.AppendRequest{}, false
 	}
 }
 
@@ -326,10 +326,10 @@ func (w *logWriter) append(updates []wal.Update) error {
 		err := w.node.wal().Append(updates, true)
 		w.node.reportIfSlow(StageLog, 0, start)
 		if !errors.Is(err, wal.ErrDiskFull) {
-			w.node.drive.SetStopped(false)
+			w.node.drive.SetWaitingForSpace(false)
 			return err
 		}
-		w.node.drive.SetStopped(true)
+		w.node.drive.SetWaitingForSpace(true)
 		select {
 		case <-w.maintenance.wake:
 			w.maintain()
@@ -377,7 +377,7 @@ func (n *Node) await(result <-chan error) error {
 	}
 }
 
-// drain discards all Readys after the log has failed, so that the event loops keep running.
+// drain discards all requests after the log has failed, so that the event loops keep running.
 func (w *logWriter) drain() {
 	w.writer.Drop()
 	for r := range w.node.ready {
@@ -387,7 +387,7 @@ func (w *logWriter) drain() {
 
 // finish persists the commit indexes at shutdown.
 func (w *logWriter) finish() {
-	updates := w.node.drive.Commits()
+	updates := w.node.drive.CommitIndexUpdates()
 	if len(updates) == 0 {
 		return
 	}

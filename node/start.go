@@ -54,7 +54,7 @@ func Open(options Options) (*Node, error) {
 func open(o Options) (*Node, error) {
 	n := &Node{options: o, log: replicaid.Logger(o.Logger).With("node", o.ID), peerReadSlots: make(chan struct{}, peerReadsMax),
 		observation: observe(o.Observer)}
-	n.ready, n.pool = make(chan drive.Ready, readyChannelSize), newPool()
+	n.ready, n.pool = make(chan drive.AppendRequest, readyChannelSize), newPool()
 	n.stopping, n.done = make(chan struct{}), make(chan struct{})
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.directory.node = n
@@ -64,13 +64,13 @@ func open(o Options) (*Node, error) {
 			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses}
 	if err := n.openStorage(); err != nil {
 		n.cancel()
-		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.withRemedy(err)), o.closeListener())
+		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.withAdvice(err)), o.closeListener())
 	}
 
 	n.inflight.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.forwarded.limit(o.NodeInflightCommands, o.NodeInflightBytes)
 	n.control, n.registry, n.membershipLoop, n.reconciler = newControl(n), newRegistry(n), newMembershipLoop(n), newGroupReconciler(n)
-	n.programs, n.rejoiner, n.addressUpdater = newPrograms(n), newRejoiner(n), newAddressUpdater(n)
+	n.peerCommands, n.rejoiner, n.addressUpdater = newPeerCommands(n), newRejoiner(n), newAddressUpdater(n)
 	n.divergence = divergence.NewDetector(o.Commands)
 	n.eventLoops = newEventLoops(n)
 	n.logWriter, n.space, n.slowWatch = newLogWriter(n), newSpaceManager(n), newSlowWatch(n)
@@ -95,7 +95,7 @@ func open(o Options) (*Node, error) {
 	n.transport.Start()
 	n.starting.Go(n.rejoiner.run)
 	// Commands wait a limited time for peers to announce which commands they support. Start that timeout now.
-	n.background.Go(func() { n.programs.wait(context.Background()) })
+	n.background.Go(func() { n.peerCommands.wait(context.Background()) })
 	return n, nil
 }
 
@@ -170,7 +170,7 @@ func (n *Node) openTransport() error {
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	t.SetIdentity(n.drive.Identity().Handshake())
+	t.SetIdentity(n.drive.AdvertisedIdentity().Handshake())
 	for _, m := range slices.Concat(n.options.Members, n.options.Others) {
 		t.SetPeer(m.ID, m.Address)
 	}
@@ -215,7 +215,7 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 	stage := apply.New(g.divergence.Machine)
 	if stage.IsDurable() {
 		g.state, g.queries = &diskState{stage: stage, machine: g.divergence.Machine, dir: n.statePath(id)}, newQueries(n.pool)
-		shared.State = g.state
+		shared.DiskState = g.state
 	}
 	shared.Applier = drive.NewApplier(shared, timedStage{stage, &g.timer})
 	g.drive = drive.NewDriver(shared, loop.loop)
@@ -236,7 +236,7 @@ func (n *Node) startNew(g *Group) error {
 		n.starting.Done()
 	}
 	if err != nil {
-		return fmt.Errorf("node %d: start group %d: %w", n.options.ID, g.id, n.withRemedy(err))
+		return fmt.Errorf("node %d: start group %d: %w", n.options.ID, g.id, n.withAdvice(err))
 	}
 	return nil
 }
@@ -273,23 +273,23 @@ func (g *Group) launch() error {
 	if !needsPeers {
 		return g.node.Err()
 	}
-	r := drive.NewStartup(g.drive)
-	g.drive.Startup.Store(r)
-	if g.node.drive.Identity().Cluster.UUID == "" {
+	r := drive.NewDeferredStart(g.drive)
+	g.drive.DeferredStart.Store(r)
+	if g.node.drive.AdvertisedIdentity().Cluster.UUID == "" {
 		signal(g.node.rejoiner.wake) // the cluster is not bootstrapped until a group is starting
 	}
 	g.starting.Add(1)
 	g.node.starting.Go(func() {
 		defer g.starting.Done()
-		if err := g.runStartup(r); err != nil && !errors.Is(err, ErrClosed) {
+		if err := g.runDeferredStart(r); err != nil && !errors.Is(err, ErrClosed) {
 			g.drive.Fail(err)
 		}
 	})
 	return nil
 }
 
-// runStartup steps a startup that depends on peers until it succeeds or fails.
-func (g *Group) runStartup(r *drive.Startup) error {
+// runDeferredStart steps a startup that depends on peers until it succeeds or fails.
+func (g *Group) runDeferredStart(r *drive.DeferredStart) error {
 	ticker := time.NewTicker(g.node.options.Tick)
 	defer ticker.Stop()
 	for {
@@ -314,10 +314,10 @@ func (g *Group) runStartup(r *drive.Startup) error {
 // startupError explains why the group has not started yet. The CLI, including earlier releases, matches parts of these
 // messages.
 func (g *Group) startupError() error {
-	if n := g.node.drive; n.Identity().Cluster.UUID == "" {
-		return fmt.Errorf("the data directory is empty, waiting for the bootstrap (%s)", cmp.Or(n.Condition().Waits, "probing the other nodes"))
+	if n := g.node.drive; n.AdvertisedIdentity().Cluster.UUID == "" {
+		return fmt.Errorf("the data directory is empty, waiting for the bootstrap (%s)", cmp.Or(n.Condition().WaitReason, "probing the other nodes"))
 	}
-	r := g.drive.Startup.Load()
+	r := g.drive.DeferredStart.Load()
 	if r != nil && r.WantedIndex() != 0 {
 		return fmt.Errorf("the log starts at index %d and its snapshots are lost, asking the other "+
 			"members for a snapshot", r.WantedIndex()+1)
@@ -336,7 +336,7 @@ func (g *Group) describeAwaited(w drive.Awaited) string {
 	switch {
 	case len(w.Missing) > 0 && len(w.Answered) == 0:
 		return " (none of nodes " + formatMembers(w.Missing) + " has responded)"
-	case len(w.Missing) > 0 && g.drive.New.Load():
+	case len(w.Missing) > 0 && g.drive.NeedsVoterConfirmation.Load():
 		return " (no response from nodes " + formatMembers(w.Missing) + "; a new group needs all its initial members)"
 	case len(w.Missing) > 0:
 		return " (no response from nodes " + formatMembers(w.Missing) + ")"

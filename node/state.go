@@ -23,7 +23,7 @@ const (
 
 // diskState is the state of a group on disk. The goroutine that starts the group owns it first, then the apply stage.
 type diskState struct {
-	stage   *apply.Stage
+	stage   *apply.State
 	machine *divergence.Machine
 	dir     string
 	opened  bool

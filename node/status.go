@@ -77,8 +77,8 @@ func (g *Group) Status() Status {
 
 // Temporary reasons why a group does not serve on a node. They pass by themselves.
 var (
-	errStandsStill = errors.New("the state machine is blocked while it writes a snapshot")
-	errCatchingUp  = errors.New("catching up")
+	errBlockedBySnapshot = errors.New("the state machine is blocked while it writes a snapshot")
+	errCatchingUp        = errors.New("catching up")
 )
 
 // LeaderIsOverdue reports whether this node has had no leader for longer than a typical election. The node may be
@@ -121,14 +121,14 @@ func (g *Group) Ready() error {
 	if since := g.node.fsyncDuration(); since > g.node.options.SyncTimeout {
 		return fmt.Errorf("group %d: WAL fsync has been stalled for %v", g.id, since)
 	}
-	if d.Node.Disk.Stopped() && !d.IsLeader() { // it cannot append, so its reads would fall behind
+	if d.Node.Disk.IsWaitingForSpace() && !d.IsLeader() { // it cannot append, so its reads would fall behind
 		return fmt.Errorf("group %d: the WAL is waiting for free disk space", g.id)
 	}
 	if since := d.Applier.StalledFor(); since != 0 {
 		return fmt.Errorf("group %d: the state machine has been blocked for %v", g.id, since)
 	}
 	if g.BlockedBySnapshot() {
-		return fmt.Errorf("group %d: %w", g.id, errStandsStill)
+		return fmt.Errorf("group %d: %w", g.id, errBlockedBySnapshot)
 	}
 	if d.Leaderless() {
 		return fmt.Errorf("group %d: %w%s", g.id, ErrNoLeader, g.node.whyNoLeader())

@@ -195,12 +195,12 @@ func (t *writeTimer) removeUpTo(index uint64) (last timedWrite) {
 
 // timedStage reports each applied entry to the timer of its group.
 type timedStage struct {
-	drive.Stage
+	drive.ReplicatedState
 	timer *writeTimer
 }
 
 func (s timedStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
-	err := s.Stage.ApplyEntry(e, members, done)
+	err := s.ReplicatedState.ApplyEntry(e, members, done)
 	s.timer.apply(e)
 	return err
 }

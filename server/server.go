@@ -193,7 +193,7 @@ func (s *Server) startNode(ctx context.Context) error {
 func (s *Server) nodeOptions() node.Options {
 	b, c := s.backend, s.backend.Config
 	o := node.Options{
-		Commands:         s.service.forms(),
+		Commands:         s.service.commandSignatures(),
 		ClusterID:        c.Cluster.ID,
 		ID:               c.Node.ID,
 		Dir:              c.Node.Data,

@@ -38,8 +38,8 @@ func (s Service) NewMachine() (statemachine.Machine, error) {
 	return machine, err
 }
 
-// forms returns what a node reports to the others about its commands.
-func (s Service) forms() map[string]string {
+// commandSignatures returns what a node reports to the others about its commands.
+func (s Service) commandSignatures() map[string]string {
 	forms := s.commands.Forms()
 	if s.numbered > 0 {
 		forms[databases.Feature] = "1"
@@ -145,7 +145,7 @@ func RESPGroups[R any](
 		if mayBlock {
 			codec.waitsOn = machine
 		}
-		return statemachine.Typed[Command, R](machine, codec), machine, nil
+		return statemachine.FromStateMachine[Command, R](machine, codec), machine, nil
 	}
 	return Service{machines: machines, commands: table, err: err}
 }

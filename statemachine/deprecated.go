@@ -35,3 +35,10 @@ func (c *Command[S, A, R]) Follow(ctx context.Context, streamer Streamer, args A
 //
 //go:fix inline
 func (c *Command[S, A, R]) Answer(encoded []byte) (R, error) { return c.DecodeResponse(encoded) }
+
+// Deprecated: Use [FromStateMachine].
+//
+//go:fix inline
+func Typed[C, R any](machine StateMachine[C, R], codec Codec[C, R]) Machine {
+	return FromStateMachine(machine, codec)
+}

@@ -56,7 +56,7 @@
 // Package bolt stores the state of a typed service on disk; [Durable] and [Commands] let you use another storage
 // engine. A RESP service defines its own commands in the Redis protocol (RESP): it implements [StateMachine] and runs
 // with server.RESP. Package node works with the byte-level [Machine] interface. [NewMachine] builds a Machine from
-// typed commands, and [Typed] builds a Machine from a StateMachine.
+// typed commands, and [FromStateMachine] builds one from a StateMachine.
 package statemachine
 
 import (

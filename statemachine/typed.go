@@ -50,10 +50,10 @@ type Codec[C, R any] interface {
 	AppendAnswer(dst []byte, answer R, err error) []byte
 }
 
-// Typed wraps a [StateMachine] as the byte-level [Machine] that a node drives. A command in the log that codec cannot
+// FromStateMachine wraps a [StateMachine] as the byte-level [Machine] that a node drives. A command in the log that codec cannot
 // parse stops the group on every node, and again after a restart. So propose only commands that codec has encoded or
 // parsed.
-func Typed[C, R any](machine StateMachine[C, R], codec Codec[C, R]) Machine {
+func FromStateMachine[C, R any](machine StateMachine[C, R], codec Codec[C, R]) Machine {
 	querier, _ := machine.(Querier[C, R])
 	t := &wrapped[C, R]{machine: machine, querier: querier, codec: codec}
 	t.replier, _ = codec.(replier[C, R])

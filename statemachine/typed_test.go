@@ -25,7 +25,7 @@ func (plain) AppendAnswer(dst []byte, answer string, _ error) []byte { return ap
 // A codec of a program's own may begin its commands with any byte, also with one by which package server tells commands
 // apart.
 func TestCommandsOfAnyForm(t *testing.T) {
-	m := statemachine.Typed(echo{}, plain{})
+	m := statemachine.FromStateMachine(echo{}, plain{})
 	for first := range 256 {
 		for _, command := range []string{string([]byte{byte(first)}), string([]byte{byte(first), 1, 2})} {
 			answer, err := m.Apply(statemachine.Meta{Index: 1}, []byte(command))

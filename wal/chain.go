@@ -15,8 +15,8 @@ import (
 type segmentFile struct {
 	*segment
 	scan scanner
-	// handedOver is set if recovery must not close the file: the log owns it, or it is closed already.
-	handedOver bool
+	// released is set if recovery must not close the file: the log owns it, or it is closed already.
+	released bool
 	// hasHeader is set if the file begins with a valid header for this log and this id. declaredSize is the
 	// file size in that header.
 	hasHeader    bool

@@ -94,7 +94,7 @@ func (l *Log) Fence(group uint64) error {
 // term in which the group may have acknowledged the lost entries; a higher term must already be durable. The group
 // remains fenced, even after a restart, and CorruptionError.Rejoined reports term until more data is lost.
 //
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+// Deprecated: A replica that has lost entries should start a new log with a new Raft ID, as package node does.
 func (l *Log) Rejoin(group, term uint64) error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()

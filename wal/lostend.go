@@ -134,7 +134,7 @@ func (r *recovery) openReadOnly() error {
 	}
 	l.readOnly = true
 	for _, f := range r.chain {
-		f.handedOver = true
+		f.released = true
 		l.segs.list = append(l.segs.list, f.segment)
 	}
 	l.countLiveBytes()

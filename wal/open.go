@@ -194,8 +194,8 @@ func (r *recovery) closeUnusedFiles() error {
 	}
 	var errs []error
 	for _, f := range r.files {
-		if !f.handedOver {
-			f.handedOver = true
+		if !f.released {
+			f.released = true
 			errs = append(errs, f.release())
 		}
 	}

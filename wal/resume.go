@@ -177,7 +177,7 @@ func (r *recovery) newSegment(size int64) (*segment, error) {
 			return nil, err
 		}
 	}
-	r.spares[0].handedOver, r.spares = true, r.spares[1:]
+	r.spares[0].released, r.spares = true, r.spares[1:]
 	return s, nil
 }
 
@@ -209,10 +209,10 @@ func (l *Log) countLiveBytes() {
 func (r *recovery) handOverFiles() {
 	var spares []*segment
 	for _, f := range r.chain {
-		f.handedOver = true
+		f.released = true
 	}
 	for _, f := range r.spares {
-		f.handedOver = true
+		f.released = true
 		spares = append(spares, f.segment)
 	}
 	r.log.worker.start(spares, r.nextID)

@@ -14,7 +14,7 @@ import (
 func TestStatusAskedAtACorruptedNode(t *testing.T) {
 	t.Parallel()
 	f := newFake(t, 3, 1)
-	const reason = "node: new disk: the log has lost its end"
+	const reason = "node: new disk: the log has lost its tail"
 	for name, test := range map[string]struct {
 		configured []admin.Member
 		says       string

@@ -193,7 +193,7 @@ func compareWithLog(t *testing.T, n *proctest.Node) error {
 	return nil
 }
 
-func openStage(dir string) (s *apply.Stage, found bool, err error) {
+func openStage(dir string) (s *apply.State, found bool, err error) {
 	m, err := bolt.Buckets(stock.Bucket)(stock.Move, stock.Count, stock.Total)
 	if err == nil {
 		err = os.MkdirAll(dir, 0o700)

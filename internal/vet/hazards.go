@@ -75,7 +75,7 @@ func (h *hazard) harm(k kind) string {
 	case k == write:
 		return "the operation runs on every node and on every log replay, possibly with different results"
 	case h.kinds&volatile != 0:
-		return "any caller can stop a node"
+		return "a client that calls this read could stop the node"
 	}
 	return "the response is not determined by the state, so nodes return different results and watchers miss changes"
 }

@@ -217,7 +217,7 @@ func (c *check) compareVariations(want *trace, variations []variation) error {
 		if change, err := c.compareSnapshots(got.Later, got.States[len(c.requests)]); err != nil {
 			return err
 		} else if change != "" {
-			return fmt.Errorf("the state changes without a command as time passes: %s before.\n%s", change,
+			return fmt.Errorf("the state changes without a command as time passes (new vs. old value): %s.\n%s", change,
 				c.blame([]vet.Cause{vet.ByTimer, vet.ByGoroutine}, c.writes()...))
 		}
 	}

@@ -107,7 +107,7 @@ func TestCheck(t *testing.T) {
 		"":         "",
 		"clock":    "The likely cause is the clock",
 		"map":      "the order of a Go map (range Items at check_test.go:",
-		"snapshot": "After the restore, state.Taken is 0 vs.",
+		"snapshot": "differs from the original: state.Taken is 0 vs.",
 		"read":     "changes a field that is not in the snapshot: state.reads is",
 	} {
 		r := &recorder{TB: t}

@@ -57,7 +57,7 @@ func (r *replica) judgeEffect(i int, n *count, before []byte, refusal *typed.Fai
 	n.refusalsWatched++
 	if change, _ := r.compareSnapshots(after, before); err == nil && change != "" {
 		n.refusalsWatched, n.mayChange = watchedRefusals, true
-		r.warn("%s changes the state and then returns the error %s: %s before.\nAn error does not undo changes: check first, then write. "+
+		r.warn("%s changes the state and then returns the error %s (new vs. old value): %s.\nAn error does not undo changes: check first, then write. "+
 			"If this is intended, call smtest.Exempt(t, %q)", r.command(i), refusal.Code, change, n.declaration.Name)
 	}
 }

@@ -91,10 +91,10 @@ func (c *check) explainRestore(at int, failure error) error {
 	}
 	switch {
 	case lost != "" && c.method("Snapshot") != nil:
-		return fmt.Errorf("%w\nAfter the restore, %s before. Snapshot%s and Restore%s must cover all data that commands "+
+		return fmt.Errorf("%w\nThe restored state differs from the original: %s. Snapshot%s and Restore%s must cover all data that commands "+
 			"depend on. Packages json and gob skip unexported fields", failure, lost, c.methodPlace("Snapshot"), c.methodPlace("Restore"))
 	case lost != "":
-		return fmt.Errorf("%w\nAfter the restore, %s before. A snapshot does not preserve pointer aliasing or time zones. "+
+		return fmt.Errorf("%w\nThe restored state differs from the original: %s. A snapshot does not preserve pointer aliasing or time zones. "+
 			"Store each value in one place and refer to it by key, and store the time zone name in a field", failure, lost)
 	case c.newState == nil:
 		return fmt.Errorf("%w\nRestore%s must replace the whole state, including any existing data", failure, c.methodPlace("Restore"))
@@ -112,7 +112,7 @@ func (r *replica) changeByRead() string {
 		}
 		_, _ = r.carryOut(i) // the answer does not matter
 		if change := fieldsOf(r.state()).difference(before); change != "" {
-			return fmt.Sprintf("The read %s%s changes a field that is not in the snapshot: %s before", describe(request),
+			return fmt.Sprintf("The read %s%s changes a field that is not in the snapshot (new vs. old value): %s", describe(request),
 				r.place(request.Declaration().Func), change)
 		}
 	}

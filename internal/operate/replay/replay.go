@@ -64,7 +64,7 @@ func Run(o Options) (*State, error) {
 type replay struct {
 	Options
 	log   *wal.Group
-	stage *apply.Stage
+	stage *apply.State
 	state State
 	// unusable is why the state that the machine keeps on disk cannot be used; nil = it can, or there is none.
 	unusable error

@@ -42,7 +42,7 @@ type world struct {
 }
 
 type group struct {
-	stage            *apply.Stage
+	stage            *apply.State
 	entries          [][]byte // from index 2 on
 	times            []int64  // of the entries; 0 = it has none
 	created, removed int64

@@ -123,7 +123,7 @@ func (c *catalog) get() *Catalog {
 }
 
 // Catalog returns the groups that exist as of the last entry applied. It returns the same pointer until they change.
-func (s *Stage) Catalog() *Catalog { return s.catalog.get() }
+func (s *State) Catalog() *Catalog { return s.catalog.get() }
 
 // The commands of the catalog and their answers. The numbers are part of the log's format.
 //
@@ -148,7 +148,7 @@ const (
 // 0. A command with the same token may be repeated.
 func CreateGroup(id, token uint64, founders []InitialMember) []byte {
 	b := binary.AppendUvarint([]byte{systemCatalog, catalogCreate}, id)
-	return appendFounders(binary.AppendUvarint(b, token), founders)
+	return appendInitialMembers(binary.AppendUvarint(b, token), founders)
 }
 
 // RemoveGroup returns the system command that removes a group. It may be repeated.
@@ -189,11 +189,11 @@ func (c *catalog) apply(data []byte, index uint64, state *pb.ConfState) ([]byte,
 	switch data[0] {
 	case catalogCreate:
 		g := &CreatedGroup{ID: d.Uvarint(), Index: index, token: d.Uvarint()}
-		named := readFounders(&d)
+		named := readInitialMembers(&d)
 		if d.Failed() {
 			break
 		}
-		g.InitialMembers = foundersOf(state, named)
+		g.InitialMembers = initialMembersOf(state, named)
 		code = c.create(g)
 	case catalogRemove:
 		if id := d.Uvarint(); !d.Failed() {
@@ -206,7 +206,7 @@ func (c *catalog) apply(data []byte, index uint64, state *pb.ConfState) ([]byte,
 	return []byte{code}, checkEnd(&d, "catalog command")
 }
 
-func foundersOf(state *pb.ConfState, named []InitialMember) []InitialMember {
+func initialMembersOf(state *pb.ConfState, named []InitialMember) []InitialMember {
 	founders := make([]InitialMember, 0, len(state.GetVoters()))
 	for _, id := range state.GetVoters() {
 		f := InitialMember{ID: id}
@@ -270,7 +270,7 @@ func (c *catalog) appendTo(dst []byte) []byte {
 	for _, g := range c.Groups() {
 		dst = binary.AppendUvarint(dst, g.ID)
 		dst = binary.AppendUvarint(dst, g.Index)
-		dst = appendFounders(binary.AppendUvarint(dst, g.token), g.InitialMembers)
+		dst = appendInitialMembers(binary.AppendUvarint(dst, g.token), g.InitialMembers)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(c.used)))
 	for _, r := range c.used {
@@ -292,7 +292,7 @@ func (c *catalog) parse(src []byte) error {
 	c.groups = map[uint64]*CreatedGroup{}
 	for range d.Uvarint() {
 		g := &CreatedGroup{ID: d.Uvarint(), Index: d.Uvarint(), token: d.Uvarint()}
-		g.InitialMembers = readFounders(&d)
+		g.InitialMembers = readInitialMembers(&d)
 		if d.Failed() {
 			break
 		}
@@ -308,7 +308,7 @@ func (c *catalog) parse(src []byte) error {
 	return checkEnd(&d, "catalog")
 }
 
-func appendFounders(dst []byte, founders []InitialMember) []byte {
+func appendInitialMembers(dst []byte, founders []InitialMember) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(founders)))
 	for _, f := range founders {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, f.ID), f.Incarnation)
@@ -316,7 +316,7 @@ func appendFounders(dst []byte, founders []InitialMember) []byte {
 	return dst
 }
 
-func readFounders(d *codec.Reader) (list []InitialMember) {
+func readInitialMembers(d *codec.Reader) (list []InitialMember) {
 	for range d.Uvarint() {
 		f := InitialMember{d.Uvarint(), d.Uvarint()}
 		if d.Failed() {

@@ -62,7 +62,7 @@ func count(set map[uint64]bool) (n int) {
 
 func check(t *testing.T, s kept, command []byte, want error) {
 	t.Helper()
-	answers := run(t, s.Stage, s.log.entry(replica.Command{System: true, Data: command}))
+	answers := run(t, s.State, s.log.entry(replica.Command{System: true, Data: command}))
 	if len(answers) != 1 || answers[0].refusal != nil {
 		t.Fatalf("answers %v", answers)
 	}
@@ -73,7 +73,7 @@ func check(t *testing.T, s kept, command []byte, want error) {
 
 // kept is a stage to which commands of the system are applied one by one.
 type kept struct {
-	*apply.Stage
+	*apply.State
 	log *log
 }
 
@@ -85,7 +85,7 @@ func keep() kept {
 // checkRestored checks that a snapshot brings the same catalog.
 func checkRestored(t *testing.T, s kept) {
 	t.Helper()
-	again := restored(t, s.Stage, nothing{})
+	again := restored(t, s.State, nothing{})
 	if !reflect.DeepEqual(again.Catalog(), s.Catalog()) {
 		t.Errorf("restored %+v, want %+v", again.Catalog(), s.Catalog())
 	}

@@ -11,7 +11,7 @@ import (
 
 // ReadCatalog returns the catalog in the stream of a snapshot. It reads only the beginning of the stream.
 func ReadCatalog(r io.Reader) (*Catalog, error) {
-	s := (&Stage{sessions: newSessions()}).emptyAt(Position{})
+	s := (&State{sessions: newSessions()}).emptyAt(Position{})
 	if err := s.readHead(r); err != nil {
 		return nil, err
 	}

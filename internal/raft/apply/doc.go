@@ -1,11 +1,11 @@
 // Package apply applies committed entries to the state of one replica.
 //
-// A [Stage] holds the state of a group as of one log index: the user's state machine, the replicated clock, the
+// A [State] holds the state of a group as of one log index: the user's state machine, the replicated clock, the
 // membership with the members' addresses, the client sessions that deduplicate commands, and the group catalog.
 // Applying the same entries in the same order produces the same state, responses and snapshot bytes on every
 // replica.
 //
-// The package has no goroutines, clocks or I/O of its own. The node calls a Stage from the goroutine that owns the
+// The package has no goroutines, clocks or I/O of its own. The node calls a State from the goroutine that owns the
 // state machine. The simulation runs the same code.
 //
 // # Snapshot format

@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// An on-disk state machine stores the Stage's metadata in the same transactions as the user's data. In this file,
+// An on-disk state machine stores the State's metadata in the same transactions as the user's data. In this file,
 // "commit" refers to such a transaction, not to Raft. Each commit writes only the records that changed:
 //
 //	"at":            u8 format = 1 │ uvarint index │ uvarint term │ uvarint clock │ uvarint id of the next session
@@ -38,14 +38,14 @@ type committed struct {
 }
 
 // IsDurable reports whether the machine keeps its state on disk.
-func (s *Stage) IsDurable() bool { return s.durable != nil }
+func (s *State) IsDurable() bool { return s.durable != nil }
 
 // Open opens the on-disk state machine in dir and loads the metadata records. If the directory holds no state,
 // found is false and the caller must call Init or Restore.
 //
 // Unreadable records are reported as [statemachine.ErrCorrupt], which causes the state to be replaced. Records in
 // another version's format return a different error, so that the state is preserved for that version.
-func (s *Stage) Open(dir string) (found bool, err error) {
+func (s *State) Open(dir string) (found bool, err error) {
 	records, err := s.durable.Open(dir)
 	if err != nil || len(records) == 0 {
 		return false, err
@@ -61,7 +61,7 @@ func (s *Stage) Open(dir string) (found bool, err error) {
 }
 
 // Commit makes the state durable, as of the last entry applied. After an error the state is undefined.
-func (s *Stage) Commit() error {
+func (s *State) Commit() error {
 	if err := s.durable.Commit(s.records()); err != nil {
 		return fmt.Errorf("apply: commit the state at index %d: %w", s.at.Index, err)
 	}
@@ -72,22 +72,22 @@ func (s *Stage) Commit() error {
 }
 
 // Uncommitted returns how many commands were applied since the last commit.
-func (s *Stage) Uncommitted() int { return s.pending }
+func (s *State) Uncommitted() int { return s.pending }
 
 // View returns a function that serves one read from the last commit. The function may run on another goroutine.
-func (s *Stage) View() (query func([]byte) ([]byte, error)) { return s.durable.View() }
+func (s *State) View() (query func([]byte) ([]byte, error)) { return s.durable.View() }
 
 // IsQuick reports whether an on-disk read is cheap enough to run through Query instead of View.
-func (s *Stage) IsQuick(query []byte) bool {
+func (s *State) IsQuick(query []byte) bool {
 	q, ok := s.durable.(statemachine.QuickReader)
 	return ok && q.Quick(query)
 }
 
 // Close closes the files of the state, without a commit.
-func (s *Stage) Close() error { return s.durable.Close() }
+func (s *State) Close() error { return s.durable.Close() }
 
 // records returns the records that have changed since the last commit.
-func (s *Stage) records() []statemachine.Record {
+func (s *State) records() []statemachine.Record {
 	at := binary.AppendUvarint([]byte{durableFormat}, s.at.Index)
 	at = binary.AppendUvarint(binary.AppendUvarint(at, s.at.Term), uint64(s.at.Clock))
 	records := []statemachine.Record{{Key: positionKey, Value: binary.AppendUvarint(at, s.sessions.next)}}
@@ -107,7 +107,7 @@ func (s *Stage) records() []statemachine.Record {
 	return records
 }
 
-func (s *Stage) readRecords(records []statemachine.Record) (err error) {
+func (s *State) readRecords(records []statemachine.Record) (err error) {
 	var sessions []*session
 	for _, r := range records {
 		switch id, isSession := bytes.CutPrefix(r.Key, sessionKeys); {
@@ -142,7 +142,7 @@ func (s *Stage) readRecords(records []statemachine.Record) (err error) {
 	return nil
 }
 
-func (s *Stage) readPosition(src []byte) error {
+func (s *State) readPosition(src []byte) error {
 	d := codec.NewReader(src)
 	if format := d.U8(); !d.Failed() && format != durableFormat {
 		return otherFormat("state on disk", format, durableFormat)

@@ -71,7 +71,7 @@ type wrapper struct{ statemachine.Machine }
 func (w wrapper) Unwrap() statemachine.Machine { return w.Machine }
 
 // reopen begins a stage with what is on a disk.
-func reopen(t *testing.T, d *disk) *apply.Stage {
+func reopen(t *testing.T, d *disk) *apply.State {
 	t.Helper()
 	s := apply.New(wrapper{&lasting{disk: d}}).WithLimits(small)
 	if found, err := s.Open(""); !found || err != nil {
@@ -100,7 +100,7 @@ func TestCommittedStateGoesOnWhereItWas(t *testing.T) {
 				e, _ = h.entry()
 			}
 			entries = append(entries, e)
-			for _, s := range []*apply.Stage{stage, follower} {
+			for _, s := range []*apply.State{stage, follower} {
 				must(t, s.ApplyEntry(e, members(e), nil))
 			}
 			if r.IntN(4) == 0 {

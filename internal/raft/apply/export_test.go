@@ -7,7 +7,7 @@ type Limits struct {
 }
 
 // WithLimits sets the bounds of a stage.
-func (s *Stage) WithLimits(l Limits) *Stage {
+func (s *State) WithLimits(l Limits) *State {
 	s.sessions.limits = limits{sessions: l.Sessions, extended: l.Extended, idle: l.Idle, window: l.Window,
 		sessionBytes: l.SessionBytes, bytes: l.Bytes}
 	return s

@@ -14,7 +14,7 @@ import (
 // the snapshot. If a new session got one of their ids, its client and the old one would receive each other's answers, and
 // their own commands would not be applied.
 func CopyForNew(w io.Writer, r io.Reader, index uint64, state *pb.ConfState, session uint64) error {
-	s := (&Stage{sessions: newSessions()}).emptyAt(Position{Members: state})
+	s := (&State{sessions: newSessions()}).emptyAt(Position{Members: state})
 	err := s.readHead(r)
 	var sessions uint64
 	if err == nil {
@@ -25,7 +25,7 @@ func CopyForNew(w io.Writer, r io.Reader, index uint64, state *pb.ConfState, ses
 	}
 	s.sessions.next = max(s.sessions.next, session)
 	for _, g := range s.catalog.groups {
-		g.InitialMembers = foundersOf(state, nil)
+		g.InitialMembers = initialMembersOf(state, nil)
 	}
 	head := blockWriter{w: w, buf: []byte{snapshotFormat}}
 	head.add((&Membership{Version: index}).appendTo)

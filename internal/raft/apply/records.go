@@ -8,7 +8,7 @@ import (
 
 // PositionOf returns the position of a state on disk, from the records that were committed with it.
 func PositionOf(records []statemachine.Record) (Position, error) {
-	s := (&Stage{sessions: newSessions()}).emptyAt(Position{})
+	s := (&State{sessions: newSessions()}).emptyAt(Position{})
 	if err := s.readRecords(records); err != nil {
 		return Position{}, fmt.Errorf("apply: metadata records of the on-disk state: %w", err)
 	}

@@ -288,7 +288,7 @@ func (m *model) apply(clock int64, commands []replica.Command) (answers []answer
 // follower is a replica that stops at any time and goes on from one of its snapshots.
 type follower struct {
 	*rand.Rand
-	stage    *apply.Stage
+	stage    *apply.State
 	machine  *tape
 	at       apply.Position
 	snapshot []byte
@@ -348,7 +348,7 @@ func TestSessionsAgreeWithTheirModel(t *testing.T) {
 			}
 			f.follow(t, entries)
 			sameState(t, seed, stage, f.stage)
-			for _, s := range []*apply.Stage{stage, f.stage} {
+			for _, s := range []*apply.State{stage, f.stage} {
 				if all, active := s.Sessions(); all != len(m.sessions) || active != m.active() {
 					t.Fatalf("seed %d: %d sessions, %d active; want %d, %d", seed, all, active, len(m.sessions), m.active())
 				}
@@ -364,7 +364,7 @@ func TestSessionsAgreeWithTheirModel(t *testing.T) {
 
 func sameAnswer(a, b answer) bool { return a.text == b.text && errors.Is(a.refusal, b.refusal) }
 
-func sameState(t *testing.T, seed uint64, a, b *apply.Stage) {
+func sameState(t *testing.T, seed uint64, a, b *apply.State) {
 	t.Helper()
 	var one, other bytes.Buffer
 	must(t, a.Snapshot(&one))

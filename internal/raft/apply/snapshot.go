@@ -18,7 +18,7 @@ const (
 
 // Snapshot writes the replicated state to w: a preamble with the membership, catalog and sessions, followed by the
 // user's state machine. The caller stores the Position separately, in the snapshot's manifest.
-func (s *Stage) Snapshot(w io.Writer) error {
+func (s *State) Snapshot(w io.Writer) error {
 	if err := s.writePreamble(w); err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (s *Stage) Snapshot(w io.Writer) error {
 // Freeze captures a point-in-time view of the state, and returns a function that writes the view in the format of
 // Snapshot. The function can run concurrently with ApplyEntry. Freeze returns nil if the state machine does not
 // support concurrent snapshots.
-func (s *Stage) Freeze() (write func(w io.Writer) error) {
+func (s *State) Freeze() (write func(w io.Writer) error) {
 	writeMachine := statemachine.FreezeOf(s.machine)
 	if writeMachine == nil {
 		return nil
@@ -54,7 +54,7 @@ type failingWriter struct{ err error }
 func (f failingWriter) Write([]byte) (int, error) { return 0, f.err }
 
 // writePreamble writes the format version, the membership, the catalog and the sessions.
-func (s *Stage) writePreamble(w io.Writer) error {
+func (s *State) writePreamble(w io.Writer) error {
 	b := blockWriter{w: w}
 	b.buf = append(b.buf, snapshotFormat)
 	b.add(s.membership.appendTo)
@@ -102,7 +102,7 @@ func (b *blockWriter) flush() error {
 
 // Restore replaces the state with a snapshot taken at the given position. It reads the entire preamble before it
 // modifies the state machine.
-func (s *Stage) Restore(at Position, r io.Reader) error {
+func (s *State) Restore(at Position, r io.Reader) error {
 	restored := s.emptyAt(at)
 	if err := restored.readPreamble(r); err != nil {
 		return fmt.Errorf("apply: restore snapshot %d: %w", at.Index, err)
@@ -114,7 +114,7 @@ func (s *Stage) Restore(at Position, r io.Reader) error {
 	return nil
 }
 
-func (s *Stage) readPreamble(r io.Reader) error {
+func (s *State) readPreamble(r io.Reader) error {
 	if err := s.readHead(r); err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (s *Stage) readPreamble(r io.Reader) error {
 }
 
 // readHead reads the format, the membership and the catalog.
-func (s *Stage) readHead(r io.Reader) error {
+func (s *State) readHead(r io.Reader) error {
 	var format [1]byte
 	if _, err := io.ReadFull(r, format[:]); err != nil {
 		return err
@@ -144,7 +144,7 @@ func (s *Stage) readHead(r io.Reader) error {
 }
 
 // readSessionsHead reads the session table header and returns the number of sessions that follow.
-func (s *Stage) readSessionsHead(r io.Reader) (count uint64, err error) {
+func (s *State) readSessionsHead(r io.Reader) (count uint64, err error) {
 	block, err := readBlock(r)
 	if err != nil {
 		return 0, err
@@ -152,7 +152,7 @@ func (s *Stage) readSessionsHead(r io.Reader) (count uint64, err error) {
 	return s.sessions.parseHead(block)
 }
 
-func (s *Stage) readSessions(r io.Reader) error {
+func (s *State) readSessions(r io.Reader) error {
 	count, err := s.readSessionsHead(r)
 	if err != nil {
 		return err

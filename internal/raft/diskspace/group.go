@@ -48,7 +48,7 @@ func (g *Group) addTo(u *usage) {
 	d := g.drive
 	log := d.Wal().Bytes()
 	u.live, u.largest = u.live+log, max(u.largest, g.host.PendingSize())
-	if d.State != nil {
+	if d.DiskState != nil {
 		u.growth += 2 * max(0, log-g.logUpTo(d.Applier.Committed())) // the next commit, whose pages may be half empty
 		return
 	}
@@ -122,7 +122,7 @@ func (g *Group) CheckFits(size int64) error {
 // only after the state machine has written it, hence the dry run.
 func (g *Group) PlanSnapshot(index uint64) (drive.SnapshotWriter, error) {
 	size := g.sizes().next
-	if g.drive.State != nil {
+	if g.drive.DiskState != nil {
 		size = DirSize(g.stateDir)
 	}
 	switch last := g.lastDryRun.Load(); {

@@ -106,7 +106,7 @@ func (g *Group) dropFallback(u *usage) {
 	first, newest := d.Wal().FirstIndex(), d.Snapshots.Newest()
 	switch {
 	case !g.canFreeSpace():
-	case d.State != nil:
+	case d.DiskState != nil:
 		if index := d.Applier.Committed(); u.needsSnapshots() && first <= index {
 			d.ReclaimSpace(index)
 		}

@@ -36,7 +36,7 @@ func (d *Driver) failPendingOnRemoval() {
 	finishAll(queued, err)
 	finishAll(placed, UnknownOutcome(err.Error()))
 	failReads(d.core.PendingReads(), err)
-	d.probing = d.CaughtUp.Load() // a pending probe was dropped above, and must be submitted again
+	d.readProbeSent = d.CaughtUp.Load() // a pending probe was dropped above, and must be submitted again
 	ends := d.core.PendingChanges()
 	for i := range ends {
 		ends[i].Err = cmp.Or(ends[i].Err, err)
@@ -98,6 +98,6 @@ func (d *Driver) leave(done func()) {
 	d.Close()
 	d.loop.removeAwake(d)
 	d.core = nil
-	d.loop.persist(Ready{Driver: d, OnFinal: d.onLeft})
+	d.loop.persist(AppendRequest{Driver: d, OnFinal: d.onLeft})
 	d.onLeft = nil
 }

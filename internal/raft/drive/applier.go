@@ -50,9 +50,9 @@ type Task struct {
 	stop bool
 }
 
-// Stage is the replicated state: the user's state machine, the sessions, the membership and the catalog of groups.
-// [apply.Stage] implements it and documents the methods.
-type Stage interface {
+// ReplicatedState is the replicated state: the user's state machine, the sessions, the membership and the catalog of groups.
+// [apply.State] implements it and documents the methods.
+type ReplicatedState interface {
 	Init(at apply.Position, members []apply.Member)
 	Restore(at apply.Position, r io.Reader) error
 	Snapshot(w io.Writer) error
@@ -70,7 +70,7 @@ type Stage interface {
 	Sessions() (all, active int)
 }
 
-var _ Stage = (*apply.Stage)(nil)
+var _ ReplicatedState = (*apply.State)(nil)
 
 // Applier is the apply stage of one group. It applies committed entries, serves reads, and takes and installs snapshots.
 // Its task queue is bounded by raft's MaxCommittedSizePerReady and by the Limiter.
@@ -98,7 +98,7 @@ type Applier struct {
 	// sessions is nil until the first session is opened.
 	sessions atomic.Pointer[sessionCounts]
 
-	stage Stage
+	state ReplicatedState
 	// batch holds the calls that are waiting for the entry being applied. It is nil if another node proposed the entry.
 	batch *replica.Batch
 	// completed counts the calls in batch that have finished.
@@ -118,8 +118,8 @@ type Applier struct {
 	// snapshotFailures counts consecutive failed snapshots.
 	snapshotFailures int
 	snapshotWaiters  []snapshotWaiter
-	// commits is used only for an on-disk state machine.
-	commits commits
+	// stateCommits is used only for an on-disk state machine.
+	stateCommits stateCommits
 	// entriesSince and bytesSince measure the log applied since the last snapshot or, for an on-disk state machine, since the
 	// last log compaction.
 	entriesSince uint64
@@ -127,8 +127,8 @@ type Applier struct {
 }
 
 // NewApplier returns the Applier for a group.
-func NewApplier(g *Group, stage Stage) *Applier {
-	a := &Applier{group: g, stage: stage}
+func NewApplier(g *Group, stage ReplicatedState) *Applier {
+	a := &Applier{group: g, state: stage}
 	a.done = a.complete
 	a.membership.Store(stage.Membership())
 	return a
@@ -157,7 +157,7 @@ func (a *Applier) Do(t Task) {
 	defer func() {
 		if v := recover(); v != nil {
 			a.group.logPanic("state machine", v)
-			a.fail(&t, stop.OfPanic(v, a.stage.Running(), a.stage.Index()))
+			a.fail(&t, stop.OfPanic(v, a.state.Running(), a.state.Index()))
 		}
 	}()
 	if err := a.perform(&t); err != nil {
@@ -224,7 +224,7 @@ func (a *Applier) apply(task *replica.Apply, enqueuedAt clocks.Moment) error {
 		g.Node.Process.Yield() // lets callers submit their next commands in time to be batched into one entry
 	}
 	now := g.Node.Clock.Now()
-	g.time.Observe(a.stage.Position().Clock, enqueuedAt) // so that queueing delay does not set the replicated clock back
+	g.clock.Observe(a.state.Position().Clock, enqueuedAt) // so that queueing delay does not set the replicated clock back
 	if hasConfChange {
 		// Wake the event loop, because the next membership change may be waiting for this one.
 		g.Events.Post(Event{Kind: EventUrgentAck, Messages: task.Done})
@@ -261,7 +261,7 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 		}
 	}
 	a.group.Wal().Applied(a.Applied(), task.MinMatch)
-	a.commits.shared = task.MinMatch
+	a.stateCommits.minMatch = task.MinMatch
 	return nil
 }
 
@@ -279,7 +279,7 @@ func failBatch(batch *replica.Batch, reason string) {
 	}
 }
 
-// applyEntry passes one entry to [apply.Stage.ApplyEntry], which runs its commands. If this node proposed the entry,
+// applyEntry passes one entry to [apply.State.ApplyEntry], which runs its commands. If this node proposed the entry,
 // ApplyEntry calls complete with the result of each command.
 func (a *Applier) applyEntry(e *pb.Entry, members *pb.ConfState, batch *replica.Batch) error {
 	var done func(int, []byte, error)
@@ -287,7 +287,7 @@ func (a *Applier) applyEntry(e *pb.Entry, members *pb.ConfState, batch *replica.
 		a.batch, a.completed = batch, 0
 		done = a.done
 	}
-	if err := a.stage.ApplyEntry(e, members, done); err != nil {
+	if err := a.state.ApplyEntry(e, members, done); err != nil {
 		return stop.OfError(fmt.Errorf("node: %w", err), e.GetIndex())
 	}
 	if batch != nil && a.completed != len(batch.Proposals) {
@@ -305,14 +305,14 @@ func (a *Applier) complete(i int, response []byte, rejection error) {
 	call := a.batch.Proposals[i].(*Call)
 	a.batch.Proposals[i] = nil
 	a.completed++
-	call.Finish(Result{Index: a.stage.Index(), Answer: response}, rejection)
+	call.Finish(Result{Index: a.state.Index(), Answer: response}, rejection)
 }
 
 // publish makes the applied index and the membership visible to other goroutines.
 func (a *Applier) publish() {
 	a.publishSessions()
-	a.applied.Store(a.stage.Index())
-	if before, d := a.Membership(), a.stage.Membership(); d != before {
+	a.applied.Store(a.state.Index())
+	if before, d := a.Membership(), a.state.Membership(); d != before {
 		same := a.updateEquivalentVersion(before, d)
 		a.membership.Store(d)
 		a.observeMembership(d, same)
@@ -323,7 +323,7 @@ func (a *Applier) publish() {
 // groups to match it.
 func (a *Applier) observeCatalog() {
 	if a.group.ID == apply.FirstGroup {
-		a.group.Node.Process.CatalogChanged(a.stage.Catalog())
+		a.group.Node.Process.CatalogChanged(a.state.Catalog())
 	}
 }
 
@@ -336,7 +336,7 @@ func (a *Applier) loadSnapshot(index uint64) error {
 		return err
 	}
 	a.partlyRestored = true // until the restore has succeeded
-	err = a.restoreStage(r)
+	err = a.restoreState(r)
 	if err == nil {
 		_, err = io.Copy(io.Discard, r) // verifies the part that the state machine has not read
 	}
@@ -347,16 +347,16 @@ func (a *Applier) loadSnapshot(index uint64) error {
 		return fmt.Errorf("node: restore snapshot %d of group %d: %w", index, g.ID, err)
 	}
 	a.partlyRestored = false
-	g.time.Observe(a.stage.Position().Clock, g.Node.Clock.Now())
+	g.clock.Observe(a.state.Position().Clock, g.Node.Clock.Now())
 	a.publish()
 	a.observeCatalog()
 	a.entriesSince, a.bytesSince = 0, 0
 	return nil
 }
 
-// restoreStage calls [apply.Stage.Restore] and converts a panic into an error. The recover in Do is not enough: it does not
+// restoreState calls [apply.State.Restore] and converts a panic into an error. The recover in Do is not enough: it does not
 // cover startup, and loadSnapshot must still close the file.
-func (a *Applier) restoreStage(r SnapshotReader) (err error) {
+func (a *Applier) restoreState(r SnapshotReader) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			a.group.logPanic("state machine", v)
@@ -364,7 +364,7 @@ func (a *Applier) restoreStage(r SnapshotReader) (err error) {
 		}
 	}()
 	meta := r.Meta()
-	return a.stage.Restore(apply.Position{Index: meta.Index, Term: meta.Term, Clock: meta.Time,
+	return a.state.Restore(apply.Position{Index: meta.Index, Term: meta.Term, Clock: meta.Time,
 		Members: meta.ConfState}, r)
 }
 
@@ -384,7 +384,7 @@ func (a *Applier) installSnapshot(s *pb.Snapshot) error {
 	if err := a.publishSnapshot(index); err != nil {
 		return err
 	}
-	if a.group.State != nil {
+	if a.group.DiskState != nil {
 		a.dropSnapshot()
 	}
 	return nil

@@ -13,7 +13,7 @@ func (n *Node) admitMessage(m *pb.Message) bool {
 		return true
 	}
 	d := &n.Disk
-	if d.received.Load() > n.InflightBytes && (d.Stopped() || d.syncing.Load() > int64(n.Tick)) {
+	if d.received.Load() > n.InflightBytes && (d.IsWaitingForSpace() || d.syncing.Load() > int64(n.Tick)) {
 		return false
 	}
 	bytes := 0

@@ -11,7 +11,7 @@ import (
 func TestAppendsDoNotPileUpBeforeAStalledLog(t *testing.T) {
 	for name, stall := range map[string]func(*Node, bool){
 		"a sync hangs":     func(n *Node, on bool) { n.watchDisk(false, map[bool]time.Duration{true: time.Second}[on]) },
-		"the disk is full": (*Node).SetStopped,
+		"the disk is full": (*Node).SetWaitingForSpace,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, d := newFake(t, 1, 2, 3)
@@ -27,7 +27,7 @@ func TestAppendsDoNotPileUpBeforeAStalledLog(t *testing.T) {
 				before, in := len(f.readys), f.inbox.Take()
 				d.Step(&in)
 				for range f.readys[before:] {
-					d.loop.readyDequeued()
+					d.loop.requestDequeued()
 				}
 				return len(f.readys) > before
 			}

@@ -218,7 +218,7 @@ func (d *Driver) tickBlockingSnapshot() {
 		d.forwardPendingReads()
 		switch {
 		case s.phase.Load() == phaseStarting:
-			if d.State != nil {
+			if d.DiskState != nil {
 				d.requestSnapshot() // retry, because a full disk may have prevented the preceding commit
 			}
 		case d.IsLeader() && d.BlockedBySnapshotFor() != 0: // a short pause would end before the transfer
@@ -329,7 +329,7 @@ func (d *Driver) quorumNeedsSnapshot() bool {
 		if id == d.Node.ID() {
 			return true
 		}
-		match, _ := d.core.Reached(id)
+		match, _ := d.core.MatchIndex(id)
 		return d.Node.Peers.Alive(id) && match+1 >= d.Wal().FirstIndex()
 	})
 }
@@ -370,6 +370,6 @@ func (d *Driver) hasSnapshotWork() bool {
 	c, timeout := &d.permit, int64(d.Node.ElectionTicks)
 	isWaiting := c.dueAt != 0 && d.Node.Peers.Ticks()-max(c.dueAt, c.respondedAt) < 2*timeout+2
 	isNew := c.dueAt == 0 && d.blocking.phase.Load() == phaseDue && !d.canKeepLeading() // not yet seen by a tick
-	needsCleanup := d.State != nil && d.Snapshots.newest.Load() != nil                  // see dropSnapshot
+	needsCleanup := d.DiskState != nil && d.Snapshots.newest.Load() != nil              // see dropSnapshot
 	return d.inBlockingSnapshot() || isWaiting || isNew || needsCleanup
 }

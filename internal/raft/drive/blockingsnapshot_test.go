@@ -178,7 +178,7 @@ func (c *testMember) persist() {
 	for len(c.readys) > 0 {
 		w, first := NewWriter(c.Node), c.readys[0]
 		c.readys = c.readys[1:]
-		w.Collect(first, func() (Ready, bool) { return Ready{}, false })
+		w.Collect(first, func() (AppendRequest, bool) { return AppendRequest{}, false })
 		if updates := w.Updates(); updates != nil {
 			if err := c.Node.Wal().Append(updates, true); err != nil {
 				c.t.Fatal(err)
@@ -237,7 +237,7 @@ func TestLeaderStaysForAShortStandstill(t *testing.T) {
 func TestPermittedSnapshotIsTriedAgain(t *testing.T) {
 	c := newTestMember(t)
 	c.grow(100)
-	c.State = aheadStage{c.Applier.stage, 1}
+	c.DiskState = aheadStage{c.Applier.state, 1}
 	c.follow()
 	c.apply(5)
 	c.requestSnapshot()

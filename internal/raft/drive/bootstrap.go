@@ -41,9 +41,9 @@ func proposeUUID(name string, members []Identity) string {
 
 // completeBootstrap stores the UUID if a peer has one that this node has proposed, and reports whether it does.
 func (r *Rejoin) completeBootstrap() bool {
-	peers := r.foreignNodes(r.node.Identity())
-	if r.dialer != nil {
-		peers = append(peers, r.dialer)
+	peers := r.foreignNodes(r.node.AdvertisedIdentity())
+	if r.inboundPeer != nil {
+		peers = append(peers, r.inboundPeer)
 	}
 	for _, s := range peers {
 		if slices.Contains(r.record.Proposals, s.Cluster.UUID) {
@@ -67,7 +67,7 @@ func (r *Rejoin) bootstrap() {
 		return
 	}
 	initial := slices.DeleteFunc(slices.Clone(r.configured), func(c *configuredNode) bool { return !slices.Contains(n.Initial, c.member) })
-	members, g := []Identity{*n.Identity()}, n.Identity().Cluster.Generation
+	members, g := []Identity{*n.AdvertisedIdentity()}, n.AdvertisedIdentity().Cluster.Generation
 	for _, c := range initial {
 		members, g = append(members, c.status.Identity), max(g, c.status.Cluster.Generation)
 	}
@@ -108,8 +108,8 @@ func (r *Rejoin) bootstrapObstacle() string {
 			silentJoining = append(silentJoining, c.member)
 		}
 	}
-	if r.dialer != nil {
-		notEmpty = append(notEmpty, r.dialer.ID)
+	if r.inboundPeer != nil {
+		notEmpty = append(notEmpty, r.inboundPeer.ID)
 	}
 	switch {
 	case len(notEmpty) > 0:

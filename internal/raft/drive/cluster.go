@@ -42,7 +42,7 @@ func (s *NodeStatus) isStarting() bool { return s.Cluster.UUID == "" && !s.IsEmp
 // Status returns this node's encoded status for a handshake with peer. isAdding is true if an operator is adding that peer.
 func (n *Node) Status(peer uint64, isAdding bool) []byte {
 	isPeer := func(id uint64) bool { return replicaid.Same(id, peer) }
-	s := NodeStatus{Bootstrapped: n.Identity().Created, IsEmpty: n.isEmpty(), IsRetired: n.Retirement() != nil,
+	s := NodeStatus{Bootstrapped: n.AdvertisedIdentity().Created, IsEmpty: n.isEmpty(), IsRetired: n.Retirement() != nil,
 		Proposal: n.Condition().proposal, ListsReceiver: isAdding || slices.ContainsFunc(n.Process.Members(), isPeer),
 		HasEntries: hasElection(n.Wal())}
 	b, _ := json.Marshal(s) // cannot fail for these types
@@ -72,7 +72,7 @@ func (i *Identity) SameCluster(other *Identity) bool {
 
 // CheckCluster returns why this node must not connect to a peer. It leaves different names and generations to the transport.
 func (n *Node) CheckCluster(peer *Identity) error {
-	own, member := n.Identity(), replicaid.Member(peer.ID)
+	own, member := n.AdvertisedIdentity(), replicaid.Member(peer.ID)
 	switch {
 	case own.SameCluster(peer) || own.Cluster.Name != peer.Cluster.Name:
 		return nil
@@ -161,9 +161,9 @@ func (r *Rejoin) foreignNodes(own *Identity) (list []*NodeStatus) {
 // publishCondition updates Node.Condition, and reports a new conflict.
 func (r *Rejoin) publishCondition() {
 	n := r.node
-	c := &Condition{Waits: r.waitReason, proposal: r.proposal}
+	c := &Condition{WaitReason: r.waitReason, proposal: r.proposal}
 	if !r.mayBeAboutToJoin() {
-		c.Foreign = r.foreignNodes(n.Identity())
+		c.Foreign = r.foreignNodes(n.AdvertisedIdentity())
 		c.Conflict = r.conflict(c.Foreign)
 	}
 	if c.Conflict != "" && n.Condition().Conflict == "" && n.Retirement() == nil {
@@ -176,7 +176,7 @@ func (r *Rejoin) publishCondition() {
 // mayBeAboutToJoin reports whether a node without a UUID is storing one, or has met a cluster so recently that it may still be dialled.
 func (r *Rejoin) mayBeAboutToJoin() bool {
 	n := r.node
-	if n.Identity().Cluster.UUID != "" {
+	if n.AdvertisedIdentity().Cluster.UUID != "" {
 		return false
 	}
 	return r.isWriting || !slices.ContainsFunc(r.configured, func(c *configuredNode) bool {
@@ -188,18 +188,18 @@ func (r *Rejoin) mayBeAboutToJoin() bool {
 // first member of a cluster that has grown, the dials of that cluster are the only evidence. An existing conflict does not expire.
 func (r *Rejoin) mayBeReinstalled() bool {
 	n := r.node
-	if len(r.configured) > 0 || len(n.Process.Members()) > 0 || n.Identity().Created == 0 {
+	if len(r.configured) > 0 || len(n.Process.Members()) > 0 || n.AdvertisedIdentity().Created == 0 {
 		return false
 	}
-	return time.Duration(n.Clock.Now().Wall-n.Identity().Created) < time.Hour || n.Condition().Conflict != ""
+	return time.Duration(n.Clock.Now().Wall-n.AdvertisedIdentity().Created) < time.Hour || n.Condition().Conflict != ""
 }
 
 // conflict returns why this node rejects its own clients, or "". It keeps replicating. Only the nodes of its own configuration count,
 // so that a mistake in the configuration of another node cannot stop a cluster.
 func (r *Rejoin) conflict(foreign []*NodeStatus) string {
-	n, own := r.node, r.node.Identity()
-	if r.dialer != nil && r.mayBeReinstalled() {
-		foreign = []*NodeStatus{r.dialer}
+	n, own := r.node, r.node.AdvertisedIdentity()
+	if r.inboundPeer != nil && r.mayBeReinstalled() {
+		foreign = []*NodeStatus{r.inboundPeer}
 	}
 	for _, s := range foreign {
 		member := replicaid.Member(s.ID)

@@ -12,9 +12,9 @@ type Disk struct {
 	Stalled atomic.Bool
 	// full says that the disk has no space for the next segment of the log. It is updated once a tick, not for every command:
 	// the rest of the current segment has space for that long.
-	full         atomic.Bool
-	stopped      atomic.Bool // an append waits for space; the log writer sets it
-	wasRejecting bool        // RejectsWrites as of the last tick; only the first event loop uses it
+	full            atomic.Bool
+	waitingForSpace atomic.Bool // an append waits for space; the log writer sets it
+	wasRejecting    bool        // RejectsWrites as of the last tick; only the first event loop uses it
 
 	// Limit is set together with the Shortage.
 	Limit    SpaceLimit
@@ -29,16 +29,16 @@ type Disk struct {
 // RejectsWrites reports whether the leaders on this node reject commands, or the large ones, for lack of space.
 func (d *Disk) RejectsWrites() bool { return d.logIsFull() || d.Shortage() >= OnlySmall }
 
-func (d *Disk) logIsFull() bool { return d.full.Load() || d.stopped.Load() }
+func (d *Disk) logIsFull() bool { return d.full.Load() || d.waitingForSpace.Load() }
 
 // Full reports whether the log has no space for its next segment, as of the last tick.
 func (d *Disk) Full() bool { return d.full.Load() }
 
-// Stopped reports whether an append waits for space.
-func (d *Disk) Stopped() bool { return d.stopped.Load() }
+// IsWaitingForSpace reports whether an append waits for space.
+func (d *Disk) IsWaitingForSpace() bool { return d.waitingForSpace.Load() }
 
-// SetStopped records whether an append waits for space.
-func (n *Node) SetStopped(stopped bool) { n.Disk.stopped.Store(stopped) }
+// SetWaitingForSpace records whether an append waits for space.
+func (n *Node) SetWaitingForSpace(stopped bool) { n.Disk.waitingForSpace.Store(stopped) }
 
 // recordSync records for how long the current fsync has run. The slowest fsync is remembered until no fsync has taken half as long
 // for memory ticks, so that a slow disk does not look fast at the beginning of each fsync.

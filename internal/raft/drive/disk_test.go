@@ -29,7 +29,7 @@ func TestDiskIsToldOnce(t *testing.T) {
 		{name: "there is some", want: []string{DiskSpaceRecovered}},
 		{name: "all is well again"},
 	} {
-		d.Node.SetStopped(step.stopped)
+		d.Node.SetWaitingForSpace(step.stopped)
 		d.Node.watchDisk(step.full, step.syncing)
 		if got := f.told(); !slices.Equal(got, step.want) {
 			t.Errorf("%s: told %v, want %v", step.name, got, step.want)

@@ -18,22 +18,22 @@ import (
 // Invariants:
 //
 //   - Once the group has started, only its event loop calls the core. Other goroutines use Group.Do.
-//   - The driver requests a Ready only if the Ready channel has capacity, so dispatching never blocks.
+//   - The driver requests a Ready only if the log writer can accept its append, so dispatching never blocks.
 //   - A new term or configuration is published in View before the messages of the same Ready are sent.
 type Driver struct {
 	*Group
 	loop *Loop
-	// replica is the node's replica ID and WAL as of the last call of Start.
-	replica *localReplica
+	// startedWith is the node's replica ID and WAL as of the last call of Start.
+	startedWith *nodeLog
 	// core is nil before the group starts and after it is removed.
 	core *replica.Replica
 
 	// retries holds the commands that are proposed again at the next tick.
 	retries []replica.Proposal
-	// probing is true once the probe read has been submitted; see publishStatus.
-	probing bool
-	// waits is the value that was last passed to EventQueue.SetDeferrable.
-	waits replica.Deferrable
+	// readProbeSent is true once the probe read has been submitted; see publishStatus.
+	readProbeSent bool
+	// deferrable is the value that was last passed to EventQueue.SetDeferrable.
+	deferrable replica.Deferrable
 	// lastStepError is used to avoid logging the same warning repeatedly.
 	lastStepError error
 	// onLeft is called when the group has been detached from the loop; see leave.
@@ -65,7 +65,7 @@ type Driver struct {
 // NewDriver returns a driver that runs g on the event loop l.
 func NewDriver(g *Group, l *Loop) *Driver {
 	g.wal.Store(g.Node.Wal().Group(g.ID))
-	g.New.Store(g.IsNew())
+	g.NeedsVoterConfirmation.Store(g.HasEmptyLog())
 	return &Driver{Group: g, loop: l}
 }
 
@@ -174,15 +174,15 @@ func (d *Driver) processReady() {
 			break
 		}
 		now := d.Node.Clock.Now()
-		clock := d.time.Next(now)
+		clock := d.clock.Next(now)
 		rd := d.core.Ready(clock, now.Elapsed)
 		d.recordTimestamp(rd.Append, clock, now)
 		d.dispatch(&rd, now)
 	}
-	if d.core.Holding() {
+	if d.core.HasDeferredMessages() {
 		d.loop.scheduleFlush(d)
 	}
-	d.Settled.Store(d.core.Settled())
+	d.RedundantAckIndex.Store(d.core.RedundantAckIndex())
 	d.setDeferrable(d.core.Deferrable())
 }
 
@@ -203,7 +203,7 @@ func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
 	// Wake the log writer last: the Go scheduler runs the most recently woken goroutine first, and the fsync is the slowest
 	// step.
 	if rd.Append != nil {
-		d.loop.persist(Ready{Driver: d, Append: rd.Append}) // continues in Writer.Collect
+		d.loop.persist(AppendRequest{Driver: d, Append: rd.Append}) // continues in Writer.Collect
 	}
 	d.failOrForward(rd, d.core.Status().Leader)
 }
@@ -240,8 +240,8 @@ func (g *Group) sendByPeer(messages []*pb.Message, snapshot func(to uint64, m *p
 
 // setDeferrable declares which events the core cannot process yet, so that they do not wake the event loop.
 func (d *Driver) setDeferrable(w replica.Deferrable) {
-	if d.waits != w {
-		d.waits = w
+	if d.deferrable != w {
+		d.deferrable = w
 		d.Events.SetDeferrable(w)
 	}
 }
@@ -252,14 +252,14 @@ func (d *Driver) recordTimestamp(a *replica.Append, clock int64, at clocks.Momen
 		return
 	}
 	if e := a.Entries[len(a.Entries)-1]; e.GetType() == pb.EntryNormal && len(e.GetData()) > 0 {
-		d.time.Observe(clock, at)
+		d.clock.Observe(clock, at)
 	}
 }
 
 // tick advances the group by one tick. While the disk is stalled, a leader tries to transfer leadership, and a follower
 // does not campaign.
 func (d *Driver) tick(diskStalled bool) {
-	if d.waits != (replica.Deferrable{}) || d.Settled.Load() != 0 {
+	if d.deferrable != (replica.Deferrable{}) || d.RedundantAckIndex.Load() != 0 {
 		d.Events.Drain() // no event is deferred for longer than a tick
 	}
 	if d.core == nil || d.Failure() != nil {
@@ -317,8 +317,8 @@ func (d *Driver) publishStatus(changed bool) {
 	if changed {
 		d.publishLeader(&s)
 	}
-	if s.Leader != raft.None && !d.probing && !d.NodeRemoved() {
-		d.probing = true
+	if s.Leader != raft.None && !d.readProbeSent && !d.NodeRemoved() {
+		d.readProbeSent = true
 		d.core.Read([]replica.Read{probe{}})
 	}
 }

@@ -30,7 +30,7 @@ type fake struct {
 	inbox  Inbox
 	turns  int // that were called for
 	tasks  []Task
-	readys []Ready
+	readys []AppendRequest
 	events []string
 	sent   []transport.Kind
 	refuse bool // the network sends nothing
@@ -90,13 +90,13 @@ func (f *fake) start(n *Node, first ...uint64) *Driver {
 	g.wal.Store(n.Wal().Group(1))
 	g.Snapshots.Store = noSnapshots{}
 	g.Applier = NewApplier(g, apply.New(silent{}))
-	g.New.Store(g.IsNew())
+	g.NeedsVoterConfirmation.Store(g.HasEmptyLog())
 	f.group = g
 	return NewDriver(g, NewLoop(n, 8, f))
 }
 
 func (f *fake) Post(m Event) bool {
-	taken, due := f.inbox.Add(&m, f.group.Settled.Load())
+	taken, due := f.inbox.Add(&m, f.group.RedundantAckIndex.Load())
 	if due {
 		f.turns++
 	}
@@ -159,7 +159,7 @@ func (f *fake) SetIdentity(transport.Identity)                            {}
 func (f *fake) CatalogChanged(*apply.Catalog)                             {}
 func (f *fake) Members() []uint64                                         { return f.peers }
 func (f *fake) Yield()                                                    {}
-func (f *fake) Persist(r Ready)                                           { f.readys = append(f.readys, r) }
+func (f *fake) Persist(r AppendRequest)                                   { f.readys = append(f.readys, r) }
 func (f *fake) FlushAfter(delay time.Duration)                            { f.delays = append(f.delays, delay) }
 func (f *fake) Kick()                                                     {}
 func (f *fake) SendRaft(uint64, uint64, []*pb.Message)                    {}

@@ -35,24 +35,24 @@ type Group struct {
 
 	// InitialMembers lists the members that bootstrap the group. Any other node waits until it is added.
 	InitialMembers []uint64
-	// Created is true if the group was created at run time. InitialMembers then comes from the log of group 1.
-	Created   bool
-	Applier   *Applier
-	Snapshots Snapshots
-	// State stores the state of an on-disk state machine. It is nil for an in-memory state machine.
-	State StateStore
+	// CreatedAtRuntime is true if the group was created at run time. InitialMembers then comes from the log of group 1.
+	CreatedAtRuntime bool
+	Applier          *Applier
+	Snapshots        Snapshots
+	// DiskState stores the state of an on-disk state machine. It is nil for an in-memory state machine.
+	DiskState StateStore
 	// openedState describes the on-disk state that was found at startup. It is nil if none was found.
 	openedState atomic.Pointer[snap.Manifest]
-	// Startup is nil if the group could start without querying its peers.
-	Startup atomic.Pointer[Startup]
-	wal     atomic.Pointer[wal.Group]
+	// DeferredStart is nil if the group could start without querying its peers.
+	DeferredStart atomic.Pointer[DeferredStart]
+	wal           atomic.Pointer[wal.Group]
 	// progress is the leader's latest report on this replica during a rejoin, or nil.
 	progress atomic.Pointer[groupProgress]
 	// missedBootstrap is set if the group was bootstrapped without this node, although InitialMembers lists it.
 	missedBootstrap atomic.Bool
 	View
 	Lifecycle
-	time     clocks.Replicated
+	clock    clocks.Replicated
 	blocking blockingSnapshot
 	// reservedMemory is the sum of Call.reservedMemory over the calls of this group.
 	reservedMemory atomic.Int64
@@ -66,9 +66,9 @@ type View struct {
 	Role, Leader, Term, Commit atomic.Uint64
 	LeaderSince                atomic.Int64 // the tick at which Leader last changed
 	Quiesced                   atomic.Bool
-	// Settled is the commit index if a follower's MsgAppResp at or below that index cannot cause the leader to send anything,
+	// RedundantAckIndex is the commit index if a follower's MsgAppResp at or below that index cannot cause the leader to send anything,
 	// and 0 otherwise. Such responses do not wake the event loop.
-	Settled atomic.Uint64
+	RedundantAckIndex atomic.Uint64
 	// compactable is the applied index as reported to raft. The log must not be compacted beyond it.
 	compactable atomic.Uint64
 	// conf is the newest configuration that is known to be committed.
@@ -82,8 +82,8 @@ type View struct {
 
 // Lifecycle records the progress of a group on this node from startup to shutdown.
 type Lifecycle struct {
-	// New is set while the log is empty and the node queries its peers to find out whether the group already exists.
-	New atomic.Bool
+	// NeedsVoterConfirmation is set while the log is empty and the node queries its peers to find out whether the group already exists.
+	NeedsVoterConfirmation atomic.Bool
 	// Started is set once the core and the state machine are running.
 	Started atomic.Bool
 	// startedAt is the tick at which Started was set.
@@ -157,7 +157,7 @@ type SnapshotSender interface {
 
 // Observer is notified of changes in a group. Any stage may call it.
 type Observer interface {
-	// OnStartupResponse is called when a peer responds to a request from the group's [Startup].
+	// OnStartupResponse is called when a peer responds to a request from the group's [DeferredStart].
 	OnStartupResponse()
 	// OnStart is called when the group starts.
 	OnStart()

@@ -12,18 +12,19 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// localReplica is this node's WAL and its identity. All groups share the WAL, and therefore its replica ID.
+// nodeLog is this node's WAL and its identity. All groups share the WAL, and therefore its replica ID.
 //
 // Invariant: a replica that may have lost a vote or an acknowledged entry is retired, and its ID is never used again. Its successor
 // has a new ID, so Raft sees an ordinary new node.
-type localReplica struct {
+type nodeLog struct {
 	id  uint64
 	wal *wal.Log
 	// hasUUID is true once the cluster UUID is durable. No group starts before that.
 	hasUUID bool
 	// isUnidentified is true if the directory has data, but no readable log that identifies its cluster.
 	isUnidentified bool
-	// initialVoters are the initial members of the bootstrap, if this log took part in it and had no election when it was opened.
+	// initialVoters are the voters agreed at bootstrap. It is nil if this replica joined later, or if the log already recorded an
+	// election at startup.
 	initialVoters []uint64
 	// retirement has three states: nil while the log is unused, inUse once a group has started, and any other value if the replica
 	// was retired first. It changes at most once.
@@ -35,7 +36,7 @@ type localReplica struct {
 // Retirement describes a replica that was retired before any group started. The process can then continue with a new log.
 type Retirement struct{ Cause error }
 
-// inUse is the value of localReplica.retirement once a group has started.
+// inUse is the value of nodeLog.retirement once a group has started.
 var inUse = new(Retirement)
 
 // Identity identifies a node in handshakes. During a WAL reset it already describes the new log.
@@ -59,14 +60,14 @@ func (i *Identity) Handshake() transport.Identity {
 	return transport.Identity{ClusterID: i.Cluster.Handshake(i.Incarnation), Origin: i.Origin, NodeID: i.ID, Incarnation: i.Incarnation}
 }
 
-// Identity returns this node's identity. The caller must not modify it.
-func (n *Node) Identity() *Identity { return n.identity.Load() }
+// AdvertisedIdentity returns the identity that this node sends in handshakes. The caller must not modify it.
+func (n *Node) AdvertisedIdentity() *Identity { return n.identity.Load() }
 
 // ID returns the replica ID of the node's log.
-func (n *Node) ID() uint64 { return n.replica.Load().id }
+func (n *Node) ID() uint64 { return n.ownLog.Load().id }
 
 // Wal returns the node's log.
-func (n *Node) Wal() *wal.Log { return n.replica.Load().wal }
+func (n *Node) Wal() *wal.Log { return n.ownLog.Load().wal }
 
 // OpenLog opens the node's WAL and determines which cluster it belongs to. An empty directory gets a log without a UUID, and
 // Rejoin continues from there.
@@ -107,7 +108,7 @@ func (n *Node) openOwnLog(hasPeers bool) (*wal.Log, error) {
 		o.Identity.NodeID = e.Found.NodeID
 		log, err = n.Directory.OpenLog(o)
 	}
-	if corruption, ok := errors.AsType[*wal.CorruptionError](err); ok && IsOwnFence(corruption) {
+	if corruption, ok := errors.AsType[*wal.CorruptionError](err); ok && IsFencedByRetire(corruption) {
 		o.Repair = true
 		log, err = n.Directory.OpenLog(o)
 	}
@@ -156,35 +157,35 @@ func (n *Node) identify(log *wal.Log, lost error, hasPeers bool) error {
 	case !hasPeers:
 		// There is no other node to agree with, so a group can start as soon as the node is open.
 		n.SetLog(log, cluster, record)
-		proposal := proposeUUID(n.ClusterName, []Identity{*n.Identity()})
+		proposal := proposeUUID(n.ClusterName, []Identity{*n.AdvertisedIdentity()})
 		return n.storeUUID(clusterid.Record{UUID: proposal, Generation: g, Created: n.Clock.Now().Wall, Members: n.Initial})
 	default: // an empty directory, new or wiped: Rejoin finds out which
 	}
 	n.SetLog(log, cluster, record)
 	if g == "" && cluster.IsDerived() {
-		n.Identity().Origin = n.Directory.Origin(log.Identity().Incarnation)
+		n.AdvertisedIdentity().Origin = n.Directory.Origin(log.Identity().Incarnation)
 	}
 	if lost != nil {
-		n.replica.Load().isUnidentified = true
+		n.ownLog.Load().isUnidentified = true
 		_ = n.Retire(0, lost)
 	}
 	return nil
 }
 
-// SetLog installs the node's log. It must not run concurrently with Driver.Start or Startup.Step. The UUID of cluster is empty
+// SetLog installs the node's log. It must not run concurrently with Driver.Start or DeferredStart.Step. The UUID of cluster is empty
 // if the log belongs to no cluster yet. If the log has lost its tail, the replica is retired immediately.
 func (n *Node) SetLog(log *wal.Log, cluster clusterid.ID, record clusterid.Record) {
 	owner := log.Identity()
-	r := &localReplica{id: owner.NodeID, wal: log, hasUUID: cluster.UUID != ""}
+	r := &nodeLog{id: owner.NodeID, wal: log, hasUUID: cluster.UUID != ""}
 	if r.hasUUID && !hasElection(log) {
 		r.initialVoters = record.Members
 	}
 	n.identity.Store(&Identity{Cluster: cluster, Created: record.Created, ID: owner.NodeID, Incarnation: owner.Incarnation})
-	n.replica.Store(r)
+	n.ownLog.Store(r)
 	for _, id := range log.Groups() {
 		if corruption := log.Group(id).Corruption(); corruption != nil && !corruption.IsHole() {
 			var cause error = corruption
-			if IsOwnFence(corruption) {
+			if IsFencedByRetire(corruption) {
 				cause = errFenced
 			}
 			_ = n.Retire(id, cause)
@@ -202,18 +203,18 @@ func hasElection(log *wal.Log) bool {
 
 // Retirement returns why the node's replica is retired, or nil. No group starts before the log is reset.
 func (n *Node) Retirement() *Retirement {
-	if r := n.replica.Load().retirement.Load(); r != inUse {
+	if r := n.ownLog.Load().retirement.Load(); r != inUse {
 		return r
 	}
 	return nil
 }
 
 // mayStartGroups reports whether the log belongs to a cluster and is not retired.
-func (n *Node) mayStartGroups() bool { return n.replica.Load().hasUUID && n.Retirement() == nil }
+func (n *Node) mayStartGroups() bool { return n.ownLog.Load().hasUUID && n.Retirement() == nil }
 
 // claimLog marks the log as in use. It returns false if the log has no UUID or is retired.
 func (n *Node) claimLog() bool {
-	r := n.replica.Load()
+	r := n.ownLog.Load()
 	if !r.hasUUID {
 		return false
 	}
@@ -227,7 +228,7 @@ func (n *Node) claimLog() bool {
 // If no group has started, Rejoin resets the WAL in this process. Otherwise a restart is needed, because a state machine cannot
 // be started twice: Retire fences the log (marks it as unusable) and stops the node, and the next run resets the WAL.
 func (n *Node) Retire(group uint64, cause error) error {
-	r := n.replica.Load()
+	r := n.ownLog.Load()
 	if r.retirement.CompareAndSwap(nil, &Retirement{Cause: cause}) {
 		n.Log.Warn("replica retired, no group starts until the WAL is reset", "error", cause)
 	}
@@ -283,7 +284,7 @@ func (n *Node) adoptGeneration(cluster clusterid.ID) error {
 	if err := n.Directory.SetGeneration(cluster.Generation); err != nil { // this invalidates the stored UUID
 		return err
 	}
-	next := &Identity{Cluster: cluster, ID: n.ID(), Incarnation: n.Identity().Incarnation}
+	next := &Identity{Cluster: cluster, ID: n.ID(), Incarnation: n.AdvertisedIdentity().Incarnation}
 	n.identity.Store(next)
 	n.Process.SetIdentity(next.Handshake())
 	return nil
@@ -310,7 +311,7 @@ func (p *logReset) run(n *Node) error {
 	if p.isOutdated(n) {
 		return nil
 	}
-	next := n.Identity()
+	next := n.AdvertisedIdentity()
 	// Store the generation first: after a crash that leaves no log, clusterToJoin would reject a later generation.
 	if err := n.Directory.SetGeneration(next.Cluster.Generation); err != nil {
 		return err

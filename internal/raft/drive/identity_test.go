@@ -16,7 +16,7 @@ import (
 // New replicas of member 1: that of the node under test, and one that died while it caught up.
 var newDisk, deadDisk = replicaid.New(1, 2<<16), replicaid.New(1, 1<<16)
 
-var errLost = errors.New("the log has lost its end")
+var errLost = errors.New("the log has lost its tail")
 
 func voters(ids ...uint64) *pb.ConfState { return &pb.ConfState{Voters: ids} }
 
@@ -72,6 +72,7 @@ func TestWhichLogRetiresAReplica(t *testing.T) {
 		"a mark in another group": {before: func(l *wal.Log) error { return l.Fence(2) }, over: true},
 		"a hole and a mark":       {damaged: 4, before: func(l *wal.Log) error { return l.Fence(1) }, over: true},
 		"an earlier release has rejoined": {over: true, before: func(l *wal.Log) error {
+			//lint:ignore SA1019 earlier releases wrote this record
 			return errors.Join(l.Fence(1), l.Rejoin(1, 9))
 		}},
 	} {
@@ -137,7 +138,7 @@ func TestHighMemberNumberDrawsNoID(t *testing.T) {
 		n.Member, n.Directory = member, onlyLog{}
 		_ = n.Retire(1, errLost)
 		NewRejoin(n).Step(RejoinInput{Tick: true})
-		if id := n.Identity().ID; replicaid.IsRandom(id) != draws || replicaid.Member(id) != member {
+		if id := n.AdvertisedIdentity().ID; replicaid.IsRandom(id) != draws || replicaid.Member(id) != member {
 			t.Errorf("member %d has the replica ID %d", member, id)
 		}
 	}

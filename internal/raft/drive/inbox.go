@@ -68,8 +68,8 @@ type Event struct {
 type Inbox struct {
 	input  Input
 	closed bool
-	// waits describes the events that the core could not process after its last step.
-	waits replica.Deferrable
+	// deferrable describes the events that the core could not process after its last step.
+	deferrable replica.Deferrable
 	// spare has empty slices to reuse for messages and acknowledgements.
 	spare Input
 	// lastCalls and lastReads count the commands and reads of the previous step. They are used to preallocate slices.
@@ -172,7 +172,7 @@ func isRedundantAck(m *pb.Message, settled uint64) bool {
 
 // needsStep reports whether the core can process any of the stored events now.
 func (in *Inbox) needsStep() bool {
-	has, w := &in.input, &in.waits
+	has, w := &in.input, &in.deferrable
 	applied := has.appliedAt != 0
 	switch {
 	case has.urgent,
@@ -188,7 +188,7 @@ func (in *Inbox) needsStep() bool {
 
 // isWaitOver reports whether queued calls can proceed. responded is true if the preceding calls have received their responses.
 func isWaitOver(w replica.Wait, responded bool) bool {
-	if w == replica.ForResponses {
+	if w == replica.ForApply {
 		return responded
 	}
 	return w == replica.NoWait
@@ -223,6 +223,6 @@ func (in *Inbox) Reuse(used *Input) {
 
 // SetDeferrable records which events the core cannot process. It reports whether a deferred event can now be processed.
 func (in *Inbox) SetDeferrable(w replica.Deferrable) (wake bool) {
-	in.waits = w
+	in.deferrable = w
 	return in.needsStep()
 }

@@ -24,12 +24,12 @@ func TestInboxWaits(t *testing.T) {
 		turn  bool
 	}{
 		{"command", replica.Deferrable{}, Event{Call: &Call{}}, true},
-		{"command that waits for the log", replica.Deferrable{Commands: replica.ForLog}, Event{Call: &Call{}}, false},
-		{"command that waits for answers", replica.Deferrable{Commands: replica.ForResponses}, Event{Call: &Call{}}, false},
-		{"command while reads wait", replica.Deferrable{Reads: replica.ForLog}, Event{Call: &Call{}}, true},
-		{"read that waits for a round", replica.Deferrable{Reads: replica.ForLog}, read(Level{}), false},
-		{"read that waits for answers", replica.Deferrable{Reads: replica.ForResponses}, read(Level{}), false},
-		{"read that the lease may answer", replica.Deferrable{Reads: replica.ForLog},
+		{"command that waits for the log", replica.Deferrable{Commands: replica.ForIO}, Event{Call: &Call{}}, false},
+		{"command that waits for answers", replica.Deferrable{Commands: replica.ForApply}, Event{Call: &Call{}}, false},
+		{"command while reads wait", replica.Deferrable{Reads: replica.ForIO}, Event{Call: &Call{}}, true},
+		{"read that waits for a round", replica.Deferrable{Reads: replica.ForIO}, read(Level{}), false},
+		{"read that waits for answers", replica.Deferrable{Reads: replica.ForApply}, read(Level{}), false},
+		{"read that the lease may answer", replica.Deferrable{Reads: replica.ForIO},
 			read(Level{Freshness: replica.Freshness{Leased: true}}), true},
 		{"acknowledgement of an append", replica.Deferrable{Applied: true, ReadsServed: true},
 			Event{Kind: EventAppended, Messages: ack}, true},
@@ -39,7 +39,7 @@ func TestInboxWaits(t *testing.T) {
 			Event{Kind: EventApplied, Messages: ack, Elapsed: 1}, true},
 		{"acknowledgement of applied entries that leads to nothing", replica.Deferrable{Applied: true},
 			Event{Kind: EventApplied, Messages: ack, Elapsed: 1}, false},
-		{"anything else", replica.Deferrable{Commands: replica.ForLog, Reads: replica.ForLog, Appended: true,
+		{"anything else", replica.Deferrable{Commands: replica.ForIO, Reads: replica.ForIO, Appended: true,
 			Applied: true, ReadsServed: true}, Event{Kind: EventDo}, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -70,7 +70,7 @@ func TestAnswersCallForATurnWhenACallWaits(t *testing.T) {
 	} {
 		for first := range mails {
 			var inbox Inbox
-			inbox.SetDeferrable(replica.Deferrable{Commands: replica.ForResponses, Reads: replica.ForResponses, Applied: true,
+			inbox.SetDeferrable(replica.Deferrable{Commands: replica.ForApply, Reads: replica.ForApply, Applied: true,
 				ReadsServed: true})
 			if _, due := inbox.Add(&mails[first], 0); due {
 				t.Errorf("%s: a turn is due for half of it", name)

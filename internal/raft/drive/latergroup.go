@@ -23,7 +23,7 @@ type PeerPosition struct {
 func (p PeerPosition) isNew() bool { return p.Term <= 1 && p.Last <= 1 }
 
 // decideEmptyLog reports whether a group that is new to the log can start.
-func (r *Startup) decideEmptyLog() bool {
+func (r *DeferredStart) decideEmptyLog() bool {
 	if len(r.silentVoters()) == 0 || r.peerHasSameVoters() {
 		r.answerAll()
 		return true
@@ -42,7 +42,7 @@ func (r *Startup) decideEmptyLog() bool {
 
 // peerHasSameVoters reports whether a peer has just started the group with the voters that this node would start it with. That peer
 // may need this node's vote for the first election.
-func (r *Startup) peerHasSameVoters() bool {
+func (r *DeferredStart) peerHasSameVoters() bool {
 	for _, p := range r.positions.get() {
 		if p.isNew() && slices.Equal(p.Members.GetVoters(), r.driver.initialVoters().GetVoters()) {
 			return true
@@ -53,7 +53,7 @@ func (r *Startup) peerHasSameVoters() bool {
 
 // answerAll tells every peer that nothing has happened here, at the last moment at which that is true. Their requests may have come
 // before the program started the group, and the first election does not wait until they ask again.
-func (r *Startup) answerAll() {
+func (r *DeferredStart) answerAll() {
 	for _, id := range r.peers() {
 		if err := r.driver.serveTerm(id); err != nil {
 			r.driver.Log.Debug("cannot send log position", "peer", id, "error", err)
@@ -63,7 +63,7 @@ func (r *Startup) answerAll() {
 
 // silentVoters returns the other initial voters that have not responded that nothing has happened. One whose member has a new replica
 // never will.
-func (r *Startup) silentVoters() []uint64 {
+func (r *DeferredStart) silentVoters() []uint64 {
 	n := r.driver.Node
 	return slices.DeleteFunc(OtherVoters(r.driver.initialVoters(), n.ID()), func(id uint64) bool {
 		isSuccessor := func(peer uint64) bool { return peer != id && replicaid.Same(peer, id) }

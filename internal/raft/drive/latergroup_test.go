@@ -13,7 +13,7 @@ import (
 // asker is a group that could not begin by itself.
 type asker struct {
 	*fake
-	repair *Startup
+	repair *DeferredStart
 }
 
 // outcome is what has become of an asker.
@@ -34,8 +34,8 @@ func startAsking(f *fake, d *Driver) *asker {
 	if asks, err := d.Start(); err != nil || !asks {
 		f.t.Fatalf("asks %t, %v", asks, err)
 	}
-	d.Startup.Store(NewStartup(d))
-	return &asker{f, d.Startup.Load()}
+	d.DeferredStart.Store(NewDeferredStart(d))
+	return &asker{f, d.DeferredStart.Load()}
 }
 
 // newAsker starts node 1 with an empty log.
@@ -102,8 +102,8 @@ func TestHowALaterGroupStarts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a := newAsker(t, 1, 2, 3)
 			c.happens(a)
-			if got := a.wait(100); got != c.want || a.group.IsNew() != c.isEmpty {
-				t.Errorf("%s, and its log is empty: %t; want: %s, %t", got, a.group.IsNew(), c.want, c.isEmpty)
+			if got := a.wait(100); got != c.want || a.group.HasEmptyLog() != c.isEmpty {
+				t.Errorf("%s, and its log is empty: %t; want: %s, %t", got, a.group.HasEmptyLog(), c.want, c.isEmpty)
 			}
 		})
 	}
@@ -151,7 +151,7 @@ func TestWhoNeverSaysThatNothingHasHappened(t *testing.T) {
 // An earlier replica of the member was the founder of a created group. The log of this replica is whole, so it goes on.
 func TestCreatedGroupThatHasBegunElsewhereBeginsEmpty(t *testing.T) {
 	a := newAsker(t, 1, 2, 3)
-	a.group.Created = true
+	a.group.CreatedAtRuntime = true
 	a.hear(elected, 2)
 	if got := a.wait(1); got != hasBegun || !a.inbox.Close().start.Status().Empty {
 		t.Errorf("%s, want it to begin with an empty replica", got)

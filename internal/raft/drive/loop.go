@@ -27,7 +27,7 @@ type Loop struct {
 	quiesceBatches []quiesceBatch
 	scratch        replica.Scratch
 
-	// unread counts this loop's Readys in the Ready channel.
+	// unread counts this loop's requests in the Ready channel.
 	unread atomic.Int64
 	quota  int64
 	// needsKick is set if the log writer must wake the loop when the channel has capacity again.
@@ -36,15 +36,15 @@ type Loop struct {
 
 // LoopEnvironment provides the channel and the timers of an event loop.
 type LoopEnvironment interface {
-	// Persist sends a Ready to the Ready channel. The log writer receives it and calls [Writer.Collect].
-	Persist(Ready)
+	// Persist sends a request to the Ready channel. The log writer receives it and calls [Writer.Collect].
+	Persist(AppendRequest)
 	// FlushAfter schedules a call of Flush, which may also come sooner.
 	FlushAfter(time.Duration)
 	// Kick schedules a loop iteration. It may be called from any goroutine.
 	Kick()
 }
 
-// NewLoop returns an event loop that may have up to quota Readys in the Ready channel.
+// NewLoop returns an event loop that may have up to quota requests in the Ready channel.
 func NewLoop(n *Node, quota int, env LoopEnvironment) *Loop {
 	return &Loop{node: n, env: env, quota: int64(quota)}
 }
@@ -91,7 +91,7 @@ func (l *Loop) removeAwake(d *Driver) {
 	d.awakePosition = 0
 }
 
-// hasCapacity reports whether the Ready channel can accept another Ready. If not, readyDequeued wakes the loop once it can.
+// hasCapacity reports whether the Ready channel can accept another request. If not, requestDequeued wakes the loop once it can.
 func (l *Loop) hasCapacity() bool {
 	if l.unread.Load() < l.quota {
 		return true
@@ -100,8 +100,8 @@ func (l *Loop) hasCapacity() bool {
 	return l.unread.Load() < l.quota
 }
 
-// readyDequeued is called by the log writer when it receives one of this loop's Readys.
-func (l *Loop) readyDequeued() {
+// requestDequeued is called by the log writer when it receives one of this loop's requests.
+func (l *Loop) requestDequeued() {
 	l.unread.Add(-1)
 	if l.needsKick.Load() && l.needsKick.CompareAndSwap(true, false) {
 		l.env.Kick()
@@ -109,12 +109,12 @@ func (l *Loop) readyDequeued() {
 }
 
 // persist sends r to the log writer, which continues in [Writer.Collect]. The caller must have checked hasCapacity.
-func (l *Loop) persist(r Ready) {
+func (l *Loop) persist(r AppendRequest) {
 	l.unread.Add(1)
 	l.env.Persist(r)
 }
 
-// Unread returns the number of this loop's Readys in the Ready channel.
+// Unread returns the number of this loop's requests in the Ready channel.
 func (l *Loop) Unread() int64 { return l.unread.Load() }
 
 // commitDelay is how long a leader may delay announcing a new commit index, in order to piggyback it on the next MsgApp. A

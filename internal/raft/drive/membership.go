@@ -231,8 +231,8 @@ func (g *Group) HandleMembershipReport(from, version uint64, has bool) bool {
 // asking the members (PeersToQueryForRemoval): the peer may accept connections again, and other members may never have rejected
 // them.
 func (g *Group) HandleRejection(peer uint64, text string) {
-	isNew := g.New.Load()
-	isRecovering := !g.Started.Load() && g.Startup.Load() != nil
+	isNew := g.NeedsVoterConfirmation.Load()
+	isRecovering := !g.Started.Load() && g.DeferredStart.Load() != nil
 	alone := g.Leader.Load() == 0 || g.RemovalUnconfirmed()
 	members := g.Applier.Membership().State
 	isPlausible := g.Started.Load() && alone && IsMember(members, peer) && len(OtherVoters(members, g.Node.ID())) > 0
@@ -273,7 +273,7 @@ func (g *Group) ParticipationError() error {
 	if condition.Conflict != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, condition.Conflict)
 	}
-	if !n.replica.Load().hasUUID && (n.Join || len(condition.Foreign) > 0) {
+	if !n.ownLog.Load().hasUUID && (n.Join || len(condition.Foreign) > 0) {
 		return g.notAdded()
 	}
 	return nil

@@ -103,7 +103,7 @@ func TestMembersAreNotOlderThanTheyAre(t *testing.T) {
 			if i%2 == 0 {
 				state.Learners = []uint64{2}
 			}
-			g.Applier.stage.Init(apply.Position{Index: i, Members: state}, nil)
+			g.Applier.state.Init(apply.Position{Index: i, Members: state}, nil)
 			g.Applier.publish()
 		}
 	}()
@@ -137,7 +137,7 @@ func TestWordThatComesTooLateDoesNotCount(t *testing.T) {
 		{"told of older members than those by now", Removal{How: "told", Told: true, Version: 6}, 1, false},
 	} {
 		_, g := newFake(t, 1, 2, 3)
-		g.Applier.stage.Init(apply.Position{Index: 7, Members: &pb.ConfState{Voters: []uint64{1, 2, 3}}}, nil)
+		g.Applier.state.Init(apply.Position{Index: 7, Members: &pb.ConfState{Voters: []uint64{1, 2, 3}}}, nil)
 		g.Applier.publish()
 		g.Leader.Store(c.leader)
 		g.LearnRemoval(c.gone)
@@ -169,15 +169,15 @@ func TestWhoBelievesARefusal(t *testing.T) {
 				t.Fatal(err)
 			}
 			if test.voters != nil {
-				d.Applier.stage.Init(apply.Position{Index: 7, Members: &pb.ConfState{Voters: test.voters,
+				d.Applier.state.Init(apply.Position{Index: 7, Members: &pb.ConfState{Voters: test.voters,
 					Learners: []uint64{2}}}, nil)
 				d.Applier.publish()
 			}
-			d.New.Store(false)
+			d.NeedsVoterConfirmation.Store(false)
 			d.Started.Store(test.begun)
 			d.Leader.Store(test.leader)
 			if test.asks {
-				d.Startup.Store(new(Startup))
+				d.DeferredStart.Store(new(DeferredStart))
 			}
 			d.HandleRejection(2, "node 1 was removed")
 			if got := d.Removal() != nil; got != test.want {

@@ -114,7 +114,7 @@ type Node struct {
 	// ExtraSessions holds a Support: whether the other members can apply apply.OpenExtraSession.
 	ExtraSessions atomic.Int32
 
-	replica   atomic.Pointer[localReplica] // see SetLog
+	ownLog    atomic.Pointer[nodeLog] // see SetLog
 	identity  atomic.Pointer[Identity]
 	condition atomic.Pointer[Condition]
 	// hasPredecessor is set if a peer has reported another replica with this node's member ID.

@@ -315,7 +315,7 @@ func (d *Driver) leaderIsNext(p *permitTable, now int64) bool {
 // successorRank ranks a member as the target of transferForSnapshot. Higher is better, and 0 means ineligible.
 func (d *Driver) successorRank(p *permitTable, id uint64, now int64) uint64 {
 	last, hasResponded := d.permit.newestOf[id]
-	reached, _ := d.core.Reached(id)
+	reached, _ := d.core.MatchIndex(id)
 	if !hasResponded || now < p.expiresAt[id] || !d.Node.Peers.Alive(id) || reached+successorLagMax < d.Commit.Load() {
 		return 0
 	}

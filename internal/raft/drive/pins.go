@@ -122,8 +122,8 @@ func (d *Driver) tickPins() {
 		if p.state == pinSending || p.state == pinBackoff {
 			continue
 		}
-		match, isFollower := d.core.Reached(to)
-		caughtUp := match >= max(p.snapshotIndex(), d.Snapshots.index(), d.Snapshots.oldest.Load())
+		match, isFollower := d.core.MatchIndex(to)
+		caughtUp := match >= max(p.snapshotIndex(), d.Snapshots.index(), d.Snapshots.compactUpTo.Load())
 		expired := p.state != pinCatchingUp && now > p.deadline
 		switch {
 		case caughtUp, expired, !isFollower:

@@ -42,14 +42,14 @@ func TestPinnedLogIsBounded(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			f, d := newFake(t, 1)
 			f.grow(100)
-			d.Snapshots.oldest.Store(80)
+			d.Snapshots.compactUpTo.Store(80)
 			d.Snapshots.pinned.Store(&test.held)
 			d.compact()
 			if first := d.Wal().FirstIndex(); first != test.first {
 				t.Errorf("the log begins at %d, want %d", first, test.first)
 			}
 			// What is gone holds nothing back later.
-			d.Snapshots.oldest.Store(95)
+			d.Snapshots.compactUpTo.Store(95)
 			d.Snapshots.pinned.Store(&[]retention{{index: test.first - 2, budget: 200 * kib}})
 			d.compact()
 			if first := d.Wal().FirstIndex(); first != 96 {
@@ -81,7 +81,7 @@ func TestLogIsKeptForReaders(t *testing.T) {
 			d.RetainLog(step.after)
 		}
 		d.Node.Peers.now.Add(step.ticks)
-		d.Snapshots.oldest.Store(step.oldest)
+		d.Snapshots.compactUpTo.Store(step.oldest)
 		d.compact()
 		if first := d.Wal().FirstIndex(); first != step.first {
 			t.Errorf("%+v: the log begins at %d", step, first)
@@ -240,7 +240,7 @@ func TestPinOfAPeerThatDiesAfterAnAcknowledgementExpires(t *testing.T) {
 	c.Group.SnapshotSender, c.peers = s, []uint64{2, 3}
 	c.lead()
 	status := c.core.Status()
-	c.Snapshots.oldest.Store(100) // the peer has far to go
+	c.Snapshots.compactUpTo.Store(100) // the peer has far to go
 	c.sendSnapshot(3, &pb.Message{Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(status.LastIndex - 1)}}})
 	s.ends[0](nil)
 	c.hear(3, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &status.Term, Index: &status.LastIndex})

@@ -144,10 +144,10 @@ func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
 		call.Finish(Result{Index: applied}, nil)
 		return nil
 	}
-	if a.group.State != nil && !a.stage.IsQuick(call.Payload) {
+	if a.group.DiskState != nil && !a.state.IsQuick(call.Payload) {
 		return a.serveConcurrently(call, index)
 	}
-	answer, err := a.query(a.stage.Query, call.Payload)
+	answer, err := a.query(a.state.Query, call.Payload)
 	return a.finishQuery(call, applied, answer, err)
 }
 

@@ -77,11 +77,11 @@ func TestRefetchedSnapshotBringsItsTerm(t *testing.T) {
 		Entries: []*pb.Entry{{Index: new(uint64(9)), Term: new(uint64(3))}}}); err != nil {
 		t.Fatal(err)
 	}
-	d.New.Store(d.IsNew())
+	d.NeedsVoterConfirmation.Store(d.HasEmptyLog())
 	if asks, err := d.Start(); err != nil || !asks {
 		t.Fatalf("the group asks the others: %t, %v", asks, err)
 	}
-	r := NewStartup(d)
+	r := NewDeferredStart(d)
 	if done, err := r.Step(); done || err != nil || !r.AcceptsSnapshot(meta.Index) {
 		t.Fatalf("the group does not wait for a snapshot: %t, %v", done, err)
 	}

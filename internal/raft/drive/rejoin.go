@@ -59,11 +59,11 @@ type Rejoin struct {
 	isWriting, isDiskFull bool
 
 	configured []*configuredNode // the other nodes of the configuration
-	// dialer is a node that recently dialled this one with a UUID that this node does not have, or nil. dialedAt is when it did.
-	dialer   *NodeStatus
-	dialedAt int64
-	// staleDials maps each staleDial to the time at which it was last seen.
-	staleDials map[staleDial]int64
+	// inboundPeer is a node that recently dialled this one with a UUID that this node does not have, or nil. dialedAt is when it did.
+	inboundPeer *NodeStatus
+	dialedAt    int64
+	// dialsForOtherReplicas maps each dialForOtherReplica to the time at which it was last seen.
+	dialsForOtherReplicas map[dialForOtherReplica]int64
 
 	record         clusterid.Record // the stored bootstrap proposals
 	proposal       string           // the UUID that this node currently proposes
@@ -74,9 +74,9 @@ type Rejoin struct {
 	groups groupRejoins
 }
 
-// staleDial records that a peer dialled this address expecting a different replica of this member. It proves that this node runs
+// dialForOtherReplica records that a peer dialled this address expecting a different replica of this member. It proves that this node runs
 // at the address that the cluster has for the member.
-type staleDial struct{ peer, incarnation, target uint64 }
+type dialForOtherReplica struct{ peer, incarnation, target uint64 }
 
 // dialMemory is how long a dial is remembered. Peers dial about once a second.
 const dialMemory = 10 * time.Second
@@ -137,16 +137,16 @@ type GroupReport struct {
 	Membership *apply.Membership // as applied by the peer; nil if the request failed
 	Leader     uint64
 	IsRemoved  bool // the group was removed from the cluster
-	// Leads is true if the peer is the leader and has applied an entry of its term. Only then are Connected and CaughtUp set.
-	Leads     bool
+	// IsLeader is true if the peer is the leader and has applied an entry of its term. Only then are Connected and CaughtUp set.
+	IsLeader  bool
 	Connected []uint64 // the replicas that the leader is connected to
 	CaughtUp  bool     // the replica that asks lacks only a few entries
 }
 
 // Condition is what Rejoin publishes to other goroutines.
 type Condition struct {
-	// Waits describes what a node without a usable log is waiting for.
-	Waits string
+	// WaitReason describes what a node without a usable log is waiting for.
+	WaitReason string
 	// Conflict says why the node rejects its own clients; see Rejoin.conflict.
 	Conflict string
 	// Foreign has the configured nodes that are in another cluster with the same name.
@@ -164,13 +164,13 @@ func (n *Node) Condition() *Condition {
 
 // NewRejoin returns the state machine of a node whose log is open.
 func NewRejoin(n *Node) *Rejoin {
-	r := &Rejoin{node: n, state: Active, startedAt: n.Peers.Ticks(), staleDials: map[staleDial]int64{}, groups: newGroupRejoins()}
+	r := &Rejoin{node: n, state: Active, startedAt: n.Peers.Ticks(), dialsForOtherReplicas: map[dialForOtherReplica]int64{}, groups: newGroupRejoins()}
 	for _, member := range slices.Concat(n.Initial, n.Joining) {
 		if member != n.Member {
 			r.configured = append(r.configured, &configuredNode{member: member})
 		}
 	}
-	if own := n.Identity(); own.Cluster.UUID == "" {
+	if own := n.AdvertisedIdentity(); own.Cluster.UUID == "" {
 		metadata, _ := n.Wal().Metadata()
 		r.record, _ = clusterid.Decode(metadata, own.Cluster.Generation) // OpenLog has checked it
 		r.state = Empty
@@ -231,7 +231,7 @@ func (r *Rejoin) transition() RejoinState {
 			r.survey = nil
 			return Active
 		}
-		if r.survey.isComplete() && !n.replica.Load().isFencing.Load() {
+		if r.survey.isComplete() && !n.ownLog.Load().isFencing.Load() {
 			_ = n.Retire(sortedKeys(r.groups.replaced)[0], fmt.Errorf("another data directory has replaced this one as member %d", n.Member))
 		}
 	}
@@ -242,9 +242,9 @@ var errDirectoryLost = errors.New("the data directory is empty, and the cluster 
 
 func (r *Rejoin) stepEmpty() RejoinState {
 	n := r.node
-	if n.replica.Load().hasUUID {
-		r.dialer = nil
-		n.Process.SetIdentity(n.Identity().Handshake())
+	if n.ownLog.Load().hasUUID {
+		r.inboundPeer = nil
+		n.Process.SetIdentity(n.AdvertisedIdentity().Handshake())
 		return Active
 	}
 	if r.completeBootstrap() {
@@ -275,16 +275,16 @@ func (r *Rejoin) stepRetiring() RejoinState {
 		return Retiring
 	}
 	// Peers may reject the retired ID, so connect with the new one. The new ID is not stored until the survey below is complete.
-	own := n.Identity()
-	hasNewID := own.ID != n.ID() // n.ID() is the ID of the old log
+	own := n.AdvertisedIdentity()
+	retiredID := n.ownLog.Load().id
 	if own.Cluster.UUID == "" {
 		if cluster := r.clusterToJoin(); cluster != nil {
 			r.pickReplicaID(&cluster.Identity)
 		}
-	} else if !hasNewID {
+	} else if own.ID == retiredID {
 		r.pickReplicaID(own)
 	}
-	if n.Identity().Cluster.UUID == "" || len(n.deferredGroups()) == 0 {
+	if n.AdvertisedIdentity().Cluster.UUID == "" || !n.hasWaitingGroup() {
 		r.waitReason = "the log is kept until the other members dial this node and have a quorum without it"
 		return Retiring
 	}
@@ -295,7 +295,7 @@ func (r *Rejoin) stepRetiring() RejoinState {
 	if !r.survey.isComplete() {
 		return Retiring
 	}
-	r.reset = &logReset{retirement: n.Retirement(), hasData: r.survey.passed > 0, keepsSnapshots: r.survey.knowsLog}
+	r.reset = &logReset{retirement: n.Retirement(), hasData: r.survey.confirmed > 0, keepsSnapshots: r.survey.hasIncarnation}
 	r.survey, r.waitReason = nil, "creating a new log"
 	return Resetting
 }
@@ -303,13 +303,16 @@ func (r *Rejoin) stepRetiring() RejoinState {
 // isEmpty reports whether the node is known to have no UUID and no data. Only a state machine can read its on-disk state, so
 // isEmpty is false until the application has started a group.
 func (n *Node) isEmpty() bool {
-	return n.Identity().Cluster.UUID == "" && n.Retirement() == nil && len(n.deferredGroups()) > 0
+	return n.AdvertisedIdentity().Cluster.UUID == "" && n.Retirement() == nil && n.hasWaitingGroup()
 }
+
+// hasWaitingGroup reports whether the application has tried to start a group on a node that has no usable log.
+func (n *Node) hasWaitingGroup() bool { return len(n.deferredGroups()) > 0 }
 
 // deferredGroups returns the groups whose start is or was deferred.
 func (n *Node) deferredGroups() (groups []*Group) {
 	n.Process.Each(func(g *Group) {
-		if g.Startup.Load() != nil {
+		if g.DeferredStart.Load() != nil {
 			groups = append(groups, g)
 		}
 	})
@@ -319,17 +322,17 @@ func (n *Node) deferredGroups() (groups []*Group) {
 // handleHello records an incoming handshake that is addressed to this member.
 func (r *Rejoin) handleHello(h *transport.Handshake) {
 	n, s := r.node, DecodeStatus(*h)
-	own := n.Identity()
+	own := n.AdvertisedIdentity()
 	switch {
 	case s.Cluster.Name != n.ClusterName || !replicaid.Same(h.Target, n.Member):
 		return
 	case own.SameCluster(&s.Identity):
 		if h.Target != own.ID && !h.IsProbe {
-			r.staleDials[staleDial{s.ID, s.Incarnation, h.Target}] = n.Peers.Ticks()
+			r.dialsForOtherReplicas[dialForOtherReplica{s.ID, s.Incarnation, h.Target}] = n.Peers.Ticks()
 		}
 		return
-	case s.Cluster.UUID != "" && r.prefersDialer(&s):
-		r.dialer, r.dialedAt = &s, n.Peers.Ticks()
+	case s.Cluster.UUID != "" && r.prefersInbound(&s):
+		r.inboundPeer, r.dialedAt = &s, n.Peers.Ticks()
 	}
 	for _, c := range r.configured {
 		hasChanged := s.Identity != c.hello.Identity || s.IsEmpty != c.hello.IsEmpty || s.Proposal != c.hello.Proposal
@@ -339,27 +342,27 @@ func (r *Rejoin) handleHello(h *transport.Handshake) {
 	}
 }
 
-// prefersDialer reports whether s should replace r.dialer. A cluster that lists this member is preferred, then a later
+// prefersInbound reports whether s should replace r.inboundPeer. A cluster that lists this member is preferred, then a later
 // generation.
-func (r *Rejoin) prefersDialer(s *NodeStatus) bool {
-	if r.dialer == nil || s.ListsReceiver != r.dialer.ListsReceiver {
-		return r.dialer == nil || s.ListsReceiver
+func (r *Rejoin) prefersInbound(s *NodeStatus) bool {
+	if r.inboundPeer == nil || s.ListsReceiver != r.inboundPeer.ListsReceiver {
+		return r.inboundPeer == nil || s.ListsReceiver
 	}
-	return s.Cluster.Generation >= r.dialer.Cluster.Generation
+	return s.Cluster.Generation >= r.inboundPeer.Cluster.Generation
 }
 
 // clusterToJoin returns a node of the cluster that this node may join, or nil. That cluster must list this member and must have
 // dialled it, and no configured node may be in a different cluster of the same or a later generation.
 func (r *Rejoin) clusterToJoin() *NodeStatus {
-	n, s := r.node, r.dialer
+	n, s := r.node, r.inboundPeer
 	if s == nil || !s.ListsReceiver {
 		return nil
 	}
-	own := n.Identity().Cluster.Generation
+	own := n.AdvertisedIdentity().Cluster.Generation
 	if s.Cluster.Generation < own {
 		return nil
 	}
-	if s.Cluster.Generation > own && n.replica.Load().isUnidentified {
+	if s.Cluster.Generation > own && n.ownLog.Load().isUnidentified {
 		return nil // the log's volume may not be mounted yet, and its old data must not enter a later generation
 	}
 	isCurrent := func(other *NodeStatus) bool { return other.Cluster.Generation >= s.Cluster.Generation }
@@ -383,14 +386,14 @@ func (r *Rejoin) clusterToJoin() *NodeStatus {
 // pickReplicaID chooses the identity of the node's new log, in the cluster of the given identity, and reconnects with it.
 func (r *Rejoin) pickReplicaID(of *Identity) {
 	n := r.node
-	next := &Identity{Cluster: of.Cluster, Created: of.Created, Origin: of.Origin, ID: n.Member, Incarnation: n.Identity().Incarnation}
+	next := &Identity{Cluster: of.Cluster, Created: of.Created, Origin: of.Origin, ID: n.Member, Incarnation: n.AdvertisedIdentity().Incarnation}
 	if n.Member <= replicaid.RandomMemberMax {
 		next.ID = replicaid.New(n.Member, n.Process.Random())
 	}
 	if len(r.groupsWithData()) > 0 {
 		next.Incarnation = n.Process.Random() | 1
 	}
-	r.dialer = nil
+	r.inboundPeer = nil
 	n.identity.Store(next)
 	n.Process.SetIdentity(next.Handshake())
 }
@@ -405,7 +408,7 @@ func (r *Rejoin) stepResetting() RejoinState {
 		r.writeDisk(func() error { return reset.run(n) })
 		return Resetting
 	}
-	n.Log.Info("new log created", "uuid", n.Identity().Cluster.UUID, "old_one_kept", reset.hasData, "snapshots_used", reset.keepsSnapshots)
+	n.Log.Info("new log created", "uuid", n.AdvertisedIdentity().Cluster.UUID, "old_one_kept", reset.hasData, "snapshots_used", reset.keepsSnapshots)
 	if reset.retirement != nil {
 		n.Process.Emit(Notification{Kind: LogReset, Detail: reset.retirement.Cause.Error()})
 	}
@@ -417,13 +420,13 @@ func (r *Rejoin) stepResetting() RejoinState {
 // with new disks are often already running when the operator runs `connect recover` on the surviving member.
 func (r *Rejoin) joinRecoveredCluster() {
 	n, cluster := r.node, r.clusterToJoin()
-	if cluster == nil || cluster.Cluster.Generation <= n.Identity().Cluster.Generation || !cluster.Cluster.IsDerived() {
+	if cluster == nil || cluster.Cluster.Generation <= n.AdvertisedIdentity().Cluster.Generation || !cluster.Cluster.IsDerived() {
 		return
 	}
 	if !replicaid.IsRandom(n.ID()) || len(r.groupsWithData()) > 0 {
 		return
 	}
-	r.dialer = nil
+	r.inboundPeer = nil
 	r.writeDisk(func() error {
 		return n.Process.RunOnLogWriter(func() error { return n.adoptGeneration(cluster.Cluster) })
 	})
@@ -431,7 +434,7 @@ func (r *Rejoin) joinRecoveredCluster() {
 
 // groupsWithData returns the sorted IDs of the groups that may have data in the directory.
 func (r *Rejoin) groupsWithData() []uint64 {
-	n, isUnidentified := r.node, r.node.replica.Load().isUnidentified
+	n, isUnidentified := r.node, r.node.ownLog.Load().isUnidentified
 	contents := n.Directory.Contents()
 	ids := slices.Concat(n.Wal().Groups(), contents.Snapshots)
 	if isUnidentified {
@@ -453,11 +456,11 @@ const logRounds = 60
 func (r *Rejoin) startRound() {
 	n := r.node
 	isExpired := func(at int64) bool { return time.Duration(n.Peers.Ticks()-at)*n.Tick > dialMemory }
-	maps.DeleteFunc(r.staleDials, func(_ staleDial, at int64) bool { return isExpired(at) })
+	maps.DeleteFunc(r.dialsForOtherReplicas, func(_ dialForOtherReplica, at int64) bool { return isExpired(at) })
 	if isExpired(r.dialedAt) {
-		r.dialer = nil
+		r.inboundPeer = nil
 	}
-	if n.Identity().Cluster.UUID == "" || r.round%probeRounds == 0 {
+	if n.AdvertisedIdentity().Cluster.UUID == "" || r.round%probeRounds == 0 {
 		for _, c := range r.configured {
 			c.isDue = true
 		}
@@ -511,7 +514,7 @@ func (n *Node) RetirementError() error {
 	if retirement == nil {
 		return nil
 	}
-	if waits := n.Condition().Waits; waits != "" {
+	if waits := n.Condition().WaitReason; waits != "" {
 		return fmt.Errorf("%w: %w: %s", ErrNewDisk, retirement.Cause, waits)
 	}
 	return fmt.Errorf("%w: %w", ErrNewDisk, retirement.Cause)

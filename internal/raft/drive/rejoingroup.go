@@ -61,13 +61,14 @@ type groupProgress struct {
 	version uint64 // the version of the reported membership
 	// waitReason describes what the replica is waiting for. It is empty if there is no predecessor to replace.
 	waitReason string
-	// isExpected is true if this node runs at the address that the cluster has for the member.
-	isExpected bool
+	// addressConfirmed is true if this node runs at the member's registered address. The evidence is a dial from another member, or
+	// a group that already lists this replica.
+	addressConfirmed bool
 }
 
 // groupRejoins is the per-group state of Rejoin.
 type groupRejoins struct {
-	isAsking map[uint64]bool // by group: a request is pending
+	requestPending map[uint64]bool // by group: a request is pending
 	// replaced has the groups in which another replica has taken the place of this one.
 	replaced map[uint64]bool
 	// lastSeenAt maps each other replica of this member to the last time a leader was connected to it, or else to its first report.
@@ -77,7 +78,7 @@ type groupRejoins struct {
 }
 
 func newGroupRejoins() groupRejoins {
-	return groupRejoins{isAsking: map[uint64]bool{}, replaced: map[uint64]bool{}, lastSeenAt: map[uint64]int64{}}
+	return groupRejoins{requestPending: map[uint64]bool{}, replaced: map[uint64]bool{}, lastSeenAt: map[uint64]int64{}}
 }
 
 // appliedVersion returns the version of a group's membership on this node.
@@ -111,12 +112,12 @@ func (r *Rejoin) inspectGroups() {
 		case !r.needsReport(g):
 			g.progress.Store(nil)
 			delete(r.groups.replaced, g.ID)
-		case r.groups.isAsking[g.ID]: // wait for the pending response
+		case r.groups.requestPending[g.ID]: // wait for the pending response
 		case progress != nil && progress.state == unlisted && r.round%unlistedRounds != 0: // poll less often
 		case leader != 0 && !g.NodeRemoved():
-			r.askGroup(g, RejoinRequest{Kind: InspectLeader, Peer: leader})
+			r.queryGroup(g, RejoinRequest{Kind: InspectLeader, Peer: leader})
 		case len(peers) > 0: // a replica outside the group gets no heartbeats, so ask any peer for the leader
-			r.askGroup(g, RejoinRequest{Kind: Inspect, Peer: peers[n.Process.Random()%uint64(len(peers))]})
+			r.queryGroup(g, RejoinRequest{Kind: Inspect, Peer: peers[n.Process.Random()%uint64(len(peers))]})
 		}
 	})
 }
@@ -124,7 +125,7 @@ func (r *Rejoin) inspectGroups() {
 func (r *Rejoin) needsReport(g *Group) bool {
 	self, members := r.node.ID(), g.Applier.Membership().State
 	switch {
-	case len(r.staleDials) > 0 && (g.Leader.Load() == 0 || g.NodeRemoved()):
+	case len(r.dialsForOtherReplicas) > 0 && (g.Leader.Load() == 0 || g.NodeRemoved()):
 		return true // this replica may have been replaced
 	case g.NodeRemoved():
 		return false
@@ -134,15 +135,15 @@ func (r *Rejoin) needsReport(g *Group) bool {
 	return replicaid.IsRandom(self)
 }
 
-func (r *Rejoin) askGroup(g *Group, request RejoinRequest) {
+func (r *Rejoin) queryGroup(g *Group, request RejoinRequest) {
 	request.Group, request.group = g.ID, g
-	r.groups.isAsking[g.ID] = true
+	r.groups.requestPending[g.ID] = true
 	r.request(request)
 }
 
 func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
 	g, report := response.group, &response.Report
-	delete(r.groups.isAsking, g.ID)
+	delete(r.groups.requestPending, g.ID)
 	if response.Err != nil {
 		g.Log.Debug("rejoin attempt failed", "error", response.Err)
 		return
@@ -155,8 +156,8 @@ func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
 	}
 	switch {
 	case response.Kind == Inspect && report.Leader != 0:
-		r.askGroup(g, RejoinRequest{Kind: InspectLeader, Peer: report.Leader})
-	case response.Kind == InspectLeader && report.Leads:
+		r.queryGroup(g, RejoinRequest{Kind: InspectLeader, Peer: report.Leader})
+	case response.Kind == InspectLeader && report.IsLeader:
 		r.stepGroup(g, response.Peer, report)
 	}
 }
@@ -184,9 +185,9 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	if !isListed && IsMember(applied.State, self) && d.Version <= applied.Version {
 		return // a stale report from a deposed leader
 	}
-	isDialled := r.isDialledFor(d)
-	p.isExpected = isListed || isDialled || r.groups.isAdmitted
-	obstacle := r.obstacle(report, p.isExpected)
+	wasDialed := r.wasDialedForPredecessor(d)
+	p.addressConfirmed = isListed || wasDialed || r.groups.isAdmitted
+	obstacle := r.replacementBlocker(report, p.addressConfirmed)
 
 	// Publish the progress for the status.
 	hasPredecessor := len(predecessors(d, self)) > 0
@@ -206,7 +207,7 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	// Detect the opposite case: this replica is the old one, and another has replaced it.
 	wasListed := !replicaid.IsRandom(self) || g.NodeRemoved() || IsMember(applied.State, self)
 	delete(r.groups.replaced, g.ID)
-	if p.state == joining && hasPredecessor && wasListed && isDialled {
+	if p.state == joining && hasPredecessor && wasListed && wasDialed {
 		r.groups.replaced[g.ID] = true
 	}
 
@@ -215,7 +216,7 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	}
 	if request := n.nextChange(p.state, report); len(request.Changes) > 0 {
 		request.Kind, request.Peer, request.Version = ChangeMembers, leader, d.Version
-		r.askGroup(g, request)
+		r.queryGroup(g, request)
 	}
 }
 
@@ -228,7 +229,7 @@ func (n *Node) nextChange(state groupState, report *GroupReport) (request Rejoin
 		return RejoinRequest{}
 	case state == joining:
 		m, _ := d.Member(remove[0]) // copy the predecessor's addresses
-		m.ID, m.Incarnation = self, n.Identity().Incarnation
+		m.ID, m.Incarnation = self, n.AdvertisedIdentity().Incarnation
 		request.Members = []apply.Member{m}
 		request.Changes = append(request.Changes, single(pb.ConfChangeAddLearnerNode, self))
 		// A voting predecessor is removed only in the promotion, so that the number of voters never changes.
@@ -248,9 +249,9 @@ func single(kind pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
 	return &pb.ConfChangeSingle{Type: &kind, NodeId: &id}
 }
 
-// isDialledFor reports whether a member of d has dialled this address expecting another replica that d lists.
-func (r *Rejoin) isDialledFor(d *apply.Membership) bool {
-	for dial := range r.staleDials {
+// wasDialedForPredecessor reports whether a member of d has dialled this address expecting another replica that d lists.
+func (r *Rejoin) wasDialedForPredecessor(d *apply.Membership) bool {
+	for dial := range r.dialsForOtherReplicas {
 		peer, _ := d.Member(dial.peer)
 		isMember := IsMember(d.State, dial.peer) && (peer.Incarnation == 0 || peer.Incarnation == dial.incarnation)
 		if isMember && IsMember(d.State, dial.target) {
@@ -260,8 +261,8 @@ func (r *Rejoin) isDialledFor(d *apply.Membership) bool {
 	return false
 }
 
-// obstacle returns why the predecessors cannot be replaced yet, or "" if they can.
-func (r *Rejoin) obstacle(report *GroupReport, isExpected bool) string {
+// replacementBlocker returns why the predecessors cannot be replaced yet, or "" if they can.
+func (r *Rejoin) replacementBlocker(report *GroupReport, addressConfirmed bool) string {
 	n, now := r.node, r.node.Peers.Ticks()
 	others := OtherReplicas(report.Membership.State, n.ID())
 	isConnected := func(id uint64) bool { return slices.Contains(report.Connected, id) }
@@ -277,7 +278,7 @@ func (r *Rejoin) obstacle(report *GroupReport, isExpected bool) string {
 		return ""
 	case slices.ContainsFunc(others, isConnected):
 		return fmt.Sprintf("member %d is also running with another data directory: two machines use the same ID", n.Member)
-	case !isExpected:
+	case !addressConfirmed:
 		return fmt.Sprintf("the cluster has a different address for member %d: either the member has moved, or this node belongs to another "+
 			"cluster", n.Member)
 	case len(predecessors(report.Membership, n.ID())) == 0:
@@ -348,7 +349,7 @@ func (g *Group) notAdded() error {
 	switch {
 	case err == nil:
 		return fmt.Errorf("%w: group %d does not have node %d yet", ErrNotAdded, g.ID, g.Node.Member)
-	case p != nil && p.isExpected:
+	case p != nil && p.addressConfirmed:
 		return alsoError{err, ErrRefused}
 	}
 	return alsoError{err, ErrNotAdded}

@@ -33,7 +33,7 @@ func newRejoiner(t *testing.T, id uint64) rejoiner {
 
 // applies has the node apply a membership.
 func (k rejoiner) applies(members *pb.ConfState) {
-	k.Applier.stage.Init(apply.Position{Index: 9, Term: 2, Members: members}, nil)
+	k.Applier.state.Init(apply.Position{Index: 9, Term: 2, Members: members}, nil)
 	k.Applier.publish()
 }
 
@@ -41,13 +41,13 @@ func (k rejoiner) applies(members *pb.ConfState) {
 func (k rejoiner) after(ticks int64, l leaderView) string {
 	k.Node.Peers.now.Add(ticks)
 	r := k.rejoin
-	report := &GroupReport{Membership: &apply.Membership{Version: 9, State: l.Members}, Leads: true, CaughtUp: l.CaughtUp}
+	report := &GroupReport{Membership: &apply.Membership{Version: 9, State: l.Members}, IsLeader: true, CaughtUp: l.CaughtUp}
 	for _, id := range AllIDs(l.Members) {
 		if l.Connected(id) {
 			report.Connected = append(report.Connected, id)
 		}
 		if l.Dialled(id) {
-			r.staleDials[staleDial{peer: 2, incarnation: 7, target: id}] = k.Node.Peers.Ticks()
+			r.dialsForOtherReplicas[dialForOtherReplica{peer: 2, incarnation: 7, target: id}] = k.Node.Peers.Ticks()
 		}
 		report.Membership.Members = append(report.Membership.Members, apply.Member{ID: id, Incarnation: 7})
 	}

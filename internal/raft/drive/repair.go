@@ -26,7 +26,7 @@ type fetched struct {
 }
 
 // fillHole works on the first hole of the log, and reports whether that hole is filled.
-func (r *Startup) fillHole() (bool, error) {
+func (r *DeferredStart) fillHole() (bool, error) {
 	d := r.driver
 	if r.damage == nil {
 		r.damage, r.lacking = d.Wal().Corruption(), map[uint64]bool{}
@@ -61,7 +61,7 @@ func (r *Startup) fillHole() (bool, error) {
 	return false, nil
 }
 
-func (r *Startup) tryEntries(peer uint64, entries []*pb.Entry) (bool, error) {
+func (r *DeferredStart) tryEntries(peer uint64, entries []*pb.Entry) (bool, error) {
 	d := r.driver
 	if len(entries) == 0 {
 		return false, nil
@@ -82,7 +82,7 @@ func (r *Startup) tryEntries(peer uint64, entries []*pb.Entry) (bool, error) {
 
 // forgetEntries drops fetched entries once the group has started. All peers are asked and the first answer fills the hole. The other
 // answers may come later, each with up to repairBytesMax.
-func (r *Startup) forgetEntries() {
+func (r *DeferredStart) forgetEntries() {
 	if r.driver.Started.Load() {
 		r.entries.clear()
 	}
@@ -99,7 +99,7 @@ func (r *Startup) forgetEntries() {
 //	ask snapshot: u64 lowest index that is of use
 
 // wantSnapshot begins to ask for a snapshot.
-func (r *Startup) wantSnapshot() {
+func (r *DeferredStart) wantSnapshot() {
 	wanted := r.driver.Wal().Mark().Index
 	r.driver.Log.Warn("no usable snapshot covers the compacted log, requesting one from peers", "log_begins", wanted+1)
 	r.driver.Observer.Emit(Notification{Kind: CorruptionFound, Index: wanted, Detail: "no usable snapshot covers the compacted log"})
@@ -108,25 +108,25 @@ func (r *Startup) wantSnapshot() {
 	r.askForSnapshot()
 }
 
-func (r *Startup) askForSnapshot() {
+func (r *DeferredStart) askForSnapshot() {
 	if peers := r.peers(); r.isDue() && len(peers) > 0 && !r.receiving.Load() {
-		r.send(peers[r.tick/askAgainTicks%len(peers)], KindSnapshotRequest,
+		r.send(peers[r.tick/retryTicks%len(peers)], KindSnapshotRequest,
 			binary.LittleEndian.AppendUint64(nil, r.wantedIndex.Load()))
 	}
 	r.countTick()
 }
 
 // WantedIndex returns the lowest index of a snapshot that the group needs to begin; 0 = it needs none.
-func (r *Startup) WantedIndex() uint64 { return r.wantedIndex.Load() }
+func (r *DeferredStart) WantedIndex() uint64 { return r.wantedIndex.Load() }
 
 // AcceptsSnapshot reports whether to store a snapshot that a peer has sent on request. If so, the caller must report the result with
 // StoredSnapshot.
-func (r *Startup) AcceptsSnapshot(index uint64) bool {
+func (r *DeferredStart) AcceptsSnapshot(index uint64) bool {
 	return r != nil && r.wantedIndex.Load() != 0 && index >= r.wantedIndex.Load() && r.receiving.CompareAndSwap(false, true)
 }
 
 // StoredSnapshot takes the result of storing the snapshot that m names.
-func (r *Startup) StoredSnapshot(from uint64, m *pb.Message, err error) {
+func (r *DeferredStart) StoredSnapshot(from uint64, m *pb.Message, err error) {
 	r.receiving.Store(false)
 	if err == nil {
 		r.driver.Observer.Emit(Notification{Kind: CorruptionRepaired, Peer: from, Index: m.GetSnapshot().GetMetadata().GetIndex()})
@@ -137,7 +137,7 @@ func (r *Startup) StoredSnapshot(from uint64, m *pb.Message, err error) {
 }
 
 // adoptTerm stores the term of the peer that sent the snapshot, if it is higher.
-func (r *Startup) adoptTerm() error {
+func (r *DeferredStart) adoptTerm() error {
 	d, term := r.driver, r.senderTerm.Load()
 	state := d.Wal().State()
 	if term <= state.Term {

@@ -15,8 +15,8 @@ import (
 // All peers are asked for the entries of a hole. What they send when the group has begun does not stay in memory.
 func TestLateEntriesAreDropped(t *testing.T) {
 	f, d := newFake(t, 1)
-	r := NewStartup(d)
-	d.Startup.Store(r)
+	r := NewDeferredStart(d)
+	d.DeferredStart.Store(r)
 	answer, err := encodeEntries(&changingLog{}, 5, 5)
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestTermIsNotOlderThanTheMembers(t *testing.T) {
 	d.Term.Store(1)
 	d.conf.Store(&pb.ConfState{Voters: []uint64{1}})
 	d.confIsLatest.Store(true)
-	d.New.Store(false)
+	d.NeedsVoterConfirmation.Store(false)
 	d.Started.Store(true)
 	var loop sync.WaitGroup
 	done := make(chan struct{})
@@ -120,8 +120,8 @@ func TestPeersAreNotAskedAgainForTheirAnswers(t *testing.T) {
 	if asks, err := d.Start(); err != nil || !asks {
 		t.Fatalf("asks %t, %v", asks, err)
 	}
-	r := NewStartup(d)
-	d.Startup.Store(r)
+	r := NewDeferredStart(d)
+	d.DeferredStart.Store(r)
 	for range 10 * 11 { // one tick, in which 10 members answer each question at once, and the last one never does
 		if _, err := r.Step(); err != nil {
 			t.Fatal(err)
@@ -130,14 +130,14 @@ func TestPeersAreNotAskedAgainForTheirAnswers(t *testing.T) {
 	if len(f.sent) != 11 {
 		t.Errorf("%d questions were sent in one tick, want 11", len(f.sent))
 	}
-	for range askAgainTicks {
+	for range retryTicks {
 		d.Node.Peers.now.Add(1)
 		if _, err := r.Step(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if len(f.sent) != 22 {
-		t.Errorf("%d questions were sent after %d ticks, want 22", len(f.sent), askAgainTicks)
+		t.Errorf("%d questions were sent after %d ticks, want 22", len(f.sent), retryTicks)
 	}
 }
 
@@ -146,11 +146,11 @@ func TestGroupWaitsForRoomToBegin(t *testing.T) {
 	a := newAsker(t, 1, 2, 3)
 	a.full = true
 	a.hear(PeerPosition{}, 2, 3)
-	if a.wait(3*askAgainTicks) != waiting {
+	if a.wait(3*retryTicks) != waiting {
 		t.Fatal("the group does not wait while the disk is full")
 	}
 	a.full = false
-	if a.wait(askAgainTicks+1) != hasBegun {
+	if a.wait(retryTicks+1) != hasBegun {
 		t.Error("the group does not begin when there is room")
 	}
 }

@@ -16,16 +16,16 @@ const (
 	Supported
 )
 
-// sessionCounts is what apply.Stage.Sessions has returned since the entry at index.
+// sessionCounts is what apply.State.Sessions has returned since the entry at index.
 type sessionCounts struct {
 	index       uint64
 	all, active int
 }
 
 func (a *Applier) publishSessions() {
-	all, active := a.stage.Sessions()
+	all, active := a.state.Sessions()
 	if c := a.sessionCounts(); c.all != all || c.active != active {
-		a.sessions.Store(&sessionCounts{a.stage.Index(), all, active})
+		a.sessions.Store(&sessionCounts{a.state.Index(), all, active})
 	}
 }
 

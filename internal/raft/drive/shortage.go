@@ -39,7 +39,7 @@ func (d *Disk) rejectsCommand(c *Call) bool {
 // numbers must not change.
 func (d *Disk) rejectionLevel() uint8 {
 	switch s := d.Shortage(); {
-	case d.Stopped():
+	case d.IsWaitingForSpace():
 		return 4
 	case d.Full():
 		return 3
@@ -70,10 +70,10 @@ func (g *Group) ReclaimSpace(index uint64) { g.ApplyStage.Enqueue(Task{reclaim: 
 func (a *Applier) reclaimSpace(index uint64) {
 	g, s := a.group, &a.group.Snapshots
 	switch {
-	case g.State != nil:
+	case g.DiskState != nil:
 		a.reclaimLog()
 	case index == s.index() && !s.stale.Load():
-		s.oldest.Store(index)
+		s.compactUpTo.Store(index)
 		g.compact()
 	}
 }
@@ -82,16 +82,16 @@ func (a *Applier) reclaimSpace(index uint64) {
 // entries would require a snapshot, which does not fit on this disk. So a group with followers compacts replicated entries
 // only at OnlySmall, and entries that a follower still needs only at NoCommands.
 func (a *Applier) reclaimLog() {
-	c := &a.commits
+	c := &a.stateCommits
 	index := c.index.Load()
 	switch level := a.group.Node.Disk.Shortage(); {
 	case level == NoCommands || len(AllIDs(a.Membership().State)) == 1:
 	case level == OnlySmall:
-		index = min(index, c.shared)
+		index = min(index, c.minMatch)
 	default:
 		return
 	}
-	if index >= a.group.Snapshots.oldest.Load() {
+	if index >= a.group.Snapshots.compactUpTo.Load() {
 		c.tail = max(c.tail, index)
 		a.trimTo(index)
 	}

@@ -61,7 +61,7 @@ func TestShortageKeepsTheLogForAPeerThatCatchesUp(t *testing.T) {
 		f.grow(100)
 		d.Node.Disk.SetShortage(test.level)
 		d.setPin(2, pin{state: test.state, index: 40})
-		d.Snapshots.oldest.Store(80)
+		d.Snapshots.compactUpTo.Store(80)
 		if d.compact(); d.Wal().FirstIndex() != test.first {
 			t.Errorf("%+v: the log begins at %d", test, d.Wal().FirstIndex())
 		}
@@ -85,7 +85,7 @@ func TestShortageKeepsTheLogOfAStateOnDiskForFollowers(t *testing.T) {
 		if err := d.Applier.applyEntries(&replica.Apply{MinMatch: 90}); err != nil {
 			t.Fatal(err)
 		}
-		d.Applier.commits.index.Store(100)
+		d.Applier.stateCommits.index.Store(100)
 		if d.Applier.reclaimSpace(100); d.Wal().FirstIndex() != test.first {
 			t.Errorf("%+v: the log begins at %d", test, d.Wal().FirstIndex())
 		}

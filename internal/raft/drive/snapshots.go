@@ -75,8 +75,8 @@ type Snapshots struct {
 	restoring atomic.Int64
 	// corruptIndex is the index of the last snapshot that could not be read.
 	corruptIndex atomic.Uint64
-	// oldest is the index up to which this node no longer needs the log. It is 0 until enough snapshots exist.
-	oldest atomic.Uint64
+	// compactUpTo is the index up to which this node no longer needs the log. It is 0 until enough snapshots exist.
+	compactUpTo atomic.Uint64
 	// pinned lists the entries and files that followers still need; see pins.go. The event loop writes it.
 	pinned  atomic.Pointer[[]retention]
 	readers logReaders
@@ -108,11 +108,11 @@ func (a *Applier) maybeSnapshot(forPeer bool) {
 		return // checked again after the next task
 	}
 	// An on-disk state machine is snapshotted only for a follower, and only from a committed transaction.
-	onDisk := g.State != nil
+	onDisk := g.DiskState != nil
 	if onDisk && (!forPeer || a.Committed() != a.Applied()) {
 		return
 	}
-	if a.neededForPeers && g.Snapshots.forPeers(a.Membership().State) != nil {
+	if a.neededForPeers && g.Snapshots.sendable(a.Membership().State) != nil {
 		a.neededForPeers = false // a usable snapshot was taken after the request
 	}
 	overThreshold := a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes
@@ -132,9 +132,9 @@ func (a *Applier) maybeSnapshot(forPeer bool) {
 // so that the members do not all pause together (blockingsnapshot.go).
 func (a *Applier) takeSnapshot(requested bool) {
 	g := a.group
-	onDisk := g.State != nil
+	onDisk := g.DiskState != nil
 	start := g.Node.Clock.Now().Mono
-	writeView := a.stage.Freeze()
+	writeView := a.state.Freeze()
 	isBlocking := writeView == nil
 	if !isBlocking {
 		g.blocking.cancel() // an earlier attempt may have scheduled a blocking snapshot
@@ -162,7 +162,7 @@ func (a *Applier) takeSnapshot(requested bool) {
 		return
 	}
 
-	a.snapshotting, a.commits.snapshot = true, a.Applied()
+	a.snapshotting, a.stateCommits.snapshot = true, a.Applied()
 	g.ApplyStage.RunInBackground(func() {
 		m, err := g.commitSnapshot(w, writeView)
 		took := time.Duration(g.Node.Clock.Now().Mono - start)
@@ -172,16 +172,16 @@ func (a *Applier) takeSnapshot(requested bool) {
 
 // createSnapshot creates the snapshot file. For a blocking snapshot it also writes the state.
 func (a *Applier) createSnapshot(isBlocking bool) (SnapshotWriter, error) {
-	at := a.stage.Position()
+	at := a.state.Position()
 	w, err := a.group.Snapshots.Store.Create(snap.Meta{Group: a.group.ID, Index: at.Index, Term: at.Term,
 		ConfState: at.Members, Time: at.Clock})
 	if err != nil || !isBlocking {
 		return w, err
 	}
-	if a.group.State != nil { // let a panic stop the group, because the on-disk state must not be committed afterwards
-		err = a.stage.Snapshot(w)
+	if a.group.DiskState != nil { // let a panic stop the group, because the on-disk state must not be committed afterwards
+		err = a.state.Snapshot(w)
 	} else {
-		err = a.group.writeState(a.stage.Snapshot, w)
+		err = a.group.writeState(a.state.Snapshot, w)
 	}
 	if err != nil {
 		return nil, errors.Join(err, w.Abort())
@@ -262,10 +262,10 @@ func (a *Applier) publishSnapshot(index uint64) error {
 		g.compactLog(index)
 		return nil
 	}
-	if len(kept) < keep || g.State != nil { // an on-disk state machine compacts the log when it commits
+	if len(kept) < keep || g.DiskState != nil { // an on-disk state machine compacts the log when it commits
 		return nil
 	}
-	s.oldest.Store(kept[len(kept)-1].Index)
+	s.compactUpTo.Store(kept[len(kept)-1].Index)
 	g.compact()
 	return nil
 }
@@ -274,7 +274,7 @@ func (a *Applier) publishSnapshot(index uint64) error {
 // needs.
 func (g *Group) compact() {
 	s := &g.Snapshots
-	oldest := s.oldest.Load()
+	oldest := s.compactUpTo.Load()
 	if oldest == 0 {
 		return // too few snapshots
 	}
@@ -285,10 +285,10 @@ func (g *Group) compact() {
 			files = append(files, h.snapshot)
 		}
 	}
-	if newest := s.index(); g.State != nil && newest < upTo {
+	if newest := s.index(); g.DiskState != nil && newest < upTo {
 		s.stale.Store(true) // compaction leaves a gap between the newest snapshot and the log
 	} else {
-		files = append(files, newest) // for an on-disk state machine, this index may be below s.oldest
+		files = append(files, newest) // for an on-disk state machine, this index may be below s.compactUpTo
 	}
 	g.ApplyStage.RunInBackground(func() {
 		if err := s.Store.RemoveBefore(oldest, files...); err != nil {
@@ -405,7 +405,7 @@ func (o *Options) backoffTicks(n int) int { return min(1<<min(n, 10)-1, o.Electi
 func (g *Group) CompactUnreadableLog() {
 	if g.Started.Load() {
 		g.Snapshots.logUnreadable.Store(true)
-		if g.State != nil {
+		if g.DiskState != nil {
 			g.ApplyStage.Enqueue(Task{commit: true}) // a commit serves in place of a snapshot
 			return
 		}

@@ -40,7 +40,7 @@ func (s *storage) Snapshot() (*pb.Snapshot, error) {
 // SnapshotForPeers returns the manifest of the newest snapshot, in raft's form. If there is no usable snapshot, it requests
 // one and returns raft.ErrSnapshotTemporarilyUnavailable; the caller retries later.
 func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
-	m := g.Snapshots.forPeers(g.conf.Load())
+	m := g.Snapshots.sendable(g.conf.Load())
 	if m == nil {
 		if g.Node.Peers.Ticks() >= g.Snapshots.pausedUntil.Load() {
 			g.requestSnapshot()
@@ -56,8 +56,8 @@ func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
 		ConfState: proto.CloneOf(m.ConfState)}}, nil
 }
 
-// forPeers returns the newest snapshot if it can be sent to every member of conf, and nil otherwise.
-func (s *Snapshots) forPeers(conf *pb.ConfState) *snap.Manifest {
+// sendable returns the newest snapshot if it can be sent to every member of conf, and nil otherwise.
+func (s *Snapshots) sendable(conf *pb.ConfState) *snap.Manifest {
 	m := s.newest.Load()
 	if m == nil || s.stale.Load() || !includesMembers(m.ConfState, conf) {
 		return nil

@@ -17,12 +17,12 @@ import (
 
 // Start starts the group from this node's log and snapshots, which is the normal case after a restart or a crash.
 //
-// It returns mustWait if the local data is not sufficient. The caller then creates a Startup and calls its Step method until
+// It returns mustWait if the local data is not sufficient. The caller then creates a DeferredStart and calls its Step method until
 // the group has started. Start fails if data is lost and no peer can have a copy.
 func (d *Driver) Start() (mustWait bool, err error) {
 	n := d.Node
 	// Start runs again after a WAL reset, so drop everything that refers to the previous log.
-	d.replica = n.replica.Load()
+	d.startedWith = n.ownLog.Load()
 	d.wal.Store(n.Wal().Group(d.ID))
 	d.removal.Store(nil)
 
@@ -38,14 +38,14 @@ func (d *Driver) Start() (mustWait bool, err error) {
 		return true, nil // wait for Rejoin to bootstrap the cluster or to reset the WAL
 	}
 
-	// New is set if the group's log is empty. The peers must then confirm the initial voters, unless they were agreed in the
-	// bootstrap or this replica is not one of them.
-	isBootstrapping := d.startsWithCluster() && !hasElection(n.Wal())
-	if d.startsEmpty() || isBootstrapping {
-		d.New.Store(false)
+	// A group with an empty log normally confirms its initial voters with its peers (latergroup.go). That is unnecessary if the
+	// voters were agreed at bootstrap, or if this replica is not one of them.
+	isBootstrapping := d.usesBootstrapVoters() && !hasElection(n.Wal())
+	if d.awaitsLeaderSnapshot() || isBootstrapping {
+		d.NeedsVoterConfirmation.Store(false)
 	}
 	hasPeers := !d.isOnlyReplica()
-	needsConfirmation := d.New.Load() && hasPeers
+	needsConfirmation := d.NeedsVoterConfirmation.Load() && hasPeers
 	needsRepair := d.Wal().Corruption() != nil
 	if needsConfirmation || needsRepair {
 		return true, nil
@@ -71,7 +71,7 @@ func (d *Driver) startCore() error {
 	if covered := d.Wal().CoveredCorruption(); covered != nil { // harmless, but the disk may be failing
 		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: covered.FirstIndex, Detail: "harmless, covered by a snapshot: " + covered.Error()})
 	}
-	isBootstrap := d.IsNew() && !d.startsEmpty()
+	isBootstrap := d.HasEmptyLog() && !d.awaitsLeaderSnapshot()
 	if err := d.bootstrap(); err != nil {
 		return err
 	}
@@ -105,8 +105,8 @@ func (g *Group) recoverState() error {
 		return err
 	}
 	var failures []error
-	if a.commits.failure != nil {
-		failures = append(failures, a.commits.failure)
+	if a.stateCommits.failure != nil {
+		failures = append(failures, a.stateCommits.failure)
 	}
 	for _, m := range g.usableSnapshots(mark) {
 		err := a.loadSnapshot(m.Index)
@@ -139,11 +139,11 @@ func (g *Group) recoverState() error {
 			cmp.Or(errors.Join(failures...), errors.New("no snapshot found")))
 	}
 	first := mark.ConfState
-	if g.startsEmpty() {
+	if g.awaitsLeaderSnapshot() {
 		first = &pb.ConfState{}
 	}
 	// Addresses are omitted: they come from each node's options, and the membership must be identical on all replicas.
-	a.stage.Init(apply.Position{Index: mark.Index, Term: mark.Term, Members: first}, nil)
+	a.state.Init(apply.Position{Index: mark.Index, Term: mark.Term, Members: first}, nil)
 	a.publish()
 	return a.commitRestored()
 }
@@ -151,7 +151,7 @@ func (g *Group) recoverState() error {
 // markRunning lets the group admit commands, which are queued behind EventStart. It must run before Start returns and before the
 // core handles any input. Either can happen first, so both the starting goroutine and the event loop call it.
 func (g *Group) markRunning() {
-	g.New.Store(false)
+	g.NeedsVoterConfirmation.Store(false)
 	g.startedAt.Store(g.Node.Peers.Ticks())
 	g.Started.Store(true)
 }
@@ -191,7 +191,7 @@ const bootstrapTerm = 1
 // implicit snapshot at index 1, which holds the membership and an empty state machine. Any other node stays empty until a leader
 // sends it a snapshot.
 func (g *Group) bootstrap() error {
-	if g.Wal().LastIndex() > 0 || g.Wal().State() != (wal.State{}) || g.startsEmpty() {
+	if g.Wal().LastIndex() > 0 || g.Wal().State() != (wal.State{}) || g.awaitsLeaderSnapshot() {
 		return nil
 	}
 	return g.Node.Process.Append(wal.Update{
@@ -203,33 +203,33 @@ func (g *Group) bootstrap() error {
 
 // initialVoters returns the group's initial configuration.
 func (g *Group) initialVoters() *pb.ConfState {
-	if g.startsWithCluster() {
-		return &pb.ConfState{Voters: slices.Clone(g.Node.replica.Load().initialVoters)}
+	if g.usesBootstrapVoters() {
+		return &pb.ConfState{Voters: slices.Clone(g.Node.ownLog.Load().initialVoters)}
 	}
 	return &pb.ConfState{Voters: slices.Sorted(slices.Values(g.InitialMembers))}
 }
 
-// startsWithCluster reports whether the initial voters of the group are those that were agreed in the bootstrap.
-func (g *Group) startsWithCluster() bool {
-	return !g.Created && g.Node.replica.Load().initialVoters != nil
+// usesBootstrapVoters reports whether the initial voters of the group are those that were agreed in the bootstrap.
+func (g *Group) usesBootstrapVoters() bool {
+	return !g.CreatedAtRuntime && g.Node.ownLog.Load().initialVoters != nil
 }
 
-// IsNew reports whether the group's log is empty and not corrupted.
-func (g *Group) IsNew() bool {
+// HasEmptyLog reports whether the group's log is empty and not corrupted.
+func (g *Group) HasEmptyLog() bool {
 	return g.Wal().LastIndex() == 0 && g.Wal().State() == (wal.State{}) && g.Wal().Corruption() == nil
 }
 
-// startsEmpty reports whether the group must wait for a snapshot from a leader: its log is empty and this replica is not an
+// awaitsLeaderSnapshot reports whether the group must wait for a snapshot from a leader: its log is empty and this replica is not an
 // initial voter, as after a rejoin. Such a replica must not bootstrap, because its configured initial voters may be out of date,
 // and applying configuration changes to the wrong initial voters would produce the wrong membership.
-func (g *Group) startsEmpty() bool {
+func (g *Group) awaitsLeaderSnapshot() bool {
 	isInitialVoter := slices.Contains(g.initialVoters().GetVoters(), g.Node.ID()) && !g.missedBootstrap.Load() && g.Wal().State() == (wal.State{})
 	return g.Wal().LastIndex() == 0 && !isInitialVoter
 }
 
-// inherits reports whether a snapshot or on-disk state predates a WAL reset, and the new log is still empty. The group can start
+// predatesLogReset reports whether a snapshot or on-disk state predates a WAL reset, and the new log is still empty. The group can start
 // from such data, because it contains only committed entries.
-func (g *Group) inherits(m *snap.Manifest) bool {
+func (g *Group) predatesLogReset(m *snap.Manifest) bool {
 	self := g.Node.ID()
 	return replicaid.IsRandom(self) && g.Wal().LastIndex() == 0 && !IsMember(m.ConfState, self)
 }
@@ -256,9 +256,9 @@ func (g *Group) knownMembers() *pb.ConfState {
 	return g.initialVoters()
 }
 
-// IsOwnFence reports whether d is a fence: a marker that Retire writes to the log so that the next run does not use it. Real
-// corruption always names a file. A node with a fence has peers, even if neither the options nor a snapshot lists them.
-func IsOwnFence(d *wal.CorruptionError) bool { return d.File == "" && d.Group != 0 }
+// IsFencedByRetire reports whether a group was fenced by Retire rather than by corruption, which always names a file. Such a
+// node has peers, even if neither the options nor a snapshot lists them.
+func IsFencedByRetire(d *wal.CorruptionError) bool { return d.File == "" && d.Group != 0 }
 
 // errNoSnapshot means that the log has been compacted, and no readable snapshot covers the compacted entries.
 var errNoSnapshot = errors.New("no usable snapshot covers the entries before it")
@@ -268,9 +268,9 @@ var errNoSnapshot = errors.New("no usable snapshot covers the entries before it"
 func (g *Group) usableSnapshots(mark wal.Mark) []snap.Manifest {
 	var fit, replace []snap.Manifest
 	for _, m := range g.Snapshots.Store.List() {
-		if g.replacesLog(&m) && !g.inherits(&m) {
+		if g.replacesLog(&m) && !g.predatesLogReset(&m) {
 			replace = append(replace, m)
-		} else if g.continuesFrom(&m, mark) || g.inherits(&m) {
+		} else if g.continuesFrom(&m, mark) || g.predatesLogReset(&m) {
 			fit = append(fit, m)
 		}
 	}
@@ -314,7 +314,7 @@ func (g *Group) resetLogAfter(m *snap.Manifest) error {
 }
 
 // checkLog handles data loss in the group's log. It retires the replica if the log has lost its tail, and returns an error if no
-// peer can have the lost data. A corrupted range that is followed by intact entries is left for Startup to repair.
+// peer can have the lost data. A corrupted range that is followed by intact entries is left for DeferredStart to repair.
 func (d *Driver) checkLog(isStateAhead bool) (hasLostTail bool, err error) {
 	n, corruption := d.Node, d.Wal().Corruption()
 	if corruption == nil && !isStateAhead {
@@ -323,18 +323,19 @@ func (d *Driver) checkLog(isStateAhead bool) (hasLostTail bool, err error) {
 	if corruption != nil && n.Retirement() != nil { // otherwise the repair reports it
 		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: corruption.FirstIndex, Detail: corruption.Error()})
 	}
-	// Corruption hides the entries up to its Floor, so only a state beyond that index proves that the tail is lost.
+	// The log is known to have reached index corruption.Floor, even if the entries before it are unreadable. Only a state beyond
+	// that index proves that the tail is lost.
 	hasLostTail = isStateAhead && (corruption == nil || d.openedState.Load().Index > corruption.Floor)
 	isOnlyReplica := d.isOnlyReplica()
 	if !hasLostTail {
-		if isOnlyReplica && !IsOwnFence(corruption) {
+		if isOnlyReplica && !IsFencedByRetire(corruption) {
 			return false, OnlyVoterError(corruption)
 		}
 		return false, nil
 	}
 
 	applied := d.openedState.Load().Index
-	err = fmt.Errorf("the log has lost its end: its last index is %d, but the on-disk state has applied index %d",
+	err = fmt.Errorf("the log has lost its tail: its last index is %d, but the on-disk state has applied index %d",
 		d.Wal().LastIndex(), applied)
 	d.Observer.Emit(Notification{Kind: CorruptionFound, Index: applied, Detail: err.Error()})
 	if !isOnlyReplica || n.HasConfiguredPeers { // other groups share the WAL, and may have lost entries too
@@ -344,57 +345,4 @@ func (d *Driver) checkLog(isStateAhead bool) (hasLostTail bool, err error) {
 		return true, OnlyVoterError(err)
 	}
 	return true, nil
-}
-
-// Step makes as much progress as it can without waiting for a peer. The caller repeats it after each tick and after each
-// response from a peer, until it reports that the group has started or returns an error.
-//
-// A full disk is not an error: the group starts once space is available.
-func (r *Startup) Step() (done bool, err error) {
-	now := r.driver.Node.Peers.Ticks()
-	r.woken, r.now = r.tick != 0 && now == r.now, now
-	if r.pauseTicks > 0 {
-		r.pauseTicks--
-		return false, nil
-	}
-	done, err = r.step()
-	if !errors.Is(err, wal.ErrDiskFull) {
-		return done, err
-	}
-	r.driver.Log.Warn("disk full, waiting for free space to start the group", "error", err)
-	r.pauseTicks = askAgainTicks
-	return false, nil
-}
-
-func (r *Startup) step() (done bool, err error) {
-	d := r.driver
-	switch {
-	case !d.Node.mayStartGroups() || d.Node.Failed.Load():
-		return false, nil
-	case d.replica != d.Node.replica.Load(): // Rejoin has stored the UUID, or reset the log
-		mustWait, err := d.Start()
-		return !mustWait && err == nil, err
-	case d.New.Load() && !r.decideEmptyLog():
-		return false, nil
-	}
-	for d.Wal().Corruption() != nil {
-		if filled, err := r.fillHole(); !filled {
-			return false, err
-		}
-	}
-	if r.wantedIndex.Load() != 0 {
-		r.askForSnapshot()
-		return false, nil
-	}
-	if err := r.adoptTerm(); err != nil {
-		return false, err
-	}
-	switch err = d.startCore(); {
-	case errors.Is(err, errNoSnapshot):
-		r.wantSnapshot()
-	case !errors.Is(err, errRetired):
-		r.forgetEntries()
-		return err == nil, err
-	}
-	return false, nil
 }

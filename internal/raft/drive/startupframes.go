@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// The frames between a Startup and the peers that it asks:
+// The frames between a DeferredStart and the peers that it asks:
 //
 //	fetch:    u64 first │ u64 last
 //	entries:  u64 first │ uvarint count │ { uvarint term │ u8 type │ uvarint length │ bytes } × count
@@ -28,7 +28,7 @@ import (
 // repairBytesMax bounds one answer. A larger hole is left to the leader, or to a snapshot.
 const repairBytesMax = 32 << 20
 
-// HandleStartupFrame handles a question from the Startup of a peer, or an answer to the Startup of this group.
+// HandleStartupFrame handles a question from the DeferredStart of a peer, or an answer to the DeferredStart of this group.
 func (g *Group) HandleStartupFrame(from uint64, kind transport.Kind, payload []byte) error {
 	switch kind {
 	case KindFetch:
@@ -38,14 +38,14 @@ func (g *Group) HandleStartupFrame(from uint64, kind transport.Kind, payload []b
 	case KindTermRequest:
 		return g.serveTerm(from)
 	case KindEntries:
-		return g.Startup.Load().hearEntries(from, payload)
+		return g.DeferredStart.Load().hearEntries(from, payload)
 	case KindTerm:
-		return g.Startup.Load().hearTerm(from, payload)
+		return g.DeferredStart.Load().hearTerm(from, payload)
 	}
 	return nil
 }
 
-func (r *Startup) hearEntries(from uint64, payload []byte) error {
+func (r *DeferredStart) hearEntries(from uint64, payload []byte) error {
 	first, entries, err := decodeEntries(payload)
 	if err == nil && r != nil {
 		r.entries.add(from, fetched{first, entries}, func(fetched) bool { return true })
@@ -57,7 +57,7 @@ func (r *Startup) hearEntries(from uint64, payload []byte) error {
 
 // hearTerm records the position of a peer. An earlier answer with a higher term still holds: the peer may have lost its directory
 // since.
-func (r *Startup) hearTerm(from uint64, payload []byte) error {
+func (r *DeferredStart) hearTerm(from uint64, payload []byte) error {
 	d := codec.NewReader(payload)
 	p := PeerPosition{Term: d.U64(), Last: d.U64()}
 	if d.Failed() {
@@ -87,8 +87,8 @@ func (r *Startup) hearTerm(from uint64, payload []byte) error {
 // responds that nothing has happened, and Term and Last of a new group differ if another group has had an election.
 func (g *Group) serveTerm(from uint64) error {
 	var p PeerPosition
-	switch r := g.Startup.Load(); {
-	case g.New.Load():
+	switch r := g.DeferredStart.Load(); {
+	case g.NeedsVoterConfirmation.Load():
 		if r == nil || !g.Node.mayStartGroups() {
 			return nil
 		}
@@ -101,7 +101,7 @@ func (g *Group) serveTerm(from uint64) error {
 	default:
 		return nil
 	}
-	if p.isNew() && replicaid.IsRandom(g.Node.ID()) && !g.Created {
+	if p.isNew() && replicaid.IsRandom(g.Node.ID()) && !g.CreatedAtRuntime {
 		return nil
 	}
 	if p.isNew() && hasElection(g.Node.Wal()) {
@@ -161,7 +161,7 @@ func (g *Group) serveSnapshot(to uint64, payload []byte) error {
 	if err != nil {
 		return nil // one is being cut
 	}
-	// Without a Term the message does not count as one from a leader. LogTerm is the term of this node: see Startup.adoptTerm.
+	// Without a Term the message does not count as one from a leader. LogTerm is the term of this node: see DeferredStart.adoptTerm.
 	g.SnapshotSender.SendSnapshot(to, &pb.Message{Type: pb.MsgSnap.Enum(), From: new(g.Node.ID()), To: &to, LogTerm: new(g.Term.Load()),
 		Snapshot: snapshot}, func(error) {})
 	return nil

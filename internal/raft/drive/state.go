@@ -35,7 +35,7 @@ type StateStore interface {
 // openState opens the on-disk state, if the state machine has one, and records its position. isAhead reports that the state has
 // applied an entry that the log lacks.
 func (g *Group) openState() (isAhead bool, err error) {
-	if g.State == nil {
+	if g.DiskState == nil {
 		return false, nil
 	}
 	g.openedState.Store(nil)
@@ -43,7 +43,7 @@ func (g *Group) openState() (isAhead bool, err error) {
 	if errors.Is(err, statemachine.ErrCorrupt) {
 		g.Log.Error("on-disk state is corrupted, rebuilding it", "error", err)
 		g.Observer.Emit(Notification{Kind: CorruptionFound, Detail: err.Error()})
-		g.Applier.commits.failure, err = err, g.State.Replace()
+		g.Applier.stateCommits.failure, err = err, g.DiskState.Replace()
 	}
 	if err != nil {
 		return false, fmt.Errorf("node: open the state of group %d: %w", g.ID, err)
@@ -51,9 +51,9 @@ func (g *Group) openState() (isAhead bool, err error) {
 	if !found {
 		return false, nil
 	}
-	at := g.Applier.stage.Position()
+	at := g.Applier.state.Position()
 	g.openedState.Store(&snap.Manifest{Meta: snap.Meta{Group: g.ID, Index: at.Index, Term: at.Term, ConfState: at.Members, Time: at.Clock}})
-	return g.replacesLog(g.openedState.Load()) && !g.inherits(g.openedState.Load()), nil
+	return g.replacesLog(g.openedState.Load()) && !g.predatesLogReset(g.openedState.Load()), nil
 }
 
 // HasState reports whether a group that has not started has a non-empty on-disk state.
@@ -70,7 +70,7 @@ func (g *Group) openGuarded() (found bool, err error) {
 			err = stop.OfPanic(v, "", 0)
 		}
 	}()
-	return g.State.Open()
+	return g.DiskState.Open()
 }
 
 // startFromState resumes from the on-disk state, unless entries after it have been compacted. The state contains only committed
@@ -86,7 +86,7 @@ func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
 	if err := g.resetLogAfter(m); err != nil {
 		return false, err
 	}
-	g.time.Observe(m.Time, g.Node.Clock.Now())
+	g.clock.Observe(m.Time, g.Node.Clock.Now())
 	a.publish()
 	a.observeCatalog()
 	a.resetCommits(m.Index)
@@ -101,14 +101,15 @@ func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
 // discardState replaces the state on disk with an empty one, if it does not fit the log or a snapshot was only partly restored into
 // it.
 func (g *Group) discardState() error {
-	if g.State == nil || g.openedState.Load() == nil && !g.Applier.partlyRestored {
+	isEmpty := g.openedState.Load() == nil && !g.Applier.partlyRestored
+	if g.DiskState == nil || isEmpty {
 		return nil
 	}
 	if m := g.openedState.Load(); m != nil {
-		g.Applier.commits.failure = fmt.Errorf("the state on disk ends at index %d, term %d, which does not match the log", m.Index, m.Term)
+		g.Applier.stateCommits.failure = fmt.Errorf("the state on disk ends at index %d, term %d, which does not match the log", m.Index, m.Term)
 		g.Log.Error("discarding on-disk state that does not match the log", "index", m.Index, "term", m.Term, "log_begins", g.Wal().Mark().Index+1)
 	}
 	g.openedState.Store(nil)
 	g.Applier.partlyRestored = false
-	return g.State.Replace()
+	return g.DiskState.Replace()
 }

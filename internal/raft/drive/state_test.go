@@ -14,7 +14,7 @@ import (
 
 // aheadStage is a stage whose state was committed at index 9.
 type aheadStage struct {
-	Stage
+	ReplicatedState
 	term uint64
 }
 
@@ -32,11 +32,11 @@ func (aheadStage) Commit() error       { return nil }
 
 // putAhead gives a group that has not started a state that was committed at index 9.
 func putAhead(d *Driver) {
-	stage := aheadStage{d.Applier.stage, 1}
-	d.Applier.stage, d.State = stage, stage
+	stage := aheadStage{d.Applier.state, 1}
+	d.Applier.state, d.DiskState = stage, stage
 }
 
-// An entry is in the log before it is applied, so a state that is ahead shows that the log has lost its end. Filling a hole
+// An entry is in the log before it is applied, so a state that is ahead shows that the log has lost its tail. Filling a hole
 // would not make that log whole.
 func TestStateAheadOfTheLogRetiresTheReplica(t *testing.T) {
 	for name, damaged := range map[string]uint64{"the log looks whole": 0, "it has a hole too": 4} {
@@ -64,20 +64,20 @@ func TestNewReplicaBeginsWithTheStateOfTheOneBefore(t *testing.T) {
 
 // slowStage takes a while to begin.
 type slowStage struct {
-	Stage
+	ReplicatedState
 	meanwhile func()
 }
 
 func (s slowStage) Init(at apply.Position, members []apply.Member) {
 	s.meanwhile()
-	s.Stage.Init(at, members)
+	s.ReplicatedState.Init(at, members)
 }
 
-// Many groups begin at a time. One may find that the log has lost its end while another one restores its state. It is too late
+// Many groups begin at a time. One may find that the log has lost its tail while another one restores its state. It is too late
 // to hold that one back, so the node stops.
 func TestLossFoundWhileAGroupBeginsStopsTheNode(t *testing.T) {
 	f, d := newDamaged(t, 0)
-	d.Applier.stage = slowStage{d.Applier.stage, func() { _ = d.Node.Retire(2, errLost) }}
+	d.Applier.state = slowStage{d.Applier.state, func() { _ = d.Node.Retire(2, errLost) }}
 	f.fails = true
 	if _, err := d.Start(); err != nil {
 		t.Fatal(err)
@@ -102,8 +102,8 @@ func TestLostEndOfAGroupWithOneMember(t *testing.T) {
 	for _, namesOthers := range []bool{false, true} {
 		_, d := newFake(t, 1)
 		d.Node.HasConfiguredPeers = namesOthers
-		stage := aloneStage{aheadStage{d.Applier.stage, 1}}
-		d.Applier.stage, d.State = stage, stage
+		stage := aloneStage{aheadStage{d.Applier.state, 1}}
+		d.Applier.state, d.DiskState = stage, stage
 		if _, err := d.Start(); err == nil {
 			t.Error("the group begins without its log")
 		}

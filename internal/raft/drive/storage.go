@@ -47,7 +47,7 @@ func (s *storage) LastIndex() (uint64, error) { return s.Group.LastIndex(), nil 
 // An entry that is not applied yet has no substitute here. Raft gets the error and the group stops. The next start of the node
 // finds the corruption and fetches the entry from the other members.
 func (s *storage) Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
-	if core := s.driver.core; core != nil && core.LooksForChanges() {
+	if core := s.driver.core; core != nil && core.IsScanningForConfChanges() {
 		return s.placeholders(lo, hi), nil
 	}
 	entries, err := s.Group.Entries(lo, hi, maxBytes)

@@ -13,11 +13,11 @@ import (
 //
 // A group that no peer runs fails the survey: this node may be its only voter.
 type survey struct {
-	groups   []uint64
-	passed   int // the number of groups confirmed so far; groups[passed] is being queried
-	attempts int // failed attempts for the current group
-	// knowsLog is true if the membership of groups[0] has this log's incarnation.
-	knowsLog bool
+	groups    []uint64
+	confirmed int // the number of groups confirmed so far; groups[passed] is being queried
+	attempts  int // failed attempts for the current group
+	// hasIncarnation is true if the membership of groups[0] has this log's incarnation.
+	hasIncarnation bool
 
 	pending   int                    // requests without a response
 	reports   map[uint64]GroupReport // by peer
@@ -28,7 +28,7 @@ type survey struct {
 // surveyAttempts is how often a group may fail before the results for the other groups count as out of date.
 const surveyAttempts = 8
 
-func (s *survey) isComplete() bool { return s.passed == len(s.groups) }
+func (s *survey) isComplete() bool { return s.confirmed == len(s.groups) }
 
 func (r *Rejoin) startSurvey(groups []uint64) {
 	r.survey = &survey{groups: groups}
@@ -44,7 +44,7 @@ func (r *Rejoin) continueSurvey() {
 	peers := slices.Sorted(slices.Values(r.node.Network.Peers()))
 	s.pending, s.reports, s.isRemoved, s.isUnused = len(peers), map[uint64]GroupReport{}, false, false
 	for _, peer := range peers {
-		r.request(RejoinRequest{Kind: Inspect, Peer: peer, Group: s.groups[s.passed], survey: s})
+		r.request(RejoinRequest{Kind: Inspect, Peer: peer, Group: s.groups[s.confirmed], survey: s})
 	}
 	if len(peers) == 0 {
 		r.evaluateGroup()
@@ -67,7 +67,7 @@ func (r *Rejoin) handleSurveyResponse(response *RejoinResponse) {
 // evaluateGroup evaluates the reports on one group. If the group still needs this log, the next round queries it again.
 func (r *Rejoin) evaluateGroup() {
 	n, s := r.node, r.survey
-	group, newest := s.groups[s.passed], &apply.Membership{}
+	group, newest := s.groups[s.confirmed], &apply.Membership{}
 	for _, peer := range sortedKeys(s.reports) {
 		if m := s.reports[peer].Membership; m.Version > newest.Version {
 			newest = m
@@ -83,16 +83,16 @@ func (r *Rejoin) evaluateGroup() {
 		canSpare = canSpare && !IsMember(newest.State, n.ID()) && newest.Version >= n.appliedVersion(group)
 	}
 	if canSpare || s.isRemoved {
-		if self, _ := newest.Member(n.ID()); s.passed == 0 {
-			s.knowsLog = self.Incarnation == n.Wal().Identity().Incarnation
+		if self, _ := newest.Member(n.ID()); s.confirmed == 0 {
+			s.hasIncarnation = self.Incarnation == n.Wal().Identity().Incarnation
 		}
-		s.passed, s.attempts = s.passed+1, 0
+		s.confirmed, s.attempts = s.confirmed+1, 0
 		r.continueSurvey()
 		return
 	}
 	s.attempts++
 	if s.attempts == surveyAttempts {
-		s.passed, s.attempts = 0, 0
+		s.confirmed, s.attempts = 0, 0
 	}
 	reason := "no member responds"
 	if newest.State != nil {

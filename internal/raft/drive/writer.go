@@ -9,25 +9,25 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Ready is an element of the Ready channel, which connects the event loops to the log writer. It holds the part of a raft
+// AppendRequest is an element of the Ready channel, which connects the event loops to the log writer. It holds the part of a raft
 // Ready that must be persisted.
-type Ready struct {
+type AppendRequest struct {
 	Driver *Driver
 	// Append is nil if there is nothing to persist.
 	Append *replica.Append
-	// OnFinal is set in a group's last Ready. It is called after all earlier Readys of the group have been processed.
+	// OnFinal is set in a group's last request. It is called after all earlier requests of the group have been processed.
 	OnFinal func()
 }
 
 // These constants limit the size of a batch. A batch must fit in the WAL's entry cache, from which raft reads the entries
 // once they are durable.
 const (
-	batchReadysMax = 512
-	batchBytesMax  = 16 << 20
+	batchRequestsMax = 512
+	batchBytesMax    = 16 << 20
 )
 
 // bytes estimates how much the log writes for r.
-func (r *Ready) bytes() (n int) {
+func (r *AppendRequest) bytes() (n int) {
 	if r.Append == nil {
 		return 0
 	}
@@ -37,16 +37,16 @@ func (r *Ready) bytes() (n int) {
 	return n
 }
 
-// Writer implements group commit: it combines the queued Readys of all groups into one WAL write and one fsync. For each
+// Writer implements group commit: it combines the queued requests of all groups into one WAL write and one fsync. For each
 // batch, the log writer goroutine (node/stages.go) calls Collect, passes Updates to wal.Log.Append, and then calls Deliver.
 //
-// Invariant: the responses of a Ready are delivered only after its append is durable, and in the order of the Readys.
+// Invariant: the responses of a request are delivered only after its append is durable, and in the order of the requests.
 type Writer struct {
 	node    *Node
-	batch   []Ready
+	batch   []AppendRequest
 	updates []wal.Update
 	states  []wal.State // backing array for wal.Update.State
-	// HadSeveralGroups is true if the first and last Ready of the previous batch came from different groups. The log writer uses it as a
+	// HadSeveralGroups is true if the first and last request of the previous batch came from different groups. The log writer uses it as a
 	// hint that several groups are writing.
 	HadSeveralGroups bool
 }
@@ -54,17 +54,17 @@ type Writer struct {
 // NewWriter returns the Writer for a node.
 func NewWriter(n *Node) *Writer { return &Writer{node: n} }
 
-// Collect starts a batch with first, and adds Readys from next until there are no more or the batch is full.
-func (w *Writer) Collect(first Ready, next func() (Ready, bool)) {
+// Collect starts a batch with first, and adds requests from next until there are no more or the batch is full.
+func (w *Writer) Collect(first AppendRequest, next func() (AppendRequest, bool)) {
 	w.batch = append(w.batch[:0], first)
-	first.Driver.loop.readyDequeued()
+	first.Driver.loop.requestDequeued()
 	size := first.bytes()
-	for len(w.batch) < batchReadysMax && size < batchBytesMax {
+	for len(w.batch) < batchRequestsMax && size < batchBytesMax {
 		r, ok := next()
 		if !ok {
 			return
 		}
-		r.Driver.loop.readyDequeued()
+		r.Driver.loop.requestDequeued()
 		w.batch = append(w.batch, r)
 		size += r.bytes()
 	}
@@ -158,11 +158,11 @@ func (g *Group) sendResponses(responses []*pb.Message) (own []*pb.Message) {
 	return own
 }
 
-// Drop discards the current batch and the given Readys after a WAL failure. It sends no responses, because nothing was
+// Drop discards the current batch and the given requests after a WAL failure. It sends no responses, because nothing was
 // persisted. It still calls OnFinal, so that the removal of a group can complete.
-func (w *Writer) Drop(more ...Ready) {
+func (w *Writer) Drop(more ...AppendRequest) {
 	for _, r := range more {
-		r.Driver.loop.readyDequeued()
+		r.Driver.loop.requestDequeued()
 	}
 	for _, r := range append(w.batch, more...) {
 		if r.OnFinal != nil {
@@ -172,9 +172,9 @@ func (w *Writer) Drop(more ...Ready) {
 	w.batch = nil
 }
 
-// Commits returns WAL updates for the commit indexes that have not been persisted yet. The node writes them during
+// CommitIndexUpdates returns WAL updates for the commit indexes that have not been persisted yet. The node writes them during
 // shutdown.
-func (n *Node) Commits() (updates []wal.Update) {
+func (n *Node) CommitIndexUpdates() (updates []wal.Update) {
 	n.Process.Each(func(g *Group) {
 		state, commit := g.Wal().State(), g.Commit.Load()
 		if g.Started.Load() && g.Failure() == nil && commit > state.Commit {

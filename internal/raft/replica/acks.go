@@ -11,8 +11,8 @@ import (
 type acks struct {
 	// stable is the index of the last entry acknowledged as durable.
 	stable uint64
-	// handed is the position of the last committed entry or snapshot queued for the apply stage.
-	handed position
+	// queuedForApply is the position of the last committed entry or snapshot queued for the apply stage.
+	queuedForApply position
 	// applying is the size in bytes of the entries queued for the apply stage and not yet acknowledged.
 	applying int
 	// applied is the index of the last entry acknowledged as applied, or restored from a snapshot.
@@ -25,15 +25,15 @@ const applyingMax = maxApplyBytes / 4
 
 const maxApplyBytes = 16 << 20
 
-func (a *acks) handOutAppend(entries []*pb.Entry) {
+func (a *acks) onAppend(entries []*pb.Entry) {
 	if len(entries) > 0 {
 		a.stable = min(a.stable, entries[0].GetIndex()-1)
 	}
 }
 
-func (a *acks) handOutApply(entries []*pb.Entry) {
+func (a *acks) onApply(entries []*pb.Entry) {
 	for _, e := range entries {
-		a.handed = position{e.GetIndex(), e.GetTerm()}
+		a.queuedForApply = position{e.GetIndex(), e.GetTerm()}
 		a.applying += len(e.GetData())
 	}
 }
@@ -73,17 +73,17 @@ func (r *Replica) awaitsAppended() bool {
 // awaitsApplied reports whether acknowledging applied entries (other than membership changes) could unblock work:
 // queued commands, a pending membership change, more committed entries, or leaving a joint configuration.
 func (r *Replica) awaitsApplied() bool {
-	isBatching := len(r.queue) > 0 && r.awaitsResponses()
-	hasApplyBacklog := r.acks.applying > applyingMax || min(r.commit, r.acks.stable) > r.acks.handed.index
+	isBatching := len(r.queue) > 0 && r.isPaced()
+	hasApplyBacklog := r.acks.applying > applyingMax || min(r.commit, r.acks.stable) > r.acks.queuedForApply.index
 	mustLeaveJoint := r.role == raft.StateLeader && isJoint(r.members.state)
 	return r.uncommittedFull || r.delayed || isBatching || r.members.waiting != nil || hasApplyBacklog || mustLeaveJoint
 }
 
-// Settled returns the index up to which acknowledgements from followers have no further effect. This is the commit
+// RedundantAckIndex returns the index up to which acknowledgements from followers have no further effect. This is the commit
 // index, or 0 while an acknowledgement could make the leader send a message. That happens if a follower is being
 // probed, has a full inflight window, or has received only part of a large proposal. It also happens if a follower
 // was sent a heartbeat before it acknowledged the committed entries, because raft then resends the commit index.
-func (r *Replica) Settled() uint64 {
+func (r *Replica) RedundantAckIndex() uint64 {
 	if r.role != raft.StateLeader || r.members.waiting != nil ||
 		r.rn.BasicStatus().LeadTransferee != raft.None {
 		return 0

@@ -88,16 +88,16 @@ func TestTransferAwaitsAnswers(t *testing.T) {
 	c.elect(1)
 	c.settle()
 	leader := c.cores[1]
-	if got, want := leader.Settled(), leader.Status().Commit; got != want {
+	if got, want := leader.RedundantAckIndex(), leader.Status().Commit; got != want {
 		t.Errorf("settled %d, want the commit index %d", got, want)
 	}
-	if got := c.cores[2].Settled(); got != 0 {
+	if got := c.cores[2].RedundantAckIndex(); got != 0 {
 		t.Errorf("settled %d on a follower, which gets no answers", got)
 	}
 	c.cut[3] = true
 	must(t, leader.Transfer(3))
 	c.carryAll()
-	if got := leader.Settled(); got != 0 {
+	if got := leader.RedundantAckIndex(); got != 0 {
 		t.Errorf("settled %d during a transfer", got)
 	}
 }
@@ -117,7 +117,7 @@ func TestProbingLeaderAwaitsAnswers(t *testing.T) {
 	c.settle()
 	c.cut[3] = false
 	leader.Unreachable(3)
-	if got := leader.Settled(); got != 0 {
+	if got := leader.RedundantAckIndex(); got != 0 {
 		t.Errorf("settled %d while a member is probed", got)
 	}
 	c.tick()
@@ -128,7 +128,7 @@ func TestProbingLeaderAwaitsAnswers(t *testing.T) {
 	for range 3 {
 		c.tick()
 	}
-	if got, want := leader.Settled(), leader.Status().Commit; got != want {
+	if got, want := leader.RedundantAckIndex(), leader.Status().Commit; got != want {
 		t.Errorf("settled %d, want the commit index %d", got, want)
 	}
 }
@@ -267,7 +267,7 @@ func TestAnswerAfterAHeartbeatIsAwaited(t *testing.T) {
 	}
 	c.hold, c.network = nil, slow[:1]
 	c.settle() // asks whether the answer may wait, and leads to something
-	if got, want := c.cores[1].Settled(), c.cores[1].Status().Commit; got != want {
+	if got, want := c.cores[1].RedundantAckIndex(), c.cores[1].Status().Commit; got != want {
 		t.Errorf("settled %d, want the commit index %d", got, want)
 	}
 }

@@ -39,8 +39,8 @@ func (r *Replica) tryDefer(m *pb.Message) bool {
 	return true
 }
 
-// Holding reports whether there are deferred messages for Flush to send.
-func (r *Replica) Holding() bool { return len(r.deferred.messages) > 0 }
+// HasDeferredMessages reports whether there are deferred messages for Flush to send.
+func (r *Replica) HasDeferredMessages() bool { return len(r.deferred.messages) > 0 }
 
 // Flush puts the deferred messages into the next Ready.
 func (r *Replica) Flush() {

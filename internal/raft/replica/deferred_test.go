@@ -65,7 +65,7 @@ func TestHeldCommitIndexGoesOutWithATick(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
 	c.propose("a")
-	if !c.cores[1].Holding() {
+	if !c.cores[1].HasDeferredMessages() {
 		t.Fatal("the leader holds nothing back")
 	}
 	c.cores[1].Tick()

@@ -44,7 +44,7 @@ func (r *Replica) addHint(m *pb.Message) {
 	if m.GetType() != pb.MsgPreVote && m.GetType() != pb.MsgPreVoteResp {
 		return // before committed is allocated: this runs for every append
 	}
-	if committed := r.acks.handed; committed.term != 0 {
+	if committed := r.acks.queuedForApply; committed.term != 0 {
 		switch m.GetType() {
 		case pb.MsgPreVote:
 			m.Commit, m.RejectHint = &committed.index, &committed.term // LogTerm is that of the candidate's last entry

@@ -337,7 +337,7 @@ func (r *Replica) Restored(version uint64) { r.members.version = version }
 func (r *Replica) Members() *pb.ConfState { return r.members.state }
 
 // MembersSettled reports whether Members reflects every membership change in the log, committed or not.
-func (r *Replica) MembersSettled() bool { return r.members.logged <= r.acks.handed.index }
+func (r *Replica) MembersSettled() bool { return r.members.logged <= r.acks.queuedForApply.index }
 
 // PendingChanges removes and returns all requested changes, so that the caller can fail them.
 func (r *Replica) PendingChanges() []ChangeResult {
@@ -398,9 +398,9 @@ func isLearner(state *pb.ConfState, id uint64) bool {
 	return slices.Contains(state.GetLearners(), id)
 }
 
-// handOutChange applies a membership change and records it in a. batch is nil unless this replica proposed the
+// applyCommittedChange applies a membership change and records it in a. batch is nil unless this replica proposed the
 // change.
-func (r *Replica) handOutChange(e *pb.Entry, batch *Batch, a *Apply) {
+func (r *Replica) applyCommittedChange(e *pb.Entry, batch *Batch, a *Apply) {
 	var own ConfProposal
 	if batch != nil {
 		own = batch.change

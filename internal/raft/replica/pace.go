@@ -1,6 +1,6 @@
 package replica
 
-// pace improves batching by delaying the leader's next entry until the previous entry is applied. reads.answering
+// pace improves batching by delaying the leader's next entry until the previous entry is applied. reads.serving
 // does the same for ReadIndex requests.
 //
 // Clients usually send their next command as soon as they receive a response. If the leader built the next entry as
@@ -14,8 +14,8 @@ type pace struct {
 	// newest is the index that must be applied before the next entry is built, or 0.
 	newest uint64
 
-	// watched is the index of the entry whose latency is being sampled, or 0.
-	watched uint64
+	// sampled is the index of the entry whose latency is being sampled, or 0.
+	sampled uint64
 	// packed and durable are the monotonic times at which the sampled entry was built and became durable locally.
 	// durable is 0 until then.
 	packed, durable int64
@@ -30,26 +30,26 @@ const paceWeight = 8
 // onPacked records that the leader has built an entry of commands.
 func (p *pace) onPacked(index uint64, mono int64) {
 	p.newest = index
-	if p.watched == 0 {
-		p.watched, p.packed, p.durable = index, mono, 0
+	if p.sampled == 0 {
+		p.sampled, p.packed, p.durable = index, mono, 0
 	}
 }
 
 // onDurable records that an append is durable locally.
 func (p *pace) onDurable(mono int64) {
-	if p.watched != 0 && p.durable == 0 {
+	if p.sampled != 0 && p.durable == 0 {
 		p.durable = mono
 	}
 }
 
 // onApplied records the new applied index.
 func (p *pace) onApplied(applied uint64, mono int64) {
-	if p.watched == 0 || p.durable == 0 || applied < p.watched {
+	if p.sampled == 0 || p.durable == 0 || applied < p.sampled {
 		return
 	}
 	p.appendLatency += (p.durable - p.packed - p.appendLatency) / paceWeight
 	p.applyLatency += (mono - p.durable - p.applyLatency) / paceWeight
-	p.watched = 0
+	p.sampled = 0
 }
 
 // waits reports whether the next entry must be delayed, given the applied index.
@@ -57,5 +57,5 @@ func (p *pace) waits(applied uint64) bool {
 	return p.newest > applied && p.applyLatency <= 2*p.appendLatency
 }
 
-// awaitsResponses reports whether the leader's next entry waits for an acknowledgement of applied entries.
-func (r *Replica) awaitsResponses() bool { return r.pace.waits(r.members.applied.index) }
+// isPaced reports whether the leader's next entry waits for an acknowledgement of applied entries.
+func (r *Replica) isPaced() bool { return r.pace.waits(r.members.applied.index) }

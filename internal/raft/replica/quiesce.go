@@ -19,7 +19,7 @@ type Quiescence struct {
 // must be a majority, and the leader must have heard from each since its last quorum check. So the first check after
 // the group wakes succeeds, and the second counts only members that have answered since.
 func (r *Replica) Quiesce(alive func(id uint64) bool) (Quiescence, bool) {
-	if r.role != raft.StateLeader || r.acks.handed.term != r.term || !r.isIdle() {
+	if r.role != raft.StateLeader || r.acks.queuedForApply.term != r.term || !r.isIdle() {
 		return Quiescence{}, false
 	}
 	rest := Quiescence{Term: r.term, Index: r.last}
@@ -56,8 +56,8 @@ func (r *Replica) QuiescesWith(leader, term, index uint64) bool {
 func (r *Replica) isIdle() bool {
 	waiting := len(r.queue) + len(r.proposed) + len(r.uncommitted.list) + len(r.reads.arrived) +
 		len(r.reads.waiting)
-	if waiting != 0 || r.unsyncedAppends != 0 || r.commit != r.last || r.HasReady() || r.Holding() ||
-		r.reads.open || r.reads.renewal || r.members.waiting != nil || isJoint(r.members.state) ||
+	if waiting != 0 || r.unsyncedAppends != 0 || r.commit != r.last || r.HasReady() || r.HasDeferredMessages() ||
+		r.reads.inFlight || r.reads.renewal || r.members.waiting != nil || isJoint(r.members.state) ||
 		r.empty || r.fault != nil {
 		return false
 	}

@@ -189,7 +189,7 @@ func (h *host) ready() {
 		}
 		h.checks.ended(h, rd)
 	}
-	if h.core.Holding() && h.rng.IntN(4) == 0 {
+	if h.core.HasDeferredMessages() && h.rng.IntN(4) == 0 {
 		h.core.Flush()
 	}
 	h.waits = h.core.Deferrable()

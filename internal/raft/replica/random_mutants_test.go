@@ -23,7 +23,7 @@ type randomMutant struct {
 var randomMutants = []randomMutant{
 	{"a vote leaves before it is durable", "power cuts", 20, sendEarly("MsgVoteResp")},
 	{"a refused vote names the term that the log on disk has", "slow disks,partitions,transfers", 2000,
-		[]mutanttest.Edit{{"hint.go", "if committed := r.acks.handed; committed.term != 0 {",
+		[]mutanttest.Edit{{"hint.go", "if committed := r.acks.queuedForApply; committed.term != 0 {",
 			"if term, err := r.config.Storage.Term(r.commit); err == nil && term != 0 {\n" +
 				"		committed := position{r.commit, term}"}}},
 	{"an empty member answers the question before a change", "changes of members,long transfers", 500,

@@ -45,15 +45,15 @@ type reads struct {
 	renewal bool   // start a round to renew the lease, even if no read waits
 
 	// The round under way, when open.
-	open    bool
-	current []Read
-	round   round
-	ticks   int // since it began
+	inFlight bool
+	current  []Read
+	round    round
+	ticks    int // since it began
 
 	responders responders // of rounds
 
-	// answering is set from the confirmation of a round until the caller calls Answered: see pace.
-	answering bool
+	// serving is set from the confirmation of a round until the caller calls Answered: see pace.
+	serving bool
 
 	confirmed round // the newest round that was confirmed; index 0 = none
 	lease     round // the newest one that the lease counts from; index 0 = none
@@ -69,18 +69,18 @@ type round struct {
 	index       uint64 // the read index, once confirmed
 }
 
-// wanted reports whether a new round should start as soon as there is a leader.
-func (r *reads) wanted() bool {
-	if r.open {
+// needsRound reports whether a new round should start as soon as there is a leader.
+func (r *reads) needsRound() bool {
+	if r.inFlight {
 		return false
 	}
-	hasReads := len(r.waiting) > 0 && !r.answering
+	hasReads := len(r.waiting) > 0 && !r.serving
 	return hasReads || r.renewal
 }
 
 // start begins a round and returns its id.
 func (r *reads) start(leader, term uint64, mono int64) uint64 {
-	r.open, r.renewal = true, false
+	r.inFlight, r.renewal = true, false
 	r.current, r.waiting = r.waiting, nil
 	r.round = round{id: r.next, began: mono, leader: leader, term: term, grantsLease: true}
 	r.ticks = 0
@@ -91,7 +91,7 @@ func (r *reads) start(leader, term uint64, mono int64) uint64 {
 // tick ages the open round. Raft drops rounds silently (no leader, a lost message), so after limit ticks the reads
 // get a new round with a new id.
 func (r *reads) tick(limit int) {
-	if !r.open {
+	if !r.inFlight {
 		return
 	}
 	r.ticks++
@@ -103,14 +103,14 @@ func (r *reads) tick(limit int) {
 // retryAtNextTick expires the open round if it has asked this peer. An immediate retry could fail immediately, in a
 // loop.
 func (r *reads) retryAtNextTick(peer uint64, limit int) {
-	if r.open && r.round.leader == peer {
+	if r.inFlight && r.round.leader == peer {
 		r.ticks = limit
 	}
 }
 
 // observe retries the open round if the leader has changed.
 func (r *reads) observe(leader uint64) {
-	if r.open && r.round.leader != leader {
+	if r.inFlight && r.round.leader != leader {
 		r.retry()
 	}
 }
@@ -118,12 +118,12 @@ func (r *reads) observe(leader uint64) {
 // retry abandons the open round, and puts its reads at the head of waiting.
 func (r *reads) retry() {
 	r.waiting = append(r.current, r.waiting...)
-	r.current, r.open = nil, false
+	r.current, r.inFlight = nil, false
 }
 
 // confirm closes the open round if state answers it. It ignores late answers to earlier rounds.
 func (r *reads) confirm(state raft.ReadState) (confirmed ReadRound, ok bool) {
-	if len(state.RequestCtx) != 8 || !r.open ||
+	if len(state.RequestCtx) != 8 || !r.inFlight ||
 		binary.LittleEndian.Uint64(state.RequestCtx) != r.round.id {
 		return ReadRound{}, false
 	}
@@ -133,7 +133,7 @@ func (r *reads) confirm(state raft.ReadState) (confirmed ReadRound, ok bool) {
 		r.lease = r.round
 	}
 	confirmed = ReadRound{Index: state.Index, Reads: r.current, Confirmed: true}
-	r.current, r.open, r.answering = nil, false, len(confirmed.Reads) > 0
+	r.current, r.inFlight, r.serving = nil, false, len(confirmed.Reads) > 0
 	return confirmed, true
 }
 

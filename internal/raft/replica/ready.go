@@ -165,7 +165,7 @@ func (r *Replica) canDrainQueue() bool {
 	if status.RaftState != raft.StateLeader {
 		return status.Lead != raft.None
 	}
-	isThrottled := r.unsyncedAppends >= r.config.AppendsAhead || r.awaitsResponses()
+	isThrottled := r.unsyncedAppends >= r.config.AppendsAhead || r.isPaced()
 	return !isThrottled && status.LeadTransferee == raft.None && !r.members.paused
 }
 
@@ -401,7 +401,7 @@ func (r *Replica) updateState(rd raft.Ready, out *Ready) {
 	}
 	if r.lead != prevLead || r.role != prevRole || r.term != prevTerm {
 		out.Changed = true
-		r.pace.newest, r.pace.watched = 0, 0
+		r.pace.newest, r.pace.sampled = 0, 0
 	}
 }
 
@@ -424,7 +424,7 @@ func (r *Replica) buildAppend(m *pb.Message, rd raft.Ready) *Append {
 		return m.GetType() == pb.MsgPreVoteResp && m.GetReject()
 	})
 	r.members.trackLastChange(a.Entries)
-	r.acks.handOutAppend(a.Entries)
+	r.acks.onAppend(a.Entries)
 	if len(a.Entries) > 0 {
 		r.unsyncedAppends++
 	}
@@ -437,7 +437,7 @@ func (r *Replica) resetToSnapshot(meta *pb.SnapshotMetadata, entries []*pb.Entry
 	index, term := meta.GetIndex(), meta.GetTerm()
 	r.last, r.terms = max(index, lastIndexOf(entries)), history{{index, term}}
 	r.terms.append(entries)
-	r.acks.handed = position{index, term}
+	r.acks.queuedForApply = position{index, term}
 	r.acks.stable = min(r.acks.stable, index-1) // the snapshot is not durable yet
 	// The snapshot may or may not include this replica's proposals, so their outcome is unknown.
 	r.failBatches(r.uncommitted.upTo(index), true, errors.New("replica: log replaced by a snapshot"))
@@ -464,12 +464,12 @@ func lastIndexOf(entries []*pb.Entry) uint64 {
 func (r *Replica) queueCommitted(m *pb.Message) (hasConfChange bool) {
 	a := &Apply{Entries: m.GetEntries(), Done: m.GetResponses(), MinMatch: r.minMatch()}
 	r.committed = append(r.committed, a)
-	r.acks.handOutApply(a.Entries)
+	r.acks.onApply(a.Entries)
 	for i, e := range a.Entries {
 		batch, lost := r.uncommitted.resolve(e.GetIndex(), e.GetTerm())
 		r.failBatches(lost, false, ErrOverwritten)
 		if e.GetType() != pb.EntryNormal {
-			r.handOutChange(e, batch, a)
+			r.applyCommittedChange(e, batch, a)
 			continue
 		}
 		if batch != nil {
@@ -513,27 +513,27 @@ type Deferrable struct {
 type Wait uint8
 
 const (
-	NoWait       Wait = iota
-	ForLog            // wait for an fsync (commands) or a ReadIndex response (reads)
-	ForResponses      // wait until the previous entry is applied, or the previous reads are served
+	NoWait   Wait = iota
+	ForIO         // wait for an fsync (commands) or a ReadIndex response (reads)
+	ForApply      // wait until the previous entry is applied, or the previous reads are served
 )
 
 // Deferrable reports which input the replica cannot act on yet.
 func (r *Replica) Deferrable() Deferrable {
 	w := Deferrable{Appended: !r.awaitsAppended(), Applied: !r.awaitsApplied(),
-		ReadsServed: !r.reads.answering || len(r.reads.waiting) == 0}
+		ReadsServed: !r.reads.serving || len(r.reads.waiting) == 0}
 	switch {
 	case r.role != raft.StateLeader:
 	case r.unsyncedAppends >= r.config.AppendsAhead:
-		w.Commands = ForLog
-	case r.awaitsResponses():
-		w.Commands = ForResponses
+		w.Commands = ForIO
+	case r.isPaced():
+		w.Commands = ForApply
 	}
 	switch {
-	case r.reads.open:
-		w.Reads = ForLog
-	case r.reads.answering:
-		w.Reads = ForResponses
+	case r.reads.inFlight:
+		w.Reads = ForIO
+	case r.reads.serving:
+		w.Reads = ForApply
 	}
 	return w
 }

@@ -207,7 +207,7 @@ func New(config Config) (*Replica, error) {
 		commit:      status.GetCommit(),
 		last:        last,
 		terms:       readHistory(config.Storage, last),
-		acks:        acks{stable: last, handed: position{config.Applied, appliedTerm}, applied: config.Applied},
+		acks:        acks{stable: last, queuedForApply: position{config.Applied, appliedTerm}, applied: config.Applied},
 		members:     members{state: state, version: config.Version, logged: last},
 		reads:       reads{next: config.ReadSeed},
 		empty:       len(state.GetVoters()) == 0,
@@ -296,7 +296,7 @@ func (r *Replica) Appended(mono int64) {
 func (r *Replica) Applied(mono int64) { r.pace.onApplied(r.members.applied.index, mono) }
 
 // ReadsServed notifies the replica that the reads returned in Ready.Reads have been served.
-func (r *Replica) ReadsServed() { r.reads.answering = false }
+func (r *Replica) ReadsServed() { r.reads.serving = false }
 
 // Read queues reads. A single ReadIndex request serves all reads that are queued when it is sent.
 func (r *Replica) Read(arrived []Read) { r.reads.arrived = append(r.reads.arrived, arrived...) }
@@ -332,7 +332,7 @@ func (r *Replica) tick(tickRaft bool) {
 	}
 	r.noVoteTicks = max(0, r.noVoteTicks-1)
 	r.uncommittedFull, r.delayed, r.forwardFailed = false, false, false
-	r.pace.newest, r.reads.answering = 0, false // batching delays last at most one tick
+	r.pace.newest, r.reads.serving = 0, false // batching delays last at most one tick
 	r.Flush()
 	r.reads.tick(r.config.ElectionTicks)
 	r.tickTransfer()
@@ -449,9 +449,9 @@ type Status struct {
 	// Version is the index of the last membership change applied to raft.
 	Version uint64
 	Learner bool
-	// Current is set if the replica is the leader and has applied an entry of its own term, and therefore all entries
+	// HasAppliedOwnTerm is set if the replica is the leader and has applied an entry of its own term, and therefore all entries
 	// committed in earlier terms.
-	Current bool
+	HasAppliedOwnTerm bool
 	// Empty is set if the replica has no log yet. An empty replica neither votes nor campaigns.
 	Empty bool
 	// Fault, if not nil, is the reason why the replica must stop participating in the group.
@@ -462,18 +462,18 @@ type Status struct {
 func (r *Replica) Status() Status {
 	return Status{Role: r.role, Term: r.term, Leader: r.lead, Commit: r.commit, LastIndex: r.last,
 		Queued: len(r.queue), Version: r.members.version,
-		Current: r.role == raft.StateLeader && r.members.applied.term == r.term,
-		Learner: isLearner(r.members.state, r.config.ID), Empty: r.empty, Fault: r.fault}
+		HasAppliedOwnTerm: r.role == raft.StateLeader && r.members.applied.term == r.term,
+		Learner:           isLearner(r.members.state, r.config.ID), Empty: r.empty, Fault: r.fault}
 }
 
-// LooksForChanges reports whether the current call to Storage.Entries is raft's scan for unapplied configuration
+// IsScanningForConfChanges reports whether the current call to Storage.Entries is raft's scan for unapplied configuration
 // changes, which precedes a campaign. Raft's only other calls happen on the leader or inside RawNode.Ready.
-func (r *Replica) LooksForChanges() bool {
+func (r *Replica) IsScanningForConfChanges() bool {
 	return !r.inRaftReady && r.rn.BasicStatus().RaftState != raft.StateLeader // r.role is as of the last Ready
 }
 
-// Reached returns a peer's match index. ok is false if this replica is not the leader or the peer is not a member.
-func (r *Replica) Reached(peer uint64) (index uint64, ok bool) {
+// MatchIndex returns a peer's match index. ok is false if this replica is not the leader or the peer is not a member.
+func (r *Replica) MatchIndex(peer uint64) (index uint64, ok bool) {
 	if r.role != raft.StateLeader {
 		return 0, false
 	}
@@ -490,14 +490,14 @@ func (r *Replica) Reached(peer uint64) (index uint64, ok bool) {
 // section 6.4). Raft performs the same check, except in a group with a single voter.
 func (r *Replica) readLeader() uint64 {
 	status := r.rn.BasicStatus()
-	if status.Lead == r.config.ID && r.acks.handed.term != status.GetTerm() {
+	if status.Lead == r.config.ID && r.acks.queuedForApply.term != status.GetTerm() {
 		return raft.None
 	}
 	return status.Lead
 }
 
 // canStartRound reports whether Ready can send a new ReadIndex request.
-func (r *Replica) canStartRound() bool { return r.reads.wanted() && r.readLeader() != raft.None }
+func (r *Replica) canStartRound() bool { return r.reads.needsRound() && r.readLeader() != raft.None }
 
 // isPrematureReadIndex reports whether m is a ReadIndex request that the group's only voter cannot serve yet; see
 // readLeader. The sender retries.

@@ -167,7 +167,7 @@ func (c *cluster) carryAll() {
 				core := c.cores[m.GetTo()]
 				err := error(nil)
 				late := m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetIndex() != 0 &&
-					m.GetIndex() <= core.Settled()
+					m.GetIndex() <= core.RedundantAckIndex()
 				c.unawaited(core, late, func() { err = core.Step(m.GetFrom(), m) })
 				if err != nil && !errors.Is(err, replica.ErrRejected) {
 					c.t.Fatal(err)
@@ -185,7 +185,7 @@ func (c *cluster) carryAll() {
 // flush lets the cores send what they hold back and reports whether there was anything.
 func (c *cluster) flush() (held bool) {
 	for _, core := range c.cores {
-		held = held || core.Holding()
+		held = held || core.HasDeferredMessages()
 		core.Flush()
 	}
 	return held

@@ -387,7 +387,7 @@ func (s *script) carryAll() {
 // flush lets the cores send what they hold back and reports whether there was anything.
 func (s *script) flush() (held bool) {
 	for _, core := range s.cores {
-		held = held || core.Holding()
+		held = held || core.HasDeferredMessages()
 		core.Flush()
 	}
 	return held

@@ -75,7 +75,7 @@ func (r *Replica) HandOverAvoiding(avoid func(id uint64) bool) (to uint64) {
 func (r *Replica) RankAvoiding(avoid func(id uint64) bool) func(id uint64) uint64 {
 	commit := r.rn.BasicStatus().GetCommit()
 	return func(id uint64) uint64 {
-		if reached, _ := r.Reached(id); avoid(id) || reached < commit || r.transfer.failed != raft.None {
+		if reached, _ := r.MatchIndex(id); avoid(id) || reached < commit || r.transfer.failed != raft.None {
 			return 1
 		}
 		return 2

@@ -79,7 +79,7 @@ func (p *process) endAsks(peer uint64) {
 // report tells a peer the members, and their progress if this replica leads (node/memberstep.go).
 func (g *group) report(core *replica.Replica, to uint64) *drive.GroupReport {
 	s := core.Status()
-	r := &drive.GroupReport{Membership: g.drive.Applier.Membership(), Leader: s.Leader, Leads: s.Current}
+	r := &drive.GroupReport{Membership: g.drive.Applier.Membership(), Leader: s.Leader, IsLeader: s.HasAppliedOwnTerm}
 	g.p.h.followed[g.id][replicaid.Member(s.Leader)] = g.w.now
 	for _, at := range core.Progress() {
 		if g.p.isConnected(at.ID) {

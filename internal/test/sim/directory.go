@@ -49,7 +49,7 @@ type directory struct {
 	// owed is what the log had promised before it was damaged. It is kept until the group starts again.
 	owed map[uint64]*debt
 	// inFlight is the append that was under way when the process died.
-	inFlight []drive.Ready
+	inFlight []drive.AppendRequest
 	mending  []uint64 // groups whose holes were being filled; they may be filled even if that failed
 }
 

@@ -26,7 +26,7 @@ type group struct {
 	steps     uint64 // counts the scheduled steps of the startup; only the last one runs
 
 	machine   *machine
-	stage     *apply.Stage // around the machine
+	stage     *apply.State // around the machine
 	tasks     []drive.Task // for the apply stage
 	memory    []drive.Task // the slice of the last batch of tasks, for reuse
 	turns     func()       // applyAll
@@ -61,9 +61,9 @@ func newGroup(p *process, id uint64) *group {
 	shared.Snapshots.Store = &groupSnapshots{g}
 	if g.stage = apply.New(g.mutateMachine()); p.w.isDurable() {
 		g.stage = apply.New(&durableMachine{g.machine, g})
-		shared.State = &stateStore{g}
+		shared.DiskState = &stateStore{g}
 	}
-	shared.Applier = drive.NewApplier(shared, &watchedStage{Stage: g.stage, g: g})
+	shared.Applier = drive.NewApplier(shared, &watchedStage{State: g.stage, g: g})
 	g.drive = drive.NewDriver(shared, p.loop)
 	return g
 }
@@ -72,7 +72,7 @@ func newGroup(p *process, id uint64) *group {
 func (g *group) start() error {
 	asks, err := g.drive.Start()
 	if err == nil && asks {
-		g.drive.Startup.Store(drive.NewStartup(g.drive))
+		g.drive.DeferredStart.Store(drive.NewDeferredStart(g.drive))
 	}
 	return err
 }
@@ -86,7 +86,7 @@ func (g *group) stepStartupAfter(d time.Duration) {
 		if step != g.steps || g.p.failed != nil {
 			return
 		}
-		switch done, err := g.drive.Startup.Load().Step(); {
+		switch done, err := g.drive.DeferredStart.Load().Step(); {
 		case err != nil:
 			g.drive.Fail(err)
 		case !done:
@@ -118,7 +118,7 @@ func (g *group) Post(m drive.Event) bool {
 	if m.Kind == drive.EventMessages || m.Kind == drive.EventSnapshot {
 		g.notePromises(m.Messages)
 	}
-	taken, due := g.inbox.Add(&m, g.drive.Settled.Load())
+	taken, due := g.inbox.Add(&m, g.drive.RedundantAckIndex.Load())
 	if due {
 		g.p.schedule(g)
 	}
@@ -227,7 +227,7 @@ func (g *group) Emit(e drive.Notification) {
 }
 
 // persist checks what the core wants persisted and puts it into the Ready channel.
-func (g *group) persist(r drive.Ready) {
+func (g *group) persist(r drive.AppendRequest) {
 	if r.Append != nil {
 		g.p.checkMayStore()
 		g.writeNext(r.Append.Entries)

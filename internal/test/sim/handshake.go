@@ -61,7 +61,7 @@ func (p *process) judge(q *process) verdict {
 		switch peer := drive.DecodeStatus(transport.Handshake{Identity: *q.identity}); {
 		case p.node.CheckCluster(&peer.Identity) != nil || p.identity.ClusterID != q.identity.ClusterID:
 			result.verdict = wrongCluster
-		case !p.admission.Admits(peer.ID, peer.Incarnation):
+		case !p.peerFilter.Admits(peer.ID, peer.Incarnation):
 			result.verdict = wrongIncarnation
 		default:
 			p.checkSameCluster(q)

@@ -20,7 +20,7 @@ func (p *process) noteCluster() {
 	if p.node.Retirement() != nil {
 		return
 	}
-	h.uuid = p.node.Identity().Cluster.UUID
+	h.uuid = p.node.AdvertisedIdentity().Cluster.UUID
 	h.metadata, _ = p.node.Wal().Metadata()
 	for _, other := range p.w.hosts {
 		if h.uuid != "" && other.uuid != "" && other.uuid != h.uuid {
@@ -31,7 +31,7 @@ func (p *process) noteCluster() {
 
 // checkSameCluster checks a connection that is accepted: only probes cross between UUIDs.
 func (p *process) checkSameCluster(q *process) {
-	if own, other := p.node.Identity().Cluster.UUID, q.node.Identity().Cluster.UUID; own == "" || own != other || p.w != q.w {
+	if own, other := p.node.AdvertisedIdentity().Cluster.UUID, q.node.AdvertisedIdentity().Cluster.UUID; own == "" || own != other || p.w != q.w {
 		p.w.violated("isolation", "node %d with the UUID %q accepts node %d with %q", p.h.id, own, q.h.id, other)
 	}
 }
@@ -57,7 +57,7 @@ func (p *process) checkMayStore() {
 // checkConflict checks that no member of the only cluster reports another one, whichever release has created its directory.
 func (p *process) checkConflict() {
 	c := p.node.Condition()
-	if p.w.other == nil && p.node.Identity().Cluster.UUID != "" && (c.Conflict != "" || len(c.Foreign) > 0) {
+	if p.w.other == nil && p.node.AdvertisedIdentity().Cluster.UUID != "" && (c.Conflict != "" || len(c.Foreign) > 0) {
 		p.w.violated("no conflict", "node %d reports %d nodes of another cluster, and the conflict %q", p.h.id, len(c.Foreign), c.Conflict)
 	}
 }

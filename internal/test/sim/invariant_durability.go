@@ -18,7 +18,7 @@ import (
 
 // promiseBatch records what a synced append has confirmed. It goes by what raft asked for, not by what
 // was written.
-func (h *host) promiseBatch(batch []drive.Ready) {
+func (h *host) promiseBatch(batch []drive.AppendRequest) {
 	for _, r := range batch {
 		if r.Append == nil || !r.Append.Sync {
 			continue

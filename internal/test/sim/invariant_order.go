@@ -63,7 +63,7 @@ func (g *group) checkOrder(s replica.Status) {
 
 // resetting reports whether a snapshot from the leader is waiting for the log writer.
 func (g *group) resetting() bool {
-	for _, list := range [][]drive.Ready{g.p.writer.queue, g.p.writer.batch} {
+	for _, list := range [][]drive.AppendRequest{g.p.writer.queue, g.p.writer.batch} {
 		for _, r := range list {
 			if r.Driver.ID == g.id && r.Append != nil && r.Append.Snapshot != nil {
 				return true

@@ -104,7 +104,7 @@ func (p *process) checkRemoval(isKept bool) {
 // checkSilence checks the reaction to a leader's report: no change is requested until the member's other replicas have been silent
 // for replaceAfter. A placeholder that the operator has added only has to be disconnected.
 func (p *process) checkSilence(response *drive.RejoinResponse, requests []drive.RejoinRequest) {
-	if response == nil || response.Kind != drive.InspectLeader || !response.Report.Leads {
+	if response == nil || response.Kind != drive.InspectLeader || !response.Report.IsLeader {
 		return
 	}
 	c, d, now := &p.w.plan.config, response.Report.Membership, p.node.Peers.Ticks()

@@ -243,7 +243,7 @@ func (w *world) leaderless(core []*host) string {
 }
 
 // snapshotOf is everything that a stage holds.
-func snapshotOf(s *apply.Stage) []byte {
+func snapshotOf(s *apply.State) []byte {
 	var b bytes.Buffer
 	if err := s.Snapshot(&b); err != nil {
 		panic(err) // neither the machine of the simulation nor the buffer fails
@@ -252,7 +252,7 @@ func snapshotOf(s *apply.Stage) []byte {
 }
 
 // sameSnapshots compares what two stages write. The machine of a subject may write a Go map in another order each time.
-func (w *world) sameSnapshots(got, want *apply.Stage) bool {
+func (w *world) sameSnapshots(got, want *apply.State) bool {
 	first := snapshotOf(want)
 	isSame := bytes.Equal(snapshotOf(got), first)
 	for n := 0; n < subjectOrders && !isSame && w.plan.subject != nil; n++ {

@@ -54,7 +54,7 @@ func (h *host) namesOthers() bool { return len(h.w.hosts) > 1 }
 // OnMembershipChange has the transport follow the members, and tells those that have left.
 func (g *group) OnMembershipChange(d *apply.Membership, _ bool) {
 	p := g.p
-	for _, id := range p.admission.Update(g.id, d) {
+	for _, id := range p.peerFilter.Update(g.id, d) {
 		if !replicaid.Same(id, p.id) {
 			g.tellMembers(id, d)
 		}
@@ -62,7 +62,7 @@ func (g *group) OnMembershipChange(d *apply.Membership, _ bool) {
 	for _, id := range drive.AllIDs(d.State) {
 		p.removed.Readmit(id)
 	}
-	p.members = p.admission.Peers()
+	p.members = p.peerFilter.Peers()
 	clear(p.handshakes)
 }
 
@@ -83,7 +83,7 @@ func (g *group) tellMembers(to uint64, d *apply.Membership) {
 // timeout.
 func (p *process) membershipRound() {
 	if p.w.plan.config.refuses {
-		p.admission.Sweep(p.removed, p.node.MayReject())
+		p.peerFilter.Sweep(p.removed, p.node.MayReject())
 	}
 	p.dial()
 	p.registerIncarnations()
@@ -94,11 +94,11 @@ func (p *process) membershipRound() {
 // registerIncarnations has the leader of the lowest group register the incarnations of the members that run it. In some runs this
 // never happens.
 func (p *process) registerIncarnations() {
-	lowest := p.admission.Lowest
+	lowest := p.peerFilter.Lowest
 	if !p.w.plan.config.registers || lowest == 0 || !p.group(lowest).leads() || p.isRegistering {
 		return
 	}
-	d := p.admission.Membership(lowest)
+	d := p.peerFilter.Membership(lowest)
 	all := drive.AllIDs(d.State)
 	var members []apply.Member
 	for _, id := range all {

@@ -38,7 +38,7 @@ type groupOracle struct {
 	used          map[uint64]bool // hosts that were members, or were requested as members
 	quorumChecked uint64
 	machine       *machine
-	stage         *apply.Stage    // around the machine
+	stage         *apply.State    // around the machine
 	states        []uint64        // hash of the state after each committed entry
 	cells         map[byte][]past // every cell a key ever had
 	time          time.Time       // of the last command

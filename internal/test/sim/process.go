@@ -47,7 +47,7 @@ type process struct {
 	asked    int64    // when lookForRoom last asked
 
 	rejoin        *drive.Rejoin
-	admission     *drive.Admission
+	peerFilter    *drive.PeerFilter
 	members       []uint64 // the Peers of admission
 	removed       removedPeers
 	handshakes    []handshakeResult // by member
@@ -159,8 +159,8 @@ func (p *process) open() bool {
 		return false
 	}
 	p.noteCluster()
-	p.SetIdentity(p.node.Identity().Handshake())
-	p.rejoin, p.admission = drive.NewRejoin(p.node), drive.NewAdmission(p.node)
+	p.SetIdentity(p.node.AdvertisedIdentity().Handshake())
+	p.rejoin, p.peerFilter = drive.NewRejoin(p.node), drive.NewPeerFilter(p.node)
 	p.loop = drive.NewLoop(p.node, c.readyQuota, p)
 	p.writer = newWriter(p)
 	for id := uint64(1); id <= uint64(c.groups); id++ {
@@ -186,7 +186,7 @@ func (p *process) run() {
 	p.after(0, p.membershipRound)
 	p.after(0, p.tickRejoin)
 	for _, g := range p.groups {
-		if g.drive.Startup.Load() != nil {
+		if g.drive.DeferredStart.Load() != nil {
 			g.stepStartupAfter(0)
 		}
 	}
@@ -241,7 +241,7 @@ func (p *process) passOnce() {
 }
 
 // Persist puts a Ready into the Ready channel.
-func (p *process) Persist(r drive.Ready) { p.group(r.Driver.ID).persist(r) }
+func (p *process) Persist(r drive.AppendRequest) { p.group(r.Driver.ID).persist(r) }
 
 // FlushAfter has the cores send their held-back messages after d.
 func (p *process) FlushAfter(d time.Duration) {

@@ -155,7 +155,7 @@ func (g *group) receive(from uint64, m *pb.Message, body *snapshot) error {
 	}
 	stored := *body
 	stored.body, stored.ConfState = bytes.Clone(body.body), proto.CloneOf(body.ConfState)
-	switch repair := g.drive.Startup.Load(); {
+	switch repair := g.drive.DeferredStart.Load(); {
 	case m.GetTerm() == 0:
 		if !repair.AcceptsSnapshot(body.Index) {
 			return errors.New("no such snapshot is waited for")

@@ -29,7 +29,7 @@ var sourceMutants = []sourceMutant{
 			"		r.forcedTerm == lease.term ||", " ||"}},
 		under(faultMove).with(shortElections, leased(4, 20), pace(200, 300))},
 	{"lease counted from the confirmation of its round", []mutanttest.Edit{
-		{"internal/raft/replica/reads.go", "	ticks   int // since it began\n",
+		{"internal/raft/replica/reads.go", "	ticks    int // since it began\n",
 			"	ticks   int\n	now     int64\n"},
 		{"internal/raft/replica/reads.go", "	r.round.index = state.Index\n",
 			"	r.round.index, r.round.began = state.Index, r.now\n"},
@@ -72,18 +72,18 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/apply/durable.go", "range s.sessions.changed {", "range map[uint64]bool{} {"}},
 		under(faultOutage, faultKill, faultPower).with(onDisk)},
 	{"read of a state on disk from the commit before", []mutanttest.Edit{
-		{"internal/raft/drive/commits.go", "	if index > a.commits.index.Load() {\n", "	if index > a.commits.index.Load()+1 {\n"}},
+		{"internal/raft/drive/statecommits.go", "	if index > a.stateCommits.index.Load() {\n", "	if index > a.stateCommits.index.Load()+1 {\n"}},
 		under(faultKill).with(onDisk, load(4, 50, 20))},
 	{"state committed beyond what it says", []mutanttest.Edit{
 		{"internal/raft/apply/durable.go", "(records) == 0 {\n		return false, err\n	}\n",
 			"(records) == 0 {\n		return false, err\n	}\n	defer func() { s.at.Index = max(s.at.Index, 2) - 1 }()\n"}},
 		under(faultKill, faultPower).with(onDisk)},
 	{"log truncated further than its state", []mutanttest.Edit{
-		{"internal/raft/drive/commits.go", "	if err := a.group.State.Commit(); err != nil {\n",
-			"	if index%2 > 0 {\n		c.index.Store(index)\n		return nil\n	}\n	if err := a.group.State.Commit(); err != nil {\n"}},
+		{"internal/raft/drive/statecommits.go", "	if err := a.group.DiskState.Commit(); err != nil {\n",
+			"	if index%2 > 0 {\n		c.index.Store(index)\n		return nil\n	}\n	if err := a.group.DiskState.Commit(); err != nil {\n"}},
 		under(faultKill, faultPower).with(onDisk)},
 	{"answers of sessions not kept", []mutanttest.Edit{
-		{"internal/raft/apply/stage.go", "	s.sessions.storeResponse(session, c.Sequence, response)\n", ""}},
+		{"internal/raft/apply/state.go", "	s.sessions.storeResponse(session, c.Sequence, response)\n", ""}},
 		under(faultIsolate, faultKill, faultClog)},
 	{"transfer ends well whoever leads", []mutanttest.Edit{
 		{"internal/raft/replica/transfer.go",
@@ -114,7 +114,7 @@ var sourceMutants = []sourceMutant{
 		{"wal/damage.go", "r.log.o.Snapshots == nil", "r.log.o.Snapshots != nil"}},
 		under(faultAgain).with(smallSnapshots, smallSegments, load(4, 20, 20), pace(300, 100))},
 	{"replicated time goes back", []mutanttest.Edit{
-		{"internal/raft/apply/stage.go", "max(s.at.Clock, entry.Clock)", "entry.Clock"},
+		{"internal/raft/apply/state.go", "max(s.at.Clock, entry.Clock)", "entry.Clock"},
 		// Else leaders do not let it.
 		{"internal/raft/clocks/replicated.go", "max(t.ahead.Load(), now.trusted)", "now.trusted"}},
 		under(faultJump)},
@@ -166,13 +166,13 @@ var sourceMutants = []sourceMutant{
 			"			c.Unclaim()\n			f.group.retry([]replica.Proposal{c})\n"}},
 		under(faultIsolate, faultSplit, faultOneWay, faultPause)},
 	{"log truncated before the snapshot is durable", []mutanttest.Edit{
-		{"internal/raft/drive/snapshots.go", "	a.snapshotting, a.commits.snapshot = true, a.Applied()\n",
-			"	a.snapshotting, a.commits.snapshot = true, a.Applied()\n	g.compactLog(a.Applied())\n"}}, shape{}},
+		{"internal/raft/drive/snapshots.go", "	a.snapshotting, a.stateCommits.snapshot = true, a.Applied()\n",
+			"	a.snapshotting, a.stateCommits.snapshot = true, a.Applied()\n	g.compactLog(a.Applied())\n"}}, shape{}},
 	{"answer to a poll told to raft", []mutanttest.Edit{
 		{"internal/raft/replica/poll.go", "	m.Context = nil\n", ""}},
 		under(faultChange).with(shortElections, load(4, 50, 20), pace(300, 300))},
 	{"refused vote names the term that the log on disk has", []mutanttest.Edit{
-		{"internal/raft/replica/hint.go", "if committed := r.acks.handed; committed.term != 0 {",
+		{"internal/raft/replica/hint.go", "if committed := r.acks.queuedForApply; committed.term != 0 {",
 			"if term, err := r.config.Storage.Term(r.commit); err == nil && term != 0 {\n" +
 				"		committed := position{r.commit, term}"}},
 		under(faultWander).with(shortElections, cluster(5, 0, 4), fastDisks, smallEntries, load(8, 0, 300),
@@ -315,7 +315,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/bootstrap.go", "if slices.Contains(r.record.Proposals, s.Cluster.UUID) {", "if false {"}},
 		under(faultKill).with(rejoining(2, 1))},
 	{"progress: a group waits for a replica that was replaced", []mutanttest.Edit{
-		{"internal/raft/drive/start.go", "return !g.Created && g.Node.replica", "return false && g.Node.replica"},
+		{"internal/raft/drive/start.go", "return !g.CreatedAtRuntime && g.Node.ownLog", "return false && g.Node.ownLog"},
 		{"internal/raft/drive/latergroup.go", "return peer != id && replicaid.Same(peer, id)",
 			"return false && replicaid.Same(peer, id)"}},
 		under(faultEarly, faultKill).with(rejoining(3, 4), lossy, pace(5000, 1000))},

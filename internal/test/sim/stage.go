@@ -10,7 +10,7 @@ import (
 
 // watchedStage is an apply stage whose every step is checked against the oracle.
 type watchedStage struct {
-	*apply.Stage
+	*apply.State
 	g *group
 }
 
@@ -19,7 +19,7 @@ func (s *watchedStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(
 	if members != nil {
 		g.checkMembership(index, members)
 	}
-	if err := s.Stage.ApplyEntry(g.mutateTime(g.p.h.entry(e)), members, done); err != nil {
+	if err := s.State.ApplyEntry(g.mutateTime(g.p.h.entry(e)), members, done); err != nil {
 		return err
 	}
 	g.w.oracle.applied(g, index)
@@ -34,7 +34,7 @@ func (s *watchedStage) Restore(at apply.Position, r io.Reader) error {
 		s.Init(at, nil)
 		return nil
 	}
-	if err := s.Stage.Restore(at, r); err != nil {
+	if err := s.State.Restore(at, r); err != nil {
 		return err
 	}
 	if s.g.w.is(forgetSessions) {
@@ -47,7 +47,7 @@ func (s *watchedStage) Restore(at apply.Position, r io.Reader) error {
 
 // Position is where the state stands, for a snapshot.
 func (s *watchedStage) Position() apply.Position {
-	at := s.Stage.Position()
+	at := s.State.Position()
 	if s.g.w.is(forgetClock) {
 		at.Clock = 0
 	}

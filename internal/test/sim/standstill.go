@@ -65,7 +65,7 @@ func (s *watchedStage) Snapshot(w io.Writer) error {
 			return drive.ErrClosed
 		}
 	}
-	return s.Stage.Snapshot(w)
+	return s.State.Snapshot(w)
 }
 
 // SendPermitMessage sends a notice about a snapshot during which a member applies nothing.

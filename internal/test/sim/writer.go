@@ -16,8 +16,8 @@ import (
 type writer struct {
 	p         *process
 	drive     *drive.Writer
-	queue     []drive.Ready // the Ready channel
-	batch     []drive.Ready
+	queue     []drive.AppendRequest // the Ready channel
+	batch     []drive.AppendRequest
 	updates   []wal.Update
 	work      []func() // upkeep
 	begun     int64    // when the write under way began; -1 = none is
@@ -45,7 +45,7 @@ func (a *writer) syncing() time.Duration {
 	return time.Duration(a.p.w.now - a.begun)
 }
 
-func (a *writer) put(r drive.Ready) {
+func (a *writer) put(r drive.AppendRequest) {
 	a.queue = append(a.queue, r)
 	a.kick()
 }
@@ -91,7 +91,7 @@ func (a *writer) collect() {
 	n := min(len(a.queue), a.p.w.plan.config.readiesAtOnce)
 	a.batch, a.queue = a.queue[:n:n], a.queue[n:]
 	next := 1
-	a.drive.Collect(a.batch[0], func() (r drive.Ready, ok bool) {
+	a.drive.Collect(a.batch[0], func() (r drive.AppendRequest, ok bool) {
 		if next == n {
 			return r, false
 		}
@@ -125,7 +125,7 @@ func (a *writer) end() {
 	err := a.write()
 	a.begun = -1
 	a.waiting = errors.Is(err, wal.ErrDiskFull)
-	a.p.node.SetStopped(a.waiting)
+	a.p.node.SetWaitingForSpace(a.waiting)
 	switch {
 	case a.waiting:
 		a.p.after(a.p.tickPeriod(), func() {
@@ -177,7 +177,7 @@ func (a *writer) drain() {
 			return
 		}
 	}
-	updates := a.p.node.Commits()
+	updates := a.p.node.CommitIndexUpdates()
 	if len(updates) == 0 {
 		return
 	}

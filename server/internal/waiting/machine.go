@@ -27,7 +27,7 @@ type Hook struct {
 }
 
 // NewHook returns the hook for a state machine, or nil if no command of the table can block. Only RESP commands can, and their
-// machines come from statemachine.Typed, which provides NextWake.
+// machines come from statemachine.FromStateMachine, which provides NextWake.
 func NewHook(table commands.Table, m statemachine.Machine) *Hook {
 	if !table.HasWaits() {
 		return nil

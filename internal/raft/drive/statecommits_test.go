@@ -13,7 +13,7 @@ import (
 
 // countedStage is a stage that has applied everything up to an index, and counts the commits of its state.
 type countedStage struct {
-	Stage
+	ReplicatedState
 	index   uint64
 	pending int
 	commits int
@@ -42,10 +42,10 @@ func newCounted(t *testing.T, members []uint64, entries uint64) (*Driver, *count
 	if err := d.Node.Wal().Append([]wal.Update{update}, true); err != nil {
 		t.Fatal(err)
 	}
-	s := &countedStage{Stage: d.Applier.stage, index: 1}
-	d.Applier.stage.Init(apply.Position{Index: 1, Term: 1, Members: update.Mark.ConfState}, nil)
-	d.Applier.membership.Store(d.Applier.stage.Membership())
-	d.Applier.stage, d.State = s, s
+	s := &countedStage{ReplicatedState: d.Applier.state, index: 1}
+	d.Applier.state.Init(apply.Position{Index: 1, Term: 1, Members: update.Mark.ConfState}, nil)
+	d.Applier.membership.Store(d.Applier.state.Membership())
+	d.Applier.state, d.DiskState = s, s
 	d.Started.Store(true)
 	d.compactable.Store(entries) // raft hears at once of what is applied
 	return d, s
@@ -151,7 +151,7 @@ func TestSnapshotStaysForTheNextPeer(t *testing.T) {
 	d, files, sent := newSnapshotForPeers(t)
 	d.setPin(2, pin{state: pinCatchingUp, snapshot: sent, index: 40})
 	d.Applier.trimTo(60)
-	if m := d.Snapshots.forPeers(d.Applier.Membership().State); m != nil && files.before > 40 && !slices.Contains(files.except, 40) {
+	if m := d.Snapshots.sendable(d.Applier.Membership().State); m != nil && files.before > 40 && !slices.Contains(files.except, 40) {
 		t.Error("raft is offered a snapshot whose file was removed")
 	}
 	if first := d.Wal().FirstIndex(); first != 41 {
@@ -165,11 +165,11 @@ type readingStage struct {
 	meanwhile func(index uint64)
 }
 
-func (s readingStage) Index() uint64                 { return s.Stage.Index() }
-func (s readingStage) Membership() *apply.Membership { return s.Stage.Membership() }
+func (s readingStage) Index() uint64                 { return s.ReplicatedState.Index() }
+func (s readingStage) Membership() *apply.Membership { return s.ReplicatedState.Membership() }
 
 func (s readingStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
-	err := s.Stage.ApplyEntry(e, members, done)
+	err := s.ReplicatedState.ApplyEntry(e, members, done)
 	s.pending = commitCommands
 	s.meanwhile(e.GetIndex())
 	return err
@@ -183,7 +183,7 @@ func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 	f := d.Events.(*fake)
 	d = f.start(d.Node, 1, 2, 3)
 	d.Node.SnapshotEntries = 5
-	s.Stage = d.Applier.stage
+	s.ReplicatedState = d.Applier.state
 	stage := readingStage{s, func(index uint64) {
 		for range 3 * d.Node.ElectionTicks {
 			if index == last {
@@ -191,7 +191,7 @@ func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 			}
 		}
 	}}
-	d.Applier.stage, d.State = stage, stage
+	d.Applier.state, d.DiskState = stage, stage
 	if asks, err := d.Start(); asks || err != nil {
 		t.Fatal(asks, err)
 	}

@@ -22,23 +22,23 @@ const (
 // dropTimeouts is the number of election timeouts after which an unused snapshot for followers is removed.
 const dropTimeouts = 10
 
-// commits tracks the commits of an on-disk state. It belongs to the apply stage; any goroutine may use the atomic
+// stateCommits tracks the commits of an on-disk state. It belongs to the apply stage; any goroutine may use the atomic
 // fields.
-type commits struct {
+type stateCommits struct {
 	index     atomic.Uint64 // of the last commit
 	first     atomic.Int64  // the tick of the first uncommitted entry, 0 = there is none
 	last      atomic.Int64  // the tick of the last entry
 	requested atomic.Bool   // a task that asks for a commit is queued
 	bytes     int64         // applied since the last commit
 	tail      uint64        // the log is truncated up to here next
-	shared    uint64        // the last replica.Apply.MinMatch
+	minMatch  uint64        // the last replica.Apply.MinMatch
 	snapshot  uint64        // index of the snapshot that is being taken
 	failure   error         // why the on-disk state could not be used at the start
 }
 
 // resetCommits resets the bookkeeping for a state that is committed up to index.
 func (a *Applier) resetCommits(index uint64) {
-	c, mark := &a.commits, a.group.Wal().Mark().Index
+	c, mark := &a.stateCommits, a.group.Wal().Mark().Index
 	c.index.Store(index)
 	c.first.Store(0)
 	c.bytes, c.tail, a.entriesSince, a.bytesSince = 0, mark, 0, 0
@@ -56,16 +56,16 @@ func (a *Applier) recordApplied(bytes int) error {
 	if bytes > 0 {
 		a.lastChange.Store(a.Applied())
 	}
-	if a.group.State == nil {
+	if a.group.DiskState == nil {
 		return nil
 	}
-	c, now := &a.commits, max(1, a.group.Node.Peers.Ticks())
+	c, now := &a.stateCommits, max(1, a.group.Node.Peers.Ticks())
 	c.bytes += int64(bytes)
 	c.last.Store(now)
 	if c.first.Load() == 0 {
 		c.first.Store(now)
 	}
-	if a.stage.Uncommitted() < commitCommands && c.bytes < commitBytes {
+	if a.state.Uncommitted() < commitCommands && c.bytes < commitBytes {
 		return nil
 	}
 	return a.commit()
@@ -75,8 +75,8 @@ func (a *Applier) recordApplied(bytes int) error {
 // commitCommandsMax, because a commit that finds no space would stop the group. It then truncates the log up to the last
 // commit, which may make space.
 func (a *Applier) commit() error {
-	if a.group.Node.Disk.logIsFull() && a.stage.Uncommitted() < commitCommandsMax {
-		if c := &a.commits; c.tail < c.index.Load() {
+	if a.group.Node.Disk.logIsFull() && a.state.Uncommitted() < commitCommandsMax {
+		if c := &a.stateCommits; c.tail < c.index.Load() {
 			c.tail = c.index.Load()
 			a.trimTo(c.tail)
 		}
@@ -90,11 +90,11 @@ func (a *Applier) commit() error {
 }
 
 func (a *Applier) commitState() error {
-	c, index := &a.commits, a.stage.Index()
-	if a.group.State == nil || c.index.Load() == index {
+	c, index := &a.stateCommits, a.state.Index()
+	if a.group.DiskState == nil || c.index.Load() == index {
 		return nil
 	}
-	if err := a.group.State.Commit(); err != nil {
+	if err := a.group.DiskState.Commit(); err != nil {
 		return fmt.Errorf("node: %w", err)
 	}
 	c.index.Store(index)
@@ -106,7 +106,7 @@ func (a *Applier) commitState() error {
 // trim compacts the log after a commit. It retains between one and two snapshot intervals, so that a follower that was
 // briefly down needs no snapshot. A group without followers compacts up to the commit.
 func (a *Applier) trim() {
-	c, o, s := &a.commits, &a.group.Node.Options, &a.group.Snapshots
+	c, o, s := &a.stateCommits, &a.group.Node.Options, &a.group.Snapshots
 	index := c.index.Load()
 	if s.logUnreadable.Swap(false) {
 		s.stale.Store(true) // the log will no longer continue from that snapshot
@@ -128,11 +128,11 @@ func (a *Applier) trim() {
 func (a *Applier) trimTo(index uint64) {
 	s := &a.group.Snapshots
 	if a.snapshotting {
-		index = min(index, a.commits.snapshot)
+		index = min(index, a.stateCommits.snapshot)
 	} else if newest := s.index(); newest != 0 && !s.hasPins() {
 		index = min(index, newest)
 	}
-	s.oldest.Store(index)
+	s.compactUpTo.Store(index)
 	a.group.compact()
 }
 
@@ -145,17 +145,17 @@ func (s *Snapshots) hasPins() bool {
 // serveConcurrently serves a possibly slow read outside the apply stage, from the last commit. If the read needs a later
 // index, serveConcurrently commits first, and that commit serves all waiting reads.
 func (a *Applier) serveConcurrently(call *Call, index uint64) error {
-	if index > a.commits.index.Load() {
+	if index > a.stateCommits.index.Load() {
 		if err := a.commit(); err != nil {
 			call.Finish(Result{}, fmt.Errorf("%w: %w", ErrGroupFailed, err))
 			return err
 		}
-		if index > a.commits.index.Load() { // the disk is full
-			answer, err := a.query(a.stage.Query, call.Payload)
+		if index > a.stateCommits.index.Load() { // the disk is full
+			answer, err := a.query(a.state.Query, call.Payload)
 			return a.finishQuery(call, a.Applied(), answer, err)
 		}
 	}
-	view, index := a.stage.View(), a.commits.index.Load()
+	view, index := a.state.View(), a.stateCommits.index.Load()
 	a.group.ApplyStage.RunQuery(func() {
 		answer, err := a.query(view, call.Payload)
 		if err = a.finishQuery(call, index, answer, err); err != nil {
@@ -166,33 +166,33 @@ func (a *Applier) serveConcurrently(call *Call, index uint64) error {
 }
 
 // Committed returns the index of an on-disk state machine's last commit, or 0 for an in-memory state machine.
-func (a *Applier) Committed() uint64 { return a.commits.index.Load() }
+func (a *Applier) Committed() uint64 { return a.stateCommits.index.Load() }
 
 // commitRestored commits a state that is new or was restored from a snapshot. That snapshot may be removed afterwards.
 func (a *Applier) commitRestored() error {
-	if a.group.State == nil {
+	if a.group.DiskState == nil {
 		return nil
 	}
-	a.commits.index.Store(0)
+	a.stateCommits.index.Store(0)
 	if err := a.commitState(); err != nil {
 		return err
 	}
-	a.resetCommits(a.stage.Index())
+	a.resetCommits(a.state.Index())
 	return nil
 }
 
 // maintainState commits an on-disk state machine if the task requires it. RequestSnapshot is satisfied by a commit, and a
 // snapshot for followers is written from the last commit.
 func (a *Applier) maintainState(t *Task) error {
-	if a.group.State == nil {
+	if a.group.DiskState == nil {
 		return nil
 	}
 	if t.commit {
-		a.commits.requested.Store(false)
+		a.stateCommits.requested.Store(false)
 	}
 	// Raft asks for a snapshot with every heartbeat, also while one is being taken. Do not commit for those requests: the
 	// snapshot holds a read transaction open, so each commit would grow the file by its list of free pages.
-	startsSnapshot := t.snapshot && !a.snapshotting && a.group.Snapshots.forPeers(a.Membership().State) == nil
+	startsSnapshot := t.snapshot && !a.snapshotting && a.group.Snapshots.sendable(a.Membership().State) == nil
 	if t.commit || startsSnapshot || t.waiter != nil {
 		if err := a.commit(); err != nil {
 			return err
@@ -200,10 +200,10 @@ func (a *Applier) maintainState(t *Task) error {
 	}
 	if t.waiter != nil {
 		var err error
-		if a.commits.index.Load() != a.stage.Index() {
+		if a.stateCommits.index.Load() != a.state.Index() {
 			err = ErrDiskFull
 		}
-		t.waiter(a.commits.index.Load(), err)
+		t.waiter(a.stateCommits.index.Load(), err)
 		t.waiter = nil
 	}
 	if t.dropSnapshot {
@@ -214,7 +214,7 @@ func (a *Applier) maintainState(t *Task) error {
 
 // commitOnClose commits after the stage's last task, unless the state may be inconsistent.
 func (a *Applier) commitOnClose() {
-	if a.group.State == nil || a.stopped || a.partlyRestored || !a.group.Started.Load() {
+	if a.group.DiskState == nil || a.stopped || a.partlyRestored || !a.group.Started.Load() {
 		return
 	}
 	if err := a.commitState(); err != nil {
@@ -225,10 +225,10 @@ func (a *Applier) commitOnClose() {
 // tickState runs in each tick. It asks the apply stage to commit the state when that is due, and to remove a snapshot
 // that no peer needs.
 func (d *Driver) tickState() {
-	if d.State == nil {
+	if d.DiskState == nil {
 		return
 	}
-	c, now := &d.Applier.commits, d.Node.Peers.Ticks()
+	c, now := &d.Applier.stateCommits, d.Node.Peers.Ticks()
 	isOver := func(since int64, limit time.Duration) bool { return time.Duration(now-since)*d.Node.Tick >= limit }
 	if first := c.first.Load(); first != 0 && (isOver(first, commitTime) || isOver(c.last.Load(), commitIdleTime)) {
 		if c.requested.CompareAndSwap(false, true) {
@@ -237,7 +237,7 @@ func (d *Driver) tickState() {
 	}
 	s := &d.Snapshots
 	// A member that repairs its log asks its peers in turn. Keep the snapshot until that member asks here again.
-	round := askAgainTicks * len(AllIDs(d.conf.Load()))
+	round := retryTicks * len(AllIDs(d.conf.Load()))
 	if s.newest.Load() != nil && len(d.pins) == 0 && now-s.lastUsed.Load() > int64(max(dropTimeouts*d.Node.ElectionTicks, 2*round)) {
 		s.lastUsed.Store(now) // so that the next tick does not ask again
 		d.ApplyStage.Enqueue(Task{dropSnapshot: true})
@@ -253,7 +253,7 @@ func (a *Applier) dropSnapshot() {
 		return
 	}
 	s.newest.Store(nil)
-	a.trimTo(a.commits.tail)
+	a.trimTo(a.stateCommits.tail)
 	g.ApplyStage.RunInBackground(func() {
 		if err := s.Store.RemoveBefore(index + 1); err != nil {
 			g.Log.Warn("failed to remove snapshot", "index", index, "error", err)

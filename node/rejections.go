@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// refusals records which peers of this cluster refuse this node, and why; see drive.Admission.
-type refusals struct {
+// rejections records which peers of this cluster refuse this node, and why; see drive.PeerFilter.
+type rejections struct {
 	mu sync.Mutex
 	by map[uint64]refusal
 }
@@ -20,7 +20,7 @@ type refusal struct {
 // PeerRefused is called by the transport each time a peer refuses a connection.
 func (h handler) PeerRefused(peer uint64, removed bool, text string) {
 	n := h.node
-	isNew := n.refusals.add(peer, refusal{text, removed})
+	isNew := n.rejections.add(peer, refusal{text, removed})
 	if removed {
 		n.groups.each(func(g *Group) { g.drive.HandleRejection(peer, text) })
 	} else if isNew {
@@ -35,7 +35,7 @@ func (h handler) AdmitPeer(peer, incarnation uint64, _ string) error {
 }
 
 // add records a refusal, and reports whether no peer has given that reason before.
-func (r *refusals) add(peer uint64, why refusal) (isNew bool) {
+func (r *rejections) add(peer uint64, why refusal) (isNew bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.by == nil {
@@ -47,28 +47,28 @@ func (r *refusals) add(peer uint64, why refusal) (isNew bool) {
 }
 
 // saysRemoved reports whether a peer refuses this node because it has applied this node's removal.
-func (r *refusals) saysRemoved(peer uint64) bool {
+func (r *rejections) saysRemoved(peer uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.by[peer].isRemoved
 }
 
 // clear forgets the refusals of the previous replica.
-func (r *refusals) clear() {
+func (r *rejections) clear() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	clear(r.by)
 }
 
 // lifted records that a peer has accepted this node after all.
-func (r *refusals) lifted(peer uint64) {
+func (r *rejections) lifted(peer uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.by, peer)
 }
 
 // ofIncarnation returns the reason of some peer that has registered another incarnation, or "".
-func (r *refusals) ofIncarnation() string {
+func (r *rejections) ofIncarnation() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, why := range r.by {

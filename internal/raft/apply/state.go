@@ -21,7 +21,7 @@ type Position struct {
 	Members *pb.ConfState
 }
 
-// Stage holds the replicated state of one replica: the user's state machine, the membership, the client sessions
+// State holds the replicated state of one replica: the user's state machine, the membership, the client sessions
 // and the group catalog. It is not safe for concurrent use.
 //
 // Invariants:
@@ -31,7 +31,7 @@ type Position struct {
 //   - The state depends only on the applied entries, so all replicas have the same state at the same index.
 //
 // If ApplyEntry or Restore fails, the state is undefined until a Restore succeeds.
-type Stage struct {
+type State struct {
 	machine statemachine.Machine
 	// at is the position of the last applied entry. at.Members is not kept up to date; use membership.State.
 	at         Position
@@ -47,15 +47,15 @@ type Stage struct {
 	pending int
 }
 
-// New creates a Stage for an empty state machine. The caller must call Init or Restore next.
-func New(machine statemachine.Machine) *Stage {
-	s := &Stage{machine: machine, durable: statemachine.DurableOf(machine), sessions: newSessions()}
+// New creates a State for an empty state machine. The caller must call Init or Restore next.
+func New(machine statemachine.Machine) *State {
+	s := &State{machine: machine, durable: statemachine.DurableOf(machine), sessions: newSessions()}
 	return s.emptyAt(Position{})
 }
 
-// emptyAt returns an empty Stage at the given position that uses the same state machine.
-func (s *Stage) emptyAt(at Position) *Stage {
-	next := &Stage{machine: s.machine, durable: s.durable, at: at, membership: &Membership{}, sessions: newSessions()}
+// emptyAt returns an empty State at the given position that uses the same state machine.
+func (s *State) emptyAt(at Position) *State {
+	next := &State{machine: s.machine, durable: s.durable, at: at, membership: &Membership{}, sessions: newSessions()}
 	next.sessions.limits = s.sessions.limits
 	if s.durable != nil {
 		next.sessions.changed = map[uint64]struct{}{}
@@ -65,24 +65,24 @@ func (s *Stage) emptyAt(at Position) *Stage {
 
 // Init sets the initial position and members of a newly bootstrapped group. The group's log starts after that
 // position, as it would after a snapshot.
-func (s *Stage) Init(at Position, members []Member) {
+func (s *State) Init(at Position, members []Member) {
 	*s = *s.emptyAt(at)
 	s.membership = (&Membership{}).with(at.Index, at.Members, members)
 }
 
 // Position returns the position of the last entry applied.
-func (s *Stage) Position() Position {
+func (s *State) Position() Position {
 	at := s.at
 	at.Members = s.membership.State
 	return at
 }
 
 // Index returns the index of the last entry applied.
-func (s *Stage) Index() uint64 { return s.at.Index }
+func (s *State) Index() uint64 { return s.at.Index }
 
 // Running returns the name of the command that caused ApplyEntry to panic, or "" if the state machine does not
 // report it.
-func (s *Stage) Running() string {
+func (s *State) Running() string {
 	if m, ok := Innermost(s.machine).(interface{ Running() string }); ok {
 		return m.Running()
 	}
@@ -101,14 +101,14 @@ func Innermost(machine statemachine.Machine) statemachine.Machine {
 }
 
 // Membership returns the members as of the last entry applied. The result is immutable.
-func (s *Stage) Membership() *Membership { return s.membership }
+func (s *State) Membership() *Membership { return s.membership }
 
 // ApplyEntry applies the next committed entry. For an accepted configuration change, members is the resulting
 // configuration; otherwise it is nil. An error is fatal to this replica.
 //
 // If done is not nil, it is called in order for each command in the entry, with the command's zero-based position.
 // It receives either the response, which it may retain, or a rejection such as ErrSessionExpired.
-func (s *Stage) ApplyEntry(e *pb.Entry, members *pb.ConfState,
+func (s *State) ApplyEntry(e *pb.Entry, members *pb.ConfState,
 	done func(i int, response []byte, rejection error)) error {
 	index := e.GetIndex()
 	if index != s.at.Index+1 {
@@ -130,7 +130,7 @@ func (s *Stage) ApplyEntry(e *pb.Entry, members *pb.ConfState,
 
 // applyConfChange applies a configuration change. members is nil if the change was rejected, which all replicas
 // decide identically. A rejected change only advances the membership version.
-func (s *Stage) applyConfChange(e *pb.Entry, members *pb.ConfState) error {
+func (s *State) applyConfChange(e *pb.Entry, members *pb.ConfState) error {
 	if members == nil {
 		s.membership = s.membership.with(e.GetIndex(), s.membership.State, nil)
 		return nil
@@ -144,7 +144,7 @@ func (s *Stage) applyConfChange(e *pb.Entry, members *pb.ConfState) error {
 }
 
 // applyCommands decodes a normal entry and applies its commands in order.
-func (s *Stage) applyCommands(data []byte, done func(int, []byte, error)) error {
+func (s *State) applyCommands(data []byte, done func(int, []byte, error)) error {
 	entry, err := replica.Unpack(data)
 	if err != nil {
 		return err
@@ -182,7 +182,7 @@ func (s *Stage) applyCommands(data []byte, done func(int, []byte, error)) error 
 
 // applySessionCommand applies a command at most once per session and sequence number. For a duplicate, it returns a
 // copy of the cached response if needsResponse is set.
-func (s *Stage) applySessionCommand(meta statemachine.Meta, c *replica.Command,
+func (s *State) applySessionCommand(meta statemachine.Meta, c *replica.Command,
 	needsResponse bool) (response []byte, rejection, err error) {
 	session, cached, rejection := s.sessions.admit(c, s.at.Clock)
 	if session == nil { // the command is a duplicate or was rejected
@@ -207,7 +207,7 @@ const (
 )
 
 // applySystemCommand applies an internal command, which changes the session table or the group catalog.
-func (s *Stage) applySystemCommand(data []byte) (response []byte, err error) {
+func (s *State) applySystemCommand(data []byte) (response []byte, err error) {
 	if len(data) == 0 {
 		return nil, fmt.Errorf("%w: empty system command", ErrMalformed)
 	}
@@ -236,7 +236,7 @@ func OpenSession() []byte { return []byte{systemOpenSession} }
 func OpenExtraSession() []byte { return []byte{systemOpenExtra} }
 
 // Sessions returns the number of sessions, and how many of them were used in the last two minutes.
-func (s *Stage) Sessions() (all, active int) { return s.sessions.count(s.at.Clock) }
+func (s *State) Sessions() (all, active int) { return s.sessions.count(s.at.Clock) }
 
 // ParseSession reads the response to OpenSession and OpenExtraSession.
 func ParseSession(response []byte) (id uint64, err error) {
@@ -251,4 +251,4 @@ func CloseSession(id uint64) []byte {
 }
 
 // Query serves a read from the current state.
-func (s *Stage) Query(query []byte) ([]byte, error) { return s.machine.Query(query) }
+func (s *State) Query(query []byte) ([]byte, error) { return s.machine.Query(query) }

@@ -3,6 +3,7 @@ package drive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -18,8 +19,8 @@ import (
 // (latergroup.go), if it has a corrupted range or its snapshots are lost (repair.go), and while the WAL has no cluster UUID or
 // is retired (rejoin.go).
 
-// Startup is the state of a group that cannot start from local data alone. The goroutine that starts the group owns it.
-type Startup struct {
+// DeferredStart is the state of a group that cannot start from local data alone. The goroutine that starts the group owns it.
+type DeferredStart struct {
 	driver *Driver
 
 	tick        int                         // ticks since the current request was first sent
@@ -37,28 +38,81 @@ type Startup struct {
 	entries     peerResponses[fetched]      // the entries that peers have sent for the repair
 }
 
-// NewStartup returns the Startup of a group for which Start has returned mustWait.
-func NewStartup(d *Driver) *Startup { return &Startup{driver: d} }
+// NewDeferredStart returns the DeferredStart of a group for which Start has returned mustWait.
+func NewDeferredStart(d *Driver) *DeferredStart { return &DeferredStart{driver: d} }
 
-// askAgainTicks is the retry interval of requests to peers.
-const askAgainTicks = 10
+// Step makes as much progress as it can without waiting for a peer. The caller repeats it after each tick and after each
+// response from a peer, until it reports that the group has started or returns an error.
+//
+// A full disk is not an error: the group starts once space is available.
+func (r *DeferredStart) Step() (done bool, err error) {
+	now := r.driver.Node.Peers.Ticks()
+	r.woken, r.now = r.tick != 0 && now == r.now, now
+	if r.pauseTicks > 0 {
+		r.pauseTicks--
+		return false, nil
+	}
+	done, err = r.step()
+	if !errors.Is(err, wal.ErrDiskFull) {
+		return done, err
+	}
+	r.driver.Log.Warn("disk full, waiting for free space to start the group", "error", err)
+	r.pauseTicks = retryTicks
+	return false, nil
+}
+
+func (r *DeferredStart) step() (done bool, err error) {
+	d := r.driver
+	switch {
+	case !d.Node.mayStartGroups() || d.Node.Failed.Load():
+		return false, nil
+	case d.startedWith != d.Node.ownLog.Load(): // Rejoin has stored the UUID, or reset the log
+		mustWait, err := d.Start()
+		return !mustWait && err == nil, err
+	case d.NeedsVoterConfirmation.Load() && !r.decideEmptyLog():
+		return false, nil
+	}
+	for d.Wal().Corruption() != nil {
+		if filled, err := r.fillHole(); !filled {
+			return false, err
+		}
+	}
+	if r.wantedIndex.Load() != 0 {
+		r.askForSnapshot()
+		return false, nil
+	}
+	if err := r.adoptTerm(); err != nil {
+		return false, err
+	}
+	switch err = d.startCore(); {
+	case errors.Is(err, errNoSnapshot):
+		r.wantSnapshot()
+	case !errors.Is(err, errRetired):
+		r.forgetEntries()
+		return err == nil, err
+	}
+	return false, nil
+}
+
+// retryTicks is the retry interval of requests to peers.
+const retryTicks = 10
 
 func none(uint64) bool { return false }
 
 // askNow makes the current Step send its requests.
-func (r *Startup) askNow() { r.tick, r.woken = 0, false }
+func (r *DeferredStart) askNow() { r.tick, r.woken = 0, false }
 
 // isDue reports whether the current Step sends requests. A Step caused by a response never does, which prevents a busy loop.
-func (r *Startup) isDue() bool { return !r.woken && r.tick%askAgainTicks == 0 }
+func (r *DeferredStart) isDue() bool { return !r.woken && r.tick%retryTicks == 0 }
 
-func (r *Startup) countTick() {
+func (r *DeferredStart) countTick() {
 	if !r.woken {
 		r.tick++
 	}
 }
 
 // members returns the membership of the most up-to-date peer that has responded, or else the local one.
-func (r *Startup) members() *pb.ConfState {
+func (r *DeferredStart) members() *pb.ConfState {
 	positions, newest := r.positions.get(), PeerPosition{Members: r.driver.knownMembers()}
 	for _, id := range sortedKeys(positions) {
 		p := positions[id]
@@ -70,16 +124,16 @@ func (r *Startup) members() *pb.ConfState {
 	return newest.Members
 }
 
-// Awaited lists by member number who has answered a Startup and who has not.
+// Awaited lists by member number who has answered a DeferredStart and who has not.
 type Awaited struct {
 	Answered, Missing []uint64
 }
 
 // Awaited returns the members that the group waits for.
-func (r *Startup) Awaited() Awaited {
+func (r *DeferredStart) Awaited() Awaited {
 	positions := r.positions.get()
 	w := Awaited{Answered: replicaid.Members(sortedKeys(positions))}
-	if r.driver.New.Load() {
+	if r.driver.NeedsVoterConfirmation.Load() {
 		w.Missing = replicaid.Members(r.silentVoters())
 		return w
 	}
@@ -89,8 +143,8 @@ func (r *Startup) Awaited() Awaited {
 	return w
 }
 
-// ask sends a request, every askAgainTicks, to each peer for which done is false.
-func (r *Startup) ask(kind transport.Kind, request []byte, done func(uint64) bool) {
+// ask sends a request, every retryTicks, to each peer for which done is false.
+func (r *DeferredStart) ask(kind transport.Kind, request []byte, done func(uint64) bool) {
 	if !r.isDue() {
 		return
 	}
@@ -101,26 +155,26 @@ func (r *Startup) ask(kind transport.Kind, request []byte, done func(uint64) boo
 	}
 }
 
-func (r *Startup) send(to uint64, kind transport.Kind, request []byte) {
+func (r *DeferredStart) send(to uint64, kind transport.Kind, request []byte) {
 	if err := r.driver.Node.Network.Send(to, r.driver.ID, kind, request); err != nil {
 		r.driver.Log.Debug("cannot send startup request", "peer", to, "error", err)
 	}
 }
 
 // peers returns all nodes that may have a replica of the group.
-func (r *Startup) peers() []uint64 {
+func (r *DeferredStart) peers() []uint64 {
 	return slices.Sorted(slices.Values(r.driver.Node.Network.Peers()))
 }
 
 // logMissing logs the members that have not answered, whenever that list changes.
-func (r *Startup) logMissing() {
+func (r *DeferredStart) logMissing() {
 	if r.tick == 0 || !r.isDue() {
 		return
 	}
 	if w := r.Awaited(); !slices.Equal(w.Missing, r.missing) {
 		r.missing = w.Missing
 		level := slog.LevelWarn
-		if r.driver.New.Load() {
+		if r.driver.NeedsVoterConfirmation.Load() {
 			level = slog.LevelInfo // usually the program is starting the group on all nodes
 		}
 		r.driver.Log.Log(context.Background(), level, "waiting for members to report their log positions",

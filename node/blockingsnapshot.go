@@ -4,7 +4,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// SendPermitMessage sends a peer a notice about a standstill: a snapshot during which a member applies nothing. Notices may be lost, and
+// SendPermitMessage sends a peer a message that coordinates blocking snapshots. Messages may be lost, and
 // earlier releases ignore them.
 func (s groupEnvironment) SendPermitMessage(to uint64, note drive.PermitMessage) {
 	if err := s.node.control.notify(to, s.id, controlRequest{Op: opPermit, Permit: &note}); err != nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// Admission decides which peers of the same cluster may connect, from the memberships of all groups. It is not safe for concurrent
+// PeerFilter decides which peers of the same cluster may connect, from the memberships of all groups. It is not safe for concurrent
 // use. Raft's safety does not depend on refusing removed members: it counts only the votes and acknowledgements of members.
-type Admission struct {
+type PeerFilter struct {
 	node   *Node
 	groups map[uint64]*apply.Membership
 	counts map[uint64]int // by replica: the number of groups that list it
@@ -21,13 +21,13 @@ type Admission struct {
 	Lowest uint64
 }
 
-// NewAdmission returns an Admission without groups.
-func NewAdmission(n *Node) *Admission {
-	return &Admission{node: n, groups: map[uint64]*apply.Membership{}, counts: map[uint64]int{}, removedAt: map[uint64]int64{}}
+// NewPeerFilter returns a PeerFilter without groups.
+func NewPeerFilter(n *Node) *PeerFilter {
+	return &PeerFilter{node: n, groups: map[uint64]*apply.Membership{}, counts: map[uint64]int{}, removedAt: map[uint64]int64{}}
 }
 
 // Update takes the new membership of a group, and returns the replicas that it no longer lists.
-func (a *Admission) Update(group uint64, d *apply.Membership) (removed []uint64) {
+func (a *PeerFilter) Update(group uint64, d *apply.Membership) (removed []uint64) {
 	var before []uint64
 	if old := a.groups[group]; old != nil {
 		before = AllIDs(old.State)
@@ -54,7 +54,7 @@ func (a *Admission) Update(group uint64, d *apply.Membership) (removed []uint64)
 }
 
 // Forget drops a group that has stopped. Its members do not count as removed.
-func (a *Admission) Forget(group uint64) {
+func (a *PeerFilter) Forget(group uint64) {
 	for _, id := range a.Update(group, &apply.Membership{}) {
 		delete(a.removedAt, id)
 	}
@@ -71,15 +71,15 @@ func (a *Admission) Forget(group uint64) {
 }
 
 // Membership returns that of a group, or nil.
-func (a *Admission) Membership(group uint64) *apply.Membership { return a.groups[group] }
+func (a *PeerFilter) Membership(group uint64) *apply.Membership { return a.groups[group] }
 
 // Peers returns the replicas of other members that any group lists, in order.
-func (a *Admission) Peers() []uint64 {
+func (a *PeerFilter) Peers() []uint64 {
 	return slices.DeleteFunc(sortedKeys(a.counts), func(id uint64) bool { return replicaid.Same(id, a.node.Member) })
 }
 
 // Knows reports whether a group lists a replica, or has removed it.
-func (a *Admission) Knows(id uint64) bool {
+func (a *PeerFilter) Knows(id uint64) bool {
 	_, isRemoved := a.removedAt[id]
 	return isRemoved || a.counts[id] > 0
 }
@@ -87,7 +87,7 @@ func (a *Admission) Knows(id uint64) bool {
 // Incarnation returns the registered incarnation of a replica, or 0. A peer with that ID and another incarnation must be refused: the
 // group may rely on votes and acknowledgements that the peer does not remember. That can happen only under a derived UUID, or to a
 // member whose number is too high for random IDs.
-func (a *Admission) Incarnation(id uint64) (incarnation uint64) {
+func (a *PeerFilter) Incarnation(id uint64) (incarnation uint64) {
 	var from uint64
 	for group, d := range a.groups {
 		if m, _ := d.Member(id); m.Incarnation != 0 && (incarnation == 0 || group < from) {
@@ -98,7 +98,7 @@ func (a *Admission) Incarnation(id uint64) (incarnation uint64) {
 }
 
 // Admits reports whether a peer has the incarnation that is registered for its ID, if there is one.
-func (a *Admission) Admits(id, incarnation uint64) bool {
+func (a *PeerFilter) Admits(id, incarnation uint64) bool {
 	registered := a.Incarnation(id)
 	return registered == 0 || registered == incarnation
 }
@@ -114,7 +114,7 @@ type PeerList interface {
 
 // Sweep disconnects the replicas that were removed an election timeout ago, so that messages on their way have arrived. mayRefuse
 // is a result of Node.MayReject.
-func (a *Admission) Sweep(peers PeerList, mayRefuse func(peer uint64) bool) {
+func (a *PeerFilter) Sweep(peers PeerList, mayRefuse func(peer uint64) bool) {
 	for _, id := range sortedKeys(a.removedAt) {
 		isReplaced := slices.Contains(replicaid.Members(sortedKeys(a.counts)), replicaid.Member(id))
 		switch {

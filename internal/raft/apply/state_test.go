@@ -97,7 +97,7 @@ func must(t *testing.T, err error) {
 }
 
 // run applies an entry and returns the answers.
-func run(t *testing.T, s *apply.Stage, e *pb.Entry) (answers []answer) {
+func run(t *testing.T, s *apply.State, e *pb.Entry) (answers []answer) {
 	t.Helper()
 	must(t, s.ApplyEntry(e, nil, func(i int, text []byte, refusal error) {
 		if i != len(answers) {
@@ -110,14 +110,14 @@ func run(t *testing.T, s *apply.Stage, e *pb.Entry) (answers []answer) {
 
 var beginning = apply.Position{Index: 1, Term: 1, Members: &pb.ConfState{Voters: []uint64{1, 2, 3}}}
 
-func begun(machine statemachine.Machine) (*apply.Stage, *log) {
+func begun(machine statemachine.Machine) (*apply.State, *log) {
 	s := apply.New(machine)
 	s.Init(beginning, []apply.Member{{ID: 1, Address: "a:1"}, {ID: 2, Address: "b:1"}, {ID: 3}})
 	return s, &log{index: 1, clock: 1000}
 }
 
 // restored is another stage that begins with a snapshot of s.
-func restored(t *testing.T, s *apply.Stage, machine statemachine.Machine) *apply.Stage {
+func restored(t *testing.T, s *apply.State, machine statemachine.Machine) *apply.State {
 	t.Helper()
 	var b bytes.Buffer
 	must(t, s.Snapshot(&b))

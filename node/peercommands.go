@@ -11,10 +11,10 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// programs tracks which commands the services of the other members know. During an upgrade they differ,
+// peerCommands tracks which commands the services of the other members know. During an upgrade they differ,
 // and an entry that a member cannot apply stops the group on that member. Each node announces its
 // commands to a peer when they connect.
-type programs struct {
+type peerCommands struct {
 	node *Node
 	// elsewhere is what CommandMismatches returns, by command; it is replaced as a whole. nil = all know the same.
 	elsewhere atomic.Pointer[map[string][]CommandMismatch]
@@ -47,8 +47,8 @@ type CommandMismatch struct {
 	Form string
 }
 
-func newPrograms(n *Node) *programs {
-	p := &programs{node: n, heard: make(chan struct{})}
+func newPeerCommands(n *Node) *peerCommands {
+	p := &peerCommands{node: n, heard: make(chan struct{})}
 	p.mu.announced = map[uint64]announcement{}
 	if len(n.options.Commands) == 0 || len(n.options.Members) == 1 {
 		p.settle()
@@ -57,11 +57,11 @@ func newPrograms(n *Node) *programs {
 }
 
 // settle ends the wait for members that have not announced their commands yet.
-func (p *programs) settle() { p.once.Do(func() { close(p.heard) }) }
+func (p *peerCommands) settle() { p.once.Do(func() { close(p.heard) }) }
 
 // announce sends this node's commands to a peer. It uses the lane of the beats, so that the first beat,
 // from which the peer learns that this node has restarted, arrives first.
-func (p *programs) announce(peer uint64) {
+func (p *peerCommands) announce(peer uint64) {
 	if len(p.node.options.Commands) == 0 {
 		return
 	}
@@ -72,7 +72,7 @@ func (p *programs) announce(peer uint64) {
 }
 
 // handleAnnouncement records a peer's announcement.
-func (p *programs) handleAnnouncement(peer uint64, r controlRequest) {
+func (p *peerCommands) handleAnnouncement(peer uint64, r controlRequest) {
 	p.mu.Lock()
 	run, _ := p.node.drive.Peers.Run(peer)
 	p.mu.announced[peer] = announcement{run, p.node.drive.Peers.Ticks(), r.Commands, r.ExtraSessions}
@@ -91,7 +91,7 @@ func (p *programs) handleAnnouncement(peer uint64, r controlRequest) {
 // one. The release 5b328008 announces on another lane than that of the beats, so an announcement that
 // came just before the first beat of a run belongs to that run. The price: a restart with an even older
 // program goes unnoticed if it takes less than those few ticks after an announcement.
-func (p *programs) isObsolete(peer uint64, t announcement) bool {
+func (p *peerCommands) isObsolete(peer uint64, t announcement) bool {
 	peers, timeout := p.node.drive.Peers, int64(p.node.options.ElectionTicks)
 	run, ticks := peers.Run(peer)
 	return t.run != run && ticks >= timeout && peers.Ticks()-ticks-t.tick > timeout/4+1
@@ -99,7 +99,7 @@ func (p *programs) isObsolete(peer uint64, t announcement) bool {
 
 // update recomputes which commands the members know in different forms. The membership loop calls it
 // too, because members come and go.
-func (p *programs) update() {
+func (p *peerCommands) update() {
 	members, speaks := p.node.registry.members(), map[uint64]bool{}
 	for _, s := range p.node.transport.Stats() {
 		speaks[s.ID] = s.Connected && s.ReceivedFrames > 0 // a member that does not reach this node yet cannot announce
@@ -145,9 +145,9 @@ func (p *programs) update() {
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) CommandMismatches(ctx context.Context, command string) []CommandMismatch {
 	if !n.PeerCommandsKnown() {
-		n.programs.wait(ctx)
+		n.peerCommands.wait(ctx)
 	}
-	if elsewhere := n.programs.elsewhere.Load(); elsewhere != nil {
+	if elsewhere := n.peerCommands.elsewhere.Load(); elsewhere != nil {
 		return (*elsewhere)[command]
 	}
 	return nil
@@ -159,7 +159,7 @@ func (n *Node) CommandMismatches(ctx context.Context, command string) []CommandM
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) Unconfirmed(command string) []uint64 {
-	members, p := n.registry.members(), n.programs
+	members, p := n.registry.members(), n.peerCommands
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Sorted(slices.Values(replicaid.Members(slices.DeleteFunc(members, func(id uint64) bool {
@@ -173,7 +173,7 @@ func (n *Node) Unconfirmed(command string) []uint64 {
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) PeerCommandsKnown() bool {
 	select {
-	case <-n.programs.heard:
+	case <-n.peerCommands.heard:
 		return true
 	default:
 		return false
@@ -181,7 +181,7 @@ func (n *Node) PeerCommandsKnown() bool {
 }
 
 // wait waits, for at most two election timeouts, until all members have announced their commands.
-func (p *programs) wait(ctx context.Context) {
+func (p *peerCommands) wait(ctx context.Context) {
 	patience := time.NewTimer(2 * p.node.drive.ElectionTimeout())
 	defer patience.Stop()
 	select {
