@@ -187,7 +187,8 @@ func (p *permitTable) forLeadership(leaderSince int64) *permitTable {
 // request records a member's request, and reports whether a permit is granted. At most limit members hold a permit at a
 // time. The member with the lowest snapshotIndex has priority.
 func (p *permitTable) request(from, snapshotIndex uint64, now, timeout int64, limit int) bool {
-	if _, isWaiting := p.waiting[from]; !isWaiting {
+	_, isWaiting := p.waiting[from]
+	if !isWaiting {
 		p.grantedAt[from] = now // the member's previous snapshot is finished, even if its release has not arrived
 	}
 	p.waiting[from] = waitingMember{now, snapshotIndex}
@@ -199,6 +200,10 @@ func (p *permitTable) request(from, snapshotIndex uint64, now, timeout int64, li
 			p.expiresAt[from] = until
 			p.grant(from, now, timeout)
 			return true
+		}
+		if isWaiting { // the earlier grant may still arrive, so it counts until it is too old to be accepted
+			p.expiresAt[from] = min(until, now+timeout)
+			return false
 		}
 	}
 	if now < p.leaderSince+timeout {

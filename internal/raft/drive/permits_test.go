@@ -99,6 +99,14 @@ func TestPermits(t *testing.T) {
 		}
 		ask(t, p, 3, 0, 170, 1, false)
 	})
+	t.Run("a grant in flight still counts after the limit has dropped", func(t *testing.T) {
+		p := begin()
+		ask(t, p, 2, 0, 110, 2, true)
+		ask(t, p, 3, 0, 110, 2, true)
+		ask(t, p, 2, 0, 111, 1, false)
+		ask(t, p, 4, 0, 112, 2, false)
+		ask(t, p, 4, 0, 121, 2, true)
+	})
 	t.Run("another leadership", func(t *testing.T) {
 		p := begin()
 		ask(t, p, 2, 0, 110, 1, true)

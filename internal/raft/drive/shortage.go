@@ -55,7 +55,7 @@ func (d *Disk) rejectionLevel() uint8 {
 // member has a lower level than this node. Ties are broken in favor of members that are not slow.
 func (d *Driver) transferToMoreSpace() (to uint64) {
 	own, speed := d.Node.Disk.rejectionLevel(), d.core.RankAvoiding(d.Node.Peers.AvoidsLeading)
-	return d.core.HandOverTo(func(id uint64) uint64 {
+	return d.transferToAvailable(func(id uint64) uint64 {
 		if its := d.Node.Peers.rejectionLevel(id); its < own {
 			return 2*uint64(own-its) + speed(id)
 		}

@@ -40,7 +40,7 @@ func (s *transferBackoff) start(now, timeout int64) {
 // accepts and answers commands, so another member may be able to keep the group serving.
 func (d *Driver) transferIfUnhealthy(diskHangs bool) {
 	now, why, again := d.Node.Peers.Ticks(), "disk stalled", (*transferBackoff)(nil)
-	handOver := func() uint64 { return d.core.HandOverAvoiding(d.Node.Peers.AvoidsLeading) }
+	handOver := func() uint64 { return d.transferToAvailable(d.core.RankAvoiding(d.Node.Peers.AvoidsLeading)) }
 	switch {
 	case diskHangs:
 		handOver = d.transferToFasterDisk
@@ -59,6 +59,18 @@ func (d *Driver) transferIfUnhealthy(diskHangs bool) {
 		again.start(now, int64(d.Node.ElectionTicks))
 	}
 	d.Log.Warn(why+": transferring leadership", "to", to)
+}
+
+// transferToAvailable starts a transfer to the voter with the highest rank, and returns its ID, or 0 if there is none. It skips
+// members that hold a permit for a blocking snapshot: they would decline, and the next attempt would wait for the backoff.
+func (d *Driver) transferToAvailable(rank func(id uint64) uint64) (to uint64) {
+	permits, now := d.permits(), d.Node.Peers.Ticks()
+	return d.core.HandOverTo(func(id uint64) uint64 {
+		if now < permits.expiresAt[id] {
+			return 0
+		}
+		return rank(id)
+	})
 }
 
 // stuckSyncs is after how many times SyncTimeout a leader transfers the leadership even if no majority has faster

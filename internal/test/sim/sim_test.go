@@ -148,6 +148,8 @@ func TestSeedsThatFoundBugs(t *testing.T) {
 	for seed, situation := range map[uint64]string{
 		101454: "a quorum needs the leader's snapshot, and a member that hangs holds the permit",
 		119737: "a member takes several snapshots under one permit",
+		210680: "a stalled leader picks a successor that is writing a blocking snapshot",
+		214459: "the limit of permits drops while a grant is in flight",
 	} {
 		if r := simulate(t, seed, flags.plan(t, seed), noMutant, nil); r.violation != nil {
 			t.Errorf("seed %d (%s): %v", seed, situation, r.violation)
