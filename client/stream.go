@@ -44,7 +44,7 @@ func (s *Session) Stream(ctx context.Context, request statemachine.Request, prog
 func (g *Group) Stream(ctx context.Context, request statemachine.Request, progressNotify bool) iter.Seq2[statemachine.StreamEvent, error] {
 	return func(yield func(statemachine.StreamEvent, error) bool) {
 		s := &stream{group: g, yield: yield,
-			request: wire.Frame{Kind: wire.Follow, Request: wire.Request{Group: g.id, Confirms: progressNotify}, Payload: request.Command}}
+			request: wire.Frame{Kind: wire.Watch, Request: wire.Request{Group: g.id, Confirms: progressNotify}, Payload: request.Command}}
 		err := g.client.options.checkSize(request.Command)
 		if !request.IsRead {
 			err = &requestError{ErrRefused, errors.New("only a read can be watched")}

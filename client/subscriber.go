@@ -85,7 +85,7 @@ func (s *subscriber) cancel() {
 func (c *connection) unfollowLocked(s *subscriber) {
 	delete(c.mu.subscribers, s.id)
 	c.mu.waitingBytes -= s.bytes
-	c.mu.out = wire.AppendFrame(c.mu.out, wire.Frame{ID: s.id, Kind: wire.Unfollow})
+	c.mu.out = wire.AppendFrame(c.mu.out, wire.Frame{ID: s.id, Kind: wire.CancelWatch})
 	c.kickWriter()
 }
 

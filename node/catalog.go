@@ -238,9 +238,9 @@ func (k *groupReconciler) failure(group uint64) (<-chan struct{}, error) {
 	return k.mu.changed, k.mu.failures[group]
 }
 
-// Unstarted returns the startup error of each group that failed to start on this node, keyed by group ID.
+// StartErrors returns the startup error of each group that failed to start on this node, keyed by group ID.
 // [Node.Groups] does not include these groups. The node retries them every few ticks.
-func (n *Node) Unstarted() map[uint64]error {
+func (n *Node) StartErrors() map[uint64]error {
 	k, c := n.reconciler, n.reconciler.wanted.Load()
 	failed := map[uint64]error{}
 	if c == nil {
@@ -424,7 +424,7 @@ func (n *Node) founders(first *Group) []apply.InitialMember {
 	}
 	membership := first.drive.Applier.Membership()
 	var founders []apply.InitialMember
-	for _, id := range membership.State.GetVoters() {
+	for _, id := range membership.ConfState.GetVoters() {
 		f := apply.InitialMember{ID: id, Incarnation: connected[id]}
 		if m, ok := membership.Member(id); ok && m.Incarnation != 0 {
 			f.Incarnation = m.Incarnation

@@ -28,8 +28,8 @@ type Change struct {
 	Remove []uint64
 	// Readdress updates the addresses of existing members. Empty address fields are left unchanged.
 	//
-	// An initial member's peer address is not replicated until a change stores it. If the leader's Options no longer list that
-	// member, set Address even if it is unchanged.
+	// At first, an initial member's peer address exists only in each node's Options.Members. If the leader's list lacks that member,
+	// you must set Address even if it is unchanged.
 	Readdress []Member
 }
 

@@ -130,3 +130,13 @@ func (n *Node) SnapshotsDenied() error { return n.SnapshotDirError() }
 //
 //go:fix inline
 func (n *Node) MeetsNamesake() bool { return n.Cluster().Conflict != "" }
+
+// Deprecated: Use [Node.PeersWithoutCommand].
+//
+//go:fix inline
+func (n *Node) Unconfirmed(command string) []uint64 { return n.PeersWithoutCommand(command) }
+
+// Deprecated: Use [Node.StartErrors].
+//
+//go:fix inline
+func (n *Node) Unstarted() map[uint64]error { return n.StartErrors() }

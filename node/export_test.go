@@ -254,4 +254,4 @@ func ReplaceSnapshot(g *Group) error {
 }
 
 // Replicas returns how many replicas the members of a group have in it.
-func Replicas(g *Group) int { return len(drive.AllIDs(g.drive.Applier.Membership().State)) }
+func Replicas(g *Group) int { return len(drive.AllIDs(g.drive.Applier.Membership().ConfState)) }

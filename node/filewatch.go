@@ -146,7 +146,7 @@ func (n *Node) checkSnapshotDir() {
 		w.denied.Store(nil)
 		return
 	}
-	err = fmt.Errorf("snapshots cannot be written: %w", n.withAdvice(err))
+	err = fmt.Errorf("snapshots cannot be written: %w", n.withOperatorHint(err))
 	w.suspect.Store(true)
 	if w.denied.Swap(&err) == nil {
 		n.log.Error("the log cannot be truncated", "error", err)

@@ -106,7 +106,7 @@ func (g *Group) membership() Membership {
 // membersWithoutAddress returns the members whose address is not in the membership.
 func (g *Group) membersWithoutAddress() (list []uint64) {
 	d := g.drive.Applier.Membership()
-	for _, id := range drive.AllIDs(d.State) {
+	for _, id := range drive.AllIDs(d.ConfState) {
 		if m, _ := d.Member(id); m.Address == "" {
 			list = append(list, id)
 		}
@@ -117,7 +117,7 @@ func (g *Group) membersWithoutAddress() (list []uint64) {
 // Member looks up one member of [Group.Membership] without allocating.
 func (g *Group) Member(id uint64) (Member, bool) {
 	d := g.drive.Applier.Membership()
-	s := d.State
+	s := d.ConfState
 	for _, part := range [][]uint64{s.GetVoters(), s.GetVotersOutgoing(), s.GetLearners()} {
 		if i := slices.IndexFunc(part, func(replica uint64) bool { return replicaid.Member(replica) == id }); i >= 0 {
 			stored, _ := d.Member(part[i])

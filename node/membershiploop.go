@@ -51,7 +51,7 @@ func (s *membershipLoop) register() {
 		return
 	}
 	d := g.drive.Applier.Membership()
-	all, connected := drive.AllIDs(d.State), s.node.connected()
+	all, connected := drive.AllIDs(d.ConfState), s.node.connected()
 	r := controlRequest{Op: opChange, Version: d.Version}
 	missing := 0
 	for _, id := range all {
@@ -67,7 +67,7 @@ func (s *membershipLoop) register() {
 			r.Members = append(r.Members, Member(m))
 		}
 	}
-	if len(r.Members) == 0 || len(all) == 1 || len(d.State.GetVotersOutgoing()) > 0 {
+	if len(r.Members) == 0 || len(all) == 1 || len(d.ConfState.GetVotersOutgoing()) > 0 {
 		return
 	}
 	if missing > 0 && s.waited < registerRounds {
@@ -113,7 +113,7 @@ func (s *membershipLoop) tellAddresses() {
 		return
 	}
 	for _, p := range s.node.transport.Stats() {
-		if !p.Connected || p.Heard || !drive.IsMember(d.State, p.ID) {
+		if !p.Connected || p.Heard || !drive.IsMember(d.ConfState, p.ID) {
 			continue
 		}
 		if err := s.node.control.send(p.ID, g.id, kindControl, 0, r); err != nil {

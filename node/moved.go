@@ -73,7 +73,7 @@ func (n *Node) isRenumbered(d *apply.Membership) bool {
 		}
 		isAnyNamed = isAnyNamed || m.ID != n.id()
 	}
-	return isAnyNamed && drive.IsMember(d.State, n.id())
+	return isAnyNamed && drive.IsMember(d.ConfState, n.id())
 }
 
 // relocated returns a stored member with the addresses of the options, which are empty if these do not name it. A first
@@ -173,7 +173,7 @@ func (m *addressUpdater) store(g *Group, isReached bool) (done bool) {
 	}
 	members := m.renumbering(d)
 	if members == nil {
-		if own.Address != "" && len(drive.AllIDs(d.State)) > 1 && !isReached {
+		if own.Address != "" && len(drive.AllIDs(d.ConfState)) > 1 && !isReached {
 			return false
 		}
 		members = []Member{own}

@@ -153,12 +153,12 @@ func (n *Node) CommandMismatches(ctx context.Context, command string) []CommandM
 	return nil
 }
 
-// Unconfirmed returns the sorted IDs of the peers that have not announced support for a command. Unlike
+// PeersWithoutCommand returns the sorted IDs of the peers that have not announced support for a command. Unlike
 // [Node.CommandMismatches], it never waits, and it includes peers that have sent no message since this node
 // started.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) Unconfirmed(command string) []uint64 {
+func (n *Node) PeersWithoutCommand(command string) []uint64 {
 	members, p := n.registry.members(), n.peerCommands
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -79,10 +79,10 @@ func (r *registry) update(group uint64, d *apply.Membership) (removed []uint64) 
 
 // placeLocked gives the transport the addresses of the members in d.
 func (r *registry) placeLocked(d *apply.Membership) {
-	if self := r.node.id(); replicaid.IsRandom(self) && !drive.IsMember(d.State, self) {
+	if self := r.node.id(); replicaid.IsRandom(self) && !drive.IsMember(d.ConfState, self) {
 		return // d is from the previous replica: with its old addresses this one might never find the leader
 	}
-	for _, id := range drive.AllIDs(d.State) {
+	for _, id := range drive.AllIDs(d.ConfState) {
 		r.placeMemberLocked(d, id)
 		if member := replicaid.Member(id); !r.mu.Knows(member) {
 			r.node.transport.ForgetPeer(member) // the member number is a peer only because the options name it
@@ -140,7 +140,7 @@ func (r *registry) handleMoved(from, group, version uint64, members []Member) {
 	defer r.mu.Unlock()
 	d := r.mu.Membership(group)
 	if d == nil || group != r.mu.Lowest || version <= max(d.Version, r.mu.heardVersion) ||
-		!drive.IsMember(d.State, from) {
+		!drive.IsMember(d.ConfState, from) {
 		return
 	}
 	r.mu.heard, r.mu.heardVersion = map[uint64]string{}, version
@@ -233,7 +233,7 @@ func (r *registry) admit(peer, incarnation uint64) error {
 
 	member := replicaid.Member(peer)
 	err := fmt.Errorf("the data directory of node %d does not match the registered directory: either the original was "+
-		"lost, or the node belongs to another cluster with the same ID", member)
+		"lost, or the node belongs to a different cluster that has the same name (cluster.id)", member)
 	if p := r.node.peer(peer); p.Connected && p.Incarnation == registered {
 		err = fmt.Errorf("member %d is running at %s, and a second node (incarnation %x, expected %x) uses the same ID: "+
 			"if the second node belongs to another cluster, correct the addresses in its cluster file and give that cluster "+
@@ -301,7 +301,7 @@ func (r *registry) membership(d *apply.Membership) Membership {
 		}
 		return members
 	}
-	s := d.State
+	s := d.ConfState
 	m := Membership{Version: d.Version, Voters: list(s.GetVoters()),
 		Learners: list(s.GetLearners()), Joint: len(s.GetVotersOutgoing()) > 0}
 	if m.Joint {

@@ -16,7 +16,7 @@ func TestAddressOfTheLowestGroupCounts(t *testing.T) {
 	Virtual(t, func(t *testing.T) {
 		n := openAlone(t)
 		directory := func(address string) *apply.Membership {
-			return &apply.Membership{Version: 2, State: &pb.ConfState{Voters: []uint64{1, 2}},
+			return &apply.Membership{Version: 2, ConfState: &pb.ConfState{Voters: []uint64{1, 2}},
 				Members: []apply.Member{{ID: 2, Address: address}}}
 		}
 		want := func(address string) {
@@ -42,7 +42,7 @@ func TestWordOfAnotherGroupEndsWithIt(t *testing.T) {
 		t.Run(name, Virtually(func(t *testing.T) {
 			n := openAlone(t)
 			directory := func(version uint64, address string) *apply.Membership {
-				return &apply.Membership{Version: version, State: &pb.ConfState{Voters: []uint64{1, 2}},
+				return &apply.Membership{Version: version, ConfState: &pb.ConfState{Voters: []uint64{1, 2}},
 					Members: []apply.Member{{ID: 2, Address: address}}}
 			}
 			told, lowest := uint64(7), uint64(3)

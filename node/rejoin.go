@@ -155,7 +155,7 @@ func (r *rejoiner) reportOf(resp controlResponse) drive.GroupReport {
 	if resp.Membership == nil {
 		return report
 	}
-	report.Membership = &apply.Membership{Version: resp.Membership.Version, State: resp.Membership.state()}
+	report.Membership = &apply.Membership{Version: resp.Membership.Version, ConfState: resp.Membership.state()}
 	for _, m := range resp.Membership.all() {
 		if m.Address == "" { // the peer has neither a stored nor a configured address
 			configured := n.options.configuredMember(m.ID)

@@ -8,9 +8,9 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// withAdvice adds what to do to an error that the wrong data directory, or wrong permissions in it, have caused. It returns
+// withOperatorHint adds what to do to an error that the wrong data directory, or wrong permissions in it, have caused. It returns
 // other errors unchanged.
-func (n *Node) withAdvice(err error) error {
+func (n *Node) withOperatorHint(err error) error {
 	remedy := vfs.Remedy(err, n.options.Dir)
 	if e, ok := errors.AsType[*wal.IdentityError](err); ok && e.Found.ClusterID != e.Want.ClusterID {
 		remedy = fmt.Sprintf("a cluster cannot be renamed: if id in [cluster] was changed, set it back to %q; "+

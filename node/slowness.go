@@ -120,7 +120,7 @@ func (w *slowWatch) measure() (s slow.Sample, ok bool) {
 func (w *slowWatch) groups() (list []slow.Group) {
 	w.node.groups.each(func(g *Group) {
 		if d := g.drive; d.Started.Load() && d.Failure() == nil {
-			list = append(list, slow.Group{ID: g.id, Leader: g.leader(), Voters: d.Applier.Membership().State.GetVoters()})
+			list = append(list, slow.Group{ID: g.id, Leader: g.leader(), Voters: d.Applier.Membership().ConfState.GetVoters()})
 		}
 	})
 	return list

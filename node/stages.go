@@ -287,7 +287,7 @@ func (w *logWriter) run() {
 			w.writer.Collect(r, w.next)
 			updates := w.writer.Updates()
 			if err := w.append(updates); err != nil {
-				w.node.fail(w.node.withAdvice(err))
+				w.node.fail(w.node.withOperatorHint(err))
 				w.drain()
 				return
 			}

@@ -64,7 +64,7 @@ func open(o Options) (*Node, error) {
 			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses}
 	if err := n.openStorage(); err != nil {
 		n.cancel()
-		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.withAdvice(err)), o.closeListener())
+		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.withOperatorHint(err)), o.closeListener())
 	}
 
 	n.inflight.limit(o.NodeInflightCommands, o.NodeInflightBytes)
@@ -212,12 +212,12 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 	shared.Snapshots.Store = &g.snapshots
 	// The apply stage calls the state machine through a transparent wrapper that checksums its responses.
 	g.divergence = n.divergence.NewGroup(shared, machine, divergenceHost{g})
-	stage := apply.New(g.divergence.Machine)
-	if stage.IsDurable() {
-		g.state, g.queries = &diskState{stage: stage, machine: g.divergence.Machine, dir: n.statePath(id)}, newQueries(n.pool)
+	state := apply.New(g.divergence.Machine)
+	if state.IsDurable() {
+		g.state, g.queries = &diskState{state: state, machine: g.divergence.Machine, dir: n.statePath(id)}, newQueries(n.pool)
 		shared.DiskState = g.state
 	}
-	shared.Applier = drive.NewApplier(shared, timedStage{stage, &g.timer})
+	shared.Applier = drive.NewApplier(shared, timedState{state, &g.timer})
 	g.drive = drive.NewDriver(shared, loop.loop)
 	g.tasks = newSerial(n.pool, g.apply)
 	for _, a := range []*admission{&g.admission, &g.forwarded} {
@@ -236,7 +236,7 @@ func (n *Node) startNew(g *Group) error {
 		n.starting.Done()
 	}
 	if err != nil {
-		return fmt.Errorf("node %d: start group %d: %w", n.options.ID, g.id, n.withAdvice(err))
+		return fmt.Errorf("node %d: start group %d: %w", n.options.ID, g.id, n.withOperatorHint(err))
 	}
 	return nil
 }

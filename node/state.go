@@ -23,7 +23,7 @@ const (
 
 // diskState is the state of a group on disk. The goroutine that starts the group owns it first, then the apply stage.
 type diskState struct {
-	stage   *apply.State
+	state   *apply.State
 	machine *divergence.Machine
 	dir     string
 	opened  bool
@@ -108,7 +108,7 @@ func (s *diskState) Replace() error {
 
 // Commit commits the state, and then removes a state that was set aside.
 func (s *diskState) Commit() error {
-	err := s.stage.Commit()
+	err := s.state.Commit()
 	if err == nil && s.aside {
 		s.aside = false
 		err = os.RemoveAll(s.dir + setAside)
@@ -119,7 +119,7 @@ func (s *diskState) Commit() error {
 func (s *diskState) open() (found bool, err error) {
 	s.machine.Reset()
 	s.opened = true // a failed Open needs a Close too
-	return s.stage.Open(s.dir)
+	return s.state.Open(s.dir)
 }
 
 // close closes an open state, only once: a state machine may refuse a second Close.
@@ -128,7 +128,7 @@ func (s *diskState) close() error {
 		return nil
 	}
 	s.opened = false
-	return s.stage.Close()
+	return s.state.Close()
 }
 
 // closeState closes the state on disk. The caller has stopped everything else of the group.

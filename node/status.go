@@ -22,6 +22,7 @@ type Status struct {
 	// SnapshotIndex and SnapshotBytes are the index and size of the latest snapshot.
 	SnapshotIndex uint64 `json:"snapshot_index"`
 	SnapshotBytes int64  `json:"snapshot_bytes"`
+	// SnapshotFigures holds statistics about snapshots.
 	SnapshotFigures
 	// Inflight is the number of commands that were admitted and have not completed.
 	Inflight int64 `json:"inflight"`

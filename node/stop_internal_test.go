@@ -85,7 +85,7 @@ func TestStateThatWasNotOpenedIsNotClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 	machine := new(kept)
-	s := diskState{stage: apply.New(machine), dir: filepath.Join(file, "6")}
+	s := diskState{state: apply.New(machine), dir: filepath.Join(file, "6")}
 	if _, err := s.Open(); err == nil {
 		t.Fatal("a directory was made in a file")
 	}

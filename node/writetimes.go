@@ -193,13 +193,13 @@ func (t *writeTimer) removeUpTo(index uint64) (last timedWrite) {
 	return last
 }
 
-// timedStage reports each applied entry to the timer of its group.
-type timedStage struct {
+// timedState reports each applied entry to the timer of its group.
+type timedState struct {
 	drive.ReplicatedState
 	timer *writeTimer
 }
 
-func (s timedStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
+func (s timedState) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
 	err := s.ReplicatedState.ApplyEntry(e, members, done)
 	s.timer.apply(e)
 	return err

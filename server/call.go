@@ -26,7 +26,7 @@ var _ statemachine.Starter = (*Server)(nil)
 // have been applied, and node.AdviceOf reports whether and where to retry. If ctx has no deadline, the call times out after
 // limits.request_timeout.
 func (s *Server) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
-	return s.call(ctx, s.backend.First, request)
+	return s.call(ctx, s.backend.DefaultGroup, request)
 }
 
 // Group returns a caller that sends commands to the given Raft group.
@@ -59,7 +59,7 @@ func (s *Server) call(ctx context.Context, g *node.Group, r statemachine.Request
 	if err != nil {
 		return nil, err
 	}
-	return a.Answer(s.unshared(g, result.Answer)), nil
+	return a.ConvertResponse(s.unshared(g, result.Answer)), nil
 }
 
 // unshared copies an answer that shares its memory: the answers to forwarded commands arrive in one message, and the
@@ -89,12 +89,12 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 	if err == nil && !s.backend.DatabaseLayout.IsDecided() {
 		ctx, cancel := s.withDefaultTimeout(ctx)
 		defer cancel()
-		err = s.backend.AwaitDatabaseLayout(ctx, s.backend.First, a.Spec.Kind)
+		err = s.backend.AwaitDatabaseLayout(ctx, s.backend.DefaultGroup, a.Spec.Kind)
 	}
 	if err != nil {
 		return &pending{err: err}
 	}
-	p := &pending{server: s, Admitted: a, begun: time.Now(), call: backend.Start(s.backend.First, a.Command, a.Spec.Kind)}
+	p := &pending{server: s, Admitted: a, begun: time.Now(), call: backend.Start(s.backend.DefaultGroup, a.Command, a.Spec.Kind)}
 	p.cleanup = runtime.AddCleanup(p, node.Call.Discard, p.call)
 	return p
 }
@@ -120,13 +120,13 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	result, err := p.call.Wait(ctx)
 	if _, lost := errors.AsType[*node.NotLeaderError](err); lost || errors.Is(err, node.ErrOverloaded) {
 		// It is surely not applied, and Call would have tried again or waited for room.
-		result, err = backend.Ask(ctx, p.server.backend.First, p.Command, p.Spec.Kind)
+		result, err = backend.Ask(ctx, p.server.backend.DefaultGroup, p.Command, p.Spec.Kind)
 	}
-	p.server.backend.Observe(p.server.backend.First, p.Spec, p.Spec.Kind, err, time.Since(p.begun))
+	p.server.backend.Observe(p.server.backend.DefaultGroup, p.Spec, p.Spec.Kind, err, time.Since(p.begun))
 	if err != nil {
 		return nil, err
 	}
-	return p.Answer(p.server.unshared(p.server.backend.First, result.Answer)), nil
+	return p.ConvertResponse(p.server.unshared(p.server.backend.DefaultGroup, result.Answer)), nil
 }
 
 // Node returns the underlying node, which provides events, status and membership changes. The server owns the node; do not
@@ -135,13 +135,13 @@ func (s *Server) Node() *node.Node { return s.backend.Node }
 
 // Snapshot takes a snapshot of group 1 on this node; see node.Group.Snapshot.
 func (s *Server) Snapshot(ctx context.Context) error {
-	_, err := s.backend.First.Snapshot(ctx)
+	_, err := s.backend.DefaultGroup.Snapshot(ctx)
 	return err
 }
 
 // IsLeader reports whether this node is the leader of group 1. Leadership can change at any time, so use the result as a
 // hint for where to run work, not for mutual exclusion. Implement locks as commands of the service.
-func (s *Server) IsLeader() bool { return s.backend.First.Leader() == s.backend.Config.Node.ID }
+func (s *Server) IsLeader() bool { return s.backend.DefaultGroup.Leader() == s.backend.Config.Node.ID }
 
 // WaitReady waits until the node is ready to serve clients, as reported by /readyz. If ctx is done first, the error
 // includes the reason why the node is not ready. WaitReady returns an error immediately if the node or its state machine

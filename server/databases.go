@@ -47,7 +47,7 @@ func RESPDatabases(count int, newMachine func(group uint64) (DatabaseMachine, er
 		waker, _ := machine.(statemachine.Waker)
 		return &numbered{machine: machine, waker: waker}, nil
 	}, commands...)
-	service.numbered = count
+	service.databaseCount = count
 	if count < 2 || count > databases.CountMax {
 		service.err = errors.Join(service.err, fmt.Errorf("server: %d databases: want 2 to %d", count, databases.CountMax))
 	}

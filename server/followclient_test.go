@@ -414,7 +414,7 @@ func TestSubscriberOfAClientBeginsAnew(t *testing.T) {
 			t.Fatal(err)
 		}
 		restored := mockNode(t, func(request wire.Frame) []byte {
-			if request.Kind != wire.Follow {
+			if request.Kind != wire.Watch {
 				return wire.AppendFrame(nil, wire.Frame{ID: request.ID, Kind: wire.Reply})
 			}
 			return append(wire.AppendNoticeHead(nil, request.ID, wire.Notice{Generation: "later", Index: 1000, Answer: answer}), answer...)
@@ -430,7 +430,7 @@ func TestSubscriberOfAClientBeginsAnew(t *testing.T) {
 // follow sends a request to follow a note.
 func (b *boardService) follow(c *frameClient, id uint64, key string) {
 	request, _ := b.note.With(key)
-	c.send(wire.Frame{ID: id, Kind: wire.Follow, Payload: request.Command})
+	c.send(wire.Frame{ID: id, Kind: wire.Watch, Payload: request.Command})
 }
 
 // expectNote receives the next frame, which has to be an answer of a followed note.
@@ -452,19 +452,19 @@ func TestFramesOfSubscribers(t *testing.T) {
 		s := openTyped(t, b.service(), server.Options{})
 		b.set(t, s, "a", "one")
 		c := frames(t, s.ClientAddr().String())
-		c.send(wire.Frame{ID: 99, Kind: wire.Unfollow}) // of nothing
+		c.send(wire.Frame{ID: 99, Kind: wire.CancelWatch}) // of nothing
 		if reply := c.do(wire.CanFollow(0)); reply.Status != wire.OK {
 			t.Fatalf("asked whether it can follow: %v", reply.Status)
 		}
 		write, _ := b.pin.With(pin{"a", "never"})
-		if reply := c.do(wire.Frame{Kind: wire.Follow, Payload: write.Command}); reply.Status != wire.Refused {
+		if reply := c.do(wire.Frame{Kind: wire.Watch, Payload: write.Command}); reply.Status != wire.Refused {
 			t.Fatalf("a write: %v", reply.Status)
 		}
 		for _, id := range []uint64{100, 101, 101} { // the last replaces the one before it
 			b.follow(c, id, "a")
 			b.expectNote(c, id)
 		}
-		c.send(wire.Frame{ID: 100, Kind: wire.Unfollow})
+		c.send(wire.Frame{ID: 100, Kind: wire.CancelWatch})
 		expectSubscribers(t, s, 1)
 		b.set(t, s, "a", "two")
 		if text := b.expectNote(c, 101); text != "two" {
@@ -546,7 +546,7 @@ func BenchmarkMemoryOfSubscribers(b *testing.B) {
 		_, err := raw.conn.Write(wire.AppendPreamble(nil))
 		for i := 0; i < subscribers && err == nil; i++ {
 			request, _ := board.note.With(fmt.Sprint(i % answers))
-			_, err = raw.conn.Write(wire.AppendFrame(nil, wire.Frame{ID: uint64(i), Kind: wire.Follow, Payload: request.Command}))
+			_, err = raw.conn.Write(wire.AppendFrame(nil, wire.Frame{ID: uint64(i), Kind: wire.Watch, Payload: request.Command}))
 		}
 		for i := 0; i < subscribers && err == nil; i++ {
 			_, err = wire.ReadFrame(raw.in, 1<<10)

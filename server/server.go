@@ -182,9 +182,9 @@ func (s *Server) startNode(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.backend.First, err = n.StartGroup(backend.FirstGroup, machine)
-	if err == nil && s.service.numbered > 0 { // only for RESPDatabases
-		s.backend.DatabaseLayout = databases.StartKeeper(n, s.backend.First, s.service.numbered, s.backend.ElectionTimeout())
+	s.backend.DefaultGroup, err = n.StartGroup(backend.FirstGroup, machine)
+	if err == nil && s.service.databaseCount > 0 { // only for RESPDatabases
+		s.backend.DatabaseLayout = databases.StartKeeper(n, s.backend.DefaultGroup, s.service.databaseCount, s.backend.ElectionTimeout())
 	}
 	return err
 }

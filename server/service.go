@@ -22,11 +22,11 @@ type Service struct {
 	// with a commands.Wait only if mayBlock is true, so tests and tools never see one.
 	machines func(group uint64, mayBlock bool) (machine statemachine.Machine, state any, err error)
 	// stateTypes describes the state of typed commands; nil = the commands are words.
-	stateTypes func() stored.Types
-	commands   commands.Table
-	databases  int   // that SELECT chooses from; 0 = it chooses groups
-	numbered   int   // the databases of RESPDatabases; 0 = the service is another one
-	err        error // why it cannot be served; reported when a server is opened with it
+	stateTypes    func() stored.Types
+	commands      commands.Table
+	databases     int   // that SELECT chooses from; 0 = it chooses groups
+	databaseCount int   // the databases of RESPDatabases; 0 = the service is another one
+	err           error // why it cannot be served; reported when a server is opened with it
 }
 
 // NewMachine creates the service's state machine in its initial state, for tests and tools.
@@ -41,7 +41,7 @@ func (s Service) NewMachine() (statemachine.Machine, error) {
 // commandSignatures returns what a node reports to the others about its commands.
 func (s Service) commandSignatures() map[string]string {
 	forms := s.commands.Forms()
-	if s.numbered > 0 {
+	if s.databaseCount > 0 {
 		forms[databases.Feature] = "1"
 	}
 	return forms
@@ -57,7 +57,7 @@ func (s Service) checkGroup(id uint64) error {
 // instead of a Raft group, and [Command.Database] returns the selected number.
 func (s Service) WithDatabases(count int) Service {
 	s.databases = count
-	if s.numbered > 0 {
+	if s.databaseCount > 0 {
 		s.err = errors.Join(s.err, errors.New("server: WithDatabases cannot be combined with RESPDatabases"))
 	}
 	for _, spec := range s.commands {

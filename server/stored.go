@@ -40,7 +40,7 @@ func (s Service) storedTypes() *stored.Types {
 	return &types
 }
 
-var errNoTypes = errors.New("the service has no stored types: a RESP service has string arguments and its own snapshot format")
+var errNoTypes = errors.New("the service has no schema: only typed services have one, and this is a RESP service")
 
 // printTypes prints the types for connect upgrade check.
 func (s Service) printTypes(out io.Writer) error {

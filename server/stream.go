@@ -103,7 +103,7 @@ func (l *localStream) receive(ctx context.Context, outbox *follow.Outbox, read *
 		}
 		notice := statemachine.StreamEvent{Generation: m.Generation, Index: m.Index}
 		if m.Answer != nil {
-			notice.Answer = read.Answer(m.Answer.Bytes)
+			notice.Answer = read.ConvertResponse(m.Answer.Bytes)
 		}
 		if l.servedAt, l.isTold = time.Now(), false; !l.yield(notice, nil) {
 			return nil

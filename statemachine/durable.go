@@ -14,9 +14,9 @@ import "errors"
 //     commands before Commit, because they are already durable in the Raft log. After Commit returns, the node may
 //     compact the log, so the store must not lose the commit.
 //   - All methods are called by one goroutine at a time. The functions that View and Freeze return run concurrently on
-//     other goroutines. These functions must see the state of the last commit before their creation. They must not
-//     block the methods or wait long for them. Only Restore may wait for the functions to finish. Close is called after
-//     they have finished.
+//     other goroutines. Such a function must see the state of the last commit before its creation. It must not block
+//     Apply, Query or Commit, and may wait for them only briefly. Restore may wait until the function has returned. Close
+//     is called only after all such functions have returned.
 //   - Restore replaces the state and removes all records. The result becomes durable with the next Commit. A crash
 //     before that Commit must leave either the old state with its records, or any state without records.
 //   - The machine should be a [Freezer], because a large state takes a long time to write. Freeze is called directly

@@ -60,3 +60,8 @@ func (g *Group) NextChange(lo, hi uint64) uint64 { return g.NextConfChange(lo, h
 //
 //go:fix inline
 func (r *Report) Whole() bool { return r.Intact() }
+
+// Deprecated: Use [Group.SetEvictionHint].
+//
+//go:fix inline
+func (g *Group) Applied(applied, minMatch uint64) { g.SetEvictionHint(applied, minMatch) }

@@ -50,13 +50,13 @@ type Group struct {
 	evictable atomic.Uint64 // entries up to this index need not be cached
 }
 
-// Applied gives the entry cache an eviction hint. applied is the local applied index, and shared is the highest index
-// that is replicated to all members. Entries up to min(applied, shared) will not be read again and are evicted first,
+// SetEvictionHint gives the entry cache an eviction hint. applied is the local applied index, and minMatch is the highest index
+// that is replicated to all members. Entries up to min(applied, minMatch) will not be read again and are evicted first,
 // which reduces garbage collection work. Other applied entries may use up to half of the cache, to serve lagging
 // followers.
-func (g *Group) Applied(applied, shared uint64) {
+func (g *Group) SetEvictionHint(applied, minMatch uint64) {
 	g.applied.Store(applied)
-	g.evictable.Store(min(applied, shared))
+	g.evictable.Store(min(applied, minMatch))
 }
 
 // State returns the hard state that was appended last. Commit may exceed LastIndex only while the group is

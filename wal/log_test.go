@@ -520,7 +520,7 @@ func TestAppliedEntriesLeaveTheCacheFirst(t *testing.T) {
 	if fromFile(1, 1, 80) {
 		t.Error("entries that were not applied have left the cache within its limit")
 	}
-	l.Group(1).Applied(70, 5)
+	l.Group(1).SetEvictionHint(70, 5)
 	appendEach(t, l, 1, 81, 81, 1, 1000)
 	if !fromFile(1, 30, 30) {
 		t.Error("an applied entry far behind is still in the cache")
@@ -528,7 +528,7 @@ func TestAppliedEntriesLeaveTheCacheFirst(t *testing.T) {
 	if fromFile(1, 65, 81) {
 		t.Error("the newest entries have left the cache")
 	}
-	l.Group(1).Applied(81, 80)
+	l.Group(1).SetEvictionHint(81, 80)
 	appendEach(t, l, 1, 82, 82, 1, 1000)
 	if !fromFile(1, 80, 80) {
 		t.Error("an entry that nobody lacks is still in the cache")
@@ -550,7 +550,7 @@ func TestIdleGroupKeepsNothingElseInTheCache(t *testing.T) {
 	}
 	for i := uint64(1); i <= 40; i++ {
 		appendEach(t, l, 1, i, i, 1, 1000)
-		l.Group(1).Applied(i, i)
+		l.Group(1).SetEvictionHint(i, i)
 	}
 	if !fromFile(1, 30, 30) {
 		t.Error("an entry that nobody lacks is still in the cache")

@@ -35,7 +35,7 @@ func (r *replay) apply(h *header, payload []byte, locations []location, s *segme
 	// Each header has the sequence number of the group's previous frame. The frame is linked if that previous frame
 	// was replayed. Otherwise it was in a deleted segment or is corrupt, and it may have installed a snapshot.
 	linked := h.previous == g.sequence
-	markLost := !linked && (!exists || h.base != g.mark.Index)
+	isCompactionPointLost := !linked && (!exists || h.base != g.mark.Index)
 	gap := !linked && info.regionsCleared < len(r.regions)
 	r.claimLostFrames(info, h, linked)
 
@@ -69,7 +69,7 @@ func (r *replay) apply(h *header, payload []byte, locations []location, s *segme
 		g.mark = Mark{Index: h.base, Term: h.baseTerm}
 		g.conf = nil
 	}
-	if markLost {
+	if isCompactionPointLost {
 		g.mark.ConfState, g.conf = nil, nil
 		info.confLost, info.cause = true, r.lastRegion()
 	}

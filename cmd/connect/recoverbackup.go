@@ -38,7 +38,7 @@ func (r *rescue) compareBackup(v *recovery.Verdict, path string) error {
 	}
 	uuid := cmp.Or(given.Full.UUID, clusterid.Derive(v.Cluster, generation.ID(given.Full.Generation)).UUID)
 	if len(v.Groups) > 0 && cmp.Or(v.Groups[0].Best.UUID, uuid) != uuid {
-		r.Say("the backup is from another cluster with the same ID (UUID %s) and cannot be compared with the survivors", uuid)
+		r.Say("the backup is from another cluster with the same name (UUID %s) and cannot be compared with the survivors", uuid)
 		r.saved.hasMore, r.saved.hasLess = true, true
 		return nil
 	}

@@ -42,7 +42,7 @@ func TestUpgradeCheck(t *testing.T) {
 	if check := decode[admin.ProgramCheck](t, expect(t, 1, "upgrade", "check", seats, at, "--json").stdout); len(check.Refusals) != 1 {
 		t.Errorf("%+v", check)
 	}
-	says(expect(t, 2, "upgrade", "check", proctest.Build(t, "../../example/counter"), at), "has no stored types")
+	says(expect(t, 2, "upgrade", "check", proctest.Build(t, "../../example/counter"), at), "has no schema")
 	c.Kill(c.Nodes[0])
 	says(expect(t, 3, "upgrade", "check", lock, at), "member 1 at", "cannot check")
 }

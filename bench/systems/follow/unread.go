@@ -78,7 +78,7 @@ func neverRead(ctx context.Context, n node, opened *atomic.Int64) error {
 		return err
 	}
 	requests := []struct{ address, text string }{
-		{n.Client, string(wire.AppendFrame(wire.AppendPreamble(nil), wire.Frame{ID: 1, Kind: wire.Follow, Payload: read.Command}))},
+		{n.Client, string(wire.AppendFrame(wire.AppendPreamble(nil), wire.Frame{ID: 1, Kind: wire.Watch, Payload: read.Command}))},
 		{n.Client, fmt.Sprintf("SUBSCRIBE \"get 0 %d\"\r\n", padding)},
 		{n.HTTP, fmt.Sprintf("GET /get?padding=%d HTTP/1.1\r\nHost: %s\r\nAccept: text/event-stream\r\n\r\n", padding, n.HTTP)},
 	}

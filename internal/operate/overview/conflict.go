@@ -61,7 +61,7 @@ func markConflicts(rows []Row, answers []Answer) {
 		if isForeign {
 			r.hasConflict, r.member = true, true
 			r.Healthy, r.serves, r.onlyDiffers, r.onlySlow = false, false, false, false
-			r.Error = cmp.Or(r.Error, "belongs to another cluster with the same ID")
+			r.Error = cmp.Or(r.Error, "belongs to a different cluster that has the same name (cluster.id)")
 		}
 	}
 }

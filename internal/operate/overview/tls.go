@@ -25,14 +25,14 @@ const (
 const (
 	saysExpired   = "the certificate expired"
 	saysCAExpired = "a CA of the certificate has expired"
-	saysTooEarly  = "the certificate counts only from"
+	saysTooEarly  = "the certificate is not valid before"
 	saysOtherCA   = "not signed by a CA that is trusted here"
 )
 
 // The words in which package tls and a node report that only one side speaks TLS.
 const (
 	saysPlain   = "first record does not look like a TLS handshake"
-	saysTLSOnly = "it takes TLS only"
+	saysTLSOnly = "the admin port requires TLS"
 )
 
 const (

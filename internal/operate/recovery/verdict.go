@@ -105,7 +105,7 @@ func (v *Verdict) sort(survivors []*Survivor) error {
 		}
 		for _, other := range current {
 			if conflict(s.UUID, other.UUID) || conflict(s.Origin, other.Origin) { // equal terms and indexes do not mean equal entries
-				return fmt.Errorf("%s and %s belong to two clusters with the same ID: stop all nodes and pass only the directories of one "+
+				return fmt.Errorf("%s and %s belong to two clusters with the same name: stop all nodes and pass only the directories of one "+
 					"cluster; use connect wal dump to inspect them", other.place(), s.place())
 			}
 			if other.ID == s.ID {

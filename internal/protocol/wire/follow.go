@@ -10,7 +10,7 @@ import (
 // followQuestion is the payload of CanFollow.
 const followQuestion = "follow"
 
-// CanFollow returns the request that asks whether a node knows Follow and Unfollow. Such a node answers OK. An older node
+// CanFollow returns the request that asks whether a node supports Watch and CancelWatch. Such a node answers OK. An older node
 // takes the request for a probe and answers NoGroup; it would close the connection on a kind that it does not know.
 func CanFollow(id uint64) Frame {
 	f := Probe(id)
@@ -18,8 +18,8 @@ func CanFollow(id uint64) Frame {
 	return f
 }
 
-// IsCanFollow reports whether a request is one of CanFollow.
-func (f *Frame) IsCanFollow() bool {
+// IsWatchProbe reports whether a request is one of CanFollow.
+func (f *Frame) IsWatchProbe() bool {
 	return f.Group == ProbeGroup && f.Kind == Read && string(f.Payload) == followQuestion
 }
 

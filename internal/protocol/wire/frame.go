@@ -50,11 +50,11 @@ const (
 	OpenSession Kind = 4
 	// CloseSession forgets a session.
 	CloseSession Kind = 5
-	// Follow asks for the answer to a query now, and each time it changes. Each reply with status OK is a Notice; a reply
+	// Watch asks for the answer to a query now, and each time it changes. Each reply with status OK is a Notice; a reply
 	// with another status is the last. Ask CanFollow first.
-	Follow Kind = 6
-	// Unfollow ends the Follow request that has the same id. It has no reply.
-	Unfollow Kind = 7
+	Watch Kind = 6
+	// CancelWatch ends the Follow request that has the same id. It has no reply.
+	CancelWatch Kind = 7
 )
 
 // Frame is one request or reply.

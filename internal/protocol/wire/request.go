@@ -63,7 +63,7 @@ func (r *Request) append(dst []byte, kind Kind) []byte {
 		dst = binary.AppendUvarint(dst, r.Bound)
 	case CloseSession:
 		dst = binary.AppendUvarint(dst, r.Session)
-	case Follow:
+	case Watch:
 		dst = append(dst, flag(r.Confirms))
 	}
 	return dst
@@ -81,10 +81,10 @@ func parseRequest(kind Kind, src []byte) (r Request, rest []byte, ok bool) {
 	case Read:
 		r.Level, r.Bound = Level(d.U8()), d.Uvarint()
 		ok = r.Level <= Stale
-	case Follow:
+	case Watch:
 		confirms := d.U8()
 		r.Confirms, ok = confirms == 1, confirms <= 1
-	case OpenSession, Unfollow:
+	case OpenSession, CancelWatch:
 		ok = d.Done()
 	case CloseSession:
 		r.Session = d.Uvarint()

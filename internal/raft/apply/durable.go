@@ -129,7 +129,7 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 			return err
 		}
 	}
-	if s.at.Index == 0 || s.membership.State == nil {
+	if s.at.Index == 0 || s.membership.ConfState == nil {
 		return errors.New("the applied index or the membership is missing")
 	}
 	slices.SortFunc(sessions, func(a, b *session) int { return cmp.Compare(a.use, b.use) })
@@ -168,7 +168,7 @@ func parseUsed(src []byte) (*session, error) {
 
 // appendWhole appends the membership together with raft's ConfState. A snapshot has the ConfState in its manifest instead.
 func (d *Membership) appendWhole(dst []byte) []byte {
-	state, err := proto.Marshal(d.State)
+	state, err := proto.Marshal(d.ConfState)
 	if err != nil {
 		panic(err) // unreachable: the ConfState was decoded from protobuf or built by raft
 	}

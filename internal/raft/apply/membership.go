@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// Member holds the replicated metadata of one member. Its role is in Membership.State.
+// Member holds the replicated metadata of one member. Its role is in Membership.ConfState.
 type Member struct {
 	ID uint64
 	// Address is the host:port of the peer listener.
@@ -29,10 +29,10 @@ type Member struct {
 type Membership struct {
 	// Version is the index of the last configuration change.
 	Version uint64
-	// Members is sorted by ID, and has at most one element for each ID in State.
+	// Members is sorted by ID, and has at most one element for each ID in ConfState.
 	Members []Member
-	// State lists the voters and learners. It is not part of the membership's encoding: a snapshot has it in its manifest.
-	State *pb.ConfState
+	// ConfState lists the voters and learners. It is not part of the membership's encoding: a snapshot has it in its manifest.
+	ConfState *pb.ConfState
 	// Removed has the ids of former members, in the order of their removal. Only the last removedMax are kept.
 	Removed []uint64
 }
@@ -70,13 +70,13 @@ func (d *Membership) with(version uint64, state *pb.ConfState, changed []Member)
 		}
 	}
 	members = slices.DeleteFunc(members, func(m Member) bool { return !isMember(state, m.ID) })
-	return &Membership{Version: version, Members: members, State: state, Removed: d.removedBy(state)}
+	return &Membership{Version: version, Members: members, ConfState: state, Removed: d.removedBy(state)}
 }
 
 // removedBy returns the ids of present and former members that are not in state.
 func (d *Membership) removedBy(state *pb.ConfState) (removed []uint64) {
-	before := slices.Concat(d.State.GetVoters(), d.State.GetLearners(), d.State.GetVotersOutgoing(),
-		d.State.GetLearnersNext())
+	before := slices.Concat(d.ConfState.GetVoters(), d.ConfState.GetLearners(), d.ConfState.GetVotersOutgoing(),
+		d.ConfState.GetLearnersNext())
 	slices.Sort(before)
 	for _, id := range slices.Concat(d.Removed, slices.Compact(before)) {
 		if !isMember(state, id) {

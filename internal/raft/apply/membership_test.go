@@ -22,7 +22,7 @@ func ids(d *apply.Membership) string {
 func TestDirectoryFollowsTheConfiguration(t *testing.T) {
 	s, l := begun(&tape{})
 	first := s.Membership()
-	if first.Version != 1 || ids(first) != "[1 2 3]" || first.State != beginning.Members {
+	if first.Version != 1 || ids(first) != "[1 2 3]" || first.ConfState != beginning.Members {
 		t.Fatalf("at the beginning: %+v", first)
 	}
 	steps := []struct {
@@ -51,7 +51,7 @@ func TestDirectoryFollowsTheConfiguration(t *testing.T) {
 		}
 		d := s.Membership()
 		if ids(d) != step.want || d.Version != l.index ||
-			step.state != nil && d.State != step.state {
+			step.state != nil && d.ConfState != step.state {
 			t.Errorf("%s: %+v, want members %s at version %d", step.what, d, step.want, l.index)
 		}
 		if m, ok := d.Member(2); (step.what == "an address" || step.what == "refused") &&

@@ -33,7 +33,7 @@ type Position struct {
 // If ApplyEntry or Restore fails, the state is undefined until a Restore succeeds.
 type State struct {
 	machine statemachine.Machine
-	// at is the position of the last applied entry. at.Members is not kept up to date; use membership.State.
+	// at is the position of the last applied entry. at.Members is not kept up to date; use membership.ConfState.
 	at         Position
 	membership *Membership
 	sessions   *sessions
@@ -73,7 +73,7 @@ func (s *State) Init(at Position, members []Member) {
 // Position returns the position of the last entry applied.
 func (s *State) Position() Position {
 	at := s.at
-	at.Members = s.membership.State
+	at.Members = s.membership.ConfState
 	return at
 }
 
@@ -132,7 +132,7 @@ func (s *State) ApplyEntry(e *pb.Entry, members *pb.ConfState,
 // decide identically. A rejected change only advances the membership version.
 func (s *State) applyConfChange(e *pb.Entry, members *pb.ConfState) error {
 	if members == nil {
-		s.membership = s.membership.with(e.GetIndex(), s.membership.State, nil)
+		s.membership = s.membership.with(e.GetIndex(), s.membership.ConfState, nil)
 		return nil
 	}
 	changed, err := changedMembers(e)
@@ -221,7 +221,7 @@ func (s *State) applySystemCommand(data []byte) (response []byte, err error) {
 		s.sessions.close(d.Uvarint())
 		return nil, checkEnd(&d, "close session")
 	case systemCatalog:
-		return s.catalog.apply(data[1:], s.at.Index, s.membership.State)
+		return s.catalog.apply(data[1:], s.at.Index, s.membership.ConfState)
 	}
 	return nil, fmt.Errorf("%w: unknown system command %d: another version has written it", ErrMalformed, data[0])
 }

@@ -49,7 +49,7 @@ func (g *Group) addTo(u *usage) {
 	log := d.Wal().Bytes()
 	u.live, u.largest = u.live+log, max(u.largest, g.host.PendingSize())
 	if d.DiskState != nil {
-		u.growth += 2 * max(0, log-g.logUpTo(d.Applier.Committed())) // the next commit, whose pages may be half empty
+		u.growth += 2 * max(0, log-g.logUpTo(d.Applier.PersistedIndex())) // the next commit, whose pages may be half empty
 		return
 	}
 	size := g.sizes()

@@ -107,7 +107,7 @@ func (g *Group) dropFallback(u *usage) {
 	switch {
 	case !g.canFreeSpace():
 	case d.DiskState != nil:
-		if index := d.Applier.Committed(); u.needsSnapshots() && first <= index {
+		if index := d.Applier.PersistedIndex(); u.needsSnapshots() && first <= index {
 			d.ReclaimSpace(index)
 		}
 	case newest != nil:

@@ -230,7 +230,7 @@ func (g *Group) comparisonLocked(peer uint64) comparison {
 
 // eachComparable calls visit for each live peer in the group, except those known to be incompatible.
 func (g *Group) eachComparable(visit func(peer uint64, c comparison)) {
-	members := g.drive.Applier.Membership().State
+	members := g.drive.Applier.Membership().ConfState
 	if !drive.IsMember(members, g.drive.Node.ID()) {
 		return
 	}
@@ -262,7 +262,7 @@ func (g *Group) comparedWithAll() uint64 {
 func (g *Group) record(peer uint64, pair replicaPair, own, other *Checksums) {
 	g.mu.Lock()
 	c := g.comparisonLocked(peer)
-	if c.pair != pair || !drive.IsMember(g.drive.Applier.Membership().State, peer) {
+	if c.pair != pair || !drive.IsMember(g.drive.Applier.Membership().ConfState, peer) {
 		g.mu.Unlock()
 		return // the peer has restarted or left meanwhile
 	}
@@ -301,7 +301,7 @@ func (g *Group) Reports() (list []Report) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for peer := range g.peers {
-		if c := g.comparisonLocked(peer); c.diverged() && drive.IsMember(g.drive.Applier.Membership().State, c.pair.self) {
+		if c := g.comparisonLocked(peer); c.diverged() && drive.IsMember(g.drive.Applier.Membership().ConfState, c.pair.self) {
 			list = append(list, c.report(peer))
 		}
 	}

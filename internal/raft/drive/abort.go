@@ -7,9 +7,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// finishLost fails the commands that the core has dropped without applying them. A command whose entry was overwritten was
+// finishFailed fails the commands that the core has dropped without applying them. A command whose entry was overwritten was
 // definitely not applied, and is retried if Call.Retry is set.
-func (d *Driver) finishLost(lost replica.Lost) {
+func (d *Driver) finishFailed(lost replica.FailedCommands) {
 	for _, p := range lost.Proposals {
 		c := p.(*Call)
 		switch {
@@ -83,7 +83,7 @@ func (d *Driver) Close() {
 }
 
 // leave detaches the group from its event loop after Halt. done is called once the log writer has processed all of the
-// group's appends. If the Ready channel is full, resume calls leave again.
+// group's appends. If the log writer's queue is full, resume calls leave again.
 func (d *Driver) leave(done func()) {
 	if done != nil {
 		d.onLeft = done

@@ -127,10 +127,10 @@ type Applier struct {
 }
 
 // NewApplier returns the Applier for a group.
-func NewApplier(g *Group, stage ReplicatedState) *Applier {
-	a := &Applier{group: g, state: stage}
+func NewApplier(g *Group, state ReplicatedState) *Applier {
+	a := &Applier{group: g, state: state}
 	a.done = a.complete
-	a.membership.Store(stage.Membership())
+	a.membership.Store(state.Membership())
 	return a
 }
 
@@ -198,7 +198,7 @@ func (a *Applier) perform(t *Task) error {
 	if t.snapshotDone != nil {
 		a.finishSnapshot(t.snapshotDone)
 	}
-	if err := a.maintainState(t); err != nil {
+	if err := a.maintainDiskState(t); err != nil {
 		return err
 	}
 	if t.reclaim != nil {
@@ -260,7 +260,7 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 			return err
 		}
 	}
-	a.group.Wal().Applied(a.Applied(), task.MinMatch)
+	a.group.Wal().SetEvictionHint(a.Applied(), task.MinMatch)
 	a.stateCommits.minMatch = task.MinMatch
 	return nil
 }

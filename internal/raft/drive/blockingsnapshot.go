@@ -44,9 +44,6 @@ type blockingSnapshot struct {
 	duration atomic.Int64
 	// measured is set if duration was measured locally rather than reported by another member.
 	measured atomic.Bool
-	// total and took are the values of SnapshotStats, in nanoseconds.
-	total atomic.Int64
-	took  atomic.Int64
 }
 
 // The phases of a blocking snapshot, in order.
@@ -69,14 +66,14 @@ type SnapshotStats struct {
 
 // SnapshotStats returns the group's snapshot statistics.
 func (g *Group) SnapshotStats() SnapshotStats {
-	return SnapshotStats{time.Duration(g.blocking.total.Load()), time.Duration(g.blocking.took.Load())}
+	return SnapshotStats{time.Duration(g.Snapshots.pausedTotal.Load()), time.Duration(g.Snapshots.lastTook.Load())}
 }
 
 // BlockedBySnapshotFor returns how long a blocking snapshot has prevented this node from serving reads. It returns 0 if no
 // blocking snapshot is in progress, or if the pause is expected to be short. The result is non-zero from shortly before the
 // snapshot starts, so that reads are redirected in time, until the backlog is applied.
 func (g *Group) BlockedBySnapshotFor() time.Duration {
-	s := &g.blocking
+	s := &g.blockingSnapshot
 	switch s.phase.Load() {
 	case phaseDraining, phaseStarting:
 		return 1
@@ -93,25 +90,25 @@ func (g *Group) BlockedBySnapshotFor() time.Duration {
 
 // WritesWithoutPermit reports whether a blocking snapshot is being written without a permit. That happens if the snapshot
 // is overdue, the pause is short, or no other member could serve requests.
-func (g *Group) WritesWithoutPermit() bool { return g.blocking.withoutPermit.Load() }
+func (g *Group) WritesWithoutPermit() bool { return g.blockingSnapshot.withoutPermit.Load() }
 
 // shortPause returns the longest pause that is not worth coordinating, because a leadership transfer may take just as long.
 func (o *Options) shortPause() time.Duration { return o.ElectionTimeout() / 4 }
 
 // hasShortPause reports whether the last pause was short enough that the next snapshot needs no permit.
 func (g *Group) hasShortPause() bool {
-	pause := time.Duration(g.blocking.duration.Load())
+	pause := time.Duration(g.blockingSnapshot.duration.Load())
 	return pause != 0 && pause < g.Node.shortPause()
 }
 
 // tryStartBlocking enters phaseWriting and reports true if a blocking snapshot may start now. Otherwise it marks the
 // snapshot as due, and the event loop continues in tickBlockingSnapshot.
 func (a *Applier) tryStartBlocking(requested bool) bool {
-	g, s := a.group, &a.group.blocking
+	g, s := a.group, &a.group.blockingSnapshot
 	if s.phase.CompareAndSwap(phaseStarting, phaseWriting) {
 		return true
 	}
-	alone := slices.Equal(AllIDs(a.Membership().State), []uint64{g.Node.ID()})
+	alone := slices.Equal(AllIDs(a.Membership().ConfState), []uint64{g.Node.ID()})
 	switch phase := s.phase.Load(); {
 	case phase == phaseCatchingUp:
 		return false // the event loop wakes the apply stage when this phase ends
@@ -129,9 +126,9 @@ func (a *Applier) tryStartBlocking(requested bool) bool {
 	return false
 }
 
-// cancel cancels a blocking snapshot that has not started, for example because a snapshot from the leader has made it
+// cancelPending cancels a blocking snapshot that has not started, for example because a snapshot from the leader has made it
 // unnecessary.
-func (s *blockingSnapshot) cancel() {
+func (s *blockingSnapshot) cancelPending() {
 	for _, phase := range []uint32{phaseDue, phaseDraining, phaseStarting} {
 		s.phase.CompareAndSwap(phase, phaseIdle)
 	}
@@ -139,7 +136,7 @@ func (s *blockingSnapshot) cancel() {
 
 // finishBlocking leaves phaseWriting, and records how long apply was paused.
 func (a *Applier) finishBlocking(paused time.Duration) {
-	g, s := a.group, &a.group.blocking
+	g, s := a.group, &a.group.blockingSnapshot
 	// Limit the measurement by the tick count, which excludes time during which the host was suspended.
 	pause := min(paused, time.Duration(a.busyTicks()+1)*g.Node.Tick)
 	s.duration.Store(max(1, int64(pause)))
@@ -199,7 +196,7 @@ type permitState struct {
 
 // tickBlockingSnapshot advances the blocking snapshot through its phases.
 func (d *Driver) tickBlockingSnapshot() {
-	c, s, now := &d.permit, &d.blocking, d.Node.Peers.Ticks()
+	c, s, now := &d.permit, &d.blockingSnapshot, d.Node.Peers.Ticks()
 	switch s.phase.Load() {
 	case phaseIdle:
 		d.releasePermit()
@@ -257,12 +254,12 @@ func (d *Driver) acquirePermit(now int64) {
 	leader := d.Leader.Load()
 	switch {
 	case d.NodeRemoved(), leader == d.Node.ID() && d.isOnlyVoter(): // waiting would not improve availability
-		d.blocking.withoutPermit.Store(true)
+		d.blockingSnapshot.withoutPermit.Store(true)
 		d.startBlockingSnapshot()
 	case d.isOverdue(now):
 		d.Log.Warn("starting overdue blocking snapshot; apply is paused until it is written",
 			"for", time.Duration(now-c.dueAt)*d.Node.Tick)
-		d.blocking.withoutPermit.Store(true)
+		d.blockingSnapshot.withoutPermit.Store(true)
 		d.startBlockingSnapshot()
 	case leader == d.Node.ID():
 		d.dropPermit()
@@ -281,7 +278,7 @@ func (d *Driver) acquirePermit(now int64) {
 	case leader != raft.None:
 		d.sendPermitMessage(leader, permitRequest, d.Node.Clock.Now().Elapsed)
 	}
-	if !c.delayReported && now-c.dueAt >= int64(d.Node.ElectionTicks) && d.blocking.phase.Load() == phaseDue {
+	if !c.delayReported && now-c.dueAt >= int64(d.Node.ElectionTicks) && d.blockingSnapshot.phase.Load() == phaseDue {
 		c.delayReported = true
 		d.Observer.Emit(Notification{Kind: SnapshotDeferred, Index: d.Applier.Applied(), Detail: d.deferralReason(now)})
 	}
@@ -290,12 +287,12 @@ func (d *Driver) acquirePermit(now int64) {
 // dropPermit discards an unused permit. The member must request a new one.
 func (d *Driver) dropPermit() {
 	d.permit.grantedAt = 0
-	d.blocking.phase.CompareAndSwap(phaseDraining, phaseDue)
+	d.blockingSnapshot.phase.CompareAndSwap(phaseDraining, phaseDue)
 }
 
 // startBlockingSnapshot queues the snapshot task. The apply stage continues in Applier.maybeSnapshot.
 func (d *Driver) startBlockingSnapshot() {
-	s := &d.blocking
+	s := &d.blockingSnapshot
 	if s.phase.CompareAndSwap(phaseDraining, phaseStarting) || s.phase.CompareAndSwap(phaseDue, phaseStarting) {
 		d.ApplyStage.Enqueue(Task{snapshot: true})
 	}
@@ -303,7 +300,7 @@ func (d *Driver) startBlockingSnapshot() {
 
 // isOverdue reports whether the snapshot cannot wait for a permit any longer.
 func (d *Driver) isOverdue(now int64) bool {
-	c, s, timeout := &d.permit, &d.blocking, int64(d.Node.ElectionTicks)
+	c, s, timeout := &d.permit, &d.blockingSnapshot, int64(d.Node.ElectionTicks)
 	if c.grantedAt != 0 && !d.IsLeader() {
 		return false
 	}
@@ -336,7 +333,7 @@ func (d *Driver) quorumNeedsSnapshot() bool {
 
 // canKeepLeading reports whether this node is the leader and may continue to defer its snapshot.
 func (d *Driver) canKeepLeading() bool {
-	s := &d.blocking
+	s := &d.blockingSnapshot
 	return d.IsLeader() && !s.requested.Load() && s.intervals.Load() < intervalsLeading && !d.isOnlyVoter()
 }
 
@@ -355,7 +352,7 @@ func (d *Driver) deferralReason(now int64) string {
 // inBlockingSnapshot reports whether this node is draining reads for a blocking snapshot, writing it, or applying the
 // backlog.
 func (d *Driver) inBlockingSnapshot() bool {
-	return d.blocking.phase.Load() >= phaseDraining
+	return d.blockingSnapshot.phase.Load() >= phaseDraining
 }
 
 // skipsElection reports whether this node suspends its election timer because of a blocking snapshot. The timer resumes
@@ -369,7 +366,7 @@ func (d *Driver) skipsElection() bool {
 func (d *Driver) hasSnapshotWork() bool {
 	c, timeout := &d.permit, int64(d.Node.ElectionTicks)
 	isWaiting := c.dueAt != 0 && d.Node.Peers.Ticks()-max(c.dueAt, c.respondedAt) < 2*timeout+2
-	isNew := c.dueAt == 0 && d.blocking.phase.Load() == phaseDue && !d.canKeepLeading() // not yet seen by a tick
-	needsCleanup := d.DiskState != nil && d.Snapshots.newest.Load() != nil              // see dropSnapshot
+	isNew := c.dueAt == 0 && d.blockingSnapshot.phase.Load() == phaseDue && !d.canKeepLeading() // not yet seen by a tick
+	needsCleanup := d.DiskState != nil && d.Snapshots.newest.Load() != nil                      // see dropSnapshot
 	return d.inBlockingSnapshot() || isWaiting || isNew || needsCleanup
 }

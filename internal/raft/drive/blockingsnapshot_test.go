@@ -138,7 +138,7 @@ func TestStandstillWithPermit(t *testing.T) {
 func TestShortStandstillNeedsNoPermit(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
-	c.blocking.duration.Store(int64(c.Node.shortPause()) - 1)
+	c.blockingSnapshot.duration.Store(int64(c.Node.shortPause()) - 1)
 	c.apply(10)
 	if len(c.store.list) != 1 || c.asks() {
 		t.Errorf("%d snapshots were written, want 1 at once", len(c.store.list))
@@ -152,7 +152,7 @@ func TestNoLeadershipDuringAStandstill(t *testing.T) {
 	if c.declinesTransfer(handed) {
 		t.Error("the member declines although it writes nothing")
 	}
-	c.blocking.phase.Store(phaseWriting)
+	c.blockingSnapshot.phase.Store(phaseWriting)
 	if !c.declinesTransfer(handed) || !c.hasSnapshotWork() {
 		t.Error("the member takes a leadership, or rests, while it writes a snapshot")
 	}
@@ -164,7 +164,7 @@ func TestDueSnapshotKeepsTheGroupAwake(t *testing.T) {
 	c.follow()
 	c.RequestSnapshot(func(uint64, error) {})
 	c.work()
-	if phase := c.blocking.phase.Load(); phase != phaseDue || c.permit.dueAt != 0 {
+	if phase := c.blockingSnapshot.phase.Load(); phase != phaseDue || c.permit.dueAt != 0 {
 		t.Fatalf("phase %d, wanted since tick %d: the test shows nothing", phase, c.permit.dueAt)
 	}
 	if !c.hasSnapshotWork() {
@@ -223,8 +223,8 @@ func TestLeaderStaysForAShortStandstill(t *testing.T) {
 		if short {
 			lasts--
 		}
-		c.blocking.duration.Store(int64(lasts))
-		c.blocking.phase.Store(phaseWriting)
+		c.blockingSnapshot.duration.Store(int64(lasts))
+		c.blockingSnapshot.phase.Store(phaseWriting)
 		c.Applier.MarkBusy()
 		c.Driver.tickBlockingSnapshot()
 		if handed := c.permit.transferredAt != 0; handed == short {
@@ -249,7 +249,7 @@ func TestPermittedSnapshotIsTriedAgain(t *testing.T) {
 		c.HandlePermitMessage(2, PermitMessage{Kind: permitGrant, Term: 5})
 		c.tick(1)
 	}
-	if phase := c.blocking.phase.Load(); phase != phaseStarting || len(c.store.list) != 0 {
+	if phase := c.blockingSnapshot.phase.Load(); phase != phaseStarting || len(c.store.list) != 0 {
 		t.Fatalf("phase %d, %d snapshots: want a permit that is not used", phase, len(c.store.list))
 	}
 	c.Node.Disk.full.Store(false)
@@ -257,7 +257,7 @@ func TestPermittedSnapshotIsTriedAgain(t *testing.T) {
 		c.follow()
 		c.tick(1)
 	}
-	if phase := c.blocking.phase.Load(); phase != phaseIdle {
+	if phase := c.blockingSnapshot.phase.Load(); phase != phaseIdle {
 		t.Errorf("phase %d: the member keeps its permit, and takes no leadership", phase)
 	}
 }

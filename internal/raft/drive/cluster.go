@@ -242,10 +242,10 @@ func (n *Node) isConfiguredCluster() bool {
 	d := lowest.Applier.Membership()
 	self, _ := d.Member(n.ID())
 	wasAdded := n.Join && self.Address != "" // only a membership change stores an address
-	if wasAdded || !IsMember(d.State, n.ID()) {
+	if wasAdded || !IsMember(d.ConfState, n.ID()) {
 		return true
 	}
-	known, count := replicaid.Members(slices.Concat(AllIDs(d.State), d.Removed)), 0
+	known, count := replicaid.Members(slices.Concat(AllIDs(d.ConfState), d.Removed)), 0
 	for _, member := range n.Initial {
 		if slices.Contains(known, member) {
 			count++

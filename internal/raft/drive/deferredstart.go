@@ -16,26 +16,26 @@ import (
 )
 
 // Most groups start from their own log and snapshot (start.go). The start is deferred if the group's log is empty
-// (latergroup.go), if it has a corrupted range or its snapshots are lost (repair.go), and while the WAL has no cluster UUID or
+// (confirmvoters.go), if it has a corrupted range or its snapshots are lost (repair.go), and while the WAL has no cluster UUID or
 // is retired (rejoin.go).
 
 // DeferredStart is the state of a group that cannot start from local data alone. The goroutine that starts the group owns it.
 type DeferredStart struct {
 	driver *Driver
 
-	tick        int                         // ticks since the current request was first sent
-	now         int64                       // the tick of the last Step
-	woken       bool                        // the last Step was caused by a response instead of a tick
-	damage      *wal.CorruptionError        // the corrupted range that is being repaired, or nil
-	lacking     map[uint64]bool             // peers that do not have the entries of that range
-	missing     []uint64                    // the silent members that were logged last
-	pauseTicks  int                         // remaining Steps before a retry on a full disk
-	wantedIndex atomic.Uint64               // the minimum index of the snapshot to fetch, or 0
-	receiving   atomic.Bool                 // a snapshot is being received
-	senderTerm  atomic.Uint64               // the term of the peer that sent the snapshot
-	positions   peerResponses[PeerPosition] // the log positions of peers
-	wasNew      peerResponses[bool]         // peers that have reported no election so far
-	entries     peerResponses[fetched]      // the entries that peers have sent for the repair
+	ticksSinceRequest int                         // ticks since the current request was first sent
+	lastStepTick      int64                       // the tick of the last Step
+	isBetweenTicks    bool                        // the last Step was caused by a response instead of a tick
+	corruption        *wal.CorruptionError        // the corrupted range that is being repaired, or nil
+	lacking           map[uint64]bool             // peers that do not have the entries of that range
+	missing           []uint64                    // the silent members that were logged last
+	pauseTicks        int                         // remaining Steps before a retry on a full disk
+	wantedIndex       atomic.Uint64               // the minimum index of the snapshot to fetch, or 0
+	receiving         atomic.Bool                 // a snapshot is being received
+	senderTerm        atomic.Uint64               // the term of the peer that sent the snapshot
+	positions         peerResponses[PeerPosition] // the log positions of peers
+	wasNew            peerResponses[bool]         // peers that have reported no election so far
+	entries           peerResponses[fetched]      // the entries that peers have sent for the repair
 }
 
 // NewDeferredStart returns the DeferredStart of a group for which Start has returned mustWait.
@@ -47,7 +47,9 @@ func NewDeferredStart(d *Driver) *DeferredStart { return &DeferredStart{driver: 
 // A full disk is not an error: the group starts once space is available.
 func (r *DeferredStart) Step() (done bool, err error) {
 	now := r.driver.Node.Peers.Ticks()
-	r.woken, r.now = r.tick != 0 && now == r.now, now
+	hasSentRequest := r.ticksSinceRequest != 0
+	r.isBetweenTicks = hasSentRequest && now == r.lastStepTick
+	r.lastStepTick = now
 	if r.pauseTicks > 0 {
 		r.pauseTicks--
 		return false, nil
@@ -100,14 +102,14 @@ const retryTicks = 10
 func none(uint64) bool { return false }
 
 // askNow makes the current Step send its requests.
-func (r *DeferredStart) askNow() { r.tick, r.woken = 0, false }
+func (r *DeferredStart) askNow() { r.ticksSinceRequest, r.isBetweenTicks = 0, false }
 
 // isDue reports whether the current Step sends requests. A Step caused by a response never does, which prevents a busy loop.
-func (r *DeferredStart) isDue() bool { return !r.woken && r.tick%retryTicks == 0 }
+func (r *DeferredStart) isDue() bool { return !r.isBetweenTicks && r.ticksSinceRequest%retryTicks == 0 }
 
 func (r *DeferredStart) countTick() {
-	if !r.woken {
-		r.tick++
+	if !r.isBetweenTicks {
+		r.ticksSinceRequest++
 	}
 }
 
@@ -168,7 +170,7 @@ func (r *DeferredStart) peers() []uint64 {
 
 // logMissing logs the members that have not answered, whenever that list changes.
 func (r *DeferredStart) logMissing() {
-	if r.tick == 0 || !r.isDue() {
+	if r.ticksSinceRequest == 0 || !r.isDue() {
 		return
 	}
 	if w := r.Awaited(); !slices.Equal(w.Missing, r.missing) {

@@ -164,7 +164,7 @@ func (d *Driver) handleAcks(in *Input) {
 	}
 }
 
-// processReady dispatches Readys until the core has no more, or the Ready channel is full.
+// processReady dispatches Readys until the core has no more, or the log writer's queue is full.
 func (d *Driver) processReady() {
 	d.core.SetBusy(d.loop.busy)
 	for d.core.HasReady() && d.Failure() == nil {
@@ -190,10 +190,10 @@ func (d *Driver) processReady() {
 // log writer. A leader thus replicates entries in parallel with its own fsync. Responses that require the fsync are part of
 // rd.Append.
 func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
-	d.publishStatus(rd.Changed) // before sending, so that a peer's term query never returns an older term
+	d.publishStatus(rd.StatusChanged) // before sending, so that a peer's term query never returns an older term
 	d.publishMembers(d.core)
 	d.send(rd.Messages)
-	d.failChanges(rd.Changes)
+	d.failChanges(rd.FailedConfChanges)
 	if rd.Transferred != nil {
 		d.finishTransfer(rd.Transferred)
 	}
@@ -210,8 +210,8 @@ func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
 
 // failOrForward fails the commands that the core has dropped, and forwards a follower's commands to the leader.
 func (d *Driver) failOrForward(rd *replica.Ready, leader uint64) {
-	for _, lost := range rd.Lost {
-		d.finishLost(lost)
+	for _, lost := range rd.FailedCommands {
+		d.finishFailed(lost)
 	}
 	if len(rd.Forward) > 0 {
 		d.forward(leader, rd.Forward)
@@ -286,7 +286,7 @@ func (d *Driver) tick(diskStalled bool) {
 	}
 	d.tickBlockingSnapshot()
 	d.tickPins()
-	d.tickState()
+	d.tickDiskState()
 	if calls := d.retries; len(calls) > 0 {
 		d.retries = nil
 		d.propose(calls)
@@ -369,7 +369,7 @@ func RoleName(s raft.StateType) string {
 	return "follower"
 }
 
-// waitForCapacity schedules resume to run when the Ready channel has capacity again.
+// waitForCapacity schedules resume to run when the log writer's queue has capacity again.
 func (d *Driver) waitForCapacity() {
 	if !d.isBlocked {
 		d.isBlocked = true
@@ -377,14 +377,14 @@ func (d *Driver) waitForCapacity() {
 	}
 }
 
-// forwardQueued forwards queued commands to the leader without requesting a Ready. It is used while the Ready channel is
+// forwardQueued forwards queued commands to the leader without requesting a Ready. It is used while the log writer's queue is
 // full, which can last as long as the disk is stalled or full.
 func (d *Driver) forwardQueued() {
 	rd, leader := d.core.Redirect()
 	d.failOrForward(&rd, leader)
 }
 
-// resume continues the work that had stopped because the Ready channel was full.
+// resume continues the work that had stopped because the log writer's queue was full.
 func (d *Driver) resume() {
 	d.isBlocked = false
 	if d.onLeft != nil {

@@ -16,7 +16,7 @@ func (g *Group) Leaderless() bool {
 		return false
 	}
 	return !g.CaughtUp.Load() || g.Node.Peers.Ticks()-g.LeaderSince.Load() >= int64(g.Node.ElectionTicks) ||
-		!g.hasLiveQuorum(g.Applier.Membership().State)
+		!g.hasLiveQuorum(g.Applier.Membership().ConfState)
 }
 
 // LeaderIsOverdue reports whether the group has had no leader on this node for longer than a usual election takes: an election

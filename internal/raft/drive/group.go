@@ -41,8 +41,8 @@ type Group struct {
 	Snapshots        Snapshots
 	// DiskState stores the state of an on-disk state machine. It is nil for an in-memory state machine.
 	DiskState StateStore
-	// openedState describes the on-disk state that was found at startup. It is nil if none was found.
-	openedState atomic.Pointer[snap.Manifest]
+	// diskStateAtStart describes the on-disk state that was found at startup. It is nil if none was found.
+	diskStateAtStart atomic.Pointer[snap.Manifest]
 	// DeferredStart is nil if the group could start without querying its peers.
 	DeferredStart atomic.Pointer[DeferredStart]
 	wal           atomic.Pointer[wal.Group]
@@ -52,8 +52,8 @@ type Group struct {
 	missedBootstrap atomic.Bool
 	View
 	Lifecycle
-	clock    clocks.Replicated
-	blocking blockingSnapshot
+	clock            clocks.Replicated
+	blockingSnapshot blockingSnapshot
 	// reservedMemory is the sum of Call.reservedMemory over the calls of this group.
 	reservedMemory atomic.Int64
 }

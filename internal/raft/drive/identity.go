@@ -26,9 +26,8 @@ type nodeLog struct {
 	// initialVoters are the voters agreed at bootstrap. It is nil if this replica joined later, or if the log already recorded an
 	// election at startup.
 	initialVoters []uint64
-	// retirement has three states: nil while the log is unused, inUse once a group has started, and any other value if the replica
-	// was retired first. It changes at most once.
-	retirement atomic.Pointer[Retirement]
+	// use is nil until a group starts or the replica is retired. It is set only once.
+	use atomic.Pointer[logUse]
 	// isFencing is true if the replica was retired after a group had started. The node is about to stop; see Retire.
 	isFencing atomic.Bool
 }
@@ -36,8 +35,10 @@ type nodeLog struct {
 // Retirement describes a replica that was retired before any group started. The process can then continue with a new log.
 type Retirement struct{ Cause error }
 
-// inUse is the value of nodeLog.retirement once a group has started.
-var inUse = new(Retirement)
+// logUse records which happened first: a group started on the log, or the replica was retired.
+type logUse struct {
+	retirement *Retirement // nil if a group started first
+}
 
 // Identity identifies a node in handshakes. During a WAL reset it already describes the new log.
 type Identity struct {
@@ -77,7 +78,7 @@ func (n *Node) Wal() *wal.Log { return n.ownLog.Load().wal }
 func (n *Node) OpenLog(hasPeers bool) error {
 	log, err := n.openOwnLog(hasPeers)
 	corruption, isCorrupt := errors.AsType[*wal.CorruptionError](err)
-	isUnreadable := isCorrupt && corruption.Group == 0
+	isUnreadable := isCorrupt && corruption.Group == 0 // group 0 stands for the whole log
 	var lost error
 	if hasPeers && (isUnreadable || errors.Is(err, wal.ErrMissing)) {
 		lost = err
@@ -203,8 +204,8 @@ func hasElection(log *wal.Log) bool {
 
 // Retirement returns why the node's replica is retired, or nil. No group starts before the log is reset.
 func (n *Node) Retirement() *Retirement {
-	if r := n.ownLog.Load().retirement.Load(); r != inUse {
-		return r
+	if use := n.ownLog.Load().use.Load(); use != nil {
+		return use.retirement
 	}
 	return nil
 }
@@ -218,8 +219,8 @@ func (n *Node) claimLog() bool {
 	if !r.hasUUID {
 		return false
 	}
-	r.retirement.CompareAndSwap(nil, inUse)
-	return r.retirement.Load() == inUse && !r.isFencing.Load()
+	r.use.CompareAndSwap(nil, &logUse{})
+	return r.use.Load().retirement == nil && !r.isFencing.Load()
 }
 
 // Retire permanently stops the use of this replica ID, and returns the error to report. group is where the cause was found, or
@@ -229,7 +230,7 @@ func (n *Node) claimLog() bool {
 // be started twice: Retire fences the log (marks it as unusable) and stops the node, and the next run resets the WAL.
 func (n *Node) Retire(group uint64, cause error) error {
 	r := n.ownLog.Load()
-	if r.retirement.CompareAndSwap(nil, &Retirement{Cause: cause}) {
+	if r.use.CompareAndSwap(nil, &logUse{retirement: &Retirement{Cause: cause}}) {
 		n.Log.Warn("replica retired, no group starts until the WAL is reset", "error", cause)
 	}
 	if n.Retirement() != nil {

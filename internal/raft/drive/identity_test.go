@@ -182,7 +182,7 @@ func TestQuorumThatCanSpareALog(t *testing.T) {
 		for _, request := range r.requests {
 			p := c.told[request.Peer]
 			r.handleResponse(&RejoinResponse{RejoinRequest: request,
-				Report: GroupReport{Leader: p.leader, Membership: &apply.Membership{Version: p.version, State: p.members}}})
+				Report: GroupReport{Leader: p.leader, Membership: &apply.Membership{Version: p.version, ConfState: p.members}}})
 		}
 		if r.survey.isComplete() != c.canSpare {
 			t.Errorf("%s: the log can be spared: %t, want %t", name, r.survey.isComplete(), c.canSpare)

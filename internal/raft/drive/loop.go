@@ -10,14 +10,14 @@ import (
 // Loop is the state of an event loop. The goroutine that runs it is in node/stages.go. In each iteration, that goroutine
 // calls Tick, Flush and Driver.Step as needed, and then Finish.
 //
-// Invariant: unread <= quota, so sending to the Ready channel never blocks the event loop.
+// Invariant: unread <= quota, so sending to the log writer's queue never blocks the event loop.
 type Loop struct {
 	node *Node
 	env  LoopEnvironment
 
 	// awake lists the groups that receive ticks, that is, the groups that are not quiesced.
 	awake []*Driver
-	// blocked lists the groups that are waiting for capacity in the Ready channel.
+	// blocked lists the groups that are waiting for capacity in the log writer's queue.
 	blocked []*Driver
 	// unflushed lists the groups whose cores have deferred messages.
 	unflushed []*Driver
@@ -27,7 +27,7 @@ type Loop struct {
 	quiesceBatches []quiesceBatch
 	scratch        replica.Scratch
 
-	// unread counts this loop's requests in the Ready channel.
+	// unread counts this loop's requests in the log writer's queue.
 	unread atomic.Int64
 	quota  int64
 	// needsKick is set if the log writer must wake the loop when the channel has capacity again.
@@ -36,7 +36,7 @@ type Loop struct {
 
 // LoopEnvironment provides the channel and the timers of an event loop.
 type LoopEnvironment interface {
-	// Persist sends a request to the Ready channel. The log writer receives it and calls [Writer.Collect].
+	// Persist sends a request to the log writer's queue. The log writer receives it and calls [Writer.Collect].
 	Persist(AppendRequest)
 	// FlushAfter schedules a call of Flush, which may also come sooner.
 	FlushAfter(time.Duration)
@@ -44,7 +44,7 @@ type LoopEnvironment interface {
 	Kick()
 }
 
-// NewLoop returns an event loop that may have up to quota requests in the Ready channel.
+// NewLoop returns an event loop that may have up to quota requests in the log writer's queue.
 func NewLoop(n *Node, quota int, env LoopEnvironment) *Loop {
 	return &Loop{node: n, env: env, quota: int64(quota)}
 }
@@ -58,7 +58,7 @@ func (l *Loop) Tick() {
 	}
 }
 
-// Finish completes a loop iteration. It resumes blocked groups if the Ready channel has capacity, and notifies peers of the
+// Finish completes a loop iteration. It resumes blocked groups if the log writer's queue has capacity, and notifies peers of the
 // groups that have quiesced or woken.
 func (l *Loop) Finish() {
 	if len(l.blocked) > 0 && l.hasCapacity() {
@@ -91,7 +91,7 @@ func (l *Loop) removeAwake(d *Driver) {
 	d.awakePosition = 0
 }
 
-// hasCapacity reports whether the Ready channel can accept another request. If not, requestDequeued wakes the loop once it can.
+// hasCapacity reports whether the log writer's queue can accept another request. If not, requestDequeued wakes the loop once it can.
 func (l *Loop) hasCapacity() bool {
 	if l.unread.Load() < l.quota {
 		return true
@@ -114,7 +114,7 @@ func (l *Loop) persist(r AppendRequest) {
 	l.env.Persist(r)
 }
 
-// Unread returns the number of this loop's requests in the Ready channel.
+// Unread returns the number of this loop's requests in the log writer's queue.
 func (l *Loop) Unread() int64 { return l.unread.Load() }
 
 // commitDelay is how long a leader may delay announcing a new commit index, in order to piggyback it on the next MsgApp. A

@@ -119,10 +119,10 @@ func (a *Applier) EquivalentVersion() uint64 { return a.equivalentVersion.Load()
 
 // sameMembers reports whether two memberships differ in incarnations at most.
 func sameMembers(a, b *apply.Membership) bool {
-	if !proto.Equal(a.State, b.State) {
+	if !proto.Equal(a.ConfState, b.ConfState) {
 		return false
 	}
-	for _, id := range AllIDs(a.State) {
+	for _, id := range AllIDs(a.ConfState) {
 		x, _ := a.Member(id)
 		y, _ := b.Member(id)
 		// The entry that registers an incarnation also tells clients where the member is, if no other has.
@@ -138,10 +138,10 @@ func sameMembers(a, b *apply.Membership) bool {
 // observeMembership records this node's role in a new membership, and notifies the Observer.
 func (a *Applier) observeMembership(d *apply.Membership, same bool) {
 	g, self := a.group, a.group.Node.ID()
-	isMember := IsMember(d.State, self)
+	isMember := IsMember(d.ConfState, self)
 	toCome := replicaid.IsRandom(self) && !slices.Contains(d.Removed, self) // this replica has yet to be added
-	a.removalApplied.Store(len(d.State.GetVoters()) > 0 && !isMember && !toCome)
-	a.learner.Store(slices.Contains(d.State.GetLearners(), g.Node.ID()))
+	a.removalApplied.Store(len(d.ConfState.GetVoters()) > 0 && !isMember && !toCome)
+	a.learner.Store(slices.Contains(d.ConfState.GetLearners(), g.Node.ID()))
 	g.Observer.OnMembershipChange(d, same)
 	if isMember {
 		g.removal.Store(nil)
@@ -201,7 +201,7 @@ func (g *Group) outdated(removal *Removal) bool {
 		return g.Leader.Load() != 0 && !g.Applier.removalApplied.Load()
 	}
 	d := g.Applier.Membership()
-	return d.Version > removal.Version && IsMember(d.State, g.Node.ID())
+	return d.Version > removal.Version && IsMember(d.ConfState, g.Node.ID())
 }
 
 // HandleMembershipReport takes a membership that a peer has reported: its version, and whether it has this node. It reports
@@ -216,8 +216,8 @@ func (g *Group) HandleMembershipReport(from, version uint64, has bool) bool {
 		}
 		return false
 	}
-	missed := version > d.Version && IsMember(d.State, g.Node.ID())
-	confirmed := version >= d.Version && IsMember(d.State, from) && g.RemovalUnconfirmed()
+	missed := version > d.Version && IsMember(d.ConfState, g.Node.ID())
+	confirmed := version >= d.Version && IsMember(d.ConfState, from) && g.RemovalUnconfirmed()
 	return missed || confirmed
 }
 
@@ -234,7 +234,7 @@ func (g *Group) HandleRejection(peer uint64, text string) {
 	isNew := g.NeedsVoterConfirmation.Load()
 	isRecovering := !g.Started.Load() && g.DeferredStart.Load() != nil
 	alone := g.Leader.Load() == 0 || g.RemovalUnconfirmed()
-	members := g.Applier.Membership().State
+	members := g.Applier.Membership().ConfState
 	isPlausible := g.Started.Load() && alone && IsMember(members, peer) && len(OtherVoters(members, g.Node.ID())) > 0
 	if isNew || isRecovering || isPlausible {
 		g.LearnRemoval(Removal{How: text, By: peer})
@@ -260,7 +260,7 @@ func (g *Group) PeersToQueryForRemoval(mayAsk bool) (others []uint64) {
 		return nil
 	}
 	g.leaderlessRounds = 0
-	return slices.DeleteFunc(AllIDs(g.Applier.Membership().State), func(id uint64) bool { return id == g.Node.ID() })
+	return slices.DeleteFunc(AllIDs(g.Applier.Membership().ConfState), func(id uint64) bool { return id == g.Node.ID() })
 }
 
 // ParticipationError returns why this node cannot take part in the group, apart from elections: it was removed, is rejected, was
@@ -299,7 +299,7 @@ func (g *Group) membershipError() error {
 	if why := g.Node.Process.Rejection(); why != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, why)
 	}
-	if g.Started.Load() && !IsMember(g.Applier.Membership().State, self) {
+	if g.Started.Load() && !IsMember(g.Applier.Membership().ConfState, self) {
 		return g.notAdded()
 	}
 	return nil

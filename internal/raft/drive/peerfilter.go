@@ -30,18 +30,18 @@ func NewPeerFilter(n *Node) *PeerFilter {
 func (a *PeerFilter) Update(group uint64, d *apply.Membership) (removed []uint64) {
 	var before []uint64
 	if old := a.groups[group]; old != nil {
-		before = AllIDs(old.State)
+		before = AllIDs(old.ConfState)
 	}
 	a.groups[group] = d
 	if a.Lowest == 0 || group < a.Lowest {
 		a.Lowest = group
 	}
-	for _, id := range AllIDs(d.State) {
+	for _, id := range AllIDs(d.ConfState) {
 		a.counts[id]++
 		delete(a.removedAt, id)
 	}
 	for _, id := range before {
-		if !IsMember(d.State, id) {
+		if !IsMember(d.ConfState, id) {
 			removed = append(removed, id)
 		}
 		a.counts[id]--

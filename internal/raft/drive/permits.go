@@ -42,7 +42,7 @@ func (d *Driver) stepPermit(from uint64, n PermitMessage) {
 	if d.core == nil || d.Failure() != nil {
 		return
 	}
-	c, s := &d.permit, &d.blocking
+	c, s := &d.permit, &d.blockingSnapshot
 	now, timeout, status := d.Node.Peers.Ticks(), int64(d.Node.ElectionTicks), d.core.Status()
 	p := d.permits()
 	if c.newestOf == nil {
@@ -116,14 +116,14 @@ func (d *Driver) permitsMax() int {
 func (d *Driver) permits() *permitTable {
 	p, timeout := d.permit.table.forLeadership(d.LeaderSince.Load()), int64(d.Node.ElectionTicks)
 	p.stuckAfter = stuckTimeouts * timeout
-	if pause := d.blocking.duration.Load(); pause != 0 {
+	if pause := d.blockingSnapshot.duration.Load(); pause != 0 {
 		p.stuckAfter = max(hungTimeouts*timeout, stuckFactor*pause/int64(d.Node.Tick))
 	}
 	return p
 }
 
 func (d *Driver) sendPermitMessage(to uint64, kind string, requestedAt int64) {
-	s := &d.blocking
+	s := &d.blockingSnapshot
 	d.SnapshotSender.SendPermitMessage(to, PermitMessage{Kind: kind, Term: d.core.Status().Term, RequestedAt: requestedAt,
 		SnapshotIndex: s.newest.Load(), Duration: s.duration.Load()})
 }
@@ -276,7 +276,7 @@ func (d *Driver) transferForSnapshot(now int64) {
 		return // the last transfer has failed; other members may get permits meanwhile
 	}
 	p := d.permits()
-	if d.blocking.phase.Load() == phaseDue && !d.leaderIsNext(p, now) {
+	if d.blockingSnapshot.phase.Load() == phaseDue && !d.leaderIsNext(p, now) {
 		return
 	}
 	to := d.core.HandOverTo(func(id uint64) uint64 { return d.successorRank(p, id, now) })
@@ -290,7 +290,7 @@ func (d *Driver) transferForSnapshot(now int64) {
 
 // leaderIsNext reports whether the leader itself is the next member to write a snapshot.
 func (d *Driver) leaderIsNext(p *permitTable, now int64) bool {
-	c, self, snapshotIndex := &d.permit, d.Node.ID(), d.blocking.newest.Load()
+	c, self, snapshotIndex := &d.permit, d.Node.ID(), d.blockingSnapshot.newest.Load()
 	p.waiting[self] = waitingMember{now, snapshotIndex}
 	d.broadcastPermitMessage(permitRequest) // the responses carry each member's pause and snapshot index
 	if p.leaderMustWait(self, snapshotIndex, now, int64(d.Node.ElectionTicks)) {
@@ -300,7 +300,7 @@ func (d *Driver) leaderIsNext(p *permitTable, now int64) bool {
 	if now-c.dueAt < 2 {
 		return false // wait for the responses
 	}
-	followerFirst := d.blocking.duration.Load() == 0 || d.blocking.requested.Load()
+	followerFirst := d.blockingSnapshot.duration.Load() == 0 || d.blockingSnapshot.requested.Load()
 	if c.sentGoFirst || !followerFirst {
 		return true
 	}

@@ -46,7 +46,8 @@ const (
 //  2. Retiring. The node gives up the replica ID of the lost log, picks a new one, and connects. Peers accept any new ID that
 //     comes with their UUID.
 //  3. Resetting. The node creates a log with the new ID, and its groups start empty.
-//  4. Active. In each round, inspectGroups asks the leaders to add the replica as a learner, and later to promote it.
+//  4. Active. Once the old replica has been unreachable for ReplaceAfter, the node asks each leader to add the new replica as a
+//     learner, and later to promote it (rejoingroup.go).
 type Rejoin struct {
 	node      *Node
 	state     RejoinState
@@ -284,7 +285,7 @@ func (r *Rejoin) stepRetiring() RejoinState {
 	} else if own.ID == retiredID {
 		r.pickReplicaID(own)
 	}
-	if n.AdvertisedIdentity().Cluster.UUID == "" || !n.hasWaitingGroup() {
+	if n.AdvertisedIdentity().Cluster.UUID == "" || !n.hasAttemptedGroupStart() {
 		r.waitReason = "the log is kept until the other members dial this node and have a quorum without it"
 		return Retiring
 	}
@@ -295,7 +296,7 @@ func (r *Rejoin) stepRetiring() RejoinState {
 	if !r.survey.isComplete() {
 		return Retiring
 	}
-	r.reset = &logReset{retirement: n.Retirement(), hasData: r.survey.confirmed > 0, keepsSnapshots: r.survey.hasIncarnation}
+	r.reset = &logReset{retirement: n.Retirement(), hasData: len(r.survey.groups) > 0, keepsSnapshots: r.survey.clusterListsOldLog}
 	r.survey, r.waitReason = nil, "creating a new log"
 	return Resetting
 }
@@ -303,11 +304,11 @@ func (r *Rejoin) stepRetiring() RejoinState {
 // isEmpty reports whether the node is known to have no UUID and no data. Only a state machine can read its on-disk state, so
 // isEmpty is false until the application has started a group.
 func (n *Node) isEmpty() bool {
-	return n.AdvertisedIdentity().Cluster.UUID == "" && n.Retirement() == nil && n.hasWaitingGroup()
+	return n.AdvertisedIdentity().Cluster.UUID == "" && n.Retirement() == nil && n.hasAttemptedGroupStart()
 }
 
-// hasWaitingGroup reports whether the application has tried to start a group on a node that has no usable log.
-func (n *Node) hasWaitingGroup() bool { return len(n.deferredGroups()) > 0 }
+// hasAttemptedGroupStart reports whether the application has tried to start a group on a node that has no usable log.
+func (n *Node) hasAttemptedGroupStart() bool { return len(n.deferredGroups()) > 0 }
 
 // deferredGroups returns the groups whose start is or was deferred.
 func (n *Node) deferredGroups() (groups []*Group) {
@@ -390,8 +391,9 @@ func (r *Rejoin) pickReplicaID(of *Identity) {
 	if n.Member <= replicaid.RandomMemberMax {
 		next.ID = replicaid.New(n.Member, n.Process.Random())
 	}
+	// The incarnation of an empty log is already new.
 	if len(r.groupsWithData()) > 0 {
-		next.Incarnation = n.Process.Random() | 1
+		next.Incarnation = n.Process.Random() | 1 // never 0, which means unknown
 	}
 	r.inboundPeer = nil
 	n.identity.Store(next)

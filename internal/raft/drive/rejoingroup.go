@@ -71,7 +71,8 @@ type groupRejoins struct {
 	requestPending map[uint64]bool // by group: a request is pending
 	// replaced has the groups in which another replica has taken the place of this one.
 	replaced map[uint64]bool
-	// lastSeenAt maps each other replica of this member to the last time a leader was connected to it, or else to its first report.
+	// lastSeenAt maps each other replica of this member to the last time a leader was connected to it. For a replica that was never
+	// seen connected, it holds the time at which a leader first listed that replica.
 	lastSeenAt map[uint64]int64
 	// isAdmitted is true if at least one group lists this replica.
 	isAdmitted bool
@@ -104,7 +105,7 @@ func (r *Rejoin) inspectGroups() {
 		if !g.Started.Load() || g.Failure() != nil {
 			return
 		}
-		if !g.NodeRemoved() && IsMember(g.Applier.Membership().State, n.ID()) {
+		if !g.NodeRemoved() && IsMember(g.Applier.Membership().ConfState, n.ID()) {
 			r.groups.isAdmitted = true
 		}
 		progress, leader := g.progress.Load(), g.Leader.Load()
@@ -123,7 +124,7 @@ func (r *Rejoin) inspectGroups() {
 }
 
 func (r *Rejoin) needsReport(g *Group) bool {
-	self, members := r.node.ID(), g.Applier.Membership().State
+	self, members := r.node.ID(), g.Applier.Membership().ConfState
 	switch {
 	case len(r.dialsForOtherReplicas) > 0 && (g.Leader.Load() == 0 || g.NodeRemoved()):
 		return true // this replica may have been replaced
@@ -164,10 +165,10 @@ func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
 
 // predecessors returns the other replicas of self's member, except for a placeholder. If an operator adds a node that is not
 // running yet, its replica ID is unknown, so its member number is added as a placeholder learner.
-func predecessors(d *apply.Membership, self uint64) []uint64 {
-	return slices.DeleteFunc(OtherReplicas(d.State, self), func(id uint64) bool {
-		m, _ := d.Member(id)
-		return !replicaid.IsRandom(id) && m.Incarnation == 0 && slices.Contains(d.State.GetLearners(), id)
+func predecessors(members *apply.Membership, self uint64) []uint64 {
+	return slices.DeleteFunc(OtherReplicas(members.ConfState, self), func(id uint64) bool {
+		m, _ := members.Member(id)
+		return !replicaid.IsRandom(id) && m.Incarnation == 0 && slices.Contains(members.ConfState.GetLearners(), id)
 	})
 }
 
@@ -178,19 +179,19 @@ const (
 
 // stepGroup handles the report of a group's leader, and requests the next configuration change if there is one.
 func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
-	n, self, d := r.node, r.node.ID(), report.Membership
+	n, self, members := r.node, r.node.ID(), report.Membership
 	applied := g.Applier.Membership()
-	p := groupProgress{state: stateIn(d.State, self), version: d.Version}
-	isListed := IsMember(d.State, self)
-	if !isListed && IsMember(applied.State, self) && d.Version <= applied.Version {
+	p := groupProgress{state: stateIn(members.ConfState, self), version: members.Version}
+	isListed := IsMember(members.ConfState, self)
+	if !isListed && IsMember(applied.ConfState, self) && members.Version <= applied.Version {
 		return // a stale report from a deposed leader
 	}
-	wasDialed := r.wasDialedForPredecessor(d)
+	wasDialed := r.wasDialedForPredecessor(members)
 	p.addressConfirmed = isListed || wasDialed || r.groups.isAdmitted
 	obstacle := r.replacementBlocker(report, p.addressConfirmed)
 
 	// Publish the progress for the status.
-	hasPredecessor := len(predecessors(d, self)) > 0
+	hasPredecessor := len(predecessors(members, self)) > 0
 	isAddedByOperator := obstacle == needsOperator && isListed && !report.CaughtUp
 	switch {
 	case !hasPredecessor:
@@ -205,7 +206,7 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	}
 
 	// Detect the opposite case: this replica is the old one, and another has replaced it.
-	wasListed := !replicaid.IsRandom(self) || g.NodeRemoved() || IsMember(applied.State, self)
+	wasListed := !replicaid.IsRandom(self) || g.NodeRemoved() || IsMember(applied.ConfState, self)
 	delete(r.groups.replaced, g.ID)
 	if p.state == joining && hasPredecessor && wasListed && wasDialed {
 		r.groups.replaced[g.ID] = true
@@ -215,25 +216,25 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 		return
 	}
 	if request := n.nextChange(p.state, report); len(request.Changes) > 0 {
-		request.Kind, request.Peer, request.Version = ChangeMembers, leader, d.Version
+		request.Kind, request.Peer, request.Version = ChangeMembers, leader, members.Version
 		r.queryGroup(g, request)
 	}
 }
 
 // nextChange returns the Changes and Members of the next step in a group.
 func (n *Node) nextChange(state groupState, report *GroupReport) (request RejoinRequest) {
-	self, d := n.ID(), report.Membership
-	remove := OtherReplicas(d.State, self)
+	self, members := n.ID(), report.Membership
+	remove := OtherReplicas(members.ConfState, self)
 	switch {
-	case len(d.State.GetVotersOutgoing()) > 0 || state == unlisted:
+	case len(members.ConfState.GetVotersOutgoing()) > 0 || state == unlisted:
 		return RejoinRequest{}
 	case state == joining:
-		m, _ := d.Member(remove[0]) // copy the predecessor's addresses
+		m, _ := members.Member(remove[0]) // copy the predecessor's addresses
 		m.ID, m.Incarnation = self, n.AdvertisedIdentity().Incarnation
 		request.Members = []apply.Member{m}
 		request.Changes = append(request.Changes, single(pb.ConfChangeAddLearnerNode, self))
 		// A voting predecessor is removed only in the promotion, so that the number of voters never changes.
-		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(d.State.GetVoters(), id) })
+		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })
 	case state == learning && !report.CaughtUp:
 		return RejoinRequest{}
 	case state == learning:
@@ -249,12 +250,12 @@ func single(kind pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
 	return &pb.ConfChangeSingle{Type: &kind, NodeId: &id}
 }
 
-// wasDialedForPredecessor reports whether a member of d has dialled this address expecting another replica that d lists.
-func (r *Rejoin) wasDialedForPredecessor(d *apply.Membership) bool {
+// wasDialedForPredecessor reports whether a listed peer has dialed this address expecting another listed replica.
+func (r *Rejoin) wasDialedForPredecessor(members *apply.Membership) bool {
 	for dial := range r.dialsForOtherReplicas {
-		peer, _ := d.Member(dial.peer)
-		isMember := IsMember(d.State, dial.peer) && (peer.Incarnation == 0 || peer.Incarnation == dial.incarnation)
-		if isMember && IsMember(d.State, dial.target) {
+		peer, _ := members.Member(dial.peer)
+		isMember := IsMember(members.ConfState, dial.peer) && (peer.Incarnation == 0 || peer.Incarnation == dial.incarnation)
+		if isMember && IsMember(members.ConfState, dial.target) {
 			return true
 		}
 	}
@@ -264,7 +265,7 @@ func (r *Rejoin) wasDialedForPredecessor(d *apply.Membership) bool {
 // replacementBlocker returns why the predecessors cannot be replaced yet, or "" if they can.
 func (r *Rejoin) replacementBlocker(report *GroupReport, addressConfirmed bool) string {
 	n, now := r.node, r.node.Peers.Ticks()
-	others := OtherReplicas(report.Membership.State, n.ID())
+	others := OtherReplicas(report.Membership.ConfState, n.ID())
 	isConnected := func(id uint64) bool { return slices.Contains(report.Connected, id) }
 	silence := n.ReplaceAfter
 	for _, id := range others {
@@ -310,7 +311,7 @@ func (r *Rejoin) isReplaced() bool {
 		if p := g.progress.Load(); p != nil && p.version >= applied.Version {
 			isOut[g.ID] = p.state == joining
 		} else {
-			isOut[g.ID] = stateIn(applied.State, n.ID()) == joining
+			isOut[g.ID] = stateIn(applied.ConfState, n.ID()) == joining
 		}
 	})
 	log := n.Wal() // includes groups that the application has not started yet
@@ -319,7 +320,7 @@ func (r *Rejoin) isReplaced() bool {
 
 // RejoinError describes what a rejoining replica is waiting for in this group. It returns nil if the replica is not rejoining.
 func (g *Group) RejoinError() error {
-	n, members, p := g.Node, g.Applier.Membership().State, g.progress.Load()
+	n, members, p := g.Node, g.Applier.Membership().ConfState, g.progress.Load()
 	if !replicaid.IsRandom(n.ID()) || g.NodeRemoved() {
 		return nil
 	}

@@ -41,7 +41,7 @@ func (k rejoiner) applies(members *pb.ConfState) {
 func (k rejoiner) after(ticks int64, l leaderView) string {
 	k.Node.Peers.now.Add(ticks)
 	r := k.rejoin
-	report := &GroupReport{Membership: &apply.Membership{Version: 9, State: l.Members}, IsLeader: true, CaughtUp: l.CaughtUp}
+	report := &GroupReport{Membership: &apply.Membership{Version: 9, ConfState: l.Members}, IsLeader: true, CaughtUp: l.CaughtUp}
 	for _, id := range AllIDs(l.Members) {
 		if l.Connected(id) {
 			report.Connected = append(report.Connected, id)

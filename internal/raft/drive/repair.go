@@ -28,32 +28,32 @@ type fetched struct {
 // fillHole works on the first hole of the log, and reports whether that hole is filled.
 func (r *DeferredStart) fillHole() (bool, error) {
 	d := r.driver
-	if r.damage == nil {
-		r.damage, r.lacking = d.Wal().Corruption(), map[uint64]bool{}
-		d.Log.Warn("log is corrupted, requesting entries from peers", "error", r.damage)
-		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: r.damage.FirstIndex, Detail: r.damage.Error()})
+	if r.corruption == nil {
+		r.corruption, r.lacking = d.Wal().Corruption(), map[uint64]bool{}
+		d.Log.Warn("log is corrupted, requesting entries from peers", "error", r.corruption)
+		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: r.corruption.FirstIndex, Detail: r.corruption.Error()})
 		r.askNow()
 		r.entries.clear()
 	}
 	for _, peer := range slices.Sorted(maps.Keys(r.entries.get())) {
 		answer := r.entries.get()[peer]
-		if answer.first != r.damage.FirstIndex || r.lacking[peer] {
+		if answer.first != r.corruption.FirstIndex || r.lacking[peer] {
 			continue // a late answer about another hole, or one that was looked at
 		}
 		filled, err := r.tryEntries(peer, answer.entries)
 		if filled || err != nil {
-			r.damage = nil
+			r.corruption = nil
 			return filled, err
 		}
 		r.lacking[peer] = true
 	}
 	cannot := func(peer uint64) bool { return r.lacking[peer] }
-	if !r.damage.IsHole() || IsQuorum(r.members(), cannot) {
-		_ = d.Node.Retire(d.ID, fmt.Errorf("the other members cannot supply the missing entries: %w", r.damage))
+	if !r.corruption.IsHole() || IsQuorum(r.members(), cannot) {
+		_ = d.Node.Retire(d.ID, fmt.Errorf("the other members cannot supply the missing entries: %w", r.corruption))
 		return false, nil
 	}
-	question := binary.LittleEndian.AppendUint64(nil, r.damage.FirstIndex)
-	question = binary.LittleEndian.AppendUint64(question, r.damage.Resume)
+	question := binary.LittleEndian.AppendUint64(nil, r.corruption.FirstIndex)
+	question = binary.LittleEndian.AppendUint64(question, r.corruption.Resume)
 	r.ask(KindFetch, question, cannot)
 	r.ask(KindTermRequest, nil, none) // for the members
 	r.logMissing()
@@ -110,7 +110,7 @@ func (r *DeferredStart) wantSnapshot() {
 
 func (r *DeferredStart) askForSnapshot() {
 	if peers := r.peers(); r.isDue() && len(peers) > 0 && !r.receiving.Load() {
-		r.send(peers[r.tick/retryTicks%len(peers)], KindSnapshotRequest,
+		r.send(peers[r.ticksSinceRequest/retryTicks%len(peers)], KindSnapshotRequest,
 			binary.LittleEndian.AppendUint64(nil, r.wantedIndex.Load()))
 	}
 	r.countTick()

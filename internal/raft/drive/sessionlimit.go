@@ -47,7 +47,7 @@ type sessionLimit struct {
 	isLogged bool
 }
 
-// revise implements replica.Config.ReviseSystem.
+// revise implements replica.Config.RewriteSystemCommand.
 func (l *sessionLimit) revise(command []byte, index uint64) []byte {
 	if !bytes.Equal(command, apply.OpenSession()) {
 		return command

@@ -85,7 +85,7 @@ func (a *Applier) reclaimLog() {
 	c := &a.stateCommits
 	index := c.index.Load()
 	switch level := a.group.Node.Disk.Shortage(); {
-	case level == NoCommands || len(AllIDs(a.Membership().State)) == 1:
+	case level == NoCommands || len(AllIDs(a.Membership().ConfState)) == 1:
 	case level == OnlySmall:
 		index = min(index, c.minMatch)
 	default:

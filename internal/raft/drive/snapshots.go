@@ -60,6 +60,8 @@ type Snapshots struct {
 	Store SnapshotStore
 	// newest is the manifest of the snapshot that is sent to peers; nil when there is none. The apply stage writes it.
 	newest atomic.Pointer[snap.Manifest]
+	// pausedTotal and lastTook are the values of SnapshotStats, in nanoseconds.
+	pausedTotal, lastTook atomic.Int64
 	// stale is set if newest cannot be sent, because it is corrupt or the entries after it are unavailable.
 	stale atomic.Bool
 	// requested is set while a snapshot request is queued for the apply stage. It deduplicates raft's requests, which repeat
@@ -109,10 +111,10 @@ func (a *Applier) maybeSnapshot(forPeer bool) {
 	}
 	// An on-disk state machine is snapshotted only for a follower, and only from a committed transaction.
 	onDisk := g.DiskState != nil
-	if onDisk && (!forPeer || a.Committed() != a.Applied()) {
+	if onDisk && (!forPeer || a.PersistedIndex() != a.Applied()) {
 		return
 	}
-	if a.neededForPeers && g.Snapshots.sendable(a.Membership().State) != nil {
+	if a.neededForPeers && g.Snapshots.sendable(a.Membership().ConfState) != nil {
 		a.neededForPeers = false // a usable snapshot was taken after the request
 	}
 	overThreshold := a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes
@@ -121,7 +123,7 @@ func (a *Applier) maybeSnapshot(forPeer bool) {
 	if due || requested {
 		a.takeSnapshot(requested)
 	} else {
-		g.blocking.cancel()
+		g.blockingSnapshot.cancelPending()
 	}
 }
 
@@ -137,7 +139,7 @@ func (a *Applier) takeSnapshot(requested bool) {
 	writeView := a.state.Freeze()
 	isBlocking := writeView == nil
 	if !isBlocking {
-		g.blocking.cancel() // an earlier attempt may have scheduled a blocking snapshot
+		g.blockingSnapshot.cancelPending() // an earlier attempt may have scheduled a blocking snapshot
 	} else if started := a.tryStartBlocking(requested); !started {
 		return
 	}
@@ -150,7 +152,7 @@ func (a *Applier) takeSnapshot(requested bool) {
 
 	w, err := a.createSnapshot(isBlocking)
 	paused := time.Duration(g.Node.Clock.Now().Mono - start)
-	g.blocking.total.Add(int64(paused))
+	g.Snapshots.pausedTotal.Add(int64(paused))
 	if isBlocking {
 		a.finishBlocking(paused)
 	}
@@ -230,7 +232,7 @@ func (a *Applier) finishSnapshot(c *snapshotResult) {
 	m := &c.manifest
 	a.group.Log.Info("snapshot taken", "index", m.Index, "bytes", m.Size, "took", c.took,
 		"stood_still", c.paused)
-	a.group.blocking.took.Store(int64(c.took))
+	a.group.Snapshots.lastTook.Store(int64(c.took))
 	a.group.Observer.Emit(Notification{Kind: SnapshotTaken, Index: m.Index, Term: m.Term, Bytes: m.Size, Took: c.took,
 		Paused: c.paused})
 }

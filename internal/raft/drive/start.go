@@ -26,11 +26,11 @@ func (d *Driver) Start() (mustWait bool, err error) {
 	d.wal.Store(n.Wal().Group(d.ID))
 	d.removal.Store(nil)
 
-	isStateAhead, err := d.openState()
+	isDiskStateAhead, err := d.openDiskState()
 	if err != nil {
 		return false, err
 	}
-	hasLostTail, err := d.checkLog(isStateAhead)
+	hasLostTail, err := d.checkLog(isDiskStateAhead)
 	if err != nil {
 		return false, err
 	}
@@ -38,7 +38,7 @@ func (d *Driver) Start() (mustWait bool, err error) {
 		return true, nil // wait for Rejoin to bootstrap the cluster or to reset the WAL
 	}
 
-	// A group with an empty log normally confirms its initial voters with its peers (latergroup.go). That is unnecessary if the
+	// A group with an empty log normally confirms its initial voters with its peers (confirmvoters.go). That is unnecessary if the
 	// voters were agreed at bootstrap, or if this replica is not one of them.
 	isBootstrapping := d.usesBootstrapVoters() && !hasElection(n.Wal())
 	if d.awaitsLeaderSnapshot() || isBootstrapping {
@@ -101,7 +101,7 @@ func (d *Driver) startCore() error {
 // older snapshot, or the initial state if the log was never compacted.
 func (g *Group) recoverState() error {
 	mark, a := g.Wal().Mark(), g.Applier // the mark is the position up to which the log is compacted
-	if taken, err := g.startFromState(mark); taken || err != nil {
+	if resumed, err := g.resumeFromDiskState(mark); resumed || err != nil {
 		return err
 	}
 	var failures []error
@@ -112,7 +112,7 @@ func (g *Group) recoverState() error {
 		err := a.loadSnapshot(m.Index)
 		if err == nil {
 			g.Snapshots.newest.Store(&m)
-			g.openedState.Store(nil)
+			g.diskStateAtStart.Store(nil)
 			if err := g.resetLogAfter(&m); err != nil {
 				return err
 			}
@@ -124,11 +124,11 @@ func (g *Group) recoverState() error {
 		g.Log.Error("cannot restore snapshot, trying an older one", "index", m.Index, "error", err)
 		g.Observer.Emit(Notification{Kind: CorruptionFound, Index: m.Index, Detail: err.Error()})
 		failures = append(failures, err)
-		if err := g.discardState(); err != nil {
+		if err := g.discardDiskState(); err != nil {
 			return err
 		}
 	}
-	if err := g.discardState(); err != nil {
+	if err := g.discardDiskState(); err != nil {
 		return err
 	}
 	if a.partlyRestored { // replaying the log would apply the restored part twice
@@ -160,23 +160,23 @@ func (g *Group) markRunning() {
 func (d *Driver) newCore(state wal.State, isBootstrap bool) (*replica.Replica, error) {
 	o, members := &d.Node.Options, d.Applier.Membership()
 	return replica.New(replica.Config{
-		Group:          d.ID,
-		ID:             d.Node.ID(),
-		ElectionTicks:  o.ElectionTicks,
-		HeartbeatTicks: o.HeartbeatTicks,
-		Storage:        &storage{Group: d.Wal(), driver: d, hardState: state, confState: members.State},
-		Applied:        d.Applier.Applied(),
-		Version:        members.Version,
-		Lease:          o.Lease,
-		Bootstrapped:   isBootstrap,
-		EntryBytes:     o.EntryBytes,
-		InflightBytes:  uint64(o.InflightBytes),
-		AppendsAhead:   appendsAhead,
-		ReadSeed:       d.Node.Process.Random(),
-		ReviseSystem:   (&sessionLimit{group: d.Group}).revise,
-		Admit:          d.Node.reserveMemory,
-		Scratch:        &d.loop.scratch,
-		Logger:         raftLogger{d.Log},
+		Group:                d.ID,
+		ID:                   d.Node.ID(),
+		ElectionTicks:        o.ElectionTicks,
+		HeartbeatTicks:       o.HeartbeatTicks,
+		Storage:              &storage{Group: d.Wal(), driver: d, hardState: state, confState: members.ConfState},
+		Applied:              d.Applier.Applied(),
+		Version:              members.Version,
+		Lease:                o.Lease,
+		Bootstrapped:         isBootstrap,
+		EntryBytes:           o.EntryBytes,
+		InflightBytes:        uint64(o.InflightBytes),
+		AppendsAhead:         appendsAhead,
+		ReadSeed:             d.Node.Process.Random(),
+		RewriteSystemCommand: (&sessionLimit{group: d.Group}).revise,
+		Admit:                d.Node.reserveMemory,
+		Scratch:              &d.loop.scratch,
+		Logger:               raftLogger{d.Log},
 	})
 }
 
@@ -238,13 +238,13 @@ func (g *Group) predatesLogReset(m *snap.Manifest) bool {
 // copy. Without a snapshot, members may have been added since the bootstrap, so any configured peer counts too.
 func (g *Group) isOnlyReplica() bool {
 	known := slices.Equal(AllIDs(g.knownMembers()), []uint64{g.Node.ID()})
-	return known && (len(g.Snapshots.Store.List()) > 0 || g.openedState.Load() != nil || !g.Node.HasConfiguredPeers)
+	return known && (len(g.Snapshots.Store.List()) > 0 || g.diskStateAtStart.Load() != nil || !g.Node.HasConfiguredPeers)
 }
 
 // knownMembers returns the newest membership on disk, for a group that has not started.
 func (g *Group) knownMembers() *pb.ConfState {
 	snapshots, mark := g.Snapshots.Store.List(), g.Wal().Mark()
-	if m := g.openedState.Load(); m != nil && m.Index >= mark.Index && (len(snapshots) == 0 || m.Index >= snapshots[0].Index) {
+	if m := g.diskStateAtStart.Load(); m != nil && m.Index >= mark.Index && (len(snapshots) == 0 || m.Index >= snapshots[0].Index) {
 		return m.ConfState
 	}
 	switch {
@@ -263,8 +263,9 @@ func IsFencedByRetire(d *wal.CorruptionError) bool { return d.File == "" && d.Gr
 // errNoSnapshot means that the log has been compacted, and no readable snapshot covers the compacted entries.
 var errNoSnapshot = errors.New("no usable snapshot covers the entries before it")
 
-// usableSnapshots returns the snapshots that the group can start from, in order of preference. A snapshot that replaces the log
-// was received just before the node stopped, and Raft had not accepted it yet. It is a last resort for a compacted log.
+// usableSnapshots returns the snapshots that the group can start from, in order of preference. If a snapshot is ahead of the log
+// or conflicts with it, the node stopped before Raft accepted it. Such a snapshot is tried last, and only if the log was
+// compacted.
 func (g *Group) usableSnapshots(mark wal.Mark) []snap.Manifest {
 	var fit, replace []snap.Manifest
 	for _, m := range g.Snapshots.Store.List() {
@@ -315,9 +316,9 @@ func (g *Group) resetLogAfter(m *snap.Manifest) error {
 
 // checkLog handles data loss in the group's log. It retires the replica if the log has lost its tail, and returns an error if no
 // peer can have the lost data. A corrupted range that is followed by intact entries is left for DeferredStart to repair.
-func (d *Driver) checkLog(isStateAhead bool) (hasLostTail bool, err error) {
+func (d *Driver) checkLog(isDiskStateAhead bool) (hasLostTail bool, err error) {
 	n, corruption := d.Node, d.Wal().Corruption()
-	if corruption == nil && !isStateAhead {
+	if corruption == nil && !isDiskStateAhead {
 		return false, nil
 	}
 	if corruption != nil && n.Retirement() != nil { // otherwise the repair reports it
@@ -325,7 +326,7 @@ func (d *Driver) checkLog(isStateAhead bool) (hasLostTail bool, err error) {
 	}
 	// The log is known to have reached index corruption.Floor, even if the entries before it are unreadable. Only a state beyond
 	// that index proves that the tail is lost.
-	hasLostTail = isStateAhead && (corruption == nil || d.openedState.Load().Index > corruption.Floor)
+	hasLostTail = isDiskStateAhead && (corruption == nil || d.diskStateAtStart.Load().Index > corruption.Floor)
 	isOnlyReplica := d.isOnlyReplica()
 	if !hasLostTail {
 		if isOnlyReplica && !IsFencedByRetire(corruption) {
@@ -334,7 +335,7 @@ func (d *Driver) checkLog(isStateAhead bool) (hasLostTail bool, err error) {
 		return false, nil
 	}
 
-	applied := d.openedState.Load().Index
+	applied := d.diskStateAtStart.Load().Index
 	err = fmt.Errorf("the log has lost its tail: its last index is %d, but the on-disk state has applied index %d",
 		d.Wal().LastIndex(), applied)
 	d.Observer.Emit(Notification{Kind: CorruptionFound, Index: applied, Detail: err.Error()})

@@ -116,7 +116,7 @@ func (a *Applier) trim() {
 	if a.entriesSince < o.SnapshotEntries && a.bytesSince < o.SnapshotBytes {
 		return
 	}
-	if len(AllIDs(a.Membership().State)) == 1 {
+	if len(AllIDs(a.Membership().ConfState)) == 1 {
 		c.tail = index
 	}
 	a.trimTo(c.tail)
@@ -165,8 +165,8 @@ func (a *Applier) serveConcurrently(call *Call, index uint64) error {
 	return nil
 }
 
-// Committed returns the index of an on-disk state machine's last commit, or 0 for an in-memory state machine.
-func (a *Applier) Committed() uint64 { return a.stateCommits.index.Load() }
+// PersistedIndex returns the index of an on-disk state machine's last commit, or 0 for an in-memory state machine.
+func (a *Applier) PersistedIndex() uint64 { return a.stateCommits.index.Load() }
 
 // commitRestored commits a state that is new or was restored from a snapshot. That snapshot may be removed afterwards.
 func (a *Applier) commitRestored() error {
@@ -181,9 +181,9 @@ func (a *Applier) commitRestored() error {
 	return nil
 }
 
-// maintainState commits an on-disk state machine if the task requires it. RequestSnapshot is satisfied by a commit, and a
+// maintainDiskState commits an on-disk state machine if the task requires it. RequestSnapshot is satisfied by a commit, and a
 // snapshot for followers is written from the last commit.
-func (a *Applier) maintainState(t *Task) error {
+func (a *Applier) maintainDiskState(t *Task) error {
 	if a.group.DiskState == nil {
 		return nil
 	}
@@ -192,7 +192,7 @@ func (a *Applier) maintainState(t *Task) error {
 	}
 	// Raft asks for a snapshot with every heartbeat, also while one is being taken. Do not commit for those requests: the
 	// snapshot holds a read transaction open, so each commit would grow the file by its list of free pages.
-	startsSnapshot := t.snapshot && !a.snapshotting && a.group.Snapshots.sendable(a.Membership().State) == nil
+	startsSnapshot := t.snapshot && !a.snapshotting && a.group.Snapshots.sendable(a.Membership().ConfState) == nil
 	if t.commit || startsSnapshot || t.waiter != nil {
 		if err := a.commit(); err != nil {
 			return err
@@ -222,9 +222,9 @@ func (a *Applier) commitOnClose() {
 	}
 }
 
-// tickState runs in each tick. It asks the apply stage to commit the state when that is due, and to remove a snapshot
+// tickDiskState runs in each tick. It asks the apply stage to commit the state when that is due, and to remove a snapshot
 // that no peer needs.
-func (d *Driver) tickState() {
+func (d *Driver) tickDiskState() {
 	if d.DiskState == nil {
 		return
 	}

@@ -63,7 +63,7 @@ func TestCommitsTruncateTheLog(t *testing.T) {
 			if err := d.Applier.recordApplied(0); err != nil {
 				t.Fatal(err)
 			}
-			begins, committed := d.Wal().Mark().Index, d.Applier.Committed()
+			begins, committed := d.Wal().Mark().Index, d.Applier.PersistedIndex()
 			kept := s.index - begins
 			if begins > max(committed, 1) || kept > 2*budget+10 || len(members) > 1 && s.index > budget && kept < budget {
 				t.Fatalf("members %v: at index %d, committed up to %d, the log begins after %d", members, s.index, committed, begins)
@@ -91,15 +91,15 @@ func TestNoCommitWhileTheDiskIsFull(t *testing.T) {
 	}
 	s.index, s.pending = 50, 10
 	d.Node.Disk.full.Store(true)
-	if err := a.maintainState(&Task{commit: true}); err != nil || s.commits != 0 {
+	if err := a.maintainDiskState(&Task{commit: true}); err != nil || s.commits != 0 {
 		t.Errorf("%d commits on a full disk, %v", s.commits, err)
 	}
 	if got := read(); got != "applied" || s.commits != 0 {
 		t.Errorf("a read on a full disk finds what is %s, with %d commits", got, s.commits)
 	}
 	d.Node.Disk.full.Store(false)
-	if got := read(); got != "committed" || s.commits != 1 || a.Committed() != 50 {
-		t.Errorf("a read finds what is %s, with %d commits, up to index %d", got, s.commits, a.Committed())
+	if got := read(); got != "committed" || s.commits != 1 || a.PersistedIndex() != 50 {
+		t.Errorf("a read finds what is %s, with %d commits, up to index %d", got, s.commits, a.PersistedIndex())
 	}
 }
 
@@ -109,7 +109,7 @@ func TestNoCommitForASnapshotThatIsBeingTaken(t *testing.T) {
 	a := d.Applier
 	for i, snapshotting := range []bool{false, true, true} {
 		s.index, a.snapshotting = uint64(10+i), snapshotting
-		if err := a.maintainState(&Task{snapshot: true}); err != nil {
+		if err := a.maintainDiskState(&Task{snapshot: true}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -136,7 +136,7 @@ func newSnapshotForPeers(t *testing.T) (*Driver, *keptFiles, *pb.Snapshot) {
 	d, _ := newCounted(t, []uint64{1, 2, 3}, 100)
 	files := &keptFiles{}
 	d.Snapshots.Store = files
-	manifest := snap.Manifest{Meta: snap.Meta{Group: 1, Index: 40, Term: 1, ConfState: d.Applier.Membership().State}, Size: 1}
+	manifest := snap.Manifest{Meta: snap.Meta{Group: 1, Index: 40, Term: 1, ConfState: d.Applier.Membership().ConfState}, Size: 1}
 	d.Snapshots.newest.Store(&manifest)
 	d.conf.Store(manifest.ConfState)
 	sent, err := d.SnapshotForPeers()
@@ -151,7 +151,7 @@ func TestSnapshotStaysForTheNextPeer(t *testing.T) {
 	d, files, sent := newSnapshotForPeers(t)
 	d.setPin(2, pin{state: pinCatchingUp, snapshot: sent, index: 40})
 	d.Applier.trimTo(60)
-	if m := d.Snapshots.sendable(d.Applier.Membership().State); m != nil && files.before > 40 && !slices.Contains(files.except, 40) {
+	if m := d.Snapshots.sendable(d.Applier.Membership().ConfState); m != nil && files.before > 40 && !slices.Contains(files.except, 40) {
 		t.Error("raft is offered a snapshot whose file was removed")
 	}
 	if first := d.Wal().FirstIndex(); first != 41 {

@@ -14,10 +14,10 @@ import (
 // A group that no peer runs fails the survey: this node may be its only voter.
 type survey struct {
 	groups    []uint64
-	confirmed int // the number of groups confirmed so far; groups[passed] is being queried
+	confirmed int // the number of groups confirmed so far; groups[confirmed] is being queried
 	attempts  int // failed attempts for the current group
-	// hasIncarnation is true if the membership of groups[0] has this log's incarnation.
-	hasIncarnation bool
+	// clusterListsOldLog is true if the membership of groups[0] has this log's incarnation.
+	clusterListsOldLog bool
 
 	pending   int                    // requests without a response
 	reports   map[uint64]GroupReport // by peer
@@ -77,14 +77,14 @@ func (r *Rejoin) evaluateGroup() {
 		leader := s.reports[id].Leader
 		return leader != 0 && !replicaid.Same(leader, n.Member)
 	}
-	canSpare := IsQuorum(newest.State, followsAnother)
+	canSpare := IsQuorum(newest.ConfState, followsAnother)
 	if n.Retirement() == nil {
 		// An intact log is needed for as long as the group lists it. A learner's promotion may be committed, and not applied yet.
-		canSpare = canSpare && !IsMember(newest.State, n.ID()) && newest.Version >= n.appliedVersion(group)
+		canSpare = canSpare && !IsMember(newest.ConfState, n.ID()) && newest.Version >= n.appliedVersion(group)
 	}
 	if canSpare || s.isRemoved {
 		if self, _ := newest.Member(n.ID()); s.confirmed == 0 {
-			s.hasIncarnation = self.Incarnation == n.Wal().Identity().Incarnation
+			s.clusterListsOldLog = self.Incarnation == n.Wal().Identity().Incarnation
 		}
 		s.confirmed, s.attempts = s.confirmed+1, 0
 		r.continueSurvey()
@@ -95,8 +95,8 @@ func (r *Rejoin) evaluateGroup() {
 		s.confirmed, s.attempts = 0, 0
 	}
 	reason := "no member responds"
-	if newest.State != nil {
-		silent := slices.DeleteFunc(OtherVoters(newest.State, n.ID()), followsAnother)
+	if newest.ConfState != nil {
+		silent := slices.DeleteFunc(OtherVoters(newest.ConfState, n.ID()), followsAnother)
 		reason = "no other leader is reported by nodes " + listMembers(silent)
 	} else if s.isUnused {
 		reason = "no reachable member runs the group; to discard this node's copy, start the node with an empty data directory"

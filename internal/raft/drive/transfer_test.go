@@ -128,8 +128,8 @@ func TestHandOverPassesOverAMemberThatAvoidsLeading(t *testing.T) {
 			c.HandlePermitMessage(id, PermitMessage{Kind: permitRelease, Term: c.core.Status().Term, SnapshotIndex: 1})
 		}
 		c.work()
-		c.blocking.duration.Store(int64(c.Node.shortPause()))
-		c.blocking.phase.Store(phaseWriting)
+		c.blockingSnapshot.duration.Store(int64(c.Node.shortPause()))
+		c.blockingSnapshot.phase.Store(phaseWriting)
 		c.Applier.MarkBusy()
 		c.Driver.tickBlockingSnapshot()
 	}

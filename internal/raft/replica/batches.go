@@ -58,18 +58,18 @@ func (b *batches) remove(which func(index uint64) bool) (removed []*Batch) {
 	return removed
 }
 
-// failBatches adds the batches to Ready.Lost or Ready.Changes. unknown is set if they may still be applied.
+// failBatches adds the batches to Ready.FailedCommands or Ready.FailedConfChanges. unknown is set if they may still be applied.
 func (r *Replica) failBatches(lost []*Batch, unknown bool, err error) {
 	var proposals []Proposal
 	for _, b := range lost {
 		proposals = append(proposals, b.Proposals...)
 		if b.change != nil {
-			r.out.Changes = append(r.out.Changes,
+			r.out.FailedConfChanges = append(r.out.FailedConfChanges,
 				ChangeResult{Change: b.change, Err: err, Unknown: unknown})
 		}
 	}
 	if proposals != nil {
-		r.out.Lost = append(r.out.Lost, Lost{Proposals: proposals, Err: err, Unknown: unknown})
+		r.out.FailedCommands = append(r.out.FailedCommands, FailedCommands{Proposals: proposals, Err: err, Unknown: unknown})
 	}
 }
 
@@ -92,9 +92,9 @@ func (r *Replica) failTruncated() {
 // definitely not applied. The commands in placed are in the log and may be applied. Ready still returns the
 // committed entries, but without their batches.
 func (r *Replica) Pending() (queued, placed []Proposal) {
-	r.out.Changes = r.PendingChanges()
+	r.out.FailedConfChanges = r.PendingChanges()
 	queued, r.queue = append(r.queue, r.out.Forward...), nil
-	for _, lost := range r.out.Lost {
+	for _, lost := range r.out.FailedCommands {
 		if lost.Unknown {
 			placed = append(placed, lost.Proposals...)
 		} else {
@@ -111,7 +111,7 @@ func (r *Replica) Pending() (queued, placed []Proposal) {
 		}
 	}
 	r.proposed = nil
-	r.out.Forward, r.out.Lost = nil, nil
+	r.out.Forward, r.out.FailedCommands = nil, nil
 	for _, b := range r.uncommitted.upTo(^uint64(0)) {
 		placed = append(placed, b.Proposals...)
 	}

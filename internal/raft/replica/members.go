@@ -88,7 +88,7 @@ type position struct{ index, term uint64 }
 
 const versionUnknown = ^uint64(0)
 
-// ChangeMembers requests a membership change. The result is returned in Apply.Members or Ready.Changes. The change
+// ChangeMembers requests a membership change. The result is returned in Apply.Members or Ready.FailedConfChanges. The change
 // fails immediately if another change is queued. Otherwise it waits up to an election timeout for an earlier change
 // or a leadership transfer to finish, and then for quorums of the old and new configurations to respond to a poll.
 // Commands are delayed only if they keep raft at its limit of uncommitted bytes.
@@ -101,7 +101,7 @@ func (r *Replica) ChangeMembers(c ConfProposal) {
 }
 
 func (r *Replica) failChange(c ConfProposal, err error) {
-	r.out.Changes = append(r.out.Changes, ChangeResult{Change: c, Err: err})
+	r.out.FailedConfChanges = append(r.out.FailedConfChanges, ChangeResult{Change: c, Err: err})
 }
 
 // canAdvanceChange reports whether Ready would do something with the waiting change.
@@ -341,8 +341,8 @@ func (r *Replica) MembersSettled() bool { return r.members.logged <= r.acks.queu
 
 // PendingChanges removes and returns all requested changes, so that the caller can fail them.
 func (r *Replica) PendingChanges() []ChangeResult {
-	ends := r.out.Changes
-	r.out.Changes = nil
+	ends := r.out.FailedConfChanges
+	r.out.FailedConfChanges = nil
 	if c := r.members.waiting; c != nil {
 		r.members.waiting, r.members.paused = nil, false
 		ends = append(ends, ChangeResult{Change: c})

@@ -231,7 +231,7 @@ func (c *checks) answers(h *host, round replica.ReadRound) {
 
 // ended notes commands that have ended without being applied.
 func (c *checks) ended(h *host, rd replica.Ready) {
-	for _, l := range rd.Lost {
+	for _, l := range rd.FailedCommands {
 		for _, p := range l.Proposals {
 			data := p.(*command).data
 			if l.Unknown {

@@ -24,14 +24,14 @@ type Ready struct {
 	Reads []ReadRound
 	// Forward lists the commands that the caller must forward to the leader.
 	Forward []Proposal
-	// Lost lists the commands that the caller must fail.
-	Lost []Lost
-	// Changes lists the membership changes that the caller must fail.
-	Changes []ChangeResult
+	// FailedCommands lists the commands that the caller must fail.
+	FailedCommands []FailedCommands
+	// FailedConfChanges lists the membership changes that the caller must fail.
+	FailedConfChanges []ChangeResult
 	// Transferred is the result of a finished leadership transfer, or nil.
 	Transferred *TransferResult
-	// Changed is set if the leader, the role or the term has changed; see Status.
-	Changed bool
+	// StatusChanged is set if the leader, the role or the term has changed; see Status.
+	StatusChanged bool
 }
 
 // Append is an update that the log must persist atomically.
@@ -63,8 +63,8 @@ type Apply struct {
 	MinMatch uint64
 }
 
-// Lost is a set of proposals that failed with the same error.
-type Lost struct {
+// FailedCommands is a set of proposals that failed with the same error.
+type FailedCommands struct {
 	Proposals []Proposal
 	Err       error
 	// Unknown is set if the outcome is ambiguous: the commands may still be committed and applied.
@@ -99,8 +99,8 @@ func (r *Replica) Propose(proposals []Proposal) {
 // HasReady reports whether Ready has work to return.
 func (r *Replica) HasReady() bool {
 	return r.rn.HasReady() || len(r.reads.arrived) > 0 || r.canStartRound() ||
-		r.canDrainQueue() || r.canAdvanceChange() || len(r.out.Lost) > 0 ||
-		len(r.out.Changes) > 0 || r.out.Transferred != nil || len(r.out.Messages) > 0 ||
+		r.canDrainQueue() || r.canAdvanceChange() || len(r.out.FailedCommands) > 0 ||
+		len(r.out.FailedConfChanges) > 0 || r.out.Transferred != nil || len(r.out.Messages) > 0 ||
 		len(r.compared) > 0 || r.canApply()
 }
 
@@ -149,7 +149,7 @@ func (r *Replica) Ready(clock, mono int64) Ready {
 // On the leader:
 //
 //   - Raft has reached its limit of uncommitted bytes (uncommittedFull).
-//   - The next command must wait, because of Config.Admit or Config.ReviseSystem (delayed).
+//   - The next command must wait, because of Config.Admit or Config.RewriteSystemCommand (delayed).
 //   - Config.AppendsAhead appends are already waiting for an fsync.
 //   - The previous entry is not applied yet, and waiting for it is likely to produce a larger batch (see pace).
 //   - A leadership transfer is in progress.
@@ -200,7 +200,7 @@ func (r *Replica) forward(out *Ready) {
 		}
 	}
 	if rejected != nil {
-		out.Lost = append(out.Lost, Lost{Proposals: rejected, Err: ErrNotLeader})
+		out.FailedCommands = append(out.FailedCommands, FailedCommands{Proposals: rejected, Err: ErrNotLeader})
 	}
 	r.queue = nil
 }
@@ -255,9 +255,9 @@ func (r *Replica) packOne(now int64, index uint64, out *Ready) (*Batch, []byte) 
 		if accepted > 0 && size+need > limit {
 			break
 		}
-		needsRevision := command.System && r.config.ReviseSystem != nil
-		if needsRevision && r.members.applied.term != r.rn.BasicStatus().GetTerm() {
-			// ReviseSystem needs all entries of earlier terms to be applied. The commands behind this one could not complete
+		needsRewrite := command.System && r.config.RewriteSystemCommand != nil
+		if needsRewrite && r.members.applied.term != r.rn.BasicStatus().GetTerm() {
+			// RewriteSystemCommand needs all entries of earlier terms to be applied. The commands behind this one could not complete
 			// before then anyway.
 			r.delayed = true
 			break
@@ -269,7 +269,7 @@ func (r *Replica) packOne(now int64, index uint64, out *Ready) (*Batch, []byte) 
 		if r.config.Admit != nil {
 			mustWait, err := r.config.Admit(queue[consumed])
 			if err != nil {
-				out.Lost = append(out.Lost, Lost{Proposals: []Proposal{queue[consumed]}, Err: err})
+				out.FailedCommands = append(out.FailedCommands, FailedCommands{Proposals: []Proposal{queue[consumed]}, Err: err})
 				continue
 			}
 			if mustWait {
@@ -278,8 +278,8 @@ func (r *Replica) packOne(now int64, index uint64, out *Ready) (*Batch, []byte) 
 				break
 			}
 		}
-		if needsRevision {
-			command.Data = r.config.ReviseSystem(command.Data, index)
+		if needsRewrite {
+			command.Data = r.config.RewriteSystemCommand(command.Data, index)
 		}
 		if accepted == 0 {
 			payload.startEntry(now)
@@ -293,7 +293,7 @@ func (r *Replica) packOne(now int64, index uint64, out *Ready) (*Batch, []byte) 
 	}
 	r.queue = queue[consumed:]
 	if withdrawn != nil {
-		out.Lost = append(out.Lost, Lost{Proposals: withdrawn, Err: ErrWithdrawn})
+		out.FailedCommands = append(out.FailedCommands, FailedCommands{Proposals: withdrawn, Err: ErrWithdrawn})
 	}
 	if accepted == 0 {
 		return nil, nil
@@ -400,7 +400,7 @@ func (r *Replica) updateState(rd raft.Ready, out *Ready) {
 		r.term, r.commit = rd.GetTerm(), rd.GetCommit()
 	}
 	if r.lead != prevLead || r.role != prevRole || r.term != prevTerm {
-		out.Changed = true
+		out.StatusChanged = true
 		r.pace.newest, r.pace.sampled = 0, 0
 	}
 }
@@ -553,7 +553,7 @@ func (r *Replica) handleRejectedProposal(packed []*Batch, err error, out *Ready)
 		proposals = append(proposals, b.Proposals...)
 	}
 	if !errors.Is(err, raft.ErrProposalDropped) {
-		out.Lost = append(out.Lost, Lost{Proposals: proposals, Err: err})
+		out.FailedCommands = append(out.FailedCommands, FailedCommands{Proposals: proposals, Err: err})
 		return
 	}
 	for _, p := range proposals {

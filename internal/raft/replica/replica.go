@@ -51,10 +51,10 @@ type Config struct {
 	// Admit, if set, is called on the leader just before a command is added to an entry. An error rejects the command.
 	// If mustWait is true, this command and all later commands stay queued until the next Ack or Tick.
 	Admit func(Proposal) (mustWait bool, err error)
-	// ReviseSystem, if set, lets the leader rewrite a system command before proposing it. The result must have the same
-	// length. index is the expected index of the entry. The leader calls ReviseSystem only after it has applied all
+	// RewriteSystemCommand, if set, lets the leader rewrite a system command before proposing it. The result must have the same
+	// length. index is the expected index of the entry. The leader calls RewriteSystemCommand only after it has applied all
 	// entries of earlier terms.
-	ReviseSystem func(command []byte, index uint64) []byte
+	RewriteSystemCommand func(command []byte, index uint64) []byte
 	// Scratch is the buffer for encoding entries. Replicas that run on the same goroutine may share it. If it is nil,
 	// the replica allocates its own.
 	Scratch *Scratch
@@ -66,7 +66,7 @@ type Config struct {
 // Invariants:
 //
 //   - A Proposal is in one place at a time. On the leader it moves from queue to proposed, uncommitted and
-//     committed. It is returned to the caller exactly once: in Ready.Apply, Ready.Forward or Ready.Lost, or by
+//     committed. It is returned to the caller exactly once: in Ready.Apply, Ready.Forward or Ready.FailedCommands, or by
 //     Sweep or Pending.
 //   - proposed is empty between calls to Ready.
 //   - Vote requests, votes and append acknowledgements are sent only through Append.Responses, after the state that
@@ -98,7 +98,7 @@ type Replica struct {
 	// bytes.
 	uncommittedFull bool
 	// delayed blocks the queue until the next Ack or Tick. It is set when the next command must wait, because
-	// Config.Admit requires it or Config.ReviseSystem cannot be called yet.
+	// Config.Admit requires it or Config.RewriteSystemCommand cannot be called yet.
 	delayed bool
 	// forwardFailed blocks the queue until the next Tick or leader change. It is set when commands could not be sent to
 	// the leader.

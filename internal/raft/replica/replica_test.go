@@ -219,13 +219,13 @@ func (c *cluster) carry(id uint64, rd replica.Ready) {
 			core.ReadsServed()
 		}
 	}
-	for _, l := range rd.Lost {
+	for _, l := range rd.FailedCommands {
 		for _, p := range l.Proposals {
 			c.lost[p], c.unknown[p] = l.Err, l.Unknown
 		}
 	}
 	c.forward[id] = append(c.forward[id], rd.Forward...)
-	c.changes = append(c.changes, rd.Changes...)
+	c.changes = append(c.changes, rd.FailedConfChanges...)
 	if rd.Transferred != nil {
 		c.transferred = append(c.transferred, *rd.Transferred)
 	}

@@ -19,7 +19,7 @@ func (c *systemCommand) Command() replica.Command {
 func electWithSlowApply(t *testing.T) (c *cluster, catchUp func()) {
 	c = newCluster(t)
 	c.configure = func(config *replica.Config) {
-		config.ReviseSystem = func(_ []byte, index uint64) []byte { return fmt.Append(nil, index) }
+		config.RewriteSystemCommand = func(_ []byte, index uint64) []byte { return fmt.Append(nil, index) }
 	}
 	c.begin(1, 1, 2, 3)
 	c.stuck = 1

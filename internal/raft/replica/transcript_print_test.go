@@ -14,7 +14,7 @@ import (
 
 // write writes a Ready down: what concerns callers always, how it comes about when asked.
 func (s *script) write(id uint64, rd replica.Ready) {
-	if rd.Changed {
+	if rd.StatusChanged {
 		s.say("%d %s", id, role(s.cores[id].Status()))
 	}
 	if s.verbose {
@@ -90,10 +90,10 @@ func (s *script) entryCommands(e *pb.Entry) string {
 }
 
 func (s *script) writeEnds(id uint64, rd replica.Ready) {
-	for _, l := range rd.Lost {
+	for _, l := range rd.FailedCommands {
 		s.say("%d ends %s, %s: %v", id, commandNames(l.Proposals), fate(l.Unknown), l.Err)
 	}
-	for _, e := range rd.Changes {
+	for _, e := range rd.FailedConfChanges {
 		s.say("%d ends the change %q, %s: %v", id, s.asked[e.Change], fate(e.Unknown), e.Err)
 	}
 	if end := rd.Transferred; end != nil && end.Err == nil {

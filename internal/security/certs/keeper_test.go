@@ -132,7 +132,7 @@ func TestCertificatesOfAClockAhead(t *testing.T) {
 		for range 3 {
 			k.poll()
 		}
-		if n := strings.Count(log.String(), "counts only from"); n != 1 || k.Set() != before {
+		if n := strings.Count(log.String(), "is not valid before"); n != 1 || k.Set() != before {
 			t.Errorf("told %d times before it counts:\n%s", n, log)
 		}
 		time.Sleep(time.Minute) // on the fake clock of synctest

@@ -131,7 +131,7 @@ func timeProblem(c *x509.Certificate, now time.Time) string {
 	case now.After(c.NotAfter):
 		return "the certificate expired on " + c.NotAfter.UTC().Format(time.RFC3339)
 	case now.Before(c.NotBefore):
-		return "the certificate counts only from " + c.NotBefore.UTC().Format(time.RFC3339) + " (not yet valid)"
+		return "the certificate is not valid before " + c.NotBefore.UTC().Format(time.RFC3339)
 	}
 	return ""
 }

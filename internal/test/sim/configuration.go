@@ -125,7 +125,7 @@ func majority(s *pb.ConfState, has func(id uint64) bool) bool {
 // after returns the configuration after the change entry at index: next, or the same members if the
 // entry is refused and next is nil.
 func (c *configuration) after(index uint64, next *pb.ConfState, data []byte) configuration {
-	d := &apply.Membership{Version: index, Members: c.membership.Members, State: c.state}
+	d := &apply.Membership{Version: index, Members: c.membership.Members, ConfState: c.state}
 	if next == nil {
 		return configuration{index, c.state, d}
 	}
@@ -136,7 +136,7 @@ func (c *configuration) after(index uint64, next *pb.ConfState, data []byte) con
 	for _, m := range namedIn(data) {
 		known[m.ID] = m
 	}
-	d.Members, d.State = nil, next
+	d.Members, d.ConfState = nil, next
 	for _, id := range drive.AllIDs(next) {
 		if m, ok := known[id]; ok {
 			d.Members = append(d.Members, m)

@@ -48,7 +48,7 @@ func (g *group) checkOrder(s replica.Status) {
 	if m := g.drive.Snapshots.Newest(); m != nil {
 		snapshot = m.Index
 	}
-	snapshot = max(snapshot, g.drive.Applier.Committed())
+	snapshot = max(snapshot, g.drive.Applier.PersistedIndex())
 	if !g.drive.Snapshots.Restoring() && !g.resetting() {
 		if purged > 1 && purged > snapshot {
 			g.w.violated("order", "node %d, group %d: the log begins at %d, the snapshot is of %d",

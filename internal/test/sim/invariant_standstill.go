@@ -55,7 +55,7 @@ func (g *group) checkStandstill() {
 		spare = max(spare, (len(c.state.GetVoters())-1)/2)
 	}
 	others, recent := 0, int64(g.w.plan.config.electionTime())/3
-	members := g.drive.Applier.Membership().State
+	members := g.drive.Applier.Membership().ConfState
 	for id, heard := range o.standstills {
 		if id != g.p.id && drive.IsMember(members, id) && g.w.now-heard < recent && g.w.host(id).broken != lastingHang {
 			others++

@@ -59,7 +59,7 @@ func (g *group) OnMembershipChange(d *apply.Membership, _ bool) {
 			g.tellMembers(id, d)
 		}
 	}
-	for _, id := range drive.AllIDs(d.State) {
+	for _, id := range drive.AllIDs(d.ConfState) {
 		p.removed.Readmit(id)
 	}
 	p.members = p.peerFilter.Peers()
@@ -70,7 +70,7 @@ func (g *group) OnMembershipChange(d *apply.Membership, _ bool) {
 func (g *group) tellMembers(to uint64, d *apply.Membership) {
 	id, from := g.id, g.p.id
 	_ = g.w.net.sendRequest(g.p, to, func(p *process) {
-		if one := p.group(id); one.drive.HandleMembershipReport(from, d.Version, drive.IsMember(d.State, p.node.ID())) {
+		if one := p.group(id); one.drive.HandleMembershipReport(from, d.Version, drive.IsMember(d.ConfState, p.node.ID())) {
 			if one.told == nil || one.told.Version <= d.Version {
 				one.told = d
 			}
@@ -99,16 +99,16 @@ func (p *process) registerIncarnations() {
 		return
 	}
 	d := p.peerFilter.Membership(lowest)
-	all := drive.AllIDs(d.State)
+	all := drive.AllIDs(d.ConfState)
 	var members []apply.Member
 	for _, id := range all {
 		m, _ := d.Member(id)
-		if q := p.w.running(id); m.Incarnation == 0 && p.isConnected(id) && drive.IsMember(q.driven(lowest).Applier.Membership().State, id) {
+		if q := p.w.running(id); m.Incarnation == 0 && p.isConnected(id) && drive.IsMember(q.driven(lowest).Applier.Membership().ConfState, id) {
 			m.ID, m.Incarnation = id, q.identity.Incarnation
 			members = append(members, m)
 		}
 	}
-	if len(members) == 0 || len(all) == 1 || isHalfDone(d.State) {
+	if len(members) == 0 || len(all) == 1 || isHalfDone(d.ConfState) {
 		return
 	}
 	steps := []*pb.ConfChangeSingle{single(pb.ConfChangeUpdateNode, members[0].ID)}
@@ -134,5 +134,5 @@ func (p *process) askWhetherRemoved() {
 }
 
 func sameMembership(a, b *apply.Membership) bool {
-	return a.Version == b.Version && slices.Equal(a.Members, b.Members) && isSame(a.State, b.State)
+	return a.Version == b.Version && slices.Equal(a.Members, b.Members) && isSame(a.ConfState, b.ConfState)
 }

@@ -231,7 +231,7 @@ var sourceMutants = []sourceMutant{
 		{"wal/open.go", "l.o.KeepIfEndLost && l.hasLostTail()", "false"}},
 		under(faultFlip).with(rejoining(3, 1), smallSegments, load(2, 0, 50), pace(500, 200))},
 	{"replica goes on although its state is ahead of its log", []mutanttest.Edit{
-		{"internal/raft/drive/start.go", "d.checkLog(isStateAhead)", "d.checkLog(false && isStateAhead)"}},
+		{"internal/raft/drive/start.go", "d.checkLog(isDiskStateAhead)", "d.checkLog(false && isDiskStateAhead)"}},
 		under(faultWipe).with(rejoining(3, 1), onDisk, load(2, 20, 50))},
 	{"replica goes on although the leader knows its log to be too short", []mutanttest.Edit{
 		{"internal/raft/drive/driver.go", "			fault = d.Node.Retire(d.ID, fault)\n", ""}},
@@ -240,7 +240,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/repair.go", " || IsQuorum(r.members(), cannot) {", " {"}},
 		under(faultFlip).with(rejoining(3, 2), smallSnapshots, load(2, 0, 50), pace(1000, 2000))},
 	{"log retired without a quorum", []mutanttest.Edit{
-		{"internal/raft/drive/survey.go", "IsQuorum(newest.State, followsAnother)", "len(s.reports) > 0"}},
+		{"internal/raft/drive/survey.go", "IsQuorum(newest.ConfState, followsAnother)", "len(s.reports) > 0"}},
 		under(faultFlip, faultIsolate).with(rejoining(3, 1), smallSegments, pace(500, 1000))},
 	{"log retired while the others still follow this replica", []mutanttest.Edit{
 		{"internal/raft/drive/survey.go", "!replicaid.Same(leader, n.Member)", "replicaid.Member(leader) != 0"}},
@@ -257,19 +257,19 @@ var sourceMutants = []sourceMutant{
 		under(faultLate).with(rejoining(3, 1))},
 	{"new replica votes without being a learner", []mutanttest.Edit{
 		{"internal/raft/drive/rejoingroup.go", "single(pb.ConfChangeAddLearnerNode, self)", "single(pb.ConfChangeAddNode, self)"},
-		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(d.State.GetVoters(), id) })\n",
+		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
 			""}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"new replica votes before it has caught up", []mutanttest.Edit{
 		{"internal/raft/drive/rejoingroup.go", "case state == learning && !report.CaughtUp:", "case false:"}},
 		under(faultWipe).with(rejoining(3, 1), longTransfers)},
 	{"old replica loses its vote before the new one has it", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(d.State.GetVoters(), id) })\n",
+		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
 			""}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"new replica of a learner gets a vote", []mutanttest.Edit{
 		{"internal/raft/drive/rejoingroup.go", "case !votes(self) && slices.ContainsFunc(others, votes):", "case !votes(self):"},
-		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(d.State.GetVoters(), id) })\n",
+		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
 			"		remove = nil\n"}},
 		under(faultChange, faultWipe, faultWipe).with(rejoining(3, 1), cluster(3, 2, 1), pace(500, 200))},
 	{"other replicas not removed", []mutanttest.Edit{
@@ -309,14 +309,14 @@ var sourceMutants = []sourceMutant{
 		under(faultChange).with(rejoining(3, 1), cluster(3, 1, 1), pace(300, 300))},
 	{"fencing: one group that has replaced a log fences it", []mutanttest.Edit{
 		{"internal/raft/drive/rejoingroup.go", "return !isOut[id] &&", "return false &&"},
-		{"internal/raft/drive/survey.go", " && !IsMember(newest.State, n.ID())", ""}},
+		{"internal/raft/drive/survey.go", " && !IsMember(newest.ConfState, n.ID())", ""}},
 		under(faultLate).with(rejoining(3, 4))},
 	{"progress: an interrupted bootstrap is not resumed", []mutanttest.Edit{
 		{"internal/raft/drive/bootstrap.go", "if slices.Contains(r.record.Proposals, s.Cluster.UUID) {", "if false {"}},
 		under(faultKill).with(rejoining(2, 1))},
 	{"progress: a group waits for a replica that was replaced", []mutanttest.Edit{
 		{"internal/raft/drive/start.go", "return !g.CreatedAtRuntime && g.Node.ownLog", "return false && g.Node.ownLog"},
-		{"internal/raft/drive/latergroup.go", "return peer != id && replicaid.Same(peer, id)",
+		{"internal/raft/drive/confirmvoters.go", "return peer != id && replicaid.Same(peer, id)",
 			"return false && replicaid.Same(peer, id)"}},
 		under(faultEarly, faultKill).with(rejoining(3, 4), lossy, pace(5000, 1000))},
 	{"progress: a wiped node does not join the cluster that dials it", []mutanttest.Edit{

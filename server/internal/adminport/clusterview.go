@@ -168,8 +168,8 @@ func (a *Port) askMember(ctx context.Context, m admin.Member, path string, r *ht
 		case json.Unmarshal(text, &f) == nil && f.Error != nil:
 			return nil, f.Error
 		case overview.WantsTLS(text):
-			// Package overview matches the start of this text, also in earlier releases.
-			return nil, &overview.TLSError{Err: errors.New("it takes TLS only: tls.operators differs between that member and this node")}
+			// Package overview matches the start of this text.
+			return nil, &overview.TLSError{Err: errors.New("the admin port requires TLS: tls.operators differs between that member and this node")}
 		}
 		return nil, fmt.Errorf("unexpected HTTP status %s", response.Status)
 	}

@@ -87,7 +87,7 @@ func (a *Port) report(only uint64) *admin.Status {
 	}
 	ready := a.backend.Ready(0)
 	st.State = stateOf(ready)
-	if errors.Is(ready, node.ErrRejoining) && a.backend.First.Ready() == nil { // only other groups have not admitted this node yet
+	if errors.Is(ready, node.ErrRejoining) && a.backend.DefaultGroup.Ready() == nil { // only other groups have not admitted this node yet
 		st.State = admin.StateNotReady
 	}
 	if ready != nil {

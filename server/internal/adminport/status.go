@@ -36,7 +36,7 @@ type memberStatus struct {
 }
 
 func (a *Port) plainStatus() status {
-	group := a.backend.First.Status()
+	group := a.backend.DefaultGroup.Status()
 	st := status{
 		ID:            a.backend.Config.Node.ID,
 		Cluster:       a.backend.Config.Cluster.ID,

@@ -62,7 +62,7 @@ type Backend struct {
 
 	// These are set before the ports for clients start. The admin port starts earlier, and uses them once IsOpen is true.
 	Node           *node.Node // see SetNode
-	First          *node.Group
+	DefaultGroup   *node.Group
 	DatabaseLayout *databases.Keeper // nil unless SELECT chooses both databases and groups
 
 	phase     atomic.Int32 // see ready.go
@@ -120,20 +120,20 @@ func (b *Backend) ElectionTimeout() time.Duration {
 // does not run on this node.
 func (b *Backend) Group(id uint64) *node.Group {
 	if id == 0 || id == FirstGroup {
-		return b.First
+		return b.DefaultGroup
 	}
 	return b.Node.Group(id)
 }
 
 // MayStart reports whether a group that does not run on this node may be about to: the catalog has it, or may be out of date.
 func (b *Backend) MayStart(id uint64) bool {
-	return b.First.Ready() != nil || slices.Contains(b.Node.KnownGroups(), id)
+	return b.DefaultGroup.Ready() != nil || slices.Contains(b.Node.KnownGroups(), id)
 }
 
 // AwaitDatabaseLayout blocks a write to group 1 until the node has determined, at startup, whether the cluster uses
 // separate Redis databases. This applies only to a service created with server.RESPDatabases; see [databases.Keeper.Await].
 func (b *Backend) AwaitDatabaseLayout(ctx context.Context, g *node.Group, kind commands.Kind) error {
-	if b.DatabaseLayout.IsDecided() || kind == commands.Read || g != b.First {
+	if b.DatabaseLayout.IsDecided() || kind == commands.Read || g != b.DefaultGroup {
 		return nil
 	}
 	return b.DatabaseLayout.Await(ctx)
@@ -216,7 +216,7 @@ func (b *Backend) LeaderHint(g *node.Group) string {
 // ClientAddress returns the client address of a member, or "" for an unknown one. The membership of the first group
 // takes precedence over the configuration.
 func (b *Backend) ClientAddress(id uint64) string {
-	if m, ok := b.First.Member(id); ok && m.Client != "" {
+	if m, ok := b.DefaultGroup.Member(id); ok && m.Client != "" {
 		return m.Client
 	}
 	return b.members[id].Client

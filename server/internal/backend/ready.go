@@ -60,7 +60,7 @@ func (b *Backend) Ready(only uint64) error {
 		}
 		return b.groupReady(g)
 	}
-	if err := b.groupReady(b.First); err != nil {
+	if err := b.groupReady(b.DefaultGroup); err != nil {
 		return err
 	}
 	return b.checkOtherGroups()
@@ -112,7 +112,7 @@ func (b *Backend) checkOtherGroups() (first error) {
 	}
 	for _, g := range groups {
 		err := g.Ready()
-		if g == b.First || err == nil || isExternal(err) {
+		if g == b.DefaultGroup || err == nil || isExternal(err) {
 			continue
 		}
 		if count++; first == nil {
@@ -127,7 +127,7 @@ func (b *Backend) checkOtherGroups() (first error) {
 
 // notStarted is the error for a group of the cluster that does not run on this node yet.
 func (b *Backend) notStarted(group uint64) error {
-	if err := b.Node.Unstarted()[group]; err != nil {
+	if err := b.Node.StartErrors()[group]; err != nil {
 		return fmt.Errorf("group %d could not be started: %w", group, err)
 	}
 	return fmt.Errorf("group %d is starting", group)

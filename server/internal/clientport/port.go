@@ -170,7 +170,7 @@ func (p *Port) serve(tcp net.Conn, id int64) {
 	}
 	defer p.awaitDelivery(tcp)
 	protocol := p.redis
-	if in.Unused()[0] == wire.Magic {
+	if in.Unread()[0] == wire.Magic {
 		protocol = p.binary
 	}
 	protocol.Serve(Client{Port: p, Conn: conn, In: in, ID: id})

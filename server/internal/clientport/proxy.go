@@ -31,7 +31,7 @@ const memberTime = time.Second
 // returns nil, and the client is served here, unless this node is refused and has lost its log. It also returns nil if
 // no member is reached, or too many clients are proxied.
 func (p *Port) DialMember() net.Conn {
-	group := p.backend.First
+	group := p.backend.DefaultGroup
 	if err := group.Ready(); !errors.Is(err, node.ErrRefused) || !errors.Is(err, node.ErrRejoining) && group.Status().LastIndex > 0 {
 		return nil
 	}
@@ -92,10 +92,10 @@ func (p *Port) Proxy(client, member net.Conn, in *socket.Buffer, requests io.Rea
 func relay(dst net.Conn, src io.Reader, in *socket.Buffer, before func()) {
 	for err := error(nil); err == nil; err = in.Fill(src) {
 		before()
-		if _, err := dst.Write(in.Unused()); err != nil {
+		if _, err := dst.Write(in.Unread()); err != nil {
 			break
 		}
-		in.Use(len(in.Unused()))
+		in.Use(len(in.Unread()))
 	}
 	if half, ok := dst.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite() // fails when it is closed already

@@ -127,8 +127,8 @@ type Admitted struct {
 	asWords bool // it came as words, so its sender wants the answer in RESP
 }
 
-// Answer returns the answer in the form that the sender of the command wants.
-func (a *Admitted) Answer(b []byte) []byte {
+// ConvertResponse returns the answer in the form that the sender of the command wants.
+func (a *Admitted) ConvertResponse(b []byte) []byte {
 	switch {
 	case !a.ConvertsAnswer():
 		return b

@@ -81,8 +81,8 @@ type connection struct {
 	inFlight atomic.Int64
 	// mayProxy makes the reader call switchToProxy before the next request.
 	mayProxy atomic.Bool
-	// subscribers is nil until the client starts a watch.
-	subscribers atomic.Pointer[subscribers]
+	// watches is nil until the client starts a watch.
+	watches atomic.Pointer[subscribers]
 }
 
 // outgoing is a reply queued for the writer. The zero value only wakes the writer.
@@ -123,7 +123,7 @@ func newConnection(b *backend.Backend, client clientport.Client) *connection {
 		queues:  make(map[queueKey]chan *pendingCall),
 		replies: make(chan outgoing, repliesMax),
 	}
-	c.in = bufio.NewReader(io.MultiReader(bytes.NewReader(client.In.Unused()), drainingReader{c}))
+	c.in = bufio.NewReader(io.MultiReader(bytes.NewReader(client.In.Unread()), drainingReader{c}))
 	c.readBudget.init()
 	c.mayProxy.Store(true)
 	return c
@@ -179,9 +179,9 @@ func (c *connection) readRequests() error {
 			if keepOpen := c.logIn(f); !keepOpen {
 				return nil
 			}
-		case f.Kind == wire.Unfollow: // cancels a watch
-			c.subscribers.Load().cancel(f.ID)
-		case f.IsCanFollow(): // queries whether this server supports watches
+		case f.Kind == wire.CancelWatch: // cancels a watch
+			c.watches.Load().cancel(f.ID)
+		case f.IsWatchProbe(): // queries whether this server supports watches
 			c.replies <- outgoing{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Leader: c.leaderIfLoggedIn()}}
 		default: // the normal case: a write, a read, or a session or watch request
 			if status, text := c.startRequest(f); status != wire.OK {
@@ -229,7 +229,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 	group := c.backend.Group(f.Group)
 	if group == nil {
 		c.mayProxy.Store(true)
-		if f.Kind == wire.Follow && c.backend.MayStart(f.Group) { // a client does not retry a watch after NoGroup
+		if f.Kind == wire.Watch && c.backend.MayStart(f.Group) { // a client does not retry a watch after NoGroup
 			return wire.Behind, "BEHIND this node has not started the group yet; not applied, try another node"
 		}
 		return wire.NoGroup, backend.NoGroup(f.Group)
@@ -244,7 +244,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 		return c.startCommand(group, &f, commands.Write, queueWrites)
 	case wire.Read:
 		return c.startRead(group, &f)
-	case wire.Follow:
+	case wire.Watch:
 		return c.startWatch(group, &f)
 	default: // wire.OpenSession or wire.CloseSession
 		return c.startSessionChange(group, f)
@@ -388,7 +388,7 @@ func (c *connection) reply(call pendingCall, result node.Result, err error) wire
 	f := wire.Frame{ID: call.id, Kind: wire.Reply, Index: result.Index, Payload: result.Answer,
 		Leader: c.backend.LeaderHint(call.group)}
 	if err == nil {
-		f.Payload = call.Answer(f.Payload)
+		f.Payload = call.ConvertResponse(f.Payload)
 		return f
 	}
 	status, text := c.failure(err, call.kind)
@@ -409,7 +409,7 @@ func (c *connection) writeReplies() {
 	w := writer{connection: c}
 	for f := range c.replies {
 		w.sendReplies(f)
-		if s := c.subscribers.Load(); s != nil {
+		if s := c.watches.Load(); s != nil {
 			w.runWithWatches(s)
 			return
 		}

@@ -29,7 +29,7 @@ func (c *connection) logIn(f wire.Frame) bool {
 		grant, l.failed = c.port.LogIn(c.conn, user, password)
 		if l.failed == nil {
 			l.grant = grant
-			c.subscribers.Load().setGrant(grant)
+			c.watches.Load().setGrant(grant)
 		}
 	}
 	reply := wire.Frame{ID: f.ID, Kind: wire.Reply}
@@ -81,5 +81,5 @@ func (c *connection) leaderIfLoggedIn() string {
 	if c.backend.Guard.Role(&c.login.grant) == access.None {
 		return ""
 	}
-	return c.backend.LeaderHint(c.backend.First)
+	return c.backend.LeaderHint(c.backend.DefaultGroup)
 }

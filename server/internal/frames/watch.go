@@ -41,11 +41,11 @@ func (c *connection) startWatch(group *node.Group, f *wire.Frame) (wire.Status, 
 	if err != nil {
 		return wire.Refused, err.Error()
 	}
-	s := c.subscribers.Load()
+	s := c.watches.Load()
 	if s == nil {
 		s = &subscribers{outbox: c.backend.Follow.NewOutbox()}
 		s.mu.reads = map[uint64]commands.Admitted{}
-		c.subscribers.Store(s)
+		c.watches.Store(s)
 		c.replies <- outgoing{} // makes the writer look at c.subscribers
 	}
 	s.setGrant(c.login.grant)
@@ -195,7 +195,7 @@ func (w *writer) sendMessages(s *subscribers) (hasMore bool) {
 		case !read.ConvertsAnswer():
 			notice.Answer = m.Answer.Bytes
 		case m.Answer != last.answer:
-			last.answer, last.words = m.Answer, read.Answer(m.Answer.Bytes)
+			last.answer, last.words = m.Answer, read.ConvertResponse(m.Answer.Bytes)
 			fallthrough
 		default:
 			notice.Answer = last.words

@@ -34,12 +34,12 @@ type clientState struct {
 }
 
 func newClientState(b *backend.Backend, id int64) clientState {
-	return clientState{id: id, begun: time.Now(), version: resp.V2, group: b.First}
+	return clientState{id: id, begun: time.Now(), version: resp.V2, group: b.DefaultGroup}
 }
 
 // isInitial reports whether the client has changed no setting that it would miss on a new connection.
 func (c *clientState) isInitial(b *backend.Backend) bool {
-	return c.version == resp.V2 && c.group == b.First && c.database == 0 && c.name == "" && c.state == "" &&
+	return c.version == resp.V2 && c.group == b.DefaultGroup && c.database == 0 && c.name == "" && c.state == "" &&
 		c.caching == notCaching && c.grant.User() == ""
 }
 

@@ -165,7 +165,7 @@ func (c *connection) answerBatch() {
 	c.isLate = false
 	for !c.closing {
 		c.limitSize()
-		words, size, err := c.parser.Next(c.in.Unused())
+		words, size, err := c.parser.Next(c.in.Unread())
 		if _, isFatal := errors.AsType[resp.ProtocolError](err); isFatal {
 			c.closeWithError(err)
 			break

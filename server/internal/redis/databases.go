@@ -22,14 +22,14 @@ import (
 // addPart adds the command that parts the databases.
 func (t builtinTable) addPart() {
 	t["partdb"] = &builtin{declare("partdb", 2, "0|1",
-		"Enables separate databases on an upgraded cluster. Existing keys go to the given database."), part, true}
+		"Enables numbered databases (SELECT) on a cluster created without them. Existing keys go to the given database."), part, true}
 }
 
 // chooseNumber is parseSelect for a number that may be a database.
 func (c *connection) chooseNumber(number uint64) (group *node.Group, database uint64, problem string) {
 	b := c.backend
 	if number <= 1 {
-		return b.First, number, ""
+		return b.DefaultGroup, number, ""
 	}
 	if b.Group(number) == nil && !c.databases.Has(number) {
 		if err := c.refreshDatabases(); err != nil {
@@ -41,7 +41,7 @@ func (c *connection) chooseNumber(number uint64) (group *node.Group, database ui
 		return group, 0, ""
 	}
 	if c.databases.Has(number) {
-		return b.First, number, ""
+		return b.DefaultGroup, number, ""
 	}
 	c.mayProxy = true
 	if problem = backend.NoGroup(number); !slices.Contains(b.Node.KnownGroups(), number) {
@@ -142,7 +142,7 @@ func (c *connection) admitPart(arg string) (keeper uint64, err error) {
 	if err = c.backend.CheckFeature(databases.Feature, "separate databases"); err != nil {
 		return 0, err
 	}
-	if silent := c.backend.Node.Unconfirmed(databases.Feature); len(silent) > 0 { // this step cannot be undone
+	if silent := c.backend.Node.PeersWithoutCommand(databases.Feature); len(silent) > 0 { // this step cannot be undone
 		return 0, fmt.Errorf("UPGRADING node %d has not reported its version; not applied, "+
 			"start that node with the new binary or remove it", silent[0])
 	}

@@ -51,7 +51,7 @@ func answerInfo(c *connection, dst []byte, words [][]byte) []byte {
 }
 
 func (c *connection) infoSections() []infoSection {
-	st, now := c.backend.First.Status(), time.Now()
+	st, now := c.backend.DefaultGroup.Status(), time.Now()
 	uptime := int64(now.Sub(c.backend.Started).Seconds())
 	memory := []measure.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}}
 	measure.Read(memory)

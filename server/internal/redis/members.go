@@ -42,7 +42,7 @@ func (c *connection) self() endpoint {
 
 // otherMembers returns the members that this node is connected to. Clients remember them, to ask them when this node is gone.
 func (c *connection) otherMembers() (list []endpoint) {
-	membership, peers := c.backend.First.Membership(), c.backend.Node.Peers()
+	membership, peers := c.backend.DefaultGroup.Membership(), c.backend.Node.Peers()
 	for _, m := range slices.Concat(membership.Voters, membership.Learners) {
 		isConnected := slices.ContainsFunc(peers, func(p transport.PeerStats) bool { return p.ID == m.ID && p.Connected })
 		if e := endpointOf(m.ID, admin.Dialable(c.backend.ClientAddress(m.ID), m.Address)); isConnected && e.port != 0 {
@@ -58,5 +58,5 @@ const nodeIsDown = "CLUSTERDOWN this node is not ready, see /readyz; try another
 // canBeMaster reports whether clients should use this node. They should during a usual election, because commands wait for its end.
 func (c *connection) canBeMaster() bool {
 	err := c.backend.Ready(backend.FirstGroup)
-	return err == nil || errors.Is(err, node.ErrNoLeader) && !c.backend.First.LeaderIsOverdue()
+	return err == nil || errors.Is(err, node.ErrNoLeader) && !c.backend.DefaultGroup.LeaderIsOverdue()
 }

@@ -70,5 +70,5 @@ func (e endpoint) describe(name, flags string) []value.Member {
 
 // answerRole answers ROLE, with which clients check the master that a sentinel has named.
 func answerRole(c *connection, dst []byte, _ [][]byte) []byte {
-	return commands.AppendTree(dst, c.client.version, []any{"master", c.backend.First.Status().Applied, []any{}})
+	return commands.AppendTree(dst, c.client.version, []any{"master", c.backend.DefaultGroup.Status().Applied, []any{}})
 }

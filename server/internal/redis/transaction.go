@@ -231,7 +231,7 @@ func watch(c *connection, dst []byte, words [][]byte) []byte {
 	}
 	var v versions
 	var err error
-	if c.backend.DatabaseLayout != nil && group == c.backend.First {
+	if c.backend.DatabaseLayout != nil && group == c.backend.DefaultGroup {
 		names, v, err = c.numberedVersions(names)
 	} else {
 		v, err = c.versions(names)
@@ -329,7 +329,7 @@ func (c *connection) enclose(all *block.Block, parts []blockPart) (count int) {
 		}
 	}
 	for _, spec := range c.enclosing {
-		if !(*spec.Encloses)(names) || len(c.backend.Node.Unconfirmed(spec.Name)) > 0 {
+		if !(*spec.Encloses)(names) || len(c.backend.Node.PeersWithoutCommand(spec.Name)) > 0 {
 			continue
 		}
 		limit := fmt.Append(nil, c.backend.Heap.Limit())

@@ -34,8 +34,8 @@ func (in *Buffer) Release() {
 	in.b, in.reserved = nil, 0
 }
 
-// Unused returns the buffered bytes. They are valid until the next call of Fill.
-func (in *Buffer) Unused() []byte { return in.b[in.start:in.end] }
+// Unread returns the buffered bytes. They are valid until the next call of Fill.
+func (in *Buffer) Unread() []byte { return in.b[in.start:in.end] }
 
 // Use drops the first n bytes of Unused.
 func (in *Buffer) Use(n int) {
@@ -53,7 +53,7 @@ func (in *Buffer) IsLarge() bool {
 // Shrink returns the memory to the budget if the unused bytes need none of it, and reports whether the buffer holds none now. Earlier
 // results of Unused stay valid.
 func (in *Buffer) Shrink() bool {
-	if rest := in.Unused(); in.reserved > 0 && len(rest) <= LargeBytes {
+	if rest := in.Unread(); in.reserved > 0 && len(rest) <= LargeBytes {
 		in.Release()
 		size := firstBytes
 		for size < len(rest) { // by doubling, as makeRoom expects

@@ -13,7 +13,7 @@ func TestInBufferTakesMemoryAsBytesArrive(t *testing.T) {
 	source := bytes.NewReader(make([]byte, 300_000))
 	for in.Fill(source) == nil {
 	}
-	if got := len(in.Unused()); got != 300_000 {
+	if got := len(in.Unread()); got != 300_000 {
 		t.Fatalf("%d bytes arrived", got)
 	}
 	if len(in.b) > 2*300_000 || in.reserved != int64(len(in.b)) {
@@ -38,8 +38,8 @@ func TestInBuffersShareABudget(t *testing.T) {
 	for source := zeros(200_000); err == nil; {
 		err = second.Fill(source)
 	}
-	if err != ErrNoMemory || len(second.Unused()) != LargeBytes {
-		t.Fatalf("%d bytes arrived, then %v", len(second.Unused()), err)
+	if err != ErrNoMemory || len(second.Unread()) != LargeBytes {
+		t.Fatalf("%d bytes arrived, then %v", len(second.Unread()), err)
 	}
 	first.Release()
 	if err := second.Fill(zeros(1)); err != nil {

@@ -32,13 +32,13 @@ type StateStore interface {
 	Commit() error
 }
 
-// openState opens the on-disk state, if the state machine has one, and records its position. isAhead reports that the state has
+// openDiskState opens the on-disk state, if the state machine has one, and records its position. isAhead reports that the state has
 // applied an entry that the log lacks.
-func (g *Group) openState() (isAhead bool, err error) {
+func (g *Group) openDiskState() (isAhead bool, err error) {
 	if g.DiskState == nil {
 		return false, nil
 	}
-	g.openedState.Store(nil)
+	g.diskStateAtStart.Store(nil)
 	found, err := g.openGuarded()
 	if errors.Is(err, statemachine.ErrCorrupt) {
 		g.Log.Error("on-disk state is corrupted, rebuilding it", "error", err)
@@ -52,13 +52,13 @@ func (g *Group) openState() (isAhead bool, err error) {
 		return false, nil
 	}
 	at := g.Applier.state.Position()
-	g.openedState.Store(&snap.Manifest{Meta: snap.Meta{Group: g.ID, Index: at.Index, Term: at.Term, ConfState: at.Members, Time: at.Clock}})
-	return g.replacesLog(g.openedState.Load()) && !g.predatesLogReset(g.openedState.Load()), nil
+	g.diskStateAtStart.Store(&snap.Manifest{Meta: snap.Meta{Group: g.ID, Index: at.Index, Term: at.Term, ConfState: at.Members, Time: at.Clock}})
+	return g.replacesLog(g.diskStateAtStart.Load()) && !g.predatesLogReset(g.diskStateAtStart.Load()), nil
 }
 
 // HasState reports whether a group that has not started has a non-empty on-disk state.
 func (g *Group) HasState() bool {
-	m := g.openedState.Load()
+	m := g.diskStateAtStart.Load()
 	return m != nil && m.Index > 0
 }
 
@@ -73,10 +73,10 @@ func (g *Group) openGuarded() (found bool, err error) {
 	return g.DiskState.Open()
 }
 
-// startFromState resumes from the on-disk state, unless entries after it have been compacted. The state contains only committed
+// resumeFromDiskState resumes from the on-disk state, unless entries after it have been compacted. The state contains only committed
 // entries, so a log that is behind it or conflicts with it is reset.
-func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
-	m, a := g.openedState.Load(), g.Applier
+func (g *Group) resumeFromDiskState(mark wal.Mark) (taken bool, err error) {
+	m, a := g.diskStateAtStart.Load(), g.Applier
 	if m == nil || m.Index < mark.Index {
 		return false, nil
 	}
@@ -98,18 +98,18 @@ func (g *Group) startFromState(mark wal.Mark) (taken bool, err error) {
 	return true, nil
 }
 
-// discardState replaces the state on disk with an empty one, if it does not fit the log or a snapshot was only partly restored into
+// discardDiskState replaces the state on disk with an empty one, if it does not fit the log or a snapshot was only partly restored into
 // it.
-func (g *Group) discardState() error {
-	isEmpty := g.openedState.Load() == nil && !g.Applier.partlyRestored
+func (g *Group) discardDiskState() error {
+	isEmpty := g.diskStateAtStart.Load() == nil && !g.Applier.partlyRestored
 	if g.DiskState == nil || isEmpty {
 		return nil
 	}
-	if m := g.openedState.Load(); m != nil {
+	if m := g.diskStateAtStart.Load(); m != nil {
 		g.Applier.stateCommits.failure = fmt.Errorf("the state on disk ends at index %d, term %d, which does not match the log", m.Index, m.Term)
 		g.Log.Error("discarding on-disk state that does not match the log", "index", m.Index, "term", m.Term, "log_begins", g.Wal().Mark().Index+1)
 	}
-	g.openedState.Store(nil)
+	g.diskStateAtStart.Store(nil)
 	g.Applier.partlyRestored = false
 	return g.DiskState.Replace()
 }

@@ -24,7 +24,7 @@ func (s aheadStage) Position() apply.Position {
 
 func (s aheadStage) Index() uint64 { return s.Position().Index }
 func (s aheadStage) Membership() *apply.Membership {
-	return &apply.Membership{State: s.Position().Members}
+	return &apply.Membership{ConfState: s.Position().Members}
 }
 func (aheadStage) Open() (bool, error) { return true, nil }
 func (aheadStage) Replace() error      { return nil }
