@@ -175,6 +175,9 @@ func (w *Writer) Drop(more ...AppendRequest) {
 // CommitIndexUpdates returns WAL updates for the commit indexes that have not been persisted yet. The node writes them during
 // shutdown.
 func (n *Node) CommitIndexUpdates() (updates []wal.Update) {
+	if n.Failed.Load() {
+		return nil // appends were dropped, so the log may not contain the committed entries
+	}
 	n.Process.Each(func(g *Group) {
 		state, commit := g.Wal().State(), g.Commit.Load()
 		if g.Started.Load() && g.Failure() == nil && commit > state.Commit {
