@@ -61,15 +61,19 @@ func (d *Driver) transferIfUnhealthy(diskHangs bool) {
 	d.Log.Warn(why+": transferring leadership", "to", to)
 }
 
-// transferToAvailable starts a transfer to the voter with the highest rank, and returns its ID, or 0 if there is none. It skips
-// members that hold a permit for a blocking snapshot: they would decline, and the next attempt would wait for the backoff.
+// transferToAvailable starts a transfer to the voter with the highest rank, and returns its ID, or 0 if there is none. Members that
+// hold a permit for a blocking snapshot rank last, because they would probably decline.
 func (d *Driver) transferToAvailable(rank func(id uint64) uint64) (to uint64) {
 	permits, now := d.permits(), d.Node.Peers.Ticks()
 	return d.core.HandOverTo(func(id uint64) uint64 {
-		if now < permits.expiresAt[id] {
+		switch r := rank(id); {
+		case r == 0:
 			return 0
+		case now < permits.expiresAt[id]:
+			return 1
+		default:
+			return r + 1
 		}
-		return rank(id)
 	})
 }
 
@@ -89,7 +93,7 @@ func (d *Driver) transferToFasterDisk() (to uint64) {
 	if syncing < stuckSyncs*n.SyncTimeout && !IsQuorum(d.core.Members(), isBetter) {
 		return 0
 	}
-	return d.core.HandOverTo(func(id uint64) uint64 {
+	return d.transferToAvailable(func(id uint64) uint64 {
 		if isBetter(id) {
 			return 1
 		}
