@@ -134,7 +134,7 @@ type LogEntry struct {
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) OpenLog(index, term uint64) (*LogReader, error) {
-	last, log := g.drive.Applier.Applied(), g.drive.Wal()
+	last, log := g.drive.Applier.Applied(), g.drive.RaftLog()
 	// RetainLog comes before any read, because the log may be truncated at any moment.
 	g.drive.RetainLog(index)
 	if last <= index { // this node may lag behind the node that the caller has asked before
@@ -159,7 +159,7 @@ func (r *LogReader) Read(bytes int) ([]LogEntry, error) {
 	if r.next > r.last {
 		return nil, io.EOF
 	}
-	entries, err := r.group.drive.Wal().Entries(r.next, r.last+1, uint64(bytes))
+	entries, err := r.group.drive.RaftLog().Entries(r.next, r.last+1, uint64(bytes))
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %d, index %d: %w", ErrTruncated, r.group.id, r.next-1, err)
 	}

@@ -278,7 +278,7 @@ func (n *Node) startCreated(created apply.CreatedGroup) error {
 	isNew := false
 	for _, f := range created.InitialMembers {
 		first = append(first, f.ID)
-		isNew = isNew || f.ID == n.id() && (f.Incarnation == n.Incarnation() || replicaid.IsRandom(f.ID))
+		isNew = isNew || f.ID == n.id() && (f.Incarnation == n.Incarnation() || replicaid.JoinedAfterBootstrap(f.ID))
 	}
 	g := n.newGroup(created.ID, machine, first)
 	g.drive.CreatedAtRuntime = true

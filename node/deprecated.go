@@ -140,3 +140,28 @@ func (n *Node) Unconfirmed(command string) []uint64 { return n.PeersWithoutComma
 //
 //go:fix inline
 func (n *Node) Unstarted() map[uint64]error { return n.StartErrors() }
+
+// Deprecated: Use [RetryTarget].
+//
+//go:fix inline
+type Ask = RetryTarget
+
+// Deprecated: Use [RetryNowhere].
+//
+//go:fix inline
+const AskNobody = RetryNowhere
+
+// Deprecated: Use [RetryOnAnyNode].
+//
+//go:fix inline
+const AskAnyone = RetryOnAnyNode
+
+// Deprecated: Use [RetryOnAnotherNode].
+//
+//go:fix inline
+const AskAnother = RetryOnAnotherNode
+
+// Deprecated: Use [RetryOnLeader].
+//
+//go:fix inline
+const AskLeader = RetryOnLeader

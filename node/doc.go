@@ -25,7 +25,7 @@
 //
 // A [Linearizable] read reflects every command that any node acknowledged before the read began. So does a [Lease]
 // read, provided that the members' clock rates differ by at most 10%. A [Stale] read reflects every command that was
-// acknowledged at least the given age ago. Stale(0) may be arbitrarily old.
+// acknowledged at least the given age ago. As a special case, Stale(0) sets no limit on the age.
 //
 // # Multiple groups
 //

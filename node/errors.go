@@ -93,7 +93,7 @@ var (
 	// Until the node becomes a learner, the error also matches either ErrRefused (if the member is registered at this
 	// node's address) or ErrNotAdded. As a learner the node serves requests, and only [Group.Ready] returns
 	// ErrRejoining.
-	ErrRejoining = drive.ErrNewDisk
+	ErrRejoining = drive.ErrRejoining
 )
 
 // NotLeaderError means that a request that requires the leader reached another node. The request was not applied.
@@ -127,18 +127,18 @@ const (
 	Unknown
 )
 
-// Ask indicates where to retry a failed command.
-type Ask int
+// RetryTarget indicates where to retry a failed command.
+type RetryTarget int
 
 const (
-	// AskNobody means do not retry: the command would fail on every node, or a retry is unsafe.
-	AskNobody Ask = iota
-	// AskAnyone means retry on any node after a short delay.
-	AskAnyone
-	// AskAnother means retry on a different node.
-	AskAnother
-	// AskLeader means retry on the node given by [Advice.Leader].
-	AskLeader
+	// RetryNowhere means do not retry: the command would fail on every node, or a retry is unsafe.
+	RetryNowhere RetryTarget = iota
+	// RetryOnAnyNode means retry on any node after a short delay.
+	RetryOnAnyNode
+	// RetryOnAnotherNode means retry on a different node.
+	RetryOnAnotherNode
+	// RetryOnLeader means retry on the node given by [Advice.Leader].
+	RetryOnLeader
 )
 
 // Advice describes how a caller should handle an error.
@@ -149,8 +149,8 @@ type Advice struct {
 	// retry. Session commands are safe to retry with the same sequence number, except after [ErrSessionExpired].
 	RetrySafe bool
 	// Ask indicates where to retry.
-	Ask Ask
-	// Leader is the leader's ID if Ask is AskLeader.
+	Ask RetryTarget
+	// Leader is the leader's ID if Ask is RetryOnLeader.
 	Leader uint64
 }
 
@@ -216,7 +216,7 @@ func AdviceOf(err error) Advice {
 		return Advice{Outcome: NotApplied, RetrySafe: true}
 	}
 	fate, leader := drive.Classify(err)
-	return Advice{Outcome(fate.Outcome), fate.RetrySafe, Ask(fate.Ask), replicaid.Member(leader)}
+	return Advice{Outcome(fate.Outcome), fate.RetrySafe, RetryTarget(fate.Target), replicaid.Member(leader)}
 }
 
 // OutcomeOf is shorthand for AdviceOf(err).Outcome.

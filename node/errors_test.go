@@ -16,9 +16,9 @@ import (
 
 // later, elsewhere and never are the advices for what was surely not applied.
 var (
-	later     = node.Advice{Outcome: node.NotApplied, RetrySafe: true, Ask: node.AskAnyone}
-	elsewhere = node.Advice{Outcome: node.NotApplied, RetrySafe: true, Ask: node.AskAnother}
-	never     = node.Advice{Outcome: node.NotApplied, RetrySafe: true, Ask: node.AskNobody}
+	later     = node.Advice{Outcome: node.NotApplied, RetrySafe: true, Ask: node.RetryOnAnyNode}
+	elsewhere = node.Advice{Outcome: node.NotApplied, RetrySafe: true, Ask: node.RetryOnAnotherNode}
+	never     = node.Advice{Outcome: node.NotApplied, RetrySafe: true, Ask: node.RetryNowhere}
 )
 
 // advised is every error of the package, and what it must mean.
@@ -57,7 +57,7 @@ var advised = map[string]struct {
 	"ChangeError":       {&node.ChangeError{Err: node.ErrNoQuorum}, later},
 	"ErrUnknown":        {node.ErrUnknown, node.Advice{Outcome: node.Unknown}},
 	"NotLeaderError": {&node.NotLeaderError{Leader: 3},
-		node.Advice{Outcome: node.NotApplied, RetrySafe: true, Ask: node.AskLeader, Leader: 3}},
+		node.Advice{Outcome: node.NotApplied, RetrySafe: true, Ask: node.RetryOnLeader, Leader: 3}},
 }
 
 // TestAdviceOfEveryError holds the advice for each error of the package, bare and wrapped.

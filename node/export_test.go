@@ -200,7 +200,7 @@ func BeginReceiving(g *Group) (finish func() error) {
 }
 
 // DurableCommit is the commit index that the log of g begins with after a power cut.
-func DurableCommit(g *Group) uint64 { return g.drive.Wal().State().Commit }
+func DurableCommit(g *Group) uint64 { return g.drive.RaftLog().State().Commit }
 
 // RefusedAsRemoved reports whether a member has refused n because it has seen it leave.
 func RefusedAsRemoved(n *Node, member uint64) bool {

@@ -17,9 +17,9 @@ import (
 
 // bareNode is a node that has nothing but its log.
 func bareNode(log *wal.Log) *Node {
-	n := &Node{log: slog.New(slog.DiscardHandler), stages: stages{ready: make(chan drive.AppendRequest)}}
+	n := &Node{log: slog.New(slog.DiscardHandler), stages: stages{appendQueue: make(chan drive.AppendRequest)}}
 	n.done = make(chan struct{})
-	n.drive = &drive.Node{Log: n.log, Process: process{n}, Peers: drive.NewPeers(1),
+	n.drive = &drive.Node{Logger: n.log, Process: process{n}, Peers: drive.NewPeers(1),
 		Forwards: newRequests[drive.SentBatch](), Options: drive.Options{Tick: time.Second, SyncTimeout: time.Minute}}
 	n.drive.SetLog(log, clusterid.Derive("test", ""), clusterid.Record{})
 	return n
@@ -49,7 +49,7 @@ func TestLogThatFailsBesideAppendsStopsTheNode(t *testing.T) {
 			n.logWriter = newLogWriter(n)
 			go n.logWriter.run()
 			defer func() {
-				close(n.ready)
+				close(n.appendQueue)
 				<-n.logWriter.exited
 				if err := log.Close(); err != nil {
 					t.Error(err)
@@ -112,10 +112,10 @@ func TestNothingIsAcknowledgedAfterAFailure(t *testing.T) {
 	n.fail(errors.New("the log has lost its tail"))
 	d := drive.NewDriver(&drive.Group{ID: 1, Node: n.drive}, drive.NewLoop(n.drive, 8, nil))
 	ended := make(chan struct{})
-	n.ready <- drive.AppendRequest{Driver: d, Append: &replica.Append{State: &pb.HardState{Term: new(uint64(7))}, Sync: true}}
-	n.ready <- drive.AppendRequest{Driver: d, OnFinal: func() { close(ended) }}
+	n.appendQueue <- drive.AppendRequest{Driver: d, Append: &replica.Append{State: &pb.HardState{Term: new(uint64(7))}, Sync: true}}
+	n.appendQueue <- drive.AppendRequest{Driver: d, OnFinal: func() { close(ended) }}
 	<-ended
-	close(n.ready)
+	close(n.appendQueue)
 	<-n.logWriter.exited
 	if state := log.Group(1).State(); state != (wal.State{}) {
 		t.Errorf("the log has %+v", state)

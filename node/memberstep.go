@@ -222,7 +222,7 @@ func (g *Group) queryApplied(ctx context.Context, members []memberProgress, join
 
 // bytesAfter returns the size of the entries in (match, last], excluding compacted entries.
 func (g *Group) bytesAfter(match, last uint64) int64 {
-	from, end := max(match+1, g.drive.Wal().FirstIndex()), min(last, g.drive.Wal().LastIndex())
+	from, end := max(match+1, g.drive.RaftLog().FirstIndex()), min(last, g.drive.RaftLog().LastIndex())
 	if from > end {
 		return 0
 	}
@@ -230,7 +230,7 @@ func (g *Group) bytesAfter(match, last uint64) int64 {
 	sample := min(count, exactEntriesMax) // sample the newest entries, which are cached
 	bytes := int64(0)
 	for next := end + 1 - sample; next <= end; {
-		entries, err := g.drive.Wal().Entries(next, end+1, 4<<20)
+		entries, err := g.drive.RaftLog().Entries(next, end+1, 4<<20)
 		if err != nil || len(entries) == 0 {
 			return bytes // compacted concurrently
 		}

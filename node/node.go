@@ -47,10 +47,10 @@ type Node struct {
 
 // stages are the goroutines that a command passes through.
 type stages struct {
-	eventLoops []*eventLoop
-	ready      chan drive.AppendRequest // the Ready channel
-	logWriter  *logWriter
-	pool       *pool // runs the apply stages
+	eventLoops  []*eventLoop
+	appendQueue chan drive.AppendRequest // carries the durable part of each Raft Ready to the log writer
+	logWriter   *logWriter
+	pool        *pool // runs the apply stages
 }
 
 // budgets limits the in-flight commands of all groups together.
@@ -112,7 +112,7 @@ func (n *Node) Groups() []*Group { return n.groups.list() }
 func (n *Node) Incarnation() uint64 { return n.wal().Identity().Incarnation }
 
 // wal returns the node's current log.
-func (n *Node) wal() *wal.Log { return n.drive.Wal() }
+func (n *Node) wal() *wal.Log { return n.drive.WAL() }
 
 // LogStats returns the WAL's statistics.
 func (n *Node) LogStats() wal.Stats { return n.wal().Stats() }
@@ -175,7 +175,7 @@ func (n *Node) close() error {
 		close(loop.stop)
 		<-loop.exited
 	}
-	close(n.ready)
+	close(n.appendQueue)
 	<-n.logWriter.exited
 	for _, g := range n.Groups() {
 		g.closeApply()

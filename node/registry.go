@@ -79,7 +79,7 @@ func (r *registry) update(group uint64, d *apply.Membership) (removed []uint64) 
 
 // placeLocked gives the transport the addresses of the members in d.
 func (r *registry) placeLocked(d *apply.Membership) {
-	if self := r.node.id(); replicaid.IsRandom(self) && !drive.IsMember(d.ConfState, self) {
+	if self := r.node.id(); replicaid.JoinedAfterBootstrap(self) && !drive.IsMember(d.ConfState, self) {
 		return // d is from the previous replica: with its old addresses this one might never find the leader
 	}
 	for _, id := range drive.AllIDs(d.ConfState) {

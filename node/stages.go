@@ -65,7 +65,7 @@ func newEventLoops(n *Node) []*eventLoop {
 		l := &eventLoop{node: n, first: i == 0, wake: make(chan struct{}, 1), stop: make(chan struct{}),
 			exited: make(chan struct{}), flush: time.NewTimer(time.Hour)}
 		l.flush.Stop()
-		l.loop = drive.NewLoop(n.drive, cap(n.ready)/len(loops), l)
+		l.loop = drive.NewLoop(n.drive, cap(n.appendQueue)/len(loops), l)
 		loops[i] = l
 	}
 	return loops
@@ -81,9 +81,9 @@ func (s groupEnvironment) Post(e drive.Event) bool { return s.post(e) }
 // post adds an event to the inbox, and schedules the group unless the event can be deferred. It returns false if the inbox
 // is closed.
 func (g *Group) post(e drive.Event) bool {
-	settled := g.drive.RedundantAckIndex.Load()
+	redundantAckIndex := g.drive.RedundantAckIndex.Load()
 	g.inbox.Lock()
-	accepted, needsStep := g.inbox.Add(&e, settled)
+	accepted, needsStep := g.inbox.Add(&e, redundantAckIndex)
 	if g.inbox.since == 0 {
 		g.inbox.since = g.timer.arrivalTime(&e)
 	}
@@ -171,8 +171,8 @@ func (g *Group) step() {
 	g.inbox.Unlock()
 }
 
-// readyChannelSize is the capacity of the Ready channel, which carries appends from the event loops to the log writer.
-const readyChannelSize = 4096
+// appendQueueSize is the capacity of the log writer's queue, which carries appends from the event loops to the log writer.
+const appendQueueSize = 4096
 
 // Persist queues an append for the log writer. It never blocks, because drive.Loop stays within its share of the channel's
 // capacity.
@@ -180,7 +180,7 @@ func (l *eventLoop) Persist(r drive.AppendRequest) {
 	if r.Append != nil && r.Driver.IsLeader() {
 		r.Driver.Events.(groupEnvironment).timer.recordProposed(r.Append.Entries)
 	}
-	l.node.ready <- r
+	l.node.appendQueue <- r
 }
 
 // HandleRaft posts Raft messages from a peer to the event loop.
@@ -263,12 +263,12 @@ func newLogWriter(n *Node) *logWriter {
 		exited: make(chan struct{})}
 }
 
-// run processes appends until the Ready channel is closed.
+// run processes appends until the log writer's queue is closed.
 func (w *logWriter) run() {
 	defer close(w.exited)
 	for {
 		select {
-		case r, ok := <-w.node.ready:
+		case r, ok := <-w.node.appendQueue:
 			if !ok {
 				w.finish()
 				return
@@ -305,10 +305,10 @@ func (w *logWriter) run() {
 // sectors and no new segment can be allocated, so larger batches make the remaining space last longer.
 const diskFullBatchDelay = 10 * time.Millisecond
 
-// next receives from the Ready channel without blocking.
+// next receives from the log writer's queue without blocking.
 func (w *logWriter) next() (drive.AppendRequest, bool) {
 	select {
-	case r, ok := <-w.node.ready:
+	case r, ok := <-w.node.appendQueue:
 		return r, ok
 	default:
 		return drive.AppendRequest{}, false
@@ -380,7 +380,7 @@ func (n *Node) await(result <-chan error) error {
 // drain discards all requests after the log has failed, so that the event loops keep running.
 func (w *logWriter) drain() {
 	w.writer.Drop()
-	for r := range w.node.ready {
+	for r := range w.node.appendQueue {
 		w.writer.Drop(r)
 	}
 }

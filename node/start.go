@@ -54,11 +54,11 @@ func Open(options Options) (*Node, error) {
 func open(o Options) (*Node, error) {
 	n := &Node{options: o, log: replicaid.Logger(o.Logger).With("node", o.ID), peerReadSlots: make(chan struct{}, peerReadsMax),
 		observation: observe(o.Observer)}
-	n.ready, n.pool = make(chan drive.AppendRequest, readyChannelSize), newPool()
+	n.appendQueue, n.pool = make(chan drive.AppendRequest, appendQueueSize), newPool()
 	n.stopping, n.done = make(chan struct{}), make(chan struct{})
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.directory.node = n
-	n.drive = &drive.Node{Options: n.driveOptions(), Log: n.log, Clock: clocks.New(o.readClocks), Process: process{n},
+	n.drive = &drive.Node{Options: n.driveOptions(), Logger: n.log, Clock: clocks.New(o.readClocks), Process: process{n},
 		Directory: &n.directory, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch](),
 		Memory: drive.Memory{Full: o.Memory.Full, Frees: o.Frees, Allocates: o.Allocates,
 			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses}
@@ -206,7 +206,7 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 	g.snapshots.group = g
 	g.timer.observation, g.timer.group = &n.observation, id
 	env := groupEnvironment{g}
-	shared := &drive.Group{ID: id, Node: n.drive, Log: g.log, InitialMembers: initialMembers,
+	shared := &drive.Group{ID: id, Node: n.drive, Logger: g.log, InitialMembers: initialMembers,
 		Events: env, ApplyStage: env, Limiter: env, SnapshotSender: env, Observer: env}
 	g.snapshots.space = n.space.NewGroup(shared, n.statePath(id), &g.snapshots)
 	shared.Snapshots.Store = &g.snapshots
@@ -326,7 +326,7 @@ func (g *Group) startupError() error {
 	if r != nil {
 		members = g.describeAwaited(r.Awaited())
 	}
-	if corruption := g.drive.Wal().Corruption(); corruption != nil {
+	if corruption := g.drive.RaftLog().Corruption(); corruption != nil {
 		return fmt.Errorf("the log is damaged, asking the other members%s: %w", members, corruption)
 	}
 	return fmt.Errorf("the group is new to this node, querying the other members for their state%s", members)

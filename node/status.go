@@ -58,8 +58,8 @@ func (g *Group) Status() Status {
 		Inflight: g.admission.group.commands() + g.forwarded.group.commands(),
 		Resting:  d.Quiesced.Load(),
 	}
-	s.FirstIndex, s.LastIndex = d.Wal().FirstIndex(), d.Wal().LastIndex()
-	if term, err := d.Wal().Term(s.LastIndex); err == nil { // it may have been truncated meanwhile
+	s.FirstIndex, s.LastIndex = d.RaftLog().FirstIndex(), d.RaftLog().LastIndex()
+	if term, err := d.RaftLog().Term(s.LastIndex); err == nil { // it may have been truncated meanwhile
 		s.LastTerm = term
 	}
 	if m := d.Snapshots.Newest(); m != nil {

@@ -12,7 +12,7 @@ import (
 //
 //  1. The group accepts no more commands, and its repair ends.
 //  2. The event loop fails the calls that wait for the core and drops the group. The last item that it
-//     puts into the Ready channel for the group is an end marker.
+//     puts into the log writer's queue for the group is an end marker.
 //  3. The log writer reaches the marker: nothing of the group is written after it.
 //  4. The apply stage ends, and a snapshot in progress is finished or abandoned.
 //  5. The state on disk, the log, then the snapshots are deleted. After a crash during this step the

@@ -25,7 +25,7 @@ func TestRemovalEndsWhenTheLogFails(t *testing.T) {
 		removed := make(chan error, 1)
 		go func() { removed <- n.removeGroup(n.Group(6)) }()
 		call := n.Group(1).Go([]byte("command"))
-		for deadline := time.Now().Add(patience); len(n.ready) < 2; time.Sleep(time.Millisecond) {
+		for deadline := time.Now().Add(patience); len(n.appendQueue) < 2; time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatal("the log writer is given nothing")
 			}

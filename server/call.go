@@ -207,9 +207,9 @@ func (e *refusedError) Advice() node.Advice {
 	a := node.Advice{Outcome: node.NotApplied, RetrySafe: true}
 	switch e.why.Code() {
 	case "UPGRADING":
-		a.Ask = node.AskAnyone
+		a.Ask = node.RetryOnAnyNode
 	case "NOGROUP":
-		a.Ask = node.AskAnother
+		a.Ask = node.RetryOnAnotherNode
 	}
 	return a
 }

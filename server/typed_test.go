@@ -330,7 +330,7 @@ func TestRefusalsInTheProcess(t *testing.T) {
 		t.Errorf("what Validate refuses: %+v, %v", node.AdviceOf(err), err)
 	}
 	_, err = seats.Holder.Call(t.Context(), s.Group(7), "1A")
-	if want := (node.Advice{Outcome: node.NotApplied, RetrySafe: true, Ask: node.AskAnother}); node.AdviceOf(err) != want {
+	if want := (node.Advice{Outcome: node.NotApplied, RetrySafe: true, Ask: node.RetryOnAnotherNode}); node.AdviceOf(err) != want {
 		t.Errorf("a group that does not run here: %+v, %v", node.AdviceOf(err), err)
 	}
 }

@@ -23,8 +23,8 @@ import (
 //     elements to a few large ones.
 //   - A watched read is re-evaluated only when a key that it accessed changes, or when a field outside the Maps
 //     changes. Frequently updated values, such as counters, therefore also belong in a Map. This optimization requires
-//     a state that contains only Maps, numbers, strings, times, and structs or arrays of these types. Map elements have
-//     the same restriction, and must not contain Maps.
+//     a state that contains only Maps, numbers, strings, times, and structs or arrays of these types. It is also disabled
+//     if a Map element contains a slice, map, pointer or Map.
 //
 // Snapshots do not preserve aliasing: if several elements point to the same value, each has its own copy after a
 // restore. A command that changes such a value must therefore update every element. Commands must not modify memory

@@ -57,7 +57,7 @@ func (t *Transport) switchToOtherReplica(p *peer, address string, err error) boo
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.mu.learned[p.id] && replicaid.IsRandom(p.id) && (*t.peers.Load())[p.id] == p {
+	if t.mu.learned[p.id] && replicaid.JoinedAfterBootstrap(p.id) && (*t.peers.Load())[p.id] == p {
 		t.forgetLocked(p.id)
 	}
 	t.learnLocked(hello{node: r.node, address: address})

@@ -45,7 +45,7 @@
 // that it acknowledged, so the caller must not let it participate in Raft. [Group.Corruption] reports the missing
 // entries, and [Log.Repair] fills a gap in the log with entries from a peer.
 //
-// Detection has one limit. An fsync is recorded only by the next frame or superblock. If the process crashes before
-// then, corruption of the last append is indistinguishable from a torn write. An idle log writes a superblock within
-// two seconds, usually much sooner.
+// Detection has one limit. Recovery can tell that an append was fsynced only if a later frame or superblock says so. If the
+// process crashes before writing one, corruption of the last append is indistinguishable from a torn write. An idle log writes a
+// superblock within two seconds, usually much sooner.
 package wal

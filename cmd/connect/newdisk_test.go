@@ -113,7 +113,7 @@ func (s *site) stop(ids ...uint64) {
 		s.must(s.servers[id].Close())
 		delete(s.servers, id)
 		r, err := wal.Inspect(wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(s.data(id), "wal")})
-		if err == nil && replicaid.IsRandom(r.NodeID) {
+		if err == nil && replicaid.JoinedAfterBootstrap(r.NodeID) {
 			s.replicas = append(s.replicas, r.NodeID)
 		}
 	}

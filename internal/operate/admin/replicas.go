@@ -38,7 +38,7 @@ func transfersToMembers(list []SnapshotTransfer) {
 // ToMembers lists each member once, in the first of Voters, Learners and Leaving that has one of its replicas, and reports
 // whether there was a random replica ID to translate.
 func (m *Membership) ToMembers() bool {
-	if !slices.ContainsFunc(slices.Concat(m.Voters, m.Learners, m.Leaving), func(x Member) bool { return replicaid.IsRandom(x.ID) }) {
+	if !slices.ContainsFunc(slices.Concat(m.Voters, m.Learners, m.Leaving), func(x Member) bool { return replicaid.JoinedAfterBootstrap(x.ID) }) {
 		return false
 	}
 	seen := map[uint64]bool{}

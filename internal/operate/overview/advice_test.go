@@ -201,7 +201,7 @@ func TestNext(t *testing.T) {
 			loseLog(a, 3)
 			a[2].Status.Manual, a[0].Status.Groups[0].Membership.NewDisks = true, []uint64{3}
 			a[2].Status.Groups[0].Transfers = []admin.SnapshotTransfer{{Peer: 1, Bytes: 1 << 20}}
-		}, []string{"was admitted with a new disk and is catching up", "connect member replace 3=127.0.0.1:7203"}},
+		}, []string{"was added as a learner and is catching up", "connect member replace 3=127.0.0.1:7203"}},
 		{"a new disk that no member dials", func(a []overview.Answer) {
 			loseLog(a, 3)
 			a[2].Status.State, a[2].Status.Manual = admin.StateWaiting, true

@@ -88,7 +88,7 @@ func aboutConflicts(rows []Row) (list []Advice) {
 		}
 		for _, h := range histories[1:] {
 			list = append(list, Advice{Situation: TwoClusters, Text: fmt.Sprintf("Cluster %s (%s) is newer than cluster %s (%s), "+
-				"which has the same ID. If a cluster file has a wrong address, correct it. Otherwise the newer cluster was probably "+
+				"and both use the same name (cluster.id). If a cluster file has a wrong address, correct it. Otherwise the newer cluster was probably "+
 				"bootstrapped by mistake: restart its nodes with their previous data directories. If those no longer exist, %s. %s",
 				h.UUID, membersText(h.Members), oldest.UUID, membersText(oldest.Members), otherwise, caution)})
 		}

@@ -209,8 +209,8 @@ func (r *Row) newDiskAdvice(ask string) *Advice {
 			"If this persists while the cluster has a leader, check the addresses in the node's cluster file.", r.ID),
 			Command: waitCommand + ask, waits: true}
 	case r.needsReplace && r.admitted && r.Lag > 0:
-		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d was admitted with a new disk and is catching up. "+
-			"The command that admitted it will then promote it to voter. If that command has "+
+		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d was added as a learner and is catching up. "+
+			"The command below promotes it once it has caught up. If that command has "+
 			"exited, run it again:", r.ID), Command: r.replaceCommand(ask),
 			waits: true}
 	case r.needsReplace:

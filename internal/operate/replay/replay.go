@@ -113,9 +113,9 @@ const entryBytes = 4 << 20 // read at once
 
 func (r *replay) beyond(last uint64) error {
 	if d := r.log.Corruption(); d != nil {
-		return fmt.Errorf("index %d: the log ends at %d: %w", r.To, last, d)
+		return fmt.Errorf("cannot replay to index %d: the log ends at %d: %w", r.To, last, d)
 	}
-	return fmt.Errorf("index %d: the log ends at %d", r.To, last)
+	return fmt.Errorf("cannot replay to index %d: the log ends at %d", r.To, last)
 }
 
 // loadBase loads the state to replay from: the state on disk, else the newest snapshot at or before To, else the

@@ -46,7 +46,7 @@ func (m *Manager) NewGroup(g *drive.Group, stateDir string, host Host) *Group {
 // compacts it promptly. If it still exists after two intervals it is pinned, and counts as live again.
 func (g *Group) addTo(u *usage) {
 	d := g.drive
-	log := d.Wal().Bytes()
+	log := d.RaftLog().Bytes()
 	u.live, u.largest = u.live+log, max(u.largest, g.host.PendingSize())
 	if d.DiskState != nil {
 		u.growth += 2 * max(0, log-g.logUpTo(d.Applier.PersistedIndex())) // the next commit, whose pages may be half empty
@@ -81,7 +81,7 @@ func (g *Group) sizes() (size groupSizes) {
 			size.index, size.newest = list[0].Index, list[0].Size
 		}
 	}
-	log := d.Wal().Bytes()
+	log := d.RaftLog().Bytes()
 	size.covered = min(log, g.logUpTo(size.index))
 	base, added := size.newest, log-size.covered
 	if c := g.lastDryRun.Load(); c != nil && c.index > size.index {
@@ -97,7 +97,7 @@ func snapshotFileSize(stream int64) int64 { return stream + stream/7 + min(strea
 
 // logUpTo estimates the bytes of the group's log up to index from the number of entries.
 func (g *Group) logUpTo(index uint64) int64 {
-	log := g.drive.Wal()
+	log := g.drive.RaftLog()
 	first, last := log.FirstIndex(), log.LastIndex()
 	if index = min(index, last); index < first {
 		return 0
@@ -131,7 +131,7 @@ func (g *Group) PlanSnapshot(index uint64) (drive.SnapshotWriter, error) {
 			return nil, err
 		}
 	case !g.fits.Swap(false) && g.CheckFits(size) != nil:
-		return &dryRun{group: g, index: index, log: g.drive.Wal().Bytes()}, nil
+		return &dryRun{group: g, index: index, log: g.drive.RaftLog().Bytes()}, nil
 	}
 	g.fits.Store(false)
 	return nil, nil

@@ -112,11 +112,11 @@ func (m *Manager) check(isPeriodic bool) {
 	n.Disk.Limit.Set(finished + m.plan.allowance(&u))
 	m.last.Store(&u)
 	m.measureAt.Store(m.written.Load() + u.measureAfter())
-	n.Wal().SaveSpace(level >= drive.Tight)
+	n.WAL().SaveSpace(level >= drive.Tight)
 	if before := n.Disk.Shortage(); level != before {
 		n.Disk.SetShortage(level)
 		if level > drive.Tight || before > drive.Tight {
-			n.Log.Warn("disk space level changed", "shortage", LevelName(level), "free", u.free, "room", u.headroom())
+			n.Logger.Warn("disk space level changed", "shortage", LevelName(level), "free", u.free, "room", u.headroom())
 		}
 	}
 	if level >= drive.Tight {
@@ -149,7 +149,7 @@ const unlimited = 1 << 60
 
 func (m *Manager) measure() usage {
 	o := &m.options
-	u := usage{free: unlimited, logFull: m.node.Wal().Full()}
+	u := usage{free: unlimited, logFull: m.node.WAL().Full()}
 	disk, ok := o.SpaceOf(o.SnapDir)
 	if !ok {
 		return u

@@ -82,7 +82,7 @@ func (m *Manager) snapshotAll(ctx context.Context) bool {
 // new leader's empty entry must not trigger another snapshot.
 func (g *Group) isSnapshotUseful() bool {
 	d := g.drive
-	if max(g.sizes().newest, d.Wal().Bytes()) < earlyBytesMin {
+	if max(g.sizes().newest, d.RaftLog().Bytes()) < earlyBytesMin {
 		return false
 	}
 	changed := d.Applier.LastChange()
@@ -103,7 +103,7 @@ func (g *Group) canFreeSpace() bool {
 // snapshot, so that snapshot is verified first. A group with an on-disk state compacts its log only when space is nearly exhausted.
 func (g *Group) dropFallback(u *usage) {
 	d := g.drive
-	first, newest := d.Wal().FirstIndex(), d.Snapshots.Newest()
+	first, newest := d.RaftLog().FirstIndex(), d.Snapshots.Newest()
 	switch {
 	case !g.canFreeSpace():
 	case d.DiskState != nil:

@@ -131,7 +131,7 @@ type Group struct {
 
 // NewGroup wraps the state machine of a group.
 func (d *Detector) NewGroup(g *drive.Group, machine statemachine.Machine, host Host) *Group {
-	wrapped := &Machine{Machine: machine, group: g.ID, log: g.Log, caughtUp: &g.CaughtUp}
+	wrapped := &Machine{Machine: machine, group: g.ID, log: g.Logger, caughtUp: &g.CaughtUp}
 	return &Group{Machine: wrapped, detector: d, host: host, drive: g}
 }
 
@@ -283,7 +283,7 @@ func (g *Group) record(peer uint64, pair replicaPair, own, other *Checksums) {
 	case c.diverged() && !wasDiverged:
 		g.host.Diverged(peer, c.report(peer))
 	case wasDiverged && !c.diverged():
-		g.drive.Log.Info("replicas are consistent again", "peer", peer)
+		g.drive.Logger.Info("replicas are consistent again", "peer", peer)
 	}
 }
 

@@ -224,7 +224,7 @@ func (a *Applier) apply(task *replica.Apply, enqueuedAt clocks.Moment) error {
 		g.Node.Process.Yield() // lets callers submit their next commands in time to be batched into one entry
 	}
 	now := g.Node.Clock.Now()
-	g.clock.Observe(a.state.Position().Clock, enqueuedAt) // so that queueing delay does not set the replicated clock back
+	g.replicatedClock.Observe(a.state.Position().Clock, enqueuedAt) // so that queueing delay does not set the replicated clock back
 	if hasConfChange {
 		// Wake the event loop, because the next membership change may be waiting for this one.
 		g.Events.Post(Event{Kind: EventUrgentAck, Messages: task.Done})
@@ -260,7 +260,7 @@ func (a *Applier) applyEntries(task *replica.Apply) error {
 			return err
 		}
 	}
-	a.group.Wal().SetEvictionHint(a.Applied(), task.MinMatch)
+	a.group.RaftLog().SetEvictionHint(a.Applied(), task.MinMatch)
 	a.stateCommits.minMatch = task.MinMatch
 	return nil
 }
@@ -347,7 +347,7 @@ func (a *Applier) loadSnapshot(index uint64) error {
 		return fmt.Errorf("node: restore snapshot %d of group %d: %w", index, g.ID, err)
 	}
 	a.partlyRestored = false
-	g.clock.Observe(a.state.Position().Clock, g.Node.Clock.Now())
+	g.replicatedClock.Observe(a.state.Position().Clock, g.Node.Clock.Now())
 	a.publish()
 	a.observeCatalog()
 	a.entriesSince, a.bytesSince = 0, 0
@@ -379,7 +379,7 @@ func (a *Applier) installSnapshot(s *pb.Snapshot) error {
 		return err
 	}
 	took := time.Duration(clock.Now().Mono - start)
-	a.group.Log.Info("snapshot restored", "index", index, "took", took)
+	a.group.Logger.Info("snapshot restored", "index", index, "took", took)
 	a.group.Observer.Emit(Notification{Kind: SnapshotRestored, Index: index, Took: took})
 	if err := a.publishSnapshot(index); err != nil {
 		return err

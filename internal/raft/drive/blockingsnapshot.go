@@ -66,7 +66,7 @@ type SnapshotStats struct {
 
 // SnapshotStats returns the group's snapshot statistics.
 func (g *Group) SnapshotStats() SnapshotStats {
-	return SnapshotStats{time.Duration(g.Snapshots.pausedTotal.Load()), time.Duration(g.Snapshots.lastTook.Load())}
+	return SnapshotStats{time.Duration(g.Snapshots.applyBlockedTotal.Load()), time.Duration(g.Snapshots.lastTook.Load())}
 }
 
 // BlockedBySnapshotFor returns how long a blocking snapshot has prevented this node from serving reads. It returns 0 if no
@@ -257,7 +257,7 @@ func (d *Driver) acquirePermit(now int64) {
 		d.blockingSnapshot.withoutPermit.Store(true)
 		d.startBlockingSnapshot()
 	case d.isOverdue(now):
-		d.Log.Warn("starting overdue blocking snapshot; apply is paused until it is written",
+		d.Logger.Warn("starting overdue blocking snapshot; apply is paused until it is written",
 			"for", time.Duration(now-c.dueAt)*d.Node.Tick)
 		d.blockingSnapshot.withoutPermit.Store(true)
 		d.startBlockingSnapshot()
@@ -327,7 +327,7 @@ func (d *Driver) quorumNeedsSnapshot() bool {
 			return true
 		}
 		match, _ := d.core.MatchIndex(id)
-		return d.Node.Peers.Alive(id) && match+1 >= d.Wal().FirstIndex()
+		return d.Node.Peers.Alive(id) && match+1 >= d.RaftLog().FirstIndex()
 	})
 }
 

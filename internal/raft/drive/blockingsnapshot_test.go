@@ -180,7 +180,7 @@ func (c *testMember) persist() {
 		c.readys = c.readys[1:]
 		w.Collect(first, func() (AppendRequest, bool) { return AppendRequest{}, false })
 		if updates := w.Updates(); updates != nil {
-			if err := c.Node.Wal().Append(updates, true); err != nil {
+			if err := c.Node.WAL().Append(updates, true); err != nil {
 				c.t.Fatal(err)
 			}
 		}

@@ -120,7 +120,7 @@ func (r *Rejoin) bootstrapObstacle() string {
 		left := max((time.Duration(ticksLeft) * n.Tick).Truncate(time.Second), time.Second)
 		return fmt.Sprintf("no response from nodes %s, which may belong to an existing cluster; if they stay unreachable, the "+
 			"bootstrap continues in %v", listMembers(silentJoining), left)
-	case !n.isEmpty():
+	case !n.isConfirmedEmpty():
 		return "no group is started"
 	}
 	return ""
@@ -133,7 +133,7 @@ func (r *Rejoin) storeProposal(proposal string) {
 		record.Proposals = append(record.Proposals, earlier[:min(len(earlier), proposalsMax-1)]...)
 	}
 	r.writeDisk(func() error {
-		err := r.node.Wal().SetMetadata(record.Encode())
+		err := r.node.WAL().SetMetadata(record.Encode())
 		if err == nil {
 			r.record = record
 		}

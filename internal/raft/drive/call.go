@@ -311,7 +311,7 @@ func (c *Call) resubmit(err error) bool {
 		s.Acked = acked
 	case errors.Is(err, apply.ErrSessionFull):
 		return false // the client must acknowledge responses first
-	case s.uncertain && class.RetrySafe && class.Ask != AskNobody:
+	case s.uncertain && class.RetrySafe && class.Target != RetryNowhere:
 		// This attempt was rejected, but the outcome of an earlier attempt is still unknown.
 	default:
 		return false

@@ -42,9 +42,9 @@ func (s *NodeStatus) isStarting() bool { return s.Cluster.UUID == "" && !s.IsEmp
 // Status returns this node's encoded status for a handshake with peer. isAdding is true if an operator is adding that peer.
 func (n *Node) Status(peer uint64, isAdding bool) []byte {
 	isPeer := func(id uint64) bool { return replicaid.Same(id, peer) }
-	s := NodeStatus{Bootstrapped: n.AdvertisedIdentity().Created, IsEmpty: n.isEmpty(), IsRetired: n.Retirement() != nil,
+	s := NodeStatus{Bootstrapped: n.AdvertisedIdentity().Created, IsEmpty: n.isConfirmedEmpty(), IsRetired: n.Retirement() != nil,
 		Proposal: n.Condition().proposal, ListsReceiver: isAdding || slices.ContainsFunc(n.Process.Members(), isPeer),
-		HasEntries: hasElection(n.Wal())}
+		HasEntries: hasElection(n.WAL())}
 	b, _ := json.Marshal(s) // cannot fail for these types
 	return b
 }
@@ -167,7 +167,7 @@ func (r *Rejoin) publishCondition() {
 		c.Conflict = r.conflict(c.Foreign)
 	}
 	if c.Conflict != "" && n.Condition().Conflict == "" && n.Retirement() == nil {
-		n.Log.Error("cluster ID conflict, rejecting clients", "reason", c.Conflict)
+		n.Logger.Error("cluster ID conflict, rejecting clients", "reason", c.Conflict)
 		n.Process.Emit(Notification{Kind: PeerRefused, Detail: c.Conflict})
 	}
 	n.condition.Store(c)

@@ -56,7 +56,7 @@ func (r *DeferredStart) peerHasSameVoters() bool {
 func (r *DeferredStart) answerAll() {
 	for _, id := range r.peers() {
 		if err := r.driver.serveTerm(id); err != nil {
-			r.driver.Log.Debug("cannot send log position", "peer", id, "error", err)
+			r.driver.Logger.Debug("cannot send log position", "peer", id, "error", err)
 		}
 	}
 }

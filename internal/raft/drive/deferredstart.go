@@ -58,7 +58,7 @@ func (r *DeferredStart) Step() (done bool, err error) {
 	if !errors.Is(err, wal.ErrDiskFull) {
 		return done, err
 	}
-	r.driver.Log.Warn("disk full, waiting for free space to start the group", "error", err)
+	r.driver.Logger.Warn("disk full, waiting for free space to start the group", "error", err)
 	r.pauseTicks = retryTicks
 	return false, nil
 }
@@ -74,7 +74,7 @@ func (r *DeferredStart) step() (done bool, err error) {
 	case d.NeedsVoterConfirmation.Load() && !r.decideEmptyLog():
 		return false, nil
 	}
-	for d.Wal().Corruption() != nil {
+	for d.RaftLog().Corruption() != nil {
 		if filled, err := r.fillHole(); !filled {
 			return false, err
 		}
@@ -159,7 +159,7 @@ func (r *DeferredStart) ask(kind transport.Kind, request []byte, done func(uint6
 
 func (r *DeferredStart) send(to uint64, kind transport.Kind, request []byte) {
 	if err := r.driver.Node.Network.Send(to, r.driver.ID, kind, request); err != nil {
-		r.driver.Log.Debug("cannot send startup request", "peer", to, "error", err)
+		r.driver.Logger.Debug("cannot send startup request", "peer", to, "error", err)
 	}
 }
 
@@ -179,7 +179,7 @@ func (r *DeferredStart) logMissing() {
 		if r.driver.NeedsVoterConfirmation.Load() {
 			level = slog.LevelInfo // usually the program is starting the group on all nodes
 		}
-		r.driver.Log.Log(context.Background(), level, "waiting for members to report their log positions",
+		r.driver.Logger.Log(context.Background(), level, "waiting for members to report their log positions",
 			"answered", w.Answered, "missing", w.Missing)
 	}
 }

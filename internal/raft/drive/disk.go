@@ -61,11 +61,11 @@ func (n *Node) watchDisk(full bool, syncing time.Duration) {
 	if refused := d.RejectsWrites(); refused != d.wasRejecting {
 		d.wasRejecting = refused
 		if refused {
-			n.Log.Error("disk full: rejecting new commands until space is freed")
+			n.Logger.Error("disk full: rejecting new commands until space is freed")
 			n.Process.Emit(Notification{Kind: DiskFull})
 			n.wake((*Group).IsLeader, n.ID())
 		} else {
-			n.Log.Info("disk space recovered; accepting commands again")
+			n.Logger.Info("disk space recovered; accepting commands again")
 			n.Process.Emit(Notification{Kind: DiskSpaceRecovered})
 		}
 	}
@@ -73,11 +73,11 @@ func (n *Node) watchDisk(full bool, syncing time.Duration) {
 	hangs := syncing > n.SyncTimeout
 	switch was := d.Stalled.Swap(hangs); {
 	case hangs && !was:
-		n.Log.Error("disk stalled: WAL fsync exceeded the timeout", "for", syncing, "limit", n.SyncTimeout)
+		n.Logger.Error("disk stalled: WAL fsync exceeded the timeout", "for", syncing, "limit", n.SyncTimeout)
 		n.Process.Emit(Notification{Kind: DiskHung, Took: syncing})
 		n.wake((*Group).IsLeader, n.ID())
 	case !hangs && was:
-		n.Log.Info("disk stall resolved")
+		n.Logger.Info("disk stall resolved")
 		n.Process.Emit(Notification{Kind: DiskResumed})
 	}
 }

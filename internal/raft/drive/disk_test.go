@@ -12,7 +12,7 @@ import (
 func TestDiskIsToldOnce(t *testing.T) {
 	f, d := newFake(t, 1)
 	var log strings.Builder
-	d.Node.Log = slog.New(slog.NewTextHandler(&log, nil))
+	d.Node.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	for _, step := range []struct {
 		name          string
 		full, stopped bool

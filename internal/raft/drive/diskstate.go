@@ -41,7 +41,7 @@ func (g *Group) openDiskState() (isAhead bool, err error) {
 	g.diskStateAtStart.Store(nil)
 	found, err := g.openGuarded()
 	if errors.Is(err, statemachine.ErrCorrupt) {
-		g.Log.Error("on-disk state is corrupted, rebuilding it", "error", err)
+		g.Logger.Error("on-disk state is corrupted, rebuilding it", "error", err)
 		g.Observer.Emit(Notification{Kind: CorruptionFound, Detail: err.Error()})
 		g.Applier.stateCommits.failure, err = err, g.DiskState.Replace()
 	}
@@ -86,13 +86,13 @@ func (g *Group) resumeFromDiskState(mark wal.Mark) (taken bool, err error) {
 	if err := g.resetLogAfter(m); err != nil {
 		return false, err
 	}
-	g.clock.Observe(m.Time, g.Node.Clock.Now())
+	g.replicatedClock.Observe(m.Time, g.Node.Clock.Now())
 	a.publish()
 	a.observeCatalog()
 	a.resetCommits(m.Index)
 	g.ApplyStage.RunInBackground(func() { // a snapshot may be left from an earlier restore
 		if err := g.Snapshots.Store.RemoveBefore(m.Index + 1); err != nil {
-			g.Log.Warn("cannot remove old snapshots", "before", m.Index+1, "error", err)
+			g.Logger.Warn("cannot remove old snapshots", "before", m.Index+1, "error", err)
 		}
 	})
 	return true, nil
@@ -107,7 +107,7 @@ func (g *Group) discardDiskState() error {
 	}
 	if m := g.diskStateAtStart.Load(); m != nil {
 		g.Applier.stateCommits.failure = fmt.Errorf("the state on disk ends at index %d, term %d, which does not match the log", m.Index, m.Term)
-		g.Log.Error("discarding on-disk state that does not match the log", "index", m.Index, "term", m.Term, "log_begins", g.Wal().Mark().Index+1)
+		g.Logger.Error("discarding on-disk state that does not match the log", "index", m.Index, "term", m.Term, "log_begins", g.RaftLog().Mark().Index+1)
 	}
 	g.diskStateAtStart.Store(nil)
 	g.Applier.partlyRestored = false

@@ -57,7 +57,7 @@ func TestNewReplicaBeginsWithTheStateOfTheOneBefore(t *testing.T) {
 	if asks, err := d.Start(); asks || err != nil || d.Node.Retirement() != nil {
 		t.Fatalf("asks %t, %v; the replica is retired: %v", asks, err, d.Node.Retirement())
 	}
-	if mark := d.Wal().Mark(); mark.Index != 9 || d.Applier.Applied() != 9 {
+	if mark := d.RaftLog().Mark(); mark.Index != 9 || d.Applier.Applied() != 9 {
 		t.Errorf("the log begins after %d and %d is applied, want 9 (%v)", mark.Index, d.Applier.Applied(), f.told())
 	}
 }

@@ -64,7 +64,7 @@ type Driver struct {
 
 // NewDriver returns a driver that runs g on the event loop l.
 func NewDriver(g *Group, l *Loop) *Driver {
-	g.wal.Store(g.Node.Wal().Group(g.ID))
+	g.raftLog.Store(g.Node.WAL().Group(g.ID))
 	g.NeedsVoterConfirmation.Store(g.HasEmptyLog())
 	return &Driver{Group: g, loop: l}
 }
@@ -118,8 +118,8 @@ func (d *Driver) Step(in *Input) {
 // propose queues commands in the core. The next Ready contains them as log entries on a leader, or in Ready.Forward on a
 // follower.
 //
-// A leader first rejects commands that exceed its disk space limit. That cannot be checked at admission, because a command
-// may wait there, or be retried after this node has become the leader.
+// A leader first reserves disk space for each command. Group.Check only rejects commands early if the disk is already full; the
+// reservation happens here because leadership may change while a command is queued.
 func (d *Driver) propose(calls []replica.Proposal) {
 	disk := &d.Node.Disk
 	// The limit also applies during an election, because this node appends the queued commands if it wins. The exception is a
@@ -174,9 +174,9 @@ func (d *Driver) processReady() {
 			break
 		}
 		now := d.Node.Clock.Now()
-		clock := d.clock.Next(now)
-		rd := d.core.Ready(clock, now.Elapsed)
-		d.recordTimestamp(rd.Append, clock, now)
+		timestamp := d.replicatedClock.Next(now)
+		rd := d.core.Ready(timestamp, now.Elapsed)
+		d.recordTimestamp(rd.Append, timestamp, now)
 		d.dispatch(&rd, now)
 	}
 	if d.core.HasDeferredMessages() {
@@ -252,7 +252,7 @@ func (d *Driver) recordTimestamp(a *replica.Append, clock int64, at clocks.Momen
 		return
 	}
 	if e := a.Entries[len(a.Entries)-1]; e.GetType() == pb.EntryNormal && len(e.GetData()) > 0 {
-		d.clock.Observe(clock, at)
+		d.replicatedClock.Observe(clock, at)
 	}
 }
 
@@ -350,7 +350,7 @@ func (d *Driver) publishLeader(s *replica.Status) {
 		d.loop.queueWake(before, d.ID) // the old leader may be quiesced, and a learner starts no election that would wake it
 	}
 	if before != s.Leader || s.Leader == d.Node.ID() {
-		d.Log.Info("leader changed", "leader", s.Leader, "term", s.Term, "role", RoleName(s.Role))
+		d.Logger.Info("leader changed", "leader", s.Leader, "term", s.Term, "role", RoleName(s.Role))
 		d.Observer.Emit(Notification{Kind: LeaderChanged, Peer: s.Leader, Term: s.Term, Index: s.Commit})
 	}
 	if s.Leader != raft.None {
@@ -380,7 +380,7 @@ func (d *Driver) waitForCapacity() {
 // forwardQueued forwards queued commands to the leader without requesting a Ready. It is used while the log writer's queue is
 // full, which can last as long as the disk is stalled or full.
 func (d *Driver) forwardQueued() {
-	rd, leader := d.core.Redirect()
+	rd, leader := d.core.TakeForwards()
 	d.failOrForward(&rd, leader)
 }
 
@@ -416,7 +416,7 @@ func (d *Driver) handleStepError(r peerMessage, err error) {
 		level = slog.LevelWarn
 	}
 	d.lastStepError = err
-	d.Log.Log(context.Background(), level, "message dropped", "from", r.from, "error", err)
+	d.Logger.Log(context.Background(), level, "message dropped", "from", r.from, "error", err)
 }
 
 // recover is deferred by the driver's entry points, so that a panic on the event loop stops only this group.

@@ -31,7 +31,7 @@ var (
 	ErrNotAdded       = errors.New("node: waiting to be added")
 	ErrRemoved        = errors.New("node: removed")
 	ErrRefused        = errors.New("node: rejected by peers")
-	ErrNewDisk        = errors.New("node: new disk")
+	ErrRejoining      = errors.New("node: new disk")
 )
 
 // Errors of requests between nodes that users do not see, because the node repeats the request.
@@ -71,22 +71,22 @@ const (
 	Unknown
 )
 
-// Ask identifies the node on which a failed command can be retried. The values match node.Ask.
-type Ask int
+// RetryTarget identifies the node on which a failed command can be retried. The values match node.RetryTarget.
+type RetryTarget int
 
 // The retry targets.
 const (
-	AskNobody Ask = iota
-	AskAnyone
-	AskAnother
-	AskLeader
+	RetryNowhere RetryTarget = iota
+	RetryOnAnyNode
+	RetryOnAnotherNode
+	RetryOnLeader
 )
 
 // ErrorClass describes the outcome of a failed command, and how it can be retried.
 type ErrorClass struct {
 	Outcome   Outcome
 	RetrySafe bool // the same bytes can be sent again, without being applied twice
-	Ask       Ask
+	Target    RetryTarget
 }
 
 // Codes in a reply to a forwarded command. errorTable has the others.
@@ -105,39 +105,39 @@ var errorTable = []struct {
 	name  string
 	ErrorClass
 }{
-	{ErrUnknown, replyUnknown, "unknown", ErrorClass{Unknown, false, AskNobody}},
-	{ErrNoLeader, 8, "", ErrorClass{NotApplied, true, AskAnyone}},
-	{ErrBehind, 0, "", ErrorClass{NotApplied, true, AskAnyone}},
-	{ErrOverloaded, 3, "", ErrorClass{NotApplied, true, AskAnyone}},
-	{ErrWithdrawn, 0, "", ErrorClass{NotApplied, true, AskAnyone}},
-	{ErrDiskFull, 5, "", ErrorClass{NotApplied, true, AskAnyone}},
-	{ErrMemoryFull, 5, "", ErrorClass{NotApplied, true, AskAnyone}}, // a new code would be unknown to earlier releases: see leaderError
-	{ErrTooLarge, 4, "", ErrorClass{NotApplied, true, AskNobody}},
-	{ErrClosed, 6, "closed", ErrorClass{NotApplied, true, AskAnother}},
-	{ErrGroupFailed, 7, "group failed", ErrorClass{NotApplied, true, AskAnother}},
-	{ErrQueryPanic, 0, "", ErrorClass{NotApplied, true, AskNobody}},
-	{apply.ErrGroupRemoved, 9, "", ErrorClass{NotApplied, true, AskNobody}},
-	{ErrNotAdded, replyNotLeader, "", ErrorClass{NotApplied, true, AskAnother}},
-	{ErrRemoved, replyNotLeader, "", ErrorClass{NotApplied, true, AskAnother}},
-	{ErrRefused, replyNotLeader, "", ErrorClass{NotApplied, true, AskAnother}},
-	{ErrNewDisk, replyNotLeader, "", ErrorClass{NotApplied, true, AskAnother}},
-	{ErrConflict, 0, "conflict", ErrorClass{NotApplied, true, AskNobody}},
-	{ErrChangePending, 0, "pending", ErrorClass{NotApplied, true, AskAnyone}},
-	{ErrNoQuorum, 0, "no quorum", ErrorClass{NotApplied, true, AskAnyone}},
-	{ErrInvalidChange, 0, "invalid", ErrorClass{NotApplied, true, AskNobody}},
-	{ErrTransferFailed, 0, "transfer failed", ErrorClass{NotApplied, true, AskAnyone}},
-	{apply.ErrGroupExists, 0, "", ErrorClass{NotApplied, true, AskNobody}},
-	{apply.ErrNoGroup, 0, "", ErrorClass{NotApplied, true, AskNobody}},
-	{apply.ErrGroupID, 0, "", ErrorClass{NotApplied, true, AskNobody}},
-	{apply.ErrTooManyGroups, 0, "", ErrorClass{NotApplied, true, AskNobody}},
-	{apply.ErrSessionExpired, 10, "", ErrorClass{NotApplied, false, AskNobody}},
-	{apply.ErrSequenceTooOld, 11, "", ErrorClass{Unknown, false, AskNobody}},
-	{apply.ErrSessionFull, 12, "", ErrorClass{NotApplied, true, AskAnyone}},
-	{ErrTransferFirst, 0, "transfer first", ErrorClass{Unknown, false, AskNobody}},
-	{ErrNotLeader, 0, "not leader", ErrorClass{Unknown, false, AskNobody}},
-	{ErrNewVoters, 0, "new voters", ErrorClass{Unknown, false, AskNobody}},
-	{ErrBusy, 0, "busy", ErrorClass{Unknown, false, AskNobody}},
-	{ErrGroupNotRunning, 0, "no group", ErrorClass{Unknown, false, AskNobody}},
+	{ErrUnknown, replyUnknown, "unknown", ErrorClass{Unknown, false, RetryNowhere}},
+	{ErrNoLeader, 8, "", ErrorClass{NotApplied, true, RetryOnAnyNode}},
+	{ErrBehind, 0, "", ErrorClass{NotApplied, true, RetryOnAnyNode}},
+	{ErrOverloaded, 3, "", ErrorClass{NotApplied, true, RetryOnAnyNode}},
+	{ErrWithdrawn, 0, "", ErrorClass{NotApplied, true, RetryOnAnyNode}},
+	{ErrDiskFull, 5, "", ErrorClass{NotApplied, true, RetryOnAnyNode}},
+	{ErrMemoryFull, 5, "", ErrorClass{NotApplied, true, RetryOnAnyNode}}, // a new code would be unknown to earlier releases: see leaderError
+	{ErrTooLarge, 4, "", ErrorClass{NotApplied, true, RetryNowhere}},
+	{ErrClosed, 6, "closed", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
+	{ErrGroupFailed, 7, "group failed", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
+	{ErrQueryPanic, 0, "", ErrorClass{NotApplied, true, RetryNowhere}},
+	{apply.ErrGroupRemoved, 9, "", ErrorClass{NotApplied, true, RetryNowhere}},
+	{ErrNotAdded, replyNotLeader, "", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
+	{ErrRemoved, replyNotLeader, "", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
+	{ErrRefused, replyNotLeader, "", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
+	{ErrRejoining, replyNotLeader, "", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
+	{ErrConflict, 0, "conflict", ErrorClass{NotApplied, true, RetryNowhere}},
+	{ErrChangePending, 0, "pending", ErrorClass{NotApplied, true, RetryOnAnyNode}},
+	{ErrNoQuorum, 0, "no quorum", ErrorClass{NotApplied, true, RetryOnAnyNode}},
+	{ErrInvalidChange, 0, "invalid", ErrorClass{NotApplied, true, RetryNowhere}},
+	{ErrTransferFailed, 0, "transfer failed", ErrorClass{NotApplied, true, RetryOnAnyNode}},
+	{apply.ErrGroupExists, 0, "", ErrorClass{NotApplied, true, RetryNowhere}},
+	{apply.ErrNoGroup, 0, "", ErrorClass{NotApplied, true, RetryNowhere}},
+	{apply.ErrGroupID, 0, "", ErrorClass{NotApplied, true, RetryNowhere}},
+	{apply.ErrTooManyGroups, 0, "", ErrorClass{NotApplied, true, RetryNowhere}},
+	{apply.ErrSessionExpired, 10, "", ErrorClass{NotApplied, false, RetryNowhere}},
+	{apply.ErrSequenceTooOld, 11, "", ErrorClass{Unknown, false, RetryNowhere}},
+	{apply.ErrSessionFull, 12, "", ErrorClass{NotApplied, true, RetryOnAnyNode}},
+	{ErrTransferFirst, 0, "transfer first", ErrorClass{Unknown, false, RetryNowhere}},
+	{ErrNotLeader, 0, "not leader", ErrorClass{Unknown, false, RetryNowhere}},
+	{ErrNewVoters, 0, "new voters", ErrorClass{Unknown, false, RetryNowhere}},
+	{ErrBusy, 0, "busy", ErrorClass{Unknown, false, RetryNowhere}},
+	{ErrGroupNotRunning, 0, "no group", ErrorClass{Unknown, false, RetryNowhere}},
 }
 
 // Classify returns what an error means for its command, and the leader if the error names one. nil means Applied; an
@@ -154,9 +154,9 @@ func Classify(err error) (f ErrorClass, leader uint64) {
 	e, ok := errors.AsType[*NotLeaderError](err)
 	switch {
 	case ok && e.Leader == 0:
-		return ErrorClass{NotApplied, true, AskAnyone}, 0
+		return ErrorClass{NotApplied, true, RetryOnAnyNode}, 0
 	case ok:
-		return ErrorClass{NotApplied, true, AskLeader}, e.Leader
+		return ErrorClass{NotApplied, true, RetryOnLeader}, e.Leader
 	}
 	return ErrorClass{Outcome: Unknown}, 0
 }

@@ -59,7 +59,7 @@ var (
 func newFake(t *testing.T, first ...uint64) (*fake, *Driver) {
 	t.Helper()
 	f := &fake{t: t, disk: crashfs.NewMem()}
-	n := &Node{Log: slog.New(slog.DiscardHandler), Network: f, Process: f, Peers: NewPeers(1),
+	n := &Node{Logger: slog.New(slog.DiscardHandler), Network: f, Process: f, Peers: NewPeers(1),
 		Forwards: NewRequests[SentBatch](0), Clock: clocks.New(func() clocks.Reading { return clocks.Reading{} }),
 		Options: Options{ClusterName: "test", Member: 1, Tick: time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1,
 			SyncTimeout: 10 * time.Millisecond, CommandBytes: 1 << 10, EntryBytes: 1 << 10, InflightBytes: 1 << 20,
@@ -85,9 +85,9 @@ func logOptions(disk vfs.FS, id uint64) wal.Options {
 
 // start makes a driver of group 1, as each start of the node does.
 func (f *fake) start(n *Node, first ...uint64) *Driver {
-	g := &Group{ID: 1, Node: n, Log: n.Log, InitialMembers: first,
+	g := &Group{ID: 1, Node: n, Logger: n.Logger, InitialMembers: first,
 		Events: f, ApplyStage: f, Limiter: f, SnapshotSender: f, Observer: f}
-	g.wal.Store(n.Wal().Group(1))
+	g.raftLog.Store(n.WAL().Group(1))
 	g.Snapshots.Store = noSnapshots{}
 	g.Applier = NewApplier(g, apply.New(silent{}))
 	g.NeedsVoterConfirmation.Store(g.HasEmptyLog())
@@ -149,7 +149,7 @@ func (f *fake) Append(u wal.Update) error {
 	if f.full {
 		return fmt.Errorf("append: %w", wal.ErrDiskFull)
 	}
-	return f.group.Node.Wal().Append([]wal.Update{u}, true)
+	return f.group.Node.WAL().Append([]wal.Update{u}, true)
 }
 
 func (f *fake) Read(work func())                                          { work() }

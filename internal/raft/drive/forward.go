@@ -49,8 +49,10 @@ type Forwards interface {
 	TakeAll(wanted func(SentBatch) bool) []SentBatch
 }
 
-// forward sends commands to the leader, which continues in [Node.HandleForward]. If the leader's node heartbeats have
-// stopped, the commands stay queued, because commands that are sent to a dead leader have an unknown outcome.
+// forward sends commands to the leader, which continues in [Node.HandleForward].
+//
+// Nodes exchange liveness heartbeats independently of Raft (peers.go). If the leader's have stopped, the commands stay queued,
+// because commands that are sent to a dead leader have an unknown outcome.
 func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
 	if d.Node.MissedHeartbeats(leader) {
 		d.core.Requeue(proposals)
@@ -227,7 +229,7 @@ func (f *receivedBatch) replyIfLast() {
 	}
 	// The reply may exceed the frame size limit or the free space in the send queue. Send the responses that fit, and report
 	// an unknown outcome for the rest. If that also fails, the follower times out.
-	f.node.Log.Warn("failed to send reply to forwarded requests", "to", f.from, "group", f.group, "bytes", len(payload), "error", err)
+	f.node.Logger.Warn("failed to send reply to forwarded requests", "to", f.from, "group", f.group, "bytes", len(payload), "error", err)
 	for _, remaining := range [...]int{replyBytesMax, inflight.SmallBytes * len(f.calls)} {
 		payload = f.encode(func(c *Call) (byte, []byte) {
 			reply, body := encodeOutcome(c)

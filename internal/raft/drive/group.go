@@ -22,9 +22,9 @@ import (
 //
 // Invariant: the exported, non-atomic fields are set before the group starts, and are not reassigned afterwards.
 type Group struct {
-	ID   uint64
-	Node *Node
-	Log  *slog.Logger
+	ID     uint64
+	Node   *Node
+	Logger *slog.Logger
 
 	// Package node and the simulation implement these interfaces. None of their methods blocks.
 	Events         EventQueue
@@ -45,21 +45,21 @@ type Group struct {
 	diskStateAtStart atomic.Pointer[snap.Manifest]
 	// DeferredStart is nil if the group could start without querying its peers.
 	DeferredStart atomic.Pointer[DeferredStart]
-	wal           atomic.Pointer[wal.Group]
+	raftLog       atomic.Pointer[wal.Group]
 	// progress is the leader's latest report on this replica during a rejoin, or nil.
 	progress atomic.Pointer[groupProgress]
 	// missedBootstrap is set if the group was bootstrapped without this node, although InitialMembers lists it.
 	missedBootstrap atomic.Bool
 	View
 	Lifecycle
-	clock            clocks.Replicated
+	replicatedClock  clocks.Replicated
 	blockingSnapshot blockingSnapshot
 	// reservedMemory is the sum of Call.reservedMemory over the calls of this group.
 	reservedMemory atomic.Int64
 }
 
-// Wal returns the group's part of the node's log.
-func (g *Group) Wal() *wal.Group { return g.wal.Load() }
+// RaftLog returns the group's part of the node's log.
+func (g *Group) RaftLog() *wal.Group { return g.raftLog.Load() }
 
 // View is the state of a group that its event loop publishes for the other stages.
 type View struct {
@@ -219,7 +219,7 @@ func (g *Group) Fail(err error) {
 	if leads {
 		g.wakeFollowers()
 	}
-	g.Log.Error("group stopped on this node", "error", err)
+	g.Logger.Error("group stopped on this node", "error", err)
 	g.Observer.Emit(Notification{Kind: GroupFailed, Detail: f.text})
 }
 
@@ -252,5 +252,5 @@ func (g *Group) failAfterPanic(where string, v any) {
 
 // logPanic logs a panic with its stack.
 func (g *Group) logPanic(where string, v any) {
-	g.Log.Error("panic", "where", where, "value", v, "stack", string(debug.Stack()))
+	g.Logger.Error("panic", "where", where, "value", v, "stack", string(debug.Stack()))
 }

@@ -42,7 +42,8 @@ type logUse struct {
 
 // Identity identifies a node in handshakes. During a WAL reset it already describes the new log.
 type Identity struct {
-	// Cluster has the configured name, the UUID, and a generation that changes with each restore or forced recovery.
+	// Cluster has the configured name, the UUID, and the generation: a string that is initially empty, and sorts later after each
+	// restore or forced recovery.
 	Cluster clusterid.ID
 	// Created is the time of the bootstrap in Unix nanoseconds. It is 0 if the UUID was derived from the name and generation, as in
 	// restored clusters and those created by releases up to 0.3.
@@ -67,8 +68,8 @@ func (n *Node) AdvertisedIdentity() *Identity { return n.identity.Load() }
 // ID returns the replica ID of the node's log.
 func (n *Node) ID() uint64 { return n.ownLog.Load().id }
 
-// Wal returns the node's log.
-func (n *Node) Wal() *wal.Log { return n.ownLog.Load().wal }
+// WAL returns the node's log.
+func (n *Node) WAL() *wal.Log { return n.ownLog.Load().wal }
 
 // OpenLog opens the node's WAL and determines which cluster it belongs to. An empty directory gets a log without a UUID, and
 // Rejoin continues from there.
@@ -117,7 +118,7 @@ func (n *Node) openOwnLog(hasPeers bool) (*wal.Log, error) {
 		return nil, err
 	}
 	hasStored := len(log.Groups()) > 0 || len(c.Snapshots) > 0 || c.HasRetiredLog
-	if hasStored || !replicaid.IsRandom(o.Identity.NodeID) {
+	if hasStored || !replicaid.JoinedAfterBootstrap(o.Identity.NodeID) {
 		return log, nil
 	}
 	// An earlier run started to join a cluster but stored no data. Start over, in case a wrong address led it to the wrong cluster.
@@ -145,7 +146,7 @@ func (n *Node) identify(log *wal.Log, lost error, hasPeers bool) error {
 		return err
 	}
 	cluster := clusterid.ID{Name: n.ClusterName, Generation: g, UUID: record.UUID}
-	isUsed := len(log.Groups()) > 0 || replicaid.IsRandom(log.Identity().NodeID)
+	isUsed := len(log.Groups()) > 0 || replicaid.JoinedAfterBootstrap(log.Identity().NodeID)
 	switch {
 	case record.UUID != "": // a normal restart
 	case lost != nil: // retired below
@@ -231,7 +232,7 @@ func (n *Node) claimLog() bool {
 func (n *Node) Retire(group uint64, cause error) error {
 	r := n.ownLog.Load()
 	if r.use.CompareAndSwap(nil, &logUse{retirement: &Retirement{Cause: cause}}) {
-		n.Log.Warn("replica retired, no group starts until the WAL is reset", "error", cause)
+		n.Logger.Warn("replica retired, no group starts until the WAL is reset", "error", cause)
 	}
 	if n.Retirement() != nil {
 		return cause
@@ -243,7 +244,7 @@ func (n *Node) Retire(group uint64, cause error) error {
 		others := slices.DeleteFunc(r.wal.Groups(), func(id uint64) bool { return id == group })
 		for _, id := range append(others, group) {
 			if err := r.wal.Fence(id); errors.Is(err, wal.ErrDiskFull) {
-				n.Log.Warn("cannot fence the log", "error", err) // the next run finds the cause again
+				n.Logger.Warn("cannot fence the log", "error", err) // the next run finds the cause again
 				break
 			} else if err != nil {
 				n.Process.Fail(err)
@@ -266,11 +267,11 @@ func (n *Node) storeUUID(record clusterid.Record) error {
 	if err := n.Directory.SetGeneration(record.Generation); err != nil {
 		return err
 	}
-	if err := n.Wal().SetMetadata(record.Encode()); err != nil {
+	if err := n.WAL().SetMetadata(record.Encode()); err != nil {
 		return err
 	}
-	n.SetLog(n.Wal(), clusterid.ID{Name: n.ClusterName, Generation: record.Generation, UUID: record.UUID}, record)
-	n.Log.Info("bootstrapped a new cluster without data; if there should be data, stop the nodes and check their data directories",
+	n.SetLog(n.WAL(), clusterid.ID{Name: n.ClusterName, Generation: record.Generation, UUID: record.UUID}, record)
+	n.Logger.Info("bootstrapped a new cluster without data; if there should be data, stop the nodes and check their data directories",
 		"uuid", record.UUID)
 	return nil
 }
@@ -279,7 +280,7 @@ func (n *Node) storeUUID(record clusterid.Record) error {
 func (n *Node) adoptGeneration(cluster clusterid.ID) error {
 	hasTerm := false // a group that has a term may have an append in flight
 	n.Process.Each(func(g *Group) { hasTerm = hasTerm || g.Term.Load() > 0 })
-	if hasTerm || len(n.Wal().Groups()) > 0 || len(n.Directory.Contents().Snapshots) > 0 {
+	if hasTerm || len(n.WAL().Groups()) > 0 || len(n.Directory.Contents().Snapshots) > 0 {
 		return nil
 	}
 	if err := n.Directory.SetGeneration(cluster.Generation); err != nil { // this invalidates the stored UUID
@@ -296,9 +297,9 @@ type logReset struct {
 	retirement *Retirement // nil if the node joins for the first time
 	// hasData is true if the old log must be kept: it is renamed instead of deleted.
 	hasData bool
-	// keepsSnapshots is true if the cluster's membership has the old log's incarnation. That proves that the local snapshots and
+	// reusesSnapshots is true if the cluster's membership has the old log's incarnation. That proves that the local snapshots and
 	// on-disk states belong to this cluster, so they can be reused. Otherwise they are renamed too.
-	keepsSnapshots bool
+	reusesSnapshots bool
 	// isLogGone is true once the old log is removed, so that a retry skips that step.
 	isLogGone bool
 	isDone    bool
@@ -338,13 +339,13 @@ func (p *logReset) run(n *Node) error {
 }
 
 func (p *logReset) removeLog(n *Node) error {
-	if err := n.Wal().Close(); err != nil {
+	if err := n.WAL().Close(); err != nil {
 		return err
 	}
 	if !p.hasData {
 		return n.Directory.DeleteLog()
 	}
-	if err := n.Directory.RetireLog(); err != nil || p.keepsSnapshots {
+	if err := n.Directory.RetireLog(); err != nil || p.reusesSnapshots {
 		return err
 	}
 	return n.Directory.RetireSnapshots()

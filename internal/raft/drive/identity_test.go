@@ -48,7 +48,7 @@ func newDamaged(t *testing.T, damaged uint64) (*fake, *Driver) {
 // restart opens the log again, as the next process does, after the disk has damaged an entry; 0 = none.
 func (f *fake) restart(n *Node, damaged uint64) *Driver {
 	f.t.Helper()
-	if err := n.Wal().Close(); err != nil {
+	if err := n.WAL().Close(); err != nil {
 		f.t.Fatal(err)
 	}
 	if damaged != 0 {
@@ -79,7 +79,7 @@ func TestWhichLogRetiresAReplica(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f, d := newDamaged(t, 0)
 			if c.before != nil {
-				if err := c.before(d.Node.Wal()); err != nil {
+				if err := c.before(d.Node.WAL()); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -107,12 +107,12 @@ func TestReplicaIsRetiredWithinTheProcess(t *testing.T) {
 		t.Fatalf("the replica is retired with %+v, want the first cause", e)
 	}
 	a := startAsking(f, d)
-	if got := a.wait(100); got != isRetired || d.Wal().Corruption() != nil {
-		t.Fatalf("%s; the log is marked: %v", got, d.Wal().Corruption())
+	if got := a.wait(100); got != isRetired || d.RaftLog().Corruption() != nil {
+		t.Fatalf("%s; the log is marked: %v", got, d.RaftLog().Corruption())
 	}
 	setLog(n, openLog(t, logOptions(crashfs.NewMem(), newDisk)))
-	if got := a.wait(1); got != hasBegun || n.ID() != newDisk || d.Wal().LastIndex() != 0 {
-		t.Errorf("%s as %d with a log up to %d, want an empty one of %d", got, n.ID(), d.Wal().LastIndex(), newDisk)
+	if got := a.wait(1); got != hasBegun || n.ID() != newDisk || d.RaftLog().LastIndex() != 0 {
+		t.Errorf("%s as %d with a log up to %d, want an empty one of %d", got, n.ID(), d.RaftLog().LastIndex(), newDisk)
 	}
 }
 
@@ -138,7 +138,7 @@ func TestHighMemberNumberDrawsNoID(t *testing.T) {
 		n.Member, n.Directory = member, onlyLog{}
 		_ = n.Retire(1, errLost)
 		NewRejoin(n).Step(RejoinInput{Tick: true})
-		if id := n.AdvertisedIdentity().ID; replicaid.IsRandom(id) != draws || replicaid.Member(id) != member {
+		if id := n.AdvertisedIdentity().ID; replicaid.JoinedAfterBootstrap(id) != draws || replicaid.Member(id) != member {
 			t.Errorf("member %d has the replica ID %d", member, id)
 		}
 	}
@@ -178,14 +178,14 @@ func TestQuorumThatCanSpareALog(t *testing.T) {
 		f.peers = sortedKeys(c.told)
 		_ = d.Node.Retire(1, errLost)
 		r := NewRejoin(d.Node)
-		r.startSurvey([]uint64{1})
+		r.startQuorumCheck([]uint64{1})
 		for _, request := range r.requests {
 			p := c.told[request.Peer]
 			r.handleResponse(&RejoinResponse{RejoinRequest: request,
 				Report: GroupReport{Leader: p.leader, Membership: &apply.Membership{Version: p.version, ConfState: p.members}}})
 		}
-		if r.survey.isComplete() != c.canSpare {
-			t.Errorf("%s: the log can be spared: %t, want %t", name, r.survey.isComplete(), c.canSpare)
+		if r.quorumCheck.isComplete() != c.canSpare {
+			t.Errorf("%s: the log can be spared: %t, want %t", name, r.quorumCheck.isComplete(), c.canSpare)
 		}
 		if !c.canSpare && !strings.HasSuffix(r.waitReason, listMembers(c.silent)+")") {
 			t.Errorf("%s: the node says %q, want it to name %v", name, r.waitReason, c.silent)

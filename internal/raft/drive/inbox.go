@@ -101,8 +101,8 @@ type peerMessage struct {
 }
 
 // Add stores an event. It reports whether the event was accepted, and whether the event loop must be woken. A MsgAppResp at
-// or below the index settled is redundant, and does not wake the loop.
-func (in *Inbox) Add(m *Event, settled uint64) (accepted, wake bool) {
+// or below the index redundantAckIndex is redundant, and does not wake the loop.
+func (in *Inbox) Add(m *Event, redundantAckIndex uint64) (accepted, wake bool) {
 	if in.closed {
 		return false, false
 	}
@@ -124,7 +124,7 @@ func (in *Inbox) Add(m *Event, settled uint64) (accepted, wake bool) {
 			if one.GetType() != pb.MsgSnap { // a MsgSnap is accepted only with its file, as EventSnapshot
 				to.messages = append(to.messages, peerMessage{m.From, one})
 			}
-			to.urgent = to.urgent || !isRedundantAck(one, settled)
+			to.urgent = to.urgent || !isRedundantAck(one, redundantAckIndex)
 		}
 	case EventAppended:
 		to.acks = append(to.acks, m.Messages...)
@@ -166,8 +166,8 @@ func (to *Input) addUrgent(m *Event) {
 }
 
 // isRedundantAck reports whether m acknowledges only entries that are already committed.
-func isRedundantAck(m *pb.Message, settled uint64) bool {
-	return m.GetType() == pb.MsgAppResp && !m.GetReject() && settled != 0 && m.GetIndex() <= settled
+func isRedundantAck(m *pb.Message, redundantAckIndex uint64) bool {
+	return m.GetType() == pb.MsgAppResp && !m.GetReject() && redundantAckIndex != 0 && m.GetIndex() <= redundantAckIndex
 }
 
 // needsStep reports whether the core can process any of the stored events now.

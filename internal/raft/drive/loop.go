@@ -10,7 +10,7 @@ import (
 // Loop is the state of an event loop. The goroutine that runs it is in node/stages.go. In each iteration, that goroutine
 // calls Tick, Flush and Driver.Step as needed, and then Finish.
 //
-// Invariant: unread <= quota, so sending to the log writer's queue never blocks the event loop.
+// Invariant: queuedAppends <= queuedAppendsMax, so sending to the log writer's queue never blocks the event loop.
 type Loop struct {
 	node *Node
 	env  LoopEnvironment
@@ -27,9 +27,9 @@ type Loop struct {
 	quiesceBatches []quiesceBatch
 	scratch        replica.Scratch
 
-	// unread counts this loop's requests in the log writer's queue.
-	unread atomic.Int64
-	quota  int64
+	// queuedAppends counts this loop's requests in the log writer's queue.
+	queuedAppends    atomic.Int64
+	queuedAppendsMax int64
 	// needsKick is set if the log writer must wake the loop when the channel has capacity again.
 	needsKick atomic.Bool
 }
@@ -46,7 +46,7 @@ type LoopEnvironment interface {
 
 // NewLoop returns an event loop that may have up to quota requests in the log writer's queue.
 func NewLoop(n *Node, quota int, env LoopEnvironment) *Loop {
-	return &Loop{node: n, env: env, quota: int64(quota)}
+	return &Loop{node: n, env: env, queuedAppendsMax: int64(quota)}
 }
 
 // Tick ticks the groups that are awake. It iterates backwards, because a group that quiesces is swapped with the last
@@ -93,16 +93,16 @@ func (l *Loop) removeAwake(d *Driver) {
 
 // hasCapacity reports whether the log writer's queue can accept another request. If not, requestDequeued wakes the loop once it can.
 func (l *Loop) hasCapacity() bool {
-	if l.unread.Load() < l.quota {
+	if l.queuedAppends.Load() < l.queuedAppendsMax {
 		return true
 	}
 	l.needsKick.Store(true)
-	return l.unread.Load() < l.quota
+	return l.queuedAppends.Load() < l.queuedAppendsMax
 }
 
 // requestDequeued is called by the log writer when it receives one of this loop's requests.
 func (l *Loop) requestDequeued() {
-	l.unread.Add(-1)
+	l.queuedAppends.Add(-1)
 	if l.needsKick.Load() && l.needsKick.CompareAndSwap(true, false) {
 		l.env.Kick()
 	}
@@ -110,12 +110,12 @@ func (l *Loop) requestDequeued() {
 
 // persist sends r to the log writer, which continues in [Writer.Collect]. The caller must have checked hasCapacity.
 func (l *Loop) persist(r AppendRequest) {
-	l.unread.Add(1)
+	l.queuedAppends.Add(1)
 	l.env.Persist(r)
 }
 
-// Unread returns the number of this loop's requests in the log writer's queue.
-func (l *Loop) Unread() int64 { return l.unread.Load() }
+// QueuedAppends returns the number of this loop's requests in the log writer's queue.
+func (l *Loop) QueuedAppends() int64 { return l.queuedAppends.Load() }
 
 // commitDelay is how long a leader may delay announcing a new commit index, in order to piggyback it on the next MsgApp. A
 // group under load has another entry within this time. The delay is much shorter than a tick.

@@ -29,7 +29,7 @@ func TestLoopHoldsMessagesLongerWhileManyGroupsWrite(t *testing.T) {
 func TestCommandsOfAFollowerWithoutRoom(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
-	c.loop.unread.Store(c.loop.quota)
+	c.loop.queuedAppends.Store(c.loop.queuedAppendsMax)
 	c.sent = nil
 	c.Propose(&Call{Group: c.Group, Payload: []byte("command"), Waiter: &ended{}})
 	c.work()
@@ -53,7 +53,7 @@ func (c *testMember) commandForNewLeader() *ended {
 func TestNewLeaderOfAFollowerWithoutRoom(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
-	c.loop.unread.Store(c.loop.quota)
+	c.loop.queuedAppends.Store(c.loop.queuedAppendsMax)
 	c.Node.Peers.now.Add(c.Node.forwardTimeoutTicks())
 	command := c.commandForNewLeader()
 	c.Node.expireForwards()
@@ -67,7 +67,7 @@ func TestNewLeaderOfAFollowerWithoutRoom(t *testing.T) {
 func TestNewLeaderOfAFollowerWithoutRoomLags(t *testing.T) {
 	c := newTestMember(t)
 	c.follow()
-	c.loop.unread.Store(c.loop.quota)
+	c.loop.queuedAppends.Store(c.loop.queuedAppendsMax)
 	c.Node.Peers.now.Add(1)
 	c.Node.Peers.recordHeartbeat(3, 1)
 	command := c.commandForNewLeader()

@@ -139,7 +139,7 @@ func sameMembers(a, b *apply.Membership) bool {
 func (a *Applier) observeMembership(d *apply.Membership, same bool) {
 	g, self := a.group, a.group.Node.ID()
 	isMember := IsMember(d.ConfState, self)
-	toCome := replicaid.IsRandom(self) && !slices.Contains(d.Removed, self) // this replica has yet to be added
+	toCome := replicaid.JoinedAfterBootstrap(self) && !slices.Contains(d.Removed, self) // this replica has yet to be added
 	a.removalApplied.Store(len(d.ConfState.GetVoters()) > 0 && !isMember && !toCome)
 	a.learner.Store(slices.Contains(d.ConfState.GetLearners(), g.Node.ID()))
 	g.Observer.OnMembershipChange(d, same)
@@ -189,7 +189,7 @@ func (g *Group) LearnRemoval(removal Removal) {
 		return
 	}
 	if before == nil {
-		g.Log.Warn("this node was removed from the group; it can be stopped once the removal command has finished", "how", removal.How)
+		g.Logger.Warn("this node was removed from the group; it can be stopped once the removal command has finished", "how", removal.How)
 	}
 }
 
@@ -212,7 +212,7 @@ func (g *Group) HandleMembershipReport(from, version uint64, has bool) bool {
 	d := g.Applier.Membership()
 	if has {
 		if removal := g.removal.Load(); removal != nil && removal.By == from && g.removal.CompareAndSwap(removal, nil) {
-			g.Log.Info("peer confirmed that this node is still a member", "from", from)
+			g.Logger.Info("peer confirmed that this node is still a member", "from", from)
 		}
 		return false
 	}
@@ -308,7 +308,7 @@ func (g *Group) membershipError() error {
 // markCaughtUp records that the probe read was served.
 func (g *Group) markCaughtUp() {
 	if !g.CaughtUp.Swap(true) {
-		g.Log.Info("caught up", "applied", g.Applier.Applied())
+		g.Logger.Info("caught up", "applied", g.Applier.Applied())
 		g.Observer.OnCaughtUp()
 	}
 }

@@ -96,7 +96,7 @@ type Process interface {
 // Node is the state that all groups in a process share.
 type Node struct {
 	Options
-	Log       *slog.Logger
+	Logger    *slog.Logger
 	Clock     *clocks.Clock
 	Network   Network
 	Process   Process

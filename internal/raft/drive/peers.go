@@ -156,7 +156,7 @@ func (n *Node) tickHeartbeats() {
 	n.SendHeartbeat(n.Network.Peers()...)
 	n.compareClocks()
 	for _, peer := range n.Peers.markSilent(int64(n.ElectionTicks)) {
-		n.Log.Debug("peer silent", "peer", peer)
+		n.Logger.Debug("peer silent", "peer", peer)
 		n.wakeFor(peer)
 	}
 }
@@ -220,9 +220,9 @@ func (n *Node) compareClocks() {
 	switch {
 	case !news:
 	case verdict.Believed:
-		n.Log.Info("clock skew resolved")
+		n.Logger.Info("clock skew resolved")
 	default:
-		n.Log.Warn("clock skew detected; ignoring this node's wall clock",
+		n.Logger.Warn("clock skew detected; ignoring this node's wall clock",
 			"clock", verdict.Own.UTC(), "members", verdict.Members.UTC())
 	}
 }

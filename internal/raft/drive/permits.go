@@ -285,7 +285,7 @@ func (d *Driver) transferForSnapshot(now int64) {
 	}
 	delete(p.waiting, d.Node.ID())
 	c.transferredAt, c.respondedAt = now, now
-	d.Log.Info("transferring leadership to take a blocking snapshot", "to", to)
+	d.Logger.Info("transferring leadership to take a blocking snapshot", "to", to)
 }
 
 // leaderIsNext reports whether the leader itself is the next member to write a snapshot.

@@ -171,7 +171,7 @@ func (g *Group) retentions(oldest uint64) []retention {
 	if published := g.Snapshots.pinned.Load(); published != nil {
 		all = append(all, *published...)
 	}
-	first, level := g.Wal().FirstIndex(), g.Node.Disk.Shortage()
+	first, level := g.RaftLog().FirstIndex(), g.Node.Disk.Shortage()
 	all = slices.DeleteFunc(all, func(h retention) bool {
 		alreadyCompacted := h.index+1 < first
 		idleOnLowDisk := level == OnlySmall && !h.active
@@ -188,8 +188,8 @@ func (g *Group) retentions(oldest uint64) []retention {
 			budget = max(budget, h.budget)
 		}
 	}
-	if size := g.Wal().Bytes(); size > budget {
-		g.Log.Info("log retention limit exceeded; no longer retaining entries for the slowest follower or backup", "index", lowest, "bytes", size,
+	if size := g.RaftLog().Bytes(); size > budget {
+		g.Logger.Info("log retention limit exceeded; no longer retaining entries for the slowest follower or backup", "index", lowest, "bytes", size,
 			"budget", budget)
 		return slices.DeleteFunc(all, func(h retention) bool { return h.index == lowest })
 	}

@@ -45,14 +45,14 @@ func TestPinnedLogIsBounded(t *testing.T) {
 			d.Snapshots.compactUpTo.Store(80)
 			d.Snapshots.pinned.Store(&test.held)
 			d.compact()
-			if first := d.Wal().FirstIndex(); first != test.first {
+			if first := d.RaftLog().FirstIndex(); first != test.first {
 				t.Errorf("the log begins at %d, want %d", first, test.first)
 			}
 			// What is gone holds nothing back later.
 			d.Snapshots.compactUpTo.Store(95)
 			d.Snapshots.pinned.Store(&[]retention{{index: test.first - 2, budget: 200 * kib}})
 			d.compact()
-			if first := d.Wal().FirstIndex(); first != 96 {
+			if first := d.RaftLog().FirstIndex(); first != 96 {
 				t.Errorf("the log begins at %d, want 96: a pin whose log is gone counts", first)
 			}
 		})
@@ -83,7 +83,7 @@ func TestLogIsKeptForReaders(t *testing.T) {
 		d.Node.Peers.now.Add(step.ticks)
 		d.Snapshots.compactUpTo.Store(step.oldest)
 		d.compact()
-		if first := d.Wal().FirstIndex(); first != step.first {
+		if first := d.RaftLog().FirstIndex(); first != step.first {
 			t.Errorf("%+v: the log begins at %d", step, first)
 		}
 	}

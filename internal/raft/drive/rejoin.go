@@ -21,7 +21,8 @@ type RejoinState int
 
 // The states of a node. An Active node also has a state in each group: see rejoingroup.go.
 const (
-	// Empty: the log belongs to no cluster. The node bootstraps one (bootstrap.go), or waits until one dials it.
+	// Empty: the log belongs to no cluster. The node bootstraps a new cluster (bootstrap.go), or waits until a member of an existing
+	// cluster connects.
 	Empty RejoinState = iota
 	// Retiring: the member's previous log is gone, or may have lost a vote or an acknowledged entry. The node picks a new replica
 	// ID. Any remaining data is kept until every group has a quorum without it, because a forced recovery may need it.
@@ -36,8 +37,8 @@ const (
 )
 
 // Rejoin is the state machine that brings a node with an empty or lost log back into every group, in the role that its member
-// had. A member is a node number in the configuration; a replica is one log of that member, with its own Raft ID. One goroutine
-// calls Step, executes the requests that it returns, and passes their responses to Step.
+// had. A member is a node number in the configuration; a replica is one log of that member, with its own Raft ID. See [Identity]
+// for the other identifiers. One goroutine calls Step, executes the requests that it returns, and passes their responses to Step.
 //
 // A member that has lost its disk takes these steps:
 //
@@ -60,7 +61,7 @@ type Rejoin struct {
 	isWriting, isDiskFull bool
 
 	configured []*configuredNode // the other nodes of the configuration
-	// inboundPeer is a node that recently dialled this one with a UUID that this node does not have, or nil. dialedAt is when it did.
+	// inboundPeer is a peer that connected recently, at dialedAt, with a cluster UUID that differs from ours. Ours may be empty.
 	inboundPeer *NodeStatus
 	dialedAt    int64
 	// dialsForOtherReplicas maps each dialForOtherReplica to the time at which it was last seen.
@@ -70,9 +71,9 @@ type Rejoin struct {
 	proposal       string           // the UUID that this node currently proposes
 	proposalNumber int              // counts the changes of proposal
 
-	survey *survey   // while Retiring or Replaced
-	reset  *logReset // while Resetting
-	groups groupRejoins
+	quorumCheck *quorumCheck // while Retiring or Replaced
+	reset       *logReset    // while Resetting
+	groups      groupRejoins
 }
 
 // dialForOtherReplica records that a peer dialled this address expecting a different replica of this member. It proves that this node runs
@@ -121,7 +122,7 @@ type RejoinRequest struct {
 	// The remaining fields tell Step what the response is for.
 	probed         *configuredNode
 	proposalNumber int
-	survey         *survey
+	quorumCheck    *quorumCheck
 	group          *Group
 }
 
@@ -172,7 +173,7 @@ func NewRejoin(n *Node) *Rejoin {
 		}
 	}
 	if own := n.AdvertisedIdentity(); own.Cluster.UUID == "" {
-		metadata, _ := n.Wal().Metadata()
+		metadata, _ := n.WAL().Metadata()
 		r.record, _ = clusterid.Decode(metadata, own.Cluster.Generation) // OpenLog has checked it
 		r.state = Empty
 	}
@@ -223,16 +224,16 @@ func (r *Rejoin) transition() RejoinState {
 			return Retiring
 		}
 		if r.isReplaced() {
-			r.startSurvey(r.groupsWithData())
+			r.startQuorumCheck(r.groupsWithData())
 			return Replaced
 		}
 		r.joinRecoveredCluster()
 	case Replaced:
 		if !r.isReplaced() {
-			r.survey = nil
+			r.quorumCheck = nil
 			return Active
 		}
-		if r.survey.isComplete() && !n.ownLog.Load().isFencing.Load() {
+		if r.quorumCheck.isComplete() && !n.ownLog.Load().isFencing.Load() {
 			_ = n.Retire(sortedKeys(r.groups.replaced)[0], fmt.Errorf("another data directory has replaced this one as member %d", n.Member))
 		}
 	}
@@ -249,14 +250,14 @@ func (r *Rejoin) stepEmpty() RejoinState {
 		return Active
 	}
 	if r.completeBootstrap() {
-		return Empty
+		return Empty // until the UUID is durable
 	}
 	cluster := r.clusterToJoin()
 	switch {
 	case cluster == nil && n.Join: // wait to be added
 	case cluster == nil:
 		r.bootstrap() // does nothing while another initial member is silent or has data
-	case !n.isEmpty(): // not known to be empty until a group has checked for on-disk state
+	case !n.isConfirmedEmpty(): // wait until a group has checked for on-disk state
 	case n.Join:
 		r.pickReplicaID(&cluster.Identity)
 		r.reset = &logReset{}
@@ -275,7 +276,7 @@ func (r *Rejoin) stepRetiring() RejoinState {
 		r.waitReason = fmt.Sprintf("automatic rejoin requires a member ID of at most %d", replicaid.RandomMemberMax)
 		return Retiring
 	}
-	// Peers may reject the retired ID, so connect with the new one. The new ID is not stored until the survey below is complete.
+	// Peers may reject the retired ID, so connect with the new one. The new ID is not stored until the quorum check below is complete.
 	own := n.AdvertisedIdentity()
 	retiredID := n.ownLog.Load().id
 	if own.Cluster.UUID == "" {
@@ -286,24 +287,24 @@ func (r *Rejoin) stepRetiring() RejoinState {
 		r.pickReplicaID(own)
 	}
 	if n.AdvertisedIdentity().Cluster.UUID == "" || !n.hasAttemptedGroupStart() {
-		r.waitReason = "the log is kept until the other members dial this node and have a quorum without it"
+		r.waitReason = "the log is kept until the other members dial this node and confirm that they have a quorum"
 		return Retiring
 	}
-	// Ask the peers whether each group with data here has a quorum without this node. Without data, the survey is complete at once.
-	if r.survey == nil {
-		r.startSurvey(r.groupsWithData())
+	// Ask the peers whether each group with data here has a quorum without this node. Without data, the quorum check is complete at once.
+	if r.quorumCheck == nil {
+		r.startQuorumCheck(r.groupsWithData())
 	}
-	if !r.survey.isComplete() {
+	if !r.quorumCheck.isComplete() {
 		return Retiring
 	}
-	r.reset = &logReset{retirement: n.Retirement(), hasData: len(r.survey.groups) > 0, keepsSnapshots: r.survey.clusterListsOldLog}
-	r.survey, r.waitReason = nil, "creating a new log"
+	r.reset = &logReset{retirement: n.Retirement(), hasData: len(r.quorumCheck.groups) > 0, reusesSnapshots: r.quorumCheck.clusterListsOldLog}
+	r.quorumCheck, r.waitReason = nil, "creating a new log"
 	return Resetting
 }
 
-// isEmpty reports whether the node is known to have no UUID and no data. Only a state machine can read its on-disk state, so
-// isEmpty is false until the application has started a group.
-func (n *Node) isEmpty() bool {
+// isConfirmedEmpty reports whether the node is known to have no UUID and no data. Only a state machine can read its on-disk state, so
+// isConfirmedEmpty is false until the application has started a group.
+func (n *Node) isConfirmedEmpty() bool {
 	return n.AdvertisedIdentity().Cluster.UUID == "" && n.Retirement() == nil && n.hasAttemptedGroupStart()
 }
 
@@ -410,7 +411,7 @@ func (r *Rejoin) stepResetting() RejoinState {
 		r.writeDisk(func() error { return reset.run(n) })
 		return Resetting
 	}
-	n.Log.Info("new log created", "uuid", n.AdvertisedIdentity().Cluster.UUID, "old_one_kept", reset.hasData, "snapshots_used", reset.keepsSnapshots)
+	n.Logger.Info("new log created", "uuid", n.AdvertisedIdentity().Cluster.UUID, "old_one_kept", reset.hasData, "snapshots_used", reset.reusesSnapshots)
 	if reset.retirement != nil {
 		n.Process.Emit(Notification{Kind: LogReset, Detail: reset.retirement.Cause.Error()})
 	}
@@ -425,7 +426,7 @@ func (r *Rejoin) joinRecoveredCluster() {
 	if cluster == nil || cluster.Cluster.Generation <= n.AdvertisedIdentity().Cluster.Generation || !cluster.Cluster.IsDerived() {
 		return
 	}
-	if !replicaid.IsRandom(n.ID()) || len(r.groupsWithData()) > 0 {
+	if !replicaid.JoinedAfterBootstrap(n.ID()) || len(r.groupsWithData()) > 0 {
 		return
 	}
 	r.inboundPeer = nil
@@ -438,7 +439,7 @@ func (r *Rejoin) joinRecoveredCluster() {
 func (r *Rejoin) groupsWithData() []uint64 {
 	n, isUnidentified := r.node, r.node.ownLog.Load().isUnidentified
 	contents := n.Directory.Contents()
-	ids := slices.Concat(n.Wal().Groups(), contents.Snapshots)
+	ids := slices.Concat(n.WAL().Groups(), contents.Snapshots)
 	if isUnidentified {
 		ids = append(ids, contents.States...)
 	}
@@ -468,10 +469,10 @@ func (r *Rejoin) startRound() {
 		}
 	}
 	if r.state == Empty && r.waitReason != "" && r.round%logRounds == probeRounds {
-		n.Log.Info("waiting for the bootstrap", "reason", r.waitReason)
+		n.Logger.Info("waiting for the bootstrap", "reason", r.waitReason)
 	}
 	r.isDiskFull = false
-	r.continueSurvey()
+	r.continueQuorumCheck()
 	r.inspectGroups()
 	r.round++
 }
@@ -488,8 +489,8 @@ func (r *Rejoin) handleResponse(response *RejoinResponse) {
 	switch {
 	case response.Kind == Probe:
 		r.handleProbeResponse(response)
-	case response.survey != nil:
-		r.handleSurveyResponse(response)
+	case response.quorumCheck != nil:
+		r.handleQuorumCheckResponse(response)
 	case response.group != nil:
 		r.handleGroupResponse(response)
 	case response.Err == nil:
@@ -504,7 +505,7 @@ func (r *Rejoin) handleResponse(response *RejoinResponse) {
 
 func (r *Rejoin) setWaitReason(what string) {
 	if what != r.waitReason {
-		r.node.Log.Warn("waiting to create a new log", "reason", what)
+		r.node.Logger.Warn("waiting to create a new log", "reason", what)
 	}
 	r.waitReason = what
 }
@@ -517,7 +518,7 @@ func (n *Node) RetirementError() error {
 		return nil
 	}
 	if waits := n.Condition().WaitReason; waits != "" {
-		return fmt.Errorf("%w: %w: %s", ErrNewDisk, retirement.Cause, waits)
+		return fmt.Errorf("%w: %w: %s", ErrRejoining, retirement.Cause, waits)
 	}
-	return fmt.Errorf("%w: %w", ErrNewDisk, retirement.Cause)
+	return fmt.Errorf("%w: %w", ErrRejoining, retirement.Cause)
 }

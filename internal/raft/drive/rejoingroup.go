@@ -74,8 +74,8 @@ type groupRejoins struct {
 	// lastSeenAt maps each other replica of this member to the last time a leader was connected to it. For a replica that was never
 	// seen connected, it holds the time at which a leader first listed that replica.
 	lastSeenAt map[uint64]int64
-	// isAdmitted is true if at least one group lists this replica.
-	isAdmitted bool
+	// isListedInAnyGroup is true if at least one group lists this replica.
+	isListedInAnyGroup bool
 }
 
 func newGroupRejoins() groupRejoins {
@@ -100,13 +100,13 @@ const unlistedRounds = 10
 func (r *Rejoin) inspectGroups() {
 	n := r.node
 	peers := slices.Sorted(slices.Values(n.Network.Peers()))
-	r.groups.isAdmitted = false
+	r.groups.isListedInAnyGroup = false
 	n.Process.Each(func(g *Group) {
 		if !g.Started.Load() || g.Failure() != nil {
 			return
 		}
 		if !g.NodeRemoved() && IsMember(g.Applier.Membership().ConfState, n.ID()) {
-			r.groups.isAdmitted = true
+			r.groups.isListedInAnyGroup = true
 		}
 		progress, leader := g.progress.Load(), g.Leader.Load()
 		switch {
@@ -133,7 +133,7 @@ func (r *Rejoin) needsReport(g *Group) bool {
 	case IsMember(members, self):
 		return len(OtherReplicas(members, self)) > 0
 	}
-	return replicaid.IsRandom(self)
+	return replicaid.JoinedAfterBootstrap(self)
 }
 
 func (r *Rejoin) queryGroup(g *Group, request RejoinRequest) {
@@ -146,7 +146,7 @@ func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
 	g, report := response.group, &response.Report
 	delete(r.groups.requestPending, g.ID)
 	if response.Err != nil {
-		g.Log.Debug("rejoin attempt failed", "error", response.Err)
+		g.Logger.Debug("rejoin attempt failed", "error", response.Err)
 		return
 	}
 	if response.Kind == ChangeMembers {
@@ -168,7 +168,7 @@ func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
 func predecessors(members *apply.Membership, self uint64) []uint64 {
 	return slices.DeleteFunc(OtherReplicas(members.ConfState, self), func(id uint64) bool {
 		m, _ := members.Member(id)
-		return !replicaid.IsRandom(id) && m.Incarnation == 0 && slices.Contains(members.ConfState.GetLearners(), id)
+		return !replicaid.JoinedAfterBootstrap(id) && m.Incarnation == 0 && slices.Contains(members.ConfState.GetLearners(), id)
 	})
 }
 
@@ -187,7 +187,7 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 		return // a stale report from a deposed leader
 	}
 	wasDialed := r.wasDialedForPredecessor(members)
-	p.addressConfirmed = isListed || wasDialed || r.groups.isAdmitted
+	p.addressConfirmed = isListed || wasDialed || r.groups.isListedInAnyGroup
 	obstacle := r.replacementBlocker(report, p.addressConfirmed)
 
 	// Publish the progress for the status.
@@ -202,11 +202,11 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	}
 	before := g.progress.Swap(&p)
 	if p.waitReason != "" && (before == nil || before.waitReason != p.waitReason) {
-		g.Log.Info("rejoining with a new disk", "state", p.waitReason)
+		g.Logger.Info("rejoining with a new disk", "state", p.waitReason)
 	}
 
 	// Detect the opposite case: this replica is the old one, and another has replaced it.
-	wasListed := !replicaid.IsRandom(self) || g.NodeRemoved() || IsMember(applied.ConfState, self)
+	wasListed := !replicaid.JoinedAfterBootstrap(self) || g.NodeRemoved() || IsMember(applied.ConfState, self)
 	delete(r.groups.replaced, g.ID)
 	if p.state == joining && hasPredecessor && wasListed && wasDialed {
 		r.groups.replaced[g.ID] = true
@@ -294,10 +294,10 @@ func (r *Rejoin) replacementBlocker(report *GroupReport, addressConfirmed bool) 
 
 // isReplaced reports whether another replica has taken this one's place in every group, as far as this node knows.
 //
-// All groups share the log. So a replica that any group still lists keeps its log and its ID, and rejoins the other groups. That
-// is safe because the log is intact: to Raft it is a removed member that is added again. A replica also keeps its log if some
-// group has removed its member entirely, because the nodes of that group may reject its connections, and the survey would never
-// complete.
+// All groups share the log, so a replica that any group still lists is not retired. It rejoins the other groups under the same
+// ID, which is safe because the log is intact: Raft sees a removed member that is added again.
+//
+// A group in state unlisted does not count as replaced. Its nodes may reject this node, so the quorum check could never finish.
 func (r *Rejoin) isReplaced() bool {
 	if len(r.groups.replaced) == 0 {
 		return false
@@ -314,14 +314,14 @@ func (r *Rejoin) isReplaced() bool {
 			isOut[g.ID] = stateIn(applied.ConfState, n.ID()) == joining
 		}
 	})
-	log := n.Wal() // includes groups that the application has not started yet
+	log := n.WAL() // includes groups that the application has not started yet
 	return !slices.ContainsFunc(log.Groups(), func(id uint64) bool { return !isOut[id] && log.Group(id).LastIndex() > 0 })
 }
 
 // RejoinError describes what a rejoining replica is waiting for in this group. It returns nil if the replica is not rejoining.
 func (g *Group) RejoinError() error {
 	n, members, p := g.Node, g.Applier.Membership().ConfState, g.progress.Load()
-	if !replicaid.IsRandom(n.ID()) || g.NodeRemoved() {
+	if !replicaid.JoinedAfterBootstrap(n.ID()) || g.NodeRemoved() {
 		return nil
 	}
 	// The rejoin is complete only after the joint configuration: until then the predecessor counts as an unreachable voter.
@@ -341,7 +341,7 @@ func (g *Group) RejoinError() error {
 	case p != nil || g.Leader.Load() != 0:
 		waits = catchingUp
 	}
-	return fmt.Errorf("%w: group %d: %s", ErrNewDisk, g.ID, waits)
+	return fmt.Errorf("%w: group %d: %s", ErrRejoining, g.ID, waits)
 }
 
 // notAdded returns the error for calls to a group that does not list this replica yet.

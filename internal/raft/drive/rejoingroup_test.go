@@ -139,7 +139,7 @@ func TestWhatPreventsARejoin(t *testing.T) {
 					t.Errorf("asks for %q", got)
 				}
 			}
-			if err := k.ParticipationError(); !errors.Is(err, ErrNewDisk) || !errors.Is(err, c.class) || !strings.Contains(err.Error(), c.says) {
+			if err := k.ParticipationError(); !errors.Is(err, ErrRejoining) || !errors.Is(err, c.class) || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("the node says %q, want %v and %q", err, c.class, c.says)
 			}
 		})
@@ -198,7 +198,7 @@ func TestWhoAsksTheLeader(t *testing.T) {
 	} {
 		k := newRejoiner(t, c.self)
 		k.applies(c.members)
-		if err := k.RejoinError(); k.rejoin.needsReport(k.Group) != c.asks || errors.Is(err, ErrNewDisk) != c.isRejoining {
+		if err := k.RejoinError(); k.rejoin.needsReport(k.Group) != c.asks || errors.Is(err, ErrRejoining) != c.isRejoining {
 			t.Errorf("%s: asks: %t, %v; want %t, and rejoining: %t", name, k.rejoin.needsReport(k.Group), err, c.asks, c.isRejoining)
 		}
 	}
@@ -213,12 +213,12 @@ func TestWhoAsksTheLeader(t *testing.T) {
 func TestReplicaOfARemovedMemberWaitsToBeAdded(t *testing.T) {
 	k := newRejoiner(t, newDisk)
 	k.after(0, look(voters(2, 3)))
-	if err := k.ParticipationError(); errors.Is(err, ErrNewDisk) || !errors.Is(err, ErrNotAdded) || !strings.Contains(err.Error(), "does not have node 1 yet") {
+	if err := k.ParticipationError(); errors.Is(err, ErrRejoining) || !errors.Is(err, ErrNotAdded) || !strings.Contains(err.Error(), "does not have node 1 yet") {
 		t.Errorf("the node says %q", err)
 	}
 }
 
-// The nodes of a group that has removed the member may refuse it, so a survey of that group might never end.
+// The nodes of a group that has removed the member may refuse it, so a quorum check of that group might never end.
 func TestReplicaKeepsItsLogIfOneGroupHasRemovedItsMember(t *testing.T) {
 	for isReplaced, members := range map[bool]*pb.ConfState{true: voters(2, 3, newDisk), false: voters(2, 3)} {
 		k := newRejoiner(t, 1)

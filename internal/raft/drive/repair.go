@@ -29,8 +29,8 @@ type fetched struct {
 func (r *DeferredStart) fillHole() (bool, error) {
 	d := r.driver
 	if r.corruption == nil {
-		r.corruption, r.lacking = d.Wal().Corruption(), map[uint64]bool{}
-		d.Log.Warn("log is corrupted, requesting entries from peers", "error", r.corruption)
+		r.corruption, r.lacking = d.RaftLog().Corruption(), map[uint64]bool{}
+		d.Logger.Warn("log is corrupted, requesting entries from peers", "error", r.corruption)
 		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: r.corruption.FirstIndex, Detail: r.corruption.Error()})
 		r.askNow()
 		r.entries.clear()
@@ -66,15 +66,15 @@ func (r *DeferredStart) tryEntries(peer uint64, entries []*pb.Entry) (bool, erro
 	if len(entries) == 0 {
 		return false, nil
 	}
-	err := d.Node.Process.RunOnLogWriter(func() error { return d.Node.Wal().Repair(d.ID, entries) })
+	err := d.Node.Process.RunOnLogWriter(func() error { return d.Node.WAL().Repair(d.ID, entries) })
 	switch {
 	case err == nil:
 		last := entries[len(entries)-1].GetIndex()
-		d.Log.Info("log repaired", "from", peer, "first", entries[0].GetIndex(), "last", last)
+		d.Logger.Info("log repaired", "from", peer, "first", entries[0].GetIndex(), "last", last)
 		d.Observer.Emit(Notification{Kind: CorruptionRepaired, Peer: peer, Index: last})
 		return true, nil
 	case errors.Is(err, wal.ErrInvalid):
-		d.Log.Warn("entries from peer do not match the corrupted range", "from", peer, "error", err)
+		d.Logger.Warn("entries from peer do not match the corrupted range", "from", peer, "error", err)
 		return false, nil
 	}
 	return false, err
@@ -100,8 +100,8 @@ func (r *DeferredStart) forgetEntries() {
 
 // wantSnapshot begins to ask for a snapshot.
 func (r *DeferredStart) wantSnapshot() {
-	wanted := r.driver.Wal().Mark().Index
-	r.driver.Log.Warn("no usable snapshot covers the compacted log, requesting one from peers", "log_begins", wanted+1)
+	wanted := r.driver.RaftLog().Mark().Index
+	r.driver.Logger.Warn("no usable snapshot covers the compacted log, requesting one from peers", "log_begins", wanted+1)
 	r.driver.Observer.Emit(Notification{Kind: CorruptionFound, Index: wanted, Detail: "no usable snapshot covers the compacted log"})
 	r.askNow()
 	r.wantedIndex.Store(wanted)
@@ -139,7 +139,7 @@ func (r *DeferredStart) StoredSnapshot(from uint64, m *pb.Message, err error) {
 // adoptTerm stores the term of the peer that sent the snapshot, if it is higher.
 func (r *DeferredStart) adoptTerm() error {
 	d, term := r.driver, r.senderTerm.Load()
-	state := d.Wal().State()
+	state := d.RaftLog().State()
 	if term <= state.Term {
 		return nil
 	}

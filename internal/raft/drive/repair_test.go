@@ -172,13 +172,13 @@ func TestHoleIsFilledOrRetiresTheReplica(t *testing.T) {
 			f, d := newDamaged(t, 4)
 			a := startAsking(f, d)
 			a.wait(1)
-			damage := d.Wal().Corruption()
+			damage := d.RaftLog().Corruption()
 			for _, peer := range c.cannot {
 				a.hearFrame(peer, KindEntries, append(binary.LittleEndian.AppendUint64(nil, damage.FirstIndex), 0))
 			}
 			if c.can != 0 {
 				_, whole := newDamaged(t, 0)
-				entries, err := encodeEntries(whole.Wal(), damage.FirstIndex, damage.Resume)
+				entries, err := encodeEntries(whole.RaftLog(), damage.FirstIndex, damage.Resume)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -67,7 +67,7 @@ func (l *sessionLimit) revise(command []byte, index uint64) []byte {
 	}
 	if !l.isLogged {
 		l.isLogged = true
-		l.group.Log.Info("group has more than 4,096 sessions; releases 0.1 and 0.2 can no longer read its log")
+		l.group.Logger.Info("group has more than 4,096 sessions; releases 0.1 and 0.2 can no longer read its log")
 	}
 	return apply.OpenExtraSession()
 }

@@ -62,8 +62,8 @@ func TestShortageKeepsTheLogForAPeerThatCatchesUp(t *testing.T) {
 		d.Node.Disk.SetShortage(test.level)
 		d.setPin(2, pin{state: test.state, index: 40})
 		d.Snapshots.compactUpTo.Store(80)
-		if d.compact(); d.Wal().FirstIndex() != test.first {
-			t.Errorf("%+v: the log begins at %d", test, d.Wal().FirstIndex())
+		if d.compact(); d.RaftLog().FirstIndex() != test.first {
+			t.Errorf("%+v: the log begins at %d", test, d.RaftLog().FirstIndex())
 		}
 	}
 }
@@ -86,8 +86,8 @@ func TestShortageKeepsTheLogOfAStateOnDiskForFollowers(t *testing.T) {
 			t.Fatal(err)
 		}
 		d.Applier.stateCommits.index.Store(100)
-		if d.Applier.reclaimSpace(100); d.Wal().FirstIndex() != test.first {
-			t.Errorf("%+v: the log begins at %d", test, d.Wal().FirstIndex())
+		if d.Applier.reclaimSpace(100); d.RaftLog().FirstIndex() != test.first {
+			t.Errorf("%+v: the log begins at %d", test, d.RaftLog().FirstIndex())
 		}
 	}
 }

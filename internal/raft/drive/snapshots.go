@@ -60,15 +60,15 @@ type Snapshots struct {
 	Store SnapshotStore
 	// newest is the manifest of the snapshot that is sent to peers; nil when there is none. The apply stage writes it.
 	newest atomic.Pointer[snap.Manifest]
-	// pausedTotal and lastTook are the values of SnapshotStats, in nanoseconds.
-	pausedTotal, lastTook atomic.Int64
+	// applyBlockedTotal and lastTook are the values of SnapshotStats, in nanoseconds.
+	applyBlockedTotal, lastTook atomic.Int64
 	// stale is set if newest cannot be sent, because it is corrupt or the entries after it are unavailable.
 	stale atomic.Bool
-	// requested is set while a snapshot request is queued for the apply stage. It deduplicates raft's requests, which repeat
+	// requestQueued is set while a snapshot request is queued for the apply stage. It deduplicates raft's requests, which repeat
 	// with every heartbeat and would pile up behind a slow task.
-	requested atomic.Bool
-	// pausedUntil is the tick until which raft's requests are ignored; see failSnapshot.
-	pausedUntil atomic.Int64
+	requestQueued atomic.Bool
+	// backoffUntil is the tick until which raft's requests are ignored; see failSnapshot.
+	backoffUntil atomic.Int64
 	// logUnreadable is set if a log entry cannot be read. The log is then compacted up to the next snapshot.
 	logUnreadable atomic.Bool
 	// lastUsed is the tick at which newest was taken or last requested for a peer.
@@ -103,7 +103,7 @@ func (s *Snapshots) index() uint64 {
 func (a *Applier) maybeSnapshot(forPeer bool) {
 	g, o := a.group, &a.group.Node.Options
 	if forPeer {
-		g.Snapshots.requested.Store(false) // cleared first, because a later request may need a newer snapshot
+		g.Snapshots.requestQueued.Store(false) // cleared first, because a later request may need a newer snapshot
 		a.neededForPeers = true
 	}
 	if a.Applied() == 0 || a.snapshotting {
@@ -119,9 +119,9 @@ func (a *Applier) maybeSnapshot(forPeer bool) {
 	}
 	overThreshold := a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes
 	due := !onDisk && (overThreshold || a.dryRunPassed)
-	requested := a.neededForPeers || len(a.snapshotWaiters) > 0
-	if due || requested {
-		a.takeSnapshot(requested)
+	hasWaiters := a.neededForPeers || len(a.snapshotWaiters) > 0
+	if due || hasWaiters {
+		a.takeSnapshot(hasWaiters)
 	} else {
 		g.blockingSnapshot.cancelPending()
 	}
@@ -132,7 +132,7 @@ func (a *Applier) maybeSnapshot(forPeer bool) {
 // If the state machine supports Freeze, which captures a point-in-time view, the view is written in the background. Otherwise the
 // snapshot is blocking: the apply stage writes it, and only the fsync runs in the background. A blocking snapshot may be deferred,
 // so that the members do not all pause together (blockingsnapshot.go).
-func (a *Applier) takeSnapshot(requested bool) {
+func (a *Applier) takeSnapshot(hasWaiters bool) {
 	g := a.group
 	onDisk := g.DiskState != nil
 	start := g.Node.Clock.Now().Mono
@@ -140,7 +140,7 @@ func (a *Applier) takeSnapshot(requested bool) {
 	isBlocking := writeView == nil
 	if !isBlocking {
 		g.blockingSnapshot.cancelPending() // an earlier attempt may have scheduled a blocking snapshot
-	} else if started := a.tryStartBlocking(requested); !started {
+	} else if started := a.tryStartBlocking(hasWaiters); !started {
 		return
 	}
 
@@ -152,7 +152,7 @@ func (a *Applier) takeSnapshot(requested bool) {
 
 	w, err := a.createSnapshot(isBlocking)
 	paused := time.Duration(g.Node.Clock.Now().Mono - start)
-	g.Snapshots.pausedTotal.Add(int64(paused))
+	g.Snapshots.applyBlockedTotal.Add(int64(paused))
 	if isBlocking {
 		a.finishBlocking(paused)
 	}
@@ -230,8 +230,8 @@ func (a *Applier) finishSnapshot(c *snapshotResult) {
 	}
 	a.snapshotFailures = 0
 	m := &c.manifest
-	a.group.Log.Info("snapshot taken", "index", m.Index, "bytes", m.Size, "took", c.took,
-		"stood_still", c.paused)
+	a.group.Logger.Info("snapshot taken", "index", m.Index, "bytes", m.Size, "took", c.took,
+		"stood_still", c.paused) // how long apply was paused; the key is part of the JSON log format
 	a.group.Snapshots.lastTook.Store(int64(c.took))
 	a.group.Observer.Emit(Notification{Kind: SnapshotTaken, Index: m.Index, Term: m.Term, Bytes: m.Size, Took: c.took,
 		Paused: c.paused})
@@ -280,21 +280,21 @@ func (g *Group) compact() {
 	if oldest == 0 {
 		return // too few snapshots
 	}
-	upTo, files := oldest, []uint64(nil)
+	upTo, keepIndexes := oldest, []uint64(nil)
 	for _, h := range g.retentions(oldest) {
 		upTo = min(upTo, h.index)
 		if h.snapshot != 0 {
-			files = append(files, h.snapshot)
+			keepIndexes = append(keepIndexes, h.snapshot)
 		}
 	}
 	if newest := s.index(); g.DiskState != nil && newest < upTo {
 		s.stale.Store(true) // compaction leaves a gap between the newest snapshot and the log
 	} else {
-		files = append(files, newest) // for an on-disk state machine, this index may be below s.compactUpTo
+		keepIndexes = append(keepIndexes, newest) // for an on-disk state machine, this index may be below s.compactUpTo
 	}
 	g.ApplyStage.RunInBackground(func() {
-		if err := s.Store.RemoveBefore(oldest, files...); err != nil {
-			g.Log.Warn("failed to remove old snapshots", "before", oldest, "error", err)
+		if err := s.Store.RemoveBefore(oldest, keepIndexes...); err != nil {
+			g.Logger.Warn("failed to remove old snapshots", "before", oldest, "error", err)
 		}
 	})
 	g.compactLog(upTo)
@@ -312,7 +312,7 @@ func (g *Group) compactLog(index uint64) {
 		if g.Started.Load() && g.Failure() == nil {
 			upTo = min(index, g.compactable.Load())
 		}
-		err := n.Wal().Compact(g.ID, upTo)
+		err := n.WAL().Compact(g.ID, upTo)
 		isPartial := err == nil && upTo < index
 		if isPartial || errors.Is(err, wal.ErrDiskFull) {
 			n.Process.MaintainNextTick(func() { g.compactLog(index) })
@@ -389,10 +389,10 @@ func (a *Applier) notifyWaiters(err error) {
 // consecutive failure, raft's requests are ignored for an exponentially growing period.
 func (a *Applier) failSnapshot(err error) {
 	pause := a.group.Node.backoffTicks(max(a.snapshotFailures-1, 0))
-	a.group.Snapshots.pausedUntil.Store(a.group.Node.Peers.Ticks() + int64(pause))
+	a.group.Snapshots.backoffUntil.Store(a.group.Node.Peers.Ticks() + int64(pause))
 	a.snapshotFailures++
 	if !errors.Is(err, ErrClosed) {
-		a.group.Log.Error("failed to take snapshot", "error", err)
+		a.group.Logger.Error("failed to take snapshot", "error", err)
 		a.group.Observer.Emit(Notification{Kind: SnapshotFailed, Detail: "failed to take snapshot: " + err.Error()})
 	}
 	a.notifyWaiters(fmt.Errorf("node: group %d: failed to take snapshot: %w", a.group.ID, err))

@@ -215,7 +215,7 @@ func TestLogReachesTheOlderSnapshot(t *testing.T) {
 	for i := uint64(2); i <= 40; i++ {
 		update.Entries = append(update.Entries, &pb.Entry{Index: new(i), Term: new(uint64(1)), Type: pb.EntryNormal.Enum()})
 	}
-	if err := d.Node.Wal().Append([]wal.Update{update}, true); err != nil {
+	if err := d.Node.WAL().Append([]wal.Update{update}, true); err != nil {
 		t.Fatal(err)
 	}
 	store := &memSnapshots{}
@@ -227,7 +227,7 @@ func TestLogReachesTheOlderSnapshot(t *testing.T) {
 		if err := d.Applier.publishSnapshot(test.snapshot); err != nil {
 			t.Fatal(err)
 		}
-		if got := d.Wal().Mark().Index; got != test.begins {
+		if got := d.RaftLog().Mark().Index; got != test.begins {
 			t.Errorf("with a snapshot at %d the log begins after %d, want %d", test.snapshot, got, test.begins)
 		}
 	}

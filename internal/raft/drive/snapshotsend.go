@@ -31,7 +31,7 @@ func (s *storage) Snapshot() (*pb.Snapshot, error) {
 	}
 	snapshot, err := s.driver.SnapshotForPeers()
 	if err != nil && !errors.Is(err, raft.ErrSnapshotTemporarilyUnavailable) {
-		s.driver.Log.Error("failed to prepare snapshot for sending", "error", err)
+		s.driver.Logger.Error("failed to prepare snapshot for sending", "error", err)
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	return snapshot, err
@@ -42,7 +42,7 @@ func (s *storage) Snapshot() (*pb.Snapshot, error) {
 func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
 	m := g.Snapshots.sendable(g.conf.Load())
 	if m == nil {
-		if g.Node.Peers.Ticks() >= g.Snapshots.pausedUntil.Load() {
+		if g.Node.Peers.Ticks() >= g.Snapshots.backoffUntil.Load() {
 			g.requestSnapshot()
 		}
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
@@ -75,7 +75,7 @@ func includesMembers(snapshot, current *pb.ConfState) bool {
 // requestSnapshot requests a snapshot for followers, unless a request is already queued. The apply stage continues in
 // Applier.maybeSnapshot.
 func (g *Group) requestSnapshot() {
-	if g.Snapshots.requested.CompareAndSwap(false, true) {
+	if g.Snapshots.requestQueued.CompareAndSwap(false, true) {
 		g.ApplyStage.Enqueue(Task{snapshot: true})
 	}
 }
@@ -143,7 +143,7 @@ func (d *Driver) resumableSnapshot() *pb.Snapshot {
 		if p.state != pinSendFailed || isCorrupt || s.stale.Load() {
 			continue
 		}
-		hasLogGap := index+1 < d.Wal().FirstIndex()
+		hasLogGap := index+1 < d.RaftLog().FirstIndex()
 		if hasLogGap || !includesMembers(p.snapshot.GetMetadata().GetConfState(), d.conf.Load()) {
 			continue
 		}

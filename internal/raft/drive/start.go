@@ -23,7 +23,7 @@ func (d *Driver) Start() (mustWait bool, err error) {
 	n := d.Node
 	// Start runs again after a WAL reset, so drop everything that refers to the previous log.
 	d.startedWith = n.ownLog.Load()
-	d.wal.Store(n.Wal().Group(d.ID))
+	d.raftLog.Store(n.WAL().Group(d.ID))
 	d.removal.Store(nil)
 
 	isDiskStateAhead, err := d.openDiskState()
@@ -40,13 +40,13 @@ func (d *Driver) Start() (mustWait bool, err error) {
 
 	// A group with an empty log normally confirms its initial voters with its peers (confirmvoters.go). That is unnecessary if the
 	// voters were agreed at bootstrap, or if this replica is not one of them.
-	isBootstrapping := d.usesBootstrapVoters() && !hasElection(n.Wal())
+	isBootstrapping := d.usesBootstrapVoters() && !hasElection(n.WAL())
 	if d.awaitsLeaderSnapshot() || isBootstrapping {
 		d.NeedsVoterConfirmation.Store(false)
 	}
 	hasPeers := !d.isOnlyReplica()
 	needsConfirmation := d.NeedsVoterConfirmation.Load() && hasPeers
-	needsRepair := d.Wal().Corruption() != nil
+	needsRepair := d.RaftLog().Corruption() != nil
 	if needsConfirmation || needsRepair {
 		return true, nil
 	}
@@ -68,18 +68,18 @@ func (d *Driver) startCore() error {
 	if !d.Node.claimLog() {
 		return errRetired
 	}
-	if covered := d.Wal().CoveredCorruption(); covered != nil { // harmless, but the disk may be failing
+	if covered := d.RaftLog().CoveredCorruption(); covered != nil { // harmless, but the disk may be failing
 		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: covered.FirstIndex, Detail: "harmless, covered by a snapshot: " + covered.Error()})
 	}
 	isBootstrap := d.HasEmptyLog() && !d.awaitsLeaderSnapshot()
-	if err := d.bootstrap(); err != nil {
+	if err := d.bootstrapIfNew(); err != nil {
 		return err
 	}
 	if err := d.recoverState(); err != nil {
 		return err
 	}
-	state, applied := d.Wal().State(), d.Applier.Applied()
-	state.Commit = min(max(state.Commit, applied), d.Wal().LastIndex())
+	state, applied := d.RaftLog().State(), d.Applier.Applied()
+	state.Commit = min(max(state.Commit, applied), d.RaftLog().LastIndex())
 	core, err := d.newCore(state, isBootstrap)
 	if err != nil {
 		return err
@@ -87,8 +87,8 @@ func (d *Driver) startCore() error {
 	d.Term.Store(state.Term)
 	d.Commit.Store(state.Commit)
 	d.compactable.Store(applied)
-	d.Log.Info("group started", "term", state.Term, "commit", state.Commit, "applied", applied,
-		"last", d.Wal().LastIndex())
+	d.Logger.Info("group started", "term", state.Term, "commit", state.Commit, "applied", applied,
+		"last", d.RaftLog().LastIndex())
 	d.Observer.Emit(Notification{Kind: GroupStarted, Term: state.Term, Index: applied})
 	d.publishMembers(core)
 	d.Observer.OnStart()
@@ -100,7 +100,7 @@ func (d *Driver) startCore() error {
 // recoverState restores the state machine from the first source that works: its on-disk state, the newest usable snapshot, an
 // older snapshot, or the initial state if the log was never compacted.
 func (g *Group) recoverState() error {
-	mark, a := g.Wal().Mark(), g.Applier // the mark is the position up to which the log is compacted
+	mark, a := g.RaftLog().Mark(), g.Applier // the mark is the position up to which the log is compacted
 	if resumed, err := g.resumeFromDiskState(mark); resumed || err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (g *Group) recoverState() error {
 		if errors.Is(err, ErrClosed) {
 			return err
 		}
-		g.Log.Error("cannot restore snapshot, trying an older one", "index", m.Index, "error", err)
+		g.Logger.Error("cannot restore snapshot, trying an older one", "index", m.Index, "error", err)
 		g.Observer.Emit(Notification{Kind: CorruptionFound, Index: m.Index, Detail: err.Error()})
 		failures = append(failures, err)
 		if err := g.discardDiskState(); err != nil {
@@ -148,8 +148,8 @@ func (g *Group) recoverState() error {
 	return a.commitRestored()
 }
 
-// markRunning lets the group admit commands, which are queued behind EventStart. It must run before Start returns and before the
-// core handles any input. Either can happen first, so both the starting goroutine and the event loop call it.
+// markRunning lets the group admit commands, which are queued behind EventStart. The event loop may handle EventStart before or
+// after Start returns, so both call markRunning.
 func (g *Group) markRunning() {
 	g.NeedsVoterConfirmation.Store(false)
 	g.startedAt.Store(g.Node.Peers.Ticks())
@@ -164,7 +164,7 @@ func (d *Driver) newCore(state wal.State, isBootstrap bool) (*replica.Replica, e
 		ID:                   d.Node.ID(),
 		ElectionTicks:        o.ElectionTicks,
 		HeartbeatTicks:       o.HeartbeatTicks,
-		Storage:              &storage{Group: d.Wal(), driver: d, hardState: state, confState: members.ConfState},
+		Storage:              &storage{Group: d.RaftLog(), driver: d, hardState: state, confState: members.ConfState},
 		Applied:              d.Applier.Applied(),
 		Version:              members.Version,
 		Lease:                o.Lease,
@@ -176,7 +176,7 @@ func (d *Driver) newCore(state wal.State, isBootstrap bool) (*replica.Replica, e
 		RewriteSystemCommand: (&sessionLimit{group: d.Group}).revise,
 		Admit:                d.Node.reserveMemory,
 		Scratch:              &d.loop.scratch,
-		Logger:               raftLogger{d.Log},
+		Logger:               raftLogger{d.Logger},
 	})
 }
 
@@ -187,11 +187,11 @@ const appendsAhead = 1
 // bootstrapTerm is the term of the implicit snapshot at index 1.
 const bootstrapTerm = 1
 
-// bootstrap writes the initial state of a new group, and does nothing on a restart. All initial members start from the same
+// bootstrapIfNew writes the initial state of a new group, and does nothing on a restart. All initial members start from the same
 // implicit snapshot at index 1, which holds the membership and an empty state machine. Any other node stays empty until a leader
 // sends it a snapshot.
-func (g *Group) bootstrap() error {
-	if g.Wal().LastIndex() > 0 || g.Wal().State() != (wal.State{}) || g.awaitsLeaderSnapshot() {
+func (g *Group) bootstrapIfNew() error {
+	if g.RaftLog().LastIndex() > 0 || g.RaftLog().State() != (wal.State{}) || g.awaitsLeaderSnapshot() {
 		return nil
 	}
 	return g.Node.Process.Append(wal.Update{
@@ -216,22 +216,22 @@ func (g *Group) usesBootstrapVoters() bool {
 
 // HasEmptyLog reports whether the group's log is empty and not corrupted.
 func (g *Group) HasEmptyLog() bool {
-	return g.Wal().LastIndex() == 0 && g.Wal().State() == (wal.State{}) && g.Wal().Corruption() == nil
+	return g.RaftLog().LastIndex() == 0 && g.RaftLog().State() == (wal.State{}) && g.RaftLog().Corruption() == nil
 }
 
 // awaitsLeaderSnapshot reports whether the group must wait for a snapshot from a leader: its log is empty and this replica is not an
 // initial voter, as after a rejoin. Such a replica must not bootstrap, because its configured initial voters may be out of date,
 // and applying configuration changes to the wrong initial voters would produce the wrong membership.
 func (g *Group) awaitsLeaderSnapshot() bool {
-	isInitialVoter := slices.Contains(g.initialVoters().GetVoters(), g.Node.ID()) && !g.missedBootstrap.Load() && g.Wal().State() == (wal.State{})
-	return g.Wal().LastIndex() == 0 && !isInitialVoter
+	isInitialVoter := slices.Contains(g.initialVoters().GetVoters(), g.Node.ID()) && !g.missedBootstrap.Load() && g.RaftLog().State() == (wal.State{})
+	return g.RaftLog().LastIndex() == 0 && !isInitialVoter
 }
 
 // predatesLogReset reports whether a snapshot or on-disk state predates a WAL reset, and the new log is still empty. The group can start
 // from such data, because it contains only committed entries.
 func (g *Group) predatesLogReset(m *snap.Manifest) bool {
 	self := g.Node.ID()
-	return replicaid.IsRandom(self) && g.Wal().LastIndex() == 0 && !IsMember(m.ConfState, self)
+	return replicaid.JoinedAfterBootstrap(self) && g.RaftLog().LastIndex() == 0 && !IsMember(m.ConfState, self)
 }
 
 // isOnlyReplica reports whether no other node can have a copy of the group's data. A learner in the newest snapshot counts as a
@@ -243,7 +243,7 @@ func (g *Group) isOnlyReplica() bool {
 
 // knownMembers returns the newest membership on disk, for a group that has not started.
 func (g *Group) knownMembers() *pb.ConfState {
-	snapshots, mark := g.Snapshots.Store.List(), g.Wal().Mark()
+	snapshots, mark := g.Snapshots.Store.List(), g.RaftLog().Mark()
 	if m := g.diskStateAtStart.Load(); m != nil && m.Index >= mark.Index && (len(snapshots) == 0 || m.Index >= snapshots[0].Index) {
 		return m.ConfState
 	}
@@ -283,20 +283,20 @@ func (g *Group) usableSnapshots(mark wal.Mark) []snap.Manifest {
 
 // continuesFrom reports whether the log matches the index and term of a snapshot.
 func (g *Group) continuesFrom(m *snap.Manifest, mark wal.Mark) bool {
-	if m.Index < mark.Index || m.Index > g.Wal().LastIndex() {
+	if m.Index < mark.Index || m.Index > g.RaftLog().LastIndex() {
 		return false
 	}
-	term, err := g.Wal().Term(m.Index)
+	term, err := g.RaftLog().Term(m.Index)
 	return err == nil && term == m.Term
 }
 
 // replacesLog reports whether a snapshot is ahead of the log or conflicts with it. A snapshot contains only committed entries,
 // so it takes precedence.
 func (g *Group) replacesLog(m *snap.Manifest) bool {
-	if m.Index > g.Wal().LastIndex() {
+	if m.Index > g.RaftLog().LastIndex() {
 		return true
 	}
-	term, err := g.Wal().Term(m.Index)
+	term, err := g.RaftLog().Term(m.Index)
 	return err == nil && term != m.Term
 }
 
@@ -305,7 +305,7 @@ func (g *Group) resetLogAfter(m *snap.Manifest) error {
 	if !g.replacesLog(m) {
 		return nil
 	}
-	state := g.Wal().State()
+	state := g.RaftLog().State()
 	if m.Term > state.Term {
 		state.Term, state.Vote = m.Term, 0
 	}
@@ -317,7 +317,7 @@ func (g *Group) resetLogAfter(m *snap.Manifest) error {
 // checkLog handles data loss in the group's log. It retires the replica if the log has lost its tail, and returns an error if no
 // peer can have the lost data. A corrupted range that is followed by intact entries is left for DeferredStart to repair.
 func (d *Driver) checkLog(isDiskStateAhead bool) (hasLostTail bool, err error) {
-	n, corruption := d.Node, d.Wal().Corruption()
+	n, corruption := d.Node, d.RaftLog().Corruption()
 	if corruption == nil && !isDiskStateAhead {
 		return false, nil
 	}
@@ -337,7 +337,7 @@ func (d *Driver) checkLog(isDiskStateAhead bool) (hasLostTail bool, err error) {
 
 	applied := d.diskStateAtStart.Load().Index
 	err = fmt.Errorf("the log has lost its tail: its last index is %d, but the on-disk state has applied index %d",
-		d.Wal().LastIndex(), applied)
+		d.RaftLog().LastIndex(), applied)
 	d.Observer.Emit(Notification{Kind: CorruptionFound, Index: applied, Detail: err.Error()})
 	if !isOnlyReplica || n.HasConfiguredPeers { // other groups share the WAL, and may have lost entries too
 		err = n.Retire(d.ID, err)

@@ -97,14 +97,14 @@ func (g *Group) serveTerm(from uint64) error {
 		}
 	case g.Started.Load() && g.Failure() == nil && g.MembersSettled():
 		p.Members = g.conf.Load() // first: the term must be at least that in which they were committed
-		p.Term, p.Last = g.Term.Load(), g.Wal().LastIndex()
+		p.Term, p.Last = g.Term.Load(), g.RaftLog().LastIndex()
 	default:
 		return nil
 	}
-	if p.isNew() && replicaid.IsRandom(g.Node.ID()) && !g.CreatedAtRuntime {
+	if p.isNew() && replicaid.JoinedAfterBootstrap(g.Node.ID()) && !g.CreatedAtRuntime {
 		return nil
 	}
-	if p.isNew() && hasElection(g.Node.Wal()) {
+	if p.isNew() && hasElection(g.Node.WAL()) {
 		p.Last = 1 - p.Term
 	}
 	payload := binary.LittleEndian.AppendUint64(nil, p.Term)
@@ -127,17 +127,17 @@ func (g *Group) serveFetch(from uint64, payload []byte) error {
 		return ErrFrame
 	}
 	g.Node.Process.Read(func() {
-		reply, err := encodeEntries(g.Wal(), first, last)
+		reply, err := encodeEntries(g.RaftLog(), first, last)
 		if err != nil && !g.Started.Load() {
 			return // they may be after a hole that is being filled
 		}
 		if err != nil {
-			g.Log.Info("cannot serve repair request", "from", from, "first", first, "last", last,
+			g.Logger.Info("cannot serve repair request", "from", from, "first", first, "last", last,
 				"error", err)
 			reply = binary.AppendUvarint(binary.LittleEndian.AppendUint64(nil, first), 0)
 		}
 		if err := g.Node.Network.Send(from, g.ID, KindEntries, reply); err != nil {
-			g.Log.Debug("cannot send entries for repair", "to", from, "error", err)
+			g.Logger.Debug("cannot send entries for repair", "to", from, "error", err)
 		}
 	})
 	return nil

@@ -38,7 +38,7 @@ type stateCommits struct {
 
 // resetCommits resets the bookkeeping for a state that is committed up to index.
 func (a *Applier) resetCommits(index uint64) {
-	c, mark := &a.stateCommits, a.group.Wal().Mark().Index
+	c, mark := &a.stateCommits, a.group.RaftLog().Mark().Index
 	c.index.Store(index)
 	c.first.Store(0)
 	c.bytes, c.tail, a.entriesSince, a.bytesSince = 0, mark, 0, 0
@@ -218,7 +218,7 @@ func (a *Applier) commitOnClose() {
 		return
 	}
 	if err := a.commitState(); err != nil {
-		a.group.Log.Error("failed to commit on-disk state; the log will be replayed at the next startup", "error", err)
+		a.group.Logger.Error("failed to commit on-disk state; the log will be replayed at the next startup", "error", err)
 	}
 }
 
@@ -256,7 +256,7 @@ func (a *Applier) dropSnapshot() {
 	a.trimTo(a.stateCommits.tail)
 	g.ApplyStage.RunInBackground(func() {
 		if err := s.Store.RemoveBefore(index + 1); err != nil {
-			g.Log.Warn("failed to remove snapshot", "index", index, "error", err)
+			g.Logger.Warn("failed to remove snapshot", "index", index, "error", err)
 		}
 	})
 }

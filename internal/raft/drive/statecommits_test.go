@@ -39,7 +39,7 @@ func newCounted(t *testing.T, members []uint64, entries uint64) (*Driver, *count
 	for i := uint64(2); i <= entries; i++ {
 		update.Entries = append(update.Entries, &pb.Entry{Index: new(i), Term: new(uint64(1)), Type: pb.EntryNormal.Enum()})
 	}
-	if err := d.Node.Wal().Append([]wal.Update{update}, true); err != nil {
+	if err := d.Node.WAL().Append([]wal.Update{update}, true); err != nil {
 		t.Fatal(err)
 	}
 	s := &countedStage{ReplicatedState: d.Applier.state, index: 1}
@@ -63,7 +63,7 @@ func TestCommitsTruncateTheLog(t *testing.T) {
 			if err := d.Applier.recordApplied(0); err != nil {
 				t.Fatal(err)
 			}
-			begins, committed := d.Wal().Mark().Index, d.Applier.PersistedIndex()
+			begins, committed := d.RaftLog().Mark().Index, d.Applier.PersistedIndex()
 			kept := s.index - begins
 			if begins > max(committed, 1) || kept > 2*budget+10 || len(members) > 1 && s.index > budget && kept < budget {
 				t.Fatalf("members %v: at index %d, committed up to %d, the log begins after %d", members, s.index, committed, begins)
@@ -154,7 +154,7 @@ func TestSnapshotStaysForTheNextPeer(t *testing.T) {
 	if m := d.Snapshots.sendable(d.Applier.Membership().ConfState); m != nil && files.before > 40 && !slices.Contains(files.except, 40) {
 		t.Error("raft is offered a snapshot whose file was removed")
 	}
-	if first := d.Wal().FirstIndex(); first != 41 {
+	if first := d.RaftLog().FirstIndex(); first != 41 {
 		t.Errorf("the log begins at index %d, want 41", first)
 	}
 }
@@ -206,7 +206,7 @@ func TestElectionWhileManyEntriesAreApplied(t *testing.T) {
 	in = f.inbox.Take()
 	d.Step(&in)
 	d.compactLog(last - 5)
-	if first := d.Wal().FirstIndex(); first != last-4 {
+	if first := d.RaftLog().FirstIndex(); first != last-4 {
 		t.Errorf("the log begins at index %d when raft knows what is applied, want %d", first, last-4)
 	}
 }

@@ -72,7 +72,7 @@ func (s *storage) Entries(lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 			return nil, fmt.Errorf("entry %d is committed but %w; restart this node to fetch the "+
 				"entry from the other members: %w", next, errUnreadable, err)
 		}
-		g.Log.Error("failed to read applied log entry; compacting the log to discard it", "index", next, "error", err)
+		g.Logger.Error("failed to read applied log entry; compacting the log to discard it", "index", next, "error", err)
 		g.Observer.Emit(Notification{Kind: CorruptionFound, Index: next, Detail: err.Error()})
 		g.CompactUnreadableLog()
 		return nil, raft.ErrCompacted

@@ -28,7 +28,7 @@ func TestElectionReadsNothing(t *testing.T) {
 			if err := d.startCore(); err != nil {
 				t.Fatal(err)
 			}
-			term, first := d.Wal().State().Term, d.Wal().LastIndex()+1
+			term, first := d.RaftLog().State().Term, d.RaftLog().LastIndex()+1
 			list := make([]*pb.Entry, 3001)
 			list[3000] = c.last
 			for i := range list {
@@ -39,7 +39,7 @@ func TestElectionReadsNothing(t *testing.T) {
 				State: &wal.State{Term: term, Commit: c.last.GetIndex()}}); err != nil {
 				t.Fatal(err)
 			}
-			if err := d.Node.Wal().Close(); err != nil {
+			if err := d.Node.WAL().Close(); err != nil {
 				t.Fatal(err)
 			}
 			setLog(d.Node, f.openLog()) // with nothing in its cache

@@ -58,7 +58,7 @@ func (d *Driver) transferIfUnhealthy(diskHangs bool) {
 	if again != nil {
 		again.start(now, int64(d.Node.ElectionTicks))
 	}
-	d.Log.Warn(why+": transferring leadership", "to", to)
+	d.Logger.Warn(why+": transferring leadership", "to", to)
 }
 
 // transferToAvailable starts a transfer to the voter with the highest rank, and returns its ID, or 0 if there is none. Members that

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// AppendRequest is an element of the Ready channel, which connects the event loops to the log writer. It holds the part of a raft
+// AppendRequest is an element of the log writer's queue, which connects the event loops to the log writer. It holds the part of a raft
 // Ready that must be persisted.
 type AppendRequest struct {
 	Driver *Driver
@@ -179,7 +179,7 @@ func (n *Node) CommitIndexUpdates() (updates []wal.Update) {
 		return nil // appends were dropped, so the log may not contain the committed entries
 	}
 	n.Process.Each(func(g *Group) {
-		state, commit := g.Wal().State(), g.Commit.Load()
+		state, commit := g.RaftLog().State(), g.Commit.Load()
 		if g.Started.Load() && g.Failure() == nil && commit > state.Commit {
 			state.Commit = commit
 			updates = append(updates, wal.Update{Group: g.ID, State: &state})

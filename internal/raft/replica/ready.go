@@ -106,24 +106,24 @@ func (r *Replica) HasReady() bool {
 
 // Ready proposes the queued commands and returns the pending work.
 //
-// clock is the timestamp for new entries, in Unix nanoseconds. mono is a monotonic time in nanoseconds, used to
+// timestamp is the time for new entries, in Unix nanoseconds. elapsed is a monotonic time in nanoseconds, used to
 // expire leases; it must come from a clock that never pauses. The caller must read both clocks after its last call
 // to Read, and must call no other method between HasReady and Ready.
-func (r *Replica) Ready(clock, mono int64) Ready {
+func (r *Replica) Ready(timestamp, elapsed int64) Ready {
 	out := &r.out
 	r.stepped = 0
 
 	// Pass the queued membership change, commands and reads to raft.
 	r.proposeChange()
-	r.propose(clock, out)
-	r.routeReads(mono, out)
+	r.propose(timestamp, out)
+	r.routeReads(elapsed, out)
 	if r.canStartRound() {
-		r.rn.ReadIndex(readID(r.reads.start(r.readLeader(), r.term, mono)))
+		r.rn.ReadIndex(readID(r.reads.start(r.readLeader(), r.term, elapsed)))
 	}
 
 	// Collect raft's output, and add the messages that this package generates.
 	if r.rn.HasReady() {
-		r.handleRaftReady(mono, out)
+		r.handleRaftReady(elapsed, out)
 	}
 	r.respondToOwnPoll(out)
 	r.sendComparisonResponses(out)
@@ -156,7 +156,7 @@ func (r *Replica) Ready(clock, mono int64) Ready {
 //   - A membership change has paused proposals until all earlier entries are applied.
 //
 // Commands also stay queued while the log writer is backlogged, because the caller then stops calling Ready; see
-// Redirect.
+// TakeForwards.
 func (r *Replica) canDrainQueue() bool {
 	if len(r.queue) == 0 || r.uncommittedFull || r.delayed || r.forwardFailed {
 		return false
@@ -303,11 +303,11 @@ func (r *Replica) packOne(now int64, index uint64, out *Ready) (*Batch, []byte) 
 }
 
 // handleRaftReady takes raft's Ready and routes its messages to the log writer, the apply stage and the network.
-func (r *Replica) handleRaftReady(mono int64, out *Ready) {
+func (r *Replica) handleRaftReady(elapsed int64, out *Ready) {
 	r.inRaftReady = true
 	rd := r.rn.Ready()
 	r.inRaftReady = false
-	r.assignIndexes(rd.Entries, mono)
+	r.assignIndexes(rd.Entries, elapsed)
 	r.updateState(rd, out)
 	var afterSync []*pb.Message
 	toPeers := rd.Messages[:0] // raft no longer uses the slice
@@ -364,7 +364,7 @@ func (r *Replica) handleRaftReady(mono int64, out *Ready) {
 
 // assignIndexes records the new end of the log, and sets the index and term of each batch in r.proposed. Raft has
 // processed no message since those batches were proposed, so they correspond to the last entries.
-func (r *Replica) assignIndexes(entries []*pb.Entry, mono int64) {
+func (r *Replica) assignIndexes(entries []*pb.Entry, elapsed int64) {
 	if len(entries) > 0 {
 		r.last = entries[len(entries)-1].GetIndex()
 		r.terms.append(entries)
@@ -377,7 +377,7 @@ func (r *Replica) assignIndexes(entries []*pb.Entry, mono int64) {
 		b.Index, b.Term = own[i].GetIndex(), own[i].GetTerm()
 		r.uncommitted.add(b)
 		if b.change == nil {
-			r.pace.onPacked(b.Index, mono)
+			r.pace.onPacked(b.Index, elapsed)
 		}
 	}
 	r.proposed = nil
@@ -563,9 +563,9 @@ func (r *Replica) handleRejectedProposal(packed []*Batch, err error, out *Ready)
 	r.uncommittedFull = true
 }
 
-// Redirect performs only the forwarding part of Ready, and also returns the leader's ID. It lets a follower forward
+// TakeForwards performs only the forwarding part of Ready, and also returns the leader's ID. It lets a follower forward
 // commands while its log writer is backlogged. It does nothing on the leader.
-func (r *Replica) Redirect() (out Ready, leader uint64) {
+func (r *Replica) TakeForwards() (out Ready, leader uint64) {
 	if status := r.rn.BasicStatus(); status.RaftState != raft.StateLeader && r.canDrainQueue() {
 		r.forward(&out)
 		leader = status.Lead

@@ -284,16 +284,16 @@ func (r *Replica) Ack(m *pb.Message) {
 	}
 }
 
-// Appended notifies the replica that an Append containing entries is durable, so the leader may start another. mono
+// Appended notifies the replica that an Append containing entries is durable, so the leader may start another. elapsed
 // is the monotonic time, as in Ready.
-func (r *Replica) Appended(mono int64) {
+func (r *Replica) Appended(elapsed int64) {
 	r.unsyncedAppends--
-	r.pace.onDurable(mono)
+	r.pace.onDurable(elapsed)
 }
 
 // Applied records the monotonic time at which the entries acknowledged through Ack were applied. The leader uses
 // the measurement to decide how long to batch commands.
-func (r *Replica) Applied(mono int64) { r.pace.onApplied(r.members.applied.index, mono) }
+func (r *Replica) Applied(elapsed int64) { r.pace.onApplied(r.members.applied.index, elapsed) }
 
 // ReadsServed notifies the replica that the reads returned in Ready.Reads have been served.
 func (r *Replica) ReadsServed() { r.reads.serving = false }

@@ -12,14 +12,14 @@ func TestAnIdTellsItsMember(t *testing.T) {
 		seen := map[uint64]bool{member: true}
 		for _, random := range []uint64{0, 1 << 16, 1 << 61, math.MaxUint64} {
 			id := replicaid.New(member, random)
-			if seen[id] || !replicaid.IsRandom(id) || replicaid.Member(id) != member || id > math.MaxInt64 {
+			if seen[id] || !replicaid.JoinedAfterBootstrap(id) || replicaid.Member(id) != member || id > math.MaxInt64 {
 				t.Errorf("member %d, random %#x: id %#x, which is of member %d", member, random, id, replicaid.Member(id))
 			}
 			seen[id] = true
 		}
 	}
 	for _, first := range []uint64{0, 1, replicaid.RandomMemberMax + 1, replicaid.MemberMax} {
-		if replicaid.IsRandom(first) || replicaid.Member(first) != first {
+		if replicaid.JoinedAfterBootstrap(first) || replicaid.Member(first) != first {
 			t.Errorf("%d is taken for a new replica of member %d", first, replicaid.Member(first))
 		}
 	}

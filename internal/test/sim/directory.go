@@ -130,7 +130,7 @@ type dataDirectory struct{ *process }
 // OpenLog also checks the log against what it has promised.
 func (d dataDirectory) OpenLog(o wal.Options) (log *wal.Log, err error) {
 	h, c := d.h, &d.w.plan.config
-	o.FS, o.Dir, o.Rand, o.Logger = h.files, walDir, randReader{d.w.rng.identity}, d.node.Log
+	o.FS, o.Dir, o.Rand, o.Logger = h.files, walDir, randReader{d.w.rng.identity}, d.node.Logger
 	o.SegmentBytes, o.CacheBytes, o.Snapshots = c.segmentBytes, c.cacheBytes, h.snaps.intact
 	o.KeepIfEndLost, o.Inline = true, true
 	o.Now = func() time.Time { return time.Unix(0, h.local()) }

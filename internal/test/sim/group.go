@@ -53,7 +53,7 @@ func newGroup(p *process, id uint64) *group {
 	g.machine.slow = p.w.plan.config.standstill != 0
 	g.turns = g.applyAll
 	g.heard = p.h.promises[id].heard
-	shared := &drive.Group{ID: id, Node: p.node, Log: p.w.logger(p.h.id, id),
+	shared := &drive.Group{ID: id, Node: p.node, Logger: p.w.logger(p.h.id, id),
 		Events: g, ApplyStage: g, Limiter: g, SnapshotSender: g, Observer: g}
 	if p.h.isFirst() {
 		shared.InitialMembers = p.w.voters()
@@ -107,7 +107,7 @@ func (g *group) OnStartupResponse() {
 func (g *group) OnStart() {
 	h := g.p.h
 	h.weak[g.id], h.bare[g.id] = h.lacks(g.id), false
-	g.handed = viewOf(g.p.h, g.drive.Wal())
+	g.handed = viewOf(g.p.h, g.drive.RaftLog())
 	g.term, g.commit = g.drive.Term.Load(), g.drive.Commit.Load()
 	g.checkWhole()
 	g.w.stats.reached.add(inherited, g.p.retirement != nil && g.applied() > 0)
@@ -222,7 +222,7 @@ func (g *group) Emit(e drive.Notification) {
 		g.checkStopped(errors.New(e.Detail))
 	case drive.CorruptionRepaired:
 		g.w.stats.mended++
-		g.p.h.mended(g.id, g.drive.Wal())
+		g.p.h.mended(g.id, g.drive.RaftLog())
 	}
 }
 

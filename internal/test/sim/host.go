@@ -263,7 +263,7 @@ func (h *host) stop() {
 		h.lose(true)
 		return
 	}
-	if n := h.disk.OpenHandles(); n != 0 && p.node.Wal().Err() == nil {
+	if n := h.disk.OpenHandles(); n != 0 && p.node.WAL().Err() == nil {
 		h.w.violated("order", "node %d has %d files open after it stopped", h.id, n)
 	}
 	h.disk.Kill()

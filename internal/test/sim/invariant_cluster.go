@@ -21,7 +21,7 @@ func (p *process) noteCluster() {
 		return
 	}
 	h.uuid = p.node.AdvertisedIdentity().Cluster.UUID
-	h.metadata, _ = p.node.Wal().Metadata()
+	h.metadata, _ = p.node.WAL().Metadata()
 	for _, other := range p.w.hosts {
 		if h.uuid != "" && other.uuid != "" && other.uuid != h.uuid {
 			p.w.violated("one bootstrap", "node %d has the UUID %s, and node %d has %s", h.id, h.uuid, other.id, other.uuid)

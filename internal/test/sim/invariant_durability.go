@@ -41,7 +41,7 @@ func (h *host) promiseBatch(batch []drive.AppendRequest) {
 			}
 		}
 		if h.awaited[r.Driver.ID] != (indexTerm{}) && !h.lacks(r.Driver.ID) {
-			h.weak[r.Driver.ID] = h.misread || r.Driver.Wal().Corruption() != nil
+			h.weak[r.Driver.ID] = h.misread || r.Driver.RaftLog().Corruption() != nil
 		}
 	}
 }

@@ -43,7 +43,7 @@ func (g *group) check() {
 }
 
 func (g *group) checkOrder(s replica.Status) {
-	purged, last, applied := g.drive.Wal().Mark().Index, s.LastIndex, g.applied()
+	purged, last, applied := g.drive.RaftLog().Mark().Index, s.LastIndex, g.applied()
 	snapshot := uint64(0)
 	if m := g.drive.Snapshots.Newest(); m != nil {
 		snapshot = m.Index

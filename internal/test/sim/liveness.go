@@ -280,7 +280,7 @@ func (w *world) idle() string {
 		if p == nil {
 			continue // lost
 		}
-		if p.forwards.Len() > 0 || len(p.writer.queue) > 0 || p.loop.Unread() > 0 {
+		if p.forwards.Len() > 0 || len(p.writer.queue) > 0 || p.loop.QueuedAppends() > 0 {
 			return "node " + idString(h.id) + " has something in its queues"
 		}
 		for _, g := range p.groups {

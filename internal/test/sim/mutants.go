@@ -70,7 +70,7 @@ func (w *world) mutateUpdates(p *process, updates []wal.Update) []wal.Update {
 		case w.is(forgetTerm):
 			u.State = nil
 		case w.is(forgetTruncation) && len(u.Entries) > 0 && u.Mark == nil:
-			last := p.node.Wal().Group(u.Group).LastIndex()
+			last := p.node.WAL().Group(u.Group).LastIndex()
 			if n := u.Entries[0].GetIndex(); n <= last {
 				u.Entries = u.Entries[min(uint64(len(u.Entries)), last+1-n):]
 			}

@@ -119,7 +119,7 @@ const tagBase = 1 << 40
 // configuration.
 func (o *groupOracle) tagOf(data []byte) *change {
 	for _, m := range namedIn(data) {
-		if m.ID > tagBase && !replicaid.IsRandom(m.ID) {
+		if m.ID > tagBase && !replicaid.JoinedAfterBootstrap(m.ID) {
 			return o.w.changes[m.ID-tagBase-1]
 		}
 	}
@@ -426,7 +426,7 @@ func (g *group) tickTransfer() {
 		return
 	}
 	t.ticks++
-	if g.p.loop.Unread() < int64(g.w.plan.config.readyQuota) && t.ticks > 2*g.w.plan.config.electionTicks+2 {
+	if g.p.loop.QueuedAppends() < int64(g.w.plan.config.readyQuota) && t.ticks > 2*g.w.plan.config.electionTicks+2 {
 		g.w.violated("transfer", "node %d, group %d: a transfer to node %d has not ended for %d ticks",
 			g.p.h.id, g.id, t.to, t.ticks)
 	}

@@ -152,7 +152,7 @@ func (p *process) receive(deliver func(*process)) {
 // process cannot start now.
 func (p *process) open() bool {
 	c := &p.w.plan.config
-	p.node = &drive.Node{Options: p.options(), Log: p.w.logger(p.h.id, 0), Clock: clocks.New(p.h.readClocks),
+	p.node = &drive.Node{Options: p.options(), Logger: p.w.logger(p.h.id, 0), Clock: clocks.New(p.h.readClocks),
 		Network: p, Process: p, Directory: dataDirectory{p}, Peers: drive.NewPeers(p.boot), Forwards: p.forwards}
 	if err := p.node.OpenLog(p.h.hasPeers()); err != nil {
 		p.h.checkOpenError(err)
@@ -195,7 +195,7 @@ func (p *process) run() {
 // tick is a tick of the event loop's ticker, which never bursts: the next one is counted from now.
 func (p *process) tick() {
 	p.lookForRoom()
-	p.node.OnTick(p.node.Wal().Full(), p.writer.syncing())
+	p.node.OnTick(p.node.WAL().Full(), p.writer.syncing())
 	p.loop.Tick()
 	p.loop.Finish()
 	for _, g := range p.groups {
@@ -303,7 +303,7 @@ func (p *process) MaintainNextTick(work func()) {
 // RunOnLogWriter does work on the log at once: a group that begins has nothing in the Ready channel.
 func (p *process) RunOnLogWriter(work func() error) error {
 	for _, g := range p.groups {
-		if g.drive.Wal().Corruption() != nil {
+		if g.drive.RaftLog().Corruption() != nil {
 			p.h.mending = append(p.h.mending, g.id)
 		}
 	}
@@ -312,7 +312,7 @@ func (p *process) RunOnLogWriter(work func() error) error {
 
 // failWithLog ends the process if its log has failed.
 func (p *process) failWithLog(err error) error {
-	if p.node.Wal().Err() != nil {
+	if p.node.WAL().Err() != nil {
 		p.Fail(err)
 	}
 	return err
@@ -321,7 +321,7 @@ func (p *process) failWithLog(err error) error {
 // Append appends an update at once.
 func (p *process) Append(u wal.Update) error {
 	p.checkMayStore()
-	if err := p.node.Wal().Append([]wal.Update{u}, true); err != nil {
+	if err := p.node.WAL().Append([]wal.Update{u}, true); err != nil {
 		return p.failWithLog(err)
 	}
 	p.h.promise([]wal.Update{u})
@@ -374,7 +374,7 @@ func (p *process) die() {
 // indexes that were not worth a write of their own. Nothing is answered any more.
 func (p *process) close() {
 	p.writer.drain()
-	if err := p.node.Wal().Close(); err != nil {
+	if err := p.node.WAL().Close(); err != nil {
 		p.w.trace.say("n%d closes: %v", p.h.id, err)
 	}
 }
@@ -406,9 +406,9 @@ func (p *process) interrupt() {
 // lookForRoom replaces the log's timer that probes a full disk once a second. A log without goroutines
 // has no timer, so an empty append does the probing.
 func (p *process) lookForRoom() {
-	if p.node.Wal().Full() && p.w.now-p.asked >= int64(time.Second) {
+	if p.node.WAL().Full() && p.w.now-p.asked >= int64(time.Second) {
 		p.asked = p.w.now
-		if err := p.node.Wal().Append(nil, false); err != nil {
+		if err := p.node.WAL().Append(nil, false); err != nil {
 			p.w.trace.say("n%d asks for room: %v", p.h.id, err)
 		}
 	}

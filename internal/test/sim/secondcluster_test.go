@@ -105,7 +105,7 @@ func (w *world) checkAdvice(uuid string) {
 func (p *process) status() *admin.Status {
 	own, g := p.node.AdvertisedIdentity(), p.driven(1)
 	s := &admin.Status{Cluster: own.Cluster.Name, UUID: own.Cluster.UUID, Conflict: p.node.Condition().Conflict, Self: admin.Member{ID: p.h.id},
-		Groups: []admin.Group{{Group: 1, Term: g.Term.Load(), Leader: replicaid.Member(g.Leader.Load()), LastIndex: g.Wal().LastIndex()}}}
+		Groups: []admin.Group{{Group: 1, Term: g.Term.Load(), Leader: replicaid.Member(g.Leader.Load()), LastIndex: g.RaftLog().LastIndex()}}}
 	if own.Created != 0 {
 		s.Created = time.Unix(0, own.Created)
 	}

@@ -34,7 +34,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/replica/reads.go", "	r.round.index = state.Index\n",
 			"	r.round.index, r.round.began = state.Index, r.now\n"},
 		{"internal/raft/replica/ready.go", "	r.proposeChange()\n",
-			"	r.reads.now = mono\n	r.proposeChange()\n"}},
+			"	r.reads.now = elapsed\n	r.proposeChange()\n"}},
 		under(faultPause).with(shortElections, cluster(3, 0, 1), lateFrames, fastDisks,
 			leased(8, 1), pace(300, 500))},
 	{"promise to a leader forgotten over a restart", []mutanttest.Edit{
@@ -240,10 +240,10 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/repair.go", " || IsQuorum(r.members(), cannot) {", " {"}},
 		under(faultFlip).with(rejoining(3, 2), smallSnapshots, load(2, 0, 50), pace(1000, 2000))},
 	{"log retired without a quorum", []mutanttest.Edit{
-		{"internal/raft/drive/survey.go", "IsQuorum(newest.ConfState, followsAnother)", "len(s.reports) > 0"}},
+		{"internal/raft/drive/quorumcheck.go", "IsQuorum(newest.ConfState, followsAnother)", "len(s.reports) > 0"}},
 		under(faultFlip, faultIsolate).with(rejoining(3, 1), smallSegments, pace(500, 1000))},
 	{"log retired while the others still follow this replica", []mutanttest.Edit{
-		{"internal/raft/drive/survey.go", "!replicaid.Same(leader, n.Member)", "replicaid.Member(leader) != 0"}},
+		{"internal/raft/drive/quorumcheck.go", "!replicaid.Same(leader, n.Member)", "replicaid.Member(leader) != 0"}},
 		under(faultFlip).with(rejoining(3, 1), elections(200, 10), smallSegments, pace(1000, 50))},
 	{"log with entries deleted instead of renamed", []mutanttest.Edit{
 		{"internal/raft/drive/identity.go", "if !p.hasData {", "if true {"}},
@@ -309,7 +309,7 @@ var sourceMutants = []sourceMutant{
 		under(faultChange).with(rejoining(3, 1), cluster(3, 1, 1), pace(300, 300))},
 	{"fencing: one group that has replaced a log fences it", []mutanttest.Edit{
 		{"internal/raft/drive/rejoingroup.go", "return !isOut[id] &&", "return false &&"},
-		{"internal/raft/drive/survey.go", " && !IsMember(newest.ConfState, n.ID())", ""}},
+		{"internal/raft/drive/quorumcheck.go", " && !IsMember(newest.ConfState, n.ID())", ""}},
 		under(faultLate).with(rejoining(3, 4))},
 	{"progress: an interrupted bootstrap is not resumed", []mutanttest.Edit{
 		{"internal/raft/drive/bootstrap.go", "if slices.Contains(r.record.Proposals, s.Cluster.UUID) {", "if false {"}},

@@ -157,7 +157,7 @@ func (a *writer) attempt() { _ = a.write() }
 func (a *writer) write() error {
 	h := a.p.h
 	h.inFlight = a.batch
-	if err := a.p.node.Wal().Append(a.updates, true); err != nil {
+	if err := a.p.node.WAL().Append(a.updates, true); err != nil {
 		return err
 	}
 	h.files.appended()
@@ -181,7 +181,7 @@ func (a *writer) drain() {
 	if len(updates) == 0 {
 		return
 	}
-	if err := a.p.node.Wal().Append(updates, true); err != nil {
+	if err := a.p.node.WAL().Append(updates, true); err != nil {
 		a.p.w.trace.say("n%d: commit index not written at the end: %v", a.p.h.id, err)
 		return
 	}
@@ -195,7 +195,7 @@ func (a *writer) maintain() {
 		do()
 	}
 	for _, g := range a.p.groups {
-		a.p.h.compacted(g.id, g.drive.Wal().Mark().Index)
+		a.p.h.compacted(g.id, g.drive.RaftLog().Mark().Index)
 	}
 }
 

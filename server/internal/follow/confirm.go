@@ -81,5 +81,5 @@ func (f *feed) catchUp(patience time.Duration, insists bool) error {
 // mayPass reports whether the same node may answer a read later that has failed with err.
 func mayPass(err error) bool {
 	ask := node.AdviceOf(err).Ask
-	return ask != node.AskNobody && ask != node.AskAnother
+	return ask != node.RetryNowhere && ask != node.RetryOnAnotherNode
 }

@@ -80,7 +80,7 @@ func (c *connection) rejoinLater(why error) {
 	if l.lostAt.IsZero() {
 		l.lostAt = now
 	}
-	if ask := node.AdviceOf(why).Ask; ask != node.AskAnyone && ask != node.AskLeader || now.Sub(l.lostAt) >= graceTimeouts*timeout {
+	if ask := node.AdviceOf(why).Ask; ask != node.RetryOnAnyNode && ask != node.RetryOnLeader || now.Sub(l.lostAt) >= graceTimeouts*timeout {
 		c.failListener(why)
 		return
 	}

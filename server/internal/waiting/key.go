@@ -172,7 +172,7 @@ func (r *Room) pause() time.Duration { return r.electionTimeout / 10 }
 
 // fail handles the end or the refusal of a key's subscriber. It tries again later, or ends the waiters of the key.
 func (q *queue) fail(k *key, err error) {
-	if ask := node.AdviceOf(err).Ask; (ask == node.AskAnyone || ask == node.AskLeader) && !errors.Is(err, statemachine.ErrWatchLimit) {
+	if ask := node.AdviceOf(err).Ask; (ask == node.RetryOnAnyNode || ask == node.RetryOnLeader) && !errors.Is(err, statemachine.ErrWatchLimit) {
 		if k.state == served {
 			k.askedAt = time.Now().Add(-hubTimeouts * q.room.electionTimeout)
 		}

@@ -67,16 +67,16 @@ func (d *dev) greet(ctx context.Context) {
 
 // health is what connect dev has seen and told of the health of the cluster.
 type health struct {
-	seen, told   string // keys of findings
-	since, asked time.Time
-	down         map[uint64]int // for how many looks each node has not started
+	seen, reported string // keys of findings
+	since, asked   time.Time
+	down           map[uint64]int // for how many looks each node has not started
 }
 
-// forget has the next problem told even if it looks like the last one, and told only after it has lasted again.
-func (h *health) forget() {
+// reset causes the next persistent problem to be reported, even if it equals the last one.
+func (h *health) reset() {
 	h.seen, h.since = "", time.Now()
-	if h.told != "" {
-		h.told = "a problem of the previous program"
+	if h.reported != "" {
+		h.reported = "outdated" // differs from every key
 	}
 }
 
@@ -104,8 +104,8 @@ func (d *dev) tellHealth(ctx context.Context) {
 	if f.lasts || f.key == "" {
 		wait = healthPeriod // a command that panics reaches the nodes at slightly different times
 	}
-	if f.key != h.told && h.asked.Sub(h.since) >= wait && ctx.Err() == nil {
-		h.told = f.key
+	if f.key != h.reported && h.asked.Sub(h.since) >= wait && ctx.Err() == nil {
+		h.reported = f.key
 		d.say("%s", f.text)
 	}
 }

@@ -49,7 +49,7 @@ func (d *dev) rebuild(ctx context.Context) {
 // the cluster serves as it did before.
 func (d *dev) upgrade(ctx context.Context) {
 	d.isUpgraded, d.isMixed = true, true
-	defer d.health.forget()
+	defer d.health.reset()
 	serving, idle := d.byService(ctx)
 	failed := d.restartIdle(ctx, idle)
 	for i, n := range serving {

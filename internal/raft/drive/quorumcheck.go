@@ -9,10 +9,10 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// survey queries all peers, one group at a time, to confirm that each group has a quorum without this node's log.
+// quorumCheck queries all peers, one group at a time, to confirm that each group has a quorum without this node's log.
 //
-// A group that no peer runs fails the survey: this node may be its only voter.
-type survey struct {
+// A group that no peer runs fails the quorum check: this node may be its only voter.
+type quorumCheck struct {
 	groups    []uint64
 	confirmed int // the number of groups confirmed so far; groups[confirmed] is being queried
 	attempts  int // failed attempts for the current group
@@ -25,48 +25,48 @@ type survey struct {
 	isUnused  bool                   // a peer does not run the group
 }
 
-// surveyAttempts is how often a group may fail before the results for the other groups count as out of date.
-const surveyAttempts = 8
+// quorumCheckAttempts is how often a group may fail before the results for the other groups count as out of date.
+const quorumCheckAttempts = 8
 
-func (s *survey) isComplete() bool { return s.confirmed == len(s.groups) }
+func (s *quorumCheck) isComplete() bool { return s.confirmed == len(s.groups) }
 
-func (r *Rejoin) startSurvey(groups []uint64) {
-	r.survey = &survey{groups: groups}
-	r.continueSurvey()
+func (r *Rejoin) startQuorumCheck(groups []uint64) {
+	r.quorumCheck = &quorumCheck{groups: groups}
+	r.continueQuorumCheck()
 }
 
-// continueSurvey asks about the next group, unless responses are pending.
-func (r *Rejoin) continueSurvey() {
-	s := r.survey
+// continueQuorumCheck asks about the next group, unless responses are pending.
+func (r *Rejoin) continueQuorumCheck() {
+	s := r.quorumCheck
 	if s == nil || s.pending > 0 || s.isComplete() {
 		return
 	}
 	peers := slices.Sorted(slices.Values(r.node.Network.Peers()))
 	s.pending, s.reports, s.isRemoved, s.isUnused = len(peers), map[uint64]GroupReport{}, false, false
 	for _, peer := range peers {
-		r.request(RejoinRequest{Kind: Inspect, Peer: peer, Group: s.groups[s.confirmed], survey: s})
+		r.request(RejoinRequest{Kind: Inspect, Peer: peer, Group: s.groups[s.confirmed], quorumCheck: s})
 	}
 	if len(peers) == 0 {
 		r.evaluateGroup()
 	}
 }
 
-func (r *Rejoin) handleSurveyResponse(response *RejoinResponse) {
-	s := response.survey
+func (r *Rejoin) handleQuorumCheckResponse(response *RejoinResponse) {
+	s := response.quorumCheck
 	s.isRemoved = s.isRemoved || response.Report.IsRemoved
 	s.isUnused = s.isUnused || errors.Is(response.Err, ErrGroupNotRunning)
 	if response.Err == nil {
 		s.reports[response.Peer] = response.Report
 	}
 	s.pending--
-	if s.pending == 0 && s == r.survey {
+	if s.pending == 0 && s == r.quorumCheck {
 		r.evaluateGroup()
 	}
 }
 
 // evaluateGroup evaluates the reports on one group. If the group still needs this log, the next round queries it again.
 func (r *Rejoin) evaluateGroup() {
-	n, s := r.node, r.survey
+	n, s := r.node, r.quorumCheck
 	group, newest := s.groups[s.confirmed], &apply.Membership{}
 	for _, peer := range sortedKeys(s.reports) {
 		if m := s.reports[peer].Membership; m.Version > newest.Version {
@@ -84,14 +84,14 @@ func (r *Rejoin) evaluateGroup() {
 	}
 	if canSpare || s.isRemoved {
 		if self, _ := newest.Member(n.ID()); s.confirmed == 0 {
-			s.clusterListsOldLog = self.Incarnation == n.Wal().Identity().Incarnation
+			s.clusterListsOldLog = self.Incarnation == n.WAL().Identity().Incarnation
 		}
 		s.confirmed, s.attempts = s.confirmed+1, 0
-		r.continueSurvey()
+		r.continueQuorumCheck()
 		return
 	}
 	s.attempts++
-	if s.attempts == surveyAttempts {
+	if s.attempts == quorumCheckAttempts {
 		s.confirmed, s.attempts = 0, 0
 	}
 	reason := "no member responds"
