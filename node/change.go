@@ -28,8 +28,8 @@ type Change struct {
 	Remove []uint64
 	// Readdress updates the addresses of existing members. Empty address fields are left unchanged.
 	//
-	// At first, an initial member's peer address exists only in each node's Options.Members. If the leader's list lacks that member,
-	// you must set Address even if it is unchanged.
+	// Bootstrap does not replicate addresses. If a member has no replicated address and is missing from the leader's
+	// Options.Members, set Address even if it is unchanged.
 	Readdress []Member
 }
 
@@ -273,7 +273,7 @@ func (c *Change) planAddresses(now *Membership) (step, bool) {
 	}
 	return step{phase: PhaseReaddressing, request: &controlRequest{Op: opChange,
 		Version: now.Version, Members: members,
-		Steps: []memberStep{{members[0].ID, becomesUpdated}}}}, true
+		Steps: []confChangeSingle{{members[0].ID, becomesUpdated}}}}, true
 }
 
 // at returns m with the addresses that are set in to.
@@ -293,7 +293,7 @@ func (c *Change) planLearners(now *Membership) (step, bool) {
 		}
 		m.Incarnation = 0 // the leader registers the incarnation that is connected
 		r.Members = append(r.Members, m)
-		r.Steps = append(r.Steps, memberStep{m.ID, becomesLearner})
+		r.Steps = append(r.Steps, confChangeSingle{m.ID, becomesLearner})
 	}
 	return step{phase: PhaseAdding, request: r}, len(r.Steps) > 0
 }
@@ -312,10 +312,10 @@ func planSwitch(now *Membership, leader uint64, promote, remove []uint64) step {
 	}
 	r := &controlRequest{Op: opChange, Version: now.Version}
 	for _, id := range promote {
-		r.Steps = append(r.Steps, memberStep{id, becomesVoter})
+		r.Steps = append(r.Steps, confChangeSingle{id, becomesVoter})
 	}
 	for _, id := range remove {
-		r.Steps = append(r.Steps, memberStep{id, becomesRemoved})
+		r.Steps = append(r.Steps, confChangeSingle{id, becomesRemoved})
 	}
 	if len(r.Steps) == 0 {
 		return step{phase: PhaseSwitching, complete: true}

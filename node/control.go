@@ -51,8 +51,8 @@ const (
 type controlRequest struct {
 	Op string `json:"ask"`
 	// Version is the membership version that the request is based on. For opCompare it is the last index already compared.
-	Version uint64       `json:"version,omitempty"`
-	Steps   []memberStep `json:"steps,omitempty"`
+	Version uint64             `json:"version,omitempty"`
+	Steps   []confChangeSingle `json:"steps,omitempty"`
 	// Members has the addresses and incarnations to store.
 	Members []Member `json:"members,omitempty"`
 	// To is the target of opTransfer.
@@ -77,8 +77,8 @@ type controlRequest struct {
 	from uint64
 }
 
-// memberStep is the JSON form of a raftpb.ConfChangeSingle.
-type memberStep struct {
+// confChangeSingle is the JSON form of a raftpb.ConfChangeSingle.
+type confChangeSingle struct {
 	ID      uint64 `json:"id"`
 	Becomes string `json:"becomes"` // one of the constants below
 }

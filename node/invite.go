@@ -13,7 +13,7 @@ import (
 const inviteTimeouts = 2
 
 // invite finds out the replica IDs of the nodes that the change adds and that are not connected. A node that does not respond is added
-// under its member number, and later replaces that placeholder.
+// under its member ID, and later replaces that placeholder.
 func (o *operation) invite(ctx context.Context) error {
 	connected := replicaid.Members(slices.Collect(maps.Keys(o.group.node.connected())))
 	for _, m := range slices.Concat(o.asked.Add, o.asked.Learn) {

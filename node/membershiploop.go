@@ -74,7 +74,7 @@ func (s *membershipLoop) register() {
 		s.waited++
 		return
 	}
-	r.Steps = []memberStep{{r.Members[0].ID, becomesUpdated}}
+	r.Steps = []confChangeSingle{{r.Members[0].ID, becomesUpdated}}
 	if _, err := s.node.control.call(s.node.ctx, g, s.node.id(), r); err != nil {
 		g.log.Debug("failed to register member data directories; will retry", "error", err)
 		return

@@ -76,17 +76,17 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 	return g.await(ctx, c.done)
 }
 
-// changeTypeNames returns the values of memberStep.Becomes, indexed by raft's ConfChangeType.
+// changeTypeNames returns the values of confChangeSingle.Becomes, indexed by raft's ConfChangeType.
 func changeTypeNames() []string {
 	return []string{pb.ConfChangeAddNode: becomesVoter, pb.ConfChangeAddLearnerNode: becomesLearner,
 		pb.ConfChangeRemoveNode: becomesRemoved, pb.ConfChangeUpdateNode: becomesUpdated}
 }
 
-func stepOf(s *pb.ConfChangeSingle) memberStep {
-	return memberStep{s.GetNodeId(), changeTypeNames()[s.GetType()]}
+func stepOf(s *pb.ConfChangeSingle) confChangeSingle {
+	return confChangeSingle{s.GetNodeId(), changeTypeNames()[s.GetType()]}
 }
 
-func (s memberStep) single() (*pb.ConfChangeSingle, error) {
+func (s confChangeSingle) single() (*pb.ConfChangeSingle, error) {
 	kind := slices.Index(changeTypeNames(), s.Becomes)
 	if kind < 0 {
 		return nil, fmt.Errorf("%w: node %d cannot become %q", ErrInvalidChange, replicaid.Member(s.ID), s.Becomes)

@@ -178,7 +178,7 @@ func (m *addressUpdater) store(g *Group, isReached bool) (done bool) {
 		}
 		members = []Member{own}
 	}
-	r := controlRequest{Op: opChange, Version: d.Version, Members: members, Steps: []memberStep{{own.ID, becomesUpdated}}}
+	r := controlRequest{Op: opChange, Version: d.Version, Members: members, Steps: []confChangeSingle{{own.ID, becomesUpdated}}}
 	if _, _, err := g.askLeader(n.ctx, r); err != nil {
 		g.log.Debug("failed to update member addresses; will retry", "error", err)
 		return false

@@ -85,7 +85,7 @@ func (r *registry) placeLocked(d *apply.Membership) {
 	for _, id := range drive.AllIDs(d.ConfState) {
 		r.placeMemberLocked(d, id)
 		if member := replicaid.Member(id); !r.mu.Knows(member) {
-			r.node.transport.ForgetPeer(member) // the member number is a peer only because the options name it
+			r.node.transport.ForgetPeer(member) // the member ID is a peer only because the options name it
 		}
 	}
 }

@@ -18,7 +18,7 @@ func (n *Node) id() uint64 { return n.drive.ID() }
 
 // Peers returns connection statistics for each peer.
 func (n *Node) Peers() (list []transport.PeerStats) {
-	for _, p := range n.transport.Stats() { // member numbers come before random IDs
+	for _, p := range n.transport.Stats() { // member IDs come before random IDs
 		p.ID = replicaid.Member(p.ID)
 		i, known := slices.BinarySearchFunc(list, p.ID, func(s transport.PeerStats, id uint64) int { return cmp.Compare(s.ID, id) })
 		if !known {
@@ -35,7 +35,7 @@ func (m *Membership) replicasOf(member uint64) []uint64 {
 	return slices.DeleteFunc(idsOf(slices.Concat(m.Voters, m.Leaving, m.Learners)), func(id uint64) bool { return !replicaid.Same(id, member) })
 }
 
-// replicaOf returns the replica that represents a member, or the member number if the membership has none.
+// replicaOf returns the replica that represents a member, or the member ID if the membership has none.
 func (m *Membership) replicaOf(member uint64) uint64 { return append(m.replicasOf(member), member)[0] }
 
 // state returns the membership as a raft configuration. In a joint one the outgoing voters are approximated by Voters

@@ -23,7 +23,7 @@ const (
 	defaultWait  = "90s"
 )
 
-// startWait returns how long Main waits for each thing that the machine does not have ready. flag is the value of -wait.
+// startWait returns how long Main waits for each unavailable port, certificate or disk. flag is the value of -wait.
 func startWait(flag string) (time.Duration, error) {
 	text := cmp.Or(flag, os.Getenv(waitVariable), defaultWait)
 	limit, err := time.ParseDuration(input.Trim(text))
@@ -56,18 +56,18 @@ func awaitConfig(ctx context.Context, file string, over config.Overrides, limit 
 	return cfg, err
 }
 
-// listenOr returns a listener of the options, or listens where the configuration says.
-func (s *Server) listenOr(ctx context.Context, given net.Listener, name, address, instead string) (net.Listener, error) {
+// listenOr returns the given listener if there is one. Otherwise it listens on bind, or on advertised if bind is empty.
+func (s *Server) listenOr(ctx context.Context, given net.Listener, name, advertised, bind string) (net.Listener, error) {
 	if given != nil {
 		return given, nil
 	}
-	return socket.Listen(ctx, name, address, instead, s.backend.Logger)
+	return socket.Listen(ctx, name, advertised, bind, s.backend.Logger)
 }
 
 // awaitListener is listenOr that waits for the address.
-func (s *Server) awaitListener(ctx context.Context, given net.Listener, name, address, instead string) (l net.Listener, err error) {
+func (s *Server) awaitListener(ctx context.Context, given net.Listener, name, advertised, bind string) (l net.Listener, err error) {
 	err = s.options.waiter.Do(ctx, func() (err error) {
-		l, err = s.listenOr(ctx, given, name, address, instead)
+		l, err = s.listenOr(ctx, given, name, advertised, bind)
 		return err
 	})
 	return l, err
@@ -75,11 +75,11 @@ func (s *Server) awaitListener(ctx context.Context, given net.Listener, name, ad
 
 // awaitFreePort waits until the server could listen at an address. It closes the port again: clients would hang in its
 // backlog until the recovery has ended.
-func (s *Server) awaitFreePort(ctx context.Context, given net.Listener, name, address, instead string) error {
-	if given != nil || address == "" {
+func (s *Server) awaitFreePort(ctx context.Context, given net.Listener, name, advertised, bind string) error {
+	if given != nil || advertised == "" {
 		return nil
 	}
-	l, err := s.awaitListener(ctx, nil, name, address, instead)
+	l, err := s.awaitListener(ctx, nil, name, advertised, bind)
 	if err != nil {
 		return err
 	}

@@ -115,7 +115,7 @@ func AroundTransaction(name string, needs func(names []string) bool) CommandSpec
 	return s
 }
 
-// newTable checks the declarations of a service of words.
+// newTable checks the declarations of a RESP service.
 func newTable(declared []CommandSpec) (commands.Table, error) {
 	specs := make([]*commands.Spec, len(declared))
 	for i, d := range declared {

@@ -125,7 +125,7 @@ func TestLastErrorsOfAClientsSubscribers(t *testing.T) {
 	})
 }
 
-// Words are answered in RESP, by a service of words and by a typed one.
+// Words are answered in RESP, by a RESP service and by a typed one.
 func TestClientFollowsWords(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

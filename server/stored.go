@@ -25,7 +25,7 @@ func typesOfState(state any) stored.Types {
 	return stored.Types{State: t.Layout(), Initial: t.Initial(v)}
 }
 
-// storedTypes returns the types of a service without errors, nil for a service of words.
+// storedTypes returns the types of a service without errors, nil for a RESP service.
 func (s Service) storedTypes() *stored.Types {
 	if s.stateTypes == nil {
 		return nil

@@ -86,7 +86,7 @@ func (c *cache) discount(entries []*raftpb.Entry) {
 	clear(entries)
 }
 
-// mustEvict reports whether the entries of a record have to be evicted; see Group.Applied.
+// mustEvict reports whether the entries of a record have to be evicted; see Group.SetEvictionHint.
 func (c *cache) mustEvict(r cacheRecord) bool {
 	return c.bytes > c.limit || r.last <= r.group.evictable.Load() ||
 		c.bytes > c.limit/2 && r.last <= r.group.applied.Load()

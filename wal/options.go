@@ -39,7 +39,7 @@ type Options struct {
 	// append exceeds this size.
 	SegmentBytes int64
 	// CacheBytes bounds the memory for recent entries of all groups, counted as payload plus a fixed cost for
-	// each entry. Applied entries use at most half of it (see Group.Applied). 0 means 32 MiB.
+	// each entry. Applied entries use at most half of it (see Group.SetEvictionHint). 0 means 32 MiB.
 	CacheBytes int64
 	// ReserveBytes is the size of the ballast file, which is deleted when the disk is full so that votes and
 	// compactions can still be written. 0 means SegmentBytes, -1 means no ballast.

@@ -81,7 +81,7 @@ func logDir(dir string) (string, error) {
 	return "", fmt.Errorf("no write-ahead log found in %s", dir)
 }
 
-// read reads the log. The report has member numbers where the log has replica IDs.
+// read reads the log. The report has member IDs where the log has replica IDs.
 func (n *inspection) read(visit func(*wal.Frame) error) (*wal.Report, error) {
 	began := time.Now()
 	p := newProgress(escape.Raw(n.ErrOrStderr()), began)

@@ -13,12 +13,12 @@ import (
 var clusterCodes = [...]string{"CLOSED", "CLUSTERDOWN", "DISKFULL", "EXECABORT", "FAILED", "FOLLOWLIMIT", "NOAUTH", "NOGROUP",
 	"NOPERM", "NOPROTO", "NOTLEADER", "OVERLOADED", "TOOLARGE", "UNKNOWN", "UPGRADING", "WRONGPASS"}
 
-// redisRefusals are those of clusterCodes that a service of words may answer with, as Redis does: the first release had left them
+// redisRefusals are those of clusterCodes that a RESP service may answer with, as Redis does: the first release had left them
 // to services, and no client sends a write again because of them.
 var redisRefusals = [...]string{"EXECABORT", "NOAUTH", "NOPERM", "NOPROTO", "WRONGPASS"}
 
 // isAboutConsumers reports whether an error in RESP is one of those with which Redis says that a stream has no such consumer group.
-// They share their code with the cluster, and client libraries look for it, so a service of words may answer with them too.
+// They share their code with the cluster, and client libraries look for it, so a RESP service may answer with them too.
 func isAboutConsumers(answer []byte) bool {
 	return bytes.HasPrefix(answer, []byte("-NOGROUP No such ")) || bytes.HasPrefix(answer, []byte("-NOGROUP the consumer group "))
 }

@@ -160,7 +160,7 @@ func (c *check) count(withCopy copies) error {
 	})
 }
 
-// blameCode returns the error for a command that has answered with a code of the cluster. d is nil for a command of words.
+// blameCode returns the error for a command that has answered with a code of the cluster. d is nil for a RESP command.
 func (s *subject) blameCode(name string, d *typed.Declaration, code string) error {
 	place := s.methodPlace("Apply")
 	if d != nil {

@@ -10,7 +10,7 @@ import (
 // A node of a release without random replica IDs (package replicaid) takes such a replica for a new member, and reports its replica
 // ID. The methods here translate such reports, so that a cluster looks the same from every node during an upgrade.
 
-// ToMembers replaces replica IDs with member numbers.
+// ToMembers replaces replica IDs with member IDs.
 func (s *Status) ToMembers() {
 	for i := range s.Groups {
 		g := &s.Groups[i]

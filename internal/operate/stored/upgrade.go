@@ -25,7 +25,7 @@ func (r *Record) CheckUpgrade(ctx context.Context, running, next *Types, data Da
 		return admin.ProgramCheck{}, err
 	} else if c.unread != nil {
 		return admin.ProgramCheck{}, &admin.Error{Kind: admin.KindOther, Outcome: admin.NotDone, Message: fmt.Sprintf("some data cannot "+
-			"be read: %v; after the next write to that group, run connect snapshot ID --all-groups with the ID of this "+
+			"be read: %v; to take a newer snapshot, write to that group, run connect snapshot ID --all-groups with the ID of this "+
 			"member, and check again", c.unread)}
 	}
 	eachDifference(running, next, func(subject string, _ *value.Difference) {

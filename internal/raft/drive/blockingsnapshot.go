@@ -216,7 +216,7 @@ func (d *Driver) tickBlockingSnapshot() {
 		switch {
 		case s.phase.Load() == phaseStarting:
 			if d.DiskState != nil {
-				d.requestSnapshot() // retry, because a full disk may have prevented the preceding commit
+				d.requestSnapshotForPeers() // retry, because a full disk may have prevented the preceding commit
 			}
 		case d.IsLeader() && d.BlockedBySnapshotFor() != 0: // a short pause would end before the transfer
 			d.transferForSnapshot(now)

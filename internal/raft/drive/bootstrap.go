@@ -20,7 +20,8 @@ import (
 //     publishes it in its NodeStatus. If an incarnation changes, it proposes again.
 //  3. It fsyncs the UUID when all initial members accept its proposal, or when a peer has a UUID that it has proposed at any time.
 //
-// A UUID contains the incarnation of each log that uses a member number as its replica ID, so no second log can use that ID.
+// The UUID is a hash of the initial members' incarnations. A member whose disk was wiped cannot propose that UUID again, so it
+// must rejoin with a new replica ID.
 //
 // Two nodes that appear in each other's proposals cannot accept different UUIDs. A node publishes its final proposal before it
 // sends the probes that confirm it. So whichever node publishes last sees the other's final proposal, and continues only if the
@@ -153,7 +154,7 @@ func (r *Rejoin) publishProposal(proposal string) {
 	}
 }
 
-// listMembers formats the member numbers of the given replicas.
+// listMembers formats the member IDs of the given replicas.
 func listMembers(ids []uint64) string {
 	members := slices.Compact(slices.Sorted(slices.Values(replicaid.Members(ids))))
 	return strings.Trim(fmt.Sprint(members), "[]")

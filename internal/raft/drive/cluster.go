@@ -28,7 +28,7 @@ type NodeStatus struct {
 	IsRetired bool `json:"retired,omitempty"`
 	// Proposal is the UUID that the node proposes for a bootstrap.
 	Proposal string `json:"proposal,omitempty"`
-	// ListsReceiver is true if the receiver's member number is in the node's cluster, or is being added.
+	// ListsReceiver is true if the receiver's member ID is in the node's cluster, or is being added.
 	ListsReceiver bool `json:"lists,omitempty"`
 	// HasEntries is true if the node's cluster has had an election, and so may have acknowledged writes.
 	HasEntries bool `json:"entries,omitempty"`
@@ -105,7 +105,7 @@ type configuredNode struct {
 	status *NodeStatus
 	// since is when the cluster in status was first reported.
 	since int64
-	// hello is the status in the last hello with this member number. It may have come from another address.
+	// hello is the status in the last hello with this member ID. It may have come from another address.
 	hello NodeStatus
 
 	isDue, isProbing bool

@@ -126,7 +126,7 @@ func (r *DeferredStart) members() *pb.ConfState {
 	return newest.Members
 }
 
-// Awaited lists by member number who has answered a DeferredStart and who has not.
+// Awaited lists by member ID who has answered a DeferredStart and who has not.
 type Awaited struct {
 	Answered, Missing []uint64
 }

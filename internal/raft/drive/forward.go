@@ -80,7 +80,7 @@ func (g *Group) sendCalls(to uint64, kind transport.Kind, all []*Call) (unsent [
 	calls := all[:0]
 	for _, c := range all {
 		if !c.Claim() {
-			c.Finish(Result{}, ErrNoLeader)
+			c.Finish(Result{}, ErrNoLeader) // the caller has canceled, and never sees this error
 			continue
 		}
 		calls = append(calls, c)

@@ -48,12 +48,12 @@ type Identity struct {
 	// Created is the time of the bootstrap in Unix nanoseconds. It is 0 if the UUID was derived from the name and generation, as in
 	// restored clusters and those created by releases up to 0.3.
 	Created int64
-	// Origin distinguishes clusters of one name that release 0.3 has bootstrapped. It is empty for any other log.
+	// Origin exists only for compatibility: release 0.3 used it instead of a UUID. It is empty in clusters of other releases.
 	Origin string
-	// ID is the replica ID, which Raft uses as the node ID. For a log that took part in the bootstrap it is the configured member
-	// number. Every later log of the member combines that number with random bits.
+	// ID is the replica ID, which Raft uses as the node ID. For a log that took part in the bootstrap it is the member ID.
+	// Every later log of the member combines the member ID with random bits.
 	ID uint64
-	// Incarnation is a random number chosen when the log is created. It distinguishes logs whose ID is a plain member number.
+	// Incarnation is a random number chosen when the log is created. It distinguishes logs whose ID is a plain member ID.
 	Incarnation uint64
 }
 
@@ -94,7 +94,7 @@ func (n *Node) OpenLog(hasPeers bool) error {
 	return nil
 }
 
-// openOwnLog opens the log. Its replica ID is not known in advance, so the first attempt uses the member number, and a second
+// openOwnLog opens the log. Its replica ID is not known in advance, so the first attempt uses the member ID, and a second
 // one the ID that the log reports.
 func (n *Node) openOwnLog(hasPeers bool) (*wal.Log, error) {
 	c := n.Directory.Contents()

@@ -37,7 +37,7 @@ const (
 )
 
 // Rejoin is the state machine that brings a node with an empty or lost log back into every group, in the role that its member
-// had. A member is a node number in the configuration; a replica is one log of that member, with its own Raft ID. See [Identity]
+// had. A member is a node in the configuration; a replica is one log of that member, with its own Raft ID. See [Identity]
 // for the other identifiers. One goroutine calls Step, executes the requests that it returns, and passes their responses to Step.
 //
 // A member that has lost its disk takes these steps:
@@ -71,8 +71,9 @@ type Rejoin struct {
 	proposal       string           // the UUID that this node currently proposes
 	proposalNumber int              // counts the changes of proposal
 
-	quorumCheck *quorumCheck // while Retiring or Replaced
-	reset       *logReset    // while Resetting
+	// quorumCheck asks the peers whether each group has a quorum without this replica. It is set while Retiring or Replaced.
+	quorumCheck *quorumCheck
+	reset       *logReset // while Resetting
 	groups      groupRejoins
 }
 

@@ -164,7 +164,7 @@ func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
 }
 
 // predecessors returns the other replicas of self's member, except for a placeholder. If an operator adds a node that is not
-// running yet, its replica ID is unknown, so its member number is added as a placeholder learner.
+// running yet, its replica ID is unknown, so its member ID is added as a placeholder learner.
 func predecessors(members *apply.Membership, self uint64) []uint64 {
 	return slices.DeleteFunc(OtherReplicas(members.ConfState, self), func(id uint64) bool {
 		m, _ := members.Member(id)

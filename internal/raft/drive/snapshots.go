@@ -412,6 +412,6 @@ func (g *Group) CompactUnreadableLog() {
 			return
 		}
 		g.Snapshots.stale.Store(true)
-		g.requestSnapshot()
+		g.requestSnapshotForPeers()
 	}
 }

@@ -43,7 +43,7 @@ func (g *Group) SnapshotForPeers() (*pb.Snapshot, error) {
 	m := g.Snapshots.sendable(g.conf.Load())
 	if m == nil {
 		if g.Node.Peers.Ticks() >= g.Snapshots.backoffUntil.Load() {
-			g.requestSnapshot()
+			g.requestSnapshotForPeers()
 		}
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
@@ -72,9 +72,9 @@ func includesMembers(snapshot, current *pb.ConfState) bool {
 	return !slices.ContainsFunc(AllIDs(current), func(id uint64) bool { return !IsMember(snapshot, id) })
 }
 
-// requestSnapshot requests a snapshot for followers, unless a request is already queued. The apply stage continues in
+// requestSnapshotForPeers requests a snapshot for followers, unless a request is already queued. The apply stage continues in
 // Applier.maybeSnapshot.
-func (g *Group) requestSnapshot() {
+func (g *Group) requestSnapshotForPeers() {
 	if g.Snapshots.requestQueued.CompareAndSwap(false, true) {
 		g.ApplyStage.Enqueue(Task{snapshot: true})
 	}

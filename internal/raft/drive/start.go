@@ -267,18 +267,18 @@ var errNoSnapshot = errors.New("no usable snapshot covers the entries before it"
 // or conflicts with it, the node stopped before Raft accepted it. Such a snapshot is tried last, and only if the log was
 // compacted.
 func (g *Group) usableSnapshots(mark wal.Mark) []snap.Manifest {
-	var fit, replace []snap.Manifest
+	var preferred, lastResort []snap.Manifest
 	for _, m := range g.Snapshots.Store.List() {
 		if g.replacesLog(&m) && !g.predatesLogReset(&m) {
-			replace = append(replace, m)
+			lastResort = append(lastResort, m)
 		} else if g.continuesFrom(&m, mark) || g.predatesLogReset(&m) {
-			fit = append(fit, m)
+			preferred = append(preferred, m)
 		}
 	}
 	if mark.Index > 1 {
-		return append(fit, replace...)
+		return append(preferred, lastResort...)
 	}
-	return fit
+	return preferred
 }
 
 // continuesFrom reports whether the log matches the index and term of a snapshot.

@@ -80,11 +80,11 @@ func (r *DeferredStart) hearTerm(from uint64, payload []byte) error {
 	return nil
 }
 
-// serveTerm tells a peer the position of this replica. A replica does not answer while its log is damaged or has an unapplied
-// membership change: earlier releases count on that.
+// serveTerm reports this replica's log position to a peer. A replica does not respond while its log is corrupted or has an
+// unapplied membership change, because earlier releases rely on that.
 //
-// Those releases also decide from the response whether to bootstrap on an empty directory. So a replica with a random ID never
-// responds that nothing has happened, and Term and Last of a new group differ if another group has had an election.
+// Those releases also use the response to decide whether to bootstrap on an empty directory. So a replica that joined after the
+// bootstrap never reports a new group.
 func (g *Group) serveTerm(from uint64) error {
 	var p PeerPosition
 	switch r := g.DeferredStart.Load(); {
@@ -105,7 +105,7 @@ func (g *Group) serveTerm(from uint64) error {
 		return nil
 	}
 	if p.isNew() && hasElection(g.Node.WAL()) {
-		p.Last = 1 - p.Term
+		p.Last = 1 - p.Term // Term is 0 or 1 here; Last != Term signals that another group has held an election
 	}
 	payload := binary.LittleEndian.AppendUint64(nil, p.Term)
 	payload = binary.LittleEndian.AppendUint64(payload, p.Last)
@@ -143,8 +143,8 @@ func (g *Group) serveFetch(from uint64, payload []byte) error {
 	return nil
 }
 
-// serveSnapshot sends the newest snapshot to a peer that has none. One that ends too early for the peer is replaced first,
-// and the peer asks again.
+// serveSnapshot sends the newest snapshot to a peer that has none. If its index is below the requested one, a new snapshot is
+// taken, and the peer retries.
 func (g *Group) serveSnapshot(to uint64, payload []byte) error {
 	d := codec.NewReader(payload)
 	wanted := d.U64()
@@ -159,7 +159,7 @@ func (g *Group) serveSnapshot(to uint64, payload []byte) error {
 	}
 	snapshot, err := g.SnapshotForPeers()
 	if err != nil {
-		return nil // one is being cut
+		return nil // a snapshot is being taken
 	}
 	// Without a Term the message does not count as one from a leader. LogTerm is the term of this node: see DeferredStart.adoptTerm.
 	g.SnapshotSender.SendSnapshot(to, &pb.Message{Type: pb.MsgSnap.Enum(), From: new(g.Node.ID()), To: &to, LogTerm: new(g.Term.Load()),

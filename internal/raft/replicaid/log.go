@@ -5,7 +5,7 @@ import (
 	"log/slog"
 )
 
-// Logger returns a logger that replaces a replica ID with its member number, in the attributes that name a
+// Logger returns a logger that replaces a replica ID with its member ID, in the attributes that name a
 // node.
 func Logger(l *slog.Logger) *slog.Logger { return slog.New(handler{l.Handler()}) }
 

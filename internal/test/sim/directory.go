@@ -17,7 +17,7 @@ import (
 
 // directory is a data directory with the log of one replica, and what the invariants know about it.
 type directory struct {
-	replicaID, incarnation uint64 // the member number and 0 until a process has opened the log
+	replicaID, incarnation uint64 // the member ID and 0 until a process has opened the log
 	uuid                   string // "" until the log belongs to a cluster
 	metadata               []byte // of the log
 	isLegacy               bool   // a release up to 0.3 has created it

@@ -127,7 +127,7 @@ func (o *groupOracle) tagOf(data []byte) *change {
 }
 
 // operate requests one to three changes. It also invites a node, so that a later change may add that one under its replica ID
-// instead of its member number (node/invite.go).
+// instead of its member ID (node/invite.go).
 func (w *world) operate(r *rand.Rand) {
 	if g, h := w.someGroup(1, r), choose(r, w.hosts...); g != nil && !w.oracle.group(1).used[h.id] {
 		g.p.probe(h.id, true, func(drive.NodeStatus, error) {})

@@ -40,22 +40,22 @@ const responseBytesMin = 16 << 20
 type Backend struct {
 	Config    *config.Config
 	Commands  commands.Table
-	Databases int // that SELECT chooses from; 0 = it chooses groups
+	Databases int // the number of Redis databases; if 0, SELECT selects a Raft group
 	Logger    *slog.Logger
 	Metrics   *metrics.Metrics
-	Version   string // of the program
+	Version   string // the version of the binary
 	Started   time.Time
 	// Memory is the budget of all clients for large commands that are still arriving. The node limits the commands that
 	// have arrived.
 	Memory    *semaphore.Weighted
 	Heap      *memory.Monitor     // decides when writes are rejected for lack of memory
 	Responses *inflight.Responses // see HoldResponse
-	Follow    *follow.Hub         // the clients that follow reads
+	Follow    *follow.Hub         // the clients that watch reads
 	Announced *announce.Hub       // the clients that subscribe to channels or track keys
-	Questions question.Exchange   // counts those of other nodes
+	Questions question.Exchange   // queries peers for their Pub/Sub counts
 
 	// These are set before any port starts.
-	Guard *guard.Guard // nil = everybody may do everything
+	Guard *guard.Guard // nil if authentication is disabled
 	TLS   *guard.TLS
 	// WaitsFor returns the error that holds up the start, such as a port in use, or nil.
 	WaitsFor func() error
@@ -236,7 +236,7 @@ func (b *Backend) Subscribers() admin.Subscribers {
 		Runs: s.Runs, Answers: s.Sent, Refused: s.Refused}
 }
 
-// CommandBytes is how large a command of words may be: a value of limits.command bytes, plus room for its key, the name
+// CommandBytes is how large a RESP command may be: a value of limits.command bytes, plus room for its key, the name
 // of the command and their lengths.
 func CommandBytes(c *config.Config) int {
 	const besides, most = 4 << 10, 32 << 20

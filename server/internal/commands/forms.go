@@ -9,11 +9,11 @@ const (
 	BlockFeature   = " block"   // those of package block
 )
 
-// laterForm is the form of a command of words that is marked as later.
+// laterForm is the form of a RESP command that is marked as later.
 const laterForm = "words"
 
 // Forms returns what this node reports to the others about its commands: the shape of the arguments for a typed
-// command, and "" for a command of words. A later command has a form too, so that a node that reports nothing counts as
+// command, and "" for a RESP command. A later command has a form too, so that a node that reports nothing counts as
 // not knowing it.
 func (t Table) Forms() map[string]string {
 	forms := map[string]string{TickFeature: "1", SettingFeature: "1", TextFeature: "1", BlockFeature: "1"}

@@ -14,7 +14,7 @@ import (
 // Table holds the commands of a service by name. It never changes once it is made.
 type Table map[string]*Spec
 
-// NewTable checks the commands of a service of words, and takes ownership of them.
+// NewTable checks the commands of a RESP service, and takes ownership of them.
 func NewTable(specs []*Spec) (Table, error) {
 	table := make(Table, len(specs))
 	var errs []error
@@ -91,7 +91,7 @@ func AppendLower(dst, name []byte) []byte {
 	return dst
 }
 
-// Parse decodes a command of words, and checks that it is declared and has the right arity.
+// Parse decodes a RESP command, and checks that it is declared and has the right arity.
 func (t Table) Parse(src []byte) (Words, *Spec, error) {
 	setting, name, args, err := wire.ParseCommand(src)
 	if err != nil {
@@ -141,7 +141,7 @@ func (a *Admitted) ConvertResponse(b []byte) []byte {
 // ConvertsAnswer reports whether Answer may change an answer.
 func (a *Admitted) ConvertsAnswer() bool { return a.asWords }
 
-// CheckWords checks a user's encoded command of words, for a service with so many databases. Words that call a typed command
+// CheckWords checks a user's encoded RESP command, for a service with so many databases. Words that call a typed command
 // are converted to it. The error is in RESP form.
 func (t Table) CheckWords(payload []byte, databases int, user string) (Admitted, error) {
 	parsed, spec, err := t.Parse(payload)

@@ -40,7 +40,7 @@ func (w *Wait) Append(dst []byte) []byte {
 	return append(dst, w.Final...)
 }
 
-// IsWait reports whether the answer to a command of words is a Wait.
+// IsWait reports whether the answer to a RESP command is a Wait.
 func IsWait(answer []byte) bool { return len(answer) > 0 && answer[0] == waitFormat }
 
 // ParseWait decodes an answer for which IsWait is true. Final aliases the answer.
@@ -58,7 +58,7 @@ func ParseWait(answer []byte) Wait {
 	return w
 }
 
-// Final returns the reply to a command of words for a client that does not wait.
+// Final returns the reply to a RESP command for a client that does not wait.
 func (s *Spec) Final(answer []byte) []byte {
 	if s.Waits && IsWait(answer) {
 		answer = ParseWait(answer).Final

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrHasKeys refuses a group whose number is that of a database with keys.
-var ErrHasKeys = errors.New("the database with the same number has keys, which would become inaccessible: move or flush them, " +
+var ErrHasKeys = errors.New("this group ID is also the number of a Redis database that has keys, which would become inaccessible: move or flush them, " +
 	"or choose another group ID")
 
 // retryPeriod is the pause between two attempts to find out whether the cluster is new.

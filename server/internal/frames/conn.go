@@ -255,7 +255,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 func (c *connection) startCommand(group *node.Group, f *wire.Frame, kind commands.Kind, queue int) (wire.Status, string) {
 	call := pendingCall{id: f.ID, group: group, kind: kind, started: time.Now()}
 
-	// Shortly after startup, the peers may not have reported their commands yet. Reject a write instead of blocking
+	// Shortly after startup, the peers may not have reported which commands they support. Reject a write instead of blocking
 	// the reader, which also responds to the client's liveness probes.
 	if kind == commands.Write && !c.backend.Node.PeerCommandsKnown() && c.backend.Commands.AreTyped() {
 		return wire.NoLeader, "CLUSTERDOWN this node has just started and is waiting for other members; not applied, try again"

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/server/internal/metrics"
 )
 
-// listener is the part of a connection that hears what a service of words announces: messages (pubsub.go) and invalidations
+// listener is the part of a connection that hears what a RESP service announces: messages (pubsub.go) and invalidations
 // (tracking.go). They are sent only while no command is in flight, so an invalidation never overtakes the reply that it invalidates.
 //
 // A client that would miss a message is disconnected. No last message says why, because it would look like a published one.

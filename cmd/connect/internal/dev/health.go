@@ -159,7 +159,7 @@ func (d *dev) examine(ctx context.Context) finding {
 // follows a line break.
 func (d *dev) advise(answers []overview.Answer, rows []overview.Row, lasts bool) string {
 	if m := overview.Newest(answers, remote.FirstGroup); m != nil && !lasts && len(d.misplaced(m)) > 0 {
-		return fmt.Sprintf("\nmembers %s are registered with different ports, and updating them requires a quorum of the other members: "+
+		return fmt.Sprintf("\nmembers %s run on ports other than those in the membership, and updating the membership requires a quorum of the other members: "+
 			"use the ports that connect member list shows; or %s", overview.IDs(remote.IDsOf(d.misplaced(m))), freshAdvice)
 	}
 	advice := overview.Next(answers, rows, remote.FirstGroup)
