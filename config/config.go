@@ -151,7 +151,8 @@ type Limits struct {
 	Connections int
 	// RequestTimeout is how long a request may take before the node reports its outcome as unknown.
 	RequestTimeout time.Duration
-	// Subscribers is the maximum number of watches, summed over all clients. Zero selects the default.
+	// Subscribers is the maximum number of watches over all clients (a watcher is also called a subscriber).
+	// Zero selects the default.
 	Subscribers int
 	// SubscribedBytes limits the memory used by watches and their responses. Zero selects the default.
 	SubscribedBytes int64

@@ -41,7 +41,7 @@ var _ drive.Process = process{}
 func (p process) Fail(err error) { p.fail(err) }
 
 func (p process) Append(u wal.Update) error { return p.appendNow(u) }
-func (p process) Read(work func())          { p.readForPeer(work) }
+func (p process) Read(work func())          { p.readDiskForPeer(work) }
 
 func (p process) Random() uint64                  { return rand.Uint64() }
 func (p process) Emit(e drive.Notification)       { p.emit(eventOf(e)) }
@@ -70,9 +70,9 @@ func eventOf(e drive.Notification) Event {
 		Stood: e.Paused, Detail: e.Detail}
 }
 
-// readForPeer runs work, a disk read for a peer, on its own goroutine so that the transport's reader is
+// readDiskForPeer runs work, a disk read for a peer, on its own goroutine so that the transport's reader is
 // not blocked. If too many such reads are running it does nothing, and the peer retries.
-func (n *Node) readForPeer(work func()) {
+func (n *Node) readDiskForPeer(work func()) {
 	select {
 	case n.peerReadSlots <- struct{}{}:
 	default:

@@ -69,7 +69,7 @@ type Options struct {
 	// [Node.CommandMismatches].
 	Commands map[string]string
 
-	// Experimental: Questions is for package server. Its type is internal: leave it nil.
+	// Experimental: Questions carries the node-to-node requests of package server. Its type is internal: leave it nil.
 	Questions *question.Exchange
 	// Memory, Frees and Responses are also reserved for package server. When Memory reaches its limit, the node accepts
 	// only commands for which Frees returns true. Responses limits the total size of responses in flight.

@@ -79,9 +79,9 @@ func (s groupEnvironment) SendSnapshot(to uint64, m *pb.Message, done func(error
 		s.node.background.Go(work)
 		return
 	}
-	// A starting peer requested the snapshot. The request is dropped if too many reads are in progress, and the peer
+	// A starting peer requested the snapshot. The request is dropped if too many disk reads for peers are in progress, and the peer
 	// retries.
-	s.node.readForPeer(work)
+	s.node.readDiskForPeer(work)
 }
 
 // send streams a snapshot to a peer, and logs the result.

@@ -94,14 +94,14 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 	if err != nil {
 		return &pending{err: err}
 	}
-	p := &pending{server: s, Admitted: a, begun: time.Now(), call: backend.Start(s.backend.DefaultGroup, a.Command, a.Spec.Kind)}
+	p := &pending{server: s, Validated: a, begun: time.Now(), call: backend.Start(s.backend.DefaultGroup, a.Command, a.Spec.Kind)}
 	p.cleanup = runtime.AddCleanup(p, node.Call.Discard, p.call)
 	return p
 }
 
 // pending is a command that was started.
 type pending struct {
-	commands.Admitted
+	commands.Validated
 	server  *Server
 	begun   time.Time
 	call    node.Call
@@ -169,13 +169,13 @@ const readyPeriod = 10 * time.Millisecond
 
 // admitRequest admits a request of this process. A request that one of the service's own declarations has made needs no
 // second check of its arguments.
-func (s *Server) admitRequest(r statemachine.Request) (a commands.Admitted, err error) {
+func (s *Server) admitRequest(r statemachine.Request) (a commands.Validated, err error) {
 	if d := r.Declaration(); d != nil {
 		if spec := s.backend.Commands[d.Name]; spec != nil && spec.Declaration == d {
-			return commands.Admitted{Command: r.Command, Spec: spec}, refuse(s.backend.CheckSupported(spec, r.Command))
+			return commands.Validated{Command: r.Command, Spec: spec}, refuse(s.backend.CheckSupported(spec, r.Command))
 		}
 	}
-	a, err = s.backend.Admit(r.Command, kindOf(r), "")
+	a, err = s.backend.Validate(r.Command, kindOf(r), "")
 	return a, refuse(err)
 }
 

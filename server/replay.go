@@ -26,7 +26,7 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 	if dir == "" {
 		return errors.New("-replay: specify the node's data directory with -data")
 	}
-	var read commands.Admitted
+	var read commands.Validated
 	if len(words) > 0 {
 		if read, err = service.readOf(words); err != nil {
 			return err
@@ -73,7 +73,7 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 }
 
 // readOf checks the read that words on the command line call.
-func (s Service) readOf(words []string) (commands.Admitted, error) {
+func (s Service) readOf(words []string) (commands.Validated, error) {
 	a, err := s.commands.CheckWords(NewCommand(words[0], words[1:]...).words.Append(nil), s.databases, "")
 	if err == nil && a.Spec.Kind != commands.Read {
 		err = fmt.Errorf("%s is a write: want a read", words[0])
@@ -83,7 +83,7 @@ func (s Service) readOf(words []string) (commands.Admitted, error) {
 
 // answerRead prints the answer to a read: as JSON if the command is typed, else in RESP. RESP has no escapes, so
 // a pipe or a file gets it unchanged.
-func answerRead(out io.Writer, machine statemachine.Machine, read *commands.Admitted) error {
+func answerRead(out io.Writer, machine statemachine.Machine, read *commands.Validated) error {
 	answer, err := machine.Query(read.Command)
 	if err != nil {
 		return err

@@ -88,7 +88,7 @@ func (l *localStream) run(ctx context.Context, request statemachine.Request) err
 }
 
 // receive yields messages until the subscriber or ctx ends, or the loop is left, which is no error.
-func (l *localStream) receive(ctx context.Context, outbox *follow.Outbox, read *commands.Admitted) error {
+func (l *localStream) receive(ctx context.Context, outbox *follow.Outbox, read *commands.Validated) error {
 	for ctx.Err() == nil {
 		m, ok := outbox.Next()
 		if !ok {

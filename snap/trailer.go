@@ -75,9 +75,11 @@ func parseTrailer(file string, size int64, tail []byte) (Manifest, error) {
 		return damage(0, "file size", m.Size, size)
 	}
 	meta, rest, err := parseMeta(covered[:metaLength])
-	if err != nil || len(rest) != 0 {
-		return damage(footerAt-int64(metaLength), "meta", "metadata in a supported format",
-			fmt.Sprintf("%d trailing bytes, error %v", len(rest), err))
+	if err == nil && len(rest) != 0 {
+		err = fmt.Errorf("%d unexpected bytes after the metadata", len(rest))
+	}
+	if err != nil {
+		return damage(footerAt-int64(metaLength), "meta", "metadata in a supported format", err.Error())
 	}
 	m.Meta = meta
 	copy(m.Digest[:], footer)

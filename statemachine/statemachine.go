@@ -69,10 +69,10 @@ type Meta struct {
 	// Index is the log index of the entry that carried the command. Several commands may share one entry, so Index
 	// never decreases but may repeat.
 	Index uint64
-	// Time is the replicated time, the same on every node. Use it for leases and expiry instead of time.Now. Time never
-	// decreases, and between two commands it advances at least as much as a monotonic clock. A lease therefore never
-	// outlasts its duration, except briefly during a leader change. Time is close to wall-clock time as long as a majority
-	// of members have accurate clocks. If a majority of clocks jump ahead, Time stays ahead even after they are corrected.
+	// Time is the replicated time, the same on every node. Use it for leases and expiry instead of time.Now. Time never decreases,
+	// and runs at least as fast as the leader's monotonic clock. A lease may therefore expire early, but not late, except briefly
+	// during a leader change. Time is close to wall-clock time as long as a majority of members have accurate clocks. If a majority
+	// of clocks jump ahead, Time stays ahead even after they are corrected.
 	Time time.Time
 }
 

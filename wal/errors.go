@@ -57,7 +57,7 @@ type CorruptionError struct {
 	// FirstIndex to LastIndex are the missing entries. LastIndex is 0 if the end of the gap is unknown.
 	FirstIndex uint64 `json:"first_index"`
 	LastIndex  uint64 `json:"last_index"`
-	// Floor is the highest index that is known to have been durable before the corruption.
+	// Floor is a lower bound of the group's last durable index before the corruption.
 	Floor uint64 `json:"floor"`
 	// Resume is the index of the first intact entry after the gap, or 0 if there is none. The entries given to
 	// Log.Repair must end at this index.

@@ -47,9 +47,9 @@ type Options struct {
 	// Repair decides how Open handles corruption. If false, Open fails with a *CorruptionError. If true, Open succeeds
 	// and fences the affected groups (see Group.Corruption).
 	Repair bool
-	// KeepIfEndLost, together with Repair, opens the log read-only if any group may have lost the tail of its log (see
-	// CorruptionError.IsHole). The files stay unmodified, and all writes return ErrInvalid. Set it if you replace such
-	// a log instead of repairing it.
+	// KeepIfEndLost, together with Repair, opens the log read-only if any group may have lost the tail of its log
+	// (CorruptionError.IsHole is false). The files stay unmodified, and all writes return ErrInvalid. Set it if you replace such a
+	// log instead of repairing it.
 	KeepIfEndLost bool
 	// Existing requires the log to exist: Open returns ErrMissing instead of creating it.
 	Existing bool

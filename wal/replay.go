@@ -73,7 +73,7 @@ func (r *replay) apply(h *header, payload []byte, locations []location, s *segme
 		g.mark.ConfState, g.conf = nil, nil
 		info.confLost, info.cause = true, r.lastRegion()
 	}
-	if err := r.applyHead(g, info, h, payload, lost); err != nil {
+	if err := r.applyConfAndFence(g, info, h, payload, lost); err != nil {
 		return err
 	}
 	if h.base >= g.mark.Index {
@@ -96,8 +96,8 @@ func (r *replay) apply(h *header, payload []byte, locations []location, s *segme
 	return nil
 }
 
-// applyHead restores the group's ConfState and fence, which precede the entries in a frame's payload.
-func (r *replay) applyHead(g *Group, info *groupReplay, h *header, payload []byte, lost bool) error {
+// applyConfAndFence restores the group's ConfState and fence, which precede the entries in a frame's payload.
+func (r *replay) applyConfAndFence(g *Group, info *groupReplay, h *header, payload []byte, lost bool) error {
 	if lost {
 		if h.has(flagConf) && g.mark.ConfState == nil {
 			info.confLost, info.cause = true, r.lastRegion()

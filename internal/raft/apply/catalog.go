@@ -200,7 +200,7 @@ func (c *catalog) apply(data []byte, index uint64, state *pb.ConfState) ([]byte,
 			code = c.remove(id)
 		}
 	default:
-		return nil, fmt.Errorf("%w: unknown catalog command %d: another version has written it",
+		return nil, fmt.Errorf("%w: unknown catalog command %d: written by a different version of Connect",
 			ErrMalformed, data[0])
 	}
 	return []byte{code}, checkEnd(&d, "catalog command")

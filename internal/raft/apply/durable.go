@@ -123,7 +123,7 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 		case bytes.Equal(r.Key, catalogKey):
 			err = s.catalog.parse(r.Value)
 		default:
-			err = fmt.Errorf("%w: unknown record %q: another version has written it", errOtherVersion, r.Key)
+			err = fmt.Errorf("%w: unknown record %q: written by a different version of Connect", errOtherVersion, r.Key)
 		}
 		if err != nil {
 			return err

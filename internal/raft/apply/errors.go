@@ -41,6 +41,6 @@ var errOtherVersion = fmt.Errorf("%w", ErrMalformed)
 
 // otherFormat returns the error for data in a format that this version does not read.
 func otherFormat(what string, found, read byte) error {
-	return fmt.Errorf("%w: %s of format %d, this version reads format %d: another version has written it", errOtherVersion,
+	return fmt.Errorf("%w: %s of format %d, this version reads format %d: written by a different version of Connect", errOtherVersion,
 		what, found, read)
 }

@@ -179,9 +179,9 @@ func (t *sessions) expire(clock int64) {
 	}
 }
 
-// admit checks a command against its session. For a new command it returns the session; the caller then applies the
+// deduplicate checks a command against its session. For a new command it returns the session; the caller then applies the
 // command and calls storeResponse. For a duplicate it returns a nil session and the cached response.
-func (t *sessions) admit(c *replica.Command, clock int64) (s *session, response []byte, err error) {
+func (t *sessions) deduplicate(c *replica.Command, clock int64) (s *session, response []byte, err error) {
 	s = t.byID[c.Session]
 	if s == nil {
 		return nil, nil, ErrSessionExpired

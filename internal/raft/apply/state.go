@@ -184,7 +184,7 @@ func (s *State) applyCommands(data []byte, done func(int, []byte, error)) error 
 // copy of the cached response if needsResponse is set.
 func (s *State) applySessionCommand(meta statemachine.Meta, c *replica.Command,
 	needsResponse bool) (response []byte, rejection, err error) {
-	session, cached, rejection := s.sessions.admit(c, s.at.Clock)
+	session, cached, rejection := s.sessions.deduplicate(c, s.at.Clock)
 	if session == nil { // the command is a duplicate or was rejected
 		if needsResponse && rejection == nil {
 			response = append([]byte{}, cached...)
@@ -223,7 +223,7 @@ func (s *State) applySystemCommand(data []byte) (response []byte, err error) {
 	case systemCatalog:
 		return s.catalog.apply(data[1:], s.at.Index, s.membership.ConfState)
 	}
-	return nil, fmt.Errorf("%w: unknown system command %d: another version has written it", ErrMalformed, data[0])
+	return nil, fmt.Errorf("%w: unknown system command %d: written by a different version of Connect", ErrMalformed, data[0])
 }
 
 // OpenSession returns the system command that opens a session.

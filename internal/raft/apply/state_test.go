@@ -248,7 +248,7 @@ func TestOtherFormatsAreNamed(t *testing.T) {
 	for what, err := range map[string]error{"members": members, "entry": entry,
 		"snapshot": snapshot} {
 		if err == nil || !strings.Contains(err.Error(), "format 9, this version reads format ") ||
-			!strings.Contains(err.Error(), ": another version has written it") {
+			!strings.Contains(err.Error(), ": written by a different version of Connect") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -30,10 +30,10 @@ type Task struct {
 	acks    []*pb.Message
 	appends uint8
 
-	// snapshot requests a snapshot that can be sent to followers.
-	snapshot bool
-	// waiter requests a snapshot and receives the result; see RequestSnapshot.
-	waiter func(uint64, error)
+	// snapshotForPeer requests a snapshot that can be sent to followers.
+	snapshotForPeer bool
+	// snapshotWaiter requests a snapshot and receives the result; see RequestSnapshot.
+	snapshotWaiter func(uint64, error)
 	// snapshotDone is the result of a snapshot that was completed in the background.
 	snapshotDone *snapshotResult
 
@@ -204,12 +204,12 @@ func (a *Applier) perform(t *Task) error {
 	if t.reclaim != nil {
 		a.reclaimSpace(*t.reclaim)
 	}
-	if t.waiter != nil {
-		a.snapshotWaiters = append(a.snapshotWaiters, snapshotWaiter{a.Applied(), t.waiter})
-		t.waiter = nil
+	if t.snapshotWaiter != nil {
+		a.snapshotWaiters = append(a.snapshotWaiters, snapshotWaiter{a.Applied(), t.snapshotWaiter})
+		t.snapshotWaiter = nil
 	}
 	a.notifyWaiters(nil)
-	a.maybeSnapshot(t.snapshot)
+	a.maybeSnapshot(t.snapshotForPeer)
 	return nil
 }
 
@@ -402,8 +402,8 @@ func (a *Applier) fail(t *Task, err error) {
 // because they are committed and other members may apply them.
 func (a *Applier) Reject(t Task) {
 	err := a.group.StopError()
-	if t.waiter != nil {
-		t.waiter(0, err)
+	if t.snapshotWaiter != nil {
+		t.snapshotWaiter(0, err)
 	}
 	a.notifyWaiters(err)
 	if t.apply != nil {

@@ -13,13 +13,13 @@ func (n *Node) admitMessage(m *pb.Message) bool {
 		return true
 	}
 	d := &n.Disk
-	if d.received.Load() > n.InflightBytes && (d.IsWaitingForSpace() || d.syncing.Load() > int64(n.Tick)) {
+	if d.bytesReceivedSinceWrite.Load() > n.InflightBytes && (d.IsWaitingForSpace() || d.syncing.Load() > int64(n.Tick)) {
 		return false
 	}
 	bytes := 0
 	for _, e := range m.GetEntries() {
 		bytes += len(e.GetData())
 	}
-	d.received.Add(int64(bytes))
+	d.bytesReceivedSinceWrite.Add(int64(bytes))
 	return true
 }

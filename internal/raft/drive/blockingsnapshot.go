@@ -294,7 +294,7 @@ func (d *Driver) dropPermit() {
 func (d *Driver) startBlockingSnapshot() {
 	s := &d.blockingSnapshot
 	if s.phase.CompareAndSwap(phaseDraining, phaseStarting) || s.phase.CompareAndSwap(phaseDue, phaseStarting) {
-		d.ApplyStage.Enqueue(Task{snapshot: true})
+		d.ApplyStage.Enqueue(Task{snapshotForPeer: true})
 	}
 }
 

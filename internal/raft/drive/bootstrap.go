@@ -40,8 +40,8 @@ func proposeUUID(name string, members []Identity) string {
 	return clusterid.NewUUID(text)
 }
 
-// completeBootstrap stores the UUID if a peer has one that this node has proposed, and reports whether it does.
-func (r *Rejoin) completeBootstrap() bool {
+// tryCompleteBootstrap stores the UUID if a peer has one that this node has proposed, and reports whether it does.
+func (r *Rejoin) tryCompleteBootstrap() bool {
 	peers := r.foreignNodes(r.node.AdvertisedIdentity())
 	if r.inboundPeer != nil {
 		peers = append(peers, r.inboundPeer)

@@ -28,8 +28,8 @@ type NodeStatus struct {
 	IsRetired bool `json:"retired,omitempty"`
 	// Proposal is the UUID that the node proposes for a bootstrap.
 	Proposal string `json:"proposal,omitempty"`
-	// ListsReceiver is true if the receiver's member ID is in the node's cluster, or is being added.
-	ListsReceiver bool `json:"lists,omitempty"`
+	// ReceiverIsMember is true if the receiver's member ID is in the node's cluster, or is being added.
+	ReceiverIsMember bool `json:"lists,omitempty"`
 	// HasEntries is true if the node's cluster has had an election, and so may have acknowledged writes.
 	HasEntries bool `json:"entries,omitempty"`
 	// mayHaveEntries is true if the node runs an earlier release, and its handshake does not show whether its log is empty.
@@ -43,7 +43,7 @@ func (s *NodeStatus) isStarting() bool { return s.Cluster.UUID == "" && !s.IsEmp
 func (n *Node) Status(peer uint64, isAdding bool) []byte {
 	isPeer := func(id uint64) bool { return replicaid.Same(id, peer) }
 	s := NodeStatus{Bootstrapped: n.AdvertisedIdentity().Created, IsEmpty: n.isConfirmedEmpty(), IsRetired: n.Retirement() != nil,
-		Proposal: n.Condition().proposal, ListsReceiver: isAdding || slices.ContainsFunc(n.Process.Members(), isPeer),
+		Proposal: n.Condition().proposal, ReceiverIsMember: isAdding || slices.ContainsFunc(n.Process.Members(), isPeer),
 		HasEntries: hasElection(n.WAL())}
 	b, _ := json.Marshal(s) // cannot fail for these types
 	return b
@@ -55,7 +55,7 @@ func DecodeStatus(h transport.Handshake) NodeStatus {
 	isEmpty := strings.HasPrefix(h.Origin, "?") // release 0.3 marks the origin of an empty log
 	if err := json.Unmarshal(h.Status, &s); err != nil {
 		// An earlier release dials its members and the nodes of its configuration alike.
-		s = NodeStatus{ListsReceiver: !isEmpty, HasEntries: !isEmpty && h.Origin != "", mayHaveEntries: h.Origin == ""}
+		s = NodeStatus{ReceiverIsMember: !isEmpty, HasEntries: !isEmpty && h.Origin != "", mayHaveEntries: h.Origin == ""}
 	}
 	s.Identity = Identity{Cluster: clusterid.Parse(h.ClusterID), Created: s.Bootstrapped, ID: h.NodeID, Incarnation: h.Incarnation}
 	if !isEmpty {
@@ -210,14 +210,14 @@ func (r *Rejoin) conflict(foreign []*NodeStatus) string {
 		}
 		switch {
 		case s.Cluster.Generation < own.Cluster.Generation: // superseded by a restore or a recovery
-		case own.Cluster.UUID == "" && s.ListsReceiver:
+		case own.Cluster.UUID == "" && s.ReceiverIsMember:
 			return fmt.Sprintf("node %d at %s is in a cluster %q that has a member %d, but this node cannot join: either it is another "+
 				"cluster with the same name, or member %[4]d has moved without its data", member, s.Address, n.ClusterName, n.Member)
 		case own.Cluster.UUID == "":
-		case isOlder && hasEntries && s.ListsReceiver && s.Cluster.Generation > own.Cluster.Generation:
+		case isOlder && hasEntries && s.ReceiverIsMember && s.Cluster.Generation > own.Cluster.Generation:
 			return fmt.Sprintf("the cluster was restored or recovered without this node: node %d has data of generation %s", member,
 				s.Cluster.Generation)
-		case isOlder && hasEntries && s.ListsReceiver:
+		case isOlder && hasEntries && s.ReceiverIsMember:
 			return fmt.Sprintf("%v; the other cluster is older and also has a member %d, so this cluster was probably bootstrapped by mistake",
 				n.CheckCluster(&s.Identity), n.Member)
 		case s.Cluster.Generation == own.Cluster.Generation && len(r.configured) > 0 && !n.isConfiguredCluster():

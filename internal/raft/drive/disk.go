@@ -17,9 +17,9 @@ type Disk struct {
 	wasRejecting    bool        // RejectsWrites as of the last tick; only the first event loop uses it
 
 	// Limit is set together with the Shortage.
-	Limit    SpaceLimit
-	shortage atomic.Int32 // a Shortage
-	received atomic.Int64 // bytes of entries from leaders since the log writer last finished a write
+	Limit                   SpaceLimit
+	shortage                atomic.Int32 // a Shortage
+	bytesReceivedSinceWrite atomic.Int64 // bytes of entries from leaders since the log writer last finished a write
 
 	// syncing is for how long the current fsync had run at the last tick, and slowest is its recent maximum; both in ns.
 	syncing, slowest atomic.Int64

@@ -51,7 +51,7 @@ type Forwards interface {
 
 // forward sends commands to the leader, which continues in [Node.HandleForward].
 //
-// Nodes exchange liveness heartbeats independently of Raft (peers.go). If the leader's have stopped, the commands stay queued,
+// Nodes exchange liveness heartbeats independently of Raft (peers.go). If the leader's heartbeats have stopped, the commands stay queued,
 // because commands that are sent to a dead leader have an unknown outcome.
 func (d *Driver) forward(leader uint64, proposals []replica.Proposal) {
 	if d.Node.MissedHeartbeats(leader) {
@@ -121,6 +121,7 @@ func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size in
 	if err := g.Node.Network.Send(to, g.ID, kind, payload); err == nil {
 		return true
 	}
+	// If Take fails, failForwards has already taken over the calls, so the caller must treat them as sent.
 	_, stillOwned := forwards.Take(id, func(SentBatch) bool { return true })
 	return !stillOwned
 }

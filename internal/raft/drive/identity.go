@@ -53,7 +53,8 @@ type Identity struct {
 	// ID is the replica ID, which Raft uses as the node ID. For a log that took part in the bootstrap it is the member ID.
 	// Every later log of the member combines the member ID with random bits.
 	ID uint64
-	// Incarnation is a random number chosen when the log is created. It distinguishes logs whose ID is a plain member ID.
+	// Incarnation is a random number chosen when the log is created. A wiped node uses its member ID again until it picks a new
+	// replica ID; meanwhile, the incarnation distinguishes its log from the lost one.
 	Incarnation uint64
 }
 
@@ -314,7 +315,7 @@ func (p *logReset) run(n *Node) error {
 		return nil
 	}
 	next := n.AdvertisedIdentity()
-	// Store the generation first: after a crash that leaves no log, clusterToJoin would reject a later generation.
+	// Store the generation first: after a crash that leaves no log, peerToJoin would reject a later generation.
 	if err := n.Directory.SetGeneration(next.Cluster.Generation); err != nil {
 		return err
 	}

@@ -172,15 +172,15 @@ func isRedundantAck(m *pb.Message, redundantAckIndex uint64) bool {
 
 // needsStep reports whether the core can process any of the stored events now.
 func (in *Inbox) needsStep() bool {
-	has, w := &in.input, &in.deferrable
+	has, canDefer := &in.input, &in.deferrable
 	applied := has.appliedAt != 0
 	switch {
 	case has.urgent,
-		has.durable && !w.Appended,
-		applied && !w.Applied,
-		has.readsServed && !w.ReadsServed,
-		len(has.calls) > 0 && isWaitOver(w.Commands, applied),
-		len(has.reads) > 0 && isWaitOver(w.Reads, has.readsServed):
+		has.durable && !canDefer.Appended,
+		applied && !canDefer.Applied,
+		has.readsServed && !canDefer.ReadsServed,
+		len(has.calls) > 0 && isWaitOver(canDefer.Commands, applied),
+		len(has.reads) > 0 && isWaitOver(canDefer.Reads, has.readsServed):
 		return true
 	}
 	return false

@@ -52,7 +52,7 @@ func (d *Driver) stepPermit(from uint64, n PermitMessage) {
 	if n.Duration != 0 && !s.measured.Load() {
 		previous := s.duration.Swap(n.Duration)
 		if previous == 0 && s.phase.Load() == phaseDue {
-			d.ApplyStage.Enqueue(Task{snapshot: true}) // the pause may be short enough to need no permit
+			d.ApplyStage.Enqueue(Task{snapshotForPeer: true}) // the pause may be short enough to need no permit
 		}
 	}
 	switch n.Kind {

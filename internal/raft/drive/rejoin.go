@@ -42,8 +42,8 @@ const (
 //
 // A member that has lost its disk takes these steps:
 //
-//  1. Empty. The node does not bootstrap, because the other initial members have data. They keep dialling its address. The node
-//     rejects these connections, but reads the cluster's UUID from their handshakes.
+//  1. Empty. The node does not bootstrap, because the other initial members have data. They keep dialling its address. Having
+//     no cluster UUID yet, the node rejects these connections, but learns the UUID from their handshakes.
 //  2. Retiring. The node gives up the replica ID of the lost log, picks a new one, and connects. Peers accept any new ID that
 //     comes with their UUID.
 //  3. Resetting. The node creates a log with the new ID, and its groups start empty.
@@ -250,17 +250,17 @@ func (r *Rejoin) stepEmpty() RejoinState {
 		n.Process.SetIdentity(n.AdvertisedIdentity().Handshake())
 		return Active
 	}
-	if r.completeBootstrap() {
-		return Empty // until the UUID is durable
+	if isStoringUUID := r.tryCompleteBootstrap(); isStoringUUID {
+		return Empty
 	}
-	cluster := r.clusterToJoin()
+	peer := r.peerToJoin()
 	switch {
-	case cluster == nil && n.Join: // wait to be added
-	case cluster == nil:
+	case peer == nil && n.Join: // wait to be added
+	case peer == nil:
 		r.bootstrap() // does nothing while another initial member is silent or has data
 	case !n.isConfirmedEmpty(): // wait until a group has checked for on-disk state
 	case n.Join:
-		r.pickReplicaID(&cluster.Identity)
+		r.pickReplicaID(&peer.Identity)
 		r.reset = &logReset{}
 		return Resetting
 	default:
@@ -281,8 +281,8 @@ func (r *Rejoin) stepRetiring() RejoinState {
 	own := n.AdvertisedIdentity()
 	retiredID := n.ownLog.Load().id
 	if own.Cluster.UUID == "" {
-		if cluster := r.clusterToJoin(); cluster != nil {
-			r.pickReplicaID(&cluster.Identity)
+		if peer := r.peerToJoin(); peer != nil {
+			r.pickReplicaID(&peer.Identity)
 		}
 	} else if own.ID == retiredID {
 		r.pickReplicaID(own)
@@ -348,17 +348,17 @@ func (r *Rejoin) handleHello(h *transport.Handshake) {
 // prefersInbound reports whether s should replace r.inboundPeer. A cluster that lists this member is preferred, then a later
 // generation.
 func (r *Rejoin) prefersInbound(s *NodeStatus) bool {
-	if r.inboundPeer == nil || s.ListsReceiver != r.inboundPeer.ListsReceiver {
-		return r.inboundPeer == nil || s.ListsReceiver
+	if r.inboundPeer == nil || s.ReceiverIsMember != r.inboundPeer.ReceiverIsMember {
+		return r.inboundPeer == nil || s.ReceiverIsMember
 	}
 	return s.Cluster.Generation >= r.inboundPeer.Cluster.Generation
 }
 
-// clusterToJoin returns a node of the cluster that this node may join, or nil. That cluster must list this member and must have
+// peerToJoin returns a node of the cluster that this node may join, or nil. That cluster must list this member and must have
 // dialled it, and no configured node may be in a different cluster of the same or a later generation.
-func (r *Rejoin) clusterToJoin() *NodeStatus {
+func (r *Rejoin) peerToJoin() *NodeStatus {
 	n, s := r.node, r.inboundPeer
-	if s == nil || !s.ListsReceiver {
+	if s == nil || !s.ReceiverIsMember {
 		return nil
 	}
 	own := n.AdvertisedIdentity().Cluster.Generation
@@ -423,8 +423,8 @@ func (r *Rejoin) stepResetting() RejoinState {
 // joinRecoveredCluster moves a replica without data to a later generation of its cluster. After the loss of a quorum, members
 // with new disks are often already running when the operator runs `connect recover` on the surviving member.
 func (r *Rejoin) joinRecoveredCluster() {
-	n, cluster := r.node, r.clusterToJoin()
-	if cluster == nil || cluster.Cluster.Generation <= n.AdvertisedIdentity().Cluster.Generation || !cluster.Cluster.IsDerived() {
+	n, peer := r.node, r.peerToJoin()
+	if peer == nil || peer.Cluster.Generation <= n.AdvertisedIdentity().Cluster.Generation || !peer.Cluster.IsDerived() {
 		return
 	}
 	if !replicaid.JoinedAfterBootstrap(n.ID()) || len(r.groupsWithData()) > 0 {
@@ -432,7 +432,7 @@ func (r *Rejoin) joinRecoveredCluster() {
 	}
 	r.inboundPeer = nil
 	r.writeDisk(func() error {
-		return n.Process.RunOnLogWriter(func() error { return n.adoptGeneration(cluster.Cluster) })
+		return n.Process.RunOnLogWriter(func() error { return n.adoptGeneration(peer.Cluster) })
 	})
 }
 
@@ -453,8 +453,11 @@ func (r *Rejoin) groupsWithData() []uint64 {
 	return slices.Compact(ids)
 }
 
-// logRounds is the number of rounds between two log lines of a node that waits for the bootstrap.
-const logRounds = 60
+// A node that waits for the bootstrap logs the reason in round firstLogRound, and then every logRounds rounds.
+const (
+	firstLogRound = 4
+	logRounds     = 60
+)
 
 // startRound expires old dials, and repeats probes and requests.
 func (r *Rejoin) startRound() {
@@ -469,7 +472,7 @@ func (r *Rejoin) startRound() {
 			c.isDue = true
 		}
 	}
-	if r.state == Empty && r.waitReason != "" && r.round%logRounds == probeRounds {
+	if r.state == Empty && r.waitReason != "" && r.round%logRounds == firstLogRound {
 		n.Logger.Info("waiting for the bootstrap", "reason", r.waitReason)
 	}
 	r.isDiskFull = false

@@ -21,8 +21,8 @@ import (
 type groupState int
 
 const (
-	// unlisted: the group has no replica of this member. Only an operator can add one.
-	unlisted groupState = iota
+	// memberAbsent: the group has no replica of this member. Only an operator can add one.
+	memberAbsent groupState = iota
 	// joining: the group lists only other replicas of this member. This replica asks to be added as a learner.
 	joining
 	// learning: this replica is a learner, and its predecessor is still a voter. Once it has caught up, it asks for a joint
@@ -39,7 +39,7 @@ func stateIn(c *pb.ConfState, self uint64) groupState {
 	votes := func(id uint64) bool { return slices.Contains(c.GetVoters(), id) }
 	switch {
 	case !IsMember(c, self) && len(others) == 0:
-		return unlisted
+		return memberAbsent
 	case !IsMember(c, self):
 		return joining
 	case len(c.GetVotersOutgoing()) > 0:
@@ -92,8 +92,8 @@ func (n *Node) appliedVersion(group uint64) (version uint64) {
 	return version
 }
 
-// unlistedRounds is the number of rounds between two requests to a group that does not have this member.
-const unlistedRounds = 10
+// memberAbsentRounds is the number of rounds between two requests to a group that does not have this member.
+const memberAbsentRounds = 10
 
 // inspectGroups requests a report for each group in which the rejoin is not complete. The leader's report is handled by
 // stepGroup.
@@ -114,7 +114,7 @@ func (r *Rejoin) inspectGroups() {
 			g.progress.Store(nil)
 			delete(r.groups.replaced, g.ID)
 		case r.groups.requestPending[g.ID]: // wait for the pending response
-		case progress != nil && progress.state == unlisted && r.round%unlistedRounds != 0: // poll less often
+		case progress != nil && progress.state == memberAbsent && r.round%memberAbsentRounds != 0: // poll less often
 		case leader != 0 && !g.NodeRemoved():
 			r.queryGroup(g, RejoinRequest{Kind: InspectLeader, Peer: leader})
 		case len(peers) > 0: // a replica outside the group gets no heartbeats, so ask any peer for the leader
@@ -226,7 +226,7 @@ func (n *Node) nextChange(state groupState, report *GroupReport) (request Rejoin
 	self, members := n.ID(), report.Membership
 	remove := OtherReplicas(members.ConfState, self)
 	switch {
-	case len(members.ConfState.GetVotersOutgoing()) > 0 || state == unlisted:
+	case len(members.ConfState.GetVotersOutgoing()) > 0 || state == memberAbsent:
 		return RejoinRequest{}
 	case state == joining:
 		m, _ := members.Member(remove[0]) // copy the predecessor's addresses
@@ -297,7 +297,7 @@ func (r *Rejoin) replacementBlocker(report *GroupReport, addressConfirmed bool) 
 // All groups share the log, so a replica that any group still lists is not retired. It rejoins the other groups under the same
 // ID, which is safe because the log is intact: Raft sees a removed member that is added again.
 //
-// A group in state unlisted does not count as replaced. Its nodes may reject this node, so the quorum check could never finish.
+// A group in state memberAbsent does not count as replaced. Its nodes may reject this node, so the quorum check could never finish.
 func (r *Rejoin) isReplaced() bool {
 	if len(r.groups.replaced) == 0 {
 		return false
@@ -334,7 +334,7 @@ func (g *Group) RejoinError() error {
 		return nil
 	case !isListed && n.Join && !n.hasPredecessor.Load():
 		return nil // an operator is adding it
-	case !isListed && p != nil && p.state == unlisted:
+	case !isListed && p != nil && p.state == memberAbsent:
 		return nil
 	case p != nil && p.waitReason != "":
 		waits = p.waitReason
@@ -350,7 +350,7 @@ func (g *Group) notAdded() error {
 	switch {
 	case err == nil:
 		return fmt.Errorf("%w: group %d does not have node %d yet", ErrNotAdded, g.ID, g.Node.Member)
-	case p != nil && p.addressConfirmed:
+	case p != nil && p.addressConfirmed: // ErrRefused lets the server proxy its clients to another member
 		return alsoError{err, ErrRefused}
 	}
 	return alsoError{err, ErrNotAdded}

@@ -287,10 +287,12 @@ func (g *Group) compact() {
 			keepIndexes = append(keepIndexes, h.snapshot)
 		}
 	}
-	if newest := s.index(); g.DiskState != nil && newest < upTo {
-		s.stale.Store(true) // compaction leaves a gap between the newest snapshot and the log
+	// Keep the newest snapshot as long as the log continues from it. Only an on-disk state machine compacts beyond it.
+	newest := s.index()
+	if leavesGap := g.DiskState != nil && newest < upTo; leavesGap {
+		s.stale.Store(true)
 	} else {
-		keepIndexes = append(keepIndexes, newest) // for an on-disk state machine, this index may be below s.compactUpTo
+		keepIndexes = append(keepIndexes, newest)
 	}
 	g.ApplyStage.RunInBackground(func() {
 		if err := s.Store.RemoveBefore(oldest, keepIndexes...); err != nil {
@@ -362,7 +364,7 @@ type snapshotWaiter struct {
 // RequestSnapshot takes a snapshot, unless the newest one is usable and covers all applied entries. done is called once,
 // with the index of the durable snapshot. A snapshot received from the leader can also satisfy the request.
 func (g *Group) RequestSnapshot(done func(index uint64, err error)) {
-	if !g.ApplyStage.Enqueue(Task{waiter: done}) {
+	if !g.ApplyStage.Enqueue(Task{snapshotWaiter: done}) {
 		done(0, g.StopError())
 	}
 }

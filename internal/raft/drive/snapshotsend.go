@@ -76,7 +76,7 @@ func includesMembers(snapshot, current *pb.ConfState) bool {
 // Applier.maybeSnapshot.
 func (g *Group) requestSnapshotForPeers() {
 	if g.Snapshots.requestQueued.CompareAndSwap(false, true) {
-		g.ApplyStage.Enqueue(Task{snapshot: true})
+		g.ApplyStage.Enqueue(Task{snapshotForPeer: true})
 	}
 }
 

@@ -174,7 +174,7 @@ func (d *Driver) newCore(state wal.State, isBootstrap bool) (*replica.Replica, e
 		AppendsAhead:         appendsAhead,
 		ReadSeed:             d.Node.Process.Random(),
 		RewriteSystemCommand: (&sessionLimit{group: d.Group}).revise,
-		Admit:                d.Node.reserveMemory,
+		ReserveMemory:        d.Node.reserveMemory,
 		Scratch:              &d.loop.scratch,
 		Logger:               raftLogger{d.Logger},
 	})
@@ -227,8 +227,9 @@ func (g *Group) awaitsLeaderSnapshot() bool {
 	return g.RaftLog().LastIndex() == 0 && !isInitialVoter
 }
 
-// predatesLogReset reports whether a snapshot or on-disk state predates a WAL reset, and the new log is still empty. The group can start
-// from such data, because it contains only committed entries.
+// predatesLogReset reports whether the log is still empty after a WAL reset, and a snapshot or on-disk state is older than the
+// reset. The data is older if it does not list this replica ID, which the reset created. The group can start from such data,
+// because it contains only committed entries.
 func (g *Group) predatesLogReset(m *snap.Manifest) bool {
 	self := g.Node.ID()
 	return replicaid.JoinedAfterBootstrap(self) && g.RaftLog().LastIndex() == 0 && !IsMember(m.ConfState, self)

@@ -192,19 +192,19 @@ func (a *Applier) maintainDiskState(t *Task) error {
 	}
 	// Raft asks for a snapshot with every heartbeat, also while one is being taken. Do not commit for those requests: the
 	// snapshot holds a read transaction open, so each commit would grow the file by its list of free pages.
-	startsSnapshot := t.snapshot && !a.snapshotting && a.group.Snapshots.sendable(a.Membership().ConfState) == nil
-	if t.commit || startsSnapshot || t.waiter != nil {
+	startsSnapshot := t.snapshotForPeer && !a.snapshotting && a.group.Snapshots.sendable(a.Membership().ConfState) == nil
+	if t.commit || startsSnapshot || t.snapshotWaiter != nil {
 		if err := a.commit(); err != nil {
 			return err
 		}
 	}
-	if t.waiter != nil {
+	if t.snapshotWaiter != nil {
 		var err error
 		if a.stateCommits.index.Load() != a.state.Index() {
 			err = ErrDiskFull
 		}
-		t.waiter(a.stateCommits.index.Load(), err)
-		t.waiter = nil
+		t.snapshotWaiter(a.stateCommits.index.Load(), err)
+		t.snapshotWaiter = nil
 	}
 	if t.dropSnapshot {
 		a.dropSnapshot()

@@ -109,7 +109,7 @@ func TestNoCommitForASnapshotThatIsBeingTaken(t *testing.T) {
 	a := d.Applier
 	for i, snapshotting := range []bool{false, true, true} {
 		s.index, a.snapshotting = uint64(10+i), snapshotting
-		if err := a.maintainDiskState(&Task{snapshot: true}); err != nil {
+		if err := a.maintainDiskState(&Task{snapshotForPeer: true}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -103,7 +103,7 @@ func markOf(s *pb.Snapshot) *wal.Mark {
 
 // Deliver sends the responses of the batch, in order. Call it when the batch is durable.
 func (w *Writer) Deliver() {
-	w.node.Disk.received.Store(0)
+	w.node.Disk.bytesReceivedSinceWrite.Store(0)
 	for _, r := range w.batch {
 		if r.Append != nil {
 			r.Driver.Group.deliver(r.Append)
@@ -124,7 +124,10 @@ func (g *Group) deliver(done *replica.Append) {
 		g.Snapshots.restoring.Add(1)
 	}
 	own := g.sendResponses(done.Responses)
-	appends := uint8(min(len(done.Entries), 1))
+	var appends uint8 // only appends with entries count against the core's limit
+	if len(done.Entries) > 0 {
+		appends = 1
+	}
 	if !g.Snapshots.Restoring() {
 		if len(own) > 0 || appends > 0 {
 			g.Events.Post(Event{Kind: EventAppended, Messages: own, Appends: appends})

@@ -125,8 +125,8 @@ func (r *Replica) Ready(timestamp, elapsed int64) Ready {
 	if r.rn.HasReady() {
 		r.handleRaftReady(elapsed, out)
 	}
-	r.respondToOwnPoll(out)
-	r.sendComparisonResponses(out)
+	r.respondToOwnPoll(out)        // only during the liveness check before a membership change
+	r.sendComparisonResponses(out) // only while this log is being compared with a new leader's
 	r.piggybackCommit(out)
 	r.checkTransferEnd()
 	if r.canApply() {
@@ -149,7 +149,7 @@ func (r *Replica) Ready(timestamp, elapsed int64) Ready {
 // On the leader:
 //
 //   - Raft has reached its limit of uncommitted bytes (uncommittedFull).
-//   - The next command must wait, because of Config.Admit or Config.RewriteSystemCommand (delayed).
+//   - The next command must wait, because of Config.ReserveMemory or Config.RewriteSystemCommand (delayed).
 //   - Config.AppendsAhead appends are already waiting for an fsync.
 //   - The previous entry is not applied yet, and waiting for it is likely to produce a larger batch (see pace).
 //   - A leadership transfer is in progress.
@@ -266,8 +266,8 @@ func (r *Replica) packOne(now int64, index uint64, out *Ready) (*Batch, []byte) 
 			withdrawn = append(withdrawn, queue[consumed])
 			continue
 		}
-		if r.config.Admit != nil {
-			mustWait, err := r.config.Admit(queue[consumed])
+		if r.config.ReserveMemory != nil {
+			mustWait, err := r.config.ReserveMemory(queue[consumed])
 			if err != nil {
 				out.FailedCommands = append(out.FailedCommands, FailedCommands{Proposals: []Proposal{queue[consumed]}, Err: err})
 				continue

@@ -48,9 +48,9 @@ type Config struct {
 	// ReadSeed is the ID of the first ReadIndex request. It must differ across restarts, so that a delayed response to
 	// a request from before the restart cannot confirm a new read.
 	ReadSeed uint64
-	// Admit, if set, is called on the leader just before a command is added to an entry. An error rejects the command.
+	// ReserveMemory, if set, is called on the leader just before a command is added to an entry. An error rejects the command.
 	// If mustWait is true, this command and all later commands stay queued until the next Ack or Tick.
-	Admit func(Proposal) (mustWait bool, err error)
+	ReserveMemory func(Proposal) (mustWait bool, err error)
 	// RewriteSystemCommand, if set, lets the leader rewrite a system command before proposing it. The result must have the same
 	// length. index is the expected index of the entry. The leader calls RewriteSystemCommand only after it has applied all
 	// entries of earlier terms.
@@ -98,7 +98,7 @@ type Replica struct {
 	// bytes.
 	uncommittedFull bool
 	// delayed blocks the queue until the next Ack or Tick. It is set when the next command must wait, because
-	// Config.Admit requires it or Config.RewriteSystemCommand cannot be called yet.
+	// Config.ReserveMemory requires it or Config.RewriteSystemCommand cannot be called yet.
 	delayed bool
 	// forwardFailed blocks the queue until the next Tick or leader change. It is set when commands could not be sent to
 	// the leader.

@@ -320,7 +320,7 @@ var sourceMutants = []sourceMutant{
 			"return false && replicaid.Same(peer, id)"}},
 		under(faultEarly, faultKill).with(rejoining(3, 4), lossy, pace(5000, 1000))},
 	{"progress: a wiped node does not join the cluster that dials it", []mutanttest.Edit{
-		{"internal/raft/drive/rejoin.go", "if s == nil || !s.ListsReceiver {", "if s == nil || !n.Join {"}},
+		{"internal/raft/drive/rejoin.go", "if s == nil || !s.ReceiverIsMember {", "if s == nil || !n.Join {"}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"no conflict: a missing origin differs from a stored one", []mutanttest.Edit{
 		{"internal/raft/drive/cluster.go", "i.Origin != \"\" && other.Origin != \"\" && ", ""}},

@@ -121,7 +121,7 @@ func (h *host) refusesNext(err error) bool {
 	}
 	for i, formats := range [...][2]int{{nextEntry, presentEntry}, {nextSnapshot, presentSnapshot}} {
 		if strings.Contains(err.Error(), fmt.Sprintf("format %d, this version reads format %d: "+
-			"another version has written it", formats[0], formats[1])) {
+			"written by a different version of Connect", formats[0], formats[1])) {
 			h.w.stats.refused[i]++
 			h.note("refuses the next format", uint64(formats[0]))
 			return true

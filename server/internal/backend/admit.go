@@ -11,12 +11,12 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// Admit validates an encoded command before it is proposed. It accepts only commands that every member can apply, so that a
-// bad request cannot stop a state machine. If a RESP request names a typed command, Admit converts it to the typed
+// Validate validates an encoded command before it is proposed. It accepts only commands that every member can apply, so that a
+// bad request cannot stop a state machine. If a RESP request names a typed command, Validate converts it to the typed
 // encoding.
 //
 // The errors in this file are sent to clients unchanged, so each starts with an error code.
-func (b *Backend) Admit(payload []byte, kind commands.Kind, user string) (a commands.Admitted, err error) {
+func (b *Backend) Validate(payload []byte, kind commands.Kind, user string) (a commands.Validated, err error) {
 	if typed.Is(payload) {
 		if a, err = b.checkTyped(payload); err != nil {
 			err = b.upgradingErrorOr(payload, err)
@@ -34,7 +34,7 @@ func (b *Backend) Admit(payload []byte, kind commands.Kind, user string) (a comm
 }
 
 // checkTyped checks the name and the arguments of a typed command.
-func (b *Backend) checkTyped(payload []byte) (a commands.Admitted, err error) {
+func (b *Backend) checkTyped(payload []byte) (a commands.Validated, err error) {
 	name, args, err := typed.Split(payload)
 	if err != nil {
 		return a, fmt.Errorf("ERR %w", err)
@@ -49,7 +49,7 @@ func (b *Backend) checkTyped(payload []byte) (a commands.Admitted, err error) {
 	if err := spec.Declaration.Check(args); err != nil {
 		return a, errors.New(commands.RefusalText(err))
 	}
-	return commands.Admitted{Command: payload, Spec: spec}, nil
+	return commands.Validated{Command: payload, Spec: spec}, nil
 }
 
 // CheckFeature returns an error if a member does not support a feature. The error refers to the feature by description.

@@ -1,4 +1,4 @@
-// Package backend is the node of a server as its ports see it. Every protocol admits a command with [Backend.Admit] or
+// Package backend is the node of a server as its ports see it. Every protocol admits a command with [Backend.Validate] or
 // [Backend.CheckSupported], starts it on a [Backend.Group], counts it with [Backend.Observe] and explains an error with
 // [Backend.Failure], so that all of them behave alike.
 package backend

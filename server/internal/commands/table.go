@@ -120,15 +120,15 @@ func (t Table) ParseLogged(src []byte) (Words, error) {
 	return words, err
 }
 
-// Admitted is a checked command: a write that may enter the log, or a read that may reach the state machine.
-type Admitted struct {
+// Validated is a checked command: a write that may enter the log, or a read that may reach the state machine.
+type Validated struct {
 	Command []byte // encoded for the log
 	Spec    *Spec
 	asWords bool // it came as words, so its sender wants the answer in RESP
 }
 
 // ConvertResponse returns the answer in the form that the sender of the command wants.
-func (a *Admitted) ConvertResponse(b []byte) []byte {
+func (a *Validated) ConvertResponse(b []byte) []byte {
 	switch {
 	case !a.ConvertsAnswer():
 		return b
@@ -139,24 +139,24 @@ func (a *Admitted) ConvertResponse(b []byte) []byte {
 }
 
 // ConvertsAnswer reports whether Answer may change an answer.
-func (a *Admitted) ConvertsAnswer() bool { return a.asWords }
+func (a *Validated) ConvertsAnswer() bool { return a.asWords }
 
 // CheckWords checks a user's encoded RESP command, for a service with so many databases. Words that call a typed command
 // are converted to it. The error is in RESP form.
-func (t Table) CheckWords(payload []byte, databases int, user string) (Admitted, error) {
+func (t Table) CheckWords(payload []byte, databases int, user string) (Validated, error) {
 	parsed, spec, err := t.Parse(payload)
 	if err != nil {
-		return Admitted{payload, spec, true}, err
+		return Validated{payload, spec, true}, err
 	}
 	if called := spec.choose(parsed.Args); called != spec && !spec.isSubcommand {
 		if !called.Accepts(1 + len(parsed.Args)) {
-			return Admitted{payload, called, true}, errors.New(called.WrongArity())
+			return Validated{payload, called, true}, errors.New(called.WrongArity())
 		}
 		parsed.Name, parsed.Args = called.Name, parsed.Args[called.NameWords()-1:]
 		payload, spec = parsed.Append(nil), called
 	}
 	if parsed.Setting.Database >= uint64(max(databases, 1)) || parsed.Setting.IsDisguised {
-		return Admitted{payload, spec, true}, errors.New(NoDatabase)
+		return Validated{payload, spec, true}, errors.New(NoDatabase)
 	}
 	switch {
 	case spec.Change != nil:
@@ -173,11 +173,11 @@ func (t Table) CheckWords(payload []byte, databases int, user string) (Admitted,
 		err = spec.CheckArguments(parsed)
 	}
 	if err != nil || spec.Declaration == nil {
-		return Admitted{payload, spec, true}, err
+		return Validated{payload, spec, true}, err
 	}
 	command, err := spec.Declaration.EncodeWords(parsed.Args)
 	if err != nil {
 		err = errors.New(RefusalText(err))
 	}
-	return Admitted{command, spec, true}, err
+	return Validated{command, spec, true}, err
 }

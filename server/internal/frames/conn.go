@@ -101,7 +101,7 @@ type pendingCall struct {
 	started time.Time
 
 	// These fields are set for a command.
-	commands.Admitted
+	commands.Validated
 	kind commands.Kind
 	call node.Call
 	// reserved is the number of bytes that a read has reserved in the read budget.
@@ -265,8 +265,8 @@ func (c *connection) startCommand(group *node.Group, f *wire.Frame, kind command
 		return c.failure(err, kind)
 	}
 
-	// Admit checks that the command is well formed and that every member supports it. permit checks the user's role.
-	call.Admitted, err = c.backend.Admit(f.Payload, kind, c.login.grant.User())
+	// Validate checks that the command is well formed and that every member supports it. permit checks the user's role.
+	call.Validated, err = c.backend.Validate(f.Payload, kind, c.login.grant.User())
 	if err == nil {
 		err = c.permit(kind, call.Spec.Name)
 	}

@@ -27,14 +27,14 @@ type subscribers struct {
 	// mu also covers the calls of the outbox, so that reads has the same ids as the outbox.
 	mu struct {
 		sync.Mutex
-		reads map[uint64]commands.Admitted // by request id, without their commands
-		grant access.Grant                 // the writer's copy of the login: checking a grant changes it
+		reads map[uint64]commands.Validated // by request id, without their commands
+		grant access.Grant                  // the writer's copy of the login: checking a grant changes it
 	}
 }
 
 // startWatch admits a read and adds its subscriber. It returns wire.OK, or the status and text of a refusal.
 func (c *connection) startWatch(group *node.Group, f *wire.Frame) (wire.Status, string) {
-	read, err := c.backend.Admit(f.Payload, commands.Read, c.login.grant.User())
+	read, err := c.backend.Validate(f.Payload, commands.Read, c.login.grant.User())
 	if err == nil {
 		err = c.permit(commands.Read, read.Spec.Name)
 	}
@@ -44,7 +44,7 @@ func (c *connection) startWatch(group *node.Group, f *wire.Frame) (wire.Status, 
 	s := c.watches.Load()
 	if s == nil {
 		s = &subscribers{outbox: c.backend.Follow.NewOutbox()}
-		s.mu.reads = map[uint64]commands.Admitted{}
+		s.mu.reads = map[uint64]commands.Validated{}
 		c.watches.Store(s)
 		c.replies <- outgoing{} // makes the writer look at c.subscribers
 	}
@@ -63,7 +63,7 @@ func (c *connection) lastMessage(id uint64, err error) wire.Frame {
 }
 
 // add adds a subscriber, in the place of any with the same id.
-func (s *subscribers) add(to follow.Subscription, read commands.Admitted) error {
+func (s *subscribers) add(to follow.Subscription, read commands.Validated) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.outbox.Subscribe(to); err != nil {
@@ -126,7 +126,7 @@ func (s *subscribers) checkRights(role func(*access.Grant) access.Role) (revoked
 }
 
 // next returns the next message and its read, if there is a message.
-func (s *subscribers) next() (m follow.Message, read commands.Admitted, ok bool) {
+func (s *subscribers) next() (m follow.Message, read commands.Validated, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m, ok = s.outbox.Next(); !ok {

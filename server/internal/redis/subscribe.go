@@ -43,7 +43,7 @@ func (t builtinTable) addSubscribe(service commands.Table) {
 		return
 	}
 	for _, b := range []builtin{
-		{Spec: declare("subscribe", -2, "read [read ...]", "Watches reads: sends each result immediately and whenever it changes."),
+		{Spec: declare("subscribe", -2, "read [read ...]", "Subscribes to read commands: sends each result immediately and whenever it changes."),
 			answer: subscribe},
 		{Spec: declare("unsubscribe", -1, "[read ...]", "Stops watching the given reads, or all reads if none is given."),
 			answer: unsubscribe},
