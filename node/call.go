@@ -130,7 +130,7 @@ var errCallerGone = fmt.Errorf("the caller disconnected: %w", context.Canceled)
 
 func (c *pooledCall) wait(ctx context.Context, poll <-chan time.Time, isWanted func() bool) (Result, error) {
 	c.recordWaitStart()
-	c.Response.IsAwaited.Store(true)
+	c.ResponseMemory.IsAwaited.Store(true)
 	canceled := ctx.Done()
 	if canceled == nil && poll == nil {
 		<-c.done
@@ -230,7 +230,7 @@ func capacityError(ctx context.Context, reason string) error {
 // Discard replaces [Call.Wait] for a caller that does not need the outcome. The command is not withdrawn.
 func (c Call) Discard() {
 	if c.call.uses.CompareAndSwap(c.use, c.use+1) {
-		c.call.Response.IsDiscarded.Store(true)
+		c.call.ResponseMemory.IsDiscarded.Store(true)
 		c.call.ReleaseResponse()
 	}
 }

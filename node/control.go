@@ -32,14 +32,14 @@ const (
 	controlRequestsMax = 64
 )
 
-// The values of controlRequest.Op. The strings are part of the wire format. Earlier releases also send "sum", which is ignored.
+// The values of controlRequest.Op. The strings are historical, and are part of the wire format. Earlier releases also send "sum", which is ignored.
 const (
-	opMembers  = "members"  // returns the membership without waking a quiesced group
-	opInspect  = "look"     // returns the membership and, on the leader, each member's progress
-	opChange   = "change"   // proposes one configuration change
-	opTransfer = "transfer" // transfers leadership
-	opCompare  = "compare"  // exchanges checksums: see package divergence
-	opQuestion = "program"  // passes an opaque request to package server: see question.go
+	opMembers       = "members"  // returns the membership without waking a quiesced group
+	opInspect       = "look"     // returns the membership and, on the leader, each member's progress
+	opChange        = "change"   // proposes one configuration change
+	opTransfer      = "transfer" // transfers leadership
+	opCompare       = "compare"  // exchanges checksums: see package divergence
+	opServerRequest = "program"  // passes an opaque request to package server: see question.go
 
 	// The remaining operations are notifications.
 	opRemoved  = "gone"  // reports that the receiver was removed from the group
@@ -64,7 +64,7 @@ type controlRequest struct {
 	// Membership is the sender's membership, for opRemoved.
 	Membership *Membership `json:"now,omitempty"`
 
-	// These are the payloads of opCommands, opCompare, opPermit and opQuestion.
+	// These are the payloads of opCommands, opCompare, opPermit and opServerRequest.
 	Commands map[string]string     `json:"commands,omitempty"`
 	Sums     *divergence.Checksums `json:"sums,omitempty"`
 	Permit   *drive.PermitMessage  `json:"cut,omitempty"`
@@ -143,11 +143,11 @@ func (p memberProgress) isCaughtUp() bool {
 // control is the client and the server for control requests.
 type control struct {
 	node *Node
-	// These semaphores limit the requests being served, and the opQuestion requests in each direction.
+	// These semaphores limit the requests being served, and the opServerRequest requests in each direction.
 	requestSlots      chan struct{}
 	outgoingQuestions chan struct{}
 	incomingQuestions chan struct{}
-	// activeQuestions has the questionID of each opQuestion being served.
+	// activeQuestions has the questionID of each opServerRequest being served.
 	activeQuestions sync.Map
 	pending         *requests[pendingRequest]
 }
@@ -261,7 +261,7 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 		c.handleNotification(g, r)
 		return nil
 	}
-	if r.Op == opQuestion && c.node.options.Questions != nil {
+	if r.Op == opServerRequest && c.node.options.Questions != nil {
 		return c.handleQuestion(from, group, id, r.Question)
 	}
 	select {

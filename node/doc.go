@@ -36,7 +36,7 @@
 //
 // # Disk loss
 //
-// Restart a node that has lost its disk with an empty data directory, never with an older copy. A node whose WAL is
+// If a node loses its disk, restart it with an empty data directory, never with an older copy. A node whose WAL is
 // missing or truncated may have lost votes and acknowledged entries. If the other members have a quorum, the node
 // starts a new WAL and, after [Options.ReplaceAfter], rejoins under the same member ID, initially as a learner.
 // Until then, [Group.Ready] returns an error that wraps [ErrRejoining].

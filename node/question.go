@@ -83,7 +83,7 @@ func (c *control) askUntilSilent(ctx context.Context, group, peer uint64, text [
 	again := time.NewTicker(c.node.drive.ElectionTimeout() / 2)
 	defer again.Stop()
 	for {
-		a, err := c.callWithResend(ctx, group, peer, controlRequest{Op: opQuestion, Question: text}, again.C)
+		a, err := c.callWithResend(ctx, group, peer, controlRequest{Op: opServerRequest, Question: text}, again.C)
 		if err == nil || a.Code != "" && !errors.Is(err, drive.ErrBusy) {
 			return a.payload, nil
 		}

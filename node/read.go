@@ -81,7 +81,7 @@ func (g *Group) repeatRead(ctx context.Context, dropped *drive.Call, bytes int) 
 	}
 	defer budget.Release(bytes)
 	c := newRead(g, dropped.Payload, ReadLevel{level: dropped.Level})
-	c.Response.IsReserved = true
+	c.ResponseMemory.IsReserved = true
 	return g.runRead(ctx, c)
 }
 
@@ -96,6 +96,6 @@ func (g *Group) CatchUp(ctx context.Context) error {
 
 func newRead(g *Group, query []byte, level ReadLevel) *pooledCall {
 	c := newCall(g, query)
-	c.Level, c.Response.IsRead = level.level, true
+	c.Level, c.ResponseMemory.IsRead = level.level, true
 	return c
 }

@@ -163,9 +163,9 @@ func (g *Group) step() {
 	in, since := g.inbox.Take(), g.inbox.since
 	g.inbox.since = 0
 	g.inbox.Unlock()
-	g.timer.recordQueued(since, g.drive.Core())
+	g.timer.recordQueued(since, g.drive.Core()) // for latency metrics only
 	g.drive.Step(&in)
-	g.timer.recordQueued(0, g.drive.Core())
+	g.timer.recordQueued(0, g.drive.Core()) // no new commands; the step may have emptied the queue
 	g.inbox.Lock()
 	g.inbox.Reuse(&in)
 	g.inbox.Unlock()

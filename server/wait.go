@@ -28,12 +28,12 @@ func (s CommandSpec) Waits() CommandSpec {
 //
 // The node that received the command retries it when the version of one of the keys changes; see [statemachine.Versioner].
 // Without keys or without a Versioner, the node retries after every other write. If the timeout expires, measured from the
-// arrival of the command, the client receives final, which may be an error. A timeout of 0 means no limit, and a negative
+// arrival of the command, the client receives timeoutResponse, which may be an error. A timeout of 0 means no limit, and a negative
 // timeout expires immediately.
 //
-// Commands block only for Redis clients outside a transaction. In all other cases the client receives final immediately.
-func WouldBlock(timeout time.Duration, final any, keys ...string) error {
-	return &nothingYet{timeout: timeout, final: final, keys: keys}
+// Commands block only for Redis clients outside a transaction. In all other cases the client receives timeoutResponse immediately.
+func WouldBlock(timeout time.Duration, timeoutResponse any, keys ...string) error {
+	return &nothingYet{timeout: timeout, timeoutResponse: timeoutResponse, keys: keys}
 }
 
 // RetryWith takes an error from [WouldBlock] and sets the arguments to use when the command is retried. This lets the first
@@ -49,24 +49,24 @@ func RetryWith(err error, args ...string) error {
 	if !ok {
 		return err
 	}
-	return &nothingYet{yet.timeout, yet.final, yet.keys, NewCommand("", args...).words.Args}
+	return &nothingYet{yet.timeout, yet.timeoutResponse, yet.keys, NewCommand("", args...).words.Args}
 }
 
-// TimeoutResponse returns the final response that was passed to [WouldBlock]; ok is false for any other error. Use it
+// TimeoutResponse returns the response that was passed to [WouldBlock]; ok is false for any other error. Use it
 // in a command that runs other commands and must not block, such as a script.
-func TimeoutResponse(err error) (final any, ok bool) {
+func TimeoutResponse(err error) (timeoutResponse any, ok bool) {
 	yet, ok := errors.AsType[*nothingYet](err)
 	if !ok {
 		return nil, false
 	}
-	return yet.final, true
+	return yet.timeoutResponse, true
 }
 
 type nothingYet struct {
-	timeout time.Duration
-	final   any
-	keys    []string
-	args    [][]byte // of the next attempts; nil = the same
+	timeout         time.Duration
+	timeoutResponse any
+	keys            []string
+	args            [][]byte // of the next attempts; nil = the same
 }
 
 func (*nothingYet) Error() string { return "server: the command has nothing yet" }
@@ -81,9 +81,9 @@ func (c respCodec[R]) appendFailure(dst []byte, command Command, err error) []by
 	version := versionOf(command.words.Setting)
 	spec := c.table[command.Name()]
 	if c.waitsOn == nil || spec == nil || !spec.Waits || yet.timeout < 0 {
-		return appendReply(dst, version, yet.final)
+		return appendReply(dst, version, yet.timeoutResponse)
 	}
-	wait := commands.Wait{Timeout: yet.timeout, Final: appendReply(nil, version, yet.final)}
+	wait := commands.Wait{Timeout: yet.timeout, Final: appendReply(nil, version, yet.timeoutResponse)}
 	if yet.args != nil {
 		if !spec.Accepts(spec.NameWords() + len(yet.args)) {
 			return commands.AppendError(dst, fmt.Errorf("the service would retry '%s' with %d arguments, which its arity does not allow",

@@ -52,7 +52,7 @@ func TestRemovalThatLeavesFewVoters(t *testing.T) {
 		{5, []string{"4", "5"}, ""},
 		{3, []string{"1", "3"}, "only member 2 would remain"},
 		{2, []string{"1"}, ""},
-		{5, []string{"1", "2", "3"}, "fewer than half would remain (members 4 5)"},
+		{5, []string{"1", "2", "3"}, "fewer than half would remain (only members 4 5)"},
 		{6, []string{"1", "2", "3"}, ""}, // after as many were added
 	} {
 		f := newFake(t, test.size, 1, 2)

@@ -57,7 +57,7 @@ func checkVotersLeft(m *admin.Membership, remove []uint64, force bool) error {
 		return &fewLeftError{fmt.Sprintf("of the %d voters (%s), only member %d would remain, "+
 			"holding the only copy of the data", len(voters), overview.IDs(voters), left[0])}
 	}
-	return &fewLeftError{fmt.Sprintf("of the %d voters (%s), fewer than half would remain (members %s)",
+	return &fewLeftError{fmt.Sprintf("of the %d voters (%s), fewer than half would remain (only members %s)",
 		len(voters), overview.IDs(voters), overview.IDs(left))}
 }
 

@@ -154,8 +154,8 @@ func (c *check) advice() string {
 	if c.record.IsOnDisk {
 		when = "later writes have displaced the command from the log (connect snapshot does not truncate the log of an on-disk state)"
 	}
-	return "Do not reorder fields or change their types, and add new fields at the end. A command or its " +
-		"arguments can change once " + when + ": see \"Stored types\" in docs/upgrades.md"
+	return "Add new fields only at the end. Do not reorder fields or change their types. A command or its " +
+		"arguments can change only after " + when + ": see \"Stored types\" in docs/upgrades.md"
 }
 
 // hasChanges reports whether the program stores something in another way than the record says.

@@ -176,8 +176,8 @@ func (a *Applier) perform(t *Task) error {
 		if err := a.installSnapshot(t.restore); err != nil {
 			return err
 		}
-		// Pass the restored membership version to the core first. After the acknowledgement below, the core starts to emit later
-		// membership changes.
+		// The core needs the snapshot's membership version before it handles later configuration changes, and the acknowledgement below
+		// releases those changes.
 		version := a.Membership().Version
 		g.Do(func(r *replica.Replica) { r.Restored(version) })
 	}

@@ -60,8 +60,8 @@ func (r *Rejoin) storeUUID(record clusterid.Record) {
 	r.writeDisk(func() error { return r.node.storeUUID(record) })
 }
 
-// bootstrap takes the next step towards a new cluster, on an initial member.
-func (r *Rejoin) bootstrap() {
+// tryBootstrap takes the next step towards a new cluster, on an initial member.
+func (r *Rejoin) tryBootstrap() {
 	n := r.node
 	if r.waitReason = r.bootstrapObstacle(); r.waitReason != "" {
 		r.publishProposal("")

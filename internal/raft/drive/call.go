@@ -51,12 +51,12 @@ type Call struct {
 	// Retry enables retries of a command that was definitely not applied because the leader changed.
 	Retry bool
 	// System marks a call that does not reach the state machine: an internal command, or a read barrier.
-	System   bool
-	Session  *SessionCall
-	Waiter   Waiter
-	Result   Result
-	Err      error
-	Response Response
+	System         bool
+	Session        *SessionCall
+	Waiter         Waiter
+	Result         Result
+	Err            error
+	ResponseMemory ResponseMemory
 	// batch is set if another node has forwarded the call. The outcome then goes into the reply, not to Waiter.
 	batch *receivedBatch
 	// holdsSpace is set while the command counts against the SpaceLimit.
@@ -92,6 +92,7 @@ func (g *Group) Check(c *Call, command bool) error {
 	if g.Node.Closing.Load() {
 		return ErrClosed
 	}
+	// Errors in this node's own configuration reject only local calls.
 	checkMember := g.ParticipationError
 	if c.Forwarded() {
 		checkMember = g.membershipError
@@ -142,7 +143,7 @@ func (c *Call) Finish(r Result, err error) {
 	mayResubmit := true
 	if dropped := c.holdResponse(len(r.Answer)); dropped != nil {
 		r, err = Result{}, dropped
-		mayResubmit = c.Response.IsAwaited.Load() // without a waiting caller, no deadline would stop the retries
+		mayResubmit = c.ResponseMemory.IsAwaited.Load() // without a waiting caller, no deadline would stop the retries
 	}
 	if err != nil && c.Session != nil {
 		if mayResubmit {

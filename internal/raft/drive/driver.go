@@ -122,10 +122,11 @@ func (d *Driver) Step(in *Input) {
 // reservation happens here because leadership may change while a command is queued.
 func (d *Driver) propose(calls []replica.Proposal) {
 	disk := &d.Node.Disk
-	// The limit also applies during an election, because this node appends the queued commands if it wins. The exception is a
-	// node whose disk is already full: it would transfer leadership, so it must still be able to forward commands.
+	// Reserve space if this node may append the commands itself: as the leader, or after winning the current election. A node whose
+	// disk is already full would transfer leadership, so during an election it only queues the commands for forwarding.
 	mayWin := d.Leader.Load() == 0 && !disk.RejectsWrites()
-	if !d.IsLeader() && !mayWin {
+	mustReserve := d.IsLeader() || mayWin
+	if !mustReserve {
 		d.core.Propose(calls)
 		return
 	}

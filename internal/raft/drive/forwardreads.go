@@ -89,7 +89,7 @@ func appendQuery(dst []byte, c *Call) []byte {
 }
 
 func (c *Call) readQuery(d *codec.Reader) {
-	c.Response.IsRead = true
+	c.ResponseMemory.IsRead = true
 	c.Level.Freshness.Leased = d.U8() == 1
 	c.Level.Freshness.MaxAge = time.Duration(d.Uvarint())
 	c.Payload = d.Bytes()

@@ -31,8 +31,8 @@ const (
 	Resetting
 	// Active: groups run on the log.
 	Active
-	// Replaced: another data directory has rejoined as this member, and no group appears to list this replica. The log is fenced
-	// once a quorum of every group has confirmed that.
+	// Replaced: another replica of this member has replaced this one, which no longer appears in any group's membership. The log is
+	// fenced once a quorum of every group has confirmed that.
 	Replaced
 )
 
@@ -77,8 +77,9 @@ type Rejoin struct {
 	groups      groupRejoins
 }
 
-// dialForOtherReplica records that a peer dialled this address expecting a different replica of this member. It proves that this node runs
-// at the address that the cluster has for the member.
+// dialForOtherReplica records that a peer dialed this address expecting a different replica of this member. It proves that this
+// node runs at the member's registered address. Only such a node may replace the old replica, so that a misconfigured node
+// cannot take over a member.
 type dialForOtherReplica struct{ peer, incarnation, target uint64 }
 
 // dialMemory is how long a dial is remembered. Peers dial about once a second.
@@ -257,7 +258,7 @@ func (r *Rejoin) stepEmpty() RejoinState {
 	switch {
 	case peer == nil && n.Join: // wait to be added
 	case peer == nil:
-		r.bootstrap() // does nothing while another initial member is silent or has data
+		r.tryBootstrap() // does nothing while another initial member is silent or has data
 	case !n.isConfirmedEmpty(): // wait until a group has checked for on-disk state
 	case n.Join:
 		r.pickReplicaID(&peer.Identity)
@@ -287,6 +288,7 @@ func (r *Rejoin) stepRetiring() RejoinState {
 	} else if own.ID == retiredID {
 		r.pickReplicaID(own)
 	}
+	// Until a group has tried to start, it is unknown whether the directory has on-disk state.
 	if n.AdvertisedIdentity().Cluster.UUID == "" || !n.hasAttemptedGroupStart() {
 		r.waitReason = "the log is kept until the other members dial this node and confirm that they have a quorum"
 		return Retiring

@@ -192,10 +192,10 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 
 	// Publish the progress for the status.
 	hasPredecessor := len(predecessors(members, self)) > 0
-	isAddedByOperator := obstacle == needsOperator && isListed && !report.CaughtUp
+	isCatchingUpAfterManualAdd := obstacle == needsOperator && isListed && !report.CaughtUp
 	switch {
 	case !hasPredecessor:
-	case obstacle == "" || isAddedByOperator:
+	case obstacle == "" || isCatchingUpAfterManualAdd:
 		p.waitReason = catchingUp
 	default:
 		p.waitReason = obstacle
@@ -294,8 +294,8 @@ func (r *Rejoin) replacementBlocker(report *GroupReport, addressConfirmed bool) 
 
 // isReplaced reports whether another replica has taken this one's place in every group, as far as this node knows.
 //
-// All groups share the log, so a replica that any group still lists is not retired. It rejoins the other groups under the same
-// ID, which is safe because the log is intact: Raft sees a removed member that is added again.
+// All groups share the log. If this replica was replaced in only some groups, it keeps its log and its ID, and asks those groups
+// to add it again. That is safe because the log is intact: Raft sees a removed member that returns.
 //
 // A group in state memberAbsent does not count as replaced. Its nodes may reject this node, so the quorum check could never finish.
 func (r *Rejoin) isReplaced() bool {
@@ -350,7 +350,7 @@ func (g *Group) notAdded() error {
 	switch {
 	case err == nil:
 		return fmt.Errorf("%w: group %d does not have node %d yet", ErrNotAdded, g.ID, g.Node.Member)
-	case p != nil && p.addressConfirmed: // ErrRefused lets the server proxy its clients to another member
+	case p != nil && p.addressConfirmed: // this node may proxy its clients, which the server does on ErrRefused
 		return alsoError{err, ErrRefused}
 	}
 	return alsoError{err, ErrNotAdded}

@@ -17,8 +17,8 @@ func (e *DroppedReadError) Error() string {
 
 func (e *DroppedReadError) Unwrap() error { return ErrOverloaded }
 
-// Response tracks the memory of a call's response against the node's limit; see package inflight.
-type Response struct {
+// ResponseMemory tracks the memory of a call's response against the node's limit; see package inflight.
+type ResponseMemory struct {
 	IsRead      bool
 	IsReserved  bool        // the caller has reserved memory for the response
 	IsAwaited   atomic.Bool // the caller is waiting for this call
@@ -29,7 +29,7 @@ type Response struct {
 // holdResponse charges a response to the memory limit until ReleaseResponse. It returns an error if the response must be
 // dropped.
 func (c *Call) holdResponse(bytes int) error {
-	budgets, r := c.Group.Node.Responses, &c.Response
+	budgets, r := c.Group.Node.Responses, &c.ResponseMemory
 	if bytes <= inflight.SmallBytes || budgets == nil || r.IsReserved {
 		return nil
 	}
@@ -50,7 +50,7 @@ func (c *Call) holdResponse(bytes int) error {
 
 // ReleaseResponse releases the memory of a response that was delivered or discarded. It is idempotent.
 func (c *Call) ReleaseResponse() {
-	if r := &c.Response; r.bytes.Load() != 0 {
+	if r := &c.ResponseMemory; r.bytes.Load() != 0 {
 		c.Group.Node.Responses.Of(r.IsRead).Release(int(r.bytes.Swap(0)))
 	}
 }

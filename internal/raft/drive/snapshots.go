@@ -164,7 +164,8 @@ func (a *Applier) takeSnapshot(hasWaiters bool) {
 		return
 	}
 
-	a.snapshotting, a.stateCommits.snapshot = true, a.Applied()
+	a.snapshotting = true
+	a.stateCommits.snapshotIndex = a.Applied()
 	g.ApplyStage.RunInBackground(func() {
 		m, err := g.commitSnapshot(w, writeView)
 		took := time.Duration(g.Node.Clock.Now().Mono - start)
@@ -287,7 +288,7 @@ func (g *Group) compact() {
 			keepIndexes = append(keepIndexes, h.snapshot)
 		}
 	}
-	// Keep the newest snapshot as long as the log continues from it. Only an on-disk state machine compacts beyond it.
+	// An on-disk state machine may compact the log past the newest snapshot, which makes that snapshot useless to followers.
 	newest := s.index()
 	if leavesGap := g.DiskState != nil && newest < upTo; leavesGap {
 		s.stale.Store(true)

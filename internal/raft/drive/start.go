@@ -40,8 +40,8 @@ func (d *Driver) Start() (mustWait bool, err error) {
 
 	// A group with an empty log normally confirms its initial voters with its peers (confirmvoters.go). That is unnecessary if the
 	// voters were agreed at bootstrap, or if this replica is not one of them.
-	isBootstrapping := d.usesBootstrapVoters() && !hasElection(n.WAL())
-	if d.awaitsLeaderSnapshot() || isBootstrapping {
+	votersAlreadyAgreed := d.usesBootstrapVoters() && !hasElection(n.WAL())
+	if d.awaitsLeaderSnapshot() || votersAlreadyAgreed {
 		d.NeedsVoterConfirmation.Store(false)
 	}
 	hasPeers := !d.isOnlyReplica()
@@ -71,7 +71,7 @@ func (d *Driver) startCore() error {
 	if covered := d.RaftLog().CoveredCorruption(); covered != nil { // harmless, but the disk may be failing
 		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: covered.FirstIndex, Detail: "harmless, covered by a snapshot: " + covered.Error()})
 	}
-	isBootstrap := d.HasEmptyLog() && !d.awaitsLeaderSnapshot()
+	isNewGroup := d.HasEmptyLog() && !d.awaitsLeaderSnapshot()
 	if err := d.bootstrapIfNew(); err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (d *Driver) startCore() error {
 	}
 	state, applied := d.RaftLog().State(), d.Applier.Applied()
 	state.Commit = min(max(state.Commit, applied), d.RaftLog().LastIndex())
-	core, err := d.newCore(state, isBootstrap)
+	core, err := d.newCore(state, isNewGroup)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (g *Group) markRunning() {
 }
 
 // newCore creates the Raft core on the group's log.
-func (d *Driver) newCore(state wal.State, isBootstrap bool) (*replica.Replica, error) {
+func (d *Driver) newCore(state wal.State, isNewGroup bool) (*replica.Replica, error) {
 	o, members := &d.Node.Options, d.Applier.Membership()
 	return replica.New(replica.Config{
 		Group:                d.ID,
@@ -168,7 +168,7 @@ func (d *Driver) newCore(state wal.State, isBootstrap bool) (*replica.Replica, e
 		Applied:              d.Applier.Applied(),
 		Version:              members.Version,
 		Lease:                o.Lease,
-		Bootstrapped:         isBootstrap,
+		Bootstrapped:         isNewGroup,
 		EntryBytes:           o.EntryBytes,
 		InflightBytes:        uint64(o.InflightBytes),
 		AppendsAhead:         appendsAhead,
@@ -264,9 +264,9 @@ func IsFencedByRetire(d *wal.CorruptionError) bool { return d.File == "" && d.Gr
 // errNoSnapshot means that the log has been compacted, and no readable snapshot covers the compacted entries.
 var errNoSnapshot = errors.New("no usable snapshot covers the entries before it")
 
-// usableSnapshots returns the snapshots that the group can start from, in order of preference. If a snapshot is ahead of the log
-// or conflicts with it, the node stopped before Raft accepted it. Such a snapshot is tried last, and only if the log was
-// compacted.
+// usableSnapshots returns the snapshots that the group can start from, in order of preference. A snapshot that is ahead of the
+// log, or conflicts with the log, came from a leader just before the node stopped and was never installed. It is tried last, and
+// only if the log was compacted.
 func (g *Group) usableSnapshots(mark wal.Mark) []snap.Manifest {
 	var preferred, lastResort []snap.Manifest
 	for _, m := range g.Snapshots.Store.List() {
@@ -325,8 +325,8 @@ func (d *Driver) checkLog(isDiskStateAhead bool) (hasLostTail bool, err error) {
 	if corruption != nil && n.Retirement() != nil { // otherwise the repair reports it
 		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: corruption.FirstIndex, Detail: corruption.Error()})
 	}
-	// The log is known to have reached index corruption.Floor, even if the entries before it are unreadable. Only a state beyond
-	// that index proves that the tail is lost.
+	// The log is known to have reached index corruption.Floor, even if the entries before it are unreadable. The tail is proven lost
+	// only if the on-disk state machine has applied a later index.
 	hasLostTail = isDiskStateAhead && (corruption == nil || d.diskStateAtStart.Load().Index > corruption.Floor)
 	isOnlyReplica := d.isOnlyReplica()
 	if !hasLostTail {

@@ -25,15 +25,15 @@ const dropTimeouts = 10
 // stateCommits tracks the commits of an on-disk state. It belongs to the apply stage; any goroutine may use the atomic
 // fields.
 type stateCommits struct {
-	index     atomic.Uint64 // of the last commit
-	first     atomic.Int64  // the tick of the first uncommitted entry, 0 = there is none
-	last      atomic.Int64  // the tick of the last entry
-	requested atomic.Bool   // a task that asks for a commit is queued
-	bytes     int64         // applied since the last commit
-	tail      uint64        // the log is truncated up to here next
-	minMatch  uint64        // the last replica.Apply.MinMatch
-	snapshot  uint64        // index of the snapshot that is being taken
-	failure   error         // why the on-disk state could not be used at the start
+	index         atomic.Uint64 // of the last commit
+	first         atomic.Int64  // the tick of the first uncommitted entry, 0 = there is none
+	last          atomic.Int64  // the tick of the last entry
+	requested     atomic.Bool   // a task that asks for a commit is queued
+	bytes         int64         // applied since the last commit
+	tail          uint64        // the log is truncated up to here next
+	minMatch      uint64        // the last replica.Apply.MinMatch
+	snapshotIndex uint64        // index of the snapshot that is being taken
+	failure       error         // why the on-disk state could not be used at the start
 }
 
 // resetCommits resets the bookkeeping for a state that is committed up to index.
@@ -128,7 +128,7 @@ func (a *Applier) trim() {
 func (a *Applier) trimTo(index uint64) {
 	s := &a.group.Snapshots
 	if a.snapshotting {
-		index = min(index, a.stateCommits.snapshot)
+		index = min(index, a.stateCommits.snapshotIndex)
 	} else if newest := s.index(); newest != 0 && !s.hasPins() {
 		index = min(index, newest)
 	}

@@ -77,7 +77,7 @@ func (w *Writer) Updates() []wal.Update {
 	w.states = slices.Grow(w.states[:0], len(w.batch)) // updates point into it, so append must not reallocate
 	for _, r := range w.batch {
 		if r.Append == nil || !r.Append.Sync {
-			continue
+			continue // nothing to write; a new commit index alone waits for the next fsync
 		}
 		u := wal.Update{Group: r.Driver.ID, Mark: markOf(r.Append.Snapshot), Entries: r.Append.Entries}
 		if s := r.Append.State; s != nil {

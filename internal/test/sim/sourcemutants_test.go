@@ -166,8 +166,8 @@ var sourceMutants = []sourceMutant{
 			"			c.Unclaim()\n			f.group.retry([]replica.Proposal{c})\n"}},
 		under(faultIsolate, faultSplit, faultOneWay, faultPause)},
 	{"log truncated before the snapshot is durable", []mutanttest.Edit{
-		{"internal/raft/drive/snapshots.go", "	a.snapshotting, a.stateCommits.snapshot = true, a.Applied()\n",
-			"	a.snapshotting, a.stateCommits.snapshot = true, a.Applied()\n	g.compactLog(a.Applied())\n"}}, shape{}},
+		{"internal/raft/drive/snapshots.go", "	a.stateCommits.snapshotIndex = a.Applied()\n",
+			"	a.stateCommits.snapshotIndex = a.Applied()\n	g.compactLog(a.Applied())\n"}}, shape{}},
 	{"answer to a poll told to raft", []mutanttest.Edit{
 		{"internal/raft/replica/poll.go", "	m.Context = nil\n", ""}},
 		under(faultChange).with(shortElections, load(4, 50, 20), pace(300, 300))},

@@ -274,7 +274,7 @@ func (c *connection) startCommand(group *node.Group, f *wire.Frame, kind command
 		return wire.Refused, err.Error()
 	}
 
-	// The Go methods do not wait for the result. On a follower, the node forwards a write to the leader.
+	// Group.Go, GoSession and GoRead do not wait for the result. On a follower, the node forwards a write to the leader.
 	switch {
 	case kind == commands.Write && f.Session != 0: // the session deduplicates retries
 		call.call = group.GoSession(f.Session, f.Sequence, f.Acked, call.Command)
