@@ -30,7 +30,7 @@ var (
 	})
 )
 
-func openNotes(t *testing.T, cfg *config.Config, more ...statemachine.AnyCommand[*bbolt.Tx]) *server.Server {
+func openNotes(t *testing.T, cfg *config.Config, more ...statemachine.On[*bbolt.Tx]) *server.Server {
 	t.Helper()
 	return openWith(t, cfg, server.OnDisk(bolt.Buckets("notes"), append(more, note, notes)...), server.Options{})
 }

@@ -51,7 +51,7 @@ func ignored[S, A any](name string) *statemachine.Command[*S, A, bool] {
 }
 
 // racks makes a service whose state is new(S), with the write "put" of A, the write "touch", and more.
-func racks[S, A any](more ...statemachine.AnyCommand[*S]) server.Service {
+func racks[S, A any](more ...statemachine.On[*S]) server.Service {
 	return server.Typed(func() *S { return new(S) }, append(more, ignored[S, A]("put"), ignored[S, bool]("touch"))...)
 }
 
@@ -376,7 +376,7 @@ func TestLargeStoredTypesDoNotBlockWrites(t *testing.T) {
 		TheFirstFieldHasALongName, TheSecondFieldHasALongName putArgs
 		TheThirdFieldHasALongName                             map[putRenamed][]putLonger
 	}
-	var many []statemachine.AnyCommand[*rack]
+	var many []statemachine.On[*rack]
 	for i := range 500 {
 		many = append(many, ignored[rack, wordy](fmt.Sprint("write", i)))
 	}

@@ -320,7 +320,7 @@ func TestFollowAMachineThatTheServiceWraps(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		b := newBoardService()
-		s := openTyped(t, server.OnDisk(func(commands ...statemachine.AnyCommand[*board]) (statemachine.Machine, error) {
+		s := openTyped(t, server.OnDisk(func(commands ...statemachine.On[*board]) (statemachine.Machine, error) {
 			m, err := statemachine.NewMachine(func() *board { return new(board) }, commands...)
 			return &stamped{Machine: m}, err
 		}, b.pin, b.note), server.Options{})

@@ -15,7 +15,7 @@ import (
 // argument struct. If an HTTP address is configured, clients can also send JSON.
 //
 // newState returns a pointer to the initial state. Each Raft group has its own state.
-func Typed[S any](newState func() S, commands ...statemachine.AnyCommand[S]) Service {
+func Typed[S any](newState func() S, commands ...statemachine.On[S]) Service {
 	create := func() (statemachine.Machine, error) { return statemachine.NewMachine(newState, commands...) }
 	return typedService(create, func() stored.Types { return typesOfState(newState()) }, commands)
 }
@@ -23,7 +23,7 @@ func Typed[S any](newState func() S, commands ...statemachine.AnyCommand[S]) Ser
 // OnDisk is like [Typed], for a state that is stored on disk. newMachine creates a [statemachine.Durable] machine;
 // bolt.Buckets returns such a function. newMachine is called for each group and must not access any files, because the node
 // opens the machine later, in the data directory.
-func OnDisk[S any](newMachine func(...statemachine.AnyCommand[S]) (statemachine.Machine, error), commands ...statemachine.AnyCommand[S]) Service {
+func OnDisk[S any](newMachine func(...statemachine.On[S]) (statemachine.Machine, error), commands ...statemachine.On[S]) Service {
 	create := func() (statemachine.Machine, error) { return newMachine(commands...) }
 	state := stored.Types{State: value.OwnLayout("a state on disk"), IsOnDisk: true}
 	return typedService(create, func() stored.Types { return state }, commands)
@@ -32,7 +32,7 @@ func OnDisk[S any](newMachine func(...statemachine.AnyCommand[S]) (statemachine.
 // typedService makes a service of typed commands. It makes one state machine on trial, so that a mistake shows before a
 // cluster starts.
 func typedService[S any](create func() (statemachine.Machine, error), state func() stored.Types,
-	declared []statemachine.AnyCommand[S]) Service {
+	declared []statemachine.On[S]) Service {
 	declarations := make([]*typed.Declaration, len(declared))
 	for i, d := range declared {
 		declarations[i] = d.Declaration()

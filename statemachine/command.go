@@ -226,10 +226,7 @@ func (c *Command[S, A, R]) decode(scratch *scratch[A, R], encoded []byte) (R, er
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (c *Command[S, A, R]) Declaration() *typed.Declaration { return c.declaration }
 
-// AnyCommand is a [Command] whose state has type S, whatever its argument and response types.
-type AnyCommand[S any] = On[S]
-
-// On is the original name of [AnyCommand].
+// On is short for "a command on S": any [Command] whose state has type S, whatever its argument and response types.
 type On[S any] interface {
 	Declaration() *typed.Declaration
 	bind() (binding[S], error)

@@ -28,7 +28,7 @@ type Commands[S any] struct {
 
 // NewCommands returns the command table for one state machine. It rejects invalid declarations, such as a name that is
 // declared twice.
-func NewCommands[S any](commands ...AnyCommand[S]) (*Commands[S], error) {
+func NewCommands[S any](commands ...On[S]) (*Commands[S], error) {
 	c := &Commands[S]{bindings: make(map[string]binding[S], len(commands)), streaks: map[string]*readStreak{}}
 	var errs []error
 	for _, one := range commands {

@@ -25,7 +25,7 @@ type Snapshotter interface {
 //
 // Applying a command that this binary does not declare, or that has unknown argument fields, stops the replica; see
 // [Commands.Apply].
-func NewMachine[S any](newState func() S, commands ...AnyCommand[S]) (Machine, error) {
+func NewMachine[S any](newState func() S, commands ...On[S]) (Machine, error) {
 	table, err := NewCommands(commands...)
 	m := &machine[S]{newState: newState, commands: table}
 	if err := errors.Join(err, m.initState()); err != nil {

@@ -319,7 +319,7 @@ func TestMapTakesThePlaceOfAGoMap(t *testing.T) {
 	})
 	request := must[statemachine.Request](t)(before.With(none{}))
 	var answers [2][]byte
-	for i, command := range []statemachine.AnyCommand[*none]{before, after} {
+	for i, command := range []statemachine.On[*none]{before, after} {
 		m := must[statemachine.Machine](t)(statemachine.NewMachine(func() *none { return new(none) }, command))
 		answers[i] = must[[]byte](t)(m.Apply(statemachine.Meta{Index: 1}, request.Command))
 	}

@@ -14,8 +14,8 @@ import (
 // Buckets returns a state machine constructor for server.OnDisk. The machine stores its state in bbolt, and creates the
 // named buckets if they do not exist. When a new version of the service needs another bucket, add its name here.
 // Commands may also create and delete other buckets.
-func Buckets(names ...string) func(...statemachine.AnyCommand[*bbolt.Tx]) (statemachine.Machine, error) {
-	return func(commands ...statemachine.AnyCommand[*bbolt.Tx]) (statemachine.Machine, error) {
+func Buckets(names ...string) func(...statemachine.On[*bbolt.Tx]) (statemachine.Machine, error) {
+	return func(commands ...statemachine.On[*bbolt.Tx]) (statemachine.Machine, error) {
 		table, err := statemachine.NewCommands(commands...)
 		for _, name := range names {
 			if name == "" || strings.HasPrefix(name, "\x00") || len(name) > bbolt.MaxKeySize {

@@ -71,14 +71,14 @@ func Check[S any](t testing.TB, newState func() S, draw Draw) {
 }
 
 // commandsOf returns the distinct commands that made the requests.
-func commandsOf[S any](requests []statemachine.Request) (commands []statemachine.AnyCommand[S], err error) {
+func commandsOf[S any](requests []statemachine.Request) (commands []statemachine.On[S], err error) {
 	known := map[string]bool{}
 	for _, r := range requests {
 		d := r.Declaration()
 		if d == nil || known[d.Name] {
 			continue
 		}
-		command, ok := d.Source.(statemachine.AnyCommand[S])
+		command, ok := d.Source.(statemachine.On[S])
 		if !ok {
 			return nil, fmt.Errorf("command %s is declared for a different state type: %T", d.Name, d.Source)
 		}

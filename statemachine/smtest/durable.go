@@ -38,7 +38,7 @@ const (
 //
 // Each child process reruns only the current test. CheckDurable does not simulate power failures, so it cannot detect a
 // missing fsync.
-func CheckDurable[S any](t testing.TB, newMachine func(...statemachine.AnyCommand[S]) (statemachine.Machine, error), draw Draw) {
+func CheckDurable[S any](t testing.TB, newMachine func(...statemachine.On[S]) (statemachine.Machine, error), draw Draw) {
 	t.Helper()
 	checkDurable(t, func(requests []statemachine.Request) (statemachine.Machine, error) {
 		commands, err := commandsOf[S](requests)

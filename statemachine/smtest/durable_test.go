@@ -50,8 +50,8 @@ type saved struct {
 	Records map[string][]byte `json:",omitempty"`
 }
 
-func newFileMachine(mistake string) func(...statemachine.AnyCommand[scores]) (statemachine.Machine, error) {
-	return func(commands ...statemachine.AnyCommand[scores]) (statemachine.Machine, error) {
+func newFileMachine(mistake string) func(...statemachine.On[scores]) (statemachine.Machine, error) {
+	return func(commands ...statemachine.On[scores]) (statemachine.Machine, error) {
 		table, err := statemachine.NewCommands(commands...)
 		return &fileMachine{commands: table, mistake: mistake}, err
 	}
