@@ -108,7 +108,7 @@ func TestCheck(t *testing.T) {
 		"clock":    "The likely cause is the clock",
 		"map":      "the order of a Go map (range Items at check_test.go:",
 		"snapshot": "differs from the original: state.Taken is 0 vs.",
-		"read":     "changes a field that is not in the snapshot: state.reads is",
+		"read":     "changes a field that is not in the snapshot (new vs. old value): state.reads is",
 	} {
 		r := &recorder{TB: t}
 		smtest.Check(r, newQueue(mistake), drawQueue)

@@ -167,7 +167,7 @@ func TestMistakesInWrites(t *testing.T) {
 				return false, errNo
 			}
 			return true, nil
-		}, warning: `changes the state and then returns the error NO: state.Counts["`},
+		}, warning: `changes the state and then returns the error NO (new vs. old value): state.Counts["`},
 		"index as id": {write: func(d *desk, m meta, a order) (bool, error) {
 			d.Counts[fmt.Sprint(m.Index)] = a.Count
 			return true, nil
