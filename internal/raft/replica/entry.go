@@ -162,8 +162,8 @@ func Unpack(data []byte) (Unpacked, error) {
 			entryHeaderSize)
 	}
 	if data[0] != entryFormat {
-		return Unpacked{}, fmt.Errorf("%w: format %d, this version reads format %d: another "+
-			"version has written it", errEntry, data[0], entryFormat)
+		return Unpacked{}, fmt.Errorf("%w: format %d, this version reads format %d: "+
+			"written by a different version of Connect", errEntry, data[0], entryFormat)
 	}
 	return Unpacked{
 		Clock:    int64(binary.LittleEndian.Uint64(data[1:])),

@@ -110,7 +110,7 @@ func part(c *connection, dst []byte, words [][]byte) []byte {
 		return resp.AppendError(dst, err.Error())
 	}
 	k := c.backend.DatabaseLayout
-	c.backend.Logger.Info("PARTDB requested: splitting the keyspace into numbered databases", "keeper", keeper, "from", c.conn.RemoteAddr())
+	c.backend.Logger.Info("splitting the keyspace into numbered databases (PARTDB)", "keeper", keeper, "from", c.conn.RemoteAddr())
 	before, after, err := k.Part(c.timeout.Context(), keeper)
 	if err != nil {
 		return resp.AppendError(dst, c.failure(err, &commands.Spec{Kind: commands.Write}).Error())
