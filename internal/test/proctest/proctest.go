@@ -35,7 +35,8 @@ type Cluster struct {
 	starter   *children.Starter
 	Config    string // the cluster file
 	Dir       string
-	Nodes     []*Node // Nodes[i] has id i+1, unless Become has changed it
+	Args      []string // further arguments of every node
+	Nodes     []*Node  // Nodes[i] has id i+1, unless Become has changed it
 }
 
 // Node is one process of a cluster.
@@ -173,8 +174,8 @@ func (c *Cluster) write() {
 
 // Command returns the command that runs a node, not started.
 func (c *Cluster) Command(n *Node) *exec.Cmd {
-	return exec.Command(cmp.Or(n.Program, c.binary), "-config", cmp.Or(n.Config, c.Config), "-id", fmt.Sprint(n.ID),
-		"-data", n.Dir)
+	args := []string{"-config", cmp.Or(n.Config, c.Config), "-id", fmt.Sprint(n.ID), "-data", n.Dir}
+	return exec.Command(cmp.Or(n.Program, c.binary), append(args, c.Args...)...)
 }
 
 // Start starts a node's process.
