@@ -28,6 +28,10 @@ const (
 	retiredName = diskspace.RetiredDir
 )
 
+// deletedWALDir is the name of an empty WAL while it is being deleted. It differs from the name of a retired WAL, whose presence
+// shows that the node had data and must not bootstrap a new cluster.
+const deletedWALDir = "wal.deleted"
+
 // directory implements drive.Directory. OpenLog is in start.go.
 type directory struct {
 	node *Node
@@ -83,21 +87,26 @@ func (d *directory) RetireLog() error {
 	isHalfMoved := exists(nested + ".part")
 	if d.Contents().HasRetiredLog && !isHalfMoved && !slices.ContainsFunc(entries, mayHaveEntries) {
 		// A WAL reset crashed while creating the new WAL. Delete that WAL, and keep the one already retired.
-		for _, e := range entries {
-			err = errors.Join(err, os.Remove(filepath.Join(n.path(walDir), e.Name())))
-		}
-		return err
+		return n.removeFiles(walDir)
 	}
 	// Delete the snapshots and states of an earlier retirement, which do not match this WAL.
 	return errors.Join(n.removeRetired(snapDir), n.removeRetired(stateDir), n.moveAside(walDir))
 }
 
-// DeleteLog renames the WAL before deleting it, so that a crash cannot leave a partial WAL.
+// DeleteLog renames the WAL before deleting it, so that a crash cannot leave a partial WAL; OpenLog then finishes the deletion.
+// A mount point or a symbolic link is emptied in place.
 func (d *directory) DeleteLog() error {
-	if err := errors.Join(d.unlock(), d.node.moveAside(walDir)); err != nil {
+	if err := d.unlock(); err != nil {
 		return err
 	}
-	return errors.Join(d.node.removeRetired(walDir), vfs.OS{}.SyncDir(d.node.options.Dir))
+	dir, deleted, files := d.node.path(walDir), d.node.path(deletedWALDir), vfs.OS{}
+	if !renameDir(dir, deleted) {
+		return d.node.removeFiles(walDir)
+	}
+	if err := files.SyncName(deleted); err != nil {
+		return err
+	}
+	return errors.Join(files.MkdirAll(dir), os.RemoveAll(deleted))
 }
 
 // RetireSnapshots moves the snapshots and the on-disk states aside.
@@ -156,6 +165,24 @@ func (n *Node) filesOf(subdir string) ([]fs.DirEntry, error) {
 	}), err
 }
 
+// removeFiles durably deletes the data files in a subdirectory.
+func (n *Node) removeFiles(subdir string) error {
+	entries, err := n.filesOf(subdir)
+	if err != nil || len(entries) == 0 {
+		return err
+	}
+	for _, e := range entries {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(n.path(subdir), e.Name())))
+	}
+	return errors.Join(err, vfs.OS{}.SyncDir(n.path(subdir)))
+}
+
+// renameDir renames a directory, and reports whether it did. It does not rename a symbolic link or a mount point.
+func renameDir(from, to string) bool {
+	info, err := os.Lstat(from)
+	return err == nil && info.IsDir() && os.Rename(from, to) == nil
+}
+
 // moveAside moves a non-empty subdirectory to its retired location, replacing any files there. Normally this is one atomic
 // rename. If the subdirectory is a mount point or a symbolic link, the files are moved individually; after a crash in
 // between, the WAL is detected as corrupt.
@@ -169,7 +196,7 @@ func (n *Node) moveAside(subdir string) error {
 	if err := n.removeRetired(subdir); err != nil {
 		return err
 	}
-	if info, err := os.Lstat(dir); err == nil && info.IsDir() && os.Rename(dir, sibling) == nil {
+	if renameDir(dir, sibling) {
 		return errors.Join(files.SyncName(sibling), files.MkdirAll(dir))
 	}
 	moving := nested + ".part" // after a crash the next call moves the rest

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -131,6 +132,9 @@ func (n *Node) openStorage() (err error) {
 // OpenLog implements drive.Directory. wal.Open performs the crash recovery.
 func (d *directory) OpenLog(o wal.Options) (*wal.Log, error) {
 	n := d.node
+	if err := os.RemoveAll(n.path(deletedWALDir)); err != nil { // left by a crash in DeleteLog
+		return nil, err
+	}
 	o.FS, o.Dir, o.Now, o.Logger = n.options.logFS, n.path(walDir), n.options.logClock, n.log
 	o.SegmentBytes, o.CacheBytes = n.options.SegmentBytes, n.options.CacheBytes
 	// Do not modify a WAL whose tail is lost. The replica will be retired, and an operator may still restore the missing
