@@ -47,6 +47,7 @@ type Config struct {
 	Limits   Limits
 	Listen   Listen
 	Redis    Redis
+	HTTP     HTTP
 	Output   Output
 	Access   Access
 	TLS      TLS

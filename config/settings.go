@@ -73,6 +73,7 @@ func (c *Config) sections() []section {
 		}},
 		{"listen", []setting{{"public", boolean{&c.Listen.Public}}}},
 		{redisTable, []setting{{"cluster", boolean{&c.Redis.Cluster}}}},
+		{"http", []setting{{"origins", origins{&c.HTTP.Origins}}}},
 		{outputTable, []setting{
 			{"format", choice[string]{&c.Output.Format, []string{"text", "json"}}},
 			{"level", choice[string]{&c.Output.Level, []string{"debug", "info", "warn", "error"}}},
@@ -123,6 +124,8 @@ func (s setting) unset() bool {
 		return *a.field == ""
 	case optionalFile:
 		return *a.field == ""
+	case origins:
+		return len(*a.field) == 0
 	case durationOrNever: // releases that do not know the key must be able to read what String prints
 		return *a.field == 0 || *a.field == Default().Raft.ReplaceAfter
 	}
@@ -130,7 +133,7 @@ func (s setting) unset() bool {
 }
 
 // String returns the effective configuration, defaults and overrides included, as TOML that Load can read back. It
-// omits [redis], [tls] and raft.replace_after while they have their defaults.
+// omits [redis], [http], [tls] and raft.replace_after while they have their defaults.
 func (c *Config) String() string {
 	var b strings.Builder
 	print := func(header string, settings []setting) {

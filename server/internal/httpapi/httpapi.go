@@ -68,21 +68,17 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 	}
 	timeout := b.Config.Limits.RequestTimeout
 	bodyTime := max(timeout, socket.HTTPReadTime)
-	a.server = socket.NewHTTPServer("http", b.TLS.Listener(socket.ForStreams(l), b.TLS.Clients), screen(b.TLS, mux),
+	handler := allowOrigins(b.Config.HTTP.Origins, checkCertificate(b.TLS, mux))
+	a.server = socket.NewHTTPServer("http", b.TLS.Listener(socket.ForStreams(l), b.TLS.Clients), handler,
 		b.Logger, connections, bodyTime, bodyTime+timeout)
 	return a.server
 }
 
-// screen refuses clients without the certificate that the port demands, and requests of web pages: a browser on a machine
-// that reaches the port would run the commands of any page that is open there.
-func screen(security *guard.TLS, next http.Handler) http.Handler {
+// checkCertificate rejects clients without the certificate that the port requires.
+func checkCertificate(security *guard.TLS, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := security.CheckClient(r); err != nil {
 			answerFailure(w, http.StatusForbidden, "CERT", err.Error())
-			return
-		}
-		if r.Header.Get("Origin") != "" || cmp.Or(r.Header.Get("Sec-Fetch-Site"), "none") != "none" {
-			answerFailure(w, http.StatusForbidden, "ERR", "requests from web pages are not allowed")
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -1,0 +1,62 @@
+package httpapi
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+)
+
+const (
+	// exposedHeaders lists the response headers that scripts may read, in addition to those that browsers always expose.
+	exposedHeaders = idHeader + ", " + anewHeader
+	// preflightSeconds is how long a browser may cache a preflight. Each request is still checked against the origins.
+	preflightSeconds = "7200"
+)
+
+// allowOrigins implements CORS for the given origins, and rejects requests from all other web pages. Omitting the CORS headers
+// would not be enough: browsers send some POST requests without a preflight, and only hide the response.
+//
+// Preflights carry no credentials, so allowOrigins must run before authentication.
+func allowOrigins(origins []string, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		origin, isFromPage := originOf(r)
+		if !isFromPage {
+			next.ServeHTTP(w, r)
+			return
+		}
+		if !slices.Contains(origins, origin) {
+			answerFailure(w, http.StatusForbidden, "ERR", "requests from web pages are not allowed unless http.origins lists their origin")
+			return
+		}
+		h := w.Header()
+		h.Set("Vary", "Origin")
+		h.Set("Access-Control-Allow-Origin", origin)
+		h.Set("Access-Control-Allow-Credentials", "true") // EventSource cannot set an Authorization header itself
+		if r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != "" {
+			h.Set("Access-Control-Allow-Methods", "GET, HEAD, POST")
+			// The origin is trusted, so it may send any header, including those of tracing libraries.
+			h.Set("Access-Control-Allow-Headers", r.Header.Get("Access-Control-Request-Headers"))
+			h.Set("Access-Control-Max-Age", preflightSeconds)
+			w.WriteHeader(http.StatusNoContent)
+			return
+		}
+		h.Set("Access-Control-Expose-Headers", exposedHeaders)
+		next.ServeHTTP(w, r)
+	})
+}
+
+// originOf reports whether a web page sent the request, and returns the page's origin if it is known.
+func originOf(r *http.Request) (origin string, isFromPage bool) {
+	if origin := r.Header.Get("Origin"); origin != "" {
+		return origin, true
+	}
+	switch r.Header.Get("Sec-Fetch-Site") {
+	case "", "none": // a program, or a URL that the user typed
+		return "", false
+	case "same-origin": // one proxy serves both the page and this port, so a GET has no Origin header
+		if page, err := url.Parse(r.Referer()); err == nil {
+			return page.Scheme + "://" + page.Host, true
+		}
+	}
+	return "", true
+}
