@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/databases"
@@ -27,6 +28,9 @@ type Service struct {
 	databases     int   // that SELECT chooses from; 0 = it chooses groups
 	databaseCount int   // the databases of RESPDatabases; 0 = the service is another one
 	err           error // why it cannot be served; reported when a server is opened with it
+
+	// internal holds the declarations that clients cannot use. They are not in commands, so no port can find them.
+	internal []*typed.Declaration
 }
 
 // NewMachine creates the service's state machine in its initial state, for tests and tools.

@@ -33,15 +33,19 @@ func OnDisk[S any](newMachine func(...statemachine.On[S]) (statemachine.Machine,
 // cluster starts.
 func typedService[S any](create func() (statemachine.Machine, error), state func() stored.Types,
 	declared []statemachine.On[S]) Service {
-	declarations := make([]*typed.Declaration, len(declared))
-	for i, d := range declared {
-		declarations[i] = d.Declaration()
+	var public, internal []*typed.Declaration
+	for _, command := range declared {
+		if d := command.Declaration(); d.IsInternal {
+			internal = append(internal, d)
+		} else {
+			public = append(public, d)
+		}
 	}
-	table, tableErr := commands.NewTypedTable(declarations)
+	table, tableErr := commands.NewTypedTable(public)
 	machines := func(uint64, bool) (statemachine.Machine, any, error) {
 		machine, err := create()
 		return machine, nil, err
 	}
 	_, err := create()
-	return Service{machines: machines, stateTypes: state, commands: table, err: errors.Join(tableErr, err)}
+	return Service{machines: machines, stateTypes: state, commands: table, internal: internal, err: errors.Join(tableErr, err)}
 }

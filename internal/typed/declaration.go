@@ -26,6 +26,9 @@ type Declaration struct {
 	IsVolatile bool // a read whose answer may change without a write
 	Frees      bool // a write that is accepted while memory is short
 
+	// IsInternal marks a declaration that clients can neither call nor list, such as a timer.
+	IsInternal bool
+
 	args, answer *value.Type
 	isForeign    bool         // args have their own marshalers, which may not round-trip
 	validates    bool         // args are a Validator

@@ -1,0 +1,77 @@
+package typed
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+)
+
+// Field is a field of a state.
+type Field struct {
+	// Path names the field in messages, for example "State.Orders.Expiry".
+	Path string
+	// Pointer points to the field.
+	Pointer any
+}
+
+// FindFields returns the fields of a state whose type is the named generic type of package statemachine, such as "Timers", in
+// the order of their declaration. It searches nested structs too. It returns an error for each use of the type elsewhere, such as
+// in a map, because Connect could not find such values. state must be a non-nil pointer.
+func FindFields(state any, generic string) (fields []Field, err error) {
+	var visit func(v reflect.Value, path string)
+	visit = func(v reflect.Value, path string) {
+		switch {
+		case isInstance(v.Type(), generic):
+			fields = append(fields, Field{path, v.Addr().Interface()})
+		case !Contains(v.Type(), generic):
+		case v.Kind() == reflect.Struct && !hidesInstance(v.Type(), generic):
+			for f, inner := range v.Fields() {
+				visit(inner, path+"."+f.Name)
+			}
+		default:
+			err = errors.Join(err, fmt.Errorf("%s: %s must be an exported field of the state or of a nested struct, "+
+				"not part of a collection or behind a pointer", path, generic))
+		}
+	}
+	root := reflect.ValueOf(state).Elem()
+	visit(root, root.Type().Name())
+	return fields, err
+}
+
+// Contains reports whether values of type t can contain the named generic type of package statemachine.
+func Contains(t reflect.Type, generic string) bool {
+	return contains(t, generic, map[reflect.Type]bool{})
+}
+
+func contains(t reflect.Type, generic string, seen map[reflect.Type]bool) bool {
+	if seen[t] {
+		return false
+	}
+	seen[t] = true
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		return contains(t.Elem(), generic, seen)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if contains(f.Type, generic, seen) {
+				return true
+			}
+		}
+	}
+	return isInstance(t, generic)
+}
+
+// hidesInstance reports whether an unexported field of a struct contains the generic type.
+func hidesInstance(t reflect.Type, generic string) bool {
+	for f := range t.Fields() {
+		if !f.IsExported() && Contains(f.Type, generic) {
+			return true
+		}
+	}
+	return false
+}
+
+func isInstance(t reflect.Type, generic string) bool {
+	return t.PkgPath() == "github.com/connectraft/connect/statemachine" && strings.HasPrefix(t.Name(), generic+"[")
+}
