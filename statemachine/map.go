@@ -16,7 +16,8 @@ import (
 // Map is an ordered map for use in a replicated state. The zero value is empty and ready to use. It has three
 // advantages over a Go map:
 //
-//   - Its keys are sorted, so iteration is deterministic.
+//   - Its keys are sorted, so iteration is deterministic, and can cover a range in either direction. See [Key] for
+//     composite keys.
 //   - Snapshotting a Map does not block writes, regardless of its size. This requires the Map to be a field of the
 //     state, directly or through nested structs or arrays. Elements may contain slices, maps, pointers and Maps, and
 //     commands may modify them in place. Commands do wait while one such element is being encoded, so prefer many small
@@ -91,50 +92,88 @@ func (m *Map[K, V]) Len() int {
 
 // All yields the keys and elements in ascending key order. The loop body may modify the map, and the iteration reflects
 // changes to keys that it has not reached yet.
-func (m *Map[K, V]) All() iter.Seq2[K, V] {
-	return func(yield func(K, V) bool) {
-		var noted footprint.Scan
-		if m.notes != nil {
-			noted = m.notes.All()
-		}
-		m.walk(m.tree.Scan, noted, yield)
-	}
-}
+func (m *Map[K, V]) All() iter.Seq2[K, V] { return m.iterate(footprint.Range[K]{}) }
 
 // From is like All, but starts at the smallest key that is greater than or equal to first.
 func (m *Map[K, V]) From(first K) iter.Seq2[K, V] {
-	return func(yield func(K, V) bool) {
-		var noted footprint.Scan
-		if m.notes != nil {
-			noted = m.notes.From(first)
-		}
-		m.walk(func(f func(K, boxed[V]) bool) { m.tree.Ascend(first, f) }, noted, yield)
-	}
+	return m.iterate(footprint.Range[K]{From: first, HasFrom: true})
 }
 
-// walk yields what scan finds. When the loop changes the map, walk starts a new scan after the last key. What a running scan
+// Range is like All, but yields only the keys with from <= key < to.
+func (m *Map[K, V]) Range(from, to K) iter.Seq2[K, V] {
+	return m.iterate(footprint.Range[K]{From: from, HasFrom: true, To: to, HasTo: true})
+}
+
+// Backward is like All, in descending key order.
+func (m *Map[K, V]) Backward() iter.Seq2[K, V] {
+	return m.iterate(footprint.Range[K]{IsBackward: true})
+}
+
+// RangeBackward yields the same keys as Range, in descending order. To get the next page of a result, pass the last key
+// of the previous page as to.
+func (m *Map[K, V]) RangeBackward(from, to K) iter.Seq2[K, V] {
+	return m.iterate(footprint.Range[K]{From: from, HasFrom: true, To: to, HasTo: true, IsBackward: true})
+}
+
+func (m *Map[K, V]) iterate(r footprint.Range[K]) iter.Seq2[K, V] {
+	return func(yield func(K, V) bool) { m.walk(r, yield) }
+}
+
+// walk yields the entries in r. When the loop changes the map, walk starts a new scan after the last key. What a running scan
 // shows of a change depends on the layout of the tree and on when it was copied, and both differ between nodes.
-func (m *Map[K, V]) walk(scan func(func(K, boxed[V]) bool), noted footprint.Scan, yield func(K, V) bool) {
+func (m *Map[K, V]) walk(r footprint.Range[K], yield func(K, V) bool) {
+	var noted footprint.Scan
+	if m.notes != nil {
+		noted = m.notes.Range(r)
+	}
 	var last K
 	isChanged := false
 	frozen := m.frozen // belongs to the tree that is scanned, even if the loop assigns another Map to m
 	visit := func(key K, box boxed[V]) bool {
+		if r.EndsBefore(key) {
+			return false
+		}
 		if frozen != nil {
 			frozen.beforeAccess(key)
 		}
 		before := m.changes
 		if !yield(key, box.elem) {
 			if noted != 0 && m.notes != nil {
-				m.notes.Stop(noted, key)
+				m.notes.Stop(noted, key, r.IsBackward)
 			}
 			return false
 		}
 		last, isChanged = key, m.changes != before
 		return !isChanged
 	}
-	for scan(visit); isChanged; {
+	m.scan(r, visit)
+	for isChanged {
 		isChanged, frozen = false, m.frozen
-		m.tree.Ascend(last, func(key K, box boxed[V]) bool { return cmp.Compare(key, last) == 0 || visit(key, box) })
+		m.scanAfter(last, r.IsBackward, visit)
+	}
+}
+
+// scan visits the entries from the start of r, until visit returns false.
+func (m *Map[K, V]) scan(r footprint.Range[K], visit func(K, boxed[V]) bool) {
+	switch {
+	case r.IsBackward && r.HasTo:
+		m.scanAfter(r.To, r.IsBackward, visit)
+	case r.IsBackward:
+		m.tree.Reverse(visit)
+	case r.HasFrom:
+		m.tree.Ascend(r.From, visit)
+	default:
+		m.tree.Scan(visit)
+	}
+}
+
+// scanAfter visits the entries that follow pivot in the given direction, until visit returns false.
+func (m *Map[K, V]) scanAfter(pivot K, isBackward bool, visit func(K, boxed[V]) bool) {
+	skipPivot := func(key K, box boxed[V]) bool { return cmp.Compare(key, pivot) == 0 || visit(key, box) }
+	if isBackward {
+		m.tree.Descend(pivot, skipPivot)
+	} else {
+		m.tree.Ascend(pivot, skipPivot)
 	}
 }
 

@@ -18,7 +18,9 @@ func NewNotes[K cmp.Ordered](t *Tracker) *Notes[K] { return &Notes[K]{tracker: t
 // point is a key, or one of the places around all keys.
 type point[K cmp.Ordered] struct {
 	place place
-	key   K
+	// offset is -1 for the point just below key, which is the end of a range that excludes key. Otherwise it is 0.
+	offset int8
+	key    K
 }
 
 type place int8
@@ -34,7 +36,7 @@ func (p point[K]) compare(q point[K]) int {
 	if p.place != q.place {
 		return int(p.place - q.place)
 	}
-	return cmp.Compare(p.key, q.key)
+	return cmp.Or(cmp.Compare(p.key, q.key), int(p.offset-q.offset))
 }
 
 // interval includes both ends.
@@ -49,20 +51,48 @@ func (n *Notes[K]) Length() { n.look(point[K]{place: atLength}, point[K]{place: 
 // Scan identifies a noted loop over the map. The zero value is a loop that is not noted.
 type Scan int
 
-// All notes a loop over all keys.
-func (n *Notes[K]) All() Scan { return n.look(point[K]{place: beforeAll}, point[K]{place: afterAll}) }
+// Range describes a loop over the keys with From <= key < To. The zero value covers all keys in ascending order.
+type Range[K cmp.Ordered] struct {
+	From, To       K
+	HasFrom, HasTo bool
+	IsBackward     bool
+}
 
-// From notes a loop over the keys that are not less than first.
-func (n *Notes[K]) From(first K) Scan { return n.look(point[K]{key: first}, point[K]{place: afterAll}) }
+// EndsBefore reports whether the loop ends before it reaches key.
+func (r *Range[K]) EndsBefore(key K) bool {
+	if r.IsBackward {
+		return r.HasFrom && key < r.From
+	}
+	return r.HasTo && key >= r.To
+}
 
-// Stop notes that a loop has ended at a key, so that later keys are not in the footprint.
-func (n *Notes[K]) Stop(s Scan, last K) {
+// Range adds the keys of a loop to the footprint.
+func (n *Notes[K]) Range(r Range[K]) Scan {
+	from, to := point[K]{place: beforeAll}, point[K]{place: afterAll}
+	if r.HasFrom {
+		from = point[K]{key: r.From}
+	}
+	if r.HasTo {
+		to = point[K]{key: r.To, offset: -1}
+	}
+	if from.compare(to) > 0 {
+		return 0 // no write can affect an empty range
+	}
+	return n.look(from, to)
+}
+
+// Stop notes that a loop has ended early, and removes the keys that it did not reach from the footprint.
+func (n *Notes[K]) Stop(s Scan, last K, isBackward bool) {
 	if s == 0 {
 		return
 	}
 	n.tracker.mu.Lock()
 	defer n.tracker.mu.Unlock()
-	if int(s) <= len(n.looks) { // a loop of iter.Pull may outlast its read
+	switch {
+	case int(s) > len(n.looks): // a loop of iter.Pull may outlast its read
+	case isBackward:
+		n.looks[s-1].from = point[K]{key: last}
+	default:
 		n.looks[s-1].to = point[K]{key: last}
 	}
 }

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/connectraft/connect/internal/typed/footprint"
@@ -84,6 +86,7 @@ func (r record) overlaps(command record) bool {
 type look struct {
 	Kind       string
 	Table, Key int
+	To         int    // the exclusive end of a range
 	Limit      int    // a loop ends after so many keys; 0 = never
 	Each       []look // what a loop does for each key
 }
@@ -96,9 +99,10 @@ func drawLooks(r *rand.Rand, depth int) (looks []look) {
 		}
 		return looks
 	}
-	kinds := []string{"get", "get", "get", "at", "at", "len", "all", "from", "from", "from", "plain", "whole", "copy", "panic"}
+	kinds := []string{"get", "get", "get", "at", "at", "len", "all", "from", "from", "from", "plain", "whole", "copy", "panic",
+		"range", "range", "backward", "range backward", "range backward"}
 	for range 1 + r.IntN(2) {
-		l := look{Kind: kinds[r.IntN(len(kinds))], Table: r.IntN(tables), Key: r.IntN(keys), Limit: r.IntN(4)}
+		l := look{Kind: kinds[r.IntN(len(kinds))], Table: r.IntN(tables), Key: r.IntN(keys), To: r.IntN(keys), Limit: r.IntN(4)}
 		if depth > 0 && r.IntN(3) == 0 {
 			l.Each = drawLooks(r, depth-1)
 		}
@@ -145,18 +149,21 @@ func (s *state[K]) lookAt(looks []look, a *answer[K], whole *int) {
 		case "len":
 			note(atLength, atLength)
 			a.Seen = append(a.Seen, m.Len())
-		case "all", "from":
-			loop, first := m.From(key), l.Key
-			if l.Kind == "all" {
-				loop, first = m.All(), -1
-			}
+		case "all", "from", "range", "backward", "range backward":
+			loop, first, last := loopOf(m, l)
 			noted, left := len(model.spans), l.Limit
-			note(first, keys)
+			if first <= last {
+				note(first, last)
+			}
 			for _, elem := range loop {
 				a.Seen = append(a.Seen, elem)
 				s.lookAt(l.Each, a, whole)
 				if left--; left == 0 {
-					model.spans[noted].to = numberOf(elem)
+					if strings.HasSuffix(l.Kind, "backward") {
+						model.spans[noted].from = numberOf(elem)
+					} else {
+						model.spans[noted].to = numberOf(elem)
+					}
 					break
 				}
 			}
@@ -170,6 +177,22 @@ func (s *state[K]) lookAt(looks []look, a *answer[K], whole *int) {
 			}
 		}
 	}
+}
+
+// loopOf returns the iterator for l, and the numbers of the lowest and the highest key that it covers.
+func loopOf[K cmp.Ordered](m *statemachine.Map[K, int], l look) (loop iter.Seq2[K, int], first, last int) {
+	from, to := keyOf[K](l.Key), keyOf[K](l.To)
+	switch l.Kind {
+	case "all":
+		return m.All(), -1, keys
+	case "backward":
+		return m.Backward(), -1, keys
+	case "from":
+		return m.From(from), l.Key, keys
+	case "range":
+		return m.Range(from, to), l.Key, l.To - 1
+	}
+	return m.RangeBackward(from, to), l.Key, l.To - 1
 }
 
 // change is a write.

@@ -1,0 +1,116 @@
+package statemachine_test
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/statemachine"
+)
+
+// sortedParts lists key parts in ascending order.
+var sortedParts = []any{
+	int64(math.MinInt64), -256, int8(-1), 0, uint8(9), 10, 16, time.Second, int64(math.MaxInt64), uint64(math.MaxUint64),
+	"", "\x00", "\x00\x00", " ", "!", "$", "$00", "%", "a", "a\x00", "a!", "a!sa", "aa", "a~", "}", "~", "~7f", "\x7f", "é", "\xff",
+	time.Time{}, time.Unix(-1, 5), time.Unix(0, 0), time.Unix(0, 999_999_999), time.Unix(1, 0), time.Unix(1<<40, 0),
+}
+
+func TestKeysSortLikeTheirParts(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 0))
+	var ranks [400][]int
+	var keys [400]statemachine.Key
+	for i := range keys {
+		var parts []any
+		for range r.IntN(4) {
+			rank := r.IntN(len(sortedParts))
+			ranks[i], parts = append(ranks[i], rank), append(parts, sortedParts[rank])
+		}
+		keys[i] = statemachine.NewKey(parts...)
+	}
+	for i, a := range keys {
+		if strings.ContainsFunc(string(a.End()), func(c rune) bool { return c <= ' ' || c > '~' }) {
+			t.Fatalf("%q is not printable ASCII", a.End())
+		}
+		for j, b := range keys {
+			if got, want := cmp.Compare(a, b), slices.Compare(ranks[i], ranks[j]); got != want {
+				t.Fatalf("Compare(%q, %q) = %d, want %d", a, b, got, want)
+			}
+			isPrefix := slices.Equal(ranks[i], ranks[j][:min(len(ranks[i]), len(ranks[j]))])
+			if inRange := a <= b && b < a.End(); inRange != isPrefix {
+				t.Fatalf("%q is in the range of %q: %t, want %t", b, a, inRange, isPrefix)
+			}
+		}
+	}
+}
+
+// Keys are stored in snapshots, so their encoding must never change.
+func TestKeyEncoding(t *testing.T) {
+	type room string
+	got := statemachine.NewKey(statemachine.NewKey(room("a é"), -2), uint8(26), time.Unix(1, 2).In(time.FixedZone("", 3600)))
+	const want = "sa$20~c3~a9!" + "nfffffffffffffffe" + "p000000000000001a" + "tp000000000000000100000002"
+	if got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	defer func() {
+		if text := fmt.Sprint(recover()); !strings.Contains(text, "unsupported part of type float64") {
+			t.Errorf("NewKey(1.5) panics with %s", text)
+		}
+	}()
+	statemachine.NewKey(1.5)
+}
+
+// Each loop must yield the nearest remaining key of its range, even if its body changes the map.
+func TestMapRangesAgainstModel(t *testing.T) {
+	const size = 400 // needs more than one tree node
+	for seed := range uint64(200) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		var m statemachine.Map[int, int]
+		model := map[int]int{}
+		change := func(key int) {
+			if r.IntN(3) == 0 {
+				m.Delete(key)
+				delete(model, key)
+			} else {
+				model[key] = r.Int()
+				m.Set(key, model[key])
+			}
+		}
+		for range r.IntN(size) {
+			change(r.IntN(size))
+		}
+		from, to := r.IntN(size), r.IntN(size)
+		loop, next, step := m.Range(from, to), from, 1
+		switch seed % 3 {
+		case 1:
+			loop, next, step = m.RangeBackward(from, to), to-1, -1
+		case 2:
+			from, to = 0, size
+			loop, next, step = m.Backward(), to-1, -1
+		}
+		seek := func() (found bool) {
+			for ; from <= next && next < to; next += step {
+				if _, ok := model[next]; ok {
+					return true
+				}
+			}
+			return false
+		}
+		for key, elem := range loop {
+			if !seek() || key != next || elem != model[key] {
+				t.Fatalf("seed %d: got key %d in [%d, %d), want %d", seed, key, from, to, next)
+			}
+			next += step
+			for range r.IntN(3) {
+				change((key + size - 3 + r.IntN(7)) % size)
+			}
+		}
+		if seek() {
+			t.Fatalf("seed %d: the loop ended before key %d", seed, next)
+		}
+	}
+}
