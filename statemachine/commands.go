@@ -29,6 +29,15 @@ type Commands[S any] struct {
 // NewCommands returns the command table for one state machine. It rejects invalid declarations, such as a name that is
 // declared twice.
 func NewCommands[S any](commands ...On[S]) (*Commands[S], error) {
+	c, err := newCommands(commands...)
+	if err == nil && c.usesTimers(reflect.TypeFor[S]()) {
+		return nil, fmt.Errorf("statemachine: %w", errTimersUnsupported)
+	}
+	return c, err
+}
+
+// newCommands is like NewCommands, but also accepts the declarations that only NewMachine supports.
+func newCommands[S any](commands ...On[S]) (*Commands[S], error) {
 	c := &Commands[S]{bindings: make(map[string]binding[S], len(commands)), streaks: map[string]*readStreak{}}
 	var errs []error
 	for _, one := range commands {

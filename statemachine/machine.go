@@ -26,10 +26,13 @@ type Snapshotter interface {
 // Applying a command that this binary does not declare, or that has unknown argument fields, stops the replica; see
 // [Commands.Apply].
 func NewMachine[S any](newState func() S, commands ...On[S]) (Machine, error) {
-	table, err := NewCommands(commands...)
+	table, err := newCommands(commands...)
 	m := &machine[S]{newState: newState, commands: table}
 	if err := errors.Join(err, m.initState()); err != nil {
 		return nil, err
+	}
+	if err := m.initSchedule(); err != nil {
+		return nil, fmt.Errorf("statemachine: %w", err)
 	}
 	return m, nil
 }
@@ -47,6 +50,8 @@ type machine[S any] struct {
 	tracker *footprint.Tracker
 	// freezer lets a snapshot be written concurrently with commands. It is nil if the state is a Snapshotter.
 	freezer *value.Freezer
+	// schedule holds the Timers fields of the state, if any.
+	schedule schedule
 }
 
 var _ Machine = (*machine[*struct{}])(nil)
@@ -74,13 +79,16 @@ func (m *machine[S]) initState() error {
 	return nil
 }
 
-// Apply calls the state's Wake method if it is due, and then executes the command. A tick is a no-op command that only
-// advances the replicated time; it is unrelated to Raft ticks.
+// Apply fires due timers, calls the state's Wake method if it is due, and then executes the command. A tick is a no-op
+// command that only advances the replicated time; it is unrelated to Raft ticks.
 func (m *machine[S]) Apply(meta Meta, command []byte) ([]byte, error) {
 	if m.freezer.LockForCommand() {
 		defer m.freezer.Unlock()
 	}
 	defer m.tracker.AfterCommand()
+	if len(m.schedule.fields) > 0 {
+		m.fireTimers(meta)
+	}
 	if m.wakeIfDue(m.state, meta) {
 		m.commands.blocks.advance(meta)
 	}
@@ -129,6 +137,9 @@ func (m *machine[S]) Restore(r io.Reader) error {
 	m.state, m.commands.blocks = m.newState(), blocks{}
 	if m.tracker != nil {
 		m.tracker.SetState(reflect.ValueOf(m.state).Elem())
+	}
+	if err := m.initSchedule(); err != nil {
+		return fmt.Errorf("statemachine: %w", err)
 	}
 	if err := m.read(r); err != nil {
 		return err // do not call NextWake on a partly restored state

@@ -3,7 +3,7 @@ package statemachine
 import "time"
 
 // Waker is an optional interface of a state, or of a [StateMachine]: the node calls Wake at a time that the state
-// chooses, even if no client sends a command. Use it to expire leases.
+// chooses, even if no client sends a command. A typed service with one deadline per key can use [Timers] instead.
 type Waker interface {
 	// NextWake returns the replicated time (see [Meta]) at which Wake should next be called, or the zero time if nothing
 	// is scheduled. NextWake is called after every command, so it should be fast.

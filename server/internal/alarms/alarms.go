@@ -48,6 +48,13 @@ type Hook struct {
 	group    uint64
 	next     func() time.Time
 	reported time.Time // the last result of next
+	// timers is nil unless the machine supports statemachine.Timers.
+	timers timerMachine
+}
+
+type timerMachine interface {
+	// NextTimer returns the earliest deadline, or the zero time.
+	NextTimer() time.Time
 }
 
 // NewHook returns the hook for the state machine of a group, or nil if the machine has no NextWake method. It replaces the group's alarm.
@@ -57,6 +64,7 @@ func (a *Clock) NewHook(group uint64, m statemachine.Machine) *Hook {
 		return nil
 	}
 	h := &Hook{clock: a, group: group, next: w.NextWake}
+	h.timers, _ = m.(timerMachine)
 	h.Reset() // a new cluster may not receive a command for a long time
 	return h
 }
@@ -71,19 +79,30 @@ func (h *Hook) AfterApply(meta statemachine.Meta, command []byte) {
 		if !typed.IsTick(command) {
 			after = min(after, time.Until(next))
 		}
-		h.clock.set(h.group, next, after)
+		h.clock.set(h.group, next, max(after, h.pause(meta.Time)))
 	}
+}
+
+// pause returns the minimum time until the next tick. Each log entry fires a limited number of timers, so a backlog needs
+// consecutive ticks. A Waker that stays due is still paced, because it may be making no progress.
+func (h *Hook) pause(now time.Time) time.Duration {
+	if h.timers != nil {
+		if next := h.timers.NextTimer(); !next.IsZero() && !next.After(now) {
+			return 0
+		}
+	}
+	return alarmPause
 }
 
 // Reset sets the alarm for a new or restored state, using the local clock.
 func (h *Hook) Reset() {
 	h.reported = h.next()
-	h.clock.set(h.group, h.reported, time.Until(h.reported))
+	h.clock.set(h.group, h.reported, max(time.Until(h.reported), alarmPause))
 }
 
 // set sets the alarm of a group to go off after some time, or clears it if next is zero.
 func (a *Clock) set(group uint64, next time.Time, after time.Duration) {
-	at := time.Now().Add(max(after, alarmPause))
+	at := time.Now().Add(after)
 	a.mu.Lock()
 	isSooner := !next.IsZero() && at.Before(a.mu.armed)
 	if next.IsZero() {

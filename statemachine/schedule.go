@@ -1,0 +1,161 @@
+package statemachine
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed"
+)
+
+// timersPerEntry limits how many timers fire in one log entry. It must not change, or existing logs would replay differently.
+const timersPerEntry = 1000
+
+var errTimersUnsupported = errors.New("timers require an in-memory state without its own Snapshot and Restore methods")
+
+// schedule combines the Timers fields of one state.
+type schedule struct {
+	// fields is in the order of the state's fields, so the order of the declarations does not affect replay.
+	fields []timerField
+	// index is the last log entry for which timers were fired. Snapshots are taken between entries, so they need not store it.
+	index uint64
+}
+
+// timerField is a Timers field with its handler.
+type timerField interface {
+	Declaration() *typed.Declaration
+	attach(*schedule)
+	first() (deadline, bool)
+	nextOrder(unixNano int64) uint64
+	// due returns the first timersPerEntry timers that are due, in firing order.
+	due(now int64) []dueTimer
+}
+
+type dueTimer struct {
+	deadline
+	name []byte
+	fire func(Meta)
+}
+
+// nextOrder is like Timers.nextOrder, across all fields.
+func (s *schedule) nextOrder(unixNano int64) (order uint64) {
+	for _, f := range s.fields {
+		order = max(order, f.nextOrder(unixNano))
+	}
+	return order
+}
+
+// usesTimers reports whether a service has a Timers field or a Timer declaration.
+func (c *Commands[S]) usesTimers(state reflect.Type) bool {
+	for _, b := range c.bindings {
+		if _, ok := b.(timerOn[S]); ok {
+			return true
+		}
+	}
+	return typed.Contains(state, "Timers")
+}
+
+// initSchedule matches the Timers fields of a newly created state with their declarations.
+func (m *machine[S]) initSchedule() error {
+	if !m.commands.usesTimers(reflect.TypeOf(m.state)) {
+		return nil
+	}
+	if m.stateType == nil {
+		return errTimersUnsupported
+	}
+	found, err := typed.FindFields(m.state, "Timers")
+	if err != nil {
+		return err
+	}
+	fields := make([]timerField, len(found))
+	for _, name := range slices.Sorted(maps.Keys(m.commands.bindings)) {
+		timer, ok := m.commands.bindings[name].(timerOn[S])
+		if !ok {
+			continue
+		}
+		field, pointer := timer.locate(m.state)
+		i := slices.IndexFunc(found, func(f typed.Field) bool { return f.Pointer == pointer })
+		if i < 0 {
+			return fmt.Errorf("timer %s: the accessor must return the address of a field of the state", name)
+		}
+		if fields[i] != nil {
+			return fmt.Errorf("timers %s and %s are both declared for %s", fields[i].Declaration().Name, name, found[i].Path)
+		}
+		fields[i] = field
+	}
+	if i := slices.Index(fields, nil); i >= 0 {
+		return fmt.Errorf("%s has no handler: declare one with statemachine.Timer, and pass it along with the commands", found[i].Path)
+	}
+	m.schedule = schedule{fields: fields}
+	return nil
+}
+
+// fireTimers runs before each command, and fires the due timers if the command is the first of its log entry.
+func (m *machine[S]) fireTimers(meta Meta) {
+	s := &m.schedule
+	for _, f := range s.fields {
+		f.attach(s) // the previous command may have overwritten the field
+	}
+	if meta.Index == s.index {
+		return
+	}
+	s.index = meta.Index
+
+	// Select the timers before any handler runs, so that timers set by handlers wait for the next entry.
+	var due []dueTimer
+	for _, f := range s.fields {
+		due = append(due, f.due(clampedUnixNano(meta.Time))...)
+	}
+	if len(due) == 0 {
+		return
+	}
+	slices.SortStableFunc(due, func(a, b dueTimer) int { return a.compare(b.deadline) })
+	for _, timer := range due[:min(len(due), timersPerEntry)] {
+		m.commands.running = timer.name
+		timer.fire(meta)
+	}
+	m.commands.running = nil
+	m.commands.blocks.advance(meta) // the state has changed, which aborts a transaction that uses WATCH
+	m.reschedule(m.state)
+}
+
+// NextTimer returns the earliest deadline, or the zero time if no timer is pending. It is for package server.
+func (m *machine[S]) NextTimer() (next time.Time) {
+	for _, f := range m.schedule.fields {
+		if d, ok := f.first(); ok {
+			next = earliest(next, d.time())
+		}
+	}
+	return next
+}
+
+// NextWake returns when the machine needs a tick, for a timer or for a Waker.
+func (m *machine[S]) NextWake() time.Time {
+	if len(m.schedule.fields) == 0 {
+		return m.alarm.next
+	}
+	return earliest(m.alarm.next, m.NextTimer())
+}
+
+// PendingTimers reports for the name of each Timer declaration whether it has pending timers. It is for replica comparison.
+func (m *machine[S]) PendingTimers() map[string]bool {
+	pending := map[string]bool{}
+	for _, f := range m.schedule.fields {
+		_, pending[f.Declaration().Name] = f.first()
+	}
+	return pending
+}
+
+// earliest returns the earlier of two times, where the zero time means never.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() {
+		return b
+	}
+	if b.IsZero() || a.Before(b) {
+		return a
+	}
+	return b
+}

@@ -1,0 +1,98 @@
+package statemachine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/connectraft/connect/internal/typed"
+)
+
+// Timer declares the handler of a [Timers] field. Pass the result to the service along with its commands; clients cannot
+// call it. field returns the address of the field. When a timer is due, every replica removes it and calls fire, which
+// may modify the state and must be deterministic, like a write.
+//
+// Due timers fire before the first command of a log entry. If the service is idle, the leader proposes an entry for
+// them. They fire by deadline and then in the order in which they were set, across all Timers of the state. At most
+// 1,000 fire per entry, and a timer that a handler sets waits for the next entry, so a command can see an overdue timer.
+//
+// Adding a timer to an existing write changes the behavior of that write, so it needs a new service version.
+func Timer[S any, K cmp.Ordered](name string, field func(state S) *Timers[K], fire func(state S, meta Meta, key K)) On[S] {
+	d := typed.Declare(name, false, reflect.TypeFor[K](), reflect.TypeFor[struct{}]())
+	t := &timerDeclaration[S, K]{declaration: d, field: field, fire: fire}
+	d.Source, d.Func, d.IsInternal = t, fire, true
+	return t
+}
+
+// timerDeclaration is the result of Timer. It is also a binding, which reserves its name but accepts no commands.
+type timerDeclaration[S any, K cmp.Ordered] struct {
+	declaration *typed.Declaration
+	field       func(S) *Timers[K]
+	fire        func(S, Meta, K)
+}
+
+// timerOn is a timerDeclaration with any key type.
+type timerOn[S any] interface {
+	// locate returns the declared field of a state, and its address.
+	locate(state S) (field timerField, pointer any)
+}
+
+var errIsTimer = errors.New("the name is declared as a timer")
+
+func (t *timerDeclaration[S, K]) Declaration() *typed.Declaration { return t.declaration }
+func (t *timerDeclaration[S, K]) declared() *typed.Declaration    { return t.declaration }
+
+func (t *timerDeclaration[S, K]) bind() (binding[S], error) {
+	if t.field == nil || t.fire == nil {
+		return nil, fmt.Errorf("timer %s was declared with a nil function", t.declaration.Name)
+	}
+	return t, nil
+}
+
+func (t *timerDeclaration[S, K]) apply(_ S, meta Meta, _ []byte) ([]byte, error) {
+	return nil, unknownCommand(meta, t.declaration.Name, errIsTimer)
+}
+
+func (t *timerDeclaration[S, K]) query(S, []byte) ([]byte, error) {
+	return typed.AppendFailure(nil, failureOf(errIsTimer)), nil
+}
+
+func (t *timerDeclaration[S, K]) locate(state S) (timerField, any) {
+	timers := t.field(state)
+	return &boundTimers[S, K]{timers, t, state}, timers
+}
+
+// boundTimers implements timerField.
+type boundTimers[S any, K cmp.Ordered] struct {
+	*Timers[K]
+	*timerDeclaration[S, K]
+	state S
+}
+
+func (b *boundTimers[S, K]) attach(s *schedule) { b.schedule = s }
+
+func (b *boundTimers[S, K]) due(now int64) (timers []dueTimer) {
+	if first, ok := b.first(); !ok || first.UnixNano > now {
+		return nil
+	}
+	b.firing = map[K]bool{}
+	name := []byte(b.declaration.Name)
+	b.queue.Scan(func(timer queuedTimer[K]) bool {
+		if timer.UnixNano > now {
+			return false
+		}
+		b.firing[timer.key] = true
+		timers = append(timers, dueTimer{timer.deadline, name, func(meta Meta) { b.fireIfUnchanged(meta, timer.key) }})
+		return len(timers) < timersPerEntry
+	})
+	return timers
+}
+
+// fireIfUnchanged fires a due timer, unless an earlier handler has deleted it or set it again.
+func (b *boundTimers[S, K]) fireIfUnchanged(meta Meta, key K) {
+	if b.firing[key] {
+		b.Delete(key)
+		b.fire(b.state, meta, key)
+	}
+}

@@ -1,0 +1,152 @@
+package statemachine
+
+import (
+	"cmp"
+	"math"
+	"reflect"
+	"time"
+
+	"github.com/tidwall/btree"
+
+	"github.com/connectraft/connect/internal/value"
+)
+
+// Timers holds at most one pending timer per key. The zero value is empty and ready to use. Each Timers must be a field
+// of the state, directly or through nested structs, and needs a [Timer] declaration that names its handler. The state
+// must be in memory, and must not be a [Snapshotter].
+//
+// Timers are part of the replicated state, and count toward its memory limit. Snapshots and watched reads treat them
+// like a [Map]. Do not copy a Timers; pass a pointer.
+type Timers[K cmp.Ordered] struct {
+	// byKey is the only field that snapshots store.
+	byKey Map[K, deadline]
+	// queue has the same entries as byKey, in firing order. It is nil until the first timer is set.
+	queue *btree.BTreeG[queuedTimer[K]]
+	// firing holds the keys that were due at the start of the current log entry, and were not set or deleted since.
+	firing map[K]bool
+	// schedule gives access to the other Timers of the state. It is nil outside a state machine.
+	schedule *schedule
+}
+
+// deadline is the position of a timer in the firing order. Its fields are part of the snapshot format.
+type deadline struct {
+	UnixNano int64
+	// Order breaks ties. It is derived from the pending timers with the same time, so no counter has to be stored.
+	Order uint64
+}
+
+func (d deadline) compare(other deadline) int {
+	return cmp.Or(cmp.Compare(d.UnixNano, other.UnixNano), cmp.Compare(d.Order, other.Order))
+}
+
+func (d deadline) time() time.Time { return time.Unix(0, d.UnixNano).UTC() }
+
+// clampedUnixNano is like t.UnixNano, but saturates instead of overflowing.
+func clampedUnixNano(t time.Time) int64 { return int64(t.Sub(time.Unix(0, 0))) }
+
+type queuedTimer[K cmp.Ordered] struct {
+	deadline
+	key K
+}
+
+// Set schedules the timer for key at a replicated time (see [Meta]), replacing any pending timer for that key. A time in
+// the past fires with the next log entry. Times are clamped to the range of [time.Time.UnixNano], the years 1677 to 2262.
+func (t *Timers[K]) Set(key K, at time.Time) {
+	d := deadline{UnixNano: clampedUnixNano(at)}
+	if t.schedule != nil {
+		d.Order = t.schedule.nextOrder(d.UnixNano)
+	} else {
+		d.Order = t.nextOrder(d.UnixNano)
+	}
+	t.put(key, d)
+}
+
+// Get returns the time of the timer for key, and reports whether that timer is pending.
+func (t *Timers[K]) Get(key K) (time.Time, bool) {
+	d, ok := t.byKey.Get(key)
+	if !ok {
+		return time.Time{}, false
+	}
+	return d.time(), true
+}
+
+// Delete cancels the timer for key, if it is pending.
+func (t *Timers[K]) Delete(key K) {
+	t.dequeue(key)
+	t.byKey.Delete(key)
+}
+
+// DeleteFunc cancels the timers for which del returns true. It calls del in key order.
+func (t *Timers[K]) DeleteFunc(del func(key K, at time.Time) bool) {
+	for key, d := range t.byKey.All() {
+		if del(key, d.time()) {
+			t.Delete(key)
+		}
+	}
+}
+
+// Len returns the number of pending timers.
+func (t *Timers[K]) Len() int { return t.byKey.Len() }
+
+// Stored gives the snapshot encoder access to the timers.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+func (t *Timers[K]) Stored() value.Sorted { return storedTimers[K]{stored[K, deadline]{&t.byKey}, t} }
+
+func (t *Timers[K]) put(key K, d deadline) {
+	if t.queue == nil {
+		less := func(a, b queuedTimer[K]) bool { return a.compare(b.deadline) < 0 }
+		t.queue = btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
+	}
+	t.dequeue(key)
+	t.byKey.Set(key, d)
+	t.queue.Set(queuedTimer[K]{d, key})
+}
+
+// dequeue prevents the pending timer for key from firing. The caller must update byKey.
+func (t *Timers[K]) dequeue(key K) {
+	if d, ok := t.byKey.Get(key); ok {
+		t.queue.Delete(queuedTimer[K]{d, key})
+		delete(t.firing, key)
+	}
+}
+
+// nextOrder returns an Order above that of all pending timers with the given time.
+func (t *Timers[K]) nextOrder(unixNano int64) (order uint64) {
+	if t.queue == nil {
+		return 0
+	}
+	t.queue.Descend(queuedTimer[K]{deadline: deadline{unixNano, math.MaxUint64}}, func(last queuedTimer[K]) bool {
+		if last.UnixNano == unixNano {
+			order = last.Order + 1
+		}
+		return false
+	})
+	return order
+}
+
+// first returns the deadline of the timer that fires next, if any is pending.
+func (t *Timers[K]) first() (deadline, bool) {
+	if t.queue == nil {
+		return deadline{}, false
+	}
+	timer, ok := t.queue.Min()
+	return timer.deadline, ok
+}
+
+// storedTimers encodes a Timers as a map from keys to deadlines, and rebuilds the queue during decoding.
+type storedTimers[K cmp.Ordered] struct {
+	stored[K, deadline]
+	timers *Timers[K]
+}
+
+func (storedTimers[K]) Types() (of, key, elem reflect.Type) {
+	return reflect.TypeFor[Timers[K]](), reflect.TypeFor[K](), reflect.TypeFor[deadline]()
+}
+
+func (s storedTimers[K]) Clear() { *s.timers = Timers[K]{} }
+
+func (s storedTimers[K]) Entry() (key, elem reflect.Value, put func()) {
+	k, d := new(K), new(deadline)
+	return reflect.ValueOf(k).Elem(), reflect.ValueOf(d).Elem(), func() { s.timers.put(*k, *d) }
+}
