@@ -41,7 +41,7 @@ const (
 //	                print its response instead
 //	-group N        group to replay (default 1)
 //
-// Flags override environment variables, which override the cluster file.
+// Flags override environment variables, which override the cluster file. [Service.WithFlags] adds your own flags.
 //
 // Main logs to stderr and never returns. SIGTERM or SIGINT starts a graceful shutdown; another signal more than one second
 // later terminates the process immediately. SIGHUP is ignored.
@@ -75,6 +75,10 @@ func run(ctx context.Context, name string, args []string, service Service,
 	types := flags.Bool("types", false, "print the stored types, for connect upgrade check, and exit")
 	replayTo := flags.String("replay", "", "apply the log in the data directory up to `index` and show the state; 0 = all")
 	group := flags.Uint64("group", backend.FirstGroup, "`group` to replay with -replay")
+	if err := service.addFlags(flags); err != nil {
+		_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)
+		return exitConfig
+	}
 	err := flags.Parse(args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):

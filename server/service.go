@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"reflect"
 	"sync/atomic"
@@ -31,6 +32,8 @@ type Service struct {
 
 	// internal holds the declarations that clients cannot use. They are not in commands, so no port can find them.
 	internal []*typed.Declaration
+	// flags holds the program's own flags, or nil.
+	flags *flag.FlagSet
 }
 
 // NewMachine creates the service's state machine in its initial state, for tests and tools.
@@ -158,6 +161,9 @@ func RESPGroups[R any](
 func fits[R any](machine statemachine.StateMachine[Command, R], table commands.Table) error {
 	if machine == nil {
 		return errors.New("server: the state machine is nil")
+	}
+	if typed.Contains(reflect.TypeOf(machine), "Timers") {
+		return errors.New("server: statemachine.Timers requires a typed service: implement statemachine.Waker instead")
 	}
 	if _, ok := machine.(statemachine.Querier[Command, R]); ok {
 		return nil
