@@ -168,7 +168,7 @@ func (s *Server) WaitReady(ctx context.Context) error {
 const readyPeriod = 10 * time.Millisecond
 
 // admitRequest admits a request of this process. A request that one of the service's own declarations has made needs no
-// second check of its arguments.
+// second check of its arguments, and keeps the value of its user field.
 func (s *Server) admitRequest(r statemachine.Request) (a commands.Validated, err error) {
 	if d := r.Declaration(); d != nil {
 		if spec := s.backend.Commands[d.Name]; spec != nil && spec.Declaration == d {

@@ -17,6 +17,10 @@ import (
 // structs with exported fields, and types that implement binary or text marshaling and unmarshaling. If the argument
 // type has a Validate() error method, commands that fail validation are rejected before they are proposed.
 //
+// One string field of an argument struct can have the tag connect:"user". The node that receives the command from a
+// client overwrites that field with the authenticated user, or with "" if authentication is disabled. In-process calls
+// keep their value.
+//
 // Argument types must stay compatible across log replays and rolling upgrades. Add fields only at the end of a struct;
 // older commands decode with zero values in the new fields. Renaming a field is safe, but removing it, moving it or
 // changing its type is not. A server fails to start if its types are incompatible with the commands in its log.

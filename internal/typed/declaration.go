@@ -30,6 +30,8 @@ type Declaration struct {
 	IsInternal bool
 
 	args, answer *value.Type
+	clientArgs   *value.Type  // args without the user field
+	userField    []int        // index of the field tagged connect:"user", or nil
 	isForeign    bool         // args have their own marshalers, which may not round-trip
 	validates    bool         // args are a Validator
 	scratch      sync.Pool    // of pointers to arguments, all of them zero
@@ -47,7 +49,9 @@ func Declare(name string, isRead bool, args, answer reflect.Type) *Declaration {
 	if name == "" || len(name) > NameBytes || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-_.:") != "" {
 		errs[0] = fmt.Errorf("name %q: want 1 to %d characters of a-z, 0-9, ., :, - and _", name, NameBytes)
 	}
-	d.args, errs[1] = value.Of(args)
+	if d.args, errs[1] = value.Of(args); errs[1] == nil {
+		errs[1] = d.findUserField()
+	}
 	d.answer, errs[2] = value.Of(answer)
 	if args.Kind() == reflect.Pointer {
 		errs[3] = fmt.Errorf("%v: arguments cannot be a pointer, because a caller could pass nil: want %v", args, args.Elem())
@@ -86,22 +90,23 @@ func (d *Declaration) Encode(args reflect.Value) ([]byte, error) {
 // sizeHintMax bounds the capacity that is allocated for a command in advance.
 const sizeHintMax = 256
 
-// EncodeWords returns the command with arguments from the words of a command line.
-func (d *Declaration) EncodeWords(words [][]byte) ([]byte, error) {
-	return d.encodeFrom(func(args reflect.Value) error { return d.args.ParseWords(words, args) })
+// EncodeWords returns the command with arguments from the words of a command line. The user field takes no word.
+func (d *Declaration) EncodeWords(words [][]byte, user string) ([]byte, error) {
+	return d.encodeFrom(user, func(args reflect.Value) error { return d.clientArgs.ParseWords(words, args) })
 }
 
 // EncodeJSON returns the command with arguments from JSON.
-func (d *Declaration) EncodeJSON(src []byte) ([]byte, error) {
-	return d.encodeFrom(func(args reflect.Value) error { return d.args.ParseJSON(src, args) })
+func (d *Declaration) EncodeJSON(src []byte, user string) ([]byte, error) {
+	return d.encodeFrom(user, func(args reflect.Value) error { return d.args.ParseJSON(src, args) })
 }
 
 // EncodeQuery returns the command with arguments from the fields of a URL's query.
-func (d *Declaration) EncodeQuery(fields map[string][]string) ([]byte, error) {
-	return d.encodeFrom(func(args reflect.Value) error { return d.args.ParseFields(fields, args) })
+func (d *Declaration) EncodeQuery(fields map[string][]string, user string) ([]byte, error) {
+	return d.encodeFrom(user, func(args reflect.Value) error { return d.args.ParseFields(fields, args) })
 }
 
-func (d *Declaration) encodeFrom(parse func(args reflect.Value) error) (command []byte, err error) {
+// encodeFrom parses a client's arguments, overwrites the user field if there is one, and returns the encoded command.
+func (d *Declaration) encodeFrom(user string, parse func(args reflect.Value) error) (command []byte, err error) {
 	if d.Err != nil {
 		return nil, d.Err
 	}
@@ -111,6 +116,9 @@ func (d *Declaration) encodeFrom(parse func(args reflect.Value) error) (command 
 	defer d.release(scratch, args)
 	if err := parse(args); err != nil {
 		return nil, err
+	}
+	if d.HasUser() {
+		args.FieldByIndex(d.userField).SetString(user)
 	}
 	return d.Encode(args)
 }
@@ -151,7 +159,7 @@ func (d *Declaration) Words() (least, most int) {
 	if d.Err != nil {
 		return 0, 0
 	}
-	return d.args.Words()
+	return d.clientArgs.Words()
 }
 
 // Shape describes the arguments and, after a space, the answer of the command to other programs: see value.Type.Shape. Members
@@ -167,4 +175,4 @@ func (d *Declaration) Shape() string {
 func (d *Declaration) Layout() value.Layout { return d.args.Layout() }
 
 // Usage shows how the command is written on a command line.
-func (d *Declaration) Usage() string { return strings.TrimSpace(d.Name + " " + d.args.Usage()) }
+func (d *Declaration) Usage() string { return strings.TrimSpace(d.Name + " " + d.clientArgs.Usage()) }

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -279,6 +280,17 @@ func (t *Type) hasForeign(seen map[*Type]bool) bool {
 		}
 	}
 	return t.kind == kindBinary || t.kind == kindText || t.key.hasForeign(seen) || t.elem.hasForeign(seen)
+}
+
+// IsStruct reports whether the type is a struct that is encoded field by field.
+func (t *Type) IsStruct() bool { return t.kind == kindStruct }
+
+// WithoutField returns a copy of a struct type that ignores the field with the given Go index. The copy is for text formats
+// only, because the binary encoding identifies fields by position.
+func (t *Type) WithoutField(index int) *Type {
+	without := *t
+	without.fields = slices.DeleteFunc(slices.Clone(t.fields), func(f field) bool { return f.index == index })
+	return &without
 }
 
 // Go returns the type itself.

@@ -18,7 +18,7 @@ import (
 // The errors in this file are sent to clients unchanged, so each starts with an error code.
 func (b *Backend) Validate(payload []byte, kind commands.Kind, user string) (a commands.Validated, err error) {
 	if typed.Is(payload) {
-		if a, err = b.checkTyped(payload); err != nil {
+		if a, err = b.checkTyped(payload, user); err != nil {
 			err = b.upgradingErrorOr(payload, err)
 		}
 	} else {
@@ -33,8 +33,8 @@ func (b *Backend) Validate(payload []byte, kind commands.Kind, user string) (a c
 	return a, err
 }
 
-// checkTyped checks the name and the arguments of a typed command.
-func (b *Backend) checkTyped(payload []byte) (a commands.Validated, err error) {
+// checkTyped checks the name and the arguments of a typed command, and sets its user field.
+func (b *Backend) checkTyped(payload []byte, user string) (a commands.Validated, err error) {
 	name, args, err := typed.Split(payload)
 	if err != nil {
 		return a, fmt.Errorf("ERR %w", err)
@@ -46,7 +46,12 @@ func (b *Backend) checkTyped(payload []byte) (a commands.Validated, err error) {
 	case spec.Declaration == nil:
 		return a, fmt.Errorf("ERR '%s' is a RESP command and does not accept typed arguments", spec.Name)
 	}
-	if err := spec.Declaration.Check(args); err != nil {
+	if spec.Declaration.HasUser() {
+		payload, err = spec.Declaration.Reencode(args, user)
+	} else {
+		err = spec.Declaration.Check(args)
+	}
+	if err != nil {
 		return a, errors.New(commands.RefusalText(err))
 	}
 	return commands.Validated{Command: payload, Spec: spec}, nil

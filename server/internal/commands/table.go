@@ -175,7 +175,7 @@ func (t Table) CheckWords(payload []byte, databases int, user string) (Validated
 	if err != nil || spec.Declaration == nil {
 		return Validated{payload, spec, true}, err
 	}
-	command, err := spec.Declaration.EncodeWords(parsed.Args)
+	command, err := spec.Declaration.EncodeWords(parsed.Args, user)
 	if err != nil {
 		err = errors.New(RefusalText(err))
 	}

@@ -18,6 +18,10 @@ type loginState struct {
 	failed   error // why the last login was refused; nil = it succeeded, or there was none
 }
 
+// errUserHasWatches rejects a change of user. The watches would continue to read as the previous user, even after that user
+// is removed.
+var errUserHasWatches = errors.New("ERR cancel the watches that depend on the current user before logging in as another user")
+
 // logIn answers a login. It reports false after too many wrong passwords.
 func (c *connection) logIn(f wire.Frame) bool {
 	l := &c.login
@@ -27,6 +31,9 @@ func (c *connection) logIn(f wire.Frame) bool {
 	} else {
 		var grant access.Grant
 		grant, l.failed = c.port.LogIn(c.conn, user, password)
+		if l.failed == nil && grant.User() != l.grant.User() && c.watches.Load().dependOnUser() {
+			l.failed = errUserHasWatches
+		}
 		if l.failed == nil {
 			l.grant = grant
 			c.watches.Load().setGrant(grant)

@@ -115,6 +115,21 @@ func (s *subscribers) setGrant(grant access.Grant) {
 	}
 }
 
+// dependOnUser reports whether a watched read has the authenticated user as an argument. s may be nil.
+func (s *subscribers) dependOnUser() bool {
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, read := range s.mu.reads {
+		if d := read.Spec.Declaration; d != nil && d.HasUser() {
+			return true
+		}
+	}
+	return false
+}
+
 // checkRights removes all subscribers if their user may not read any more, and returns their ids and how many are left.
 func (s *subscribers) checkRights(role func(*access.Grant) access.Role) (revoked []uint64, left int) {
 	s.mu.Lock()

@@ -30,6 +30,8 @@ type Rules struct {
 	Unlogged string
 	// Rechecks says that the handler may call [Guard.Recheck].
 	Rechecks bool
+	// NeedsUser reports whether the handler calls [User] for a request. It may be nil. Other requests avoid an allocation.
+	NeedsUser func(r *http.Request) bool
 	// Revokes ends the context of a request, with the cause [ErrRevoked], when its sender loses the role that it needs. It
 	// costs a goroutine for each request.
 	Revokes bool
@@ -69,7 +71,8 @@ func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 		if needed == access.Admin && r.URL.Path != a.Unlogged {
 			g.logger.Info("admin operation requested", "user", grant.User(), "from", r.RemoteAddr, "method", r.Method, "path", r.URL.Path)
 		}
-		if a.Rechecks {
+		needsUser := a.NeedsUser != nil && a.NeedsUser(r)
+		if a.Rechecks || needsUser {
 			r = r.WithContext(context.WithValue(r.Context(), grantKey{}, new(grant)))
 		}
 		if a.Revokes {
@@ -92,6 +95,14 @@ var ErrRevoked = errors.New("the user was removed, or the user's password, token
 
 // grantKey is the key of the *access.Grant in the context of a request.
 type grantKey struct{}
+
+// User returns the authenticated user of a request that [Rules.NeedsUser] selected, or "" if authentication is disabled.
+func User(r *http.Request) string {
+	if grant, ok := r.Context().Value(grantKey{}).(*access.Grant); ok {
+		return grant.User()
+	}
+	return ""
+}
 
 // Recheck returns ErrNoAuth if the sender of a long-running request may not read any more: its user was removed, or the password or
 // token has changed. It hashes nothing. Only the goroutine of the handler may call it.

@@ -47,7 +47,7 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 	mux := http.NewServeMux()
 	names := strings.Join(slices.Sorted(maps.Keys(b.Commands)), ", ")
 	handle := func(pattern string, kind commands.Kind, handler http.HandlerFunc) {
-		mux.Handle(pattern, b.Guard.HTTP(commandRules(kind), handler))
+		mux.Handle(pattern, b.Guard.HTTP(a.commandRules(kind), handler))
 	}
 	handle("/", commands.Read, func(w http.ResponseWriter, r *http.Request) {
 		if spec := b.Commands[strings.TrimPrefix(r.URL.Path, "/")]; spec != nil {
@@ -171,7 +171,7 @@ func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands
 		if err != nil {
 			return nil, err
 		}
-		return spec.Declaration.EncodeQuery(fields)
+		return spec.Declaration.EncodeQuery(fields, guard.User(r))
 	}
 	if r.URL.RawQuery != "" {
 		return nil, errors.New("pass the arguments in the request body, not in the URL")
@@ -183,7 +183,7 @@ func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands
 	if err != nil {
 		return nil, err
 	}
-	return spec.Declaration.EncodeJSON(withoutByteOrderMark(body))
+	return spec.Declaration.EncodeJSON(withoutByteOrderMark(body), guard.User(r))
 }
 
 // answerClusterError answers an error of the node.
@@ -224,7 +224,7 @@ func answerJSON(w http.ResponseWriter, status int, text []byte) {
 }
 
 // commandRules says which role a typed command needs.
-func commandRules(kind commands.Kind) guard.Rules {
+func (a *api) commandRules(kind commands.Kind) guard.Rules {
 	needed := access.Read
 	if kind == commands.Write {
 		needed = access.Write
@@ -234,5 +234,11 @@ func commandRules(kind commands.Kind) guard.Rules {
 		answerFailure(w, status, code, text)
 	}
 	return guard.Rules{Port: metrics.PortHTTP, Needs: func(*http.Request) access.Role { return needed }, Refuse: refuse,
-		Rechecks: kind == commands.Read}
+		Rechecks: kind == commands.Read, NeedsUser: a.needsUser}
+}
+
+// needsUser reports whether the result of a request depends on the authenticated user.
+func (a *api) needsUser(r *http.Request) bool {
+	spec := a.backend.Commands[strings.TrimPrefix(r.URL.Path, "/")]
+	return spec != nil && spec.Declaration.HasUser()
 }

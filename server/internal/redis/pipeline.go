@@ -163,7 +163,7 @@ func (c *connection) setting() wire.Setting {
 // encode returns a command encoded for the log. The result belongs to the node and is never written again.
 func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) {
 	if spec.Declaration != nil {
-		return spec.Declaration.EncodeWords(args)
+		return spec.Declaration.EncodeWords(args, c.client.grant.User())
 	}
 	p, setting := &c.pipeline, c.settingFor(spec)
 	size := wire.CommandBytes(spec.Name, args) + len(setting.Text)
