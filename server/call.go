@@ -122,7 +122,7 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 		// It is surely not applied, and Call would have tried again or waited for room.
 		result, err = backend.Ask(ctx, p.server.backend.DefaultGroup, p.Command, p.Spec.Kind)
 	}
-	p.server.backend.Observe(p.server.backend.DefaultGroup, p.Spec, p.Spec.Kind, err, time.Since(p.begun))
+	p.server.backend.Observe(p.server.backend.DefaultGroup, p.Spec, p.Spec.Kind, result.Answer, err, time.Since(p.begun))
 	if err != nil {
 		return nil, err
 	}

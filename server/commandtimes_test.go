@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/server"
 )
 
 // Clients can send any number of different words, and a monitoring system pays for each series.
@@ -26,4 +29,32 @@ func TestOnlyCommandsOfTheServiceHaveSeries(t *testing.T) {
 			t.Errorf("%s was counted %v times, want %v", name, got, want)
 		}
 	}
+}
+
+func TestErrorsAreCountedByCommand(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b, cfg := newBoardService(), anyPort(t)
+		s := openWith(t, cfg, b.service(), server.Options{})
+		u := newWebUser(t, s, nil)
+		u.get().expect(409, "BLANK")
+		_, _ = b.note.Start(t.Context(), s, "a")(t.Context())
+		_, _ = b.note.Call(t.Context(), openClient(t, s.ClientAddr().String()), "a")
+		const blank = "-BLANK nothing is pinned there"
+		c := dial(t, cfg)
+		c.expect("note a\r\n", blank)
+		c.expect("pin b x\r\nnote a\r\npin a panic\r\n", ":1", blank, ":1") // the last two share a log entry
+		u.get().expect(400, "panicked")
+
+		got := figuresOf(metricsText(t, cfg, "/metrics"))
+		for labels, want := range map[string]float64{
+			`{command="note",outcome="applied"}`:     5,
+			`{command="note",outcome="not_applied"}`: 1,
+			`{command="pin",outcome="applied"}`:      0,
+		} {
+			if n, ok := got["connect_service_command_errors_total"+labels]; !ok || n != want {
+				t.Errorf("%s: got %v (exported: %v), want %v", labels, n, ok, want)
+			}
+		}
+	})
 }

@@ -29,6 +29,11 @@ func ClusterCodes() []string { return slices.Clone(clusterCodes[:]) }
 // IsClusterCode reports whether a code is one of ClusterCodes.
 func IsClusterCode(code string) bool { return slices.Contains(clusterCodes[:], code) }
 
+// IsError reports whether a response, typed or in RESP, is an error of the service.
+func IsError(response []byte) bool {
+	return len(response) > 0 && (response[0] == answerError || response[0] == '-')
+}
+
 // ClusterCodeIn returns the code of an answer, typed or in RESP, if it is an error with one of ClusterCodes, and otherwise "".
 // In RESP, redisRefusals and errors about consumer groups do not count.
 func ClusterCodeIn(answer []byte) string {

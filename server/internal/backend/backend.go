@@ -178,7 +178,7 @@ func Ask(ctx context.Context, g *node.Group, command []byte, kind commands.Kind)
 func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (r node.Result, err error) {
 	begun := time.Now()
 	r, err = Ask(ctx, g, command, spec.Kind)
-	b.Observe(g, spec, spec.Kind, err, time.Since(begun))
+	b.Observe(g, spec, spec.Kind, r.Answer, err, time.Since(begun))
 	return r, err
 }
 
@@ -191,8 +191,8 @@ func (b *Backend) HoldResponse(kind commands.Kind, bytes int) (release func()) {
 
 // Observe records the metrics of a finished command. It logs a slow write only on a follower; the leader logs slow writes
 // through Observer. spec is nil for a transaction.
-func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind, err error, took time.Duration) {
-	b.Metrics.Observe(spec, kind, err, took)
+func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind, response []byte, err error, took time.Duration) {
+	b.Metrics.Observe(spec, kind, response, err, took)
 	if kind != commands.Write || !b.slow.IsSlow(took) {
 		return
 	}

@@ -360,7 +360,7 @@ func (c *connection) awaitResponses(calls <-chan *pendingCall) {
 			ctx, cancel = context.WithDeadline(context.Background(), ctxStarted.Add(timeout))
 		}
 		result, err := call.call.Wait(ctx)
-		c.backend.Observe(call.group, call.Spec, call.kind, err, time.Since(call.started))
+		c.backend.Observe(call.group, call.Spec, call.kind, result.Answer, err, time.Since(call.started))
 		if call.kind == commands.Read {
 			c.readBudget.recordAnswer(len(result.Answer), call.reserved)
 		}

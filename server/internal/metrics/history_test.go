@@ -24,10 +24,10 @@ func TestFigures(t *testing.T) {
 		if i%20 == 0 {
 			took = 100 * time.Millisecond
 		}
-		m.Observe(nil, commands.Write, nil, took)
+		m.Observe(nil, commands.Write, nil, nil, took)
 	}
-	m.Observe(nil, commands.Write, node.ErrOverloaded, time.Millisecond)
-	m.Observe(nil, commands.Read, errors.New("lost"), time.Hour)
+	m.Observe(nil, commands.Write, nil, node.ErrOverloaded, time.Millisecond)
+	m.Observe(nil, commands.Read, nil, errors.New("lost"), time.Hour)
 	syncs, answers = 10, 35
 	f.Sample(now.Add(SamplePeriod))
 	f.Sample(now.Add(4 * SamplePeriod)) // two periods are missing

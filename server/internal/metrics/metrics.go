@@ -29,7 +29,7 @@ type Metrics struct {
 	// By kind of command and outcome. They are looked up once, here, and not for each command.
 	outcomes [2][3]prometheus.Counter
 	seconds  [2]prometheus.Observer
-	byName   commandTimes
+	byName   commandMetrics
 	stages   writeStages
 	events   *eventCounts
 
@@ -44,7 +44,7 @@ type Metrics struct {
 
 // New makes the metrics of a server with these commands.
 func New(table commands.Table) *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry(), byName: newCommandTimes(table)}
+	m := &Metrics{registry: prometheus.NewRegistry(), byName: newCommandMetrics(table)}
 	outcomes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "connect_commands_total",
 		Help: "Service commands received by this node, by kind and outcome.",
@@ -80,7 +80,7 @@ func New(table commands.Table) *Metrics {
 	m.Connections = prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "connect_connections", Help: "Number of open client connections."})
 	m.stages, m.events = newWriteStages(), newEventCounts()
-	m.own = []prometheus.Collector{outcomes, seconds, m.byName.all, m.stages.all, m.events.byKind, m.events.missed,
+	m.own = []prometheus.Collector{outcomes, seconds, m.byName.seconds, m.byName.errors, m.stages.all, m.events.byKind, m.events.missed,
 		m.events.pauses, m.Builtin, m.Refused, m.ProtocolErrors, m.TurnedAway, m.denied, m.Connections}
 	m.registry.MustRegister(m.own...)
 	m.registry.MustRegister(collectors.NewGoCollector(),
@@ -147,8 +147,9 @@ func counter(name, help string) prometheus.Counter {
 }
 
 // Observe counts one command of the service. spec is nil for a block.
-func (m *Metrics) Observe(spec *commands.Spec, kind commands.Kind, err error, took time.Duration) {
-	m.outcomes[kind][node.OutcomeOf(err)].Inc()
+func (m *Metrics) Observe(spec *commands.Spec, kind commands.Kind, response []byte, err error, took time.Duration) {
+	outcome := node.OutcomeOf(err)
+	m.outcomes[kind][outcome].Inc()
 	m.seconds[kind].Observe(took.Seconds())
-	m.byName.observe(spec, took)
+	m.byName.observe(spec, outcome, response, took)
 }

@@ -119,10 +119,11 @@ func (c *connection) answerMixed(ctx context.Context, i int, o outcome) {
 	p := &c.pipeline
 	form := &p.calls[i].form
 	if o.err == nil {
-		for _, part := range form.parts {
-			c.backend.Observe(c.client.group, part.spec, part.spec.Kind, nil, time.Since(p.started))
+		answers, _, _ := block.ParseAnswers(o.answer) // a mixed block has no guard, and appendAnswers reports missing responses
+		for j, part := range form.parts[:min(len(form.parts), len(answers))] {
+			c.backend.Observe(c.client.group, part.spec, part.spec.Kind, answers[j].Bytes, nil, time.Since(p.started))
 		}
-		c.out = form.append(c.out, c, o.answer)
+		c.out = c.appendAnswers(c.out, form.version, form.parts, answers)
 		return
 	}
 	reads := c.noneApplied(ctx, i, o)

@@ -261,7 +261,7 @@ func (c *connection) awaitReplies() {
 // appendReply counts a command and appends its reply.
 func (c *connection) appendReply(form *replyForm, kind commands.Kind, o outcome) {
 	took := time.Since(c.pipeline.started)
-	c.backend.Observe(c.client.group, form.spec, kind, o.err, took)
+	c.backend.Observe(c.client.group, form.spec, kind, o.answer, o.err, took)
 	if kind == commands.Read {
 		form.spec.IsQuick.Store(took <= slowRead)
 	}
