@@ -102,7 +102,7 @@ func (d *Declaration) EncodeJSON(src []byte, user string) ([]byte, error) {
 
 // EncodeQuery returns the command with arguments from the fields of a URL's query.
 func (d *Declaration) EncodeQuery(fields map[string][]string, user string) ([]byte, error) {
-	return d.encodeFrom(user, func(args reflect.Value) error { return d.args.ParseFields(fields, args) })
+	return d.encodeFrom(user, func(args reflect.Value) error { return d.args.ParseFields(fields, d.answer, args) })
 }
 
 // encodeFrom parses a client's arguments, overwrites the user field if there is one, and returns the encoded command.

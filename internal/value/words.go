@@ -210,8 +210,8 @@ func (t *Type) parseText(text string, v reflect.Value) error {
 }
 
 // ParseFields reads the fields of a struct from words by their names, in any case, into v, which must be addressable
-// and zero. For any other type, fields has one entry, under any name.
-func (t *Type) ParseFields(fields map[string][]string, v reflect.Value) error {
+// and zero. For any other type, fields has one entry, under any name. response is the response type of the read; see isCursor.
+func (t *Type) ParseFields(fields map[string][]string, response *Type, v reflect.Value) error {
 	if t.kind != kindStruct && len(fields) > 1 {
 		return fmt.Errorf("got %d values: want one", len(fields))
 	}
@@ -224,7 +224,7 @@ func (t *Type) ParseFields(fields map[string][]string, v reflect.Value) error {
 	left := budgetFor(size)
 	var taken []*field
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
-		f, name := t.fieldOf(key), shown(key)
+		f, name := t.fieldOf(strings.TrimSuffix(key, base64Suffix)), shown(key)
 		if f == nil && t.kind == kindStruct {
 			return t.unknownField(name)
 		}
@@ -232,13 +232,16 @@ func (t *Type) ParseFields(fields map[string][]string, v reflect.Value) error {
 			return errTwice(name)
 		}
 		taken = append(taken, f)
-		words := make([][]byte, len(fields[key]))
-		for i, word := range fields[key] {
-			words[i] = []byte(word)
-		}
 		part, at := t, v
 		if f != nil {
 			part, at = f.Type, v.Field(f.index)
+		}
+		words := make([][]byte, len(fields[key]))
+		for i, text := range fields[key] {
+			var err error
+			if words[i], err = part.wordType().queryWord(key, text, response); err != nil {
+				return err
+			}
 		}
 		if len(words) > 1 && !part.takesRest() {
 			return fmt.Errorf("%s is specified %d times: want one value", name, len(words))

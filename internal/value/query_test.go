@@ -1,0 +1,53 @@
+package value_test
+
+import (
+	"net/url"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+func TestBytesInAQueryString(t *testing.T) {
+	type args struct {
+		From, Key []byte
+		Cursors   []*[]byte
+		After     string
+		Link      *url.URL // has MarshalBinary
+	}
+	type page struct {
+		Parent *page
+		Next   []byte
+	}
+	for _, c := range []struct {
+		query    string
+		response any
+		want     args
+		wantErr  string
+	}{
+		{query: "from=dHdv", response: page{}, want: args{From: []byte("two")}},
+		{query: "from=+/8=", response: page{}, want: args{From: []byte{0xfb, 0xff}}},
+		{query: "cursors=YQ==&cursors=Yg==", response: page{}, want: args{Cursors: []*[]byte{{'a'}, {'b'}}}},
+		{query: "key:base64=dHdv", response: 0, want: args{Key: []byte("two")}},
+		{query: "link=dHdv", response: 0, want: args{Link: &url.URL{Path: "two"}}},
+
+		// Queries of earlier releases.
+		{query: "from=two&key=user&after=dHdv", response: page{}, want: args{From: []byte("two"), Key: []byte("user"), After: "dHdv"}},
+		{query: "from=user", response: 0, want: args{From: []byte("user")}},
+		{query: `link="dHdv"`, response: 0, want: args{Link: &url.URL{Path: "two"}}},
+
+		{query: "key:base64=two", response: 0, wantErr: "want base64"},
+		{query: "key:base64=dHdv&key=a", response: 0, wantErr: "2 times"},
+		{query: "after:base64=dHdv", response: 0, wantErr: "only an argument of type []byte"},
+	} {
+		fields, _ := url.ParseQuery(c.query)
+		var got args
+		err := typeOf(t, got).ParseFields(fields, typeOf(t, c.response), reflect.ValueOf(&got).Elem())
+		if c.wantErr != "" {
+			if err == nil || !strings.Contains(err.Error(), c.wantErr) {
+				t.Errorf("%s: got error %v, want %q", c.query, err, c.wantErr)
+			}
+		} else if err != nil || !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: got %+v, %v, want %+v", c.query, got, err, c.want)
+		}
+	}
+}
