@@ -147,6 +147,7 @@ func edges() []edge {
 
 		{"server/internal/metrics", "internal/operate/admin", "the history is shown as JSON of the admin port"},
 		{"server/internal/metrics", "internal/security/certs", "the expiry of the certificate is a metric"},
+		{"server/internal/metrics", "internal/typed", "errors of the service are counted"},
 		{"server/internal/metrics", "internal/vfs", "one place knows how to ask a file system for its space"},
 		{"server/internal/metrics", "node", "the node counts what raft, the log and the transport do"},
 		{"server/internal/metrics", "server/internal/commands", "commands are counted by kind and name"},
@@ -249,6 +250,8 @@ func edges() []edge {
 
 		{"server/internal/httpapi", "internal/protocol/wire", "the status of a failure chooses that of HTTP"},
 		{"server/internal/httpapi", "internal/security/access", "writes need another role than reads"},
+		{"server/internal/httpapi", "internal/typed", "the OpenAPI document describes declarations"},
+		{"server/internal/httpapi", "internal/value", "the OpenAPI document has the schemas of types"},
 		{"server/internal/httpapi", "node", "a request is for a group"},
 		{"server/internal/httpapi", "server/internal/backend", "commands are admitted and counted as on all ports"},
 		{"server/internal/httpapi", "server/internal/commands", "each typed command has a route"},
@@ -449,6 +452,8 @@ func edges() []edge {
 		{"internal/test/torture/accidents", "internal/operate/admin", "who the members are is asked as the command line does"},
 		{"internal/test/torture/accidents", "internal/system/children", "nodes end with the torture"},
 		{"internal/test/torture/accidents", "internal/test/disktest", "a slow disk elects leaders too"},
+		{"internal/test/cmd/jsontypes", "server", "it is a service"},
+		{"internal/test/cmd/jsontypes", "statemachine", "it declares typed commands"},
 		{"internal/test/cmd/torture", "internal/test/torture", "a program is made of its package"},
 		{"internal/test/cmd/torture", "internal/test/torture/accidents", "a program is made of its package"},
 

@@ -7,6 +7,9 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
+// Response describes the type of the command's response.
+func (d *Declaration) Response() *value.Type { return d.answer }
+
 // Describe shows an encoded command to people: its name and its arguments as JSON.
 func (d *Declaration) Describe(command []byte) string {
 	_, args, err := Split(command)

@@ -66,6 +66,9 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 			handle("GET /"+name, spec.Kind, a.handler(spec))
 		}
 	}
+	if b.Commands[openAPIName] == nil {
+		handle("GET /"+openAPIName, commands.Read, a.openAPIHandler())
+	}
 	timeout := b.Config.Limits.RequestTimeout
 	bodyTime := max(timeout, socket.HTTPReadTime)
 	handler := allowOrigins(b.Config.HTTP.Origins, checkCertificate(b.TLS, mux))
