@@ -19,11 +19,20 @@ type Divergence struct {
 	Index uint64
 	// What is a human-readable description of the response and the state fields that differ.
 	What string
+	// OtherBinary is set if the other member runs a different executable.
+	OtherBinary bool
 }
 
-const divergenceAdvice = "the state machine is nondeterministic (for example, it uses time.Now or map iteration order), " +
-	"or a host has faulty memory; find the cause with package smtest, deploy a fixed binary, and " +
-	"replace the member that diverged from the majority"
+// divergenceAdvice returns the likely cause of a divergence, and its remedy.
+func divergenceAdvice(otherBinary bool) string {
+	if otherBinary {
+		return "the members run different binaries, so a command may have changed without a new service version; " +
+			"stop the rollout and roll back"
+	}
+	return "the state machine is nondeterministic (for example, it uses time.Now or map iteration order), " +
+		"or a host has faulty memory; find the cause with package smtest, deploy a fixed binary, and " +
+		"replace the member that diverged from the majority"
+}
 
 // Divergences returns the members whose replica is known to have diverged from the local replica, sorted by ID. An entry is
 // cleared when either replica restarts or leaves the group. A state mismatch is also cleared when the states are equal again.
@@ -37,13 +46,15 @@ func (g *Group) Divergences() (list []Divergence) {
 // describeDivergences returns the text for Status.Differs.
 func (g *Group) describeDivergences() string {
 	var parts []string
+	otherBinary := false
 	for _, d := range g.Divergences() {
 		parts = append(parts, fmt.Sprintf("from node %d in %s", d.Member, d.What))
+		otherBinary = otherBinary || d.OtherBinary
 	}
 	if len(parts) == 0 {
 		return ""
 	}
-	return "replica diverged " + strings.Join(parts, ", and ") + ": " + divergenceAdvice
+	return "replica diverged " + strings.Join(parts, ", and ") + ": " + divergenceAdvice(otherBinary)
 }
 
 // divergenceHost implements divergence.Host.
@@ -57,7 +68,7 @@ func (h divergenceHost) Exchange(peer, after uint64, own *divergence.Checksums) 
 }
 
 func (h divergenceHost) Diverged(peer uint64, r divergence.Report) {
-	detail := fmt.Sprintf("nodes %d and %d diverged in %s: %s", h.node.options.ID, r.Member, r.What, divergenceAdvice)
+	detail := fmt.Sprintf("nodes %d and %d diverged in %s: %s", h.node.options.ID, r.Member, r.What, divergenceAdvice(r.OtherBinary))
 	h.log.Error("replicas diverged", "peer", peer, "detail", detail)
 	h.emit(Event{Kind: ReplicasDiverged, Peer: peer, Index: r.Index, Detail: detail})
 }

@@ -282,6 +282,18 @@ func edges() []edge {
 		{"server/internal/alarms", "server/internal/commands", "all members have to know ticks"},
 		{"server/internal/alarms", "statemachine", "a hook reads the next wake time of a machine"},
 
+		{"server", "server/internal/outcomes", "a replay must not change the outcome of a write"},
+		{"server", "internal/system/executable", "only new binaries are checked"},
+		{"server/internal/outcomes", "internal/stop", "a mismatch stops the group"},
+		{"server/internal/outcomes", "internal/system/codec", "the file has a binary format"},
+		{"server/internal/outcomes", "internal/typed", "a response shows whether a write failed"},
+		{"server/internal/outcomes", "internal/typed/block", "a transaction contains writes"},
+		{"server/internal/outcomes", "internal/value", "entries have fingerprints"},
+		{"server/internal/outcomes", "internal/vfs", "compaction replaces the file atomically"},
+		{"server/internal/outcomes", "statemachine", "the hook receives the index and time of each write"},
+		{"internal/operate/overview", "internal/stop", "the advice depends on the cause of a stop"},
+		{"internal/raft/divergence", "internal/system/executable", "members may run different binaries"},
+
 		{"server/internal/balance", "config", "members may be preferred or spared as leaders"},
 		{"server/internal/balance", "server/internal/backend", "the balancer looks at the groups of the node"},
 

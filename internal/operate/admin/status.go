@@ -87,7 +87,7 @@ type Stop struct {
 	Group  uint64 `json:"group,omitempty"`
 	Reason string `json:"reason"` // as Group.Failed
 	// The parts of Reason, if the code of the service is the cause. The arguments of the command are never shown.
-	Cause    string `json:"cause,omitempty"`    // "panic" or "fatal error"
+	Cause    string `json:"cause,omitempty"`    // "panic", "fatal error" or "undeclared change"
 	Command  string `json:"command,omitempty"`  // its name
 	Function string `json:"function,omitempty"` // that the node has called, if no command is named
 	Index    uint64 `json:"index,omitempty"`    // of the log entry or the snapshot
@@ -149,6 +149,8 @@ type Difference struct {
 	Found  time.Time `json:"found"` // when this node noticed it
 	Index  uint64    `json:"index"` // the first entry at which the two are known to differ
 	What   string    `json:"what"`  // for people
+	// OtherBinary is set if the two members run different executables.
+	OtherBinary bool `json:"other_binary,omitempty"`
 }
 
 // SnapshotTransfer is a snapshot on its way between two nodes, as one of them sees it.

@@ -23,6 +23,7 @@ func differencesOf(answers []Answer, group uint64, membership *admin.Membership)
 		if all[member] == nil {
 			all[member] = map[uint64]admin.Difference{}
 		}
+		d.OtherBinary = d.OtherBinary || all[member][other].OtherBinary // release 0.3 does not report it
 		all[member][other] = d
 	}
 	for i := range answers {
@@ -59,6 +60,18 @@ func (all differences) hasMajority(members int) bool {
 	return agreeing > members/2
 }
 
+// spansBinaries reports whether any two diverged members run different executables.
+func (all differences) spansBinaries() bool {
+	for _, others := range all {
+		for _, d := range others {
+			if d.OtherBinary {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func (all differences) isOutvoted(member uint64, members int) bool {
 	return len(all[member]) > members/2
 }
@@ -82,7 +95,9 @@ func markDifferences(rows []Row, answers []Answer, group uint64, membership *adm
 	if membership != nil {
 		members = len(membership.Voters) + len(membership.Learners)
 	}
-	hasMajority := all.hasMajority(members)
+	// During a rollout, the majority only shows which binary runs on more members.
+	inRollout := all.spansBinaries()
+	hasMajority := !inRollout && all.hasMajority(members)
 	for i := range rows {
 		r := &rows[i]
 		at := slices.IndexFunc(answers, func(a Answer) bool { return a.Status != nil && a.Status.Self.ID == r.ID })
@@ -90,7 +105,7 @@ func markDifferences(rows []Row, answers []Answer, group uint64, membership *adm
 			continue
 		}
 		if r.Odd = hasMajority && all.isOutvoted(r.ID, members); r.Odd || !hasMajority && len(all[r.ID]) > 0 {
-			r.Differs, r.differsIn = all.describe(r.ID), group
+			r.Differs, r.differsIn, r.inRollout = all.describe(r.ID), group, inRollout
 		} else {
 			r.Differs, r.differsIn = otherDifference(&answers[at], group)
 		}
@@ -158,7 +173,11 @@ func aboutDifferences(rows []Row, group uint64, ask string) (list []Advice) {
 			"is still serving clients.%s If the member still diverges and all others are healthy, stop it, move its data directory aside, "+
 			"and start it with an empty directory.%s", id, cause, guide)})
 	}
-	if len(all) > 0 && len(odd) == 0 {
+	if slices.ContainsFunc(rows, func(r Row) bool { return r.inRollout }) {
+		list = append(list, Advice{Situation: MembersDiffer, Text: "The diverged members run different binaries, so a command may have " +
+			"changed without a new service version. Stop the rollout and roll back. The majority may be wrong, so keep all data " +
+			"directories. See \"Divergence during a rollout\" in docs/undeclared-changes.md."})
+	} else if len(all) > 0 && len(odd) == 0 {
 		list = append(list, Advice{Situation: MembersDiffer, Text: "Replicas have diverged and no majority is known to agree, " +
 			"so the faulty member cannot be identified. All members are still serving clients." + cause + guide})
 	}

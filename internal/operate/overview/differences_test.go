@@ -30,6 +30,11 @@ func TestMembersThatDiffer(t *testing.T) {
 		"the leader differs": {func(a []overview.Answer) { differ(a, 1, 2, 3); differ(a, 2, 1) },
 			`1: diverged from members 2 3 in the answer to "book" at index 7; detected at 2026-01-02T03:04:05Z`,
 			"the cluster is available, but member 1 has diverged from the majority", "Member 1 has diverged from the majority", true},
+		"different binaries": {func(a []overview.Answer) {
+			differ(a, 1, 3)
+			differ(a, 3, 1, 2) // an earlier release, which does not report binaries
+			a[0].Status.Groups[0].Differences[0].OtherBinary = true
+		}, "1: diverged from member 3", "the cluster is available, but members 1 2 3 have diverged", "Stop the rollout and roll back", true},
 		"all differ": {func(a []overview.Answer) { differ(a, 1, 2, 3); differ(a, 2, 1, 3) },
 			"3: diverged from members 1 2", "the cluster is available, but members 1 2 3 have diverged", "the faulty member cannot be identified", true},
 		"the third is not compared": {func(a []overview.Answer) { differ(a, 3, 1) },

@@ -52,6 +52,7 @@ type Row struct {
 	Slow *admin.Slow `json:"slow,omitempty"`
 
 	differsIn   uint64 // the group that Differs is about
+	inRollout   bool   // the diverged members of that group run different binaries
 	onlyDiffers bool   // the member would be healthy otherwise
 	onlySlow    bool   // likewise
 

@@ -16,6 +16,8 @@ type Report struct {
 	Found  time.Time
 	Index  uint64
 	What   string
+
+	OtherBinary bool
 }
 
 // Checksums is the message that a replica sends in an exchange.
@@ -23,7 +25,7 @@ type Checksums struct {
 	// Program is a checksum of the command declarations and of the state's type. An upgrade that adds a field may change
 	// responses and state checksums, so members are compared only if this value is equal.
 	Program uint64 `json:"program"`
-	// Build identifies the executable: see buildSum.
+	// Build identifies the executable: see executable.ID.
 	Build uint64 `json:"build"`
 	// Applied is the applied index. The state has not changed from index Since to Applied.
 	Applied uint64 `json:"applied"`
@@ -60,6 +62,8 @@ type comparison struct {
 	pair replicaPair
 	// incompatible is set if the peer cannot compare, or has another Checksums.Program.
 	incompatible bool
+	// otherBinary is set if the peer has another Checksums.Build.
+	otherBinary bool
 	// comparedAt is the time of the last exchange. Responses have been compared up to the index comparedUpTo.
 	comparedAt   time.Time
 	comparedUpTo uint64
@@ -92,14 +96,14 @@ func (c *comparison) update(own, other *Checksums, now time.Time) {
 		return
 	}
 	// A new build may correct a response, and no client receives a replayed response. Both are harmless if the states stay equal.
-	buildsDiffer := own.Build != other.Build
+	c.otherBinary = own.Build != other.Build
 	c.compareResponses(own.Responses, other.Responses, func(replayed bool) bool {
-		if buildsDiffer {
+		if c.otherBinary {
 			return replayed || own.hasState() || other.hasState()
 		}
 		return replayed && (own.hasCompleteState() || other.hasCompleteState())
 	})
-	c.compareStates(own.States, other.States, buildsDiffer)
+	c.compareStates(own.States, other.States)
 	c.comparedAt, c.comparedUpTo = now, max(c.comparedUpTo, min(own.Applied, other.Applied))
 	if own.hasSameCommands(other) {
 		c.settledAt = own.Applied
@@ -148,7 +152,7 @@ func (a *responseSum) describe() string {
 }
 
 // compareStates compares the newest state of which both have a checksum.
-func (c *comparison) compareStates(own, other []stateSum, buildsDiffer bool) {
+func (c *comparison) compareStates(own, other []stateSum) {
 	for _, a := range slices.Backward(own) {
 		for _, b := range slices.Backward(other) {
 			index := max(a.First, b.First)
@@ -160,7 +164,7 @@ func (c *comparison) compareStates(own, other []stateSum, buildsDiffer bool) {
 				c.state, c.tolerated = mismatch{}, mismatch{}
 			case c.state.index == 0:
 				c.state = mismatch{index, fmt.Sprintf("the state%s at index %d", a.differingFields(&b), index)}
-				c.inconclusive = buildsDiffer && a.ByHash
+				c.inconclusive = c.otherBinary && a.ByHash
 			}
 			return
 		}
@@ -193,7 +197,7 @@ func (c *comparison) report(peer uint64) Report {
 		response = c.tolerated
 	}
 	first := cmp.Or(response, c.state)
-	d := Report{Member: replicaid.Member(peer), Found: c.found, Index: first.index, What: first.what}
+	d := Report{Member: replicaid.Member(peer), Found: c.found, Index: first.index, What: first.what, OtherBinary: c.otherBinary}
 	if response.index != 0 && c.state.index != 0 {
 		d.Index, d.What = min(response.index, c.state.index), response.what+" and "+c.state.what
 	}

@@ -12,15 +12,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"maps"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/system/executable"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -53,32 +52,16 @@ type Detector struct {
 	// Wake starts the next round early. The node signals it when a group has caught up.
 	Wake     chan struct{}
 	commands uint64 // checksum of the command declarations
-	build    uint64 // see buildSum
+	build    uint64 // see executable.ID
 }
 
 // NewDetector returns a Detector for a service with the given command declarations.
 func NewDetector(commands map[string]string) *Detector {
-	d := &Detector{Wake: make(chan struct{}, 1), build: buildSum()}
+	d := &Detector{Wake: make(chan struct{}, 1), build: executable.ID()}
 	for _, name := range slices.Sorted(maps.Keys(commands)) {
 		d.commands = value.Mix(d.commands, value.BytesSum([]byte(name+" "+commands[name])))
 	}
 	return d
-}
-
-// buildSum identifies the executable by a checksum of its beginning, where the linker puts the build id. It is 0 if the file cannot
-// be read.
-func buildSum() uint64 {
-	path, err := os.Executable()
-	if err != nil {
-		return 0
-	}
-	file, err := os.Open(path)
-	if err != nil {
-		return 0
-	}
-	defer func() { _ = file.Close() }()
-	start, _ := io.ReadAll(io.LimitReader(file, 32<<10)) // any part will do
-	return value.BytesSum(start)
 }
 
 // Run periodically compares the groups that eachGroup visits, until ctx is done.

@@ -108,7 +108,7 @@ func TestResponsesOfAnotherBuild(t *testing.T) {
 			t.Errorf("%+v and %+v: %q, want %q", test.own, test.other, c.report(2).What, test.want)
 		}
 	}
-	if buildSum() == 0 {
+	if NewDetector(nil).build == 0 {
 		t.Error("this build has no checksum")
 	}
 }
