@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/stored"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
@@ -40,6 +41,17 @@ func (s Service) storedTypes() *stored.Types {
 	return &types
 }
 
+// program describes a typed service for connect upgrade check.
+func (s Service) program(types *stored.Types) *stored.Program {
+	p := &stored.Program{Types: *types, Commands: map[string]typed.Signature{}}
+	for name, spec := range s.commands {
+		if d := spec.Declaration; d != nil {
+			p.Commands[name] = d.Signature()
+		}
+	}
+	return p
+}
+
 var errNoTypes = errors.New("the service has no schema: only typed services have one, and this is a RESP service")
 
 // printTypes prints the types for connect upgrade check.
@@ -51,7 +63,7 @@ func (s Service) printTypes(out io.Writer) error {
 	if types == nil {
 		return errNoTypes
 	}
-	return json.NewEncoder(out).Encode(types)
+	return json.NewEncoder(out).Encode(s.program(types))
 }
 
 // checkStoredTypes returns an error if this binary's types are incompatible with the data in the WAL or the snapshots.
@@ -64,7 +76,7 @@ func (s *Server) checkStoredTypes(log *wal.Log, snapshots *snap.Store) (err erro
 
 // checkProgram says whether another program would start on the data of this node, and whether this one could follow it again.
 func (s *Server) checkProgram(ctx context.Context, types []byte) (admin.ProgramCheck, error) {
-	next, err := stored.ParseTypes(types)
+	next, err := stored.ParseProgram(types)
 	if s.types == nil {
 		err = errNoTypes
 	}
@@ -72,5 +84,5 @@ func (s *Server) checkProgram(ctx context.Context, types []byte) (admin.ProgramC
 		return admin.ProgramCheck{}, &admin.Error{Kind: admin.KindInvalid, Outcome: admin.NotDone, Message: err.Error()}
 	}
 	log, snapshots := s.backend.Node.Storage()
-	return s.record.CheckUpgrade(ctx, s.types, next, stored.Data{Log: log, Snapshots: snapshots})
+	return s.record.CheckUpgrade(ctx, s.service.program(s.types), next, stored.Data{Log: log, Snapshots: snapshots})
 }

@@ -23,19 +23,21 @@ func newUpgrade() *cobra.Command {
 	check := &cobra.Command{Use: "check PROGRAM", Short: "Check whether a program is compatible with the stored data and can be rolled back",
 		Args: cobra.ExactArgs(1),
 		Long: `Compare PROGRAM's state type and command argument types with the data stored on each member. Report whether
-PROGRAM would start on each member, and what would prevent a later rollback to the running version. Nothing is modified.
+PROGRAM would start on each member, and what would prevent a later rollback to the running version. Also report changes
+of commands, arguments, responses and JSON names that affect running clients. Nothing is modified.
 PROGRAM is a directory with a Go program, or an executable for this machine, that calls server.Main with typed commands.
 Before a rollback, check the old version in the same way.
 
-Exit codes: 0 compatible with all members; 1 incompatible with a member's data; 2 usage error; 3 a member
-could not be checked.`}
+Exit codes: 0 compatible with all members; 1 incompatible with a member's data or with running clients; 2 usage error;
+3 a member could not be checked.`}
+	allowBreaking := check.Flags().Bool("allow-breaking", false, "report changes that break running clients without failing")
 	upgrade := family("upgrade", "Prepare a service upgrade")
 	upgrade.AddCommand(newAsk(check, changeLimit, func(ctx context.Context, c *cluster, args []string) error {
 		types, err := typesOfProgram(ctx, args[0])
 		if err != nil {
 			return err
 		}
-		return c.checkProgram(ctx, types)
+		return c.checkProgram(ctx, types, *allowBreaking)
 	}))
 	return upgrade
 }
@@ -66,7 +68,7 @@ func typesOfProgram(ctx context.Context, program string) (json.RawMessage, error
 }
 
 // checkProgram asks every member, because each has other snapshots and another part of the log.
-func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage) error {
+func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage, allowBreaking bool) error {
 	var checks []admin.ProgramCheck
 	var unknown []error
 	for _, a := range c.Survey(ctx, remote.FirstGroup) {
@@ -91,14 +93,22 @@ func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage) error
 		unknown = append(unknown, errors.New("none of the nodes is a member"))
 	}
 	refused := slices.IndexFunc(checks, func(check admin.ProgramCheck) bool { return len(check.Refusals)+len(check.Misreadings) > 0 })
+	breaksClients := slices.ContainsFunc(checks, func(check admin.ProgramCheck) bool {
+		return check.Clients != nil && len(check.Clients.Breaking) > 0
+	})
 	if !c.JSON {
 		c.printChecks(checks, refused < 0 && len(unknown) == 0)
+		c.printClientChecks(checks)
 	} else if err := remote.PrintLines(c.Cluster, checks); err != nil {
 		return err
 	}
 	switch {
 	case refused >= 0:
 		return &cli.ExitError{Code: cli.ExitFailed, Err: errors.Join(append(unknown, errors.New(overview.Line(checks[refused].Advice)))...)}
+	case breaksClients && !allowBreaking:
+		advice := errors.New("the program breaks running clients: add fields only at the end and keep their JSON names, or declare " +
+			"a new command; if no client is affected, use --allow-breaking")
+		return &cli.ExitError{Code: cli.ExitFailed, Err: errors.Join(append(unknown, advice)...)}
 	case len(unknown) > 0:
 		return &cli.ExitError{Code: cli.ExitUnknown, Err: errors.Join(unknown...)}
 	}
@@ -128,6 +138,23 @@ func (c *cluster) printChecks(checks []admin.ProgramCheck, startsOnAll bool) {
 		c.printList("rollback remains possible until", closedBy)
 	} else {
 		c.Printf("rollback remains possible\n")
+	}
+}
+
+func (c *cluster) printClientChecks(checks []admin.ProgramCheck) {
+	var breaking, warnings []string
+	for _, check := range checks {
+		if check.Clients == nil {
+			c.Printf("member %d: effects on clients were not checked, because the member or the program uses Connect 0.3\n", check.Member)
+			continue
+		}
+		breaking, warnings = append(breaking, check.Clients.Breaking...), append(warnings, check.Clients.Warnings...)
+	}
+	if len(breaking) > 0 {
+		c.printList("changes that break running clients", breaking)
+	}
+	if len(warnings) > 0 {
+		c.printList("changes that may break some clients", warnings)
 	}
 }
 

@@ -17,6 +17,10 @@ type Part struct {
 	Size   int      `json:"size,omitempty"`   // the bits of an integer, or the length of an array
 	Fields []string `json:"fields,omitempty"` // the Go names of the fields of a struct
 	Of     []int    `json:"of,omitempty"`     // indexes of the types of the fields, of the element, or of key and element
+
+	// JSONForm and JSONFields are set only by [Type.ClientLayout], and are never stored.
+	JSONForm   string      `json:"json_form,omitempty"`
+	JSONFields []JSONField `json:"json_fields,omitempty"`
 }
 
 // The values of Part.Form. They are stored in data directories.

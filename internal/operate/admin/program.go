@@ -18,4 +18,14 @@ type ProgramCheck struct {
 	MustNotBeUsed []string `json:"must_not_be_used,omitempty"`
 	// WayBackClosedBy lists the events after which the node's present program could not follow the other one any more.
 	WayBackClosedBy []string `json:"way_back_closed_by,omitempty"`
+	// Clients is nil if the node or the program uses Connect 0.3, which does not describe responses and reads.
+	Clients *ClientCheck `json:"clients,omitempty"`
+}
+
+// ClientCheck lists the changes that affect clients of the running binary.
+type ClientCheck struct {
+	// Breaking lists the changes that make an existing field unreadable, or change its meaning.
+	Breaking []string `json:"breaking,omitempty"`
+	// Warnings lists the changes that affect only some clients or values, such as a removed command.
+	Warnings []string `json:"warnings,omitempty"`
 }

@@ -25,15 +25,6 @@ type Types struct {
 	IsOnDisk bool                    `json:"on_disk,omitempty"`
 }
 
-// ParseTypes reads types from JSON.
-func ParseTypes(text []byte) (*Types, error) {
-	t := new(Types)
-	if err := json.Unmarshal(text, t); err != nil {
-		return nil, err
-	}
-	return t, t.validate()
-}
-
 func (t *Types) validate() error {
 	errs := []error{t.State.Validate()}
 	for _, l := range t.Writes {

@@ -12,13 +12,13 @@ import (
 )
 
 // CheckUpgrade says what would happen if the program next took the place of the running one, on the data as it is now.
-func (r *Record) CheckUpgrade(ctx context.Context, running, next *Types, data Data) (admin.ProgramCheck, error) {
-	c := newCheck(r, next)
+func (r *Record) CheckUpgrade(ctx context.Context, running, next *Program, data Data) (admin.ProgramCheck, error) {
+	c := newCheck(r, &next.Types)
 	c.verifies = !running.IsOnDisk // a state on disk does not start from its snapshots
 	if err := c.run(ctx, data); err != nil {
 		return admin.ProgramCheck{}, err
 	}
-	answer := admin.ProgramCheck{Refusals: c.findings(certain), Misreadings: c.findings(doubtful)}
+	answer := admin.ProgramCheck{Refusals: c.findings(certain), Misreadings: c.findings(doubtful), Clients: checkClients(running, next)}
 	if len(answer.Refusals)+len(answer.Misreadings) > 0 {
 		answer.Advice = c.advice()
 	} else if err := c.needSnapshots(ctx, data); err != nil {
@@ -69,7 +69,7 @@ func (c *check) needSnapshots(ctx context.Context, data Data) error {
 
 // eachDifference calls f for everything that one program can store and another cannot read. d is nil for a command that the reader
 // lacks.
-func eachDifference(writer, reader *Types, f func(subject string, d *value.Difference)) {
+func eachDifference(writer, reader *Program, f func(subject string, d *value.Difference)) {
 	compare := func(subject string, written, read value.Layout) {
 		for _, d := range value.Compare(written, read).Differences {
 			if d.Path == "" {

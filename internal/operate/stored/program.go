@@ -1,0 +1,67 @@
+package stored
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/value"
+)
+
+// Program describes a binary for connect upgrade check. Only Types is stored in the data directory, and release 0.3 neither prints
+// nor reads the other fields.
+type Program struct {
+	Types
+	// Commands holds the commands that clients can call, by name.
+	Commands map[string]typed.Signature `json:"commands"`
+}
+
+// ParseProgram reads the output of the flag -types.
+func ParseProgram(text []byte) (*Program, error) {
+	p := new(Program)
+	if err := json.Unmarshal(text, p); err != nil {
+		return nil, err
+	}
+	errs := []error{p.validate()}
+	for _, s := range p.Commands {
+		errs = append(errs, s.Args.Validate(), s.Response.Validate())
+	}
+	return p, errors.Join(errs...)
+}
+
+// checkClients lists the changes that affect clients of the running binary. It returns nil if next does not describe its commands.
+func checkClients(running, next *Program) *admin.ClientCheck {
+	if next.Commands == nil {
+		return nil
+	}
+	check := new(admin.ClientCheck)
+	add := func(subject string, changes value.ClientChanges) {
+		for _, text := range changes.Breaking {
+			check.Breaking = append(check.Breaking, "in "+subject+", "+text)
+		}
+		for _, text := range changes.Warnings {
+			check.Warnings = append(check.Warnings, "in "+subject+", "+text)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(running.Commands)) {
+		before := running.Commands[name]
+		after, exists := next.Commands[name]
+		if !exists {
+			check.Warnings = append(check.Warnings, fmt.Sprintf("the command %q was removed", name))
+			continue
+		}
+		if before.IsRead != after.IsRead {
+			check.Breaking = append(check.Breaking, fmt.Sprintf("the command %q changed between read and write", name))
+		}
+		add(argumentsSubject(name), value.CompareForClients(before.Args, after.Args, false))
+		add(fmt.Sprintf("the response to %q", name), value.CompareForClients(before.Response, after.Response, true))
+		if after.MinWords > before.MinWords || after.MaxWords < before.MaxWords {
+			check.Warnings = append(check.Warnings, fmt.Sprintf("the command %q takes a different number of arguments from Redis clients", name))
+		}
+	}
+	return check
+}

@@ -1,0 +1,59 @@
+package stored
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed"
+)
+
+func programOf[A, R any](name string, isRead bool) *Program {
+	d := typed.Declare(name, isRead, reflect.TypeFor[A](), reflect.TypeFor[R]())
+	return &Program{Commands: map[string]typed.Signature{name: d.Signature()}}
+}
+
+func takes[A any]() *Program   { return programOf[A, bool]("get", true) }
+func returns[R any]() *Program { return programOf[bool, R]("get", true) }
+
+func TestChangesThatAffectClients(t *testing.T) {
+	type (
+		one      struct{ Paid int }
+		two      struct{ Paid, Balance int }
+		inserted struct{ Paid, Fee, Balance int }
+		tree     struct{ Children []tree }
+		upper    struct {
+			Amount int `json:"PAID,string,omitempty"`
+		}
+	)
+	for i, test := range []struct {
+		running, next     *Program
+		breaking, warning string
+	}{
+		{returns[tree](), returns[tree](), "", ""},
+		{returns[one](), returns[two](), "", ""},
+		{takes[one](), takes[upper](), "", ""},
+		{returns[two](), returns[inserted](), `in the response to "get", Balance was field 2 and is now field 3`, ""},
+		{returns[[]*one](), returns[[]*upper](), `the JSON name of Paid was "paid" and is now "PAID"`, "may now be omitted"},
+		{returns[int64](), returns[time.Duration](), "different JSON encoding", ""},
+		{returns[int32](), returns[int64](), "", "may not fit"},
+		{returns[two](), returns[one](), "", "Balance is missing"},
+		{takes[one](), takes[struct{ Sum int }](), `in the arguments of "get", the JSON name of Paid`, ""},
+		{takes[upper](), takes[one](), `option "string"`, ""},
+		{takes[int](), takes[string](), "was int and is now string", ""},
+		{takes[one](), takes[two](), "", "Redis clients"},
+		{takes[int](), programOf[int, bool]("get", false), "between read and write", ""},
+		{takes[int](), programOf[int, bool]("fetch", true), "", `"get" was removed`},
+	} {
+		has := func(list []string, want string) bool {
+			return (len(list) == 0) == (want == "") && strings.Contains(strings.Join(list, "\n"), want)
+		}
+		if got := checkClients(test.running, test.next); !has(got.Breaking, test.breaking) || !has(got.Warnings, test.warning) {
+			t.Errorf("case %d: %+v, want %q and %q", i, got, test.breaking, test.warning)
+		}
+	}
+	if got := checkClients(takes[int](), new(Program)); got != nil {
+		t.Errorf("a program of release 0.3: %+v", got)
+	}
+}

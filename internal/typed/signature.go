@@ -1,0 +1,20 @@
+package typed
+
+import "github.com/connectraft/connect/internal/value"
+
+// Signature describes what clients of a command depend on. It is part of the output of the flag -types.
+type Signature struct {
+	IsRead   bool         `json:"read,omitempty"`
+	Args     value.Layout `json:"args"`
+	Response value.Layout `json:"response"`
+	// MinWords and MaxWords limit the number of arguments that Redis clients send.
+	MinWords int `json:"min_words"`
+	MaxWords int `json:"max_words"`
+}
+
+// Signature returns the signature of a valid command.
+func (d *Declaration) Signature() Signature {
+	s := Signature{IsRead: d.IsRead, Args: d.args.ClientLayout(), Response: d.answer.ClientLayout()}
+	s.MinWords, s.MaxWords = d.Words()
+	return s
+}
