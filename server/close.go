@@ -80,7 +80,9 @@ func (s *Server) close() error {
 	draining.Wait()
 	var err error
 	if s.backend.Node != nil {
+		s.outcomes.Stop()
 		err = s.backend.Node.Close() // finishes the calls that are left
+		s.outcomes.Close()
 		s.backend.Metrics.WaitForEvents()
 	}
 	if s.clients != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/connectraft/connect/server/internal/alarms"
 	"github.com/connectraft/connect/server/internal/announce"
 	"github.com/connectraft/connect/server/internal/follow"
+	"github.com/connectraft/connect/server/internal/outcomes"
 	"github.com/connectraft/connect/server/internal/waiting"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -15,6 +16,7 @@ import (
 // its methods. A hook is nil if the service does not need it.
 //
 // Invariant: hooks have only node-local effects. They never change the replicated state, a snapshot, or the response to a write.
+// Only outcomes may stop the local replica or postpone its snapshot.
 type hookedMachine struct {
 	statemachine.Machine
 
@@ -26,6 +28,8 @@ type hookedMachine struct {
 	alarm *alarms.Hook
 	// watches marks watched reads as stale.
 	watches *follow.Hook
+	// outcomes records whether each write succeeded, and checks the record during replay.
+	outcomes *outcomes.Hook
 
 	// dropped lists the state fields that a newer version of the service added. After a rollback, Restore skips them if they are unset.
 	dropped value.Initial
@@ -45,6 +49,7 @@ func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {
 		blocking: waiting.NewHook(s.service.commands, machine),
 		alarm:    s.alarms.NewHook(group, machine),
 		watches:  s.backend.Follow.NewHook(group, machine),
+		outcomes: s.outcomes.NewHook(group),
 		dropped:  s.record.DroppedBy(s.types),
 	}, nil
 }
@@ -59,6 +64,9 @@ func (m *hookedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, e
 
 	response, err := m.Machine.Apply(meta, command)
 
+	if m.outcomes != nil && err == nil {
+		err = m.outcomes.AfterApply(meta, command, response)
+	}
 	if m.pubsub != nil {
 		m.pubsub.AfterApply()
 	}
@@ -122,7 +130,13 @@ func (m *hookedMachine) restore(r io.Reader) error {
 }
 
 // Freeze forwards the optional [statemachine.Freezer] interface.
-func (m *hookedMachine) Freeze() func(io.Writer) error { return statemachine.FreezeOf(m.Machine) }
+func (m *hookedMachine) Freeze() func(io.Writer) error {
+	// An on-disk state is snapshotted only for a follower, which the group may need for a quorum.
+	if m.outcomes != nil && m.outcomes.MayStop() && statemachine.DurableOf(m.Machine) == nil {
+		return postponeSnapshot
+	}
+	return statemachine.FreezeOf(m.Machine)
+}
 
 // Hash forwards the optional [statemachine.Hasher] interface.
 func (m *hookedMachine) Hash() uint64 {

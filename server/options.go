@@ -30,7 +30,8 @@ type Options struct {
 	// configured, the server adds it on top of these connections.
 	Dialer Dialer
 
-	waiter *boot.Waiter // retries startup steps for Main; nil = no retries
+	waiter   *boot.Waiter // retries startup steps for Main; nil = no retries
+	binaryID uint64       // replaces executable.ID in tests
 }
 
 // Dialer opens connections, like [net.Dialer]. Together with the listeners in [Options], it lets a server run on a custom

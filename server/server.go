@@ -24,6 +24,7 @@ import (
 	"github.com/connectraft/connect/server/internal/frames"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/httpapi"
+	"github.com/connectraft/connect/server/internal/outcomes"
 	"github.com/connectraft/connect/server/internal/redis"
 	"github.com/connectraft/connect/server/internal/socket"
 )
@@ -46,6 +47,7 @@ type Server struct {
 
 	alarms   *alarms.Clock
 	balancer *balance.Balancer
+	outcomes *outcomes.Recorder // nil for a RESP service
 
 	logReferencesOnce sync.Once // see logFreezes
 
@@ -172,6 +174,7 @@ func (s *Server) startNode(ctx context.Context) error {
 		return err
 	}
 	s.backend.Metrics.CountEvents(n)
+	s.openOutcomes(n)
 	s.backend.SetNode(n)
 	s.admin.StartRecording()
 

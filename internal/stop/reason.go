@@ -13,13 +13,14 @@ import (
 
 // The causes of a stop.
 const (
-	Panic = "panic"
-	Fatal = "fatal error" // made by statemachine.Fatal
+	Panic   = "panic"
+	Fatal   = "fatal error"       // made by statemachine.Fatal
+	Changed = "undeclared change" // a replayed write contradicts its recorded outcome
 )
 
-// Reason is a panic or a fatal error of a state machine.
+// Reason is a panic, a fatal error or an undeclared change of a state machine.
 type Reason struct {
-	Cause    string // Panic or Fatal
+	Cause    string // Panic, Fatal or Changed
 	Command  string // its name; "" outside of a command, or if the machine's commands have no names
 	Function string // that the node has called, such as the state's Wake; only without Command
 	Index    uint64 // of the log entry or the snapshot; 0 = it concerns neither

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/stop"
 )
 
 // The situations of members on which a group has stopped.
@@ -55,6 +56,10 @@ func addHelp(rows []Row, m *admin.Membership) {
 			r.Stop.Help = "A restart does not help. Stop the node, move its data directory aside, and start it with an empty directory. " +
 				"Keep the old directory: to recover writes that exist only there, see \"A node that has more than its leader\" in " +
 				"docs/incidents.md."
+			continue
+		}
+		if r.Stop.Cause == stop.Changed {
+			r.Stop.Help = "Stop the rollout. This node's data is intact. See \"The replay check\" in docs/undeclared-changes.md."
 			continue
 		}
 		stopped := 0

@@ -1,0 +1,211 @@
+// Package outcomes stops a new binary that would change the outcome of acknowledged writes when it replays the log.
+//
+// A node records one bit per write: whether the write succeeded. During replay, a [Hook] compares each write with that record. A
+// mismatch stops the group, unless the binary has completed this group's replay on this node before. Restarts and rollbacks therefore
+// pass.
+//
+// The record is node-local and advisory. A write without a record is not checked, so the [Recorder] handles every error by discarding
+// outcomes.
+package outcomes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/connectraft/connect/internal/vfs"
+)
+
+// OverrideVariable is the environment variable that disables the check. Its value is the ID of one binary, so a forgotten override
+// does not affect later deployments.
+const OverrideVariable = "CONNECT_ACCEPT_BINARY"
+
+const (
+	flushInterval = time.Second
+	// A compaction keeps at most retainedBytesMax of entries. The next one is due when the file has doubled and grown by slackBytes.
+	retainedBytesMax = 16 << 20
+	slackBytes       = 1 << 20
+)
+
+// Node provides the positions of the local replicas. Its methods must be safe for concurrent use.
+type Node interface {
+	// Applied returns a group's applied index, also after the node was closed. ok is false if the node does not run the group.
+	Applied(group uint64) (index uint64, ok bool)
+	// Logs returns the entries that the WAL retains, by group.
+	Logs() map[uint64]Range
+}
+
+// Range is an inclusive range of log indexes.
+type Range struct{ First, Last uint64 }
+
+// Recorder stores the outcomes of all groups in one file, so the number of system calls does not depend on the number of groups.
+type Recorder struct {
+	path   string
+	binary uint64
+	node   Node
+	log    *slog.Logger
+
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+
+	// These fields belong to the background goroutine, and to Close after Stop.
+	size      int64 // of the file after the last flush
+	compacted int64 // size of the file after the last compaction
+	isFailing bool  // the last flush failed
+
+	mu    sync.Mutex
+	hooks map[uint64]*Hook
+	// loaded holds the records that Open read. Each is deleted when its group has completed the replay.
+	loaded map[uint64]record
+}
+
+// Open reads the record in a data directory and starts the background goroutine. binary identifies the running executable; if it is 0,
+// no group is stopped. The caller must hold the directory's lock until Stop has returned.
+func Open(dir string, binary uint64, node Node, log *slog.Logger) *Recorder {
+	ctx, cancel := context.WithCancel(context.Background())
+	r := &Recorder{path: filepath.Join(dir, fileName), binary: binary, node: node, log: log, cancel: cancel, hooks: map[uint64]*Hook{}}
+	var err error
+	if r.loaded, err = r.read(); err != nil {
+		r.discard(err)
+	}
+	r.running.Go(func() { r.run(ctx) })
+	return r
+}
+
+// NewHook returns the hook for a group that is about to start. It returns nil if r is nil.
+func (r *Recorder) NewHook(group uint64) *Hook {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	recorded := r.loaded[group]
+	isAccepted := r.binary == 0 || slices.Contains(recorded.binaries, r.binary) || os.Getenv(OverrideVariable) == r.binaryText()
+	h := &Hook{recorder: r, group: group, enforces: !isAccepted, recorded: recorded.entries}
+	if n := len(recorded.entries); n > 0 {
+		h.replayEnd = recorded.entries[n-1].index
+	}
+	r.hooks[group] = h
+	return h
+}
+
+// Stop ends the background goroutine. Call it before closing the node. r may be nil.
+func (r *Recorder) Stop() {
+	if r != nil {
+		r.cancel()
+		r.running.Wait()
+	}
+}
+
+// Close appends the remaining outcomes and fsyncs the file. Call it after closing the node. r may be nil.
+func (r *Recorder) Close() {
+	if r != nil {
+		r.Stop()
+		r.flush(true)
+	}
+}
+
+func (r *Recorder) binaryText() string { return fmt.Sprintf("%016x", r.binary) }
+
+func (r *Recorder) run(ctx context.Context) {
+	ticker := time.NewTicker(flushInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+		r.flush(false)
+		if r.size > 2*r.compacted+slackBytes {
+			r.compact()
+		}
+	}
+}
+
+// flush appends the new outcomes of all groups to the file.
+func (r *Recorder) flush(fsync bool) {
+	frames := r.collect()
+	needsFsync := fsync && r.size > 0
+	if len(frames) == 0 && !needsFsync {
+		return
+	}
+	err := r.appendToFile(frames, fsync)
+	if err != nil && !r.isFailing {
+		r.log.Warn("failed to record the outcomes of writes; a replay will not check them", "error", err)
+	}
+	r.isFailing = err != nil
+}
+
+// collect returns the new outcomes of all groups as frames, and releases the hooks of removed groups.
+func (r *Recorder) collect() (frames []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.hooks, func(group uint64, h *Hook) bool {
+		_, isRunning := r.node.Applied(group)
+		return !isRunning && h.hasStarted()
+	})
+	for group, h := range r.hooks {
+		frames = h.drain(frames)
+		if h.hasReplayed {
+			delete(r.loaded, group)
+		}
+	}
+	return frames
+}
+
+func (r *Recorder) appendToFile(frames []byte, fsync bool) (err error) {
+	file, err := os.OpenFile(r.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	if _, err := file.Write(frames); err != nil {
+		return errors.Join(err, file.Truncate(info.Size())) // a partial frame would invalidate the file
+	}
+	r.size = info.Size() + int64(len(frames))
+	if fsync {
+		return file.Sync()
+	}
+	return nil
+}
+
+// compact rewrites the file without the entries and groups that have left the WAL.
+func (r *Recorder) compact() {
+	records, err := r.read()
+	if err == nil {
+		content := encode(records, retainedBytesMax)
+		r.size, r.compacted = int64(len(content)), int64(len(content))
+		err = vfs.ReplaceFile(vfs.OS{}, r.path, content)
+	}
+	if err != nil {
+		r.discard(err)
+	}
+}
+
+func (r *Recorder) read() (map[uint64]record, error) {
+	content, err := os.ReadFile(r.path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return decode(content, r.node.Logs())
+}
+
+// discard removes a file that cannot be read or compacted.
+func (r *Recorder) discard(cause error) {
+	r.size, r.compacted = 0, 0
+	err := errors.Join(cause, os.Remove(r.path))
+	r.log.Warn("discarding the recorded outcomes of writes; a replay will not check them", "file", r.path, "error", err)
+}
