@@ -1,4 +1,5 @@
-// Package clients tries the usual Redis clients, with their default options, on three nodes of example/kv.
+// Package clients tries the usual Redis clients, with their default options, on three nodes of example/kv. It also tests a
+// TypeScript client that is generated from /openapi.json.
 package clients
 
 import (

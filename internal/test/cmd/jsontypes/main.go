@@ -1,0 +1,79 @@
+// Command jsontypes is a service with every kind of JSON value. The TypeScript test in scripts/clients calls it.
+package main
+
+import (
+	"math"
+	"net/netip"
+	"net/url"
+	"time"
+
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// Item has a field of each kind, and each tag option.
+type Item struct {
+	ID       uint64    `json:"id,string"`
+	Done     *bool     `json:"done,string"`
+	Note     string    `json:"note,omitempty"`
+	Due      time.Time `json:"due,omitzero"`
+	Problem  Error     `json:"problem,omitempty"` // a struct is never empty
+	Rank     int8
+	Weight   float64
+	At       time.Time
+	For      time.Duration
+	Data     []byte
+	Address  netip.Addr // has MarshalText
+	Link     *url.URL   // has only MarshalBinary
+	Pair     [2]byte
+	Tags     []string
+	Set      map[int]struct{}
+	Counts   statemachine.Map[string, int]
+	Children []Item
+	Tree     Tree
+}
+
+// Tree is recursive without a struct.
+type Tree map[string]Tree
+
+// Error has the same name as the schema of Connect's errors.
+type Error struct{ Line int }
+
+// Page is generic, and has a cursor of bytes.
+type Page[T any] struct {
+	Items []T
+	Next  []byte
+}
+
+type state struct{ Names []string }
+
+type addArgs struct {
+	Name string
+	User string `connect:"user"`
+}
+
+var errFull = statemachine.NewError("FULL", "the list is full")
+
+func (s *state) add(_ statemachine.Meta, a addArgs) (int, error) {
+	if len(s.Names) == 2 {
+		return len(s.Names), errFull
+	}
+	s.Names = append(s.Names, a.Name+" by "+a.User)
+	return len(s.Names), nil
+}
+
+// list returns one name per page. The length of the cursor is the position.
+func (s *state) list(a struct{ From []byte }) (p Page[string], _ error) {
+	if i := len(a.From); i < len(s.Names) {
+		p = Page[string]{s.Names[i : i+1], append(a.From, 0xfb)}
+	}
+	return p, nil
+}
+
+func main() {
+	server.Main(server.Typed(func() *state { return new(state) },
+		statemachine.Write("add", (*state).add),
+		statemachine.Read("list", (*state).list),
+		statemachine.Read("echo", func(_ *state, item Item) (Item, error) { return item, nil }),
+		statemachine.Read("sqrt", func(_ *state, x float64) (float64, error) { return math.Sqrt(x), nil })))
+}
