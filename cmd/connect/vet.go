@@ -10,7 +10,8 @@ import (
 )
 
 func newVet() *cobra.Command {
-	return &cobra.Command{Use: "vet [PACKAGES]", Short: "Report common mistakes in a service's source code",
+	var isStrict bool
+	command := &cobra.Command{Use: "vet [PACKAGES]", Short: "Report common mistakes in a service's source code",
 		Long: `Analyze the given Go packages (default ./...) and their imports within the same module. Report commands that use
 a clock, a random source, a file or anything else outside their state, state changes that are lost or partially applied, and
 incorrect client calls. To suppress a finding, add the comment //connect:allow REASON at the end of the line.
@@ -20,7 +21,11 @@ Exit codes: 0 no findings; 1 findings reported; 2 usage error, or the packages d
 			if len(patterns) == 0 {
 				patterns = []string{"./..."}
 			}
-			findings, err := vet.Check(c.Context(), ".", patterns...)
+			check := vet.Check
+			if isStrict {
+				check = vet.CheckStrict
+			}
+			findings, err := check(c.Context(), ".", patterns...)
 			if err != nil {
 				return fmt.Errorf("%s", cli.Printable(err.Error()))
 			}
@@ -32,4 +37,6 @@ Exit codes: 0 no findings; 1 findings reported; 2 usage error, or the packages d
 			}
 			return cli.ErrFailed
 		}}
+	command.Flags().BoolVar(&isStrict, "strict", false, "also report exported errors that remote callers cannot match")
+	return command
 }

@@ -41,30 +41,6 @@ func (p *program) checkCallers() {
 	}
 }
 
-// checkSentinels reports a comparison of a call's error with one that cannot be recognized after it was sent.
-func (p *program) checkSentinels(c typedCall) {
-	if !every(p.values[c.err], func(e ast.Expr) bool { return p.call(e, "statemachine.Command.Call") != nil }) {
-		return
-	}
-	for _, use := range p.uses[c.err] {
-		test := p.parent[use]
-		if !is[*ast.BinaryExpr](test) && !is[*ast.SwitchStmt](test) && p.call(test, "errors.Is") == nil {
-			continue
-		}
-		for id := range all[*ast.Ident](test) {
-			sentinel := p.object(id)
-			if !isGlobal(sentinel) || p.call(p.resolve(id), "errors.New") == nil || is[*ast.SwitchStmt](test) && !is[*ast.CaseClause](p.parent[p.qualified(id)]) {
-				continue
-			}
-			if slices.ContainsFunc(p.reach(c.command.entry, ""), func(s step) bool { return p.mentions(s.node, sentinel) }) {
-				p.report(id, nil, fmt.Sprintf("the error from Call never matches %s: callers receive only the text of an error created "+
-					"with errors.New", id.Name),
-					fmt.Sprintf(`Declare the error with statemachine.NewError("CODE", "text") at %s, and test it with errors.Is.`, p.place(p.resolve(id))))
-			}
-		}
-	}
-}
-
 // checkRetry reports a loop that sends the same write until it succeeds, whatever the error was.
 func (p *program) checkRetry(c typedCall) {
 	loop := p.parent[c.CallExpr]

@@ -131,5 +131,7 @@ func (p *program) isAnswer(err ast.Expr, depth int) bool {
 		})
 	}
 	return p.call(c, "errors.New fmt.Errorf statemachine.NewError") != nil &&
-		!has(c, func(id *ast.Ident) bool { return isLocal(p.Uses[id]) && p.TypeOf(id).String() == "error" })
+		!has(c, func(id *ast.Ident) bool {
+			return isLocal(p.Uses[id]) && types.Unalias(p.TypeOf(id)).String() == "error"
+		})
 }

@@ -11,7 +11,7 @@ type hazard struct {
 
 const (
 	inArguments = "Perform the operation in the caller, and pass the result in the arguments."
-	outside     = "Record the task in the state and run it in a worker that watches a read. Pass external inputs as arguments."
+	outside     = "Add the task to a statemachine.Outbox, or run it in a worker that watches a read. Pass external inputs as arguments."
 )
 
 var (
@@ -28,7 +28,7 @@ var hazards = []*hazard{
 	concurrency,
 	{write | read, true, "reads the local clock", "In a write, use meta.Time. In a read, return the deadline, or declare the read Volatile().",
 		"time.Now time.Since time.Until"},
-	{write | read, false, "waits on the local clock", "Store a deadline in the state, and implement NextWake and Wake.",
+	{write | read, false, "waits on the local clock", "Store the deadline in a statemachine.Timers, or implement NextWake and Wake.",
 		"time.Sleep time.After time.AfterFunc time.Tick time.NewTimer time.NewTicker context.WithTimeout* context.WithDeadline*"},
 	{write | read, true, "is a random source",
 		"Pass the value as an argument, or use a counter in the state. If the command is a read, declare it Volatile().",

@@ -89,8 +89,8 @@ func (p *program) denotes(e ast.Expr, bound arguments, depth int) string {
 	switch t := p.Types[e]; {
 	case t.Value != nil:
 		return t.Value.ExactString()
-	case t.IsType(), t.IsValue() && t.Type.String() == "*go.etcd.io/bbolt.Tx": // a command has only one transaction
-		return t.Type.String()
+	case t.IsType(), t.IsValue() && pointee(t.Type).String() == "go.etcd.io/bbolt.Tx": // a command has only one transaction
+		return pointee(t.Type).String()
 	}
 	switch e := ast.Unparen(e).(type) {
 	case *ast.Ident:

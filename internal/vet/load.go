@@ -67,6 +67,10 @@ func load(ctx context.Context, dir string, patterns []string, withTests bool) (*
 		if exports[l.ImportPath] = l.Export; !l.isOwn() {
 			continue
 		}
+		// Listing the directory makes go test discard a cached result when a file is added to a package that the test does not import.
+		if _, err := os.ReadDir(l.Dir); err != nil {
+			return nil, err
+		}
 		first := len(p.sources)
 		for _, name := range l.GoFiles {
 			file, err := parser.ParseFile(p.files, filepath.Join(l.Dir, name), nil, parser.ParseComments|parser.SkipObjectResolution)
@@ -123,7 +127,7 @@ func newProgram(dir string) *program {
 	return &program{
 		Info: types.Info{
 			Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{},
-			Selections: map[*ast.SelectorExpr]*types.Selection{},
+			Selections: map[*ast.SelectorExpr]*types.Selection{}, Instances: map[*ast.Ident]types.Instance{},
 		},
 		dir: dir, files: token.NewFileSet(),
 		parent: map[ast.Node]ast.Node{}, funcs: map[types.Object]*function{},

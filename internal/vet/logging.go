@@ -35,7 +35,7 @@ func (p *program) flowsToLogs(n ast.Node, seen map[types.Object]bool) bool {
 			if p.isLogging(outer) || p.isMetric(outer) {
 				return true
 			}
-			if p.call(outer, "statemachine.Write statemachine.Read") != nil { // the value is the command's response
+			if p.call(outer, "statemachine.Write statemachine.Read statemachine.Upgrade") != nil { // the value is the command's result
 				return false
 			}
 			for param, arg := range p.bindings(outer) {

@@ -10,10 +10,13 @@ import (
 // Patterns of library functions that change their receiver or their first argument, and of those that return a part of it.
 const (
 	changers = `delete clear copy sort.Slice* sort.Strings sort.Ints sort.Float64s slices.Sort slices.SortFunc slices.SortStableFunc slices.Reverse
-		maps.DeleteFunc maps.Copy statemachine.Map.Set statemachine.Map.Delete* go.etcd.io/bbolt.Bucket.Put go.etcd.io/bbolt.Bucket.Delete
+		maps.DeleteFunc maps.Copy statemachine.Map.Set statemachine.Map.Delete*
+		statemachine.Timers.Set statemachine.Timers.Delete* statemachine.Outbox.Add statemachine.Outbox.Delete*
+		go.etcd.io/bbolt.Bucket.Put go.etcd.io/bbolt.Bucket.Delete
 		sync.Map.Store sync.Map.LoadOrStore sync.Map.Delete math/rand.Rand.* math/rand/v2.Rand.* sync/atomic.Add*
 		sync/atomic.Int32.Add sync/atomic.Int64.Add sync/atomic.Uint32.Add sync/atomic.Uint64.Add`
-	getters = "statemachine.Map.At statemachine.Map.Get statemachine.Map.All statemachine.Map.From go.etcd.io/bbolt.Tx.Bucket"
+	getters = `statemachine.Map.At statemachine.Map.Get statemachine.Map.All statemachine.Map.From statemachine.Map.Range*
+		statemachine.Map.Backward go.etcd.io/bbolt.Tx.Bucket`
 )
 
 // operand returns the x of x.f, x[i], x[i:j], *x, &x and (x), or nil.
@@ -72,7 +75,7 @@ func (p *program) firstChange(tree ast.Node, v types.Object, depth int) ast.Node
 
 // changeOf returns the part of v's memory that the node itself changes, or nil. Making an empty map on first use does not count.
 func (p *program) changeOf(n ast.Node, v types.Object, depth int) ast.Expr {
-	if a, ok := n.(*ast.AssignStmt); ok && is[*types.Map](p.TypeOf(a.Rhs[0])) && is[*ast.IfStmt](p.parent[p.parent[a]]) && p.isEmpty(a.Rhs[0]) {
+	if a, ok := n.(*ast.AssignStmt); ok && is[*types.Map](types.Unalias(p.TypeOf(a.Rhs[0]))) && is[*ast.IfStmt](p.parent[p.parent[a]]) && p.isEmpty(a.Rhs[0]) {
 		return nil
 	}
 	for _, target := range p.targets(n, depth) {

@@ -83,6 +83,9 @@ func (p *program) implementation(method *types.Func) (only ast.Node) {
 func (p *program) checkReach() {
 	variables := p.newVariables()
 	for _, r := range p.roots {
+		if r.kind == local {
+			continue
+		}
 		for _, s := range p.reach(r.entry, r.title) {
 			for n := range ast.Preorder(s.node) {
 				if h, what := p.hazardOf(n); h != nil && h.kinds&r.kind != 0 && (!h.isValue || !p.isOnlyLogged(n)) {

@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/types"
 	"slices"
+	"strings"
 )
 
 // kind says where a function runs.
@@ -14,6 +15,7 @@ const (
 	write    kind = 1 << iota // on every node, and again when the log is replayed
 	read                      // on one node, with an answer that follows from the state
 	volatile                  // on one node, with any answer
+	local                     // on the leader, outside the state machine, so no rule for commands applies
 )
 
 // root is a function that the framework calls.
@@ -36,13 +38,15 @@ func (r *root) isPlain() bool {
 
 func (p *program) findRoots() {
 	for c := range all[*ast.CallExpr](p.sources...) {
-		signature, _ := p.TypeOf(c.Fun).(*types.Signature)
 		switch name := p.name(c.Fun); {
 		case matches(name, "statemachine.Write statemachine.Read") && len(c.Args) == 2:
 			p.addCommand(c, name == "statemachine.Write")
+		case matches(name, "statemachine.Timer statemachine.Effect statemachine.Upgrade"):
+			p.addHandlers(c)
+		case matches(name, "statemachine.EffectOf.Bind server.Service.WhileLeader"):
+			p.roots = append(p.roots, &root{kind: local, entry: c.Args[len(c.Args)-1]})
 		case matches(name, "server.Typed statemachine.NewMachine server.OnDisk"):
-			on := signature.Params().At(1).Type().(*types.Slice).Elem().(*types.Named)
-			p.served = append(p.served, on.TypeArgs().At(0))
+			p.served = append(p.served, p.typeArguments(c).At(0))
 			if name != "server.OnDisk" {
 				p.roots = append(p.roots, &root{kind: write, title: "the constructor of the state", entry: c.Args[0]})
 			}
@@ -57,11 +61,33 @@ func (p *program) findRoots() {
 	slices.SortStableFunc(p.roots, func(a, b *root) int { return int(a.kind) - int(b.kind) }) // a line is reported for its worst use
 }
 
+// typeArguments returns the explicit or inferred type arguments of a call of a generic function. They do not depend on how
+// the function's signature is spelled, which may involve aliases and differs between releases of Connect.
+func (p *program) typeArguments(c *ast.CallExpr) *types.TypeList {
+	for id := range all[*ast.Ident](c.Fun) {
+		if instance, ok := p.Instances[id]; ok {
+			return instance.TypeArgs
+		}
+	}
+	return nil
+}
+
+// addHandlers adds the functions that a call of Timer, Effect or Upgrade receives. They run on every replica, like writes.
+func (p *program) addHandlers(c *ast.CallExpr) {
+	title := "the " + strings.ToLower(p.object(c.Fun).Name())
+	if name := p.Types[c.Args[0]].Value; name != nil {
+		title += " " + name.String()
+	}
+	for _, handler := range c.Args[1:] {
+		p.roots = append(p.roots, &root{kind: write, title: title, entry: handler})
+	}
+}
+
 // stateMethods are the optional methods of a state that must do the same on every node.
 var stateMethods = []string{"Wake", "NextWake", "Version"}
 
 func (p *program) addCommand(c *ast.CallExpr, isWrite bool) {
-	typeArgs := pointee(p.TypeOf(c)).(*types.Named).TypeArgs()
+	typeArgs := p.typeArguments(c)
 	r := &root{kind: read, title: "the read", entry: c.Args[1], fn: p.function(c.Args[1]), state: typeArgs.At(0)}
 	if isWrite {
 		r.kind, r.title = write, "the write"

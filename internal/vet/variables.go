@@ -11,7 +11,7 @@ import (
 // variables finds commands that depend on a variable outside the state.
 type variables struct {
 	*program
-	inCommands map[ast.Node]bool           // the code that roots reach
+	inCommands map[ast.Node]bool           // the code that roots reach, which runs after startup
 	changed    map[types.Object][]ast.Node // the statements that change each package variable
 }
 
@@ -60,7 +60,8 @@ func (v *variables) check(id *ast.Ident, s step) {
 	}
 	if i := slices.IndexFunc(v.changed[o], v.isAfterStart); i >= 0 {
 		v.report(id, s.chain, fmt.Sprintf("the package variable %s is modified at %s but is not part of the state or its snapshots, so "+
-			"its value differs after a restart and on a new member", id.Name, v.place(v.changed[o][i])), "Move the variable into the state.")
+			"its value differs after a restart and on a new member", id.Name, v.place(v.changed[o][i])),
+			"Move the variable into the state. If it is a cache that cannot affect results, suppress the finding at its declaration.")
 	}
 }
 

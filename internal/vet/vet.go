@@ -43,7 +43,16 @@ const allowMark = "//connect:allow"
 
 // Check returns the mistakes in the packages that the patterns name in dir, and in the packages of the same module that they
 // import. It does not read tests. There is at most one finding for a line.
-func Check(ctx context.Context, dir string, patterns ...string) (findings []Finding, err error) {
+func Check(ctx context.Context, dir string, patterns ...string) ([]Finding, error) {
+	return check(ctx, dir, patterns, false)
+}
+
+// CheckStrict is like [Check], but also reports exported errors that callers cannot match, even if no caller tries to.
+func CheckStrict(ctx context.Context, dir string, patterns ...string) ([]Finding, error) {
+	return check(ctx, dir, patterns, true)
+}
+
+func check(ctx context.Context, dir string, patterns []string, isStrict bool) (findings []Finding, err error) {
 	defer recoverInto(&err)
 	p, err := load(ctx, dir, patterns, false)
 	if err != nil {
@@ -55,6 +64,10 @@ func Check(ctx context.Context, dir string, patterns ...string) (findings []Find
 	p.checkChanges()
 	p.checkDeclarations()
 	p.checkCallers()
+	p.checkEffectErrors()
+	if isStrict {
+		p.checkExportedErrors()
+	}
 	return p.sortedFindings(), nil
 }
 

@@ -28,7 +28,7 @@ func TestFindingsAreTheMarkedLines(t *testing.T) {
 			}
 		}
 	}
-	findings, err := vet.Check(t.Context(), "testdata/till", ".")
+	findings, err := vet.CheckStrict(t.Context(), "testdata/till", ".")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestFindingsAreTheMarkedLines(t *testing.T) {
 
 func TestExamplesHaveNoFindings(t *testing.T) {
 	t.Parallel()
-	if findings, err := vet.Check(t.Context(), "../..", "./example/..."); err != nil || len(findings) > 0 {
+	if findings, err := vet.CheckStrict(t.Context(), "../..", "./example/..."); err != nil || len(findings) > 0 {
 		t.Errorf("got %v, %v", findings, err)
 	}
 }

@@ -110,8 +110,18 @@ func safeLoops(tx *bbolt.Tx, _ statemachine.Meta, a struct{ From, To []byte }) (
 	return keep, err
 }
 
+type transaction = *bbolt.Tx
+
+type store struct{ tx transaction }
+
+func aliased(tx transaction, _ statemachine.Meta, _ struct{}) (int, error) {
+	s := store{tx}
+	return 0, jobsOf(tx).ForEach(func(key, _ []byte) error { return jobsOf(s.tx).Delete(key) }) // want Bucket.Delete changes a bucket
+}
+
 // The commands.
 var (
+	Aliased     = statemachine.Write("aliased", aliased)
 	Calls       = statemachine.Write("calls", calls)
 	UnsafeLoops = statemachine.Write("unsafe", unsafeLoops)
 	SafeLoops   = statemachine.Write("safe", safeLoops)

@@ -48,7 +48,7 @@ func (o Order) Validate() error {
 
 var (
 	ErrShort = sm.NewError("SHORT", "too few")
-	ErrPlain = errors.New("plain")
+	ErrPlain = errors.New("plain") // want callers cannot match ErrPlain
 
 	Outside = sm.Write("outside", (*State).outside)
 	Globals = sm.Write("globals", (*State).globals)
