@@ -58,7 +58,7 @@ func seeds(t testing.TB, count int) (list []uint64) {
 // Check simulates clock skew with testing/synctest. Skew is disabled in benchmarks and in tests that already use
 // synctest. It is also disabled for writes if the service uses goroutines or channels; see [RealClock]. Check reruns
 // the test in a child process only if the service's source code uses an input that differs between processes; see
-// [OneProcess].
+// [OneProcess]. [Strict] enables further checks.
 func Check[S any](t testing.TB, newState func() S, draw Draw) {
 	t.Helper()
 	CheckMachine(t, func(requests []statemachine.Request) (statemachine.Machine, error) {
@@ -92,11 +92,14 @@ func commandsOf[S any](requests []statemachine.Request) (commands []statemachine
 // that the test will send, and must return a machine in its initial state.
 func CheckMachine(t testing.TB, newMachine func([]statemachine.Request) (statemachine.Machine, error), draw Draw) {
 	t.Helper()
-	newSubject(t, checkSeeds, newMachine, draw).run(func(c *check) error {
+	newSubject(t, optionsOf(t).seedCount(), newMachine, draw).run(func(c *check) error {
 		if err := c.prepare(c.inMemory); err != nil {
 			return err
 		}
-		return c.compareCopies()
+		if err := c.compareCopies(); err != nil {
+			return err
+		}
+		return c.orRareDifference(c.checkRestart())
 	})
 }
 

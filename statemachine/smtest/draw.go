@@ -56,7 +56,7 @@ type leftOut struct {
 
 // drawRequests draws the commands of the seed. answerTo returns the answer to the newest of them, or nil if it is not known.
 func (c *check) drawRequests(answerTo func(i int) []byte) {
-	c.random, c.requests, c.times, c.leftOut = rand.New(rand.NewPCG(c.seed, 0)), nil, nil, nil
+	c.random, c.requests, c.times, c.leftOut = c.newRandom(), nil, nil, nil
 	h := &history{answers: map[string][][]byte{}}
 	histories.Store(c.random, h)
 	defer histories.Delete(c.random)
@@ -67,7 +67,7 @@ func (c *check) drawRequests(answerTo func(i int) []byte) {
 			c.leftOut = append(c.leftOut, leftOut{r, err})
 			continue
 		}
-		at = at.Add(time.Duration(c.random.ExpFloat64() * float64(time.Second)))
+		at = at.Add(c.timeStep())
 		c.requests, c.times = append(c.requests, r), append(c.times, at)
 		if answer, d := answerTo(len(c.requests)-1), r.Declaration(); answer != nil && d != nil && refusalOf(r, answer) == nil {
 			h.answers[d.Name] = append(h.answers[d.Name], answer)

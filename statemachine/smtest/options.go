@@ -28,6 +28,7 @@ type options struct {
 	exempt        []string
 	hasRealClock  bool
 	hasOneProcess bool
+	isStrict      bool
 	calls         int // of Check, CheckMachine and Simulate so far
 }
 
@@ -64,6 +65,7 @@ func optionsOf(t testing.TB) (all options) {
 			all.exempt = append(all.exempt, o.exempt...)
 			all.hasRealClock = all.hasRealClock || o.hasRealClock
 			all.hasOneProcess = all.hasOneProcess || o.hasOneProcess
+			all.isStrict = all.isStrict || o.isStrict
 		}
 	}
 	return all

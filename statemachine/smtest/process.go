@@ -24,7 +24,7 @@ import (
 // that are set at its start. So the test runs once more in a child process, up to the same call, and the traces are compared.
 // Not every test can run twice, so that happens only if the source of the service shows such an input.
 
-// processVariable marks that child process, and holds its processOrder as JSON.
+// processVariable marks that child process, and names the file that holds its processOrder as JSON.
 const processVariable = "CONNECT_CHECK_CHILD"
 
 // The child starts as this process did. Tests change both values, and some set a variable that makes the test binary act as a server.
@@ -47,26 +47,39 @@ type processOrder struct {
 	IsDetailed bool
 	SetsClock  bool   // the parent could not use the virtual clock, so the child tries
 	Report     string // the file for the processReport
+	// Restart, if set, makes the child run only the restart of the first seed.
+	Restart *restartOrder
 }
 
 // processReport is the output of the child process.
 type processReport struct {
 	Commands string      // see identity
 	Traces   [][2]*trace // by seed: in the zone of the parent, and in another
-	// Failure is what the copies with other clocks have found, for FailedSeed.
+	// Failure is the error of a restart, or what the replicas with other clocks have found for FailedSeed.
 	Failure    string
 	FailedSeed uint64
 	NoClock    string // why the child could not use the virtual clock either
+	// Answers and State are the responses and the final snapshot after a restart.
+	Answers [][]byte
+	State   []byte
 }
 
 // serveParent does the work of a child process and ends its test, if this is the call that the parent means.
-func (s *subject) serveParent(encoded string) {
+func (s *subject) serveParent(file string) {
 	var order processOrder
-	if json.Unmarshal([]byte(encoded), &order) != nil || order.Test != s.t.Name() || order.Call != s.call {
+	encoded, err := os.ReadFile(file)
+	if err != nil || json.Unmarshal(encoded, &order) != nil || order.Test != s.t.Name() || order.Call != s.call {
 		return
 	}
 	defer s.t.SkipNow() // not os.Exit, so that the test and TestMain clean up
 	var report processReport
+	if order.Restart != nil {
+		if err := s.newCheck(order.Seeds[0]).restart(order.Restart, &report); err != nil {
+			report.Failure = err.Error()
+		}
+		_ = writeJSON(order.Report, report) // the parent notices a missing report
+		return
+	}
 	local := time.Local
 	_, offset := time.Now().Zone()
 	const distance = 10*3600 + 45*60 // so that the minute, the hour and often the date differ
@@ -94,9 +107,20 @@ func (s *subject) serveParent(encoded string) {
 		}
 	}
 	report.NoClock = s.noClock
-	if encoded, err := json.Marshal(report); err == nil {
-		_ = os.WriteFile(order.Report, encoded, 0o600) // the parent notices a missing report
+	_ = writeJSON(order.Report, report) // the parent notices a missing report
+}
+
+func writeJSON(file string, v any) error {
+	encoded, err := json.Marshal(v)
+	if err != nil {
+		return err
 	}
+	return os.WriteFile(file, encoded, 0o600)
+}
+
+// canRunChild reports whether the test may run again in a child process.
+func (s *subject) canRunChild() bool {
+	return !s.hasOneProcess && strings.HasPrefix(s.t.Name(), "Test") && os.Getenv(childVariable) == "" && !isOnVirtualClock()
 }
 
 // identity returns what tells this call from the others of a test, which may come in another order in the child.
@@ -114,7 +138,7 @@ func (c *check) identity() string {
 // compareProcess compares the first copies of some seeds with those of a child process. A child that does not get as far is
 // not the service's mistake, so that is only logged.
 func (s *subject) compareProcess(checks []*check) (seed uint64, err error) {
-	if s.hasOneProcess || !strings.HasPrefix(s.t.Name(), "Test") || os.Getenv(childVariable) != "" || isOnVirtualClock() {
+	if !s.canRunChild() {
 		return 0, nil
 	}
 	order := processOrder{Test: s.t.Name(), Call: s.call, SetsClock: s.noClock != "" && !s.hasRealClock}
@@ -210,8 +234,8 @@ func (s *subject) runChild(order processOrder) (report processReport, err error)
 	}
 	defer os.RemoveAll(dir)
 	order.Report = filepath.Join(dir, "report")
-	encoded, err := json.Marshal(order)
-	if err != nil {
+	orderFile := filepath.Join(dir, "order")
+	if err := writeJSON(orderFile, order); err != nil {
 		return report, err
 	}
 	limit := s.timeLimit()
@@ -219,7 +243,7 @@ func (s *subject) runChild(order processOrder) (report processReport, err error)
 	defer cancel()
 	child := exec.CommandContext(ctx, program, childArguments(order.Test)...)
 	child.Dir = startDir
-	child.Env = append(slices.Clone(startEnvironment), processVariable+"="+string(encoded), fmt.Sprint("GOMAXPROCS=", runtime.GOMAXPROCS(0)+1),
+	child.Env = append(slices.Clone(startEnvironment), processVariable+"="+orderFile, fmt.Sprint("GOMAXPROCS=", runtime.GOMAXPROCS(0)+1),
 		"GORACE="+os.Getenv("GORACE")+" atexit_sleep_ms=0")
 	for _, found := range s.suspects(s.writes()...) {
 		if found.Variable != "" {
@@ -232,7 +256,8 @@ func (s *subject) runChild(order processOrder) (report processReport, err error)
 		s.warn("this test was run again in a child process, which did not exit within %v. The child may be waiting for a lock or a port that this "+
 			"process holds: call smtest.OneProcess(t)", limit.Round(time.Second))
 	}
-	if encoded, err = os.ReadFile(order.Report); err != nil {
+	encoded, err := os.ReadFile(order.Report)
+	if err != nil {
 		return report, errors.Join(errors.New("the child process did not reach this call"), errRun)
 	}
 	err = json.Unmarshal(encoded, &report)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -19,10 +20,18 @@ import (
 // or partial update; an unsafe use of bbolt; or an incorrect call in client code. To suppress a finding, end its line
 // with the comment //connect:allow REASON.
 //
-// It skips the test if there is no go command or no source. The command connect vet does the same for a whole module.
+// It skips the test if there is no go command or no source. After [Strict] it analyzes the whole module, as the
+// command connect vet --strict does.
 func Vet(t testing.TB) {
 	t.Helper()
-	findings, err := vet.Check(t.Context(), ".", ".")
+	if os.Getenv(processVariable) != "" { // the parent process reports the findings
+		return
+	}
+	analyze, pattern := vet.Check, "."
+	if optionsOf(t).isStrict {
+		analyze, pattern = vet.CheckStrict, "work" // the go command's name for all packages of the main modules
+	}
+	findings, err := analyze(t.Context(), ".", pattern)
 	if errors.Is(err, vet.ErrNoSource) {
 		t.Skipf("smtest.Vet: %v", err)
 	}

@@ -1,0 +1,93 @@
+package smtest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/connectraft/connect/internal/vet"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// All replicas in a process share its package variables, so they can agree although a part of their state is kept there.
+// A restarted node has only the snapshot. To imitate one, a new process restores a snapshot and applies the remaining
+// commands. Only responses and states are compared, so correct caches, pools and metrics pass.
+
+// restartOrder is the input of that process.
+type restartOrder struct {
+	Snapshot []byte
+	// Steps are the commands after the snapshot.
+	Steps []restartStep
+	// Answers are the parent's responses to all commands of the seed. They let the child call Draw without applying
+	// commands, which would fill its package variables.
+	Answers [][]byte
+}
+
+type restartStep struct {
+	Command []byte
+	IsRead  bool
+	Meta    statemachine.Meta
+}
+
+// checkRestart compares the first replica with one that restarts in a new process after a random command.
+func (c *check) checkRestart() error {
+	if !c.isStrict || c.provokesTies() || !c.canRunChild() {
+		return nil
+	}
+	at := c.random.IntN(len(c.requests))
+	before, err := c.record(firstCopy, at, false)
+	if err != nil {
+		return err
+	}
+	order := &restartOrder{Snapshot: before.States[at], Answers: c.first.Answers}
+	for i := at; i < len(c.requests); i++ {
+		order.Steps = append(order.Steps, restartStep{c.requests[i].Command, c.requests[i].IsRead, c.meta(i)})
+	}
+	report, err := c.runChild(processOrder{Test: c.t.Name(), Call: c.call, Seeds: []uint64{c.seed}, Restart: order})
+	if err == nil && report.Commands != c.identity() {
+		err = errors.New("the test generated different commands in the child process")
+	}
+	if err != nil {
+		c.warn("skipped a restart in a new process: %v", err)
+		return nil
+	}
+	name := fmt.Sprintf("a replica that restarted in a new process after %d commands", at)
+	if report.Failure != "" {
+		return fmt.Errorf("%s failed: %s\n%s", name, report.Failure, restartHint)
+	}
+	got := &trace{
+		Inputs:    c.first.Inputs,
+		Answers:   slices.Concat(before.Answers, report.Answers),
+		States:    map[int][]byte{len(c.requests): report.State},
+		variation: variation{name: name, isElsewhere: true},
+	}
+	d, err := c.diverge(got, c.first)
+	if d == nil || err != nil {
+		return err
+	}
+	return fmt.Errorf("%w\n%s", c.report(d, []vet.Cause{vet.ByVariable, vet.ByProcess, vet.ByEnvironment}), restartHint)
+}
+
+const restartHint = "A restart resets all package variables, including those of libraries. " +
+	"If the test itself causes the difference, call smtest.OneProcess(t)"
+
+// restart runs in the child process, and adds the results to the report.
+func (c *check) restart(order *restartOrder, report *processReport) error {
+	// Drawing the commands reveals their declarations, which the machine needs.
+	c.drawRequests(func(i int) []byte { return order.Answers[min(i, len(order.Answers)-1)] })
+	c.told, report.Commands = c.requests, c.identity()
+	r, err := c.restored(order.Snapshot)
+	if err != nil {
+		return err
+	}
+	for _, step := range order.Steps {
+		answer, err := r.execute(statemachine.Request{Command: step.Command, IsRead: step.IsRead}, step.Meta)
+		if err != nil {
+			return err
+		}
+		report.Answers = append(report.Answers, bytes.Clone(answer))
+	}
+	report.State, err = r.write()
+	return err
+}
