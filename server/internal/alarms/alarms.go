@@ -166,6 +166,8 @@ func (a *Clock) takeDue() (groups []*node.Group, wait time.Duration) {
 	for id, at := range a.mu.due {
 		g := a.backend.Group(id) // nil = it is about to start, or was removed
 		if g != nil && g.Leader() != a.backend.Config.Node.ID {
+			// This node may become the leader in the meantime, so check again at the deadline, and periodically after it.
+			wait = min(wait, max(at.Sub(now), alarmPause))
 			at = at.Add(a.followerDelay())
 		}
 		if left := at.Sub(now); left > 0 {
