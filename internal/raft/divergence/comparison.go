@@ -33,6 +33,8 @@ type Checksums struct {
 	// Responses and States are in log order.
 	Responses []responseSum `json:"answers,omitempty"`
 	States    []stateSum    `json:"states,omitempty"`
+	// Timers reports for each declared statemachine.Timer whether it has pending timers.
+	Timers map[string]bool `json:"timers,omitempty"`
 }
 
 // hasState reports whether there is a checksum of a state.
@@ -60,7 +62,7 @@ type replicaPair struct {
 // comparison accumulates the results of the exchanges with one peer.
 type comparison struct {
 	pair replicaPair
-	// incompatible is set if the peer cannot compare, or has another Checksums.Program.
+	// incompatible is set if the peer cannot compare, or has another Checksums.Program with the same number of timers.
 	incompatible bool
 	// otherBinary is set if the peer has another Checksums.Build.
 	otherBinary bool
@@ -92,18 +94,26 @@ type mismatch struct {
 
 // update compares the checksums of one exchange.
 func (c *comparison) update(own, other *Checksums, now time.Time) {
-	if c.incompatible = other == nil || other.Program != own.Program; c.incompatible {
+	if c.incompatible = other == nil; c.incompatible {
 		return
 	}
-	// A new build may correct a response, and no client receives a replayed response. Both are harmless if the states stay equal.
 	c.otherBinary = own.Build != other.Build
-	c.compareResponses(own.Responses, other.Responses, func(replayed bool) bool {
-		if c.otherBinary {
-			return replayed || own.hasState() || other.hasState()
-		}
-		return replayed && (own.hasCompleteState() || other.hasCompleteState())
-	})
-	c.compareStates(own.States, other.States)
+	switch {
+	case own.Program == other.Program:
+		// A new build may correct a response, and no client receives a replayed response. Both are harmless if the states stay equal.
+		c.compareResponses(own.Responses, other.Responses, func(replayed bool) bool {
+			if c.otherBinary {
+				return replayed || own.hasState() || other.hasState()
+			}
+			return replayed && (own.hasCompleteState() || other.hasCompleteState())
+		})
+		c.compareStates(own.States, other.States)
+	case len(own.Timers) != len(other.Timers):
+		c.compareTimers(own, other)
+	default:
+		c.incompatible = true
+		return
+	}
 	c.comparedAt, c.comparedUpTo = now, max(c.comparedUpTo, min(own.Applied, other.Applied))
 	if own.hasSameCommands(other) {
 		c.settledAt = own.Applied

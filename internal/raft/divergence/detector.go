@@ -187,7 +187,7 @@ func (g *Group) collect(after uint64, other *Checksums) *Checksums {
 		g.program = value.Mix(g.detector.commands, value.Form(stateTypeOf(m)))
 	}
 	own := &Checksums{Program: g.program, Build: g.detector.build, Applied: applied, Since: m.unchangedSince(applied),
-		Responses: slices.Clone(m.responsesAfter(after)), States: slices.Clone(m.states)}
+		Responses: slices.Clone(m.responsesAfter(after)), States: slices.Clone(m.states), Timers: m.pendingTimers()}
 	if other == nil || own.hasSameCommands(other) {
 		own.States = append(own.States, m.stateAt(applied))
 	}
