@@ -33,6 +33,9 @@ func NewCommands[S any](commands ...On[S]) (*Commands[S], error) {
 	if err == nil && c.usesTimers(reflect.TypeFor[S]()) {
 		return nil, fmt.Errorf("statemachine: %w", errTimersUnsupported)
 	}
+	if err == nil && c.usesOutbox(reflect.TypeFor[S]()) {
+		return nil, fmt.Errorf("statemachine: %w", errOutboxUnsupported)
+	}
 	return c, err
 }
 

@@ -31,7 +31,7 @@ func NewMachine[S any](newState func() S, commands ...On[S]) (Machine, error) {
 	if err := errors.Join(err, m.initState()); err != nil {
 		return nil, err
 	}
-	if err := m.initSchedule(); err != nil {
+	if err := errors.Join(m.initSchedule(), m.initEffects()); err != nil {
 		return nil, fmt.Errorf("statemachine: %w", err)
 	}
 	return m, nil
@@ -52,6 +52,8 @@ type machine[S any] struct {
 	freezer *value.Freezer
 	// schedule holds the Timers fields of the state, if any.
 	schedule schedule
+	// effects has one element for each Outbox field of the state.
+	effects []*boundEffect[S]
 }
 
 var _ Machine = (*machine[*struct{}])(nil)
@@ -86,6 +88,9 @@ func (m *machine[S]) Apply(meta Meta, command []byte) ([]byte, error) {
 		defer m.freezer.Unlock()
 	}
 	defer m.tracker.AfterCommand()
+	for _, e := range m.effects {
+		e.attach(m.state) // a restore or the previous command may have replaced the field
+	}
 	if len(m.schedule.fields) > 0 {
 		m.fireTimers(meta)
 	}

@@ -74,6 +74,8 @@ type Meta struct {
 	// during a leader change. Time is close to wall-clock time as long as a majority of members have accurate clocks. If a majority
 	// of clocks jump ahead, Time stays ahead even after they are corrected.
 	Time time.Time
+	// Group is the ID of the Raft group that applies the command.
+	Group uint64
 }
 
 // StateMachine is a state machine with commands of type C and responses of type R.

@@ -28,6 +28,8 @@ type Declaration struct {
 
 	// IsInternal marks a declaration that clients can neither call nor list, such as a timer.
 	IsInternal bool
+	// Effect is set if the declaration is an effect. The declared write records its results.
+	Effect *Effect
 
 	args, answer *value.Type
 	clientArgs   *value.Type  // args without the user field

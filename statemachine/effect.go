@@ -1,0 +1,206 @@
+package statemachine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed"
+)
+
+// EffectOf is a call to another system, with arguments of type A and results of type R, in a service whose state has type S.
+// [Effect] creates one.
+type EffectOf[S, A, R any] struct {
+	outbox func(S) *Outbox[A]
+	done   func(S, Meta, A, R, error)
+	// record and list are the internal write and read. Both have the name of the effect.
+	record *Command[S, effectRecord[R], struct{}]
+	list   *Command[S, typed.Selection, []selectedItem[A]]
+}
+
+// effectRecord is the argument of an effect's internal write. It is part of the log format.
+type effectRecord[R any] struct {
+	Key     string
+	Result  R
+	Failure *typed.Failure
+	// Resume is the generation in which an operator resumes effects. If it is set, the other fields are zero.
+	Resume string
+}
+
+const (
+	effectConcurrency    = 64
+	effectConcurrencyMax = 10_000
+	effectTimeout        = 30 * time.Second
+	// failureBytesMax limits the message of a permanent error in the log.
+	failureBytesMax = 1 << 10
+)
+
+// Effect declares the call that is made for each item of an [Outbox]. outbox returns the address of the state's field.
+// [EffectOf.Bind] supplies the function that makes the call.
+//
+// The first result that reaches the log removes the item and calls done; later results are ignored. Like a write, done runs
+// on every replica and must be deterministic. err is nil unless the call returned a [Permanent] error. Results are stored in
+// the log, so R must stay compatible like the arguments of a [Command].
+func Effect[S, A, R any](name string, outbox func(state S) *Outbox[A],
+	done func(state S, meta Meta, args A, result R, err error)) *EffectOf[S, A, R] {
+	e := &EffectOf[S, A, R]{outbox: outbox, done: done}
+	e.record = Write(name, e.applyRecord).Frees()
+	e.list = Read(name, func(state S, s typed.Selection) ([]selectedItem[A], error) { return outbox(state).selectItems(s), nil })
+	d := e.Declaration()
+	d.Source, d.Func, d.IsInternal = e, done, true
+	d.Effect = &typed.Effect{
+		Concurrency: effectConcurrency,
+		Timeout:     effectTimeout,
+		Backlog:     func(state any) typed.Backlog { return outbox(state.(S)).backlog() },
+		Fetch:       e.fetch,
+		Result: func(key string, result any, failure error) (any, error) {
+			r, _ := result.(R) // nil stands for the zero value
+			return e.encodeResult(key, r, failure)
+		},
+		Resume: func(generation string) ([]byte, error) {
+			request, err := e.record.With(effectRecord[R]{Resume: generation})
+			return request.Command, err
+		},
+	}
+	return e
+}
+
+// Limit sets how many attempts run at once on a node (1 to 10,000; the default is 64), and the time after which the context of
+// an attempt expires (the default is 30 seconds). Call it before Bind. Limit returns e.
+func (e *EffectOf[S, A, R]) Limit(concurrency int, timeout time.Duration) *EffectOf[S, A, R] {
+	effect := e.Declaration().Effect
+	effect.Concurrency, effect.Timeout = concurrency, timeout
+	return e
+}
+
+// Bind returns a copy of the effect that calls run for each item. Pass the copy to server.Typed; a server does not start with
+// an unbound effect.
+//
+// The leader of the group calls run at least once per item, concurrently and in no particular order. Attempts for one item
+// can overlap after a leader change, so the receiver must deduplicate by key. Errors, timeouts and panics are retried with
+// backoff until run returns nil or a [Permanent] error.
+//
+// run must return when ctx is done, which happens after the timeout or when the node loses leadership. caller sends commands
+// to the item's group.
+func (e *EffectOf[S, A, R]) Bind(run func(ctx context.Context, caller Caller, key string, args A) (R, error)) On[S] {
+	d := e.Declaration()
+	bound := Effect(d.Name, e.outbox, e.done).Limit(d.Effect.Concurrency, d.Effect.Timeout)
+	if run == nil {
+		return bound
+	}
+	bound.Declaration().Effect.Run = func(ctx context.Context, caller any, item typed.Item) ([]byte, error) {
+		result, err := run(ctx, caller.(Caller), item.Key, item.Args.(A))
+		if err != nil && !isPermanent(err) {
+			return nil, err
+		}
+		request, err := bound.encodeResult(item.Key, result, err)
+		return request.Command, err
+	}
+	return bound
+}
+
+// Declaration describes the effect.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+func (e *EffectOf[S, A, R]) Declaration() *typed.Declaration { return e.record.declaration }
+
+// Permanent marks an error of an effect as its result, so that the effect is not retried. Use it only if the other system has
+// definitely rejected the call. An error that wraps context.Canceled or context.DeadlineExceeded is retried despite the mark,
+// because its outcome is unknown. Permanent(nil) is nil.
+//
+// The result handler receives the first KiB of the message, and the code of an error declared with [NewError].
+func Permanent(err error) error {
+	if err == nil {
+		return nil
+	}
+	return permanentError{err}
+}
+
+type permanentError struct{ error }
+
+func (e permanentError) Unwrap() error { return e.error }
+
+func isPermanent(err error) bool {
+	_, isMarked := errors.AsType[permanentError](err)
+	return isMarked && !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded)
+}
+
+func (e *EffectOf[S, A, R]) encodeResult(key string, result R, err error) (Request, error) {
+	failure := failureOf(err)
+	if failure != nil {
+		failure.Text = strings.ToValidUTF8(failure.Text[:min(len(failure.Text), failureBytesMax)], "")
+	}
+	return e.record.With(effectRecord[R]{Key: key, Result: result, Failure: failure})
+}
+
+func (e *EffectOf[S, A, R]) applyRecord(state S, meta Meta, r effectRecord[R]) (struct{}, error) {
+	if r.Resume != "" {
+		e.outbox(state).resume(r.Resume)
+	} else if args, isPending := e.outbox(state).take(r.Key); isPending {
+		var err error
+		if r.Failure != nil {
+			err = &Error{code: r.Failure.Code, text: r.Failure.Text}
+		}
+		e.done(state, meta, args, r.Result, err)
+	}
+	return struct{}{}, nil
+}
+
+// fetch implements typed.Effect.Fetch. The items are encoded and decoded, so they share no memory with the state.
+func (e *EffectOf[S, A, R]) fetch(read func([]byte) ([]byte, error), s typed.Selection) ([]typed.Item, error) {
+	request, err := e.list.With(s)
+	if err != nil {
+		return nil, err
+	}
+	response, err := read(request.Command)
+	if err != nil {
+		return nil, err
+	}
+	selected, err := e.list.DecodeResponse(response)
+	if err != nil {
+		return nil, err
+	}
+	items := make([]typed.Item, len(selected))
+	for i, item := range selected {
+		items[i] = typed.Item{ID: item.ID, Key: item.Key, Args: item.Args}
+	}
+	return items, nil
+}
+
+func (e *EffectOf[S, A, R]) bind() (binding[S], error) {
+	d := e.Declaration()
+	if e.outbox == nil || e.done == nil {
+		return nil, fmt.Errorf("effect %s was declared with a nil function", d.Name)
+	}
+	if n := d.Effect.Concurrency; n < 1 || n > effectConcurrencyMax || d.Effect.Timeout <= 0 {
+		return nil, fmt.Errorf("effect %s: Limit(%d, %v): want a concurrency of 1 to %d and a positive timeout",
+			d.Name, n, d.Effect.Timeout, effectConcurrencyMax)
+	}
+	record, recordErr := e.record.bind()
+	list, listErr := e.list.bind()
+	attach := func(state S) any {
+		o := e.outbox(state)
+		if o != nil {
+			o.name = d.Name
+		}
+		return o
+	}
+	return &boundEffect[S]{binding: record, list: list, declaration: d, attach: attach}, errors.Join(recordErr, listErr)
+}
+
+// boundEffect applies the internal write of an effect, and serves its internal read.
+type boundEffect[S any] struct {
+	binding[S]
+	list        binding[S]
+	declaration *typed.Declaration
+	// attach gives the effect's outbox its name, and returns a pointer to the outbox.
+	attach func(state S) (outbox any)
+}
+
+func (b *boundEffect[S]) query(state S, args []byte) ([]byte, error) {
+	return b.list.query(state, args)
+}
+
+func (b *boundEffect[S]) declared() *typed.Declaration { return b.declaration }

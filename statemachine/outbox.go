@@ -1,0 +1,159 @@
+package statemachine
+
+import (
+	"fmt"
+	"iter"
+	"reflect"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/value"
+)
+
+// Outbox holds pending calls to another system, with arguments of type A. A command adds an item, the leader makes the call,
+// and the result removes the item; see [Effect]. The zero value is empty and ready to use.
+//
+// An Outbox must be an exported field of an in-memory state that Connect encodes, or of a struct nested in it. Do not copy or
+// assign an Outbox.
+type Outbox[A any] struct {
+	// name is the name of the effect. It is not stored: the machine sets it before each command.
+	name string
+	// entries holds the header and the items, by ID. The header is not a separate field, because a change outside a Map
+	// would re-evaluate every watched read.
+	//
+	// An item's ID is the replicated time of Add in Unix nanoseconds, plus the smallest counter that makes it greater than
+	// all earlier IDs.
+	entries Map[int64, outboxEntry[A]]
+}
+
+// outboxEntry is an item or the header of an Outbox. It is part of the snapshot format.
+type outboxEntry[A any] struct {
+	// Key and Args are set in an item.
+	Key  string
+	Args A
+	// LastID and Resumed are set in the header. See typed.Backlog for Resumed.
+	LastID  int64
+	Resumed string
+}
+
+const (
+	// outboxHeader is the ID of the header. The header exists whenever an item does.
+	outboxHeader = 0
+	// outboxLimit is the number of items at which an Outbox is full.
+	outboxLimit = 100_000
+)
+
+// Add adds an item and returns its key, which every attempt receives. The key consists of the effect's name, the group, the
+// replicated time and a counter, and is never reused. The command must not modify memory that args refers to afterwards.
+func (o *Outbox[A]) Add(meta Meta, args A) (key string) {
+	now := max(meta.Time.UnixNano(), 0)
+	header := o.entries.At(outboxHeader)
+	header.LastID = max(header.LastID+1, now)
+	key = fmt.Sprintf("%s-%d-%d-%d", o.name, meta.Group, now, header.LastID-now)
+	o.entries.Set(outboxHeader, header)
+	o.entries.Set(header.LastID, outboxEntry[A]{Key: key, Args: args})
+	return key
+}
+
+// Len returns the number of pending items.
+func (o *Outbox[A]) Len() int { return max(o.entries.Len()-1, 0) }
+
+// Full reports whether the outbox holds 100,000 items or more. Commands that accept new work should check it and return an
+// error. Add itself never fails, because a timer or a result handler has no caller to reject.
+func (o *Outbox[A]) Full() bool { return o.Len() >= outboxLimit }
+
+// All yields the keys and arguments of the pending items, oldest first.
+func (o *Outbox[A]) All() iter.Seq2[string, A] {
+	return func(yield func(string, A) bool) {
+		for _, item := range o.entries.From(outboxHeader + 1) {
+			if !yield(item.Key, item.Args) {
+				return
+			}
+		}
+	}
+}
+
+// DeleteFunc removes the items for which del returns true, without calling the result handler. An attempt that has already
+// started continues, and its result is ignored.
+func (o *Outbox[A]) DeleteFunc(del func(key string, args A) bool) {
+	o.entries.DeleteFunc(func(id int64, item outboxEntry[A]) bool { return id != outboxHeader && del(item.Key, item.Args) })
+}
+
+// take removes the item with the given key, and returns its arguments.
+func (o *Outbox[A]) take(key string) (args A, ok bool) {
+	parts := strings.Split(key, "-")
+	var id int64
+	for _, part := range parts[max(len(parts)-2, 0):] { // the time and the counter
+		n, _ := strconv.ParseInt(part, 10, 64) // a malformed key fails the comparison below
+		id += n
+	}
+	item, ok := o.entries.Get(id)
+	if !ok || id == outboxHeader || item.Key != key {
+		return args, false
+	}
+	o.entries.Delete(id)
+	return item.Args, true
+}
+
+func (o *Outbox[A]) resume(generation string) {
+	header := o.entries.At(outboxHeader)
+	header.Resumed = generation
+	o.entries.Set(outboxHeader, header)
+}
+
+// selectedItem is a typed.Item that can be encoded.
+type selectedItem[A any] struct {
+	ID   int64
+	Key  string
+	Args A
+}
+
+func (o *Outbox[A]) selectItems(s typed.Selection) (items []selectedItem[A]) {
+	add := func(id int64, item outboxEntry[A]) {
+		if s.OnlyIDs {
+			item = outboxEntry[A]{}
+		}
+		items = append(items, selectedItem[A]{id, item.Key, item.Args})
+	}
+	for id, item := range o.entries.From(s.After + 1) {
+		if len(items) == s.Limit {
+			break
+		}
+		add(id, item)
+	}
+	for _, id := range s.IDs {
+		if item, ok := o.entries.Get(id); ok {
+			add(id, item)
+		}
+	}
+	return items
+}
+
+// backlog reads the tree directly, because it runs between commands, without the lock of the freezer.
+func (o *Outbox[A]) backlog() typed.Backlog {
+	tree := &o.entries.tree
+	_, header, _ := tree.Min()
+	b := typed.Backlog{Resumed: header.elem.Resumed}
+	if oldest, _, ok := tree.GetAt(1); ok {
+		b.Len, b.Oldest = tree.Len()-1, time.Unix(0, oldest)
+		b.NewestID, _, _ = tree.Max()
+	}
+	return b
+}
+
+// Stored gives the snapshot encoder access to the content of the outbox.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+func (o *Outbox[A]) Stored() value.Sorted {
+	return storedOutbox[A]{stored[int64, outboxEntry[A]]{&o.entries}}
+}
+
+// storedOutbox makes an Outbox encode, freeze and track reads like its Map.
+type storedOutbox[A any] struct{ stored[int64, outboxEntry[A]] }
+
+func (s storedOutbox[A]) Types() (of, key, elem reflect.Type) {
+	_, key, elem = s.stored.Types()
+	return reflect.TypeFor[Outbox[A]](), key, elem
+}
