@@ -27,7 +27,8 @@ func TestUpgradeCheck(t *testing.T) {
 			}
 		}
 	}
-	says(expect(t, 0, "upgrade", "check", seats, at), "do not use:\n", `  - the command "acquire"`+"\n",
+	says(expect(t, 1, "upgrade", "check", seats, at), `in the response to "holder", the JSON name of Owner`, `"acquire" was removed`)
+	says(expect(t, 0, "upgrade", "check", seats, at, "--allow-breaking"), "do not use:\n", `  - the command "acquire"`+"\n",
 		"rollback remains possible until:\n", `" is used`)
 
 	conn, err := proctest.Dial(c.Nodes[0].Client)
