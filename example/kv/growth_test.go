@@ -196,7 +196,12 @@ func BenchmarkGrowth(b *testing.B) {
 		b.Run(row+" "+complexity, func(b *testing.B) {
 			fastest := slices.Repeat([]time.Duration{math.MaxInt64}, len(inputs))
 			defer debug.SetGCPercent(debug.SetGCPercent(400))
-			for b.Loop() {
+			for round := 0; b.Loop(); round++ {
+				// Let the later rounds reuse memory. Otherwise only the large inputs may pay for page faults, which cost
+				// several times as much as copying a page.
+				if round == 10 {
+					runtime.GC()
+				}
 				for i, in := range inputs {
 					_, took := timeRow(b, copyOf(in.base), row, in.n, in.m)
 					fastest[i] = min(fastest[i], took)
