@@ -19,6 +19,9 @@ import (
 // If ctx is done first, the error reports how many groups this node still leads. If the node is closed first, Drain
 // returns [ErrClosed].
 func (n *Node) Drain(ctx context.Context) error {
+	if before := n.options.BeforeTransfer; before != nil {
+		defer before(ctx, 0)()
+	}
 	ticker := time.NewTicker(n.options.Tick)
 	defer ticker.Stop()
 	for {
@@ -98,6 +101,9 @@ func (g *Group) askLeader(ctx context.Context, r controlRequest) (a controlRespo
 
 // serveTransfer runs on the leader. It transfers the leadership, and returns when the result is known.
 func (g *Group) serveTransfer(ctx context.Context, to uint64) error {
+	if before := g.node.options.BeforeTransfer; before != nil {
+		defer before(ctx, g.id)()
+	}
 	done := make(chan error, 1)
 	if !g.drive.Transfer(to, func(err error) { done <- err }) {
 		return ErrClosed

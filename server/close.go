@@ -23,8 +23,8 @@ func (s *Server) Done() <-chan struct{} { return s.backend.Node.Done() }
 // Err returns the error that caused the node to fail, or nil.
 func (s *Server) Err() error { return s.backend.Node.Err() }
 
-// Close stops accepting connections, waits up to five seconds for commands in flight, and shuts the server down. All
-// acknowledged writes are already durable.
+// Close waits up to three seconds for running effects. It then stops accepting connections, waits up to five seconds for
+// commands in flight, and shuts the server down. All acknowledged writes are already durable.
 //
 // Close returns within ten seconds. If a state machine call or a disk operation is still running by then, the error matches
 // [context.DeadlineExceeded]. The shutdown continues in the background, and the data directory stays locked until it
@@ -58,9 +58,10 @@ func (s *Server) beginClose() <-chan struct{} {
 }
 
 func (s *Server) close() error {
+	s.balancer.Stop()
+	s.effects.Stop() // before leadership moves, so that the next leader does not repeat running effects
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
 	defer cancel()
-	s.balancer.Stop()
 	s.backend.Guard.Close()
 	if s.backend.IsOpen() && s.hasOtherVoters() {
 		s.handOver()

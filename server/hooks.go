@@ -6,6 +6,7 @@ import (
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/server/internal/alarms"
 	"github.com/connectraft/connect/server/internal/announce"
+	"github.com/connectraft/connect/server/internal/effects"
 	"github.com/connectraft/connect/server/internal/follow"
 	"github.com/connectraft/connect/server/internal/outcomes"
 	"github.com/connectraft/connect/server/internal/waiting"
@@ -28,6 +29,8 @@ type hookedMachine struct {
 	alarm *alarms.Hook
 	// watches marks watched reads as stale.
 	watches *follow.Hook
+	// effects reports the backlog of each outbox to the effect runner.
+	effects *effects.Hook
 	// outcomes records whether each write succeeded, and checks the record during replay.
 	outcomes *outcomes.Hook
 
@@ -49,6 +52,7 @@ func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {
 		blocking: waiting.NewHook(s.service.commands, machine),
 		alarm:    s.alarms.NewHook(group, machine),
 		watches:  s.backend.Follow.NewHook(group, machine),
+		effects:  s.effects.NewHook(group, machine),
 		outcomes: s.outcomes.NewHook(group),
 		dropped:  s.record.DroppedBy(s.types),
 	}, nil
@@ -78,6 +82,9 @@ func (m *hookedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, e
 	}
 	if m.watches != nil {
 		m.watches.AfterApply(meta.Index)
+	}
+	if m.effects != nil {
+		m.effects.Update()
 	}
 	return response, err
 }
@@ -110,6 +117,9 @@ func (m *hookedMachine) Restore(r io.Reader) error {
 	}
 	if m.watches != nil {
 		m.watches.AfterRestore()
+	}
+	if m.effects != nil {
+		m.effects.Update()
 	}
 	return err
 }

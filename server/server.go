@@ -21,6 +21,7 @@ import (
 	"github.com/connectraft/connect/server/internal/boot"
 	"github.com/connectraft/connect/server/internal/clientport"
 	"github.com/connectraft/connect/server/internal/databases"
+	"github.com/connectraft/connect/server/internal/effects"
 	"github.com/connectraft/connect/server/internal/frames"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/httpapi"
@@ -47,6 +48,7 @@ type Server struct {
 
 	alarms   *alarms.Clock
 	balancer *balance.Balancer
+	effects  *effects.Runner
 	outcomes *outcomes.Recorder // nil for a RESP service
 
 	logReferencesOnce sync.Once // see logFreezes
@@ -86,6 +88,9 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	if service.err != nil {
 		return nil, service.err
 	}
+	if err := service.checkEffectsBound(); err != nil {
+		return nil, err
+	}
 	if err := checkConfig(cfg); err != nil {
 		return nil, err
 	}
@@ -95,6 +100,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	s := &Server{backend: b, service: service, options: o, flushLog: flushLog}
 	s.alarms = alarms.New(b)
 	s.balancer = balance.NewBalancer(b)
+	s.effects = effects.New(b, service.effects(), service.whileLeader, s.Group)
 	if err := s.start(ctx); err != nil {
 		return nil, errors.Join(err, s.closeAndWait())
 	}
@@ -119,7 +125,7 @@ func (s *Server) start(ctx context.Context) error {
 		return err
 	}
 	s.admin = adminport.New(b, admin, adminport.Options{CheckGroup: s.service.checkGroup, CheckProgram: s.checkProgram,
-		OnDrain: s.balancer.Pause, Level: s.options.Level, Clients: func() adminport.ClientPort { return s.clients }})
+		OnDrain: s.balancer.Pause, Effects: s.effects, Level: s.options.Level, Clients: func() adminport.ClientPort { return s.clients }})
 	s.admin.Start()
 	if err := s.awaitFreePort(ctx, s.options.ClientListener, "client", self.Client, self.ListenClient); err != nil {
 		return err
@@ -149,6 +155,7 @@ func (s *Server) start(ctx context.Context) error {
 	}
 	s.alarms.Start()
 	s.balancer.Start()
+	s.effects.Start()
 	b.MarkServing()
 	return nil
 }
@@ -221,7 +228,10 @@ func (s *Server) nodeOptions() node.Options {
 		Responses:        b.Responses,
 		Observer:         b.Observer(),
 		Allocates:        b.Commands.Allocates(b.Heap.Limit()),
-		Frees:            func(command []byte) bool { return b.Commands.Frees(command) || databases.Commands.Frees(command) },
+		BeforeTransfer:   s.effects.Hold,
+		Frees: func(command []byte) bool {
+			return b.Commands.Frees(command) || databases.Commands.Frees(command) || s.service.internalFrees(command)
+		},
 	}
 	for _, m := range c.Members {
 		member := backend.NodeMember(m)

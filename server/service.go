@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -32,6 +33,8 @@ type Service struct {
 
 	// internal holds the declarations that clients cannot use. They are not in commands, so no port can find them.
 	internal []*typed.Declaration
+	// whileLeader is the function passed to WhileLeader, or nil.
+	whileLeader func(context.Context, statemachine.Caller)
 	// flags holds the program's own flags, or nil.
 	flags *flag.FlagSet
 }
@@ -48,6 +51,9 @@ func (s Service) NewMachine() (statemachine.Machine, error) {
 // commandSignatures returns what a node reports to the others about its commands.
 func (s Service) commandSignatures() map[string]string {
 	forms := s.commands.Forms()
+	for _, d := range s.effects() {
+		forms[d.Name] = d.Shape()
+	}
 	if s.databaseCount > 0 {
 		forms[databases.Feature] = "1"
 	}
@@ -164,6 +170,9 @@ func fits[R any](machine statemachine.StateMachine[Command, R], table commands.T
 	}
 	if typed.Contains(reflect.TypeOf(machine), "Timers") {
 		return errors.New("server: statemachine.Timers requires a typed service: implement statemachine.Waker instead")
+	}
+	if typed.Contains(reflect.TypeOf(machine), "Outbox") {
+		return errors.New("server: statemachine.Outbox requires a typed service")
 	}
 	if _, ok := machine.(statemachine.Querier[Command, R]); ok {
 		return nil

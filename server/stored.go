@@ -38,6 +38,9 @@ func (s Service) storedTypes() *stored.Types {
 			types.Writes[name] = d.Layout()
 		}
 	}
+	for _, d := range s.effects() {
+		types.Writes[d.Name] = d.Layout()
+	}
 	return &types
 }
 

@@ -141,6 +141,7 @@ type Group struct {
 	Differences   []Difference       `json:"differences,omitempty"`
 	Membership    Membership         `json:"membership"`
 	Transfers     []SnapshotTransfer `json:"transfers,omitempty"` // of snapshots, to this node and from it
+	Effects       []Effect           `json:"effects,omitempty"`
 }
 
 // Difference says how another member's replica of a group differs from that of this node.

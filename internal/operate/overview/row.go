@@ -50,6 +50,8 @@ type Row struct {
 	Odd     bool   `json:"odd,omitempty"`
 	// Slow is set while the member is much slower than a majority. It is not healthy then if it leads.
 	Slow *admin.Slow `json:"slow,omitempty"`
+	// Effects describes the outboxes of the group.
+	Effects []admin.Effect `json:"effects,omitempty"`
 
 	differsIn   uint64 // the group that Differs is about
 	inRollout   bool   // the diverged members of that group run different binaries
@@ -234,6 +236,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 		r.LogBytes, r.SnapshotIndex, r.SnapshotBytes = g.LogBytes, g.SnapshotIndex, g.SnapshotBytes
 		r.SnapshotAge, r.SnapshotTook, r.Standstill = g.SnapshotAge, g.SnapshotTook, g.Standstill
 		r.Transfers, r.needsRepair = g.Transfers, needsRepair(g)
+		r.Effects = g.Effects
 		if s.State == admin.StateServing || s.State == admin.StateNotReady {
 			r.Role = g.Role
 		}

@@ -33,6 +33,7 @@ func (a *Port) operations() http.Handler {
 	mux.HandleFunc("POST /v1/members", a.postMembers)
 	mux.HandleFunc("POST /v1/transfer", a.postTransfer)
 	mux.HandleFunc("POST /v1/drain", a.postDrain)
+	mux.HandleFunc("POST /v1/effects/resume", a.postResumeEffects)
 	mux.HandleFunc("POST /v1/snapshots", a.postSnapshot)
 	mux.HandleFunc("POST /v1/upgrade/check", a.postUpgradeCheck)
 	mux.HandleFunc("POST /v1/backup", a.postBackup)

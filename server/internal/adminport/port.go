@@ -47,6 +47,8 @@ type Options struct {
 	Clients func() ClientPort
 	// OnDrain is called before the node hands its leaderships over for an operator.
 	OnDrain func()
+	// Effects reports and resumes the effects of the service.
+	Effects Effects
 	// Level is the level of the log; nil = operators cannot change it.
 	Level *slog.LevelVar
 }

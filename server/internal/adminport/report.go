@@ -108,6 +108,7 @@ func (a *Port) report(only uint64) *admin.Status {
 		}
 		report := groupReport(g, &status, notReady)
 		report.LogBytes = bytes[report.Group]
+		report.Effects = a.options.Effects.Status(report.Group)
 		st.Groups = append(st.Groups, report)
 	}
 	cluster := a.backend.Node.Cluster() // after the groups: a status with data and no UUID would pass for that of an earlier release

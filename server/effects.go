@@ -1,0 +1,46 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// WhileLeader returns a copy of the service that calls run in a new goroutine whenever the node becomes the leader of group 1.
+// ctx is canceled when the leadership ends or the server closes, and caller sends commands to group 1. If run panics, it is called
+// again after a second. If it returns, it is not called again in that term.
+//
+// WhileLeader does not provide mutual exclusion: two calls can overlap briefly during a leader change. Unlike effects, run is
+// not paused after a restore or recovery.
+func (s Service) WhileLeader(run func(ctx context.Context, caller statemachine.Caller)) Service {
+	if run == nil || s.whileLeader != nil {
+		s.err = errors.Join(s.err, errors.New("server: WhileLeader must be called at most once, with a non-nil function"))
+	}
+	s.whileLeader = run
+	return s
+}
+
+// effects returns the declarations of the service's effects.
+func (s Service) effects() []*typed.Declaration {
+	return slices.DeleteFunc(slices.Clone(s.internal), func(d *typed.Declaration) bool { return d.Effect == nil })
+}
+
+// checkEffectsBound returns an error for each unbound effect. Tests and offline tools run no effects, so they skip this check.
+func (s Service) checkEffectsBound() (err error) {
+	for _, d := range s.effects() {
+		if d.Effect.Run == nil {
+			err = errors.Join(err, fmt.Errorf("server: effect %s is unbound: pass the result of its Bind method to Typed", d.Name))
+		}
+	}
+	return err
+}
+
+// internalFrees reports whether a command is an internal write that is accepted near the memory limit, such as an effect's result.
+func (s Service) internalFrees(command []byte) bool {
+	name, _, err := typed.Split(command)
+	return err == nil && slices.ContainsFunc(s.internal, func(d *typed.Declaration) bool { return d.Frees && d.Name == string(name) })
+}

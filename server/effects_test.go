@@ -1,0 +1,324 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// courier is a service with one effect. It lists the results in the order in which they were applied.
+type courier struct {
+	Parcels statemachine.Outbox[string]
+	Results []string
+}
+
+var (
+	courierSend = statemachine.Write("send", func(c *courier, m statemachine.Meta, parcels []string) (int, error) {
+		for _, p := range parcels {
+			c.Parcels.Add(m, p)
+		}
+		return c.Parcels.Len(), nil
+	}).Frees()
+	courierClear = statemachine.Write("clear", func(c *courier, _ statemachine.Meta, _ struct{}) (int, error) {
+		c.Parcels.DeleteFunc(func(_, _ string) bool { return true })
+		return 0, nil
+	})
+	courierResults = statemachine.Read("results", func(c *courier, _ struct{}) ([]string, error) { return c.Results, nil })
+)
+
+const courierConcurrency, courierTimeout = 4, 10 * time.Second
+
+// recipient counts the attempts for each key.
+type recipient struct {
+	keys  sync.Map // of *atomic.Int64
+	total atomic.Int64
+}
+
+// courierService returns a service whose effect calls deliver with the number of the attempt. If deliver is nil, the effect is unbound.
+func courierService[R any](r *recipient, deliver func(ctx context.Context, parcel string, attempt int64) (R, error)) func() server.Service {
+	effect := statemachine.Effect("deliver", func(c *courier) *statemachine.Outbox[string] { return &c.Parcels },
+		func(c *courier, _ statemachine.Meta, parcel string, result R, err error) {
+			c.Results = append(c.Results, fmt.Sprintf("%s %v %v", parcel, result, err))
+		}).Limit(courierConcurrency, courierTimeout)
+	bound := effect.Bind(func(ctx context.Context, _ statemachine.Caller, key, parcel string) (R, error) {
+		r.total.Add(1)
+		attempts, _ := r.keys.LoadOrStore(key, new(atomic.Int64))
+		return deliver(ctx, parcel, attempts.(*atomic.Int64).Add(1))
+	})
+	if deliver == nil {
+		bound = effect
+	}
+	return func() server.Service {
+		return server.Typed(func() *courier { return new(courier) }, courierSend, courierClear, courierResults, bound)
+	}
+}
+
+// deliverByName fails as the parcel's name says. The result is the number of the attempt.
+func deliverByName(ctx context.Context, parcel string, attempt int64) (string, error) {
+	switch {
+	case parcel == "hang", parcel == "timeout" && attempt == 1:
+		<-ctx.Done()
+		return "", statemachine.Permanent(ctx.Err())
+	case parcel == "error" && attempt < 3:
+		return "", errors.New("unavailable")
+	case parcel == "panic" && attempt == 1:
+		panic("broken")
+	case parcel == "huge" && attempt == 1:
+		return strings.Repeat("x", 2*int(config.Default().Limits.Command)), nil
+	case parcel == "rejected":
+		return "-", statemachine.Permanent(errors.New("no such address"))
+	}
+	select {
+	case <-time.After(200 * time.Millisecond):
+	case <-ctx.Done():
+	}
+	return fmt.Sprint(attempt), ctx.Err()
+}
+
+func sendParcels(t *testing.T, c statemachine.Caller, parcels ...string) {
+	t.Helper()
+	if _, err := courierSend.Call(t.Context(), c, parcels); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func awaitResults(t *testing.T, c statemachine.Caller, want ...string) {
+	t.Helper()
+	var got []string
+	await(t, "all results are applied", func() bool {
+		time.Sleep(100 * time.Millisecond)
+		got, _ = courierResults.Call(t.Context(), c, struct{}{})
+		return len(got) >= len(want)
+	})
+	if slices.Sort(got); !slices.Equal(got, want) {
+		t.Fatalf("results are %q, want %q", got, want)
+	}
+}
+
+func leaderAmong(t *testing.T, nodes []*server.Server) (i int) {
+	t.Helper()
+	await(t, "a node leads", func() bool { i = slices.IndexFunc(nodes, (*server.Server).IsLeader); return i >= 0 })
+	return i
+}
+
+func TestEffectsAreRetriedUntilTheyHaveAResult(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		var r recipient
+		service := courierService(&r, deliverByName)
+		s, cfg := open(t, service, "")
+		sendParcels(t, s, "error", "huge", "ok", "panic", "rejected", "timeout")
+		want := []string{"error 3 <nil>", "huge 2 <nil>", "ok 1 <nil>", "panic 2 <nil>", "rejected - no such address", "timeout 2 <nil>"}
+		awaitResults(t, s, want...)
+		dial(t, cfg).expect("deliver\r\n", "-ERR unknown command 'deliver', with args beginning with: ")
+		if got, err := s.Refusals(t.Context(), courierService[int](&r, nil)()); !strings.Contains(fmt.Sprint(got), "deliver") {
+			t.Errorf("an upgrade that changes the result type got %q, %v", got, err)
+		}
+
+		// Replay repeats no effect, and results are accepted at the memory limit.
+		closeServer(t, s)
+		before := r.total.Load()
+		cfg.Limits.Memory = 1 << 10
+		s = serve(t, cfg, service)
+		runtime.GC()
+		await(t, "memory is full", func() bool { return statusOf(t, cfg).Memory.Full })
+		sendParcels(t, s, "when full")
+		awaitResults(t, s, append(want, "when full 1 <nil>")...)
+		if n := r.total.Load() - before; n != 1 {
+			t.Errorf("%d attempts after the restart, want 1", n)
+		}
+	})
+}
+
+func TestFailingEffectsDoNotStarveOthers(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		var r recipient
+		service := courierService(&r, deliverByName)
+		s, cfg := open(t, service, "")
+		sendParcels(t, s, "first")
+		awaitResults(t, s, "first 1 <nil>")
+		sendParcels(t, s, slices.Repeat([]string{"hang"}, 5000)...)
+		time.Sleep(time.Second)
+		if n := r.total.Load() - 1; n != courierConcurrency {
+			t.Fatalf("%d attempts are running, want %d", n, courierConcurrency)
+		}
+		closeServer(t, s)
+
+		s = serve(t, cfg, service)
+		time.Sleep(courierTimeout + time.Second)
+		begun := time.Now()
+		sendParcels(t, s, "ok")
+		awaitResults(t, s, "first 1 <nil>", "ok 1 <nil>")
+		if took := time.Since(begun); took > time.Second {
+			t.Errorf("a new item waited %v of virtual time", took)
+		}
+		e := statusOf(t, cfg).Groups[0].Effects[0]
+		if e.Pending != 5000 || e.OldestAge < courierTimeout.Seconds() || !strings.Contains(e.LastError, "deadline exceeded") {
+			t.Errorf("status is %+v", e)
+		}
+		if want := `connect_effects_pending{effect="deliver"} 5000`; !strings.Contains(metricsText(t, cfg, "/metrics"), want) {
+			t.Errorf("the metrics lack %s", want)
+		}
+
+		before := r.total.Load()
+		if _, err := courierClear.Call(t.Context(), s, struct{}{}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(courierTimeout + time.Second)
+		if n := r.total.Load() - before; n != 0 {
+			t.Errorf("%d attempts for deleted items", n)
+		}
+	})
+}
+
+func TestPlannedLeaderChangesRepeatNoEffect(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		var r recipient
+		configs, service := threeConfigs(t), courierService(&r, deliverByName)
+		nodes := serveAll(t, configs, service)
+		sendParcels(t, nodes[0], slices.Repeat([]string{"ok"}, 60)...)
+		for _, move := range []func(from, to int) error{
+			func(_, to int) error { return nodes[to].Node().Group(1).TransferLeadership(t.Context(), uint64(to+1)) },
+			func(from, _ int) error { return nodes[from].Node().Drain(t.Context()) },
+			func(from, _ int) error {
+				err := nodes[from].Close()
+				nodes[from] = serve(t, configs[from], service)
+				return err
+			},
+		} {
+			before := r.total.Load()
+			await(t, "an effect starts", func() bool { return r.total.Load() > before })
+			from := leaderAmong(t, nodes)
+			if err := move(from, (from+1)%3); err != nil {
+				t.Fatal(err)
+			}
+		}
+		awaitResults(t, nodes[0], slices.Repeat([]string{"ok 1 <nil>"}, 60)...)
+		if n := r.total.Load(); n != 60 {
+			t.Errorf("%d attempts for 60 items", n)
+		}
+	})
+}
+
+func TestLeaderWorkMovesWithLeadership(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		var r recipient
+		var calls, running atomic.Int64
+		nodes := serveAll(t, threeConfigs(t), func() server.Service {
+			return courierService(&r, deliverByName)().WhileLeader(func(ctx context.Context, c statemachine.Caller) {
+				if calls.Add(1) == 1 {
+					panic("broken")
+				}
+				running.Add(1)
+				defer running.Add(-1)
+				_, _ = courierSend.Call(ctx, c, []string{"leader"}) // the results show whether it was applied
+				<-ctx.Done()
+			})
+		})
+		const led = "leader 1 <nil>"
+		awaitResults(t, nodes[0], led)
+
+		// A slow effect does not prevent a transfer. The next leader repeats it with the same key.
+		sendParcels(t, nodes[0], "timeout")
+		await(t, "the effect starts", func() bool { return r.total.Load() == 2 })
+		next := (leaderAmong(t, nodes) + 1) % 3
+		if err := nodes[next].Node().Group(1).TransferLeadership(t.Context(), uint64(next+1)); err != nil {
+			t.Fatal(err)
+		}
+		awaitResults(t, nodes[0], led, led, "timeout 2 <nil>")
+		if n := running.Load(); n != 1 {
+			t.Errorf("%d WhileLeader functions are running", n)
+		}
+		leaveAlone(t, nodes, next)
+		await(t, "the function ends without a quorum", func() bool { return running.Load() == 0 })
+	})
+}
+
+func TestEffectResultWaitsForOlderMembers(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		type receipt struct{ ID, Fee int }
+		var r recipient
+		older := courierService(&r, func(context.Context, string, int64) (none struct{ ID int }, _ error) { return none, nil })
+		newer := courierService(&r, func(context.Context, string, int64) (receipt, error) { return receipt{1, 2}, nil })
+		configs := threeConfigs(t)
+		last := serve(t, configs[2], older)
+		s := serveAll(t, configs[:2], newer)[0]
+		if err := s.Node().Group(1).TransferLeadership(t.Context(), 1); err != nil {
+			t.Fatal(err)
+		}
+		sendParcels(t, s, "ok")
+		await(t, "the result waits", func() bool {
+			return strings.Contains(statusOf(t, configs[0]).Groups[0].Effects[0].LastError, "UPGRADING")
+		})
+		closeServer(t, last)
+		awaitResults(t, serve(t, configs[2], newer), "ok {1 2} <nil>")
+		if n := r.total.Load(); n != 1 {
+			t.Errorf("%d attempts, want 1", n)
+		}
+	})
+}
+
+func TestEffectsArePausedInEachNewGeneration(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		var r recipient
+		service := courierService(&r, deliverByName)
+		s, cfg := open(t, service, "")
+		awaitReady(t, s)
+		var want []string
+		for round := range int64(2) {
+			next := generation.New(generation.ID(s.Node().Generation()))
+			closeServer(t, s)
+			if err := generation.Write(cfg.Node.Data, next); err != nil {
+				t.Fatal(err)
+			}
+			s = serve(t, cfg, service)
+			sendParcels(t, s, "ok")
+			time.Sleep(time.Second)
+			if e := statusOf(t, cfg).Groups[0].Effects[0]; !e.Paused || r.total.Load() != round {
+				t.Fatalf("round %d: %d attempts, status %+v", round, r.total.Load(), e)
+			}
+			if status, body := operate(t, cfg, http.MethodPost, "/v1/effects/resume", "{}"); status != http.StatusOK {
+				t.Fatal(status, body)
+			}
+			want = append(want, "ok 1 <nil>")
+			awaitResults(t, s, want...)
+		}
+
+		// The decision survives a snapshot, and covers new groups.
+		if err := errors.Join(s.Snapshot(t.Context()), s.Close()); err != nil {
+			t.Fatal(err)
+		}
+		s = serve(t, cfg, service)
+		if err := s.CreateGroup(t.Context(), 2); err != nil {
+			t.Fatal(err)
+		}
+		sendParcels(t, s.Group(2), "ok")
+		awaitResults(t, s.Group(2), "ok 1 <nil>")
+	})
+}
+
+func TestUnboundEffectPreventsStartup(t *testing.T) {
+	t.Parallel()
+	if _, err := server.Open(anyPort(t), courierService[int](nil, nil)(), nil); err == nil || !strings.Contains(err.Error(), "deliver is unbound") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -1,0 +1,25 @@
+package adminport
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// Effects is the part of the effect runner that operators use.
+type Effects interface {
+	Status(group uint64) []admin.Effect
+	Resume(ctx context.Context) error
+}
+
+// postResumeEffects ends the pause of effects that follows a restore or recovery.
+func (a *Port) postResumeEffects(w http.ResponseWriter, r *http.Request) {
+	if err := decode(w, r, new(struct{})); err != nil {
+		answerError(w, err)
+		return
+	}
+	ctx, cancel := operationContext(r)
+	defer cancel()
+	answerDone(w, a.options.Effects.Resume(ctx))
+}

@@ -1,0 +1,30 @@
+package metrics
+
+import "github.com/prometheus/client_golang/prometheus"
+
+// Effect holds the metrics of one declared effect.
+type Effect struct {
+	Name               string
+	Pending            int
+	OldestAge          float64 // in seconds
+	LastError          int64   // in Unix seconds
+	Paused             bool
+	Attempts, Failures uint64
+}
+
+// AddEffects adds the metrics of effects. Each scrape calls collect once. Call AddEffects before Register.
+func (m *Metrics) AddEffects(collect func() []Effect) {
+	c := prometheus.CollectorFunc(func(metrics chan<- prometheus.Metric) {
+		for _, e := range collect() {
+			s := sample{metrics: metrics, label: "effect", value: e.Name}
+			s.gauge("connect_effects_pending", "Number of outbox items in the groups that this node leads.", float64(e.Pending))
+			s.gauge("connect_effects_oldest_age_seconds", "Age of the oldest outbox item in the groups that this node leads.", e.OldestAge)
+			s.gauge("connect_effects_last_error_timestamp_seconds", "Unix time of the effect's last error, or 0.", float64(e.LastError))
+			s.gauge("connect_effects_paused", "1 on a leader while effects are paused after a restore or recovery.", zeroOrOne(e.Paused))
+			s.counter("connect_effect_attempts_total", "Total number of attempts started on this node.", float64(e.Attempts))
+			s.counter("connect_effect_failures_total", "Total number of attempts that failed and will be retried.", float64(e.Failures))
+		}
+	})
+	m.own = append(m.own, c)
+	m.registry.MustRegister(c)
+}
