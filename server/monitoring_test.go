@@ -45,6 +45,8 @@ func TestThePageListsEveryMetric(t *testing.T) {
 			t.Fatal(err)
 		}
 		there, listed := metricsIn(metricsText(t, configs[0], "/metrics")), metricsOnThePage(t)
+		_, withEffects := open(t, courierService(new(recipient), deliverByName), "")
+		maps.Copy(there, metricsIn(metricsText(t, withEffects, "/metrics")))
 		for _, name := range slices.Sorted(maps.Keys(there)) {
 			if page, ok := listed[name]; !ok {
 				t.Errorf("%s lacks %s, %+v", monitoringPage, name, there[name])

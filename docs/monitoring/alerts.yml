@@ -252,3 +252,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is rejecting or canceling watches"
           description: "Raise limits.subscribers or limits.subscribed_bytes, or check for a watched read with a large response."
+
+      - alert: ConnectEffectsStuck
+        expr: max by (job, effect) (connect_effects_oldest_age_seconds unless connect_effects_paused == 1) > 600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An item of effect {{ $labels.effect }} has been pending for {{ $value | humanizeDuration }}"
+          description: "Run connect status for the last error, and check the receiving system."
+
+      - alert: ConnectEffectsPaused
+        expr: max by (job) (connect_effects_paused) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Effects are paused after a restore or recovery"
+          description: "Check the pending items, then run connect effects resume."

@@ -226,3 +226,19 @@ tests:
           - {labels: '{alertname="ConnectSubscribersNearLimit", instance="a"}', value: 1}
           - {labels: '{alertname="ConnectSubscribersNearLimit", instance="b"}', value: 1}
           - {labels: '{alertname="ConnectSubscribersRefused", instance="b"}', value: 1}
+
+  - name: a stuck, a healthy and a paused effect
+    interval: 1m
+    input_series:
+      - *up
+      - {series: 'connect_effects_oldest_age_seconds{job="connect", instance="a", effect="charge"}', values: "0+60x30"}
+      - {series: 'connect_effects_paused{job="connect", instance="a", effect="charge"}', values: "0x30"}
+      - {series: 'connect_effects_oldest_age_seconds{job="connect", instance="a", effect="mail"}', values: "2x30"}
+      - {series: 'connect_effects_oldest_age_seconds{job="connect", instance="b", effect="refund"}', values: "0+60x30"}
+      - {series: 'connect_effects_paused{job="connect", instance="b", effect="refund"}', values: "1x30"}
+    promql_expr_test:
+      - expr: count by (alertname, effect) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="ConnectEffectsStuck", effect="charge"}', value: 1}
+          - {labels: '{alertname="ConnectEffectsPaused"}', value: 1}
