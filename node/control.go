@@ -72,6 +72,8 @@ type controlRequest struct {
 
 	// ExtraSessions is set in opCommands if the sender supports apply.OpenExtraSession.
 	ExtraSessions bool `json:"extra_sessions,omitempty"`
+	// Features holds the rest of what the sender announces in opCommands.
+	Features features `json:"features,omitzero"`
 
 	// from is the sender's replica ID. The receiver sets it.
 	from uint64

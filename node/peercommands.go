@@ -34,6 +34,7 @@ type announcement struct {
 	commands map[string]string // as in Options.Commands
 
 	extraSessions bool // see controlRequest.ExtraSessions
+	features      features
 }
 
 // CommandMismatch describes a member that declares a command differently from this node.
@@ -65,7 +66,7 @@ func (p *peerCommands) announce(peer uint64) {
 	if len(p.node.options.Commands) == 0 {
 		return
 	}
-	r := controlRequest{Op: opCommands, Commands: p.node.options.Commands, ExtraSessions: true}
+	r := controlRequest{Op: opCommands, Commands: p.node.options.Commands, ExtraSessions: true, Features: p.node.ownFeatures()}
 	if err := p.node.control.notify(peer, 0, r); err != nil {
 		p.node.log.Debug("failed to announce supported commands to peer", "peer", peer, "error", err)
 	}
@@ -75,7 +76,7 @@ func (p *peerCommands) announce(peer uint64) {
 func (p *peerCommands) handleAnnouncement(peer uint64, r controlRequest) {
 	p.mu.Lock()
 	run, _ := p.node.drive.Peers.Run(peer)
-	p.mu.announced[peer] = announcement{run, p.node.drive.Peers.Ticks(), r.Commands, r.ExtraSessions}
+	p.mu.announced[peer] = announcement{run, p.node.drive.Peers.Ticks(), r.Commands, r.ExtraSessions, r.Features}
 	isLast, tellers := true, replicaid.Members(slices.Collect(maps.Keys(p.mu.announced)))
 	for _, m := range p.node.options.Members {
 		isLast = isLast && (slices.Contains(tellers, m.ID) || m.ID == p.node.options.ID)

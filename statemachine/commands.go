@@ -55,6 +55,7 @@ func newCommands[S any](commands ...On[S]) (*Commands[S], error) {
 		}
 		errs = append(errs, d.Err, err)
 	}
+	errs = append(errs, c.bindVersions(commands))
 	if len(commands) == 0 {
 		errs = append(errs, errors.New("a service needs at least one command"))
 	}

@@ -64,7 +64,7 @@ import (
 	"time"
 )
 
-// Meta is the log index and the replicated time of a command.
+// Meta describes the context of a command. It is the same on every replica and in every replay.
 type Meta struct {
 	// Index is the log index of the entry that carried the command. Several commands may share one entry, so Index
 	// never decreases but may repeat.
@@ -74,6 +74,8 @@ type Meta struct {
 	// during a leader change. Time is close to wall-clock time as long as a majority of members have accurate clocks. If a majority
 	// of clocks jump ahead, Time stays ahead even after they are corrected.
 	Time time.Time
+	// Version is the service version that was active at this point of the log. It is 1 until an [Upgrade] is activated.
+	Version int
 	// Group is the ID of the Raft group that applies the command.
 	Group uint64
 }

@@ -28,6 +28,8 @@ type Declaration struct {
 
 	// IsInternal marks a declaration that clients can neither call nor list, such as a timer.
 	IsInternal bool
+	// UpgradesTo and OldestVersion are the arguments of statemachine.Upgrade and statemachine.Oldest, or 0. See VersionsOf.
+	UpgradesTo, OldestVersion int
 	// Effect is set if the declaration is an effect. The declared write records its results.
 	Effect *Effect
 

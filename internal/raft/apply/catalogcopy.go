@@ -12,7 +12,7 @@ import (
 // ReadCatalog returns the catalog in the stream of a snapshot. It reads only the beginning of the stream.
 func ReadCatalog(r io.Reader) (*Catalog, error) {
 	s := (&State{sessions: newSessions()}).emptyAt(Position{})
-	if err := s.readHead(r); err != nil {
+	if _, err := s.readHead(r); err != nil {
 		return nil, err
 	}
 	return s.Catalog(), nil

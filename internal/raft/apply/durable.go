@@ -21,6 +21,7 @@ import (
 //	"at":            u8 format = 1 │ uvarint index │ uvarint term │ uvarint clock │ uvarint id of the next session
 //	"members":       uvarint length │ raft's ConfState, as protobuf │ membership, as in a snapshot
 //	"catalog":       as in a snapshot
+//	"version":       the service version, as in a snapshot; absent if a snapshot would omit it
 //	"session" u64:   uvarint use │ session, as in a snapshot; the id is big endian, and use grows with each use of any session
 const durableFormat = 1
 
@@ -28,13 +29,15 @@ var (
 	positionKey = []byte("at")
 	membersKey  = []byte("members")
 	catalogKey  = []byte("catalog")
+	versionKey  = []byte("version")
 	sessionKeys = []byte("session")
 )
 
-// committed holds the membership and the catalog as of the last commit, so that unchanged records are not rewritten.
+// committed holds parts of the state as of the last commit, so that unchanged records are not rewritten.
 type committed struct {
 	membership *Membership
 	catalog    *Catalog
+	version    serviceVersion
 }
 
 // IsDurable reports whether the machine keeps its state on disk.
@@ -51,10 +54,13 @@ func (s *State) Open(dir string) (found bool, err error) {
 		return false, err
 	}
 	opened := s.emptyAt(Position{})
-	if err := opened.readRecords(records); errors.Is(err, errOtherVersion) {
+	if err := opened.readRecords(records); errors.Is(err, ErrOtherVersion) {
 		return false, fmt.Errorf("on-disk state in %s: %w", dir, err)
 	} else if err != nil {
 		return false, fmt.Errorf("%w: metadata records in %s: %w", statemachine.ErrCorrupt, dir, err)
+	}
+	if err := opened.checkVersion(); err != nil {
+		return false, fmt.Errorf("on-disk state in %s: %w", dir, err)
 	}
 	*s = *opened
 	return true, nil
@@ -65,7 +71,7 @@ func (s *State) Commit() error {
 	if err := s.durable.Commit(s.records()); err != nil {
 		return fmt.Errorf("apply: commit the state at index %d: %w", s.at.Index, err)
 	}
-	s.committed = committed{s.membership, s.catalog.get()}
+	s.committed = committed{s.membership, s.catalog.get(), s.storedVersion()}
 	clear(s.sessions.changed)
 	s.pending = 0
 	return nil
@@ -97,6 +103,13 @@ func (s *State) records() []statemachine.Record {
 	if s.catalog.get() != s.committed.catalog {
 		records = append(records, statemachine.Record{Key: catalogKey, Value: s.catalog.appendTo([]byte{})})
 	}
+	if v := s.storedVersion(); v != s.committed.version {
+		r := statemachine.Record{Key: versionKey}
+		if v != impliedVersion {
+			r.Value = v.appendTo(nil)
+		}
+		records = append(records, r)
+	}
 	for id := range s.sessions.changed {
 		r := statemachine.Record{Key: binary.BigEndian.AppendUint64(bytes.Clone(sessionKeys), id)}
 		if one := s.sessions.byID[id]; one != nil {
@@ -122,8 +135,10 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 			s.membership, err = parseWhole(r.Value)
 		case bytes.Equal(r.Key, catalogKey):
 			err = s.catalog.parse(r.Value)
+		case bytes.Equal(r.Key, versionKey):
+			err = s.version.parse(r.Value)
 		default:
-			err = fmt.Errorf("%w: unknown record %q: written by a different version of Connect", errOtherVersion, r.Key)
+			err = fmt.Errorf("%w: unknown record %q: written by a different version of Connect", ErrOtherVersion, r.Key)
 		}
 		if err != nil {
 			return err
@@ -138,7 +153,7 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 		s.sessions.add(one)
 	}
 	clear(s.sessions.changed)
-	s.committed = committed{s.membership, s.catalog.get()}
+	s.committed = committed{s.membership, s.catalog.get(), s.version}
 	return nil
 }
 

@@ -36,11 +36,11 @@ var (
 // ErrMalformed means that this version cannot decode an entry or a snapshot. The group must stop on this node.
 var ErrMalformed = errors.New("apply: malformed")
 
-// errOtherVersion is an ErrMalformed caused by an unsupported format rather than by corruption.
-var errOtherVersion = fmt.Errorf("%w", ErrMalformed)
+// ErrOtherVersion is an ErrMalformed caused by an unsupported format or service version rather than by corruption.
+var ErrOtherVersion = fmt.Errorf("%w", ErrMalformed)
 
 // otherFormat returns the error for data in a format that this version does not read.
 func otherFormat(what string, found, read byte) error {
-	return fmt.Errorf("%w: %s of format %d, this version reads format %d: written by a different version of Connect", errOtherVersion,
+	return fmt.Errorf("%w: %s of format %d, this version reads format %d: written by a different version of Connect", ErrOtherVersion,
 		what, found, read)
 }

@@ -15,7 +15,7 @@ import (
 // their own commands would not be applied.
 func CopyForNew(w io.Writer, r io.Reader, index uint64, state *pb.ConfState, session uint64) error {
 	s := (&State{sessions: newSessions()}).emptyAt(Position{Members: state})
-	err := s.readHead(r)
+	format, err := s.readHead(r)
 	var sessions uint64
 	if err == nil {
 		sessions, err = s.readSessionsHead(r)
@@ -27,7 +27,7 @@ func CopyForNew(w io.Writer, r io.Reader, index uint64, state *pb.ConfState, ses
 	for _, g := range s.catalog.groups {
 		g.InitialMembers = initialMembersOf(state, nil)
 	}
-	head := blockWriter{w: w, buf: []byte{snapshotFormat}}
+	head := blockWriter{w: w, buf: []byte{format}}
 	head.add((&Membership{Version: index}).appendTo)
 	head.add(s.catalog.appendTo)
 	head.add(func(dst []byte) []byte { return s.sessions.appendHead(dst, sessions) })

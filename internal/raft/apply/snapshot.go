@@ -11,15 +11,21 @@ import (
 
 const (
 	snapshotFormat = 1
+	// taggedFormat adds tagged blocks. It is written only if the state needs one, because releases up to 0.3 cannot read it.
+	taggedFormat = 2
 	// blockBytesMax exceeds the size of any valid block. The largest block is a full session, which can hold up to two
 	// responses beyond its byte limit.
 	blockBytesMax = 1 << 30
 )
 
-// Snapshot writes the replicated state to w: a preamble with the membership, catalog and sessions, followed by the
-// user's state machine. The caller stores the Position separately, in the snapshot's manifest.
+// Snapshot writes the replicated state to w: a preamble with the membership, catalog and sessions, followed by any
+// tagged blocks and the user's state machine. The caller stores the Position separately, in the snapshot's manifest.
 func (s *State) Snapshot(w io.Writer) error {
-	if err := s.writePreamble(w); err != nil {
+	tagged := s.taggedSections()
+	if err := s.writePreamble(w, len(tagged) > 0); err != nil {
+		return err
+	}
+	if err := writeTagged(w, tagged); err != nil {
 		return err
 	}
 	return s.machine.Snapshot(w)
@@ -34,10 +40,14 @@ func (s *State) Freeze() (write func(w io.Writer) error) {
 		return nil
 	}
 	var preamble bytes.Buffer
-	err := s.writePreamble(&preamble)
+	tagged := s.taggedSections()
+	err := s.writePreamble(&preamble, len(tagged) > 0)
 	return func(w io.Writer) error {
 		if err == nil {
 			_, err = w.Write(preamble.Bytes())
+		}
+		if err == nil {
+			err = writeTagged(w, tagged)
 		}
 		if err != nil {
 			// Call writeMachine even on failure, so that the state machine releases its view.
@@ -54,9 +64,11 @@ type failingWriter struct{ err error }
 func (f failingWriter) Write([]byte) (int, error) { return 0, f.err }
 
 // writePreamble writes the format version, the membership, the catalog and the sessions.
-func (s *State) writePreamble(w io.Writer) error {
-	b := blockWriter{w: w}
-	b.buf = append(b.buf, snapshotFormat)
+func (s *State) writePreamble(w io.Writer, hasTagged bool) error {
+	b := blockWriter{w: w, buf: []byte{snapshotFormat}}
+	if hasTagged {
+		b.buf[0] = taggedFormat
+	}
 	b.add(s.membership.appendTo)
 	b.add(s.catalog.appendTo)
 	b.add(func(dst []byte) []byte { return s.sessions.appendHead(dst, uint64(len(s.sessions.byID))) })
@@ -114,33 +126,44 @@ func (s *State) Restore(at Position, r io.Reader) error {
 	return nil
 }
 
+// readPreamble reads everything before the state machine's data, and checks the service version.
 func (s *State) readPreamble(r io.Reader) error {
-	if err := s.readHead(r); err != nil {
-		return err
-	}
-	return s.readSessions(r)
-}
-
-// readHead reads the format, the membership and the catalog.
-func (s *State) readHead(r io.Reader) error {
-	var format [1]byte
-	if _, err := io.ReadFull(r, format[:]); err != nil {
-		return err
-	}
-	if format[0] != snapshotFormat {
-		return otherFormat("snapshot", format[0], snapshotFormat)
-	}
-	block, err := readBlock(r)
+	format, err := s.readHead(r)
 	if err != nil {
 		return err
 	}
-	if s.membership, err = parseMembership(block, s.at.Members); err != nil {
+	if err := s.readSessions(r); err != nil {
 		return err
+	}
+	if format == taggedFormat {
+		if err := s.readTagged(r); err != nil {
+			return err
+		}
+	}
+	return s.checkVersion()
+}
+
+// readHead reads the format, the membership and the catalog.
+func (s *State) readHead(r io.Reader) (format byte, err error) {
+	var first [1]byte
+	if _, err := io.ReadFull(r, first[:]); err != nil {
+		return 0, err
+	}
+	format = first[0]
+	if format != snapshotFormat && format != taggedFormat {
+		return 0, otherFormat("snapshot", format, taggedFormat)
+	}
+	block, err := readBlock(r)
+	if err != nil {
+		return 0, err
+	}
+	if s.membership, err = parseMembership(block, s.at.Members); err != nil {
+		return 0, err
 	}
 	if block, err = readBlock(r); err != nil {
-		return err
+		return 0, err
 	}
-	return s.catalog.parse(block)
+	return format, s.catalog.parse(block)
 }
 
 // readSessionsHead reads the session table header and returns the number of sessions that follow.

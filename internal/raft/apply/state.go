@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -33,11 +34,16 @@ type Position struct {
 // If ApplyEntry or Restore fails, the state is undefined until a Restore succeeds.
 type State struct {
 	machine statemachine.Machine
+	group   uint64
+	// supported holds the service versions that machine implements.
+	supported typed.Versions
+
 	// at is the position of the last applied entry. at.Members is not kept up to date; use membership.ConfState.
 	at         Position
 	membership *Membership
 	sessions   *sessions
 	catalog    catalog
+	version    serviceVersion
 
 	// durable is the on-disk state machine, or nil if the state is in memory.
 	durable statemachine.Durable
@@ -47,15 +53,22 @@ type State struct {
 	pending int
 }
 
-// New creates a State for an empty state machine. The caller must call Init or Restore next.
+// New is NewForGroup for tools and tests. The State belongs to group 1 and accepts every service version.
 func New(machine statemachine.Machine) *State {
-	s := &State{machine: machine, durable: statemachine.DurableOf(machine), sessions: newSessions()}
+	return NewForGroup(machine, FirstGroup, typed.Versions{Oldest: 1, Newest: typed.VersionMax})
+}
+
+// NewForGroup creates a State for an empty state machine. The caller must call Init or Restore next.
+func NewForGroup(machine statemachine.Machine, group uint64, supported typed.Versions) *State {
+	s := &State{machine: machine, group: group, supported: supported, durable: statemachine.DurableOf(machine), sessions: newSessions()}
 	return s.emptyAt(Position{})
 }
 
 // emptyAt returns an empty State at the given position that uses the same state machine.
 func (s *State) emptyAt(at Position) *State {
 	next := &State{machine: s.machine, durable: s.durable, at: at, membership: &Membership{}, sessions: newSessions()}
+	next.group, next.supported = s.group, s.supported
+	next.version, next.committed.version = impliedVersion, impliedVersion
 	next.sessions.limits = s.sessions.limits
 	if s.durable != nil {
 		next.sessions.changed = map[uint64]struct{}{}
@@ -67,6 +80,7 @@ func (s *State) emptyAt(at Position) *State {
 // position, as it would after a snapshot.
 func (s *State) Init(at Position, members []Member) {
 	*s = *s.emptyAt(at)
+	s.version.isInitial = true
 	s.membership = (&Membership{}).with(at.Index, at.Members, members)
 }
 
@@ -154,19 +168,26 @@ func (s *State) applyCommands(data []byte, done func(int, []byte, error)) error 
 	s.at.Clock = max(s.at.Clock, entry.Clock)
 	s.sessions.expire(s.at.Clock)
 	s.pending += int(entry.Commands)
-	meta := statemachine.Meta{Index: s.at.Index, Time: time.Unix(0, s.at.Clock).UTC()}
+	meta := statemachine.Meta{Index: s.at.Index, Time: time.Unix(0, s.at.Clock).UTC(), Group: s.group}
 	for i := range entry.Commands {
 		c, err := entry.Next()
 		if err != nil {
 			return err
 		}
+		if s.version.isInitial && !c.System {
+			s.version.isInitial = false
+			if err := s.checkVersion(); err != nil {
+				return err
+			}
+		}
+		meta.Version = s.version.active // the previous command may have been an activation
 		var response []byte
 		var rejection error
 		switch {
 		case c.Session != 0:
 			response, rejection, err = s.applySessionCommand(meta, &c, done != nil)
 		case c.System:
-			response, err = s.applySystemCommand(c.Data)
+			response, err = s.applySystemCommand(meta, c.Data)
 		default:
 			response, err = s.machine.Apply(meta, c.Data)
 		}
@@ -204,10 +225,11 @@ const (
 	systemCloseSession = 2 // the payload is the session ID (uvarint)
 	systemCatalog      = 3 // the payload is a catalog command
 	systemOpenExtra    = 4 // like systemOpenSession, with a higher session limit; unsupported before release 0.3
+	systemActivate     = 5 // the payload is a service version (uvarint); unsupported up to release 0.3
 )
 
-// applySystemCommand applies an internal command, which changes the session table or the group catalog.
-func (s *State) applySystemCommand(data []byte) (response []byte, err error) {
+// applySystemCommand applies an internal command, which changes the session table, the group catalog or the service version.
+func (s *State) applySystemCommand(meta statemachine.Meta, data []byte) (response []byte, err error) {
 	if len(data) == 0 {
 		return nil, fmt.Errorf("%w: empty system command", ErrMalformed)
 	}
@@ -220,6 +242,8 @@ func (s *State) applySystemCommand(data []byte) (response []byte, err error) {
 	case systemCloseSession:
 		s.sessions.close(d.Uvarint())
 		return nil, checkEnd(&d, "close session")
+	case systemActivate:
+		return nil, s.activate(meta, &d)
 	case systemCatalog:
 		return s.catalog.apply(data[1:], s.at.Index, s.membership.ConfState)
 	}

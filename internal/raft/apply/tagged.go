@@ -1,0 +1,61 @@
+package apply
+
+import (
+	"fmt"
+	"io"
+)
+
+// The first byte of a tagged block says what the block contains. These values are part of the snapshot format.
+const (
+	tagVersion = 1 // a serviceVersion
+)
+
+// taggedSection writes any number of tagged blocks. It may run concurrently with ApplyEntry, so it must not refer to the State.
+type taggedSection func(*blockWriter)
+
+// taggedSections captures the parts of the state that snapshot format 1 cannot store.
+func (s *State) taggedSections() (sections []taggedSection) {
+	if v := s.storedVersion(); v != impliedVersion {
+		sections = append(sections, func(b *blockWriter) { b.addTagged(tagVersion, v.appendTo) })
+	}
+	return sections
+}
+
+func (b *blockWriter) addTagged(tag byte, appendTo func([]byte) []byte) {
+	b.add(func(dst []byte) []byte { return appendTo(append(dst, tag)) })
+}
+
+// writeTagged writes the sections and the empty block that ends them. Without sections, it writes nothing.
+func writeTagged(w io.Writer, sections []taggedSection) error {
+	if len(sections) == 0 {
+		return nil
+	}
+	b := blockWriter{w: w}
+	for _, write := range sections {
+		write(&b)
+	}
+	b.add(func(dst []byte) []byte { return dst })
+	if err := b.flush(); err != nil {
+		return fmt.Errorf("apply: write snapshot: %w", err)
+	}
+	return nil
+}
+
+// readTagged reads the output of writeTagged.
+func (s *State) readTagged(r io.Reader) error {
+	for {
+		block, err := readBlock(r)
+		if err != nil || len(block) == 0 {
+			return err
+		}
+		switch tag, body := block[0], block[1:]; tag {
+		case tagVersion:
+			err = s.version.parse(body)
+		default:
+			err = fmt.Errorf("%w: unknown snapshot block %d: written by a different version of Connect", ErrOtherVersion, tag)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package apply
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// serviceVersion is the version of the service under which a group applies commands.
+//
+// Invariants:
+//
+//   - active starts at 1, and only ActivateVersion commands change it.
+//   - active never exceeds the binary's newest version.
+//   - If active is below the binary's oldest version, isInitial is set.
+type serviceVersion struct {
+	active int
+	// isInitial is set if the group is known to have applied no command of the service. The state machine then has its initial
+	// state, which is valid in every version. A restored replica may not know this, so the flag must not affect any command.
+	isInitial bool
+}
+
+// ServiceVersion returns the active version of the service.
+func (s *State) ServiceVersion() int { return s.version.active }
+
+// IsNew reports whether the group is known to have applied no command of the service, and to have created no other group.
+func (s *State) IsNew() bool { return s.version.isInitial && len(s.catalog.used) == 0 }
+
+// ActivateVersion returns the system command that advances the service from version-1 to version. The command does nothing if any
+// other version is active, so duplicates are harmless.
+func ActivateVersion(version int) []byte {
+	return binary.AppendUvarint([]byte{systemActivate}, uint64(version))
+}
+
+// activate applies an ActivateVersion command, which runs the service's upgrade function.
+func (s *State) activate(meta statemachine.Meta, d *codec.Reader) error {
+	version := int(d.Uvarint())
+	if err := checkEnd(d, "activate version"); err != nil {
+		return err
+	}
+	if version != s.version.active+1 {
+		return nil
+	}
+	if version > s.supported.Newest {
+		return &versionError{version, s.supported}
+	}
+	s.version.active, meta.Version = version, version
+	_, err := s.machine.Apply(meta, typed.Upgrade(version))
+	return err
+}
+
+// checkVersion returns an error if the binary cannot run the state in its active version.
+func (s *State) checkVersion() error {
+	isTooOld := s.version.active < s.supported.Oldest && !s.version.isInitial
+	if isTooOld || s.version.active > s.supported.Newest {
+		return &versionError{s.version.active, s.supported}
+	}
+	return nil
+}
+
+// storedVersion returns the version as snapshots and on-disk records store it. It includes isInitial only if the binary could not
+// load the state otherwise, so that replicas write the same bytes.
+func (s *State) storedVersion() serviceVersion {
+	return serviceVersion{active: s.version.active, isInitial: s.version.active < s.supported.Oldest}
+}
+
+// impliedVersion is the version of data that stores none. It is never written, so that releases up to 0.3 can read the data.
+var impliedVersion = serviceVersion{active: 1}
+
+// appendTo appends the uvarint active<<1 | isInitial.
+func (v serviceVersion) appendTo(dst []byte) []byte {
+	encoded := uint64(v.active) << 1
+	if v.isInitial {
+		encoded |= 1
+	}
+	return binary.AppendUvarint(dst, encoded)
+}
+
+func (v *serviceVersion) parse(src []byte) error {
+	d := codec.NewReader(src)
+	encoded := d.Uvarint()
+	v.active, v.isInitial = int(encoded>>1), encoded&1 != 0
+	return checkEnd(&d, "service version")
+}
+
+// versionError means that the data needs a service version that the binary lacks.
+type versionError struct {
+	needed    int
+	supported typed.Versions
+}
+
+func (e *versionError) Unwrap() error { return ErrOtherVersion }
+
+// Error starts with the prefix by which connect status recognizes a wrong binary.
+func (e *versionError) Error() string {
+	return fmt.Sprintf("statemachine: this program supports service %v, but the data requires version %d; the data is intact",
+		e.supported, e.needed)
+}

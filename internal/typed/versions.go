@@ -1,0 +1,45 @@
+package typed
+
+import (
+	"fmt"
+	"strconv"
+)
+
+// VersionMax is the highest service version. A new group activates every version in turn, with one command each.
+const VersionMax = 1000
+
+// Versions is the range of service versions that a binary supports, including both ends.
+type Versions struct{ Oldest, Newest int }
+
+// VersionsOf returns the versions that a service declares. Without a declaration, it supports only version 1.
+func VersionsOf(declarations []*Declaration) Versions {
+	v := Versions{Oldest: 1, Newest: 1}
+	for _, d := range declarations {
+		v.Oldest = max(v.Oldest, d.OldestVersion)
+		v.Newest = max(v.Newest, d.OldestVersion, d.UpgradesTo)
+	}
+	return v
+}
+
+func (v Versions) String() string {
+	if v.Oldest == v.Newest {
+		return fmt.Sprintf("version %d", v.Newest)
+	}
+	return fmt.Sprintf("versions %d to %d", v.Oldest, v.Newest)
+}
+
+// upgradePrefix contains spaces, so no command of a service can start with it.
+const upgradePrefix = "upgrade to version "
+
+// UpgradeName returns the name of the declaration that upgrades a state to a version.
+func UpgradeName(version int) string { return upgradePrefix + strconv.Itoa(version) }
+
+// Upgrade returns the command that makes a machine run the upgrade function of a version. It must be applied with Meta.Version
+// set to that version. The command never appears in the log: package apply creates it when it activates the version.
+func Upgrade(version int) []byte { return appendHeader(nil, UpgradeName(version)) }
+
+// IsUpgrade reports whether a command was created by Upgrade. It runs for every write, so it avoids Split.
+func IsUpgrade(command []byte) bool {
+	const n = len(upgradePrefix)
+	return len(command) > 2+n && Is(command) && int(command[1]) > n && string(command[2:2+n]) == upgradePrefix
+}

@@ -1,0 +1,100 @@
+package statemachine
+
+import (
+	"fmt"
+	"reflect"
+
+	"github.com/connectraft/connect/internal/stop"
+	"github.com/connectraft/connect/internal/typed"
+)
+
+// Upgrade declares a new version of a service. Pass it to server.Typed or server.OnDisk along with the commands. Versions are
+// consecutive, from 2 up to 1,000.
+//
+// Nodes replay old commands with the current binary, so a write must keep its old behavior for old versions:
+//
+//	if meta.Version >= 2 && len(args.Text) > 500 {
+//		return 0, ErrTooLong
+//	}
+//
+// Package server activates the version with a log entry, once every member supports it. From then on, binaries without this
+// declaration cannot run the group.
+//
+// Every replica calls convert at that entry, unless it is nil. Like a write, convert must be deterministic and blocks other
+// commands. It must leave an initial state unchanged; see [Oldest]. An error or a panic stops the group.
+func Upgrade[S any](version int, convert func(state S, meta Meta) error) On[S] {
+	v := declareVersion(typed.UpgradeName(version), convert)
+	v.declaration.UpgradesTo = version
+	if version < 2 || version > typed.VersionMax {
+		v.declaration.Err = fmt.Errorf("invalid Upgrade(%d): want a version from 2 to %d", version, typed.VersionMax)
+	}
+	return v
+}
+
+// Oldest declares that the binary no longer supports the versions before the given one. Their branches can then be deleted, along
+// with every [Upgrade] up to and including the given version. The binary stops a group at a command, snapshot or on-disk state
+// of an earlier version.
+//
+// New groups still start at version 1, and advance without the deleted upgrade functions before their first write.
+func Oldest[S any](version int) On[S] {
+	v := declareVersion[S]("oldest version", nil)
+	v.declaration.OldestVersion = version
+	if version < 1 || version > typed.VersionMax {
+		v.declaration.Err = fmt.Errorf("invalid Oldest(%d): want a version from 1 to %d", version, typed.VersionMax)
+	}
+	return v
+}
+
+// versionDeclaration is the result of Upgrade and Oldest. It has no per-machine data, so it is also its own binding.
+type versionDeclaration[S any] struct {
+	declaration *typed.Declaration
+	convert     func(S, Meta) error
+}
+
+func declareVersion[S any](name string, convert func(S, Meta) error) *versionDeclaration[S] {
+	if convert == nil {
+		convert = func(S, Meta) error { return nil }
+	}
+	d := typed.Declare("version", false, reflect.TypeFor[struct{}](), reflect.TypeFor[struct{}]())
+	v := &versionDeclaration[S]{d, convert}
+	d.Name = name // Declare rejects reserved names
+	d.IsInternal, d.Source, d.Func = true, v, convert
+	return v
+}
+
+func (v *versionDeclaration[S]) Declaration() *typed.Declaration { return v.declaration }
+func (v *versionDeclaration[S]) declared() *typed.Declaration    { return v.declaration }
+func (v *versionDeclaration[S]) bind() (binding[S], error)       { return v, nil }
+
+func (v *versionDeclaration[S]) apply(state S, meta Meta, _ []byte) ([]byte, error) {
+	if err := v.convert(state, meta); err != nil {
+		return nil, stop.MarkFatal(err, v.declaration.Name, "")
+	}
+	return nil, nil
+}
+
+func (v *versionDeclaration[S]) query(S, []byte) ([]byte, error) {
+	return typed.AppendFailure(nil, failureOf(fmt.Errorf("unknown command %q", v.declaration.Name))), nil
+}
+
+// bindVersions checks that the declared versions have no gap, and binds an empty upgrade for each one that Oldest has replaced.
+func (c *Commands[S]) bindVersions(commands []On[S]) error {
+	var valid []*typed.Declaration
+	for _, command := range commands {
+		if d := command.Declaration(); d.Err == nil {
+			valid = append(valid, d)
+		}
+	}
+	versions := typed.VersionsOf(valid)
+	for version := 2; version <= versions.Newest; version++ {
+		name := typed.UpgradeName(version)
+		if c.bindings[name] != nil {
+			continue
+		}
+		if version > versions.Oldest {
+			return fmt.Errorf("version %d is missing: declare it with Upgrade, or drop the earlier versions with Oldest", version)
+		}
+		c.bindings[name] = Upgrade[S](version, nil).(binding[S])
+	}
+	return nil
+}
