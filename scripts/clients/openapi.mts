@@ -84,11 +84,11 @@ for (const body of bodies) {
 }
 
 // The generated types reject mistakes. This function is only compiled.
-export function mistakes() {
+export function mistakes(args: Schemas["addArgsInput"]) {
 	// @ts-expect-error A write has no GET.
 	one.GET("/add");
 	// @ts-expect-error The node sets the user.
-	one.POST("/add", { body: { user: "ann" } });
+	args.user;
 	// @ts-expect-error The ID is a string.
 	one.POST("/echo", { body: { children: [{ id: 1 }] } });
 	// @ts-expect-error A slice can be null.

@@ -1,4 +1,4 @@
-// Command jsontypes is a service with every kind of JSON value. The TypeScript test in scripts/clients calls it.
+// Jsontypes is a service with every kind of JSON value. The TypeScript test in scripts/clients calls it.
 package main
 
 import (
