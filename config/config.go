@@ -48,6 +48,7 @@ type Config struct {
 	Listen   Listen
 	Redis    Redis
 	HTTP     HTTP
+	Upgrade  Upgrade
 	Output   Output
 	Access   Access
 	TLS      TLS
@@ -172,6 +173,13 @@ type Listen struct {
 type Redis struct {
 	// Cluster advertises Redis Cluster mode to client libraries that detect it automatically.
 	Cluster bool
+}
+
+// Upgrade configures the activation of service versions.
+type Upgrade struct {
+	// Hold defers the activation of a new version until connect upgrade finalize is run, so that a rollback remains possible.
+	// A hold on one member applies to the whole cluster.
+	Hold bool
 }
 
 // Output configures a node's logging.

@@ -22,12 +22,13 @@ type setting struct {
 }
 
 const (
-	nodeTable   = "node"
-	memberTable = "member"
-	outputTable = "output"
-	accessTable = "access"
-	redisTable  = "redis"
-	membersMax  = 32
+	nodeTable    = "node"
+	memberTable  = "member"
+	outputTable  = "output"
+	accessTable  = "access"
+	redisTable   = "redis"
+	upgradeTable = "upgrade"
+	membersMax   = 32
 )
 
 // sections returns every table but [[member]] with its keys, bound to the fields of c: parsing, printing and error
@@ -74,6 +75,7 @@ func (c *Config) sections() []section {
 		{"listen", []setting{{"public", boolean{&c.Listen.Public}}}},
 		{redisTable, []setting{{"cluster", boolean{&c.Redis.Cluster}}}},
 		{"http", []setting{{"origins", origins{&c.HTTP.Origins}}}},
+		{upgradeTable, []setting{{"hold", boolean{&c.Upgrade.Hold}}}},
 		{outputTable, []setting{
 			{"format", choice[string]{&c.Output.Format, []string{"text", "json"}}},
 			{"level", choice[string]{&c.Output.Level, []string{"debug", "info", "warn", "error"}}},
@@ -133,7 +135,7 @@ func (s setting) unset() bool {
 }
 
 // String returns the effective configuration, defaults and overrides included, as TOML that Load can read back. It
-// omits [redis], [http], [tls] and raft.replace_after while they have their defaults.
+// omits [redis], [http], [upgrade], [tls] and raft.replace_after while they have their defaults.
 func (c *Config) String() string {
 	var b strings.Builder
 	print := func(header string, settings []setting) {
@@ -153,6 +155,9 @@ func (c *Config) String() string {
 	}
 	for _, section := range c.sections() {
 		if section.name == tlsTable && c.TLS == defaultTLS() || section.name == redisTable && c.Redis == (Redis{}) {
+			continue
+		}
+		if section.name == upgradeTable && !c.Upgrade.Hold {
 			continue
 		}
 		print("["+section.name+"]", section.settings)

@@ -83,6 +83,9 @@ func (g *Group) admit(c *drive.Call, isCommand bool) error {
 	if err := g.drive.Check(c, isCommand); err != nil {
 		return err
 	}
+	if isCommand && g.mustAwaitVersion(c) {
+		return errAwaitingVersion
+	}
 	return groupEnvironment{g}.Reserve(c)
 }
 
@@ -203,6 +206,15 @@ func (g *Group) submitAndWait(ctx context.Context, c *pooledCall) (Result, error
 func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, isCommand bool) error {
 	if err := g.drive.Check(&c.Call, isCommand); err != nil {
 		return err
+	}
+	for isCommand && g.mustAwaitVersion(&c.Call) { // happens only before a group's first write, so polling is enough
+		interrupted := g.node.sleep(ctx, g.node.options.Tick)
+		if err := g.drive.Check(&c.Call, isCommand); err != nil {
+			return err
+		}
+		if interrupted != nil {
+			return fmt.Errorf("%w: %w", errAwaitingVersion, interrupted)
+		}
 	}
 	switch err := g.admission.wait(ctx, len(c.Payload)); err {
 	case nil:

@@ -13,7 +13,7 @@ type features struct {
 
 // ownFeatures returns the features that this node announces.
 func (n *Node) ownFeatures() features {
-	return features{}
+	return features{ServiceVersion: n.options.Rollout.Supported.Newest, HoldsUpgrade: n.options.Rollout.Hold}
 }
 
 // peerFeatures returns the features of the other members of all groups, including learners, by member ID. A member is listed in

@@ -15,8 +15,10 @@ import (
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/question"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/system/inflight"
 	"github.com/connectraft/connect/internal/system/memory"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
@@ -71,6 +73,8 @@ type Options struct {
 
 	// Experimental: Questions carries the node-to-node requests of package server. Its type is internal: leave it nil.
 	Questions *question.Exchange
+	// Experimental: Rollout lets package server activate service versions. Its type is internal: leave it nil.
+	Rollout *rollout.Link
 	// Memory, Frees and Responses are also reserved for package server. When Memory reaches its limit, the node accepts
 	// only commands for which Frees returns true. Responses limits the total size of responses in flight.
 	Memory    *memory.Monitor
@@ -186,6 +190,7 @@ func (o Options) withDefaults() Options {
 	o.NodeInflightCommands = cmp.Or(o.NodeInflightCommands, min(4*o.InflightCommands, inflightCommandsMax))
 	o.NodeInflightBytes = cmp.Or(o.NodeInflightBytes, min(4*o.InflightBytes, inflightBytesMax))
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Rollout = cmp.Or(o.Rollout, &rollout.Link{Supported: typed.VersionsOf(nil)})
 	o.Memory = cmp.Or(o.Memory, memory.NewMonitor(0, o.Logger))
 	if o.logFS == nil {
 		o.logFS = vfs.OS{}

@@ -73,6 +73,7 @@ func open(o Options) (*Node, error) {
 	n.control, n.registry, n.membershipLoop, n.reconciler = newControl(n), newRegistry(n), newMembershipLoop(n), newGroupReconciler(n)
 	n.peerCommands, n.rejoiner, n.addressUpdater = newPeerCommands(n), newRejoiner(n), newAddressUpdater(n)
 	n.divergence = divergence.NewDetector(o.Commands)
+	o.Rollout.Node = rolloutNode{n}
 	n.eventLoops = newEventLoops(n)
 	n.logWriter, n.space, n.slowWatch = newLogWriter(n), newSpaceManager(n), newSlowWatch(n)
 	if err := n.openTransport(); err != nil {
@@ -216,7 +217,7 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 	shared.Snapshots.Store = &g.snapshots
 	// The apply stage calls the state machine through a transparent wrapper that checksums its responses.
 	g.divergence = n.divergence.NewGroup(shared, machine, divergenceHost{g})
-	state := apply.New(g.divergence.Machine)
+	state := apply.NewForGroup(g.divergence.Machine, id, n.options.Rollout.Supported)
 	if state.IsDurable() {
 		g.state, g.queries = &diskState{state: state, machine: g.divergence.Machine, dir: n.statePath(id)}, newQueries(n.pool)
 		shared.DiskState = g.state

@@ -24,6 +24,8 @@ type Status struct {
 	SnapshotBytes int64  `json:"snapshot_bytes"`
 	// SnapshotFigures holds statistics about snapshots.
 	SnapshotFigures
+	// ServiceVersion is the active version of the service, or 0 until the group has started; see statemachine.Upgrade.
+	ServiceVersion int `json:"service_version,omitempty"`
 	// Inflight is the number of commands that were admitted and have not completed.
 	Inflight int64 `json:"inflight"`
 	// Resting is set if the group is quiesced: it is idle and sends no messages until the next request.
@@ -66,6 +68,7 @@ func (g *Group) Status() Status {
 		s.SnapshotIndex, s.SnapshotBytes = m.Index, m.Size
 		s.SnapshotFigures = g.snapshotFigures(m.Time)
 	}
+	s.ServiceVersion, _ = d.Applier.ServiceVersion()
 	s.Differs = g.describeDivergences()
 	if err := d.ParticipationError(); err != nil {
 		s.Absent = err.Error()
@@ -136,6 +139,9 @@ func (g *Group) Ready() error {
 	}
 	if !d.CaughtUp.Load() {
 		return fmt.Errorf("group %d: %w: applied %d of at least %d", g.id, errCatchingUp, d.Applier.Applied(), d.Commit.Load())
+	}
+	if g.isAwaitingVersion() {
+		return fmt.Errorf("group %d: %w", g.id, errAwaitingVersion)
 	}
 	return nil
 }

@@ -59,6 +59,7 @@ func (s *Server) beginClose() <-chan struct{} {
 
 func (s *Server) close() error {
 	s.balancer.Stop()
+	s.activator.Stop()
 	s.effects.Stop() // before leadership moves, so that the next leader does not repeat running effects
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
 	defer cancel()

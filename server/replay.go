@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/replay"
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/system/escape"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
@@ -50,7 +51,8 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 		}
 		defer func() { _ = errors.Join(onDisk.Close(), os.RemoveAll(scratch)) }() // it is a copy
 	}
-	state, err := replay.Run(replay.Options{Dir: dir, Group: group, To: to, Machine: machine, Scratch: scratch})
+	state, err := replay.Run(replay.Options{Dir: dir, Group: group, To: to, Machine: machine, Scratch: scratch,
+		Versions: typed.VersionsOf(service.internal)})
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,9 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/system/logqueue"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/activation"
 	"github.com/connectraft/connect/server/internal/adminport"
 	"github.com/connectraft/connect/server/internal/alarms"
 	"github.com/connectraft/connect/server/internal/backend"
@@ -46,10 +48,11 @@ type Server struct {
 	admin   *adminport.Port
 	http    *socket.HTTPServer // nil unless an HTTP address is configured
 
-	alarms   *alarms.Clock
-	balancer *balance.Balancer
-	effects  *effects.Runner
-	outcomes *outcomes.Recorder // nil for a RESP service
+	alarms    *alarms.Clock
+	balancer  *balance.Balancer
+	activator *activation.Activator
+	effects   *effects.Runner
+	outcomes  *outcomes.Recorder // nil for a RESP service
 
 	logReferencesOnce sync.Once // see logFreezes
 
@@ -98,6 +101,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	b := backend.New(cfg, service.commands, service.databases, logger)
 	b.WaitsFor = o.waiter.Reason
 	s := &Server{backend: b, service: service, options: o, flushLog: flushLog}
+	s.activator = activation.New(b, typed.VersionsOf(service.internal))
 	s.alarms = alarms.New(b)
 	s.balancer = balance.NewBalancer(b)
 	s.effects = effects.New(b, service.effects(), service.whileLeader, s.Group)
@@ -125,7 +129,8 @@ func (s *Server) start(ctx context.Context) error {
 		return err
 	}
 	s.admin = adminport.New(b, admin, adminport.Options{CheckGroup: s.service.checkGroup, CheckProgram: s.checkProgram,
-		OnDrain: s.balancer.Pause, Effects: s.effects, Level: s.options.Level, Clients: func() adminport.ClientPort { return s.clients }})
+		FinalizeUpgrade: s.activator.Finalize,
+		OnDrain:         s.balancer.Pause, Effects: s.effects, Level: s.options.Level, Clients: func() adminport.ClientPort { return s.clients }})
 	s.admin.Start()
 	if err := s.awaitFreePort(ctx, s.options.ClientListener, "client", self.Client, self.ListenClient); err != nil {
 		return err
@@ -153,6 +158,7 @@ func (s *Server) start(ctx context.Context) error {
 			return err
 		}
 	}
+	s.activator.Start()
 	s.alarms.Start()
 	s.balancer.Start()
 	s.effects.Start()
@@ -224,6 +230,7 @@ func (s *Server) nodeOptions() node.Options {
 		Machines:         s.newMachine,
 		CheckStorage:     s.checkStoredTypes,
 		Questions:        &b.Questions, // node-to-node requests for PUBSUB counts
+		Rollout:          &b.Rollout,
 		Memory:           b.Heap,
 		Responses:        b.Responses,
 		Observer:         b.Observer(),

@@ -95,6 +95,7 @@ func (c *cluster) printRows(rows []overview.Row) error {
 	}
 	c.printGenerations(rows)
 	c.printConflict(rows)
+	c.printServiceVersions(rows)
 	c.printEffects(rows)
 	for _, r := range rows {
 		if r.NewDisk != "" {

@@ -52,6 +52,8 @@ type Status struct {
 	UsersRejected bool `json:"users_rejected,omitempty"`
 	// ClientsRefused is nil while the client port takes new connections.
 	ClientsRefused *PortFull `json:"clients_refused,omitempty"`
+	// Service is nil if the binary supports only service version 1.
+	Service *Service `json:"service,omitempty"`
 	// Summary covers all groups. Groups has those asked for with ?group=N, or all without that query.
 	Summary Summary `json:"summary"`
 	Groups  []Group `json:"groups"`
@@ -141,7 +143,9 @@ type Group struct {
 	Differences   []Difference       `json:"differences,omitempty"`
 	Membership    Membership         `json:"membership"`
 	Transfers     []SnapshotTransfer `json:"transfers,omitempty"` // of snapshots, to this node and from it
-	Effects       []Effect           `json:"effects,omitempty"`
+	// ServiceVersion is the active version of the service. Releases up to 0.3 leave it out.
+	ServiceVersion int      `json:"service_version,omitempty"`
+	Effects        []Effect `json:"effects,omitempty"`
 }
 
 // Difference says how another member's replica of a group differs from that of this node.

@@ -50,6 +50,9 @@ type Row struct {
 	Odd     bool   `json:"odd,omitempty"`
 	// Slow is set while the member is much slower than a majority. It is not healthy then if it leads.
 	Slow *admin.Slow `json:"slow,omitempty"`
+	// ServiceVersion is as in admin.Group, and Service as in admin.Status.
+	ServiceVersion int            `json:"service_version,omitempty"`
+	Service        *admin.Service `json:"service,omitempty"`
 	// Effects describes the outboxes of the group.
 	Effects []admin.Effect `json:"effects,omitempty"`
 
@@ -237,6 +240,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 		r.SnapshotAge, r.SnapshotTook, r.Standstill = g.SnapshotAge, g.SnapshotTook, g.Standstill
 		r.Transfers, r.needsRepair = g.Transfers, needsRepair(g)
 		r.Effects = g.Effects
+		r.ServiceVersion, r.Service = g.ServiceVersion, a.Status.Service
 		if s.State == admin.StateServing || s.State == admin.StateNotReady {
 			r.Role = g.Role
 		}

@@ -14,6 +14,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
@@ -29,6 +30,8 @@ type Options struct {
 	// Scratch is an empty directory for a machine that keeps its state on disk. Afterwards it holds a copy of the
 	// state, which the machine still has open.
 	Scratch string
+	// Versions holds the service versions that Machine supports. The default is version 1 only.
+	Versions typed.Versions
 }
 
 // State describes the machine after a replay.
@@ -50,7 +53,7 @@ func Run(o Options) (*State, error) {
 	}
 	var s *State
 	err := wal.View(wal.InspectOptions{FS: vfs.OS{}, Dir: logDir}, o.Group, func(g *wal.Group) error {
-		r := &replay{Options: o, log: g, stage: apply.New(o.Machine)}
+		r := &replay{Options: o, log: g, stage: apply.NewForGroup(o.Machine, o.Group, cmp.Or(o.Versions, typed.VersionsOf(nil)))}
 		err := r.run()
 		s = &r.state
 		return err

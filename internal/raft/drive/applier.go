@@ -68,6 +68,8 @@ type ReplicatedState interface {
 	Membership() *apply.Membership
 	Catalog() *apply.Catalog
 	Sessions() (all, active int)
+	ServiceVersion() int
+	IsNew() bool
 }
 
 var _ ReplicatedState = (*apply.State)(nil)
@@ -97,6 +99,8 @@ type Applier struct {
 	busySince atomic.Int64
 	// sessions is nil until the first session is opened.
 	sessions atomic.Pointer[sessionCounts]
+	// version is nil until the state is loaded.
+	version atomic.Pointer[serviceVersion]
 
 	state ReplicatedState
 	// batch holds the calls that are waiting for the entry being applied. It is nil if another node proposed the entry.
@@ -311,6 +315,7 @@ func (a *Applier) complete(i int, response []byte, rejection error) {
 // publish makes the applied index and the membership visible to other goroutines.
 func (a *Applier) publish() {
 	a.publishSessions()
+	a.publishServiceVersion()
 	a.applied.Store(a.state.Index())
 	if before, d := a.Membership(), a.state.Membership(); d != before {
 		same := a.updateEquivalentVersion(before, d)

@@ -118,7 +118,7 @@ func (g *Group) recoverState() error {
 			}
 			return a.commitRestored()
 		}
-		if errors.Is(err, ErrClosed) {
+		if errors.Is(err, ErrClosed) || errors.Is(err, apply.ErrOtherVersion) { // the snapshot is intact
 			return err
 		}
 		g.Logger.Error("cannot restore snapshot, trying an older one", "index", m.Index, "error", err)

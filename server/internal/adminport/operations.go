@@ -36,6 +36,7 @@ func (a *Port) operations() http.Handler {
 	mux.HandleFunc("POST /v1/effects/resume", a.postResumeEffects)
 	mux.HandleFunc("POST /v1/snapshots", a.postSnapshot)
 	mux.HandleFunc("POST /v1/upgrade/check", a.postUpgradeCheck)
+	mux.HandleFunc("POST /v1/upgrade/finalize", a.postUpgradeFinalize)
 	mux.HandleFunc("POST /v1/backup", a.postBackup)
 	mux.HandleFunc("POST "+backupLogPath, a.postBackup)
 	mux.HandleFunc("GET /v1/groups", a.getGroups)

@@ -43,6 +43,8 @@ type Options struct {
 	CheckGroup func(id uint64) error
 	// CheckProgram compares the types of another program with the data of the node.
 	CheckProgram func(ctx context.Context, types []byte) (admin.ProgramCheck, error)
+	// FinalizeUpgrade activates the newest service version despite a hold.
+	FinalizeUpgrade func(ctx context.Context) (version int, err error)
 	// Clients returns the client port. It is called only once the server is open; nil = there is none.
 	Clients func() ClientPort
 	// OnDrain is called before the node hands its leaderships over for an operator.

@@ -76,6 +76,7 @@ func (a *Port) report(only uint64) *admin.Status {
 	for _, m := range a.backend.Config.Members {
 		st.Configured = append(st.Configured, adminMember(backend.NodeMember(m)))
 	}
+	st.Service = a.service()
 	st.Files = a.files(log.Full)
 	st.UsersRejected = a.backend.Guard.HasStaleUsers()
 	if a.options.Clients != nil && a.backend.IsOpen() {
@@ -194,7 +195,7 @@ func groupReport(g *node.Group, s *node.Status, notReady error) admin.Group {
 		FirstIndex: s.FirstIndex, LastIndex: s.LastIndex, LastTerm: s.LastTerm, SnapshotIndex: s.SnapshotIndex,
 		SnapshotBytes: s.SnapshotBytes, SnapshotAge: s.SnapshotAge, SnapshotTook: s.SnapshotTook,
 		Standstill: s.Standstill, Inflight: s.Inflight, Failed: s.Failed, Differs: s.Differs,
-		Membership: membershipOf(s.Group, g.Membership())}
+		ServiceVersion: s.ServiceVersion, Membership: membershipOf(s.Group, g.Membership())}
 	for _, d := range g.Divergences() {
 		report.Differences = append(report.Differences, admin.Difference(d))
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/raft/question"
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/system/inflight"
 	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/node"
@@ -53,6 +54,7 @@ type Backend struct {
 	Follow    *follow.Hub         // the clients that watch reads
 	Announced *announce.Hub       // the clients that subscribe to channels or track keys
 	Questions question.Exchange   // queries peers for their Pub/Sub counts
+	Rollout   rollout.Link        // see package activation
 
 	// These are set before any port starts.
 	Guard *guard.Guard // nil if authentication is disabled

@@ -1,0 +1,55 @@
+// Package rollout connects a server, which decides when to activate a service version, with its node, which announces and
+// replicates versions. The types are here so that they are not part of the public API of package node.
+package rollout
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/connectraft/connect/internal/typed"
+)
+
+// Link is shared by one server and its node.
+type Link struct {
+	// Supported holds the versions of this binary, and Hold is the setting upgrade.hold. The server sets both before node.Open.
+	Supported typed.Versions
+	Hold      bool
+	// Initial is the version that a new cluster must reach before this node accepts writes. The server keeps it up to date.
+	Initial atomic.Int64
+	// Node is set by node.Open.
+	Node Node
+}
+
+// Node is what the server needs from package node.
+type Node interface {
+	// Members summarizes the announcements of all members, including this node and learners.
+	Members() Members
+	// Active returns the active version of the local replica, or 0 if it has not started. For isNew, see apply.State.IsNew.
+	Active(group uint64) (version int, isNew bool)
+	// LedBelow returns the groups that this node leads and whose active version is below the given one.
+	LedBelow(version int) []uint64
+	// Activate replicates apply.ActivateVersion.
+	Activate(ctx context.Context, group uint64, version int) error
+}
+
+// Members summarizes what the members have announced.
+type Members struct {
+	// Newest maps a member's ID to the newest version that it supports. It omits the members in Unknown.
+	Newest map[uint64]int
+	// Unknown lists the members that are disconnected, or have announced nothing since they last started.
+	Unknown []uint64
+	// IsHeld is set if any member in Newest has a hold.
+	IsHeld bool
+}
+
+// Common returns the newest version that all members are known to support.
+func (m Members) Common() int {
+	if len(m.Unknown) > 0 {
+		return 1
+	}
+	common := typed.VersionMax
+	for _, version := range m.Newest {
+		common = min(common, version)
+	}
+	return common
+}

@@ -1,0 +1,86 @@
+package node
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/rollout"
+)
+
+// errAwaitingVersion wraps ErrNoLeader so that clients retry, as they do while a new group elects its first leader.
+var errAwaitingVersion = fmt.Errorf("%w: the group is waiting for the activation of its service version", ErrNoLeader)
+
+// isAwaitingVersion reports whether the group must advance before it serves writes. Every group starts at version 1, but the first
+// writes of a new group should not get the service's earliest behavior, which the binary may not even contain.
+func (g *Group) isAwaitingVersion() bool {
+	link := g.node.options.Rollout
+	if link.Supported.Newest == 1 {
+		return false
+	}
+	active, isNew := g.drive.Applier.ServiceVersion()
+	switch {
+	case active < link.Supported.Oldest:
+		return true
+	case !isNew:
+		return false
+	case g.id == apply.FirstGroup:
+		return active < int(link.Initial.Load())
+	}
+	// The local replica of group 1 is recent enough, because it has applied the creation of this group.
+	first, _ := link.Node.Active(apply.FirstGroup)
+	return active < first
+}
+
+// mustAwaitVersion reports whether a command cannot be proposed yet. Of the system commands, only catalog changes wait, because
+// a cluster with a second group no longer counts as new.
+func (g *Group) mustAwaitVersion(c *drive.Call) bool {
+	if !g.isAwaitingVersion() {
+		return false
+	}
+	_, _, changesCatalog := apply.ParseCatalogCommand(c.Payload)
+	return !c.System || changesCatalog
+}
+
+// rolloutNode implements rollout.Node.
+type rolloutNode struct{ *Node }
+
+func (n rolloutNode) Members() rollout.Members {
+	announced, unknown := n.peerCommands.peerFeatures()
+	announced[n.options.ID] = n.ownFeatures()
+	members := rollout.Members{Newest: map[uint64]int{}, Unknown: unknown}
+	for id, f := range announced {
+		members.Newest[id] = max(1, f.ServiceVersion)
+		members.IsHeld = members.IsHeld || f.HoldsUpgrade
+	}
+	return members
+}
+
+func (n rolloutNode) Active(group uint64) (version int, isNew bool) {
+	if g := n.Group(group); g != nil {
+		return g.drive.Applier.ServiceVersion()
+	}
+	return 0, false
+}
+
+func (n rolloutNode) LedBelow(version int) (groups []uint64) {
+	n.groups.each(func(g *Group) {
+		if active, _ := g.drive.Applier.ServiceVersion(); active < version && g.drive.IsLeader() {
+			groups = append(groups, g.id)
+		}
+	})
+	return groups
+}
+
+func (n rolloutNode) Activate(ctx context.Context, group uint64, version int) error {
+	g := n.Group(group)
+	if g == nil {
+		return ErrNoGroup
+	}
+	_, uncertain, err := g.proposeSystem(ctx, apply.ActivateVersion(version))
+	if err != nil && uncertain {
+		return fmt.Errorf("%w: an earlier attempt may have been applied: %w", ErrUnknown, err)
+	}
+	return err
+}

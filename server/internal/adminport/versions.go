@@ -1,0 +1,32 @@
+package adminport
+
+import (
+	"net/http"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// postUpgradeFinalize activates the service version that a hold has deferred.
+func (a *Port) postUpgradeFinalize(w http.ResponseWriter, r *http.Request) {
+	if err := decode(w, r, &struct{}{}); err != nil {
+		answerError(w, err)
+		return
+	}
+	ctx, cancel := operationContext(r)
+	defer cancel()
+	version, err := a.options.FinalizeUpgrade(ctx)
+	if err != nil {
+		answerError(w, err)
+		return
+	}
+	answerJSON(w, admin.Finalized{ServiceVersion: version})
+}
+
+// service returns the value of admin.Status.Service.
+func (a *Port) service() *admin.Service {
+	link := &a.backend.Rollout
+	if link.Supported.Newest <= 1 {
+		return nil
+	}
+	return &admin.Service{Oldest: link.Supported.Oldest, Newest: link.Supported.Newest, Hold: link.Hold}
+}
