@@ -46,7 +46,9 @@ func (s Service) storedTypes() *stored.Types {
 
 // program describes a typed service for connect upgrade check.
 func (s Service) program(types *stored.Types) *stored.Program {
-	p := &stored.Program{Types: *types, Commands: map[string]typed.Signature{}}
+	versions := typed.VersionsOf(s.internal)
+	p := &stored.Program{Types: *types, Commands: map[string]typed.Signature{},
+		OldestVersion: versions.Oldest, NewestVersion: versions.Newest}
 	for name, spec := range s.commands {
 		if d := spec.Declaration; d != nil {
 			p.Commands[name] = d.Signature()
@@ -87,5 +89,9 @@ func (s *Server) checkProgram(ctx context.Context, types []byte) (admin.ProgramC
 		return admin.ProgramCheck{}, &admin.Error{Kind: admin.KindInvalid, Outcome: admin.NotDone, Message: err.Error()}
 	}
 	log, snapshots := s.backend.Node.Storage()
-	return s.record.CheckUpgrade(ctx, s.service.program(s.types), next, stored.Data{Log: log, Snapshots: snapshots})
+	data := stored.Data{Log: log, Snapshots: snapshots, ActiveVersions: map[uint64]int{}}
+	for _, g := range s.backend.Node.Groups() {
+		data.ActiveVersions[g.ID()] = g.Status().ServiceVersion
+	}
+	return s.record.CheckUpgrade(ctx, s.service.program(s.types), next, data)
 }

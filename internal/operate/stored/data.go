@@ -22,6 +22,8 @@ import (
 type Data struct {
 	Log       *wal.Log
 	Snapshots *snap.Store
+	// ActiveVersions holds the service version of each running group. Only CheckUpgrade uses it.
+	ActiveVersions map[uint64]int
 }
 
 func (d Data) groups() []uint64 {
@@ -53,10 +55,14 @@ func (d Data) readState(ctx context.Context, group, index uint64, read func(io.R
 	if ctx.Err() != nil {
 		return nil // the caller looks at ctx
 	}
+	return d.restore(apply.New(stateReader{read: read}), group, index)
+}
+
+func (d Data) restore(state *apply.State, group, index uint64) error {
 	r, err := d.Snapshots.Load(group, index) // which verifies the whole file
 	if err == nil {
 		defer func() { _ = r.Close() }() // it was only read
-		err = apply.New(stateReader{read: read}).Restore(apply.Position{Index: index, Members: r.Meta().ConfState}, r)
+		err = state.Restore(apply.Position{Index: index, Members: r.Meta().ConfState}, r)
 	}
 	if err != nil {
 		return fmt.Errorf("snapshot %d of group %d: %w", index, group, err)
@@ -83,6 +89,17 @@ const entryBytes = 4 << 20 // read at once
 
 // readCommands calls read for each typed write in the log after an index.
 func (d Data) readCommands(ctx context.Context, group, after uint64, read func(index uint64, name, args []byte)) error {
+	return d.readLog(ctx, group, after, func(index uint64, c replica.Command) {
+		for _, write := range writesOf(c) {
+			if name, args, err := typed.Split(write); err == nil {
+				read(index, name, args)
+			}
+		}
+	})
+}
+
+// readLog calls read for each command in the log after an index, including system commands.
+func (d Data) readLog(ctx context.Context, group, after uint64, read func(index uint64, c replica.Command)) error {
 	log := d.Log.Group(group)
 	for next, last := max(after+1, log.FirstIndex()), log.LastIndex(); next <= last && ctx.Err() == nil; {
 		entries, err := log.Entries(next, last+1, entryBytes)
@@ -94,9 +111,7 @@ func (d Data) readCommands(ctx context.Context, group, after uint64, read func(i
 		}
 		for _, e := range entries {
 			for _, command := range commandsOf(e) {
-				if name, args, err := typed.Split(command); err == nil {
-					read(e.GetIndex(), name, args)
-				}
+				read(e.GetIndex(), command)
 			}
 			next++
 		}
@@ -104,8 +119,8 @@ func (d Data) readCommands(ctx context.Context, group, after uint64, read func(i
 	return nil
 }
 
-// commandsOf returns the writes of the service in an entry, including those in transactions.
-func commandsOf(e *pb.Entry) (commands [][]byte) {
+// commandsOf returns the commands in an entry, up to the first malformed one.
+func commandsOf(e *pb.Entry) (commands []replica.Command) {
 	if e.GetType() != pb.EntryNormal || len(e.GetData()) == 0 {
 		return nil
 	}
@@ -115,21 +130,23 @@ func commandsOf(e *pb.Entry) (commands [][]byte) {
 	}
 	for range entry.Commands {
 		c, err := entry.Next()
-		switch {
-		case err != nil:
-			return commands
-		case c.System:
-		case block.Is(c.Data):
-			commands = appendWrites(commands, c.Data)
-		default:
-			commands = append(commands, c.Data)
+		if err != nil {
+			break
 		}
+		commands = append(commands, c)
 	}
 	return commands
 }
 
-func appendWrites(commands [][]byte, transaction []byte) [][]byte {
-	b, err := block.Parse(transaction)
+// writesOf returns the writes of the service in a command, which may be a transaction.
+func writesOf(c replica.Command) (commands [][]byte) {
+	if c.System {
+		return nil
+	}
+	if !block.Is(c.Data) {
+		return [][]byte{c.Data}
+	}
+	b, err := block.Parse(c.Data)
 	if err != nil {
 		return commands
 	}

@@ -18,11 +18,14 @@ type Program struct {
 	Types
 	// Commands holds the commands that clients can call, by name.
 	Commands map[string]typed.Signature `json:"commands"`
+	// OldestVersion and NewestVersion are the range of supported service versions.
+	OldestVersion int `json:"oldest_version"`
+	NewestVersion int `json:"newest_version"`
 }
 
 // ParseProgram reads the output of the flag -types.
 func ParseProgram(text []byte) (*Program, error) {
-	p := new(Program)
+	p := &Program{OldestVersion: 1, NewestVersion: 1}
 	if err := json.Unmarshal(text, p); err != nil {
 		return nil, err
 	}
@@ -31,6 +34,10 @@ func ParseProgram(text []byte) (*Program, error) {
 		errs = append(errs, s.Args.Validate(), s.Response.Validate())
 	}
 	return p, errors.Join(errs...)
+}
+
+func (p *Program) supports(version int) bool {
+	return p.OldestVersion <= version && version <= p.NewestVersion
 }
 
 // checkClients lists the changes that affect clients of the running binary. It returns nil if next does not describe its commands.

@@ -15,11 +15,14 @@ import (
 func (r *Record) CheckUpgrade(ctx context.Context, running, next *Program, data Data) (admin.ProgramCheck, error) {
 	c := newCheck(r, &next.Types)
 	c.verifies = !running.IsOnDisk // a state on disk does not start from its snapshots
+	unsupported := c.checkVersions(ctx, running, next, data)
 	if err := c.run(ctx, data); err != nil {
 		return admin.ProgramCheck{}, err
 	}
 	answer := admin.ProgramCheck{Refusals: c.findings(certain), Misreadings: c.findings(doubtful), Clients: checkClients(running, next)}
-	if len(answer.Refusals)+len(answer.Misreadings) > 0 {
+	if len(unsupported) > 0 {
+		answer.Refusals, answer.Advice = append(unsupported, answer.Refusals...), versionAdvice
+	} else if len(answer.Refusals)+len(answer.Misreadings) > 0 {
 		answer.Advice = c.advice()
 	} else if err := c.needSnapshots(ctx, data); err != nil {
 		return admin.ProgramCheck{}, err
@@ -27,6 +30,9 @@ func (r *Record) CheckUpgrade(ctx context.Context, running, next *Program, data 
 		return admin.ProgramCheck{}, &admin.Error{Kind: admin.KindOther, Outcome: admin.NotDone, Message: fmt.Sprintf("some data cannot "+
 			"be read: %v; to take a newer snapshot, write to that group, run connect snapshot ID --all-groups with the ID of this "+
 			"member, and check again", c.unread)}
+	}
+	if next.NewestVersion > running.NewestVersion {
+		answer.WayBackClosedBy = []string{fmt.Sprintf("service version %d is activated", running.NewestVersion+1)}
 	}
 	eachDifference(running, next, func(subject string, _ *value.Difference) {
 		answer.MustNotBeUsed = append(answer.MustNotBeUsed, subject)

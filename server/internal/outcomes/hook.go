@@ -36,7 +36,7 @@ type Hook struct {
 	hasReplayed bool
 
 	mu sync.Mutex
-	// current describes the entry that is being applied. Only the apply stage modifies it, and reads it without the lock.
+	// current describes the entry that is being applied. Only the apply stage modifies it, so it reads without the lock.
 	current struct {
 		index       uint64
 		fingerprint uint32

@@ -1,0 +1,63 @@
+package stored
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/typed"
+)
+
+const versionAdvice = "Use a binary that supports these service versions. Before raising Oldest, activate that version, and run " +
+	"connect snapshot ID --all-groups for every member"
+
+// checkVersions lists the service versions that the data requires and next lacks, each with the first group that requires it.
+func (c *check) checkVersions(ctx context.Context, running, next *Program, data Data) (refusals []string) {
+	// An on-disk state is committed at shutdown, so it replays no older version.
+	mayReplayOlder := next.OldestVersion > running.OldestVersion && !running.IsOnDisk
+	reported := map[int]bool{}
+	for _, group := range slices.Sorted(maps.Keys(data.ActiveVersions)) {
+		version, where := data.ActiveVersions[group], "is active in"
+		if next.supports(version) && mayReplayOlder {
+			first, err := data.firstVersion(ctx, group)
+			c.unread = cmp.Or(c.unread, err)
+			version, where = first, "is needed to replay"
+		}
+		if version != 0 && !next.supports(version) && !reported[version] {
+			reported[version] = true
+			refusals = append(refusals, fmt.Sprintf("the program supports service %v, but version %d %s group %d",
+				typed.Versions{Oldest: next.OldestVersion, Newest: next.NewestVersion}, version, where, group))
+		}
+	}
+	return refusals
+}
+
+// firstVersion returns the oldest service version that a restart of the group needs: that of the newest snapshot, or of the first
+// command if the group starts from its initial state. It returns 0 if there is neither.
+func (d Data) firstVersion(ctx context.Context, group uint64) (first int, err error) {
+	version, after := 1, uint64(0)
+	if snapshots := d.snapshots(group); len(snapshots) > 0 {
+		state := apply.New(stateReader{read: func(io.Reader) {}})
+		if err := d.restore(state, group, snapshots[0]); err != nil {
+			return 0, err
+		}
+		if !state.IsNew() {
+			return state.ServiceVersion(), nil
+		}
+		version, after = state.ServiceVersion(), snapshots[0]
+	}
+	err = d.readLog(ctx, group, after, func(_ uint64, c replica.Command) {
+		if !c.System {
+			first = cmp.Or(first, version)
+		} else if bytes.Equal(c.Data, apply.ActivateVersion(version+1)) {
+			version++
+		}
+	})
+	return first, err
+}
