@@ -23,7 +23,7 @@ type Cluster struct {
 }
 
 // Start starts a cluster, and waits until all its nodes serve.
-func Start(t *testing.T, service server.Service, nodes int) *Cluster {
+func Start(t *testing.T, service server.Service, nodes int, configure ...func(*config.Config)) *Cluster {
 	t.Helper()
 	c := &Cluster{Servers: make([]*server.Server, nodes), t: t, service: service}
 	for i := range nodes {
@@ -37,7 +37,7 @@ func Start(t *testing.T, service server.Service, nodes int) *Cluster {
 		}
 	})
 	for i := range nodes {
-		c.Restart(i)
+		c.RestartWith(i, service, configure...)
 	}
 	for _, s := range c.Servers {
 		if err := s.WaitReady(t.Context()); err != nil {
@@ -48,12 +48,18 @@ func Start(t *testing.T, service server.Service, nodes int) *Cluster {
 }
 
 // Restart starts the node at an index of Servers, which is down.
-func (c *Cluster) Restart(i int) {
+func (c *Cluster) Restart(i int) { c.RestartWith(i, c.service) }
+
+// RestartWith is like Restart, with another service and changes to the configuration.
+func (c *Cluster) RestartWith(i int, service server.Service, configure ...func(*config.Config)) {
 	t, self, cfg := c.t, c.members[i], config.Default()
 	t.Helper()
 	cfg.Cluster.ID, cfg.Members, cfg.Node = "test", c.members, config.Node{ID: self.ID, Data: c.dirs[i]}
 	cfg.Log.Segment = 2 << 20
-	s, err := server.OpenWith(cfg, c.service, server.Options{Dialer: nettest.Dialer(t), PeerListener: nettest.ListenAt(t, self.Peer),
+	for _, change := range configure {
+		change(cfg)
+	}
+	s, err := server.OpenWith(cfg, service, server.Options{Dialer: nettest.Dialer(t), PeerListener: nettest.ListenAt(t, self.Peer),
 		ClientListener: nettest.ListenAt(t, self.Client), AdminListener: nettest.ListenAt(t, self.Admin)})
 	if err != nil {
 		t.Fatal(err)
