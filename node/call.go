@@ -185,8 +185,14 @@ func (c *pooledCall) takeOutcome(ctx context.Context) (Result, error) {
 // limit, callers wait in FIFO order. A command that is known to have been dropped by a leader change is retried until ctx is
 // done. Use [AdviceOf] to interpret an error.
 func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
+	key := drive.IdempotencyKeyOf(ctx)
+	if key != nil {
+		if err := g.checkKeySupport(ctx); err != nil {
+			return Result{}, err
+		}
+	}
 	c := newCall(g, command)
-	c.Retry = true
+	c.Retry, c.Key = true, key
 	return g.submitAndWait(ctx, c)
 }
 

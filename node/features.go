@@ -9,11 +9,13 @@ type features struct {
 	ServiceVersion int `json:"service_version,omitempty"`
 	// HoldsUpgrade is set if new service versions must wait for an operator.
 	HoldsUpgrade bool `json:"holds_upgrade,omitempty"`
+	// IdempotencyKeys is set if the release can apply writes with an idempotency key.
+	IdempotencyKeys bool `json:"idempotency_keys,omitempty"`
 }
 
 // ownFeatures returns the features that this node announces.
 func (n *Node) ownFeatures() features {
-	return features{ServiceVersion: n.options.Rollout.Supported.Newest, HoldsUpgrade: n.options.Rollout.Hold}
+	return features{ServiceVersion: n.options.Rollout.Supported.Newest, HoldsUpgrade: n.options.Rollout.Hold, IdempotencyKeys: true}
 }
 
 // peerFeatures returns the features of the other members of all groups, including learners, by member ID. A member is listed in

@@ -97,6 +97,9 @@ func TestOneFullMemberStopsGrowthOnEveryPort(t *testing.T) {
 		if count, err := depotRead.Call(t.Context(), nodes[0], depotArgs{}); count != "0009" {
 			t.Errorf("%s writes were applied, want the 9 that free memory: %v", count, err)
 		}
+		web := newWebUser(t, nodes[1], nil)
+		web.postKeyed("/grow", "k", "").expect(503, "MEMORYFULL")
+		web.postKeyed("/free", "k", "").expect(200, "0010")
 
 		closeServer(t, nodes[2])
 		await(t, "a member that is down does not count", func() bool {

@@ -1,7 +1,7 @@
 // Package apply applies committed entries to the state of one replica.
 //
 // A [State] holds the state of a group as of one log index: the user's state machine, the replicated clock, the
-// membership with the members' addresses, the client sessions that deduplicate commands, the group catalog
+// membership with the members' addresses, the client sessions and idempotency keys that deduplicate commands, the group catalog
 // and the active service version.
 // Applying the same entries in the same order produces the same state, responses and snapshot bytes on every
 // replica.

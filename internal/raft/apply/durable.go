@@ -22,6 +22,7 @@ import (
 //	"members":       uvarint length │ raft's ConfState, as protobuf │ membership, as in a snapshot
 //	"catalog":       as in a snapshot
 //	"version":       the service version, as in a snapshot; absent if a snapshot would omit it
+//	"idempotency":   the header of the key table; with a u64 appended, one key (see keys.go)
 //	"session" u64:   uvarint use │ session, as in a snapshot; the id is big endian, and use grows with each use of any session
 const durableFormat = 1
 
@@ -73,6 +74,7 @@ func (s *State) Commit() error {
 	}
 	s.committed = committed{s.membership, s.catalog.get(), s.storedVersion()}
 	clear(s.sessions.changed)
+	s.keys.markCommitted()
 	s.pending = 0
 	return nil
 }
@@ -110,6 +112,7 @@ func (s *State) records() []statemachine.Record {
 		}
 		records = append(records, r)
 	}
+	records = s.keys.appendRecords(records)
 	for id := range s.sessions.changed {
 		r := statemachine.Record{Key: binary.BigEndian.AppendUint64(bytes.Clone(sessionKeys), id)}
 		if one := s.sessions.byID[id]; one != nil {
@@ -122,6 +125,7 @@ func (s *State) records() []statemachine.Record {
 
 func (s *State) readRecords(records []statemachine.Record) (err error) {
 	var sessions []*session
+	var keys []statemachine.Record
 	for _, r := range records {
 		switch id, isSession := bytes.CutPrefix(r.Key, sessionKeys); {
 		case isSession && len(id) == 8:
@@ -137,6 +141,8 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 			err = s.catalog.parse(r.Value)
 		case bytes.Equal(r.Key, versionKey):
 			err = s.version.parse(r.Value)
+		case bytes.HasPrefix(r.Key, keyRecordPrefix):
+			keys = append(keys, r)
 		default:
 			err = fmt.Errorf("%w: unknown record %q: written by a different version of Connect", ErrOtherVersion, r.Key)
 		}
@@ -154,7 +160,7 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 	}
 	clear(s.sessions.changed)
 	s.committed = committed{s.membership, s.catalog.get(), s.version}
-	return nil
+	return s.keys.readRecords(keys)
 }
 
 func (s *State) readPosition(src []byte) error {

@@ -42,6 +42,7 @@ type State struct {
 	at         Position
 	membership *Membership
 	sessions   *sessions
+	keys       keyTable
 	catalog    catalog
 	version    serviceVersion
 
@@ -167,6 +168,7 @@ func (s *State) applyCommands(data []byte, done func(int, []byte, error)) error 
 	// handles clock skew before it proposes an entry; see package clocks.
 	s.at.Clock = max(s.at.Clock, entry.Clock)
 	s.sessions.expire(s.at.Clock)
+	s.keys.expire(s.at.Clock)
 	s.pending += int(entry.Commands)
 	meta := statemachine.Meta{Index: s.at.Index, Time: time.Unix(0, s.at.Clock).UTC(), Group: s.group}
 	for i := range entry.Commands {
@@ -186,6 +188,8 @@ func (s *State) applyCommands(data []byte, done func(int, []byte, error)) error 
 		switch {
 		case c.Session != 0:
 			response, rejection, err = s.applySessionCommand(meta, &c, done != nil)
+		case c.Key != nil:
+			response, rejection, err = s.applyKeyedCommand(meta, &c)
 		case c.System:
 			response, err = s.applySystemCommand(meta, c.Data)
 		default:
@@ -226,6 +230,7 @@ const (
 	systemCatalog      = 3 // the payload is a catalog command
 	systemOpenExtra    = 4 // like systemOpenSession, with a higher session limit; unsupported before release 0.3
 	systemActivate     = 5 // the payload is a service version (uvarint); unsupported up to release 0.3
+// Type 6 is replica.SystemKeyedWrite, which the entry decoder unwraps.
 )
 
 // applySystemCommand applies an internal command, which changes the session table, the group catalog or the service version.

@@ -8,6 +8,7 @@ import (
 // The first byte of a tagged block says what the block contains. These values are part of the snapshot format.
 const (
 	tagVersion = 1 // a serviceVersion
+	tagKeys    = 2 // the header or one key of the keyTable
 )
 
 // taggedSection writes any number of tagged blocks. It may run concurrently with ApplyEntry, so it must not refer to the State.
@@ -17,6 +18,10 @@ type taggedSection func(*blockWriter)
 func (s *State) taggedSections() (sections []taggedSection) {
 	if v := s.storedVersion(); v != impliedVersion {
 		sections = append(sections, func(b *blockWriter) { b.addTagged(tagVersion, v.appendTo) })
+	}
+	if s.keys.isUsed() {
+		frozen := s.keys
+		sections = append(sections, frozen.writeBlocks)
 	}
 	return sections
 }
@@ -51,6 +56,8 @@ func (s *State) readTagged(r io.Reader) error {
 		switch tag, body := block[0], block[1:]; tag {
 		case tagVersion:
 			err = s.version.parse(body)
+		case tagKeys:
+			err = s.keys.load(body)
 		default:
 			err = fmt.Errorf("%w: unknown snapshot block %d: written by a different version of Connect", ErrOtherVersion, tag)
 		}

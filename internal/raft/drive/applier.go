@@ -70,6 +70,7 @@ type ReplicatedState interface {
 	Sessions() (all, active int)
 	ServiceVersion() int
 	IsNew() bool
+	KeepKeysFrom() uint64
 }
 
 var _ ReplicatedState = (*apply.State)(nil)
@@ -101,6 +102,8 @@ type Applier struct {
 	sessions atomic.Pointer[sessionCounts]
 	// version is nil until the state is loaded.
 	version atomic.Pointer[serviceVersion]
+	// keepKeysFrom is the last result of apply.State.KeepKeysFrom.
+	keepKeysFrom atomic.Uint64
 
 	state ReplicatedState
 	// batch holds the calls that are waiting for the entry being applied. It is nil if another node proposed the entry.
@@ -316,6 +319,7 @@ func (a *Applier) complete(i int, response []byte, rejection error) {
 func (a *Applier) publish() {
 	a.publishSessions()
 	a.publishServiceVersion()
+	a.keepKeysFrom.Store(a.state.KeepKeysFrom())
 	a.applied.Store(a.state.Index())
 	if before, d := a.Membership(), a.state.Membership(); d != before {
 		same := a.updateEquivalentVersion(before, d)

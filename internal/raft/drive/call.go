@@ -53,6 +53,7 @@ type Call struct {
 	// System marks a call that does not reach the state machine: an internal command, or a read barrier.
 	System         bool
 	Session        *SessionCall
+	Key            *replica.IdempotencyKey
 	Waiter         Waiter
 	Result         Result
 	Err            error
@@ -180,7 +181,11 @@ func (c *Call) Command() replica.Command {
 	if s := c.Session; s != nil {
 		return replica.Command{Session: s.ID, Sequence: s.Sequence, Acked: s.Acked, Data: c.Payload}
 	}
-	return replica.Command{System: c.System, Data: c.Payload}
+	if c.Key != nil {
+		// The leader calls Command last, when it packs the entry, so the log gets the leader's value.
+		c.Key.KeepFrom = c.Group.Applier.keepKeysFrom.Load()
+	}
+	return replica.Command{System: c.System, Key: c.Key, Data: c.Payload}
 }
 
 // Unclaim returns a claimed call to the queued state for a retry. The call must definitely not have been applied. An

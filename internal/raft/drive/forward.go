@@ -206,7 +206,7 @@ func (n *Node) readFrame(g *Group, group, from uint64, kind transport.Kind, payl
 
 func (c *Call) readCommand(d *codec.Reader) {
 	command := readCommand(d)
-	c.Payload, c.System = command.Data, command.System
+	c.Payload, c.System, c.Key = command.Data, command.System, command.Key
 	if command.Session != 0 {
 		c.Session = &SessionCall{ID: command.Session, Sequence: command.Sequence, Acked: command.Acked}
 	}

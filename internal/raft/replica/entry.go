@@ -44,11 +44,16 @@ type Command struct {
 	// System marks an internal command, which changes the session table or the group catalog instead of the user's
 	// state machine. A system command has no session.
 	System bool
-	Data   []byte
+	// Key is the idempotency key, or nil. A command with a key has no session and is not a system command.
+	Key  *IdempotencyKey
+	Data []byte
 }
 
 // Size is the number of bytes that AppendCommand adds for c.
 func (c Command) Size() int {
+	if c.Key != nil {
+		return c.keyedSize()
+	}
 	size := uvarintSize(uint64(len(c.Data))<<1) + len(c.Data)
 	if c.Session != 0 || c.System {
 		size += uvarintSize(c.Session) + uvarintSize(c.Sequence) + uvarintSize(c.Acked)
@@ -60,6 +65,9 @@ func uvarintSize(v uint64) int { return (bits.Len64(v|1) + 6) / 7 }
 
 // AppendCommand appends the encoding of c to dst.
 func AppendCommand(dst []byte, c Command) []byte {
+	if c.Key != nil {
+		return appendKeyed(dst, c)
+	}
 	head := uint64(len(c.Data)) << 1
 	if c.Session == 0 && !c.System {
 		return append(binary.AppendUvarint(dst, head), c.Data...)
@@ -94,7 +102,10 @@ func ParseCommand(src []byte) (c Command, rest []byte, err error) {
 		return Command{}, nil, errCommand
 	}
 	c.Data = rest[:n:n]
-	return c, rest[n:], nil
+	if c.System && n > 0 && c.Data[0] == SystemKeyedWrite {
+		c, err = parseKeyed(c.Data)
+	}
+	return c, rest[n:], err
 }
 
 var errCommand = fmt.Errorf("%w: truncated command", errEntry)

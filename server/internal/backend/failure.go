@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
@@ -52,6 +54,12 @@ var certainFailures = [...]struct {
 		"ERR the service panicked on this read, see the node's log; not applied"}},
 	{node.ErrGroupRemoved, Failure{wire.NoGroup,
 		"NOGROUP the group was removed permanently; not applied"}},
+	{apply.ErrKeyReused, Failure{wire.Refused,
+		"KEYREUSED this Idempotency-Key was already used with different arguments; not applied"}},
+	{apply.ErrKeyLimit, Failure{wire.Overloaded,
+		"KEYLIMIT the idempotency keys of the last five minutes fill this group's table; not applied, try again later"}},
+	{apply.ErrResponseGone, Failure{wire.Refused,
+		"RESPONSEGONE the first request with this Idempotency-Key was applied, but its response was too large to store; not applied again"}},
 }
 
 func notMember() Failure {
@@ -74,6 +82,9 @@ func failureOf(err error, kind commands.Kind, address func(id uint64) string) Fa
 	if errors.Is(err, node.ErrMemoryFull) && !isUnknown { // clients of earlier releases take a new status for an unknown outcome
 		return Failure{wire.DiskFull, fmt.Sprintf("MEMORYFULL %s; not applied, reads and commands that free memory still work",
 			strings.TrimPrefix(err.Error(), "node: "))}
+	}
+	if errors.Is(err, drive.ErrKeysUnsupported) {
+		return Failure{wire.Behind, fmt.Sprintf("UPGRADING %v; not applied", err)}
 	}
 	if errors.Is(err, statemachine.ErrWatchLimit) {
 		return Failure{wire.FollowLimit, fmt.Sprintf("FOLLOWLIMIT %v; not applied, try another node", err)}

@@ -20,6 +20,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
@@ -106,6 +107,9 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 			return
 		}
 		f, err := parseFollowing(r.Header, spec)
+		if err == nil {
+			r, err = withIdempotencyKey(r, spec, command)
+		}
 		if err != nil {
 			a.refuse(w, http.StatusBadRequest, "ERR "+err.Error())
 			return
@@ -196,13 +200,19 @@ func (a *api) answerClusterError(w http.ResponseWriter, err error, kind commands
 }
 
 // clusterError returns the status and the JSON for an error of the node. The status tells whether the command was applied:
-// 503 = no, 504 = perhaps, 400 = no, and it never will be.
+// 503 = no, 504 = perhaps, 400 = no, and it never will be. Errors about idempotency keys have their own statuses.
 func (a *api) clusterError(err error, kind commands.Kind) (status int, text []byte) {
 	f, status := a.backend.Failure(err, kind), http.StatusServiceUnavailable
-	switch f.Status {
-	case wire.Unknown:
+	switch {
+	case f.Status == wire.Unknown:
 		status = http.StatusGatewayTimeout
-	case wire.TooLarge, wire.Refused:
+	case errors.Is(err, apply.ErrKeyReused):
+		status = http.StatusUnprocessableEntity
+	case errors.Is(err, apply.ErrKeyLimit):
+		status = http.StatusTooManyRequests
+	case errors.Is(err, apply.ErrResponseGone):
+		status = http.StatusGone
+	case f.Status == wire.TooLarge, f.Status == wire.Refused:
 		status = http.StatusBadRequest
 	}
 	return status, errorJSON(f.Text)
@@ -243,5 +253,5 @@ func (a *api) commandRules(kind commands.Kind) guard.Rules {
 // needsUser reports whether the result of a request depends on the authenticated user.
 func (a *api) needsUser(r *http.Request) bool {
 	spec := a.backend.Commands[strings.TrimPrefix(r.URL.Path, "/")]
-	return spec != nil && spec.Declaration.HasUser()
+	return spec != nil && (spec.Declaration.HasUser() || r.Header[idempotencyHeader] != nil)
 }

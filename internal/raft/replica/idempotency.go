@@ -1,0 +1,50 @@
+package replica
+
+import "encoding/binary"
+
+// A write with an idempotency key is encoded as a system command, so that earlier releases stop at it instead of applying it
+// without deduplication. The data of that system command is:
+//
+//	u8 SystemKeyedWrite │ ID, 16 bytes │ Fingerprint, 16 bytes │ u64 KeepFrom │ the write
+//
+// Only AppendCommand and ParseCommand see this envelope. All other code sees an ordinary Command that has a Key.
+const (
+	// SystemKeyedWrite is the type of the system command. Package apply defines the other types.
+	SystemKeyedWrite = 6
+	keyHeaderSize    = 1 + 16 + 16 + 8
+)
+
+// IdempotencyKey identifies a write that a group applies at most once.
+type IdempotencyKey struct {
+	// ID is a hash of the client's key, the user and the command name.
+	ID [16]byte
+	// Fingerprint is a hash of the arguments.
+	Fingerprint [16]byte
+	// KeepFrom is the leader's apply.State.KeepKeysFrom at the time of the proposal.
+	KeepFrom uint64
+}
+
+// keyedSize implements Size for a command with a key.
+func (c Command) keyedSize() int {
+	n := keyHeaderSize + len(c.Data)
+	return uvarintSize(uint64(n)<<1) + 3 + n // session, sequence and acked take one byte each
+}
+
+// appendKeyed implements AppendCommand for a command with a key.
+func appendKeyed(dst []byte, c Command) []byte {
+	dst = binary.AppendUvarint(dst, uint64(keyHeaderSize+len(c.Data))<<1|special)
+	dst = append(dst, 0, 0, 0, SystemKeyedWrite) // session, sequence, acked, type
+	dst = append(dst, c.Key.ID[:]...)
+	dst = append(dst, c.Key.Fingerprint[:]...)
+	dst = binary.LittleEndian.AppendUint64(dst, c.Key.KeepFrom)
+	return append(dst, c.Data...)
+}
+
+// parseKeyed decodes the data of a system command of type SystemKeyedWrite.
+func parseKeyed(data []byte) (Command, error) {
+	if len(data) < keyHeaderSize {
+		return Command{}, errCommand
+	}
+	key := &IdempotencyKey{ID: [16]byte(data[1:]), Fingerprint: [16]byte(data[17:]), KeepFrom: binary.LittleEndian.Uint64(data[33:])}
+	return Command{Key: key, Data: data[keyHeaderSize:]}, nil
+}

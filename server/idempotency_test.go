@@ -1,0 +1,99 @@
+package server_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// padding has a stored response of the given size, and a short HTTP response.
+type padding int
+
+func (p padding) MarshalBinary() ([]byte, error) { return make([]byte, p), nil }
+func (*padding) UnmarshalBinary([]byte) error    { return nil }
+
+func keyedService() server.Service {
+	return server.Typed(newAccount, payAfter, clearAll, whoami,
+		statemachine.Write("pad", func(_ *account, _ statemachine.Meta, size int) (padding, error) { return padding(size), nil }),
+		statemachine.Write("fail", func(a *account, _ statemachine.Meta, _ struct{}) (int, error) {
+			return 0, fmt.Errorf("balance %d", a.Balance)
+		}))
+}
+
+func (u webUser) postKeyed(path, key, body string, headers ...string) webResponse {
+	u.t.Helper()
+	return u.start("POST", path, body, append(headers, "Idempotency-Key: "+key)...)()
+}
+
+func TestIdempotencyKey(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		s := openWithUsers(t, keyedService())
+		if err := s.Node().CreateGroup(t.Context(), 2); err != nil {
+			t.Fatal(err)
+		}
+		web, ops := newWebUser(t, s, nil, authorizeWeb), newWebUser(t, s, nil, authorizeOps)
+		web.postKeyed("/pay", "k", `{"amount":1}`).expect(200, "1")
+		web.postKeyed("/fail", "k", "").expect(409, "balance 1")
+		ops.postKeyed("/pay", "k", `{"amount":1}`).expect(200, "2")
+		web.postKeyed("/pay", "k", `{"amount":7}`, "Connect-Group: 2").expect(200, "7")
+		web.postKeyed("/pay", "k", `{"fee": 0, "amount": 1}`).expect(200, "1")
+		web.postKeyed("/fail", "k", "").expect(409, "balance 1")
+		web.postKeyed("/whoami", "", "").expect(200, "web")
+		for _, key := range []string{"", "é", strings.Repeat("k", 256)} {
+			web.postKeyed("/pay", key, `{"amount":1}`).expect(400, "printable ASCII")
+		}
+		web.postKeyed("/pay", "a", `{"amount":1}`, "Idempotency-Key: b").expect(400, "one value")
+
+		for i := range 1024 { // each key takes 64 KiB; with the keys above, the last one exceeds the limit
+			web.postKeyed("/pad", fmt.Sprint(i), "65404").expect(200, "")
+		}
+		web.postKeyed("/pay", "new", `{"amount":1}`).expect(429, "KEYLIMIT")
+		web.start("POST", "/clear", "")().expect(200, "2")
+	})
+}
+
+func TestIdempotencyKeyInCluster(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		configs := threeConfigs(t)
+		for i, cfg := range configs {
+			cfg.Members[i].HTTP = nettest.Address(t)
+		}
+		servers := serveAll(t, configs, keyedService)
+		post := func(node int, path, key, body string) webResponse {
+			awaitReady(t, servers[node])
+			return newWebUser(t, servers[node], nil).postKeyed(path, key, body)
+		}
+		restart := func(node int) {
+			closeServer(t, servers[node])
+			servers[node] = serve(t, configs[node], keyedService)
+			awaitReady(t, servers[node])
+		}
+		closeServer(t, servers[2])
+		restart(0)
+		post(0, "/pay", "a", `{"amount":1}`).expect(503, "UPGRADING")
+		restart(2)
+		post(2, "/pad", "a", "70000").expect(200, "")
+		for node := range servers {
+			post(node, "/pay", "a", `{"amount":1}`).expect(200, "1")
+			post(node, "/pay", "a", `{"amount":2}`).expect(422, "KEYREUSED")
+			post(node, "/pad", "a", "70000").expect(410, "RESPONSEGONE")
+		}
+
+		// While one member is down, another restarts from a snapshot and the third from its log.
+		closeServer(t, servers[2])
+		if err := servers[0].Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		for node := range 2 {
+			restart(node)
+			post(node, "/pay", "a", `{"amount":1}`).expect(200, "1")
+			post(node, "/pay", fmt.Sprint(node), `{"amount":1}`).expect(200, fmt.Sprint(2+node))
+		}
+	})
+}
