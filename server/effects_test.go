@@ -313,6 +313,13 @@ func TestEffectsArePausedInEachNewGeneration(t *testing.T) {
 		}
 		sendParcels(t, s.Group(2), "ok")
 		awaitResults(t, s.Group(2), "ok 1 <nil>")
+		byGroup := map[string]int{}
+		for key := range r.keys.Range {
+			byGroup[strings.Split(key.(string), "-")[1]]++
+		}
+		if byGroup["1"] != 2 || byGroup["2"] != 1 {
+			t.Errorf("keys by group: %v", byGroup)
+		}
 	})
 }
 

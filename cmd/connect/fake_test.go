@@ -28,6 +28,8 @@ type fake struct {
 	asked   []string // what was changed, in order
 	// transfers are the snapshots that the leader sends and gets.
 	transfers []admin.SnapshotTransfer
+	// effects are the outboxes that the leader reports.
+	effects []admin.Effect
 	// refuse is asked first by everything that changes something; nil = do it.
 	refuse func(what string) *admin.Error
 	// cut ends the connection of a change instead of an answer, after it has been done or not.
@@ -192,6 +194,8 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var c admin.CutSnapshot
 		must(body.Decode(&c))
 		n.do(w, fmt.Sprintf("snapshot of %d at %d", c.Group, n.self.ID), func() {})
+	case "POST /v1/effects/resume":
+		n.do(w, "resume effects", func() {})
 	case "POST /v1/drain":
 		n.do(w, fmt.Sprintf("drain of %d", n.self.ID), func() { n.fake.leader = n.self.ID%3 + 1 })
 	case "GET /v1/log", "POST /v1/log":
@@ -258,6 +262,7 @@ func (n *fakeNode) status(group uint64) admin.Status {
 			g.Role = "leader"
 			s.Summary.Leading++
 			g.Transfers = n.fake.transfers
+			g.Effects = n.fake.effects
 		}
 		s.Groups = append(s.Groups, g)
 	}
