@@ -16,6 +16,8 @@ import (
 type Member struct {
 	Name  string
 	Value any
+	// IsField distinguishes a field of a struct from an entry of a map.
+	IsField bool
 
 	isOmitted, isQuoted bool // in JSON, because of the field's tag
 }
@@ -78,7 +80,7 @@ func (t *Type) treeOfParts(v reflect.Value) any {
 		for i := range t.fields {
 			f := &t.fields[i]
 			part := v.Field(f.index)
-			members[i] = Member{Name: f.name, Value: f.Tree(part), isOmitted: f.isOmitted(part), isQuoted: f.quotedType() != nil}
+			members[i] = Member{Name: f.name, Value: f.Tree(part), IsField: true, isOmitted: f.isOmitted(part), isQuoted: f.quotedType() != nil}
 		}
 		return members
 	case kindArray:

@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -26,6 +27,9 @@ func Buckets(names ...string) func(...statemachine.On[*bbolt.Tx]) (statemachine.
 			return nil, err
 		}
 		m := &machine{commands: table}
+		for _, command := range commands {
+			m.declared = append(m.declared, command.Declaration())
+		}
 		for _, name := range names {
 			m.buckets = append(m.buckets, []byte(name))
 		}
@@ -40,6 +44,7 @@ var recordsBucket = []byte("\x00connect")
 // machine is a state machine whose state is in bbolt.
 type machine struct {
 	commands *statemachine.Commands[*bbolt.Tx]
+	declared []*typed.Declaration
 	buckets  [][]byte
 	dir      string
 	db       *bbolt.DB // nil = the state is not open
@@ -67,6 +72,9 @@ func (m *machine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) 
 	guard.returned = true
 	return answer, err
 }
+
+// Declared returns the declarations, for package smtest. The state has no constructor.
+func (m *machine) Declared() (newState any, commands []*typed.Declaration) { return nil, m.declared }
 
 // Running names the write that has panicked.
 func (m *machine) Running() string { return m.commands.Running() }

@@ -62,3 +62,22 @@ func TestUnsafeBoltCallIsReportedInACommandThatNeedsAnEarlierAnswer(t *testing.T
 	})
 	wantFailure(t, r, "Cursor.Last", `"peek" -> newestJob`)
 }
+
+func TestCheckDurableActivatesVersions(t *testing.T) {
+	t.Setenv("CONNECT_SEED", "1")
+	enqueue := statemachine.Write("enqueue", func(tx *bbolt.Tx, m statemachine.Meta, _ struct{}) (uint64, error) {
+		if m.Version < 2 {
+			return 0, statemachine.NewError("TOOEARLY", "enqueue needs version 2")
+		}
+		return tx.Bucket([]byte("jobs")).NextSequence()
+	})
+	smtest.Declare(t, statemachine.Upgrade[*bbolt.Tx](2, nil))
+	hasSucceeded := false
+	smtest.CheckDurable(t, bolt.Buckets("jobs"), func(r *rand.Rand) (statemachine.Request, error) {
+		_, hasSucceeded = smtest.Earlier(r, enqueue)
+		return enqueue.With(struct{}{})
+	})
+	if !hasSucceeded {
+		t.Error("version 2 was never activated")
+	}
+}

@@ -120,7 +120,9 @@ func (c *check) report(d *divergence, causes []vet.Cause) error {
 		text = fmt.Sprintf("%s diverged from %s after %d commands: %s.", got, want, d.after, d.state)
 		functions = c.writes()
 	}
-	if d.got.Woken[i] || d.want.Woken[i] {
+	if isWoken := d.got.Woken[i] || d.want.Woken[i]; isWoken && c.method("Wake") == nil {
+		text += " Timers were due at that command."
+	} else if isWoken {
 		text += fmt.Sprintf(" Wake%s ran before that command.", c.methodPlace("Wake"))
 	}
 	return errors.New(text + "\n" + c.blame(causes, append(functions, c.method("Wake"), c.method("NextWake"))...))

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -46,6 +47,7 @@ func seeds(t testing.TB, count int) (list []uint64) {
 //   - a replica responds differently after restoring a snapshot, because Snapshot omits data or Restore retains old
 //     data;
 //   - a command panics, or a write panics or hangs when an argument field is omitted or negative;
+//   - an upgrade function changes the initial state. Use [Declare] to add versions, timers and effects;
 //   - a write changes only a copy of the state, because it has a value receiver;
 //   - reads change the state, or are unsafe to run concurrently (run the test with -race to find all such cases);
 //   - a typed read changes its response without a write, which its watchers would miss: it depends on a clock, a random
@@ -61,8 +63,9 @@ func seeds(t testing.TB, count int) (list []uint64) {
 // [OneProcess]. [Strict] enables further checks.
 func Check[S any](t testing.TB, newState func() S, draw Draw) {
 	t.Helper()
+	declared := optionsOf(t).declared
 	CheckMachine(t, func(requests []statemachine.Request) (statemachine.Machine, error) {
-		commands, err := commandsOf[S](requests)
+		commands, err := commandsOf[S](declared, requests)
 		if err != nil {
 			return nil, err
 		}
@@ -70,11 +73,14 @@ func Check[S any](t testing.TB, newState func() S, draw Draw) {
 	}, draw)
 }
 
-// commandsOf returns the distinct commands that made the requests.
-func commandsOf[S any](requests []statemachine.Request) (commands []statemachine.On[S], err error) {
-	known := map[string]bool{}
+// commandsOf returns the distinct commands among the declarations and the requests.
+func commandsOf[S any](declared []*typed.Declaration, requests []statemachine.Request) (commands []statemachine.On[S], err error) {
+	declared = slices.Clone(declared)
 	for _, r := range requests {
-		d := r.Declaration()
+		declared = append(declared, r.Declaration())
+	}
+	known := map[string]bool{}
+	for _, d := range declared {
 		if d == nil || known[d.Name] {
 			continue
 		}
@@ -110,6 +116,9 @@ type check struct {
 	random      *rand.Rand
 	requests    []statemachine.Request
 	times       []time.Time
+	versions    []int          // by request
+	span        typed.Versions // the versions in which the run starts and ends
+	eventErr    error          // the first failure to generate an event
 	leftOut     []leftOut
 	told        []statemachine.Request // what newMachine gets
 	usesAnswers bool                   // the Draw calls Earlier
@@ -119,14 +128,17 @@ type check struct {
 }
 
 func (s *subject) newCheck(seed uint64) *check {
-	c := &check{subject: s, seed: seed}
-	c.drawRequests(func(int) []byte { return nil })
+	c := &check{subject: s, seed: seed, span: typed.VersionsOf(s.declared)}
+	if seed%2 == 0 {
+		c.span.Oldest = c.span.Newest // like a new cluster
+	}
+	c.drawRequests(nil, func(int) []byte { return nil })
 	c.told = slices.Clip(c.requests)
 	return c
 }
 
 func (c *check) meta(i int) statemachine.Meta {
-	return statemachine.Meta{Index: uint64(i + 1), Time: c.times[i]}
+	return statemachine.Meta{Index: uint64(i + 1), Time: c.times[i], Version: c.versions[i], Group: testGroup}
 }
 
 // isCompared reports whether all copies must give the same answer to a request.
@@ -139,6 +151,11 @@ func (c *check) isCompared(i int) bool {
 func (c *check) prepare(withCopy copies) error {
 	if err := c.drawWithAnswers(withCopy); err != nil {
 		return err
+	}
+	if c.seed == c.seeds[0] && c.span.Newest > 1 {
+		if err := withCopy(checkUpgrades); err != nil {
+			return err
+		}
 	}
 	return c.count(withCopy)
 }

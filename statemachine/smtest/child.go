@@ -60,7 +60,7 @@ func childMain(file string, s *subject) int {
 	}
 	if err == nil {
 		c := s.newCheck(l.Seed)
-		c.drawRequests(func(i int) []byte { return l.Answers[min(i, len(l.Answers)-1)] })
+		c.drawRequests(nil, func(i int) []byte { return l.Answers[min(i, len(l.Answers)-1)] })
 		c.told = c.requests
 		err = l.run(c)
 	}

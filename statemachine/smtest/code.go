@@ -18,7 +18,7 @@ func (c *check) judgeCode() {
 	var seen []*typed.Declaration
 	for _, r := range c.requests {
 		d := r.Declaration()
-		if d == nil || slices.Contains(seen, d) || c.exempts(d.Name) {
+		if d == nil || d.IsInternal || slices.Contains(seen, d) || c.exempts(d.Name) {
 			continue
 		}
 		seen = append(seen, d)

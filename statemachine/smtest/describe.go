@@ -18,6 +18,8 @@ func (c *check) command(i int) string {
 	place := c.methodPlace("Apply")
 	if d := r.Declaration(); d != nil {
 		place = c.place(d.Func)
+	} else if c.isEvent(r) {
+		return fmt.Sprintf("command %d, %s", i+1, c.eventName(r))
 	} else if r.IsRead {
 		place = c.methodPlace("Query")
 	}

@@ -3,7 +3,8 @@
 // [Check] applies random commands to several replicas of a state and compares their responses and states. The replicas
 // run with skewed clocks, in another process, after a snapshot restore, and with concurrent reads. [Simulate] runs the
 // state in a simulated cluster, whose nodes crash, lose messages and have wrong clocks. [NewCluster] starts real nodes
-// in the test process. [Vet] analyzes the source code.
+// in the test process. [Vet] analyzes the source code. [History] detects changes to the behavior of a deployed service.
+// [NewService] runs one replica with a manual clock, for tests of timers, effects and upgrades.
 //
 // A test needs little more than a function that generates random commands:
 //

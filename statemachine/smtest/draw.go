@@ -2,11 +2,13 @@ package smtest
 
 import (
 	"bytes"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -54,36 +56,66 @@ type leftOut struct {
 	err     error
 }
 
-// drawRequests draws the commands of the seed. answerTo returns the answer to the newest of them, or nil if it is not known.
-func (c *check) drawRequests(answerTo func(i int) []byte) {
-	c.random, c.requests, c.times, c.leftOut = c.newRandom(), nil, nil, nil
+// startTime is the replicated time before the first command.
+var startTime = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// drawRequests generates the requests of the seed. answerTo returns the response to the newest of them, or nil if it is not
+// known. machine is the one to which answerTo applies the requests. If it is nil or on disk, the only events are upgrades.
+func (c *check) drawRequests(machine statemachine.Machine, answerTo func(i int) []byte) {
+	c.random, c.requests, c.times, c.versions, c.leftOut, c.eventErr = c.newRandom(), nil, nil, nil, nil, nil
 	h := &history{answers: map[string][][]byte{}}
 	histories.Store(c.random, h)
 	defer histories.Delete(c.random)
-	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	for range checkCommands {
+	at, version := startTime, c.span.Oldest
+	add := func(r statemachine.Request) {
+		c.requests, c.times, c.versions = append(c.requests, r), append(c.times, at), append(c.versions, version)
+		if answer, d := answerTo(len(c.requests)-1), r.Declaration(); answer != nil && d != nil && refusalOf(r, answer) == nil {
+			h.answers[d.Name] = append(h.answers[d.Name], answer)
+		}
+	}
+	// Events have their own generator, so that the Draw function gets the same numbers with and without them.
+	eventRandom := rand.New(rand.NewPCG(c.seed, 1))
+	isInMemory := machine != nil && statemachine.DurableOf(machine) == nil
+	for n := range checkCommands {
 		r, err := c.draw(c.random)
 		if err != nil {
 			c.leftOut = append(c.leftOut, leftOut{r, err})
 			continue
 		}
 		at = at.Add(c.timeStep())
-		c.requests, c.times = append(c.requests, r), append(c.times, at)
-		if answer, d := answerTo(len(c.requests)-1), r.Declaration(); answer != nil && d != nil && refusalOf(r, answer) == nil {
-			h.answers[d.Name] = append(h.answers[d.Name], answer)
+		for version < c.versionAt(n) {
+			version++
+			add(statemachine.Request{Command: typed.Upgrade(version)})
 		}
+		if c.hasEvents && isInMemory && c.eventErr == nil {
+			var events []statemachine.Request
+			events, at, c.eventErr = c.drawEvents(eventRandom, machine, at)
+			for _, event := range events {
+				add(event)
+			}
+		}
+		add(r)
 	}
 	c.usesAnswers = h.isUsed
 }
 
-// drawWithAnswers draws the commands again if the Draw calls Earlier, and applies each to a copy before it draws the next. A copy
-// knows only the commands that were drawn before it was made, so this starts over whenever another one turns up.
+// checkDrawn returns an error if drawRequests did not produce usable requests.
+func (c *check) checkDrawn() error {
+	if len(c.requests) == 0 {
+		return fmt.Errorf("smtest: all %d generated commands are invalid: %.300v", checkCommands, c.leftOut[0].err.Error())
+	}
+	return c.eventErr
+}
+
+// drawWithAnswers generates the requests again if they depend on the state, through Earlier or events. It applies each to a
+// replica before it generates the next. A replica knows only the commands that were generated before it was created, so
+// the process restarts whenever a new one appears.
 func (c *check) drawWithAnswers(withCopy copies) error {
-	for isNew := c.usesAnswers && len(c.requests) > 0; isNew; {
+	for isNew := (c.usesAnswers || c.hasEvents) && len(c.requests) > 0; isNew; {
 		isNew = false
 		err := withCopy(func(r *replica) error {
 			var stop error // a later copy stops there too, and reports it
-			c.drawRequests(func(i int) (answer []byte) {
+			c.drawRequests(r.machine, func(i int) (answer []byte) {
 				name := declaredName(c.requests[i])
 				if !slices.ContainsFunc(c.told, func(known statemachine.Request) bool { return declaredName(known) == name }) {
 					c.told, isNew = append(c.told, c.requests[i]), true

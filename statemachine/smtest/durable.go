@@ -40,8 +40,9 @@ const (
 // missing fsync.
 func CheckDurable[S any](t testing.TB, newMachine func(...statemachine.On[S]) (statemachine.Machine, error), draw Draw) {
 	t.Helper()
+	declared := optionsOf(t).declared
 	checkDurable(t, func(requests []statemachine.Request) (statemachine.Machine, error) {
-		commands, err := commandsOf[S](requests)
+		commands, err := commandsOf[S](declared, requests)
 		if err != nil {
 			return nil, err
 		}

@@ -26,7 +26,7 @@ const (
 // watch returns a snapshot from before a request if its effect is still of interest, or else nil.
 func (r *replica) watch(i int) []byte {
 	d := r.requests[i].Declaration()
-	if d == nil || d.IsRead || r.exempts(d.Name) {
+	if d == nil || d.IsRead || d.IsInternal || r.exempts(d.Name) {
 		return nil
 	}
 	n := r.tally.of(d.Name, d)
@@ -103,7 +103,8 @@ func (c *check) judgeKeys() {
 			if err != nil || r.apply(i+1, nil) != nil {
 				return
 			}
-			meta := statemachine.Meta{Index: c.meta(i).Index + uint64(step), Time: c.times[i].Add(time.Duration(step))}
+			meta := c.meta(i)
+			meta.Index, meta.Time = meta.Index+uint64(step), meta.Time.Add(time.Duration(step))
 			if _, err := r.execute(request, meta); err != nil {
 				return
 			}

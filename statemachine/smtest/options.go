@@ -1,10 +1,13 @@
 package smtest
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/connectraft/connect/internal/typed"
 )
 
 // Exempt relaxes the checks for the named commands in this test and its subtests. The test no longer fails if these
@@ -29,7 +32,9 @@ type options struct {
 	hasRealClock  bool
 	hasOneProcess bool
 	isStrict      bool
-	calls         int // of Check, CheckMachine and Simulate so far
+	declared      []*typed.Declaration
+	results       map[string]resultFunc // by effect name
+	calls         int                   // of Check, CheckMachine and Simulate so far
 }
 
 // configured holds the options of the running tests, by name.
@@ -46,7 +51,7 @@ func configure(t testing.TB, change func(*options)) {
 		if configured.tests == nil {
 			configured.tests = map[string]*options{}
 		}
-		configured.tests[name] = new(options)
+		configured.tests[name] = &options{results: map[string]resultFunc{}}
 		t.Cleanup(func() {
 			configured.Lock()
 			defer configured.Unlock()
@@ -60,9 +65,12 @@ func configure(t testing.TB, change func(*options)) {
 func optionsOf(t testing.TB) (all options) {
 	configured.Lock()
 	defer configured.Unlock()
-	for name, o := range configured.tests {
-		if strings.HasPrefix(t.Name()+"/", name+"/") {
+	all.results = map[string]resultFunc{}
+	for _, name := range slices.Sorted(maps.Keys(configured.tests)) { // a subtest overrides its parents
+		if o := configured.tests[name]; strings.HasPrefix(t.Name()+"/", name+"/") {
 			all.exempt = append(all.exempt, o.exempt...)
+			all.declared = append(all.declared, o.declared...)
+			maps.Copy(all.results, o.results)
 			all.hasRealClock = all.hasRealClock || o.hasRealClock
 			all.hasOneProcess = all.hasOneProcess || o.hasOneProcess
 			all.isStrict = all.isStrict || o.isStrict

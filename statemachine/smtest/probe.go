@@ -66,6 +66,12 @@ func (c *check) probe(running *atomic.Pointer[string]) error {
 	probes, places := map[string]int{}, map[string]string{}
 	for i, request := range c.requests {
 		d := request.Declaration()
+		if c.isEvent(request) {
+			if _, err := r.carryOut(i); err != nil {
+				return fmt.Errorf("after commands with an omitted or negative field, which Validate accepts, %w", r.stopped(i, err))
+			}
+			continue
+		}
 		if d == nil || d.IsRead {
 			continue
 		}

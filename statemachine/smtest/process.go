@@ -127,7 +127,7 @@ func (s *subject) canRunChild() bool {
 func (c *check) identity() string {
 	names := map[string]bool{}
 	for _, request := range c.requests {
-		if d := request.Declaration(); d != nil {
+		if d := request.Declaration(); d != nil && !d.IsInternal {
 			function := locate(d.Func).Name
 			names[d.Name+" "+function] = true
 		}

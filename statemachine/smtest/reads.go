@@ -258,9 +258,9 @@ func (q question) read() string {
 }
 
 // changeSince says how the state differs from an earlier snapshot.
-func (q question) changeSince(before []byte) string {
-	if after, err := q.write(); err == nil && statemachine.DurableOf(q.machine) == nil {
-		if change, _ := q.compareSnapshots(after, before); change != "" && change != snapshotsDiffer {
+func (r *replica) changeSince(before []byte) string {
+	if after, err := r.write(); err == nil && statemachine.DurableOf(r.machine) == nil {
+		if change, _ := r.compareSnapshots(after, before); change != "" && change != snapshotsDiffer {
 			return change + " before"
 		}
 	}

@@ -79,10 +79,10 @@ func (r *replica) execute(request statemachine.Request, meta statemachine.Meta) 
 	return answer, err
 }
 
-// wakesAt reports whether Wake runs before a write at that time.
+// wakesAt reports whether Wake or a timer runs before a write at that time.
 func (r *replica) wakesAt(at time.Time) bool {
-	w, ok := r.machine.(interface{ NextWake() time.Time })
-	return ok && !w.NextWake().IsZero() && !w.NextWake().After(at)
+	next := nextWake(r.machine)
+	return !next.IsZero() && !next.After(at)
 }
 
 // state returns the state of the service, or the machine itself if it is not one of package statemachine.

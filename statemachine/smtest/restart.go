@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -19,7 +20,7 @@ type restartOrder struct {
 	Snapshot []byte
 	// Steps are the commands after the snapshot.
 	Steps []restartStep
-	// Answers are the parent's responses to all commands of the seed. They let the child call Draw without applying
+	// Answers are the parent's responses to the generated commands. They let the child call Draw without applying
 	// commands, which would fill its package variables.
 	Answers [][]byte
 }
@@ -40,7 +41,12 @@ func (c *check) checkRestart() error {
 	if err != nil {
 		return err
 	}
-	order := &restartOrder{Snapshot: before.States[at], Answers: c.first.Answers}
+	order := &restartOrder{Snapshot: before.States[at]}
+	for i, request := range c.requests {
+		if !c.isEvent(request) || typed.IsUpgrade(request.Command) { // the child generates no ticks or results
+			order.Answers = append(order.Answers, c.first.Answers[i])
+		}
+	}
 	for i := at; i < len(c.requests); i++ {
 		order.Steps = append(order.Steps, restartStep{c.requests[i].Command, c.requests[i].IsRead, c.meta(i)})
 	}
@@ -75,7 +81,7 @@ const restartHint = "A restart resets all package variables, including those of 
 // restart runs in the child process, and adds the results to the report.
 func (c *check) restart(order *restartOrder, report *processReport) error {
 	// Drawing the commands reveals their declarations, which the machine needs.
-	c.drawRequests(func(i int) []byte { return order.Answers[min(i, len(order.Answers)-1)] })
+	c.drawRequests(nil, func(i int) []byte { return order.Answers[min(i, len(order.Answers)-1)] })
 	c.told, report.Commands = c.requests, c.identity()
 	r, err := c.restored(order.Snapshot)
 	if err != nil {

@@ -3,6 +3,7 @@ package smtest
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -22,6 +23,9 @@ const (
 // and the cluster must recover after the faults. Simulate also runs a short [Check], and fails if the service has a
 // typed command that draw never generates; see [Exempt].
 //
+// The simulated clusters run the newest version; only the short Check activates versions. Effects get their results from
+// [Results], and may be unbound.
+//
 // For a service whose state is on disk, use [CheckDurable] and [NewCluster] instead.
 //
 // [Check] finds most mistakes sooner, and reports the command that causes them.
@@ -30,14 +34,11 @@ func Simulate(t *testing.T, service server.Service, draw Draw) {
 	if m, err := service.NewMachine(); err == nil && statemachine.DurableOf(m) != nil {
 		t.Fatal("smtest: Simulate does not support on-disk state; use CheckDurable and NewCluster")
 	}
-	s := newSubject(t, simulateSeeds, func([]statemachine.Request) (statemachine.Machine, error) { return service.NewMachine() }, draw)
+	s := newServiceSubject(t, simulateSeeds, service, draw)
 	s.isSimulated = true
-	if m, err := service.NewMachine(); err == nil {
-		if d, ok := m.(declarer); ok {
-			_, commands := d.Declared()
-			for _, command := range commands {
-				s.tally.of(command.Name, command)
-			}
+	for _, d := range s.declared {
+		if !d.IsInternal {
+			s.tally.of(d.Name, d)
 		}
 	}
 	s.run(func(c *check) error { return c.simulate(t, service) })
@@ -55,10 +56,35 @@ func (c *check) simulate(t *testing.T, service server.Service) error {
 	}
 	draw := c.draw
 	if c.usesAnswers { // every simulated node has to draw the same, whichever answers it has seen
-		draw = func(r *rand.Rand) (statemachine.Request, error) { return c.requests[r.IntN(len(c.requests))], nil }
+		generated := slices.DeleteFunc(slices.Clone(c.requests), c.isEvent)
+		draw = func(r *rand.Rand) (statemachine.Request, error) { return generated[r.IntN(len(generated))], nil }
 	}
-	if err := sim.Run(t, c.seed, simulateTime, sim.Subject{New: service.NewMachine, Draw: draw}); err != nil {
+	newMachine := func() (statemachine.Machine, error) {
+		m, err := service.NewMachine()
+		return simulatedMachine{m, c}, err
+	}
+	if err := sim.Run(t, c.seed, simulateTime, sim.Subject{New: newMachine, Draw: draw}); err != nil {
 		return fmt.Errorf("cluster simulation failed: %w", err)
 	}
 	return nil
+}
+
+// simulatedMachine runs a service in its newest version, and completes some of its effects after each write.
+type simulatedMachine struct {
+	statemachine.Machine
+	check *check
+}
+
+func (m simulatedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
+	meta.Version, meta.Group = m.check.span.Newest, testGroup
+	response, err := m.Machine.Apply(meta, command)
+	if err != nil || !m.check.hasEvents {
+		return response, err
+	}
+	// The results depend only on the log index and the state, so all replicas apply the same ones.
+	results, err := m.check.drawResults(rand.New(rand.NewPCG(meta.Index, 0)), m.Machine)
+	for i := 0; i < len(results) && err == nil; i++ {
+		_, err = m.Machine.Apply(meta, results[i].Command)
+	}
+	return response, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -23,6 +24,8 @@ type subject struct {
 	draw       Draw
 	// isSimulated says that the simulator runs the machine too. Reads of words are compared there only, and no reads run concurrently.
 	isSimulated bool
+	// hasEvents is set if ticks, effect results and upgrades are applied between the generated commands.
+	hasEvents bool
 
 	stateType reflect.Type // nil until there is a copy
 	newState  any          // the function that makes a state; nil = the machine is not one of typed commands
@@ -37,6 +40,7 @@ type subject struct {
 func newSubject(t testing.TB, seedCount int, newMachine func([]statemachine.Request) (statemachine.Machine, error), draw Draw) *subject {
 	t.Helper()
 	s := &subject{options: optionsOf(t), t: t, seeds: seeds(t, seedCount), draw: draw, tally: tally{}}
+	s.hasEvents = slices.ContainsFunc(s.declared, isInternal)
 	configure(t, func(o *options) { o.calls++; s.call = o.calls })
 	s.newMachine = func(requests []statemachine.Request) (statemachine.Machine, error) {
 		m, err := newMachine(requests)
@@ -51,7 +55,19 @@ func newSubject(t testing.TB, seedCount int, newMachine func([]statemachine.Requ
 	return s
 }
 
-// declarer is implemented by the machines of statemachine.NewMachine.
+// newServiceSubject is like newSubject, but takes the declarations from the service if its machine reports them.
+func newServiceSubject(t testing.TB, seedCount int, service server.Service, draw Draw) *subject {
+	t.Helper()
+	s := newSubject(t, seedCount, func([]statemachine.Request) (statemachine.Machine, error) { return service.NewMachine() }, draw)
+	m, _ := service.NewMachine() // the first replica reports the error
+	if d, ok := m.(declarer); ok {
+		_, s.declared = d.Declared()
+		s.hasEvents = slices.ContainsFunc(s.declared, isInternal)
+	}
+	return s
+}
+
+// declarer is implemented by the machines of statemachine.NewMachine and of package bolt.
 type declarer interface {
 	Declared() (newState any, commands []*typed.Declaration)
 }
@@ -142,6 +158,11 @@ func (s *subject) writes() []any {
 	}
 	for _, name := range s.tally.names() {
 		if d := s.tally[name].declaration; d != nil && !d.IsRead {
+			functions = append(functions, d.Func)
+		}
+	}
+	for _, d := range s.declared {
+		if d.IsInternal {
 			functions = append(functions, d.Func)
 		}
 	}

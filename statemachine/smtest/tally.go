@@ -111,7 +111,7 @@ func (s *subject) outcome(r statemachine.Request, answer []byte) (name string, r
 	}
 	apply := reflect.TypeOf(s.method("Apply"))
 	if apply == nil || apply.In(apply.NumIn()-1) != reflect.TypeFor[server.Command]() {
-		return "", nil
+		return s.eventName(r), nil
 	}
 	if text, isError := bytes.CutPrefix(answer, []byte("-")); isError {
 		e := statemachine.ParseError(string(bytes.TrimSpace(text)))
@@ -126,8 +126,8 @@ func (c *check) count(withCopy copies) error {
 	for _, one := range c.leftOut {
 		c.tally.of(declaredName(one.request), one.request.Declaration()).leftOut.add(one.err.Error(), one.err.Error())
 	}
-	if len(c.requests) == 0 {
-		return fmt.Errorf("smtest: all %d generated commands are invalid: %.300v", checkCommands, c.leftOut[0].err.Error())
+	if err := c.checkDrawn(); err != nil {
+		return err
 	}
 	return withCopy(func(r *replica) error {
 		r.name = firstCopy.name

@@ -1,0 +1,215 @@
+package smtest
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// History replays recorded commands with the current code, as a node replays its log after a deployment. It fails the test
+// if a response, an error code or the arguments of an effect have changed. It ignores added struct fields and error
+// messages, and does not call Validate. To change a rule, declare a version with [statemachine.Upgrade].
+//
+// The history of version N is the file testdata/TESTNAME/vN.jsonl. If that file is missing, or if draw generates a command
+// that the newest file lacks, History records commands from draw and fails once, so that a file that was never committed
+// cannot go unnoticed. It never changes existing lines. Versions before [statemachine.Oldest] are skipped.
+//
+// The service must be typed. Its state may be on disk, and its effects may be unbound; see [Results].
+func History(t testing.TB, service server.Service, draw Draw) {
+	t.Helper()
+	h := historyTest{subject: newServiceSubject(t, 1, service, draw)}
+	h.hasEvents = true // so that the history also reaches the deadlines of a Waker
+	if err := h.run(); err != nil {
+		t.Errorf("%s", printable(err.Error()))
+	}
+}
+
+// historyTest is one call of History.
+type historyTest struct {
+	*subject
+	isOnDisk bool
+}
+
+func (h *historyTest) run() error {
+	m, err := h.newMachine(nil)
+	if err != nil {
+		return err
+	}
+	if len(h.declared) == 0 {
+		return errors.New("smtest: History needs a typed service; for a store other than package bolt, pass its commands to Declare")
+	}
+	h.isOnDisk = statemachine.DurableOf(m) != nil
+	supported := typed.VersionsOf(h.declared)
+	if _, err := os.Stat(h.path(supported.Newest + 1)); err == nil {
+		return fmt.Errorf("%s records a version that the service no longer declares. If it was never activated, delete the file",
+			h.path(supported.Newest+1))
+	}
+
+	// Replay every version before recording any, so that an undeclared change is never recorded.
+	recorded := map[int][]step{}
+	for version := supported.Oldest; version <= supported.Newest; version++ {
+		runs, err := readHistory(h.path(version))
+		if err != nil {
+			return err
+		}
+		for _, run := range runs {
+			if run[0].Version < supported.Oldest {
+				continue
+			}
+			if err := h.replay(h.path(version), run); err != nil {
+				return err
+			}
+			recorded[version] = append(recorded[version], run...)
+		}
+	}
+	for version := supported.Oldest; version <= supported.Newest; version++ {
+		if version == supported.Newest || len(recorded[version]) == 0 {
+			err = errors.Join(err, h.extend(version, recorded[version]))
+		}
+	}
+	return err
+}
+
+func (h *historyTest) path(version int) string {
+	return filepath.Join("testdata", filepath.FromSlash(h.t.Name()), fmt.Sprintf("v%d.jsonl", version))
+}
+
+func (h *historyTest) replicas(c *check) copies {
+	if h.isOnDisk {
+		return (&durability{check: c, dir: h.t.TempDir()}).onDisk
+	}
+	return c.inMemory
+}
+
+// readHistory returns the runs in a file. Each run starts from the initial state, and blank lines separate the runs.
+func readHistory(path string) (runs [][]step, err error) {
+	text, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	runs = [][]step{nil}
+	for i, line := range bytes.Split(text, []byte("\n")) {
+		if len(bytes.TrimSpace(line)) == 0 {
+			runs = append(runs, nil)
+			continue
+		}
+		s := step{line: i + 1}
+		if err := json.Unmarshal(line, &s); err != nil || s.Version < 1 || len(s.Encoded) == 0 {
+			return nil, fmt.Errorf("%s:%d: malformed history; restore the file from version control", path, s.line)
+		}
+		runs[len(runs)-1] = append(runs[len(runs)-1], s)
+	}
+	return slices.DeleteFunc(runs, func(run []step) bool { return len(run) == 0 }), nil
+}
+
+// replay applies a run to a new replica, and returns an error for the first outcome that has changed.
+func (h *historyTest) replay(path string, run []step) error {
+	return h.replicas(&check{subject: h.subject})(func(r *replica) error {
+		p := newPlayer(r)
+		for _, s := range run {
+			if p.skips(s) {
+				continue
+			}
+			got, err := p.play(s)
+			if err == nil && !got.matches(s.outcome) {
+				err = fmt.Errorf("the outcome has changed\n\trecorded: %.1000s\n\tnow:      %.1000s", s.outcome, got)
+			}
+			if err != nil {
+				return fmt.Errorf("%s:%d: %s %.300s in version %d: %w\n%s", path, s.line, s.name(), s.Args, s.Version, err, h.advice(path, s))
+			}
+		}
+		return nil
+	})
+}
+
+func (h *historyTest) advice(path string, s step) string {
+	text := fmt.Sprintf("Nodes replay their logs with the new code, so a change to this or an earlier command can alter acknowledged "+
+		"writes. Keep the old behavior, add statemachine.Upgrade(%d, …) to the service, and use the new behavior only if "+
+		"meta.Version >= %[1]d. See docs/changing-a-service.md.\nIf the recorded behavior was never deployed, delete %s and run the "+
+		"test again.", typed.VersionsOf(h.declared).Newest+1, path)
+	if s.Read != "" {
+		text += fmt.Sprintf("\nIf you changed only the read, which needs no version, delete the lines that contain \"read\":%q.", s.Read)
+	}
+	return text
+}
+
+// extend appends runs to the history of a version if they contain a command that is not recorded yet. It then returns an
+// error that asks the user to commit the file.
+func (h *historyTest) extend(version int, recorded []step) error {
+	// The first run stays usable after Oldest(version). The second covers the upgrade function.
+	starts := []int{version}
+	if version > typed.VersionsOf(h.declared).Oldest {
+		starts = append(starts, version-1)
+	}
+	var text bytes.Buffer
+	var isNew bool
+	for i, start := range starts {
+		run, err := h.record(&check{subject: h.subject, seed: uint64(i + 1), span: typed.Versions{Oldest: start, Newest: version}})
+		if err != nil {
+			return err
+		}
+		text.WriteByte('\n')
+		for _, s := range run {
+			isNew = isNew || !slices.ContainsFunc(recorded, func(old step) bool { return old.name() == s.name() })
+			if err := json.NewEncoder(&text).Encode(s); err != nil {
+				return err
+			}
+		}
+	}
+	if !isNew {
+		return nil
+	}
+	if err := appendRuns(h.path(version), text.Bytes()); err != nil {
+		return err
+	}
+	return fmt.Errorf("recorded new commands in %s. Commit the file and run the test again", h.path(version))
+}
+
+// appendRuns adds lines, of which the first is blank, to a history file.
+func appendRuns(path string, runs []byte) error {
+	old, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = os.MkdirAll(filepath.Dir(path), 0o755)
+	}
+	if err != nil {
+		return err
+	}
+	text := slices.Concat(bytes.TrimSpace(old), []byte("\n"), runs)
+	return os.WriteFile(path, bytes.TrimLeft(text, "\n"), 0o644)
+}
+
+// record generates the commands of a check, and returns them with their outcomes.
+func (h *historyTest) record(c *check) (run []step, err error) {
+	c.drawRequests(nil, func(int) []byte { return nil })
+	if err := c.drawWithAnswers(h.replicas(c)); err != nil {
+		return nil, err
+	}
+	if err := c.checkDrawn(); err != nil {
+		return nil, err
+	}
+	err = h.replicas(c)(func(r *replica) error {
+		p := newPlayer(r)
+		for i := range c.requests {
+			s := c.step(i)
+			if p.skips(s) {
+				continue
+			}
+			if s.outcome, err = p.play(s); err != nil {
+				return fmt.Errorf("cannot record %s: %w", c.command(i), err)
+			}
+			run = append(run, s)
+		}
+		return nil
+	})
+	return run, err
+}

@@ -1,0 +1,192 @@
+package smtest
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"math"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// step is a line of a history file. Users commit these files, so later releases must be able to read them.
+type step struct {
+	// Either Write or Read is the name of the command.
+	Write string `json:"write,omitempty"`
+	Read  string `json:"read,omitempty"`
+	// Args is only for people. Replay uses Encoded, which is the command as a log stores it.
+	Args json.RawMessage `json:"args,omitempty"`
+	outcome
+	Version int       `json:"version"`
+	Index   uint64    `json:"index"`
+	Time    time.Time `json:"time"`
+	Encoded []byte    `json:"encoded"`
+
+	line int
+}
+
+// outcome is the observable result of a step.
+type outcome struct {
+	Code     string          `json:"error,omitempty"`
+	Response json.RawMessage `json:"response,omitempty"`
+	// Effects lists the name and arguments of each effect that the step added.
+	Effects json.RawMessage `json:"effects,omitempty"`
+}
+
+// step returns request i as a step without an outcome.
+func (c *check) step(i int) step {
+	request, meta := c.requests[i], c.meta(i)
+	s := step{Version: meta.Version, Index: meta.Index, Time: meta.Time, Encoded: request.Command}
+	name := c.eventName(request)
+	if d := request.Declaration(); d != nil {
+		name, s.Args = d.Name, json.RawMessage(strings.TrimPrefix(d.Describe(request.Command), d.Name))
+	}
+	if request.IsRead {
+		s.Read = name
+	} else {
+		s.Write = name
+	}
+	return s
+}
+
+func (s step) name() string { return cmp.Or(s.Write, s.Read) }
+
+// player executes the steps of one run.
+type player struct {
+	*replica
+	// newestItem is the ID of the last reported item of each effect.
+	newestItem map[string]int64
+}
+
+func newPlayer(r *replica) player { return player{r, map[string]int64{}} }
+
+// skips reports whether a step is a read that is volatile or was removed. Reads are not in the log, so removing one is safe.
+func (p player) skips(s step) bool {
+	d := p.declaration(s.Read)
+	return s.Read != "" && (d == nil || d.IsVolatile)
+}
+
+func (p player) play(s step) (o outcome, err error) {
+	meta := statemachine.Meta{Index: s.Index, Time: s.Time, Version: s.Version, Group: testGroup}
+	response, err := p.execute(statemachine.Request{Command: s.Encoded, IsRead: s.Read != ""}, meta)
+	if err != nil {
+		return o, err
+	}
+	if d := p.declaration(s.name()); d != nil && !d.IsInternal {
+		tree, failure, err := d.Tree(response)
+		if err != nil {
+			return o, err
+		}
+		if failure != nil {
+			o.Code = failure.Code
+		}
+		if tree != nil {
+			o.Response = value.AppendJSON(nil, normalize(tree))
+		}
+	}
+	o.Effects, err = p.addedEffects()
+	return o, err
+}
+
+// addedEffects returns the outbox items that were added since the last call, or nil.
+func (p player) addedEffects() (json.RawMessage, error) {
+	var added []any
+	for _, d := range p.effects() {
+		items, err := d.Effect.Fetch(p.machine.Query, typed.Selection{After: p.newestItem[d.Name], Limit: math.MaxInt})
+		if err != nil {
+			return nil, err
+		}
+		for _, item := range items {
+			args := reflect.New(reflect.TypeOf(item.Args)).Elem()
+			args.Set(reflect.ValueOf(item.Args))
+			argsType, err := value.Of(args.Type())
+			if err != nil {
+				return nil, err
+			}
+			added = append(added, []any{d.Name, normalize(argsType.Tree(args))})
+			p.newestItem[d.Name] = item.ID
+		}
+	}
+	if added == nil {
+		return nil, nil
+	}
+	return value.AppendJSON(nil, added), nil
+}
+
+// normalize rewrites a result of value.Type.Tree so that a new key in a JSON object can only be a new struct field. Maps
+// become lists of pairs, and options such as omitempty are dropped.
+func normalize(tree any) any {
+	list := []any{}
+	switch tree := tree.(type) {
+	case value.Set:
+		for _, key := range tree {
+			list = append(list, key)
+		}
+	case []any:
+		for _, element := range tree {
+			list = append(list, normalize(element))
+		}
+	case []value.Member:
+		if len(tree) > 0 && tree[0].IsField {
+			for i, field := range tree {
+				tree[i] = value.Member{Name: field.Name, Value: normalize(field.Value)}
+			}
+			return tree
+		}
+		for _, entry := range tree {
+			list = append(list, []any{entry.Name, normalize(entry.Value)})
+		}
+		if len(tree) == 0 {
+			return tree // {} matches a struct with added fields, but not a map with added entries
+		}
+	default:
+		return tree
+	}
+	return list
+}
+
+func (o outcome) String() string {
+	text, _ := json.Marshal(o) // the fields hold valid JSON
+	return string(text)
+}
+
+// matches reports whether an outcome is compatible with the recorded one. An error without a code may gain one.
+func (o outcome) matches(recorded outcome) bool {
+	gainedCode := recorded.Code == "ERR" && o.Code != ""
+	if o.Code != recorded.Code && !gainedCode {
+		return false
+	}
+	return extends(parseJSON(o.Response), parseJSON(recorded.Response)) && extends(parseJSON(o.Effects), parseJSON(recorded.Effects))
+}
+
+// parseJSON decodes valid JSON without rounding numbers. It returns nil for empty input.
+func parseJSON(text []byte) (tree any) {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	_ = decoder.Decode(&tree)
+	return tree
+}
+
+// extends reports whether two JSON values are equal, except that objects in got may have additional keys.
+func extends(got, want any) bool {
+	switch want := want.(type) {
+	case []any:
+		list, isList := got.([]any)
+		return isList && slices.EqualFunc(list, want, extends)
+	case map[string]any:
+		object, isObject := got.(map[string]any)
+		for name, field := range want {
+			if !extends(object[name], field) {
+				return false
+			}
+		}
+		return isObject
+	}
+	return got == want
+}

@@ -1,0 +1,146 @@
+package smtest
+
+import (
+	"context"
+	"math"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// Service is a single in-memory replica with a manual clock, for testing business logic. It is a [statemachine.Caller].
+// It never runs effects; the test lists them with [Pending] and supplies their results with [Complete].
+//
+// Call is safe for concurrent use. The other operations fail the test on an error, so they must run on its goroutine.
+type Service struct {
+	t        testing.TB
+	declared []*typed.Declaration
+
+	mu      sync.Mutex
+	machine statemachine.Machine
+	meta    statemachine.Meta
+}
+
+// NewService returns a service with the given commands, timers, effects and versions. Its clock starts at 2026-01-01 UTC.
+// It starts in the oldest supported version, unlike a new cluster, so that a test can create data before [Service.Activate].
+func NewService[S any](t testing.TB, newState func() S, declarations ...statemachine.On[S]) *Service {
+	t.Helper()
+	s := &Service{t: t}
+	var err error
+	s.machine, err = statemachine.NewMachine(newState, declarations...)
+	s.must(err)
+	_, s.declared = s.machine.(declarer).Declared()
+	s.meta = statemachine.Meta{Time: startTime, Group: testGroup, Version: typed.VersionsOf(s.declared).Oldest}
+	return s
+}
+
+func (s *Service) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatalf("smtest: %v", err)
+	}
+}
+
+// Call implements [statemachine.Caller]. Each write gets its own log index, and does not advance the clock.
+func (s *Service) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if request.IsRead {
+		return s.machine.Query(request.Command)
+	}
+	return s.apply(request.Command)
+}
+
+func (s *Service) apply(command []byte) ([]byte, error) {
+	s.meta.Index++
+	return s.machine.Apply(s.meta, command)
+}
+
+// Now returns the replicated time.
+func (s *Service) Now() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.meta.Time
+}
+
+// stalledTicksMax limits the consecutive ticks of Advance at one time.
+const stalledTicksMax = 10_000
+
+// Advance moves the clock forward by d. It stops at each deadline on the way to fire the timers that are due, including
+// those that a handler has set, and to call a [statemachine.Waker].
+func (s *Service) Advance(d time.Duration) {
+	s.t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if d < 0 {
+		s.t.Fatalf("smtest: Advance(%v): replicated time cannot decrease", d)
+	}
+	end := s.meta.Time.Add(d)
+	for stalled := 0; stalled < stalledTicksMax; stalled++ {
+		next := nextWake(s.machine)
+		if next.IsZero() || next.After(end) {
+			s.meta.Time = end
+			return
+		}
+		if next.After(s.meta.Time) {
+			s.meta.Time, stalled = next.UTC(), 0
+		}
+		_, err := s.apply(typed.Tick())
+		s.must(err)
+	}
+	s.t.Fatalf("smtest: a deadline is still due after %d ticks at %s; a timer's handler or Wake must set a later one",
+		stalledTicksMax, showTime(s.meta.Time))
+}
+
+// Activate upgrades the service to version, running each upgrade function on the way.
+func (s *Service) Activate(version int) {
+	s.t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if newest := typed.VersionsOf(s.declared).Newest; version < s.meta.Version || version > newest {
+		s.t.Fatalf("smtest: Activate(%d): the active version is %d, and the newest declared one is %d", version, s.meta.Version, newest)
+	}
+	for s.meta.Version < version {
+		s.meta.Version++
+		_, err := s.apply(typed.Upgrade(s.meta.Version))
+		s.must(err)
+	}
+}
+
+// PendingEffect is an item of an outbox that has no result yet.
+type PendingEffect[A any] struct {
+	// Key is the key that Outbox.Add returned.
+	Key string
+	// Args is a copy of the arguments.
+	Args A
+}
+
+// Pending returns the items in the outbox of an effect, oldest first.
+func Pending[S, A, R any](s *Service, effect *statemachine.EffectOf[S, A, R]) (pending []PendingEffect[A]) {
+	s.t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	items, err := effect.Declaration().Effect.Fetch(s.machine.Query, typed.Selection{Limit: math.MaxInt})
+	s.must(err)
+	for _, item := range items {
+		pending = append(pending, PendingEffect[A]{item.Key, item.Args.(A)})
+	}
+	return pending
+}
+
+// Complete delivers the result of the effect with the given key. A non-nil failure counts as [statemachine.Permanent],
+// because other errors never reach the state. As in a cluster, a result for a key that is not pending does nothing, so
+// calling Complete twice tests a duplicate.
+func Complete[S, A, R any](s *Service, effect *statemachine.EffectOf[S, A, R], key string, result R, failure error) {
+	s.t.Helper()
+	request, err := effect.Declaration().Effect.Result(key, result, failure)
+	s.must(err)
+	_, err = s.Call(context.Background(), request.(statemachine.Request))
+	s.must(err)
+}

@@ -1,0 +1,42 @@
+package smtest
+
+import (
+	"fmt"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// versionAt returns the version of the nth generated command. Each version of the check gets an equal share.
+func (c *check) versionAt(n int) int {
+	return c.span.Oldest + n*(c.span.Newest-c.span.Oldest+1)/checkCommands
+}
+
+// checkUpgrades fails if an upgrade function changes the initial state of r.
+func checkUpgrades(r *replica) error {
+	supported := typed.VersionsOf(r.declared)
+	for version := 2; version <= supported.Newest; version++ {
+		d := r.declaration(typed.UpgradeName(version))
+		if d == nil { // replaced by Oldest
+			continue
+		}
+		before, err := r.write()
+		if err != nil {
+			return err
+		}
+		meta := statemachine.Meta{Index: uint64(version), Time: startTime, Version: version, Group: testGroup}
+		if _, err := r.execute(statemachine.Request{Command: typed.Upgrade(version)}, meta); err != nil {
+			return fmt.Errorf("the %s%s failed on the initial state: %w", d.Name, r.place(d.Func), err)
+		}
+		isChanged, err := r.differsFrom(before)
+		if err != nil {
+			return err
+		}
+		if isChanged {
+			return fmt.Errorf("the %s%s changes the initial state: %s.\nAfter Oldest(%d), new groups skip this function, so it must "+
+				"only convert existing data. Set initial values in the state's constructor",
+				d.Name, r.place(d.Func), r.changeSince(before), version)
+		}
+	}
+	return nil
+}
