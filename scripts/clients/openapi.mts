@@ -38,8 +38,11 @@ const [one, two, three] = urls.map((baseUrl) => {
 // A write is applied once, whichever nodes receive it.
 const params = { header: { "Idempotency-Key": "first" } };
 for (const node of [one, two, three]) {
-	const { data, error } = await node.POST("/add", { params, body: { name: "a" } });
-	assert.equal(data, 1, error?.error.text);
+	let result, attempts = 0;
+	do { // the first key is rejected until the node has connected to all members
+		result = await node.POST("/add", { params, body: { name: "a" } });
+	} while (result.error?.error.code === "UPGRADING" && ++attempts < 10_000);
+	assert.equal(result.data, 1, result.error?.error.text);
 }
 assert.equal((await two.POST("/add", { params, body: { name: "b" } })).response.status, 422);
 assert.equal((await two.POST("/add", { body: { name: "b" } })).data, 2);
