@@ -87,7 +87,8 @@ func writeService(c *cobra.Command, module string) error {
 	if err != nil {
 		return err
 	}
-	for _, sub := range []string{s.Package, "cmd/worker"} {
+	historyDir := s.Package + "/testdata/TestHistory"
+	for _, sub := range []string{historyDir, "cmd/worker"} {
 		if err := os.MkdirAll(filepath.Join(dir, filepath.FromSlash(sub)), 0o755); err != nil {
 			return cli.Failf("%w", err)
 		}
@@ -100,6 +101,7 @@ func writeService(c *cobra.Command, module string) error {
 		s.Package + "/" + s.Package + "_work.go": "work.go.tmpl",
 		s.Package + "/" + s.Package + ".go":      "service.go.tmpl",
 		s.Package + "/" + s.Package + "_test.go": "service_test.go.tmpl",
+		historyDir + "/v1.jsonl":                 "history.jsonl", // recorded by TestHistory in a generated service
 	} {
 		if files[name], err = s.fill(from); err != nil {
 			return err
