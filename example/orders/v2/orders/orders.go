@@ -1,0 +1,119 @@
+// Package orders charges for an order, and refunds it unless it is shipped in time. Version 2 limits the amount of
+// an order, and tracks the revenue.
+package orders
+
+import (
+	"time"
+
+	"github.com/connectraft/connect/example/orders/payments"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// State is the replicated state.
+type State struct {
+	Orders    statemachine.Map[int64, Order]
+	Deadlines statemachine.Timers[int64]
+	Payments  statemachine.Outbox[payments.Payment]
+	Revenue   int64 // the cents of all shipped orders; 0 before version 2
+}
+
+// Order is one order. README.md has the transitions of Status.
+type Order struct {
+	Status   string
+	Cents    int64
+	Within   time.Duration // the time from payment to shipping
+	Receipts []string
+}
+
+// New returns a state without orders.
+func New() *State { return new(State) }
+
+// PlaceArgs describes a new order.
+type PlaceArgs struct {
+	Cents  uint32
+	Within time.Duration
+}
+
+func (s *State) place(m statemachine.Meta, a PlaceArgs) (int64, error) {
+	// Orders accepted by version 1 are still in the log, and must be accepted again when it is replayed.
+	if m.Version >= 2 && a.Cents > 5000 {
+		return 0, ErrLimit
+	}
+	if s.Payments.Full() {
+		return 0, ErrBusy
+	}
+	id := int64(s.Orders.Len() + 1)
+	s.Orders.Set(id, Order{Status: "charging", Cents: int64(a.Cents), Within: a.Within})
+	s.Payments.Add(m, payments.Payment{Order: id, Cents: int64(a.Cents)})
+	return id, nil
+}
+
+// settle applies the result of a charge or a refund, exactly once.
+func (s *State) settle(m statemachine.Meta, p payments.Payment, receipt string, err error) {
+	o := s.Orders.At(p.Order)
+	switch {
+	case err != nil:
+		o.Status += " declined"
+	case o.Status == "charging":
+		o.Status, o.Receipts = "paid", append(o.Receipts, receipt)
+		s.Deadlines.Set(p.Order, m.Time.Add(o.Within))
+	default:
+		o.Status, o.Receipts = "refunded", append(o.Receipts, receipt)
+	}
+	s.Orders.Set(p.Order, o)
+}
+
+func (s *State) ship(m statemachine.Meta, id int64) (Order, error) {
+	o := s.Orders.At(id)
+	if o.Status != "paid" {
+		return o, ErrNotPaid
+	}
+	o.Status = "shipped"
+	s.Orders.Set(id, o)
+	s.Deadlines.Delete(id)
+	if m.Version >= 2 {
+		s.Revenue += o.Cents
+	}
+	return o, nil
+}
+
+// expire compensates for the charge of an order that was not shipped in time.
+func (s *State) expire(m statemachine.Meta, id int64) {
+	o := s.Orders.At(id)
+	o.Status = "refunding"
+	s.Orders.Set(id, o)
+	s.Payments.Add(m, payments.Payment{Order: id, Cents: -o.Cents})
+}
+
+func (s *State) get(id int64) (Order, error) { return s.Orders.At(id), nil }
+
+func (s *State) revenue(struct{}) (int64, error) { return s.Revenue, nil }
+
+// sumRevenue runs once on every replica, at the log entry that activates version 2.
+func (s *State) sumRevenue(statemachine.Meta) error {
+	for _, o := range s.Orders.All() {
+		if o.Status == "shipped" {
+			s.Revenue += o.Cents
+		}
+	}
+	return nil
+}
+
+// The additions of version 2.
+var (
+	Version2 = statemachine.Upgrade(2, (*State).sumRevenue)
+	Revenue  = statemachine.Read("revenue", (*State).revenue)
+	ErrLimit = statemachine.NewError("LIMIT", "an order may cost at most 5000 cents")
+)
+
+// The commands, the timer, the effect and the errors of the service.
+var (
+	Place  = statemachine.Write("place", (*State).place)
+	Ship   = statemachine.Write("ship", (*State).ship)
+	Get    = statemachine.Read("get", (*State).get)
+	Expire = statemachine.Timer("expire", func(s *State) *statemachine.Timers[int64] { return &s.Deadlines }, (*State).expire)
+	Pay    = statemachine.Effect("pay", func(s *State) *statemachine.Outbox[payments.Payment] { return &s.Payments }, (*State).settle)
+
+	ErrBusy    = statemachine.NewError("BUSY", "too many payments are pending")
+	ErrNotPaid = statemachine.NewError("NOTPAID", "only a paid order can be shipped")
+)
