@@ -89,7 +89,12 @@ func (a *Activator) updateInitial() {
 		a.firstElection = time.Now()
 	}
 	members := a.link.Node.Members()
-	if len(members.Unknown) == 0 || time.Since(a.firstElection) > waitTimeouts*a.backend.ElectionTimeout() {
+	hasTimedOut := time.Since(a.firstElection) > waitTimeouts*a.backend.ElectionTimeout()
+	switch {
+	case hasTimedOut && members.IsHeld:
+		// A leader that started from a snapshot does not know that the cluster is unused, so it respects the hold.
+		a.link.Initial.Store(1)
+	case hasTimedOut || len(members.Unknown) == 0:
 		a.link.Initial.Store(int64(members.Common()))
 	}
 }
