@@ -94,6 +94,7 @@ func edges() []edge {
 		{"server/internal/activation", "internal/operate/admin", "finalize explains a rejection"},
 		{"server/internal/activation", "node", "a group may have been removed"},
 		{"server/internal/activation", "server/internal/backend", "it advances the groups of a server"},
+		{"cmd/connect", "internal/typed", "the status shows a range of service versions"},
 		{"node", "internal/raft/question", "the node carries the questions of its server"},
 		{"node", "internal/system/memory", "the heap is measured after commands are applied"},
 		{"server", "internal/system/memory", "Main gives the memory limit to the garbage collector"},
