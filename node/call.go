@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/idempotency"
 )
 
 // This file is the caller's side of a write. Group.Go or Group.GoSession admits the command and posts it to the event loop
@@ -185,7 +186,7 @@ func (c *pooledCall) takeOutcome(ctx context.Context) (Result, error) {
 // limit, callers wait in FIFO order. A command that is known to have been dropped by a leader change is retried until ctx is
 // done. Use [AdviceOf] to interpret an error.
 func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
-	key := drive.IdempotencyKeyOf(ctx)
+	key := idempotency.FromContext(ctx)
 	if key != nil {
 		if err := g.checkKeySupport(ctx); err != nil {
 			return Result{}, err

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/idempotency"
 )
 
 // checkKeySupport returns an error if a write with an idempotency key could stop a member that runs an earlier release.
@@ -33,7 +33,7 @@ func (g *Group) checkKeySupport(ctx context.Context) error {
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("%w: start or upgrade node %d", drive.ErrKeysUnsupported, slices.Min(missing))
+		return fmt.Errorf("%w: start or upgrade node %d", idempotency.ErrUnsupported, slices.Min(missing))
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (d *Declaration) findUserField() error {
 	return nil
 }
 
-// rejectNestedTags returns an error if t contains a field with a connect tag, at any depth.
+// rejectNestedTags returns an error if t contains a field with tagKey in its tag, at any depth.
 func rejectNestedTags(t reflect.Type, seen map[reflect.Type]bool) error {
 	if seen[t] {
 		return nil
@@ -59,7 +59,7 @@ func rejectNestedTags(t reflect.Type, seen map[reflect.Type]bool) error {
 	case reflect.Struct:
 		for f := range t.Fields() {
 			if _, isTagged := f.Tag.Lookup(tagKey); isTagged {
-				return fmt.Errorf("%v.%s: a connect tag must be on a direct field of an argument struct without marshal methods", t, f.Name)
+				return fmt.Errorf(`%v.%s: connect:"user" must be on a direct field of an argument struct without marshal methods`, t, f.Name)
 			}
 			if err := rejectNestedTags(f.Type, seen); err != nil {
 				return err

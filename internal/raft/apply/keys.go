@@ -3,10 +3,10 @@ package apply
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/system/codec"
 	"github.com/connectraft/connect/statemachine"
@@ -19,13 +19,6 @@ const (
 	keyTableBytes    = 64 << 20
 	keyResponseBytes = 64 << 10 // larger responses are not stored
 	keyOverheadBytes = 128      // approximates the memory of a key without its response
-)
-
-// These errors reject a write with an idempotency key. The rejected attempt was not applied.
-var (
-	ErrKeyReused    = errors.New("idempotency key reused with different arguments")
-	ErrKeyLimit     = errors.New("too many recent idempotency keys")
-	ErrResponseGone = errors.New("the response for this idempotency key was too large to store")
 )
 
 // keyTable stores the first response for each idempotency key. Keys are numbered consecutively, and removed oldest first.
@@ -67,15 +60,15 @@ func (s *State) applyKeyedCommand(meta statemachine.Meta, c *replica.Command) (r
 	if e := t.byID[c.Key.ID]; e != nil {
 		switch {
 		case e.fingerprint != c.Key.Fingerprint:
-			return nil, ErrKeyReused, nil
+			return nil, idempotency.ErrKeyReused, nil
 		case e.response == nil:
-			return nil, ErrResponseGone, nil
+			return nil, idempotency.ErrResponseGone, nil
 		}
 		return bytes.Clone(e.response), nil, nil
 	}
 	for t.oldest != nil && t.first < c.Key.KeepFrom {
 		if s.at.Clock-t.oldest.created < keyAgeMin {
-			return nil, ErrKeyLimit, nil
+			return nil, idempotency.ErrKeyLimit, nil
 		}
 		t.removeOldest()
 	}

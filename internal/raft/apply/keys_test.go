@@ -11,13 +11,14 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/statemachine"
 )
 
 // keyed returns a write whose fingerprint is the start of its data.
 func keyed(id int, data string, keepFrom uint64) replica.Command {
-	key := &replica.IdempotencyKey{KeepFrom: keepFrom}
+	key := &idempotency.Key{KeepFrom: keepFrom}
 	binary.PutVarint(key.ID[:], int64(id))
 	copy(key.Fingerprint[:], data)
 	return replica.Command{Key: key, Data: []byte(data)}
@@ -32,11 +33,11 @@ func TestKeyedWrites(t *testing.T) {
 		want    answer
 	}{
 		{0, keyed(1, "a", 0), answer{text: "1:a"}},
-		{0, keyed(1, "b", 0), answer{refusal: apply.ErrKeyReused}},
+		{0, keyed(1, "b", 0), answer{refusal: idempotency.ErrKeyReused}},
 		{0, keyed(2, largest, 0), answer{text: "2:" + largest}},
 		{0, keyed(2, largest, 0), answer{text: "2:" + largest}},
 		{0, keyed(3, largest+"x", 0), answer{text: "3:x" + largest}},
-		{0, keyed(3, largest+"x", 0), answer{refusal: apply.ErrResponseGone}},
+		{0, keyed(3, largest+"x", 0), answer{refusal: idempotency.ErrResponseGone}},
 		{24 * time.Hour, keyed(1, "a", 0), answer{text: "1:a"}},
 		{1, keyed(1, "b", 0), answer{text: "4:b"}},
 	} {
@@ -86,7 +87,7 @@ func TestKeyTableLimit(t *testing.T) {
 		expect(id, nil, id)
 	}
 	l.clock += int64(5*time.Minute - 1)
-	expect(2000, apply.ErrKeyLimit, 1025)
+	expect(2000, idempotency.ErrKeyLimit, 1025)
 	expect(1, nil, 1025)
 	l.clock++
 	expect(2000, nil, 1026) // evicts only key 1

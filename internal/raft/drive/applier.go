@@ -315,6 +315,9 @@ func (a *Applier) complete(i int, response []byte, rejection error) {
 	call.Finish(Result{Index: a.state.Index(), Answer: response}, rejection)
 }
 
+// HasUsedKeys reports whether the applied part of the log contains a write with an idempotency key.
+func (a *Applier) HasUsedKeys() bool { return a.keepKeysFrom.Load() != 0 }
+
 // publish makes the applied index and the membership visible to other goroutines.
 func (a *Applier) publish() {
 	a.publishSessions()

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
@@ -53,7 +54,7 @@ type Call struct {
 	// System marks a call that does not reach the state machine: an internal command, or a read barrier.
 	System         bool
 	Session        *SessionCall
-	Key            *replica.IdempotencyKey
+	Key            *idempotency.Key
 	Waiter         Waiter
 	Result         Result
 	Err            error

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
@@ -133,10 +134,10 @@ var errorTable = []struct {
 	{apply.ErrSessionExpired, 10, "", ErrorClass{NotApplied, false, RetryNowhere}},
 	{apply.ErrSequenceTooOld, 11, "", ErrorClass{Unknown, false, RetryNowhere}},
 	{apply.ErrSessionFull, 12, "", ErrorClass{NotApplied, true, RetryOnAnyNode}},
-	{apply.ErrKeyReused, 13, "", ErrorClass{NotApplied, true, RetryNowhere}},
-	{apply.ErrKeyLimit, 14, "", ErrorClass{NotApplied, true, RetryOnAnyNode}},
-	{apply.ErrResponseGone, 15, "", ErrorClass{NotApplied, true, RetryNowhere}},
-	{ErrKeysUnsupported, 0, "", ErrorClass{NotApplied, true, RetryOnAnyNode}},
+	{idempotency.ErrKeyReused, 13, "", ErrorClass{NotApplied, true, RetryNowhere}},
+	{idempotency.ErrKeyLimit, 14, "", ErrorClass{NotApplied, true, RetryOnAnyNode}},
+	{idempotency.ErrResponseGone, 15, "", ErrorClass{NotApplied, true, RetryNowhere}},
+	{idempotency.ErrUnsupported, 0, "", ErrorClass{NotApplied, true, RetryOnAnyNode}},
 	{ErrTransferFirst, 0, "transfer first", ErrorClass{Unknown, false, RetryNowhere}},
 	{ErrNotLeader, 0, "not leader", ErrorClass{Unknown, false, RetryNowhere}},
 	{ErrNewVoters, 0, "new voters", ErrorClass{Unknown, false, RetryNowhere}},

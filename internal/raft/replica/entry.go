@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
+
+	"github.com/connectraft/connect/internal/raft/idempotency"
 )
 
 // A packed entry is the payload of a raft entry that carries commands:
@@ -45,7 +47,7 @@ type Command struct {
 	// state machine. A system command has no session.
 	System bool
 	// Key is the idempotency key, or nil. A command with a key has no session and is not a system command.
-	Key  *IdempotencyKey
+	Key  *idempotency.Key
 	Data []byte
 }
 

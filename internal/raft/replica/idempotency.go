@@ -1,6 +1,10 @@
 package replica
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/connectraft/connect/internal/raft/idempotency"
+)
 
 // A write with an idempotency key is encoded as a system command, so that earlier releases stop at it instead of applying it
 // without deduplication. The data of that system command is:
@@ -13,16 +17,6 @@ const (
 	SystemKeyedWrite = 6
 	keyHeaderSize    = 1 + 16 + 16 + 8
 )
-
-// IdempotencyKey identifies a write that a group applies at most once.
-type IdempotencyKey struct {
-	// ID is a hash of the client's key, the user and the command name.
-	ID [16]byte
-	// Fingerprint is a hash of the arguments.
-	Fingerprint [16]byte
-	// KeepFrom is the leader's apply.State.KeepKeysFrom at the time of the proposal.
-	KeepFrom uint64
-}
 
 // keyedSize implements Size for a command with a key.
 func (c Command) keyedSize() int {
@@ -45,6 +39,6 @@ func parseKeyed(data []byte) (Command, error) {
 	if len(data) < keyHeaderSize {
 		return Command{}, errCommand
 	}
-	key := &IdempotencyKey{ID: [16]byte(data[1:]), Fingerprint: [16]byte(data[17:]), KeepFrom: binary.LittleEndian.Uint64(data[33:])}
+	key := &idempotency.Key{ID: [16]byte(data[1:]), Fingerprint: [16]byte(data[17:]), KeepFrom: binary.LittleEndian.Uint64(data[33:])}
 	return Command{Key: key, Data: data[keyHeaderSize:]}, nil
 }

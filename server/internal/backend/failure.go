@@ -7,8 +7,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
@@ -54,11 +53,11 @@ var certainFailures = [...]struct {
 		"ERR the service panicked on this read, see the node's log; not applied"}},
 	{node.ErrGroupRemoved, Failure{wire.NoGroup,
 		"NOGROUP the group was removed permanently; not applied"}},
-	{apply.ErrKeyReused, Failure{wire.Refused,
+	{idempotency.ErrKeyReused, Failure{wire.Refused,
 		"KEYREUSED this Idempotency-Key was already used with different arguments; not applied"}},
-	{apply.ErrKeyLimit, Failure{wire.Overloaded,
+	{idempotency.ErrKeyLimit, Failure{wire.Overloaded,
 		"KEYLIMIT the idempotency keys of the last five minutes fill this group's table; not applied, try again later"}},
-	{apply.ErrResponseGone, Failure{wire.Refused,
+	{idempotency.ErrResponseGone, Failure{wire.Refused,
 		"RESPONSEGONE the first request with this Idempotency-Key was applied, but its response was too large to store; not applied again"}},
 }
 
@@ -83,7 +82,7 @@ func failureOf(err error, kind commands.Kind, address func(id uint64) string) Fa
 		return Failure{wire.DiskFull, fmt.Sprintf("MEMORYFULL %s; not applied, reads and commands that free memory still work",
 			strings.TrimPrefix(err.Error(), "node: "))}
 	}
-	if errors.Is(err, drive.ErrKeysUnsupported) {
+	if errors.Is(err, idempotency.ErrUnsupported) {
 		return Failure{wire.Behind, fmt.Sprintf("UPGRADING %v; not applied", err)}
 	}
 	if errors.Is(err, statemachine.ErrWatchLimit) {

@@ -20,7 +20,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
-	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
@@ -206,11 +206,11 @@ func (a *api) clusterError(err error, kind commands.Kind) (status int, text []by
 	switch {
 	case f.Status == wire.Unknown:
 		status = http.StatusGatewayTimeout
-	case errors.Is(err, apply.ErrKeyReused):
+	case errors.Is(err, idempotency.ErrKeyReused):
 		status = http.StatusUnprocessableEntity
-	case errors.Is(err, apply.ErrKeyLimit):
+	case errors.Is(err, idempotency.ErrKeyLimit):
 		status = http.StatusTooManyRequests
-	case errors.Is(err, apply.ErrResponseGone):
+	case errors.Is(err, idempotency.ErrResponseGone):
 		status = http.StatusGone
 	case f.Status == wire.TooLarge, f.Status == wire.Refused:
 		status = http.StatusBadRequest

@@ -1,0 +1,51 @@
+// Package idempotency defines the keys that deduplicate HTTP writes, and passes them from a port to the node. Package replica
+// encodes the keys in the log, and package apply stores them with their responses.
+package idempotency
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+
+	"github.com/connectraft/connect/internal/system/codec"
+)
+
+// These errors reject a write with a key. The rejected attempt was not applied.
+var (
+	ErrKeyReused    = errors.New("idempotency key reused with different arguments")
+	ErrKeyLimit     = errors.New("too many recent idempotency keys")
+	ErrResponseGone = errors.New("the response for this idempotency key was too large to store")
+	ErrUnsupported  = errors.New("idempotency keys can first be used when all members are connected and support them")
+)
+
+// Key identifies a write that a group applies at most once.
+type Key struct {
+	// ID is a hash of the user, the command name and the client's key.
+	ID [16]byte
+	// Fingerprint is a hash of the encoded command, so it does not depend on how the client formatted the arguments.
+	Fingerprint [16]byte
+	// KeepFrom is the leader's apply.State.KeepKeysFrom at the time of the proposal.
+	KeepFrom uint64
+}
+
+// NewKey returns the key for a write. The hashes are stored, so their computation must not change.
+func NewKey(user, commandName, clientKey string, command []byte) Key {
+	scope := codec.AppendString(codec.AppendString(nil, user), commandName)
+	id, fingerprint := sha256.Sum256(append(scope, clientKey...)), sha256.Sum256(command)
+	return Key{ID: [16]byte(id[:]), Fingerprint: [16]byte(fingerprint[:])}
+}
+
+type contextKey struct{}
+
+// NewContext returns a context that makes node.Group.Propose attach key to its command.
+func NewContext(ctx context.Context, key Key) context.Context {
+	return context.WithValue(ctx, contextKey{}, key)
+}
+
+// FromContext returns a copy of the key in ctx, or nil.
+func FromContext(ctx context.Context) *Key {
+	if key, ok := ctx.Value(contextKey{}).(Key); ok {
+		return new(key)
+	}
+	return nil
+}
