@@ -91,6 +91,9 @@ func (m *machine[S]) Apply(meta Meta, command []byte) ([]byte, error) {
 	for _, e := range m.effects {
 		e.attach(m.state) // a restore or the previous command may have replaced the field
 	}
+	for _, f := range m.schedule.fields {
+		f.attach(&m.schedule) // for the same reason
+	}
 	if typed.IsUpgrade(command) {
 		// Timers and Wake wait for the next command. Here they would see the new version with an unconverted state.
 		defer m.reschedule(m.state)

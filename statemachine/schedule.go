@@ -96,9 +96,6 @@ func (m *machine[S]) initSchedule() error {
 // fireTimers runs before each command, and fires the due timers if the command is the first of its log entry.
 func (m *machine[S]) fireTimers(meta Meta) {
 	s := &m.schedule
-	for _, f := range s.fields {
-		f.attach(s) // the previous command may have overwritten the field
-	}
 	if meta.Index == s.index {
 		return
 	}

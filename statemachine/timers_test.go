@@ -201,3 +201,22 @@ func TestInvalidTimers(t *testing.T) {
 		}
 	}
 }
+
+// An upgrade function must order its timers across fields, even if it is the first code to run on a state.
+func TestTimersSetByUpgrade(t *testing.T) {
+	var fired []int
+	fire := func(_ *agenda, _ statemachine.Meta, key int) { fired = append(fired, key) }
+	upgrade := statemachine.Upgrade(2, func(a *agenda, _ statemachine.Meta) error {
+		a.change(appointment{Key: 1, Second: 2})
+		a.change(appointment{Key: 2, Second: 2})
+		return nil
+	})
+	m := must[statemachine.Machine](t)(statemachine.NewMachine(func() *agenda { return new(agenda) },
+		upgrade, agendaTimer("even", 0, fire), agendaTimer("odd", 1, fire)))
+	for i, command := range [][]byte{typed.Upgrade(2), typed.Tick()} {
+		must[[]byte](t)(m.Apply(statemachine.Meta{Index: uint64(i + 1), Time: time.Unix(2, 0), Version: 2}, command))
+	}
+	if !slices.Equal(fired, []int{1, 2}) {
+		t.Errorf("fired %v, want [1 2]", fired)
+	}
+}
