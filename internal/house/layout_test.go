@@ -106,7 +106,8 @@ func TestNoCodeIsCopied(t *testing.T) {
 	first := make(map[[copiedLines]string]string) // where each run of lines was seen first
 	var copies []string
 	for _, s := range sources(t) {
-		if s.test || isHarness(s.dir) {
+		isSecondVersion := within(s.dir, "example/chat/v2", "example/orders/v2") // an edited copy, for readers to diff
+		if s.test || isHarness(s.dir) || isSecondVersion {
 			continue
 		}
 		lines := codeLines(t, s)

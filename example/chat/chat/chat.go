@@ -1,0 +1,76 @@
+// Package chat stores messages, and lists them by room or by author.
+package chat
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/connectraft/connect/statemachine"
+)
+
+// The commands of the service.
+var (
+	Post   = statemachine.Write("post", (*State).post)
+	Room   = statemachine.Read("room", func(s *State, q Query) (Page, error) { return s.page(&s.ByRoom, q), nil })
+	Author = statemachine.Read("author", func(s *State, q Query) (Page, error) { return s.page(&s.ByAuthor, q), nil })
+)
+
+// ErrEmpty rejects an incomplete message.
+var ErrEmpty = statemachine.NewError("EMPTY", "a message needs a room, an author and a text")
+
+const pageSize = 20
+
+// State holds the messages by ID. The indexes map (room, ID) and (author, ID) to the ID.
+type State struct {
+	Messages         statemachine.Map[int, Message]
+	ByRoom, ByAuthor statemachine.Map[statemachine.Key, int]
+}
+
+// New returns a state without messages.
+func New() *State { return new(State) }
+
+// Draft is a message to post.
+type Draft struct{ Room, Author, Text string }
+
+// Message is a posted message.
+type Message struct {
+	ID                 int
+	Time               time.Time
+	Room, Author, Text string
+}
+
+func (s *State) post(m statemachine.Meta, d Draft) (id int, err error) {
+	if d.Room == "" || d.Author == "" || d.Text == "" {
+		return 0, ErrEmpty
+	}
+	id = s.Messages.Len() + 1 // unique, because messages are never deleted
+	s.Messages.Set(id, Message{ID: id, Time: m.Time, Room: d.Room, Author: d.Author, Text: d.Text})
+	s.ByRoom.Set(statemachine.NewKey(d.Room, id), id)
+	s.ByAuthor.Set(statemachine.NewKey(d.Author, id), id)
+	return id, nil
+}
+
+// Query selects the messages of a room or an author whose IDs are below Before, or the latest if Before is 0.
+type Query struct {
+	Name   string
+	Before int
+}
+
+// Page lists messages, newest first. Next is the Query.Before of the next page, or 0 on the last page.
+type Page struct {
+	Messages []Message
+	Next     int
+}
+
+func (s *State) page(index *statemachine.Map[statemachine.Key, int], q Query) (p Page) {
+	before := cmp.Or(q.Before, math.MaxInt)
+	for _, id := range index.RangeBackward(statemachine.NewKey(q.Name), statemachine.NewKey(q.Name, before)) {
+		if len(p.Messages) == pageSize {
+			p.Next = p.Messages[pageSize-1].ID
+			break
+		}
+		p.Messages = append(p.Messages, s.Messages.At(id))
+	}
+	return p
+}

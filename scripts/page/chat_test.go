@@ -1,0 +1,86 @@
+package page
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/test/porttest"
+	"github.com/connectraft/connect/internal/test/proctest"
+)
+
+// The page of example/chat calls a real cluster from another origin.
+func TestChat(t *testing.T) {
+	findBrowser(t)
+	var nodes []*proctest.Node
+	for range 3 {
+		a := porttest.Addresses(t, 4)
+		nodes = append(nodes, &proctest.Node{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3]})
+	}
+	files := http.NewServeMux()
+	files.Handle("/", http.FileServer(http.Dir("example/chat/web")))
+	files.HandleFunc("/nodes.js", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/javascript")
+		_, _ = fmt.Fprintf(w, `export default ["http://%s", "http://%s", "http://%s"]`, nodes[0].HTTP, nodes[1].HTTP, nodes[2].HTTP)
+	})
+	site := httptest.NewServer(files)
+	t.Cleanup(site.Close)
+	c := proctest.NewWith(t, proctest.Build(t, "./example/chat"), "chat", nodes, fmt.Sprintf("[http]\norigins = [%q]\n", site.URL))
+	c.StartAll()
+	c.Ready()
+	post := func(room, author, text string) {
+		t.Helper()
+		body := fmt.Sprintf(`{"room":%q,"author":%q,"text":%q}`, room, author, text)
+		c.Await("the post "+text, func() bool { // retries across leader changes
+			request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+nodes[1].HTTP+"/post", strings.NewReader(body))
+			request.Header.Set("Idempotency-Key", text)
+			response, err := site.Client().Do(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = response.Body.Close()
+			return response.StatusCode == http.StatusOK
+		})
+	}
+	for i := range 25 {
+		post("general", "ann", fmt.Sprintf("message-%02d", i))
+	}
+	post("random", "ann", "elsewhere")
+
+	b := browse(t, site.URL, 360)
+	expect := func(count int, text string) {
+		t.Helper()
+		b.shows("#messages", text)
+		if got := eval[int](b, `document.querySelectorAll("article").length`); got != count {
+			t.Fatalf("the page shows %d messages, want %d", got, count)
+		}
+	}
+	click := func(selector string) { eval[bool](b, fmt.Sprintf("document.querySelector(%q).click(), true", selector)) }
+	expect(20, "message-24")
+	click("#older")
+	expect(25, "message-00")
+	post("general", "bob", "live")
+	expect(26, "live")
+
+	// The first response is lost, so the page repeats the post on another node. Markup must appear as text.
+	eval[bool](b, `const realFetch = fetch;
+		fetch = async (...args) => { fetch = realFetch; await fetch(...args); throw new Error("lost"); };
+		author.value = "<b>eve</b>"; text.value = "<img src=x>"; true`)
+	click("#send")
+	b.shows("#send:enabled", "Send")
+	post("general", "bob", "afterwards")
+	expect(28, "afterwards")
+	b.shows("#messages", "<b>eve</b>")
+	b.shows("#messages", "<img src=x>")
+	b.fits()
+
+	click(".author")
+	expect(20, "elsewhere")
+	b.quiet()
+
+	c.Kill(c.Nodes[0]) // serves the watch
+	post("general", "ann", "survived")
+	expect(21, "survived")
+}
