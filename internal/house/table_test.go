@@ -45,6 +45,7 @@ func edges() []edge {
 
 		{"statemachine/bolt", "statemachine", "a state in bbolt is a machine"},
 		{"statemachine/bolt", "internal/vfs", "one place knows how a name is made durable"},
+		{"statemachine/bolt", "internal/typed", "the machine reports its declarations to smtest"},
 
 		{"wal", "internal/vfs", "the log is tested on a file system that crashes on purpose"},
 
