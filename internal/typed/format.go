@@ -80,9 +80,6 @@ func AppendFailure(dst []byte, failure *Failure) []byte {
 	return codec.AppendString(codec.AppendString(append(dst, answerError), failure.Code), failure.Text)
 }
 
-// IsFailure reports whether a response is an error of the service.
-func IsFailure(response []byte) bool { return len(response) > 0 && response[0] == answerError }
-
 // ParseAnswer decodes into answer, which must be addressable and zero. Fields of a newer service are ignored.
 func (d *Declaration) ParseAnswer(src []byte, answer reflect.Value) (*Failure, error) {
 	r := codec.NewReader(src)

@@ -63,7 +63,7 @@ func (h *Hook) AfterApply(meta statemachine.Meta, command, response []byte) erro
 	if isTransaction {
 		return h.observeTransaction(command, response)
 	}
-	if failed := typed.IsFailure(response); !h.observe(failed) {
+	if failed := typed.IsError(response); !h.observe(failed) {
 		return h.mismatch(nameOf(command), failed)
 	}
 	return nil
@@ -127,7 +127,7 @@ func (h *Hook) observeTransaction(command, response []byte) error {
 		}
 	}
 	for i, result := range results {
-		switch failed := typed.IsFailure(result.Bytes); {
+		switch failed := typed.IsError(result.Bytes); {
 		case result.Outcome == block.TooLarge:
 			// The response was dropped, so the outcome is unknown. Neither record this entry nor check the rest of it.
 			h.mu.Lock()
