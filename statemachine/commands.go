@@ -30,11 +30,8 @@ type Commands[S any] struct {
 // declared twice.
 func NewCommands[S any](commands ...On[S]) (*Commands[S], error) {
 	c, err := newCommands(commands...)
-	if err == nil && c.usesTimers(reflect.TypeFor[S]()) {
-		return nil, fmt.Errorf("statemachine: %w", errTimersUnsupported)
-	}
-	if err == nil && c.usesOutbox(reflect.TypeFor[S]()) {
-		return nil, fmt.Errorf("statemachine: %w", errOutboxUnsupported)
+	if err == nil && c.usesFields(reflect.TypeFor[S]()) {
+		return nil, fmt.Errorf("statemachine: %w", errFieldsUnsupported)
 	}
 	return c, err
 }

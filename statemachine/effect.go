@@ -204,3 +204,4 @@ func (b *boundEffect[S]) query(state S, args []byte) ([]byte, error) {
 }
 
 func (b *boundEffect[S]) declared() *typed.Declaration { return b.declaration }
+func (b *boundEffect[S]) address(state S) any          { return b.attach(state) }

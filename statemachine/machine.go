@@ -31,7 +31,7 @@ func NewMachine[S any](newState func() S, commands ...On[S]) (Machine, error) {
 	if err := errors.Join(err, m.initState()); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(m.initSchedule(), m.initEffects()); err != nil {
+	if err := m.initFields(); err != nil {
 		return nil, fmt.Errorf("statemachine: %w", err)
 	}
 	return m, nil
@@ -151,7 +151,7 @@ func (m *machine[S]) Restore(r io.Reader) error {
 	if m.tracker != nil {
 		m.tracker.SetState(reflect.ValueOf(m.state).Elem())
 	}
-	if err := m.initSchedule(); err != nil {
+	if err := m.initFields(); err != nil {
 		return fmt.Errorf("statemachine: %w", err)
 	}
 	if err := m.read(r); err != nil {

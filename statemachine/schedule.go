@@ -1,10 +1,6 @@
 package statemachine
 
 import (
-	"errors"
-	"fmt"
-	"maps"
-	"reflect"
 	"slices"
 	"time"
 
@@ -13,8 +9,6 @@ import (
 
 // timersPerEntry limits how many timers fire in one log entry. It must not change, or existing logs would replay differently.
 const timersPerEntry = 1000
-
-var errTimersUnsupported = errors.New("timers require an in-memory state without its own Snapshot and Restore methods")
 
 // schedule combines the Timers fields of one state.
 type schedule struct {
@@ -46,51 +40,6 @@ func (s *schedule) nextOrder(unixNano int64) (order uint64) {
 		order = max(order, f.nextOrder(unixNano))
 	}
 	return order
-}
-
-// usesTimers reports whether a service has a Timers field or a Timer declaration.
-func (c *Commands[S]) usesTimers(state reflect.Type) bool {
-	for _, b := range c.bindings {
-		if _, ok := b.(timerOn[S]); ok {
-			return true
-		}
-	}
-	return typed.Contains(state, "Timers")
-}
-
-// initSchedule matches the Timers fields of a newly created state with their declarations.
-func (m *machine[S]) initSchedule() error {
-	if !m.commands.usesTimers(reflect.TypeOf(m.state)) {
-		return nil
-	}
-	if m.stateType == nil {
-		return errTimersUnsupported
-	}
-	found, err := typed.FindFields(m.state, "Timers")
-	if err != nil {
-		return err
-	}
-	fields := make([]timerField, len(found))
-	for _, name := range slices.Sorted(maps.Keys(m.commands.bindings)) {
-		timer, ok := m.commands.bindings[name].(timerOn[S])
-		if !ok {
-			continue
-		}
-		field, pointer := timer.locate(m.state)
-		i := slices.IndexFunc(found, func(f typed.Field) bool { return f.Pointer == pointer })
-		if i < 0 {
-			return fmt.Errorf("timer %s: the accessor must return the address of a field of the state", name)
-		}
-		if fields[i] != nil {
-			return fmt.Errorf("timers %s and %s are both declared for %s", fields[i].Declaration().Name, name, found[i].Path)
-		}
-		fields[i] = field
-	}
-	if i := slices.Index(fields, nil); i >= 0 {
-		return fmt.Errorf("%s has no handler: declare one with statemachine.Timer, and pass it along with the commands", found[i].Path)
-	}
-	m.schedule = schedule{fields: fields}
-	return nil
 }
 
 // fireTimers runs before each command, and fires the due timers if the command is the first of its log entry.

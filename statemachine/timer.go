@@ -34,8 +34,9 @@ type timerDeclaration[S any, K cmp.Ordered] struct {
 
 // timerOn is a timerDeclaration with any key type.
 type timerOn[S any] interface {
-	// locate returns the declared field of a state, and its address.
-	locate(state S) (field timerField, pointer any)
+	fieldHandler[S]
+	// locate returns the declared field of a state.
+	locate(state S) timerField
 }
 
 var errIsTimer = errors.New("the name is declared as a timer")
@@ -58,9 +59,10 @@ func (t *timerDeclaration[S, K]) query(S, []byte) ([]byte, error) {
 	return typed.AppendFailure(nil, failureOf(errIsTimer)), nil
 }
 
-func (t *timerDeclaration[S, K]) locate(state S) (timerField, any) {
-	timers := t.field(state)
-	return &boundTimers[S, K]{timers, t, state}, timers
+func (t *timerDeclaration[S, K]) address(state S) any { return t.field(state) }
+
+func (t *timerDeclaration[S, K]) locate(state S) timerField {
+	return &boundTimers[S, K]{t.field(state), t, state}
 }
 
 // boundTimers implements timerField.

@@ -1,0 +1,76 @@
+package statemachine
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/connectraft/connect/internal/typed"
+)
+
+var errFieldsUnsupported = errors.New("outboxes and timers require an in-memory state that Connect encodes, " +
+	"without its own Snapshot and Restore methods")
+
+// fieldHandler is the binding of a Timer or an Effect, which handles one field of the state.
+type fieldHandler[S any] interface {
+	// address returns the result of the declaration's accessor.
+	address(state S) any
+}
+
+// usesFields reports whether a service has a Timers or Outbox field, or a declaration for one.
+func (c *Commands[S]) usesFields(state reflect.Type) bool {
+	for _, b := range c.bindings {
+		if _, ok := b.(fieldHandler[S]); ok {
+			return true
+		}
+	}
+	return typed.Contains(state, "Timers") || typed.Contains(state, "Outbox")
+}
+
+// initFields matches the Timers and Outbox fields of a newly created state with their declarations.
+func (m *machine[S]) initFields() error {
+	if !m.commands.usesFields(reflect.TypeOf(m.state)) {
+		return nil
+	}
+	if m.stateType == nil {
+		return errFieldsUnsupported
+	}
+	timers, timersErr := findHandlers[timerOn[S]](m, "Timers", "Timer")
+	effects, effectsErr := findHandlers[*boundEffect[S]](m, "Outbox", "Effect")
+	m.schedule, m.effects = schedule{}, effects
+	for _, timer := range timers {
+		m.schedule.fields = append(m.schedule.fields, timer.locate(m.state))
+	}
+	return errors.Join(timersErr, effectsErr)
+}
+
+// findHandlers returns the handler of each state field of the named generic type, in the order of the fields. Each field must have
+// exactly one. constructor names the function that declares a handler.
+func findHandlers[H fieldHandler[S], S any](m *machine[S], generic, constructor string) ([]H, error) {
+	fields, err := typed.FindFields(m.state, generic)
+	if err != nil {
+		return nil, err
+	}
+	handlers, names := make([]H, len(fields)), make([]string, len(fields))
+	for _, name := range slices.Sorted(maps.Keys(m.commands.bindings)) {
+		handler, ok := m.commands.bindings[name].(H)
+		if !ok {
+			continue
+		}
+		i := slices.IndexFunc(fields, func(f typed.Field) bool { return f.Pointer == handler.address(m.state) })
+		if i < 0 {
+			return nil, fmt.Errorf("%s %s: the accessor must return the address of a field of the state", constructor, name)
+		}
+		if names[i] != "" {
+			return nil, fmt.Errorf("%s and %s are both declared for %s", names[i], name, fields[i].Path)
+		}
+		handlers[i], names[i] = handler, name
+	}
+	if i := slices.Index(names, ""); i >= 0 {
+		return nil, fmt.Errorf("%s has no handler: declare one with statemachine.%s, and pass it along with the commands",
+			fields[i].Path, constructor)
+	}
+	return handlers, nil
+}
