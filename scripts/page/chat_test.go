@@ -57,7 +57,9 @@ func TestChat(t *testing.T) {
 			t.Fatalf("the page shows %d messages, want %d", got, count)
 		}
 	}
-	click := func(selector string) { eval[bool](b, fmt.Sprintf("document.querySelector(%q).click(), true", selector)) }
+	click := func(selector string) {
+		eval[bool](b, fmt.Sprintf("document.querySelector(%q).click(), true", selector))
+	}
 	expect(20, "message-24")
 	click("#older")
 	expect(25, "message-00")
