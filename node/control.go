@@ -146,12 +146,12 @@ func (p memberProgress) isCaughtUp() bool {
 type control struct {
 	node *Node
 	// These semaphores limit the requests being served, and the opServerRequest requests in each direction.
-	requestSlots      chan struct{}
-	outgoingQuestions chan struct{}
-	incomingQuestions chan struct{}
-	// activeQuestions has the questionID of each opServerRequest being served.
-	activeQuestions sync.Map
-	pending         *requests[pendingRequest]
+	requestSlots           chan struct{}
+	outgoingServerRequests chan struct{}
+	incomingServerRequests chan struct{}
+	// activeServerRequests has the serverRequestID of each opServerRequest being served.
+	activeServerRequests sync.Map
+	pending              *requests[pendingRequest]
 }
 
 // pendingRequest is a sent request that awaits its response.
@@ -162,8 +162,8 @@ type pendingRequest struct {
 }
 
 func newControl(n *Node) *control {
-	c := &control{node: n, requestSlots: make(chan struct{}, controlRequestsMax), outgoingQuestions: make(chan struct{}, questionsAtOnce),
-		incomingQuestions: make(chan struct{}, answersAtOnce), pending: newRequests[pendingRequest]()}
+	c := &control{node: n, requestSlots: make(chan struct{}, controlRequestsMax), outgoingServerRequests: make(chan struct{}, outgoingServerRequestsMax),
+		incomingServerRequests: make(chan struct{}, incomingServerRequestsMax), pending: newRequests[pendingRequest]()}
 	if exchange := n.options.Questions; exchange != nil {
 		exchange.AskOthers = c.queryPeers
 	}

@@ -43,8 +43,8 @@ type fileWatch struct {
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) LogDeleted() error {
 	if file := n.files.deleted.Load(); file != nil {
-		return fmt.Errorf("node: the log was deleted or moved while this node was running: %s is missing; before you stop "+
-			"the node, see: connect status", *file)
+		return fmt.Errorf("node: the log was deleted or moved while this node was running: %s is missing; do not stop "+
+			"the node yet; for the recovery steps, run: connect status", *file)
 	}
 	return nil
 }

@@ -82,8 +82,9 @@ type Options struct {
 	Responses *inflight.Responses
 	// Allocates returns the number of bytes of memory that a command needs. It is reserved for package server.
 	Allocates func(command []byte) int64
-	// BeforeTransfer is called on the leader before a requested leadership transfer, and by Drain with group 0. It may block
-	// for part of the time that ctx allows. done is called when the transfer has ended. It is reserved for package server.
+	// BeforeTransfer is called on the leader before a requested leadership transfer. Drain calls it with group 0, which means all
+	// groups. It may block, but must leave time for the transfer before ctx expires. done is called when the transfer has ended. It
+	// is reserved for package server.
 	BeforeTransfer func(ctx context.Context, group uint64) (done func())
 
 	// CheckStorage, if set, is called by Open before the node contacts any peer or starts any group. It may read the

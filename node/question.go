@@ -26,8 +26,8 @@ const kindQuestionResponse transport.Kind = 15
 
 // Any client can cause questions, so they have limits of their own, and leave controlRequestsMax to changes of members.
 const (
-	questionsAtOnce = 4
-	answersAtOnce   = 16
+	outgoingServerRequestsMax = 4
+	incomingServerRequestsMax = 16
 )
 
 // queryPeers is [question.Exchange.AskOthers].
@@ -40,8 +40,8 @@ func (c *control) queryPeers(ctx context.Context, group uint64, text []byte) ([]
 		return nil, fmt.Errorf("%w: a peer query is limited to %d bytes", ErrTooLarge, question.BytesMax)
 	}
 	select {
-	case c.outgoingQuestions <- struct{}{}:
-		defer func() { <-c.outgoingQuestions }()
+	case c.outgoingServerRequests <- struct{}{}:
+		defer func() { <-c.outgoingServerRequests }()
 	case <-ctx.Done():
 		return nil, drive.UnknownOutcome("too many peer queries are in flight")
 	}
@@ -108,25 +108,25 @@ func (c *control) pause(ctx context.Context) bool {
 	return false
 }
 
-// questionID is the same for a peer's question and its repetitions.
-type questionID struct{ from, id uint64 }
+// serverRequestID is the same for a peer's question and its repetitions.
+type serverRequestID struct{ from, id uint64 }
 
 // handleQuestion answers a question on a goroutine of its own. A peer that is told that this node is busy asks again.
 func (c *control) handleQuestion(from, group, id uint64, text []byte) error {
-	key := questionID{from, id}
-	if _, isRepeated := c.activeQuestions.Load(key); isRepeated {
+	key := serverRequestID{from, id}
+	if _, isRepeated := c.activeServerRequests.Load(key); isRepeated {
 		return nil // the answer is still being worked on
 	}
 	busy := responseWithError(controlResponse{}, drive.ErrBusy)
 	select {
-	case c.incomingQuestions <- struct{}{}:
+	case c.incomingServerRequests <- struct{}{}:
 	default:
 		return c.send(from, group, kindControlResponse, id, busy)
 	}
-	c.activeQuestions.Store(key, nil)
+	c.activeServerRequests.Store(key, nil)
 	c.node.background.Go(func() {
-		defer func() { <-c.incomingQuestions }()
-		defer c.activeQuestions.Delete(key)
+		defer func() { <-c.incomingServerRequests }()
+		defer c.activeServerRequests.Delete(key)
 		ctx, cancel := context.WithTimeout(c.node.ctx, c.timeout())
 		defer cancel()
 		answer := c.node.options.Questions.Answer(ctx, group, text)

@@ -36,8 +36,8 @@ func (n *Node) ReleaseDiskReserve() {
 	}
 }
 
-// AbandonedFiles returns the directories with the files that a WAL reset has moved aside, and their total size. The
-// node never reads them, and they can be deleted once it is ready.
+// AbandonedFiles returns the directories of a retired replica, such as wal.ended, and their total size. The node never reads
+// them, and they can be deleted once the node is ready.
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (n *Node) AbandonedFiles() (dirs []string, bytes int64) {

@@ -21,7 +21,7 @@ func TestExtendedCommand(t *testing.T) {
 		if spec := table.Find(bytes.Fields([]byte(line))); spec.Name != want {
 			t.Errorf("%s is %s in the log, want %s", line, spec.Name, want)
 		}
-		a, err := table.CheckWords(NewCommand(words[0], words[1:]...).words.Append(nil), 0, "")
+		a, err := table.ValidateRESP(NewCommand(words[0], words[1:]...).words.Append(nil), 0, "")
 		if err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}

@@ -26,7 +26,7 @@ func (s *Server) logFreezes(group uint64, machine statemachine.Machine) {
 func logReferences(log *slog.Logger, f *value.Freezer) {
 	inElements, outside := f.References()
 	if len(inElements) > 0 {
-		log.Info("Map elements contain references or have marshal methods: during a background snapshot, "+
+		log.Info("writes may be slower during snapshots: Map elements contain references or have marshal methods, so "+
 			"each write first encodes the elements that it accesses", "fields", strings.Join(inElements, " "))
 	}
 	if len(outside) > 0 {

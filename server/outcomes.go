@@ -10,8 +10,9 @@ import (
 	"github.com/connectraft/connect/server/internal/outcomes"
 )
 
-// openOutcomes starts recording the outcomes of a typed service's writes. No group may have started yet.
-func (s *Server) openOutcomes(n *node.Node) {
+// startReplayCheck starts recording whether each write of a typed service succeeds, so that a replay by a later binary can be
+// checked against the record. No group may have started yet.
+func (s *Server) startReplayCheck(n *node.Node) {
 	if s.types != nil {
 		s.outcomes = outcomes.Open(s.backend.Config.Node.Data, cmp.Or(s.options.binaryID, executable.ID()), positions{n}, s.backend.Logger)
 	}

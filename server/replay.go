@@ -76,7 +76,7 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 
 // readOf checks the read that words on the command line call.
 func (s Service) readOf(words []string) (commands.Validated, error) {
-	a, err := s.commands.CheckWords(NewCommand(words[0], words[1:]...).words.Append(nil), s.databases, "")
+	a, err := s.commands.ValidateRESP(NewCommand(words[0], words[1:]...).words.Append(nil), s.databases, "")
 	if err == nil && a.Spec.Kind != commands.Read {
 		err = fmt.Errorf("%s is a write: want a read", words[0])
 	}

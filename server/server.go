@@ -187,7 +187,7 @@ func (s *Server) startNode(ctx context.Context) error {
 		return err
 	}
 	s.backend.Metrics.CountEvents(n)
-	s.openOutcomes(n)
+	s.startReplayCheck(n)
 	s.backend.SetNode(n)
 	s.admin.StartRecording()
 

@@ -230,7 +230,7 @@ func (c *Command[S, A, R]) decode(scratch *scratch[A, R], encoded []byte) (R, er
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (c *Command[S, A, R]) Declaration() *typed.Declaration { return c.declaration }
 
-// On is short for "a command on S": any [Command] whose state has type S, whatever its argument and response types.
+// On is a declaration that operates on a state of type S: a [Command], [Timer], [Effect], [Upgrade] or [Oldest].
 type On[S any] interface {
 	Declaration() *typed.Declaration
 	bind() (binding[S], error)

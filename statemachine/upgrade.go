@@ -31,11 +31,11 @@ func Upgrade[S any](version int, convert func(state S, meta Meta) error) On[S] {
 	return v
 }
 
-// Oldest declares that the binary no longer supports the versions before the given one. Their branches can then be deleted, along
-// with every [Upgrade] up to and including the given version. The binary stops a group at a command, snapshot or on-disk state
-// of an earlier version.
+// Oldest declares the minimum service version that the binary supports. The code for earlier versions can then be deleted, along
+// with every [Upgrade] up to and including the given version. If a group needs a command, snapshot or on-disk state of an
+// earlier version, the group stops with an error.
 //
-// New groups still start at version 1, and advance without the deleted upgrade functions before their first write.
+// A new group skips the deleted upgrades.
 func Oldest[S any](version int) On[S] {
 	v := declareVersion[S]("oldest version", nil)
 	v.declaration.OldestVersion = version

@@ -146,7 +146,7 @@ func (c *cluster) printClientChecks(checks []admin.ProgramCheck) {
 	var breaking, warnings []string
 	for _, check := range checks {
 		if check.Clients == nil {
-			c.Printf("member %d: effects on clients were not checked, because the member or the program uses Connect 0.3\n", check.Member)
+			c.Printf("member %d: client compatibility was not checked: the running binary or the new one uses Connect 0.3\n", check.Member)
 			continue
 		}
 		breaking, warnings = append(breaking, check.Clients.Breaking...), append(warnings, check.Clients.Warnings...)

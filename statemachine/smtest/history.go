@@ -138,7 +138,7 @@ func (h *historyTest) advice(path string, s step) string {
 		"meta.Version >= %[1]d. See docs/changing-a-service.md.\nIf the recorded behavior was never deployed, delete %s and run the "+
 		"test again.", typed.VersionsOf(h.declared).Newest+1, path)
 	if s.Read != "" {
-		text += fmt.Sprintf("\nIf you changed only the read, which needs no version, delete the lines that contain \"read\":%q.", s.Read)
+		text += fmt.Sprintf("\nChanging a read needs no Upgrade. If only this read changed, delete that file's lines that contain \"read\":%q.", s.Read)
 	}
 	return text
 }

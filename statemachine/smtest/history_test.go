@@ -64,7 +64,7 @@ func TestHistoryAcrossReleases(t *testing.T) {
 	wantHistory(t, account(first, balance), drawBalance, "Commit the file")
 	wantHistory(t, account(first, balance), drawBalance)
 	wantHistory(t, account(balance), drawBalance, `does not support command "deposit"`)
-	wantHistory(t, account(first, statemachine.Read("balance", func(*int, struct{}) (int, error) { return 1, nil })), draw, "only the read")
+	wantHistory(t, account(first, statemachine.Read("balance", func(*int, struct{}) (int, error) { return 1, nil })), draw, "only this read")
 
 	double := statemachine.Upgrade(2, func(sum *int, _ statemachine.Meta) error { *sum *= 2; return nil })
 	wantHistory(t, account(deposit(errLimit, 7, 7), double), draw, "in version 1")

@@ -65,8 +65,9 @@ func parseSetting(d *codec.Reader) (s Setting) {
 	return s
 }
 
-// HasSetting reports whether a command is of the format with a setting, and whether that has a text.
-func HasSetting(command []byte) (hasSetting, hasItsText bool) {
+// HasSetting reports whether a command carries connection options (the database and the RESP version), and whether it also
+// carries per-connection state of the service.
+func HasSetting(command []byte) (hasConnOptions, hasConnState bool) {
 	if len(command) < 2 || command[0] != settingFormat {
 		return false, false
 	}

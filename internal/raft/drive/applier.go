@@ -118,8 +118,8 @@ type Applier struct {
 	partlyRestored bool
 	// snapshotting is true while a snapshot is being written or fsynced in the background.
 	snapshotting bool
-	// neededForPeers is true while a follower is waiting for a new snapshot.
-	neededForPeers bool
+	// followerWaiting is true while a follower is waiting for a new snapshot.
+	followerWaiting bool
 	// dryRunPassed is true if a dry run showed that the snapshot fits on disk, and the snapshot has not been written yet.
 	dryRunPassed bool
 	// snapshotFailures counts consecutive failed snapshots.
@@ -183,8 +183,8 @@ func (a *Applier) perform(t *Task) error {
 		if err := a.installSnapshot(t.restore); err != nil {
 			return err
 		}
-		// The core needs the snapshot's membership version before it handles later configuration changes, and the acknowledgement below
-		// releases those changes.
+		// Pass the snapshot's membership version first. After the acknowledgement below, raft may deliver configuration changes, which
+		// the core checks against that version.
 		version := a.Membership().Version
 		g.Do(func(r *replica.Replica) { r.Restored(version) })
 	}

@@ -183,7 +183,8 @@ func (c *Call) Command() replica.Command {
 		return replica.Command{Session: s.ID, Sequence: s.Sequence, Acked: s.Acked, Data: c.Payload}
 	}
 	if c.Key != nil {
-		// The leader calls Command last, when it packs the entry, so the log gets the leader's value.
+		// KeepFrom tells all replicas which idempotency keys to evict. If a follower has forwarded the call, the leader overwrites the
+		// follower's value here.
 		c.Key.KeepFrom = c.Group.Applier.keepKeysFrom.Load()
 	}
 	return replica.Command{System: c.System, Key: c.Key, Data: c.Payload}

@@ -44,7 +44,7 @@ func (n *Node) Status(peer uint64, isAdding bool) []byte {
 	isPeer := func(id uint64) bool { return replicaid.Same(id, peer) }
 	s := NodeStatus{Bootstrapped: n.AdvertisedIdentity().Created, IsEmpty: n.isConfirmedEmpty(), IsRetired: n.Retirement() != nil,
 		Proposal: n.Condition().proposal, ReceiverIsMember: isAdding || slices.ContainsFunc(n.Process.Members(), isPeer),
-		HasEntries: hasElection(n.WAL())}
+		HasEntries: isPastBootstrapTerm(n.WAL())}
 	b, _ := json.Marshal(s) // cannot fail for these types
 	return b
 }

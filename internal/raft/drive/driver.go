@@ -151,6 +151,7 @@ func (d *Driver) handleAcks(in *Input) {
 	if len(in.acks) > 0 {
 		d.compactable.Store(d.core.AppliedUpTo())
 	}
+	// The core batches commands according to the latency of appends and applies, so it also needs their completion times.
 	if in.appended > 0 {
 		now := d.Node.Clock.Now()
 		for range in.appended {

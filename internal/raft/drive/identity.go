@@ -180,7 +180,7 @@ func (n *Node) identify(log *wal.Log, lost error, hasPeers bool) error {
 func (n *Node) SetLog(log *wal.Log, cluster clusterid.ID, record clusterid.Record) {
 	owner := log.Identity()
 	r := &nodeLog{id: owner.NodeID, wal: log, hasUUID: cluster.UUID != ""}
-	if r.hasUUID && !hasElection(log) {
+	if r.hasUUID && !isPastBootstrapTerm(log) {
 		r.initialVoters = record.Members
 	}
 	n.identity.Store(&Identity{Cluster: cluster, Created: record.Created, ID: owner.NodeID, Incarnation: owner.Incarnation})
@@ -199,8 +199,8 @@ func (n *Node) SetLog(log *wal.Log, cluster clusterid.ID, record clusterid.Recor
 
 var errFenced = errors.New("a previous run found that the log is corrupted or out of date")
 
-// hasElection reports whether any group in the log has advanced beyond the bootstrap term.
-func hasElection(log *wal.Log) bool {
+// isPastBootstrapTerm reports whether any group in the log has advanced beyond the bootstrap term.
+func isPastBootstrapTerm(log *wal.Log) bool {
 	return slices.ContainsFunc(log.Groups(), func(id uint64) bool { return log.Group(id).State().Term > bootstrapTerm })
 }
 

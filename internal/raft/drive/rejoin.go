@@ -25,7 +25,7 @@ const (
 	// cluster connects.
 	Empty RejoinState = iota
 	// Retiring: the member's previous log is gone, or may have lost a vote or an acknowledged entry. The node picks a new replica
-	// ID. Any remaining data is kept until every group has a quorum without it, because a forced recovery may need it.
+	// ID. Any remaining data is kept until every group has a quorum without this replica, because a forced recovery may need the data.
 	Retiring
 	// Resetting: the log is being replaced with an empty one (identity.go).
 	Resetting
@@ -395,7 +395,7 @@ func (r *Rejoin) pickReplicaID(of *Identity) {
 	if n.Member <= replicaid.RandomMemberMax {
 		next.ID = replicaid.New(n.Member, n.Process.Random())
 	}
-	// The incarnation of an empty log is already new.
+	// A log with data needs a new incarnation; an empty log got one when it was created.
 	if len(r.groupsWithData()) > 0 {
 		next.Incarnation = n.Process.Random() | 1 // never 0, which means unknown
 	}

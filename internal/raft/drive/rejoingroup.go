@@ -153,7 +153,7 @@ func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
 		return
 	}
 	if len(predecessors(report.Membership, r.node.ID())) > 0 {
-		r.node.hasPredecessor.Store(true)
+		r.node.hasOtherReplica.Store(true)
 	}
 	switch {
 	case response.Kind == Inspect && report.Leader != 0:
@@ -186,15 +186,15 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	if !isListed && IsMember(applied.ConfState, self) && members.Version <= applied.Version {
 		return // a stale report from a deposed leader
 	}
-	wasDialed := r.wasDialedForPredecessor(members)
+	wasDialed := r.wasDialedForOtherReplica(members)
 	p.addressConfirmed = isListed || wasDialed || r.groups.isListedInAnyGroup
 	obstacle := r.replacementBlocker(report, p.addressConfirmed)
 
 	// Publish the progress for the status.
-	hasPredecessor := len(predecessors(members, self)) > 0
+	hasOtherReplica := len(predecessors(members, self)) > 0
 	isCatchingUpAfterManualAdd := obstacle == needsOperator && isListed && !report.CaughtUp
 	switch {
-	case !hasPredecessor:
+	case !hasOtherReplica:
 	case obstacle == "" || isCatchingUpAfterManualAdd:
 		p.waitReason = catchingUp
 	default:
@@ -208,7 +208,7 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	// Detect the opposite case: this replica is the old one, and another has replaced it.
 	wasListed := !replicaid.JoinedAfterBootstrap(self) || g.NodeRemoved() || IsMember(applied.ConfState, self)
 	delete(r.groups.replaced, g.ID)
-	if p.state == joining && hasPredecessor && wasListed && wasDialed {
+	if p.state == joining && hasOtherReplica && wasListed && wasDialed {
 		r.groups.replaced[g.ID] = true
 	}
 
@@ -250,8 +250,8 @@ func single(kind pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
 	return &pb.ConfChangeSingle{Type: &kind, NodeId: &id}
 }
 
-// wasDialedForPredecessor reports whether a listed peer has dialed this address expecting another listed replica.
-func (r *Rejoin) wasDialedForPredecessor(members *apply.Membership) bool {
+// wasDialedForOtherReplica reports whether a listed peer has dialed this address expecting another listed replica.
+func (r *Rejoin) wasDialedForOtherReplica(members *apply.Membership) bool {
 	for dial := range r.dialsForOtherReplicas {
 		peer, _ := members.Member(dial.peer)
 		isMember := IsMember(members.ConfState, dial.peer) && (peer.Incarnation == 0 || peer.Incarnation == dial.incarnation)
@@ -332,7 +332,7 @@ func (g *Group) RejoinError() error {
 	switch {
 	case isListed && !otherVotes:
 		return nil
-	case !isListed && n.Join && !n.hasPredecessor.Load():
+	case !isListed && n.Join && !n.hasOtherReplica.Load():
 		return nil // an operator is adding it
 	case !isListed && p != nil && p.state == memberAbsent:
 		return nil
@@ -350,7 +350,8 @@ func (g *Group) notAdded() error {
 	switch {
 	case err == nil:
 		return fmt.Errorf("%w: group %d does not have node %d yet", ErrNotAdded, g.ID, g.Node.Member)
-	case p != nil && p.addressConfirmed: // this node may proxy its clients, which the server does on ErrRefused
+	case p != nil && p.addressConfirmed:
+		// The node belongs to this cluster, but cannot serve yet. ErrRefused makes the server proxy its clients to another member.
 		return alsoError{err, ErrRefused}
 	}
 	return alsoError{err, ErrNotAdded}

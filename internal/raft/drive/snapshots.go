@@ -99,27 +99,28 @@ func (s *Snapshots) index() uint64 {
 }
 
 // maybeSnapshot takes a snapshot if enough of the log has been applied since the last one, or if a follower or a caller of
-// RequestSnapshot is waiting. forPeer is true if the current task requests a snapshot for a follower.
-func (a *Applier) maybeSnapshot(forPeer bool) {
+// RequestSnapshot is waiting. isNewRequest is true if the current task requests a snapshot for a follower.
+func (a *Applier) maybeSnapshot(isNewRequest bool) {
 	g, o := a.group, &a.group.Node.Options
-	if forPeer {
+	if isNewRequest {
 		g.Snapshots.requestQueued.Store(false) // cleared first, because a later request may need a newer snapshot
-		a.neededForPeers = true
+		a.followerWaiting = true
 	}
 	if a.Applied() == 0 || a.snapshotting {
 		return // checked again after the next task
 	}
-	// An on-disk state machine is snapshotted only for a follower, and only from a committed transaction.
+	// An on-disk state machine is snapshotted only for a follower, and only from a committed transaction. If the request is skipped
+	// here, raft repeats it.
 	onDisk := g.DiskState != nil
-	if onDisk && (!forPeer || a.PersistedIndex() != a.Applied()) {
+	if onDisk && (!isNewRequest || a.PersistedIndex() != a.Applied()) {
 		return
 	}
-	if a.neededForPeers && g.Snapshots.sendable(a.Membership().ConfState) != nil {
-		a.neededForPeers = false // a usable snapshot was taken after the request
+	if a.followerWaiting && g.Snapshots.sendable(a.Membership().ConfState) != nil {
+		a.followerWaiting = false // a usable snapshot was taken after the request
 	}
 	overThreshold := a.entriesSince >= o.SnapshotEntries || a.bytesSince >= o.SnapshotBytes
 	due := !onDisk && (overThreshold || a.dryRunPassed)
-	hasWaiters := a.neededForPeers || len(a.snapshotWaiters) > 0
+	hasWaiters := a.followerWaiting || len(a.snapshotWaiters) > 0
 	if due || hasWaiters {
 		a.takeSnapshot(hasWaiters)
 	} else {
@@ -145,7 +146,7 @@ func (a *Applier) takeSnapshot(hasWaiters bool) {
 	}
 
 	// Reset the triggers even if this attempt fails. Raft repeats its request, and a periodic snapshot waits for another interval.
-	a.neededForPeers, a.dryRunPassed = false, false
+	a.followerWaiting, a.dryRunPassed = false, false
 	if !onDisk {
 		a.entriesSince, a.bytesSince = 0, 0
 	}

@@ -38,9 +38,10 @@ func (d *Driver) Start() (mustWait bool, err error) {
 		return true, nil // wait for Rejoin to bootstrap the cluster or to reset the WAL
 	}
 
-	// A group with an empty log normally confirms its initial voters with its peers (confirmvoters.go). That is unnecessary if the
-	// voters were agreed at bootstrap, or if this replica is not one of them.
-	votersAlreadyAgreed := d.usesBootstrapVoters() && !hasElection(n.WAL())
+	// A group with an empty log normally confirms its initial voters with its peers (confirmvoters.go). That is unnecessary if this
+	// replica is not an initial voter, or if the voters were agreed at bootstrap. The agreement counts only until the first
+	// election, because the membership can change after that.
+	votersAlreadyAgreed := d.usesBootstrapVoters() && !isPastBootstrapTerm(n.WAL())
 	if d.awaitsLeaderSnapshot() || votersAlreadyAgreed {
 		d.NeedsVoterConfirmation.Store(false)
 	}
@@ -91,7 +92,7 @@ func (d *Driver) startCore() error {
 		"last", d.RaftLog().LastIndex())
 	d.Observer.Emit(Notification{Kind: GroupStarted, Term: state.Term, Index: applied})
 	d.publishMembers(core)
-	d.Observer.OnStart()
+	d.Observer.OnStart() // the node starts the apply stage here
 	d.Events.Post(Event{Kind: EventStart, Core: core})
 	d.markRunning()
 	return nil
@@ -227,9 +228,8 @@ func (g *Group) awaitsLeaderSnapshot() bool {
 	return g.RaftLog().LastIndex() == 0 && !isInitialVoter
 }
 
-// predatesLogReset reports whether the log is still empty after a WAL reset, and a snapshot or on-disk state is older than the
-// reset. The data is older if it does not list this replica ID, which the reset created. The group can start from such data,
-// because it contains only committed entries.
+// predatesLogReset reports whether a snapshot or on-disk state was kept from before a WAL reset: the new log is empty, and m's
+// membership lacks the new replica ID. The group can start from such data, because it contains only committed entries.
 func (g *Group) predatesLogReset(m *snap.Manifest) bool {
 	self := g.Node.ID()
 	return replicaid.JoinedAfterBootstrap(self) && g.RaftLog().LastIndex() == 0 && !IsMember(m.ConfState, self)

@@ -11,8 +11,8 @@ package replica
 // much longer than the local append (distant members, a slow state machine), or if the queue holds more commands
 // than fit into one proposal.
 type pace struct {
-	// newest is the index that must be applied before the next entry is built, or 0.
-	newest uint64
+	// awaitedIndex is the index that must be applied before the next entry is built, or 0.
+	awaitedIndex uint64
 
 	// sampled is the index of the entry whose latency is being sampled, or 0.
 	sampled uint64
@@ -29,7 +29,7 @@ const paceWeight = 8
 
 // onPacked records that the leader has built an entry of commands.
 func (p *pace) onPacked(index uint64, mono int64) {
-	p.newest = index
+	p.awaitedIndex = index
 	if p.sampled == 0 {
 		p.sampled, p.packed, p.durable = index, mono, 0
 	}
@@ -54,7 +54,7 @@ func (p *pace) onApplied(applied uint64, mono int64) {
 
 // waits reports whether the next entry must be delayed, given the applied index.
 func (p *pace) waits(applied uint64) bool {
-	return p.newest > applied && p.applyLatency <= 2*p.appendLatency
+	return p.awaitedIndex > applied && p.applyLatency <= 2*p.appendLatency
 }
 
 // isPaced reports whether the leader's next entry waits for an acknowledgement of applied entries.

@@ -382,7 +382,7 @@ func (r *Replica) assignIndexes(entries []*pb.Entry, elapsed int64) {
 	}
 	r.proposed = nil
 	if len(r.queue) > 0 { // there is a backlog, so do not delay the next entry
-		r.pace.newest = 0
+		r.pace.awaitedIndex = 0
 	}
 }
 
@@ -401,7 +401,7 @@ func (r *Replica) updateState(rd raft.Ready, out *Ready) {
 	}
 	if r.lead != prevLead || r.role != prevRole || r.term != prevTerm {
 		out.StatusChanged = true
-		r.pace.newest, r.pace.sampled = 0, 0
+		r.pace.awaitedIndex, r.pace.sampled = 0, 0
 	}
 }
 

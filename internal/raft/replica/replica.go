@@ -332,7 +332,7 @@ func (r *Replica) tick(tickRaft bool) {
 	}
 	r.noVoteTicks = max(0, r.noVoteTicks-1)
 	r.uncommittedFull, r.delayed, r.forwardFailed = false, false, false
-	r.pace.newest, r.reads.serving = 0, false // batching delays last at most one tick
+	r.pace.awaitedIndex, r.reads.serving = 0, false // batching delays last at most one tick
 	r.Flush()
 	r.reads.tick(r.config.ElectionTicks)
 	r.tickTransfer()

@@ -22,7 +22,7 @@ func (b *Backend) Validate(payload []byte, kind commands.Kind, user string) (a c
 			err = b.upgradingErrorOr(payload, err)
 		}
 	} else {
-		a, err = b.Commands.CheckWords(payload, b.Databases, user)
+		a, err = b.Commands.ValidateRESP(payload, b.Databases, user)
 	}
 	if err == nil && a.Spec.Kind != kind {
 		err = fmt.Errorf("ERR '%s' was sent as the wrong kind of request (read or write)", a.Spec.Name)
@@ -69,13 +69,13 @@ func (b *Backend) CheckFeature(feature, description string) error {
 // CheckSupported returns an error if a member could not apply a command. Reads do not enter the log, so for a read it
 // checks only the connection state that the command carries, such as the selected database and the RESP version.
 func (b *Backend) CheckSupported(spec *commands.Spec, command []byte) error {
-	hasSetting, hasText := wire.HasSetting(command)
-	if hasSetting {
+	hasConnOptions, hasConnState := wire.HasSetting(command)
+	if hasConnOptions {
 		if err := b.CheckFeature(commands.SettingFeature, "databases and RESP3"); err != nil {
 			return err
 		}
 	}
-	if hasText {
+	if hasConnState {
 		if err := b.CheckFeature(commands.TextFeature, "per-connection state"); err != nil {
 			return err
 		}

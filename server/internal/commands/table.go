@@ -141,9 +141,9 @@ func (a *Validated) ConvertResponse(b []byte) []byte {
 // ConvertsAnswer reports whether Answer may change an answer.
 func (a *Validated) ConvertsAnswer() bool { return a.asWords }
 
-// CheckWords checks a user's encoded RESP command, for a service with so many databases. Words that call a typed command
-// are converted to it. The error is in RESP form.
-func (t Table) CheckWords(payload []byte, databases int, user string) (Validated, error) {
+// ValidateRESP validates an encoded RESP command, for a service with the given number of databases. A request that names a typed
+// command is converted to the typed encoding. The error is in RESP form.
+func (t Table) ValidateRESP(payload []byte, databases int, user string) (Validated, error) {
 	parsed, spec, err := t.Parse(payload)
 	if err != nil {
 		return Validated{payload, spec, true}, err
