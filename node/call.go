@@ -84,7 +84,7 @@ func (g *Group) admit(c *drive.Call, isCommand bool) error {
 	if err := g.drive.Check(c, isCommand); err != nil {
 		return err
 	}
-	if isCommand && g.mustAwaitVersion(c) {
+	if isCommand && g.mustAwaitServiceVersion(c) {
 		return errAwaitingVersion
 	}
 	return groupEnvironment{g}.Reserve(c)
@@ -214,7 +214,7 @@ func (g *Group) awaitAdmission(ctx context.Context, c *pooledCall, isCommand boo
 	if err := g.drive.Check(&c.Call, isCommand); err != nil {
 		return err
 	}
-	for isCommand && g.mustAwaitVersion(&c.Call) { // happens only before a group's first write, so polling is enough
+	for isCommand && g.mustAwaitServiceVersion(&c.Call) { // happens only before a group's first write, so polling is enough
 		interrupted := g.node.sleep(ctx, g.node.options.Tick)
 		if err := g.drive.Check(&c.Call, isCommand); err != nil {
 			return err

@@ -28,8 +28,8 @@ type Change struct {
 	Remove []uint64
 	// Readdress updates the addresses of existing members. Empty address fields are left unchanged.
 	//
-	// Bootstrap does not replicate addresses. If a member has no replicated address and is missing from the leader's
-	// Options.Members, set Address even if it is unchanged.
+	// The addresses of initial members are not stored in the log. If the leader's Options.Members does not list such a member, set
+	// Address even if it is unchanged.
 	Readdress []Member
 }
 

@@ -157,11 +157,11 @@ func (r *rejoiner) reportOf(resp controlResponse) drive.GroupReport {
 	}
 	report.Membership = &apply.Membership{Version: resp.Membership.Version, ConfState: resp.Membership.state()}
 	for _, m := range resp.Membership.all() {
-		if m.Address == "" { // the peer has neither a stored nor a configured address
+		if m.Address == "" { // the peer does not know the address, so this node has to supply it
 			configured := n.options.configuredMember(m.ID)
 			m.Address, m.Client, m.Admin = configured.Address, configured.Client, configured.Admin
 		} else if slices.Contains(resp.WithoutAddress, m.ID) {
-			m.Address = "" // the address is from the peer's configuration, and must not be replicated
+			m.Address = "" // the peer has the address in its configuration; keep it out of the log
 		}
 		report.Membership.Members = append(report.Membership.Members, apply.Member(m))
 	}

@@ -68,8 +68,8 @@ func (s groupEnvironment) RunInBackground(work func()) {
 	})
 }
 
-// isFromLeader reports whether m is a leader's MsgSnap. A snapshot that a starting node has requested has no term in its
-// message.
+// isFromLeader reports whether m is a leader's MsgSnap. A node that has lost its snapshots can also fetch one from a peer,
+// outside Raft (drive/repair.go). That MsgSnap has term 0.
 func isFromLeader(m *pb.Message) bool { return m.GetTerm() != 0 }
 
 // SendSnapshot sends the MsgSnap m and its snapshot file to a peer in the background, and calls done with the result.

@@ -264,8 +264,8 @@ func (n *Node) register(g *Group) error {
 	return nil
 }
 
-// launch starts a group. Normally drive.Driver.Start does so from local storage. If the group's log is empty or corrupt, or
-// its snapshot is lost, a goroutine completes the startup with the help of peers.
+// launch starts a group. Normally drive.Driver.Start does so from local storage. Otherwise a goroutine completes the startup
+// with the help of peers; drive/deferredstart.go lists the cases.
 func (g *Group) launch() error {
 	g.node.directory.exclusive.RLock()
 	defer g.node.directory.exclusive.RUnlock()

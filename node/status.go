@@ -140,7 +140,7 @@ func (g *Group) Ready() error {
 	if !d.CaughtUp.Load() {
 		return fmt.Errorf("group %d: %w: applied %d of at least %d", g.id, errCatchingUp, d.Applier.Applied(), d.Commit.Load())
 	}
-	if g.isAwaitingVersion() {
+	if g.isAwaitingServiceVersion() {
 		return fmt.Errorf("group %d: %w", g.id, errAwaitingVersion)
 	}
 	return nil

@@ -12,9 +12,9 @@ import (
 // errAwaitingVersion wraps ErrNoLeader so that clients retry, as they do while a new group elects its first leader.
 var errAwaitingVersion = fmt.Errorf("%w: the group is waiting for the activation of its service version", ErrNoLeader)
 
-// isAwaitingVersion reports whether the group must advance before it serves writes. Every group starts at version 1, but the first
+// isAwaitingServiceVersion reports whether the group must advance before it serves writes. Every group starts at version 1, but the first
 // writes of a new group should not get the service's earliest behavior, which the binary may not even contain.
-func (g *Group) isAwaitingVersion() bool {
+func (g *Group) isAwaitingServiceVersion() bool {
 	link := g.node.options.Rollout
 	if link.Supported.Newest == 1 {
 		return false
@@ -33,10 +33,10 @@ func (g *Group) isAwaitingVersion() bool {
 	return active < first
 }
 
-// mustAwaitVersion reports whether a command cannot be proposed yet. Of the system commands, only catalog changes wait, because
+// mustAwaitServiceVersion reports whether a command cannot be proposed yet. Of the system commands, only catalog changes wait, because
 // a cluster with a second group no longer counts as new.
-func (g *Group) mustAwaitVersion(c *drive.Call) bool {
-	if !g.isAwaitingVersion() {
+func (g *Group) mustAwaitServiceVersion(c *drive.Call) bool {
+	if !g.isAwaitingServiceVersion() {
 		return false
 	}
 	_, _, changesCatalog := apply.ParseCatalogCommand(c.Payload)

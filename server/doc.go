@@ -72,5 +72,5 @@
 //
 // The admin port serves /healthz (liveness), /readyz (readiness of all groups, or 503 with the reason), /status (JSON),
 // /metrics (Prometheus) and /debug/pprof. Under /v1/ it has the API of the connect command (docs/admin-api.md). It
-// rejects requests made by web pages. docs/security.md describes passwords and certificates.
+// rejects cross-origin browser requests. docs/security.md describes passwords and certificates.
 package server

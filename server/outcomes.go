@@ -18,8 +18,8 @@ func (s *Server) startReplayCheck(n *node.Node) {
 	}
 }
 
-// postponeSnapshot replaces a snapshot during a replay that may still stop the group. The previous binary might be unable to read that
-// snapshot, which would prevent the rollback. The node tries again after the next snapshot interval.
+// postponeSnapshot fails a snapshot while a new binary's replay is still being checked. The previous binary might be unable to
+// read that snapshot, which would prevent the rollback. The node tries again after the next snapshot interval.
 func postponeSnapshot(io.Writer) error {
 	return errors.New("snapshot postponed until this binary has replayed the log")
 }

@@ -66,9 +66,9 @@ type Server struct {
 // that. If Open fails, nothing is left running. The service must not be reused for another server. Unlike [Main], Open
 // fails immediately if a port, file or disk is unavailable.
 //
-// The admin port is available during recovery: /healthz reports that the process is alive, and /readyz reports the
-// progress. The client port refuses connections until recovery is complete, so that clients and load balancers fail over
-// immediately.
+// The admin port is available during recovery: /healthz reports that the process is alive, and /readyz reports the progress. The
+// client port refuses connections until the WAL is recovered and the snapshot is restored, so that clients and load balancers
+// fail over immediately. The log is then replayed in the background.
 //
 // A nil logger disables logging. A slow log handler does not block the server: records are passed to the handler in order,
 // on a separate goroutine, until Close returns.

@@ -59,8 +59,8 @@ type CorruptionError struct {
 	LastIndex  uint64 `json:"last_index"`
 	// Floor is a lower bound of the group's last durable index before the corruption.
 	Floor uint64 `json:"floor"`
-	// Resume is the index of the first intact entry after the gap, or 0 if there is none. The entries given to
-	// Log.Repair must end at this index.
+	// Resume is the index of the first intact entry after the gap, or 0 if there is none. The entries given to Log.Repair must
+	// include this entry as their last, which shows that they belong to the same log.
 	Resume uint64 `json:"resume"`
 	// OpenEnd is true if entries after Floor may be missing too.
 	OpenEnd bool `json:"open_end,omitempty"`

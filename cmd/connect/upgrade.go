@@ -91,7 +91,7 @@ func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage, allow
 		checks = append(checks, check)
 	}
 	if len(checks)+len(unknown) == 0 {
-		unknown = append(unknown, errors.New("none of the nodes is a member"))
+		unknown = append(unknown, errors.New("nothing to check: none of the contacted nodes is a member of the cluster"))
 	}
 	refused := slices.IndexFunc(checks, func(check admin.ProgramCheck) bool { return len(check.Refusals)+len(check.Misreadings) > 0 })
 	breaksClients := slices.ContainsFunc(checks, func(check admin.ProgramCheck) bool {

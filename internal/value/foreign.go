@@ -77,7 +77,7 @@ func (t *Type) encodeForeign(e *encoder, at unsafe.Pointer) {
 			t.encodeExact(e, at, address(back), encoded)
 			return
 		case e.isKey && wrapped(t.goType) == reflect.TypeFor[time.Time]() && !back.Equal(t.variable(at)):
-			err = fmt.Errorf("value: the key %v of type %v would not be found after it is read: use a time in UTC", back, t.goType)
+			err = fmt.Errorf("value: the key %v of type %v changes when it is encoded and decoded: use a time in UTC", back, t.goType)
 		}
 	}
 	if err != nil {

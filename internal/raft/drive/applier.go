@@ -387,7 +387,7 @@ func (a *Applier) installSnapshot(s *pb.Snapshot) error {
 	if err := a.loadSnapshot(index); err != nil {
 		return err
 	}
-	if err := a.commitRestored(); err != nil {
+	if err := a.persistRestoredDiskState(); err != nil {
 		return err
 	}
 	took := time.Duration(clock.Now().Mono - start)

@@ -64,7 +64,7 @@ func (r *Rejoin) storeUUID(record clusterid.Record) {
 func (r *Rejoin) tryBootstrap() {
 	n := r.node
 	if r.waitReason = r.bootstrapObstacle(); r.waitReason != "" {
-		r.publishProposal("")
+		r.publishBootstrapUUID("")
 		return
 	}
 	initial := slices.DeleteFunc(slices.Clone(r.configured), func(c *configuredNode) bool { return !slices.Contains(n.Initial, c.member) })
@@ -74,11 +74,11 @@ func (r *Rejoin) tryBootstrap() {
 	}
 	proposal := proposeUUID(n.ClusterName, members)
 	if !slices.Contains(r.record.Proposals, proposal) {
-		r.publishProposal("")
+		r.publishBootstrapUUID("")
 		r.storeProposal(proposal)
 		return
 	}
-	r.publishProposal(proposal)
+	r.publishBootstrapUUID(proposal)
 	var undecided []uint64
 	for _, c := range initial {
 		if !c.accepts {
@@ -142,8 +142,8 @@ func (r *Rejoin) storeProposal(proposal string) {
 	})
 }
 
-// publishProposal changes the proposal in this node's status, and asks all nodes whether they accept it.
-func (r *Rejoin) publishProposal(proposal string) {
+// publishBootstrapUUID changes the proposal in this node's status, and asks all nodes whether they accept it.
+func (r *Rejoin) publishBootstrapUUID(proposal string) {
 	if proposal == r.proposal {
 		return
 	}

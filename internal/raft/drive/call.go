@@ -143,8 +143,8 @@ func (c *Call) Claim() bool { return c.state.CompareAndSwap(callQueued, callClai
 func (c *Call) Finish(r Result, err error) {
 	c.unreserveMemory()
 	mayResubmit := true
-	if dropped := c.holdResponse(len(r.Answer)); dropped != nil {
-		r, err = Result{}, dropped
+	if memErr := c.reserveResponseMemory(len(r.Answer)); memErr != nil {
+		r, err = Result{}, memErr
 		mayResubmit = c.ResponseMemory.IsAwaited.Load() // without a waiting caller, no deadline would stop the retries
 	}
 	if err != nil && c.Session != nil {

@@ -15,9 +15,9 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Most groups start from their own log and snapshot (start.go). The start is deferred if the group's log is empty
-// (confirmvoters.go), if it has a corrupted range or its snapshots are lost (repair.go), and while the WAL has no cluster UUID or
-// is retired (rejoin.go).
+// Most groups start from their own log and snapshot (start.go). The start is deferred if an initial voter has an empty log
+// (confirmvoters.go), if the log has a corrupted range or the snapshots are lost (repair.go), and while the WAL has no cluster
+// UUID or is retired (rejoin.go).
 
 // DeferredStart is the state of a group that cannot start from local data alone. The goroutine that starts the group owns it.
 type DeferredStart struct {

@@ -122,10 +122,10 @@ func (d *Driver) Step(in *Input) {
 // reservation happens here because leadership may change while a command is queued.
 func (d *Driver) propose(calls []replica.Proposal) {
 	disk := &d.Node.Disk
-	// Reserve space if this node may append the commands itself: as the leader, or after winning the current election. A node whose
-	// disk is already full would transfer leadership, so during an election it only queues the commands for forwarding.
-	mayWin := d.Leader.Load() == 0 && !disk.RejectsWrites()
-	mustReserve := d.IsLeader() || mayWin
+	// Reserve space if this node may append the commands itself: as the leader, or after winning the current election. If its disk
+	// is full, the node transfers leadership even if it wins, so it needs no reservation.
+	mayAppendAfterElection := d.Leader.Load() == 0 && !disk.RejectsWrites()
+	mustReserve := d.IsLeader() || mayAppendAfterElection
 	if !mustReserve {
 		d.core.Propose(calls)
 		return
@@ -149,7 +149,7 @@ func (d *Driver) handleAcks(in *Input) {
 		d.core.Ack(m)
 	}
 	if len(in.acks) > 0 {
-		d.compactable.Store(d.core.AppliedUpTo())
+		d.raftAppliedIndex.Store(d.core.AppliedUpTo())
 	}
 	// The core batches commands according to the latency of appends and applies, so it also needs their completion times.
 	if in.appended > 0 {
@@ -192,7 +192,7 @@ func (d *Driver) processReady() {
 // log writer. A leader thus replicates entries in parallel with its own fsync. Responses that require the fsync are part of
 // rd.Append.
 func (d *Driver) dispatch(rd *replica.Ready, now clocks.Moment) {
-	d.publishStatus(rd.StatusChanged) // before sending, so that a peer's term query never returns an older term
+	d.publishStatus(rd.StatusChanged) // first, so that the published term is never older than a message already sent
 	d.publishMembers(d.core)
 	d.send(rd.Messages)
 	d.failChanges(rd.FailedConfChanges)

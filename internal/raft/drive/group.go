@@ -69,8 +69,8 @@ type View struct {
 	// RedundantAckIndex is the commit index if a follower's MsgAppResp at or below that index cannot cause the leader to send anything,
 	// and 0 otherwise. Such responses do not wake the event loop.
 	RedundantAckIndex atomic.Uint64
-	// compactable is the applied index as reported to raft. The log must not be compacted beyond it.
-	compactable atomic.Uint64
+	// raftAppliedIndex is the applied index as reported to raft. The log must not be compacted beyond it.
+	raftAppliedIndex atomic.Uint64
 	// conf is the newest configuration that is known to be committed.
 	conf atomic.Pointer[pb.ConfState]
 	// confIsLatest is set if conf reflects every membership change in the log, committed or not.

@@ -117,8 +117,8 @@ type Node struct {
 	ownLog    atomic.Pointer[nodeLog] // see SetLog
 	identity  atomic.Pointer[Identity]
 	condition atomic.Pointer[Condition]
-	// hasOtherReplica is set if a peer has reported another replica with this node's member ID.
-	hasOtherReplica atomic.Bool
+	// hasPredecessor is set if a peer has reported another replica with this node's member ID.
+	hasPredecessor atomic.Bool
 }
 
 // OnTick runs once per tick, on the first event loop. full is true if the WAL cannot allocate its next segment. syncing is

@@ -16,8 +16,8 @@ type quorumCheck struct {
 	groups    []uint64
 	confirmed int // the number of groups confirmed so far; groups[confirmed] is being queried
 	attempts  int // failed attempts for the current group
-	// clusterListsOldLog is true if the membership of groups[0] has this log's incarnation.
-	clusterListsOldLog bool
+	// membershipHasOldIncarnation is true if the membership of groups[0] has this log's incarnation.
+	membershipHasOldIncarnation bool
 
 	pending   int                    // requests without a response
 	reports   map[uint64]GroupReport // by peer
@@ -84,7 +84,7 @@ func (r *Rejoin) evaluateGroup() {
 	}
 	if canSpare || s.isRemoved {
 		if self, _ := newest.Member(n.ID()); s.confirmed == 0 {
-			s.clusterListsOldLog = self.Incarnation == n.WAL().Identity().Incarnation
+			s.membershipHasOldIncarnation = self.Incarnation == n.WAL().Identity().Incarnation
 		}
 		s.confirmed, s.attempts = s.confirmed+1, 0
 		r.continueQuorumCheck()

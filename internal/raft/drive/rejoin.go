@@ -147,7 +147,7 @@ type GroupReport struct {
 	CaughtUp  bool     // the replica that asks lacks only a few entries
 }
 
-// Condition is what Rejoin publishes to other goroutines.
+// Condition is the status of Rejoin: the reasons why the node cannot serve yet. Other goroutines read it.
 type Condition struct {
 	// WaitReason describes what a node without a usable log is waiting for.
 	WaitReason string
@@ -213,7 +213,7 @@ func (r *Rejoin) transition() RejoinState {
 	switch r.state {
 	case Empty:
 		if isRetired {
-			r.publishProposal("")
+			r.publishBootstrapUUID("")
 			return Retiring
 		}
 		return r.stepEmpty()
@@ -259,14 +259,14 @@ func (r *Rejoin) stepEmpty() RejoinState {
 	case peer == nil && n.Join: // wait to be added
 	case peer == nil:
 		r.tryBootstrap() // does nothing while another initial member is silent or has data
-	case !n.isConfirmedEmpty(): // wait until a group has checked for on-disk state
+	case !n.isConfirmedEmpty(): // the first StartGroup call checks for on-disk state before it waits for Rejoin
 	case n.Join:
 		r.pickReplicaID(&peer.Identity)
 		r.reset = &logReset{}
 		return Resetting
-	default:
-		_ = n.Retire(0, errDirectoryLost)
-		r.publishProposal("")
+	default: // the cluster exists, so this member has lost its disk
+		_ = n.Retire(0, errDirectoryLost) // returns only the cause
+		r.publishBootstrapUUID("")
 		return Retiring
 	}
 	return Empty
@@ -300,7 +300,7 @@ func (r *Rejoin) stepRetiring() RejoinState {
 	if !r.quorumCheck.isComplete() {
 		return Retiring
 	}
-	r.reset = &logReset{retirement: n.Retirement(), hasData: len(r.quorumCheck.groups) > 0, reusesSnapshots: r.quorumCheck.clusterListsOldLog}
+	r.reset = &logReset{retirement: n.Retirement(), hasData: len(r.quorumCheck.groups) > 0, reusesSnapshots: r.quorumCheck.membershipHasOldIncarnation}
 	r.quorumCheck, r.waitReason = nil, "creating a new log"
 	return Resetting
 }

@@ -153,7 +153,7 @@ func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
 		return
 	}
 	if len(predecessors(report.Membership, r.node.ID())) > 0 {
-		r.node.hasOtherReplica.Store(true)
+		r.node.hasPredecessor.Store(true)
 	}
 	switch {
 	case response.Kind == Inspect && report.Leader != 0:
@@ -191,10 +191,10 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	obstacle := r.replacementBlocker(report, p.addressConfirmed)
 
 	// Publish the progress for the status.
-	hasOtherReplica := len(predecessors(members, self)) > 0
+	hasPredecessor := len(predecessors(members, self)) > 0
 	isCatchingUpAfterManualAdd := obstacle == needsOperator && isListed && !report.CaughtUp
 	switch {
-	case !hasOtherReplica:
+	case !hasPredecessor:
 	case obstacle == "" || isCatchingUpAfterManualAdd:
 		p.waitReason = catchingUp
 	default:
@@ -208,7 +208,7 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	// Detect the opposite case: this replica is the old one, and another has replaced it.
 	wasListed := !replicaid.JoinedAfterBootstrap(self) || g.NodeRemoved() || IsMember(applied.ConfState, self)
 	delete(r.groups.replaced, g.ID)
-	if p.state == joining && hasOtherReplica && wasListed && wasDialed {
+	if p.state == joining && hasPredecessor && wasListed && wasDialed {
 		r.groups.replaced[g.ID] = true
 	}
 
@@ -267,7 +267,7 @@ func (r *Rejoin) replacementBlocker(report *GroupReport, addressConfirmed bool) 
 	n, now := r.node, r.node.Peers.Ticks()
 	others := OtherReplicas(report.Membership.ConfState, n.ID())
 	isConnected := func(id uint64) bool { return slices.Contains(report.Connected, id) }
-	silence := n.ReplaceAfter
+	silence := n.ReplaceAfter // the shortest time since one of the other replicas was seen, capped at ReplaceAfter
 	for _, id := range others {
 		if _, isKnown := r.groups.lastSeenAt[id]; !isKnown || isConnected(id) {
 			r.groups.lastSeenAt[id] = now
@@ -332,7 +332,7 @@ func (g *Group) RejoinError() error {
 	switch {
 	case isListed && !otherVotes:
 		return nil
-	case !isListed && n.Join && !n.hasOtherReplica.Load():
+	case !isListed && n.Join && !n.hasPredecessor.Load():
 		return nil // an operator is adding it
 	case !isListed && p != nil && p.state == memberAbsent:
 		return nil

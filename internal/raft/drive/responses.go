@@ -26,9 +26,9 @@ type ResponseMemory struct {
 	bytes       atomic.Int64
 }
 
-// holdResponse charges a response to the memory limit until ReleaseResponse. It returns an error if the response must be
+// reserveResponseMemory charges a response to the memory limit until ReleaseResponse. It returns an error if the response must be
 // dropped.
-func (c *Call) holdResponse(bytes int) error {
+func (c *Call) reserveResponseMemory(bytes int) error {
 	budgets, r := c.Group.Node.Responses, &c.ResponseMemory
 	if bytes <= inflight.SmallBytes || budgets == nil || r.IsReserved {
 		return nil

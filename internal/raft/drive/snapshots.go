@@ -314,7 +314,7 @@ func (g *Group) compactLog(index uint64) {
 		}
 		upTo := index
 		if g.Started.Load() && g.Failure() == nil {
-			upTo = min(index, g.compactable.Load())
+			upTo = min(index, g.raftAppliedIndex.Load())
 		}
 		err := n.WAL().Compact(g.ID, upTo)
 		isPartial := err == nil && upTo < index

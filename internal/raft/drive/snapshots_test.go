@@ -221,7 +221,7 @@ func TestLogReachesTheOlderSnapshot(t *testing.T) {
 	store := &memSnapshots{}
 	d.Snapshots.Store = store
 	d.Started.Store(true)
-	d.compactable.Store(40)
+	d.raftAppliedIndex.Store(40)
 	for _, test := range []struct{ snapshot, begins uint64 }{{10, 1}, {20, 10}, {30, 20}} {
 		store.list = slices.Insert(store.list, 0, snap.Manifest{Meta: snap.Meta{Group: 1, Index: test.snapshot, Term: 1}})
 		if err := d.Applier.publishSnapshot(test.snapshot); err != nil {

@@ -38,6 +38,8 @@ func (d *Driver) Start() (mustWait bool, err error) {
 		return true, nil // wait for Rejoin to bootstrap the cluster or to reset the WAL
 	}
 
+	// The rest concerns only an empty or corrupt log.
+	//
 	// A group with an empty log normally confirms its initial voters with its peers (confirmvoters.go). That is unnecessary if this
 	// replica is not an initial voter, or if the voters were agreed at bootstrap. The agreement counts only until the first
 	// election, because the membership can change after that.
@@ -80,6 +82,7 @@ func (d *Driver) startCore() error {
 		return err
 	}
 	state, applied := d.RaftLog().State(), d.Applier.Applied()
+	// The commit index is persisted lazily, so it may lag the applied index. Raft requires it to lie between that and the end of the log.
 	state.Commit = min(max(state.Commit, applied), d.RaftLog().LastIndex())
 	core, err := d.newCore(state, isNewGroup)
 	if err != nil {
@@ -87,7 +90,7 @@ func (d *Driver) startCore() error {
 	}
 	d.Term.Store(state.Term)
 	d.Commit.Store(state.Commit)
-	d.compactable.Store(applied)
+	d.raftAppliedIndex.Store(applied)
 	d.Logger.Info("group started", "term", state.Term, "commit", state.Commit, "applied", applied,
 		"last", d.RaftLog().LastIndex())
 	d.Observer.Emit(Notification{Kind: GroupStarted, Term: state.Term, Index: applied})
@@ -117,7 +120,7 @@ func (g *Group) recoverState() error {
 			if err := g.resetLogAfter(&m); err != nil {
 				return err
 			}
-			return a.commitRestored()
+			return a.persistRestoredDiskState()
 		}
 		if errors.Is(err, ErrClosed) || errors.Is(err, apply.ErrOtherVersion) { // the snapshot is intact
 			return err
@@ -146,7 +149,7 @@ func (g *Group) recoverState() error {
 	// Addresses are omitted: they come from each node's options, and the membership must be identical on all replicas.
 	a.state.Init(apply.Position{Index: mark.Index, Term: mark.Term, Members: first}, nil)
 	a.publish()
-	return a.commitRestored()
+	return a.persistRestoredDiskState()
 }
 
 // markRunning lets the group admit commands, which are queued behind EventStart. The event loop may handle EventStart before or
@@ -257,8 +260,8 @@ func (g *Group) knownMembers() *pb.ConfState {
 	return g.initialVoters()
 }
 
-// IsFencedByRetire reports whether a group was fenced by Retire rather than by corruption, which always names a file. Such a
-// node has peers, even if neither the options nor a snapshot lists them.
+// IsFencedByRetire reports whether an earlier run fenced the group; corruption found in this run names a file. A node that
+// fenced its log has peers, even if neither the options nor a snapshot lists them.
 func IsFencedByRetire(d *wal.CorruptionError) bool { return d.File == "" && d.Group != 0 }
 
 // errNoSnapshot means that the log has been compacted, and no readable snapshot covers the compacted entries.
@@ -315,8 +318,9 @@ func (g *Group) resetLogAfter(m *snap.Manifest) error {
 		Mark: &wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState}})
 }
 
-// checkLog handles data loss in the group's log. It retires the replica if the log has lost its tail, and returns an error if no
-// peer can have the lost data. A corrupted range that is followed by intact entries is left for DeferredStart to repair.
+// checkLog retires the replica if its on-disk state shows that the log has lost its tail. (SetLog handles a lost tail that the
+// WAL itself detects.) It returns an error if no peer can have the lost data. A corrupted range that is followed by intact
+// entries is left for DeferredStart to repair.
 func (d *Driver) checkLog(isDiskStateAhead bool) (hasLostTail bool, err error) {
 	n, corruption := d.Node, d.RaftLog().Corruption()
 	if corruption == nil && !isDiskStateAhead {

@@ -168,8 +168,8 @@ func (a *Applier) serveConcurrently(call *Call, index uint64) error {
 // PersistedIndex returns the index of an on-disk state machine's last commit, or 0 for an in-memory state machine.
 func (a *Applier) PersistedIndex() uint64 { return a.stateCommits.index.Load() }
 
-// commitRestored commits a state that is new or was restored from a snapshot. That snapshot may be removed afterwards.
-func (a *Applier) commitRestored() error {
+// persistRestoredDiskState commits a state that is new or was restored from a snapshot. That snapshot may be removed afterwards.
+func (a *Applier) persistRestoredDiskState() error {
 	if a.group.DiskState == nil {
 		return nil
 	}

@@ -47,7 +47,7 @@ func newCounted(t *testing.T, members []uint64, entries uint64) (*Driver, *count
 	d.Applier.membership.Store(d.Applier.state.Membership())
 	d.Applier.state, d.DiskState = s, s
 	d.Started.Store(true)
-	d.compactable.Store(entries) // raft hears at once of what is applied
+	d.raftAppliedIndex.Store(entries) // raft hears at once of what is applied
 	return d, s
 }
 

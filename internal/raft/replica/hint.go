@@ -38,9 +38,9 @@ import (
 // entry of the same index and term has the same log up to there. The term must not be read from the log on disk:
 // while an append is in flight, the disk still has the entries that the append replaces.
 
-// addHint names a committed entry in a pre-vote or in the response to one. Every election after a timeout starts with
+// attachCommittedPosition names a committed entry in a pre-vote or in the response to one. Every election after a timeout starts with
 // these messages.
-func (r *Replica) addHint(m *pb.Message) {
+func (r *Replica) attachCommittedPosition(m *pb.Message) {
 	if m.GetType() != pb.MsgPreVote && m.GetType() != pb.MsgPreVoteResp {
 		return // before committed is allocated: this runs for every append
 	}

@@ -118,8 +118,8 @@ func (r *Replica) canAdvanceChange() bool {
 func (r *Replica) keepsWaiting(reason error) bool {
 	switch {
 	case errors.Is(reason, ErrChangePending) && r.members.paused:
-		// A paused change needs up to three rounds of commits; see stepChange. If it timed out earlier, the next
-		// attempt would start over with the first round.
+		// A paused change waits for several consecutive commits; see stepChange. If it timed out earlier, the next attempt would have to
+		// wait for all of them again.
 		return r.members.ticks < slowTimeouts*r.config.ElectionTicks
 	case errors.Is(reason, ErrChangePending):
 		return r.members.ticks < r.config.ElectionTicks

@@ -41,8 +41,8 @@ type Append struct {
 	State *pb.HardState
 	// Snapshot, if not nil, replaces the log. Entries follow the snapshot.
 	Snapshot *pb.Snapshot
-	// Sync is set if the update must be fsynced before Responses are delivered. Otherwise the Append contains only
-	// Responses, which are delivered after the responses of all earlier Appends.
+	// Sync is set if the update must be fsynced before Responses are delivered. Otherwise nothing is written, because at most the
+	// commit index has changed, and Responses are delivered after those of all earlier Appends.
 	Sync bool
 	// Responses are addressed to peers or to this replica. The caller passes the local ones to Replica.Ack.
 	Responses []*pb.Message
@@ -325,7 +325,7 @@ func (r *Replica) handleRaftReady(elapsed int64, out *Ready) {
 			case pb.MsgSnap:
 				m.Context = r.terms.encode() // lets the follower check for diverged logs
 			case pb.MsgPreVote:
-				r.addHint(m) // attaches the index and term of a committed entry
+				r.attachCommittedPosition(m) // attaches the index and term of a committed entry
 			}
 			// Raft forwards a MsgReadIndex that reached a non-leader without changing From. The receiver would reject the
 			// mismatched sender, so drop the message. The original sender retries.
@@ -418,7 +418,7 @@ func (r *Replica) buildAppend(m *pb.Message, rd raft.Ready) *Append {
 		r.resetToSnapshot(a.Snapshot.GetMetadata(), a.Entries)
 	}
 	for _, m := range a.Responses {
-		r.addHint(m)
+		r.attachCommittedPosition(m)
 	}
 	r.rejectedPreVote = r.rejectedPreVote || slices.ContainsFunc(a.Responses, func(m *pb.Message) bool {
 		return m.GetType() == pb.MsgPreVoteResp && m.GetReject()
