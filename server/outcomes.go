@@ -34,6 +34,13 @@ func (p positions) Applied(group uint64) (uint64, bool) {
 	return 0, false
 }
 
+func (p positions) Committed(group uint64) uint64 {
+	if g := p.node.Group(group); g != nil {
+		return g.Status().Commit
+	}
+	return 0
+}
+
 func (p positions) Logs() map[uint64]outcomes.Range {
 	log, _ := p.node.Storage()
 	ranges := map[uint64]outcomes.Range{}

@@ -69,10 +69,12 @@ func (h *Hook) AfterApply(meta statemachine.Meta, command, response []byte) erro
 	return nil
 }
 
-// MayStop reports whether a later entry of the replay may still stop the group.
+// MayStop reports whether a committed entry that has not been replayed yet may still stop the group. Entries that are not known to be
+// committed do not count: committing them may need a follower that is waiting for a snapshot from this node.
 func (h *Hook) MayStop() bool {
-	applied, _ := h.recorder.node.Applied(h.group)
-	return h.enforces && applied < h.replayEnd
+	node := h.recorder.node
+	applied, _ := node.Applied(h.group)
+	return h.enforces && applied < h.replayEnd && applied < node.Committed(h.group)
 }
 
 // startEntry completes the previous entry, and looks up the record of the next one.

@@ -46,10 +46,12 @@ func must(t testing.TB, err error) {
 type fakeNode struct {
 	dir            string
 	history        int64 // the time of all entries
+	committed      uint64
 	first, applied atomic.Uint64
 }
 
 func (n *fakeNode) Applied(group uint64) (uint64, bool) { return n.applied.Load(), group == 1 }
+func (n *fakeNode) Committed(uint64) uint64             { return n.committed }
 func (n *fakeNode) Logs() map[uint64]Range              { return map[uint64]Range{1: {n.first.Load(), 1 << 40}} }
 
 func (n *fakeNode) open(binary uint64) *Recorder {
@@ -108,6 +110,21 @@ func TestReplay(t *testing.T) {
 				n.expect(t, run.binary, run.log, run.stopsAt)
 			}
 		})
+	}
+}
+
+// After a crash, the persisted commit index can be lower than the last recorded entry.
+func TestSnapshotsDoNotWaitForUncommittedEntries(t *testing.T) {
+	n := &fakeNode{dir: t.TempDir(), committed: 2}
+	n.expect(t, 1, "+ + +", 0)
+	r := n.open(2)
+	defer r.Close()
+	h := r.NewHook(1)
+	for _, want := range []bool{true, false} {
+		n.apply(h, "+")
+		if got := h.MayStop(); got != want {
+			t.Errorf("at index %d: MayStop = %v, want %v", n.applied.Load(), got, want)
+		}
 	}
 }
 

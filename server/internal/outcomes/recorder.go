@@ -39,6 +39,8 @@ const (
 type Node interface {
 	// Applied returns a group's applied index, also after the node was closed. ok is false if the node does not run the group.
 	Applied(group uint64) (index uint64, ok bool)
+	// Committed returns a group's commit index, or 0 if the node does not run the group.
+	Committed(group uint64) uint64
 	// Logs returns the entries that the WAL retains, by group.
 	Logs() map[uint64]Range
 }
