@@ -131,8 +131,9 @@ func (r *Runner) leadershipOf(id uint64) leadership {
 	return leadership{}
 }
 
-// followLeadership starts and cancels work as leadership changes, until the subscription is closed. Events may be late or dropped,
-// so they only trigger a look at the group's current status.
+// followLeadership starts and cancels work as leadership changes, until the subscription is closed. An event only triggers a
+// check of the group's current status. All groups are also checked periodically, because events can be dropped, and the end of a
+// cluster ID conflict has no event.
 func (r *Runner) followLeadership(events *node.Subscription) {
 	defer r.cancel()
 	type work struct {
@@ -163,7 +164,8 @@ func (r *Runner) followLeadership(events *node.Subscription) {
 	}
 
 	updateAll()
-	var dropped uint64
+	ticker := time.NewTicker(r.backend.ElectionTimeout())
+	defer ticker.Stop()
 	for {
 		select {
 		case <-r.backend.Node.Done():
@@ -173,9 +175,7 @@ func (r *Runner) followLeadership(events *node.Subscription) {
 				return
 			}
 			update(e.Group)
-		}
-		if n := events.Dropped(); n != dropped {
-			dropped = n
+		case <-ticker.C:
 			updateAll()
 		}
 	}
