@@ -57,7 +57,7 @@ func expectRollback(d directory, service func(longest int) server.Service, large
 	}
 	closeServer(d, s)
 
-	s, err = start(100)
+	_, err = start(100)
 	d.must(err)
 	dial(d.T, d.cfg).expect("select 7\r\nadd c\r\n", "+OK", ":4")
 }
