@@ -15,10 +15,10 @@ import (
 // rejoiner runs drive.Rejoin, the state machine that bootstraps a cluster or rejoins it after the WAL was lost, and performs
 // its I/O. It sends leaders the same requests as Group.ChangeMembership, so the other members need no special handling.
 //
-// Invariant: only the run method steps the state machine. Each request executes in its own goroutine, and yields one response.
+// Invariant: only the run method steps drive.Rejoin. Each request executes in its own goroutine, and yields one response.
 type rejoiner struct {
 	node *Node
-	// wake steps the state machine without waiting for the timer.
+	// wake steps drive.Rejoin without waiting for the timer.
 	wake chan struct{}
 	// hellos carries the handshakes of incoming connections.
 	hellos    chan transport.Handshake
@@ -39,9 +39,9 @@ func newRejoiner(n *Node) *rejoiner {
 		responses: make(chan *drive.RejoinResponse), requestSlots: make(chan struct{}, groupRequestsMax)}
 }
 
-// run steps the state machine until the node closes or fails.
+// run steps drive.Rejoin until the node closes or fails.
 func (r *rejoiner) run() {
-	n, machine := r.node, drive.NewRejoin(r.node.drive)
+	n, rejoin := r.node, drive.NewRejoin(r.node.drive)
 	ticker := time.NewTicker(n.drive.ElectionTimeout() / 2)
 	defer ticker.Stop()
 	var running sync.WaitGroup
@@ -63,7 +63,7 @@ func (r *rejoiner) run() {
 		case <-n.done:
 			return
 		}
-		for _, request := range machine.Step(in) {
+		for _, request := range rejoin.Step(in) {
 			running.Go(func() {
 				select {
 				case r.responses <- r.execute(ctx, request):
@@ -74,7 +74,7 @@ func (r *rejoiner) run() {
 	}
 }
 
-// execute performs one request of the state machine.
+// execute performs one request of drive.Rejoin.
 func (r *rejoiner) execute(ctx context.Context, request drive.RejoinRequest) *drive.RejoinResponse {
 	n, response := r.node, &drive.RejoinResponse{RejoinRequest: request}
 	switch request.Kind {

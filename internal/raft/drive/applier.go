@@ -183,8 +183,8 @@ func (a *Applier) perform(t *Task) error {
 		if err := a.installSnapshot(t.restore); err != nil {
 			return err
 		}
-		// Pass the snapshot's membership version first. After the acknowledgement below, raft may deliver configuration changes, which
-		// the core checks against that version.
+		// First pass the snapshot's membership version, which is the index of its last configuration change. After the acknowledgement
+		// below, raft may deliver configuration changes, which the core checks against that version.
 		version := a.Membership().Version
 		g.Do(func(r *replica.Replica) { r.Restored(version) })
 	}

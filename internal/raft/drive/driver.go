@@ -122,8 +122,8 @@ func (d *Driver) Step(in *Input) {
 // reservation happens here because leadership may change while a command is queued.
 func (d *Driver) propose(calls []replica.Proposal) {
 	disk := &d.Node.Disk
-	// Reserve space if this node may append the commands itself: as the leader, or after winning the current election. If its disk
-	// is full, the node transfers leadership even if it wins, so it needs no reservation.
+	// Reserve space if this node may append the commands itself: as the leader, or after winning the current election. A candidate
+	// with a full disk will transfer leadership and forward the commands, so do not reject them here.
 	mayAppendAfterElection := d.Leader.Load() == 0 && !disk.RejectsWrites()
 	mustReserve := d.IsLeader() || mayAppendAfterElection
 	if !mustReserve {
@@ -184,6 +184,7 @@ func (d *Driver) processReady() {
 	if d.core.HasDeferredMessages() {
 		d.loop.scheduleFlush(d)
 	}
+	// Publish which inputs need not wake the event loop, such as a follower's MsgAppResp for entries that are already committed.
 	d.RedundantAckIndex.Store(d.core.RedundantAckIndex())
 	d.setDeferrable(d.core.Deferrable())
 }

@@ -47,7 +47,7 @@ type Group struct {
 	DeferredStart atomic.Pointer[DeferredStart]
 	raftLog       atomic.Pointer[wal.Group]
 	// progress is the leader's latest report on this replica during a rejoin, or nil.
-	progress atomic.Pointer[groupProgress]
+	progress atomic.Pointer[rejoinStatus]
 	// missedBootstrap is set if the group was bootstrapped without this node, although InitialMembers lists it.
 	missedBootstrap atomic.Bool
 	View

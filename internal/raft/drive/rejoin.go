@@ -37,8 +37,9 @@ const (
 )
 
 // Rejoin is the state machine that brings a node with an empty or lost log back into every group, in the role that its member
-// had. A member is a node in the configuration; a replica is one log of that member, with its own Raft ID. See [Identity]
-// for the other identifiers. One goroutine calls Step, executes the requests that it returns, and passes their responses to Step.
+// had. A member is a node in the configuration. Each WAL that a member creates has its own Raft ID, the replica ID, which all
+// its groups share. See [Identity] for the other identifiers. One goroutine calls Step, executes the requests that it returns,
+// and passes their responses to Step.
 //
 // A member that has lost its disk takes these steps:
 //
@@ -259,7 +260,7 @@ func (r *Rejoin) stepEmpty() RejoinState {
 	case peer == nil && n.Join: // wait to be added
 	case peer == nil:
 		r.tryBootstrap() // does nothing while another initial member is silent or has data
-	case !n.isConfirmedEmpty(): // the first StartGroup call checks for on-disk state before it waits for Rejoin
+	case !n.isConfirmedEmpty(): // stay Empty until StartGroup has checked for on-disk state
 	case n.Join:
 		r.pickReplicaID(&peer.Identity)
 		r.reset = &logReset{}
@@ -281,11 +282,11 @@ func (r *Rejoin) stepRetiring() RejoinState {
 	// Peers may reject the retired ID, so connect with the new one. The new ID is not stored until the quorum check below is complete.
 	own := n.AdvertisedIdentity()
 	retiredID := n.ownLog.Load().id
-	if own.Cluster.UUID == "" {
+	if own.Cluster.UUID == "" { // the disk was lost, so a peer must identify the cluster
 		if peer := r.peerToJoin(); peer != nil {
 			r.pickReplicaID(&peer.Identity)
 		}
-	} else if own.ID == retiredID {
+	} else if own.ID == retiredID { // the WAL is corrupt, but still identifies the cluster
 		r.pickReplicaID(own)
 	}
 	// Until a group has tried to start, it is unknown whether the directory has on-disk state.

@@ -55,8 +55,8 @@ func OtherReplicas(c *pb.ConfState, self uint64) []uint64 {
 	return slices.DeleteFunc(AllIDs(c), func(id uint64) bool { return id == self || !replicaid.Same(id, self) })
 }
 
-// groupProgress is the result of the last report of a group's leader.
-type groupProgress struct {
+// rejoinStatus is the result of the last report of a group's leader.
+type rejoinStatus struct {
 	state   groupState
 	version uint64 // the version of the reported membership
 	// waitReason describes what the replica is waiting for. It is empty if there is no predecessor to replace.
@@ -181,7 +181,7 @@ const (
 func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	n, self, members := r.node, r.node.ID(), report.Membership
 	applied := g.Applier.Membership()
-	p := groupProgress{state: stateIn(members.ConfState, self), version: members.Version}
+	p := rejoinStatus{state: stateIn(members.ConfState, self), version: members.Version}
 	isListed := IsMember(members.ConfState, self)
 	if !isListed && IsMember(applied.ConfState, self) && members.Version <= applied.Version {
 		return // a stale report from a deposed leader

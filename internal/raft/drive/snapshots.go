@@ -283,10 +283,10 @@ func (g *Group) compact() {
 		return // too few snapshots
 	}
 	upTo, keepIndexes := oldest, []uint64(nil)
-	for _, h := range g.retentions(oldest) {
-		upTo = min(upTo, h.index)
-		if h.snapshot != 0 {
-			keepIndexes = append(keepIndexes, h.snapshot)
+	for _, retention := range g.retentions(oldest) {
+		upTo = min(upTo, retention.index)
+		if retention.snapshot != 0 {
+			keepIndexes = append(keepIndexes, retention.snapshot)
 		}
 	}
 	// An on-disk state machine may compact the log past the newest snapshot, which makes that snapshot useless to followers.

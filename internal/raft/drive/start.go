@@ -38,7 +38,7 @@ func (d *Driver) Start() (mustWait bool, err error) {
 		return true, nil // wait for Rejoin to bootstrap the cluster or to reset the WAL
 	}
 
-	// The rest concerns only an empty or corrupt log.
+	// The next checks concern only an empty or corrupt log; a normal restart continues at startCore.
 	//
 	// A group with an empty log normally confirms its initial voters with its peers (confirmvoters.go). That is unnecessary if this
 	// replica is not an initial voter, or if the voters were agreed at bootstrap. The agreement counts only until the first
@@ -260,8 +260,8 @@ func (g *Group) knownMembers() *pb.ConfState {
 	return g.initialVoters()
 }
 
-// IsFencedByRetire reports whether an earlier run fenced the group; corruption found in this run names a file. A node that
-// fenced its log has peers, even if neither the options nor a snapshot lists them.
+// IsFencedByRetire reports whether d is a fence that Retire wrote in an earlier run. Such an error has no File, unlike newly
+// detected corruption. A node that fenced its log has peers, even if neither the options nor a snapshot lists them.
 func IsFencedByRetire(d *wal.CorruptionError) bool { return d.File == "" && d.Group != 0 }
 
 // errNoSnapshot means that the log has been compacted, and no readable snapshot covers the compacted entries.

@@ -124,7 +124,7 @@ func (g *Group) deliver(done *replica.Append) {
 		g.Snapshots.restoring.Add(1)
 	}
 	own := g.sendResponses(done.Responses)
-	var appends uint8 // only appends with entries count against the core's limit
+	var appends uint8 // 1 if the append had entries, which frees one slot of replica.Config.AppendsAhead
 	if len(done.Entries) > 0 {
 		appends = 1
 	}

@@ -48,9 +48,9 @@ func (r *Replica) syncCommit(out *Ready) {
 	}
 }
 
-// piggybackCommit postpones persisting a new commit index until an Append needs an fsync anyway. This is safe
+// saveCommitWithNextSync postpones persisting a new commit index until an Append needs an fsync anyway. This is safe
 // because the leader resends the commit index after a crash (Raft thesis, section 3.8).
-func (r *Replica) piggybackCommit(out *Ready) {
+func (r *Replica) saveCommitWithNextSync(out *Ready) {
 	a := out.Append
 	switch {
 	case a == nil:

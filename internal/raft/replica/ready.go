@@ -127,7 +127,7 @@ func (r *Replica) Ready(timestamp, elapsed int64) Ready {
 	}
 	r.respondToOwnPoll(out)        // only during the liveness check before a membership change
 	r.sendComparisonResponses(out) // only while this log is being compared with a new leader's
-	r.piggybackCommit(out)
+	r.saveCommitWithNextSync(out)
 	r.checkTransferEnd()
 	if r.canApply() {
 		out.Apply = r.committed[0]

@@ -83,7 +83,7 @@ type Replica struct {
 	commit uint64
 	// inRaftReady is set while RawNode.Ready is running.
 	inRaftReady bool
-	// unsaved, if not nil, holds a new commit index to persist with the next append that needs an fsync; see piggybackCommit.
+	// unsaved, if not nil, holds a new commit index to persist with the next append that needs an fsync; see saveCommitWithNextSync.
 	unsaved *pb.HardState
 	// last is the index of the last entry passed to the log writer.
 	last uint64

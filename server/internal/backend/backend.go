@@ -1,6 +1,6 @@
-// Package backend is the node of a server as its ports see it. Every protocol admits a command with [Backend.Validate] or
-// [Backend.CheckSupported], starts it on a [Backend.Group], counts it with [Backend.Observe] and explains an error with
-// [Backend.Failure], so that all of them behave alike.
+// Package backend holds the state and the helpers that the client, HTTP and admin ports share. Every protocol admits a command
+// with [Backend.Validate] or [Backend.CheckSupported], starts it on a [Backend.Group], counts it with [Backend.Observe] and
+// converts an error with [Backend.Failure], so that all of them behave alike.
 package backend
 
 import (
@@ -167,8 +167,8 @@ func Start(g *node.Group, payload []byte, kind commands.Kind) node.Call {
 	return g.GoRead(payload, node.Linearizable)
 }
 
-// Ask proposes a write or reads linearizably, and waits for the answer. Unlike Start it waits for room, and repeats a
-// write that a change of leader has lost.
+// Ask proposes a write or reads linearizably, and waits for the response. Unlike Start, it waits for in-flight capacity, and
+// retries a proposal that a leader change has dropped.
 func Ask(ctx context.Context, g *node.Group, command []byte, kind commands.Kind) (node.Result, error) {
 	if kind == commands.Read {
 		return g.Read(ctx, command, node.Linearizable)
@@ -203,7 +203,7 @@ func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind
 	}
 }
 
-// Observer returns what the node reports the times of its writes to.
+// Observer returns the observer for write latencies.
 func (b *Backend) Observer() node.Observer { return b.Metrics.Observer(b.slow) }
 
 // LeaderHint returns the client address of a group's leader when it is another node, else "".
@@ -230,7 +230,7 @@ func (b *Backend) NodeCollector(groups []uint64) *metrics.NodeCollector {
 		Heap: b.Heap}
 }
 
-// Subscribers returns the figures of the followed reads, as the metrics, the admin API and INFO report them.
+// Subscribers returns the watch statistics, as the metrics, the admin API and INFO report them.
 func (b *Backend) Subscribers() admin.Subscribers {
 	s := b.Follow.Stats()
 	limit, limitBytes := b.Follow.Limits()

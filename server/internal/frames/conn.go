@@ -219,7 +219,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 		return status, text
 	}
 	switch {
-	case c.port.IsStopping() && f.Group != wire.ProbeGroup:
+	case c.port.IsStopping() && f.Group != wire.ProbeGroup: // liveness probes use a reserved group ID, and are still answered
 		return c.failure(node.ErrClosed, commands.Write)
 	case f.Kind == frameTooLarge:
 		return c.failure(node.ErrTooLarge, commands.Write)
