@@ -137,7 +137,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/replica/entry.go", "data[0] != entryFormat", "data[0] == 0"}},
 		under(faultUpgrade, faultChange, faultKill)},
 	{"next format of snapshots taken for the present one", []mutanttest.Edit{
-		{"internal/raft/apply/snapshot.go", "format[0] != snapshotFormat", "format[0] == 0"}},
+		{"internal/raft/apply/snapshot.go", "format != snapshotFormat && format != taggedFormat", "format == 0"}},
 		under(faultUpgrade, faultChange, faultKill).with(atOnce, smallSnapshots,
 			load(2, 20, 50), pace(500, 300))},
 	{"removed node is needed and does not vote", []mutanttest.Edit{

@@ -11,9 +11,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Two versions side by side. So far there is only one format of entries and of snapshots, so this file
-// invents the encoders that a later release might have. The present release reads their output with its
-// real code, and must refuse it with an error that names the format.
+// This file simulates two releases in one cluster, by inventing the entry and snapshot encoders that a later release might have.
+// The present release reads their output with its real code, and must reject it with an error that names the format.
 
 // release is the version that a host runs. It changes only at a restart.
 type release int
@@ -35,7 +34,9 @@ const (
 
 const (
 	presentEntry, nextEntry       = 2, 3
-	presentSnapshot, nextSnapshot = 1, 2
+	presentSnapshot, nextSnapshot = 1, 3
+	// newestSnapshot is the newest format that the present release reads. The simulated service never needs it.
+	newestSnapshot = 2
 )
 
 // toNextEntry converts the payload of an entry to the next format, in which the clock is big endian. A
@@ -119,7 +120,7 @@ func (h *host) refusesNext(err error) bool {
 	if h.w.plan.config.rollout != writeAtOnce || h.release != present {
 		return false
 	}
-	for i, formats := range [...][2]int{{nextEntry, presentEntry}, {nextSnapshot, presentSnapshot}} {
+	for i, formats := range [...][2]int{{nextEntry, presentEntry}, {nextSnapshot, newestSnapshot}} {
 		if strings.Contains(err.Error(), fmt.Sprintf("format %d, this version reads format %d: "+
 			"written by a different version of Connect", formats[0], formats[1])) {
 			h.w.stats.refused[i]++
