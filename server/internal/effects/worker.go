@@ -32,7 +32,7 @@ type worker struct {
 	*outbox
 	runner *Runner
 	group  *node.Group
-	// retries is ordered by due time, and is safe for concurrent use.
+	// retries is ordered by due time, and is safe for concurrent use, except for its Len method.
 	retries *btree.BTreeG[retry]
 	// added wakes runNew, and failed wakes runRetries.
 	added, failed chan struct{}
@@ -120,7 +120,7 @@ func (w *worker) runRetries(ctx context.Context) {
 
 // startRetries starts as many due retries as there are slots. It returns false if claim fails.
 func (w *worker) startRetries(ctx context.Context) bool {
-	reserved := w.retrySlots.acquire(ctx, w.retries.Len())
+	reserved := w.retrySlots.acquire(ctx, cap(w.retrySlots))
 	if reserved == 0 {
 		return false
 	}
