@@ -36,7 +36,10 @@ type deadline struct {
 }
 
 func (d deadline) compare(other deadline) int {
-	return cmp.Or(cmp.Compare(d.UnixNano, other.UnixNano), cmp.Compare(d.Order, other.Order))
+	if d.UnixNano != other.UnixNano {
+		return cmp.Compare(d.UnixNano, other.UnixNano)
+	}
+	return cmp.Compare(d.Order, other.Order)
 }
 
 func (d deadline) time() time.Time { return time.Unix(0, d.UnixNano).UTC() }
