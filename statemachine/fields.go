@@ -69,7 +69,7 @@ func findHandlers[H fieldHandler[S], S any](m *machine[S], generic, constructor 
 		handlers[i], names[i] = handler, name
 	}
 	if i := slices.Index(names, ""); i >= 0 {
-		return nil, fmt.Errorf("%s has no handler: declare one with statemachine.%s, and pass it along with the commands",
+		return nil, fmt.Errorf("%s has no handler: declare one with statemachine.%s, and pass it to server.Typed and smtest.Declare",
 			fields[i].Path, constructor)
 	}
 	return handlers, nil
