@@ -34,7 +34,7 @@ const (
 
 const (
 	presentEntry, nextEntry       = 2, 3
-	presentSnapshot, nextSnapshot = 1, 3
+	presentSnapshot, nextSnapshot = 1, 4 // differs from nextEntry, so that refusesNext can tell the errors apart
 	// newestSnapshot is the newest format that the present release reads. The simulated service never needs it.
 	newestSnapshot = 2
 )
