@@ -39,7 +39,7 @@ func TestDeletingALogNeverLeavesARetiredLog(t *testing.T) {
 			d := emptyDirectory(t)
 			if kind == "symlink" {
 				if err := os.Symlink(t.TempDir(), d.node.path(walDir)); err != nil {
-					t.Skip(err)
+					t.Fatal(err)
 				}
 			}
 			createFiles(t, d.node.path(walDir), 1000)

@@ -161,10 +161,10 @@ func TestFailingEffectsDoNotStarveOthers(t *testing.T) {
 
 		s = serve(t, cfg, service)
 		time.Sleep(courierTimeout + time.Second)
-		begun := time.Now()
+		start := time.Now()
 		sendParcels(t, s, "ok")
 		awaitResults(t, s, "first 1 <nil>", "ok 1 <nil>")
-		if took := time.Since(begun); took > time.Second {
+		if took := time.Since(start); took > time.Second {
 			t.Errorf("a new item waited %v of virtual time", took)
 		}
 		e := statusOf(t, cfg).Groups[0].Effects[0]

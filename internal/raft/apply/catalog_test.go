@@ -78,7 +78,7 @@ type kept struct {
 }
 
 func keep() kept {
-	s, l := begun(nothing{})
+	s, l := initializedState(nothing{})
 	return kept{s, l}
 }
 

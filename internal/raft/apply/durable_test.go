@@ -15,8 +15,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// lasting is a tape that survives its process, as of its last commit.
-type lasting struct {
+// durableTape is a tape that survives its process, as of its last commit.
+type durableTape struct {
 	tape
 	disk *disk
 }
@@ -27,16 +27,16 @@ type disk struct {
 	changed int // records of the last commit
 }
 
-var _ statemachine.Durable = (*lasting)(nil)
+var _ statemachine.Durable = (*durableTape)(nil)
 
-func (k *lasting) Open(string) (records []statemachine.Record, err error) {
+func (k *durableTape) Open(string) (records []statemachine.Record, err error) {
 	for key, value := range k.disk.records {
 		records = append(records, statemachine.Record{Key: []byte(key), Value: value})
 	}
 	return records, k.tape.Restore(bytes.NewReader(k.disk.state))
 }
 
-func (k *lasting) Commit(changed []statemachine.Record) error {
+func (k *durableTape) Commit(changed []statemachine.Record) error {
 	records := maps.Clone(k.disk.records)
 	if records == nil {
 		records = map[string][]byte{}
@@ -56,14 +56,14 @@ func (k *lasting) Commit(changed []statemachine.Record) error {
 	return nil
 }
 
-func (k *lasting) Restore(r io.Reader) error {
+func (k *durableTape) Restore(r io.Reader) error {
 	k.disk.records = nil
 	return k.tape.Restore(r)
 }
 
-func (k *lasting) View() func([]byte) ([]byte, error) { return k.Query }
+func (k *durableTape) View() func([]byte) ([]byte, error) { return k.Query }
 
-func (k *lasting) Close() error { return nil }
+func (k *durableTape) Close() error { return nil }
 
 // wrapper hides what it does not pass on.
 type wrapper struct{ statemachine.Machine }
@@ -73,7 +73,7 @@ func (w wrapper) Unwrap() statemachine.Machine { return w.Machine }
 // reopen begins a stage with what is on a disk.
 func reopen(t *testing.T, d *disk) *apply.State {
 	t.Helper()
-	s := apply.New(wrapper{&lasting{disk: d}}).WithLimits(small)
+	s := apply.New(wrapper{&durableTape{disk: d}}).WithLimits(small)
 	if found, err := s.Open(""); !found || err != nil {
 		t.Fatalf("a state is found: %v, %v", found, err)
 	}
@@ -84,11 +84,11 @@ func reopen(t *testing.T, d *disk) *apply.State {
 func TestCommittedStateGoesOnWhereItWas(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		stage, l := begun(&tape{})
+		stage, l := initializedState(&tape{})
 		stage.WithLimits(small)
 		h := &history{Rand: r, log: *l}
 		d := &disk{}
-		follower, _ := begun(&lasting{disk: d})
+		follower, _ := initializedState(&durableTape{disk: d})
 		follower.WithLimits(small)
 		must(t, follower.Commit())
 		var entries []*pb.Entry
@@ -139,7 +139,7 @@ func members(e *pb.Entry) *pb.ConfState {
 // A commit writes what has changed, and not all sessions.
 func TestCommitWritesChanges(t *testing.T) {
 	d := &disk{}
-	s, l := begun(&lasting{disk: d})
+	s, l := initializedState(&durableTape{disk: d})
 	for range 10 {
 		run(t, s, l.entry(replica.Command{System: true, Data: apply.OpenSession()}))
 	}
@@ -163,10 +163,10 @@ func TestDamagedRecords(t *testing.T) {
 		"replaced": func(records map[string][]byte) { records["members"] = []byte{200, 1, 2} },
 	} {
 		d := &disk{}
-		s, _ := begun(&lasting{disk: d})
+		s, _ := initializedState(&durableTape{disk: d})
 		must(t, s.Commit())
 		damage(d.records)
-		if found, err := apply.New(&lasting{disk: d}).Open(""); found || !errors.Is(err, statemachine.ErrCorrupt) {
+		if found, err := apply.New(&durableTape{disk: d}).Open(""); found || !errors.Is(err, statemachine.ErrCorrupt) {
 			t.Errorf("%s: %v, %v, want %v", name, found, err, statemachine.ErrCorrupt)
 		}
 	}
@@ -180,10 +180,10 @@ func TestRecordsOfAnotherVersion(t *testing.T) {
 		"record": func(records map[string][]byte) { records["other"] = []byte{1} },
 	} {
 		d := &disk{}
-		s, _ := begun(&lasting{disk: d})
+		s, _ := initializedState(&durableTape{disk: d})
 		must(t, s.Commit())
 		change(d.records)
-		found, err := apply.New(&lasting{disk: d}).Open("")
+		found, err := apply.New(&durableTape{disk: d}).Open("")
 		if found || !errors.Is(err, apply.ErrMalformed) || errors.Is(err, statemachine.ErrCorrupt) {
 			t.Errorf("%s: %v, %v, want an error that is no damage", name, found, err)
 		}
@@ -192,7 +192,7 @@ func TestRecordsOfAnotherVersion(t *testing.T) {
 
 // frozen counts the calls of the function that Freeze returns.
 type frozen struct {
-	lasting
+	durableTape
 	written int
 }
 
@@ -206,8 +206,8 @@ func (f *frozen) Freeze() func(io.Writer) error {
 // A state machine may hold a transaction open until the function from Freeze is called. So that function must be called even if
 // the writer has failed, for example because the node is closing.
 func TestFrozenMachineIsCalledWhenNothingCanBeWritten(t *testing.T) {
-	machine := &frozen{lasting: lasting{disk: &disk{}}}
-	stage, _ := begun(machine)
+	machine := &frozen{durableTape: durableTape{disk: &disk{}}}
+	stage, _ := initializedState(machine)
 	must(t, stage.Commit())
 	closed, w := io.Pipe()
 	must(t, closed.Close())

@@ -25,7 +25,7 @@ func keyed(id int, data string, keepFrom uint64) replica.Command {
 }
 
 func TestKeyedWrites(t *testing.T) {
-	s, l := begun(&tape{})
+	s, l := initializedState(&tape{})
 	largest := strings.Repeat("x", 64<<10-len("2:"))
 	for i, step := range []struct {
 		after   time.Duration
@@ -73,8 +73,8 @@ func (m *fixedResponse) Freeze() func(io.Writer) error { return m.Snapshot }
 // The follower runs a binary with smaller responses, and must still apply the same writes as the leader.
 func TestKeyTableLimit(t *testing.T) {
 	large, empty := &fixedResponse{response: make([]byte, 64<<10-128)}, &fixedResponse{}
-	leader, l := begun(large)
-	follower, _ := begun(empty)
+	leader, l := initializedState(large)
+	follower, _ := initializedState(empty)
 	expect := func(id int, rejection error, applied int) {
 		t.Helper()
 		e := l.entry(keyed(id, "", leader.KeepKeysFrom()))
@@ -96,7 +96,7 @@ func TestKeyTableLimit(t *testing.T) {
 }
 
 func TestFrozenKeysIgnoreLaterWrites(t *testing.T) {
-	s, l := begun(&fixedResponse{})
+	s, l := initializedState(&fixedResponse{})
 	run(t, s, l.entry(keyed(1, "", 0), keyed(2, "", 0)))
 	var want, concurrent, later bytes.Buffer
 	must(t, s.Snapshot(&want))
@@ -114,8 +114,8 @@ func TestFrozenKeysIgnoreLaterWrites(t *testing.T) {
 // An on-disk replica that restarts and installs snapshots has the same keys as an in-memory replica.
 func TestKeysOnDisk(t *testing.T) {
 	r, d := rand.New(rand.NewPCG(1, 2)), &disk{}
-	inMemory, l := begun(&tape{})
-	onDisk, _ := begun(&lasting{disk: d})
+	inMemory, l := initializedState(&tape{})
+	onDisk, _ := initializedState(&durableTape{disk: d})
 	for step := range uint64(500) {
 		l.clock += r.Int64N(int64(48*time.Hour)) >> r.IntN(16)
 		e := l.entry(keyed(r.IntN(20), "a", inMemory.KeepKeysFrom()+r.Uint64N(2)))
@@ -124,7 +124,7 @@ func TestKeysOnDisk(t *testing.T) {
 		}
 		switch r.IntN(8) {
 		case 0:
-			onDisk = restored(t, inMemory, &lasting{disk: d})
+			onDisk = restored(t, inMemory, &durableTape{disk: d})
 		case 1:
 			must(t, onDisk.Commit())
 		case 2:
@@ -143,7 +143,7 @@ func TestKeysOnDisk(t *testing.T) {
 
 // BenchmarkFreezeWithKeys measures how long a snapshot of a full key table pauses writes.
 func BenchmarkFreezeWithKeys(b *testing.B) {
-	s, l := begun(&fixedResponse{})
+	s, l := initializedState(&fixedResponse{})
 	for id := range 64 << 20 / 128 {
 		if err := s.ApplyEntry(l.entry(keyed(id, "", 0)), nil, nil); err != nil {
 			b.Fatal(err)

@@ -20,7 +20,7 @@ func ids(d *apply.Membership) string {
 }
 
 func TestDirectoryFollowsTheConfiguration(t *testing.T) {
-	s, l := begun(&tape{})
+	s, l := initializedState(&tape{})
 	first := s.Membership()
 	if first.Version != 1 || ids(first) != "[1 2 3]" || first.ConfState != beginning.Members {
 		t.Fatalf("at the beginning: %+v", first)
@@ -75,7 +75,7 @@ func TestDirectoryFollowsTheConfiguration(t *testing.T) {
 
 // A change that raft itself proposes, to leave a joint configuration, has no members.
 func TestChangeWithoutContext(t *testing.T) {
-	s, l := begun(&tape{})
+	s, l := initializedState(&tape{})
 	must(t, s.ApplyEntry(l.next(pb.EntryConfChange, nil), nil, nil))
 	must(t, s.ApplyEntry(l.next(pb.EntryConfChangeV2, nil), nil, nil))
 	if d := s.Membership(); d.Version != 3 || ids(d) != "[1 2 3]" {

@@ -24,7 +24,7 @@ const beat = 300e6
 
 func TestSessionAnswersRepetitionsFromItsTable(t *testing.T) {
 	m := &tape{}
-	s, l := begun(m)
+	s, l := initializedState(m)
 	s.WithLimits(small)
 	of := func(sequence, acked uint64) replica.Command {
 		return replica.Command{Session: 1, Sequence: sequence, Acked: acked,
@@ -71,7 +71,7 @@ func TestSessionAnswersRepetitionsFromItsTable(t *testing.T) {
 // A cluster that begins with a snapshot knows the sessions in it, and gives their ids and those up to a number to no other.
 func TestSessionsOfANewCluster(t *testing.T) {
 	for _, c := range []struct{ from, next uint64 }{{0, 2}, {1, 2}, {1 << 40, 1 << 40}} {
-		s, l := begun(&tape{})
+		s, l := initializedState(&tape{})
 		open := replica.Command{System: true, Data: apply.OpenSession()}
 		command := replica.Command{Session: 1, Sequence: 1, Data: []byte("a")}
 		run(t, s, l.entry(open, command))
@@ -79,7 +79,7 @@ func TestSessionsOfANewCluster(t *testing.T) {
 		must(t, s.Snapshot(&before))
 		members := &pb.ConfState{Voters: []uint64{1}}
 		must(t, apply.CopyForNew(&after, &before, l.index, members, c.from))
-		s, _ = begun(&tape{})
+		s, _ = initializedState(&tape{})
 		must(t, s.Restore(apply.Position{Index: l.index, Members: members}, &after))
 		if got := run(t, s, l.entry(command))[0]; got.text != "1:a" {
 			t.Errorf("the session in the snapshot is answered with %+v", got)
@@ -92,7 +92,7 @@ func TestSessionsOfANewCluster(t *testing.T) {
 
 // An answer belongs to the one who gets it: what they do to it is not seen by the next one.
 func TestAnswersOfSessionsAreCopies(t *testing.T) {
-	s, l := begun(&tape{})
+	s, l := initializedState(&tape{})
 	command := replica.Command{Session: 1, Sequence: 1, Data: []byte("a")}
 	run(t, s, l.entry(replica.Command{System: true, Data: apply.OpenSession()}))
 	for range 3 {
@@ -108,7 +108,7 @@ func TestAnswersOfSessionsAreCopies(t *testing.T) {
 // The answers of later sequences must not keep the first one out: the owner's acknowledgement waits
 // for it.
 func TestFullSessionTakesTheSequenceThatItWaitsFor(t *testing.T) {
-	s, l := begun(&tape{})
+	s, l := initializedState(&tape{})
 	s.WithLimits(small)
 	run(t, s, l.entry(replica.Command{System: true, Data: apply.OpenSession()}))
 	long := strings.Repeat("x", 50)
@@ -329,12 +329,12 @@ func TestSessionsAgreeWithTheirModel(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		leader := &tape{}
-		stage, l := begun(leader)
+		stage, l := initializedState(leader)
 		stage.WithLimits(small)
 		h := &history{Rand: r, log: *l}
 		m := &model{limits: small}
 		f := &follower{Rand: r, machine: &tape{}}
-		f.stage, _ = begun(f.machine)
+		f.stage, _ = initializedState(f.machine)
 		f.stage.WithLimits(small)
 		f.cut(t)
 		var entries []*pb.Entry
@@ -390,7 +390,7 @@ func onceEach(t *testing.T, seed uint64, commands [][]byte) {
 // BenchmarkSessionTable has 10,000 sessions write in turn, and reports the memory that a replica needs for one with a short answer.
 func BenchmarkSessionTable(b *testing.B) {
 	const sessions = 10_000
-	s, l := begun(forgetful{&tape{}})
+	s, l := initializedState(forgetful{&tape{}})
 	enter := func(c replica.Command) {
 		if err := s.ApplyEntry(l.entry(c), nil, nil); err != nil {
 			b.Fatal(err)

@@ -110,7 +110,7 @@ func run(t *testing.T, s *apply.State, e *pb.Entry) (answers []answer) {
 
 var beginning = apply.Position{Index: 1, Term: 1, Members: &pb.ConfState{Voters: []uint64{1, 2, 3}}}
 
-func begun(machine statemachine.Machine) (*apply.State, *log) {
+func initializedState(machine statemachine.Machine) (*apply.State, *log) {
 	s := apply.New(machine)
 	s.Init(beginning, []apply.Member{{ID: 1, Address: "a:1"}, {ID: 2, Address: "b:1"}, {ID: 3}})
 	return s, &log{index: 1, clock: 1000}
@@ -128,7 +128,7 @@ func restored(t *testing.T, s *apply.State, machine statemachine.Machine) *apply
 
 func TestEntryAnswersItsCommandsInOrder(t *testing.T) {
 	m := &tape{}
-	s, l := begun(m)
+	s, l := initializedState(m)
 	got := run(t, s, l.entry(replica.Command{Data: []byte("a")},
 		replica.Command{Data: []byte("b")}))
 	if len(got) != 2 || got[0].text != "1:a" || got[1].text != "2:b" {
@@ -146,7 +146,7 @@ func TestEntryAnswersItsCommandsInOrder(t *testing.T) {
 
 func TestReplicatedTimeNeverGoesBack(t *testing.T) {
 	m := &tape{}
-	s, l := begun(m)
+	s, l := initializedState(m)
 	for _, clock := range []int64{500, 400, 600} {
 		l.clock = clock
 		run(t, s, l.entry(replica.Command{Data: []byte("x")}))
@@ -182,12 +182,12 @@ func TestErrorsThatEndTheReplica(t *testing.T) {
 			return l.next(pb.EntryConfChangeV2, data)
 		}, apply.ErrMalformed},
 	} {
-		s, l := begun(test.machine)
+		s, l := initializedState(test.machine)
 		if err := s.ApplyEntry(test.entry(l), beginning.Members, nil); !errors.Is(err, test.want) {
 			t.Errorf("%s: %v, want %v", name, err, test.want)
 		}
 	}
-	s, l := begun(&tape{})
+	s, l := initializedState(&tape{})
 	l.index++
 	if err := s.ApplyEntry(l.entry(), nil, nil); err == nil {
 		t.Error("an entry that does not follow was applied")
@@ -195,7 +195,7 @@ func TestErrorsThatEndTheReplica(t *testing.T) {
 }
 
 func TestSnapshotHoldsEverything(t *testing.T) {
-	s, l := begun(&tape{})
+	s, l := initializedState(&tape{})
 	run(t, s, l.entry(replica.Command{System: true, Data: apply.OpenSession()},
 		replica.Command{Session: 1, Sequence: 1, Data: []byte("a")}))
 	change := l.change(apply.Member{ID: 3, Address: "c:2", Incarnation: 7})
@@ -216,7 +216,7 @@ func TestSnapshotHoldsEverything(t *testing.T) {
 }
 
 func TestRestoreOfBrokenStreamsIsRefused(t *testing.T) {
-	s, l := begun(&tape{})
+	s, l := initializedState(&tape{})
 	run(t, s, l.entry(replica.Command{System: true, Data: apply.OpenSession()},
 		replica.Command{Session: 1, Sequence: 1, Data: []byte("a")}))
 	var b bytes.Buffer
@@ -239,7 +239,7 @@ func TestRestoreOfBrokenStreamsIsRefused(t *testing.T) {
 
 // TestOtherFormatsAreNamed holds that who meets the format of another version learns which one it is.
 func TestOtherFormatsAreNamed(t *testing.T) {
-	s, l := begun(&tape{})
+	s, l := initializedState(&tape{})
 	data, err := proto.Marshal(&pb.ConfChangeV2{Context: []byte{9}})
 	must(t, err)
 	members := s.ApplyEntry(l.next(pb.EntryConfChangeV2, data), beginning.Members, nil)
@@ -255,7 +255,7 @@ func TestOtherFormatsAreNamed(t *testing.T) {
 }
 
 func FuzzRestore(f *testing.F) {
-	s, l := begun(&tape{})
+	s, l := initializedState(&tape{})
 	_ = s.ApplyEntry(l.entry(replica.Command{System: true, Data: apply.OpenSession()},
 		replica.Command{Session: 1, Sequence: 3, Data: []byte("a")}), nil, nil)
 	var b bytes.Buffer
@@ -282,7 +282,7 @@ func BenchmarkEntry(b *testing.B) {
 	const perEntry, entries = 64, 64
 	for _, kind := range []string{"ordinary", "of a session"} {
 		b.Run(kind, func(b *testing.B) {
-			s, l := begun(nothing{})
+			s, l := initializedState(nothing{})
 			done := func(int, []byte, error) {}
 			open := l.entry(replica.Command{System: true, Data: apply.OpenSession()})
 			if err := s.ApplyEntry(open, nil, done); err != nil {

@@ -27,7 +27,7 @@ func (m *versionTape) Apply(meta statemachine.Meta, command []byte) ([]byte, err
 }
 
 func TestActivationTakesEffectOnceWithinAnEntry(t *testing.T) {
-	s, l := begun(&versionTape{})
+	s, l := initializedState(&versionTape{})
 	write := replica.Command{Data: []byte("write")}
 	run(t, s, l.entry(activation(3), write, activation(2), activation(2), activation(1), write))
 	if got, _ := s.Query(nil); string(got) != "1 false,2 true,2 false" {
@@ -89,7 +89,7 @@ func TestSupportedVersionsOfStoredData(t *testing.T) {
 }
 
 func TestUnknownTagIsAnotherVersion(t *testing.T) {
-	s, _ := begun(&tape{})
+	s, _ := initializedState(&tape{})
 	var snapshot bytes.Buffer
 	must(t, s.Snapshot(&snapshot))
 	snapshot.Bytes()[0] = 2
