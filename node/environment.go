@@ -99,7 +99,7 @@ func (n *Node) driveOptions() drive.Options {
 		Lease: o.lease(), SyncTimeout: o.SyncTimeout, CommandBytes: o.CommandBytes, EntryBytes: o.EntryBytes,
 		InflightBytes: o.InflightBytes, BusyGroups: busyGroups, SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes,
 		ClusterName: o.ClusterID, Member: o.ID, Initial: slices.Sorted(slices.Values(idsOf(o.Members))), Join: o.Join,
-		HasConfiguredPeers: n.hasConfiguredPeers(), JoinTimeouts: joinTimeouts}
+		HasConfiguredPeers: n.hasConfiguredPeers(), JoinTimeouts: joinTimeouts, Shards: o.Shards}
 	for _, m := range o.Others {
 		if !slices.Contains(d.Initial, m.ID) {
 			d.Joining = append(d.Joining, m.ID)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/raft/question"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/raft/rollout"
@@ -75,6 +76,8 @@ type Options struct {
 	Questions *question.Exchange
 	// Experimental: Rollout lets package server activate service versions. Its type is internal: leave it nil.
 	Rollout *rollout.Link
+	// Experimental: Shards lets package server run a sharded cluster. Its type is internal: leave it unset.
+	Shards placement.Config
 	// Memory, Frees and Responses are also reserved for package server. When Memory reaches its limit, the node accepts
 	// only commands for which Frees returns true. Responses limits the total size of responses in flight.
 	Memory    *memory.Monitor

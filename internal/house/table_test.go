@@ -47,6 +47,11 @@ func edges() []edge {
 		{"statemachine/bolt", "internal/vfs", "one place knows how a name is made durable"},
 		{"statemachine/bolt", "internal/typed", "the machine reports its declarations to smtest"},
 
+		{"internal/raft/drive", "internal/shard", "shards have their own membership rules"},
+		{"internal/raft/drive", "internal/raft/placement", "it gossips the shard map, and runs the planner"},
+		{"node", "internal/raft/placement", "the options include the sharding configuration"},
+		{"server/internal/redis", "internal/shard", "CLUSTER KEYSLOT uses the same hash"},
+
 		{"wal", "internal/vfs", "the log is tested on a file system that crashes on purpose"},
 
 		{"snap", "internal/vfs", "one place knows how a name is made durable"},

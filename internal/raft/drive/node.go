@@ -10,7 +10,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/raft/slow"
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/inflight"
 	"github.com/connectraft/connect/transport"
 	"github.com/connectraft/connect/wal"
@@ -47,10 +49,15 @@ type Options struct {
 	Joining []uint64
 	// JoinTimeouts is the number of election timeouts that bootstrap waits for unreachable nodes in Joining.
 	JoinTimeouts int
+
+	Shards placement.Config
 }
 
 // ElectionTimeout is the shortest time after which a follower considers its leader dead.
 func (o *Options) ElectionTimeout() time.Duration { return time.Duration(o.ElectionTicks) * o.Tick }
+
+// IsShard reports whether a group is a shard.
+func (o *Options) IsShard(group uint64) bool { return shard.IsGroup(group, o.Shards.Count) }
 
 // Network carries frames to the other nodes. No call blocks. An error means that the frame was certainly not sent.
 type Network interface {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/guard"
@@ -14,7 +15,7 @@ import (
 // CLUSTER describes one shard that has all slots, with this node as its master and the other members as replicas; see members.go. No
 // command is ever redirected, or refused for the slots of its keys.
 
-const slots = 16384
+const slots = shard.Slots
 
 // noCluster is the text by which clients know a single Redis server. Some compare all of it.
 const noCluster = "ERR This instance has cluster support disabled"
@@ -47,7 +48,7 @@ func answerCluster(c *connection, dst []byte, words [][]byte) []byte {
 	case !c.backend.Config.Redis.Cluster && c.mayBeProbing(name):
 		return resp.AppendError(dst, noCluster)
 	case name == "keyslot" && len(words) == 3:
-		return resp.AppendInt(dst, slotOf(string(words[2])))
+		return resp.AppendInt(dst, int64(shard.Slot(words[2])))
 	case len(words) > 2:
 	case name == "myid":
 		return resp.AppendBulk(dst, c.self().id)
@@ -114,22 +115,6 @@ func (c *connection) clusterEnabled() int {
 		return 1
 	}
 	return 0
-}
-
-// slotOf returns the slot of a key: from the CRC-16/XMODEM of the text in its first braces, or else of the whole key.
-func slotOf(key string) int64 {
-	_, rest, _ := strings.Cut(key, "{")
-	if tag, _, isClosed := strings.Cut(rest, "}"); isClosed && tag != "" {
-		key = tag
-	}
-	var sum uint16
-	for _, b := range []byte(key) {
-		sum ^= uint16(b) << 8
-		for range 8 {
-			sum = sum<<1 ^ sum>>15*0x1021
-		}
-	}
-	return int64(sum % slots)
 }
 
 // readFromAny answers READONLY and READWRITE. Every member answers reads and writes, and no read is stale.
