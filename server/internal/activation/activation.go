@@ -118,7 +118,7 @@ func (a *Activator) advanceLedGroups(ctx context.Context) {
 		proposals.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, waitTimeouts*a.backend.ElectionTimeout())
 			defer cancel()
-			g := a.backend.Group(group)
+			g := a.backend.Node.Group(group)
 			if g == nil {
 				return node.ErrNoGroup
 			}

@@ -164,7 +164,7 @@ func (a *Clock) takeDue() (groups []*node.Group, wait time.Duration) {
 	defer a.mu.Unlock()
 	wait = time.Hour
 	for id, at := range a.mu.due {
-		g := a.backend.Group(id) // nil = it is about to start, or was removed
+		g := a.backend.Node.Group(id) // nil = it is about to start, or was removed
 		if g != nil && g.Leader() != a.backend.Config.Node.ID {
 			// This node may become the leader in the meantime, so check again at the deadline, and periodically after it.
 			wait = min(wait, max(at.Sub(now), alarmPause))
