@@ -3,6 +3,10 @@ package servertest
 
 import (
 	"errors"
+	"flag"
+	"log/slog"
+	"os"
+	"slices"
 	"testing"
 
 	"github.com/connectraft/connect/client"
@@ -11,28 +15,30 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
+var printLogs = flag.Bool("servertest.log", false, "print the logs of all nodes")
+
 // Cluster is a cluster that runs until the test ends. Call its methods only from the test's goroutine.
 type Cluster struct {
 	// Servers has the nodes, by id minus one. A node that is down is nil.
 	Servers []*server.Server
 
+	// Members and Dirs have the addresses and the data directory of each node, in the same order.
+	Members []config.Member
+	Dirs    []string
+
 	t       *testing.T
 	service server.Service
-	members []config.Member
-	dirs    []string
 }
 
 // Start starts a cluster, and waits until all its nodes serve.
 func Start(t *testing.T, service server.Service, nodes int, configure ...func(*config.Config)) *Cluster {
 	t.Helper()
-	c := &Cluster{Servers: make([]*server.Server, nodes), t: t, service: service}
-	for i := range nodes {
-		c.members = append(c.members, config.Member{ID: uint64(i + 1), Peer: nettest.Address(t), Client: nettest.Address(t),
-			Admin: nettest.Address(t)})
-		c.dirs = append(c.dirs, t.TempDir())
+	c := &Cluster{t: t, service: service}
+	for range nodes {
+		c.Add(false)
 	}
 	t.Cleanup(func() {
-		for i := range nodes {
+		for i := range c.Servers {
 			c.Kill(i)
 		}
 	})
@@ -47,20 +53,36 @@ func Start(t *testing.T, service server.Service, nodes int, configure ...func(*c
 	return c
 }
 
+// Add adds a node to the configuration without starting it, and returns its index in Servers.
+func (c *Cluster) Add(join bool) int {
+	t, i := c.t, len(c.Servers)
+	c.Members = append(c.Members, config.Member{ID: uint64(i + 1), Peer: nettest.Address(t), Client: nettest.Address(t),
+		Admin: nettest.Address(t), Join: join})
+	c.Servers, c.Dirs = append(c.Servers, nil), append(c.Dirs, t.TempDir())
+	return i
+}
+
 // Restart starts the node at an index of Servers, which is down.
 func (c *Cluster) Restart(i int) { c.RestartWith(i, c.service) }
 
 // RestartWith is like Restart, with another service and changes to the configuration.
 func (c *Cluster) RestartWith(i int, service server.Service, configure ...func(*config.Config)) {
-	t, self, cfg := c.t, c.members[i], config.Default()
+	t, self, cfg := c.t, c.Members[i], config.Default()
 	t.Helper()
-	cfg.Cluster.ID, cfg.Members, cfg.Node = "test", c.members, config.Node{ID: self.ID, Data: c.dirs[i]}
+	cfg.Cluster.ID, cfg.Members, cfg.Node = "test", slices.Clone(c.Members), config.Node{ID: self.ID, Data: c.Dirs[i]}
 	cfg.Log.Segment = 2 << 20
 	for _, change := range configure {
 		change(cfg)
 	}
-	s, err := server.OpenWith(cfg, service, server.Options{Dialer: nettest.Dialer(t), PeerListener: nettest.ListenAt(t, self.Peer),
-		ClientListener: nettest.ListenAt(t, self.Client), AdminListener: nettest.ListenAt(t, self.Admin)})
+	options := server.Options{Dialer: nettest.Dialer(t), PeerListener: nettest.ListenAt(t, self.Peer),
+		ClientListener: nettest.ListenAt(t, self.Client), AdminListener: nettest.ListenAt(t, self.Admin)}
+	if address := cfg.Self().HTTP; address != "" {
+		options.HTTPListener = nettest.ListenAt(t, address)
+	}
+	if *printLogs {
+		options.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("server", self.ID)
+	}
+	s, err := server.OpenWith(cfg, service, options)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +103,7 @@ func (c *Cluster) Kill(i int) {
 func (c *Cluster) Client(dialer client.Dialer) *client.Client {
 	c.t.Helper()
 	options := client.Options{Dialer: dialer}
-	for _, m := range c.members {
+	for _, m := range c.Members {
 		options.Addresses = append(options.Addresses, m.Client)
 	}
 	opened, err := client.Open(options)
