@@ -74,7 +74,7 @@ func (c *cluster) join(via int) int {
 	c.Restart(i)
 	m := c.Members[i]
 	change := node.Change{Add: []node.Member{{ID: m.ID, Address: m.Peer, Client: m.Client, Admin: m.Admin}}}
-	if _, err := c.Servers[via].Node().Group(1).Change(c.t.Context(), change); err != nil {
+	if _, err := c.Servers[via].Node().Group(1).ChangeMembership(c.t.Context(), change, nil); err != nil {
 		c.t.Fatal(err)
 	}
 	return i
