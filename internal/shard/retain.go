@@ -1,0 +1,24 @@
+package shard
+
+import "errors"
+
+// ErrNoRetain is returned by Retain for a state that cannot be split.
+var ErrNoRetain = errors.New("the state cannot be split: give it a method Retain(owns func(key string) bool), " +
+	"or use bolt.BucketsWithRetain for an on-disk state")
+
+// Retain deletes from a state machine all data that belongs to keys for which owns returns false.
+//
+// An in-memory state must be a [Retainer]. The state of an on-disk machine is a transaction, so the machine itself must have
+// the method, with an error result. That machine must be open, and Retain does not commit.
+func Retain(machine any, owns func(key string) bool) error {
+	switch m := machine.(type) {
+	case interface{ Retain(func(string) bool) error }:
+		return m.Retain(owns)
+	case interface{ State() any }:
+		if state, ok := m.State().(Retainer); ok {
+			state.Retain(owns)
+			return nil
+		}
+	}
+	return ErrNoRetain
+}
