@@ -209,6 +209,8 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 		if g := n.driveGroup(group); g != nil {
 			err = g.HandleStartupFrame(from, kind, payload)
 		}
+	case drive.KindGossip:
+		err = n.drive.HandleGossip(from, payload)
 	case drive.KindQuiesce, drive.KindWake, drive.KindHeartbeat:
 		err = n.drive.HandleLivenessFrame(from, kind, payload, n.driveGroup)
 	default:

@@ -126,6 +126,7 @@ type Node struct {
 	condition atomic.Pointer[Condition]
 	// hasPredecessor is set if a peer has reported another replica with this node's member ID.
 	hasPredecessor atomic.Bool
+	gossip         gossip
 }
 
 // OnTick runs once per tick, on the first event loop. full is true if the WAL cannot allocate its next segment. syncing is
@@ -134,6 +135,7 @@ func (n *Node) OnTick(full bool, syncing time.Duration) {
 	n.watchDisk(full, syncing)
 	n.tickHeartbeats()
 	n.watchPeerMemory()
+	n.tickGossip()
 	n.expireForwards()
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/raft/slow"
 	"github.com/connectraft/connect/internal/system/codec"
 )
@@ -30,6 +31,8 @@ type peer struct {
 	report         atomic.Pointer[slow.Report] // nil if its last node heartbeat had none
 	// memoryFull is set if its last node heartbeat had heartbeatMemoryFull.
 	memoryFull atomic.Bool
+	// shardReport is its latest gossip. It is cleared when the peer falls silent.
+	shardReport atomic.Pointer[placement.Report]
 }
 
 // NewPeers returns the Peers of one run of a node. run must differ from that of the node's other runs.
@@ -204,6 +207,7 @@ func (n *Node) handleHeartbeat(from uint64, payload []byte) error {
 	known.report.Store(slow.ParseReport(d.Rest()))
 	if news {
 		n.wakeFor(from)
+		n.gossip.hasNewPeer.Store(true)
 	}
 	return nil
 }
