@@ -106,6 +106,7 @@ type Request struct {
 	IsRead bool
 
 	declaration *typed.Declaration
+	shard       uint64
 }
 
 // Declaration returns the declaration of the request's command, or nil.

@@ -26,6 +26,10 @@ type Declaration struct {
 	IsVolatile bool // a read whose answer may change without a write
 	Frees      bool // a write that is accepted while memory is short
 
+	// IsAllShards marks a read that each shard answers separately. Such a read has no keys.
+	IsAllShards bool
+	keys        []key
+
 	// IsInternal marks a declaration that clients can neither call nor list, such as a timer.
 	IsInternal bool
 	// UpgradesTo and OldestVersion are the arguments of statemachine.Upgrade and statemachine.Oldest, or 0. See VersionsOf.

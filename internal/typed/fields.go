@@ -7,6 +7,8 @@ import (
 	"strings"
 )
 
+const statemachinePath = "github.com/connectraft/connect/statemachine"
+
 // Field is a field of a state.
 type Field struct {
 	// Path names the field in messages, for example "State.Orders.Expiry".
@@ -73,5 +75,5 @@ func hidesInstance(t reflect.Type, generic string) bool {
 }
 
 func isInstance(t reflect.Type, generic string) bool {
-	return t.PkgPath() == "github.com/connectraft/connect/statemachine" && strings.HasPrefix(t.Name(), generic+"[")
+	return t.PkgPath() == statemachinePath && strings.HasPrefix(t.Name(), generic+"[")
 }

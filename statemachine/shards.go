@@ -1,0 +1,99 @@
+package statemachine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+
+	"github.com/connectraft/connect/internal/shard"
+)
+
+// Key names the argument fields that determine which shard runs the command. Without fields, the whole argument is the key.
+// On a sharded cluster, every command must declare Key or [Command.AllShards], and may access only the data of its keys. Other
+// clusters ignore both declarations. Key returns c.
+//
+// A key is a string, a byte slice or an integer. It can be the field tagged connect:"user", but not a composite [Key]. Keys hash
+// to slots as in Redis Cluster: if a key contains a hash tag, such as {ann} in "{ann}:savings", only the tag is hashed. A command
+// whose keys are in different slots fails with the code CROSSSLOT.
+//
+// After a command is deployed on a sharded cluster, its key fields can be renamed, but the choice of fields cannot change.
+func (c *Command[S, A, R]) Key(fields ...string) *Command[S, A, R] {
+	return c.declareRouting("Key", func() error { return c.declaration.DeclareKey(fields) })
+}
+
+// AllShards marks a read that has no key, and that each shard answers separately. Call it with [Command.Each]. On a sharded
+// cluster, Call, Start and Watch fail with the code ALLSHARDS, unless their caller is the group of one shard. AllShards returns c.
+func (c *Command[S, A, R]) AllShards() *Command[S, A, R] {
+	return c.declareRouting("AllShards", func() error {
+		if !c.declaration.IsRead {
+			return errors.New("a write runs on one shard, and needs a Key")
+		}
+		c.declaration.IsAllShards = true
+		return nil
+	})
+}
+
+// declareRouting calls declare, and records its error in the declaration. method is the name for messages.
+func (c *Command[S, A, R]) declareRouting(method string, declare func() error) *Command[S, A, R] {
+	d := c.declaration
+	if d.Err != nil {
+		return c
+	}
+	if d.HasKey() || d.IsAllShards {
+		d.Err = fmt.Errorf("command %s: want only one call of Key or AllShards", d.Name)
+	} else if err := declare(); err != nil {
+		d.Err = fmt.Errorf("command %s: %s: %w", d.Name, method, err)
+	}
+	return c
+}
+
+// Each runs an [Command.AllShards] read on one shard after another, and yields each result as [Command.Call] would return it:
+//
+//	for free, err := range seats.Free.Each(ctx, c, struct{}{}) { … }
+//
+// The shards answer at different times, so the results are not a consistent snapshot. After an error from one shard, Each
+// continues with the next. It yields a single result if the cluster is unsharded or unreachable, or if the command has a key.
+func (c *Command[S, A, R]) Each(ctx context.Context, caller Caller, args A) iter.Seq2[R, error] {
+	result := func(encoded []byte, err error) (none R, _ error) {
+		if err != nil {
+			return none, err
+		}
+		return c.DecodeResponse(encoded)
+	}
+	return func(yield func(R, error) bool) {
+		request, err := c.With(args)
+		if err != nil {
+			yield(result(nil, err))
+			return
+		}
+		// An unsharded cluster answers this call, and a sharded one rejects it with the number of shards. A cached number
+		// would omit shards after a split.
+		encoded, err := caller.Call(ctx, request)
+		count, isSharded := shardCountIn(err)
+		if !isSharded {
+			yield(result(encoded, err))
+			return
+		}
+		for _, group := range shard.Groups(count) {
+			request.shard = group
+			if !yield(result(caller.Call(ctx, request))) {
+				return
+			}
+		}
+	}
+}
+
+// shardCountIn returns the number of shards if err is an ALLSHARDS rejection.
+func shardCountIn(err error) (count int, ok bool) {
+	e, ok := errors.AsType[*Error](err)
+	if !ok {
+		return 0, false
+	}
+	return shard.ParseAllShards(e.code + " " + e.text)
+}
+
+// Shard returns the group to which [Command.Each] has addressed the request, or 0.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+func (r Request) Shard() uint64 { return r.shard }
