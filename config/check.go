@@ -25,6 +25,7 @@ func (l *loader) check(noNode bool) {
 		l.missing(accessTable, l.setting(child(accessTable, "users"))) // an empty table would protect nothing
 	}
 	l.checkMembers()
+	l.checkShards()
 	l.checkTLS()
 	if !noNode {
 		l.checkNode()

@@ -41,6 +41,7 @@ type Config struct {
 	Node    Node
 	// Members lists the members in file order. At least one is required.
 	Members  []Member
+	Shards   Shards
 	Raft     Raft
 	Log      Log
 	Snapshot Snapshot
@@ -92,6 +93,8 @@ type Member struct {
 
 	// Leads is the member's leadership priority.
 	Leads Leads
+	// Zone is the member's failure domain, or empty. A sharded cluster spreads the replicas of each shard across zones.
+	Zone string
 }
 
 // Leads is a member's leadership priority; "" means LeadsNormal. LeadsPreferred is the highest, and LeadsSpared the
@@ -212,6 +215,7 @@ func (c *Config) Validate() error {
 // and the node.
 func Default() *Config {
 	return &Config{
+		Shards:   Shards{Replicas: 3, DeadAfter: 10 * time.Minute},
 		Raft:     Raft{Tick: 100 * time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 1, Balance: true, ReplaceAfter: time.Minute},
 		Log:      Log{Segment: 64 << 20, Cache: 32 << 20},
 		Snapshot: Snapshot{Entries: 10_000, Bytes: 64 << 20, Rate: 64 << 20},

@@ -75,6 +75,7 @@ func (c *Config) sections() []section {
 		{"listen", []setting{{"public", boolean{&c.Listen.Public}}}},
 		{redisTable, []setting{{"cluster", boolean{&c.Redis.Cluster}}}},
 		{"http", []setting{{"origins", origins{&c.HTTP.Origins}}}},
+		{shardsTable, c.Shards.settings()},
 		{upgradeTable, []setting{{"hold", boolean{&c.Upgrade.Hold}}}},
 		{outputTable, []setting{
 			{"format", choice[string]{&c.Output.Format, []string{"text", "json"}}},
@@ -99,13 +100,14 @@ func (m *Member) settings() []setting {
 		{"listen_client", listenAddress{&m.ListenClient, ":7001"}},
 		{"listen_admin", listenAddress{&m.ListenAdmin, ":7201"}},
 		{"leads", choice[Leads]{&m.Leads, []Leads{LeadsPreferred, LeadsNormal, LeadsSpared}}},
+		{"zone", zone{clusterID{&m.Zone}}},
 	}
 }
 
 // required reports whether a key of [[member]] must be there.
 func (s setting) required() bool {
 	switch s.value.(type) {
-	case boolean, listenAddress, optionalAddress, choice[Leads]:
+	case boolean, listenAddress, optionalAddress, choice[Leads], zone:
 		return false
 	}
 	return true
@@ -126,6 +128,8 @@ func (s setting) unset() bool {
 		return *a.field == ""
 	case optionalFile:
 		return *a.field == ""
+	case zone:
+		return *a.field == ""
 	case origins:
 		return len(*a.field) == 0
 	case durationOrNever: // releases that do not know the key must be able to read what String prints
@@ -135,7 +139,7 @@ func (s setting) unset() bool {
 }
 
 // String returns the effective configuration, defaults and overrides included, as TOML that Load can read back. It
-// omits [redis], [http], [upgrade], [tls] and raft.replace_after while they have their defaults.
+// omits [redis], [http], [shards], [upgrade], [tls] and raft.replace_after while they have their defaults.
 func (c *Config) String() string {
 	var b strings.Builder
 	print := func(header string, settings []setting) {
@@ -155,6 +159,9 @@ func (c *Config) String() string {
 	}
 	for _, section := range c.sections() {
 		if section.name == tlsTable && c.TLS == defaultTLS() || section.name == redisTable && c.Redis == (Redis{}) {
+			continue
+		}
+		if section.name == shardsTable && c.Shards.Count == 0 {
 			continue
 		}
 		if section.name == upgradeTable && !c.Upgrade.Hold {

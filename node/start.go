@@ -74,6 +74,7 @@ func open(o Options) (*Node, error) {
 	n.peerCommands, n.rejoiner, n.addressUpdater = newPeerCommands(n), newRejoiner(n), newAddressUpdater(n)
 	n.divergence = divergence.NewDetector(o.Commands)
 	o.Rollout.Node = rolloutNode{n}
+	n.drive.AwaitsServiceVersion = func() bool { return n.Group(apply.FirstGroup).isAwaitingServiceVersion() }
 	n.eventLoops = newEventLoops(n)
 	n.logWriter, n.space, n.slowWatch = newLogWriter(n), newSpaceManager(n), newSlowWatch(n)
 	if err := n.openTransport(); err != nil {

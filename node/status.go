@@ -143,5 +143,5 @@ func (g *Group) Ready() error {
 	if g.isAwaitingServiceVersion() {
 		return fmt.Errorf("group %d: %w", g.id, errAwaitingVersion)
 	}
-	return nil
+	return d.Node.CatalogError()
 }

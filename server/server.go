@@ -231,6 +231,7 @@ func (s *Server) nodeOptions() node.Options {
 		CheckStorage:     s.checkStoredTypes,
 		Questions:        &b.Questions, // node-to-node requests for PUBSUB counts
 		Rollout:          &b.Rollout,
+		Shards:           s.shardConfig(),
 		Memory:           b.Heap,
 		Responses:        b.Responses,
 		Observer:         b.Observer(),

@@ -24,6 +24,7 @@ func edges() []edge {
 		{"server", "internal/system/escape", "a replay prints the text of users"},
 		{"server/internal/adminport", "internal/system/input", "addresses have one parser"},
 		{"server/internal/httpapi", "internal/system/input", "a body may begin with a byte order mark"},
+		{"config", "internal/shard", "the number of shards is limited"},
 		{"config", "internal/raft/replicaid", "random replica IDs are no member numbers"},
 		{"internal/security/access", "internal/system/positions", "a problem of the file names its line"},
 		{"internal/security/access", "internal/vfs", "one place knows how a name is made durable"},
@@ -71,6 +72,8 @@ func edges() []edge {
 		{"internal/raft/apply", "statemachine", "the apply stage applies commands to machines"},
 		{"internal/raft/apply", "internal/raft/replica", "the apply stage reads packed entries"},
 
+		{"internal/raft/apply", "internal/shard", "the catalog lists the shards"},
+		{"internal/raft/apply", "internal/raft/replicaid", "the catalog records zones by member"},
 		{"internal/raft/apply", "internal/system/codec", "what is replicated is read from bytes"},
 		{"internal/raft/replica", "internal/system/codec", "a leader's history is read from bytes"},
 		{"transport", "internal/system/codec", "handshakes are read from bytes"},
@@ -139,6 +142,7 @@ func edges() []edge {
 
 		{"config", "internal/security/certs", "a certificate that others would refuse is a mistake of the configuration"},
 		{"server", "config", "a server is opened from a configuration"},
+		{"server", "internal/raft/placement", "it passes the sharding configuration to the node"},
 		{"server", "internal/operate/replay", "a program shows what its state was"},
 		{"server", "internal/protocol/resp", "the answers of a service of words are in RESP"},
 		{"server", "internal/protocol/wire", "a command carries the version of RESP that its answer needs"},

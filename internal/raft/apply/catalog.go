@@ -43,6 +43,15 @@ type CreatedGroup struct {
 type Catalog struct {
 	groups map[uint64]*CreatedGroup
 	used   []idRun // ids that exist or have existed, in order, not adjoining
+	sharding
+}
+
+// clone returns a copy that commands can modify without affecting c.
+func (c *Catalog) clone() *Catalog {
+	next := *c
+	next.groups, next.used = maps.Clone(c.groups), slices.Clone(c.used)
+	next.zones, next.decommissioning = maps.Clone(c.zones), maps.Clone(c.decommissioning) // keys is replaced, never modified
+	return &next
 }
 
 // idRun is the ids from first to last.
@@ -117,7 +126,7 @@ type catalog struct {
 // get returns an immutable copy of the catalog.
 func (c *catalog) get() *Catalog {
 	if c.published == nil {
-		c.published = &Catalog{groups: maps.Clone(c.groups), used: slices.Clone(c.used)}
+		c.published = c.clone()
 	}
 	return c.published
 }
@@ -141,6 +150,8 @@ const (
 	catalogFull      = 4
 	catalogInvalid   = 5
 	catalogScattered = 6
+
+	catalogTooFewNodes = 7
 )
 
 // CreateGroup returns the system command that creates a group. The group's founders are the voters of the first group when the
@@ -170,6 +181,8 @@ func ParseCatalogResponse(answer []byte) error {
 		return ErrGroupRemoved
 	case catalogUnknown:
 		return ErrNoGroup
+	case catalogTooFewNodes:
+		return ErrTooFewNodes
 	case catalogFull:
 		return fmt.Errorf("%w: the limit is %d", ErrTooManyGroups, groupsMax)
 	case catalogScattered:
@@ -199,6 +212,8 @@ func (c *catalog) apply(data []byte, index uint64, state *pb.ConfState) ([]byte,
 		if id := d.Uvarint(); !d.Failed() {
 			code = c.remove(id)
 		}
+	case catalogBootstrap, catalogSetNode, catalogDeclareKeys, catalogDecommission:
+		code = c.applySharding(data[0], &d, index, state)
 	default:
 		return nil, fmt.Errorf("%w: unknown catalog command %d: written by a different version of Connect",
 			ErrMalformed, data[0])
@@ -223,7 +238,7 @@ func initialMembersOf(state *pb.ConfState, named []InitialMember) []InitialMembe
 func (c *catalog) create(g *CreatedGroup) byte {
 	known := c.groups[g.ID]
 	switch {
-	case g.ID <= FirstGroup || g.ID > GroupIDMax:
+	case g.ID <= FirstGroup || g.ID > GroupIDMax || c.replicas != 0:
 		return catalogInvalid
 	case known != nil && known.token == g.token:
 		return catalogDone
@@ -245,6 +260,8 @@ func (c *catalog) create(g *CreatedGroup) byte {
 
 func (c *catalog) remove(id uint64) byte {
 	switch {
+	case c.replicas != 0:
+		return catalogInvalid
 	case c.groups[id] != nil:
 		delete(c.groups, id)
 		c.published = nil
@@ -257,6 +274,9 @@ func (c *catalog) remove(id uint64) byte {
 // catalogFormat is the first byte of an encoded catalog. A catalog that has never had a group is encoded as no bytes.
 const catalogFormat = 1
 
+// shardedCatalogFormat is catalogFormat followed by the output of appendSharding. Only sharded clusters write it.
+const shardedCatalogFormat = 2
+
 // appendTo appends the encoding of the catalog:
 //
 //	u8 format = 1 │ uvarint groups │ group × groups │ uvarint runs │ run × runs
@@ -266,6 +286,7 @@ func (c *catalog) appendTo(dst []byte) []byte {
 	if len(c.used) == 0 {
 		return dst
 	}
+	start := len(dst)
 	dst = binary.AppendUvarint(append(dst, catalogFormat), uint64(len(c.groups)))
 	for _, g := range c.Groups() {
 		dst = binary.AppendUvarint(dst, g.ID)
@@ -276,6 +297,10 @@ func (c *catalog) appendTo(dst []byte) []byte {
 	for _, r := range c.used {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, r.first), r.last)
 	}
+	if c.replicas != 0 {
+		dst[start] = shardedCatalogFormat
+		dst = c.appendSharding(dst)
+	}
 	return dst
 }
 
@@ -285,8 +310,8 @@ func (c *catalog) parse(src []byte) error {
 	if len(src) == 0 {
 		return nil
 	}
-	if src[0] != catalogFormat {
-		return otherFormat("catalog", src[0], catalogFormat)
+	if src[0] != catalogFormat && src[0] != shardedCatalogFormat {
+		return otherFormat("catalog", src[0], shardedCatalogFormat)
 	}
 	d := codec.NewReader(src[1:])
 	c.groups = map[uint64]*CreatedGroup{}
@@ -304,6 +329,9 @@ func (c *catalog) parse(src []byte) error {
 			break
 		}
 		c.used = append(c.used, r)
+	}
+	if src[0] == shardedCatalogFormat {
+		c.sharding = readSharding(&d)
 	}
 	return checkEnd(&d, "catalog")
 }

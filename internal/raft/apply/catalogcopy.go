@@ -3,8 +3,6 @@ package apply
 import (
 	"encoding/binary"
 	"io"
-	"maps"
-	"slices"
 )
 
 // These functions let a reader of backups follow which groups exist, without a state machine.
@@ -20,17 +18,16 @@ func ReadCatalog(r io.Reader) (*Catalog, error) {
 
 // ParseCatalogCommand returns the group that a system command creates or removes. ok is false for other system commands.
 func ParseCatalogCommand(command []byte) (group uint64, removes, ok bool) {
-	if len(command) < 3 || command[0] != systemCatalog {
+	if len(command) < 3 || command[0] != systemCatalog || command[1] > catalogRemove {
 		return 0, false, false
 	}
 	group, size := binary.Uvarint(command[2:])
 	return group, command[1] == catalogRemove, size > 0
 }
 
-// After returns the catalog as it is after a command that [ParseCatalogCommand] accepts. A group that it creates has no
-// founders.
+// After returns the catalog as it is after a catalog command. A group that CreateGroup creates has no initial members.
 func (c *Catalog) After(command []byte) (*Catalog, error) {
-	next := catalog{Catalog: Catalog{groups: maps.Clone(c.groups), used: slices.Clone(c.used)}}
+	next := catalog{Catalog: *c.clone()}
 	_, err := next.apply(command[1:], 0, nil)
 	return &next.Catalog, err
 }

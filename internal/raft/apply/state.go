@@ -155,6 +155,7 @@ func (s *State) applyConfChange(e *pb.Entry, members *pb.ConfState) error {
 		return err
 	}
 	s.membership = s.membership.with(e.GetIndex(), members, changed)
+	s.catalog.forgetFormerMembers(members)
 	return nil
 }
 
@@ -164,6 +165,7 @@ func (s *State) applyCommands(data []byte, done func(int, []byte, error)) error 
 	if err != nil {
 		return err
 	}
+	_, _, isShardingFinal := s.Sharding()
 	// Replicated time never decreases. This rule must not change, or existing logs would replay differently. The leader
 	// handles clock skew before it proposes an entry; see package clocks.
 	s.at.Clock = max(s.at.Clock, entry.Clock)
@@ -190,6 +192,8 @@ func (s *State) applyCommands(data []byte, done func(int, []byte, error)) error 
 			response, rejection, err = s.applySessionCommand(meta, &c, done != nil)
 		case c.Key != nil:
 			response, rejection, err = s.applyKeyedCommand(meta, &c)
+		case c.System && isShardBootstrap(c.Data) && (isShardingFinal || i > 0):
+			response = []byte{catalogExists} // only the group's first command can bootstrap shards
 		case c.System:
 			response, err = s.applySystemCommand(meta, c.Data)
 		default:

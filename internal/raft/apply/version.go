@@ -27,7 +27,13 @@ type serviceVersion struct {
 func (s *State) ServiceVersion() int { return s.version.active }
 
 // IsNew reports whether the group is known to have applied no command of the service, and to have created no other group.
-func (s *State) IsNew() bool { return s.version.isInitial && len(s.catalog.used) == 0 }
+// Shards count only once keys are declared, because they accept no command before that.
+func (s *State) IsNew() bool {
+	if s.catalog.replicas != 0 {
+		return s.version.isInitial && len(s.catalog.keys) == 0
+	}
+	return s.version.isInitial && len(s.catalog.used) == 0
+}
 
 // ActivateVersion returns the system command that advances the service from version-1 to version. The command does nothing if any
 // other version is active, so duplicates are harmless.

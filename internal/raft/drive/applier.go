@@ -67,6 +67,7 @@ type ReplicatedState interface {
 	Uncommitted() int
 	Membership() *apply.Membership
 	Catalog() *apply.Catalog
+	Sharding() (count, replicas int, isFinal bool)
 	Sessions() (all, active int)
 	ServiceVersion() int
 	IsNew() bool
@@ -181,6 +182,9 @@ func (a *Applier) perform(t *Task) error {
 	}
 	if t.restore != nil {
 		if err := a.installSnapshot(t.restore); err != nil {
+			return err
+		}
+		if err := a.stopIfMisconfigured(); err != nil {
 			return err
 		}
 		// First pass the snapshot's membership version, which is the index of its last configuration change. After the acknowledgement
@@ -303,7 +307,7 @@ func (a *Applier) applyEntry(e *pb.Entry, members *pb.ConfState, batch *replica.
 	}
 	a.batch = nil
 	a.publish()
-	return nil
+	return a.stopIfMisconfigured()
 }
 
 // complete finishes the call for command i of the current entry. It removes the call from the batch, so that Reject does
@@ -328,14 +332,6 @@ func (a *Applier) publish() {
 		same := a.updateEquivalentVersion(before, d)
 		a.membership.Store(d)
 		a.observeMembership(d, same)
-	}
-}
-
-// observeCatalog passes the catalog, the list of groups that group 1 replicates, to the node. The node starts and removes
-// groups to match it.
-func (a *Applier) observeCatalog() {
-	if a.group.ID == apply.FirstGroup {
-		a.group.Node.Process.CatalogChanged(a.state.Catalog())
 	}
 }
 

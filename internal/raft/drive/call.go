@@ -105,6 +105,9 @@ func (g *Group) Check(c *Call, command bool) error {
 	if !g.Started.Load() {
 		return fmt.Errorf("%w: the group is starting", ErrNoLeader)
 	}
+	if err := g.Node.checkCatalog(c, command); err != nil {
+		return err
+	}
 	if n, limit := len(c.Payload), g.Node.CommandBytes; n > limit {
 		return fmt.Errorf("%w: %d bytes exceeds the limit of %d", ErrTooLarge, n, limit)
 	}

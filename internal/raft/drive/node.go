@@ -120,7 +120,10 @@ type Node struct {
 	Report atomic.Pointer[slow.Report]
 	// ExtraSessions holds a Support: whether the other members can apply apply.OpenExtraSession.
 	ExtraSessions atomic.Int32
+	// AwaitsServiceVersion reports whether group 1 must activate a service version before the first write. It may be nil.
+	AwaitsServiceVersion func() bool
 
+	catalog   catalogState
 	ownLog    atomic.Pointer[nodeLog] // see SetLog
 	identity  atomic.Pointer[Identity]
 	condition atomic.Pointer[Condition]
@@ -135,6 +138,7 @@ func (n *Node) OnTick(full bool, syncing time.Duration) {
 	n.watchDisk(full, syncing)
 	n.tickHeartbeats()
 	n.watchPeerMemory()
+	n.tickCatalog()
 	n.tickGossip()
 	n.expireForwards()
 }

@@ -1,12 +1,17 @@
 // Package placement decides which nodes store which shards. It has no state, and does no I/O.
 package placement
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // Config is a node's sharding configuration. The zero value means that the cluster is not sharded.
 type Config struct {
 	// Count is the number of shards, and Replicas the number of voters of each.
 	Count, Replicas int
+	// DeadAfter is how long a node may be silent, or a learner may make no progress, before the planner replaces it.
+	DeadAfter time.Duration
 	// Zones maps the ID of each configured member to its zone, if it has one.
 	Zones map[uint64]string
 	// Keys maps the name of each keyed command to its key declaration; see typed.Declaration.KeySignature.
