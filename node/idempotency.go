@@ -13,7 +13,7 @@ import (
 // Only the group's first key needs every member. After that, the log requires support anyway, so keyed writes stay available
 // while a member is down.
 func (g *Group) checkKeySupport(ctx context.Context) error {
-	if g.drive.Applier.HasUsedKeys() {
+	if g.drive.IsRouter() || g.drive.Applier.HasUsedKeys() { // every release with shards supports keys
 		return nil
 	}
 	// This replica may not have applied the first key, or the addition of a member.

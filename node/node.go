@@ -34,6 +34,7 @@ type Node struct {
 	files         fileWatch
 	events        events
 	groups        groupTable
+	routers       []*Group // one for each shard; see Route
 
 	observation observation
 	slowWatch   *slowWatch
@@ -165,7 +166,7 @@ func (n *Node) close() error {
 	close(n.stopping)
 	n.cancel()
 	n.inflight.close()
-	for _, g := range n.Groups() {
+	for _, g := range append(n.Groups(), n.routers...) {
 		g.admission.close()
 	}
 	err := n.transport.Close()
@@ -183,7 +184,7 @@ func (n *Node) close() error {
 	n.pool.close()
 	n.background.Wait()
 	n.drive.CloseForwards()
-	for _, g := range n.Groups() {
+	for _, g := range append(n.Groups(), n.routers...) {
 		g.drive.Close() // the event loop has exited, so this goroutine now owns the Raft state
 	}
 	n.events.close()

@@ -76,6 +76,7 @@ func open(o Options) (*Node, error) {
 	o.Rollout.Node = rolloutNode{n}
 	n.drive.AwaitsServiceVersion = func() bool { return n.Group(apply.FirstGroup).isAwaitingServiceVersion() }
 	n.eventLoops = newEventLoops(n)
+	n.routers = newRouters(n)
 	n.logWriter, n.space, n.slowWatch = newLogWriter(n), newSpaceManager(n), newSlowWatch(n)
 	if err := n.openTransport(); err != nil {
 		return nil, errors.Join(err, n.closeStorage())
@@ -214,6 +215,9 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 	env := groupEnvironment{g}
 	shared := &drive.Group{ID: id, Node: n.drive, Logger: g.log, InitialMembers: initialMembers,
 		Events: env, ApplyStage: env, Limiter: env, SnapshotSender: env, Observer: env}
+	if n.drive.IsShard(id) {
+		shared.CheckShardCall = g.checkShardCall
+	}
 	g.snapshots.space = n.space.NewGroup(shared, n.statePath(id), &g.snapshots)
 	shared.Snapshots.Store = &g.snapshots
 	// The apply stage calls the state machine through a transparent wrapper that checksums its responses.

@@ -49,6 +49,9 @@ func (g *Group) Applied() uint64 { return g.drive.Applier.Applied() }
 // Status returns this node's current view of the group.
 func (g *Group) Status() Status {
 	d := g.drive
+	if d.IsRouter() {
+		return Status{Group: g.id, ID: g.node.options.ID, Role: "absent", Leader: g.Leader()}
+	}
 	s := Status{
 		Group:    g.id,
 		ID:       g.node.options.ID,
@@ -91,7 +94,7 @@ var (
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) LeaderIsOverdue() bool {
-	return g.drive.LeaderIsOverdue() && errors.Is(g.Ready(), ErrNoLeader)
+	return g.drive.LeaderIsOverdue() && (g.drive.IsRouter() || errors.Is(g.Ready(), ErrNoLeader))
 }
 
 // Ready is a readiness check. It returns nil if the group can serve requests on this node, and otherwise an error

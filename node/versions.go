@@ -36,7 +36,7 @@ func (g *Group) isAwaitingServiceVersion() bool {
 // mustAwaitServiceVersion reports whether a command cannot be proposed yet. Of the system commands, only catalog changes wait, because
 // a cluster with a second group no longer counts as new.
 func (g *Group) mustAwaitServiceVersion(c *drive.Call) bool {
-	if !g.isAwaitingServiceVersion() {
+	if g.drive.IsRouter() || !g.isAwaitingServiceVersion() { // the leader checks a routed command
 		return false
 	}
 	_, _, changesCatalog := apply.ParseCatalogCommand(c.Payload)

@@ -80,6 +80,9 @@ func (d *Driver) runRecovering(event func(*replica.Replica)) {
 func (d *Driver) Close() {
 	in := d.Events.Close()
 	d.failPendingOnStop(&in)
+	if d.IsRouter() {
+		d.failQueued(func(*Call) bool { return true }, ErrClosed)
+	}
 }
 
 // leave detaches the group from its event loop after Halt. done is called once the log writer has processed all of the

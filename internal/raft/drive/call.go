@@ -61,6 +61,8 @@ type Call struct {
 	ResponseMemory ResponseMemory
 	// batch is set if another node has forwarded the call. The outcome then goes into the reply, not to Waiter.
 	batch *receivedBatch
+	// replica is set while the local replica holds a call whose Group is a router.
+	replica *Group
 	// holdsSpace is set while the command counts against the SpaceLimit.
 	holdsSpace bool
 	// reservedMemory is what reserveMemory has reserved for the command, in bytes.
@@ -119,6 +121,10 @@ func (g *Group) Check(c *Call, command bool) error {
 
 // Propose posts an admitted command to the event loop, which continues in [Driver.Step].
 func (g *Group) Propose(c *Call) {
+	if g.IsRouter() {
+		g.route(c)
+		return
+	}
 	if !g.Events.Post(Event{Kind: EventCommand, Call: c}) {
 		c.Finish(Result{}, g.StopError())
 	}
@@ -126,6 +132,11 @@ func (g *Group) Propose(c *Call) {
 
 // Read posts an admitted read to the event loop. A local read goes directly to the apply stage.
 func (g *Group) Read(c *Call) {
+	if g.IsRouter() {
+		c.ResponseMemory.IsRead = true
+		g.route(c)
+		return
+	}
 	var accepted bool
 	if c.Level.Local {
 		accepted = g.ApplyStage.Enqueue(Task{Reads: []replica.ReadRound{{Index: c.Level.Index, Reads: []replica.Read{c}}}})
@@ -145,6 +156,12 @@ func (c *Call) Claim() bool { return c.state.CompareAndSwap(callQueued, callClai
 // resubmit it instead, and is called again for the new attempt.
 func (c *Call) Finish(r Result, err error) {
 	c.unreserveMemory()
+	if c.replica != nil {
+		var rerouted bool
+		if rerouted, err = c.reroute(err); rerouted {
+			return
+		}
+	}
 	mayResubmit := true
 	if memErr := c.reserveResponseMemory(len(r.Answer)); memErr != nil {
 		r, err = Result{}, memErr
@@ -188,7 +205,7 @@ func (c *Call) Command() replica.Command {
 	if c.Key != nil {
 		// KeepFrom tells all replicas which idempotency keys to evict. If a follower has forwarded the call, the leader overwrites the
 		// follower's value here.
-		c.Key.KeepFrom = c.Group.Applier.keepKeysFrom.Load()
+		c.Key.KeepFrom = c.holder().Applier.keepKeysFrom.Load()
 	}
 	return replica.Command{System: c.System, Key: c.Key, Data: c.Payload}
 }
@@ -204,11 +221,12 @@ func (c *Call) Unclaim() {
 // call counts as withdrawn once its batch has expired.
 func (c *Call) Withdrawn() bool {
 	expired := c.Forwarded() && c.batch.isExpired()
-	return expired || c.state.Load() == callAbandoned
+	return expired || c.state.Load() == callAbandoned || c.isStranded()
 }
 
-// MustNotForward reports whether only this node may propose the call. A forwarded call is not forwarded again.
-func (c *Call) MustNotForward() bool { return c.batch != nil }
+// MustNotForward reports whether only this node may propose the call. A forwarded call is not forwarded again, and a routed
+// call is forwarded only by its router.
+func (c *Call) MustNotForward() bool { return c.batch != nil || c.replica != nil }
 
 // Freshness implements [replica.Read].
 func (c *Call) Freshness() replica.Freshness { return c.Level.Freshness }

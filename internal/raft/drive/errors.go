@@ -116,7 +116,7 @@ var errorTable = []struct {
 	{ErrTooLarge, 4, "", ErrorClass{NotApplied, true, RetryNowhere}},
 	{ErrClosed, 6, "closed", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
 	{ErrGroupFailed, 7, "group failed", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
-	{ErrQueryPanic, 0, "", ErrorClass{NotApplied, true, RetryNowhere}},
+	{ErrQueryPanic, 16, "", ErrorClass{NotApplied, true, RetryNowhere}},
 	{apply.ErrGroupRemoved, 9, "", ErrorClass{NotApplied, true, RetryNowhere}},
 	{ErrNotAdded, replyNotLeader, "", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
 	{ErrRemoved, replyNotLeader, "", ErrorClass{NotApplied, true, RetryOnAnotherNode}},

@@ -174,7 +174,7 @@ func (f *receivedBatch) admit(g *Group, c *Call) error {
 	if isRead && !g.IsLeader() {
 		return &NotLeaderError{}
 	}
-	if err := g.Check(c, !isRead); err != nil {
+	if err := g.checkRouted(c); err != nil {
 		return err
 	}
 	return g.Limiter.Reserve(c)
@@ -300,6 +300,8 @@ func (n *Node) HandleReply(from uint64, payload []byte) error {
 		switch {
 		case d.Failed():
 			c.Finish(Result{}, UnknownOutcome("the leader's reply is malformed"))
+		case reply == replyApplied && index < c.Level.Index:
+			reads = append(reads, c)
 		case reply == replyApplied:
 			if len(payload) > sharedBytesMax && count > 1 {
 				body = bytes.Clone(body)

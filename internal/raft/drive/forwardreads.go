@@ -13,10 +13,20 @@ import (
 // A follower whose state machine is paused for a snapshot sends its reads to the leader, which answers them from its own state:
 //
 //	queries: u64 id │ uvarint queries │ query × queries
-//	query:   u8 leased │ uvarint age in ns │ uvarint length │ bytes
+//	query:   u8 type │ uvarint age in ns │ uvarint length │ bytes
 //
 // The reply has the same format as for forwarded commands. Release 0.1 does not support this frame; see
 // View.readForwardTarget.
+//
+// Routers use the same frame. They send a local read as a linearizable one, and repeat it until the response has reached
+// Level.Index. If the leader waited for that index instead, it would delay all other reads of the frame.
+
+// The types of queries. Only routers send queryBarrier.
+const (
+	queryPlain byte = iota
+	queryLeased
+	queryBarrier
+)
 
 // forwardReads forwards reads to the leader during a blocking snapshot, and returns the reads that must be served locally.
 func (d *Driver) forwardReads(reads []replica.Read) (rest []replica.Read) {
@@ -57,7 +67,11 @@ func canForward(r replica.Read) bool {
 func (g *Group) retryReads(calls []*Call) {
 	for _, c := range calls {
 		c.Unclaim()
-		g.Read(c)
+		if g.IsRouter() {
+			g.retry([]replica.Proposal{c})
+		} else {
+			g.Read(c)
+		}
 	}
 }
 
@@ -78,11 +92,13 @@ func (n *Node) HandleQuery(g *Group, group, from uint64, payload []byte) error {
 }
 
 func appendQuery(dst []byte, c *Call) []byte {
-	leased := byte(0)
-	if c.Level.Freshness.Leased {
-		leased = 1
+	queryType := queryPlain
+	if c.System {
+		queryType = queryBarrier
+	} else if c.Level.Freshness.Leased {
+		queryType = queryLeased
 	}
-	dst = append(dst, leased)
+	dst = append(dst, queryType)
 	dst = binary.AppendUvarint(dst, uint64(c.Level.Freshness.MaxAge))
 	dst = binary.AppendUvarint(dst, uint64(len(c.Payload)))
 	return append(dst, c.Payload...)
@@ -90,7 +106,8 @@ func appendQuery(dst []byte, c *Call) []byte {
 
 func (c *Call) readQuery(d *codec.Reader) {
 	c.ResponseMemory.IsRead = true
-	c.Level.Freshness.Leased = d.U8() == 1
+	queryType := d.U8()
+	c.Level.Freshness.Leased, c.System = queryType == queryLeased, queryType == queryBarrier
 	c.Level.Freshness.MaxAge = time.Duration(d.Uvarint())
 	c.Payload = d.Bytes()
 }

@@ -32,6 +32,10 @@ type Group struct {
 	Limiter        Limiter
 	SnapshotSender SnapshotSender
 	Observer       Observer
+	// CheckShardCall, if set, may reject a call that a local or remote router has sent to this replica. It must not block.
+	CheckShardCall func(*Call) error
+	// router is nil for a replica; see NewRouter.
+	router *router
 
 	// InitialMembers lists the members that bootstrap the group. Any other node waits until it is added.
 	InitialMembers []uint64

@@ -59,8 +59,8 @@ func (n *Node) reserveMemory(p replica.Proposal) (mustWait bool, err error) {
 	if bytes <= 0 {
 		return false, nil
 	}
-	if n.Memory.Reserve(bytes, c.Group.reservedMemory.Load()) {
-		c.Group.reservedMemory.Add(bytes)
+	if n.Memory.Reserve(bytes, c.holder().reservedMemory.Load()) {
+		c.holder().reservedMemory.Add(bytes)
 		c.reservedMemory = bytes
 	}
 	return c.reservedMemory == 0, n.checkMemory(c)
@@ -70,7 +70,7 @@ func (n *Node) reserveMemory(p replica.Proposal) (mustWait bool, err error) {
 func (c *Call) unreserveMemory() {
 	if c.reservedMemory > 0 {
 		c.Group.Node.Memory.Unreserve(c.reservedMemory)
-		c.Group.reservedMemory.Add(-c.reservedMemory)
+		c.holder().reservedMemory.Add(-c.reservedMemory)
 		c.reservedMemory = 0
 	}
 }

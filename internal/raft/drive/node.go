@@ -129,7 +129,9 @@ type Node struct {
 	condition atomic.Pointer[Condition]
 	// hasPredecessor is set if a peer has reported another replica with this node's member ID.
 	hasPredecessor atomic.Bool
-	gossip         gossip
+	// routers maps each shard to its router. It does not change once the event loops are running.
+	routers map[uint64]*Group
+	gossip  gossip
 }
 
 // OnTick runs once per tick, on the first event loop. full is true if the WAL cannot allocate its next segment. syncing is

@@ -119,12 +119,12 @@ func (b *Backend) ElectionTimeout() time.Duration {
 }
 
 // Group returns a group by the id that clients use, where 0 also means the first group. It returns nil for a group that
-// does not run on this node.
+// does not run on this node. For a shard it returns the router; see [node.Node.Route].
 func (b *Backend) Group(id uint64) *node.Group {
 	if id == 0 || id == FirstGroup {
 		return b.DefaultGroup
 	}
-	return b.Node.Group(id)
+	return b.Node.Route(id)
 }
 
 // MayStart reports whether a group that does not run on this node may be about to: the catalog has it, or may be out of date.

@@ -1,0 +1,256 @@
+package drive
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"go.etcd.io/raft/v3"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/replica"
+)
+
+// router delivers clients' calls to a shard, wherever its replicas are. Every node has a router for each shard. A router runs as a
+// Driver without a core, a log or a state machine. It outlives local replicas, so calls and sessions survive a move.
+//
+// A command goes to the local replica if that is the leader, and a read if it is current. All other calls are forwarded to the
+// leader (forward.go). Call.Group is always the router, and Call.replica is set while the local replica holds the call.
+//
+// Invariants:
+//
+//   - A command is sent again only if it was certainly not applied, or by its session (Call.resubmit). So a stale shard map can
+//     delay a command, but cannot duplicate it.
+//   - Commands without Call.Retry are delivered in order, and at most once.
+//   - The router's Limiter bounds the queued calls.
+type router struct {
+	// lookup returns this node's replica of a group, or nil.
+	lookup func(id uint64) *Group
+	// queue holds the calls that are waiting for a reachable leader. The event loop owns it.
+	queue []*Call
+	// ordered counts the commands without Call.Retry in the inbox and the queue. Later commands must not overtake them.
+	ordered atomic.Int64
+}
+
+// NewRouter returns the router of a shard. g needs only ID, Node, Logger, Events and Limiter. lookup returns this node's replica of
+// a group, or nil. No event loop may be running yet.
+func NewRouter(g *Group, l *Loop, lookup func(id uint64) *Group) *Driver {
+	g.router = &router{lookup: lookup}
+	g.Applier = &Applier{group: g}
+	g.Applier.membership.Store(&apply.Membership{})
+	g.Started.Store(true)
+	if g.Node.routers == nil {
+		g.Node.routers = map[uint64]*Group{}
+	}
+	g.Node.routers[g.ID] = g
+	d := &Driver{Group: g, loop: l}
+	l.addAwake(d)
+	return d
+}
+
+// IsRouter reports whether g is the router of a shard instead of a replica.
+func (g *Group) IsRouter() bool { return g.router != nil }
+
+// IsCurrent reports whether a shard's replica should serve clients: it is the leader, or a voter that has caught up. An outgoing
+// voter is not current, so it stops taking reads before the leader stops replicating to it. The shard map reveals a removal that the
+// replica has missed. The result affects only latency, because the replica still enforces the level of each read.
+func (g *Group) IsCurrent() bool {
+	if g.stopped() || g.NodeRemoved() {
+		return false
+	}
+	if g.IsLeader() {
+		return true
+	}
+	self, applied := g.Node.ID(), g.Applier.Membership()
+	if s, _ := g.Node.ShardMap().Shard(g.ID); s.Version > applied.Version && !slices.Contains(s.Voters, self) {
+		return false
+	}
+	return g.CaughtUp.Load() && slices.Contains(applied.ConfState.GetVoters(), self)
+}
+
+// currentReplica returns the local replica of a router's shard, or nil if there is no current one.
+func (g *Group) currentReplica() *Group {
+	if local := g.router.lookup(g.ID); local != nil && local.IsCurrent() {
+		return local
+	}
+	return nil
+}
+
+// route accepts an admitted call. If the local replica can take it, the call bypasses the router's queue.
+func (g *Group) route(c *Call) {
+	if !c.isOrdered() || g.router.ordered.Load() == 0 {
+		if delivered := deliverLocally(g.currentReplica(), c); delivered {
+			return
+		}
+	}
+	if c.isOrdered() {
+		g.router.ordered.Add(1)
+	}
+	if !g.Events.Post(Event{Kind: EventCommand, Call: c}) {
+		c.Finish(Result{}, ErrClosed)
+	}
+}
+
+// deliverLocally passes a routed call to the current replica, which may be nil. It reports false if the call must be forwarded.
+func deliverLocally(local *Group, c *Call) bool {
+	if local == nil {
+		return false
+	}
+	isRead := c.ResponseMemory.IsRead
+	followerMayServe := isRead && local.BlockedBySnapshotFor() == 0
+	if !local.IsLeader() && !followerMayServe {
+		return false
+	}
+	c.replica = local
+	switch err := local.checkRouted(c); {
+	case err != nil:
+		c.Claim() // lets Finish resubmit a session command whose earlier attempt has an unknown outcome
+		c.Finish(Result{}, err)
+	case isRead:
+		local.Read(c)
+	default:
+		local.Propose(c)
+	}
+	return true
+}
+
+// checkRouted is Check for a call that comes from a router or from another node.
+func (g *Group) checkRouted(c *Call) error {
+	if err := g.Check(c, !c.ResponseMemory.IsRead); err != nil || g.CheckShardCall == nil {
+		return err
+	}
+	return g.CheckShardCall(c)
+}
+
+// reroute is called when the local replica has finished a routed call. If the replica could not serve the call, reroute returns it
+// to the router and reports true. Otherwise it returns the call's error.
+func (c *Call) reroute(err error) (bool, error) {
+	c.replica = nil
+	if !isNotLeaderReply(replyOf(err)) || c.Group.stopped() || c.Withdrawn() {
+		return false, err
+	}
+	if c.isOrdered() {
+		return false, &NotLeaderError{Leader: c.Group.Leader.Load()}
+	}
+	c.Unclaim()
+	c.Group.retry([]replica.Proposal{c})
+	return true, nil
+}
+
+// isOrdered reports whether c is a command that must keep its position among the commands of its caller.
+func (c *Call) isOrdered() bool { return !c.Retry && !c.ResponseMemory.IsRead }
+
+// isStranded reports whether a routed call is waiting on a replica that is no longer current. The replica drops it like a canceled
+// call, and Finish then reroutes it.
+func (c *Call) isStranded() bool { return c.replica != nil && !c.replica.IsCurrent() }
+
+// holder returns the group that is processing the call.
+func (c *Call) holder() *Group {
+	if c.replica != nil {
+		return c.replica
+	}
+	return c.Group
+}
+
+// stepRouter is Step for a router. Rejected calls wait for a tick or a new leader, so that a stale map causes no busy loop.
+func (d *Driver) stepRouter(in *Input) {
+	d.retries = append(d.retries, in.retries...)
+	if changed := d.updateLeader(); changed {
+		d.queueRetries()
+	}
+	for _, p := range in.calls {
+		d.router.queue = append(d.router.queue, p.(*Call))
+	}
+	d.deliverQueued()
+}
+
+// tickRouter is tick for a router.
+func (d *Driver) tickRouter() {
+	if local := d.router.lookup(d.ID); local != nil {
+		local.Applier.scheduleSweep() // finds canceled and stranded reads, even if the replica is quiesced
+	}
+	d.updateLeader()
+	d.queueRetries()
+	d.failQueued((*Call).Withdrawn, ErrNoLeader)
+	d.deliverQueued()
+}
+
+func (d *Driver) queueRetries() {
+	for _, p := range d.retries {
+		d.router.queue = append(d.router.queue, p.(*Call))
+	}
+	d.retries = nil
+}
+
+// failQueued fails the calls in the router's queue that match.
+func (d *Driver) failQueued(match func(*Call) bool, err error) {
+	d.router.queue = slices.DeleteFunc(d.router.queue, func(c *Call) bool {
+		if !match(c) {
+			return false
+		}
+		d.router.ordered.Add(-countOrdered(c))
+		c.Finish(Result{}, err)
+		return true
+	})
+}
+
+// updateLeader publishes the shard's leader in the router's View, and reports whether it has changed. A current replica learns of a
+// new leader earlier than the shard map does.
+//
+// The router need not wake a quiesced shard whose leader has died. The followers wake when that node's heartbeats stop.
+func (d *Driver) updateLeader() (changed bool) {
+	leader := raft.None
+	if local := d.currentReplica(); local != nil {
+		leader = local.Leader.Load()
+	} else if s, _ := d.Node.ShardMap().Shard(d.ID); d.Node.Peers.Alive(s.Leader) {
+		leader = s.Leader
+	}
+	if leader == d.Leader.Load() {
+		return false
+	}
+	d.LeaderSince.Store(d.Node.Peers.Ticks()) // before Leader, as in publishLeader
+	d.Leader.Store(leader)
+	return true
+}
+
+// deliverQueued passes the queued calls to the local replica or to the leader. Calls that cannot be sent stay queued.
+func (d *Driver) deliverQueued() {
+	r, leader := d.router, d.Leader.Load()
+	if len(r.queue) == 0 || leader == raft.None || d.Node.MissedHeartbeats(leader) {
+		return
+	}
+	ordered, local := countOrdered(r.queue...), d.currentReplica()
+	var reads []*Call
+	commands := r.queue[:0]
+	for _, c := range r.queue {
+		switch delivered := deliverLocally(local, c); {
+		case delivered:
+		case c.ResponseMemory.IsRead:
+			reads = append(reads, c)
+		default:
+			commands = append(commands, c)
+		}
+	}
+	r.queue = slices.Concat(d.sendCalls(leader, KindForward, commands), d.sendCalls(leader, KindQuery, reads))
+	for _, c := range r.queue {
+		c.Unclaim()
+	}
+	r.ordered.Add(countOrdered(r.queue...) - ordered)
+}
+
+func countOrdered(calls ...*Call) (n int64) {
+	for _, c := range calls {
+		if c.isOrdered() {
+			n++
+		}
+	}
+	return n
+}
+
+// membershipError is Group.membershipError for a router. A node may route calls while it is a member of group 1.
+func (r *router) membershipError() error {
+	first := r.lookup(apply.FirstGroup)
+	if first == nil {
+		return ErrNoLeader
+	}
+	return first.membershipError()
+}

@@ -1,0 +1,55 @@
+package node
+
+import (
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/shard"
+)
+
+// Route returns the Group that takes clients' requests for a group ID. For a shard this is its router, which works whether or not
+// the node stores the shard, and stays valid when replicas move. For any other ID, Route is like [Node.Group].
+//
+// A router supports commands, reads, sessions and the methods that report the leader. For anything else, use [Group.Replica].
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+func (n *Node) Route(id uint64) *Group {
+	if n.drive.IsShard(id) {
+		return n.routers[id-shard.FirstGroup]
+	}
+	return n.Group(id)
+}
+
+// Replica returns g, unless g is a router (see [Node.Route]). It then returns this node's replica of the shard, or nil if the node
+// has none that is a voter and has caught up.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+func (g *Group) Replica() *Group {
+	if !g.drive.IsRouter() {
+		return g
+	}
+	if local := g.node.Group(g.id); local != nil && local.drive.IsCurrent() {
+		return local
+	}
+	return nil
+}
+
+// newRouters creates the router of each shard, on the same event loop as the shard's replica.
+func newRouters(n *Node) (routers []*Group) {
+	for _, id := range shard.Groups(n.options.Shards.Count) {
+		g := &Group{id: id, node: n, eventLoop: n.eventLoopOf(id), log: n.log.With("group", id)}
+		g.timer.observation = &observation{} // the leader's replica times the writes
+		g.admission.group.limit(n.options.InflightCommands, n.options.InflightBytes)
+		g.admission.node = &n.inflight
+		env := groupEnvironment{g}
+		g.drive = drive.NewRouter(&drive.Group{ID: id, Node: n.drive, Logger: g.log, Events: env, Limiter: env}, g.eventLoop.loop, n.driveGroup)
+		routers = append(routers, g)
+	}
+	return routers
+}
+
+// checkShardCall implements drive.Group.CheckShardCall.
+func (g *Group) checkShardCall(c *drive.Call) error {
+	if !c.ResponseMemory.IsRead && g.mustAwaitServiceVersion(c) {
+		return errAwaitingVersion
+	}
+	return nil
+}
