@@ -47,6 +47,7 @@ const retryTicks = 20
 // closes. Each start or removal has a goroutine of its own, because a state machine may block it.
 type groupReconciler struct {
 	node   *Node
+	shards *shardHost
 	wake   chan struct{}
 	ended  chan struct{}
 	turns  chan struct{}            // a token for each group that is being started or removed
@@ -63,7 +64,7 @@ type groupReconciler struct {
 }
 
 func newGroupReconciler(n *Node) *groupReconciler {
-	k := &groupReconciler{node: n, forget: n.forget, wake: make(chan struct{}, 1),
+	k := &groupReconciler{node: n, shards: newShardHost(n), forget: n.forget, wake: make(chan struct{}, 1),
 		ended: make(chan struct{}), turns: make(chan struct{}, reconciledAtOnce)}
 	k.mu.busy, k.mu.failures = map[uint64]bool{}, map[uint64]error{}
 	k.mu.changed = make(chan struct{})
@@ -85,6 +86,9 @@ func (k *groupReconciler) run() {
 	defer again.Stop()
 	var jobs sync.WaitGroup
 	defer jobs.Wait()
+	if k.node.options.Shards.Count > 0 {
+		jobs.Go(k.shards.run)
+	}
 	for {
 		select {
 		case <-k.wake:
@@ -103,6 +107,10 @@ func (k *groupReconciler) run() {
 
 // follow removes and starts groups until those that run match the catalog.
 func (k *groupReconciler) follow(c *apply.Catalog, jobs *sync.WaitGroup) {
+	if count, _ := c.Sharding(); count > 0 {
+		signal(k.shards.wake) // all groups in the catalog are shards, which drive.ShardReplicas manages
+		return
+	}
 	n := k.node
 	n.groups.each(func(g *Group) {
 		if g.drive.CreatedAtRuntime && c.Removed(g.id) {

@@ -118,7 +118,7 @@ func (n *Node) SnapshotDirError() error {
 func (n *Node) checkSnapshots() {
 	for _, g := range n.Groups() {
 		s := &g.drive.Snapshots
-		if m := s.Newest(); g.state == nil && m != nil && n.snaps.IsMissing(*m) && s.Newest() == m && !g.drive.GroupRemoved.Load() {
+		if m := s.Newest(); g.state == nil && m != nil && n.snaps.IsMissing(*m) && s.Newest() == m && !g.drive.Halted.Load() {
 			g.log.Warn("the latest snapshot was deleted; taking a new snapshot", "index", m.Index)
 			g.drive.CompactUnreadableLog()
 		}

@@ -27,6 +27,8 @@ type snapshots struct {
 	group *Group
 	// work counts the goroutines started by RunInBackground.
 	work sync.WaitGroup
+	// saving is read-locked while a received snapshot is being stored.
+	saving sync.RWMutex
 	// loading is the snapshot that the state machine is restoring, if any.
 	loading atomic.Pointer[loading]
 	// unstored describes the last received snapshot if storing it failed.
@@ -106,7 +108,7 @@ func (s *snapshots) stream(ctx context.Context, to uint64, m *pb.Message) error 
 	defer file.Close()
 	g, size := s.group, file.Manifest().Size
 	progress, finish := s.inFlight.begin(SnapshotTransfer{Peer: to, Index: file.Manifest().Index, Sending: true, Bytes: size,
-		Rate: max(0, g.node.options.SnapshotRate)}, &g.drive.GroupRemoved)
+		Rate: max(0, g.node.options.SnapshotRate)}, &g.drive.Halted)
 	defer finish()
 	return g.node.transport.SendSnapshot(ctx, to, g.id, m, size, outgoing{file, progress})
 }
@@ -168,8 +170,13 @@ func (s *snapshots) receive(ctx context.Context, from uint64, m *pb.Message, siz
 // save writes a received snapshot to disk and fsyncs it.
 func (s *snapshots) save(ctx context.Context, from uint64, manifest snap.Manifest, body io.Reader) error {
 	g, start := s.group, time.Now()
+	s.saving.RLock()
+	defer s.saving.RUnlock()
+	if g.drive.Halted.Load() {
+		return g.drive.StopError()
+	}
 	progress, finish := s.inFlight.begin(SnapshotTransfer{Peer: from, Index: manifest.Index, Bytes: manifest.Size},
-		&g.drive.GroupRemoved)
+		&g.drive.Halted)
 	err := s.store().ReceiveContext(ctx, manifest, incoming{body, progress, s})
 	finish()
 	s.recordStoreResult(from, &manifest, err)

@@ -211,6 +211,8 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 		}
 	case drive.KindGossip:
 		err = n.drive.HandleGossip(from, payload)
+	case drive.KindMembershipRequest, drive.KindMembership:
+		err = n.reconciler.shards.replicas.HandleFrame(group, from, kind, payload)
 	case drive.KindQuiesce, drive.KindWake, drive.KindHeartbeat:
 		err = n.drive.HandleLivenessFrame(from, kind, payload, n.driveGroup)
 	default:

@@ -312,8 +312,8 @@ func (g *Group) runDeferredStart(r *drive.DeferredStart) error {
 		if !g.node.awaitWakeup(ticker.C, g.startupWake) {
 			return ErrClosed
 		}
-		if g.drive.GroupRemoved.Load() {
-			return ErrGroupRemoved
+		if g.drive.Halted.Load() {
+			return g.drive.StopError()
 		}
 		if err := g.node.Err(); err != nil {
 			return err

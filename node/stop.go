@@ -19,13 +19,7 @@ import (
 //     catalog still says that the group was removed, and the step is repeated.
 func (n *Node) removeGroup(g *Group) error {
 	g.drive.Halt()
-	g.starting.Wait()
-	left := make(chan struct{})
-	if g.post(drive.Event{Kind: drive.EventLeave, OnLeft: func() { close(left) }}) {
-		<-left
-	}
-	g.closeApply()
-	g.snapshots.work.Wait()
+	g.leaveStages()
 	err := g.closeState()
 	if err == nil {
 		err = n.reconciler.forget(g.id)
@@ -37,6 +31,17 @@ func (n *Node) removeGroup(g *Group) error {
 		g.emit(Event{Kind: GroupStopped, Detail: "removed"})
 	}
 	return err
+}
+
+// leaveStages waits until a halted group has left all stages: steps 1 to 4 of removeGroup.
+func (g *Group) leaveStages() {
+	g.starting.Wait()
+	left := make(chan struct{})
+	if g.post(drive.Event{Kind: drive.EventLeave, OnLeft: func() { close(left) }}) {
+		<-left
+	}
+	g.closeApply()
+	g.snapshots.work.Wait()
 }
 
 // forget deletes a group's data from the disk.

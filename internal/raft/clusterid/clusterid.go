@@ -68,7 +68,7 @@ func Parse(text string) ID {
 	return Derive(name, g)
 }
 
-// Record is the cluster identity stored as JSON in the WAL's metadata. Derived IDs are not stored.
+// Record is the WAL's metadata, stored as JSON: the cluster identity and the tombstones. Derived IDs are not stored.
 type Record struct {
 	UUID string `json:"uuid,omitempty"`
 	// Generation is the generation in which UUID is valid. A recovery starts a new generation, which invalidates the
@@ -79,11 +79,13 @@ type Record struct {
 	// Proposals lists the UUIDs that this node has proposed for bootstrapping a cluster that consists of Members.
 	Proposals []string `json:"proposals,omitempty"`
 	Members   []uint64 `json:"members,omitempty"`
+	// Tombstones maps each shard that this node has evicted to the index up to which its log is discarded.
+	Tombstones map[uint64]uint64 `json:"tombstones,omitempty"`
 }
 
 // Encode returns the metadata for a log.
 func (r Record) Encode() []byte {
-	if r.UUID == "" && len(r.Proposals) == 0 {
+	if r.UUID == "" && len(r.Proposals) == 0 && len(r.Tombstones) == 0 {
 		return nil
 	}
 	b, _ := json.Marshal(r) // cannot fail for these types

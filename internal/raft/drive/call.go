@@ -91,6 +91,9 @@ func (g *Group) Check(c *Call, command bool) error {
 		return apply.ErrGroupRemoved
 	}
 	if f := g.failed.Load(); f != nil {
+		if g.Halted.Load() {
+			return g.StopError()
+		}
 		return f
 	}
 	if g.Node.Closing.Load() {

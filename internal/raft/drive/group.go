@@ -96,6 +96,8 @@ type Lifecycle struct {
 	CaughtUp atomic.Bool
 	// GroupRemoved is set if the whole group was removed from the cluster.
 	GroupRemoved atomic.Bool
+	// Halted is set if the replica was stopped deliberately, because the group was removed or the replica is being evicted.
+	Halted atomic.Bool
 	// failed is set when the group stops. It is never cleared.
 	failed atomic.Pointer[failure]
 	// removal is a peer's report that this node was removed from the group, or nil.
@@ -196,9 +198,9 @@ func (g *Group) Do(do func(*replica.Replica)) bool {
 	return g.Events.Post(Event{Kind: EventDo, Do: do})
 }
 
-// stopped reports whether the group has failed or was removed, or the node is closing.
+// stopped reports whether the group has failed or was halted, or the node is closing.
 func (g *Group) stopped() bool {
-	return g.failed.Load() != nil || g.Node.Closing.Load() || g.GroupRemoved.Load()
+	return g.failed.Load() != nil || g.Node.Closing.Load() || g.Halted.Load()
 }
 
 // StopError returns the error for calls to a group that has stopped.
@@ -208,6 +210,9 @@ func (g *Group) StopError() error {
 	}
 	if g.GroupRemoved.Load() {
 		return apply.ErrGroupRemoved
+	}
+	if g.Halted.Load() {
+		return errEvicted
 	}
 	return g.failed.Load()
 }
@@ -230,7 +235,12 @@ func (g *Group) Fail(err error) {
 // Halt stops a group that was removed from the cluster.
 func (g *Group) Halt() {
 	g.GroupRemoved.Store(true)
-	g.stop(&failure{text: "the group was removed"})
+	g.halt("the group was removed")
+}
+
+func (g *Group) halt(reason string) {
+	g.Halted.Store(true)
+	g.stop(&failure{text: reason})
 	g.Events.Post(Event{Kind: EventStep})
 }
 

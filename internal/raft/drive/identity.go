@@ -30,6 +30,8 @@ type nodeLog struct {
 	use atomic.Pointer[logUse]
 	// isFencing is true if the replica was retired after a group had started. The node is about to stop; see Retire.
 	isFencing atomic.Bool
+	// tombstones caches clusterid.Record.Tombstones. The map is replaced as a whole.
+	tombstones atomic.Pointer[map[uint64]uint64]
 }
 
 // Retirement describes a replica that was retired before any group started. The process can then continue with a new log.
@@ -180,6 +182,7 @@ func (n *Node) identify(log *wal.Log, lost error, hasPeers bool) error {
 func (n *Node) SetLog(log *wal.Log, cluster clusterid.ID, record clusterid.Record) {
 	owner := log.Identity()
 	r := &nodeLog{id: owner.NodeID, wal: log, hasUUID: cluster.UUID != ""}
+	r.tombstones.Store(&record.Tombstones)
 	if r.hasUUID && !isPastBootstrapTerm(log) {
 		r.initialVoters = record.Members
 	}

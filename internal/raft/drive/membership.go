@@ -188,7 +188,7 @@ func (g *Group) LearnRemoval(removal Removal) {
 		g.removal.CompareAndSwap(&removal, nil)
 		return
 	}
-	if before == nil {
+	if before == nil && !g.Node.IsShard(g.ID) { // shards move routinely
 		g.Logger.Warn("this node was removed from the group; it can be stopped once the removal command has finished", "how", removal.How)
 	}
 }

@@ -133,6 +133,9 @@ func (a *Applier) serveReads(t *Task) error {
 func (a *Applier) serveRead(r replica.Read, index, applied uint64) error {
 	call, ok := r.(*Call)
 	if !ok {
+		if read, ok := r.(*membershipRead); ok {
+			read.respond()
+		}
 		a.group.markCaughtUp()
 		return nil
 	}

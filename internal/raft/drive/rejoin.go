@@ -439,7 +439,7 @@ func (r *Rejoin) joinRecoveredCluster() {
 	})
 }
 
-// groupsWithData returns the sorted IDs of the groups that may have data in the directory.
+// groupsWithData returns the sorted IDs of the groups that may have data in the directory, except for evicted shards.
 func (r *Rejoin) groupsWithData() []uint64 {
 	n, isUnidentified := r.node, r.node.ownLog.Load().isUnidentified
 	contents := n.Directory.Contents()
@@ -452,6 +452,7 @@ func (r *Rejoin) groupsWithData() []uint64 {
 			ids = append(ids, g.ID)
 		}
 	}
+	ids = slices.DeleteFunc(ids, n.HasTombstone)
 	slices.Sort(ids)
 	return slices.Compact(ids)
 }

@@ -100,16 +100,25 @@ func (r *DeferredStart) forgetEntries() {
 
 // wantSnapshot begins to ask for a snapshot.
 func (r *DeferredStart) wantSnapshot() {
-	wanted := r.driver.RaftLog().Mark().Index
-	r.driver.Logger.Warn("no usable snapshot covers the compacted log, requesting one from peers", "log_begins", wanted+1)
-	r.driver.Observer.Emit(Notification{Kind: CorruptionFound, Index: wanted, Detail: "no usable snapshot covers the compacted log"})
+	d := r.driver
+	wanted := d.RaftLog().Mark().Index
+	if d.Node.HasTombstone(d.ID) {
+		// The snapshot should include the change that added this replica again. With an older one, the replica would consider
+		// itself removed until it has caught up.
+		mapped, _ := d.Node.ShardMap().Shard(d.ID)
+		wanted = max(wanted, mapped.Version, 1)
+		d.Logger.Info("evicted replica was added again, requesting a snapshot", "index", wanted)
+	} else {
+		d.Logger.Warn("no usable snapshot covers the compacted log, requesting one from peers", "log_begins", wanted+1)
+		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: wanted, Detail: "no usable snapshot covers the compacted log"})
+	}
 	r.askNow()
 	r.wantedIndex.Store(wanted)
 	r.askForSnapshot()
 }
 
 func (r *DeferredStart) askForSnapshot() {
-	if peers := r.peers(); r.isDue() && len(peers) > 0 && !r.receiving.Load() {
+	if peers := r.snapshotSources(); r.isDue() && len(peers) > 0 && !r.receiving.Load() {
 		r.send(peers[r.ticksSinceRequest/retryTicks%len(peers)], KindSnapshotRequest,
 			binary.LittleEndian.AppendUint64(nil, r.wantedIndex.Load()))
 	}
@@ -129,7 +138,9 @@ func (r *DeferredStart) AcceptsSnapshot(index uint64) bool {
 func (r *DeferredStart) StoredSnapshot(from uint64, m *pb.Message, err error) {
 	r.receiving.Store(false)
 	if err == nil {
-		r.driver.Observer.Emit(Notification{Kind: CorruptionRepaired, Peer: from, Index: m.GetSnapshot().GetMetadata().GetIndex()})
+		if d := r.driver; !d.Node.HasTombstone(d.ID) {
+			d.Observer.Emit(Notification{Kind: CorruptionRepaired, Peer: from, Index: m.GetSnapshot().GetMetadata().GetIndex()})
+		}
 		r.senderTerm.Store(m.GetLogTerm())
 		r.wantedIndex.Store(0)
 		r.driver.Observer.OnStartupResponse()

@@ -309,7 +309,7 @@ func (g *Group) compact() {
 func (g *Group) compactLog(index uint64) {
 	n := g.Node
 	n.Process.Maintain(func() {
-		if g.GroupRemoved.Load() {
+		if g.Halted.Load() {
 			return
 		}
 		upTo := index
@@ -344,14 +344,14 @@ func (g *Group) writeState(write func(io.Writer) error, w io.Writer) (err error)
 	return write(w)
 }
 
-// cancelableWriter fails once the node closes or the group is removed, so that shutdown does not wait for a large snapshot.
+// cancelableWriter fails once the node closes or the group is halted, so that shutdown does not wait for a large snapshot.
 type cancelableWriter struct {
 	group *Group
 	io.Writer
 }
 
 func (u cancelableWriter) Write(b []byte) (int, error) {
-	if u.group.Node.Closing.Load() || u.group.GroupRemoved.Load() {
+	if u.group.Node.Closing.Load() || u.group.Halted.Load() {
 		return 0, ErrClosed
 	}
 	return u.Writer.Write(b)

@@ -25,6 +25,9 @@ func (d *Driver) Start() (mustWait bool, err error) {
 	d.startedWith = n.ownLog.Load()
 	d.raftLog.Store(n.WAL().Group(d.ID))
 	d.removal.Store(nil)
+	if n.HasTombstone(d.ID) {
+		d.missedBootstrap.Store(true) // an initial voter that failed to start is evicted with an empty log
+	}
 
 	isDiskStateAhead, err := d.openDiskState()
 	if err != nil {
@@ -42,9 +45,9 @@ func (d *Driver) Start() (mustWait bool, err error) {
 	//
 	// A group with an empty log normally confirms its initial voters with its peers (confirmvoters.go). That is unnecessary if this
 	// replica is not an initial voter, or if the voters were agreed at bootstrap. The agreement counts only until the first
-	// election, because the membership can change after that.
+	// election, because the membership can change after that. The initial voters of a shard are in the catalog.
 	votersAlreadyAgreed := d.usesBootstrapVoters() && !isPastBootstrapTerm(n.WAL())
-	if d.awaitsLeaderSnapshot() || votersAlreadyAgreed {
+	if d.awaitsLeaderSnapshot() || votersAlreadyAgreed || n.IsShard(d.ID) {
 		d.NeedsVoterConfirmation.Store(false)
 	}
 	hasPeers := !d.isOnlyReplica()
@@ -79,6 +82,9 @@ func (d *Driver) startCore() error {
 		return err
 	}
 	if err := d.recoverState(); err != nil {
+		return err
+	}
+	if err := d.clearTombstone(); err != nil {
 		return err
 	}
 	state, applied := d.RaftLog().State(), d.Applier.Applied()
@@ -138,7 +144,7 @@ func (g *Group) recoverState() error {
 	if a.partlyRestored { // replaying the log would apply the restored part twice
 		return fmt.Errorf("the state machine cannot restore its snapshot: %w", errors.Join(failures...))
 	}
-	if mark.Index > 1 {
+	if g.requiresSnapshot(mark) {
 		return fmt.Errorf("the log begins at index %d and %w: %w", mark.Index+1, errNoSnapshot,
 			cmp.Or(errors.Join(failures...), errors.New("no snapshot found")))
 	}
@@ -150,6 +156,12 @@ func (g *Group) recoverState() error {
 	a.state.Init(apply.Position{Index: mark.Index, Term: mark.Term, Members: first}, nil)
 	a.publish()
 	return a.persistRestoredDiskState()
+}
+
+// requiresSnapshot reports whether the group must not start from the initial state, because its log was compacted or the replica
+// was evicted.
+func (g *Group) requiresSnapshot(mark wal.Mark) bool {
+	return mark.Index > 1 || g.Node.HasTombstone(g.ID)
 }
 
 // markRunning lets the group admit commands, which are queued behind EventStart. The event loop may handle EventStart before or
@@ -269,7 +281,7 @@ var errNoSnapshot = errors.New("no usable snapshot covers the entries before it"
 
 // usableSnapshots returns the snapshots that the group can start from, in order of preference. A snapshot that is ahead of the
 // log, or conflicts with the log, came from a leader just before the node stopped and was never installed. It is tried last, and
-// only if the log was compacted.
+// only if the group requires a snapshot.
 func (g *Group) usableSnapshots(mark wal.Mark) []snap.Manifest {
 	var preferred, lastResort []snap.Manifest
 	for _, m := range g.Snapshots.Store.List() {
@@ -279,7 +291,7 @@ func (g *Group) usableSnapshots(mark wal.Mark) []snap.Manifest {
 			preferred = append(preferred, m)
 		}
 	}
-	if mark.Index > 1 {
+	if g.requiresSnapshot(mark) {
 		return append(preferred, lastResort...)
 	}
 	return preferred

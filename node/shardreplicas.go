@@ -1,0 +1,85 @@
+package node
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+)
+
+// shardHost implements drive.ShardHost. Each operation has its own goroutine, because a state machine may block it.
+type shardHost struct {
+	node     *Node
+	replicas *drive.ShardReplicas
+	wake     chan struct{}
+	jobs     sync.WaitGroup
+}
+
+func newShardHost(n *Node) *shardHost {
+	h := &shardHost{node: n, wake: make(chan struct{}, 1)}
+	h.replicas = drive.NewShardReplicas(n.drive, h)
+	return h
+}
+
+// run starts and evicts shard replicas until the node closes.
+func (h *shardHost) run() {
+	ticker := time.NewTicker(h.node.options.Tick)
+	defer ticker.Stop()
+	defer h.jobs.Wait()
+	for h.node.awaitWakeup(ticker.C, h.wake) {
+		if progressed := h.replicas.Step(); progressed {
+			signal(h.wake)
+		}
+	}
+}
+
+// do runs an operation in the background. A failure is logged, and appears in Node.StartErrors.
+func (h *shardHost) do(group uint64, done func(error), work func() error) {
+	h.jobs.Go(func() {
+		err := work()
+		h.node.reconciler.note(group, err)
+		done(err)
+		signal(h.wake)
+	})
+}
+
+func (h *shardHost) Group(id uint64) *drive.Group { return h.node.driveGroup(id) }
+
+func (h *shardHost) StartShard(created apply.CreatedGroup, done func(error)) {
+	h.do(created.ID, done, func() error { return h.node.startCreated(created) })
+}
+
+func (h *shardHost) StopShard(id uint64, done func(error)) {
+	n := h.node
+	h.do(id, done, func() error {
+		g := n.Group(id)
+		n.groups.remove(id) // first, so that the status never reports the group as failed
+		g.drive.HaltForEviction()
+		g.leaveStages()
+		// Wait for incoming snapshots, which could otherwise store a file after DeleteShard.
+		g.snapshots.saving.Lock()
+		defer g.snapshots.saving.Unlock()
+		n.registry.forget(id)
+		g.emit(Event{Kind: GroupStopped, Detail: "moved to another node"})
+		return g.closeState()
+	})
+}
+
+func (h *shardHost) DeleteShard(id uint64, done func(error)) {
+	n := h.node
+	h.do(id, done, func() error {
+		// Rename the state first. If the WAL and its tombstone were lost after a crash, a partly deleted state could be opened.
+		path := n.statePath(id)
+		if err := os.RemoveAll(path + setAside); err != nil {
+			return err
+		}
+		if err := os.Rename(path, path+setAside); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return errors.Join(n.removeState(id), n.snaps.RemoveGroup(id))
+	})
+}
