@@ -22,12 +22,31 @@ func (n *Node) Drain(ctx context.Context) error {
 	if before := n.options.BeforeTransfer; before != nil {
 		defer before(ctx, 0)()
 	}
+	return n.handOver(ctx, 0)
+}
+
+// handOverShard implements drive.Node.HandOver.
+func (n *Node) handOverShard(group uint64) {
+	n.background.Go(func() {
+		if before := n.options.BeforeTransfer; before != nil {
+			ctx, cancel := context.WithTimeout(n.ctx, n.control.timeout())
+			defer cancel()
+			defer before(ctx, group)()
+		}
+		ctx, cancel := context.WithTimeout(n.ctx, n.drive.ElectionTimeout())
+		defer cancel()
+		_ = n.handOver(ctx, group) // after a failure, the planner repeats its step
+	})
+}
+
+// handOver transfers leadership of a group away from this node, and waits for the transfer. Group 0 means all groups.
+func (n *Node) handOver(ctx context.Context, group uint64) error {
 	ticker := time.NewTicker(n.options.Tick)
 	defer ticker.Stop()
 	for {
 		led, first := 0, uint64(0)
 		n.groups.each(func(g *Group) {
-			if !g.drive.IsLeader() {
+			if isSelected := group == 0 || g.id == group; !isSelected || !g.drive.IsLeader() {
 				return
 			}
 			led++

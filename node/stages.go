@@ -209,6 +209,8 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 		if g := n.driveGroup(group); g != nil {
 			err = g.HandleStartupFrame(from, kind, payload)
 		}
+	case drive.KindShardStep:
+		err = n.drive.HandleShardStep(from, group, payload)
 	case drive.KindGossip:
 		err = n.drive.HandleGossip(from, payload)
 	case drive.KindMembershipRequest, drive.KindMembership:

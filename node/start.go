@@ -62,7 +62,7 @@ func open(o Options) (*Node, error) {
 	n.drive = &drive.Node{Options: n.driveOptions(), Logger: n.log, Clock: clocks.New(o.readClocks), Process: process{n},
 		Directory: &n.directory, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch](),
 		Memory: drive.Memory{Full: o.Memory.Full, Frees: o.Frees, Allocates: o.Allocates,
-			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses}
+			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses, HandOver: n.handOverShard}
 	if err := n.openStorage(); err != nil {
 		n.cancel()
 		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.withOperatorHint(err)), o.closeListener())

@@ -50,6 +50,7 @@ func edges() []edge {
 
 		{"internal/raft/drive", "internal/shard", "shards have their own membership rules"},
 		{"internal/raft/drive", "internal/raft/placement", "it gossips the shard map, and runs the planner"},
+		{"internal/raft/placement", "internal/raft/replicaid", "a shard's voters must be on distinct members"},
 		{"node", "internal/raft/placement", "the options include the sharding configuration"},
 		{"server/internal/redis", "internal/shard", "CLUSTER KEYSLOT uses the same hash"},
 
@@ -333,6 +334,8 @@ func edges() []edge {
 		{"server/internal/effects", "server/internal/metrics", "backlogs and attempts are exported"},
 		{"server/internal/effects", "statemachine", "an effect receives a Caller"},
 
+		{"server/internal/balance", "internal/raft/replicaid", "the shard map holds replica IDs"},
+		{"server/internal/balance", "internal/shard", "shards are balanced separately from group 1"},
 		{"server/internal/balance", "config", "members may be preferred or spared as leaders"},
 		{"server/internal/balance", "server/internal/backend", "the balancer looks at the groups of the node"},
 

@@ -58,6 +58,7 @@ type Group struct {
 	Lifecycle
 	replicatedClock  clocks.Replicated
 	blockingSnapshot blockingSnapshot
+	handOver         shardHandOver
 	// reservedMemory is the sum of Call.reservedMemory over the calls of this group.
 	reservedMemory atomic.Int64
 }

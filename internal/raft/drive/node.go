@@ -120,6 +120,9 @@ type Node struct {
 	Report atomic.Pointer[slow.Report]
 	// ExtraSessions holds a Support: whether the other members can apply apply.OpenExtraSession.
 	ExtraSessions atomic.Int32
+	// HandOver starts to transfer the leadership of a shard whose replica is moving away, and must not block. It lets the program
+	// finish the leader's work first. If it is nil, the transfer starts immediately.
+	HandOver func(group uint64)
 	// AwaitsServiceVersion reports whether group 1 must activate a service version before the first write. It may be nil.
 	AwaitsServiceVersion func() bool
 
@@ -132,6 +135,7 @@ type Node struct {
 	// routers maps each shard to its router. It does not change once the event loops are running.
 	routers map[uint64]*Group
 	gossip  gossip
+	planner planner
 }
 
 // OnTick runs once per tick, on the first event loop. full is true if the WAL cannot allocate its next segment. syncing is
@@ -142,6 +146,7 @@ func (n *Node) OnTick(full bool, syncing time.Duration) {
 	n.watchPeerMemory()
 	n.tickCatalog()
 	n.tickGossip()
+	n.tickPlanner()
 	n.expireForwards()
 }
 

@@ -38,12 +38,20 @@ func (b *Balancer) Start() {
 	var ctx context.Context
 	ctx, b.cancel = context.WithCancel(context.Background())
 	b.ended.Go(func() {
-		ticker := time.NewTicker(Period)
+		period := Period
+		if b.backend.Config.Shards.Count > 0 {
+			period = shardedPeriod
+		}
+		ticker := time.NewTicker(period)
 		defer ticker.Stop()
 		for {
 			select {
 			case <-ticker.C:
-				b.rebalance(ctx)
+				if failed := b.rebalance(ctx); failed {
+					ticker.Reset(Period) // commands wait during each attempt
+				} else {
+					ticker.Reset(period)
+				}
 			case <-ctx.Done():
 				return
 			}
@@ -61,13 +69,13 @@ func (b *Balancer) Stop() {
 func (b *Balancer) Pause() { b.pausedUntil.Store(time.Now().Add(drainedFor).UnixNano()) }
 
 // rebalance requests the leaderships that the plan gives this node. It moves one at a time, so that only one group
-// waits for its new leader.
-func (b *Balancer) rebalance(ctx context.Context) {
+// waits for its new leader. It reports whether a transfer failed.
+func (b *Balancer) rebalance(ctx context.Context) (failed bool) {
 	taken := 0
 	if b.backend.Node.DiskFull() { // it has just given its leaderships away
-		return
+		return false
 	}
-	for _, move := range Plan(b.groups(), b.members()) {
+	for _, move := range b.plan() {
 		if taken == balanceMoves || ctx.Err() != nil || time.Now().UnixNano() < b.pausedUntil.Load() {
 			break
 		}
@@ -80,6 +88,7 @@ func (b *Balancer) rebalance(ctx context.Context) {
 		cancel()
 		if err != nil { // the next plan shows whether the move is still wanted
 			b.backend.Logger.Debug("failed to acquire leadership for rebalancing", "group", move.Group, "from", move.From, "error", err)
+			failed = true
 			break
 		}
 		taken++
@@ -87,6 +96,7 @@ func (b *Balancer) rebalance(ctx context.Context) {
 	if taken > 0 {
 		b.backend.Logger.Info("acquired leadership of groups to rebalance leaders", "groups", taken)
 	}
+	return failed
 }
 
 func (b *Balancer) groups() (groups []Group) {
