@@ -41,11 +41,12 @@ func (g *Group) Call(ctx context.Context, request statemachine.Request) ([]byte,
 }
 
 func (g *Group) attemptsOf(r statemachine.Request) attempts {
-	if r.IsRead {
-		return attempts{request: wire.Frame{Kind: wire.Read, Payload: r.Command}}
+	a := attempts{request: wire.Frame{Kind: wire.Read, Payload: r.Command},
+		routing: routing{isByKey: g.id <= 1, declaration: r.Declaration(), owner: r.Shard()}}
+	if !r.IsRead {
+		a.request.Kind, a.once.wantsSession = wire.Write, !g.client.options.AtMostOnce
 	}
-	return attempts{request: wire.Frame{Kind: wire.Write, Payload: r.Command},
-		once: onceWrite{wantsSession: !g.client.options.AtMostOnce}}
+	return a
 }
 
 const (
@@ -59,6 +60,7 @@ type attempts struct {
 	session *Session // nil unless the request is a write in a session
 	once    onceWrite
 	route   *route
+	routing routing
 	// maybeApplied is set when an earlier attempt may have been applied.
 	maybeApplied bool
 	lastErr      error // why the last attempt failed
@@ -136,7 +138,7 @@ func (g *Group) attempt(ctx context.Context, a *attempts) (_ Result, done bool, 
 	if ctx.Err() != nil { // this is not the node's fault, so the route stays
 		return a.failed(errNotSent, false)
 	}
-	if ok, err := g.joinSession(ctx, a); !ok {
+	if ok, err := g.beginAttempt(ctx, a); !ok {
 		return Result{}, err != nil, err
 	}
 	address := a.route.next()
@@ -170,11 +172,12 @@ func (g *Group) handleResult(a *attempts, address string, reply wire.Frame, err 
 		unsent := errors.Is(err, errNotSent)
 		return a.failed(err, !unsent)
 	}
+	g.client.shards.learn(&reply)
 	a.once.ticket.note(&reply)
 	if reply.Kind == skipped {
 		return Result{}, true, a.oversizedError(address)
 	}
-	if reply.Leader != "" && route == &g.leader {
+	if reply.Leader != "" && route != &g.near {
 		// Follow the leader hint, unless this client cannot reach the leader and this node has forwarded the request
 		// successfully.
 		if reply.Status != wire.OK || !g.client.avoids(reply.Leader) {
@@ -199,12 +202,17 @@ func (a *attempts) roundTrip(ctx context.Context, g *Group, p *peer) (wire.Frame
 }
 
 // isRepeatable reports whether the request may be sent again after any outcome.
-func (a *attempts) isRepeatable() bool { return a.request.Kind != wire.Write || a.request.Session != 0 }
+func (a *attempts) isRepeatable() bool { return !a.changesState() || a.request.Session != 0 }
+
+// changesState reports whether the request is a write that a node may apply.
+func (a *attempts) changesState() bool {
+	return a.request.Kind == wire.Write && a.request.Group != wire.LookupGroup
+}
 
 // failed records a failed attempt. The request is retried, unless it is a write outside a session that may have been
 // applied.
 func (a *attempts) failed(err error, mayBeApplied bool) (_ Result, done bool, _ error) {
-	if mayBeApplied && a.request.Kind == wire.Write {
+	if mayBeApplied && a.changesState() {
 		if a.request.Session == 0 {
 			return Result{}, true, &requestError{ErrUnknown, err}
 		}
@@ -260,7 +268,11 @@ func (a *attempts) handleStatus(route *route, address string, reply wire.Frame) 
 	detail := fmt.Errorf("%s: %s", address, reply.Payload)
 	switch reply.Status {
 	case wire.Refused:
-		return Result{}, true, a.finalError(ErrRefused, &refusedError{address, string(reply.Payload)})
+		refusal := &refusedError{address, string(reply.Payload)}
+		if isNamed := a.routing.redirect(refusal); isNamed && !a.maybeApplied {
+			return a.failed(detail, false)
+		}
+		return Result{}, true, a.finalError(ErrRefused, refusal)
 	case wire.TooLarge:
 		return Result{}, true, a.finalError(ErrTooLarge, detail)
 	case wire.SessionExpired, wire.SequenceTooOld: // too old: the id now belongs to another session, see initialSequence

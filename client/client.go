@@ -67,6 +67,8 @@ type Result struct {
 }
 
 // Client is a connection to a cluster. It is safe for concurrent use.
+//
+// On a sharded cluster, a request for group 1 goes to the shard that owns its key. This needs no configuration.
 type Client struct {
 	options Options
 	first   *Group
@@ -75,6 +77,7 @@ type Client struct {
 	// hedges provides the times at which a request is sent to a second node as well.
 	hedges *deadline.Shared
 	pools  sessionPools // for the writes of Call and Start
+	shards shardTable
 
 	closing    context.Context // canceled by Close
 	cancel     context.CancelFunc

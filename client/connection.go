@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/shard"
 )
 
 // connection is one TCP connection with a goroutine that reads and one that writes. Requests collect in a buffer while
@@ -359,12 +360,17 @@ func (c *connection) readReply(in *bufio.Reader) (wire.Frame, error) {
 // read hands replies to their callers and subscribers, and drops the replies to abandoned requests.
 func (c *connection) read() {
 	in := bufio.NewReaderSize(activityReader{c}, 64<<10)
+	var shards uint16
 	for {
 		f, err := c.readReply(in)
 		if err != nil {
 			c.fail(err)
 			return
 		}
+		if f.ID == 0 && f.Status == wire.Sharded {
+			shards = uint16(min(f.Index, shard.CountMax))
+		}
+		f.Shards = shards
 		c.mu.Lock()
 		request, isWaiting := c.mu.waiting[f.ID]
 		if !isWaiting {

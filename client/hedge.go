@@ -62,7 +62,7 @@ func (g *Group) hedged(ctx context.Context, a *attempts, p *peer) (wire.Frame, e
 		cancel(nil)
 	}
 	ended.Wait()
-	a.maybeApplied = a.maybeApplied || secondMayBeApplied && request.Kind == wire.Write
+	a.maybeApplied = a.maybeApplied || secondMayBeApplied && a.changesState()
 	if (err != nil || reply.Status != wire.OK) && backup.Kind == wire.Reply {
 		route.leave(p.address)
 		route.prefer(second)

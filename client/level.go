@@ -23,7 +23,7 @@ var (
 )
 
 // AtLeast returns a read level at which the serving node first waits until it has applied index. Pass the Result.Index
-// of a write to read that write from any node.
+// of a write to read that write from any node. Each shard has its own indexes.
 func AtLeast(index uint64) ReadLevel { return ReadLevel{wire.AtLeast, index} }
 
 // Stale returns a read level with bounded staleness. Any node can serve the read, and the response is at most maxAge
@@ -48,6 +48,8 @@ func (l leveled) Call(ctx context.Context, request statemachine.Request) ([]byte
 	if !request.IsRead {
 		return l.group.Call(ctx, request)
 	}
-	r, err := l.group.Read(ctx, request.Command, l.level)
+	a := l.group.attemptsOf(request)
+	a.request.Level, a.request.Bound = l.level.level, l.level.bound
+	r, err := l.group.do(ctx, a)
 	return r.Answer, err
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -16,9 +17,13 @@ import (
 //
 // Several writes of one session may be in flight; they are then applied in any order. A session expires after an hour
 // without use. When a group has thousands of sessions, the least recently used one may expire sooner.
+//
+// On a sharded cluster, a session of one shard's group accepts only the keys of that shard. A session of group 1 accepts every key,
+// and never expires: it uses the sessions that the client manages for each shard, even if Options.AtMostOnce is set. Closing it
+// rejects new writes, and lets those in flight finish.
 type Session struct {
 	group *Group
-	id    uint64
+	id    uint64 // 0 for a session of group 1 on a sharded cluster
 
 	mu struct {
 		sync.Mutex
@@ -39,6 +44,11 @@ const sessionWindow = 1024
 // OpenSession opens a session in the group.
 func (g *Group) OpenSession(ctx context.Context) (*Session, error) {
 	r, err := g.do(ctx, attempts{request: wire.Frame{Kind: wire.OpenSession}})
+	if errors.Is(err, errWrongShard) {
+		s := sessionWithID(g, 0)
+		s.markGone() // the cluster has nothing to close
+		return s, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -51,10 +61,14 @@ func newSession(g *Group, r Result) (*Session, error) {
 	if !ok {
 		return nil, fmt.Errorf("client: invalid session ID in response: % x", r.Answer)
 	}
+	return sessionWithID(g, id), nil
+}
+
+func sessionWithID(g *Group, id uint64) *Session {
 	s := &Session{group: g, id: id}
 	s.mu.acked, s.mu.finished = initialSequence(time.Now()), map[uint64]struct{}{}
 	s.mu.next = s.mu.acked + 1
-	return s, nil
+	return s
 }
 
 // initialSequence is the sequence before the first write of a session that is opened now. A cluster that has lost its
@@ -69,6 +83,10 @@ func initialSequence(now time.Time) uint64 { return uint64(now.UnixMicro()) }
 // The cluster deduplicates only the retries within one call of Do: calling Do again applies the command again. So give
 // ctx a deadline that outlasts an outage. Without a deadline, Do times out after Options.Timeout.
 func (s *Session) Do(ctx context.Context, command []byte) (Result, error) {
+	return s.write(ctx, statemachine.Request{Command: command})
+}
+
+func (s *Session) write(ctx context.Context, request statemachine.Request) (Result, error) {
 	ctx, cancel := s.group.withDeadline(ctx)
 	defer cancel()
 	sequence, err := s.acquireSequence(ctx)
@@ -76,8 +94,18 @@ func (s *Session) Do(ctx context.Context, command []byte) (Result, error) {
 		return Result{}, err
 	}
 	defer s.releaseSequence(sequence)
-	return s.group.do(ctx, attempts{session: s, request: wire.Frame{Kind: wire.Write,
-		Payload: command, Request: wire.Request{Session: s.id, Sequence: sequence}}})
+	return s.group.do(ctx, s.attemptsOf(request, sequence))
+}
+
+// attemptsOf returns the initial state of a write in the session.
+func (s *Session) attemptsOf(request statemachine.Request, sequence uint64) attempts {
+	if s.id == 0 {
+		a := s.group.attemptsOf(request)
+		a.once.wantsSession = true
+		return a
+	}
+	return attempts{session: s, request: wire.Frame{Kind: wire.Write, Payload: request.Command,
+		Request: wire.Request{Session: s.id, Sequence: sequence, Acked: s.acknowledged()}}}
 }
 
 // Close removes the session from the cluster. Writes in flight fail with [ErrSessionExpired], or with [ErrUnknown] if
@@ -185,6 +213,6 @@ func (s *Session) Call(ctx context.Context, request statemachine.Request) ([]byt
 	if request.IsRead {
 		return s.group.Call(ctx, request)
 	}
-	r, err := s.Do(ctx, request.Command)
+	r, err := s.write(ctx, request)
 	return r.Answer, err
 }

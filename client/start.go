@@ -11,7 +11,7 @@ import (
 )
 
 // Start sends a command without waiting for the response, so that one goroutine can have many commands in flight. Start
-// blocks only while connecting, while making one attempt to open a session, or while Options.Inflight requests to the
+// blocks only while connecting, while making one attempt to find the shard and open a session, or while Options.Inflight requests to the
 // node are already pending. The caller must call Wait, which retries the command as [Group.Call] would. Commands in
 // flight together may be applied in any order.
 func (g *Group) Start(ctx context.Context, request statemachine.Request) statemachine.Pending {
@@ -31,8 +31,7 @@ func (s *Session) Start(ctx context.Context, request statemachine.Request) state
 	if err != nil {
 		return &pending{err: err}
 	}
-	p := s.group.start(ctx, attempts{session: s, request: wire.Frame{Kind: wire.Write, Payload: request.Command,
-		Request: wire.Request{Session: s.id, Sequence: sequence, Acked: s.acknowledged()}}})
+	p := s.group.start(ctx, s.attemptsOf(request, sequence))
 	p.release = func() { s.releaseSequence(sequence) }
 	return p
 }
@@ -57,7 +56,7 @@ func (g *Group) start(ctx context.Context, a attempts) *pending {
 	ctx, cancel := g.withDeadline(ctx)
 	defer cancel()
 	var ok bool
-	if ok, p.err = g.joinSession(ctx, &p.attempts); !ok {
+	if ok, p.err = g.beginAttempt(ctx, &p.attempts); !ok {
 		return p
 	}
 	p.peer, p.err = g.client.peerAt(p.attempts.route.next())

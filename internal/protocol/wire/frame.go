@@ -80,6 +80,7 @@ type Frame struct {
 	Kind    Kind
 	Request        // of any kind but a reply
 	Status  Status // of a reply
+	Shards  uint16 // of a reply; not encoded: a client copies it from the ShardNotice of the connection
 	Index   uint64 // of a reply: the log index of the command, or what a read reflects
 	Leader  string // of a reply: where to ask next time
 	Payload []byte

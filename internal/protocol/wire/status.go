@@ -43,11 +43,13 @@ const (
 	Behind Status = 14
 	// FollowLimit: the node has no room for another followed read, or for its answer; ask another node.
 	FollowLimit Status = 15
+	// Sharded marks a ShardNotice, and is never the status of a request.
+	Sharded Status = 16
 )
 
 var statusNames = [...]string{"ok", "unknown", "not leader", "no leader", "overloaded", "too large",
 	"disk full", "closed", "failed", "refused", "no group", "session expired", "sequence too old",
-	"session full", "behind", "follow limit"}
+	"session full", "behind", "follow limit", "sharded"}
 
 func (s Status) String() string {
 	if int(s) < len(statusNames) {
