@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,13 +21,15 @@ var _ statemachine.Starter = (*Server)(nil)
 //
 //	hold, err := seats.Reserve.Call(ctx, s, seats.ReserveArgs{Seat: "1A", Who: "ann", For: time.Minute})
 //
+// On a sharded cluster, a request for group 1 runs on the shard that owns its key. This also applies to Start, Stream and Group.
+//
 // For a RESP request, created with client.Command, the response is RESP-encoded.
 //
 // Any node accepts any command. For errors other than the service's own, node.OutcomeOf reports whether the command may
 // have been applied, and node.AdviceOf reports whether and where to retry. If ctx has no deadline, the call times out after
 // limits.request_timeout.
 func (s *Server) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
-	return s.call(ctx, s.backend.DefaultGroup, request)
+	return s.call(ctx, backend.FirstGroup, request)
 }
 
 // Group returns a caller that sends commands to the given Raft group.
@@ -38,15 +41,21 @@ type groupCaller struct {
 }
 
 func (c groupCaller) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
-	g := c.server.backend.Group(c.id)
-	if g == nil {
-		return nil, refuse(errors.New(backend.NoGroup(c.id)))
-	}
-	return c.server.call(ctx, g, request)
+	return c.server.call(ctx, c.id, request)
 }
 
-func (s *Server) call(ctx context.Context, g *node.Group, r statemachine.Request) ([]byte, error) {
+// route admits a request for the group named, and returns the group that runs it.
+func (s *Server) route(named uint64, r statemachine.Request) (commands.Validated, *node.Group, error) {
 	a, err := s.admitRequest(r)
+	if err != nil {
+		return a, nil, err
+	}
+	g, err := s.backend.GroupFor(cmp.Or(r.Shard(), named), a.Spec, a.Command)
+	return a, g, refuse(err)
+}
+
+func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request) ([]byte, error) {
+	a, g, err := s.route(group, r)
 	if err != nil {
 		return nil, err
 	}
@@ -85,16 +94,16 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 	if ctx.Err() != nil {
 		return &pending{err: fmt.Errorf("%w: %w", node.ErrWithdrawn, context.Cause(ctx))}
 	}
-	a, err := s.admitRequest(r)
+	a, g, err := s.route(backend.FirstGroup, r)
 	if err == nil && !s.backend.DatabaseLayout.IsDecided() {
 		ctx, cancel := s.withDefaultTimeout(ctx)
 		defer cancel()
-		err = s.backend.AwaitDatabaseLayout(ctx, s.backend.DefaultGroup, a.Spec.Kind)
+		err = s.backend.AwaitDatabaseLayout(ctx, g, a.Spec.Kind)
 	}
 	if err != nil {
 		return &pending{err: err}
 	}
-	p := &pending{server: s, Validated: a, begun: time.Now(), call: backend.Start(s.backend.DefaultGroup, a.Command, a.Spec.Kind)}
+	p := &pending{server: s, group: g, Validated: a, begun: time.Now(), call: backend.Start(g, a.Command, a.Spec.Kind)}
 	p.cleanup = runtime.AddCleanup(p, node.Call.Discard, p.call)
 	return p
 }
@@ -103,6 +112,7 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 type pending struct {
 	commands.Validated
 	server  *Server
+	group   *node.Group
 	begun   time.Time
 	call    node.Call
 	cleanup runtime.Cleanup // discards the response if the caller never waits
@@ -120,13 +130,13 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	result, err := p.call.Wait(ctx)
 	if _, lost := errors.AsType[*node.NotLeaderError](err); lost || errors.Is(err, node.ErrOverloaded) {
 		// It is surely not applied, and Call would have tried again or waited for room.
-		result, err = backend.Ask(ctx, p.server.backend.DefaultGroup, p.Command, p.Spec.Kind)
+		result, err = backend.Ask(ctx, p.group, p.Command, p.Spec.Kind)
 	}
-	p.server.backend.Observe(p.server.backend.DefaultGroup, p.Spec, p.Spec.Kind, result.Answer, err, time.Since(p.begun))
+	p.server.backend.Observe(p.group, p.Spec, p.Spec.Kind, result.Answer, err, time.Since(p.begun))
 	if err != nil {
 		return nil, err
 	}
-	return p.ConvertResponse(p.server.unshared(p.server.backend.DefaultGroup, result.Answer)), nil
+	return p.ConvertResponse(p.server.unshared(p.group, result.Answer)), nil
 }
 
 // Node returns the underlying node, which provides events, status and membership changes. The server owns the node; do not

@@ -56,13 +56,9 @@ func (l *localStream) run(ctx context.Context, request statemachine.Request) err
 	if !request.IsRead {
 		return refuse(errors.New("ERR only a read can be watched"))
 	}
-	read, err := l.server.admitRequest(request)
+	read, g, err := l.server.route(l.id, request)
 	if err != nil {
 		return err
-	}
-	g := b.Group(l.id)
-	if g == nil {
-		return refuse(errors.New(backend.NoGroup(l.id)))
 	}
 	outbox := b.Follow.NewOutbox()
 	defer outbox.Close()

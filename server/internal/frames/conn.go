@@ -72,6 +72,8 @@ type connection struct {
 	proxyConn net.Conn
 	// hasDrainDeadline is true once drainingReader has set the read deadline for shutdown.
 	hasDrainDeadline bool
+	// hasAnnouncedShards is true once the shard notice has been queued.
+	hasAnnouncedShards bool
 
 	// These fields are shared between the goroutines.
 	waiters    sync.WaitGroup
@@ -215,6 +217,10 @@ func (c *connection) readFrame(limit int) (wire.Frame, error) {
 
 // startRequest checks a request, starts it and queues it. It returns wire.OK, or the status and text of a rejection.
 func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
+	isRouted := c.backend.ShardCount() > 0 && f.Group != wire.ProbeGroup
+	if isRouted {
+		c.announceShards()
+	}
 	if status, text := c.checkLogin(&f); status != wire.OK {
 		return status, text
 	}
@@ -225,6 +231,12 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 		return c.failure(node.ErrTooLarge, commands.Write)
 	case f.Kind == frameNoMemory:
 		return wire.Overloaded, socket.ErrNoMemory.Error()
+	}
+	var admitted commands.Validated
+	if isRouted {
+		if status, text := c.route(&f, &admitted); status != wire.OK {
+			return status, text
+		}
 	}
 	group := c.backend.Group(f.Group)
 	if group == nil {
@@ -241,37 +253,52 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 
 	switch f.Kind {
 	case wire.Write:
-		return c.startCommand(group, &f, commands.Write, queueWrites)
+		return c.startCommand(group, &f, admitted, commands.Write, queueWrites)
 	case wire.Read:
-		return c.startRead(group, &f)
+		return c.startRead(group, &f, admitted)
 	case wire.Watch:
-		return c.startWatch(group, &f)
+		return c.startWatch(group, &f, admitted)
 	default: // wire.OpenSession or wire.CloseSession
 		return c.startSessionChange(group, f)
 	}
 }
 
-// startCommand validates a write or a read, submits it to the node, and queues the pending call.
-func (c *connection) startCommand(group *node.Group, f *wire.Frame, kind commands.Kind, queue int) (wire.Status, string) {
-	call := pendingCall{id: f.ID, group: group, kind: kind, started: time.Now()}
+// admit validates a write, a read or a watch, and stores the command in a. It does nothing if route has already done so.
+func (c *connection) admit(f *wire.Frame, a *commands.Validated) (wire.Status, string) {
+	if a.Spec != nil {
+		return wire.OK, ""
+	}
+	kind := commands.Read
+	if f.Kind == wire.Write {
+		kind = commands.Write
+	}
 
 	// Shortly after startup, the peers may not have reported which commands they support. Reject a write instead of blocking
 	// the reader, which also responds to the client's liveness probes.
 	if kind == commands.Write && !c.backend.Node.PeerCommandsKnown() && c.backend.Commands.AreTyped() {
 		return wire.NoLeader, "CLUSTERDOWN this node has just started and is waiting for other members; not applied, try again"
 	}
+
+	// Validate checks that the command is well formed and that every member supports it. permit checks the user's role.
+	var err error
+	if *a, err = c.backend.Validate(f.Payload, kind, c.login.grant.User()); err == nil {
+		err = c.permit(kind, a.Spec.Name)
+	}
+	if err != nil {
+		return wire.Refused, err.Error()
+	}
+	return wire.OK, ""
+}
+
+// startCommand validates a write or a read, submits it to the node, and queues the pending call.
+func (c *connection) startCommand(group *node.Group, f *wire.Frame, a commands.Validated, kind commands.Kind, queue int) (wire.Status, string) {
+	call := pendingCall{id: f.ID, group: group, Validated: a, kind: kind, started: time.Now()}
 	err := c.backend.CheckDatabaseLayout(group, kind) // always nil unless the service has numbered Redis databases
 	if err != nil {
 		return c.failure(err, kind)
 	}
-
-	// Validate checks that the command is well formed and that every member supports it. permit checks the user's role.
-	call.Validated, err = c.backend.Validate(f.Payload, kind, c.login.grant.User())
-	if err == nil {
-		err = c.permit(kind, call.Spec.Name)
-	}
-	if err != nil {
-		return wire.Refused, err.Error()
+	if status, text := c.admit(f, &call.Validated); status != wire.OK {
+		return status, text
 	}
 
 	// Group.Go, GoSession and GoRead do not wait for the result. On a follower, the node forwards a write to the leader.
@@ -289,7 +316,7 @@ func (c *connection) startCommand(group *node.Group, f *wire.Frame, kind command
 }
 
 // startRead selects the queue for a read, and starts the read.
-func (c *connection) startRead(group *node.Group, f *wire.Frame) (wire.Status, string) {
+func (c *connection) startRead(group *node.Group, f *wire.Frame, a commands.Validated) (wire.Status, string) {
 	queue := queueReads + int(f.Level)
 	if isLocalRead(*f) {
 		if group.BlockedBySnapshot() {
@@ -299,7 +326,7 @@ func (c *connection) startRead(group *node.Group, f *wire.Frame) (wire.Status, s
 			queue = queueLocalReads
 		}
 	}
-	return c.startCommand(group, f, commands.Read, queue)
+	return c.startCommand(group, f, a, commands.Read, queue)
 }
 
 // needsLeader reports whether a request can only be served if the group has a leader.
@@ -325,7 +352,7 @@ const (
 func (c *connection) enqueue(group uint64, kind int, call pendingCall) {
 	key := queueKey{max(group, 1), kind}
 	queue := c.queues[key]
-	if queue == nil && len(c.queues) >= queuesMax {
+	if queue == nil && len(c.queues) >= queuesMax+queuesPerShard*c.backend.ShardCount() {
 		key.group = 0
 		queue = c.queues[key]
 	}
@@ -460,7 +487,7 @@ func (w *writer) write(b []byte) {
 
 // reject replies to a request that was not started.
 func (c *connection) reject(f *wire.Frame, status wire.Status, text string) {
-	if f.Group != wire.ProbeGroup {
+	if f.Group != wire.ProbeGroup && f.Group != wire.LookupGroup {
 		c.backend.Metrics.Refused.Inc()
 	}
 	c.replies <- outgoing{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Status: status, Payload: []byte(text)}}

@@ -33,13 +33,9 @@ type subscribers struct {
 }
 
 // startWatch admits a read and adds its subscriber. It returns wire.OK, or the status and text of a refusal.
-func (c *connection) startWatch(group *node.Group, f *wire.Frame) (wire.Status, string) {
-	read, err := c.backend.Validate(f.Payload, commands.Read, c.login.grant.User())
-	if err == nil {
-		err = c.permit(commands.Read, read.Spec.Name)
-	}
-	if err != nil {
-		return wire.Refused, err.Error()
+func (c *connection) startWatch(group *node.Group, f *wire.Frame, read commands.Validated) (wire.Status, string) {
+	if status, text := c.admit(f, &read); status != wire.OK {
+		return status, text
 	}
 	s := c.watches.Load()
 	if s == nil {

@@ -32,7 +32,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// groupHeader names the group that a request is for; without it, that is the first one.
+// groupHeader names the group that a request is for; without it, that is the first one, or the shard that owns the key.
 const groupHeader = "Connect-Group"
 
 // api has the handlers.
@@ -119,6 +119,16 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 			return
 		}
 		id, err := strconv.ParseUint(cmp.Or(r.Header.Get(groupHeader), "0"), 10, 64)
+		if err == nil {
+			if a.returnsArray(spec.Declaration) && id <= backend.FirstGroup && f.isPlain() {
+				a.executeOnAllShards(w, r, spec, command)
+				return
+			}
+			if id, err = a.backend.Route(id, spec, command); err != nil {
+				a.refuse(w, http.StatusBadRequest, err.Error())
+				return
+			}
+		}
 		g := a.backend.Group(id)
 		if err != nil || g == nil {
 			answerFailure(w, http.StatusNotFound, "NOGROUP", fmt.Sprintf("group %q does not run on this node; not applied",

@@ -70,14 +70,20 @@ func (a *api) security() (schemes object, alternatives []object) {
 // operation describes one method of a command.
 func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method string) object {
 	result := schemas.Output(d.Response())
-	parameters := []object{header(groupHeader, "The Raft group. The default is 1.", object{"type": "integer", "minimum": 0})}
+	parameters := []object{}
+	if a.backend.ShardCount() == 0 {
+		parameters = append(parameters, header(groupHeader, "The Raft group. The default is 1.", object{"type": "integer", "minimum": 0}))
+	}
 	responses := a.errorResponses(d.IsRead, method)
 	success := jsonContent("The result.", result)
 	failure := jsonContent("The command ran and returned an error. A nonzero result is in answer.",
 		errorSchema(object{"answer": result}))
 	responses["200"], responses["409"] = success, failure
 
-	if d.IsRead {
+	switch {
+	case a.returnsArray(d):
+		responses["200"] = jsonContent("The result of each shard. They are not a consistent snapshot.", object{"type": "array", "items": result})
+	case d.IsRead:
 		text := object{"type": "string"}
 		parameters = append(parameters,
 			header(afterHeader, "Wait until the result differs from the one with this "+idHeader+".", text),
@@ -91,7 +97,7 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 		success["content"].(object)[eventStreamType] = object{"schema": result}
 		success["headers"], failure["headers"] = headers, headers
 		responses["204"] = object{"description": "The result did not change within " + waitHeader + ".", "headers": headers}
-	} else {
+	default:
 		parameters = append(parameters, header("Idempotency-Key", "A repeated write with this key returns the first response.",
 			object{"type": "string", "pattern": "^[ -~]{1,255}$"}))
 	}

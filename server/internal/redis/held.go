@@ -133,7 +133,7 @@ func (c *connection) answerMixed(ctx context.Context, i int, o outcome) {
 			result, err := c.client.group.Read(ctx, part.command, node.Linearizable)
 			o = outcome{result.Answer, err}
 		}
-		c.appendReply(&replyForm{version: form.version, spec: part.spec}, part.spec.Kind, o)
+		c.appendReply(c.client.group, &replyForm{version: form.version, spec: part.spec}, part.spec.Kind, o)
 	}
 }
 

@@ -33,7 +33,8 @@ type pipeline struct {
 	isAdapted bool // reads was adapted to real answers
 	inBlocks  int  // reads inside the blocks among calls; a block counts as a write
 
-	readIndex uint64 // the highest index that a read among calls has returned
+	readIndex        uint64   // the highest index that a read among calls has returned
+	shardReadIndexes []uint64 // replaces readIndex on a sharded cluster; see readIndexOf
 
 	early map[int]outcome // outcomes that were awaited out of order, by index in calls
 }
@@ -47,6 +48,7 @@ type outcome struct {
 // pendingReply is a reply that waits for its turn: that of a call, or one that is finished already.
 type pendingReply struct {
 	call    node.Call
+	group   *node.Group
 	payload []byte
 	reply   []byte
 	form    replyForm
@@ -114,6 +116,10 @@ func (c *connection) dispatch(words [][]byte) {
 		c.refuse(err.Error())
 		return
 	}
+	if c.isSharded() {
+		c.startOnShard(spec, payload)
+		return
+	}
 	if spec.Waits {
 		c.answerWaiting(spec, payload)
 		return
@@ -178,9 +184,14 @@ func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) 
 	return p.arena[start:len(p.arena):len(p.arena)], nil
 }
 
-// start starts a command on the group. It first waits for the calls in flight if they are of the other kind, or fill
-// the window.
+// start starts a command on the selected group.
 func (c *connection) start(payload []byte, kind commands.Kind, form replyForm) {
+	c.startOn(c.client.group, payload, kind, form)
+}
+
+// startOn starts a command on a group. It first waits for the calls in flight if they are of the other kind, or fill
+// the window.
+func (c *connection) startOn(g *node.Group, payload []byte, kind commands.Kind, form replyForm) {
 	p := &c.pipeline
 	if len(p.calls) >= p.window(kind) || (p.kind != kind && len(p.calls) > 0) {
 		c.awaitReplies()
@@ -189,7 +200,7 @@ func (c *connection) start(payload []byte, kind commands.Kind, form replyForm) {
 		p.kind, p.started = kind, time.Now()
 	}
 	c.expect(payload, kind)
-	p.calls = append(p.calls, pendingReply{call: backend.Start(c.client.group, payload, kind), payload: payload, form: form})
+	p.calls = append(p.calls, pendingReply{call: backend.Start(g, payload, kind), group: g, payload: payload, form: form})
 }
 
 // window returns how many commands of a kind may be in flight.
@@ -247,21 +258,22 @@ func (c *connection) awaitReplies() {
 			blockBytes += len(o.answer)
 			c.answerMixed(ctx, i, o)
 		} else {
-			c.appendReply(&waiting.form, p.kind, o)
+			c.appendReply(waiting.group, &waiting.form, p.kind, o)
 		}
 		c.flushIfFull()
 	}
 	p.adapt(allBytes, blockBytes)
 	c.settle(ctx)
 	p.inBlocks, p.readIndex, p.early = 0, 0, nil
+	clear(p.shardReadIndexes)
 	clear(p.calls)
 	p.calls = p.calls[:0]
 }
 
 // appendReply counts a command and appends its reply.
-func (c *connection) appendReply(form *replyForm, kind commands.Kind, o outcome) {
+func (c *connection) appendReply(g *node.Group, form *replyForm, kind commands.Kind, o outcome) {
 	took := time.Since(c.pipeline.started)
-	c.backend.Observe(c.client.group, form.spec, kind, o.answer, o.err, took)
+	c.backend.Observe(g, form.spec, kind, o.answer, o.err, took)
 	if kind == commands.Read {
 		form.spec.IsQuick.Store(took <= slowRead)
 	}

@@ -16,7 +16,11 @@ func countReplicas(c *connection, dst []byte, words [][]byte) []byte {
 		return resp.AppendError(dst, "ERR value is not an integer or out of range")
 	}
 	timeout, err := strconv.ParseInt(string(words[2]), 10, 64)
-	switch replicas := int64(len(c.client.group.Membership().Voters) / 2); {
+	voters := c.backend.Config.Shards.Replicas
+	if !c.isSharded() {
+		voters = len(c.client.group.Membership().Voters)
+	}
+	switch replicas := int64(voters / 2); {
 	case err != nil:
 		return resp.AppendError(dst, "ERR timeout is not an integer or out of range")
 	case timeout < 0:

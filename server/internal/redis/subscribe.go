@@ -130,12 +130,17 @@ func (c *connection) parseChannel(name []byte) (*channel, error) {
 	case spec.Kind != commands.Read:
 		return nil, fmt.Errorf("ERR '%s' is a write: only a read can be watched", spec.Name)
 	}
-	ch := &channel{name: string(name), group: c.client.group, declaration: spec.Declaration}
+	ch := &channel{name: string(name), declaration: spec.Declaration}
+	if ch.query, err = c.admit(spec, words); err != nil {
+		return nil, err
+	}
+	if ch.group, err = c.groupFor(spec, ch.query); err != nil {
+		return nil, err
+	}
 	if old := c.subscriptions.find(ch.name); old != nil && old.group != ch.group {
 		return nil, fmt.Errorf("ERR this connection is already watching the read in group %d", old.group.ID())
 	}
-	ch.query, err = c.admit(spec, words)
-	return ch, err
+	return ch, nil
 }
 
 func (c *connection) addChannel(ch *channel) {

@@ -146,6 +146,9 @@ func (c *connection) controlTransaction(b *builtin, words [][]byte) {
 // parsePart makes a part of a transaction, or says why the command cannot be one.
 func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err error) {
 	if spec := c.backend.Commands.Find(words); spec != nil {
+		if c.isSharded() {
+			return q, errShardedTransaction
+		}
 		if spec.Change != nil {
 			return q, errors.New(notInside)
 		}
@@ -204,6 +207,9 @@ func (t *transaction) add(c *connection, part *blockPart) error {
 
 // watch records the current versions of keys. It reads them linearizably, so the client's next reads see nothing older.
 func watch(c *connection, dst []byte, words [][]byte) []byte {
+	if c.isSharded() {
+		return resp.AppendError(dst, errShardedTransaction.Error())
+	}
 	c.awaitReplies()
 	t, keys, group := &c.transaction, words[1:], c.client.group
 	if t.watched+len(keys) > watchedMax {

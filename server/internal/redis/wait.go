@@ -54,13 +54,14 @@ func (c *connection) wait(ctx context.Context, i int) outcome {
 	if _, lost := errors.AsType[*node.NotLeaderError](err); lost && isLast && p.kind == commands.Write && c.isConnected() {
 		// The leader changed and the command is surely not applied. Nothing was sent after it on this connection, so trying
 		// it again keeps the order.
-		result, err = c.proposeAgain(ctx, waiting.payload)
+		result, err = c.proposeAgain(ctx, waiting.group, waiting.payload)
 	}
 	if p.kind == commands.Read && err == nil {
-		if result.Index < p.readIndex { // the node has repeated an earlier read, and this one must not show an older state
-			result, err = c.client.group.Read(ctx, waiting.payload, node.AtLeast(p.readIndex))
+		readIndex := c.readIndexOf(waiting.group)
+		if result.Index < *readIndex { // the node has repeated an earlier read, and this one must not show an older state
+			result, err = waiting.group.Read(ctx, waiting.payload, node.AtLeast(*readIndex))
 		}
-		p.readIndex = max(p.readIndex, result.Index)
+		*readIndex = max(*readIndex, result.Index)
 	}
 	c.isLate = c.isLate || err != nil && ctx.Err() != nil // ctx may also have ended while a slow client read the earlier replies
 	c.noteAnswer(waiting.payload, p.kind, result, err)
@@ -68,7 +69,7 @@ func (c *connection) wait(ctx context.Context, i int) outcome {
 }
 
 // proposeAgain proposes a command again, and gives up when the client leaves.
-func (c *connection) proposeAgain(ctx context.Context, command []byte) (node.Result, error) {
+func (c *connection) proposeAgain(ctx context.Context, g *node.Group, command []byte) (node.Result, error) {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	go func() {
@@ -83,7 +84,7 @@ func (c *connection) proposeAgain(ctx context.Context, command []byte) (node.Res
 			}
 		}
 	}()
-	return c.client.group.Propose(ctx, command)
+	return g.Propose(ctx, command)
 }
 
 // isConnected reports whether the client's side is still open, as far as the operating system tells.
