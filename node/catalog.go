@@ -399,6 +399,9 @@ func (n *Node) catalogGroup(id uint64) (*Group, error) {
 	if id <= apply.FirstGroup || id > apply.GroupIDMax {
 		return nil, fmt.Errorf("node: group %d: %w", id, ErrGroupID)
 	}
+	if n.options.Shards.Count > 0 {
+		return nil, fmt.Errorf("%w: groups cannot be created or removed in a sharded cluster", ErrInvalidChange)
+	}
 	return n.firstGroup()
 }
 

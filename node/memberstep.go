@@ -49,6 +49,9 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 	if !g.drive.IsLeader() {
 		return drive.ErrNotLeader
 	}
+	if err := g.checkShardedChange(idsOf(r.Members)); err != nil {
+		return err
+	}
 	conf := &pb.ConfChangeV2{}
 	members := make([]apply.Member, 0, len(r.Members))
 	for _, m := range r.Members {

@@ -118,6 +118,9 @@ func newAddressUpdater(n *Node) *addressUpdater {
 // check is called when a group has caught up, and when another node has cleared the addresses of this one. Any other later
 // change is the caller's intention: the node may be about to move there.
 func (m *addressUpdater) check(g *Group) {
+	if m.node.drive.IsShard(g.id) {
+		return // shards use the addresses in group 1
+	}
 	if _, differs := m.node.ownUpdate(g.drive.Applier.Membership()); differs {
 		m.add(g)
 		signal(m.wake)

@@ -36,7 +36,7 @@ func (g *Group) ChangeMembership(ctx context.Context, c Change, progress func(Ch
 	error) {
 	o := &operation{group: g, asked: c, report: progress, seen: map[uint64]bool{}, runs: map[uint64]uint64{},
 		close: map[uint64]time.Time{}}
-	err := c.check()
+	err := cmp.Or(c.check(), g.checkShardedChange(idsOf(c.Add)))
 	if err == nil {
 		err = o.invite(ctx)
 	}

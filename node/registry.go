@@ -54,6 +54,9 @@ func (r *registry) update(group uint64, d *apply.Membership) (removed []uint64) 
 	defer r.mu.Unlock()
 	lowest := r.mu.Lowest
 	removed = r.mu.Update(group, d)
+	if r.node.drive.IsShard(group) {
+		return removed // group 1 lists all peers
+	}
 	if r.mu.Lowest != lowest {
 		r.mu.heard, r.mu.heardVersion = nil, 0 // versions of different groups cannot be compared
 	}

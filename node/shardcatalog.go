@@ -4,8 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/shard"
 )
 
 // ShardCatalog returns this node's possibly stale copy of the catalog. It is never nil.
@@ -30,4 +34,47 @@ func (n *Node) Decommission(ctx context.Context, member uint64, on bool) error {
 		return fmt.Errorf("%w: %w (replicas = %d); add a member first", ErrInvalidChange, err, n.options.Shards.Replicas)
 	}
 	return err
+}
+
+// ShardsReady is the readiness check of a node in a sharded cluster. It is like [Group.Ready] for group 1, but tolerates the loss of
+// that group's quorum while a shard has a leader. It also returns the shards in which this node votes; the caller must check those.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+func (n *Node) ShardsReady() (votesIn []uint64, err error) {
+	first, err := n.firstGroup()
+	if err != nil {
+		return nil, err
+	}
+	err = first.Ready() // first, so that a ready node's catalog has the shards
+	shards, hasLeader := n.ShardMap(), false
+	for _, created := range n.ShardCatalog().Groups() {
+		s, isKnown := shards.Shard(created.ID)
+		isStarting := !isKnown && slices.Contains(created.InitialMembers, apply.InitialMember{ID: n.id()})
+		if isStarting || slices.Contains(s.Voters, n.id()) {
+			votesIn = append(votesIn, created.ID)
+		}
+		hasLeader = hasLeader || s.Leader != 0
+	}
+	if errors.Is(err, ErrNoLeader) && hasLeader && !first.drive.NodeRemoved() {
+		err = n.drive.CatalogError()
+	}
+	return votesIn, err
+}
+
+// checkShardedChange returns an error if a membership change is not allowed in a sharded cluster. ids are the member or replica IDs
+// that the change adds.
+func (g *Group) checkShardedChange(ids []uint64) error {
+	if g.node.options.Shards.Count == 0 {
+		return nil
+	}
+	if g.id != apply.FirstGroup {
+		return fmt.Errorf("%w: group %d is a shard, whose replicas are placed automatically; change the members of group 1 instead",
+			ErrInvalidChange, g.id)
+	}
+	members := replicaid.Members(slices.Concat(ids, drive.AllIDs(g.drive.Applier.Membership().ConfState)))
+	slices.Sort(members)
+	if len(slices.Compact(members)) > shard.NodesMax {
+		return fmt.Errorf("%w: a sharded cluster can have at most %d members", ErrInvalidChange, shard.NodesMax)
+	}
+	return nil
 }

@@ -101,6 +101,11 @@ func (r *Rejoin) bootstrapObstacle() string {
 	for _, c := range r.configured {
 		switch {
 		case c.status != nil && c.status.IsEmpty:
+			own, other := describeShards(n.Shards.Count, n.Shards.Replicas), describeShards(c.status.Shards, c.status.Replicas)
+			if own != other && slices.Contains(n.Initial, c.member) {
+				return fmt.Sprintf("this node's cluster file has %s, but that of node %d has %s; correct the wrong file and restart its node",
+					own, c.member, other)
+			}
 		case c.status != nil:
 			notEmpty = append(notEmpty, c.member)
 		case slices.Contains(n.Initial, c.member):

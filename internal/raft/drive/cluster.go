@@ -32,6 +32,9 @@ type NodeStatus struct {
 	ReceiverIsMember bool `json:"lists,omitempty"`
 	// HasEntries is true if the node's cluster has had an election, and so may have acknowledged writes.
 	HasEntries bool `json:"entries,omitempty"`
+	// Shards and Replicas are the node's configured values. All initial members must agree on them before the bootstrap.
+	Shards   int `json:"shards,omitempty"`
+	Replicas int `json:"replicas,omitempty"`
 	// mayHaveEntries is true if the node runs an earlier release, and its handshake does not show whether its log is empty.
 	mayHaveEntries bool
 }
@@ -44,7 +47,7 @@ func (n *Node) Status(peer uint64, isAdding bool) []byte {
 	isPeer := func(id uint64) bool { return replicaid.Same(id, peer) }
 	s := NodeStatus{Bootstrapped: n.AdvertisedIdentity().Created, IsEmpty: n.isConfirmedEmpty(), IsRetired: n.Retirement() != nil,
 		Proposal: n.Condition().proposal, ReceiverIsMember: isAdding || slices.ContainsFunc(n.Process.Members(), isPeer),
-		HasEntries: isPastBootstrapTerm(n.WAL())}
+		HasEntries: isPastBootstrapTerm(n.WAL()), Shards: n.Shards.Count, Replicas: n.Shards.Replicas}
 	b, _ := json.Marshal(s) // cannot fail for these types
 	return b
 }

@@ -11,6 +11,8 @@ import (
 
 // PeerFilter decides which peers of the same cluster may connect, from the memberships of all groups. It is not safe for concurrent
 // use. Raft's safety does not depend on refusing removed members: it counts only the votes and acknowledgements of members.
+//
+// Shards do not count. Group 1 lists every node, and the membership of a replica that awaits eviction can be arbitrarily old.
 type PeerFilter struct {
 	node   *Node
 	groups map[uint64]*apply.Membership
@@ -33,6 +35,9 @@ func (a *PeerFilter) Update(group uint64, d *apply.Membership) (removed []uint64
 		before = AllIDs(old.ConfState)
 	}
 	a.groups[group] = d
+	if a.node.IsShard(group) {
+		return slices.DeleteFunc(before, func(id uint64) bool { return IsMember(d.ConfState, id) })
+	}
 	if a.Lowest == 0 || group < a.Lowest {
 		a.Lowest = group
 	}
@@ -55,6 +60,10 @@ func (a *PeerFilter) Update(group uint64, d *apply.Membership) (removed []uint64
 
 // Forget drops a group that has stopped. Its members do not count as removed.
 func (a *PeerFilter) Forget(group uint64) {
+	if a.node.IsShard(group) {
+		delete(a.groups, group)
+		return
+	}
 	for _, id := range a.Update(group, &apply.Membership{}) {
 		delete(a.removedAt, id)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/shard"
 )
 
 // A new replica replaces the previous replicas of its member by asking each group's leader for ordinary configuration changes.
@@ -16,6 +17,8 @@ import (
 // is reachable.
 //
 // The progress in a group is derived from the group's membership alone, so it needs no storage and survives a crash.
+//
+// In a sharded cluster, a replica rejoins only group 1. The planner then replaces its predecessors in the shards.
 
 // groupState is this replica's stage of the rejoin in one group.
 type groupState int
@@ -102,7 +105,7 @@ func (r *Rejoin) inspectGroups() {
 	peers := slices.Sorted(slices.Values(n.Network.Peers()))
 	r.groups.isListedInAnyGroup = false
 	n.Process.Each(func(g *Group) {
-		if !g.Started.Load() || g.Failure() != nil {
+		if !g.Started.Load() || g.Failure() != nil || n.IsShard(g.ID) {
 			return
 		}
 		if !g.NodeRemoved() && IsMember(g.Applier.Membership().ConfState, n.ID()) {
@@ -314,6 +317,11 @@ func (r *Rejoin) isReplaced() bool {
 			isOut[g.ID] = stateIn(applied.ConfState, n.ID()) == joining
 		}
 	})
+	// The map also covers evicted shards. It is only a hint, but the quorum check verifies every shard that still has data here.
+	for _, id := range shard.Groups(n.Shards.Count) {
+		s, _ := n.ShardMap().Shard(id)
+		isOut[id] = !s.Lists(n.ID())
+	}
 	log := n.WAL() // includes groups that the application has not started yet
 	return !slices.ContainsFunc(log.Groups(), func(id uint64) bool { return !isOut[id] && log.Group(id).LastIndex() > 0 })
 }
@@ -321,7 +329,7 @@ func (r *Rejoin) isReplaced() bool {
 // RejoinError describes what a rejoining replica is waiting for in this group. It returns nil if the replica is not rejoining.
 func (g *Group) RejoinError() error {
 	n, members, p := g.Node, g.Applier.Membership().ConfState, g.progress.Load()
-	if !replicaid.JoinedAfterBootstrap(n.ID()) || g.NodeRemoved() {
+	if !replicaid.JoinedAfterBootstrap(n.ID()) || g.NodeRemoved() || n.IsShard(g.ID) {
 		return nil
 	}
 	// The rejoin is complete only after the joint configuration: until then the predecessor counts as an unreachable voter.

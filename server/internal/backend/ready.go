@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 )
@@ -50,6 +51,9 @@ func (b *Backend) Ready(only uint64) error {
 	if err := b.Node.LogDeleted(); err != nil {
 		return err
 	}
+	if count := b.Config.Shards.Count; count > 0 && (only == 0 || shard.IsGroup(only, count)) {
+		return b.shardsReady(only)
+	}
 	if only != 0 {
 		g := b.Node.Group(only)
 		if g == nil {
@@ -64,6 +68,31 @@ func (b *Backend) Ready(only uint64) error {
 		return err
 	}
 	return b.checkOtherGroups()
+}
+
+// shardsReady implements Ready for a sharded cluster. The node can forward calls to any shard. It nevertheless waits for its voting
+// replicas, so that a rolling restart does not take two voters of a shard out of service.
+func (b *Backend) shardsReady(only uint64) error {
+	votesIn, err := b.Node.ShardsReady()
+	if err != nil {
+		return err
+	}
+	for _, id := range votesIn {
+		if only != 0 && only != id {
+			continue
+		}
+		g := b.Node.Group(id)
+		if g == nil {
+			return b.notStarted(id)
+		}
+		if err := g.Ready(); err != nil && !isExternal(err) {
+			return err
+		}
+	}
+	if only != 0 && b.Group(only).Leader() == 0 {
+		return fmt.Errorf("group %d: %w", only, node.ErrNoLeader)
+	}
+	return nil
 }
 
 func (b *Backend) groupReady(g *node.Group) error {
