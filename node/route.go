@@ -3,6 +3,7 @@ package node
 import (
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/transport"
 )
 
 // Route returns the Group that takes clients' requests for a group ID. For a shard this is its router, which works whether or not
@@ -44,6 +45,22 @@ func newRouters(n *Node) (routers []*Group) {
 		routers = append(routers, g)
 	}
 	return routers
+}
+
+// kindWatch carries proxied watches. Package server/internal/follow defines the payload.
+const kindWatch transport.Kind = 21
+
+func (n *Node) sendWatchFrame(to, group uint64, payload []byte) error {
+	return n.transport.Send(to, group, kindWatch, payload)
+}
+
+func (n *Node) handleWatchFrame(from, group uint64, payload []byte) error {
+	if exchange := n.options.Questions; exchange != nil && n.drive.IsShard(group) {
+		if ok := exchange.HandleWatchFrame(from, group, payload); ok {
+			return nil
+		}
+	}
+	return drive.ErrFrame
 }
 
 // checkShardCall implements drive.Group.CheckShardCall.

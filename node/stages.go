@@ -203,6 +203,8 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 		err = n.drive.HandleReply(from, payload)
 	case kindControl, kindControlResponse:
 		err = n.control.handle(from, group, kind, payload)
+	case kindWatch:
+		err = n.handleWatchFrame(from, group, payload)
 	case kindQuestionResponse:
 		err = n.control.handleQuestionResponse(from, payload)
 	case drive.KindFetch, drive.KindEntries, drive.KindTermRequest, drive.KindTerm, drive.KindSnapshotRequest:

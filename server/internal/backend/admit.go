@@ -80,7 +80,9 @@ func (b *Backend) CheckSupported(spec *commands.Spec, command []byte) error {
 			return err
 		}
 	}
-	if spec.Kind == commands.Read {
+	// In a sharded cluster another node may run the read. A read never waits for the peers to report their commands.
+	checksReads := b.Config.Shards.Count > 0 && b.Node.PeerCommandsKnown()
+	if spec.Kind == commands.Read && !checksReads {
 		return nil
 	}
 	return b.CheckSupportedInLog(spec, command)

@@ -19,6 +19,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/raft/question"
 	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/inflight"
 	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/node"
@@ -106,7 +107,10 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 		ElectionTimeout: b.ElectionTimeout(),
 		IsVolatile:      table.IsVolatile,
 		Generation:      func() string { return b.Node.Generation() },
+		Router:          b.router,
+		Peers:           &b.Questions,
 	})
+	b.Questions.HandleWatchFrame = b.Follow.HandleFrame
 	b.Announced = announce.New(cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes))
 	b.Questions.Answer = b.Announced.Answer
 	b.Metrics.AddSubscribers(b.Subscribers)
@@ -125,6 +129,14 @@ func (b *Backend) Group(id uint64) *node.Group {
 		return b.DefaultGroup
 	}
 	return b.Node.Route(id)
+}
+
+// router implements follow.Options.Router. A peer's frame may arrive before the node is set.
+func (b *Backend) router(id uint64) *node.Group {
+	if n := b.EarlyNode(); n != nil && shard.IsGroup(id, b.Config.Shards.Count) {
+		return n.Route(id)
+	}
+	return nil
 }
 
 // MayStart reports whether a group that does not run on this node may be about to: the catalog has it, or may be out of date.

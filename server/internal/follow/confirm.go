@@ -35,9 +35,13 @@ func (f *feed) confirm() {
 		// A process that was paused asks once more before it gives up.
 		err := f.catchUp(max(time.Until(last.Add(patienceTimeouts*timeout)), timeout), !isFirst)
 		h.mu.Lock()
-		if err != nil {
+		switch {
+		case f.hasMoved():
+			f.replaceLocked()
+		case err != nil:
 			f.endLocked(err)
-		} else {
+		default:
+			f.confirmedAt = time.Now()
 			f.generation = h.options.Generation()
 			f.confirmed = append(f.confirmed, joiners...)
 			f.isConfirmed = f.isConfirmed || isPeriodic

@@ -22,6 +22,9 @@ type feed struct {
 	wake   chan struct{} // for run
 	joined chan struct{} // for confirm
 	news   news
+	// router is nil unless the group is a shard. upstream is set if the feed has no local replica; see proxy.go.
+	router   *node.Group
+	upstream *stream
 
 	// Guarded by the lock of the hub:
 	reads         map[string]*read // by query
@@ -30,7 +33,10 @@ type feed struct {
 	isConfirmed   bool             // a periodic confirmation has come since the last round began
 	confirmations int64            // how many rounds have followed one
 	generation    string
-	holds         uint64 // every answer holds at this index, unless its read has run at a later one
+	holds         uint64    // every answer holds at this index, unless its read has run at a later one
+	confirmedAt   time.Time // of the last confirmation, or of the first subscription
+	canceled      []uint64  // the tags that the proxy has yet to cancel
+	isBroken      bool      // upstream has failed
 
 	// Owned by run:
 	round  round
@@ -76,7 +82,7 @@ func (f *feed) serveConfirmed() {
 	var reads []*read
 	joinersOf := map[*read][]*subscriber{}
 	for _, s := range joiners {
-		if r := s.read; r != nil {
+		if r := s.read; r != nil && r.feed == f {
 			if joinersOf[r] == nil {
 				reads = append(reads, r)
 			}
@@ -90,12 +96,7 @@ func (f *feed) serveConfirmed() {
 		f.runBatch(batch, level)
 		h.mu.Lock()
 		for _, r := range batch {
-			for _, s := range joinersOf[r] {
-				if s.read != nil {
-					s.isServed = true
-					s.markLocked(true)
-				}
-			}
+			r.serveLocked(joinersOf[r])
 		}
 		h.mu.Unlock()
 	}
@@ -234,6 +235,9 @@ func (f *feed) runBatch(batch []*read, level uint64) (work time.Duration) {
 	}
 	f.hub.mu.Lock()
 	defer f.hub.mu.Unlock()
+	if f.hasMoved() { // the errors of a replica that has left must not end subscribers
+		f.replaceLocked()
+	}
 	for i, r := range batch {
 		work += sendTime * time.Duration(r.publishLocked(results[i], errs[i]))
 	}

@@ -9,7 +9,8 @@
 // date (confirm.go). A subscriber has neither a goroutine nor a queue. It is only marked in its outbox, and gets the newest answer when
 // the connection has room. So a client that does not read holds no old answers here.
 //
-// The reads are ordinary reads of package node, which knows nothing of subscribers.
+// The reads are ordinary reads of package node, which knows nothing of subscribers. A node without a current replica of a shard
+// gets the answers from the hub of the shard's leader instead (proxy.go, source.go).
 package follow
 
 import (
@@ -20,6 +21,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/question"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -33,6 +35,9 @@ type Options struct {
 	IsVolatile func(query []byte) bool
 	// Generation returns the generation of the node. It is called only for a group that has a leader.
 	Generation func() string
+	// Router returns the router of a shard, or nil for any other group. Peers carries the frames of proxied watches.
+	Router func(group uint64) *node.Group
+	Peers  *question.Exchange
 }
 
 // Hub has the subscribers of one server.
@@ -47,6 +52,7 @@ type Hub struct {
 		sync.Mutex
 		Stats
 		isClosed bool
+		sources  map[sourceKey]*source
 		lastRead uint64 // the id of the newest read
 		work     budget // of the time that all feeds take together
 	}
@@ -74,7 +80,11 @@ const (
 
 // New makes a hub without subscribers. It serves the groups whose machines come from [Hub.Watch].
 func New(o Options) *Hub {
+	if o.Router == nil {
+		o.Router = func(uint64) *node.Group { return nil }
+	}
 	h := &Hub{options: o}
+	h.mu.sources = map[sourceKey]*source{}
 	h.feeds.Store(&map[uint64]*feed{})
 	return h
 }
@@ -93,6 +103,9 @@ func (h *Hub) Limits() (subscribers int, bytes int64) { return h.options.Subscri
 func (h *Hub) Close() {
 	h.mu.Lock()
 	h.mu.isClosed = true
+	for _, s := range h.mu.sources {
+		s.cancel()
+	}
 	for _, f := range *h.feeds.Load() {
 		f.endLocked(node.ErrClosed)
 	}
@@ -126,9 +139,18 @@ func (h *Hub) startFeedLocked(g *node.Group) *feed {
 	f := &feed{hub: h, group: g, wake: make(chan struct{}, 1), joined: make(chan struct{}, 1), reads: map[string]*read{}}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	f.news.byID = map[uint64]*read{}
+	f.confirmedAt = time.Now()
+	if router := h.options.Router(g.ID()); router != nil {
+		f.bindLocked(router)
+		h.ended.Go(f.monitor)
+	}
 	feeds := maps.Clone(*h.feeds.Load())
 	feeds[g.ID()] = f
 	h.feeds.Store(&feeds)
+	if f.upstream != nil {
+		h.ended.Go(f.runProxy)
+		return f
+	}
 	h.ended.Go(f.run)
 	h.ended.Go(f.confirm)
 	return f

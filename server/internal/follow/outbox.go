@@ -75,31 +75,36 @@ func (o *Outbox) Subscribe(to Subscription) error {
 	case isOverdue: // other nodes may have a leader, and the client should not wait here
 		return fmt.Errorf("%w: this node has been without a leader for too long", node.ErrNoLeader)
 	}
-	var r *read
-	f, bytes := h.feedOf(to.Group.ID()), subscriberBytes+to.Bytes
-	if f != nil {
-		r = f.reads[string(to.Query)]
-	}
-	if r == nil {
+	bytes := subscriberBytes + to.Bytes
+	if f := h.feedOf(to.Group.ID()); f == nil || f.reads[string(to.Query)] == nil {
 		bytes += bytesOfRead(to.Query)
 	}
 	if err := h.admitLocked(bytes); err != nil {
 		return err
 	}
-	if f == nil {
-		f = h.startFeedLocked(to.Group)
-	}
-	if r == nil {
-		r = f.addReadLocked(to.Query)
-	}
-	s := &subscriber{outbox: o, tag: to.Tag, read: r, place: len(r.subscribers), confirms: to.Confirms,
-		bytes: subscriberBytes + to.Bytes}
-	r.subscribers, o.subscribers[s.tag] = append(r.subscribers, s), s
+	s := &subscriber{outbox: o, tag: to.Tag, confirms: to.Confirms, bytes: subscriberBytes + to.Bytes}
+	o.subscribers[s.tag] = s
 	h.mu.Subscribers++
 	h.mu.Bytes += s.bytes
+	s.joinLocked(to.Group, to.Query)
+	return nil
+}
+
+// joinLocked adds the subscriber to a read, and requests its first answer. It creates the feed and the read if necessary.
+func (s *subscriber) joinLocked(g *node.Group, query []byte) {
+	h := s.outbox.hub
+	f := h.feedOf(g.ID())
+	if f == nil {
+		f = h.startFeedLocked(g)
+	}
+	r := f.reads[string(query)]
+	if r == nil {
+		r = f.addReadLocked(query)
+	}
+	s.read, s.place = r, len(r.subscribers)
+	r.subscribers = append(r.subscribers, s)
 	s.joining = f.joining.PushBack(s)
 	signal(f.joined)
-	return nil
 }
 
 // Cancel removes a subscriber, if there is one with the tag. Next returns no more messages of it.

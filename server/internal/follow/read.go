@@ -3,6 +3,7 @@ package follow
 import (
 	"bytes"
 	"sync/atomic"
+	"time"
 
 	"github.com/connectraft/connect/internal/typed/footprint"
 	"github.com/connectraft/connect/node"
@@ -24,6 +25,8 @@ type read struct {
 	answer      *Answer       // nil until it has run
 	index       uint64        // of its last run
 	counted     int64         // the bytes of its answer and its footprint in Stats.Bytes
+	tag         uint64        // of a proxy's subscription for this read, or 0
+	notifiedAt  time.Time     // when a proxy last marked its subscribers
 
 	isDue bool // it is in feed.due; owned by feed.run
 }
@@ -54,6 +57,7 @@ func (f *feed) addReadLocked(query []byte) *read {
 func (r *read) dropLocked() {
 	f, h := r.feed, r.feed.hub
 	r.footprint.Drop()
+	r.unsubscribeLocked()
 	delete(f.reads, string(r.query))
 	f.news.Lock()
 	delete(f.news.byID, r.id)
@@ -70,6 +74,16 @@ func (r *read) dropLocked() {
 func (r *read) endLocked(err error) {
 	for len(r.subscribers) > 0 {
 		r.subscribers[len(r.subscribers)-1].endLocked(err)
+	}
+}
+
+// serveLocked gives the current answer to new subscribers, unless they have left the read.
+func (r *read) serveLocked(joiners []*subscriber) {
+	for _, s := range joiners {
+		if s.read == r {
+			s.isServed = true
+			s.markLocked(true)
+		}
 	}
 }
 
