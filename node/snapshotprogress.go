@@ -33,25 +33,25 @@ type snapshotsInFlight struct {
 	all []*snapshotProgress // in the order in which they have begun
 }
 
-// snapshotProgress counts the bytes of a snapshot in flight, and aborts it when its group is removed. Otherwise a large
-// snapshot would keep the file and the state machine of a removed group for a long time.
+// snapshotProgress counts the bytes of a snapshot in flight, and aborts it when its group is halted. Otherwise a large
+// snapshot would keep the file and the state machine of that group for a long time.
 type snapshotProgress struct {
 	SnapshotTransfer
-	done    atomic.Int64
-	removed *atomic.Bool // of the group
+	done   atomic.Int64
+	halted *atomic.Bool // of the group
 }
 
-// check returns an error if the group was removed.
+// check returns an error if the group was removed, or the replica is being evicted.
 func (m *snapshotProgress) check() error {
-	if m.removed.Load() {
+	if m.halted.Load() {
 		return ErrGroupRemoved
 	}
 	return nil
 }
 
-// begin lists a snapshot until end is called. removed tells whether the group was removed.
-func (t *snapshotsInFlight) begin(one SnapshotTransfer, removed *atomic.Bool) (m *snapshotProgress, end func()) {
-	m = &snapshotProgress{SnapshotTransfer: one, removed: removed}
+// begin lists a snapshot until end is called. halted is the group's Halted flag.
+func (t *snapshotsInFlight) begin(one SnapshotTransfer, halted *atomic.Bool) (m *snapshotProgress, end func()) {
+	m = &snapshotProgress{SnapshotTransfer: one, halted: halted}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.all = append(t.all, m)

@@ -327,6 +327,9 @@ func (g *Group) startupError() error {
 	if n := g.node.drive; n.AdvertisedIdentity().Cluster.UUID == "" {
 		return fmt.Errorf("the data directory is empty, waiting for the bootstrap (%s)", cmp.Or(n.Condition().WaitReason, "probing the other nodes"))
 	}
+	if g.node.drive.HasTombstone(g.id) {
+		return errors.New("the shard is moving back to this node, waiting for a snapshot")
+	}
 	r := g.drive.DeferredStart.Load()
 	if r != nil && r.WantedIndex() != 0 {
 		return fmt.Errorf("the log starts at index %d and its snapshots are lost, asking the other "+

@@ -63,6 +63,8 @@ func edges() []edge {
 		{"internal/raft/drive", "internal/raft/clusterid", "it agrees on the UUID, and compares it"},
 		{"internal/raft/drive", "internal/raft/generation", "a data directory has a generation"},
 		{"transport", "internal/raft/clusterid", "a refusal says how two clusters differ"},
+		{"internal/operate/stored", "internal/raft/clusterid", "evicted shards are not checked"},
+		{"internal/operate/replay", "internal/raft/clusterid", "an evicted shard cannot be replayed"},
 		{"internal/operate/overview", "internal/raft/clusterid", "earlier releases have derived UUIDs"},
 		{"internal/operate/overview", "internal/raft/generation", "a later generation supersedes an earlier one"},
 		{"internal/operate/recovery", "internal/raft/clusterid", "directories of two clusters are not mixed"},

@@ -14,6 +14,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
@@ -50,6 +51,10 @@ func Run(o Options) (*State, error) {
 	logDir := filepath.Join(o.Dir, "wal")
 	if _, err := os.Stat(logDir); err != nil {
 		return nil, fmt.Errorf("%s is not a data directory: no write-ahead log found: %w", o.Dir, err)
+	}
+	metadata, _, _ := wal.ReadMetadata(wal.InspectOptions{Dir: logDir}) // View reports an unreadable log
+	if clusterid.HasTombstone(metadata, o.Group) {
+		return nil, fmt.Errorf("group %d was evicted from %s; replay it on a node that stores this shard", o.Group, o.Dir)
 	}
 	var s *State
 	err := wal.View(wal.InspectOptions{FS: vfs.OS{}, Dir: logDir}, o.Group, func(g *wal.Group) error {

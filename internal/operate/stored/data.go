@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/block"
@@ -26,10 +27,12 @@ type Data struct {
 	ActiveVersions map[uint64]int
 }
 
+// groups returns the groups with data. It omits evicted shards, whose remaining entries are never applied.
 func (d Data) groups() []uint64 {
 	ids := slices.Concat(d.Log.Groups(), d.Snapshots.Groups())
 	slices.Sort(ids)
-	return slices.Compact(ids)
+	metadata, _ := d.Log.Metadata()
+	return slices.DeleteFunc(slices.Compact(ids), func(id uint64) bool { return clusterid.HasTombstone(metadata, id) })
 }
 
 func (d Data) lastIndexes() map[uint64]uint64 {

@@ -92,6 +92,13 @@ func (r Record) Encode() []byte {
 	return b
 }
 
+// HasTombstone reports whether WAL metadata marks a group as evicted. It returns false for malformed metadata.
+func HasTombstone(metadata []byte, group uint64) bool {
+	r, _ := Decode(metadata, "")
+	_, ok := r.Tombstones[group]
+	return ok
+}
+
 // Decode parses WAL metadata. g is the generation of the data directory.
 func Decode(metadata []byte, g generation.ID) (Record, error) {
 	var r Record
