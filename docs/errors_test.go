@@ -29,7 +29,8 @@ func TestThePageHasEveryClientError(t *testing.T) {
 	page := string(text)
 
 	// The server writes an error as a string that begins with its code. Routes of HTTP look the same.
-	sent := captured(`"([A-Z]{3,}) [A-Za-z%']`, productSources(t, "../server")...)
+	sent := captured(`"([A-Z]{3,}) [A-Za-z%']`, slices.Concat(productSources(t, "../server"), productSources(t, "../internal/shard"),
+		productSources(t, "../internal/typed"))...)
 	sent = slices.DeleteFunc(sent, func(word string) bool { return slices.Contains([]string{"GET", "POST", "DELETE"}, word) })
 	listed := captured("`([A-Z]{3,})`", page)
 	listed = slices.DeleteFunc(listed, func(word string) bool { return slices.Contains([]string{"EXEC", "HELLO", "WRONGTYPE"}, word) })

@@ -78,6 +78,8 @@ type Options struct {
 	Rollout *rollout.Link
 	// Experimental: Shards lets package server run a sharded cluster. Its type is internal: leave it unset.
 	Shards placement.Config
+	// Owns reports whether the key of a forwarded command or query belongs to a shard. It is reserved for package server.
+	Owns func(group uint64, command []byte) bool
 	// Memory, Frees and Responses are also reserved for package server. When Memory reaches its limit, the node accepts
 	// only commands for which Frees returns true. Responses limits the total size of responses in flight.
 	Memory    *memory.Monitor

@@ -65,8 +65,17 @@ func (n *Node) handleWatchFrame(from, group uint64, payload []byte) error {
 
 // checkShardCall implements drive.Group.CheckShardCall.
 func (g *Group) checkShardCall(c *drive.Call) error {
+	// The server has already checked the local calls.
+	if owns := g.node.options.Owns; owns != nil && c.Forwarded() && !c.System && !owns(g.id, c.Payload) {
+		return shard.ErrNotOwner
+	}
 	if !c.ResponseMemory.IsRead && g.mustAwaitServiceVersion(c) {
 		return errAwaitingVersion
 	}
 	return nil
 }
+
+// CatalogError returns an error until a node of a sharded cluster has confirmed its shard count and its key declarations.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+func (n *Node) CatalogError() error { return n.drive.CatalogError() }

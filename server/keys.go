@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/stored"
 )
 
 // checkKeys returns an error if the cluster is sharded and a command of the service cannot be routed.
@@ -24,4 +26,26 @@ func (s Service) checkKeys(cfg *config.Config) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// checkNextKeys adds to check the reasons why a sharded cluster would reject the key declarations of another program.
+func (s *Server) checkNextKeys(next *stored.Program, check *admin.ProgramCheck) {
+	var refusals []string
+	if next.Commands == nil {
+		refusals = append(refusals, "the program was built with a release that does not support shards")
+	}
+	recorded := s.backend.Node.ShardCatalog().Keys()
+	for _, name := range slices.Sorted(maps.Keys(next.Commands)) {
+		switch command, want := next.Commands[name], recorded[name]; {
+		case command.IsAllShards:
+		case command.Key == "":
+			refusals = append(refusals, fmt.Sprintf("the command %q has no key", name))
+		case want != "" && command.Key != want:
+			refusals = append(refusals, fmt.Sprintf("the key of the command %q was %s and is now %s", name, want, command.Key))
+		}
+	}
+	if len(refusals) > 0 {
+		check.Refusals = append(refusals, check.Refusals...)
+		check.Advice = "on a sharded cluster, every command needs Key or AllShards, and a different key needs a new command name"
+	}
 }

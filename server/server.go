@@ -97,6 +97,9 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	if err := checkConfig(cfg); err != nil {
 		return nil, err
 	}
+	if err := service.checkKeys(cfg); err != nil {
+		return nil, err
+	}
 	logger, flushLog := logqueue.Protect(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
 	b := backend.New(cfg, service.commands, service.databases, logger)
 	b.WaitsFor = o.waiter.Reason
@@ -232,6 +235,7 @@ func (s *Server) nodeOptions() node.Options {
 		Questions:        &b.Questions, // node-to-node requests for PUBSUB counts
 		Rollout:          &b.Rollout,
 		Shards:           s.shardConfig(),
+		Owns:             b.Owns,
 		Memory:           b.Heap,
 		Responses:        b.Responses,
 		Observer:         b.Observer(),

@@ -93,5 +93,9 @@ func (s *Server) checkProgram(ctx context.Context, types []byte) (admin.ProgramC
 	for _, g := range s.backend.Node.Groups() {
 		data.ActiveVersions[g.ID()] = g.Status().ServiceVersion
 	}
-	return s.record.CheckUpgrade(ctx, s.service.program(s.types), next, data)
+	check, err := s.record.CheckUpgrade(ctx, s.service.program(s.types), next, data)
+	if err == nil && s.backend.ShardCount() > 0 {
+		s.checkNextKeys(next, &check)
+	}
+	return check, err
 }

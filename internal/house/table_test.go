@@ -52,6 +52,11 @@ func edges() []edge {
 		{"internal/raft/drive", "internal/raft/placement", "it gossips the shard map, and runs the planner"},
 		{"internal/raft/placement", "internal/raft/replicaid", "a shard's voters must be on distinct members"},
 		{"node", "internal/raft/placement", "the options include the sharding configuration"},
+		{"internal/typed", "internal/shard", "a command's keys hash to a slot"},
+		{"statemachine", "internal/shard", "Each visits every shard"},
+		{"client", "internal/shard", "it computes the shard of a key"},
+		{"server/internal/httpapi", "internal/shard", "an AllShards read visits every shard"},
+		{"client", "internal/typed", "a declaration locates the key"},
 		{"server/internal/redis", "internal/shard", "CLUSTER KEYSLOT uses the same hash"},
 
 		{"wal", "internal/vfs", "the log is tested on a file system that crashes on purpose"},

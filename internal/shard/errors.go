@@ -1,6 +1,12 @@
 package shard
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
+
+// ErrNotOwner is the error with which a shard's leader rejects a forwarded command for a key of another shard.
+var ErrNotOwner = errors.New("shard: the key belongs to another shard")
 
 // Clients parse the numbers in these two rejections, so the prefixes are part of the protocol.
 const (

@@ -10,11 +10,15 @@ type Signature struct {
 	// MinWords and MaxWords limit the number of arguments that Redis clients send.
 	MinWords int `json:"min_words"`
 	MaxWords int `json:"max_words"`
+	// Key is the result of KeySignature.
+	Key         string `json:"key,omitempty"`
+	IsAllShards bool   `json:"all_shards,omitempty"`
 }
 
 // Signature returns the signature of a valid command.
 func (d *Declaration) Signature() Signature {
 	s := Signature{IsRead: d.IsRead, Args: d.args.ClientLayout(), Response: d.answer.ClientLayout()}
 	s.MinWords, s.MaxWords = d.Words()
+	s.Key, s.IsAllShards = d.KeySignature(), d.IsAllShards
 	return s
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/shard"
 )
 
 // The errors that end commands, reads and changes of the membership. Package node documents them for users.
@@ -117,6 +118,7 @@ var errorTable = []struct {
 	{ErrClosed, 6, "closed", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
 	{ErrGroupFailed, 7, "group failed", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
 	{ErrQueryPanic, 16, "", ErrorClass{NotApplied, true, RetryNowhere}},
+	{shard.ErrNotOwner, 17, "", ErrorClass{NotApplied, true, RetryNowhere}},
 	{apply.ErrGroupRemoved, 9, "", ErrorClass{NotApplied, true, RetryNowhere}},
 	{ErrNotAdded, replyNotLeader, "", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
 	{ErrRemoved, replyNotLeader, "", ErrorClass{NotApplied, true, RetryOnAnotherNode}},

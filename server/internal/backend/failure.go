@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/statemachine"
@@ -53,6 +54,8 @@ var certainFailures = [...]struct {
 		"ERR the service panicked on this read, see the node's log; not applied"}},
 	{node.ErrGroupRemoved, Failure{wire.NoGroup,
 		"NOGROUP the group was removed permanently; not applied"}},
+	{shard.ErrNotOwner, Failure{wire.Refused,
+		"WRONGSHARD this node and the shard's leader disagree about the command's key; not applied, compare their programs"}},
 	{idempotency.ErrKeyReused, Failure{wire.Refused,
 		"KEYREUSED this Idempotency-Key was already used with different arguments; not applied"}},
 	{idempotency.ErrKeyLimit, Failure{wire.Overloaded,

@@ -50,3 +50,15 @@ func (b *Backend) GroupFor(named uint64, spec *commands.Spec, command []byte) (*
 	}
 	return nil, errors.New(NoGroup(id))
 }
+
+// Owns reports whether a shard may run a command that another node has routed. Any shard may run a command that clients cannot send,
+// such as a tick or the result of an effect.
+func (b *Backend) Owns(group uint64, command []byte) bool {
+	name, _, err := typed.Split(command)
+	spec := b.Commands[string(name)]
+	if err != nil || spec == nil {
+		return true
+	}
+	_, err = b.Route(group, spec, command)
+	return err == nil
+}

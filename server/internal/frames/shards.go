@@ -21,6 +21,10 @@ func (c *connection) announceShards() {
 // route sets f.Group to the shard that must serve a request. It admits a command into a first, because admission can change the key.
 // It returns wire.OK, or the status and text of a rejection.
 func (c *connection) route(f *wire.Frame, a *commands.Validated) (wire.Status, string) {
+	// Clients trust the shard count and the owner in a rejection, so a node that may be misconfigured must not send one.
+	if err := c.backend.Node.CatalogError(); err != nil {
+		return c.failure(err, commands.Write)
+	}
 	namesShard := f.Group > backend.FirstGroup
 	switch {
 	case f.Kind == wire.OpenSession && !namesShard:
