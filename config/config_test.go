@@ -223,6 +223,12 @@ func TestProblems(t *testing.T) {
 			`cluster.toml:12: raft.replace_after = "999ms": want a duration from "1s" to "24h", or "never"`}},
 		{"replacement of another type", valid + "[raft]\nreplace_after = [\"never\"]\n", config.Overrides{}, []string{
 			`cluster.toml:12: raft.replace_after = ["never"]: want a duration from "1s" to "24h", or "never"`}},
+		{"shards", valid + "zone = 'A'\n[shards]\nreplicas = 4\n", config.Overrides{}, []string{
+			`cluster.toml:11: member.zone = 'A': want 1 to 63 characters of a-z, 0-9 and -`,
+			`cluster.toml:12: shards.count: missing; want a number from 1 to 256`,
+			`cluster.toml:13: shards.replicas = 4: want 3 or 5`}},
+		{"shards on one node", valid + "[shards]\ncount = 2\n", config.Overrides{}, []string{
+			`cluster.toml:11: shards: too few members; want at least 3 [[member]] tables, one for each replica of a shard`}},
 		{"cluster id", line(2, `id = "Test"`), config.Overrides{}, []string{
 			`cluster.toml:2: cluster.id = "Test": want 1 to 63 characters of a-z, 0-9 and -`}},
 		{"unknown keys", valid + "colour = 'red'\n[raft]\ntik = \"1s\"\n[rafts]\na.b = 1\n",

@@ -46,12 +46,17 @@ func (n *Node) ShardsReady() (votesIn []uint64, err error) {
 		return nil, err
 	}
 	err = first.Ready() // first, so that a ready node's catalog has the shards
+	isPredecessor := func(id uint64) bool { return id != n.id() && replicaid.Same(id, n.id()) }
 	shards, hasLeader := n.ShardMap(), false
 	for _, created := range n.ShardCatalog().Groups() {
 		s, isKnown := shards.Shard(created.ID)
 		isStarting := !isKnown && slices.Contains(created.InitialMembers, apply.InitialMember{ID: n.id()})
 		if isStarting || slices.Contains(s.Voters, n.id()) {
 			votesIn = append(votesIn, created.ID)
+		}
+		// After a lost disk, the node is unready until redundancy is restored. Only a shard with a leader can replace a replica.
+		if err == nil && s.Leader != 0 && slices.ContainsFunc(slices.Concat(s.Voters, s.Outgoing), isPredecessor) {
+			err = fmt.Errorf("%w: group %d: waiting for the replacement of this member's previous replica", ErrRejoining, s.Group)
 		}
 		hasLeader = hasLeader || s.Leader != 0
 	}

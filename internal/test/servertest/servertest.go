@@ -67,6 +67,14 @@ func (c *Cluster) Restart(i int) { c.RestartWith(i, c.service) }
 
 // RestartWith is like Restart, with another service and changes to the configuration.
 func (c *Cluster) RestartWith(i int, service server.Service, configure ...func(*config.Config)) {
+	c.t.Helper()
+	if err := c.TryRestart(i, service, configure...); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// TryRestart is like RestartWith, but returns the error of a node that does not start.
+func (c *Cluster) TryRestart(i int, service server.Service, configure ...func(*config.Config)) error {
 	t, self, cfg := c.t, c.Members[i], config.Default()
 	t.Helper()
 	cfg.Cluster.ID, cfg.Members, cfg.Node = "test", slices.Clone(c.Members), config.Node{ID: self.ID, Data: c.Dirs[i]}
@@ -83,10 +91,8 @@ func (c *Cluster) RestartWith(i int, service server.Service, configure ...func(*
 		options.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("server", self.ID)
 	}
 	s, err := server.OpenWith(cfg, service, options)
-	if err != nil {
-		t.Fatal(err)
-	}
 	c.Servers[i] = s
+	return err
 }
 
 // Kill ends the node at an index of Servers, if it runs. The node hands over no leadership.
