@@ -165,8 +165,7 @@ func newControl(n *Node) *control {
 	c := &control{node: n, requestSlots: make(chan struct{}, controlRequestsMax), outgoingServerRequests: make(chan struct{}, outgoingServerRequestsMax),
 		incomingServerRequests: make(chan struct{}, incomingServerRequestsMax), pending: newRequests[pendingRequest]()}
 	if exchange := n.options.Questions; exchange != nil {
-		exchange.AskOthers, exchange.SendWatchFrame = c.queryPeers, n.sendWatchFrame
-		exchange.ShardLeader = func(group uint64) uint64 { return n.Route(group).leader() }
+		exchange.AskOthers, exchange.SendWatchFrame, exchange.ShardLeader = c.queryPeers, n.sendWatchFrame, n.shardLeader
 	}
 	return c
 }

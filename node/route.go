@@ -50,6 +50,15 @@ func newRouters(n *Node) (routers []*Group) {
 // kindWatch carries proxied watches. Package server/internal/follow defines the payload.
 const kindWatch transport.Kind = 21
 
+// shardLeader implements question.Exchange.ShardLeader. A node that may not serve reads must not proxy watches either.
+func (n *Node) shardLeader(group uint64) uint64 {
+	router := n.Route(group)
+	if router.drive.Check(&drive.Call{}, false) != nil {
+		return 0
+	}
+	return router.leader()
+}
+
 func (n *Node) sendWatchFrame(to, group uint64, payload []byte) error {
 	return n.transport.Send(to, group, kindWatch, payload)
 }

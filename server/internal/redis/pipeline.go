@@ -52,6 +52,7 @@ type pendingReply struct {
 	payload []byte
 	reply   []byte
 	form    replyForm
+	awaited *attempt // the result of call, if retryKeepsOrder has waited for it
 }
 
 // replyForm says how the answer to a command becomes a reply.

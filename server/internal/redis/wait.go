@@ -45,15 +45,14 @@ func (c *connection) wait(ctx context.Context, i int) outcome {
 	if early, ok := p.early[i]; ok {
 		return early
 	}
-	waiting, isLast := &p.calls[i], i == len(p.calls)-1
+	waiting := &p.calls[i]
 	var look <-chan time.Time
 	if p.kind != commands.Read { // a repeated read is harmless, and a client that has half-closed may still want the answer
 		look = c.clientCheck.C
 	}
-	result, err := waiting.call.WaitWhile(ctx, look, c.isConnected)
-	if _, lost := errors.AsType[*node.NotLeaderError](err); lost && isLast && p.kind == commands.Write && c.isConnected() {
-		// The leader changed and the command is surely not applied. Nothing was sent after it on this connection, so trying
-		// it again keeps the order.
+	result, err := c.firstAttempt(ctx, waiting, look)
+	if isNotLeader(err) && p.kind == commands.Write && c.retryKeepsOrder(ctx, i) && c.isConnected() {
+		// The leader changed, and the command was certainly not applied.
 		result, err = c.proposeAgain(ctx, waiting.group, waiting.payload)
 	}
 	if p.kind == commands.Read && err == nil {
@@ -66,6 +65,48 @@ func (c *connection) wait(ctx context.Context, i int) outcome {
 	c.isLate = c.isLate || err != nil && ctx.Err() != nil // ctx may also have ended while a slow client read the earlier replies
 	c.noteAnswer(waiting.payload, p.kind, result, err)
 	return outcome{result.Answer, err}
+}
+
+// attempt is the result of node.Call.Wait, which may be called only once.
+type attempt struct {
+	result node.Result
+	err    error
+}
+
+// firstAttempt waits for a call, unless retryKeepsOrder has already done so.
+func (c *connection) firstAttempt(ctx context.Context, r *pendingReply, look <-chan time.Time) (node.Result, error) {
+	if r.awaited != nil {
+		return r.awaited.result, r.awaited.err
+	}
+	return r.call.WaitWhile(ctx, look, c.isConnected)
+}
+
+// retryKeepsOrder reports whether the i-th write can be retried without being applied after a later write to the same group. Shards
+// change leaders routinely, so on a sharded cluster it waits to see whether the later writes were rejected too.
+func (c *connection) retryKeepsOrder(ctx context.Context, i int) bool {
+	calls := c.pipeline.calls
+	if !c.isSharded() {
+		return i == len(calls)-1
+	}
+	for j := i + 1; j < len(calls); j++ {
+		later := &calls[j]
+		if later.group != calls[i].group {
+			continue
+		}
+		if later.awaited == nil {
+			result, err := c.firstAttempt(ctx, later, c.clientCheck.C)
+			later.awaited = &attempt{result, err}
+		}
+		if !isNotLeader(later.awaited.err) {
+			return false
+		}
+	}
+	return true
+}
+
+func isNotLeader(err error) bool {
+	_, ok := errors.AsType[*node.NotLeaderError](err)
+	return ok
 }
 
 // proposeAgain proposes a command again, and gives up when the client leaves.
