@@ -6,6 +6,9 @@ type Backup struct {
 	// point, or says that it no longer has that log. For all other groups it sends the whole state, unless Only is set.
 	Have []Have `json:"have,omitempty"`
 	Only bool   `json:"only,omitempty"`
+	// Shards is set by a member that relays a backup. The node then sends only those of these shards of which it has a current
+	// replica. It sends an empty part of the log for a shard without new entries.
+	Shards []uint64 `json:"shards,omitempty"`
 }
 
 // Have says up to which entry the caller has the log of a group.

@@ -23,5 +23,5 @@
 // A membership change has no data here, because a restored cluster gets its own membership.
 //
 // JSON may get further fields. Readers ignore unknown fields, so a field that readers must understand needs a new
-// version.
+// version. The fields for shards are an exception, because releases up to 0.3 cannot load the catalog of such a backup.
 package backup

@@ -14,6 +14,9 @@ import (
 // Reader reads a backup, and checks each frame before it returns any of its data. Only when Next has returned io.EOF is
 // the backup known to be whole. One goroutine uses it.
 type Reader struct {
+	// OnAlive is called for each keep-alive frame, unless it is nil. An error stops the reader.
+	OnAlive func() error
+
 	r      io.Reader
 	header Header
 	crc    uint32
@@ -72,6 +75,22 @@ func (b *Reader) Next() (*Group, error) {
 	}
 	b.kind = 0
 	return g, nil
+}
+
+// Each calls visit for each remaining group. It returns nil if the backup is complete.
+func (b *Reader) Each(visit func(*Group) error) error {
+	for {
+		g, err := b.Next()
+		if err == io.EOF {
+			return nil
+		}
+		if err == nil {
+			err = visit(g)
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 // Read implements io.Reader for the data of a group. It returns io.EOF at the end of the group.
@@ -164,6 +183,9 @@ func (b *Reader) next() error {
 		return io.EOF
 	}
 	b.accept(frame)
+	if kind == kindAlive && b.OnAlive != nil {
+		return b.OnAlive()
+	}
 	return nil
 }
 

@@ -52,6 +52,10 @@ type Header struct {
 	Only bool `json:"only,omitempty"`
 	// Follows is set only in the file [CheckedName]: the number of the last file of the directory at that time.
 	Follows uint64 `json:"follows,omitempty"`
+	// Shards is the number of shards, or 0 if the cluster is not sharded.
+	Shards int `json:"shards,omitempty"`
+	// IsRecovered marks the output of connect recover, in which parts of a group's log can follow its state.
+	IsRecovered bool `json:"recovered,omitempty"`
 }
 
 // Position identifies an entry in the log of a group.
@@ -72,6 +76,8 @@ type Group struct {
 	// Machine and Version are what the snapshot says about the state machine.
 	Machine string `json:"machine,omitempty"`
 	Version uint32 `json:"version,omitempty"`
+	// IsInitial marks the state of a newly bootstrapped group, which has no data. Only connect recover writes it.
+	IsInitial bool `json:"initial,omitempty"`
 }
 
 // IsLog reports whether the data is a part of the log, and not a whole state.
@@ -107,6 +113,15 @@ func (b *Writer) Begin(g Group) error {
 		return err
 	}
 	return b.putJSON(kindGroup, g)
+}
+
+// Copy begins a group, and copies its data from r.
+func (b *Writer) Copy(g Group, r io.Reader) error {
+	if err := b.Begin(g); err != nil {
+		return err
+	}
+	_, err := io.Copy(b, r)
+	return err
 }
 
 // Write implements io.Writer for the state of the group.

@@ -40,7 +40,7 @@ func Commands(dir string, visit func(*Command) error) (damage []error, err error
 		if f.IsWhole {
 			continue
 		}
-		_, unread := eachGroup(f.Path, func(g *backup.Group, b *backup.Reader) error {
+		_, unread := backup.ReadFile(f.Path, func(g *backup.Group, b *backup.Reader) error {
 			if !g.IsLog() {
 				return nil
 			}

@@ -3,8 +3,6 @@ package timeline
 import (
 	"bytes"
 	"fmt"
-	"io"
-	"os"
 
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/raft/apply"
@@ -38,7 +36,7 @@ type change struct {
 // readContent reads and verifies a file. until is the wanted moment.
 func readContent(name string, until int64) (*content, error) {
 	c := &content{}
-	b, err := eachGroup(name, func(g *backup.Group, b *backup.Reader) (err error) {
+	b, err := backup.ReadFile(name, func(g *backup.Group, b *backup.Reader) (err error) {
 		p := part{Group: *g}
 		switch {
 		case g.IsLog():
@@ -79,25 +77,6 @@ func (c *content) begins() int64 {
 		at = max(at, p.Clock+1)
 	}
 	return at
-}
-
-// eachGroup calls visit for each group of a file, and reads the file to its end.
-func eachGroup(name string, visit func(*backup.Group, *backup.Reader) error) (*backup.Reader, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }() // it was only read
-	b, err := backup.NewReader(f)
-	for err == nil {
-		var g *backup.Group
-		if g, err = b.Next(); err == io.EOF {
-			return b, nil
-		} else if err == nil {
-			err = visit(g, b)
-		}
-	}
-	return nil, fmt.Errorf("%s: %w", name, err)
 }
 
 // eachEntry calls visit for each entry with commands in a part of the log.

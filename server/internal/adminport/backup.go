@@ -13,6 +13,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
 )
@@ -39,6 +40,10 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 		answerError(w, err)
 		return
 	}
+	if len(wanted.Shards) > shard.CountMax {
+		answerError(w, invalid("shards: want at most %d", shard.CountMax))
+		return
+	}
 	s, release, err := a.openStreamOf(w, r, "application/octet-stream")
 	if err != nil {
 		answerError(w, err)
@@ -46,19 +51,28 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 	}
 	defer release()
 	b := &backupStream{backend: a.backend, isIncremental: len(wanted.Have) > 0 || wanted.Only, only: wanted.Only,
-		have: make(map[uint64]admin.Have), done: make(map[uint64]bool)}
+		isRelayed: len(wanted.Shards) > 0, have: make(map[uint64]admin.Have), done: make(map[uint64]bool)}
 	for _, h := range wanted.Have {
 		b.have[h.Group] = h
 	}
 	h := backup.Header{Cluster: a.backend.Config.Cluster.ID, Generation: a.backend.Node.Generation(),
 		Member: a.backend.Config.Node.ID, Taken: a.backend.Node.Now().UTC().Truncate(time.Millisecond), Program: a.backend.Version}
 	h.Lags, h.Only = !b.catchUp(r.Context()), wanted.Only
+	h.Shards, _ = a.backend.Node.ShardCatalog().Sharding()
 	a.addHistory(&h)
 	b.out, err = backup.NewWriter(backupWriter{s}, h)
 	if err != nil {
 		return // the caller has left
 	}
-	if err := b.send(r.Context()); err != nil {
+	switch {
+	case b.isRelayed:
+		err = b.sendLocalShards(r.Context(), wanted.Shards)
+	case h.Shards > 0 || a.backend.Config.Shards.Count > 0:
+		err = b.sendSharded(r, &h)
+	default:
+		err = b.send(r.Context())
+	}
+	if err != nil {
 		a.backend.Logger.Warn("failed to send backup", "to", r.RemoteAddr, "error", err)
 		_ = b.out.Fail(err) // the caller may be gone
 		return
@@ -112,6 +126,10 @@ type backupStream struct {
 	only          bool
 	have          map[uint64]admin.Have
 	done          map[uint64]bool
+	// isRelayed is set if the caller is another member; see admin.Backup.Shards.
+	isRelayed bool
+	// isPartial is set once a part of the current shard has been written. Another replica can no longer supply that shard.
+	isPartial bool
 }
 
 // catchUp waits a moment until this node has applied what the leaders have acknowledged, and reports whether it has. It
@@ -125,7 +143,7 @@ func (b *backupStream) catchUp(ctx context.Context) bool {
 	reads.SetLimit(backupReadsMax)
 	for id, have := range b.have {
 		g := b.backend.Node.Group(id)
-		if g == nil {
+		if g == nil || shard.IsGroup(id, b.backend.Config.Shards.Count) { // sendLocalShards waits for shards
 			continue
 		}
 		s := g.Status()
@@ -170,14 +188,20 @@ func (b *backupStream) groups(ctx context.Context) ([]uint64, error) {
 }
 
 func (b *backupStream) sendGroup(ctx context.Context, id uint64) error {
-	have, ok := b.have[id]
-	if !ok && b.only {
+	if _, ok := b.have[id]; !ok && b.only {
 		return nil
 	}
 	g, err := b.awaitGroup(ctx, id)
 	if g == nil {
 		return err
 	}
+	return b.sendReplica(ctx, g)
+}
+
+// sendReplica sends the log of a local replica after the caller's position, or its state if the caller has none.
+func (b *backupStream) sendReplica(ctx context.Context, g *node.Group) error {
+	id := g.ID()
+	have, ok := b.have[id]
 	if !ok {
 		return b.sendState(ctx, g)
 	}
@@ -219,9 +243,10 @@ func (b *backupStream) awaitGroup(ctx context.Context, id uint64) (*node.Group, 
 // sendLog sends the entries of a group after the caller's position, if there are any.
 func (b *backupStream) sendLog(id uint64, have admin.Have, sendLog *node.LogReader) error {
 	index, term := sendLog.Last()
-	if index == have.Index {
+	if index == have.Index && !b.isRelayed {
 		return nil
 	}
+	b.isPartial = true
 	err := b.out.Begin(backup.Group{ID: id, After: backup.Position{Index: have.Index, Term: have.Term},
 		Position: backup.Position{Index: index, Term: term}})
 	for err == nil {
@@ -270,11 +295,7 @@ func (b *backupStream) sendState(ctx context.Context, g *node.Group) error {
 
 func (b *backupStream) copySnapshot(id uint64, r *node.SnapshotReader) error {
 	m := r.Meta()
-	err := b.out.Begin(backup.Group{ID: id, Position: backup.Position{Index: m.Index, Term: m.Term}, Clock: m.Time,
-		Machine: m.Machine, Version: m.Version})
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(b.out, r)
-	return err
+	b.isPartial = true
+	return b.out.Copy(backup.Group{ID: id, Position: backup.Position{Index: m.Index, Term: m.Term}, Clock: m.Time,
+		Machine: m.Machine, Version: m.Version}, r)
 }
