@@ -27,7 +27,7 @@ import (
 
 func newRecover() *cobra.Command {
 	var apply, abandon bool
-	var saved string
+	var saved, output string
 	command := &cobra.Command{Use: "recover [DIR...]", Short: "Recover a cluster that has permanently lost quorum",
 		Long: `Recover a cluster that has permanently lost quorum. The command inspects the running nodes and the data
 directories of stopped nodes (DIR, or by default the directories in the cluster file). Without --apply it is a dry run:
@@ -37,6 +37,10 @@ With --apply, that survivor becomes the only member of a new generation of the c
 are rejected, even if they return. The other directories are renamed, and their nodes must rejoin with empty directories.
 Acknowledged writes may be lost. If the directories of a quorum are still available, start those nodes instead.
 
+A sharded cluster is recovered with --output instead of --apply. Stop all nodes and clients first. The command reports
+the possible loss in each shard, and writes a backup for connect restore. It takes each group from its most advanced
+replica, or from --backup if that is newer or no replica has survived.
+
 Exit codes: 0 recovered, or recovery is possible; 1 recovery was rejected or failed; 2 usage error. If the command is
 interrupted, run it again.`}
 	f := command.Flags()
@@ -44,6 +48,7 @@ interrupted, run it again.`}
 	f.BoolVar(&abandon, "abandon-living", false,
 		"force recovery even if other members still have a quorum or a newer log; writes that exist only on those members are lost")
 	f.StringVar(&saved, "backup", "", "backup `file` or directory to compare with the surviving members")
+	f.StringVar(&output, "output", "", "backup `file` to write for a sharded cluster")
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, dirs []string) error {
 		r := &rescue{cluster: c}
 		if err := r.look(ctx, dirs); err != nil {
@@ -52,6 +57,20 @@ interrupted, run it again.`}
 		v, err := recovery.Judge(r.survivors())
 		if err != nil {
 			return cli.Failf("%w", err)
+		}
+		switch count := r.shardCount(v); {
+		case count == 0 && output != "":
+			return errors.New("--output is only for sharded clusters: use --apply")
+		case count > 0 && apply:
+			return errors.New("a sharded cluster cannot be recovered in place: use --output FILE instead of --apply, and restore that file")
+		case count > 0:
+			if err := cli.ResetSignals(command.Context()); err != nil {
+				return err
+			}
+			if err := r.recoverShards(count, saved, output, abandon); err != nil {
+				return cli.Failf("nothing was changed: %w", err)
+			}
+			return nil
 		}
 		if err := r.print(v); err != nil {
 			return err
@@ -152,11 +171,20 @@ func isGone(err error) bool {
 	return isOther || errors.Is(err, remote.ErrNoAnswer)
 }
 
-// dataDirs are the data directories of nodes that the cluster file leads to: that of its node, or those in it.
-func (r *rescue) dataDirs() (dirs []string) {
+// clusterFile returns the cluster file, or nil if it cannot be loaded.
+func (r *rescue) clusterFile() *config.Config {
 	cfg, err := config.Load(cmp.Or(r.File, os.Getenv("CONNECT_CONFIG"), "cluster.toml"),
 		config.Overrides{NoNode: true, Environ: os.Getenv})
-	if err != nil || cfg.Node.Data == "" {
+	if err != nil {
+		return nil
+	}
+	return cfg
+}
+
+// dataDirs are the data directories of nodes that the cluster file leads to: that of its node, or those in it.
+func (r *rescue) dataDirs() (dirs []string) {
+	cfg := r.clusterFile()
+	if cfg == nil || cfg.Node.Data == "" {
 		return nil
 	}
 	logs, err := filepath.Glob(filepath.Join(cfg.Node.Data, "*", "wal"))

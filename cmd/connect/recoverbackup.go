@@ -87,10 +87,14 @@ func (r *rescue) proposeWithBackup(v *recovery.Verdict, abandon bool) error {
 
 // proposeRestore says how to begin a new cluster from the backup, if that has more than the survivors.
 func (r *rescue) proposeRestore() {
-	if !r.saved.hasMore {
-		return
+	if r.saved.hasMore {
+		r.explainRestore(r.saved.path)
 	}
-	command := "connect restore " + overview.Word(r.saved.path)
+}
+
+// explainRestore prints the steps that restore a backup.
+func (r *rescue) explainRestore(path string) {
+	command := "connect restore " + overview.Word(path)
 	if r.File != "" {
 		command += " --config " + overview.Word(r.File)
 	}

@@ -76,7 +76,14 @@ func read(dir string) (*Survivor, error) {
 		}
 		s.ID, s.ReplicaID, s.Incarnation, s.Cluster = replicaid.Member(id.NodeID), id.NodeID, id.Incarnation, id.ClusterID
 		s.Origin = generation.ReadOrigin(vfs.OS{}, filepath.Join(dir, logDir), id.Incarnation)
+		record, _, err := readRecord(filepath.Join(dir, logDir), s.Generation)
+		if err != nil {
+			return err
+		}
 		for group, log := range groups {
+			if _, isEvicted := record.Tombstones[group]; isEvicted { // its files may be partly deleted
+				continue
+			}
 			r := &reader{dir: dir, group: group, log: log, store: store}
 			if err := r.read(); err != nil {
 				return fmt.Errorf("%s: group %d: %w", dir, group, err)
@@ -95,15 +102,20 @@ func read(dir string) (*Survivor, error) {
 // ReadUUID returns the cluster UUID of a log that has data, in a data directory of generation g. It returns "" if both superblocks
 // are lost.
 func ReadUUID(walDir, cluster string, g generation.ID) (string, error) {
-	metadata, ok, err := wal.ReadMetadata(wal.InspectOptions{Dir: walDir})
-	if !ok {
-		return "", err
-	}
-	record, err := clusterid.Decode(metadata, g)
-	if err != nil || record.UUID != "" {
+	record, ok, err := readRecord(walDir, g)
+	if !ok || err != nil || record.UUID != "" {
 		return record.UUID, err
 	}
 	return clusterid.Derive(cluster, g).UUID, nil
+}
+
+// readRecord returns the record in the superblocks of a log. ok is false if both are lost.
+func readRecord(walDir string, g generation.ID) (record clusterid.Record, ok bool, err error) {
+	metadata, ok, err := wal.ReadMetadata(wal.InspectOptions{Dir: walDir})
+	if ok {
+		record, err = clusterid.Decode(metadata, g)
+	}
+	return record, ok, err
 }
 
 // snapshots are those of a data directory. The store is nil if it has never had any.
@@ -141,20 +153,23 @@ func (s snapshots) list(group uint64) []snap.Manifest {
 // ends returns where the whole snapshots of a group end: the log lacks nothing that one of them covers.
 func (s snapshots) ends(group uint64) (ends []wal.Mark) {
 	for _, m := range s.list(group) {
-		if s.check(group, m.Index) == nil {
+		if _, err := s.check(group, m.Index); err == nil {
 			ends = append(ends, wal.Mark{Index: m.Index, Term: m.Term, ConfState: m.ConfState})
 		}
 	}
 	return ends
 }
 
-// check reads a whole snapshot.
-func (s snapshots) check(group, index uint64) error {
+// check verifies a snapshot, and returns the number of shards in its catalog.
+func (s snapshots) check(group, index uint64) (shards int, err error) {
 	opened, err := s.store.Load(group, index)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	return opened.Close()
+	if catalog, err := apply.ReadCatalog(opened); err == nil { // an unknown format is not corruption
+		shards, _ = catalog.Sharding()
+	}
+	return shards, opened.Close()
 }
 
 // reader reads one group.
@@ -196,7 +211,7 @@ func (r *reader) read() error {
 		r.terms = []Position{r.Last}
 		return nil
 	}
-	return r.scan()
+	return r.eachEntry(r.log.FirstIndex(), r.scanEntry)
 }
 
 // findBase finds the state that the log continues from: the newest intact snapshot that the log reaches, or a state on
@@ -207,10 +222,10 @@ func (r *reader) findBase(mark wal.Mark) error {
 		if m.Index < mark.Index || r.base != nil {
 			break
 		}
-		if damage := r.store.check(r.group, m.Index); damage != nil {
+		if shards, damage := r.store.check(r.group, m.Index); damage != nil {
 			r.Damage = damage.Error()
 		} else if r.tryBase(&m.Meta) {
-			r.base, reached = &m, true
+			r.base, r.Shards, reached = &m, shards, true
 		}
 	}
 	dir := filepath.Join(r.dir, stateDir, strconv.FormatUint(r.group, 10))
@@ -219,10 +234,12 @@ func (r *reader) findBase(mark wal.Mark) error {
 	case err != nil:
 		r.Damage = err.Error() // the node rebuilds the state, if the log reaches back to the beginning or to a snapshot
 	case len(records) > 0:
-		at, err := apply.PositionOf(records)
+		at, catalog, err := apply.PositionOf(records)
 		if err != nil {
 			return err
 		}
+		shards, _ := catalog.Sharding()
+		r.Shards = max(r.Shards, shards)
 		before := r.ahead
 		if at.Index >= mark.Index && r.tryBase(&snap.Meta{Group: r.group, Index: at.Index, Term: at.Term,
 			ConfState: at.Members, Time: at.Clock}) {
@@ -264,15 +281,15 @@ func (r *reader) tryBase(m *snap.Meta) bool {
 	return true
 }
 
-// scan reads the entries to find the final membership, and the replicated time of the last entry known to be committed.
-func (r *reader) scan() error {
-	for next := r.log.FirstIndex(); next <= r.Last.Index; {
+// eachEntry calls visit for the entries from the index first to the end of the log.
+func (r *reader) eachEntry(first uint64, visit func(*pb.Entry) error) error {
+	for next := first; next <= r.Last.Index; {
 		entries, err := r.log.Entries(next, r.Last.Index+1, entryBytes)
 		if err != nil {
 			return err
 		}
 		for _, e := range entries {
-			if err := r.scanEntry(e); err != nil {
+			if err := visit(e); err != nil {
 				return err
 			}
 		}
@@ -281,6 +298,7 @@ func (r *reader) scan() error {
 	return nil
 }
 
+// scanEntry tracks the final membership, and the replicated time of the last entry known to be committed.
 func (r *reader) scanEntry(e *pb.Entry) (err error) {
 	index := e.GetIndex()
 	if e.GetTerm() != r.terms[len(r.terms)-1].Term {
@@ -295,8 +313,12 @@ func (r *reader) scanEntry(e *pb.Entry) (err error) {
 		if err != nil {
 			return err
 		}
-		r.clock = max(r.clock, packed.Clock)
-		r.Until = time.Unix(0, r.clock).UTC()
+		if r.Until.IsZero() { // this is the group's first command
+			r.Shards = max(r.Shards, apply.ShardsOfEntry(packed))
+		}
+		if at := time.Unix(0, max(r.clock, packed.Clock)).UTC(); at.After(r.Until) {
+			r.Until = at
+		}
 	}
 	return err
 }

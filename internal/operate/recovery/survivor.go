@@ -76,6 +76,8 @@ type Group struct {
 	Leader uint64        // as a running node reports it; 0 = none
 	// Damage says what cannot be read; "" = nothing. Unusable says why the group cannot go on from here at all.
 	Damage, Unusable string
+	// Shards is the number of shards in the catalog. It is set only for group 1 of a data directory.
+	Shards int
 
 	knew  uint64         // Commit, before it lost entries
 	terms []Position     // the first known entry of each term

@@ -1,7 +1,8 @@
 // Package restore builds the data directories of a new cluster from backups.
 //
 // Every member gets the same data: for each group a snapshot with the new membership, and a log that begins after it.
-// Members of a running cluster have just that, so the restored nodes start in the usual way.
+// Members of a running cluster have just that, so the restored nodes start in the usual way. In a sharded cluster, a member
+// gets only group 1 and the shards that are placed on it.
 //
 // # Crash safety
 //
@@ -31,6 +32,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/raft/placement"
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
@@ -49,6 +52,10 @@ type Target struct {
 	SegmentBytes int64    // of the log, 0 = its default
 	// Cuts has the groups to restore, and how much of each; nil = everything in the backups.
 	Cuts map[uint64]backup.Cut
+	// Shards is the sharding of the new cluster. Its Zones must have an element for each of Voters.
+	Shards placement.Config
+	// Progress is called before the state of a group is written, unless it is nil.
+	Progress func(group uint64)
 }
 
 // Write writes the data directory of a member from backups, each of which continues the previous ones. The caller must
@@ -208,16 +215,18 @@ func Finish(dir string) error {
 // writer writes the snapshots and the log of one member.
 type writer struct {
 	Target
-	members *pb.ConfState
 	snaps   *snap.Store
 	log     *wal.Log
 	ends    backup.Ends
 	session uint64 // the first id of new sessions, see firstSession; 0 = the next one
 	terms   uint64 // see termsSince
+	// shardVoters and bootstrap describe the placement of the shards. They are empty for an unsharded cluster.
+	shardVoters [][]uint64
+	bootstrap   []byte
 }
 
 func write(ctx context.Context, m Target, dir string, backups []string) (err error) {
-	w := &writer{Target: m, members: &pb.ConfState{Voters: slices.Sorted(slices.Values(m.Voters))},
+	w := &writer{Target: m, shardVoters: placement.Initial(m.Shards, m.Voters), bootstrap: m.Placement(),
 		ends: make(backup.Ends), terms: termsSince(m.Generation.Time())}
 	if w.snaps, err = snap.Open(filepath.Join(dir, "snap"), snap.Options{}); err != nil {
 		return err
@@ -242,8 +251,10 @@ func write(ctx context.Context, m Target, dir string, backups []string) (err err
 			return fmt.Errorf("group %d ends at index %d, want %d: the backups changed during the restore", group, end.Index, c.Last.Index)
 		}
 	}
-	if w.ends[apply.FirstGroup].Index == 0 { // also if the backup only says that its log was lost
-		return errors.New("the backup does not contain group 1")
+	for _, group := range append([]uint64{apply.FirstGroup}, shard.Groups(m.Shards.Count)...) {
+		if w.ends[group].Index == 0 { // also if the backup only says that its log was lost
+			return fmt.Errorf("the backup does not contain group %d", group)
+		}
 	}
 	return nil
 }
@@ -280,6 +291,9 @@ func (w *writer) writeBackup(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	if b.Header().IsRecovered { // logs follow the states
+		w.session = 0
+	}
 	for {
 		g, err := b.Next()
 		if err == io.EOF {
@@ -296,6 +310,7 @@ func (w *writer) writeBackup(ctx context.Context, name string) error {
 		switch {
 		case err != nil:
 			return err
+		case !slices.Contains(w.membersOf(g.ID).Voters, w.ID): // other members store this shard
 		case isNew && g.IsLog():
 			err = w.writeEntries(g, end, b)
 		case isNew:
@@ -321,13 +336,26 @@ func (w *writer) cut(g *backup.Group) bool {
 }
 
 // writeState writes a whole state as the snapshot that a group's log begins after.
-func (w *writer) writeState(g *backup.Group, r io.Reader) error {
-	s, err := w.snaps.Create(snap.Meta{Group: g.ID, Index: g.Index, Term: g.Term, ConfState: w.members, Time: g.Clock,
+func (w *writer) writeState(g *backup.Group, r io.Reader) (err error) {
+	if w.Progress != nil {
+		w.Progress(g.ID)
+	}
+	members := w.membersOf(g.ID)
+	start := []wal.Update{{Group: g.ID, State: w.hardState(g.Position), Mark: &wal.Mark{Index: g.Index, Term: g.Term, ConfState: members}}}
+	if g.IsInitial { // a node needs no snapshot for the initial state
+		return w.log.Append(start, false)
+	}
+	if g.ID == apply.FirstGroup && w.bootstrap != nil {
+		if r, err = apply.SnapshotWithPlacement(r, w.bootstrap); err != nil {
+			return err
+		}
+	}
+	s, err := w.snaps.Create(snap.Meta{Group: g.ID, Index: g.Index, Term: g.Term, ConfState: members, Time: g.Clock,
 		Machine: g.Machine, Version: g.Version})
 	if err != nil {
 		return err
 	}
-	if err := apply.CopyForNew(s, r, g.Index, w.members, w.session); err != nil {
+	if err := apply.CopyForNew(s, r, g.Index, members, w.session); err != nil {
 		return errors.Join(err, s.Abort())
 	}
 	if _, err := s.Commit(); err != nil {
@@ -336,8 +364,7 @@ func (w *writer) writeState(g *backup.Group, r io.Reader) error {
 	if err := w.snaps.RemoveBefore(g.ID, g.Index); err != nil {
 		return err
 	}
-	return w.log.Append([]wal.Update{{Group: g.ID, State: w.hardState(g.Position),
-		Mark: &wal.Mark{Index: g.Index, Term: g.Term, ConfState: w.members}}}, false)
+	return w.log.Append(start, false)
 }
 
 // updateBytes is how much of the log is written at once.
@@ -371,6 +398,11 @@ func (w *writer) writeEntries(g *backup.Group, end backup.Position, r *backup.Re
 		}
 		if index <= end.Index {
 			continue
+		}
+		if g.ID == apply.FirstGroup && w.bootstrap != nil && len(data) > 0 {
+			if data, err = apply.EntryWithPlacement(data, w.bootstrap); err != nil {
+				return err
+			}
 		}
 		end = backup.Position{Index: index, Term: term}
 		u.Entries = append(u.Entries, &pb.Entry{Index: &index, Term: &term, Type: pb.EntryNormal.Enum(), Data: data})

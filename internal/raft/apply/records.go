@@ -6,11 +6,11 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// PositionOf returns the position of a state on disk, from the records that were committed with it.
-func PositionOf(records []statemachine.Record) (Position, error) {
+// PositionOf returns the position and the catalog of a state on disk, from the records that were committed with it.
+func PositionOf(records []statemachine.Record) (Position, *Catalog, error) {
 	s := (&State{sessions: newSessions()}).emptyAt(Position{})
 	if err := s.readRecords(records); err != nil {
-		return Position{}, fmt.Errorf("apply: metadata records of the on-disk state: %w", err)
+		return Position{}, nil, fmt.Errorf("apply: metadata records of the on-disk state: %w", err)
 	}
-	return s.Position(), nil
+	return s.Position(), s.Catalog(), nil
 }

@@ -43,7 +43,7 @@ func (v *Verified) ageText(path string, now time.Time) string {
 		text = fmt.Sprintf("the last entries are from member %d, which was lagging or partitioned: acknowledged writes may be missing\n",
 			v.last.Member)
 	}
-	if age := now.Sub(v.asOf()); age >= silentAge {
+	if age := now.Sub(v.AsOf()); age >= silentAge {
 		text += fmt.Sprintf("the state is %s old: if the cluster has run since, connect backup --follow has not kept this "+
 			"directory up to date\n", ageText(age))
 	}

@@ -71,6 +71,7 @@ Exit codes: 0 success; 1 the backup failed; 2 usage error.`}
 		if dir != "" {
 			return follow(ctx, t, dir, every, kept)
 		}
+		t.begins = t.progress()
 		if isStdout(output) {
 			return untilInterrupted(ctx, func() error { return t.toOutput(ctx) })
 		}
@@ -78,6 +79,21 @@ Exit codes: 0 success; 1 the backup failed; 2 usage error.`}
 	})
 	command.AddCommand(newBackupVerify(), newBackupLog())
 	return command
+}
+
+// progressPeriod is the minimum time before each progress line, so a quick backup prints none.
+const progressPeriod = 5 * time.Second
+
+// progress returns a function for backupClient.begins that reports the current group.
+func (t *backupClient) progress() func(*backup.Group) {
+	last, seen := time.Now(), map[uint64]bool{}
+	return func(g *backup.Group) {
+		if time.Since(last) >= progressPeriod && len(seen) > 0 && !t.JSON {
+			t.Say("receiving group %d; groups received so far: %d", g.ID, len(seen))
+			last = time.Now()
+		}
+		seen[g.ID] = true
+	}
 }
 
 // isStdout reports whether a value of --output means standard output: "-", or a name such as /dev/stdout.
@@ -257,6 +273,9 @@ func printBackup(w io.Writer, s *backup.Summary, json bool, path string) error {
 	}
 	if err := t.Flush(); err != nil {
 		return err
+	}
+	if s.Shards > 0 {
+		_, _ = fmt.Fprintf(w, "a restore needs [shards] count = %d\n", s.Shards)
 	}
 	if len(shown.Groups) > 1 {
 		_, _ = fmt.Fprintln(w, "each group is consistent at its own index; the groups were not captured at the same time")

@@ -149,7 +149,7 @@ func (c *chain) resume() error {
 		c.Say("cannot resume from the existing files; taking a full backup: %v", err)
 		return nil
 	}
-	c.whole, c.at, c.since, c.asOf = v.Full, v.Full.Taken, v.logBytes, v.asOf()
+	c.whole, c.at, c.since, c.asOf = v.Full, v.Full.Taken, v.logBytes, v.AsOf()
 	c.needed = v.files
 	for group, end := range v.Ends {
 		if end.IsLost {

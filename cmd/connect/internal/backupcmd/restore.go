@@ -18,6 +18,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/restore"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -99,10 +100,13 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted or does 
 		if err != nil {
 			return explainInterrupt(ctx, err)
 		}
+		if err := members[0].CheckShards(source.shards); err != nil {
+			return cli.Failf("nothing was written: %w", err)
+		}
 		// Only members of the same generation accept each other. So it must be the same on every machine, and differ for
-		// another attempt, another backup or another moment.
-		content := fmt.Appendf(nil, "attempt %d of %s with %v: %x", attempt, members[0].Cluster, members[0].Voters,
-			source.identity)
+		// another attempt, another backup, another moment or another placement.
+		content := fmt.Appendf(nil, "attempt %d of %s with %v: %x%x", attempt, members[0].Cluster, members[0].Voters,
+			source.identity, members[0].Placement())
 		g := generation.Of(max(earlier, generation.ID(source.before)),
 			source.at.Add(time.Duration(max(attempt, 1)-1)*time.Second), content)
 		for i := range members { // before any of them is written
@@ -170,6 +174,7 @@ type restoreSource struct {
 	at       time.Time             // the time for the new generation
 	identity []byte                // tells it from every other state
 	report   string                // for people
+	shards   int                   // 0 = the backup is not sharded
 }
 
 // sourceOf verifies a backup. It returns the state just before a moment, or the newest state if until is zero.
@@ -183,12 +188,12 @@ func sourceOf(path string, until time.Time) (*restoreSource, error) {
 		return nil, err
 	}
 	return &restoreSource{files: v.files, before: v.Full.Generation, at: v.last.Taken, identity: v.digests,
-		report: restoredState(v) + v.ageText(path, now)}, nil
+		report: restoredState(v) + v.ageText(path, now), shards: v.Full.Shards}, nil
 }
 
 // restoredState says how old the state in a backup is, and which groups lack more than the others.
 func restoredState(v *Verified) string {
-	text, lost := fmt.Sprintf("restored the state as of %s\n", v.asOf().Format(time.RFC3339)), v.lost()
+	text, lost := fmt.Sprintf("restored the state as of %s\n", v.AsOf().Format(time.RFC3339)), v.lost()
 	for _, group := range lost {
 		text += fmt.Sprintf("group %d ends at index %d, as of %s: later writes are missing, because their log entries were lost before "+
 			"the next full backup\n", group, v.Ends[group].Index, v.lostSince(group).Format(time.RFC3339))
@@ -203,6 +208,9 @@ func restoredState(v *Verified) string {
 func writeMembers(ctx context.Context, out, warnings io.Writer, members []restore.Target, backups []string) error {
 	for _, m := range members {
 		what := "is ready to start"
+		if m.Shards.Count > 0 {
+			m.Progress = func(group uint64) { _, _ = fmt.Fprintf(warnings, "member %d: restoring group %d\n", m.ID, group) }
+		}
 		if restore.IsWritten(m) {
 			what = "was already restored by the interrupted run"
 		} else if err := restore.Write(ctx, m, backups); err != nil {
@@ -234,15 +242,17 @@ func RestoreTargets(file, id, data string) ([]restore.Target, error) {
 		return nil, err
 	}
 	var voters []uint64
+	shards := placement.Config{Count: cfg.Shards.Count, Replicas: cfg.Shards.Replicas, Zones: map[uint64]string{}}
 	for _, m := range cfg.Members {
 		if !m.Join {
 			voters = append(voters, m.ID)
+			shards.Zones[m.ID] = m.Zone
 		}
 	}
 	var members []restore.Target
 	for _, voter := range voters {
 		m := restore.Target{Cluster: cfg.Cluster.ID, ID: voter, Voters: voters, Dir: cfg.Node.Data,
-			SegmentBytes: cfg.Log.Segment}
+			SegmentBytes: cfg.Log.Segment, Shards: shards}
 		if id == "" {
 			m.Dir = filepath.Join(cfg.Node.Data, strconv.FormatUint(voter, 10))
 		}

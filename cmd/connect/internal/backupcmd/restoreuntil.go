@@ -35,7 +35,7 @@ func sourceUntil(dir string, until time.Time) (*restoreSource, error) {
 	}
 	text += fmt.Sprintf("keep %s unchanged in case you need to restore again, and back up the new cluster to another directory\n", dir)
 	return &restoreSource{files: plan.Files, cuts: plan.Cuts, before: plan.Base.Generation, at: until, identity: plan.Identity,
-		report: text}, nil
+		report: text, shards: plan.Base.Shards}, nil
 }
 
 // notKept says which moments a directory has instead of the wanted one, in the zone of the wanted one.

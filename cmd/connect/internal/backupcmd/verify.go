@@ -60,7 +60,7 @@ Exit codes: 0 the backup is intact; 1 it is corrupted or too old; 2 the input is
 		if err != nil {
 			return err
 		}
-		return cmp.Or(v.print(c.OutOrStdout(), asJSON, args[0], begun), checkAge(args[0], begun, v.asOf(), limit))
+		return cmp.Or(v.print(c.OutOrStdout(), asJSON, args[0], begun), checkAge(args[0], begun, v.AsOf(), limit))
 	}
 	return command
 }
@@ -145,7 +145,7 @@ func verifyChain(path string) (*Verified, error) {
 		}
 		if err != nil && i > 0 {
 			return nil, fmt.Errorf("%w\nthe earlier files are intact and cover writes up to %s: to use them, copy the directory, "+
-				"omitting this file and all higher-numbered files", err, v.asOf().Format(time.RFC3339))
+				"omitting this file and all higher-numbered files", err, v.AsOf().Format(time.RFC3339))
 		}
 		if err != nil {
 			return nil, err
@@ -185,6 +185,22 @@ func (v *Verified) add(s *backup.Summary) error {
 	return nil
 }
 
+// CopyGroups copies the states and logs of some groups to another backup.
+func (v *Verified) CopyGroups(w *backup.Writer, groups []uint64) error {
+	for _, name := range v.files {
+		_, err := backup.ReadFile(name, func(g *backup.Group, r *backup.Reader) error {
+			if !slices.Contains(groups, g.ID) {
+				return nil
+			}
+			return w.Copy(*g, r)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // lost returns the groups whose log was lost, in order. The files after that have nothing of them.
 func (v *Verified) lost() []uint64 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.Ends)), func(group uint64) bool { return !v.Ends[group].IsLost })
@@ -195,8 +211,8 @@ func (v *Verified) lostSince(group uint64) time.Time {
 	return cmp.Or(v.taken[group], v.Full.Taken)
 }
 
-// asOf returns the time up to which the files have all writes of all groups.
-func (v *Verified) asOf() time.Time {
+// AsOf returns the time up to which the files have all writes of all groups.
+func (v *Verified) AsOf() time.Time {
 	at := v.checked
 	for _, group := range v.lost() {
 		if since := v.lostSince(group); since.Before(at) {
@@ -228,7 +244,7 @@ type endOf struct {
 // print says up to which point a directory restores each group.
 func (v *Verified) print(w io.Writer, asJSON bool, dir string, now time.Time) error {
 	shown := followedShown{Directory: dir, Whole: true, Files: len(v.files), Bytes: v.Full.Bytes + v.logBytes,
-		Last: v.last.Taken, AsOf: v.asOf(), Ranges: v.ranges, Header: v.Full.Header}
+		Last: v.last.Taken, AsOf: v.AsOf(), Ranges: v.ranges, Header: v.Full.Header}
 	for _, id := range slices.Sorted(maps.Keys(v.Ends)) {
 		shown.Groups = append(shown.Groups, endOf{id, v.Ends[id].Position, v.Ends[id].IsLost})
 	}
