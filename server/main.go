@@ -40,6 +40,7 @@ const (
 //	                print a summary of the state and exit; if a read command follows the flags,
 //	                print its response instead
 //	-group N        group to replay (default 1)
+//	-split N        convert a backup into one with N shards and exit; the source and target files follow the flags
 //
 // Flags override environment variables, which override the cluster file. [Service.WithFlags] adds your own flags.
 //
@@ -75,6 +76,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 	types := flags.Bool("types", false, "print the stored types, for connect upgrade check, and exit")
 	replayTo := flags.String("replay", "", "apply the log in the data directory up to `index` and show the state; 0 = all")
 	group := flags.Uint64("group", backend.FirstGroup, "`group` to replay with -replay")
+	splitInto := flags.String("split", "", "convert a backup into one with `count` shards; the source and target files follow the flags")
 	if err := service.addFlags(flags); err != nil {
 		_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)
 		return exitConfig
@@ -83,7 +85,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 	switch {
 	case errors.Is(err, flag.ErrHelp):
 		return 0
-	case err == nil && flags.NArg() > 0 && *replayTo == "":
+	case err == nil && flags.NArg() > 0 && *replayTo == "" && *splitInto == "":
 		_, _ = fmt.Fprintf(stderr, "%s: unexpected argument %q\n", name, flags.Arg(0))
 		return exitConfig
 	case err != nil:
@@ -91,6 +93,12 @@ func run(ctx context.Context, name string, args []string, service Service,
 	case *version:
 		_, _ = fmt.Fprintln(stdout, backend.BuildVersion())
 		return 0
+	case *splitInto != "":
+		code, err := splitBackup(ctx, stdout, service, *splitInto, flags.Args())
+		if err != nil {
+			_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)
+		}
+		return code
 	case *types:
 		if err := service.printTypes(stdout); err != nil {
 			_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)

@@ -1,0 +1,26 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/connectraft/connect/internal/operate/split"
+	"github.com/connectraft/connect/internal/shard"
+)
+
+// splitBackup implements the flag -split, and returns the exit code. files holds the arguments after the flags.
+func splitBackup(ctx context.Context, out io.Writer, service Service, count string, files []string) (int, error) {
+	n, err := strconv.Atoi(count)
+	if err != nil || n < 1 || n > shard.CountMax || len(files) != 2 {
+		return exitConfig, fmt.Errorf("want -split COUNT SOURCE TARGET, with 1 to %d shards and two backup files", shard.CountMax)
+	}
+	err = split.Run(ctx, split.Options{Source: files[0], Target: files[1], Count: n, NewMachine: service.NewMachine,
+		Internal: service.internal, Progress: out})
+	if err != nil {
+		return exitFailure, fmt.Errorf("nothing was written: %w", err)
+	}
+	_, _ = fmt.Fprintf(out, "next: set [shards] count = %d in the cluster file, and run connect restore %s\n", n, files[1])
+	return 0, nil
+}
