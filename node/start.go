@@ -215,7 +215,7 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 	env := groupEnvironment{g}
 	shared := &drive.Group{ID: id, Node: n.drive, Logger: g.log, InitialMembers: initialMembers,
 		Events: env, ApplyStage: env, Limiter: env, SnapshotSender: env, Observer: env}
-	if n.drive.IsShard(id) {
+	if n.options.Shards.Count > 0 {
 		shared.CheckShardCall = g.checkShardCall
 	}
 	g.snapshots.space = n.space.NewGroup(shared, n.statePath(id), &g.snapshots)

@@ -100,7 +100,7 @@ func (n *Node) observeCluster(first *Group) placement.Cluster {
 		c.Zones[member] = catalog.Zone(member)
 		c.Members = append(c.Members, placement.Member{
 			ID:              id,
-			Silent:          report == nil,
+			Silent:          report == nil || !catalog.HasNode(member), // no moves to a node of unknown zone
 			Dead:            n.Silence(id) >= n.Shards.DeadAfter,
 			Decommissioning: catalog.IsDecommissioning(member),
 			DiskFull:        report != nil && report.DiskFull,

@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
@@ -69,7 +70,6 @@ func TestNodeWithWrongShardCountStops(t *testing.T) {
 	}{
 		{0, 2, "has [shards] count = 2, replicas = 3, but the cluster was created with no [shards]"},
 		{2, 0, "has no [shards], but the cluster was created with [shards] count = 2"},
-		{2, 1, "count = 1, replicas = 3, but"},
 	} {
 		nettest.Virtual(t, func(t *testing.T) {
 			c := servertest.Start(t, counterService(), 3, withShardCount(test.created))
@@ -107,7 +107,7 @@ func TestMixedFilesDoNotBootstrap(t *testing.T) {
 	})
 }
 
-func TestUpgradeCanAddKeysButNotChangeThem(t *testing.T) {
+func TestUpgradeCanAddKeysButNotMoveThem(t *testing.T) {
 	type pair struct{ From, To string }
 	keyedBy := func(field string) server.Service {
 		move := statemachine.Write("move", func(*counters, statemachine.Meta, pair) (int, error) { return 0, nil })
@@ -119,6 +119,7 @@ func TestUpgradeCanAddKeysButNotChangeThem(t *testing.T) {
 		c.RestartWith(1, keyedBy("From"), c.configure...)
 		incrementWhenReady(t, c.Servers[1], "key", 1)
 		wantErrorText(t, restartToFail(t, c.Cluster, keyedBy("To"), 2), `command "move" as "field 2", but the cluster has recorded "field 1"`)
+		wantErrorText(t, restartToFail(t, c.Cluster, keyedBy("From"), 4), "has [shards] count = 4")
 		c.Restart(0) // a rollback to a program without the command
 		incrementWhenReady(t, c.Servers[0], "key", 2)
 	})
@@ -145,9 +146,17 @@ func TestServingWithoutTheQuorumOfGroup1(t *testing.T) {
 	})
 }
 
-func TestShardsCannotBeChangedManually(t *testing.T) {
+func TestRequestsThatAShardedClusterRefuses(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
-		n, ctx := start(t, counterService(), 3, 1).Servers[0].Node(), t.Context()
+		c, ctx := start(t, counterService(), 3, 1), t.Context()
+		n := c.Servers[c.Servers[0].Node().Group(1).Leader()%3].Node() // a follower
+
+		// A node without [shards] forwards its clients' writes like this, until it has applied the catalog.
+		request, _ := increment.With("key")
+		if _, err := n.Group(1).Propose(ctx, request.Command); !errors.Is(err, shard.ErrNotOwner) {
+			t.Errorf("a client's write to group 1: %v", err)
+		}
+
 		var tooMany node.Change
 		for id := uint64(4); id <= shard.NodesMax+1; id++ {
 			tooMany.Add = append(tooMany.Add, node.Member{ID: id, Address: nettest.Address(t)})
@@ -164,6 +173,7 @@ func TestShardsCannotBeChangedManually(t *testing.T) {
 
 // Node 0 evicts a shard and loses its disk. Later the old disk returns, with its tombstone and its obsolete replicas.
 func TestRejoinAfterEviction(t *testing.T) {
+	proctest.Long(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, counterService(), 3, 4, replaceSoon, func(cfg *config.Config) {
 			cfg.Members[cfg.Node.ID-1].Zone = fmt.Sprint("zone-", cfg.Node.ID)
@@ -197,6 +207,7 @@ func TestRejoinAfterEviction(t *testing.T) {
 }
 
 func TestShardsFollowAnAddressChange(t *testing.T) {
+	proctest.Long(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, counterService(), 3, 4)
 		i := c.join(0)

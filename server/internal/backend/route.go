@@ -59,6 +59,9 @@ func (b *Backend) Owns(group uint64, command []byte) bool {
 	if err != nil || spec == nil {
 		return true
 	}
+	if group == FirstGroup {
+		return false // the sender's file lacks [shards], and the sender has not applied the catalog yet
+	}
 	_, err = b.Route(group, spec, command)
 	return err == nil
 }
