@@ -42,6 +42,11 @@ const (
 	PhaseCatchingUp   Phase = "catching up" // new members receive a snapshot and the log
 	PhaseTransferring Phase = "transferring the leadership"
 	PhaseSwitching    Phase = "switching voters" // all promotions and removals are applied atomically
+
+	// These phases precede the removal of a member from a sharded cluster.
+	PhaseDecommissioning Phase = "moving shard replicas"
+	PhaseEvicting        Phase = "evicting shard replicas"
+	PhaseConfirming      Phase = "waiting for every shard's leader to confirm"
 )
 
 // MemberProgress reports how far a member lags behind the leader.
@@ -54,6 +59,8 @@ type MemberProgress struct {
 	Snapshot uint64 `json:"snapshot,omitempty"`
 	// Restoring is set while the member's state machine is restoring a snapshot.
 	Restoring bool `json:"restoring,omitempty"`
+	// Shards is the number of shard replicas left on a member that is being removed.
+	Shards int `json:"shards,omitempty"`
 }
 
 // ChangeProgress reports the progress of a membership change.
@@ -89,6 +96,8 @@ func (e *ChangeError) Error() string {
 	fmt.Fprintf(&b, ": %v", e.Err)
 	for _, m := range e.Members {
 		switch {
+		case m.Shards > 0:
+			fmt.Fprintf(&b, "; node %d has %d shard replicas left", m.ID, m.Shards)
 		case !m.Connected:
 			fmt.Fprintf(&b, "; node %d is not connected: start it at the specified address with the join option", m.ID)
 		case m.Snapshot != 0:
@@ -170,6 +179,8 @@ type step struct {
 	request  *controlRequest // nil = none
 	wait     []uint64        // learners to wait for; with no request and none, wait until the joint configuration is left
 	complete bool
+	// leaving lists the decommissioning members to wait for.
+	leaving []MemberProgress
 }
 
 // plan returns the next step of a change. It depends only on its arguments and not on earlier steps, so a change

@@ -30,6 +30,9 @@ const (
 // If the change removes the leader, leadership is transferred first. If progress is not nil, it is called on the
 // caller's goroutine after each status report from the leader.
 //
+// In a sharded cluster, a member is removed only after its shard replicas have moved to other nodes. These moves
+// continue if ctx ends.
+//
 // The change fails with [ErrConflict] if c.Version is set and does not match the current version, or if a
 // concurrent change contradicts c. Other concurrent changes are allowed.
 func (g *Group) ChangeMembership(ctx context.Context, c Change, progress func(ChangeProgress)) (Membership,
@@ -81,6 +84,8 @@ type operation struct {
 	close         map[uint64]time.Time // since when each member is close behind the leader
 	transfers     int
 	silent        time.Time // since when no remaining voter is connected to the leader
+
+	decommissioning
 }
 
 func (o *operation) run(ctx context.Context) error {
@@ -98,6 +103,9 @@ func (o *operation) run(ctx context.Context) error {
 			continue
 		}
 		s, err := o.decide()
+		if err == nil {
+			s, err = o.deferRemoval(ctx, s)
+		}
 		ends := err != nil || s.complete
 		if ends && !o.confirm {
 			o.confirm = true
@@ -332,7 +340,7 @@ func (o *operation) closeBehind(id uint64) bool {
 
 // tell reports the next step to the caller.
 func (o *operation) tell(s step) {
-	o.phase, o.behind = s.phase, nil
+	o.phase, o.behind = s.phase, s.leaving
 	for _, id := range s.wait {
 		m := MemberProgress{ID: id}
 		for _, p := range o.positions {

@@ -28,6 +28,10 @@ type Status struct {
 	ServiceVersion int `json:"service_version,omitempty"`
 	// Inflight is the number of commands that were admitted and have not completed.
 	Inflight int64 `json:"inflight"`
+	// Commands is the number of commands that this replica has committed as the leader since it started.
+	Commands uint64 `json:"commands,omitempty"`
+	// Moving is set for a shard replica that is not a voter, because it is being added to this node or awaits eviction.
+	Moving bool `json:"moving,omitempty"`
 	// Resting is set if the group is quiesced: it is idle and sends no messages until the next request.
 	Resting bool `json:"resting"`
 	// Failed is the error that stopped the group on this node, if any.
@@ -61,6 +65,8 @@ func (g *Group) Status() Status {
 		Commit:   d.Commit.Load(),
 		Applied:  d.Applier.Applied(),
 		Inflight: g.admission.group.commands() + g.forwarded.group.commands(),
+		Commands: d.Applier.Proposed.Load(),
+		Moving:   g.isMoving(),
 		Resting:  d.Quiesced.Load(),
 	}
 	s.FirstIndex, s.LastIndex = d.RaftLog().FirstIndex(), d.RaftLog().LastIndex()

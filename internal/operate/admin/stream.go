@@ -19,6 +19,7 @@ type MemberProgress struct {
 	Bytes     int64  `json:"bytes_behind"`
 	Snapshot  uint64 `json:"snapshot,omitempty"`  // index of the snapshot that it is being sent
 	Restoring bool   `json:"restoring,omitempty"` // it has the snapshot, and its state machine is reading it
+	Shards    int    `json:"shards,omitempty"`    // shard replicas left on a decommissioning member
 }
 
 // Event is one line of the answer to GET /v1/events: something that has happened on a node. Empty lines in between are

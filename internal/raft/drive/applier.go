@@ -105,6 +105,8 @@ type Applier struct {
 	version atomic.Pointer[serviceVersion]
 	// keepKeysFrom is the last result of apply.State.KeepKeysFrom.
 	keepKeysFrom atomic.Uint64
+	// Proposed counts the applied commands that this replica proposed.
+	Proposed atomic.Uint64
 
 	state ReplicatedState
 	// batch holds the calls that are waiting for the entry being applied. It is nil if another node proposed the entry.
@@ -297,6 +299,7 @@ func (a *Applier) applyEntry(e *pb.Entry, members *pb.ConfState, batch *replica.
 	if batch != nil {
 		a.batch, a.completed = batch, 0
 		done = a.done
+		a.Proposed.Add(uint64(len(batch.Proposals)))
 	}
 	if err := a.state.ApplyEntry(e, members, done); err != nil {
 		return stop.OfError(fmt.Errorf("node: %w", err), e.GetIndex())
