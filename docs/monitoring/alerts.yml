@@ -33,8 +33,9 @@ groups:
           summary: "Prometheus has no target in a job whose name starts with connect"
           description: "No other Connect alert can fire. Start the nodes, or fix the service discovery or the job name."
 
+      # In a sharded cluster, each node runs only some of the groups: group 1 and its share of the shards.
       - alert: ConnectNoLeader
-        expr: max by (job) (connect_groups) - sum by (job) (connect_raft_is_leader) > 0
+        expr: max by (job) ((connect_shards > 0) + 1 or connect_groups) - sum by (job) (connect_raft_is_leader) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -78,7 +79,7 @@ groups:
       - alert: ConnectLeaderChangesOften
         expr: >
           sum by (job) (max by (job, group) (connect_raft_term) - max by (job, group) (connect_raft_term offset 15m))
-          > 5 * max by (job) (connect_groups)
+          > 5 * max by (job) ((connect_shards > 0) + 1 or connect_groups)
         labels: {severity: warning}
         annotations:
           summary: "Frequent leader changes in {{ $labels.job }}"

@@ -33,6 +33,19 @@ tests:
     promql_expr_test:
       - {expr: ALERTS, eval_time: 2h}
 
+  - name: a shard without a leader is noticed although no node runs all groups
+    interval: 1m
+    input_series:
+      - *up
+      - {series: 'connect_shards{job="connect", instance="a"}', values: "2x20"}
+      - {series: 'connect_groups{job="connect", instance="a"}', values: "2x20"}
+      - {series: 'connect_raft_is_leader{job="connect", instance="a", group="1"}', values: "1x20"}
+      - {series: 'connect_raft_is_leader{job="connect", instance="a", group="2"}', values: "1x20"}
+      - {series: 'connect_raft_is_leader{job="connect", instance="b", group="3"}', values: "1x10 0x10"}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 10m}
+      - {expr: 'count(ALERTS{alertname="ConnectNoLeader"})', eval_time: 15m, exp_samples: [{labels: "{}", value: 1}]}
+
   - name: each alert fires
     interval: 1m
     input_series:

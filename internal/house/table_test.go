@@ -307,6 +307,7 @@ func edges() []edge {
 		{"server/internal/adminport", "internal/operate/admin", "the port and the command line meet in its JSON alone"},
 		{"server/internal/adminport", "internal/operate/backup", "the port sends backups"},
 		{"server/internal/adminport", "internal/operate/overview", "the command line and the page say the same"},
+		{"server/internal/adminport", "internal/raft/placement", "the status reports whether shards are due to move"},
 		{"server/internal/adminport", "internal/raft/replicaid", "a random replica ID is no number of a member"},
 		{"server/internal/adminport", "internal/security/access", "changes need another role than questions"},
 		{"server/internal/adminport", "internal/vfs", "the status tells when a disk has no inodes left"},

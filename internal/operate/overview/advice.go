@@ -57,6 +57,9 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 			list = append(list, *a)
 		}
 	}
+	if p := placementIn(rows); p != nil {
+		list = append(list, p.advice(rows, ask)...)
+	}
 	for i := range rows {
 		r := &rows[i]
 		if group != firstGroup && r.lostLog && !r.member { // it may be a member of other groups only

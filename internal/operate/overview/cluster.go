@@ -37,6 +37,8 @@ type Cluster struct {
 	Events  []Event         `json:"events"` // the newest first
 
 	Subscribers Subscribers `json:"subscribers"`
+	// Placement is nil unless the cluster is sharded.
+	Placement *Placement `json:"placement,omitempty"`
 }
 
 // MemberFigures is a node with the figures of all its groups.
@@ -117,6 +119,12 @@ func Of(answers []Answer, silent map[uint64]time.Duration, find string) *Cluster
 	}
 	if membership != nil {
 		c.Spare = max(0, able-len(membership.Voters)/2-1)
+	}
+	if c.Placement = placementIn(rows); c.Placement != nil {
+		c.Serves = c.Placement.Unavailable == 0
+		for _, s := range c.Placement.Shards {
+			c.Spare = min(c.Spare, max(0, len(s.Voters)/2-len(s.Missing)))
+		}
 	}
 	groups := groupsOf(answers)
 	for i := range answers {

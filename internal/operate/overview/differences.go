@@ -130,7 +130,7 @@ func otherDifference(a *Answer, group uint64) (text string, in uint64) {
 
 // OnlyDiffer reports whether a leader serves, and nothing is wrong except that members differ. Waiting does not end that.
 func OnlyDiffer(rows []Row) bool {
-	return slices.ContainsFunc(rows, func(r Row) bool { return r.serves }) &&
+	return slices.ContainsFunc(rows, func(r Row) bool { return r.serves }) && shardVerdict(rows) == nil &&
 		slices.ContainsFunc(rows, func(r Row) bool { return r.member && r.onlyDiffers }) &&
 		!slices.ContainsFunc(rows, func(r Row) bool { return r.member && !r.Healthy && !r.onlyDiffers })
 }

@@ -44,7 +44,7 @@ func aboutLeader(answers []Answer, rows []Row, m *admin.Membership, ask string) 
 // not tell why, and the advice about single members would only be to wait.
 func aboutOtherGroups(rows []Row) []Advice {
 	i := slices.IndexFunc(rows, func(r Row) bool { return r.Role == "leader" && r.Groups.NoLeader > 0 })
-	if i < 0 || slices.ContainsFunc(rows, func(r Row) bool { return r.Stop != nil }) {
+	if i < 0 || HasPlacement(rows) || slices.ContainsFunc(rows, func(r Row) bool { return r.Stop != nil }) {
 		return nil
 	}
 	return []Advice{{Situation: NoLeader, Text: fmt.Sprintf("Member %d has no leader in %d of its groups. If this persists, "+

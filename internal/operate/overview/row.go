@@ -100,6 +100,9 @@ type Row struct {
 	certificateLacks string // as in admin.Status
 	usersRejected    bool   // likewise
 	portFull         *admin.PortFull
+
+	// placement is shared by all rows. It is set only for group 1 of a sharded cluster.
+	placement *Placement
 }
 
 // cause is the reason why a member has given no status.
@@ -159,6 +162,9 @@ func Rows(answers []Answer, group uint64) []Row {
 	for i := range answers {
 		r := rowOf(&answers[i], group, commits)
 		r.member = membership == nil || r.hasConflict || isMember(membership, r.ID)
+		if !r.member && r.Role == RoleNone && answers[i].Status.Sharding != nil {
+			continue // the shard is placed on other nodes
+		}
 		r.lostLog = answers[i].hasLostLog(group)
 		r.admitted = membership != nil && slices.Contains(membership.NewDisks, r.ID) && (r.Leader != 0 || len(r.Transfers) > 0)
 		r.moved, r.hasTwin = hasMoved(&answers[i], membership), hasTwin(&answers[i], answers)
@@ -182,6 +188,7 @@ func Rows(answers []Answer, group uint64) []Row {
 		rows = append(rows, displaced(membership, rows)...)
 	}
 	addHelp(rows, membership)
+	markShards(rows, PlacementOf(answers))
 	markDifferences(rows, answers, group, membership)
 	markSlow(rows)
 	markSplitBrain(rows)
@@ -252,7 +259,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	} else if s.State == admin.StateServing {
 		r.Role, r.Error = RoleNone, fmt.Sprintf("group %d is not running on this node", group)
 	}
-	if n := s.Summary.NotReady; n > 0 && r.Error == "" {
+	if n := s.Summary.NotReady; n > 0 && r.Error == "" && s.Sharding == nil { // shardVerdict covers leaderless shards
 		r.Error = fmt.Sprintf("%d of %d groups are not ready on this node", n, s.Summary.Groups)
 	}
 	r.files, r.Error = s.Files, cmp.Or(r.Error, s.Files.SnapshotsDenied)
@@ -276,11 +283,13 @@ func Verdict(rows []Row) error {
 			}
 		}
 	}
-	switch {
+	switch shardErr := shardVerdict(rows); {
 	case len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.cause != causeDenied }):
 		return errors.New("the members require authentication")
 	case sides(rows) != nil:
 		return errSplitBrain
+	case shardErr != nil:
+		return shardErr
 	case serves && sick == 0:
 		return nil
 	case OnlyDiffer(rows):

@@ -86,6 +86,8 @@ func Progress(p *admin.Progress) string {
 	for i, m := range p.Members {
 		b.WriteString([]string{": ", ", "}[min(i, 1)])
 		switch {
+		case m.Shards > 0:
+			fmt.Fprintf(&b, "member %d has %d left", m.ID, m.Shards)
 		case !m.Connected:
 			fmt.Fprintf(&b, "member %d is not connected", m.ID)
 		case m.Snapshot != 0:

@@ -110,7 +110,8 @@ function verdict(c) {
   let spare = "";
   if (c.serves && voters > 1) {
     const lost = c.spare === 1 ? "one voter" : `${c.spare} voters`;
-    spare = c.spare === 0 ? "If another voter fails, the cluster loses quorum." : `The cluster can tolerate the loss of ${lost}.`;
+    const risk = c.placement ? "a shard may lose" : "the cluster loses";
+    spare = c.spare === 0 ? `If another voter fails, ${risk} quorum.` : `The cluster can tolerate the loss of ${lost}.`;
   }
   const healthy = c.members.filter((m) => m.healthy).length; // the others are nodes that are no members
   const all = healthy === 1 ? "The only member is healthy." : `All ${healthy} members are healthy.`;
@@ -205,6 +206,51 @@ function members(c) {
     h("h2", {}, "Members"),
     table([["Member", "name"], ["Role", "word"], ["Lag", "n"], ["Writes/s", "n"], ["Reads/s", "n"], ["Write p99", "n"], ["Fsync", "n"],
       ["Log", "n"], ["Snapshot", "n"], ["Disk free", "n"]], rows),
+  ];
+}
+
+// Shards
+
+const replicaRoles = { leader: "leader", voter: "follower", learner: "moving in", stray: "awaiting eviction", missing: "missing" };
+
+// replicaRole returns the key of replicaRoles for a node's replica of a shard, or undefined if it has none.
+function replicaRole(node, shard) {
+  const isIn = (list) => list && list.includes(node.id);
+  if (isIn(shard.learners)) return "learner";
+  if (isIn(shard.missing)) return "missing";
+  if (shard.leader === node.id) return "leader";
+  if (isIn(shard.voters) || isIn(shard.outgoing)) return "voter";
+  if (node.strays && node.strays.includes(shard.group)) return "stray";
+}
+
+// shards draws the placement: a column for each shard, a row for each node, and bars for the shards' load and size.
+function shards(c) {
+  const p = c.placement;
+  if (!p) return [];
+  const level = (s) => ({ ok: "", degraded: "warn", unknown: "warn" })[s.state] ?? "bad";
+  const nodeRow = (n, i) => h("tr", { class: i === 0 || n.zone !== p.nodes[i - 1].zone ? "first" : undefined },
+    h("th", { scope: "row" }, n.zone && `${n.zone} · `, h("b", {}, `node ${n.id}`), ` · ${counted(n.replicas, "replica")}`),
+    p.shards.map((s) => {
+      const role = replicaRole(n, s);
+      return h("td", {}, role && h("i", { class: "replica " + role, role: "img", title: `Shard ${s.group}: ${replicaRoles[role]}` }));
+    }));
+  const barRow = (title, key, text) => {
+    const top = Math.max(...p.shards.map((s) => s[key]));
+    return h("tr", { class: "first" }, h("th", { scope: "row" }, h("b", {}, title), ` · up to ${text(top)}`),
+      p.shards.map((s) => h("td", { title: `Shard ${s.group}: ${text(s[key])}` },
+        h("svg", { class: "bar", viewBox: "0 0 14 28", role: "img", "aria-label": text(s[key]) },
+          h("path", { d: `M0 28h14v${(-28 * s[key] / (top || 1)).toFixed(1)}H0z` })))));
+  };
+  return [
+    h("h2", {}, "Shards ", h("small", {}, p.summary)),
+    h("div", { class: "placement", tabindex: 0 }, h("table", {},
+      h("thead", {}, h("tr", {}, h("th", {}, "Shard"),
+        p.shards.map((s) => h("th", { scope: "col", class: level(s), title: s.state }, s.group)))),
+      h("tbody", {}, p.nodes.map(nodeRow), barRow("Writes/s", "writes_per_second", rate), barRow("Size", "bytes", bytes)))),
+    h("ul", { class: "key" }, Object.entries(replicaRoles).map(([role, name]) => h("li", {}, h("i", { class: "replica " + role }), name))),
+    h("ul", {},
+      p.shards.map((s) => s.move && h("li", {}, `Shard ${s.group}: ${s.move}`)),
+      (p.warnings || []).map((w) => h("li", {}, mark("warn"), sentence(w)))),
   ];
 }
 
@@ -335,6 +381,7 @@ function draw() {
   const c = seen;
   show(at("next"), next(c));
   show(at("members"), members(c));
+  show(at("shards"), shards(c));
   show(at("subscribers"), subscribers(c));
   show(at("changes"), changes(c));
   show(at("figures"), figures(c));

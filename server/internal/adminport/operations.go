@@ -31,6 +31,7 @@ func (a *Port) operations() http.Handler {
 	mux.HandleFunc("GET /v1/cluster", a.getCluster)
 	mux.HandleFunc("GET /v1/members", a.getMembers)
 	mux.HandleFunc("POST /v1/members", a.postMembers)
+	mux.HandleFunc("DELETE /v1/decommissions/{member}", a.deleteDecommission)
 	mux.HandleFunc("POST /v1/transfer", a.postTransfer)
 	mux.HandleFunc("POST /v1/drain", a.postDrain)
 	mux.HandleFunc("POST /v1/effects/resume", a.postResumeEffects)

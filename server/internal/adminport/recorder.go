@@ -23,6 +23,7 @@ type recorder struct {
 		figures *metrics.History
 		events  []admin.RecentEvent // the oldest first
 		lost    map[uint64]time.Time
+		loads   map[uint64]shardLoad // by group; only in a sharded cluster
 		changes map[*admin.ActiveChange]struct{}
 	}
 }
@@ -84,6 +85,9 @@ func (r *recorder) sample(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.figures.Sample(now)
+	if r.backend.Config.Shards.Count > 0 {
+		r.sampleShardsLocked()
+	}
 }
 
 // record keeps an event, or merges it with a similar recent one.

@@ -77,6 +77,7 @@ func (a *Port) report(only uint64) *admin.Status {
 		st.Configured = append(st.Configured, adminMember(backend.NodeMember(m)))
 	}
 	st.Service = a.service()
+	st.Sharding = a.sharding(bytes)
 	st.Files = a.files(log.Full)
 	st.UsersRejected = a.backend.Guard.HasStaleUsers()
 	if a.options.Clients != nil && a.backend.IsOpen() {
@@ -96,8 +97,10 @@ func (a *Port) report(only uint64) *admin.Status {
 	}
 	for _, g := range a.backend.Node.Groups() {
 		status, notReady := g.Status(), g.Ready()
-		addToSummary(&st.Summary, &status, notReady)
-		st.NewDisk = st.NewDisk || errors.Is(notReady, node.ErrRejoining)
+		if !status.Moving {
+			addToSummary(&st.Summary, &status, notReady)
+			st.NewDisk = st.NewDisk || errors.Is(notReady, node.ErrRejoining)
+		}
 		if s := stopOf(&status, notReady); s != nil && (st.Stop == nil || s.Group == only) {
 			st.Stop = s
 		}
@@ -134,6 +137,9 @@ func (a *Port) reportWithHistory(only uint64) *admin.Status {
 	st.Recent = a.recorder.report()
 	for _, g := range a.backend.Node.Groups() {
 		status, trouble := g.Status(), ""
+		if status.Moving {
+			continue // it is expected to lag, and the placement shows it
+		}
 		if err := g.Ready(); err != nil {
 			trouble = err.Error()
 		}

@@ -68,8 +68,17 @@ func (c NodeCollector) collectCertificates(metrics chan<- prometheus.Metric) {
 // collectGroups gives each group a label of its own, or all together the label "all".
 func (c NodeCollector) collectGroups(metrics chan<- prometheus.Metric) {
 	groups := c.Node.Groups()
-	sample{metrics: metrics}.gauge("connect_groups", "Number of Raft groups running on this node.", float64(len(groups)))
-	apart := len(groups) <= groupSeriesMax || c.Groups != nil
+	shards, _ := c.Node.ShardCatalog().Sharding()
+	stored := len(groups)
+	if shards > 0 { // a moving replica lags and is not ready, which must not trigger alerts
+		groups = slices.DeleteFunc(groups, func(g *node.Group) bool { return g.Status().Moving })
+	}
+	plain := sample{metrics: metrics}
+	plain.gauge("connect_shards", "Number of shards in the cluster; 0 if it is not sharded.", float64(shards))
+	plain.gauge("connect_shards_moving", "Number of shard replicas that this node is receiving or evicting.", float64(stored-len(groups)))
+	plain.gauge("connect_groups", "Number of Raft groups running on this node.", float64(len(groups)))
+	// Sums cannot be compared between nodes that store different shards.
+	apart := len(groups) <= groupSeriesMax || c.Groups != nil || shards > 0
 	var sum []groupMetric
 	for _, g := range groups {
 		if c.Groups != nil && !slices.Contains(c.Groups, g.ID()) {
@@ -146,6 +155,7 @@ func groupMetrics(g *node.Group) []groupMetric {
 		{"connect_raft_snapshot_receiving_done_bytes", "Bytes received so far for the incoming snapshots in progress.", receiving.done},
 		{"connect_raft_inflight_commands", "Number of commands in flight on this node.",
 			float64(s.Inflight)},
+		{"connect_raft_commands_total", "Total number of commands that this node has committed as the leader.", float64(s.Commands)},
 		{"connect_raft_failed", "1 if the group has failed on this node; see /status for the reason.",
 			zeroOrOne(s.Failed != "")},
 		{"connect_raft_differs", "1 if this replica's state has diverged from another member's; see /status for details.",

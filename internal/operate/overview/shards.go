@@ -1,0 +1,113 @@
+package overview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+func (p *Placement) summary() string {
+	text := fmt.Sprintf("%d with %d replicas each, ", len(p.Shards), p.Replicas)
+	if p.Settled {
+		return text + "all available, placement is settled"
+	}
+	text += fmt.Sprintf("%d available", len(p.groupsIn(ShardOK))+p.Degraded)
+	if p.Degraded > 0 {
+		text += fmt.Sprintf(", %d degraded", p.Degraded)
+	}
+	return text + fmt.Sprintf(", placement is not settled (moves: %d, replicas to evict: %d)", p.Moving, p.Strays)
+}
+
+// groupsIn returns the shards that are in a state.
+func (p *Placement) groupsIn(state string) (groups []uint64) {
+	for _, s := range p.Shards {
+		if s.State == state {
+			groups = append(groups, s.Group)
+		}
+	}
+	return groups
+}
+
+// warnings describes conditions that need attention, but do not make the cluster unhealthy.
+func (p *Placement) warnings(views map[uint64]*admin.Sharding) (list []string) {
+	voters := make(map[string]int)
+	for _, n := range p.Nodes {
+		voters[n.Zone]++
+		if view := views[n.ID]; view != nil && len(view.NoTarget) > 0 {
+			list = append(list, fmt.Sprintf("%d shards must replace a replica, but no node can take it; "+
+				"free disk space or memory, or add a member in the zone of the old replica", len(view.NoTarget)))
+		}
+		if n.Decommissioning {
+			list = append(list, fmt.Sprintf("member %d is being decommissioned (replicas left: %d); "+
+				"connect member remove %[1]d completes the removal, and --cancel stops it", n.ID, n.Replicas))
+		}
+	}
+	for _, zone := range slices.Sorted(maps.Keys(voters)) {
+		if zone != "" && 2*voters[zone] >= len(p.Nodes) {
+			list = append(list, fmt.Sprintf("zone %q has %d of the %d voters of group 1; "+
+				"if that zone fails, replicas cannot move and restarted nodes cannot serve", zone, voters[zone], len(p.Nodes)))
+		}
+	}
+	return list
+}
+
+// markShards attaches the placement to the rows. A member is unhealthy until its lost replicas are replaced, so that a rolling
+// restart does not stop a second voter of those shards.
+func markShards(rows []Row, p *Placement) {
+	if p == nil {
+		return
+	}
+	for i := range rows {
+		r, lost := &rows[i], 0
+		r.placement = p
+		for _, s := range p.Shards {
+			if slices.Contains(s.Lost, r.ID) {
+				lost++
+			}
+		}
+		if r.Healthy && lost > 0 {
+			r.Healthy, r.Error = false, fmt.Sprintf("lost shard replicas are being replaced: %d left", lost)
+		}
+	}
+}
+
+// HasPlacement reports whether the rows describe group 1 of a sharded cluster.
+func HasPlacement(rows []Row) bool { return placementIn(rows) != nil }
+
+// placementIn returns the placement that markShards has attached, or nil.
+func placementIn(rows []Row) *Placement {
+	if len(rows) == 0 {
+		return nil
+	}
+	return rows[0].placement
+}
+
+// shardVerdict returns an error if shards are unavailable, or if they are available although group 1 has no leader.
+func shardVerdict(rows []Row) error {
+	p := placementIn(rows)
+	switch {
+	case p == nil, len(stoppedMembers(rows)) > 0:
+		return nil
+	case p.Unavailable > 0:
+		return fmt.Errorf("%d of %d shards are unavailable", p.Unavailable, len(p.Shards))
+	case !slices.ContainsFunc(rows, func(r Row) bool { return r.Leader != 0 }):
+		return fmt.Errorf("group %d has no leader: running members still serve their shards, but replicas cannot move", firstGroup)
+	}
+	return nil
+}
+
+// advice says what to do about unavailable shards.
+func (p *Placement) advice(rows []Row, ask string) (list []Advice) {
+	if groups := p.groupsIn(ShardNoQuorum); len(groups) > 0 {
+		list = append(list, Advice{Situation: NoMajority, Text: fmt.Sprintf("These shards have no quorum: %s. Their replicas cannot be "+
+			"replaced, so do not erase or remove a member. To restore quorum, %s. To list each shard's missing members:",
+			IDs(groups), majorityAdvice), Command: "connect status --shards" + ask})
+	}
+	if groups := p.groupsIn(ShardNoLeader); len(groups) > 0 && len(stoppedMembers(rows)) == 0 {
+		list = append(list, Advice{Situation: NoLeader, Text: fmt.Sprintf("These shards have no serving leader: %s. "+
+			"If this persists, inspect one of them:", IDs(groups)), Command: fmt.Sprintf("connect status --group %d%s", groups[0], ask)})
+	}
+	return list
+}
