@@ -46,21 +46,24 @@ Exit codes: 0 effects are not paused anymore; 1 failure; 2 usage error; 3 outcom
 // printEffects prints the outboxes of the group as its leader reports them.
 func (c *cluster) printEffects(rows []overview.Row) {
 	for _, r := range rows {
-		if r.Role != "leader" {
-			continue
+		if r.Role == "leader" {
+			c.printOutboxes(r.Effects)
 		}
-		for _, e := range r.Effects {
-			c.Printf("effect %s: %d pending", overview.Line(e.Name), e.Pending)
-			if e.Pending > 0 {
-				c.Printf(", oldest %v", time.Duration(e.OldestAge)*time.Second)
-			}
-			if e.Paused {
-				c.Printf("; paused after a restore or recovery until you run connect effects resume")
-			}
-			if e.LastError != "" {
-				c.Printf("; last error at %s: %s", e.LastErrorAt.Format(time.RFC3339), overview.Line(e.LastError))
-			}
-			c.Printf("\n")
+	}
+}
+
+func (c *cluster) printOutboxes(effects []admin.Effect) {
+	for _, e := range effects {
+		c.Printf("effect %s: %d pending", overview.Line(e.Name), e.Pending)
+		if e.Pending > 0 {
+			c.Printf(", oldest %v", time.Duration(e.OldestAge)*time.Second)
 		}
+		if e.Paused {
+			c.Printf("; paused after a restore or recovery until you run connect effects resume")
+		}
+		if e.LastError != "" {
+			c.Printf("; last error at %s: %s", e.LastErrorAt.Format(time.RFC3339), overview.Line(e.LastError))
+		}
+		c.Printf("\n")
 	}
 }

@@ -39,6 +39,12 @@ func newChange(command *cobra.Command,
 		if c.members = overview.Newest(answers, remote.FirstGroup); c.members == nil {
 			return remote.NoAnswer(answers)
 		}
+		if c.isSharded = overview.PlacementOf(answers) != nil; c.isSharded {
+			if group > remote.FirstGroup {
+				return cli.Failf("--group %d: shards are placed automatically; omit --group to change the cluster's members", group)
+			}
+			group = remote.FirstGroup
+		}
 		return work(ctx, c, group, args)
 	})
 }
@@ -95,6 +101,8 @@ func (c *cluster) changeGroups(ctx context.Context, group uint64, order groupOrd
 	}
 	if !c.Changed.Load() {
 		c.Say("nothing to do: already in the requested state")
+	} else if c.isSharded {
+		c.Say("shards are rebalanced in the background; to wait for that, run: %s", c.Reach().Complete("connect status --settled --timeout 1h"))
 	}
 	return c.printMemberships(results)
 }

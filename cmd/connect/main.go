@@ -143,6 +143,8 @@ type cluster struct {
 	*remote.Cluster
 	// members is the membership of the first group at the start of a command that changes members.
 	members *admin.Membership
+	// isSharded is set together with members.
+	isSharded bool
 }
 
 // newAsk is [remote.NewCommand] for the commands of this package.

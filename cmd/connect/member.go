@@ -23,7 +23,8 @@ Specify an existing member by its ID, and a new node by its admin address. Start
 with join = true in its [[member]] table; the command queries the node for its ID and addresses.
 
 Each command waits until the change is complete: a new member catches up, then becomes a voter.
-To resume an interrupted command, run it again. Changes apply to all groups unless --group is set.`
+To resume an interrupted command, run it again. Changes apply to all groups unless --group is set.
+In a sharded cluster they apply to group 1, and shard replicas are moved automatically.`
 	c.AddCommand(newMemberList(), newMemberAdd(), newMemberPromote(), newMemberRemove(),
 		newMemberReplace(), newMemberReaddress())
 	return c

@@ -17,17 +17,25 @@ import (
 )
 
 func newMemberRemove() *cobra.Command {
-	var force bool
+	var force, cancel bool
 	command := &cobra.Command{Use: "remove ID...", Args: wantSome(checkIDs),
 		Short: "Remove members from the cluster",
 		Long: `Remove members in a single membership change. A leader transfers leadership first. A removed node
 no longer serves clients and can be stopped. It can be added again only with an empty data directory.
 
 If fewer than half of the voters would remain, the command prompts for confirmation. When not running
-in a terminal, confirm with --force.`}
+in a terminal, confirm with --force.
+
+In a sharded cluster, the members are decommissioned first: the command waits until their replicas have
+moved to other nodes. The moves continue if the command is interrupted. Run it again to complete the
+removal, or with --cancel to keep the members.`}
+	command.Flags().BoolVar(&cancel, "cancel", false, "stop decommissioning the members, and keep them in the sharded cluster")
 	command.Flags().BoolVar(&force, "force", false, "skip the confirmation when fewer than half of the voters would remain")
 	return newChange(command, func(ctx context.Context, c *cluster, group uint64, args []string) error {
 		list, err := parseIDs(args)
+		if err == nil && cancel {
+			return c.cancelRemoval(ctx, list)
+		}
 		if err == nil {
 			err = c.checkMembers(ctx, group, list, wasMember)
 		}

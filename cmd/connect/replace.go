@@ -39,7 +39,7 @@ With multiple groups, group 1 keeps both the old and the new voter until all oth
 		if err == nil {
 			err = c.checkFirst(group, nodes)
 		}
-		if err == nil {
+		if err == nil && !c.isSharded { // there, an interrupted replacement leaves both nodes as voters
 			err = c.checkReplace(ctx, old, nodes)
 		}
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 
 func newStatus() *cobra.Command {
 	var group uint64
-	var wait, mayDiffer bool
+	var wait, mayDiffer, shards, settled bool
 	command := &cobra.Command{Use: "status", Short: "Show the status of each cluster member",
 		Args: cobra.NoArgs,
 		Long: `Show each member's ID, role, term, leader, commit index, applied index, lag, log size, latest snapshot
@@ -25,12 +25,20 @@ With --wait, the command waits up to --timeout for the cluster to become healthy
 waiting or failing. It also does not wait for members that are serving but have diverged. With --may-differ,
 diverged members do not affect the exit code, so that a rolling restart can deploy a fix.
 
+In a sharded cluster, a summary of the shards follows the table. Moves do not make the cluster unhealthy; use
+--settled to wait until they have ended and the old replicas are deleted.
+
 Exit codes: 0 all members are healthy and a leader is serving; 1 the cluster is unhealthy; 2 usage error or invalid cluster file.`}
 	f := command.Flags()
 	f.Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group to show")
 	f.BoolVar(&wait, "wait", false, "wait until the cluster is healthy")
 	f.BoolVar(&mayDiffer, "may-differ", false, "exit with 0 even if replicas have diverged, as long as all members are serving")
+	f.BoolVar(&shards, "shards", false, "list every shard; with --json, print the placement instead of the members")
+	f.BoolVar(&settled, "settled", false, "like --wait, but also wait until no shard replica remains to be moved or evicted")
+	command.MarkFlagsMutuallyExclusive("group", "shards")
+	command.MarkFlagsMutuallyExclusive("group", "settled")
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, _ []string) error {
+		wait = wait || settled
 		answers := c.Survey(ctx, group)
 		if err := remote.CutShort(answers); err != nil {
 			return err
@@ -42,8 +50,17 @@ Exit codes: 0 all members are healthy and a leader is serving; 1 the cluster is 
 			}
 			return rows
 		}
-		for wait && (c.FollowDev() || overview.Verdict(judged()) != nil && !overview.OnlyDiffer(judged())) {
-			if err := overview.Verdict(judged()); err != nil {
+		pending := func() error { // what the command still waits for
+			if err := overview.Verdict(judged()); err != nil && !overview.OnlyDiffer(judged()) {
+				return err
+			}
+			if settled {
+				return checkSettled(answers)
+			}
+			return nil
+		}
+		for wait && (c.FollowDev() || pending() != nil) {
+			if err := pending(); err != nil {
 				c.Say("waiting: %v", err)
 			}
 			if !remote.Pause(ctx) {
@@ -53,12 +70,15 @@ Exit codes: 0 all members are healthy and a leader is serving; 1 the cluster is 
 				answers, rows = again, overview.Rows(again, group)
 			}
 		}
-		if err := c.printRows(rows); err != nil {
+		if err := c.printStatus(rows, overview.PlacementOf(answers), shards); err != nil {
 			return err
 		}
 		verdict, advice := overview.Verdict(judged()), c.AdviceText(overview.Next(answers, rows, group))
 		if verdict != nil && !(mayDiffer && overview.OnlyDiffer(judged())) {
 			return cli.Failf("%w%s", verdict, advice)
+		}
+		if err := pending(); err != nil {
+			return cli.Failf("%s: %w", remote.EndReason(ctx), err)
 		}
 		if verdict == nil && advice != "" { // about slow members, certificates, and nodes that are no members
 			if err := cli.Flush(c.OutOrStdout()); err != nil {
@@ -72,6 +92,20 @@ Exit codes: 0 all members are healthy and a leader is serving; 1 the cluster is 
 		}
 		return nil
 	})
+}
+
+// printStatus prints the members, and the placement unless it is nil. listShards is the value of --shards.
+func (c *cluster) printStatus(rows []overview.Row, p *overview.Placement, listShards bool) error {
+	if listShards && p == nil {
+		return cli.Failf("--shards: no reachable member reports any shards; see connect status")
+	}
+	if listShards && c.JSON {
+		return c.PrintJSON(p)
+	}
+	if err := c.printRows(rows); err != nil || p == nil || c.JSON {
+		return err
+	}
+	return c.printPlacement(p, listShards)
 }
 
 func (c *cluster) printRows(rows []overview.Row) error {
@@ -96,7 +130,9 @@ func (c *cluster) printRows(rows []overview.Row) error {
 	c.printGenerations(rows)
 	c.printConflict(rows)
 	c.printServiceVersions(rows)
-	c.printEffects(rows)
+	if !overview.HasPlacement(rows) { // otherwise the outboxes are in the shards
+		c.printEffects(rows)
+	}
 	for _, r := range rows {
 		if r.NewDisk != "" {
 			c.Printf("member %d (%s)\n", r.ID, r.NewDisk)

@@ -38,6 +38,11 @@ func (c *Cluster) Survey(ctx context.Context, group uint64) []overview.Answer {
 			if s != nil && c.ID == "" {
 				c.ID = s.Cluster
 			}
+			if s != nil && s.Sharding != nil { // this node may not store the group
+				for _, n := range s.Sharding.Nodes {
+					c.learn(&admin.Membership{Voters: []admin.Member{n.Member}})
+				}
+			}
 			if s != nil && !knowsMembers(s, g) {
 				c.learn(&admin.Membership{Voters: s.Configured})
 			}
