@@ -210,6 +210,7 @@ func edges() []edge {
 		{"server/internal/follow", "internal/typed/footprint", "reads that cannot have changed are not run"},
 		{"server/internal/follow", "internal/raft/question", "the node carries the frames of proxied watches"},
 		{"server/internal/follow", "internal/system/codec", "the frames of proxied watches are binary"},
+		{"server/internal/follow", "internal/shard", "the leader rejects a proxied watch of another shard's key"},
 		{"server/internal/follow", "node", "followed reads are ordinary reads of a group"},
 		{"server/internal/follow", "server/internal/commands", "subscribers share the JSON of an answer"},
 		{"server/internal/follow", "statemachine", "the commands of a machine make reads stale"},

@@ -109,6 +109,7 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 		Generation:      func() string { return b.Node.Generation() },
 		Router:          b.router,
 		Peers:           &b.Questions,
+		Owns:            b.Owns,
 	})
 	b.Questions.HandleWatchFrame = b.Follow.HandleFrame
 	b.Announced = announce.New(cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes))

@@ -44,6 +44,7 @@ const (
 	itemUnchanged // the previous answer still holds at index
 	itemLimit     // the subscription has ended with statemachine.ErrWatchLimit
 	itemPanic     // the subscription has ended with node.ErrQueryPanic
+	itemNotOwner  // the read's key belongs to another shard
 )
 
 // A sender stops adding items to a frame at frameBytes, and counts itemBytes for each item besides its data.

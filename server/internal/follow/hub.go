@@ -38,6 +38,8 @@ type Options struct {
 	// Router returns the router of a shard, or nil for any other group. Peers carries the frames of proxied watches.
 	Router func(group uint64) *node.Group
 	Peers  *question.Exchange
+	// Owns reports whether a read from a peer's proxy belongs to a shard.
+	Owns func(group uint64, query []byte) bool
 }
 
 // Hub has the subscribers of one server.

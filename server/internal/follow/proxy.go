@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -197,6 +198,9 @@ func (p *proxy) publishLocked(r *read, it item) {
 		return
 	case itemPanic:
 		r.endLocked(fmt.Errorf("%w on the shard's leader", node.ErrQueryPanic))
+		return
+	case itemNotOwner:
+		r.endLocked(shard.ErrNotOwner)
 		return
 	case itemAnswer:
 		p.isAnswered = true

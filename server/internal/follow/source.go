@@ -83,7 +83,9 @@ func (s *source) handle(items []item) bool {
 	for _, it := range items {
 		switch it.kind {
 		case itemSubscribe:
-			if err := s.outbox.Subscribe(Subscription{Tag: it.tag, Group: s.router, Query: it.data, Confirms: true}); err != nil {
+			if !s.hub.options.Owns(s.group, it.data) {
+				s.rejected = append(s.rejected, item{kind: itemNotOwner, tag: it.tag})
+			} else if err := s.outbox.Subscribe(Subscription{Tag: it.tag, Group: s.router, Query: it.data, Confirms: true}); err != nil {
 				s.rejected = append(s.rejected, itemOf(Message{Tag: it.tag, Err: err}))
 			}
 		case itemCancel:
