@@ -175,6 +175,9 @@ func (g *Group) isMoving() bool {
 	if !g.node.drive.IsShard(g.id) || g.drive.Failure() != nil || g.drive.IsLeader() {
 		return false
 	}
+	if g.drive.NodeRemoved() || g.drive.RemovalUnconfirmed() { // the shard map lags
+		return true
+	}
 	s, isKnown := g.node.ShardMap().Shard(g.id)
 	return isKnown && !slices.Contains(s.Voters, g.node.id())
 }

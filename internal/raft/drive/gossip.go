@@ -22,7 +22,7 @@ import (
 // All numbers are uvarints. A list starts with its length, which is at most shard.CountMax. Trailing bytes are ignored.
 //
 //	report:  u8 disk full │ list of replica │ list of { replica ID │ silence, ns }
-//	replica: group │ version │ term │ leader │ applied │ snapshot bytes │ lists of voters, learners, outgoing voters
+//	replica: group │ version │ term │ leader │ applied │ snapshot bytes │ caught up, 0 or 1 │ lists of voters, learners, outgoing voters
 const KindGossip transport.Kind = 16
 
 const gossipInterval = time.Second
@@ -43,6 +43,7 @@ type replicaState struct {
 	group        *Group
 	membership   *apply.Membership
 	term, leader uint64
+	caughtUp     bool
 }
 
 // ShardMap returns this node's view of where the shards are, as of the last tick. Any goroutine may call it.
@@ -98,7 +99,7 @@ func (n *Node) replicaStates() []replicaState {
 		if !n.IsShard(g.ID) {
 			return
 		}
-		s := replicaState{group: g, membership: g.Applier.Membership()}
+		s := replicaState{group: g, membership: g.Applier.Membership(), caughtUp: g.CaughtUp.Load()}
 		// The term of a stopped or removed replica may be higher than the leader's, and would never be corrected.
 		if g.Failure() == nil && IsMember(s.membership.ConfState, n.ID()) {
 			s.term, s.leader = g.Term.Load(), g.Leader.Load()
@@ -113,7 +114,7 @@ func (n *Node) newReport(states []replicaState, isFull bool) *placement.Report {
 	report := &placement.Report{DiskFull: isFull, Silence: map[uint64]time.Duration{}}
 	for _, s := range states {
 		r := placement.Replica{Shard: ShardOf(s.group.ID, s.membership), Applied: s.group.Applier.Applied()}
-		r.Term, r.Leader = s.term, s.leader
+		r.Term, r.Leader, r.CaughtUp = s.term, s.leader, s.caughtUp
 		if meter, ok := s.group.SnapshotSender.(SnapshotMeter); ok {
 			r.SnapshotBytes = meter.IncomingSnapshotBytes()
 		}
@@ -165,7 +166,11 @@ func encodeGossip(report *placement.Report) []byte {
 	}
 	put(uint64(len(report.Replicas)))
 	for _, r := range report.Replicas {
-		put(r.Group, r.Version, r.Term, r.Leader, r.Applied, r.SnapshotBytes)
+		var caughtUp uint64
+		if r.CaughtUp {
+			caughtUp = 1
+		}
+		put(r.Group, r.Version, r.Term, r.Leader, r.Applied, r.SnapshotBytes, caughtUp)
 		for _, ids := range [][]uint64{r.Voters, r.Learners, r.Outgoing} {
 			put(uint64(len(ids)))
 			put(ids...)
@@ -199,7 +204,7 @@ func decodeGossip(payload []byte) (*placement.Report, error) {
 	for range length() {
 		var r placement.Replica
 		r.Group, r.Version, r.Term, r.Leader = d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint()
-		r.Applied, r.SnapshotBytes = d.Uvarint(), d.Uvarint()
+		r.Applied, r.SnapshotBytes, r.CaughtUp = d.Uvarint(), d.Uvarint(), d.Uvarint() != 0
 		r.Voters, r.Learners, r.Outgoing = ids(), ids(), ids()
 		report.Replicas = append(report.Replicas, r)
 	}

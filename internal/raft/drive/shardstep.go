@@ -96,7 +96,7 @@ func (g *Group) checkStep(core *replica.Replica, step placement.Step, nodes *app
 func (g *Group) canPromote(core *replica.Replica, learner uint64) bool {
 	reports := g.Node.ShardMap().Nodes
 	own, _ := reports[g.Node.ID()].Replica(g.ID)
-	if r, _ := reports[learner].Replica(g.ID); r.Version != core.Status().Version {
+	if r, _ := reports[learner].Replica(g.ID); r.Version != core.Status().Version || !r.CaughtUp {
 		return false
 	}
 	return slices.ContainsFunc(core.Progress(), func(p replica.Progress) bool {

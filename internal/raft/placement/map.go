@@ -34,6 +34,8 @@ type Replica struct {
 	Applied uint64
 	// SnapshotBytes is how much of an incoming snapshot the replica has received, plus how much of it the replica has restored.
 	SnapshotBytes uint64
+	// CaughtUp is true once the replica has served a linearizable read. Until then, promoting it would make its node unready.
+	CaughtUp bool
 }
 
 // Shard returns the newest known state of a shard. It reports false if no replica has reported a membership yet.
