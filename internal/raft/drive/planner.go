@@ -56,7 +56,7 @@ func (n *Node) tickPlanner() {
 	if !isBusy && now%int64(n.ElectionTicks) != 0 {
 		return
 	}
-	first := n.findGroup(1)
+	first := n.catalog.first.Load()
 	if !n.isPlanner(first) {
 		p.shards = nil
 		p.decision.Store(nil)

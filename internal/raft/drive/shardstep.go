@@ -51,7 +51,7 @@ func (n *Node) HandleShardStep(from, group uint64, payload []byte) error {
 }
 
 func (n *Node) queueShardStep(from uint64, step placement.Step) {
-	g, first := n.findGroup(step.Group), n.findGroup(1)
+	g, first := n.findGroup(step.Group), n.catalog.first.Load()
 	if g == nil || first == nil || !g.IsLeader() {
 		return
 	}
@@ -64,8 +64,7 @@ func (n *Node) queueShardStep(from uint64, step placement.Step) {
 			g.handOverShard(core) // the planner repeats the step on the next leader
 		default:
 			added, _ := nodes.Member(step.Add)
-			added.ID = step.Add
-			core.ChangeMembers(&shardChange{group: g, step: step, added: added})
+			core.ChangeMembers(&shardChange{group: g, step: step, incarnation: added.Incarnation})
 		}
 	})
 }
@@ -131,8 +130,8 @@ func (g *Group) handOverShard(core *replica.Replica) {
 type shardChange struct {
 	group *Group
 	step  placement.Step
-	// added holds the addresses and the incarnation of step.Add, as group 1 records them.
-	added apply.Member
+	// incarnation identifies the data directory of step.Add. Addresses are stored only in group 1.
+	incarnation uint64
 }
 
 func (c *shardChange) Version() uint64 { return c.step.Version }
@@ -145,7 +144,7 @@ func (c *shardChange) ConfChange() *pb.ConfChangeV2 {
 			kind = pb.ConfChangeAddNode
 		}
 		change.Changes = append(change.Changes, single(kind, c.step.Add))
-		change.Context = apply.AppendMembers(nil, []apply.Member{c.added})
+		change.Context = apply.AppendMembers(nil, []apply.Member{{ID: c.step.Add, Incarnation: c.incarnation}})
 	}
 	if c.step.Remove != 0 {
 		change.Changes = append(change.Changes, single(pb.ConfChangeRemoveNode, c.step.Remove))
