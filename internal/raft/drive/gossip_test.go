@@ -1,0 +1,85 @@
+package drive
+
+import (
+	"encoding/binary"
+	"errors"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/placement"
+)
+
+func TestGossipEncoding(t *testing.T) {
+	s := placement.Shard{Group: 2, Version: 3, Term: 4, Leader: 5, Voters: []uint64{5, 1 << 62}, Learners: []uint64{6}, Outgoing: []uint64{7}}
+	want := &placement.Report{DiskFull: true, Silence: map[uint64]time.Duration{7: time.Hour},
+		Replicas: []placement.Replica{{Shard: s, Applied: 8, SnapshotBytes: 9}}}
+	payload := encodeGossip(want)
+	if got, err := decodeGossip(payload); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("decoded %+v, %v; want %+v", got, err, want)
+	}
+	malformed := [][]byte{binary.AppendUvarint([]byte{0}, 1<<60)}
+	for n := range payload {
+		malformed = append(malformed, payload[:n])
+	}
+	for _, b := range malformed {
+		if _, err := decodeGossip(b); !errors.Is(err, ErrFrame) {
+			t.Errorf("decoding %x: %v, want ErrFrame", b, err)
+		}
+	}
+}
+
+func TestGossipIsSentEverySecondAndAfterChanges(t *testing.T) {
+	f, d := newFake(t, 1)
+	d.ID, d.Node.Shards.Count, f.peers = 2, 1, []uint64{2}
+	if _, err := d.Start(); err != nil {
+		t.Fatal(err)
+	}
+	turns := f.turns
+	expect := func(ticks int64, frames int) {
+		t.Helper()
+		f.sent = nil
+		d.Node.Peers.now.Add(ticks)
+		d.Node.tickGossip()
+		if len(f.sent) != frames || f.turns != turns {
+			t.Errorf("sent %d frames and woke the group %d times, want %d and 0", len(f.sent), f.turns-turns, frames)
+		}
+	}
+	expect(1, 1)
+	expect(999, 0)
+	expect(1, 1)
+	d.Leader.Store(1)
+	expect(1, 1)
+	expect(1, 0)
+}
+
+func TestShardMapPrefersVersionThenTerm(t *testing.T) {
+	_, d := newFake(t, 1)
+	n := d.Node
+	n.Shards.Count = 1
+	receive := func(from uint64, s placement.Shard) {
+		n.Peers.recordHeartbeat(from, 1)
+		if err := n.HandleGossip(from, encodeGossip(&placement.Report{Replicas: []placement.Replica{{Shard: s}}})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(want placement.Shard) {
+		t.Helper()
+		n.tickGossip()
+		if got := n.ShardMap().Shards; len(got) != 1 || !reflect.DeepEqual(got[2], want) {
+			t.Errorf("the map has %+v, want only %+v", got, want)
+		}
+	}
+	leader, candidate := placement.Shard{Group: 2, Version: 5, Term: 2, Leader: 2}, placement.Shard{Group: 2, Version: 5, Term: 3}
+	receive(2, leader)
+	receive(3, placement.Shard{Group: 2, Version: 4, Term: 9})
+	receive(4, placement.Shard{Group: 3, Version: 1}) // not a shard
+	expect(leader)
+	receive(3, candidate)
+	expect(candidate)
+
+	n.Peers.markSilent(0)
+	expect(placement.Shard{Group: 2, Version: 5})
+	receive(2, leader) // the silent candidate's term no longer counts
+	expect(leader)
+}
