@@ -71,7 +71,7 @@ func (c *client) next() {
 		c.host = c.w.someHost(r)
 	}
 	read := r.IntN(100) < conf.readPercent || lull > 0
-	group := uint64(1 + r.IntN(conf.groups))
+	group := choose(r, c.w.clientGroups()...).id
 	one := c.w.oracle.newOp(c.host, group, read, read && r.IntN(8) == 0)
 	if c.sessions != nil && !read {
 		one.join(c.sessions[group-1], r.Uint64N(3))
@@ -80,9 +80,17 @@ func (c *client) next() {
 	c.w.oracle.send(one, c.ended)
 }
 
+// clientGroups returns the groups that clients use.
+func (w *world) clientGroups() []*groupOracle {
+	if w.isSharded() {
+		return w.shards()
+	}
+	return w.oracle.groups
+}
+
 // someHost draws a host, usually a member of some group.
 func (w *world) someHost(r *rand.Rand) uint64 {
-	if w.plan.config.spares > 0 && r.IntN(10) > 0 {
+	if w.plan.config.spares > 0 && !w.isSharded() && r.IntN(10) > 0 {
 		members := drive.AllIDs(w.oracle.groups[r.IntN(len(w.oracle.groups))].now().state)
 		return replicaid.Member(members[r.IntN(len(members))])
 	}
@@ -139,7 +147,8 @@ func (r *watcher) next() {
 	}
 	r.n++
 	conf := &r.w.plan.config
-	one := r.w.oracle.newOp(r.host, uint64(1+r.n%conf.groups), true, false)
+	groups := r.w.clientGroups()
+	one := r.w.oracle.newOp(r.host, groups[r.n%len(groups)].id, true, false)
 	one.fresh, one.watching = replica.Freshness{Leased: true}, true
 	one.deadline = 2 * conf.tick
 	r.w.oracle.send(one, func(*op) {})
@@ -189,7 +198,7 @@ func (o *oracle) send(one *op, then func(*op)) {
 		return
 	}
 	one.process = p
-	c := &call{g: p.group(one.group), done: done}
+	c := &call{g: p.route(one.group), done: done}
 	c.Group, c.Payload, c.System, c.Waiter = c.g.drive.Group, one.payload, one.system, c
 	c.Level = drive.Level{Freshness: one.fresh, Local: one.stale, Index: one.atLeast}
 	if one.stale {

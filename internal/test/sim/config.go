@@ -3,6 +3,8 @@ package sim
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/connectraft/connect/internal/raft/placement"
 )
 
 // config is what a seed draws for its cluster: small limits, so that their edges are met often.
@@ -18,6 +20,10 @@ type config struct {
 	upgraded         bool    // a release up to 0.3 has bootstrapped the cluster, so its UUID is derived
 	fewWrong         bool    // only a minority's wall clocks may jump
 	busy             bool    // a node counts as busy as soon as one group writes
+
+	// shards is zero unless the cluster is sharded. All groups except group 1 are then shards.
+	shards            placement.Config
+	crashesInEviction bool // see mayCrashAt
 
 	tick, replaceAfter            time.Duration
 	electionTicks, heartbeatTicks int

@@ -198,7 +198,7 @@ func (o *groupOracle) possible() (list []*pb.ConfState) {
 	for _, c := range o.awaited(known) {
 		list = append(list, c.state)
 	}
-	return list
+	return append(list, o.possibleSwaps()...)
 }
 
 // awaited adds the configurations that would follow from changes that were requested and have not ended.

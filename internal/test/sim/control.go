@@ -85,7 +85,7 @@ func (g *group) report(core *replica.Replica, to uint64) *drive.GroupReport {
 		if g.p.isConnected(at.ID) {
 			r.Connected = append(r.Connected, at.ID)
 			if at.ID == to {
-				r.CaughtUp = at.State == tracker.StateReplicate && !g.w.running(to).driven(g.id).Snapshots.Restoring()
+				r.CaughtUp = at.State == tracker.StateReplicate && !g.w.running(to).Group(g.id).Snapshots.Restoring()
 			}
 		} else if d := g.w.host(at.ID).away; d != nil && d.replicaID == at.ID && d.heardUntil > g.w.now {
 			r.Connected = append(r.Connected, at.ID)

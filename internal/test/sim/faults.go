@@ -75,6 +75,9 @@ const (
 	faultRejoin                     // a directory is lost, and the next replica or a leader dies at some step of rejoining
 	faultEarly                      // first members lose their directories while the cluster begins
 	faultMajority                   // the directories of a majority are unmounted for a while
+	faultResize                     // a node of a sharded cluster is added or decommissioned
+	faultRival                      // a second planner sends steps
+	faultStaleMap                   // a node receives no gossip
 	faultKinds
 )
 
@@ -83,7 +86,7 @@ func (k faultKind) String() string {
 		"crash in recovery", "again", "pause", "rate", "jump", "stall", "full", "io", "read", "lie", "flip",
 		"wipe", "foreign disk", "rot", "isolate", "split", "one way", "partial", "clog", "change",
 		"move", "upgrade", "wander", "set back",
-		"joint", "late disk", "rejoin", "early", "late majority"}[k]
+		"joint", "late disk", "rejoin", "early", "late majority", "resize", "rival", "stale map"}[k]
 }
 
 // drawPlan draws a plan. Each run has a random subset of the kinds of faults, and its own pace. If kinds
@@ -175,6 +178,12 @@ func (w *world) inject(f fault) {
 		h.handOver()
 	case faultChange:
 		w.operate(r)
+	case faultResize:
+		w.resize(f, h, r)
+	case faultRival:
+		w.runRivalPlanner(choose(r, w.shards()...), h.replicaID, f.lasts+w.plan.config.electionTime(), r)
+	case faultStaleMap:
+		h.dropGossip(2 * f.lasts)
 	case faultMove:
 		w.move(f, r)
 	case faultWander:

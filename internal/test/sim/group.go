@@ -20,6 +20,10 @@ type group struct {
 	id    uint64
 	drive *drive.Driver
 
+	isAbsent       bool // a shard that is stopping, or a placeholder; see shardhost.go
+	awaitsDeletion bool // the placeholder of a shard that has stopped for an eviction
+	backgroundJobs int
+
 	inbox     drive.Inbox
 	scheduled bool
 	inflight  int
@@ -49,7 +53,7 @@ type group struct {
 
 func newGroup(p *process, id uint64) *group {
 	g := &group{p: p, w: p.w, id: id, handed: &logView{}, machine: newMachine(p.w.plan.subject),
-		mayVote: make([]uint64, len(p.w.hosts)+1)}
+		mayVote: make([]uint64, len(p.w.hosts)+1), isAbsent: p.node.IsShard(id)}
 	g.machine.slow = p.w.plan.config.standstill != 0
 	g.turns = g.applyAll
 	g.heard = p.h.promises[id].heard
@@ -83,7 +87,7 @@ func (g *group) stepStartupAfter(d time.Duration) {
 	g.steps++
 	step := g.steps
 	g.p.after(d, func() {
-		if step != g.steps || g.p.failed != nil {
+		if step != g.steps || g.isAbsent || g.p.failed != nil {
 			return
 		}
 		switch done, err := g.drive.DeferredStart.Load().Step(); {
@@ -107,6 +111,11 @@ func (g *group) OnStartupResponse() {
 func (g *group) OnStart() {
 	h := g.p.h
 	h.weak[g.id], h.bare[g.id] = h.lacks(g.id), false
+	if g.p.node.HasTombstone(g.id) {
+		g.w.violated("eviction", "node %d starts group %d despite its tombstone", h.id, g.id)
+	}
+	g.w.stats.reached.add(replicaReadded, h.evicted[g.id])
+	h.evicted[g.id] = false
 	g.handed = viewOf(g.p.h, g.drive.RaftLog())
 	g.term, g.commit = g.drive.Term.Load(), g.drive.Commit.Load()
 	g.checkWhole()
@@ -138,10 +147,12 @@ func (g *group) Drain() {
 	in := g.inbox.Take()
 	g.drive.Step(&in)
 	g.inbox.Reuse(&in)
-	g.notHeard()
+	if !g.drive.IsRouter() {
+		g.notHeard()
+	}
 }
 
-// Close is for groups that are removed, and for a node that closes, which is beyond the simulation.
+// Close closes the inbox of a shard that stops for an eviction.
 func (g *group) Close() drive.Input { return g.inbox.Close() }
 
 // Enqueue gives a task to the apply stage.
@@ -192,7 +203,11 @@ func (g *group) drain() {
 
 // RunInBackground runs work, which writes a snapshot, after a delay.
 func (g *group) RunInBackground(work func()) {
-	g.p.after(g.w.between(time.Millisecond, 50*time.Millisecond), work)
+	g.backgroundJobs++
+	g.p.after(g.w.between(time.Millisecond, 50*time.Millisecond), func() {
+		work()
+		g.backgroundJobs--
+	})
 }
 
 // Reserve takes room for a call.

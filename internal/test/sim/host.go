@@ -47,6 +47,9 @@ type host struct {
 	hasLostLog bool       // a log that the cluster may count on was wiped, unmounted or retired
 	ambush     *ambush    // nil = the next replica rejoins undisturbed
 	followed   [][]int64  // by group and member: when a replica here last followed that member
+
+	isLeaving        bool  // the operator removes it once it is decommissioned
+	dropsGossipUntil int64 // it receives no gossip before this time
 }
 
 func newHost(w *world, id uint64) *host {

@@ -25,7 +25,9 @@ func (h *host) promiseBatch(batch []drive.AppendRequest) {
 		}
 		v := h.view(r.Driver.ID)
 		if s := r.Append.State; s != nil {
-			v.state = wal.State{Term: s.GetTerm(), Vote: s.GetVote(), Commit: s.GetCommit()}
+			state := wal.State{Term: s.GetTerm(), Vote: s.GetVote(), Commit: s.GetCommit()}
+			h.checkHardState(r.Driver.ID, state)
+			v.state = state
 		}
 		if s := r.Append.Snapshot; s != nil {
 			v.reset(s.GetMetadata().GetIndex(), s.GetMetadata().GetTerm())
@@ -51,6 +53,7 @@ func (h *host) promise(updates []wal.Update) {
 	for _, u := range updates {
 		v := h.view(u.Group)
 		if u.State != nil {
+			h.checkHardState(u.Group, *u.State)
 			v.state = *u.State
 		}
 		if u.Mark != nil {
@@ -101,7 +104,8 @@ func (h *host) checkRecovered(log *wal.Log) {
 			h.w.trace.say("n%d g%d %v", h.id, id, damage)
 		}
 		h.promised[id] = found
-		if g.Corruption() == nil && found.last() == 0 && h.owed[id] == nil && !h.isInitialReplica() {
+		mayStayEmpty := !h.isInitialReplica() || h.w.oracle.group(id).isShard()
+		if g.Corruption() == nil && found.last() == 0 && h.owed[id] == nil && mayStayEmpty {
 			h.weak[id] = h.lacks(id) // the group may not start for a long time, and has nothing to lose
 		}
 	}

@@ -24,6 +24,9 @@ func (o *groupOracle) commitChange(index uint64, data []byte) *pb.ConfState {
 	if err != nil {
 		return nil
 	}
+	if o.isShard() {
+		o.checkStep(next)
+	}
 	o.noteRejoinStep(o.tagOf(data), next)
 	return next
 }

@@ -47,7 +47,7 @@ func (g *group) notePromises(messages []*pb.Message) {
 // accepted none.
 func (g *group) notHeard() {
 	p := &g.p.h.promises[g.id]
-	if g.drive.Core() == nil {
+	if g.drive.Core() == nil || g.isAbsent {
 		p.heard = g.heard
 	}
 	g.heard = p.heard

@@ -83,7 +83,7 @@ func (p *process) checkRetires(cause string) {
 func (p *process) checkRemoval(isKept bool) {
 	h := p.h
 	for _, o := range p.w.oracle.groups {
-		if v := h.promised[o.id]; v == nil || v.last() == 0 {
+		if v := h.promised[o.id]; v == nil || v.last() == 0 || h.evicted[o.id] || p.node.HasTombstone(o.id) {
 			continue
 		}
 		if !isKept {

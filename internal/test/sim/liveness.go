@@ -127,7 +127,7 @@ func (h *host) resume() {
 
 // hasFailedGroup reports whether a group of the process has stopped.
 func (p *process) hasFailedGroup() bool {
-	return slices.ContainsFunc(p.groups, func(g *group) bool { return g.drive.Failure() != nil })
+	return slices.ContainsFunc(p.groups, func(g *group) bool { return !g.isAbsent && g.drive.Failure() != nil })
 }
 
 // disarmAll ends the faults of the disk.
@@ -187,15 +187,18 @@ func (w *world) serves(core []*host) func() string {
 	}
 	var goals []*goal
 	for _, h := range core {
-		for id := range w.plan.config.groups {
-			goals = append(goals, &goal{host: h.id, group: uint64(id + 1)},
-				&goal{host: h.id, group: uint64(id + 1), read: true})
+		for _, o := range w.clientGroups() {
+			goals = append(goals, &goal{host: h.id, group: o.id}, &goal{host: h.id, group: o.id, read: true})
 		}
 	}
 	return func() string {
 		why := w.leaderless(core)
 		for _, g := range goals {
-			if g.met || !drive.IsMember(w.oracle.group(g.group).now().state, w.host(g.host).replicaID) {
+			members := w.oracle.group(g.group).now().state
+			if w.isSharded() { // every node serves every shard
+				members = w.oracle.group(apply.FirstGroup).now().state
+			}
+			if g.met || !drive.IsMember(members, w.host(g.host).replicaID) {
 				continue
 			}
 			if why == "" {
@@ -282,6 +285,9 @@ func (w *world) idle() string {
 		}
 		if p.forwards.Len() > 0 || len(p.writer.queue) > 0 || p.loop.QueuedAppends() > 0 {
 			return "node " + idString(h.id) + " has something in its queues"
+		}
+		if slices.ContainsFunc(p.routers, func(g *group) bool { return g.inflight > 0 }) {
+			return "node " + idString(h.id) + " has calls in a router"
 		}
 		for _, g := range p.groups {
 			core := g.core()

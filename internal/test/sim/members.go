@@ -59,6 +59,9 @@ func (g *group) OnMembershipChange(d *apply.Membership, _ bool) {
 			g.tellMembers(id, d)
 		}
 	}
+	if p.node.IsShard(g.id) {
+		return // group 1 lists all peers
+	}
 	for _, id := range drive.AllIDs(d.ConfState) {
 		p.removed.Readmit(id)
 	}
@@ -103,7 +106,7 @@ func (p *process) registerIncarnations() {
 	var members []apply.Member
 	for _, id := range all {
 		m, _ := d.Member(id)
-		if q := p.w.running(id); m.Incarnation == 0 && p.isConnected(id) && drive.IsMember(q.driven(lowest).Applier.Membership().ConfState, id) {
+		if q := p.w.running(id); m.Incarnation == 0 && p.isConnected(id) && drive.IsMember(q.Group(lowest).Applier.Membership().ConfState, id) {
 			m.ID, m.Incarnation = id, q.identity.Incarnation
 			members = append(members, m)
 		}

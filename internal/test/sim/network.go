@@ -93,16 +93,27 @@ func (p *process) hear(from, group uint64, kind transport.Kind, payload []byte) 
 	var err error
 	switch kind {
 	case drive.KindForward:
-		err = p.node.HandleForward(p.driven(group), group, from, kind, payload)
+		err = p.node.HandleForward(p.Group(group), group, from, kind, payload)
 	case drive.KindQuery:
 		p.w.stats.passedReads++
-		err = p.node.HandleQuery(p.driven(group), group, from, payload)
+		err = p.node.HandleQuery(p.Group(group), group, from, payload)
 	case drive.KindReply:
 		err = p.node.HandleReply(from, payload)
 	case drive.KindQuiesce, drive.KindWake, drive.KindHeartbeat:
-		err = p.node.HandleLivenessFrame(from, kind, payload, p.driven)
+		err = p.node.HandleLivenessFrame(from, kind, payload, p.Group)
+	case drive.KindGossip:
+		if p.w.healed || p.w.now >= p.h.dropsGossipUntil {
+			err = p.node.HandleGossip(from, payload)
+		}
+	case drive.KindShardStep:
+		p.group(group).countStaleStep(payload)
+		err = p.node.HandleShardStep(from, group, payload)
+	case drive.KindMembershipRequest, drive.KindMembership:
+		err = p.shards.HandleFrame(group, from, kind, payload)
 	default:
-		err = p.driven(group).HandleStartupFrame(from, kind, payload)
+		if g := p.Group(group); g != nil {
+			err = g.HandleStartupFrame(from, kind, payload)
+		}
 	}
 	if errors.Is(err, drive.ErrFrame) {
 		p.w.violated("gate", "node %d cannot read a frame of node %d: %v", p.h.id, from, err)
@@ -243,7 +254,9 @@ func (f *frame) deliver() {
 			n.w.trace.say("n%d g%d <- n%d %s", p.h.id, group, sender, describe(m))
 		}
 	}
-	p.group(group).Post(drive.Event{Kind: drive.EventMessages, From: sender, Messages: decoded})
+	if g := p.group(group); !g.isAbsent {
+		g.Post(drive.Event{Kind: drive.EventMessages, From: sender, Messages: decoded})
+	}
 }
 
 // sendRequest is Transport.Send: an error means that nothing was sent.

@@ -94,7 +94,7 @@ func (w *world) followUp(c *change) {
 		return
 	}
 	r := w.rng.check
-	if w.healed || r.IntN(3) == 0 {
+	if w.healed || w.isSharded() || r.IntN(3) == 0 {
 		return
 	}
 	w.after(w.between(10*time.Millisecond, 500*time.Millisecond), func() {
@@ -304,7 +304,9 @@ func (w *world) isMute(id, group uint64) bool {
 
 // isBroken reports whether no member may count on what the host has promised to a group. Damage that
 // retires its replica in one group retires it in all.
-func (h *host) isBroken(group uint64) bool { return h.lost || h.isWeak() || h.bare[group] }
+func (h *host) isBroken(group uint64) bool {
+	return h.lost || h.isWeak() || h.bare[group] || h.evicted[group]
+}
 
 // counts reports whether a group can count on the present replica of the host: its log is intact and not
 // empty. A member that has joined casts no vote before it has received a snapshot.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -32,10 +33,11 @@ type groupOracle struct {
 	leaders       leaders
 	seen          map[indexTerm]matched
 	data          map[indexTerm]payload
-	committed     []entryID       // from firstIndex on
-	configs       []configuration // committed ones, in their order
-	asked         []*change       // by the operator, or by a node itself
-	used          map[uint64]bool // hosts that were members, or were requested as members
+	committed     []entryID        // from firstIndex on
+	configs       []configuration  // committed ones, in their order
+	asked         []*change        // by the operator, or by a node itself
+	used          map[uint64]bool  // hosts that were members, or were requested as members
+	steps         []placement.Step // that any planner has sent for this shard
 	quorumChecked uint64
 	machine       *machine
 	stage         *apply.State    // around the machine
@@ -90,14 +92,23 @@ func newOracle(w *world, groups int) *oracle {
 			seen: map[indexTerm]matched{}, data: map[indexTerm]payload{}, machine: newMachine(w.plan.subject),
 			cells: map[byte][]past{}, used: map[uint64]bool{}, standstills: standstills{}}
 		g.stage = apply.New(reference{g.machine, g})
-		g.stage.Init(apply.Position{Index: firstIndex - 1, Term: 1, Members: w.first()}, nil)
-		g.configs = []configuration{{firstIndex - 1, w.first(), g.stage.Membership()}}
+		if g.isShard() {
+			g.bootstrap(&pb.ConfState{}) // until noteShardBootstrap
+		} else {
+			g.bootstrap(w.first())
+		}
 		for _, id := range w.first().GetVoters() {
 			g.used[id] = true
 		}
 		o.groups = append(o.groups, g)
 	}
 	return o
+}
+
+// bootstrap sets the group's initial members.
+func (o *groupOracle) bootstrap(members *pb.ConfState) {
+	o.stage.Init(apply.Position{Index: firstIndex - 1, Term: 1, Members: members}, nil)
+	o.configs = []configuration{{firstIndex - 1, members, o.stage.Membership()}}
 }
 
 // reference is the machine of an oracle: it records what is applied. The session logic decides which
@@ -150,6 +161,9 @@ func (o *groupOracle) commit(index uint64, id entryID) {
 		o.configs = append(o.configs, o.now().after(index, members, p.data))
 	}
 	o.states = append(o.states, o.machine.hash())
+	if o.w.isSharded() && !o.isShard() {
+		o.w.noteShardBootstrap()
+	}
 }
 
 // cellAt is what a query for key answers at index.

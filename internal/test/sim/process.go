@@ -39,6 +39,8 @@ type process struct {
 	loop     *drive.Loop
 	writer   *writer
 	groups   []*group // by id, from 1
+	routers  []*group // one per shard
+	shards   *drive.ShardReplicas
 
 	runnable []*group
 	ran      []*group // the slice of the last pass, for reuse
@@ -84,7 +86,7 @@ func (p *process) options() drive.Options {
 		Lease: c.lease(), SyncTimeout: c.electionTime(), CommandBytes: c.commandBytes, EntryBytes: c.entryBytes,
 		InflightBytes: int64(c.inflightBytes), SnapshotEntries: c.snapshotEntries, SnapshotBytes: c.snapshotBytes,
 		ClusterName: p.h.cluster(), Member: p.h.id, Initial: p.w.voters(), Join: !p.h.isFirst(),
-		HasConfiguredPeers: p.h.namesOthers(), JoinTimeouts: p.w.joinTimeouts()}
+		HasConfiguredPeers: p.h.namesOthers(), JoinTimeouts: p.w.joinTimeouts(), Shards: c.shards}
 	if o.BusyGroups = c.groups + 1; c.busy {
 		o.BusyGroups = 1
 	}
@@ -166,8 +168,12 @@ func (p *process) open() bool {
 	for id := uint64(1); id <= uint64(c.groups); id++ {
 		p.groups = append(p.groups, newGroup(p, id))
 	}
+	p.openShards()
 	p.opened = true
 	for _, g := range p.groups {
+		if g.isAbsent {
+			continue
+		}
 		if err := g.start(); err != nil {
 			p.h.checkOpenError(err)
 			return false
@@ -196,6 +202,8 @@ func (p *process) run() {
 func (p *process) tick() {
 	p.lookForRoom()
 	p.node.OnTick(p.node.WAL().Full(), p.writer.syncing())
+	p.notePlan()
+	p.stepShards()
 	p.loop.Tick()
 	p.loop.Finish()
 	for _, g := range p.groups {
@@ -281,7 +289,9 @@ func (p *process) Fail(err error) {
 	p.h.note("process failed")
 	p.w.trace.say("n%d failed: %v", p.h.id, err)
 	for _, g := range p.groups {
-		g.drive.Fail(err)
+		if !g.isAbsent {
+			g.drive.Fail(err)
+		}
 	}
 	p.after(p.w.between(0, 20*time.Millisecond), p.exit)
 }
@@ -303,9 +313,15 @@ func (p *process) MaintainNextTick(work func()) {
 // RunOnLogWriter does work on the log at once: a group that begins has nothing in the Ready channel.
 func (p *process) RunOnLogWriter(work func() error) error {
 	for _, g := range p.groups {
-		if g.drive.RaftLog().Corruption() != nil {
+		if p.node.WAL().Group(g.id).Corruption() != nil {
 			p.h.mending = append(p.h.mending, g.id)
 		}
+	}
+	if p.mayCrashAt(crashInLogUpdate) {
+		p.h.crashStart = 1 + p.w.rng.disk.IntN(6)
+		p.h.dying(func() { _ = work() })
+		p.Fail(errDied)
+		return errDied
 	}
 	return p.failWithLog(work())
 }
@@ -349,7 +365,9 @@ func (p *process) Yield() {}
 // Each calls visit for every group.
 func (p *process) Each(visit func(*drive.Group)) {
 	for _, g := range p.groups {
-		visit(g.drive.Group)
+		if !g.isAbsent {
+			visit(g.drive.Group)
+		}
 	}
 }
 
@@ -416,8 +434,13 @@ func (p *process) lookForRoom() {
 
 func (p *process) group(id uint64) *group { return p.groups[id-1] }
 
-// driven returns what package drive sees of a group.
-func (p *process) driven(id uint64) *drive.Group { return p.group(id).drive.Group }
+// Group returns what package drive sees of a group. It returns nil for a shard that the process does not run.
+func (p *process) Group(id uint64) *drive.Group {
+	if g := p.group(id); !g.isAbsent {
+		return g.drive.Group
+	}
+	return nil
+}
 
 // logger gives the product's log to the trace.
 func (w *world) logger(node, group uint64) *slog.Logger {

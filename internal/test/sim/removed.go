@@ -89,7 +89,7 @@ func (w *world) isRemoved(h *host) bool {
 func (w *world) knowsMembers(id, group, version uint64) bool {
 	p := w.running(id)
 	return p != nil && p.opened && p.group(group).core() != nil &&
-		p.driven(group).Applier.Membership().Version >= version
+		p.Group(group).Applier.Membership().Version >= version
 }
 
 func (c *change) adds(id uint64) bool {

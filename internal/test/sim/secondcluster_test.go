@@ -71,7 +71,7 @@ func (w *world) unawareOf(older *host) string {
 		return ""
 	}
 	for _, id := range older.proc.Members() {
-		if p := w.host(id).proc; p != nil && p.node.Retirement() == nil && p.driven(1).ParticipationError() == nil {
+		if p := w.host(id).proc; p != nil && p.node.Retirement() == nil && p.Group(1).ParticipationError() == nil {
 			return fmt.Sprintf("node %d serves a new cluster, and node %d has the data of the older one", p.h.id, older.id)
 		}
 	}
@@ -103,7 +103,7 @@ func (w *world) checkAdvice(uuid string) {
 
 // status returns what the admin port would report about the cluster and the first group.
 func (p *process) status() *admin.Status {
-	own, g := p.node.AdvertisedIdentity(), p.driven(1)
+	own, g := p.node.AdvertisedIdentity(), p.Group(1)
 	s := &admin.Status{Cluster: own.Cluster.Name, UUID: own.Cluster.UUID, Conflict: p.node.Condition().Conflict, Self: admin.Member{ID: p.h.id},
 		Groups: []admin.Group{{Group: 1, Term: g.Term.Load(), Leader: replicaid.Member(g.Leader.Load()), LastIndex: g.RaftLog().LastIndex()}}}
 	if own.Created != 0 {

@@ -9,7 +9,11 @@ import "time"
 type shape struct {
 	faults []faultKind   // each as often as the others; nil = drawn
 	set    []func(*plan) // in order, before the faults are drawn
+	// isSharded selects the runs of TestShardSeeds; the other fields are then unused.
+	isSharded bool
 }
+
+var sharded = shape{isSharded: true}
 
 func under(faults ...faultKind) shape { return shape{faults: faults} }
 
@@ -19,6 +23,9 @@ func (s shape) with(set ...func(*plan)) shape {
 }
 
 func (s shape) draw(seed uint64) plan {
+	if s.isSharded {
+		return drawShardPlan(seed)
+	}
 	return drawPlanWith(seed, 20*time.Second, s.set, s.faults)
 }
 

@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 
 // only is the kinds of faults that are asked for; nil means no wish.
 func (s settings) only() (kinds []faultKind) {
-	for k := range faultKinds {
+	for k := range faultResize { // this kind and the later ones need a sharded cluster
 		if slices.Contains(strings.Split(*s.faults, ","), k.String()) {
 			kinds = append(kinds, k)
 		}

@@ -50,6 +50,23 @@ const (
 	struckAskedToReplace                  // that was asked for the joint step
 	struckInJoint                         // that has committed its first half
 	struckReplaced                        // and its second half
+
+	// Only sharded runs reach the remaining situations.
+	shardMoved    // a swap is complete
+	moveAbandoned // a learner is removed
+	replicaEvicted
+	evictionAborted // a replica that has stopped for an eviction starts again
+	replicaReadded  // an evicted replica starts from a fetched snapshot
+	staleStepRejected
+	deadNodeReplaced
+	lostDiskReplaced
+	crashWhileStopping
+	crashAfterStop
+	crashInLogUpdate // while a tombstone is written or cleared, or a log is compacted or repaired
+	crashAfterTombstone
+	crashWhileDeleting
+	crashBeforeCompaction
+	crashAfterFetch // of a snapshot, before the group starts from it
 	situations
 )
 
@@ -64,7 +81,10 @@ func (s situation) String() string {
 		"several lost", "majority away",
 		"disk back before the joint step", "disk back during it", "disk back after it", "disk back after it in some groups",
 		"newcomer died", "leader killed when asked to add", "leader killed after adding", "leader killed when asked to replace",
-		"leader killed in the joint step", "leader killed after it"}[s]
+		"leader killed in the joint step", "leader killed after it",
+		"shard moved", "move abandoned", "replica evicted", "eviction aborted", "evicted replica added again", "stale step rejected",
+		"dead node replaced", "lost disk replaced", "crash while stopping", "crash after the stop", "crash in a log update",
+		"crash after the tombstone", "crash while deleting", "crash before compaction", "crash after fetching a snapshot"}[s]
 }
 
 // reached counts situations.
@@ -78,7 +98,7 @@ func (r *reached) add(s situation, yes bool) {
 
 func (r reached) String() string {
 	var list []string
-	for s, n := range r {
+	for s, n := range r[:shardMoved] {
 		list = append(list, fmt.Sprintf("%v: %d", situation(s), n))
 	}
 	return strings.Join(list, ", ")

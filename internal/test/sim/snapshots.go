@@ -156,12 +156,15 @@ func (g *group) receive(from uint64, m *pb.Message, body *snapshot) error {
 	stored := *body
 	stored.body, stored.ConfState = bytes.Clone(body.body), proto.CloneOf(body.ConfState)
 	switch repair := g.drive.DeferredStart.Load(); {
+	case g.isAbsent:
+		return drive.ErrGroupNotRunning
 	case m.GetTerm() == 0:
 		if !repair.AcceptsSnapshot(body.Index) {
 			return errors.New("no such snapshot is waited for")
 		}
 		g.p.h.snaps.put(&stored)
 		g.w.stats.refetched++
+		g.p.mayCrashAt(crashAfterFetch)
 		repair.StoredSnapshot(from, m, nil)
 	case !g.drive.Started.Load() || g.drive.Failure() != nil:
 		return errors.New("no snapshot is taken now")

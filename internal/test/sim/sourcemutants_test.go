@@ -334,6 +334,37 @@ var sourceMutants = []sourceMutant{
 	{"advice: two clusters are treated as one", []mutanttest.Edit{
 		{"internal/operate/overview/advice.go", "aboutConflicts(rows)", "aboutConflicts(nil)"}},
 		under(faultKill).with(rejoining(3, 1), secondCluster)},
+	{"shards: eviction trusts the shard map", []mutanttest.Edit{
+		{"internal/raft/drive/eviction.go", "if !isJoint && IsQuorum(newest.conf, hasApplied) {",
+			"if true || !isJoint && IsQuorum(newest.conf, hasApplied) {"}},
+		sharded},
+	{"shards: eviction needs no quorum", []mutanttest.Edit{
+		{"internal/raft/drive/eviction.go", "IsQuorum(newest.conf, hasApplied)", "slices.ContainsFunc(newest.conf.GetVoters(), hasApplied)"}},
+		sharded},
+	{"shards: eviction is not confirmed after the stop", []mutanttest.Edit{
+		{"internal/raft/drive/shardreplicas.go", "r.check.Store(n.newRemovalCheck()) // responses", "// responses"}},
+		sharded},
+	{"shards: eviction forgets term and vote", []mutanttest.Edit{
+		{"internal/raft/drive/eviction.go", "return n.WAL().Compact(group, index)", "_ = index; return n.WAL().RemoveGroup(group)"}},
+		sharded},
+	{"shards: eviction discards uncommitted entries", []mutanttest.Edit{
+		{"internal/raft/drive/eviction.go", "min(max(applied, log.State().Commit), log.LastIndex())", "log.LastIndex()"}},
+		sharded},
+	{"shards: eviction is not resumed after a crash", []mutanttest.Edit{
+		{"internal/raft/drive/shardreplicas.go", "r.state = shardTombstoned", "r.state = shardAbsent"}},
+		sharded},
+	{"shards: a tombstone is not cleared", []mutanttest.Edit{
+		{"internal/raft/drive/eviction.go", "{ delete(tombstones, g.ID) }", "{}"}},
+		sharded},
+	{"shards: a step ignores its version", []mutanttest.Edit{
+		{"internal/raft/drive/shardstep.go", "if step.Version != core.Status().Version {", "if step.Version = core.Status().Version; false {"}},
+		sharded},
+	{"shards: a queued step ignores its version", []mutanttest.Edit{
+		{"internal/raft/drive/shardstep.go", "{ return c.step.Version }", "{ return 0 }"}},
+		sharded},
+	{"shards: a step is not validated", []mutanttest.Edit{
+		{"internal/raft/drive/shardstep.go", "g.Node.Shards.Replicas); err != nil {", "g.Node.Shards.Replicas); false {"}},
+		sharded},
 }
 
 // sendEarly sends the responses of one type at once, without waiting for their append to be durable.

@@ -141,8 +141,14 @@ func (w *world) run() {
 	}
 	w.net = newNetwork(w, len(w.hosts))
 	w.drawReleases()
-	w.safety()
-	w.liveness()
+	if w.isSharded() {
+		w.continueResizes()
+		w.safety()
+		w.shardLiveness()
+	} else {
+		w.safety()
+		w.liveness()
+	}
 	w.oracle.checkHistory()
 }
 

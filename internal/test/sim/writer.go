@@ -195,7 +195,7 @@ func (a *writer) maintain() {
 		do()
 	}
 	for _, g := range a.p.groups {
-		a.p.h.compacted(g.id, g.drive.RaftLog().Mark().Index)
+		a.p.h.compacted(g.id, a.p.node.WAL().Group(g.id).Mark().Index)
 	}
 }
 
