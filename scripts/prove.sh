@@ -73,6 +73,7 @@ prove_by "random scripts, 100,000 of them, compared with Redis" random_scripts
 prove "simulation, seeds 31 to 60" ./internal/test/sim -run 'TestSeeds$' -sim.seed=31 -sim.seeds=30
 prove "simulation, 3,000 seeds" ./internal/test/sim -run 'TestSeeds$' -sim.seed=1000 -sim.seeds=3000
 prove "simulation, 1,000 seeds of rejoins" ./internal/test/sim -run TestRejoinWhileMembersChange -sim.seeds=1000
+prove "simulation, 10,000 seeds of sharded clusters" ./internal/test/sim -run TestShardSeeds -sim.shardseeds=10000
 prove "simulation, mutants" ./internal/test/sim -run 'MutantsAreCaught$' -sim.mutants
 # In the foreground, or Ctrl-C would not reach it.
 prove_by "torture, 3 minutes" timeout --foreground "$limit" scripts/torture.sh -duration 3m

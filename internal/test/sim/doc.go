@@ -11,6 +11,7 @@
 //	go test ./internal/test/sim                                  a small set of seeds
 //	go test ./internal/test/sim -run TestSeeds -sim.seeds=5000   so many, from -sim.seed on
 //	go test ./internal/test/sim -run TestSeeds -sim.seed=17 -sim.seeds=1
+//	go test ./internal/test/sim -run TestShardSeeds -sim.shardseeds=1000
 //
 // [Run] puts a user's state machine through the same simulation; statemachine/smtest exposes it.
 //

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/placement"
 )
 
-var shardSeeds = flag.Int("sim.shardseeds", 12, "how many seeds TestShardSeeds runs")
+var shardSeeds = flag.Int("sim.shardseeds", 20, "how many seeds TestShardSeeds runs")
 
 // drawShardPlan draws a short run of a sharded cluster under light load, so that most of its time goes into moves.
 func drawShardPlan(seed uint64) plan {
@@ -63,7 +63,7 @@ func TestShardSeeds(t *testing.T) {
 	}
 	for s := shardMoved; s < situations; s++ {
 		t.Logf("%v: %d", s, total[s])
-		isExpected := *shardSeeds >= 1000 || (*shardSeeds >= 12 && s <= staleStepRejected)
+		isExpected := *shardSeeds >= 1000 || (*shardSeeds >= 20 && s <= staleStepRejected)
 		if isExpected && total[s] == 0 {
 			t.Errorf("no run has reached %q", s)
 		}
