@@ -217,7 +217,7 @@ func (c *connection) readFrame(limit int) (wire.Frame, error) {
 
 // startRequest checks a request, starts it and queues it. It returns wire.OK, or the status and text of a rejection.
 func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
-	isRouted := c.backend.ShardCount() > 0 && f.Group != wire.ProbeGroup
+	isRouted := c.backend.ShardCount() > 0 && f.Group != wire.ProbeGroup && !f.IsLogin()
 	if isRouted {
 		c.announceShards()
 	}
