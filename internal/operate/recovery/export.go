@@ -8,11 +8,13 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"go.etcd.io/bbolt"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
 	"github.com/connectraft/connect/wal"
 )
@@ -75,7 +77,8 @@ func (r *reader) exportDiskState(w io.Writer, temp string) error {
 	if err := os.CopyFS(temp, os.DirFS(filepath.Join(r.dir, stateDir, strconv.FormatUint(r.group, 10)))); err != nil {
 		return err
 	}
-	machine, err := bolt.Buckets()()
+	// A machine needs at least one command, although this one only writes a snapshot.
+	machine, err := bolt.Buckets()(statemachine.Read("unused", func(*bbolt.Tx, bool) (bool, error) { return false, nil }))
 	if err != nil {
 		return err
 	}

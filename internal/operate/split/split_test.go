@@ -1,0 +1,163 @@
+package split_test
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/operate/split"
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/statemachine"
+)
+
+type state struct {
+	Mail statemachine.Outbox[string]
+	Due  statemachine.Timers[string]
+	// KeepsMail makes Retain incorrect.
+	KeepsMail bool
+}
+
+func (s *state) Retain(owns func(string) bool) {
+	s.Mail.DeleteFunc(func(_, user string) bool { return !owns(user) && !s.KeepsMail })
+	s.Due.DeleteFunc(func(user string, _ time.Time) bool { return !owns(user) })
+}
+
+var (
+	invite = statemachine.Write("invite", func(s *state, meta statemachine.Meta, user string) (string, error) {
+		s.Due.Set(user, meta.Time.Add(time.Hour))
+		return s.Mail.Add(meta, user), nil
+	}).Key()
+	mail = statemachine.Effect("mail", func(s *state) *statemachine.Outbox[string] { return &s.Mail },
+		func(*state, statemachine.Meta, string, bool, error) {})
+	due = statemachine.Timer("due", func(s *state) *statemachine.Timers[string] { return &s.Due },
+		func(*state, statemachine.Meta, string) {})
+	upgrade = statemachine.Upgrade[*state](2, nil)
+)
+
+func newMachine() (statemachine.Machine, error) {
+	return statemachine.NewMachine(func() *state { return new(state) }, invite, mail, due, upgrade)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+type group struct {
+	*apply.State
+	machine statemachine.Machine
+}
+
+func newGroup(t *testing.T, id uint64) group {
+	m, err := newMachine()
+	must(t, err)
+	g := group{apply.NewForGroup(m, id, typed.Versions{Oldest: 1, Newest: 2}), m}
+	g.Init(apply.Position{Index: 1, Term: 1, Members: &pb.ConfState{}}, nil)
+	return g
+}
+
+func (g group) state() *state { return g.machine.(interface{ State() any }).State().(*state) }
+
+// apply applies an entry with one command.
+func (g group) apply(t *testing.T, c replica.Command) {
+	header := binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint64([]byte{2}, 1000), 1)
+	must(t, g.ApplyEntry(&pb.Entry{Index: new(g.Index() + 1), Term: new(uint64(1)), Data: replica.AppendCommand(header, c)}, nil, nil))
+}
+
+func (g group) invite(t *testing.T, user byte) {
+	request, err := invite.With(fmt.Sprint(user))
+	must(t, err)
+	g.apply(t, replica.Command{Data: request.Command, Key: &idempotency.Key{ID: [16]byte{user}}})
+}
+
+const users = 20
+
+func newSource(t *testing.T) group {
+	g := newGroup(t, 1)
+	g.apply(t, replica.Command{System: true, Data: apply.ActivateVersion(2)})
+	g.apply(t, replica.Command{System: true, Data: apply.OpenSession()})
+	for user := range byte(users) {
+		g.invite(t, user)
+	}
+	return g
+}
+
+// save writes a backup in which the groups 1 to n have the state of g, and returns the options that split it.
+func (g group) save(t *testing.T, shards int, n uint64) split.Options {
+	file := filepath.Join(t.TempDir(), "source")
+	must(t, backup.CreateFile(file, backup.Header{Shards: shards}, func(w *backup.Writer, _ string) (err error) {
+		for i := range n {
+			at := backup.Position{Index: g.Index(), Term: 1}
+			err = errors.Join(err, w.Begin(backup.Group{ID: i + 1, Position: at, Clock: g.Position().Clock}), g.Snapshot(w))
+		}
+		return err
+	}))
+	return split.Options{Source: file, Target: file + ".split", Count: 3, NewMachine: newMachine, Progress: io.Discard,
+		Internal: []*typed.Declaration{mail.Declaration(), upgrade.Declaration()}}
+}
+
+func TestSplitKeepsVersionTimersEffectsAndIdempotencyKeys(t *testing.T) {
+	source := newSource(t)
+	o := source.save(t, 0, 1)
+	must(t, split.Run(t.Context(), o))
+	pending, timers := map[string]string{}, 0
+	_, err := backup.ReadFile(o.Target, func(saved *backup.Group, r *backup.Reader) error {
+		g := newGroup(t, saved.ID)
+		must(t, g.Restore(apply.Position{Index: saved.Index, Clock: saved.Clock}, r))
+		sessions, _ := g.Sessions()
+		if sessions != 0 || g.ServiceVersion() != 2 || g.Index() != source.Index() || saved.Clock <= source.Position().Clock {
+			t.Errorf("%+v has %d sessions and version %d", saved, sessions, g.ServiceVersion())
+		}
+		if saved.ID != 1 {
+			g.invite(t, 0) // a retry, which must not be applied
+		} else if g.state().Due.Len() > 0 {
+			t.Error("group 1 has service data")
+		}
+		maps.Insert(pending, g.state().Mail.All())
+		timers += g.state().Due.Len()
+		return nil
+	})
+	must(t, err)
+	if want := maps.Collect(source.state().Mail.All()); timers != users || !maps.Equal(pending, want) {
+		t.Errorf("%d timers and the effects %v, want %d and %v", timers, pending, users, want)
+	}
+}
+
+func TestSplitRefuses(t *testing.T) {
+	source, faulty := newSource(t), newSource(t)
+	faulty.state().KeepsMail = true
+	noRetain, overwrites := source.save(t, 0, 1), source.save(t, 0, 1)
+	noRetain.NewMachine = func() (statemachine.Machine, error) {
+		m, err := newMachine()
+		return struct{ statemachine.Machine }{m}, err
+	}
+	overwrites.Target = overwrites.Source
+	for want, o := range map[string]split.Options{
+		"user-created groups":   source.save(t, 0, 2),
+		"not a full backup":     source.save(t, 3, 3),
+		"must be a multiple":    source.save(t, 2, 3),
+		"has service version 1": newGroup(t, 1).save(t, 0, 1),
+		"exactly one shard":     faulty.save(t, 0, 1),
+		"method Retain":         noRetain,
+		"refusing to overwrite": overwrites,
+	} {
+		err := split.Run(t.Context(), o)
+		if files, _ := filepath.Glob(o.Source + "*"); err == nil || !strings.Contains(err.Error(), want) || len(files) != 1 {
+			t.Errorf("error %v and files %v, want %q and only the source", err, files, want)
+		}
+	}
+}
