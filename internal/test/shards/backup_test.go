@@ -24,6 +24,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
@@ -142,6 +143,9 @@ func (c *cluster) recoverBackup(nodes ...int) string {
 func TestSplitRestoreAndRecover(t *testing.T) {
 	for name, service := range map[string]server.Service{"in memory": counterService(), "on disk": backupOnDisk()} {
 		t.Run(name, func(t *testing.T) {
+			if name == "on disk" {
+				proctest.Long(t)
+			}
 			nettest.Virtual(t, func(t *testing.T) {
 				c := start(t, service, 1, 0)
 				c.incrementAll(1)
@@ -158,14 +162,19 @@ func TestSplitRestoreAndRecover(t *testing.T) {
 	}
 }
 
-// Without snapshots, the log of group 1 still has the commands that describe the old members.
-func TestRecoverFromLogsAlone(t *testing.T) {
+// Group 1 has no snapshot, so its log still has the commands that describe the old members.
+func TestRecoverAfterEviction(t *testing.T) {
+	proctest.Long(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, counterService(), 4, 4)
 		c.incrementAll(1)
-		c.Kill(3)
 		backupMust(t, c.Servers[0].Node().Decommission(t.Context(), 3, true))
-		c = c.restoreBackup(5, 4, c.recoverBackup(0, 1))
+		c.await("member 3 to evict its shards", func() bool { return len(c.Servers[2].Node().Groups()) == 1 })
+		file := c.recoverBackup(0, 2)
+		if evicted, err := recovery.Read(c.Dirs[2]); err != nil || len(evicted.Groups) != 1 {
+			t.Fatalf("evicted replicas count as survivors: %+v, %v", evicted, err)
+		}
+		c = c.restoreBackup(5, 4, file)
 		c.incrementAll(2)
 		catalog := c.Servers[0].Node().ShardCatalog()
 		if g, _ := catalog.Group(3); catalog.IsDecommissioning(3) || g.InitialMembers[2].ID != 5 {
@@ -175,6 +184,7 @@ func TestRecoverFromLogsAlone(t *testing.T) {
 }
 
 func TestIncrementalBackupHasEveryShardOrFails(t *testing.T) {
+	proctest.Long(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, counterService(), 5, 4)
 		c.incrementAll(1)
