@@ -1,7 +1,10 @@
 package shards
 
 import (
+	"context"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -9,6 +12,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // countRoles returns how many voters and leaders each node has in the first node's shard map. It returns nil during a move.
@@ -104,6 +109,52 @@ func TestLostDiskIsReplacedWithoutSpareNode(t *testing.T) {
 			return c.hasVoterCounts(2, 2, 2) && !shards[2].Lists(3) && !shards[3].Lists(3)
 		})
 		c.Kill(1) // every quorum now needs the new replicas
+		// A write without a session has an unknown outcome if it is forwarded to the killed node.
+		c.await("leaders on the remaining nodes", func() bool {
+			_, leaders := c.countRoles()
+			return leaders != nil && leaders[1] == 0
+		})
 		c.incrementEachShard(2)
+	})
+}
+
+func TestRemovedLeaderFinishesItsEffects(t *testing.T) {
+	t.Parallel()
+	type jobs struct{ Pending statemachine.Outbox[string] }
+	submit := statemachine.Write("submit", func(s *jobs, m statemachine.Meta, job string) (string, error) {
+		return s.Pending.Add(m, job), nil
+	}).Key()
+	// Each result submits the next job, so an effect is running whenever the leader is asked to hand over.
+	work := statemachine.Effect("work", func(s *jobs) *statemachine.Outbox[string] { return &s.Pending },
+		func(s *jobs, m statemachine.Meta, job string, _ struct{}, _ error) { s.Pending.Add(m, job) })
+	nettest.Virtual(t, func(t *testing.T) {
+		var keys sync.Map
+		var runs atomic.Int64
+		run := func(ctx context.Context, _ statemachine.Caller, key, _ string) (struct{}, error) {
+			if _, repeated := keys.LoadOrStore(key, true); repeated {
+				t.Errorf("effect %s ran twice", key)
+			}
+			runs.Add(1)
+			select {
+			case <-time.After(1234 * time.Millisecond):
+			case <-ctx.Done():
+			}
+			return struct{}{}, ctx.Err()
+		}
+		c := start(t, server.Typed(func() *jobs { return new(jobs) }, submit, work.Bind(run)), 4, 1)
+		if _, err := submit.Call(t.Context(), c.Servers[0], "job"); err != nil {
+			t.Fatal(err)
+		}
+		n := c.Servers[0].Node()
+		leader := n.Group(2).Leader()
+		if err := n.Decommission(t.Context(), leader, true); err != nil {
+			t.Fatal(err)
+		}
+		c.await("the leader's removal", func() bool {
+			s, ok := n.ShardMap().Shard(2)
+			return ok && !s.Lists(leader)
+		})
+		before := runs.Load()
+		c.await("an effect on the next leader", func() bool { return runs.Load() > before })
 	})
 }
