@@ -52,6 +52,8 @@ func seeds(t testing.TB, count int) (list []uint64) {
 //   - reads change the state, or are unsafe to run concurrently (run the test with -race to find all such cases);
 //   - a typed read changes its response without a write, which its watchers would miss: it depends on a clock, a random
 //     number or the order of a map. [statemachine.Command.Volatile] exempts a read;
+//   - a command that declares a [statemachine.Command.Key] responds differently in a shard, or after a split by the
+//     state's Retain method. A difference that comes only from the state's integer fields is a warning;
 //   - draw yields a command that is never applied, because it is always invalid or always returns an error. See
 //     [Exempt]. For a RESP command, this is only a warning.
 //
@@ -189,6 +191,9 @@ func (c *check) compareCopies() (err error) {
 	}
 	if err == nil && !c.isSimulated {
 		err = c.orRareDifference(c.read(first))
+	}
+	if err == nil {
+		err = c.orRareDifference(c.checkShards(c.inMemory))
 	}
 	if err != nil || c.seed != c.seeds[0] {
 		return blameRead(c.t, c.inMemory, err)

@@ -34,6 +34,7 @@ const (
 //   - the state gives different responses after a crash than without one;
 //   - later commands are visible to the functions returned by View and Freeze;
 //   - a read changes the state, or changes its response without a write, as in [Check];
+//   - a command reads or writes outside its key, as in [Check];
 //   - replicas with skewed clocks respond differently, or a command is never applied, as in [Check].
 //
 // Each child process reruns only the current test. CheckDurable does not simulate power failures, so it cannot detect a
@@ -80,6 +81,9 @@ func (d *durability) run(t testing.TB) error {
 		return err
 	}
 	if err := d.checkClocks(); err != nil {
+		return err
+	}
+	if err := d.checkShards(d.onDisk); err != nil {
 		return err
 	}
 	whole, err := d.open("a replica that was never killed", filepath.Join(d.dir, "whole"))

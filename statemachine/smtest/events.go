@@ -124,21 +124,30 @@ func (o options) drawResults(r *rand.Rand, machine statemachine.Machine) (result
 			attempts++ // overlapping attempts may have different results
 		}
 		for range attempts {
-			var result any
-			var failure error
-			if r.IntN(failureOdds) == 0 {
-				failure = errInjected
-			} else if generate := o.results[d.Name]; generate != nil {
-				result, failure = generate(r, item.Args)
-			}
-			request, err := d.Effect.Result(item.Key, result, failure)
+			result, err := o.drawResult(r, d, item)
 			if err != nil {
-				return nil, fmt.Errorf("smtest: invalid result of the effect %s; see smtest.Results: %w", d.Name, err)
+				return nil, err
 			}
-			results = append(results, request.(statemachine.Request))
+			results = append(results, result)
 		}
 	}
 	return results, nil
+}
+
+// drawResult returns the command that records a random result for one item of an effect.
+func (o options) drawResult(r *rand.Rand, d *typed.Declaration, item typed.Item) (statemachine.Request, error) {
+	var result any
+	var failure error
+	if r.IntN(failureOdds) == 0 {
+		failure = errInjected
+	} else if generate := o.results[d.Name]; generate != nil {
+		result, failure = generate(r, item.Args)
+	}
+	request, err := d.Effect.Result(item.Key, result, failure)
+	if err != nil {
+		return statemachine.Request{}, fmt.Errorf("smtest: invalid result of the effect %s; see smtest.Results: %w", d.Name, err)
+	}
+	return request.(statemachine.Request), nil
 }
 
 // nextWake returns the time at which a timer or a Waker is due, or the zero time.

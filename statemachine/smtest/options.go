@@ -12,8 +12,8 @@ import (
 
 // Exempt relaxes the checks for the named commands in this test and its subtests. The test no longer fails if these
 // commands are never generated or are always rejected. Their effects are not checked for likely mistakes, such as
-// modifying the state before returning an error, and their arguments are not mutated. The commands must still be
-// deterministic.
+// modifying the state before returning an error, and their arguments are not mutated. Their responses may differ
+// between a shard and an unsharded state. The commands must still be deterministic.
 func Exempt(t testing.TB, commands ...string) {
 	configure(t, func(o *options) { o.exempt = append(o.exempt, commands...) })
 }
