@@ -44,3 +44,11 @@ func (s Service) internalFrees(command []byte) bool {
 	name, _, err := typed.Split(command)
 	return err == nil && slices.ContainsFunc(s.internal, func(d *typed.Declaration) bool { return d.Frees && d.Name == string(name) })
 }
+
+// effectCaller returns the caller that the effects of a group receive. On a sharded cluster it routes each command by its key.
+func (s *Server) effectCaller(group uint64) statemachine.Caller {
+	if s.backend.ShardCount() > 0 {
+		return s
+	}
+	return s.Group(group)
+}

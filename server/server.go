@@ -107,7 +107,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	s.activator = activation.New(b, typed.VersionsOf(service.internal))
 	s.alarms = alarms.New(b)
 	s.balancer = balance.NewBalancer(b)
-	s.effects = effects.New(b, service.effects(), service.whileLeader, s.Group)
+	s.effects = effects.New(b, service.effects(), service.whileLeader, s.effectCaller)
 	if err := s.start(ctx); err != nil {
 		return nil, errors.Join(err, s.closeAndWait())
 	}

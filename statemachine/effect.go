@@ -83,7 +83,7 @@ func (e *EffectOf[S, A, R]) Limit(concurrency int, timeout time.Duration) *Effec
 // backoff until run returns nil or a [Permanent] error.
 //
 // run must return when ctx is done, which happens after the timeout or when the node loses leadership. caller sends commands
-// to the item's group.
+// to the item's group, or on a sharded cluster to the shard of each command's key.
 func (e *EffectOf[S, A, R]) Bind(run func(ctx context.Context, caller Caller, key string, args A) (R, error)) On[S] {
 	d := e.Declaration()
 	bound := Effect(d.Name, e.outbox, e.done).Limit(d.Effect.Concurrency, d.Effect.Timeout)
