@@ -7,7 +7,7 @@
 #   kill N     kills node N with SIGKILL
 #   restart N  stops node N if it is running, and starts it with its existing data
 #   logs N     prints the end of node N's log; logs N -f follows the log
-#   join       starts one more node and adds it to the cluster
+#   join [K]   starts K more nodes (1), adds them to the cluster, and shows the shards that move to them
 #   leave N    removes node N from the cluster and stops it
 #   connect …  runs the connect CLI against the cluster, for example: connect status
 #   demo       demonstrates failover and crash recovery on a temporary cluster
@@ -17,6 +17,7 @@
 #
 #   CLUSTER_NODES  number of nodes (3)
 #   CLUSTER_APP    the service: a directory in example/ (counter), or the path of a binary or its source directory
+#   CLUSTER_SHARDS number of shards; the commands of the service must declare keys, as in example/bank (no shards)
 #   CLUSTER_DIR    directory for binaries, configuration, logs and data (.cluster)
 #   CLUSTER_TLS    1 enables TLS between nodes and optional TLS for clients; certificates are in CLUSTER_DIR/certs
 #   CLUSTER_BASE   node N has the client port BASE+N, peer port +100, admin port +200 (7000)
@@ -28,6 +29,7 @@ dir=${CLUSTER_DIR:-$root/.cluster}
 nodes=${CLUSTER_NODES:-3}
 app=${CLUSTER_APP:-counter}
 base=${CLUSTER_BASE:-7000}
+shards=${CLUSTER_SHARDS:-0}
 patience=20 # seconds for which nothing may move before a wait fails
 
 # A program has one name from everywhere too.
@@ -74,6 +76,7 @@ every_node() {
 
 check_settings() {
 	[[ $nodes =~ ^[1-9][0-9]?$ && $nodes -le 32 ]] || fail "CLUSTER_NODES is $nodes: want 1 to 32"
+	[[ $shards =~ ^(0|[1-9][0-9]{0,2})$ && $shards -le 256 ]] || fail "CLUSTER_SHARDS is $shards: want 0 to 256"
 	[[ $base =~ ^[0-9]{4,5}$ && $base -ge 1024 && $base -le 65300 ]] ||
 		fail "CLUSTER_BASE is $base: want a port from 1024 to 65300"
 	if [[ $app == */* ]]; then
@@ -94,6 +97,7 @@ load_settings() {
 		nodes) wanted=${CLUSTER_NODES:-$value} nodes=$value ;;
 		app) wanted=${CLUSTER_APP:-$value} app=$value ;;
 		base) wanted=${CLUSTER_BASE:-$value} base=$value ;;
+		shards) wanted=${CLUSTER_SHARDS:-$value} shards=$value ;;
 		*) continue ;;
 		esac
 		[[ $wanted == "$value" ]] ||
@@ -117,6 +121,7 @@ create() {
 	one_name
 	{
 		printf '[cluster]\nid = "local-%04x%04x"\n' $RANDOM $RANDOM
+		((shards == 0)) || printf '\n[shards]\ncount = %d\n' "$shards"
 		local n
 		for n in $(every_node); do describe "$n"; done
 	} >"$dir/cluster.toml"
@@ -131,7 +136,7 @@ describe() {
 	printf 'admin = "127.0.0.1:%d"\n' "$(admin_port "$1")"
 }
 
-save_settings() { printf 'nodes=%s\napp=%s\nbase=%s\n' "$nodes" "$app" "$base" >"$dir/settings"; }
+save_settings() { printf 'nodes=%s\napp=%s\nbase=%s\nshards=%s\n' "$nodes" "$app" "$base" "$shards" >"$dir/settings"; }
 
 build() {
 	if [[ $app != */* ]]; then
@@ -344,6 +349,7 @@ start() {
 	local incr=ping
 	[[ $app != counter ]] || incr=incr
 	[[ $app != kv ]] || incr='incr hits'
+	[[ $app != bank ]] || incr='deposit ann 100'
 	local first last
 	first=$(every_node | head -n 1) last=$(every_node | tail -n 1)
 	cat <<-TEXT
@@ -417,6 +423,14 @@ join() {
 	rm -f "$dir/$nodes.joins"
 }
 
+# grow adds several nodes. On a sharded cluster it then shows the moves until they have finished.
+grow() {
+	[[ $1 =~ ^[1-9][0-9]?$ ]] || fail "cannot add '$1' nodes: want a number from 1 to $((32 - nodes))"
+	local i
+	for ((i = 0; i < $1; i++)); do join; done
+	((shards == 0)) || connect status --settled --shards --timeout 10m
+}
+
 leave() {
 	connect member remove "$1"
 	end "$1" TERM
@@ -434,7 +448,7 @@ clean() {
 
 # A word too many is a mistake: "kill 1 2" must not kill only one of the two.
 case ${1:-} in
-kill | restart | leave) words=2 ;;
+kill | restart | join | leave) words=2 ;;
 logs) words=3 ;;
 connect) words=$# ;;
 *) words=1 ;;
@@ -451,7 +465,7 @@ stop) need_cluster && end_all TERM ;;
 status) need_cluster && status ;;
 kill) need_node "${2:-}" && kill_node "$2" ;;
 restart) need_node "${2:-}" && restart "$2" ;;
-join) need_cluster && join ;;
+join) need_cluster && grow "${2:-1}" ;;
 leave) need_node "${2:-}" && leave "$2" ;;
 connect) need_cluster && connect "${@:2}" ;;
 logs)
