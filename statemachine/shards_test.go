@@ -3,7 +3,6 @@ package statemachine_test
 import (
 	"math"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 
@@ -37,8 +36,11 @@ func TestKeysOfEncodedCommands(t *testing.T) {
 		"\xff,,-9223372036854775808,18446744073709551615": {Text: "\xff", Signed: math.MinInt64, Unsigned: math.MaxUint64},
 	} {
 		r, _ := command.With(args)
-		if keys, err := d.Keys(r.Command); err != nil || !slices.Equal(keys, strings.Split(want, ",")) {
-			t.Errorf("keys %q, %v; want %q", keys, err, want)
+		for i, key := range strings.Split(want, ",") {
+			field := []string{"Text", "Bytes", "Signed", "Unsigned"}[i]
+			if slot, err := keyedWrite().Key(field).Declaration().Slot(r.Command); err != nil || slot != shard.Slot(key) {
+				t.Errorf("%s has slot %d, %v; want the slot of %q", field, slot, err, key)
+			}
 		}
 		if _, err := d.Slot(r.Command); err != typed.ErrCrossSlot {
 			t.Errorf("%q: %v", want, err)

@@ -67,23 +67,6 @@ func (d *Declaration) KeySignature() string {
 	return strings.Join(fields, ", ")
 }
 
-// Keys returns the keys of an encoded command, in the order of their fields. Integers are in decimal.
-func (d *Declaration) Keys(command []byte) ([]string, error) {
-	_, args, err := Split(command)
-	if err != nil {
-		return nil, err
-	}
-	var keys []string
-	for _, k := range d.keys {
-		text, err := k.Find(args, nil)
-		if err != nil {
-			return nil, err
-		}
-		keys = append(keys, string(text))
-	}
-	return keys, nil
-}
-
 // Slot returns the hash slot of an encoded command, or ErrCrossSlot if its keys have several. It does not allocate.
 func (d *Declaration) Slot(command []byte) (int, error) { return d.slot(command, nil) }
 
