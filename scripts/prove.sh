@@ -40,6 +40,7 @@ benchmarks() {
 	(cd bench && go run . -follow -repetitions 1 -duration 100ms) || return 1
 	(cd bench && go run . -workers -repetitions 1 -duration 100ms) || return 1
 	(cd bench && go run . -unread 1s) || return 1
+	(cd bench && go run ./systems/shards -rounds 1 -duration 200ms -callers 64 -quota 0.5 -values 1000) || return 1
 	(cd bench && go run . -endure 1s)
 }
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/connectraft/connect/bench/trial"
@@ -20,12 +21,17 @@ type Node struct{ Client, Admin, HTTP string }
 
 // StartCluster starts three nodes of a program with the default configuration, and waits until they serve. The leader comes first.
 // Only a typed service can have an HTTP port.
-func (g *Group) StartCluster(ctx context.Context, program string, hasHTTP bool) (nodes []Node, _ error) {
-	addresses, err := Addresses(12)
+func (g *Group) StartCluster(ctx context.Context, program string, hasHTTP bool) ([]Node, error) {
+	return g.StartNodes(ctx, program, 3, hasHTTP, "")
+}
+
+// StartNodes is like StartCluster, with any number of nodes and additional TOML tables. Node N stores its data in the directory N.
+func (g *Group) StartNodes(ctx context.Context, program string, count int, hasHTTP bool, tables string) (nodes []Node, _ error) {
+	addresses, err := Addresses(4 * count)
 	if err != nil {
 		return nil, err
 	}
-	config := "[cluster]\nid = \"bench\"\n"
+	config := "[cluster]\nid = \"bench\"\n" + tables
 	for a := range slices.Chunk(addresses, 4) {
 		nodes = append(nodes, Node{Client: a[1], Admin: a[2], HTTP: a[3]})
 		config += fmt.Sprintf("[[member]]\nid = %d\npeer = %q\nclient = %q\nadmin = %q\n", len(nodes), a[0], a[1], a[2])
@@ -37,7 +43,8 @@ func (g *Group) StartCluster(ctx context.Context, program string, hasHTTP bool) 
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		return nil, err
 	}
-	for _, id := range []string{"1", "2", "3"} {
+	for i := range count {
+		id := strconv.Itoa(i + 1)
 		if err := g.Start(id, program, "-config", file, "-id", id, "-data", id); err != nil {
 			return nil, err
 		}

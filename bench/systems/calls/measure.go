@@ -3,11 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/connectraft/connect/bench/machine"
 	"github.com/connectraft/connect/client"
 )
 
@@ -49,18 +48,11 @@ func read(ctx context.Context, c *client.Client, nodes []int) (r reading, err er
 	}
 	r.at = time.Now()
 	for _, id := range nodes {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", id))
+		user, kernel, err := machine.CPUTime(id)
 		if err != nil {
 			return r, err
 		}
-		// See proc_pid_stat(5). The name of the program ends at the last bracket.
-		const userField, tick = 11, 10 * time.Millisecond
-		fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-		var user, kernel time.Duration
-		if _, err := fmt.Sscan(fields[userField]+" "+fields[userField+1], &user, &kernel); err != nil {
-			return r, fmt.Errorf("processor time of process %d: %w", id, err)
-		}
-		r.user, r.kernel = r.user+user*tick, r.kernel+kernel*tick
+		r.user, r.kernel = r.user+user, r.kernel+kernel
 	}
 	return r, nil
 }

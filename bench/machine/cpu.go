@@ -1,0 +1,47 @@
+package machine
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// CPUTime returns the CPU time that a process has used. It requires Linux.
+func CPUTime(process int) (user, kernel time.Duration, err error) {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", process))
+	if err != nil {
+		return 0, 0, err
+	}
+	// See proc_pid_stat(5). The name of the program ends at the last parenthesis.
+	const userField, tick = 11, 10 * time.Millisecond
+	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
+	if _, err := fmt.Sscan(fields[userField]+" "+fields[userField+1], &user, &kernel); err != nil {
+		return 0, 0, fmt.Errorf("CPU time of process %d: %w", process, err)
+	}
+	return user * tick, kernel * tick, nil
+}
+
+// LimitCPU moves a process into a new cgroup that may use the given number of cores, measured over periods of 20 ms. It usually
+// requires root. Call remove after the process has exited.
+func LimitCPU(process int, cores float64) (remove func() error, err error) {
+	const period = 20_000 // microseconds
+	quota := int(cores * period)
+	root, settings := "/sys/fs/cgroup", [][2]string{{"cpu.max", fmt.Sprint(quota, period)}}
+	if _, err := os.Stat(root + "/cgroup.controllers"); err != nil { // cgroup v1
+		root, settings = root+"/cpu", [][2]string{{"cpu.cfs_period_us", fmt.Sprint(period)}, {"cpu.cfs_quota_us", fmt.Sprint(quota)}}
+	}
+	dir, err := os.MkdirTemp(root, "connect-bench-")
+	if err != nil {
+		return nil, err
+	}
+	remove = func() error { return os.Remove(dir) }
+	for _, s := range append(settings, [2]string{"cgroup.procs", fmt.Sprint(process)}) {
+		if err := os.WriteFile(filepath.Join(dir, s[0]), []byte(s[1]), 0); err != nil {
+			return nil, errors.Join(err, remove())
+		}
+	}
+	return remove, nil
+}
