@@ -39,7 +39,7 @@ With multiple groups, group 1 keeps both the old and the new voter until all oth
 		if err == nil {
 			err = c.checkFirst(group, nodes)
 		}
-		if err == nil && !c.isSharded { // there, an interrupted replacement leaves both nodes as voters
+		if err == nil {
 			err = c.checkReplace(ctx, old, nodes)
 		}
 		if err != nil {
@@ -92,18 +92,22 @@ func keepingOld(replace remote.GroupRequest, nodes []admin.Member) remote.GroupR
 
 // checkReplace refuses a node that already votes in every group of the old member: the command would only remove a
 // voter. It accepts the states that an interrupted replacement leaves: the node votes in only some of these groups, or
-// votes in a group that no longer has the old member, or no other voter remains.
+// votes in a group that no longer has the old member, or no other voter remains, or the old member is decommissioning.
 func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.Member) error {
 	stays := func(v admin.Member) bool {
 		return !slices.Contains(old, v.ID) && !slices.Contains(remote.IDsOf(nodes), v.ID)
 	}
 	votes, lacks, begun := make([]bool, len(old)), make([]bool, len(old)), make([]bool, len(old))
-	err := c.EveryGroup(ctx, func(_ *admin.Status, g *admin.Group) {
+	err := c.EveryGroup(ctx, func(on *admin.Status, g *admin.Group) {
+		if c.isSharded && g.Group != remote.FirstGroup {
+			return
+		}
 		m := &g.Membership
 		for i, id := range old {
 			if nodes[i].ID == id {
 				continue
 			}
+			begun[i] = begun[i] || isDecommissioning(on.Sharding, id)
 			_, both := m.Find(nodes[i].ID)
 			if found, _ := m.Find(id); found == nil {
 				begun[i] = begun[i] || both

@@ -16,15 +16,7 @@ import (
 
 // printPlacement summarizes the shards. With details, it also prints a row for each shard.
 func (c *cluster) printPlacement(p *overview.Placement, details bool) error {
-	var shares []string
-	for _, n := range p.Nodes {
-		name := fmt.Sprint(n.ID)
-		if n.Zone != "" {
-			name += " (" + overview.Line(n.Zone) + ")"
-		}
-		shares = append(shares, fmt.Sprintf("%s: %d/%d", name, n.Replicas, n.Leaders))
-	}
-	c.Printf("shards: %s\nreplicas/leaders by member: %s\n", p.Summary, strings.Join(shares, ", "))
+	c.Printf("shards: %s\n%s\n", p.Summary, sharesText(p))
 	for _, s := range p.Shards {
 		if s.Move != "" {
 			c.Printf("shard %d: %s\n", s.Group, s.Move)
@@ -45,6 +37,18 @@ func (c *cluster) printPlacement(p *overview.Placement, details bool) error {
 			overview.Bytes(s.Bytes), s.State)
 	}
 	return t.Flush()
+}
+
+func sharesText(p *overview.Placement) string {
+	var shares []string
+	for _, n := range p.Nodes {
+		name := fmt.Sprint(n.ID)
+		if n.Zone != "" {
+			name += " (" + overview.Line(n.Zone) + ")"
+		}
+		shares = append(shares, fmt.Sprintf("%s: %d/%d", name, n.Replicas, n.Leaders))
+	}
+	return "replicas/leaders by member: " + strings.Join(shares, ", ")
 }
 
 // sumEffects combines each effect's outboxes across the shards.
@@ -70,7 +74,7 @@ func sumEffects(shards []overview.PlacedShard) (sums []admin.Effect) {
 // checkSettled returns an error if the cluster is sharded and its placement is not settled.
 func checkSettled(answers []overview.Answer) error {
 	if p := overview.PlacementOf(answers); p != nil && !p.Settled {
-		return fmt.Errorf("shards: %s", p.Summary)
+		return fmt.Errorf("placement is not settled; %s", sharesText(p))
 	}
 	return nil
 }
@@ -92,4 +96,8 @@ func (c *cluster) cancelRemoval(ctx context.Context, members []uint64) error {
 		}
 	}
 	return nil
+}
+
+func isDecommissioning(view *admin.Sharding, member uint64) bool {
+	return view != nil && slices.ContainsFunc(view.Nodes, func(n admin.ShardNode) bool { return n.ID == member && n.Decommissioning })
 }

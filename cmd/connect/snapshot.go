@@ -27,7 +27,7 @@ case, because the groups share the disk. If one snapshot fails, the command cont
 
 Exit codes: 0 success; 1 a snapshot failed; 2 usage error; 3 outcome unknown.`}
 	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
-	command.Flags().BoolVar(&all, "all-groups", false, "snapshot all groups on the member, largest first")
+	command.Flags().BoolVar(&all, "all-groups", false, "snapshot all groups on the member, largest first (the default in a sharded cluster)")
 	command.MarkFlagsMutuallyExclusive("group", "all-groups")
 	return newAsk(command, changeLimit, func(ctx context.Context, c *cluster, args []string) error {
 		list, err := parseIDs(args)
@@ -37,6 +37,9 @@ Exit codes: 0 success; 1 a snapshot failed; 2 usage error; 3 outcome unknown.`}
 		answers := c.Survey(ctx, group)
 		if err := checkKnown(answers, list); err != nil {
 			return err
+		}
+		if !command.Flags().Changed("group") && overview.PlacementOf(answers) != nil {
+			all = true // group 1 holds no service data
 		}
 		if all {
 			return c.cutSnapshots(ctx, answers, list, 0)
@@ -90,6 +93,9 @@ func (c *cluster) groupsBySize(ctx context.Context, m admin.Member) (groups []ui
 		return cmp.Or(cmp.Compare(b.SnapshotBytes+b.LogBytes, a.SnapshotBytes+a.LogBytes), cmp.Compare(a.Group, b.Group))
 	})
 	for i := range s.Groups {
+		if _, votes := s.Groups[i].Membership.Find(m.ID); s.Sharding != nil && s.Groups[i].Group != remote.FirstGroup && !votes {
+			continue // the replica is moving
+		}
 		groups = append(groups, s.Groups[i].Group)
 	}
 	if len(groups) == 0 {
