@@ -124,6 +124,11 @@ func TestStatusOfShards(t *testing.T) {
 			t.Errorf("the new node has %d replicas and %d voters may fail, want 3 and 1", n.Replicas, view.Spare)
 		}
 
+		if _, err := increment.Call(t.Context(), c.Servers[0], c.keyOf(3)); err != nil {
+			t.Fatal(err)
+		}
+		c.awaitOverview(0, "the load", func(view *overview.Cluster) bool { return view.Placement.Shards[1].WriteRate > 0 })
+
 		// Group 1 survives the loss of two nodes, but the first shard does not.
 		voters := view.Placement.Shards[0].Voters
 		c.Kill(int(voters[1] - 1))

@@ -1,0 +1,53 @@
+package overview
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// Five healthy members have one shard on members 1 to 3. Each case changes one thing.
+func TestShardStates(t *testing.T) {
+	denied := &admin.Error{Kind: admin.KindDenied}
+	for _, test := range []struct {
+		name           string
+		edit           func(a *Answer)
+		state, verdict string
+		settled        bool
+	}{
+		{"healthy", func(*Answer) {}, ShardOK, "<nil>", true},
+		{"move due", func(a *Answer) { a.Status.Sharding.Balanced = false }, ShardOK, "<nil>", false},
+		{"strays", func(a *Answer) { a.Status.Sharding.Stored = []admin.ShardReplica{{Group: 2, Ready: true}} }, ShardOK, "<nil>", false},
+		{"lost replica", func(a *Answer) { a.Status.Sharding.Shards[0].Lost = []uint64{3} },
+			ShardDegraded, "the cluster is available, but 1 of 5 members are not healthy", false},
+		{"no leader", func(a *Answer) { a.Status.Sharding.Stored = nil }, ShardNoLeader, "1 of 1 shards are unavailable", false},
+		{"voters deny access", func(a *Answer) {
+			if a.Member.ID <= 3 {
+				a.Status, a.Err = nil, denied
+			}
+		}, ShardUnknown, "the cluster is available, but 3 of 5 members are not healthy", false},
+	} {
+		m := admin.Membership{Group: 1, Version: 1}
+		var nodes []admin.ShardNode
+		for i := range uint64(5) {
+			m.Voters = append(m.Voters, admin.Member{ID: i + 1})
+			nodes = append(nodes, admin.ShardNode{Member: m.Voters[i]})
+		}
+		var answers []Answer
+		for i, member := range m.Voters {
+			view := &admin.Sharding{Nodes: nodes, Balanced: true, Shards: []admin.Shard{{Group: 2, Leader: 1, Voters: []uint64{1, 2, 3}}}}
+			if member.ID <= 3 {
+				view.Stored = []admin.ShardReplica{{Group: 2, Ready: true}}
+			}
+			answers = append(answers, Answer{Member: member, Status: &admin.Status{Self: member, State: admin.StateServing, Sharding: view,
+				Groups: []admin.Group{{Group: 1, Role: "follower", Leader: 5, Term: 2, Membership: m}}}})
+			test.edit(&answers[i])
+		}
+		answers[4].Group(1).Role = "leader"
+		p, verdict := PlacementOf(answers), fmt.Sprint(Verdict(Rows(answers, 1)))
+		if p.Shards[0].State != test.state || verdict != test.verdict || p.Settled != test.settled {
+			t.Errorf("%s: state %q, verdict %q, settled %v", test.name, p.Shards[0].State, verdict, p.Settled)
+		}
+	}
+}
