@@ -101,7 +101,7 @@ func (c *cluster) changeGroups(ctx context.Context, group uint64, order groupOrd
 	}
 	if !c.Changed.Load() {
 		c.Say("nothing to do: already in the requested state")
-	} else if c.isSharded {
+	} else if c.isSharded && len(memberIDs(results[0])) > len(memberIDs(c.members)) {
 		c.Say("shards are rebalanced in the background; to wait for that, run: %s", c.Reach().Complete("connect status --settled --timeout 1h"))
 	}
 	return c.printMemberships(results)

@@ -329,8 +329,8 @@ func (d *Driver) publishStatus(changed bool) {
 		d.publishLeader(&s)
 	}
 	if s.Leader != raft.None && !d.readProbeSent && !d.NodeRemoved() {
-		if d.Node.IsShard(d.ID) && !IsMember(d.core.Members(), s.Leader) {
-			return // raft would drop the response until the snapshot arrives, and the retry would delay the move
+		if d.Node.Shards.Count > 0 && !IsMember(d.core.Members(), s.Leader) {
+			return // raft would drop the response until the snapshot arrives, and the retry takes an election timeout
 		}
 		d.readProbeSent = true
 		d.core.Read([]replica.Read{probe{}})

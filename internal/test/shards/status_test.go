@@ -113,7 +113,10 @@ func TestStatusOfShards(t *testing.T) {
 		if got := fmt.Sprint(view.Placement.Warnings); !strings.Contains(got, `zone "east" has 4 of the 4 voters`) {
 			t.Errorf("warnings: %s", got)
 		}
-		c.join(0)
+		added := c.join(0)
+		if err := c.Servers[added].Node().Group(1).Ready(); err != nil {
+			t.Errorf("the new voter is not ready: %v", err)
+		}
 		view = c.awaitOverview(0, "the moves", func(view *overview.Cluster) bool {
 			if view.Verdict != "" || len(view.Advice) > 0 || view.Groups.Troubled > 0 {
 				t.Errorf("false alarm: %q, %v, %v", view.Verdict, view.Advice, view.Groups)
