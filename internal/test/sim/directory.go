@@ -38,8 +38,8 @@ type directory struct {
 	// machine only keeps its connections open.
 	heardUntil int64
 
-	evicted   []bool   // by group: its data was deleted, and the group has not started since
-	stoppedAt []uint64 // by group: the committed membership version when it last stopped for an eviction
+	evicted   []bool      // by group: its data was deleted, and the group has not started since
+	stoppedAt []stopPoint // by group
 
 	// After the disk was rolled back: see setBack.
 	versions  []uint64    // of the memberships at that time; nil once the host may start again
@@ -61,7 +61,7 @@ func (h *host) newDirectory() *directory {
 	w, n := h.w, h.w.plan.config.groups+1
 	d := &directory{replicaID: h.id, disk: crashfs.NewMem(), snaps: newSnapStore(),
 		states: map[uint64]*savedState{}, promised: map[uint64]*logView{}, owed: map[uint64]*debt{},
-		evicted: make([]bool, n), stoppedAt: make([]uint64, n),
+		evicted: make([]bool, n), stoppedAt: make([]stopPoint, n),
 		weak: make([]bool, n), bare: make([]bool, n), forgotten: make([]indexTerm, n), awaited: make([]indexTerm, n)}
 	d.files = &recorder{FS: d.disk, lies: w.is(skipSync), dirLies: w.is(skipDirSync)}
 	d.weaken() // until its log is open, or its groups have started

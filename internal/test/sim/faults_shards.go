@@ -85,6 +85,19 @@ func (w *world) continueResizes() {
 // dropGossip makes the host's shard map stale for a while.
 func (h *host) dropGossip(d time.Duration) { h.dropsGossipUntil = h.w.now + int64(d) }
 
+// mayStallFollowers sometimes stalls the disks of a shard's followers when a move is committed, so that only the leader can apply it.
+func (o *groupOracle) mayStallFollowers() {
+	w := o.w
+	if w.healed || w.rng.disk.IntN(16) > 0 {
+		return
+	}
+	for _, id := range o.now().state.GetVoters() {
+		if p := w.running(id); p != nil && !p.group(o.id).leads() {
+			p.h.stalledUntil = max(p.h.stalledUntil, w.now+int64(2*w.plan.config.electionTime()))
+		}
+	}
+}
+
 // runRivalPlanner competes with the real planner for a while, as a deposed planner with a different view would. At each tick it sends
 // the next step of a move to target, whether or not that is valid, or repeats any earlier step.
 func (w *world) runRivalPlanner(o *groupOracle, target uint64, lasts time.Duration, r *rand.Rand) {

@@ -58,6 +58,7 @@ func (o *groupOracle) checkStep(next *pb.ConfState) {
 	o.checkVoters(next.GetVoters())
 	if isHalfDone(now.state) {
 		o.w.stats.reached.add(shardMoved, true)
+		o.mayStallFollowers()
 		return
 	}
 	step := placement.Step{Group: o.id, Version: now.index}
@@ -93,6 +94,19 @@ func (o *groupOracle) checkVoters(voters []uint64) {
 	}
 }
 
+// stopPoint describes the last stop of a replica for an eviction.
+type stopPoint struct {
+	version uint64 // of the shard's committed membership at that time
+	commit  uint64 // the highest index that the replica has known to be committed
+}
+
+// noteStop records a stopPoint. A replica that still has its tombstone has not run since the previous one.
+func (g *group) noteStop() {
+	if at := &g.p.h.stoppedAt[g.id]; !g.p.node.HasTombstone(g.id) {
+		at.version, at.commit = g.w.oracle.group(g.id).now().index, max(at.commit, g.drive.Commit.Load())
+	}
+}
+
 // checkEviction checks a replica whose data is about to be deleted. It must not be a voter, and its tombstone must be durable. Since
 // the replica stopped, a membership without it must have been current, and a quorum of that membership must know that it is committed.
 func (g *group) checkEviction() {
@@ -106,8 +120,9 @@ func (g *group) checkEviction() {
 	if !isDurable {
 		w.violated("eviction", "node %d deletes group %d without a durable tombstone", h.id, g.id)
 	}
-	if term, ok := h.view(g.id).termAt(index); index > o.last() || (ok && index >= firstIndex && term != o.at(index).term) {
-		w.violated("eviction", "node %d discards entry %d of group %d, which is not committed", h.id, index, g.id)
+	stop := h.stoppedAt[g.id]
+	if index > max(stop.commit, g.p.node.WAL().Group(g.id).State().Commit) {
+		w.violated("eviction", "node %d discards entry %d of group %d without knowing that it is committed", h.id, index, g.id)
 	}
 	permits := func(c configuration) bool {
 		hasCommitted := func(id uint64) bool {
@@ -115,10 +130,10 @@ func (g *group) checkEviction() {
 			v := voter.view(g.id)
 			return voter.hasLost(id) || voter.weak[g.id] || (max(v.state.Commit, v.base) >= c.index && v.last() >= index)
 		}
-		return c.index >= h.stoppedAt[g.id] && !drive.IsMember(c.state, g.p.id) && !isHalfDone(c.state) && majority(c.state, hasCommitted)
+		return c.index >= stop.version && !drive.IsMember(c.state, g.p.id) && !isHalfDone(c.state) && majority(c.state, hasCommitted)
 	}
 	if !slices.ContainsFunc(o.configs, permits) {
-		w.violated("eviction", "node %d evicts group %d, but no quorum has confirmed its removal since version %d", h.id, g.id, h.stoppedAt[g.id])
+		w.violated("eviction", "node %d evicts group %d, but no quorum has confirmed its removal since version %d", h.id, g.id, stop.version)
 	}
 }
 

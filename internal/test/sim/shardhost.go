@@ -78,7 +78,7 @@ func (p *process) StopShard(id uint64, done func(error)) {
 	}
 	p.after(delay, func() {
 		g.note("stop shard")
-		p.h.stoppedAt[id] = p.w.oracle.group(id).now().index
+		g.noteStop()
 		g.isAbsent = true
 		g.drive.HaltForEviction()
 		g.Post(drive.Event{Kind: drive.EventLeave, OnLeft: func() { p.after(0, func() { g.finishStop(done) }) }})

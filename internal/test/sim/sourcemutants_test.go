@@ -357,7 +357,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/eviction.go", "{ delete(tombstones, g.ID) }", "{}"}},
 		sharded},
 	{"shards: a step ignores its version", []mutanttest.Edit{
-		{"internal/raft/drive/shardstep.go", "if step.Version != core.Status().Version {", "if step.Version = core.Status().Version; false {"}},
+		{"internal/raft/drive/shardstep.go", "switch err := g.checkStep(", "step.Version = core.Status().Version; switch err := g.checkStep("}},
 		sharded},
 	{"shards: a queued step ignores its version", []mutanttest.Edit{
 		{"internal/raft/drive/shardstep.go", "{ return c.step.Version }", "{ return 0 }"}},
