@@ -7,6 +7,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/commands"
@@ -112,7 +113,7 @@ func (l *localStream) receive(ctx context.Context, outbox *follow.Outbox, read *
 // again, and a peer that lags may have been wrong.
 func isPassing(err error) bool {
 	for _, lasting := range []error{statemachine.ErrWatchLimit, node.ErrClosed, node.ErrGroupFailed, node.ErrGroupRemoved,
-		node.ErrQueryPanic, node.ErrTooLarge} {
+		node.ErrQueryPanic, node.ErrTooLarge, shard.ErrFatalRead} {
 		if errors.Is(err, lasting) {
 			return false
 		}

@@ -8,6 +8,9 @@ import (
 // ErrNotOwner is the error with which a shard's leader rejects a forwarded command for a key of another shard.
 var ErrNotOwner = errors.New("shard: the key belongs to another shard")
 
+// ErrFatalRead is the error of the read that caused a replica to fail. It is final, because a retry could stop the next replica.
+var ErrFatalRead = errors.New("shard: the read stopped a replica")
+
 // Clients parse the numbers in these two rejections, so the prefixes are part of the protocol.
 const (
 	wrongShardPrefix = "WRONGSHARD group %d "

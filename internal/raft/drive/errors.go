@@ -119,6 +119,7 @@ var errorTable = []struct {
 	{ErrGroupFailed, 7, "group failed", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
 	{ErrQueryPanic, 16, "", ErrorClass{NotApplied, true, RetryNowhere}},
 	{shard.ErrNotOwner, 17, "", ErrorClass{NotApplied, true, RetryNowhere}},
+	{shard.ErrFatalRead, 18, "", ErrorClass{NotApplied, true, RetryNowhere}},
 	{apply.ErrGroupRemoved, 9, "", ErrorClass{NotApplied, true, RetryNowhere}},
 	{ErrNotAdded, replyNotLeader, "", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
 	{ErrRemoved, replyNotLeader, "", ErrorClass{NotApplied, true, RetryOnAnotherNode}},

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/stop"
 )
 
@@ -173,7 +174,11 @@ func (a *Applier) finishQuery(call *Call, applied uint64, answer []byte, err err
 		return nil
 	}
 	if err != nil {
-		call.Finish(Result{}, fmt.Errorf("%w: %w", ErrGroupFailed, err))
+		callErr := fmt.Errorf("%w: %w", ErrGroupFailed, err)
+		if a.group.Node.IsShard(a.group.ID) {
+			callErr = fmt.Errorf("%w: %v", shard.ErrFatalRead, err) // a wrapped cause could make the error retryable
+		}
+		call.Finish(Result{}, callErr)
 		return stop.OfError(fmt.Errorf("node: state machine query: %w", err), 0)
 	}
 	call.Finish(Result{Index: applied, Answer: answer}, nil)

@@ -85,6 +85,9 @@ func failureOf(err error, kind commands.Kind, address func(id uint64) string) Fa
 		return Failure{wire.DiskFull, fmt.Sprintf("MEMORYFULL %s; not applied, reads and commands that free memory still work",
 			strings.TrimPrefix(err.Error(), "node: "))}
 	}
+	if errors.Is(err, shard.ErrFatalRead) {
+		return Failure{wire.Refused, fmt.Sprintf("ERR %v; not applied, do not retry", err)}
+	}
 	if errors.Is(err, idempotency.ErrUnsupported) {
 		return Failure{wire.Behind, fmt.Sprintf("UPGRADING %v; not applied", err)}
 	}

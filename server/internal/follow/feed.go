@@ -5,8 +5,10 @@ import (
 	"container/list"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/node"
 )
 
@@ -25,6 +27,8 @@ type feed struct {
 	// router is nil unless the group is a shard. upstream is set if the feed has no local replica; see proxy.go.
 	router   *node.Group
 	upstream *stream
+	// isRunning is true while runBatch waits for its reads.
+	isRunning atomic.Bool
 
 	// Guarded by the lock of the hub:
 	reads         map[string]*read // by query
@@ -220,6 +224,7 @@ func (f *feed) runBatch(batch []*read, level uint64) (work time.Duration) {
 	// A commit may be older than the state that the read has seen last. Only this goroutine changes r.index.
 	levelOf := func(r *read) node.ReadLevel { return node.AtLeast(max(level, r.index)) }
 	begun := time.Now()
+	f.isRunning.Store(true)
 	for i, r := range batch {
 		calls[i] = f.group.GoRead(r.asked, levelOf(r))
 	}
@@ -235,7 +240,13 @@ func (f *feed) runBatch(batch []*read, level uint64) (work time.Duration) {
 	}
 	f.hub.mu.Lock()
 	defer f.hub.mu.Unlock()
-	if f.hasMoved() { // the errors of a replica that has left must not end subscribers
+	for i, r := range batch {
+		if errors.Is(errs[i], shard.ErrFatalRead) {
+			r.endLocked(errs[i])
+		}
+	}
+	f.isRunning.Store(false)
+	if f.hasMoved() { // the other errors of a replica that has left must not end subscribers
 		f.replaceLocked()
 	}
 	for i, r := range batch {

@@ -45,6 +45,7 @@ const (
 	itemLimit     // the subscription has ended with statemachine.ErrWatchLimit
 	itemPanic     // the subscription has ended with node.ErrQueryPanic
 	itemNotOwner  // the read's key belongs to another shard
+	itemFatal     // the subscription has ended with shard.ErrFatalRead; data is the error text
 )
 
 // A sender stops adding items to a frame at frameBytes, and counts itemBytes for each item besides its data.

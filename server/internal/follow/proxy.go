@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -62,8 +63,17 @@ func (f *feed) monitor() {
 	}
 }
 
+// awaitsFatalRead reports whether the running batch may have stopped the replica. No subscriber may move until runBatch has
+// ended the responsible read. The wait is short, because a failed replica fails all its reads.
+func (f *feed) awaitsFatalRead() bool {
+	return f.isRunning.Load() && errors.Is(f.group.Ready(), node.ErrGroupFailed)
+}
+
 // replaceLocked ends the feed, and moves its subscribers to a new one. It discards the messages that they have not taken yet.
 func (f *feed) replaceLocked() {
+	if f.awaitsFatalRead() {
+		return // runBatch replaces the feed
+	}
 	queries := map[*subscriber][]byte{}
 	for _, r := range f.reads {
 		for len(r.subscribers) > 0 {
@@ -198,6 +208,9 @@ func (p *proxy) publishLocked(r *read, it item) {
 		return
 	case itemPanic:
 		r.endLocked(fmt.Errorf("%w on the shard's leader", node.ErrQueryPanic))
+		return
+	case itemFatal:
+		r.endLocked(fmt.Errorf("%w (leader: %s)", shard.ErrFatalRead, it.data))
 		return
 	case itemNotOwner:
 		r.endLocked(shard.ErrNotOwner)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -53,7 +54,7 @@ func (s *source) run(ctx context.Context) {
 	keepalive := time.NewTicker(timeout / keepalivesPerTimeout)
 	defer keepalive.Stop()
 	acked, heardAt := uint64(0), time.Now()
-	for s.router.Replica() != nil && time.Since(heardAt) < patienceTimeouts*timeout {
+	for s.hasReplica() && time.Since(heardAt) < patienceTimeouts*timeout {
 		isDue := false
 		select {
 		case in := <-s.inbox:
@@ -76,6 +77,12 @@ func (s *source) run(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// hasReplica reports whether the local replica is current, or may still report a fatal read.
+func (s *source) hasReplica() bool {
+	f := s.hub.feedOf(s.group)
+	return s.router.Replica() != nil || (f != nil && f.awaitsFatalRead())
 }
 
 // handle executes the proxy's requests, and reports false if the proxy has closed the stream.
@@ -128,6 +135,8 @@ func itemOf(m Message) item {
 		it.kind = itemLimit
 	case errors.Is(m.Err, node.ErrQueryPanic):
 		it.kind = itemPanic
+	case errors.Is(m.Err, shard.ErrFatalRead):
+		it.kind, it.data = itemFatal, []byte(m.Err.Error())
 	case m.Err != nil: // another node may be able to serve the read
 		it.kind = itemClose
 	case m.Answer == nil:
@@ -138,8 +147,15 @@ func itemOf(m Message) item {
 	return it
 }
 
+// close ends the stream. The last frame reports fatal reads, which the proxy would otherwise repeat on the next leader.
 func (s *source) close() {
-	s.send(frame{kind: frameToProxy, items: []item{{kind: itemClose}}})
+	var items []item
+	for m, ok := s.outbox.Next(); ok; m, ok = s.outbox.Next() {
+		if it := itemOf(m); it.kind == itemFatal {
+			items = append(items, it)
+		}
+	}
+	s.send(frame{kind: frameToProxy, items: append(items, item{kind: itemClose})})
 	s.outbox.Close()
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
