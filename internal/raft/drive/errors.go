@@ -120,6 +120,7 @@ var errorTable = []struct {
 	{ErrQueryPanic, 16, "", ErrorClass{NotApplied, true, RetryNowhere}},
 	{shard.ErrNotOwner, 17, "", ErrorClass{NotApplied, true, RetryNowhere}},
 	{shard.ErrFatalRead, 18, "", ErrorClass{NotApplied, true, RetryNowhere}},
+	{shard.ErrResponseTooLarge, 19, "", ErrorClass{NotApplied, true, RetryNowhere}},
 	{apply.ErrGroupRemoved, 9, "", ErrorClass{NotApplied, true, RetryNowhere}},
 	{ErrNotAdded, replyNotLeader, "", ErrorClass{NotApplied, true, RetryOnAnotherNode}},
 	{ErrRemoved, replyNotLeader, "", ErrorClass{NotApplied, true, RetryOnAnotherNode}},

@@ -228,16 +228,20 @@ func (f *receivedBatch) replyIfLast() {
 	if err == nil {
 		return
 	}
-	// The reply may exceed the frame size limit or the free space in the send queue. Send the responses that fit, and report
-	// an unknown outcome for the rest. If that also fails, the follower times out.
+	// The reply may exceed the frame size limit or the free space in the send queue. Send the responses that fit. Of the rest,
+	// routers retry their reads, and other calls have an unknown outcome. If that also fails, the follower times out.
 	f.node.Logger.Warn("failed to send reply to forwarded requests", "to", f.from, "group", f.group, "bytes", len(payload), "error", err)
 	for _, remaining := range [...]int{replyBytesMax, inflight.SmallBytes * len(f.calls)} {
 		payload = f.encode(func(c *Call) (byte, []byte) {
 			reply, body := encodeOutcome(c)
-			if len(body) > remaining {
+			switch {
+			case len(body) <= remaining:
+				remaining -= len(body)
+			case !c.isForwardedShardRead():
 				return replyUnknown, []byte(err.Error())
+			case c.Err == nil:
+				return replyOf(ErrOverloaded), nil
 			}
-			remaining -= len(body)
 			return reply, body
 		})
 		if f.node.Network.Send(f.from, f.group, KindReply, payload) == nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/inflight"
 )
 
@@ -33,8 +34,11 @@ func (c *Call) reserveResponseMemory(bytes int) error {
 	if bytes <= inflight.SmallBytes || budgets == nil || r.IsReserved {
 		return nil
 	}
+	if c.isForwardedShardRead() && bytes > replyBytesMax {
+		return fmt.Errorf("%w: %d bytes exceeds the limit of %d", shard.ErrResponseTooLarge, bytes, replyBytesMax)
+	}
 	isAwaited := r.IsAwaited.Load() || c.batch != nil // the response to a forwarded call does not wait for a client
-	if !budgets.Of(r.IsRead).TryAdd(bytes, isAwaited) {
+	if !c.responseBudget().TryAdd(bytes, isAwaited) {
 		if r.IsRead {
 			return &DroppedReadError{bytes}
 		}
@@ -48,9 +52,20 @@ func (c *Call) reserveResponseMemory(bytes int) error {
 	return nil
 }
 
+func (c *Call) isForwardedShardRead() bool {
+	return c.Forwarded() && c.ResponseMemory.IsRead && c.batch.node.IsShard(c.batch.group)
+}
+
+func (c *Call) responseBudget() *inflight.Budget {
+	if c.isForwardedShardRead() {
+		return c.Group.Node.Responses.Forwarded()
+	}
+	return c.Group.Node.Responses.Of(c.ResponseMemory.IsRead)
+}
+
 // ReleaseResponse releases the memory of a response that was delivered or discarded. It is idempotent.
 func (c *Call) ReleaseResponse() {
 	if r := &c.ResponseMemory; r.bytes.Load() != 0 {
-		c.Group.Node.Responses.Of(r.IsRead).Release(int(r.bytes.Swap(0)))
+		c.responseBudget().Release(int(r.bytes.Swap(0)))
 	}
 }

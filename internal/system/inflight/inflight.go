@@ -18,13 +18,14 @@ const SmallBytes = 1 << 10
 const pollPeriod = time.Millisecond
 
 // Responses has the budgets of a node. Reads have their own, so that they never cause the response to a write to be dropped.
-type Responses struct{ reads, writes Budget }
+type Responses struct{ reads, forwarded, writes Budget }
 
 // New returns budgets of limit bytes for reads, and twice that for writes.
 func New(limit int64) *Responses {
 	return &Responses{
-		reads:  Budget{limit: limit, isRepeatable: true, turn: make(chan struct{}, 1)},
-		writes: Budget{limit: 2 * limit, turn: make(chan struct{}, 1)},
+		reads:     Budget{limit: limit, isRepeatable: true, turn: make(chan struct{}, 1)},
+		forwarded: Budget{limit: limit},
+		writes:    Budget{limit: 2 * limit, turn: make(chan struct{}, 1)},
 	}
 }
 
@@ -35,6 +36,10 @@ func (r *Responses) Of(isRead bool) *Budget {
 	}
 	return &r.writes
 }
+
+// Forwarded returns the budget of the shard reads that other nodes have forwarded. It is separate, because a node holds read budget
+// while it waits for such a read, so two nodes could otherwise wait for each other. It does not support Reserve.
+func (r *Responses) Forwarded() *Budget { return &r.forwarded }
 
 // Budget counts bytes of responses. It has room while it is below its limit, so a response of any size fits eventually. Only Reserve
 // blocks or uses a clock.

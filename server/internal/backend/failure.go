@@ -56,6 +56,8 @@ var certainFailures = [...]struct {
 		"NOGROUP the group was removed permanently; not applied"}},
 	{shard.ErrNotOwner, Failure{wire.Refused,
 		"WRONGSHARD this node and the shard's leader disagree about the command's key; not applied, compare their programs"}},
+	{shard.ErrResponseTooLarge, Failure{wire.TooLarge,
+		"TOOLARGE the response is too large to forward; not applied, read less or ask a node that stores the shard"}},
 	{idempotency.ErrKeyReused, Failure{wire.Refused,
 		"KEYREUSED this Idempotency-Key was already used with different arguments; not applied"}},
 	{idempotency.ErrKeyLimit, Failure{wire.Overloaded,
