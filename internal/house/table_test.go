@@ -54,6 +54,7 @@ func edges() []edge {
 		{"node", "internal/raft/placement", "the options include the sharding configuration"},
 		{"internal/typed", "internal/shard", "a command's keys hash to a slot"},
 		{"statemachine", "internal/shard", "Each visits every shard"},
+		{"server/internal/httpapi", "internal/system/inflight", "an AllShards read must not wait for memory that it holds"},
 		{"client", "internal/shard", "it computes the shard of a key"},
 		{"server/internal/httpapi", "internal/shard", "an AllShards read visits every shard"},
 		{"client", "internal/typed", "a declaration locates the key"},

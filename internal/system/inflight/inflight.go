@@ -7,6 +7,7 @@ package inflight
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 )
@@ -74,8 +75,21 @@ func (b *Budget) Add(bytes int) { b.used.Add(int64(bytes)) }
 // Release returns bytes that were counted.
 func (b *Budget) Release(bytes int) { b.used.Add(-int64(bytes)) }
 
+// Limit returns the size of the budget in bytes.
+func (b *Budget) Limit() int64 { return b.limit }
+
+type noWaitKey struct{}
+
+// WithoutWaiting returns a context in which Reserve fails immediately. A caller that holds budget must not wait for more.
+func WithoutWaiting(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noWaitKey{}, true)
+}
+
 // Reserve waits until there is room, in the order of arrival, and counts bytes. It fails with the cause of ctx.
 func (b *Budget) Reserve(ctx context.Context, bytes int) error {
+	if ctx.Value(noWaitKey{}) != nil {
+		return errors.New("inflight: the caller cannot wait for response memory")
+	}
 	select {
 	case b.turn <- struct{}{}:
 		defer func() { <-b.turn }()
