@@ -57,11 +57,16 @@ func (g *Group) IsCurrent() bool {
 	if g.stopped() || g.NodeRemoved() {
 		return false
 	}
+	// A replica with a stalled disk cannot publish a new term. A healthy one learns the term from the election, before the gossip.
+	s, _ := g.Node.ShardMap().Shard(g.ID)
+	if s.Leader != raft.None && s.Term > g.Term.Load() {
+		return false
+	}
 	if g.IsLeader() {
 		return true
 	}
 	self, applied := g.Node.ID(), g.Applier.Membership()
-	if s, _ := g.Node.ShardMap().Shard(g.ID); s.Version > applied.Version && !slices.Contains(s.Voters, self) {
+	if s.Version > applied.Version && !slices.Contains(s.Voters, self) {
 		return false
 	}
 	return g.CaughtUp.Load() && slices.Contains(applied.ConfState.GetVoters(), self)

@@ -1,0 +1,26 @@
+package drive
+
+import (
+	"testing"
+
+	"go.etcd.io/raft/v3"
+
+	"github.com/connectraft/connect/internal/raft/placement"
+)
+
+// A leader with a stalled disk cannot publish that it was deposed. A lagging map or a mere candidate must not affect it.
+func TestDeposedLeaderIsNotCurrent(t *testing.T) {
+	_, d := newFake(t, 1, 2, 3)
+	d.Role.Store(uint64(raft.StateLeader))
+	d.Leader.Store(1)
+	d.Term.Store(5)
+	for _, c := range []struct {
+		term, leader uint64
+		want         bool
+	}{{4, 2, true}, {5, 1, true}, {6, raft.None, true}, {6, 2, false}} {
+		d.Node.gossip.shardMap.Store(&placement.Map{Shards: map[uint64]placement.Shard{d.ID: {Term: c.term, Leader: c.leader}}})
+		if got := d.IsCurrent(); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
