@@ -305,6 +305,9 @@ func (n *Node) HandleReply(from uint64, payload []byte) error {
 		case d.Failed():
 			c.Finish(Result{}, UnknownOutcome("the leader's reply is malformed"))
 		case reply == replyApplied && index < c.Level.Index:
+			if f.group.IsRouter() {
+				f.group.Applier.applied.Store(index) // for Call.withdrawnError
+			}
 			reads = append(reads, c)
 		case reply == replyApplied:
 			if len(payload) > sharedBytesMax && count > 1 {
