@@ -42,6 +42,7 @@ func (f *feed) confirm() {
 			f.endLocked(err)
 		default:
 			f.confirmedAt = time.Now()
+			f.caughtUpAt = f.confirmedAt
 			f.generation = h.options.Generation()
 			f.confirmed = append(f.confirmed, joiners...)
 			f.isConfirmed = f.isConfirmed || isPeriodic

@@ -39,6 +39,7 @@ type feed struct {
 	generation    string
 	holds         uint64    // every answer holds at this index, unless its read has run at a later one
 	confirmedAt   time.Time // of the last confirmation, or of the first subscription
+	caughtUpAt    time.Time // of the last confirmation by the local replica, or zero
 	canceled      []uint64  // the tags that the proxy has yet to cancel
 	isBroken      bool      // upstream has failed
 

@@ -17,7 +17,7 @@ type frame struct {
 	stream uint64
 	// sequence numbers the sender's frames from 1, and ack is the last sequence number that the sender has received.
 	sequence, ack uint64
-	// age is the time since the source last confirmed that it is up to date.
+	// age is the time since the source last confirmed that it is up to date, or the maximum if its feed has no confirmation.
 	age   time.Duration
 	items []item
 }

@@ -195,7 +195,7 @@ func (p *proxy) handle(in frame) bool {
 			delete(p.awaiting, it.tag)
 		}
 	}
-	if p.isAnswered {
+	if p.isAnswered && in.age < time.Since(p.confirmedAt) {
 		p.confirmedAt = time.Now().Add(-in.age)
 	}
 	return true

@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/connectraft/connect/internal/shard"
@@ -106,7 +107,7 @@ func (s *source) handle(items []item) bool {
 
 // nextFrame takes the waiting messages, up to about frameBytes.
 func (s *source) nextFrame() frame {
-	out := frame{kind: frameToProxy, items: s.rejected}
+	out := frame{kind: frameToProxy, age: math.MaxInt64, items: s.rejected}
 	s.rejected = nil
 	for size := 0; size < frameBytes; {
 		m, ok := s.outbox.Next()
@@ -120,7 +121,7 @@ func (s *source) nextFrame() frame {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	if f := s.hub.feedOf(s.group); f != nil {
-		out.age = time.Since(f.confirmedAt)
+		out.age = time.Since(f.caughtUpAt)
 	}
 	return out
 }
