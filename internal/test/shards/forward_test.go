@@ -33,7 +33,7 @@ type forwarding struct {
 var panickingRead = statemachine.Read("panic", func(*counters, string) (int, error) { panic("on purpose") }).Key()
 
 func startForwarding(t *testing.T, configure ...func(*config.Config)) forwarding {
-	c := forwarding{cluster: start(t, server.Typed(newCounters, increment, get, panickingRead), 4, 1, configure...)}
+	c := forwarding{cluster: start(t, server.Typed(newCounters, increment, get, panickingRead, fatalRead, largeRead), 4, 1, configure...)}
 	c.outsider = slices.IndexFunc(c.Servers, func(s *server.Server) bool { return s.Node().Group(shard.FirstGroup) == nil })
 	c.await("a leader", func() bool { return c.router().Leader() != 0 })
 	return c
@@ -121,8 +121,8 @@ func TestNodeWithoutReplicaServesClients(t *testing.T) {
 		}
 		short, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
 		defer cancel()
-		if _, err := c.router().Read(short, query.Command, node.AtLeast(1000)); err == nil {
-			t.Error("a read was answered before its index")
+		if _, err := c.router().Read(short, query.Command, node.AtLeast(1000)); err == nil || strings.Contains(err.Error(), "index 0") {
+			t.Errorf("read at a future index: %v", err)
 		}
 		if err := c.router().CatchUp(ctx); err != nil {
 			t.Error(err)
