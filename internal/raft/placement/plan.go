@@ -34,7 +34,7 @@ type ShardState struct {
 	Unreached []uint64
 	// Move is the shard's move in the previous plan, if any. Its latest step may not be visible in Shard yet.
 	Move Move
-	// Stalled is true if the shard's learner has made no progress for Config.DeadAfter.
+	// Stalled is true if the shard's learner has filled its node, or has made no progress for Config.DeadAfter.
 	Stalled bool
 	// Failed lists the targets of the shard's stalled moves, oldest first.
 	Failed []uint64
@@ -56,7 +56,7 @@ type Decision struct {
 }
 
 // reason is the purpose of a move. The constants are in order of priority.
-type reason int
+type reason int8
 
 const (
 	replaceLost    reason = iota // the voter's node is dead or removed, or has a new replica ID
@@ -65,24 +65,42 @@ const (
 	balanceCounts
 )
 
-// candidate is a possible move.
-type candidate struct {
-	Move
-	shard  *ShardState
-	reason reason
-	// crowding is the change in the number of pairs of voters that share a zone. A positive value reduces zone spread.
-	crowding int
+// node is the state of a replica ID during one plan.
+type node struct {
+	id uint64
+	// member is the zero value if the node was removed. Its ID differs from id if the replica is obsolete.
+	member Member
+	zone   string
+	// load counts the node's voters, as if the chosen moves were complete.
+	load int
 }
 
-func (c candidate) hasLearner() bool { return slices.Contains(c.shard.Learners, c.To) }
+// candidate is a possible move. A plan may compare 35,000 of them once per target, so comparisons avoid map lookups.
+type candidate struct {
+	shard    *ShardState
+	from, to *node
+	reason   reason
+	// crowding is the change in the number of pairs of voters that share a zone. A positive value reduces zone spread.
+	crowding int8
+	rank     rank
+}
+
+func (c *candidate) move() Move       { return Move{c.from.id, c.to.id} }
+func (c *candidate) hasLearner() bool { return slices.Contains(c.shard.Learners, c.to.id) }
+func (c *candidate) gain() int        { return c.from.load - c.to.load }
+
+// isUseless reports whether a move would not improve the placement.
+func (c *candidate) isUseless() bool { return c.reason == balanceCounts && c.gain() < 2 }
 
 // planner holds the state of one call of Plan.
 type planner struct {
 	Cluster
 	Decision
-	members map[uint64]Member // by member ID
-	// load counts the voters of each replica ID, as if the chosen moves were complete.
-	load map[uint64]int
+	// nodes holds the members and the voters by replica ID, and targets the members that may receive a replica.
+	nodes   map[uint64]*node
+	targets []*node
+	// buffer is reused by replacements.
+	buffer []candidate
 }
 
 // Plan chooses at most one move per shard and per target node, and returns the next step of each.
@@ -94,23 +112,19 @@ type planner struct {
 // replica counts) in lexicographic order.
 func Plan(c Cluster) Decision {
 	p := newPlanner(c)
-	var candidates []candidate
+	var candidates []*candidate
 	for i := range c.Shards {
 		if s := &c.Shards[i]; s.acceptsSteps() && !s.Stalled {
 			candidates = append(candidates, p.candidates(s)...)
 		}
 	}
 	paused := map[uint64]bool{}
-	for {
-		candidates = slices.DeleteFunc(candidates, p.isUseless)
-		if len(candidates) == 0 {
-			break
-		}
-		best := slices.MinFunc(candidates, p.compare)
-		p.Moves[best.shard.Group], paused[best.shard.Group] = best.Move, p.isPaused(best)
-		p.load[best.From]--
-		p.load[best.To]++
-		candidates = slices.DeleteFunc(candidates, func(c candidate) bool { return c.shard == best.shard || c.To == best.To })
+	for len(candidates) > 0 {
+		best := slices.MinFunc(candidates, compare)
+		p.Moves[best.shard.Group], paused[best.shard.Group] = best.move(), p.isPaused(best)
+		best.from.load--
+		best.to.load++
+		candidates = slices.DeleteFunc(candidates, func(c *candidate) bool { return c.shard == best.shard || c.to == best.to || c.isUseless() })
 	}
 	for _, s := range c.Shards {
 		if step, ok := p.nextStep(s, paused[s.Group]); ok {
@@ -121,9 +135,11 @@ func Plan(c Cluster) Decision {
 }
 
 func newPlanner(c Cluster) *planner {
-	p := &planner{Cluster: c, Decision: Decision{Moves: map[uint64]Move{}}, members: map[uint64]Member{}, load: map[uint64]int{}}
+	p := &planner{Cluster: c, Decision: Decision{Moves: map[uint64]Move{}}, nodes: map[uint64]*node{}}
 	for _, m := range c.Members {
-		p.members[replicaid.Member(m.ID)] = m
+		if !m.Dead && !m.Decommissioning && !m.DiskFull {
+			p.targets = append(p.targets, p.node(m.ID))
+		}
 		isReached := func(s ShardState) bool {
 			return s.Leader != 0 && slices.Contains(s.Voters, m.ID) && !slices.Contains(s.Unreached, m.ID)
 		}
@@ -134,7 +150,7 @@ func newPlanner(c Cluster) *planner {
 	}
 	for _, s := range c.Shards {
 		for _, id := range s.Voters {
-			p.load[id]++
+			p.node(id).load++
 		}
 	}
 	return p
@@ -142,102 +158,123 @@ func newPlanner(c Cluster) *planner {
 
 func (s ShardState) acceptsSteps() bool { return !s.Unavailable && len(s.Outgoing) == 0 }
 
-// member returns the node of a replica, or the zero value if the node was removed. Its ID differs if the replica is obsolete.
-func (p *planner) member(replica uint64) Member { return p.members[replicaid.Member(replica)] }
+// node returns the node of a replica ID, and creates it on first use.
+func (p *planner) node(id uint64) *node {
+	n := p.nodes[id]
+	if n == nil {
+		n = &node{id: id, zone: p.Zones[replicaid.Member(id)]}
+		for _, m := range p.Members {
+			if replicaid.Same(m.ID, id) {
+				n.member = m
+			}
+		}
+		p.nodes[id] = n
+	}
+	return n
+}
 
-// candidates returns the possible moves of a shard that have the most urgent reason.
-func (p *planner) candidates(s *ShardState) (list []candidate) {
+// candidates returns the moves of a shard that have the most urgent reason, except those that are useless or cannot start now.
+func (p *planner) candidates(s *ShardState) (list []*candidate) {
 	mustReplace, mostUrgent := false, balanceCounts
 	for _, from := range s.Voters {
-		source, why := p.member(from), balanceCounts
+		source, why := p.node(from).member, balanceCounts
 		switch {
 		case source.ID != from, source.Dead && slices.Contains(s.Unreached, from):
 			why, mustReplace = replaceLost, true
 		case source.Decommissioning:
 			why, mustReplace = replaceLeaving, true
 		}
-		for _, c := range p.replacements(s, from) {
+		for _, c := range p.replacements(s, p.node(from)) {
 			c.reason = why
 			if c.crowding < 0 {
 				c.reason = min(why, spreadZones)
 			}
-			list, mostUrgent = append(list, c), min(mostUrgent, c.reason)
+			mostUrgent = min(mostUrgent, c.reason)
+			if canProceed := !p.isPaused(&c) || c.hasLearner(); canProceed && !c.isUseless() {
+				c.rank = p.rankOf(&c)
+				list = append(list, new(c))
+			}
 		}
 	}
 	if mustReplace && mostUrgent >= spreadZones {
 		p.NoTarget = append(p.NoTarget, s.Group)
 	}
-	return slices.DeleteFunc(list, func(c candidate) bool { return c.reason != mostUrgent })
+	return slices.DeleteFunc(list, func(c *candidate) bool { return c.reason != mostUrgent })
 }
 
 // replacements returns a candidate for each node that may replace a voter. A move may reduce zone spread only if an operator removes
-// the voter's node, and every better target has failed.
-func (p *planner) replacements(s *ShardState, from uint64) (list []candidate) {
-	zone := func(id uint64) string { return p.Zones[replicaid.Member(id)] }
-	var others []uint64 // the member IDs of the remaining voters
-	inZone := map[string]int{}
+// the voter's node, and every better target has failed. The result is valid until the next call.
+func (p *planner) replacements(s *ShardState, from *node) []candidate {
+	var others []*node // the remaining voters
 	for _, id := range s.Voters {
-		if id != from {
-			others = append(others, replicaid.Member(id))
-			inZone[zone(id)]++
+		if id != from.id {
+			others = append(others, p.node(id))
 		}
 	}
-	crowdingMax := 0
-	if source := p.member(from); source.ID == 0 || source.Decommissioning {
-		crowdingMax = math.MaxInt
+	inZone := func(zone string) (count int8) {
+		for _, n := range others {
+			if n.zone == zone {
+				count++
+			}
+		}
+		return count
 	}
-	for _, m := range p.Members {
-		if m.Dead || m.Decommissioning || m.DiskFull || m.ID == from || slices.Contains(others, replicaid.Member(m.ID)) {
+	list, before, crowdingMax := p.buffer[:0], inZone(from.zone), int8(0)
+	if from.member.ID == 0 || from.member.Decommissioning {
+		crowdingMax = math.MaxInt8
+	}
+	for _, to := range p.targets {
+		if to == from || slices.ContainsFunc(others, func(n *node) bool { return n.member.ID == to.member.ID }) {
 			continue
 		}
-		c := candidate{Move: Move{from, m.ID}, shard: s, crowding: inZone[zone(m.ID)] - inZone[zone(from)]}
+		c := candidate{shard: s, from: from, to: to, crowding: inZone(to.zone) - before}
 		list = append(list, c)
-		if !slices.Contains(s.Failed, m.ID) {
+		if !slices.Contains(s.Failed, to.id) {
 			crowdingMax = min(crowdingMax, max(0, c.crowding))
 		}
 	}
+	p.buffer = list
 	return slices.DeleteFunc(list, func(c candidate) bool { return c.crowding > crowdingMax })
 }
 
 // isPaused reports whether a move must wait for a silent node. A paused move keeps its learner.
-func (p *planner) isPaused(c candidate) bool {
+func (p *planner) isPaused(c *candidate) bool {
 	if c.reason >= spreadZones {
 		return len(p.PausedBy) > 0
 	}
-	return p.member(c.To).Silent
+	return c.to.member.Silent
 }
 
-// isUseless reports whether a move would not improve the placement, or cannot start now.
-func (p *planner) isUseless(c candidate) bool {
-	if c.reason == balanceCounts && p.gain(c) < 2 {
-		return true
+// rank holds the criteria of a move that do not change during a plan, the most important first. Lower values are better.
+type rank [6]int8
+
+func (p *planner) rankOf(c *candidate) rank {
+	return rank{
+		int8(min(c.reason, spreadZones)), // only a replacement preempts a move in progress
+		prefer(!p.isPaused(c)),
+		prefer(c.hasLearner()),
+		prefer(c.move() == c.shard.Move),
+		int8(slices.Index(c.shard.Failed, c.to.id)),
+		c.crowding,
 	}
-	return p.isPaused(c) && !c.hasLearner()
 }
 
-func (p *planner) gain(c candidate) int { return p.load[c.From] - p.load[c.To] }
+func prefer(isBetter bool) int8 {
+	if isBetter {
+		return 0
+	}
+	return 1
+}
 
 // compare orders moves from best to worst.
-func (p *planner) compare(a, b candidate) int {
-	prefer := func(has func(candidate) bool) int {
-		switch {
-		case has(a) == has(b):
-			return 0
-		case has(a):
-			return -1
-		}
-		return 1
+func compare(a, b *candidate) int {
+	switch {
+	case a.rank != b.rank:
+		return slices.Compare(a.rank[:], b.rank[:])
+	case a.gain() != b.gain():
+		return b.gain() - a.gain()
 	}
-	return cmp.Or(
-		cmp.Compare(min(a.reason, spreadZones), min(b.reason, spreadZones)), // only a replacement preempts a move in progress
-		prefer(func(c candidate) bool { return !p.isPaused(c) }),
-		prefer(candidate.hasLearner),
-		prefer(func(c candidate) bool { return c.Move == c.shard.Move }),
-		slices.Index(a.shard.Failed, a.To)-slices.Index(b.shard.Failed, b.To),
-		a.crowding-b.crowding,
-		p.gain(b)-p.gain(a),
-		prefer(func(c candidate) bool { return c.From != c.shard.Leader }),
-	)
+	return cmp.Compare(prefer(a.from.id != a.shard.Leader), prefer(b.from.id != b.shard.Leader))
 }
 
 // nextStep returns the step that advances a shard's move, or that removes a learner without a move.

@@ -158,7 +158,7 @@ func converge(t *testing.T, c Cluster, random *rand.Rand) (swaps int) {
 				}
 				s.Learners = []uint64{step.Add}
 			default:
-				before, source := zonesOf(c, s.Voters), newPlanner(c).member(step.Remove)
+				before, source := zonesOf(c, s.Voters), newPlanner(c).node(step.Remove).member
 				s.Voters[slices.Index(s.Voters, step.Remove)], s.Learners = step.Add, nil
 				if zonesOf(c, s.Voters) < before && source.ID != 0 && !source.Decommissioning {
 					t.Fatalf("%+v reduces zone spread", step)
@@ -205,7 +205,7 @@ func TestPlanConverges(t *testing.T) {
 			converge(t, c, random)
 			p, want := newPlanner(c), min(replicas, zonesOf(c, slices.Collect(maps.Keys(c.Zones))))
 			for _, s := range c.Shards {
-				hasObsolete := slices.ContainsFunc(s.Voters, func(id uint64) bool { return p.member(id).ID != id })
+				hasObsolete := slices.ContainsFunc(s.Voters, func(id uint64) bool { return p.node(id).member.ID != id })
 				if hasObsolete || len(s.Learners) > 0 || zonesOf(c, s.Voters) != want {
 					t.Errorf("nodes%s: ended with %+v", nodes, s.Shard)
 				}
@@ -219,7 +219,11 @@ func TestGrowthMovesHalfOfTheReplicas(t *testing.T) {
 		c := parseCluster(nodes, strings.Repeat("123 ", 24))
 		swaps := converge(t, c, rand.New(rand.NewPCG(1, 0)))
 		// The minimum is 36 swaps. The planner is greedy, so a few replicas move twice if the nodes receive at different speeds.
-		if load := newPlanner(c).load; swaps > 39 || slices.Max(slices.Collect(maps.Values(load))) != 12 {
+		var load []int
+		for _, n := range newPlanner(c).targets {
+			load = append(load, n.load)
+		}
+		if swaps > 39 || slices.Max(load) != 12 {
 			t.Errorf("%s: %d swaps led to %v, want at most 39 swaps and 12 replicas each", nodes, swaps, load)
 		}
 	}
@@ -236,5 +240,20 @@ func TestInitialNeedsNoMoves(t *testing.T) {
 				t.Errorf("%s, %d replicas: got %s", nodes, replicas, got)
 			}
 		}
+	}
+}
+
+// BenchmarkPlan plans for the largest cluster: 256 shards of 5 replicas on 32 nodes.
+func BenchmarkPlan(b *testing.B) {
+	for _, empty := range []int{0, 16} {
+		b.Run(fmt.Sprint("empty=", empty), func(b *testing.B) {
+			c := parseCluster(strings.Repeat("a ", 32), "")
+			for i, voters := range Initial(Config{Count: 256, Replicas: 5}, slices.Sorted(maps.Keys(c.Zones))[empty:]) {
+				c.Shards = append(c.Shards, ShardState{Shard: Shard{Group: uint64(i + 2), Leader: voters[0], Voters: voters}})
+			}
+			for b.Loop() {
+				Plan(c)
+			}
+		})
 	}
 }
