@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,9 @@ type planner struct {
 	decision atomic.Pointer[placement.Decision]
 	// shards has one element per shard. It is nil unless this node is the planner.
 	shards []trackedShard
+	// filledAt holds, by replica ID, the tick at which a node became full while it received a replica. The node counts as full for
+	// DeadAfter. Otherwise the learner's eviction would free the space, and the same move would start again at once.
+	filledAt map[uint64]int64
 }
 
 // trackedShard is what the planner remembers about a shard between two plans.
@@ -63,7 +67,7 @@ func (n *Node) tickPlanner() {
 		return
 	}
 	if p.shards == nil {
-		p.shards = make([]trackedShard, n.Shards.Count)
+		p.shards, p.filledAt = make([]trackedShard, n.Shards.Count), map[uint64]int64{}
 	}
 
 	decision := placement.Plan(n.observeCluster(first))
@@ -95,17 +99,6 @@ func (n *Node) isPlanner(first *Group) bool {
 func (n *Node) observeCluster(first *Group) placement.Cluster {
 	shardMap, catalog := n.ShardMap(), n.Catalog()
 	c := placement.Cluster{Zones: map[uint64]string{}}
-	for _, id := range first.Applier.Membership().ConfState.GetVoters() {
-		member, report := replicaid.Member(id), shardMap.Nodes[id]
-		c.Zones[member] = catalog.Zone(member)
-		c.Members = append(c.Members, placement.Member{
-			ID:              id,
-			Silent:          report == nil || !catalog.HasNode(member), // no moves to a node of unknown zone
-			Dead:            n.Silence(id) >= n.Shards.DeadAfter,
-			Decommissioning: catalog.IsDecommissioning(member),
-			DiskFull:        report != nil && report.DiskFull,
-		})
-	}
 	for i, group := range shard.Groups(n.Shards.Count) {
 		if latest, ok := shardMap.Shard(group); ok {
 			s := &n.planner.shards[i]
@@ -113,6 +106,19 @@ func (n *Node) observeCluster(first *Group) placement.Cluster {
 			n.observeMove(s, shardMap.Nodes[s.Move.To])
 			c.Shards = append(c.Shards, s.ShardState)
 		}
+	}
+	maps.DeleteFunc(n.planner.filledAt, func(_ uint64, tick int64) bool { return n.isPastDeadAfter(tick) })
+	for _, id := range first.Applier.Membership().ConfState.GetVoters() {
+		member, report := replicaid.Member(id), shardMap.Nodes[id]
+		_, wasFilled := n.planner.filledAt[id]
+		c.Zones[member] = catalog.Zone(member)
+		c.Members = append(c.Members, placement.Member{
+			ID:              id,
+			Silent:          report == nil || !catalog.HasNode(member), // no moves to a node of unknown zone
+			Dead:            n.Silence(id) >= n.Shards.DeadAfter,
+			Decommissioning: catalog.IsDecommissioning(member),
+			DiskFull:        wasFilled || (report != nil && report.DiskFull),
+		})
 	}
 	return c
 }
@@ -134,18 +140,28 @@ func (n *Node) observeShard(s *trackedShard, latest placement.Shard, leader *pla
 	s.Unavailable = now-s.leaderSeenAt >= int64(settleTimeouts*n.ElectionTicks)
 }
 
-// observeMove abandons a move that has made no progress for DeadAfter. target is the report of the move's target, or nil.
+// observeMove abandons a move whose target is full, or has made no progress for DeadAfter. target is that node's report, or nil.
 func (n *Node) observeMove(s *trackedShard, target *placement.Report) {
 	to, now := s.Move.To, n.Peers.Ticks()
 	// Only a new maximum counts, because a transfer that keeps restarting makes no progress.
 	if r, _ := target.Replica(s.Group); r.Applied > s.progress.applied || r.SnapshotBytes > s.progress.snapshotBytes {
 		s.progress.applied, s.progress.snapshotBytes, s.progressAt = max(r.Applied, s.progress.applied), r.SnapshotBytes, now
 	}
-	if to == 0 || time.Duration(now-s.progressAt)*n.Tick < n.Shards.DeadAfter {
+	switch {
+	case target != nil && target.DiskFull:
+		n.Logger.Warn("abandoning a shard move because the target's disk or memory is full", "group", s.Group, "to", to)
+		n.planner.filledAt[to] = now
+	case to != 0 && n.isPastDeadAfter(s.progressAt):
+		n.Logger.Warn("abandoning a shard move that makes no progress", "group", s.Group, "to", to)
+	default:
 		return
 	}
-	n.Logger.Warn("abandoning a shard move that makes no progress", "group", s.Group, "to", to)
 	s.Failed = append(slices.DeleteFunc(s.Failed, func(id uint64) bool { return id == to }), to)
 	s.Failed = s.Failed[max(0, len(s.Failed)-shard.NodesMax):]
 	s.Move, s.Stalled = placement.Move{}, len(s.Learners) > 0
+}
+
+// isPastDeadAfter reports whether DeadAfter has elapsed since a tick.
+func (n *Node) isPastDeadAfter(since int64) bool {
+	return time.Duration(n.Peers.Ticks()-since)*n.Tick >= n.Shards.DeadAfter
 }

@@ -52,3 +52,22 @@ func TestLeaderRejectsStaleSteps(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeThatFillsUpDuringMoveIsAvoided(t *testing.T) {
+	c := newTestMember(t)
+	n := c.Node
+	n.Shards = placement.Config{Count: 1, DeadAfter: 3 * n.Tick}
+	n.planner.shards, n.planner.filledAt = make([]trackedShard, 1), map[uint64]int64{}
+	s := &n.planner.shards[0]
+	s.Move = placement.Move{From: 4, To: 1}
+	for tick := range 4 {
+		report := &placement.Report{DiskFull: tick == 0} // only node 1 is receiving a replica
+		n.gossip.shardMap.Store(&placement.Map{Nodes: map[uint64]*placement.Report{1: report, 2: report},
+			Shards: map[uint64]placement.Shard{2: {Group: 2}}})
+		members := n.observeCluster(c.Group).Members
+		if members[0].DiskFull != (tick < 3) || members[1].DiskFull != report.DiskFull || !slices.Equal(s.Failed, []uint64{1}) {
+			t.Errorf("tick %d: members %+v, failed targets %v", tick, members, s.Failed)
+		}
+		n.Peers.now.Add(1)
+	}
+}
