@@ -64,7 +64,7 @@ func (h *shardHost) StopShard(id uint64, done func(error)) {
 		g.snapshots.saving.Lock()
 		defer g.snapshots.saving.Unlock()
 		n.registry.forget(id)
-		g.emit(Event{Kind: GroupStopped, Detail: "moved to another node"})
+		g.emit(Event{Kind: GroupStopped, Detail: "for eviction or restart"})
 		return g.closeState()
 	})
 }

@@ -31,9 +31,10 @@ import (
 //
 //   - raft.Step grants a vote based on the term, the vote and the last log position. It does so even on a learner or a
 //     non-member. Eviction changes none of the three.
-//   - A leader never lowers Progress.Match, and a delayed MsgAppResp can raise the Match of a replica that was added again
-//     (Progress.MaybeUpdate). That Match remains true: uncommitted entries are kept, and the fetched snapshot covers the others.
-//     So the commit index of a heartbeat is never beyond the log, which would make raftLog.commitTo panic.
+//   - A leader never lowers the Match of a Progress. A replica that is added again gets a new Progress with Match 0, but a
+//     delayed MsgAppResp can raise that (Progress.MaybeUpdate). Such a Match remains true: uncommitted entries are kept, and the
+//     fetched snapshot covers the others. So the commit index of a heartbeat is never beyond the log, which would make
+//     raftLog.commitTo panic.
 //   - Raft cannot deliver that snapshot: raft.restore ignores a snapshot at or below the commit index, or one that matches the
 //     log. So there is no Raft core while the tombstone exists, and the replica neither votes nor acknowledges.
 //

@@ -207,3 +207,16 @@ func TestEvictionOfReplicaThatNeverStarted(t *testing.T) {
 		t.Error("a replica with a tombstone has bootstrapped")
 	}
 }
+
+func TestOnlyReplicaThatNeverStartedIsRetried(t *testing.T) {
+	for hasStarted, want := range map[bool][]string{true: nil, false: {"stop", "start"}} {
+		h := newEvictionHost(t)
+		h.setMap(5, 1, 2, 3)
+		h.expect("start")
+		h.driver.Started.Store(hasStarted)
+		h.driver.Fail(errors.New("injected"))
+		h.expect()
+		h.node.Peers.now.Add(retryTicks)
+		h.expect(want...)
+	}
+}

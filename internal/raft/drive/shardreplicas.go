@@ -31,6 +31,8 @@ const (
 	shardStored                         // the replica must be started
 	shardStarting                       // StartShard is in progress
 	shardRunning                        // the replica runs, or waits in a DeferredStart
+	shardStartFailed                    // the DeferredStart has failed, and the replica must be stopped
+	shardRestarting                     // StopShard is in progress, and the replica will be started again
 	shardConfirming                     // the replica runs, and the voters are asked to confirm its removal
 	shardStopping                       // StopShard is in progress
 	shardReconfirming                   // the replica has stopped, and the voters are asked again
@@ -152,6 +154,17 @@ func (s *ShardReplicas) transition(r *shardReplica, created apply.CreatedGroup) 
 			r.check.Store(n.newRemovalCheck())
 			return shardConfirming
 		}
+		// A replica that fails after its start is not retried, because it would apply the same command again.
+		if g := s.host.Group(r.id); g.Failure() != nil && !g.Started.Load() {
+			return s.retryLater(r, shardStartFailed) // the status reports the failure until then
+		}
+	case shardStartFailed:
+		s.host.StopShard(r.id, r.done)
+		return shardRestarting
+	case shardRestarting:
+		if result != nil {
+			return shardStored
+		}
 	case shardConfirming:
 		switch r.check.Load().poll(n, mapped) {
 		case removalConfirmed:
@@ -205,7 +218,8 @@ func (s *ShardReplicas) transition(r *shardReplica, created apply.CreatedGroup) 
 }
 
 // shouldCreate reports whether to start a shard of which the node has no data. It waits until group 1 has caught up, which
-// gives group 1 the chance to detect that the WAL is an outdated copy.
+// gives group 1 the chance to detect that the WAL is an outdated copy. That works only if the copy lacks entries of group 1.
+// Writes to shards append nothing to group 1, so an outdated copy often passes this check.
 func (s *ShardReplicas) shouldCreate(created apply.CreatedGroup, isListed bool) bool {
 	if first := s.host.Group(apply.FirstGroup); first == nil || !first.CaughtUp.Load() {
 		return false
