@@ -47,6 +47,7 @@ const (
 	PhaseDecommissioning Phase = "moving shard replicas"
 	PhaseEvicting        Phase = "evicting shard replicas"
 	PhaseConfirming      Phase = "waiting for every shard's leader to confirm"
+	PhaseNoShardQuorum   Phase = "waiting because a shard has no quorum, see connect status --shards"
 )
 
 // MemberProgress reports how far a member lags behind the leader.

@@ -60,6 +60,8 @@ func (o *operation) deferRemoval(ctx context.Context, s step) (step, error) {
 		o.unlistedAt = time.Now()
 	}
 	switch {
+	case n.hasShardWithoutQuorum(): // such a shard can neither move a replica nor confirm its membership
+		return step{phase: PhaseNoShardQuorum, leaving: listed}, nil
 	case len(listed) > 0:
 		return step{phase: PhaseDecommissioning, leaving: listed}, nil
 	case len(stored) > 0 && time.Since(o.unlistedAt) < evictionWait:
@@ -104,6 +106,20 @@ func (o *operation) markLeaving(ctx context.Context, leaving []uint64) error {
 	}
 	o.isMarked = true
 	return nil
+}
+
+// hasShardWithoutQuorum reports whether the shard map shows a shard of which at most half of the voters are running.
+func (n *Node) hasShardWithoutQuorum() bool {
+	m := n.ShardMap()
+	return slices.ContainsFunc(shard.Groups(n.options.Shards.Count), func(group uint64) bool {
+		voters, running := m.Shards[group].Voters, 0
+		for _, id := range voters {
+			if r, _ := m.Nodes[id].Replica(group); r.Term != 0 {
+				running++
+			}
+		}
+		return running <= len(voters)/2
+	})
 }
 
 // replicasLeft returns the members that shards still list, and the running members that still store replicas.

@@ -9,13 +9,17 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
 )
 
 // adminRequest sends a request to a node's admin port, and returns the response body.
@@ -143,5 +147,29 @@ func TestStatusOfShards(t *testing.T) {
 		if view.Serves || !isAdvised || !strings.HasSuffix(view.Verdict, "of 6 shards are unavailable") {
 			t.Errorf("verdict %q, advice %v", view.Verdict, view.Advice)
 		}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		if err := c.removeMembers(ctx, int(voters[0]-1), nil, voters[1]); !strings.Contains(fmt.Sprint(err), "a shard has no quorum") {
+			t.Errorf("the removal does not explain its wait: %v", err)
+		}
+	})
+}
+
+func TestStatusReportsPanickedVoter(t *testing.T) {
+	proctest.Long(t)
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		var applied atomic.Int32
+		write := statemachine.Write("write", func(*counters, statemachine.Meta, string) (int, error) {
+			if applied.Add(1) == 3 {
+				panic("injected")
+			}
+			return 0, nil
+		}).Key()
+		c := start(t, server.Typed(newCounters, write), 3, 1)
+		_, _ = write.Call(t.Context(), c.Servers[0], "key") // may fail if the leader is the last to apply it
+		c.awaitOverview(0, "the alarm", func(view *overview.Cluster) bool {
+			return view.Verdict != "" && strings.Contains(fmt.Sprint(view.Advice), "The service of group 2 has stopped on member")
+		})
 	})
 }
