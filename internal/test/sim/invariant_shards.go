@@ -154,20 +154,25 @@ func (w *world) shardLiveness() {
 	w.heal(w.hosts)
 	w.stopClients()
 	patience := w.rejoinPatience() + 2*w.plan.config.shards.DeadAfter
+	await := func(invariant string, unmet func() string) {
+		if why := w.waitFor(patience, w.hosts, unmet); why != "" {
+			w.violated(invariant, "%v after healing: %s", patience, why)
+		}
+	}
 	if h := choose(w.rng.check, w.hosts...); w.rng.check.IntN(4) == 0 && !h.lost && h.mayWeaken() {
 		h.crash(true)
 		h.lost = true
-		w.failIfUnmet("replacement", w.waitFor(patience, w.hosts, w.misplaced))
+		await("replacement", w.misplaced)
 		h.lost = false
 		h.start(0)
 	}
 	serves := w.serves(w.hosts)
-	w.failIfUnmet("placement", w.waitFor(patience, w.hosts, func() string {
+	await("placement", func() string {
 		if why := cmp.Or(w.incomplete(), w.misplaced(), w.strayData()); why != "" {
 			return why
 		}
 		return cmp.Or(serves(), w.idle(), w.equal())
-	}))
+	})
 }
 
 // misplaced describes a move that is in progress or that the placement rules require. It returns "" if there is none.
