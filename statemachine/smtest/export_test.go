@@ -2,7 +2,10 @@ package smtest
 
 import (
 	"os"
+	"testing"
 	"time"
+
+	"github.com/connectraft/connect/statemachine"
 )
 
 // ImpatientVariable shortens the waits of a process whose test is known to hang.
@@ -12,4 +15,17 @@ func init() {
 	if os.Getenv(ImpatientVariable) != "" {
 		patience = 2 * time.Second
 	}
+}
+
+// CheckShards runs only the shard check of Check, with the given number of seeds.
+func CheckShards[S any](t *testing.T, seeds int, newState func() S, draw Draw, declarations ...statemachine.On[S]) {
+	newMachine := func([]statemachine.Request) (statemachine.Machine, error) {
+		return statemachine.NewMachine(newState, declarations...)
+	}
+	newSubject(t, seeds, newMachine, draw).run(func(c *check) error {
+		if err := c.prepare(c.inMemory); err != nil {
+			return err
+		}
+		return c.checkShards(c.inMemory)
+	})
 }

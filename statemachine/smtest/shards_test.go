@@ -1,6 +1,7 @@
 package smtest_test
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -33,6 +34,47 @@ func (s *league) add(key string, points int) int {
 
 type match struct{ Winner, Loser string }
 
+var (
+	leaguePoints = statemachine.Read("points", func(s *league, key string) (int, error) { return s.Points.At(key), nil }).Key()
+	leagueSize   = statemachine.Read("size", func(s *league, _ struct{}) (int, error) { return s.Points.Len(), nil }).AllShards()
+	leagueReset  = statemachine.Timer("reset", func(s *league) *statemachine.Timers[string] { return &s.Resets },
+		func(s *league, m meta, key string) { s.Points.Delete(key); s.Bonuses.Add(m, key) })
+	leagueBonus = statemachine.Effect("bonus", func(s *league) *statemachine.Outbox[string] { return &s.Bonuses },
+		func(s *league, _ meta, key string, points int, _ error) { s.add(key, points) })
+)
+
+func declareLeague(t *testing.T) {
+	smtest.Exempt(t, "bonus", "reset") // most writes use neither
+	smtest.Declare(t, leagueReset)
+	smtest.Results(t, leagueBonus, func(r *rand.Rand, _ string) (int, error) { return r.IntN(100), nil })
+}
+
+func drawLeague(win *statemachine.Command[*league, match, int]) smtest.Draw {
+	return func(r *rand.Rand) (statemachine.Request, error) {
+		key := func() string { return fmt.Sprintf("{%d}%d", r.IntN(3), r.IntN(2)) }
+		switch r.IntN(4) {
+		case 0:
+			return leaguePoints.With(key())
+		case 1:
+			return leagueSize.With(struct{}{})
+		}
+		return win.With(match{key(), key()})
+	}
+}
+
+var shardSeeds = flag.Int("smtest.shardseeds", 5, "number of seeds in TestShardedAndSplitStatesRespondLikeOne")
+
+func TestShardedAndSplitStatesRespondLikeOne(t *testing.T) {
+	win := statemachine.Write("win", func(s *league, m meta, a match) (int, error) {
+		s.Resets.Set(a.Winner, m.Time.Add(time.Second))
+		s.Bonuses.Add(m, a.Winner)
+		return s.add(a.Winner, 1), nil
+	}).Key("Winner")
+	declareLeague(t)
+	smtest.CheckShards(t, *shardSeeds, func() *league { return new(league) }, drawLeague(win),
+		win, leaguePoints, leagueSize, leagueReset, leagueBonus)
+}
+
 func TestShardCheck(t *testing.T) {
 	const outside = "reads or writes outside its key"
 	ownKey := func(s *league, _ meta, a match) int { return s.add(a.Winner, 1) }
@@ -43,19 +85,14 @@ func TestShardCheck(t *testing.T) {
 		mistake string
 		want    string
 	}{
-		"own key":        {ownKey, "Winner", "", ""},
-		"two keys":       {bothKeys, "Winner Loser", "", ""},
-		"no key":         {ownKey, "", "", "declares no key"},
-		"foreign write":  {bothKeys, "Winner", "", outside},
-		"foreign read":   {func(s *league, _ meta, a match) int { return s.add(a.Winner, 1) + s.Points.At(a.Loser) }, "Winner", "", outside},
-		"foreign delete": {func(s *league, _ meta, a match) int { s.Points.Delete(a.Loser); return s.add(a.Winner, 1) }, "Winner", "", outside},
-		"foreign effect": {func(s *league, m meta, a match) int { s.Bonuses.Add(m, a.Loser); return 0 }, "Winner", "", outside},
-		"counter":        {func(s *league, _ meta, a match) int { s.LastID++; return s.add(a.Winner, s.LastID) }, "Winner", "", ""},
-		"timers and effects": {func(s *league, m meta, a match) int {
-			s.Resets.Set(a.Winner, m.Time.Add(time.Second))
-			s.Bonuses.Add(m, a.Winner)
-			return s.add(a.Winner, 1)
-		}, "Winner", "", ""},
+		"own key":                 {ownKey, "Winner", "", ""},
+		"two keys":                {bothKeys, "Winner Loser", "", ""},
+		"no key":                  {ownKey, "", "", "declares no key"},
+		"foreign write":           {bothKeys, "Winner", "", outside},
+		"foreign read":            {func(s *league, _ meta, a match) int { return s.add(a.Winner, 1) + s.Points.At(a.Loser) }, "Winner", "", outside},
+		"foreign delete":          {func(s *league, _ meta, a match) int { s.Points.Delete(a.Loser); return s.add(a.Winner, 1) }, "Winner", "", outside},
+		"foreign effect":          {func(s *league, m meta, a match) int { s.Bonuses.Add(m, a.Loser); return 0 }, "Winner", "", outside},
+		"counter":                 {func(s *league, _ meta, a match) int { s.LastID++; return s.add(a.Winner, s.LastID) }, "Winner", "", ""},
 		"Retain deletes too much": {ownKey, "Winner", "deletes", "deletes data of a key that the shard owns"},
 		"Retain keeps too much":   {ownKey, "Winner", "keeps", "does not keep exactly"},
 	} {
@@ -65,26 +102,10 @@ func TestShardCheck(t *testing.T) {
 			if c.keys != "" {
 				win.Key(strings.Fields(c.keys)...)
 			}
-			get := statemachine.Read("get", func(s *league, key string) (int, error) { return s.Points.At(key), nil }).Key()
-			size := statemachine.Read("size", func(s *league, _ struct{}) (int, error) { return s.Points.Len(), nil }).AllShards()
 			smtest.OneProcess(t)
-			smtest.Exempt(t, "bonus", "reset")
-			smtest.Declare(t, statemachine.Timer("reset", func(s *league) *statemachine.Timers[string] { return &s.Resets },
-				func(s *league, m meta, key string) { s.Points.Delete(key); s.Bonuses.Add(m, key) }))
-			smtest.Results(t, statemachine.Effect("bonus", func(s *league) *statemachine.Outbox[string] { return &s.Bonuses },
-				func(s *league, _ meta, key string, points int, _ error) { s.add(key, points) }),
-				func(r *rand.Rand, _ string) (int, error) { return r.IntN(100), nil })
+			declareLeague(t)
 			r := &recorder{TB: t}
-			smtest.Check(r, func() *league { return &league{Mistake: c.mistake} }, func(r *rand.Rand) (statemachine.Request, error) {
-				key := func() string { return fmt.Sprintf("{%d}%d", r.IntN(3), r.IntN(2)) }
-				switch r.IntN(4) {
-				case 0:
-					return get.With(key())
-				case 1:
-					return size.With(struct{}{})
-				}
-				return win.With(match{key(), key()})
-			})
+			smtest.Check(r, func() *league { return &league{Mistake: c.mistake} }, drawLeague(win))
 			got := strings.Join(r.failures, "\n")
 			if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 				t.Errorf("got %q, want %q", got, c.want)
