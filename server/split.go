@@ -21,6 +21,6 @@ func splitBackup(ctx context.Context, out io.Writer, service Service, count stri
 	if err != nil {
 		return exitFailure, fmt.Errorf("nothing was written: %w", err)
 	}
-	_, _ = fmt.Fprintf(out, "next: set [shards] count = %d in the cluster file, and run connect restore %s\n", n, files[1])
+	_, _ = fmt.Fprintf(out, "wrote %s; restoring it requires [shards] count = %d in the cluster file\n", files[1], n)
 	return 0, nil
 }
