@@ -171,7 +171,8 @@ func (d *Driver) stepRouter(in *Input) {
 // tickRouter is tick for a router.
 func (d *Driver) tickRouter() {
 	if local := d.router.lookup(d.ID); local != nil {
-		local.Applier.scheduleSweep()                                              // finds canceled and stranded reads, even if the replica is quiesced
+		// The sweep finds canceled and stranded reads, even if the replica is quiesced.
+		local.Applier.scheduleSweep()
 		d.Applier.applied.Store(max(d.Applier.Applied(), local.Applier.Applied())) // for Call.withdrawnError
 	}
 	d.updateLeader()
