@@ -76,6 +76,7 @@ prove "simulation, seeds 31 to 60" ./internal/test/sim -run 'TestSeeds$' -sim.se
 prove "simulation, 3,000 seeds" ./internal/test/sim -run 'TestSeeds$' -sim.seed=1000 -sim.seeds=3000
 prove "simulation, 1,000 seeds of rejoins" ./internal/test/sim -run TestRejoinWhileMembersChange -sim.seeds=1000
 prove "simulation, 10,000 seeds of sharded clusters" ./internal/test/sim -run TestShardSeeds -sim.shardseeds=10000
+prove "sharded and split states, 10,000 seeds" ./statemachine/smtest -run RespondLikeOne -smtest.shardseeds=10000
 prove "simulation, mutants" ./internal/test/sim -run 'MutantsAreCaught$' -sim.mutants
 # In the foreground, or Ctrl-C would not reach it.
 prove_by "torture, 3 minutes" timeout --foreground "$limit" scripts/torture.sh -duration 3m

@@ -68,7 +68,7 @@ fetch_promtool() {
 limit=${limit:-20m}
 
 # slow_under_race has the packages that take minutes under the race detector.
-slow_under_race=(./cmd/connect ./internal/test/situations ./internal/test/torture ./node ./statemachine/smtest)
+slow_under_race=(./cmd/connect ./internal/test/shards ./internal/test/situations ./internal/test/torture ./node ./statemachine/smtest)
 
 # module is the directory of the module that is tested.
 module=.

@@ -140,26 +140,26 @@ func (c *cluster) recoverBackup(nodes ...int) string {
 	return file
 }
 
-func TestSplitRestoreAndRecover(t *testing.T) {
-	for name, service := range map[string]server.Service{"in memory": counterService(), "on disk": backupOnDisk()} {
-		t.Run(name, func(t *testing.T) {
-			if name == "on disk" {
-				proctest.Long(t)
-			}
-			nettest.Virtual(t, func(t *testing.T) {
-				c := start(t, service, 1, 0)
-				c.incrementAll(1)
-				c = c.restoreBackup(5, 2, c.splitBackup(2))
-				c.incrementAll(2)
-				c = c.restoreBackup(4, 4, c.splitBackup(4))
-				c.incrementAll(3)
-				_, err := c.Servers[0].Node().Group(2).Snapshot(t.Context())
-				backupMust(t, err)
-				c.incrementAll(4)
-				c.restoreBackup(3, 4, c.recoverBackup(0, 1)).incrementAll(5)
-			})
-		})
-	}
+func TestSplitRestoreAndRecover(t *testing.T) { splitRestoreAndRecover(t, counterService()) }
+
+func TestSplitRestoreAndRecoverOnDisk(t *testing.T) {
+	proctest.Long(t)
+	splitRestoreAndRecover(t, backupOnDisk())
+}
+
+func splitRestoreAndRecover(t *testing.T, service server.Service) {
+	nettest.Virtual(t, func(t *testing.T) {
+		c := start(t, service, 1, 0)
+		c.incrementAll(1)
+		c = c.restoreBackup(5, 2, c.splitBackup(2))
+		c.incrementAll(2)
+		c = c.restoreBackup(4, 4, c.splitBackup(4))
+		c.incrementAll(3)
+		_, err := c.Servers[0].Node().Group(2).Snapshot(t.Context())
+		backupMust(t, err)
+		c.incrementAll(4)
+		c.restoreBackup(3, 4, c.recoverBackup(0, 1)).incrementAll(5)
+	})
 }
 
 // Group 1 has no snapshot, so its log still has the commands that describe the old members.
