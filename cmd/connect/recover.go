@@ -60,7 +60,7 @@ interrupted, run it again.`}
 		}
 		switch count := r.shardCount(v); {
 		case count == 0 && output != "":
-			return errors.New("--output is only for sharded clusters: use --apply")
+			return errors.New("--output is only for sharded clusters: pass the cluster file with --config if it has [shards], or use --apply")
 		case count > 0 && apply:
 			return errors.New("a sharded cluster cannot be recovered in place: use --output FILE instead of --apply, and restore that file")
 		case count > 0:

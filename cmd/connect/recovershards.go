@@ -134,7 +134,7 @@ func (s *shardRecovery) sourceOf(id uint64, v *recovery.Verdict) groupSource {
 	if i := slices.IndexFunc(v.Groups, func(c recovery.Choice) bool { return c.Group == id }); i >= 0 {
 		c := v.Groups[i]
 		last = c.Best.Groups[id].Last
-		source = groupSource{Group: id, Place: c.Best.Dir, LastIndex: last.Index, HasQuorum: c.Majority && len(c.Voters) > 0,
+		source = groupSource{Group: id, Place: c.Best.Dir, LastIndex: last.Index, HasQuorum: c.IsComplete,
 			Until: c.Best.Groups[id].Until, Uncertain: c.Uncertain}
 	}
 	if s.older == nil || (source.Place != "" && !s.isComparable) {

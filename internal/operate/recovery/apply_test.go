@@ -506,3 +506,17 @@ func TestInterruptedRecovery(t *testing.T) {
 	}
 	one.serves(map[uint64]string{1: entries(1, 1, 1, 2, 2), 2: entries(2, 1, 1, 1, 1)})
 }
+
+// Members 1 and 4 survive a swap of member 3 for member 4. Until the swap is committed, members 2 and 3 can elect a leader.
+func TestQuorumDuringASwap(t *testing.T) {
+	swap, _ := proto.Marshal(&pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{
+		{Type: pb.ConfChangeAddNode.Enum(), NodeId: new(uint64(4))}, {Type: pb.ConfChangeRemoveNode.Enum(), NodeId: new(uint64(3))}}})
+	entries := map[uint64]*pb.Entry{2: {Type: pb.EntryConfChangeV2.Enum(), Data: swap}, 3: {Type: pb.EntryConfChangeV2.Enum()}}
+	for commit, want := range map[uint64]bool{2: false, 3: true} {
+		groups := map[uint64]*history{1: {terms: []uint64{2, 2}, other: entries, commit: commit, voters: []uint64{1, 2, 3}}}
+		c := read(t, (&disk{t, t.TempDir(), 1, groups}).write(), (&disk{t, t.TempDir(), 4, groups}).write()).Groups[0]
+		if !c.Majority || c.IsComplete != want {
+			t.Errorf("commit index %d: %+v", commit, c)
+		}
+	}
+}

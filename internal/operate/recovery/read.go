@@ -193,7 +193,7 @@ func (r *reader) read() error {
 	mark := r.log.Mark()
 	r.State, r.at = mark.ConfState, mark.Index
 	r.Last = Position{mark.Term, mark.Index}
-	r.terms = []Position{r.Last}
+	r.terms, r.before = []Position{r.Last}, map[uint64]*pb.ConfState{}
 	if last := r.log.LastIndex(); last > mark.Index {
 		term, err := r.log.Term(last)
 		if err != nil {
@@ -307,6 +307,7 @@ func (r *reader) scanEntry(e *pb.Entry) (err error) {
 	switch {
 	case index <= r.at:
 	case e.GetType() != pb.EntryNormal:
+		r.before[index] = r.State
 		r.State, err = replica.NextConfState(r.State, e)
 	case len(e.GetData()) > 0 && index <= r.Commit:
 		packed, err := replica.Unpack(e.GetData())

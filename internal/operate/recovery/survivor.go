@@ -83,6 +83,8 @@ type Group struct {
 	terms []Position     // the first known entry of each term
 	base  *snap.Manifest // the snapshot that the log goes on from, if it needs one
 	ahead *snap.Meta     // a snapshot, or state on disk, that has more than the log: the log is to begin after it
+	// before maps the index of each configuration change in the log to the configuration that it replaces.
+	before map[uint64]*pb.ConfState
 }
 
 // termAt returns the term of an entry, 0 when it is not known.

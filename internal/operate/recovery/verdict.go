@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/connectraft/connect/internal/raft/generation"
 )
 
@@ -18,6 +20,9 @@ type Choice struct {
 	Voters   []uint64 // members, as the best one knows them
 	Present  []uint64 // voters that are left, and have lost nothing
 	Majority bool     // these are a majority
+	// IsComplete is set if Best has every acknowledged write. Besides Majority, this requires a quorum of each configuration whose
+	// replacement is not known to be committed, because its voters may have elected another leader.
+	IsComplete bool
 	// Uncertain is how many of the last entries are not known to be committed. The recovery commits them.
 	Uncertain uint64
 }
@@ -178,14 +183,24 @@ func choose(id uint64, survivors []*Survivor) (Choice, error) {
 	c.Uncertain = best.Last.Index - commit
 	voters := slices.Concat(best.State.GetVoters(), best.State.GetVotersOutgoing())
 	c.Voters = members(voters)
-	var present []*Survivor
-	for _, s := range survivors {
-		if g := s.Groups[id]; g != nil && g.Damage == "" && g.Unusable == "" && s.isAmong(voters, c.Best) {
-			present, c.Present = append(present, s), append(c.Present, s.ID)
+	intact := slices.DeleteFunc(slices.Clone(survivors), func(s *Survivor) bool {
+		g := s.Groups[id]
+		return g == nil || g.Damage != "" || g.Unusable != ""
+	})
+	for _, s := range intact {
+		if s.isAmong(voters, c.Best) {
+			c.Present = append(c.Present, s.ID)
 		}
 	}
 	slices.Sort(c.Present)
-	c.Majority = c.isMajority(best.State.GetVoters(), present) && c.isMajority(best.State.GetVotersOutgoing(), present)
+	hasQuorum := func(state *pb.ConfState) bool {
+		return c.isMajority(state.GetVoters(), intact) && c.isMajority(state.GetVotersOutgoing(), intact)
+	}
+	c.Majority = hasQuorum(best.State)
+	c.IsComplete = c.Majority && len(voters) > 0
+	for index, state := range best.before {
+		c.IsComplete = c.IsComplete && (index <= commit || hasQuorum(state))
+	}
 	return c, nil
 }
 
