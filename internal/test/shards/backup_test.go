@@ -207,3 +207,21 @@ func TestIncrementalBackupHasEveryShardOrFails(t *testing.T) {
 		c.restoreBackup(3, 4, full, log).incrementAll(3)
 	})
 }
+
+// The log of a replica that has just arrived starts after the position of a continuous backup.
+func TestIncrementalBackupContinuesAfterMove(t *testing.T) {
+	proctest.Long(t)
+	nettest.Virtual(t, func(t *testing.T) {
+		c := start(t, counterService(), 4, 1, func(cfg *config.Config) { cfg.Raft.Balance = false })
+		c.await("a leader", func() bool { return c.Servers[0].Node().Route(2).Replica() != nil })
+		// The leader compacts its log when it takes a snapshot for a move. Member 3 neither leads nor moves, so it keeps its log.
+		backupMust(t, c.Servers[0].Node().Group(2).TransferLeadership(t.Context(), 2))
+		_, next, err := c.takeBackup(admin.Backup{})
+		backupMust(t, err)
+		evictAndReturn(c, increment, func(int) {})
+		_, ends, err := c.takeBackup(next)
+		if err != nil || !slices.ContainsFunc(ends.Have, func(h admin.Have) bool { return h.Group == 2 && h.Index > 0 }) {
+			t.Errorf("the backup lacks the shard's log: %v, %v", ends.Have, err)
+		}
+	})
+}

@@ -130,6 +130,8 @@ type backupStream struct {
 	isRelayed bool
 	// isPartial is set once a part of the current shard has been written. Another replica can no longer supply that shard.
 	isPartial bool
+	// needsLog is set while a replica whose log does not reach the caller's position is skipped, because another one's may.
+	needsLog bool
 }
 
 // catchUp waits a moment until this node has applied what the leaders have acknowledged, and reports whether it has. It
@@ -209,6 +211,9 @@ func (b *backupStream) sendReplica(ctx context.Context, g *node.Group) error {
 		return err
 	}
 	log, err := g.OpenLog(have.Index, have.Term)
+	if err != nil && b.needsLog {
+		return err
+	}
 	if err != nil { // the log no longer continues from the caller's position
 		return b.out.Begin(backup.Group{ID: id})
 	}

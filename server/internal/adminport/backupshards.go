@@ -41,7 +41,8 @@ func (b *backupStream) sendSharded(r *http.Request, h *backup.Header) error {
 		})
 	}
 	var failures []error
-	for range backupShardRounds {
+	for round := range backupShardRounds {
+		b.needsLog = round < backupShardRounds-1
 		if err := b.sendLocalShards(r.Context(), missing()); err != nil {
 			return err
 		}
@@ -138,6 +139,9 @@ func (b *backupStream) relay(r *http.Request, h *backup.Header, m node.Member, s
 	}
 	in.OnAlive = b.out.Alive
 	return in.Each(func(g *backup.Group) (err error) {
+		if g.IsLost() && b.needsLog {
+			return nil
+		}
 		if hasNoEntries := g.IsLog() && g.After == g.Position; !hasNoEntries {
 			err = b.out.Copy(*g, in)
 		}
