@@ -60,6 +60,7 @@ func TestDevFollowsEdits(t *testing.T) {
 // TestDevMovesToFreePorts runs two copies of a folder, so even the cluster id does not tell the services apart.
 func TestDevMovesToFreePorts(t *testing.T) {
 	t.Parallel()
+	proctest.Long(t)
 	program := proctest.Build(t, "./testdata/devservice")
 	f, other := newDevFolder(t, 2, 1), &devFolder{T: t, dir: t.TempDir()}
 	file, nodes := f.read("cluster.toml"), f.members("cluster.toml")
@@ -106,6 +107,7 @@ func TestDevMovesToFreePorts(t *testing.T) {
 // TestDevGoesOnWithoutANode whose data it cannot use, and --fresh removes the data of all nodes and nothing else.
 func TestDevGoesOnWithoutANode(t *testing.T) {
 	t.Parallel()
+	proctest.Long(t)
 	program := proctest.Build(t, "./testdata/devservice")
 	f := newDevFolder(t, 3, 0)
 	nodes := f.members("cluster.toml")

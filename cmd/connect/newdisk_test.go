@@ -312,6 +312,7 @@ func TestMembersRejoinWithNewDisks(t *testing.T) {
 // With replace_after = "never" the node prints a command, and that command works. So does a new node with a new id.
 func TestOperatorReplacesADisk(t *testing.T) {
 	t.Parallel()
+	proctest.Long(t)
 	s := newSite(t, 3, "never")
 	s.begin(1, 2, 3)
 	s.run("group", "create", "2")
@@ -354,6 +355,7 @@ func TestOperatorReplacesADisk(t *testing.T) {
 // back with the same file.
 func TestRecoverFromARejoinedReplica(t *testing.T) {
 	t.Parallel()
+	proctest.Long(t)
 	s := newSite(t, 3, "1s")
 	s.begin(1, 2, 3)
 	s.run("group", "create", "2")

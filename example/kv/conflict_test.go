@@ -57,6 +57,7 @@ func copyFile(t *testing.T, of *proctest.Cluster, keep func(copied, original []*
 // TestCopiedFileDoesNotReachTheOriginal starts empty nodes whose cluster file still has addresses of a cluster that serves.
 func TestCopiedFileDoesNotReachTheOriginal(t *testing.T) {
 	t.Parallel()
+	proctest.Long(t)
 	o := proctest.NewOperator(t, "../../cmd/connect")
 	production := proctest.New(t, proctest.Self(t), 3, "")
 	production.StartAll()

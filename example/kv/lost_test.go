@@ -17,6 +17,7 @@ var patiently = flag.Bool("lost.default", false, "TestTwoLostDirectoriesOfFive w
 // again as it was. Both become voters of all groups without an operator. Then two others die, so every write needs both new disks.
 func TestTwoLostDirectoriesOfFive(t *testing.T) {
 	t.Parallel()
+	proctest.Long(t)
 	extra := "[snapshot]\nentries = 200\n"
 	if !*patiently {
 		extra += proctest.QuickReturn

@@ -2,6 +2,7 @@ package smtest
 
 import (
 	"os"
+	"runtime/debug"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 const ImpatientVariable = "SMTEST_IMPATIENT"
 
 func init() {
+	debug.SetGCPercent(400) // the live heap is small, so the default would collect very often
 	if os.Getenv(ImpatientVariable) != "" {
 		patience = 2 * time.Second
 	}

@@ -8,12 +8,19 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
+
+func TestMain(m *testing.M) {
+	disktest.PreferMemory()
+	proctest.Main(m)
+}
 
 // counters is the state of the service that most tests use.
 type counters struct {
