@@ -74,3 +74,17 @@ func TestTimersEffectsAndVersionsMoveWithTheirShard(t *testing.T) {
 		}
 	})
 }
+
+// Group 1 has a leader before the shards exist.
+func TestLeaderWorkWaitsForTheShards(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		result := make(chan error, 3)
+		start(t, counterService().WhileLeader(func(ctx context.Context, c statemachine.Caller) {
+			_, err := increment.Call(ctx, c, "key")
+			result <- err
+		}), 3, 1)
+		if err := <-result; err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -123,7 +123,7 @@ type leadership struct {
 }
 
 func (r *Runner) leadershipOf(id uint64) leadership {
-	if g := r.backend.Node.Group(id); g != nil {
+	if g := r.backend.Node.Group(id); g != nil && r.backend.Node.CatalogError() == nil {
 		if s := g.Status(); s.Role == "leader" {
 			return leadership{g, s.Term}
 		}
@@ -133,7 +133,7 @@ func (r *Runner) leadershipOf(id uint64) leadership {
 
 // followLeadership starts and cancels work as leadership changes, until the subscription is closed. An event only triggers a
 // check of the group's current status. All groups are also checked periodically, because events can be dropped, and the end of a
-// cluster ID conflict has no event.
+// cluster ID conflict or of a node's CatalogError has no event.
 func (r *Runner) followLeadership(events *node.Subscription) {
 	defer r.cancel()
 	type work struct {
