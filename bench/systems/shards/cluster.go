@@ -32,8 +32,8 @@ type cluster struct {
 	cleanup []func() error
 }
 
-// run starts a new cluster, calls measure, and removes the cluster.
-func (s setup) run(ctx context.Context, measure func(*cluster, context.Context) error) (err error) {
+// run starts a new cluster, calls measure, and removes the cluster. tables is added to the cluster file.
+func (s setup) run(ctx context.Context, tables string, measure func(*cluster, context.Context) error) (err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -49,9 +49,8 @@ func (s setup) run(ctx context.Context, measure func(*cluster, context.Context) 
 			err = errors.Join(err, f())
 		}
 	}()
-	var tables string
 	if s.shards > 0 {
-		tables = fmt.Sprintf("[shards]\ncount = %d\nreplicas = 3\n", s.shards)
+		tables += fmt.Sprintf("[shards]\ncount = %d\nreplicas = 3\n", s.shards)
 	}
 	if c.members, err = group.StartNodes(ctx, self, s.nodes, false, tables); err != nil {
 		return err

@@ -30,6 +30,9 @@ var (
 // saturation is the share of its quota that the busiest node must use. In other runs, something else limits the throughput.
 const saturation = 0.9
 
+// smallSegments is for the storage measurement. By default each node preallocates about 256 MiB of WAL, however little it stores.
+const smallSegments = "[log]\nsegment = \"4MiB\"\n"
+
 type state struct {
 	Values statemachine.Map[int, string]
 }
@@ -62,7 +65,7 @@ func main() {
 		log.Fatal(err)
 	}
 	for i := 0; i < len(setups) && *values > 0; i++ {
-		if err := setups[i].run(ctx, (*cluster).printStorage); err != nil {
+		if err := setups[i].run(ctx, smallSegments, (*cluster).printStorage); err != nil {
 			log.Fatal(err)
 		}
 	}
@@ -90,7 +93,7 @@ func compareThroughput(ctx context.Context, setups [3]setup) error {
 		return nil
 	}
 	for i := range *rounds * len(setups) {
-		if err := setups[i%len(setups)].run(ctx, measure); err != nil {
+		if err := setups[i%len(setups)].run(ctx, "", measure); err != nil {
 			return err
 		}
 	}
