@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -91,6 +92,10 @@ func memberIDs(m *admin.Membership) []uint64 {
 // changeGroups changes one group, or all for group 0, and prints their members afterwards.
 func (c *cluster) changeGroups(ctx context.Context, group uint64, order groupOrder) error {
 	results, err := c.changeInOrder(ctx, group, order)
+	if e, ok := errors.AsType[*cli.ExitError](err); ok && e.Code == cli.ExitFailed && ctx.Err() != nil && c.Changed.Load() {
+		// Only the last step was not done. Earlier steps have changed groups.
+		return &cli.ExitError{Code: cli.ExitUnknown, Err: fmt.Errorf("partly done; run the same command again to resume. The next step: %w", e.Err)}
+	}
 	if err != nil {
 		return err
 	}

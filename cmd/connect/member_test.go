@@ -201,6 +201,9 @@ func TestChangesThatAreCutOff(t *testing.T) {
 		{3, "run the same command again", []string{"member", "remove", "3"}, func(f *fake) {
 			f.cut = func(string) (bool, bool) { f.silent.Store(true); return true, false }
 		}},
+		{3, "partly done", []string{"member", "remove", "3"}, func(f *fake) { // after group 1, while it looks for other groups
+			f.refuse = func(string) *admin.Error { f.silent.Store(true); return nil }
+		}},
 		{3, "outcome unknown", []string{"transfer", "3"}, func(f *fake) {
 			f.cut = func(string) (bool, bool) { f.silent.Store(true); return true, false }
 		}},
