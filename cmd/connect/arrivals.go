@@ -111,6 +111,7 @@ func (c *cluster) newcomers(ctx context.Context, addresses []string, add func([]
 		if err := add(nodes); err != nil {
 			return err
 		}
+		_ = cli.Flush(c.OutOrStdout()) // before the wait for the other nodes; the final flush reports an error
 	}
 	return nil
 }

@@ -171,7 +171,16 @@ func TestAdditionGoesOnWithoutNodesThatDoNotCome(t *testing.T) {
 	other := httptest.NewServer(http.NotFoundHandler()) // another program has the port
 	defer other.Close()
 	address := strings.TrimPrefix(other.URL, "http://")
-	r := connectUntilSaid(t, "group 1: catching up", "member", "add", address, four.self.Admin, "--admin="+f.address(1))
+	// The interrupt must follow the complete addition, which the command reports on standard output.
+	cmd := exec.CommandContext(t.Context(), proctest.Self(t), "member", "add", address, four.self.Admin, "--admin="+f.address(1))
+	var stderr bytes.Buffer
+	cmd.Stderr, cmd.Dir = &stderr, t.TempDir()
+	stdout, err := cmd.StdoutPipe()
+	must(err)
+	must(cmd.Start())
+	line, _ := proctest.Lines(stdout)()
+	_ = cmd.Process.Signal(os.Interrupt) // it may have failed
+	r := result{proctest.ExitCode(cmd.Wait()), line, stderr.String()}
 	if r.code != 1 || f.voters(1) != "[1 2 3 4]" || !strings.Contains(r.stderr, "waiting for the node at "+address) {
 		t.Errorf("exit code %d, the voters are %s, and it says %q", r.code, f.voters(1), r.stderr)
 	}
