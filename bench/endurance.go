@@ -12,7 +12,7 @@ import (
 // minute gives a single short row.
 func endurance(length time.Duration) *study {
 	t := turn{system: system{System: report.System{Name: "connect-native", Title: "Connect, Go client", Kind: serving},
-		program: "connectkv", flags: []string{"-native", "-snapshots"}}}
+		program: "connectkv", flags: []string{"-native"}}}
 	for minute := range max(1, int(length/time.Minute)) {
 		t.rows = append(t.rows, trial.Row{Name: fmt.Sprintf("minute %d", minute+1), Plan: usual()})
 	}

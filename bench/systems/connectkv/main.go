@@ -22,21 +22,14 @@ import (
 var (
 	isNative = flag.Bool("native", false,
 		"call them with the Go client; else over the protocol of Redis, with a connection for each client")
-	hasSnapshots = flag.Bool("snapshots", false, "write snapshots, as by default; else none while it is measured")
+	_ = flag.Bool("snapshots", true, "deprecated: the servers always use the default snapshot settings")
 )
 
 func main() { trial.Main(open) }
 
-const (
-	header = `[cluster]
+const header = `[cluster]
 id = "bench"
 `
-	noSnapshots = `
-[snapshot]
-entries = 1000000000
-bytes = "1024GiB"
-`
-)
 
 type cluster struct {
 	servers *servers.Group
@@ -53,9 +46,6 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 	c := &cluster{servers: servers.New(directory)}
 	file := new(strings.Builder)
 	file.WriteString(header)
-	if !*hasSnapshots {
-		file.WriteString(noSnapshots)
-	}
 	for i := range 3 {
 		m := member{id: i + 1, peer: addresses[3*i], client: addresses[3*i+1], admin: addresses[3*i+2]}
 		c.members = append(c.members, m)
@@ -106,8 +96,7 @@ func (c *cluster) connect(ctx context.Context) error {
 		return nil
 	}
 	var err error
-	c.client, err = client.Open(client.Options{Addresses: addresses, Timeout: time.Minute, Inflight: 1 << 16,
-		AtMostOnce: true}) // as the other systems write
+	c.client, err = client.Open(client.Options{Addresses: addresses})
 	if err == nil {
 		c.dial = caller.Native(c.client.Group(1), caller.SetAndGet())
 	}

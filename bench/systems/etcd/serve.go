@@ -18,7 +18,6 @@ func serve(args []string) {
 	config.ListenClientUrls, config.AdvertiseClientUrls = address(args[1]), address(args[1])
 	config.ListenPeerUrls, config.AdvertisePeerUrls = address(args[2]), address(args[2])
 	config.LogLevel = "error"
-	config.SnapshotCount = 1 << 40 // no system writes snapshots while it is measured
 	config.QuotaBackendBytes = 8 << 30
 	server, err := embed.StartEtcd(config)
 	if err != nil {

@@ -33,7 +33,7 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 		Redis: caller.Redis{Addresses: addresses, Timeout: time.Minute, Commands: caller.SetAndGet()}}
 	err = s.servers.Start("redis", "redis-server", "--port", port, "--bind", "127.0.0.1",
 		"--appendonly", "yes", "--appendfsync", "always",
-		"--save", "", "--auto-aof-rewrite-percentage", "0") // no system writes snapshots while it is measured
+		"--save", "", "--auto-aof-rewrite-percentage", "0") // no snapshots or rewrites, which favors Redis
 	if err == nil {
 		err = trial.Await(ctx, "redis-server does not answer", s.answers)
 	}
