@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-
 	"github.com/connectraft/connect/bench/report"
 	"github.com/connectraft/connect/bench/trial"
 	"github.com/connectraft/connect/internal/operate/load"
@@ -35,11 +33,6 @@ func growth() *study {
 		plan := usual()
 		plan.ValueBytes = size
 		add(report.Values, report.Bytes(int64(size)), plan, cluster, bound)
-	}
-	for _, groups := range []int{1, 10, 100, 1000} {
-		shared := cluster
-		shared.flags = []string{fmt.Sprintf("-groups=%d", groups)}
-		add(report.Groups, report.Count(groups, "group"), usual(), shared)
 	}
 	for _, keys := range []int{1e4, 1e5, 1e6, 1e7} {
 		plan := usual()

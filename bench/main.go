@@ -4,6 +4,10 @@
 //	go run . -quick
 //
 // With -growth, -endure, -overload, -follow, -workers and -unread it measures Connect alone.
+//
+// With -paired it compares two commits of Connect. More repetitions narrow the confidence intervals.
+//
+//	go run . -paired main,HEAD -systems connect-resp -rows '^write, 64' -repetitions 12 -duration 2s
 package main
 
 import (
@@ -31,6 +35,7 @@ type options struct {
 	out         string        // for the pictures and the JSON
 	pages       []string      // that have sections to replace
 	from        string        // file with earlier results to show again; "" = measure
+	paired      []string      // the two commits to compare; nil = compare systems
 }
 
 func main() {
@@ -55,6 +60,7 @@ func parse() (*options, error) {
 	quick := flag.Bool("quick", false, "1.5 s for each row, and not 5")
 	wanted := flag.String("systems", strings.Join(known, ","), "what to measure")
 	grows := flag.Bool("growth", false, "measure how Connect grows, instead of comparing it")
+	manyGroups := flag.Bool("groups", false, "compare Connect with dragonboat in 1 to 1,000 groups")
 	endures := flag.Duration("endure", 0, "have Connect endure a load for so long, instead of comparing it")
 	overloads := flag.Bool("overload", false, "offer Connect more than it can do, instead of comparing it")
 	follows := flag.Bool("follow", false, "measure what 10,000 subscribers get and cost, instead of comparing Connect")
@@ -68,6 +74,10 @@ func parse() (*options, error) {
 	flag.StringVar(&o.directory, "dir", os.TempDir(), "a directory on the disk that is measured")
 	flag.StringVar(&o.out, "out", "", "`directory` for the pictures and the JSON (default: benchmarks, beside the first page)")
 	flag.StringVar(&o.from, "from", "", "`file` with the JSON of a run, to show it again instead of measuring")
+	flag.Func("paired", "compare two commits `A,B` of Connect on the chosen rows; . is the working tree", func(commits string) error {
+		o.paired = strings.Split(commits, ",")
+		return nil
+	})
 	flag.Parse()
 	if *quick {
 		o.duration = 1500 * time.Millisecond
@@ -97,6 +107,8 @@ func parse() (*options, error) {
 	switch {
 	case *grows:
 		o.study = growth()
+	case *manyGroups:
+		o.study = groups()
 	case *overloads:
 		o.study = overload()
 	case *follows:
@@ -117,6 +129,9 @@ func parse() (*options, error) {
 
 // run measures, or reads what was measured, and shows it.
 func (o *options) run(ctx context.Context) error {
+	if o.paired != nil {
+		return o.runPaired(ctx)
+	}
 	for _, page := range o.pages { // fail before the measurement if a page has no section for the figures
 		if err := o.study.sections(new(report.Report), "").Check(page); err != nil {
 			return err

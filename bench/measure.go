@@ -71,16 +71,22 @@ func (o *options) measureAll(ctx context.Context) (_ *report.Report, err error) 
 // build builds the programs of the systems that are measured.
 func (o *options) build(ctx context.Context, programs string) error {
 	fmt.Fprintln(os.Stderr, "building")
-	if err := os.Mkdir(programs, 0o755); err != nil {
-		return err
-	}
 	packages := []string{"github.com/connectraft/connect/example/kv", "github.com/connectraft/connect/example/queue"}
 	for _, t := range o.study.turns {
 		if name := "./systems/" + t.program; !slices.Contains(packages, name) {
 			packages = append(packages, name)
 		}
 	}
-	command := exec.CommandContext(ctx, "go", append([]string{"build", "-o", programs + "/"}, packages...)...)
+	return goBuild(ctx, workingTree, programs, packages...)
+}
+
+// goBuild builds packages in the directory module and writes the binaries to the directory programs.
+func goBuild(ctx context.Context, module, programs string, packages ...string) error {
+	if err := os.MkdirAll(programs, 0o755); err != nil {
+		return err
+	}
+	// With -trimpath, copies of a package in different directories share the build cache.
+	command := exec.CommandContext(ctx, "go", append([]string{"build", "-C", module, "-trimpath", "-o", programs + "/"}, packages...)...)
 	// The temporary files of go build go into the directory that is removed at the end. An interrupt, unlike a kill, makes
 	// go build stop its compilers too.
 	command.Env = append(os.Environ(), "GOTMPDIR="+filepath.Dir(programs))
@@ -99,21 +105,13 @@ func (o *options) measure(ctx context.Context, t *turn, programs, directory stri
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(directory)) }()
-	task, err := json.Marshal(trial.Task{Directory: directory, WarmUp: min(warmUp, o.duration), Duration: o.duration,
-		Fill: t.fill, Rows: t.rows})
+	task := trial.Task{Directory: directory, WarmUp: min(warmUp, o.duration), Duration: o.duration, Fill: t.fill, Rows: t.rows}
+	command, err := t.command(ctx, programs, task)
 	if err != nil {
 		return nil, err
 	}
-	command := exec.CommandContext(ctx, programs+"/"+t.program, append(slices.Clone(t.flags), string(task))...)
-	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) } // so that it can stop its servers
 	var said bytes.Buffer
 	command.Stderr = &said
-	if t.Kind == libraries {
-		// A goroutine in a sync holds one of the GOMAXPROCS slots until the scheduler notices. With one
-		// slot for each core, three nodes in one process would hold each other up, which they never do
-		// on separate machines.
-		command.Env = append(os.Environ(), fmt.Sprintf("GOMAXPROCS=%d", 4*runtime.NumCPU()))
-	}
 	out, err := command.StdoutPipe()
 	if err != nil {
 		return nil, err
@@ -127,6 +125,23 @@ func (o *options) measure(ctx context.Context, t *turn, programs, directory stri
 		return nil, fmt.Errorf("%w: %s", ended, reason)
 	}
 	return runs, err
+}
+
+// command returns the command that runs a task with the turn's program.
+func (t *turn) command(ctx context.Context, programs string, task trial.Task) (*exec.Cmd, error) {
+	encoded, err := json.Marshal(task)
+	if err != nil {
+		return nil, err
+	}
+	command := exec.CommandContext(ctx, programs+"/"+t.program, append(slices.Clone(t.flags), string(encoded))...)
+	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) } // so that it can stop its servers
+	if t.Kind == libraries {
+		// A goroutine in a sync holds one of the GOMAXPROCS slots until the scheduler notices. With one
+		// slot for each core, three nodes in one process would hold each other up, which they never do
+		// on separate machines.
+		command.Env = append(os.Environ(), fmt.Sprintf("GOMAXPROCS=%d", 4*runtime.NumCPU()))
+	}
+	return command, nil
 }
 
 // read decodes the outcomes of a system as they arrive, and prints a line for each.

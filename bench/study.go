@@ -92,7 +92,7 @@ func (s *study) report(duration time.Duration, repetitions int) *report.Report {
 // sections returns every section that a page may have. Those of other studies are empty, so they stay
 // unchanged.
 func (s *study) sections(r *report.Report, pictures string) report.Sections {
-	all := report.Sections{"figures": "", "headlines": "", "growth": "", "endurance": "", "overload": "",
+	all := report.Sections{"figures": "", "headlines": "", "growth": "", "groups": "", "endurance": "", "overload": "",
 		"following": "", "workers": "", "unread": ""}
 	maps.Copy(all, s.show(r, pictures))
 	return all

@@ -31,10 +31,10 @@ func TestStudies(t *testing.T) {
 // TestChoose checks that -rows must match a row. An empty study would erase the figures of a page.
 func TestChoose(t *testing.T) {
 	s := growth()
-	if err := s.choose(regexp.MustCompile(`^10 groups$`)); err != nil || len(s.turns) != 1 {
+	if err := s.choose(regexp.MustCompile(`^100,000 commands$`)); err != nil || len(s.turns) != 1 {
 		t.Errorf("one row: %d turns, %v", len(s.turns), err)
 	}
-	if err := growth().choose(regexp.MustCompile("groop")); err == nil || !strings.Contains(err.Error(), `"10 groups"`) {
+	if err := growth().choose(regexp.MustCompile("groop")); err == nil || !strings.Contains(err.Error(), `"100,000 commands"`) {
 		t.Errorf("no row: %v", err)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // CPUTime returns the CPU time that a process has used. It requires Linux.
@@ -44,4 +46,18 @@ func LimitCPU(process int, cores float64) (remove func() error, err error) {
 		}
 	}
 	return remove, nil
+}
+
+// TotalCPUTime returns the user and system time that the processes have used together. It reads their CPU clocks, which count
+// nanoseconds, whereas [CPUTime] counts steps of 10 ms. It requires Linux.
+func TotalCPUTime(processes []int) (total time.Duration, _ error) {
+	for _, process := range processes {
+		clock := int32(^process<<3 | 2) // This is the ID that clock_getcpuclockid(3) returns.
+		var used unix.Timespec
+		if err := unix.ClockGettime(clock, &used); err != nil {
+			return 0, fmt.Errorf("CPU time of process %d: %w", process, err)
+		}
+		total += time.Duration(used.Nano())
+	}
+	return total, nil
 }

@@ -28,7 +28,7 @@ func (r *Report) Growth() string {
 	b := new(strings.Builder)
 	b.WriteString(r.circumstances())
 	b.WriteString(r.medians() + r.leftOut())
-	for _, dimension := range []string{Clients, Values, Groups, Keys} {
+	for _, dimension := range []string{Clients, Values, Keys} {
 		r.tableOfGrowth(b, dimension)
 	}
 	r.tableOfRecoveries(b)

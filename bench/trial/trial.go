@@ -45,11 +45,17 @@ type Task struct {
 	Duration  time.Duration `json:"duration"`
 	Fill      bool          `json:"fill"` // write every key before each row, also where nothing is read
 	Rows      []Row         `json:"rows"`
+	// Sliced makes the program measure its only row in slices, one for each line on its standard input, instead of for Duration.
+	Sliced bool `json:"sliced,omitzero"`
 }
 
 // Outcome is the result of a system running a row.
 type Outcome struct {
 	Row string `json:"row"`
+	// Cores is the user and system CPU time per second of the measured interval, and CPUMicroseconds is that time per operation.
+	// They cover the processes of [Servers], or else this process, including the load generator. They are 0 if unknown.
+	Cores           float64 `json:"cores,omitzero"`
+	CPUMicroseconds float64 `json:"cpu_us_per_op,omitzero"`
 	*load.Result
 	Footprint Footprint    `json:"footprint,omitzero"`
 	Recovery  *Recovery    `json:"recovery,omitempty"`
@@ -96,6 +102,9 @@ func (t *Task) run(ctx context.Context, open func(context.Context, string) (Syst
 		return err
 	}
 	defer func() { err = errors.Join(err, system.Close()) }()
+	if t.Sliced {
+		return t.runSlices(ctx, system, os.Stdin, out)
+	}
 	var written uint64
 	for _, row := range t.Rows {
 		row.WarmUp, row.Duration = t.WarmUp, t.Duration
@@ -103,15 +112,15 @@ func (t *Task) run(ctx context.Context, open func(context.Context, string) (Syst
 			return fmt.Errorf("%s: %w", row.Name, err)
 		}
 		watch := watcher{system: system, directory: t.Directory}
-		result := load.Run(ctx, row.Plan, system.Dial, func(load.Second) { watch.look() })
-		watch.look()
-		if err := failure(ctx, row, result); err != nil {
+		outcome, err := measure(ctx, row, system, func(load.Second) { watch.look() })
+		if err != nil {
 			return err
 		}
-		written += result.Writes.Count
-		outcome := Outcome{Row: row.Name, Result: result, Footprint: watch.most}
+		watch.look()
+		outcome.Footprint = watch.most
+		written += outcome.Writes.Count
 		if row.Overload > 0 {
-			if outcome.Overload, err = overload(ctx, row, result.PerSecond, system); err != nil {
+			if outcome.Overload, err = overload(ctx, row, outcome.PerSecond, system); err != nil {
 				return err
 			}
 			written += outcome.Overload.Writes.Count
@@ -121,6 +130,18 @@ func (t *Task) run(ctx context.Context, open func(context.Context, string) (Syst
 		}
 	}
 	return system.Check(ctx, written)
+}
+
+// measure runs a row once. It calls everySecond as [load.Run] does.
+func measure(ctx context.Context, row Row, system System, everySecond func(load.Second)) (Outcome, error) {
+	cores := make(chan float64)
+	go func() { cores <- busyCores(ctx, row.Plan, processes(system)) }()
+	result := load.Run(ctx, row.Plan, system.Dial, everySecond)
+	outcome := Outcome{Row: row.Name, Result: result, Cores: <-cores}
+	if result.PerSecond > 0 {
+		outcome.CPUMicroseconds = 1e6 * outcome.Cores / result.PerSecond
+	}
+	return outcome, failure(ctx, row, result)
 }
 
 // failure returns why a result does not count, or nil.

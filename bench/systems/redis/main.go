@@ -51,6 +51,9 @@ func (s *server) answers(ctx context.Context) error {
 	return conn.Close()
 }
 
+// Processes returns the ID of the server.
+func (s *server) Processes() []int { return s.servers.Processes() }
+
 // Check has nothing to compare.
 func (s *server) Check(context.Context, uint64) error { return nil }
 

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+)
+
+// workingTree stands for the working tree, with its uncommitted changes, where a commit is expected.
+const workingTree = "."
+
+// buildCommit builds the turns' programs with the Connect of a commit. Each system gets a subdirectory with its name.
+func buildCommit(ctx context.Context, commit string, turns []turn, directory string) error {
+	fmt.Fprintln(os.Stderr, "building", commit)
+	module := workingTree
+	if commit != workingTree {
+		source := filepath.Join(directory, "source")
+		if err := export(ctx, commit, source); err != nil {
+			return err
+		}
+		module = filepath.Join(source, "bench")
+	}
+	for _, t := range turns {
+		programs := filepath.Join(directory, t.Name)
+		// The RESP load generator is not under test. Building it here allows commits whose internal packages differ from today's.
+		harness := module
+		if t.Name == "connect-resp" {
+			harness = workingTree
+		}
+		if err := goBuild(ctx, harness, programs, "./systems/"+t.program); err != nil {
+			return err
+		}
+		if t.program == "connectkv" {
+			if err := goBuild(ctx, module, programs, "github.com/connectraft/connect/example/kv"); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// export writes a commit's files to a directory, and replaces this module and the load generator with those of the working tree.
+// Both commits are thus measured by the same code.
+func export(ctx context.Context, commit, directory string) error {
+	if err := os.MkdirAll(directory, 0o755); err != nil {
+		return err
+	}
+	archive := directory + ".tar"
+	for _, args := range [][]string{
+		{"git", "-C", "..", "archive", "-o", archive, "--end-of-options", commit},
+		{"tar", "-xf", archive, "-C", directory},
+	} {
+		if out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w: %s", args[0], err, out)
+		}
+	}
+	for _, path := range []string{"bench", "internal/operate/load"} {
+		if err := os.RemoveAll(filepath.Join(directory, path)); err != nil {
+			return err
+		}
+		if err := os.CopyFS(filepath.Join(directory, path), os.DirFS(filepath.Join("..", path))); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/connectraft/connect/bench/report"
+	"github.com/connectraft/connect/bench/trial"
+	"github.com/connectraft/connect/internal/system/children"
+)
+
+// runPaired compares two commits on the study's rows of Connect, and prints a table.
+func (o *options) runPaired(ctx context.Context) (err error) {
+	turns := slices.DeleteFunc(o.study.turns, func(t turn) bool { return !t.isPairable() })
+	switch {
+	case len(o.paired) != 2 || slices.Contains(o.paired, ""):
+		return errors.New("-paired: want two commits, such as main,HEAD")
+	case o.repetitions < 2:
+		return errors.New("-paired: a confidence interval needs -repetitions 2 or more")
+	case o.out != "" || o.from != "":
+		return errors.New("-paired only prints a table: omit -update, -out and -from")
+	case len(turns) == 0:
+		return errors.New("-paired: none of the chosen rows measures the throughput of Connect")
+	}
+	parent, err := filepath.Abs(o.directory)
+	if err != nil {
+		return err
+	}
+	directory, err := os.MkdirTemp(parent, "bench")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(directory)) }()
+	sides := [2]string{filepath.Join(directory, "A"), filepath.Join(directory, "B")}
+	for i, commit := range o.paired {
+		if err := buildCommit(ctx, commit, turns, sides[i]); err != nil {
+			return fmt.Errorf("build %s: %w", commit, err)
+		}
+	}
+
+	table := fmt.Sprintf("A is %s and B is %s. Each row has %d pairs of new clusters.\n\n%s", o.paired[0], o.paired[1],
+		o.repetitions, report.PairedHeader)
+	defer func() { fmt.Print(table) }() // The finished rows remain valid after an error.
+	for _, t := range turns {
+		for _, row := range t.rows {
+			single := &turn{system: t.system, fill: t.fill, rows: []trial.Row{row}}
+			pairs := make([]report.Pair, o.repetitions)
+			for i := range pairs {
+				if pairs[i], err = o.measurePair(ctx, single, sides, i%2); err != nil {
+					return fmt.Errorf("%s: %w", single.title(), err)
+				}
+				fmt.Fprintf(os.Stderr, "%s: A %v; B %v\n", single.title(), pairs[i][0], pairs[i][1])
+			}
+			table += report.PairedRow(single.title(), pairs)
+		}
+	}
+	return nil
+}
+
+// isPairable reports whether the turn puts a closed-loop load on Connect.
+func (t *turn) isPairable() bool {
+	isConnect := t.program == "connect" || t.program == "connectkv"
+	return isConnect && t.rows[0].Overload == 0
+}
+
+// measurePair starts a new cluster from each side's directory and runs short slices in the order ABBA, or BAAB if first is 1.
+// This order cancels a linear drift in the machine's speed.
+func (o *options) measurePair(ctx context.Context, t *turn, sides [2]string, first int) (pair report.Pair, err error) {
+	starter := children.New()
+	defer starter.Close()
+	second := 1 - first
+	var clusters [2]*slicedCluster
+	for _, i := range []int{first, second} {
+		if clusters[i], err = startSliced(ctx, starter, t, sides[i]); err != nil {
+			return pair, err
+		}
+		defer func() { err = errors.Join(err, clusters[i].close()) }()
+	}
+	// Neither cluster is suspended until both are warm, because a long suspension could cause an election.
+	for _, c := range clusters {
+		if _, err := c.outcome(); err != nil {
+			return pair, err
+		}
+	}
+	defer func() { err = errors.Join(err, clusters[0].resume(), clusters[1].resume()) }()
+	for range max(1, o.duration/(2*trial.Slice)) {
+		for _, i := range []int{first, second, second, first} {
+			if err := errors.Join(clusters[1-i].suspend(), clusters[i].resume()); err != nil {
+				return pair, err
+			}
+			outcome, err := clusters[i].slice()
+			if err != nil {
+				return pair, err
+			}
+			pair[i].Add(outcome)
+		}
+	}
+	for _, totals := range pair {
+		if totals.Operations == 0 || totals.CPUSeconds == 0 {
+			return pair, errors.New("a cluster completed no operation, or its CPU time is unavailable (it requires Linux)")
+		}
+	}
+	return pair, nil
+}
