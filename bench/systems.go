@@ -20,6 +20,7 @@ func systems() []system {
 		{System: report.System{Name: "bound", Title: "the least work", Kind: libraries}, program: "bound"},
 		{System: report.System{Name: "connect", Title: "Connect", Kind: libraries}, program: "connect"},
 		{System: report.System{Name: "hashicorp", Title: "hashicorp/raft", Kind: libraries}, program: "hashicorp"},
+		{System: report.System{Name: report.Dragonboat, Title: "dragonboat", Kind: libraries}, program: "dragonboat"},
 		{System: report.System{Name: "connect-native", Title: "Connect, Go client", Kind: serving}, program: "connectkv",
 			flags: []string{"-native"}},
 		{System: report.System{Name: "connect-resp", Title: "Connect, Redis protocol", Kind: serving}, program: "connectkv"},

@@ -35,7 +35,8 @@ benchmarks() {
 	# shellcheck disable=SC2086
 	go test -C bench $packages || return 1
 	(cd bench && go run . -systems bound,connect,hashicorp,connect-native -repetitions 1 -duration 100ms) || return 1
-	(cd bench && go run . -growth -rows '^(4 clients|10 groups|100,000 commands)$' -repetitions 1 -duration 100ms) || return 1
+	(cd bench && go run . -growth -rows '^(4 clients|100,000 commands)$' -repetitions 1 -duration 100ms) || return 1
+	(cd bench && go run . -paired .,. -groups -rows '^24 groups$' -repetitions 2 -duration 200ms) || return 1
 	(cd bench && go run . -overload -repetitions 1 -duration 100ms) || return 1
 	(cd bench && go run . -follow -repetitions 1 -duration 100ms) || return 1
 	(cd bench && go run . -workers -repetitions 1 -duration 100ms) || return 1

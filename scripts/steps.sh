@@ -111,5 +111,5 @@ test_step() {
 # staticcheck DIRECTORY PACKAGES... uses a version that is known to work with the Go version of go.mod.
 staticcheck() { (cd "$1" && shift && go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 "$@"); }
 
-# bench_packages lists those of the module that measures Connect beside other systems. Etcd is left out: it takes minutes to compile.
-bench_packages() { go list -C bench ./... | grep -v /systems/etcd; }
+# bench_packages lists the packages of the benchmark module, except etcd and dragonboat, which take minutes to compile.
+bench_packages() { go list -C bench ./... | grep -vE '/systems/(etcd|dragonboat)'; }

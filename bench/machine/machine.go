@@ -32,7 +32,8 @@ func (f *Facts) IsBusy() bool {
 }
 
 // peers are the modules of the other systems, whose versions are reported.
-var peers = []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "go.etcd.io/etcd/server/v3"}
+var peers = []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "go.etcd.io/etcd/server/v3",
+	"github.com/lni/dragonboat/v4"}
 
 // Look collects the facts, including the sync latency of the disk that holds directory. A fact that this
 // machine does not report is "unknown".

@@ -82,3 +82,22 @@ func (s *State) progress() (applied, order uint64) {
 	defer s.mu.RUnlock()
 	return s.applied, s.order
 }
+
+// Groups holds the three replicas of each Raft group.
+type Groups [][3]State
+
+// Compare waits until the replicas of each group agree, and checks that the groups together have applied all acknowledged writes.
+func (g Groups) Compare(ctx context.Context, written uint64) error {
+	var applied uint64
+	for i := range g {
+		states := &g[i]
+		if err := Compare(ctx, 0, &states[0], &states[1], &states[2]); err != nil {
+			return fmt.Errorf("group %d: %w", i+1, err)
+		}
+		applied += states[0].Applied()
+	}
+	if applied < written {
+		return fmt.Errorf("%d writes were acknowledged, and %d are applied", written, applied)
+	}
+	return nil
+}

@@ -32,7 +32,7 @@ type direct struct {
 const commandsAtOnce = 64
 
 func (d *direct) Send(_ context.Context, r load.Request) error {
-	leader := d.cluster.groups[r.Key%len(d.cluster.groups)].leader
+	leader := d.cluster.leaders[r.Key%len(d.cluster.leaders)]
 	if r.IsRead {
 		key := binary.LittleEndian.AppendUint32(nil, uint32(r.Key))
 		d.calls = append(d.calls, leader.GoRead(key, node.Linearizable))

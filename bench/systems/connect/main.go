@@ -27,14 +27,11 @@ var (
 
 func main() { trial.Main(open) }
 
+// cluster has a replica of every group on each node. A group's ID is its index in leaders and states plus 1.
 type cluster struct {
-	nodes  []*node.Node
-	groups []group // by their ids, from 1 on
-}
-
-type group struct {
-	states [3]state.State
-	leader *node.Group
+	nodes   []*node.Node
+	leaders []*node.Group
+	states  state.Groups
 }
 
 func open(ctx context.Context, directory string) (trial.System, error) {
@@ -46,9 +43,9 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 	for i, address := range addresses {
 		members = append(members, node.Member{ID: uint64(i + 1), Address: address})
 	}
-	c := &cluster{groups: make([]group, *groups)}
+	c := &cluster{leaders: make([]*node.Group, *groups), states: make(state.Groups, *groups)}
 	for i, member := range members {
-		newMachine := func(id uint64) (statemachine.Machine, error) { return machine{&c.groups[id-1].states[i]}, nil }
+		newMachine := func(id uint64) (statemachine.Machine, error) { return machine{&c.states[id-1][i]}, nil }
 		n, err := node.Open(node.Options{ClusterID: "bench", ID: member.ID, Members: members, Machines: newMachine,
 			Dir: filepath.Join(directory, strconv.Itoa(i)), InflightCommands: *inflight,
 			SnapshotEntries: 1 << 40, SnapshotBytes: 1 << 50}) // no system writes snapshots while it is measured
@@ -56,7 +53,7 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 			return nil, errors.Join(err, c.Close())
 		}
 		c.nodes = append(c.nodes, n)
-		if _, err := n.StartGroup(1, machine{&c.groups[0].states[i]}); err != nil {
+		if _, err := n.StartGroup(1, machine{&c.states[0][i]}); err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
 	}
@@ -72,8 +69,8 @@ func (c *cluster) begin(ctx context.Context) error {
 		return err
 	}
 	var beginning sync.WaitGroup
-	errs := make([]error, len(c.groups))
-	for i := 1; i < len(c.groups); i++ {
+	errs := make([]error, len(c.leaders))
+	for i := 1; i < len(c.leaders); i++ {
 		beginning.Go(func() {
 			id := uint64(i + 1)
 			if errs[i] = c.nodes[i%len(c.nodes)].CreateGroup(ctx, id); errs[i] == nil {
@@ -97,10 +94,10 @@ func (c *cluster) findLeader(id uint64) error {
 			return err
 		}
 		if replica.Status().Role == "leader" {
-			c.groups[id-1].leader = replica
+			c.leaders[id-1] = replica
 		}
 	}
-	if c.groups[id-1].leader == nil {
+	if c.leaders[id-1] == nil {
 		return errors.New("no node leads")
 	}
 	return nil
@@ -108,7 +105,7 @@ func (c *cluster) findLeader(id uint64) error {
 
 func (c *cluster) Dial(context.Context, int) (load.Conn, error) {
 	return &trial.Caller{Do: func(ctx context.Context, r load.Request) error {
-		leader := c.groups[r.Key%len(c.groups)].leader
+		leader := c.leaders[r.Key%len(c.leaders)]
 		if r.IsRead {
 			_, err := leader.Read(ctx, binary.LittleEndian.AppendUint32(nil, uint32(r.Key)), node.Linearizable)
 			return err
@@ -119,18 +116,7 @@ func (c *cluster) Dial(context.Context, int) (load.Conn, error) {
 }
 
 func (c *cluster) Check(ctx context.Context, written uint64) error {
-	var applied uint64
-	for i := range c.groups {
-		states := &c.groups[i].states
-		if err := state.Compare(ctx, 0, &states[0], &states[1], &states[2]); err != nil {
-			return fmt.Errorf("group %d: %w", i+1, err)
-		}
-		applied += states[0].Applied()
-	}
-	if applied < written {
-		return fmt.Errorf("%d writes were acknowledged, and %d are applied", written, applied)
-	}
-	return nil
+	return c.states.Compare(ctx, written)
 }
 
 func (c *cluster) Close() error {
