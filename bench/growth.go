@@ -22,7 +22,7 @@ func growth() *study {
 		}
 	}
 	cluster := system{System: report.System{Name: report.Connect, Title: "Connect", Kind: libraries}, program: "connect"}
-	bound := system{System: report.System{Name: report.Bound, Title: "the least work", Kind: libraries}, program: "bound"}
+	bound := system{System: report.System{Name: report.Bound, Title: "baseline", Kind: libraries}, program: "bound"}
 	node := system{System: report.System{Name: "recovery", Title: "Connect", Kind: "one node"}, program: "recovery"}
 	for _, clients := range []int{1, 4, 16, 64, 256, 1024, 4096} {
 		plan := usual()

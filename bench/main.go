@@ -3,7 +3,11 @@
 //
 //	go run . -quick
 //
-// With -growth, -endure, -overload, -follow, -workers and -unread it measures Connect alone.
+// With -all it runs every study that the documentation shows:
+//
+//	go run . -all -quick -update ../docs/benchmarks.md,../README.md
+//
+// With -shards, -growth, -endure, -overload, -follow, -workers and -unread it measures Connect alone.
 //
 // With -paired it compares two commits of Connect. More repetitions narrow the confidence intervals.
 //
@@ -12,6 +16,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -28,7 +33,8 @@ import (
 
 // options are the flags.
 type options struct {
-	study       *study
+	studies     []*study
+	all         bool // the studies are those that the documentation shows
 	repetitions int
 	duration    time.Duration // of a row
 	directory   string        // on the disk that is measured
@@ -59,6 +65,9 @@ func parse() (*options, error) {
 	}
 	quick := flag.Bool("quick", false, "1.5 s for each row, and not 5")
 	wanted := flag.String("systems", strings.Join(known, ","), "what to measure")
+	flag.BoolVar(&o.all, "all", false, "run every study that the documentation shows")
+	failsOver := flag.Bool("failover", false, "measure the time without writes after kill -9 of the leader, in Connect and etcd")
+	sharded := flag.Bool("shards", false, "measure how throughput scales from three to six nodes; requires cgroups")
 	grows := flag.Bool("growth", false, "measure how Connect grows, instead of comparing it")
 	manyGroups := flag.Bool("groups", false, "compare Connect with dragonboat in 1 to 1,000 groups")
 	endures := flag.Duration("endure", 0, "have Connect endure a load for so long, instead of comparing it")
@@ -73,7 +82,7 @@ func parse() (*options, error) {
 	flag.DurationVar(&o.duration, "duration", 5*time.Second, "how long a row is measured")
 	flag.StringVar(&o.directory, "dir", os.TempDir(), "a directory on the disk that is measured")
 	flag.StringVar(&o.out, "out", "", "`directory` for the pictures and the JSON (default: benchmarks, beside the first page)")
-	flag.StringVar(&o.from, "from", "", "`file` with the JSON of a run, to show it again instead of measuring")
+	flag.StringVar(&o.from, "from", "", "`file` with the JSON of a run, to show it again instead of measuring; with -all, their directory")
 	flag.Func("paired", "compare two commits `A,B` of Connect on the chosen rows; . is the working tree", func(commits string) error {
 		o.paired = strings.Split(commits, ",")
 		return nil
@@ -104,27 +113,39 @@ func parse() (*options, error) {
 	case *unreadFor < 0:
 		return nil, fmt.Errorf("-unread %v: want more than 0, such as 1h", *unreadFor)
 	}
+	var s *study
 	switch {
+	case o.all:
+		if names.String() != "" || o.paired != nil {
+			return nil, errors.New("-all: omit -rows and -paired, which apply to a single study")
+		}
+		o.studies = published(chosen)
+		return o, nil
+	case *failsOver:
+		s = failover(chosen)
+	case *sharded:
+		s = shards()
 	case *grows:
-		o.study = growth()
+		s = growth()
 	case *manyGroups:
-		o.study = groups()
+		s = groups()
 	case *overloads:
-		o.study = overload()
+		s = overload()
 	case *follows:
-		o.study = following()
+		s = following()
 	case *waits:
-		o.study = workers()
+		s = workers()
 	case *unreadFor > 0:
-		o.study = unread(*unreadFor)
-		o.repetitions, o.duration = 1, *unreadFor/time.Duration(len(o.study.turns[0].rows))
+		s = unread(*unreadFor)
+		o.repetitions, o.duration = 1, *unreadFor/time.Duration(len(s.turns[0].rows))
 	case *endures > 0:
-		o.study = endurance(*endures)
-		o.repetitions, o.duration = 1, *endures/time.Duration(len(o.study.turns[0].rows))
+		s = endurance(*endures)
+		o.repetitions, o.duration = 1, *endures/time.Duration(len(s.turns[0].rows))
 	default:
-		o.study = comparison(chosen)
+		s = comparison(chosen)
 	}
-	return o, o.study.choose(names)
+	o.studies = []*study{s}
+	return o, s.choose(names)
 }
 
 // run measures, or reads what was measured, and shows it.
@@ -132,32 +153,23 @@ func (o *options) run(ctx context.Context) error {
 	if o.paired != nil {
 		return o.runPaired(ctx)
 	}
-	for _, page := range o.pages { // fail before the measurement if a page has no section for the figures
-		if err := o.study.sections(new(report.Report), "").Check(page); err != nil {
-			return err
-		}
-	}
-	if o.from != "" {
-		r, err := report.Read(o.from)
-		if err != nil {
-			return err
-		}
-		return o.publish(r)
+	if err := o.checkPages(); err != nil {
+		return err
 	}
 	if o.out != "" { // fail before the measurement if the directory cannot be made
 		if err := os.MkdirAll(o.out, 0o755); err != nil {
 			return err
 		}
 	}
-	r, err := o.measureAll(ctx)
-	if err != nil {
+	var results map[*study]*report.Report
+	var err error
+	if o.from != "" {
+		results, err = o.load()
+	} else {
+		results, err = o.measureAll(ctx)
+	}
+	if len(results) == 0 || ctx.Err() != nil {
 		return err
 	}
-	if err := o.publish(r); err != nil {
-		return err
-	}
-	if len(r.LeftOut) > 0 {
-		return fmt.Errorf("%d runs were left out", len(r.LeftOut))
-	}
-	return nil
+	return errors.Join(err, o.publish(results)) // A failed run does not invalidate the others.
 }

@@ -2,11 +2,13 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,10 +23,13 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// measureAll runs the rows of every system for the requested number of repetitions. The systems take
-// turns, so that a change on the machine affects all of them alike.
-func (o *options) measureAll(ctx context.Context) (_ *report.Report, err error) {
-	for _, s := range o.study.turns {
+// measureAll builds the programs once and runs every study. It returns the results so far even if it also returns an error.
+func (o *options) measureAll(ctx context.Context) (_ map[*study]*report.Report, err error) {
+	var turns []turn
+	for _, s := range o.studies {
+		turns = append(turns, s.turns...)
+	}
+	for _, s := range turns {
 		if _, err := exec.LookPath(s.needs); s.needs != "" && err != nil {
 			return nil, fmt.Errorf("install %s, or choose others with -systems or -rows", s.needs)
 		}
@@ -42,19 +47,44 @@ func (o *options) measureAll(ctx context.Context) (_ *report.Report, err error) 
 	if err != nil {
 		return nil, err
 	}
+	if err := o.checkPublishable(facts); err != nil {
+		return nil, err
+	}
 	if facts.IsBusy() {
 		fmt.Fprintf(os.Stderr, "the machine is busy (load average %s): measure again when it is quiet\n", facts.Load)
 	}
 	programs := filepath.Join(directory, "programs")
-	if err := o.build(ctx, programs); err != nil {
+	if err := build(ctx, turns, programs); err != nil {
 		return nil, err
 	}
-	r := o.study.report(o.duration, o.repetitions)
+	results := make(map[*study]*report.Report)
+	var failures error
+	for _, s := range o.studies {
+		start := time.Now()
+		r, err := o.measureStudy(ctx, s, facts, programs, filepath.Join(directory, "data"))
+		if err != nil {
+			return results, err
+		}
+		fmt.Fprintf(os.Stderr, "%s took %v\n", s.name, time.Since(start).Round(time.Second))
+		results[s] = r
+		if len(r.LeftOut) > 0 {
+			failures = errors.Join(failures, fmt.Errorf("%s: %d runs were left out", s.name, len(r.LeftOut)))
+		}
+	}
+	return results, failures
+}
+
+// measureStudy runs the rows of every system, and saves the results after each repetition. The systems take turns, so that a change
+// on the machine affects all of them alike.
+func (o *options) measureStudy(ctx context.Context, s *study, facts *machine.Facts, programs, directory string) (*report.Report, error) {
+	repetitions := int(math.Ceil(float64(o.repetitions) * cmp.Or(s.repetitionFactor, 1)))
+	duration := time.Duration(float64(o.duration) * cmp.Or(s.durationFactor, 1))
+	r := s.report(duration)
 	r.Facts = *facts
-	for i := range o.repetitions {
-		for j := range o.study.turns { // rotate which system goes first
-			t := &o.study.turns[(i+j)%len(o.study.turns)]
-			runs, err := o.measure(ctx, t, programs, filepath.Join(directory, "data"))
+	for i := range repetitions {
+		for j := range s.turns { // rotate which system goes first
+			t := &s.turns[(i+j)%len(s.turns)]
+			runs, err := t.measure(ctx, duration, programs, directory)
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
@@ -64,15 +94,19 @@ func (o *options) measureAll(ctx context.Context) (_ *report.Report, err error) 
 			}
 			r.Runs = append(r.Runs, runs...)
 		}
+		r.Repetitions++
+		if err := o.save(s, r); err != nil {
+			return nil, err
+		}
 	}
 	return r, nil
 }
 
 // build builds the programs of the systems that are measured.
-func (o *options) build(ctx context.Context, programs string) error {
+func build(ctx context.Context, turns []turn, programs string) error {
 	fmt.Fprintln(os.Stderr, "building")
 	packages := []string{"github.com/connectraft/connect/example/kv", "github.com/connectraft/connect/example/queue"}
-	for _, t := range o.study.turns {
+	for _, t := range turns {
 		if name := "./systems/" + t.program; !slices.Contains(packages, name) {
 			packages = append(packages, name)
 		}
@@ -100,12 +134,12 @@ const warmUp = 500 * time.Millisecond
 
 // measure runs the rows of a system once, in a directory that is removed afterwards. On an error it
 // returns no runs: the figures of a system whose replicas differ at the end do not count.
-func (o *options) measure(ctx context.Context, t *turn, programs, directory string) (_ []report.Run, err error) {
+func (t *turn) measure(ctx context.Context, duration time.Duration, programs, directory string) (_ []report.Run, err error) {
 	if err := os.Mkdir(directory, 0o755); err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(directory)) }()
-	task := trial.Task{Directory: directory, WarmUp: min(warmUp, o.duration), Duration: o.duration, Fill: t.fill, Rows: t.rows}
+	task := trial.Task{Directory: directory, WarmUp: min(warmUp, duration), Duration: duration, Fill: t.fill, Rows: t.rows}
 	command, err := t.command(ctx, programs, task)
 	if err != nil {
 		return nil, err

@@ -15,7 +15,7 @@ import (
 
 // runPaired compares two commits on the study's rows of Connect, and prints a table.
 func (o *options) runPaired(ctx context.Context) (err error) {
-	turns := slices.DeleteFunc(o.study.turns, func(t turn) bool { return !t.isPairable() })
+	turns := slices.DeleteFunc(o.studies[0].turns, func(t turn) bool { return !t.isPairable() })
 	switch {
 	case len(o.paired) != 2 || slices.Contains(o.paired, ""):
 		return errors.New("-paired: want two commits, such as main,HEAD")
@@ -64,7 +64,7 @@ func (o *options) runPaired(ctx context.Context) (err error) {
 // isPairable reports whether the turn puts a closed-loop load on Connect.
 func (t *turn) isPairable() bool {
 	isConnect := t.program == "connect" || t.program == "connectkv"
-	return isConnect && t.rows[0].Overload == 0
+	return isConnect && t.rows[0].Overload == 0 && !t.rows[0].KillLeader
 }
 
 // measurePair starts a new cluster from each side's directory and runs short slices in the order ABBA, or BAAB if first is 1.

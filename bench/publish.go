@@ -1,36 +1,113 @@
 package main
 
 import (
+	"errors"
 	"fmt"
-	"os"
+	"maps"
 	"path/filepath"
 
+	"github.com/connectraft/connect/bench/machine"
 	"github.com/connectraft/connect/bench/report"
 )
 
+// checkPublishable rejects an update of the pages with figures that no commit reproduces.
+func (o *options) checkPublishable(facts *machine.Facts) error {
+	if len(o.pages) > 0 && !facts.IsCommitted() {
+		return fmt.Errorf("-update: the measured tree (%s) is not a clean commit; commit and measure again, or omit -update", facts.Commit)
+	}
+	return nil
+}
+
+// save writes a study's results as JSON, if there is an output directory.
+func (o *options) save(s *study, r *report.Report) error {
+	if o.out == "" {
+		return nil
+	}
+	return r.Write(filepath.Join(o.out, s.name+".json"))
+}
+
+// load reads saved results. It returns those that it could read even if it also returns an error.
+func (o *options) load() (map[*study]*report.Report, error) {
+	results := make(map[*study]*report.Report)
+	var failures error
+	for _, s := range o.studies {
+		file := o.from
+		if o.all {
+			file = filepath.Join(o.from, s.name+".json")
+		}
+		r, err := report.Read(file)
+		if err != nil {
+			failures = errors.Join(failures, err)
+			continue
+		}
+		if err := o.checkPublishable(&r.Facts); err != nil {
+			return nil, err
+		}
+		results[s] = r
+		failures = errors.Join(failures, o.save(s, r))
+	}
+	return results, failures
+}
+
 // publish prints the tables, or writes them into the pages.
-func (o *options) publish(r *report.Report) error {
+func (o *options) publish(results map[*study]*report.Report) error {
 	if o.out != "" {
-		if err := os.MkdirAll(o.out, 0o755); err != nil {
-			return err
-		}
-		if err := r.Write(filepath.Join(o.out, o.study.name+".json")); err != nil {
-			return err
-		}
-		if err := o.study.draw(r, o.out); err != nil {
-			return err
+		for s, r := range results {
+			if err := s.draw(r, o.out); err != nil {
+				return err
+			}
 		}
 	}
 	if len(o.pages) == 0 {
-		fmt.Print(o.study.show(r, o.out)[o.study.name])
-		return nil
+		sections := o.sections(results, o.out)
+		fmt.Print(sections["environment"])
+		for _, s := range o.studies {
+			fmt.Print("\n", sections[s.name])
+		}
 	}
 	for _, page := range o.pages {
 		pictures, err := filepath.Rel(filepath.Dir(page), o.out)
 		if err != nil {
 			return err
 		}
-		if err := o.study.sections(r, filepath.ToSlash(pictures)).Update(page); err != nil {
+		if err := o.sections(results, filepath.ToSlash(pictures)).Update(page); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sections returns every section that a page may have. Those of other studies are empty, so they stay unchanged.
+//
+// With -all, the section "environment" states the commit, machine and date once. A study from any other run states its own.
+func (o *options) sections(results map[*study]*report.Report, pictures string) report.Sections {
+	all := report.Sections{"environment": "", "figures": "", "headlines": "", "groups": "", "failover": "", "shards": "",
+		"overload": "", "recovery": "", "following": "", "growth": "", "endurance": "", "workers": "", "unread": ""}
+	for _, s := range o.studies {
+		r := results[s]
+		if r == nil {
+			all[s.name] = "This study was not measured.\n"
+			continue
+		}
+		maps.Copy(all, s.show(r, pictures))
+		if o.all && all["environment"] == "" {
+			all["environment"] = r.Environment()
+		}
+		if r.Environment() != all["environment"] {
+			all[s.name] = r.Environment() + "\n" + all[s.name]
+		}
+	}
+	return all
+}
+
+// checkPages fails if a page has no section for the figures, so that this is known before the measurement.
+func (o *options) checkPages() error {
+	empty := make(map[*study]*report.Report)
+	for _, s := range o.studies {
+		empty[s] = new(report.Report)
+	}
+	for _, page := range o.pages {
+		if err := o.sections(empty, "").Check(page); err != nil {
 			return err
 		}
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,10 +11,12 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// study is what one invocation of this program measures.
+// study is a set of measurements that share a section of the documentation.
 type study struct {
 	name  string // of its section, and of the file with its figures
 	turns []turn
+	// repetitionFactor and durationFactor scale -repetitions and -duration for this study. 0 means 1.
+	repetitionFactor, durationFactor float64
 	// show returns the sections for the pages. pictures is the directory of the pictures, relative to
 	// the page.
 	show func(r *report.Report, pictures string) report.Sections
@@ -44,7 +45,7 @@ func (t *turn) title() string {
 func comparison(chosen []system) *study {
 	s := &study{name: "figures", show: func(r *report.Report, pictures string) report.Sections {
 		return report.Sections{
-			"figures":   r.Figures(pictures),
+			"figures":   r.Figures(pictures) + r.Ratios(ratios()) + r.CPUTimes(serving),
 			"headlines": r.Headlines(comparisons(), pictures+"/"+report.HeadlinePicture),
 		}
 	}, draw: func(r *report.Report, directory string) error {
@@ -59,7 +60,7 @@ func comparison(chosen []system) *study {
 // choose keeps the rows whose names match. No match is an error: a study without rows would erase the figures of a page.
 func (s *study) choose(names *regexp.Regexp) error {
 	var known []string
-	for _, row := range s.report(0, 0).Rows {
+	for _, row := range s.report(0).Rows {
 		known = append(known, fmt.Sprintf("%q", row.Name))
 	}
 	for i := range s.turns {
@@ -74,8 +75,8 @@ func (s *study) choose(names *regexp.Regexp) error {
 }
 
 // report returns a report without runs.
-func (s *study) report(duration time.Duration, repetitions int) *report.Report {
-	r := &report.Report{Seconds: duration.Seconds(), Repetitions: repetitions}
+func (s *study) report(duration time.Duration) *report.Report {
+	r := &report.Report{Seconds: duration.Seconds()}
 	for _, t := range s.turns {
 		if !slices.Contains(r.Systems, t.System) {
 			r.Systems = append(r.Systems, t.System)
@@ -87,13 +88,4 @@ func (s *study) report(duration time.Duration, repetitions int) *report.Report {
 		}
 	}
 	return r
-}
-
-// sections returns every section that a page may have. Those of other studies are empty, so they stay
-// unchanged.
-func (s *study) sections(r *report.Report, pictures string) report.Sections {
-	all := report.Sections{"figures": "", "headlines": "", "growth": "", "groups": "", "endurance": "", "overload": "",
-		"following": "", "workers": "", "unread": ""}
-	maps.Copy(all, s.show(r, pictures))
-	return all
 }

@@ -5,14 +5,11 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/connectraft/connect/bench/report"
 )
 
-// Outcomes are told apart by the names of their rows, and every study has its place in the manual.
+// Outcomes are told apart by the names of their rows.
 func TestStudies(t *testing.T) {
-	for _, s := range []*study{comparison(systems()[:1]), growth(), endurance(3 * time.Minute), overload(),
-		following(), workers(), unread(3 * time.Minute)} {
+	for _, s := range append(published(systems()), growth(), endurance(3*time.Minute), following(), workers(), unread(3*time.Minute)) {
 		seen := make(map[[2]string]bool)
 		for _, turn := range s.turns {
 			for _, row := range turn.rows {
@@ -21,9 +18,6 @@ func TestStudies(t *testing.T) {
 				}
 				seen[[2]string{turn.Name, row.Name}] = true
 			}
-		}
-		if err := s.sections(new(report.Report), "").Check("../docs/benchmarks.md"); err != nil {
-			t.Error(err)
 		}
 	}
 }

@@ -17,13 +17,17 @@ const (
 
 func systems() []system {
 	return []system{
-		{System: report.System{Name: "bound", Title: "the least work", Kind: libraries}, program: "bound"},
+		{System: report.System{Name: "bound", Title: "baseline", Kind: libraries}, program: "bound"},
 		{System: report.System{Name: "connect", Title: "Connect", Kind: libraries}, program: "connect"},
 		{System: report.System{Name: "hashicorp", Title: "hashicorp/raft", Kind: libraries}, program: "hashicorp"},
 		{System: report.System{Name: report.Dragonboat, Title: "dragonboat", Kind: libraries}, program: "dragonboat"},
 		{System: report.System{Name: "connect-native", Title: "Connect, Go client", Kind: serving}, program: "connectkv",
 			flags: []string{"-native"}},
 		{System: report.System{Name: "connect-resp", Title: "Connect, Redis protocol", Kind: serving}, program: "connectkv"},
+		{System: report.System{Name: "connect-typed", Title: "Connect, typed", Kind: serving}, program: "connectkv",
+			flags: []string{"-typed=memory"}},
+		{System: report.System{Name: "connect-disk", Title: "Connect, on disk", Kind: serving}, program: "connectkv",
+			flags: []string{"-typed=disk"}},
 		{System: report.System{Name: "etcd", Title: "etcd", Kind: serving}, program: "etcd"},
 		{System: report.System{Name: "redis", Title: "Redis, not replicated", Kind: serving}, program: "redis",
 			needs: "redis-server"},
@@ -33,8 +37,16 @@ func systems() []system {
 // comparisons are the headlines.
 func comparisons() []report.Comparison {
 	return []report.Comparison{
-		{Work: "three servers, 64 clients that write", Row: write64, Connect: "connect-native", Other: "etcd"},
-		{Work: "three servers, 64 clients that read, linearizably", Row: read64, Connect: "connect-native", Other: "etcd"},
-		{Work: "three nodes in a process, 1,024 callers that write", Row: write1024, Connect: "connect", Other: "hashicorp"},
+		{Work: "three servers, 64 writers", Row: write64, Connect: "connect-native", Other: "etcd"},
+		{Work: "three servers, 64 linearizable readers", Row: read64, Connect: "connect-native", Other: "etcd"},
+		{Work: "three nodes in one process, 1,024 writers", Row: write1024, Connect: "connect", Other: "hashicorp"},
+	}
+}
+
+// ratios are the pairs of systems whose throughput is compared in every row.
+func ratios() [][2]string {
+	return [][2]string{
+		{"connect", "bound"}, {"connect", "hashicorp"}, {"connect", "dragonboat"},
+		{"connect-native", "redis"}, {"connect-native", "etcd"}, {"connect-disk", "etcd"},
 	}
 }

@@ -31,6 +31,9 @@ func (f *Facts) IsBusy() bool {
 	return err == nil && load > 0.5*float64(f.Cores)
 }
 
+// IsCommitted reports whether the measured source is exactly that of a known commit.
+func (f *Facts) IsCommitted() bool { return f.Commit != unknown && !strings.HasSuffix(f.Commit, "+") }
+
 // peers are the modules of the other systems, whose versions are reported.
 var peers = []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "go.etcd.io/etcd/server/v3",
 	"github.com/lni/dragonboat/v4"}
@@ -44,7 +47,10 @@ func Look(ctx context.Context, directory string) (*Facts, error) {
 	}
 	f := &Facts{Time: time.Now().UTC().Truncate(time.Second), Processor: processor(), Cores: runtime.NumCPU(),
 		System: run(ctx, "uname", "-sr"), Go: runtime.Version(), Load: load(), Sync: sync, Versions: map[string]string{"redis": unknown}}
-	f.Commit = run(ctx, "git", "describe", "--always", "--dirty=+", "--exclude=*")
+	f.Commit = run(ctx, "git", "describe", "--always", "--exclude=*")
+	if run(ctx, "git", "status", "--porcelain") != "" { // Untracked files count too, because they may be compiled.
+		f.Commit += "+"
+	}
 	for _, module := range peers {
 		f.Versions[module] = run(ctx, "go", "list", "-m", "-f", "{{.Version}}", module)
 	}

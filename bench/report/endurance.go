@@ -9,7 +9,6 @@ import (
 // load. Each row was measured once, in order.
 func (r *Report) Endurance() string {
 	b := new(strings.Builder)
-	b.WriteString(r.circumstances())
 	b.WriteString(r.leftOut())
 	if len(r.Runs) == 0 {
 		return b.String()
@@ -20,7 +19,7 @@ func (r *Report) Endurance() string {
 	}
 	fmt.Fprintf(b, "The slowest of %d rows of %v s had %.0f %% of the throughput of the fastest one.\n\n",
 		len(r.Runs), r.Seconds, 100*slowest/fastest)
-	b.WriteString("|  | writes a second | memory of the three servers | their directories |\n|---|---|---|---|\n")
+	b.WriteString("|  | writes per second | memory of the three servers | their directories |\n|---|---|---|---|\n")
 	for _, run := range r.Runs {
 		f, _ := r.figure(run.System, run.Row)
 		fmt.Fprintf(b, "| %s | %s | %s | %s |\n", run.Row, f.cell(), Bytes(run.Footprint.Memory), Bytes(run.Footprint.Disk))

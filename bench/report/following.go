@@ -11,11 +11,11 @@ import (
 // Following returns the section that shows how soon changes reach subscribers, and what the subscribers cost.
 func (r *Report) Following() string {
 	b := new(strings.Builder)
-	b.WriteString(r.circumstances() + r.leftOut())
-	fmt.Fprintf(b, "Medians of all rounds of %d runs, with phases of %v s. Delays are in milliseconds. The longest delay and the "+
-		"memory are the largest of any round, and the brackets have the smallest and the largest ratio.\n\n", r.Repetitions, r.Seconds)
-	b.WriteString("|  | p50 | p99 | longest | missing | writes a second without subscribers | with | with / without | " +
-		"nodes' memory for a subscriber | client's |\n|---|---|---|---|---|---|---|---|---|---|\n")
+	b.WriteString(r.leftOut())
+	fmt.Fprintf(b, "Medians of all rounds of %s, with phases of %v s. Delays are in milliseconds. The longest delay and the "+
+		"memory are the largest of any round, and the brackets have the smallest and the largest ratio.\n\n", Count(r.Repetitions, "run"), r.Seconds)
+	b.WriteString("|  | p50 | p99 | longest | missing | writes per second without watchers | with | with / without | " +
+		"nodes' memory per watcher | client's |\n|---|---|---|---|---|---|---|---|---|---|\n")
 	for _, row := range r.Rows {
 		r.rowOfFollowing(b, row.Name)
 	}
@@ -57,7 +57,7 @@ func (r *Report) rowOfFollowing(b *strings.Builder, row string) {
 // Workers returns the section that shows how soon a waiting worker has a job.
 func (r *Report) Workers() string {
 	b := new(strings.Builder)
-	b.WriteString(r.circumstances() + r.leftOut())
+	b.WriteString(r.leftOut())
 	fmt.Fprintf(b, "Milliseconds, the median of %d runs of %v s.\n\n", r.Repetitions, r.Seconds)
 	b.WriteString("| worker | jobs of all runs | told, p50 | p99 | claimed, p50 | p99 |\n|---|---|---|---|---|---|\n")
 	for _, row := range r.Rows {
@@ -86,7 +86,7 @@ func (r *Report) Workers() string {
 // Unread returns the section that shows the memory while subscribers never read. A long run shows about a dozen of its rows.
 func (r *Report) Unread() string {
 	b := new(strings.Builder)
-	b.WriteString(r.circumstances() + r.leftOut())
+	b.WriteString(r.leftOut())
 	b.WriteString("|  | memory of each node | of the client | subscribers | connections opened so far |\n|---|---|---|---|---|\n")
 	step := max(1, len(r.Runs)/12)
 	for i, run := range r.Runs {
@@ -117,6 +117,9 @@ func (r *Run) Details() string {
 	if u := r.Unread; u != nil {
 		return fmt.Sprintf("; nodes %s, client %s, %d subscribers, %d connections opened", mebibytes(u.NodeBytes...),
 			mebibytes(u.ClientBytes), u.Subscribers, u.Opened)
+	}
+	if r.FailoverSeconds > 0 {
+		return fmt.Sprintf("; %.2f s without writes", r.FailoverSeconds)
 	}
 	if r.CPUMicroseconds > 0 {
 		return fmt.Sprintf(" %8.2f µs CPU/op, %.2f cores", r.CPUMicroseconds, r.Cores)

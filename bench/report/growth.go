@@ -26,11 +26,18 @@ const (
 // for each dimension.
 func (r *Report) Growth() string {
 	b := new(strings.Builder)
-	b.WriteString(r.circumstances())
 	b.WriteString(r.medians() + r.leftOut())
 	for _, dimension := range []string{Clients, Values, Keys} {
 		r.tableOfGrowth(b, dimension)
 	}
+	r.tableOfRecoveries(b)
+	return b.String()
+}
+
+// Recovery returns the section that shows only the restart times.
+func (r *Report) Recovery() string {
+	b := new(strings.Builder)
+	fmt.Fprintf(b, "The median of %s.\n%s", Count(r.Repetitions, "restart"), r.leftOut())
 	r.tableOfRecoveries(b)
 	return b.String()
 }
@@ -45,14 +52,14 @@ func (r *Report) rowsOf(dimension string) (rows []trial.Row) {
 	return rows
 }
 
-// tableOfGrowth compares each row with the best row before it: in bytes a second for the size of values,
-// otherwise in writes a second.
+// tableOfGrowth compares each row with the best row before it: in bytes per second for the size of values,
+// otherwise in writes per second.
 func (r *Report) tableOfGrowth(b *strings.Builder, dimension string) {
 	rows := r.rowsOf(dimension)
 	if len(rows) == 0 {
 		return
 	}
-	fmt.Fprintf(b, "\n| %s | writes a second | bytes a second | of the best so far | of the least work |\n"+
+	fmt.Fprintf(b, "\n| %s | writes per second | bytes per second | of the best so far | of the baseline |\n"+
 		"|---|---|---|---|---|\n", dimension)
 	var best float64
 	for _, row := range rows {

@@ -12,7 +12,7 @@ type Comparison struct{ Work, Row, Connect, Other string }
 func (r *Report) Headlines(comparisons []Comparison, picture string) string {
 	b := new(strings.Builder)
 	f := &r.Facts
-	b.WriteString("| requests a second | Connect | | |\n|---|---|---|---|\n")
+	b.WriteString("| requests per second | Connect | | |\n|---|---|---|---|\n")
 	for _, c := range comparisons {
 		ours, measured := r.figure(c.Connect, c.Row)
 		theirs, compared := r.figure(c.Other, c.Row)
@@ -22,8 +22,8 @@ func (r *Report) Headlines(comparisons []Comparison, picture string) string {
 		fmt.Fprintf(b, "| %s | %s | %s: %s | × %.1f |\n", c.Work, thousands(ours.perSecond), r.title(c.Other),
 			thousands(theirs.perSecond), ours.perSecond/theirs.perSecond)
 	}
-	fmt.Fprintf(b, "\n![requests a second](%s)\n\n", picture)
-	fmt.Fprintf(b, "%s, %d cores, one disk for all replicas (a sync takes %.2f ms), %s.\n", f.Processor, f.Cores, f.Sync.P50,
+	fmt.Fprintf(b, "\n![requests per second](%s)\n\n", picture)
+	fmt.Fprintf(b, "%s, %d cores, one disk for all replicas (an fsync takes %.2f ms), %s.\n", f.Processor, f.Cores, f.Sync.P50,
 		f.Time.Format("January 2006"))
 	return b.String()
 }

@@ -7,44 +7,80 @@ import (
 	"strings"
 )
 
-// Figures returns the full section: the machine, and a table and a picture for each kind of system.
+// Figures returns the versions of the other systems, and a table and a picture for each kind of system.
 // pictures is the directory of the pictures, relative to the page; "" = no pictures.
 func (r *Report) Figures(pictures string) string {
 	b := new(strings.Builder)
 	f := &r.Facts
-	b.WriteString(r.circumstances())
 	fmt.Fprintf(b, "hashicorp/raft %s with raft-wal %s, etcd %s, Redis %s.\n\n", f.Versions["github.com/hashicorp/raft"],
 		f.Versions["github.com/hashicorp/raft-wal"], f.Versions["go.etcd.io/etcd/server/v3"], f.Versions["redis"])
-	fmt.Fprintf(b, "Requests a second, and in brackets the latencies that 50 %% and 99 %% of them did not exceed, in "+
-		"milliseconds: the median of %d runs of %v s. Single runs differ from it by up to %.0f %%.\n", r.Repetitions, r.Seconds,
-		100*r.spread())
-	b.WriteString(r.leftOut())
+	b.WriteString(r.medians() + r.leftOut())
 	for _, kind := range r.kinds() {
 		systems := r.of(kind)
-		fmt.Fprintf(b, "\n**%s**\n\n|  |", capital(kind))
-		for _, s := range systems {
-			fmt.Fprintf(b, " %s |", s.Title)
-		}
-		b.WriteString("\n|---|" + strings.Repeat("---|", len(systems)) + "\n")
-		for _, row := range r.Rows {
-			fmt.Fprintf(b, "| %s |", row.Name)
-			for _, s := range systems {
-				fmt.Fprintf(b, " %s |", r.cell(s.Name, row.Name))
-			}
-			b.WriteString("\n")
-		}
+		r.table(b, capital(kind), titles(systems), func(column int, row string) string { return r.cell(systems[column].Name, row) })
 		if pictures != "" {
-			fmt.Fprintf(b, "\n![%s, requests a second](%s/%s)\n", capital(kind), pictures, pictureName(kind))
+			fmt.Fprintf(b, "\n![%s, requests per second](%s/%s)\n", capital(kind), pictures, pictureName(kind))
 		}
 	}
 	return b.String()
 }
 
-// circumstances is a paragraph about the machine.
-func (r *Report) circumstances() string {
+// Ratios returns a table of the throughput of each pair's first system divided by that of the second.
+func (r *Report) Ratios(pairs [][2]string) string {
+	var columns []string
+	for _, pair := range pairs {
+		columns = append(columns, r.title(pair[0])+" / "+r.title(pair[1]))
+	}
+	b := new(strings.Builder)
+	r.table(b, "Throughput ratios", columns, func(column int, row string) string {
+		first, _ := r.figure(pairs[column][0], row)
+		second, _ := r.figure(pairs[column][1], row)
+		return first.against(second)
+	})
+	return b.String()
+}
+
+// CPUTimes returns a table of the CPU time per request of the systems of a kind, or "" if there are none.
+func (r *Report) CPUTimes(kind string) string {
+	systems := r.of(kind)
+	if len(systems) == 0 {
+		return ""
+	}
+	b := new(strings.Builder)
+	r.table(b, "CPU time per request in µs, summed over the servers", titles(systems), func(column int, row string) string {
+		times := r.values(systems[column].Name, row, func(run Run) float64 { return run.CPUMicroseconds })
+		if len(times) == 0 || slices.Contains(times, 0) {
+			return "–"
+		}
+		return digits(median(times))
+	})
+	return b.String()
+}
+
+// table writes a table with a line for each row of the report.
+func (r *Report) table(b *strings.Builder, caption string, columns []string, cell func(column int, row string) string) {
+	fmt.Fprintf(b, "\n**%s**\n\n|  | %s |\n|---|%s\n", caption, strings.Join(columns, " | "), strings.Repeat("---|", len(columns)))
+	for _, row := range r.Rows {
+		fmt.Fprintf(b, "| %s |", row.Name)
+		for column := range columns {
+			fmt.Fprintf(b, " %s |", cell(column, row.Name))
+		}
+		b.WriteString("\n")
+	}
+}
+
+func titles(systems []System) (titles []string) {
+	for _, s := range systems {
+		titles = append(titles, s.Title)
+	}
+	return titles
+}
+
+// Environment returns a paragraph with the date, commit and machine of the run.
+func (r *Report) Environment() string {
 	f := &r.Facts
-	return fmt.Sprintf("%s<!-- commit %s -->. %s, %d cores, %s, %s. The disk takes %.2f ms to sync 4 KiB (p99 %.2f ms). "+
-		"Load average before: %s.\n\n", f.Time.Format("2 January 2006, 15:04 UTC"), f.Commit, f.Processor, f.Cores, f.System,
+	return fmt.Sprintf("%s, commit `%s`. %s, %d cores, %s, %s. The disk takes %.2f ms to fsync 4 KiB (p99 %.2f ms). "+
+		"Load average before: %s.\n", f.Time.Format("2 January 2006, 15:04 UTC"), f.Commit, f.Processor, f.Cores, f.System,
 		f.Go, f.Sync.P50, f.Sync.P99, f.Load)
 }
 

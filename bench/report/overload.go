@@ -8,13 +8,12 @@ import (
 // Overload is the section that shows what becomes of the requests when there are more than the system can take.
 func (r *Report) Overload() string {
 	b := new(strings.Builder)
-	b.WriteString(r.circumstances())
 	b.WriteString(r.medians() + r.leftOut())
 	if len(r.Runs) == 0 {
 		return b.String()
 	}
-	b.WriteString("\n| bound | peak | offered | accepted | refused | accepted / peak | p99 / p99 at the peak | " +
-		"p99 of a refusal |\n|---|---|---|---|---|---|---|---|\n")
+	b.WriteString("\n| limit | peak | offered | accepted | rejected | accepted / peak | p99 / p99 at the peak | " +
+		"p99 of a rejection |\n|---|---|---|---|---|---|---|---|\n")
 	for _, row := range r.Rows {
 		r.rowOfOverload(b, row.Name)
 	}

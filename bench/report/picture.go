@@ -85,6 +85,6 @@ func (r *Report) picture(kind string, wanted func(row string) bool) string {
 		}
 	}
 	return fmt.Sprintf("<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 %d %d\" width=\"%d\" height=\"%d\" role=\"img\">\n"+
-		"<title>%s, requests a second</title>\n%s%s</svg>\n", pictureWidth, y+4, pictureWidth, y+4,
+		"<title>%s, requests per second</title>\n%s%s</svg>\n", pictureWidth, y+4, pictureWidth, y+4,
 		html.EscapeString(capital(kind)), style, body)
 }

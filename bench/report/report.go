@@ -18,7 +18,7 @@ type System struct {
 	Kind  string `json:"kind"` // systems of one kind are compared
 }
 
-// Report holds all results of one invocation.
+// Report holds all results of one study.
 type Report struct {
 	Facts       machine.Facts `json:"facts"`
 	Seconds     float64       `json:"seconds"` // duration of one run of a row
@@ -83,6 +83,16 @@ func (r *Report) figure(system, row string) (figure, bool) {
 		return figure{}, false
 	}
 	return figure{median(rates), median(p50), median(p99)}, true
+}
+
+// values returns one value of each of a system's runs of a row.
+func (r *Report) values(system, row string, value func(Run) float64) (values []float64) {
+	for _, run := range r.Runs {
+		if run.System == system && run.Row == row {
+			values = append(values, value(run))
+		}
+	}
+	return values
 }
 
 func median(values []float64) float64 {

@@ -42,9 +42,10 @@ func TestFigures(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := r.Figures("pictures")
+	text := r.Environment() + r.Figures("pictures") + r.Ratios([][2]string{{"connect", "x"}})
 	for _, want := range []string{
-		"<!-- commit c0ffee -->. Abacus, 2 cores",
+		"commit `c0ffee`. Abacus, 2 cores",
+		"|  | Connect / X |\n|---|---|\n| write | 3.00 |\n| read & write | – |\n",
 		"by up to 229 %",
 		"|  | Connect | X |\n|---|---|---|\n",
 		"| write | 30,000 (0.46 / 12) | 10,000 (1.3 / 12) |\n",
@@ -66,6 +67,16 @@ func TestMixedRow(t *testing.T) {
 			All: load.Latencies{Count: 100, P50: 1.1, P99: 15}}}}}}
 	if text := r.Figures(""); !strings.Contains(text, "| mixed | 100 (1.1 / 15) |") {
 		t.Errorf("the figures are\n%s", text)
+	}
+}
+
+func TestFailover(t *testing.T) {
+	r := measured()
+	for i, seconds := range []float64{1.1, 2.5, 1.2} {
+		r.Runs[i].FailoverSeconds = seconds
+	}
+	if text := r.Failover(); !strings.Contains(text, "| Connect | 3 | 1.20 s | 2.50 s |\n") {
+		t.Errorf("the section is\n%s", text)
 	}
 }
 

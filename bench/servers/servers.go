@@ -47,6 +47,16 @@ func (g *Group) Processes() (ids []int) {
 	return ids
 }
 
+// Kill sends SIGKILL to the server that was started at the given index and waits for it. It returns the time of the signal.
+func (g *Group) Kill(index int) (time.Time, error) {
+	killed := time.Now()
+	if err := g.running[index].Process.Kill(); err != nil {
+		return killed, err
+	}
+	_ = g.running[index].Wait() // The error only reports the signal.
+	return killed, nil
+}
+
 // Close ends the servers and waits for them.
 func (g *Group) Close() error {
 	const patience = 5 * time.Second

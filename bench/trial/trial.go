@@ -35,6 +35,8 @@ type Row struct {
 	// Overload is the multiple of the row's measured rate that a [Refuser] is offered afterwards; 0 =
 	// overload is not measured.
 	Overload float64 `json:"overload,omitempty"`
+	// KillLeader measures a failover after the load. Only the last row of a task may set it.
+	KillLeader bool `json:"kill_leader,omitzero"`
 	load.Plan
 }
 
@@ -63,6 +65,8 @@ type Outcome struct {
 	Following *Following   `json:"following,omitempty"`
 	Jobs      *Jobs        `json:"jobs,omitempty"`
 	Unread    *Unread      `json:"unread,omitempty"`
+	// FailoverSeconds is the time from killing the leader until a write succeeded.
+	FailoverSeconds float64 `json:"failover_seconds,omitzero"`
 }
 
 // Recovery is how long a node took to restart from its log, in seconds.
@@ -124,6 +128,11 @@ func (t *Task) run(ctx context.Context, open func(context.Context, string) (Syst
 				return err
 			}
 			written += outcome.Overload.Writes.Count
+		}
+		if row.KillLeader {
+			if outcome.FailoverSeconds, err = failover(ctx, row, system); err != nil {
+				return err
+			}
 		}
 		if err := json.NewEncoder(out).Encode(outcome); err != nil {
 			return err

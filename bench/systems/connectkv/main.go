@@ -1,4 +1,5 @@
-// Connectkv is three servers of example/kv, the key-value store that comes with Connect.
+// Connectkv is three servers of example/kv, the key-value store that comes with Connect, or of an equivalent typed service.
+// The program also runs as the nodes of the typed services.
 package main
 
 import (
@@ -8,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,15 +19,25 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/operate/load"
 	"github.com/connectraft/connect/internal/operate/load/caller"
+	"github.com/connectraft/connect/server"
 )
 
 var (
 	isNative = flag.Bool("native", false,
 		"call them with the Go client; else over the protocol of Redis, with a connection for each client")
-	_ = flag.Bool("snapshots", true, "deprecated: the servers always use the default snapshot settings")
+	typed = flag.String("typed", "", "call a typed service with the Go client instead; its state is in memory or on disk")
+	_     = flag.Bool("snapshots", true, "deprecated: the servers always use the default snapshot settings")
 )
 
-func main() { trial.Main(open) }
+func main() {
+	if len(os.Args) > 2 && os.Args[1] == "serve" {
+		service := typedServices()[os.Args[2]]
+		os.Args = slices.Delete(os.Args, 1, 3)
+		server.Main(service)
+		return
+	}
+	trial.Main(open)
+}
 
 const header = `[cluster]
 id = "bench"
@@ -35,10 +47,13 @@ type cluster struct {
 	servers *servers.Group
 	members []member
 	dial    load.Dial
-	client  *client.Client // nil without -native
+	client  *client.Client // nil with the Redis protocol
 }
 
 func open(ctx context.Context, directory string) (trial.System, error) {
+	if _, ok := typedServices()[*typed]; !ok && *typed != "" {
+		return nil, fmt.Errorf("-typed %s: want memory or disk", *typed)
+	}
 	addresses, err := servers.Addresses(9)
 	if err != nil {
 		return nil, err
@@ -68,39 +83,65 @@ func (c *cluster) start(ctx context.Context, directory, config string) error {
 	}
 	for _, m := range c.members {
 		id := strconv.Itoa(m.id)
-		program := filepath.Join(filepath.Dir(self), "kv")
-		if err := c.servers.Start(id, program, "-config", file, "-id", id, "-data", id); err != nil {
+		program, args := filepath.Join(filepath.Dir(self), "kv"), []string{"-config", file, "-id", id, "-data", id}
+		if *typed != "" {
+			program, args = self, append([]string{"serve", *typed}, args...)
+		}
+		if err := c.servers.Start(id, program, args...); err != nil {
 			return err
 		}
 	}
 	return trial.Await(ctx, "no leader serves", c.connect)
 }
 
-// connect finds the leader, which the clients call first.
-func (c *cluster) connect(ctx context.Context) error {
-	var addresses []string
-	for _, m := range c.members {
+// findLeader moves the leader to the front of the members. It fails unless all of them serve.
+func (c *cluster) findLeader(ctx context.Context) error {
+	leader := -1
+	for i, m := range c.members {
 		group, err := m.group(ctx)
 		if err != nil {
 			return err
 		}
 		if group.Role == "leader" {
-			addresses = []string{m.client}
+			leader = i
 		}
 	}
-	if addresses == nil {
+	if leader < 0 {
 		return errors.New("no member leads")
 	}
-	if !*isNative {
-		c.dial = (&caller.Redis{Addresses: addresses, Timeout: time.Minute, Commands: caller.SetAndGet()}).Dial
+	c.members[0], c.members[leader] = c.members[leader], c.members[0]
+	return nil
+}
+
+// connect prepares the clients, which call the leader first.
+func (c *cluster) connect(ctx context.Context) (err error) {
+	if err := c.findLeader(ctx); err != nil {
+		return err
+	}
+	addresses := []string{c.members[0].client, c.members[1].client, c.members[2].client}
+	if !*isNative && *typed == "" {
+		c.dial = (&caller.Redis{Addresses: addresses[:1], Timeout: time.Minute, Commands: caller.SetAndGet()}).Dial
 		return nil
 	}
-	var err error
-	c.client, err = client.Open(client.Options{Addresses: addresses})
-	if err == nil {
+	if c.client, err = client.Open(client.Options{Addresses: addresses}); err != nil {
+		return err
+	}
+	if *typed != "" {
+		c.dial = dialTyped(c.client)
+	} else {
 		c.dial = caller.Native(c.client.Group(1), caller.SetAndGet())
 	}
-	return err
+	return nil
+}
+
+// KillLeader implements [trial.Killable].
+func (c *cluster) KillLeader(ctx context.Context) (time.Time, error) {
+	if err := c.findLeader(ctx); err != nil {
+		return time.Time{}, err
+	}
+	leader := c.members[0]
+	c.members = c.members[1:]
+	return c.servers.Kill(leader.id - 1)
 }
 
 var _ trial.Servers = (*cluster)(nil)
@@ -125,7 +166,7 @@ func (c *cluster) Check(ctx context.Context, _ uint64) error {
 				first = group.Applied
 			}
 			if group.Applied != first || group.Differs != "" {
-				return fmt.Errorf("member 1 has applied %d, and member %d %d %s", first, m.id, group.Applied, group.Differs)
+				return fmt.Errorf("member %d has applied %d, and member %d %d %s", c.members[0].id, first, m.id, group.Applied, group.Differs)
 			}
 		}
 		return nil

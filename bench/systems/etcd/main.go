@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -92,6 +93,21 @@ func (c *cluster) connect(ctx context.Context) error {
 	return err
 }
 
+// KillLeader implements [trial.Killable].
+func (c *cluster) KillLeader(ctx context.Context) (time.Time, error) {
+	status, err := c.client.Status(ctx, c.leader)
+	if err != nil {
+		return time.Time{}, err
+	}
+	if status.Leader != status.Header.MemberId {
+		return time.Time{}, errors.New("the leader changed during the load")
+	}
+	c.client.SetEndpoints(slices.Clone(c.urls)...)
+	leader := slices.Index(c.urls, c.leader)
+	c.urls = slices.Delete(c.urls, leader, leader+1)
+	return c.servers.Kill(leader)
+}
+
 func dial(url string) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: []string{url}, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
 }
@@ -118,6 +134,9 @@ func (c *cluster) Dial(context.Context, int) (load.Conn, error) {
 		return err
 	}}, nil
 }
+
+// Processes returns the IDs of the servers.
+func (c *cluster) Processes() []int { return c.servers.Processes() }
 
 // Check waits until all members have the same hash of their keys, at a revision that counts every write.
 func (c *cluster) Check(ctx context.Context, written uint64) error {

@@ -39,7 +39,7 @@ func (s setup) run(ctx context.Context, tables string, measure func(*cluster, co
 		return err
 	}
 	c := &cluster{setup: s}
-	if c.dir, err = os.MkdirTemp("", "connect-shards"); err != nil {
+	if c.dir, err = os.MkdirTemp(*directory, "connect-shards"); err != nil {
 		return err
 	}
 	group := servers.New(c.dir)

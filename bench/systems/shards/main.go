@@ -14,17 +14,20 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/bench/trial"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
 
 var (
-	shards   = flag.Int("shards", 24, "number of shards")
-	callers  = flag.Int("callers", 2048, "number of concurrent writes")
-	quota    = flag.Float64("quota", 0.1, "CPU quota of each node, in cores")
-	rounds   = flag.Int("rounds", 5, "number of throughput runs of each setup")
-	duration = flag.Duration("duration", 8*time.Second, "measured time of a run, after a warm-up of half that time")
-	values   = flag.Int("values", 400_000, "number of 1 KiB values for the storage measurement; 0 skips it")
+	nodes     = flag.Int("nodes", 0, "measure only a cluster of this size, for the task that the bench program passes")
+	directory = flag.String("dir", os.TempDir(), "an absolute path on the disk that is measured")
+	shards    = flag.Int("shards", 24, "number of shards")
+	callers   = flag.Int("callers", 2048, "number of concurrent writes")
+	quota     = flag.Float64("quota", 0.1, "CPU quota of each node, in cores")
+	rounds    = flag.Int("rounds", 5, "number of throughput runs of each setup")
+	duration  = flag.Duration("duration", 8*time.Second, "measured time of a run, after a warm-up of half that time")
+	values    = flag.Int("values", 400_000, "number of 1 KiB values for the storage measurement; 0 skips it")
 )
 
 // saturation is the share of its quota that the busiest node must use. In other runs, something else limits the throughput.
@@ -58,6 +61,10 @@ func main() {
 		return
 	}
 	flag.Parse()
+	if *nodes > 0 {
+		trial.Program(runTask)
+		return
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	setups := [3]setup{{3, 0}, {3, *shards}, {6, *shards}}
