@@ -34,9 +34,10 @@ benchmarks() {
 	packages=$(bench_packages) || return 1
 	# shellcheck disable=SC2086
 	go test -C bench $packages || return 1
-	(cd bench && go run . -systems bound,connect,hashicorp,connect-native -repetitions 1 -duration 100ms) || return 1
+	(cd bench && go run . -systems bound,connect,hashicorp,connect-native,connect-typed,connect-disk -repetitions 1 -duration 100ms) || return 1
 	(cd bench && go run . -growth -rows '^(4 clients|100,000 commands)$' -repetitions 1 -duration 100ms) || return 1
 	(cd bench && go run . -paired .,. -groups -rows '^24 groups$' -repetitions 2 -duration 200ms) || return 1
+	(cd bench && go run . -failover -systems connect-native -repetitions 1 -duration 1s) || return 1
 	(cd bench && go run . -overload -repetitions 1 -duration 100ms) || return 1
 	(cd bench && go run . -follow -repetitions 1 -duration 100ms) || return 1
 	(cd bench && go run . -workers -repetitions 1 -duration 100ms) || return 1

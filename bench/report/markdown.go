@@ -12,8 +12,9 @@ import (
 func (r *Report) Figures(pictures string) string {
 	b := new(strings.Builder)
 	f := &r.Facts
-	fmt.Fprintf(b, "hashicorp/raft %s with raft-wal %s, etcd %s, Redis %s.\n\n", f.Versions["github.com/hashicorp/raft"],
-		f.Versions["github.com/hashicorp/raft-wal"], f.Versions["go.etcd.io/etcd/server/v3"], f.Versions["redis"])
+	fmt.Fprintf(b, "hashicorp/raft %s with raft-wal %s, dragonboat %s, etcd %s, Redis %s.\n\n", f.Versions["github.com/hashicorp/raft"],
+		f.Versions["github.com/hashicorp/raft-wal"], f.Versions["github.com/lni/dragonboat/v4"],
+		f.Versions["go.etcd.io/etcd/server/v3"], f.Versions["redis"])
 	b.WriteString(r.medians() + r.leftOut())
 	for _, kind := range r.kinds() {
 		systems := r.of(kind)
