@@ -104,10 +104,7 @@ func (g *Group) withDeadline(ctx context.Context) (context.Context, context.Canc
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
 	}
-	if ctx == context.Background() { // any other context may carry values
-		return g.client.deadlines.Context(), func() {}
-	}
-	return context.WithTimeout(ctx, g.client.options.Timeout)
+	return g.client.deadlines.Derive(ctx)
 }
 
 // attempt sends a request once, or waits for the reply to one that was sent. done is false if the request should be

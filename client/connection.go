@@ -15,6 +15,8 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/deadline"
+	"github.com/connectraft/connect/internal/system/rawio"
 )
 
 // connection is one TCP connection with a goroutine that reads and one that writes. Requests collect in a buffer while
@@ -167,12 +169,18 @@ var errLate = errors.New("late")
 // wait returns the reply to a request, or errLate if late is closed first. After errLate, wait can be called again.
 func (f flight) wait(ctx context.Context, late <-chan struct{}) (wire.Frame, error) {
 	c, reply := f.conn, wire.Frame{}
+	canceled, expired := deadline.Channels(ctx)
+	hasReply := false
 	select {
-	case reply = <-f.reply:
+	case reply, hasReply = <-f.reply:
 	case <-late:
 		return wire.Frame{}, errLate
-	case <-ctx.Done():
+	case <-canceled:
+	case <-expired:
+	}
+	if !hasReply {
 		if c.abandon(f.id) {
+			<-ctx.Done() // sets the cause
 			return wire.Frame{}, fmt.Errorf("%s: %w", c.socket.RemoteAddr(), context.Cause(ctx))
 		}
 		reply = <-f.reply // the reader is delivering it
@@ -276,6 +284,7 @@ func (c *connection) kickWriter() { signal(c.kick) }
 const outBytesKeep = 1 << 20
 
 func (c *connection) write() {
+	tryWrite := rawio.TryWriter(c.socket)
 	for {
 		select {
 		case <-c.kick:
@@ -294,11 +303,8 @@ func (c *connection) write() {
 		if len(out) == 0 {
 			continue
 		}
-		err := c.socket.SetWriteDeadline(time.Now().Add(c.options.Timeout))
-		if err == nil {
-			_, err = c.socket.Write(out)
-		}
-		if err != nil {
+		written := tryWrite(out)
+		if err := c.writeBlocking(out[written:]); err != nil {
 			// The node may have sent replies, or a reason, before it closed the connection. The reader gets a moment to
 			// read them, and then fails the connection.
 			if c.stopSending(err) || errors.Is(err, os.ErrDeadlineExceeded) ||
@@ -313,6 +319,18 @@ func (c *connection) write() {
 			c.mu.Unlock()
 		}
 	}
+}
+
+// writeBlocking writes b within Options.Timeout.
+func (c *connection) writeBlocking(b []byte) error {
+	if len(b) == 0 {
+		return nil
+	}
+	if err := c.socket.SetWriteDeadline(time.Now().Add(c.options.Timeout)); err != nil {
+		return err
+	}
+	_, err := c.socket.Write(b)
+	return err
 }
 
 // Kinds of replies that no node sends.
@@ -359,7 +377,7 @@ func (c *connection) readReply(in *bufio.Reader) (wire.Frame, error) {
 
 // read hands replies to their callers and subscribers, and drops the replies to abandoned requests.
 func (c *connection) read() {
-	in := bufio.NewReaderSize(activityReader{c}, 64<<10)
+	in := bufio.NewReaderSize(activityReader{c, rawio.Reader(c.socket)}, 64<<10)
 	var shards uint16
 	for {
 		f, err := c.readReply(in)

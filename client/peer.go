@@ -90,13 +90,17 @@ var canceledContext = func() context.Context {
 // send queues a request for the node as soon as the window has room for it. An error matches errNotSent. t, unless nil,
 // is told of the reply when it arrives.
 func (p *peer) send(ctx context.Context, request wire.Frame, t *ticket) (flight, error) {
-	if ctx.Err() != nil { // the select below would choose at random if the window has room
+	if ctx.Err() != nil {
 		return flight{}, fmt.Errorf("%w to %s: %w", errNotSent, p.address, context.Cause(ctx))
 	}
 	select {
 	case p.window <- struct{}{}:
-	case <-ctx.Done():
-		return flight{}, fmt.Errorf("%w to %s: %w", errNotSent, p.address, context.Cause(ctx))
+	default: // ctx.Done may start a timer, so it is called only if the window is full
+		select {
+		case p.window <- struct{}{}:
+		case <-ctx.Done():
+			return flight{}, fmt.Errorf("%w to %s: %w", errNotSent, p.address, context.Cause(ctx))
+		}
 	}
 	conn, err := p.connect(ctx)
 	if err != nil {

@@ -68,10 +68,13 @@ func (c *connection) checkSilence() {
 }
 
 // activityReader reads from the socket and sets heard when bytes arrive.
-type activityReader struct{ *connection }
+type activityReader struct {
+	*connection
+	in io.Reader
+}
 
 func (l activityReader) Read(b []byte) (int, error) {
-	n, err := l.socket.Read(b)
+	n, err := l.in.Read(b)
 	if n > 0 && !l.heard.Load() {
 		l.heard.Store(true)
 	}

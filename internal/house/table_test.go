@@ -8,7 +8,7 @@ type edge struct{ from, to, reason string }
 // against it.
 //
 // At the bottom, without a line of their own, are the packages that import nothing of the module:
-// internal/operate/admin, server/internal/balance, internal/system/children, internal/raft/clocks, internal/operate/load, internal/system/logqueue,
+// internal/operate/admin, server/internal/balance, internal/system/rawio, internal/system/children, internal/raft/clocks, internal/operate/load, internal/system/logqueue,
 // internal/system/deadline, internal/operate/page, internal/test/porttest, internal/test/memnet, internal/test/disktest, internal/system/codec, internal/system/positions,
 // internal/system/input, internal/system/dial, internal/system/escape, internal/protocol/resp, internal/stop, internal/vfs and internal/test/waittest.
 func edges() []edge {
@@ -295,6 +295,8 @@ func edges() []edge {
 		{"server/internal/frames", "server/internal/guard", "clients log in"},
 		{"server/internal/frames", "server/internal/metrics", "refusals are counted by port"},
 		{"server/internal/frames", "server/internal/socket", "large frames and slow readers are bounded"},
+		{"server/internal/frames", "internal/system/rawio", "socket I/O bypasses the scheduler"},
+		{"server/internal/socket", "internal/system/rawio", "socket I/O bypasses the scheduler"},
 
 		{"server/internal/httpapi", "internal/protocol/wire", "the status of a failure chooses that of HTTP"},
 		{"server/internal/httpapi", "internal/security/access", "writes need another role than reads"},
@@ -463,6 +465,7 @@ func edges() []edge {
 		{"internal/test/nettest", "internal/test/memnet", "a test on the virtual clock has a network in memory"},
 		{"internal/test/nettest", "internal/test/porttest", "any other test has ports of loopback"},
 		{"client", "internal/system/deadline", "a request needs no timer of its own"},
+		{"client", "internal/system/rawio", "socket I/O bypasses the scheduler"},
 		{"cmd/connect", "internal/operate/admin", "the admin listener and the command line meet in its JSON"},
 		{"cmd/connect", "internal/security/access", "the command line changes the file of users"},
 

@@ -52,6 +52,9 @@ func (s *Shared) Context() context.Context {
 
 // EndsWithin reports whether ctx ends within d. For a shared context it uses the lower bound of the timeout.
 func EndsWithin(ctx context.Context, d time.Duration) bool {
+	if l, ok := ctx.(*lazy); ok {
+		ctx = l.timeout
+	}
 	if s, ok := ctx.(*shared); ok {
 		return s.least <= d
 	}

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/rawio"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/clientport"
@@ -125,7 +126,7 @@ func newConnection(b *backend.Backend, client clientport.Client) *connection {
 		queues:  make(map[queueKey]chan *pendingCall),
 		replies: make(chan outgoing, repliesMax),
 	}
-	c.in = bufio.NewReader(io.MultiReader(bytes.NewReader(client.In.Unread()), drainingReader{c}))
+	c.in = bufio.NewReader(io.MultiReader(bytes.NewReader(client.In.Unread()), drainingReader{c, rawio.Reader(c.conn)}))
 	c.readBudget.init()
 	c.mayProxy.Store(true)
 	return c
@@ -427,13 +428,14 @@ func (c *connection) reply(call pendingCall, result node.Result, err error) wire
 // further replies so that their senders do not block.
 type writer struct {
 	*connection
-	out    []byte // frames that are not written yet
-	failed bool
+	out      []byte // frames that are not written yet
+	failed   bool
+	tryWrite func([]byte) int
 }
 
 // writeReplies runs the writer until c.replies is closed.
 func (c *connection) writeReplies() {
-	w := writer{connection: c}
+	w := writer{connection: c, tryWrite: rawio.TryWriter(c.conn)}
 	for f := range c.replies {
 		w.sendReplies(f)
 		if s := c.watches.Load(); s != nil {
@@ -479,7 +481,11 @@ func (w *writer) write(b []byte) {
 	if len(b) == 0 || w.failed {
 		return
 	}
-	if err := socket.Write(w.conn, b, w.backend.Config.Limits.RequestTimeout); err != nil {
+	written := w.tryWrite(b)
+	if written == len(b) {
+		return
+	}
+	if err := socket.Write(w.conn, b[written:], w.backend.Config.Limits.RequestTimeout); err != nil {
 		w.failed = true
 		_ = w.conn.Close()
 	}

@@ -3,10 +3,13 @@ package socket
 import (
 	"bytes"
 	"errors"
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/rawio"
 )
 
 const (
@@ -24,9 +27,10 @@ const (
 // One Read and one Write may run at a time.
 type Duplex struct {
 	net.Conn
-	free        *atomic.Int64 // bytes of the budget
-	writeAtOnce func([]byte) int
-	sendErr     error // of the Send that has failed
+	free     *atomic.Int64 // bytes of the budget
+	in       io.Reader     // reads from Conn
+	tryWrite func([]byte) int
+	sendErr  error // of the Send that has failed
 
 	patience  time.Duration // a write that takes longer is stuck; 0 = nothing is read ahead
 	stuck     *time.Timer   // runs readAhead; nil while patience is 0
@@ -43,7 +47,7 @@ type Duplex struct {
 
 // NewDuplex wraps conn. The caller calls Release after the last Read, and closes conn.
 func NewDuplex(conn net.Conn, free *atomic.Int64) *Duplex {
-	d := &Duplex{Conn: conn, free: free, writeAtOnce: writerAtOnce(conn)}
+	d := &Duplex{Conn: conn, free: free, in: rawio.Reader(conn), tryWrite: rawio.TryWriter(conn)}
 	d.readEnded.L = &d.mu
 	return d
 }
@@ -74,7 +78,7 @@ func (d *Duplex) Send(b []byte, period time.Duration) error {
 	if d.sendErr != nil {
 		return d.sendErr
 	}
-	if b = b[d.writeAtOnce(b):]; len(b) > 0 {
+	if b = b[d.tryWrite(b):]; len(b) > 0 {
 		d.sendErr = Write(d, b, period)
 	}
 	return d.sendErr
@@ -115,7 +119,7 @@ func (d *Duplex) Read(b []byte) (int, error) {
 func (d *Duplex) readConn(b []byte) (int, error) {
 	d.isReading = true
 	d.mu.Unlock()
-	n, err := d.Conn.Read(b)
+	n, err := d.in.Read(b)
 	d.mu.Lock()
 	d.isReading = false
 	d.readEnded.Broadcast()
