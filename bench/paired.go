@@ -42,7 +42,7 @@ func (o *options) runPaired(ctx context.Context) (err error) {
 		}
 	}
 
-	table := fmt.Sprintf("A is %s and B is %s. Each row has %d pairs of new clusters.\n\n%s", o.paired[0], o.paired[1],
+	table := fmt.Sprintf("A is `%s` and B is `%s`. Each row has %d pairs of new clusters.\n\n%s", o.paired[0], o.paired[1],
 		o.repetitions, report.PairedHeader)
 	defer func() { fmt.Print(table) }() // The finished rows remain valid after an error.
 	for _, t := range turns {
@@ -50,7 +50,11 @@ func (o *options) runPaired(ctx context.Context) (err error) {
 			single := &turn{system: t.system, fill: t.fill, rows: []trial.Row{row}}
 			pairs := make([]report.Pair, o.repetitions)
 			for i := range pairs {
-				if pairs[i], err = o.measurePair(ctx, single, sides, i%2); err != nil {
+				pairs[i], err = o.measurePair(ctx, single, sides, i%2)
+				if ctx.Err() != nil {
+					return ctx.Err()
+				}
+				if err != nil {
 					return fmt.Errorf("%s: %w", single.title(), err)
 				}
 				fmt.Fprintf(os.Stderr, "%s: A %v; B %v\n", single.title(), pairs[i][0], pairs[i][1])

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/connectraft/connect/internal/system/children"
@@ -57,14 +56,12 @@ func (g *Group) Kill(index int) (time.Time, error) {
 	return killed, nil
 }
 
-// Close ends the servers and waits for them.
+// Close kills the servers and waits for them. Their data is discarded, and a graceful shutdown can take seconds once the quorum
+// is lost.
 func (g *Group) Close() error {
-	const patience = 5 * time.Second
 	for _, command := range g.running {
-		_ = command.Process.Signal(syscall.SIGTERM) // it may have ended
-		timer := time.AfterFunc(patience, func() { _ = command.Process.Kill() })
-		_ = command.Wait() // the exit status does not affect the measurement
-		timer.Stop()
+		_ = command.Process.Kill() // it may have ended
+		_ = command.Wait()         // the exit status does not affect the measurement
 	}
 	g.starter.Close()
 	return nil

@@ -22,3 +22,20 @@ func Await(ctx context.Context, what string, ready func(ctx context.Context) err
 		}
 	}
 }
+
+// settle waits until a new system has finished its background writes, such as the preallocation of log files. They would
+// otherwise slow down the first row. written returns the number of bytes written so far.
+func settle(ctx context.Context, written func() int64) error {
+	const (
+		window    = 300 * time.Millisecond
+		idleBytes = 256 << 10 // An idle system may still write some metadata in a window.
+	)
+	return Await(ctx, "the idle system keeps writing", func(context.Context) error {
+		before := written()
+		time.Sleep(window)
+		if bytes := written() - before; bytes >= idleBytes {
+			return fmt.Errorf("%d bytes in %v", bytes, window)
+		}
+		return nil
+	})
+}

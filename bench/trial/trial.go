@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/connectraft/connect/bench/machine"
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
@@ -106,6 +107,11 @@ func (t *Task) run(ctx context.Context, open func(context.Context, string) (Syst
 		return err
 	}
 	defer func() { err = errors.Join(err, system.Close()) }()
+	if !t.Rows[0].KillLeader { // The time of a failover depends on timeouts, not on the disk.
+		if err := settle(ctx, func() int64 { return machine.Written(processes(system)) }); err != nil {
+			return err
+		}
+	}
 	if t.Sliced {
 		return t.runSlices(ctx, system, os.Stdin, out)
 	}

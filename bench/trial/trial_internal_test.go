@@ -135,3 +135,14 @@ func TestFill(t *testing.T) {
 		}
 	})
 }
+
+func TestSettleWaitsForBackgroundWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const busy = 5 * time.Second
+		start := time.Now()
+		err := settle(t.Context(), func() int64 { return min(time.Since(start), busy).Milliseconds() << 20 })
+		if took := time.Since(start); err != nil || took < busy || took > busy+time.Second {
+			t.Errorf("settle returned %v after %v, want nil soon after %v", err, took, busy)
+		}
+	})
+}

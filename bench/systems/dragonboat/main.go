@@ -25,6 +25,13 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
+// The defaults come from single runs of 1.5 s with 256 writers on two cores. Tune them again on a larger machine.
+//
+//	groups  writes/s with the defaults  alternatives
+//	1       61,000                      tan 60,000; tan with 4 MiB buffers 65,000; 4 MiB buffers 50,000
+//	24      24,000                      2 workers of each kind 23,000; 16 of each 7,700; tan 9,300; tan with 16 step workers 6,700
+//	100     10,300                      2 step workers 9,500; 4 apply workers 8,900; 4 MiB buffers 8,900
+//	1,000   1,800                       a heartbeat every 3 ticks 850
 var (
 	groups         = flag.Int("groups", 1, "how many groups share the keys")
 	store          = flag.String("store", "pebble", "the log store: pebble or tan")
