@@ -11,7 +11,7 @@
 //
 // With -paired it compares two commits of Connect. More repetitions narrow the confidence intervals.
 //
-//	go run . -paired main,HEAD -systems connect-resp -rows '^write, 64' -repetitions 12 -duration 2s
+//	go run . -paired main,HEAD -systems connect-resp -rows '^write, 64' -repetitions 30 -duration 2s
 package main
 
 import (
