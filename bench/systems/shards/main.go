@@ -33,7 +33,7 @@ var (
 // saturation is the share of its quota that the busiest node must use. In other runs, something else limits the throughput.
 const saturation = 0.9
 
-// smallSegments is for the storage measurement. By default each node preallocates about 256 MiB of WAL, however little it stores.
+// smallSegments shrinks the WAL. By default each node preallocates about 256 MiB of WAL, however little it stores.
 const smallSegments = "[log]\nsegment = \"4MiB\"\n"
 
 type state struct {

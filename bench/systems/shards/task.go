@@ -15,13 +15,17 @@ import (
 // runTask measures the throughput of one setup for the bench program.
 func runTask(ctx context.Context, t *trial.Task, out io.Writer) error {
 	*duration, *directory = t.Duration, t.Directory
-	return setup{*nodes, *shards}.run(ctx, "", func(c *cluster, ctx context.Context) error {
+	// With default segments, a new node would spend its quota on preallocating the WAL.
+	return setup{*nodes, *shards}.run(ctx, smallSegments, func(c *cluster, ctx context.Context) error {
 		if err := c.limitCPU(); err != nil {
 			return fmt.Errorf("set the CPU quota: %w", err)
 		}
 		rate, cores, err := c.measureWrites(ctx)
 		if err != nil {
 			return err
+		}
+		if rate == 0 {
+			return errors.New("no write completed; use a longer -duration")
 		}
 		if slices.Max(cores) < *quota*saturation {
 			return errors.New("no node used its CPU quota")
