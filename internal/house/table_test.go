@@ -365,6 +365,7 @@ func edges() []edge {
 		{"internal/raft/divergence", "internal/raft/apply", "the innermost state machine provides the digest"},
 		{"internal/raft/divergence", "internal/raft/drive", "the driver publishes the membership and the applied index"},
 		{"internal/raft/divergence", "internal/raft/replicaid", "reports name members"},
+		{"internal/raft/divergence", "internal/system/codec", "response checksums have a binary encoding"},
 		{"internal/raft/divergence", "internal/typed", "error texts are excluded from checksums"},
 		{"internal/raft/divergence", "internal/value", "members compare the digests of their states"},
 		{"internal/raft/divergence", "statemachine", "the state machine is wrapped to checksum its responses"},

@@ -33,6 +33,9 @@ type Checksums struct {
 	// Responses and States are in log order.
 	Responses []responseSum `json:"answers,omitempty"`
 	States    []stateSum    `json:"states,omitempty"`
+	// Packed replaces Responses in transit, and AcceptsPacked is set if the sender can decode it; see packed.go.
+	Packed        []byte `json:"packed,omitempty"`
+	AcceptsPacked bool   `json:"accepts_packed,omitempty"`
 	// Timers reports for each declared statemachine.Timer whether it has pending timers.
 	Timers map[string]bool `json:"timers,omitempty"`
 }

@@ -53,11 +53,13 @@ type Detector struct {
 	Wake     chan struct{}
 	commands uint64 // checksum of the command declarations
 	build    uint64 // see executable.ID
+	// acceptsPacked has, for each peer, the last run in which it set Checksums.AcceptsPacked. Only Run uses it.
+	acceptsPacked map[uint64]uint64
 }
 
 // NewDetector returns a Detector for a service with the given command declarations.
 func NewDetector(commands map[string]string) *Detector {
-	d := &Detector{Wake: make(chan struct{}, 1), build: executable.ID()}
+	d := &Detector{Wake: make(chan struct{}, 1), build: executable.ID(), acceptsPacked: map[uint64]uint64{}}
 	for _, name := range slices.Sorted(maps.Keys(commands)) {
 		d.commands = value.Mix(d.commands, value.BytesSum([]byte(name+" "+commands[name])))
 	}
@@ -127,7 +129,7 @@ func (g *Group) compareWith(ctx context.Context, peers []uint64) (responses int)
 	}
 	for _, peer := range peers {
 		before := g.comparisonWith(peer)
-		other, err := g.host.Exchange(peer, before.comparedUpTo, own)
+		other, err := g.exchange(peer, before, own)
 		switch {
 		case err == nil && other != nil:
 			g.record(peer, before.pair, own, other)
@@ -144,12 +146,18 @@ func (g *Group) Serve(ctx context.Context, peer, after uint64, other *Checksums)
 	if other == nil {
 		return nil, drive.ErrFrame
 	}
+	if err := other.unpack(); err != nil {
+		return nil, err
+	}
 	before := g.comparisonWith(peer)
 	own, err := g.checksums(ctx, after, other)
 	if err != nil {
 		return nil, err
 	}
 	g.record(peer, before.pair, own, other)
+	if other.AcceptsPacked {
+		return own.packed(), nil
+	}
 	return own, nil
 }
 
@@ -187,7 +195,7 @@ func (g *Group) collect(after uint64, other *Checksums) *Checksums {
 		g.program = value.Mix(g.detector.commands, value.Form(stateTypeOf(m)))
 	}
 	own := &Checksums{Program: g.program, Build: g.detector.build, Applied: applied, Since: m.unchangedSince(applied),
-		Responses: slices.Clone(m.responsesAfter(after)), States: slices.Clone(m.states), Timers: m.pendingTimers()}
+		Responses: slices.Clone(m.responsesAfter(after)), States: slices.Clone(m.states), Timers: m.pendingTimers(), AcceptsPacked: true}
 	if other == nil || own.hasSameCommands(other) {
 		own.States = append(own.States, m.stateAt(applied))
 	}

@@ -1,0 +1,61 @@
+package divergence
+
+import (
+	"encoding/binary"
+
+	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/system/codec"
+)
+
+// An exchange carries hundreds of response checksums, which are expensive to decode as JSON objects. If the receiver has set
+// Checksums.AcceptsPacked, they are sent in Checksums.Packed instead, each as
+//
+//	uvarint First - previous First │ uvarint Last - First │ uvarint Nth << 1 | Replayed │ u32 Sum, little endian
+
+// packed returns a copy of c with Responses encoded in Packed.
+func (c Checksums) packed() *Checksums {
+	var previous uint64
+	for _, r := range c.Responses {
+		nth := uint64(r.Nth) << 1
+		if r.Replayed {
+			nth |= 1
+		}
+		c.Packed = binary.AppendUvarint(c.Packed, r.First-previous)
+		c.Packed = binary.AppendUvarint(c.Packed, r.Last-r.First)
+		c.Packed = binary.AppendUvarint(c.Packed, nth)
+		c.Packed = binary.LittleEndian.AppendUint32(c.Packed, r.Sum)
+		previous = r.First
+	}
+	c.Responses = nil
+	return &c
+}
+
+// unpack decodes Packed into Responses.
+func (c *Checksums) unpack() error {
+	var first uint64
+	for in := codec.NewReader(c.Packed); !in.Done(); {
+		first += in.Uvarint()
+		last, nth, sum := first+in.Uvarint(), in.Uvarint(), in.U32()
+		if in.Failed() {
+			return drive.ErrFrame
+		}
+		c.Responses = append(c.Responses, responseSum{First: first, Last: last, Nth: uint32(nth >> 1), Sum: sum, Replayed: nth&1 != 0})
+	}
+	c.Packed = nil
+	return nil
+}
+
+// exchange calls Host.Exchange. It packs the request if the peer has accepted that format since its last restart.
+func (g *Group) exchange(peer uint64, before comparison, own *Checksums) (*Checksums, error) {
+	if run, ok := g.detector.acceptsPacked[peer]; ok && run == before.pair.run {
+		own = own.packed()
+	}
+	other, err := g.host.Exchange(peer, before.comparedUpTo, own)
+	if err != nil || other == nil {
+		return nil, err
+	}
+	if other.AcceptsPacked {
+		g.detector.acceptsPacked[peer] = before.pair.run
+	}
+	return other, other.unpack()
+}
