@@ -34,6 +34,8 @@ type Call struct {
 // more. An abandoned or discarded call is never reused.
 type pooledCall struct {
 	drive.Call
+	// session is the storage for Call.Session.
+	session drive.SessionCall
 	// uses counts the calls of Wait and Discard.
 	uses  atomic.Uint32
 	group *Group
@@ -173,12 +175,8 @@ func (c *pooledCall) takeOutcome(ctx context.Context) (Result, error) {
 		err = public(c.Err)
 	}
 	c.recordDelivered()
-	n.signals.Put(c.done)
-	c.done = nil
-	if c.Session == nil { // a session call is part of a larger allocation: see newSessionCall
-		c.Call, c.group = drive.Call{}, nil
-		n.calls.Put(c)
-	}
+	c.Call, c.session, c.group = drive.Call{}, drive.SessionCall{}, nil
+	n.calls.Put(c)
 	return result, err
 }
 
@@ -255,31 +253,19 @@ func (c Call) Discard() {
 }
 
 func newCall(g *Group, payload []byte) *pooledCall {
-	done, _ := g.node.signals.Get().(chan struct{})
-	if done == nil {
-		done = make(chan struct{}, 1)
-	}
 	c, _ := g.node.calls.Get().(*pooledCall)
 	if c == nil {
-		c = new(pooledCall)
+		c = &pooledCall{node: g.node, done: make(chan struct{}, 1)}
 	}
-	c.init(g, payload, done)
+	c.Group, c.Payload, c.Waiter, c.group = g.drive.Group, payload, c, g
 	return c
 }
 
-func (c *pooledCall) init(g *Group, payload []byte, done chan struct{}) {
-	c.Group, c.Payload, c.Waiter = g.drive.Group, payload, c
-	c.group, c.node, c.done = g, g.node, done
-}
-
 func newSessionCall(g *Group, command []byte, session drive.SessionCall) *pooledCall {
-	c := &struct {
-		pooledCall
-		session drive.SessionCall
-	}{session: session}
-	c.init(g, command, make(chan struct{}, 1))
+	c := newCall(g, command)
+	c.session = session
 	c.Retry, c.Session = true, &c.session
-	return &c.pooledCall
+	return c
 }
 
 // newSystemCall creates a call for an internal command, which bypasses the state machine. Such commands are always safe to

@@ -42,8 +42,9 @@ type Node struct {
 	stages
 	budgets
 	peerState
-	callPools
 	lifecycle
+	// calls recycles finished calls.
+	calls sync.Pool
 }
 
 // stages are the goroutines that a command passes through.
@@ -71,12 +72,6 @@ type peerState struct {
 	rejections rejections
 	// peerCommands records which commands each peer supports.
 	peerCommands *peerCommands
-}
-
-// callPools recycles finished calls and their done channels.
-type callPools struct {
-	signals sync.Pool
-	calls   sync.Pool
 }
 
 // lifecycle coordinates the startup, shutdown and failure of a node.

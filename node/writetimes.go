@@ -220,11 +220,7 @@ type responseTimer struct {
 // sampleLatency chooses the commands whose answer is timed.
 func (c *pooledCall) sampleLatency() {
 	c.timer.commands++
-	count := uint64(c.timer.commands)
-	if s := c.Session; s != nil { // calls of a session are not reused, so commands is always 1
-		count = s.ID + s.Sequence
-	}
-	c.timer.isTimed = count%answerSample == 1 && c.node.observation.Observer != nil
+	c.timer.isTimed = c.timer.commands%answerSample == 1 && c.node.observation.Observer != nil
 }
 
 // recordWaitStart notes that the caller begins to wait, which may be after the end of the call.
