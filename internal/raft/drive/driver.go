@@ -43,6 +43,8 @@ type Driver struct {
 	awakePosition int
 	// isBlocked and needsFlush are true while the group is in Loop.blocked and Loop.unflushed, respectively.
 	isBlocked, needsFlush bool
+	// isInNextRound is true while the group is in rounds.next.
+	isInNextRound bool
 
 	// idleTicks counts the ticks since the last activity.
 	idleTicks int
@@ -173,6 +175,7 @@ func (d *Driver) handleAcks(in *Input) {
 // processReady dispatches Readys until the core has no more, or the log writer's queue is full.
 func (d *Driver) processReady() {
 	d.core.SetBusy(d.loop.busy)
+	d.core.HoldCommands(d.loop.busy && !d.loop.rounds.starting)
 	for d.core.HasReady() && d.Failure() == nil {
 		if !d.loop.hasCapacity() {
 			d.waitForCapacity()
@@ -184,6 +187,9 @@ func (d *Driver) processReady() {
 		rd := d.core.Ready(timestamp, now.Elapsed)
 		d.recordTimestamp(rd.Append, timestamp, now)
 		d.dispatch(&rd, now)
+	}
+	if d.core.HasHeldCommands() {
+		d.loop.joinNextRound(d)
 	}
 	if d.core.HasDeferredMessages() {
 		d.loop.scheduleFlush(d)

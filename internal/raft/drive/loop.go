@@ -19,10 +19,11 @@ type Loop struct {
 	awake []*Driver
 	// blocked lists the groups that are waiting for capacity in the log writer's queue.
 	blocked []*Driver
-	// unflushed lists the groups whose cores have deferred messages.
+	// unflushed lists the groups whose cores have deferred messages or held commands.
 	unflushed []*Driver
 	// busy is true if at least Options.BusyGroups groups had deferred messages at the last Flush.
-	busy bool
+	busy   bool
+	rounds rounds
 	// quiesceBatches holds the quiesce and wake frames that Finish sends.
 	quiesceBatches []quiesceBatch
 	scratch        replica.Scratch
@@ -58,8 +59,8 @@ func (l *Loop) Tick() {
 	}
 }
 
-// Finish completes a loop iteration. It resumes blocked groups if the log writer's queue has capacity, and notifies peers of the
-// groups that have quiesced or woken.
+// Finish completes a loop iteration. It resumes blocked groups if the log writer's queue has capacity, starts the next round of
+// proposals if it is due, and notifies peers of the groups that have quiesced or woken.
 func (l *Loop) Finish() {
 	if len(l.blocked) > 0 && l.hasCapacity() {
 		blocked := l.blocked
@@ -68,6 +69,7 @@ func (l *Loop) Finish() {
 			d.resume()
 		}
 	}
+	l.advanceRound()
 	l.sendQuiesceBatches()
 }
 
@@ -125,7 +127,7 @@ const commitDelay = 5 * time.Millisecond
 // needed for a quorum, so that several entries share one message.
 const busyDelay = 4 * commitDelay
 
-// scheduleFlush schedules a Flush for a group whose core has deferred messages.
+// scheduleFlush schedules a Flush for a group whose core has deferred messages or held commands.
 func (l *Loop) scheduleFlush(d *Driver) {
 	if d.needsFlush {
 		return
@@ -141,10 +143,11 @@ func (l *Loop) scheduleFlush(d *Driver) {
 	}
 }
 
-// Flush sends all deferred messages, regardless of how long they have been deferred.
+// Flush sends all deferred messages, regardless of how long they have been deferred. It also ends the current round of
+// proposals.
 func (l *Loop) Flush() {
 	holding := l.unflushed
-	l.unflushed = nil
+	l.unflushed, l.rounds.current = nil, nil
 	l.busy = len(holding) >= l.node.BusyGroups // a leader that writes always has a deferred commit index
 	for _, d := range holding {
 		d.needsFlush = false

@@ -73,7 +73,7 @@ func (r *Replica) awaitsAppended() bool {
 // awaitsApplied reports whether acknowledging applied entries (other than membership changes) could unblock work:
 // queued commands, a pending membership change, more committed entries, or leaving a joint configuration.
 func (r *Replica) awaitsApplied() bool {
-	isBatching := len(r.queue) > 0 && r.isPaced()
+	isBatching := (len(r.queue) > 0 || r.busy.on) && r.IsPaced() // on a busy node, other groups may be waiting
 	hasApplyBacklog := r.acks.applying > applyingMax || min(r.commit, r.acks.stable) > r.acks.queuedForApply.index
 	mustLeaveJoint := r.role == raft.StateLeader && isJoint(r.members.state)
 	return r.uncommittedFull || r.delayed || isBatching || r.members.waiting != nil || hasApplyBacklog || mustLeaveJoint

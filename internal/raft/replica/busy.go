@@ -16,15 +16,24 @@ import (
 type busy struct {
 	on         bool
 	responders responders
+	holds      bool // see HoldCommands
 }
 
 const (
-	collectedEntries = 8        // for one member
+	collectedEntries = 32       // for one member
 	collectedBytes   = 64 << 10 // of entries for one member
 )
 
 // SetBusy tells the replica whether many groups write at once on this node.
 func (r *Replica) SetBusy(on bool) { r.busy.on = on }
+
+// HoldCommands keeps a leader's commands queued while hold is true, so that the caller can make several groups propose together.
+func (r *Replica) HoldCommands(hold bool) { r.busy.holds = hold }
+
+// HasHeldCommands reports whether HoldCommands is keeping commands queued.
+func (r *Replica) HasHeldCommands() bool {
+	return r.busy.holds && r.role == raft.StateLeader && len(r.queue) > 0
+}
 
 // step passes a peer's message to raft. On a busy leader, a peer whose acknowledgement commits something becomes a
 // responder, and a ReadIndex flushes the delayed entries, because the peer needs them to answer its read.

@@ -56,13 +56,13 @@ func TestBusyLeaderCollectsEntriesForOthers(t *testing.T) {
 		t.Errorf("node %d has applied %v after %d messages with entries, want %v after 1", other, c.applied[other], full,
 			want)
 	}
-	for i := range 7 {
+	for i := range 31 {
 		if to, _ := c.sent(fmt.Sprint(i)); len(to) != 1 {
-			t.Fatalf("entry %d of 8 goes to %v, want one", i+1, to)
+			t.Fatalf("entry %d of 32 goes to %v, want one", i+1, to)
 		}
 	}
 	if to, _ := c.sent("7"); len(to) != 2 {
-		t.Errorf("the 8th entry goes to %v, want both", to)
+		t.Errorf("the 32nd entry goes to %v, want both", to)
 	}
 
 	c.sent("8")

@@ -57,5 +57,5 @@ func (p *pace) waits(applied uint64) bool {
 	return p.awaitedIndex > applied && p.applyLatency <= 2*p.appendLatency
 }
 
-// isPaced reports whether the leader's next entry waits for an acknowledgement of applied entries.
-func (r *Replica) isPaced() bool { return r.pace.waits(r.members.applied.index) }
+// IsPaced reports whether the leader's next entry waits for an acknowledgement of applied entries.
+func (r *Replica) IsPaced() bool { return r.pace.waits(r.members.applied.index) }

@@ -152,6 +152,7 @@ func (r *Replica) routeReads(mono int64, out *Ready) {
 	}
 	leased := ReadRound{Index: r.leased(mono)}
 	var recent ReadRound
+	waiting := r.reads.arrived[:0]
 	for _, read := range r.reads.arrived {
 		freshness := read.Freshness()
 		if index, ok := r.reads.recent(freshness.MaxAge, mono); ok {
@@ -160,10 +161,10 @@ func (r *Replica) routeReads(mono int64, out *Ready) {
 		} else if freshness.Leased && leased.Index != 0 {
 			leased.Reads = append(leased.Reads, read)
 		} else {
-			r.reads.waiting = append(r.reads.waiting, read)
+			waiting = append(waiting, read)
 		}
 	}
-	r.reads.arrived = nil
+	r.reads.waiting, r.reads.arrived = extend(r.reads.waiting, waiting), nil
 	for _, round := range []ReadRound{leased, recent} {
 		if len(round.Reads) > 0 {
 			out.Reads = append(out.Reads, round)

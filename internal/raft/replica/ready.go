@@ -88,13 +88,7 @@ type Proposal interface {
 
 // Propose queues commands and takes ownership of the slice. The next Ready packs them into entries, or returns them
 // to be forwarded.
-func (r *Replica) Propose(proposals []Proposal) {
-	if len(r.queue) == 0 {
-		r.queue = proposals
-		return
-	}
-	r.queue = append(r.queue, proposals...)
-}
+func (r *Replica) Propose(proposals []Proposal) { r.queue = extend(r.queue, proposals) }
 
 // HasReady reports whether Ready has work to return.
 func (r *Replica) HasReady() bool {
@@ -152,6 +146,7 @@ func (r *Replica) Ready(timestamp, elapsed int64) Ready {
 //   - The next command must wait, because of Config.ReserveMemory or Config.RewriteSystemCommand (delayed).
 //   - Config.AppendsAhead appends are already waiting for an fsync.
 //   - The previous entry is not applied yet, and waiting for it is likely to produce a larger batch (see pace).
+//   - The caller holds the commands (HoldCommands).
 //   - A leadership transfer is in progress.
 //   - A membership change has paused proposals until all earlier entries are applied.
 //
@@ -165,7 +160,7 @@ func (r *Replica) canDrainQueue() bool {
 	if status.RaftState != raft.StateLeader {
 		return status.Lead != raft.None
 	}
-	isThrottled := r.unsyncedAppends >= r.config.AppendsAhead || r.isPaced()
+	isThrottled := r.unsyncedAppends >= r.config.AppendsAhead || r.IsPaced() || r.busy.holds
 	return !isThrottled && status.LeadTransferee == raft.None && !r.members.paused
 }
 
@@ -209,7 +204,7 @@ func (r *Replica) forward(out *Ready) {
 // commands (see Pending) if raft panics.
 func (r *Replica) stepCommands(entries []*pb.Entry, packed []*Batch) error {
 	before := len(r.proposed)
-	r.proposed = append(r.proposed, packed...)
+	r.proposed = extend(r.proposed, packed)
 	err := r.rn.Step(r.proposal(entries))
 	if err != nil {
 		r.proposed = r.proposed[:before]
@@ -332,6 +327,9 @@ func (r *Replica) handleRaftReady(elapsed int64, out *Ready) {
 			if m.GetFrom() != r.config.ID {
 				continue
 			}
+			if r.isRedundantHeartbeat(m) {
+				continue
+			}
 			// Delay messages that a later message is likely to supersede, such as commit index updates.
 			isDeferred := r.tryDefer(m)
 			if isDeferred {
@@ -417,6 +415,7 @@ func (r *Replica) buildAppend(m *pb.Message, rd raft.Ready) *Append {
 		a.Snapshot, a.Sync = m.GetSnapshot(), true
 		r.resetToSnapshot(a.Snapshot.GetMetadata(), a.Entries)
 	}
+	r.omitRepeatedAck(a)
 	for _, m := range a.Responses {
 		r.attachCommittedPosition(m)
 	}
@@ -526,7 +525,7 @@ func (r *Replica) Deferrable() Deferrable {
 	case r.role != raft.StateLeader:
 	case r.unsyncedAppends >= r.config.AppendsAhead:
 		w.Commands = ForIO
-	case r.isPaced():
+	case r.IsPaced():
 		w.Commands = ForApply
 	}
 	switch {

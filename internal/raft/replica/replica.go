@@ -113,13 +113,14 @@ type Replica struct {
 	// failTruncated.
 	truncatedTicks int
 
-	members  members
-	transfer transfer
-	reads    reads
-	deferred deferred
-	busy     busy
-	pace     pace
-	acks     acks
+	members   members
+	transfer  transfer
+	reads     reads
+	deferred  deferred
+	busy      busy
+	pace      pace
+	acks      acks
+	redundant redundant
 
 	// stepped counts the messages received since the last Ready.
 	stepped int
@@ -298,8 +299,17 @@ func (r *Replica) Applied(elapsed int64) { r.pace.onApplied(r.members.applied.in
 // ReadsServed notifies the replica that the reads returned in Ready.Reads have been served.
 func (r *Replica) ReadsServed() { r.reads.serving = false }
 
-// Read queues reads. A single ReadIndex request serves all reads that are queued when it is sent.
-func (r *Replica) Read(arrived []Read) { r.reads.arrived = append(r.reads.arrived, arrived...) }
+// Read queues reads and takes ownership of the slice. A single ReadIndex request serves all reads that are queued when it is
+// sent.
+func (r *Replica) Read(arrived []Read) { r.reads.arrived = extend(r.reads.arrived, arrived) }
+
+// extend appends more to list. It takes ownership of more, which avoids a copy if list is empty.
+func extend[T any](list, more []T) []T {
+	if len(list) == 0 {
+		return more
+	}
+	return append(list, more...)
+}
 
 // Unreachable reports that messages to a peer were lost.
 func (r *Replica) Unreachable(peer uint64) {
@@ -326,6 +336,7 @@ func (r *Replica) Tick() { r.tick(!r.empty) }
 func (r *Replica) TickStalled() { r.tick(false) }
 
 func (r *Replica) tick(tickRaft bool) {
+	r.redundant.lastAtPreviousTick, r.redundant.lastAtTick = r.redundant.lastAtTick, r.last
 	r.tickMembers()
 	if tickRaft {
 		r.rn.Tick()

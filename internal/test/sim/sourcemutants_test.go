@@ -201,6 +201,14 @@ var sourceMutants = []sourceMutant{
 			load(8, 0, 20), pace(300, 300))},
 	{"messages that are held back never leave", []mutanttest.Edit{
 		{"internal/raft/replica/deferred.go", "	r.out.Messages = append(r.out.Messages, r.deferred.messages...)\n", ""}}, shape{}},
+	{"busy leader omits all periodic heartbeats", []mutanttest.Edit{
+		{"internal/raft/replica/redundant.go", " && m.GetCommit() > r.redundant.lastAtPreviousTick", ""}},
+		under(faultKill).with(elections(50, 10), busy, fastDisks)},
+	{"busy follower never repeats an acknowledgement", []mutanttest.Edit{
+		{"internal/raft/replica/redundant.go", "a.State != nil && !a.Sync", "true"}},
+		under(faultMove, faultIsolate).with(shortElections, cluster(3, 0, 4), busy, fastDisks, lossy, pace(300, 300))},
+	{"busy loop never starts the next round", []mutanttest.Edit{
+		{"internal/raft/drive/loop.go", "	l.advanceRound()\n", ""}}, under(faultKill).with(busy)},
 	{"more ticks made up than the leader was silent for", []mutanttest.Edit{
 		{"internal/raft/drive/quiesce.go", "d.Node.Peers.Ticks()-d.quiescedAt) - 4 {", "d.Node.Peers.Ticks()-d.quiescedAt) + 8 {"}},
 		under(faultIsolate, faultPartial).with(shortElections, cluster(3, 0, 4), fastDisks, quiet, pace(500, 500))},
