@@ -33,7 +33,7 @@ type eventLoop struct {
 	first bool
 	wake  chan struct{}
 	// flush is the timer of FlushAfter, and flushed is when it last fired.
-	flush   *time.Timer
+	flush   *loopTimer
 	flushed time.Time
 	stop    chan struct{}
 	exited  chan struct{}
@@ -54,7 +54,7 @@ const eventLoopsMax = 4
 
 // busyGroups is the number of concurrently writing groups at which an event loop counts as busy. See
 // drive.Options.BusyGroups.
-const busyGroups = 8
+const busyGroups = 4
 
 // newEventLoops creates one event loop per two CPUs, leaving the rest to the other stages. More loops would produce smaller
 // batches, and therefore more writes for the same work.
@@ -63,8 +63,8 @@ func newEventLoops(n *Node) []*eventLoop {
 	loops := make([]*eventLoop, max(1, min(processors/2, eventLoopsMax)))
 	for i := range loops {
 		l := &eventLoop{node: n, first: i == 0, wake: make(chan struct{}, 1), stop: make(chan struct{}),
-			exited: make(chan struct{}), flush: time.NewTimer(time.Hour)}
-		l.flush.Stop()
+			exited: make(chan struct{})}
+		l.flush = newLoopTimer(l.wake)
 		l.loop = drive.NewLoop(n.drive, cap(n.appendQueue)/len(loops), l)
 		loops[i] = l
 	}
@@ -108,21 +108,16 @@ func (l *eventLoop) schedule(g *Group) {
 // Kick wakes the event loop for another iteration.
 func (l *eventLoop) Kick() { signal(l.wake) }
 
-// run is the event loop. time.Ticker drops missed ticks, so a process pause is not followed by a burst of ticks, which would
-// trigger an election.
+// run is the event loop. Like time.Ticker, it drops missed ticks, so a process pause is not followed by a burst of ticks, which
+// would trigger an election.
 func (l *eventLoop) run() {
 	defer close(l.exited)
-	ticker := time.NewTicker(l.node.options.Tick)
-	defer ticker.Stop()
+	tick, interval, started := newLoopTimer(l.wake), l.node.options.Tick, time.Now()
+	tick.Reset(interval)
+	defer tick.Stop()
 	for {
-		var ticked bool
 		select {
 		case <-l.wake:
-		case <-ticker.C:
-			ticked = true
-		case <-l.flush.C:
-			l.flushed = time.Now()
-			l.loop.Flush()
 		case <-l.stop:
 			return
 		}
@@ -130,7 +125,12 @@ func (l *eventLoop) run() {
 			runtime.Gosched() // lets clients submit their next calls, which then share this iteration
 		}
 		start := time.Now()
-		if ticked {
+		if l.flush.fired.Swap(false) {
+			l.flushed = start
+			l.loop.Flush()
+		}
+		if tick.fired.Swap(false) {
+			tick.Reset(interval - time.Since(started)%interval)
 			if l.first {
 				l.node.checkLog()
 				l.node.drive.OnTick(l.node.logRejectsWrites(), l.node.fsyncDuration())
