@@ -134,7 +134,12 @@ func TestTheReaderOfTheOutputEnds(t *testing.T) {
 	if got := p.do("print", waitMax); got != ":1" {
 		t.Fatalf("a command answers %s", got)
 	}
-	p.signal(syscall.SIGTERM, syscall.SIGTERM) // one from the terminal, one from a parent
+	// One signal comes from the terminal and one from a parent. The process may exit between them. Delaying its shutdown would
+	// not make the order reliable, because a signal that is more than a second late is meant to kill the process.
+	p.signal(syscall.SIGTERM)
+	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		t.Fatal(err)
+	}
 	if code := p.end(waitMax); code != 0 {
 		t.Errorf("exit code %d after SIGTERM, want 0", code)
 	}
