@@ -74,8 +74,12 @@ async function redisSubscribe(host, port, channel) {
 	const { createClient } = require("redis");
 	const db = await createClient({ url: `redis://${host}:${port}` }).on("error", () => {}).connect();
 	await rejects(db.subscribe("news", () => {}), /unknown read/);
+	// The test stops the node once it has seen messages, which would fail a pending command. So the output is held back until
+	// the last command has its response.
+	process.stdout.cork();
 	await db.subscribe(channel, (message) => console.log(message));
 	await db.pUnsubscribe();
+	process.stdout.uncork();
 }
 
 const [client, address, channel] = process.argv.slice(2);
