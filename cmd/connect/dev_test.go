@@ -10,28 +10,37 @@ import (
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/cmd/connect/internal/clusterfile"
+	"github.com/connectraft/connect/internal/test/proctest"
 )
 
 // TestDevRefuses what it cannot run.
 func TestDevRefuses(t *testing.T) {
-	dir := newDevFolder(t, 1, 0).dir
-	if code, _, stderr := runIn(t, dir, "dev", "missing"); code != cli.ExitUsage || !strings.Contains(stderr, "missing") {
+	t.Parallel()
+	f := newDevFolder(t, 1, 0)
+	dir := f.dir
+	connect := func(args ...string) (code int, stderr string) {
+		var output strings.Builder
+		command := f.command(args...)
+		command.Stderr = &output
+		code = proctest.ExitCode(command.Run())
+		return code, output.String()
+	}
+	if code, stderr := connect("dev", "missing"); code != cli.ExitUsage || !strings.Contains(stderr, "missing") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
-	if code, _, stderr := runIn(t, dir, "dev"); code != cli.ExitFailed || !strings.Contains(stderr, "failed to build") {
+	if code, stderr := connect("dev"); code != cli.ExitFailed || !strings.Contains(stderr, "failed to build") {
 		t.Errorf("a directory without a program: exit code %d: %s", code, stderr)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "fails"), []byte("#!/bin/sh\necho first\necho the port is in use\nexit 1\n"),
-		0o755); err != nil {
+	if err := proctest.WriteScript(filepath.Join(dir, "fails"), "echo first\necho the port is in use\nexit 1\n"); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, stderr := runIn(t, dir, "dev", "fails"); code != cli.ExitFailed || !strings.Contains(stderr, ": the port is in use\n") {
+	if code, stderr := connect("dev", "fails"); code != cli.ExitFailed || !strings.Contains(stderr, ": the port is in use\n") {
 		t.Errorf("a program that fails: exit code %d: %s", code, stderr)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "fails"), []byte("#!/bin/sh\nexit 1\n"), 0o755); err != nil {
+	if err := proctest.WriteScript(filepath.Join(dir, "fails"), "exit 1\n"); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, stderr := runIn(t, dir, "dev", "fails"); code != cli.ExitFailed || strings.Contains(stderr, "the port is in use") {
+	if code, stderr := connect("dev", "fails"); code != cli.ExitFailed || strings.Contains(stderr, "the port is in use") {
 		t.Errorf("a program that says nothing: exit code %d, and what the one before has said: %s", code, stderr)
 	}
 }

@@ -45,7 +45,7 @@ func TestReplayIsInterrupted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	program, begun := filepath.Join(dir, "program"), filepath.Join(dir, "begun")
-	if err := os.WriteFile(program, []byte("#!/bin/sh\necho >"+begun+"\nexec tail -f /dev/null\n"), 0o700); err != nil {
+	if err := proctest.WriteScript(program, "echo >"+begun+"\nexec tail -f /dev/null\n"); err != nil {
 		t.Fatal(err)
 	}
 	if err := syscall.Mkfifo(begun, 0o600); err != nil {
