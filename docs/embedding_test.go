@@ -97,6 +97,7 @@ func increment(ctx context.Context, id uint64, dir string, members []node.Member
 }
 
 func TestEmbeddedNodeRecovers(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Max)
 	defer cancel()
 	dir := t.TempDir()

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -42,9 +43,14 @@ var (
 
 // Messages and comments name a page by its path, and a section by its quoted heading followed by "in" and the path.
 func TestWhatTheCodeNamesExists(t *testing.T) {
+	t.Parallel()
 	sections := 0
 	for _, text := range sources(t) {
-		for _, m := range reference.FindAllStringSubmatch(concatenation.ReplaceAllString(text, ""), -1) {
+		text = concatenation.ReplaceAllString(text, "")
+		if !strings.Contains(text, "docs/") { // much faster than the pattern
+			continue
+		}
+		for _, m := range reference.FindAllStringSubmatch(text, -1) {
 			mustExist(t, m[2], m[1])
 			if m[1] != "" {
 				sections++

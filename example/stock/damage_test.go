@@ -8,7 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
 
@@ -163,7 +165,9 @@ func TestSingleNodeRefusesWithoutItsState(t *testing.T) {
 func TestNewMember(t *testing.T) {
 	t.Parallel()
 	o, program := proctest.NewOperator(t, "../../cmd/connect"), proctest.Self(t)
-	c := proctest.New(t, program, 1, smallBudget)
+	// An unused snapshot is deleted after several election timeouts, so a short tick shortens the test.
+	tick := fmt.Sprintf("[raft]\ntick = %q\n", disktest.Tick(40*time.Millisecond))
+	c := proctest.New(t, program, 1, smallBudget+tick)
 	c.StartAll()
 	c.Ready()
 	counted := fill(t, c)

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -82,8 +83,19 @@ func relative(t *testing.T, path string) string {
 	return filepath.ToSlash(path)
 }
 
+// parsed caches the result of sources. Tests must not modify it.
+var parsed struct {
+	sync.Mutex
+	files []source
+}
+
 func sources(t *testing.T) []source {
 	t.Helper()
+	parsed.Lock()
+	defer parsed.Unlock()
+	if parsed.files != nil {
+		return parsed.files
+	}
 	var files []source
 	walk(t, func(path string) {
 		if filepath.Ext(path) != ".go" {
@@ -102,6 +114,7 @@ func sources(t *testing.T) []source {
 	if len(files) == 0 {
 		t.Fatal("no sources found")
 	}
+	parsed.files = files
 	return files
 }
 

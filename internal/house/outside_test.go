@@ -37,7 +37,7 @@ func TestPublicPackagesWorkFromAnotherModule(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out, err := exec.Command("go", "test", "-C", dir, "-vet=off").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "test", "-C", dir, "-vet=off", "-parallel=4").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

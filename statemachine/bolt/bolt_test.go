@@ -12,11 +12,15 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
 	"github.com/connectraft/connect/statemachine/smtest"
 )
+
+// This is not in a TestMain, because smtest skips its child process check in a package that has one.
+func init() { disktest.PreferMemory() }
 
 // The commands of the tests keep lists: a bucket for each, whose items are numbered.
 type item struct{ List, Text string }

@@ -149,6 +149,7 @@ func TestCheckFindsMistakesInHandlers(t *testing.T) {
 }
 
 func TestClusterRunsEvents(t *testing.T) {
+	t.Parallel()
 	bound := bill.Bind(func(context.Context, statemachine.Caller, string, int) (string, error) { return "paid", nil })
 	c := smtest.NewCluster(t, server.Typed(newRentals, rent, rental, endRental, bound, rentals2), 1).Client()
 	for want, d := range map[string]time.Duration{"paid<nil>": 0, "version 2, group 1": time.Hour} {

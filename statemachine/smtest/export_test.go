@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -13,6 +14,7 @@ import (
 const ImpatientVariable = "SMTEST_IMPATIENT"
 
 func init() {
+	disktest.PreferMemory()
 	debug.SetGCPercent(400) // the live heap is small, so the default would collect very often
 	if os.Getenv(ImpatientVariable) != "" {
 		patience = 2 * time.Second

@@ -16,6 +16,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/restore"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
@@ -146,6 +147,7 @@ func serve(t *testing.T, g generation.ID, files ...string) *node.Node {
 		t.Fatal(err)
 	}
 	n, err := node.Open(node.Options{ClusterID: m.Cluster, ID: m.ID, Dir: m.Dir,
+		Tick: disktest.Tick(10 * time.Millisecond), SyncTimeout: time.Minute, SegmentBytes: 2 << 20,
 		Members: []node.Member{{ID: m.ID, Address: "127.0.0.1:0"}}})
 	if err != nil {
 		t.Fatal(err)

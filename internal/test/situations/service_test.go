@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -25,6 +26,7 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv("GOMAXPROCS", "1"); err != nil {
 		panic(err)
 	}
+	disktest.PreferMemory()
 	proctest.Main(m)
 }
 

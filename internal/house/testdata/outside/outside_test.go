@@ -169,6 +169,7 @@ var next = statemachine.Write("next", func(tx *bbolt.Tx, _ statemachine.Meta, _ 
 })
 
 func TestServerAndClient(t *testing.T) {
+	t.Parallel()
 	cfg := config.Default()
 	cfg.Cluster.ID, cfg.Node, cfg.Log.Segment = "outside", config.Node{ID: 1, Data: t.TempDir()}, 2<<20
 	cfg.Members = []config.Member{{ID: 1, Peer: "127.0.0.1:0", Client: "127.0.0.1:0", Admin: "127.0.0.1:0"}}
@@ -196,6 +197,7 @@ func (echo) Snapshot(io.Writer) error     { return nil }
 func (echo) Restore(io.Reader) error      { return nil }
 
 func TestNode(t *testing.T) {
+	t.Parallel()
 	n, err := node.Open(node.Options{ClusterID: "outside", ID: 1, Dir: t.TempDir(), SegmentBytes: 2 << 20,
 		Members: []node.Member{{ID: 1, Address: "127.0.0.1:0"}}})
 	check(t, err)
@@ -208,6 +210,7 @@ func TestNode(t *testing.T) {
 }
 
 func TestSmtest(t *testing.T) {
+	t.Parallel()
 	cluster := smtest.NewCluster(t, server.OnDisk(bolt.Buckets("ids"), next), 1)
 	if id, err := next.Call(t.Context(), cluster.Client(), struct{}{}); id != 1 || err != nil {
 		t.Errorf("next: %d, %v", id, err)
