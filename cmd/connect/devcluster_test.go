@@ -20,6 +20,7 @@ const greeted = "Ctrl-C to stop the cluster"
 // TestDevFollowsEdits makes the mistakes of an afternoon, and keeps its data through all of them.
 func TestDevFollowsEdits(t *testing.T) {
 	t.Parallel()
+	proctest.Long(t)
 	f := newDevFolder(t, 3, 0)
 	source, nodes := f.writeService(), f.members("cluster.toml")
 	edit := func(pairs ...string) { f.write("main.go", strings.NewReplacer(pairs...).Replace(source)) }

@@ -269,6 +269,7 @@ func (s *site) checkShown() {
 // All members lose their disks in turn, with TLS between them. Afterwards every command works as before.
 func TestMembersRejoinWithNewDisks(t *testing.T) {
 	t.Parallel()
+	proctest.Long(t)
 	s := newSite(t, 3, "1s")
 	s.head += s.run("cert", "--dir", filepath.Join(s.dir, "certs")) + "clients = \"off\"\noperators = \"off\"\n"
 	s.write()
