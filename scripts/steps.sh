@@ -67,6 +67,9 @@ fetch_promtool() {
 # limit is only there to end what hangs, be it the tests of one package or a script.
 limit=${limit:-20m}
 
+# By default the race detector maps new shadow memory for each large allocation, which costs page faults. Clearing it is faster.
+export GORACE="clear_shadow_mmap_threshold=$((64 << 20)) ${GORACE:-}"
+
 # slow_under_race has the packages that take minutes under the race detector.
 slow_under_race=(./cmd/connect ./internal/test/shards ./internal/test/situations ./internal/test/torture ./node ./statemachine/smtest)
 
