@@ -130,12 +130,12 @@ func (l *eventLoop) run() {
 			l.loop.Flush()
 		}
 		if tick.fired.Swap(false) {
-			tick.Reset(interval - time.Since(started)%interval)
 			if l.first {
 				l.node.checkLog()
 				l.node.drive.OnTick(l.node.logRejectsWrites(), l.node.fsyncDuration())
 			}
 			l.loop.Tick()
+			tick.Reset(interval - time.Since(started)%interval) // after Tick, so that a pause inside it leaves no tick overdue
 		}
 		runnable := l.takeRunnable()
 		for _, g := range runnable {

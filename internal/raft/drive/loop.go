@@ -21,7 +21,7 @@ type Loop struct {
 	blocked []*Driver
 	// unflushed lists the groups whose cores have deferred messages or held commands.
 	unflushed []*Driver
-	// busy is true if at least Options.BusyGroups groups had deferred messages at the last Flush.
+	// busy is true if at least Options.BusyGroups groups were unflushed at the last Flush.
 	busy   bool
 	rounds rounds
 	// quiesceBatches holds the quiesce and wake frames that Finish sends.
@@ -65,9 +65,11 @@ func (l *Loop) Finish() {
 	if len(l.blocked) > 0 && l.hasCapacity() {
 		blocked := l.blocked
 		l.blocked = nil
+		l.rounds.starting = true // otherwise the followers would take the capacity that the leaders have waited for
 		for _, d := range blocked {
 			d.resume()
 		}
+		l.rounds.starting = false
 	}
 	l.advanceRound()
 	l.sendQuiesceBatches()

@@ -4,10 +4,11 @@ package drive
 // single leader delays its next entry until its previous entry is applied (see pace in package replica). In a busy loop, all
 // leaders wait for all entries of the previous round.
 //
-// Rounds only delay proposals, so they do not affect safety. A round does not wait for a group that is usually slow to commit
-// or apply, and every Flush ends the round. So one group delays the others by at most busyDelay.
+// Rounds only delay proposals, so they do not affect safety. Every Flush ends the round, so it lasts at most busyDelay. A round
+// does not wait for a group that is usually slow, or whose earlier entries are not applied yet. A stalled group therefore delays
+// the others only once.
 type rounds struct {
-	// current lists the groups of the current round, and next the groups that have commands for the next round.
+	// current lists the groups that the current round waits for, and next the groups that have commands for the next round.
 	current, next []*Driver
 	// starting is true while the groups of a new round propose.
 	starting bool
@@ -30,9 +31,16 @@ func (l *Loop) advanceRound() {
 			return
 		}
 	}
-	r.current, r.next, r.starting = r.next, nil, true
-	for _, d := range r.current {
+	groups := r.next
+	r.current, r.next, r.starting = groups[:0], nil, true
+	for _, d := range groups {
 		d.isInNextRound = false
+		if d.core == nil || d.Failure() != nil {
+			continue
+		}
+		if d.core.AppliedUpTo() == d.core.Status().LastIndex {
+			r.current = append(r.current, d)
+		}
 		d.proposeHeld()
 	}
 	r.starting = false
@@ -40,9 +48,6 @@ func (l *Loop) advanceRound() {
 
 // proposeHeld proposes the commands that were held for this round.
 func (d *Driver) proposeHeld() {
-	if d.core == nil || d.Failure() != nil {
-		return
-	}
 	defer d.recover()
 	d.processReady()
 }

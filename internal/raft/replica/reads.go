@@ -164,6 +164,7 @@ func (r *Replica) routeReads(mono int64, out *Ready) {
 			waiting = append(waiting, read)
 		}
 	}
+	clear(r.reads.arrived[len(waiting):])
 	r.reads.waiting, r.reads.arrived = extend(r.reads.waiting, waiting), nil
 	for _, round := range []ReadRound{leased, recent} {
 		if len(round.Reads) > 0 {

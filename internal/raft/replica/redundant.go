@@ -14,6 +14,8 @@ type redundant struct {
 	acked position
 }
 
+func (r *redundant) tick(last uint64) { r.lastAtPreviousTick, r.lastAtTick = r.lastAtTick, last }
+
 // isRedundantHeartbeat reports whether m is a periodic heartbeat to a follower that has acknowledged an entry appended since
 // the previous tick. (A heartbeat's commit index never exceeds the follower's match index.) That exchange has reset the
 // follower's election timer and counts for CheckQuorum, and raft sends the commit index in an append. If replication stops for
@@ -28,8 +30,8 @@ func (r *Replica) isRedundantHeartbeat(m *pb.Message) bool {
 
 // omitRepeatedAck removes the response to an append that has only advanced the commit index, if the response repeats the
 // previous acknowledgement. The leader needs such a response only if the previous one was lost, or if it is probing this
-// follower. In both cases it sends another append after the next heartbeat. That append does not advance the commit index, so
-// it gets a response.
+// follower. In both cases it sends another append after each heartbeat. The commit index cannot keep advancing without new
+// entries, so one of those appends gets a response.
 func (r *Replica) omitRepeatedAck(a *Append) {
 	onlyCommitChanged := a.State != nil && !a.Sync
 	kept := a.Responses[:0]

@@ -41,6 +41,16 @@ func TestBusyLeaderOmitsHeartbeatsOnlyWhileEntriesAreAcknowledged(t *testing.T) 
 	expect("after a write that node 3 missed", 3)
 }
 
+func TestRemovedBusyLeaderResumesHeartbeats(t *testing.T) {
+	c, _, _ := newBusyCluster(t)
+	c.settle()
+	c.cores[1].TickRemoved()
+	c.settle()
+	if to := c.recipients(pb.MsgHeartbeat, c.cores[1].TickRemoved); len(to) != 2 {
+		t.Errorf("heartbeats went to %v, want both followers", to)
+	}
+}
+
 func TestBusyFollowerDoesNotAcknowledgeACommitIndex(t *testing.T) {
 	c, _, _ := newBusyCluster(t)
 	c.settle()

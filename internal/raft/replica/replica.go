@@ -336,7 +336,7 @@ func (r *Replica) Tick() { r.tick(!r.empty) }
 func (r *Replica) TickStalled() { r.tick(false) }
 
 func (r *Replica) tick(tickRaft bool) {
-	r.redundant.lastAtPreviousTick, r.redundant.lastAtTick = r.redundant.lastAtTick, r.last
+	r.redundant.tick(r.last)
 	r.tickMembers()
 	if tickRaft {
 		r.rn.Tick()
@@ -376,6 +376,7 @@ func (r *Replica) forgetSilentLeader() {
 // because unmodified raft would do the same. If the replica wins, it commits and applies its removal and then steps
 // down. A replica that has already applied its removal sends the candidate a commit hint instead (hint.go).
 func (r *Replica) TickRemoved() {
+	r.redundant.tick(r.last)
 	switch {
 	case r.rn.BasicStatus().RaftState == raft.StateLeader:
 		r.rn.Tick()
