@@ -98,7 +98,7 @@ func (o *operation) markLeaving(ctx context.Context, leaving []uint64) error {
 	if replicas := n.options.Shards.Replicas; remaining < replicas {
 		return fmt.Errorf("%w: each shard needs %d nodes, but only %d would remain; add a member first", ErrInvalidChange, replicas, remaining)
 	}
-	o.begun = true
+	o.started = true
 	for _, member := range leaving {
 		if err := n.Decommission(ctx, member, true); err != nil {
 			return err

@@ -54,7 +54,7 @@ func (g *Group) ChangeMembership(ctx context.Context, c Change, progress func(Ch
 		err = fmt.Errorf("%w, last: %w", context.Cause(ctx), err)
 	}
 	return o.now.public(), &ChangeError{Phase: o.phase, Now: o.now.public(), Members: o.behind, Done: o.standing(),
-		Begun: o.begun, Err: err}
+		Begun: o.started, Err: err}
 }
 
 // operation is a Change under way, run by the caller's goroutine. It asks the leader for the membership, plans one
@@ -78,7 +78,7 @@ type operation struct {
 	// that it was deposed nor what has changed since. Only the end of a change needs this: a deposed leader cannot commit
 	// a step.
 	confirm       bool
-	begun         bool                 // a step may have been made, so the version may differ from the caller's
+	started       bool                 // a step may have been made, so the version may differ from the caller's
 	seen          map[uint64]bool      // ids that were members since the change began
 	removedBefore map[uint64]bool      // ids removed before the change began; nil = no leader has answered yet
 	close         map[uint64]time.Time // since when each member is close behind the leader
@@ -141,7 +141,7 @@ func (o *operation) lags() bool {
 	if v <= o.now.Version || v > o.group.membership().Version {
 		return false
 	}
-	if !o.begun {
+	if !o.started {
 		clear(o.seen)
 		o.removedBefore = nil
 	}
@@ -153,7 +153,7 @@ func (o *operation) decide() (step, error) {
 	if o.invalid != nil {
 		return step{}, o.invalid
 	}
-	if v := o.change.Version; v != 0 && !o.begun && (v < o.since || v > o.now.Version) {
+	if v := o.change.Version; v != 0 && !o.started && (v < o.since || v > o.now.Version) {
 		return step{}, fmt.Errorf("%w: the current version is %d (%s); review the membership before retrying",
 			ErrConflict, o.now.Version, o.now.String())
 	}
@@ -371,7 +371,7 @@ func (o *operation) step(ctx context.Context, s step) error {
 		clear(o.close) // wait until they have been close for a while again: their disks may still be busy with the snapshot
 	}
 	// If the step may have been made, a new version may be the work of this change, and is no conflict.
-	o.begun = o.begun || !surelyNotMade(err)
+	o.started = o.started || !surelyNotMade(err)
 	return err
 }
 

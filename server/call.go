@@ -103,7 +103,7 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 	if err != nil {
 		return &pending{err: err}
 	}
-	p := &pending{server: s, group: g, Validated: a, begun: time.Now(), call: backend.Start(g, a.Command, a.Spec.Kind)}
+	p := &pending{server: s, group: g, Validated: a, started: time.Now(), call: backend.Start(g, a.Command, a.Spec.Kind)}
 	p.cleanup = runtime.AddCleanup(p, node.Call.Discard, p.call)
 	return p
 }
@@ -113,7 +113,7 @@ type pending struct {
 	commands.Validated
 	server  *Server
 	group   *node.Group
-	begun   time.Time
+	started time.Time
 	call    node.Call
 	cleanup runtime.Cleanup // discards the response if the caller never waits
 	err     error           // it was not started
@@ -132,7 +132,7 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 		// It is surely not applied, and Call would have tried again or waited for room.
 		result, err = backend.Ask(ctx, p.group, p.Command, p.Spec.Kind)
 	}
-	p.server.backend.Observe(p.group, p.Spec, p.Spec.Kind, result.Answer, err, time.Since(p.begun))
+	p.server.backend.Observe(p.group, p.Spec, p.Spec.Kind, result.Answer, err, time.Since(p.started))
 	if err != nil {
 		return nil, err
 	}

@@ -97,7 +97,7 @@ func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.
 	stays := func(v admin.Member) bool {
 		return !slices.Contains(old, v.ID) && !slices.Contains(remote.IDsOf(nodes), v.ID)
 	}
-	votes, lacks, begun := make([]bool, len(old)), make([]bool, len(old)), make([]bool, len(old))
+	votes, lacks, started := make([]bool, len(old)), make([]bool, len(old)), make([]bool, len(old))
 	err := c.EveryGroup(ctx, func(on *admin.Status, g *admin.Group) {
 		if c.isSharded && g.Group != remote.FirstGroup {
 			return
@@ -107,10 +107,10 @@ func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.
 			if nodes[i].ID == id {
 				continue
 			}
-			begun[i] = begun[i] || isDecommissioning(on.Sharding, id)
+			started[i] = started[i] || isDecommissioning(on.Sharding, id)
 			_, both := m.Find(nodes[i].ID)
 			if found, _ := m.Find(id); found == nil {
-				begun[i] = begun[i] || both
+				started[i] = started[i] || both
 				continue
 			}
 			both = both && !m.Joint && slices.ContainsFunc(m.Voters, stays)
@@ -118,7 +118,7 @@ func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.
 		}
 	})
 	for i, id := range old {
-		if err == nil && votes[i] && !lacks[i] && !begun[i] {
+		if err == nil && votes[i] && !lacks[i] && !started[i] {
 			return cli.Failf("cannot replace member %d: the given node is already member %d; "+
 				"to just remove member %d, run: %s", id, nodes[i].ID, id, c.Reach().Complete(fmt.Sprint("connect member remove ", id)))
 		}

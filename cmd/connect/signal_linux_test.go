@@ -44,16 +44,16 @@ func TestSignalThatComesTwice(t *testing.T) {
 func TestReplayIsInterrupted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	program, begun := filepath.Join(dir, "program"), filepath.Join(dir, "begun")
-	if err := proctest.WriteScript(program, "echo >"+begun+"\nexec tail -f /dev/null\n"); err != nil {
+	program, marker := filepath.Join(dir, "program"), filepath.Join(dir, "marker")
+	if err := proctest.WriteScript(program, "echo >"+marker+"\nexec tail -f /dev/null\n"); err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Mkfifo(begun, 0o600); err != nil {
+	if err := syscall.Mkfifo(marker, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	over := make(chan struct{})
 	go func() {
-		_, _ = os.ReadFile(begun) // returns when the program has written
+		_, _ = os.ReadFile(marker) // returns when the program has written
 		close(over)
 	}()
 	if r := connectUntil(t, over, "replay", program, dir); r.code != 1 || !strings.HasSuffix(r.stderr, ": interrupted\n") {

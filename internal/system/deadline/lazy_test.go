@@ -12,7 +12,7 @@ import (
 
 func TestDerivedContextExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		begun := time.Now()
+		start := time.Now()
 		ctx, release := deadline.After(16 * time.Second).Derive(t.Context())
 		defer release()
 		if ctx.Err() != nil || !deadline.EndsWithin(ctx, 16*time.Second) {
@@ -20,7 +20,7 @@ func TestDerivedContextExpires(t *testing.T) {
 		}
 		_, expired := deadline.Channels(ctx)
 		<-expired
-		if took := time.Since(begun); took != 17*time.Second || !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		if took := time.Since(start); took != 17*time.Second || !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			t.Errorf("the context ended after %v with %v", took, ctx.Err())
 		}
 		<-ctx.Done()

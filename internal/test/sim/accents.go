@@ -39,7 +39,7 @@ var accents = []accent{
 	// State machines that cannot be frozen, and take from half an election timeout to three timeouts to
 	// write a snapshot.
 	{10, nil, func(p *plan, r *rand.Rand) {
-		p.config.standstill = choose[time.Duration](r, 1, 2, 6) * p.config.electionTime() / 2
+		p.config.snapshotTime = choose[time.Duration](r, 1, 2, 6) * p.config.electionTime() / 2
 	}},
 	// Disks that are rolled back to an older copy.
 	{10, []faultKind{faultSetBack, faultSetBack, faultMove}, func(p *plan, _ *rand.Rand) {

@@ -42,7 +42,7 @@ type config struct {
 	diskMin, diskMax      time.Duration
 	applyMin, applyMax    time.Duration
 	transferMax           time.Duration // of a snapshot to another node
-	standstill            time.Duration // for which nothing is applied while a snapshot is written; 0 = no time, and the state is often frozen
+	snapshotTime          time.Duration // for which nothing is applied while a snapshot is written; 0 = no time, and the state is often frozen
 
 	clients, keys, valueBytes   int
 	readPercent                 int

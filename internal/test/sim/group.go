@@ -54,7 +54,7 @@ type group struct {
 func newGroup(p *process, id uint64) *group {
 	g := &group{p: p, w: p.w, id: id, handed: &logView{}, machine: newMachine(p.w.plan.subject),
 		mayVote: make([]uint64, len(p.w.hosts)+1), isAbsent: p.node.IsShard(id)}
-	g.machine.slow = p.w.plan.config.standstill != 0
+	g.machine.slow = p.w.plan.config.snapshotTime != 0
 	g.turns = g.applyAll
 	g.heard = p.h.promises[id].heard
 	shared := &drive.Group{ID: id, Node: p.node, Logger: p.w.logger(p.h.id, id),
@@ -178,7 +178,7 @@ func (g *group) applySoon() {
 func (g *group) applyAll() {
 	switch {
 	case g.p.h.broken == lastingHang: // and no other turn comes
-	case g.w.plan.config.standstill == 0:
+	case g.w.plan.config.snapshotTime == 0:
 		g.drain()
 	default:
 		g.startCoroutine()

@@ -214,5 +214,5 @@ func (w *world) rejoinPatience() time.Duration {
 // copyTime is how long a newcomer may wait for its snapshot. State machines that pause to write a
 // snapshot take turns, and the leader goes last.
 func (w *world) copyTime() time.Duration {
-	return time.Duration(len(w.hosts)) * w.plan.config.standstill
+	return time.Duration(len(w.hosts)) * w.plan.config.snapshotTime
 }

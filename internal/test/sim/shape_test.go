@@ -149,7 +149,7 @@ func quiet(p *plan) {
 
 // slowSnapshots has state machines that write snapshots for so many milliseconds, during which nothing is applied.
 func slowSnapshots(lasts time.Duration) func(*plan) {
-	return func(p *plan) { p.config.standstill = lasts * time.Millisecond }
+	return func(p *plan) { p.config.snapshotTime = lasts * time.Millisecond }
 }
 
 // upgraded starts with the directories of an earlier release.

@@ -33,7 +33,7 @@ func drawShardPlan(seed uint64) plan {
 	c.durable, c.busy, c.leases, c.crashesInEviction = r.IntN(3) == 0, r.IntN(4) == 0, r.IntN(16) == 0, r.IntN(2) == 0
 	if r.IntN(12) == 0 {
 		// A learner makes no progress while the voters take turns to write blocking snapshots, so DeadAfter must allow for that.
-		c.standstill, c.shards.DeadAfter = 300*time.Millisecond, 8*time.Second
+		c.snapshotTime, c.shards.DeadAfter = 300*time.Millisecond, 8*time.Second
 	}
 
 	kinds := []faultKind{faultResize, faultResize, faultRival, faultRival, faultStaleMap}

@@ -59,7 +59,7 @@ func (s *watchedStage) Snapshot(w io.Writer) error {
 	if s.g.coroutine != nil {
 		s.g.checkStandstill()
 		ended := s.g.noteStandstill()
-		goesOn := s.g.coroutine.suspend(s.g.w.plan.config.standstill)
+		goesOn := s.g.coroutine.suspend(s.g.w.plan.config.snapshotTime)
 		ended()
 		if !goesOn {
 			return drive.ErrClosed

@@ -38,7 +38,7 @@ Exit codes: 0 the backup is intact; 1 it is corrupted or too old; 2 the input is
 		if err != nil {
 			return fmt.Errorf("--max-age %q: %w", maxAge, err)
 		}
-		begun := time.Now() // reading takes time, in which a followed directory goes on
+		started := time.Now() // reading takes time, in which a followed directory goes on
 		info, err := os.Stat(args[0])
 		if err != nil {
 			return err
@@ -54,13 +54,13 @@ Exit codes: 0 the backup is intact; 1 it is corrupted or too old; 2 the input is
 			if err = printBackup(c.OutOrStdout(), s, asJSON, args[0]); err == nil && !asJSON {
 				_, err = io.WriteString(c.OutOrStdout(), fileAgeText(args[0], s))
 			}
-			return cmp.Or(err, checkAge(args[0], begun, s.Taken, limit))
+			return cmp.Or(err, checkAge(args[0], started, s.Taken, limit))
 		}
 		v, err := verifyDirectory(args[0])
 		if err != nil {
 			return err
 		}
-		return cmp.Or(v.print(c.OutOrStdout(), asJSON, args[0], begun), checkAge(args[0], begun, v.AsOf(), limit))
+		return cmp.Or(v.print(c.OutOrStdout(), asJSON, args[0], started), checkAge(args[0], started, v.AsOf(), limit))
 	}
 	return command
 }
@@ -112,7 +112,7 @@ type Verified struct {
 	history     backup.History
 	logBytes    int64
 	Ends        backup.Ends
-	taken       map[uint64]time.Time // by group: when the last file was begun that leads to its end
+	taken       map[uint64]time.Time // by group: when the last file was started that leads to its end
 	digests     []byte               // of all files
 	isDirectory bool
 	checked     time.Time        // when a member that did not lag has last said that there is nothing more
@@ -228,7 +228,7 @@ type followedShown struct {
 	Whole     bool             `json:"whole"`
 	Files     int              `json:"files"`
 	Bytes     int64            `json:"bytes"`
-	Last      time.Time        `json:"last"`  // when the last file was begun
+	Last      time.Time        `json:"last"`  // when the last file was started
 	AsOf      time.Time        `json:"as_of"` // up to when no group lacks a write
 	Groups    []endOf          `json:"groups"`
 	Ranges    []timeline.Range `json:"ranges"` // of the moments for restore --until
