@@ -203,7 +203,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/replica/deferred.go", "	r.out.Messages = append(r.out.Messages, r.deferred.messages...)\n", ""}}, shape{}},
 	{"busy leader omits all periodic heartbeats", []mutanttest.Edit{
 		{"internal/raft/replica/redundant.go", " && m.GetCommit() > r.redundant.lastAtPreviousTick", ""}},
-		under(faultKill).with(elections(50, 10), busy, fastDisks)},
+		under(faultKill).with(elections(50, 10), cluster(3, 0, 4), busy, fastDisks)},
 	{"busy follower never repeats an acknowledgement", []mutanttest.Edit{
 		{"internal/raft/replica/redundant.go", "a.State != nil && !a.Sync", "true"}},
 		under(faultMove, faultIsolate).with(shortElections, cluster(3, 0, 4), busy, fastDisks, lossy, pace(300, 300))},
