@@ -220,7 +220,11 @@ type responseTimer struct {
 // sampleLatency chooses the commands whose answer is timed.
 func (c *pooledCall) sampleLatency() {
 	c.timer.commands++
-	c.timer.isTimed = c.timer.commands%answerSample == 1 && c.node.observation.Observer != nil
+	count := uint64(c.timer.commands)
+	if s := c.Session; s != nil { // unlike commands, the sequence number does not depend on the reuse of calls
+		count = s.ID + s.Sequence
+	}
+	c.timer.isTimed = count%answerSample == 1 && c.node.observation.Observer != nil
 }
 
 // recordWaitStart notes that the caller begins to wait, which may be after the end of the call.
