@@ -110,6 +110,16 @@ var savingsModel = porcupine.Model{
 
 // underLoad runs a change and waits for the moves that it causes, while workers call the bank. No call may fail.
 func (c *cluster) underLoad(change func()) {
+	c.whileCalling(func() {
+		change()
+		c.settle()
+	})
+	c.checkAccounts()
+	c.checkReplicas()
+}
+
+// whileCalling runs a change while workers call the bank. No call may fail.
+func (c *cluster) whileCalling(change func()) {
 	var isOver atomic.Bool
 	load, ctx := errgroup.WithContext(c.t.Context())
 	for range workers {
@@ -125,13 +135,10 @@ func (c *cluster) underLoad(change func()) {
 		})
 	}
 	change()
-	c.settle()
 	isOver.Store(true)
 	if err := load.Wait(); err != nil {
 		c.t.Fatal(err)
 	}
-	c.checkAccounts()
-	c.checkReplicas()
 }
 
 func (c *cluster) settle() {
@@ -243,8 +250,10 @@ func TestMovesCauseNoErrors(t *testing.T) {
 	proctest.Long(t)
 	c := start(t, "[raft]\nelection_ticks = 50\n", client.Options{AtMostOnce: true}) // a busy machine must not cause elections
 	c.underLoad(c.grow)
-	c.underLoad(func() {
-		c.operator.Run("member remove 4 5 6 --config", c.Config)
-		c.Forget(c.Nodes[3:]...)
-	})
+	c.whileCalling(func() { c.operator.Run("member remove 4 5 6 --config", c.Config) })
+	// Forget kills the nodes, which makes the outcome of a write to them unknown. So it runs without load.
+	c.Forget(c.Nodes[3:]...)
+	c.settle()
+	c.checkAccounts()
+	c.checkReplicas()
 }
