@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -25,12 +26,18 @@ var (
 	largeReadOfAll = statemachine.Read("all", func(*counters, struct{}) ([]byte, error) { return make([]byte, 16<<20), nil }).AllShards()
 )
 
+// driftTicks gives each node a slightly different tick. In virtual time the nodes otherwise tick at the same instant, which causes
+// split votes. A second election can outlast the time limit of a watch, which then correctly reports ErrUnconfirmed.
+func driftTicks(cfg *config.Config) {
+	cfg.Raft.Tick += time.Duration(cfg.Node.ID) * 100 * time.Microsecond
+}
+
 func TestFatalReadStopsOneReplica(t *testing.T) {
 	proctest.Long(t)
 	for _, name := range []string{"local read", "forwarded read", "client read", "local watch", "forwarded watch"} {
 		t.Run(name, func(t *testing.T) {
 			nettest.Virtual(t, func(t *testing.T) {
-				c := startForwarding(t)
+				c := startForwarding(t, driftTicks)
 				via := c.outsider
 				if strings.HasPrefix(name, "local") {
 					via = int(c.router().Leader() - 1)
