@@ -38,7 +38,7 @@ Exit codes: 0 the backup is intact; 1 it is corrupted or too old; 2 the input is
 		if err != nil {
 			return fmt.Errorf("--max-age %q: %w", maxAge, err)
 		}
-		started := time.Now() // reading takes time, in which a followed directory goes on
+		started := time.Now() // a continuous backup may add files during the verification
 		info, err := os.Stat(args[0])
 		if err != nil {
 			return err
