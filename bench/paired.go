@@ -46,20 +46,23 @@ func (o *options) runPaired(ctx context.Context) (err error) {
 		o.repetitions, report.PairedHeader)
 	defer func() { fmt.Print(table) }() // The finished rows remain valid after an error.
 	for _, t := range turns {
-		for _, row := range t.rows {
-			single := &turn{system: t.system, fill: t.fill, rows: []trial.Row{row}}
-			pairs := make([]report.Pair, o.repetitions)
-			for i := range pairs {
-				pairs[i], err = o.measurePair(ctx, single, sides, i%2)
-				if ctx.Err() != nil {
-					return ctx.Err()
-				}
-				if err != nil {
-					return fmt.Errorf("%s: %w", single.title(), err)
-				}
-				fmt.Fprintf(os.Stderr, "%s: A %v; B %v\n", single.title(), pairs[i][0], pairs[i][1])
+		title := func(row int) string { return (&turn{system: t.system, rows: t.rows[row : row+1]}).title() }
+		byRow := make([][]report.Pair, len(t.rows))
+		for i := range o.repetitions {
+			pairs, err := o.measurePairs(ctx, &t, sides, i%2)
+			if ctx.Err() != nil {
+				return ctx.Err()
 			}
-			table += report.PairedRow(single.title(), pairs)
+			if err != nil {
+				return fmt.Errorf("%s: %w", t.title(), err)
+			}
+			for row, pair := range pairs {
+				byRow[row] = append(byRow[row], pair)
+				fmt.Fprintf(os.Stderr, "%s: A %v; B %v\n", title(row), pair[0], pair[1])
+			}
+		}
+		for row, pairs := range byRow {
+			table += report.PairedRow(title(row), pairs)
 		}
 	}
 	return nil
@@ -71,19 +74,34 @@ func (t *turn) isPairable() bool {
 	return isConnect && t.rows[0].Overload == 0 && !t.rows[0].KillLeader
 }
 
-// measurePair starts a new cluster from each side's directory and runs short slices in the order ABBA, or BAAB if first is 1.
-// This order cancels a linear drift in the machine's speed.
-func (o *options) measurePair(ctx context.Context, t *turn, sides [2]string, first int) (pair report.Pair, err error) {
+// measurePairs starts a new cluster from each side's directory, and returns one pair for each of the turn's rows.
+func (o *options) measurePairs(ctx context.Context, t *turn, sides [2]string, first int) (pairs []report.Pair, err error) {
 	starter := children.New()
 	defer starter.Close()
-	second := 1 - first
 	var clusters [2]*slicedCluster
-	for _, i := range []int{first, second} {
+	for _, i := range []int{first, 1 - first} {
 		if clusters[i], err = startSliced(ctx, starter, t, sides[i]); err != nil {
-			return pair, err
+			return nil, err
 		}
 		defer func() { err = errors.Join(err, clusters[i].close()) }()
 	}
+	for range t.rows {
+		pair, err := o.measurePair(clusters, first)
+		if err != nil {
+			return nil, err
+		}
+		pairs = append(pairs, pair)
+		if err := errors.Join(clusters[0].endRow(), clusters[1].endRow()); err != nil {
+			return nil, err
+		}
+	}
+	return pairs, nil
+}
+
+// measurePair runs short slices of the current row in the order ABBA, or BAAB if first is 1. This order cancels a linear drift in the
+// machine's speed.
+func (o *options) measurePair(clusters [2]*slicedCluster, first int) (pair report.Pair, err error) {
+	second := 1 - first
 	// Neither cluster is suspended until both are warm, because a long suspension could cause an election.
 	for _, c := range clusters {
 		if _, err := c.outcome(); err != nil {

@@ -54,7 +54,13 @@ func (c *slicedCluster) slice() (trial.Outcome, error) {
 	return c.outcome()
 }
 
-// outcome waits for the next outcome. The first one is that of the warm-up.
+// endRow lets the program warm up for its next row, if it has one.
+func (c *slicedCluster) endRow() error {
+	_, err := fmt.Fprintln(c.requests, trial.EndOfRow)
+	return err
+}
+
+// outcome waits for the next outcome. The first one of each row is that of the warm-up.
 func (c *slicedCluster) outcome() (o trial.Outcome, err error) {
 	err = c.outcomes.Decode(&o)
 	return o, err

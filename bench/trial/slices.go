@@ -15,36 +15,47 @@ const (
 	Slice = 100 * time.Millisecond
 	// sliceWarmUp precedes each slice. In this time the clients connect, and the timers that expired since the last slice fire.
 	sliceWarmUp = 30 * time.Millisecond
+	// EndOfRow is the request that ends a row of a sliced [Task]. Any other line requests a slice.
+	EndOfRow = "end"
 )
 
-// runSlices warms a system up and then measures one slice for each line of requests. It prints an [Outcome] for the warm-up and
-// for each slice. When the requests end, it compares the replicas.
+// runSlices measures the rows in slices, and then compares the replicas.
 func (t *Task) runSlices(ctx context.Context, system System, requests io.Reader, out io.Writer) error {
-	row := t.Rows[0]
-	if err := t.prepare(ctx, row.Plan, system); err != nil {
-		return err
-	}
-	row.Duration = t.WarmUp
-	warm, err := measure(ctx, row, system, func(load.Second) {})
-	if err != nil {
-		return err
-	}
-	encoder := json.NewEncoder(out)
-	if err := encoder.Encode(warm); err != nil {
-		return err
-	}
-	// The warm-up grows with the number of connections that have to be opened.
-	row.WarmUp, row.Duration = max(sliceWarmUp, time.Duration(row.Clients)*100*time.Microsecond), Slice
-	var written uint64
-	for lines := bufio.NewScanner(requests); lines.Scan(); {
-		outcome, err := measure(ctx, row, system, func(load.Second) {})
+	lines, encoder := bufio.NewScanner(requests), json.NewEncoder(out)
+	var total uint64
+	for _, row := range t.Rows {
+		written, err := t.sliceRow(ctx, row, system, lines, encoder)
 		if err != nil {
 			return err
 		}
-		written += outcome.Writes.Count
-		if err := encoder.Encode(outcome); err != nil {
-			return err
+		total += written
+		if lines.Text() != EndOfRow { // the requests have ended
+			break
 		}
 	}
-	return system.Check(ctx, written)
+	return system.Check(ctx, total)
+}
+
+// sliceRow warms a system up and then measures one slice for each request. It prints an [Outcome] for the warm-up and for each slice.
+func (t *Task) sliceRow(ctx context.Context, row Row, system System, requests *bufio.Scanner, out *json.Encoder) (uint64, error) {
+	if err := t.prepare(ctx, row.Plan, system); err != nil {
+		return 0, err
+	}
+	row.Duration = t.WarmUp
+	var written uint64
+	for {
+		outcome, err := measure(ctx, row, system, func(load.Second) {})
+		if err != nil {
+			return 0, err
+		}
+		written += outcome.Writes.Count
+		if err := out.Encode(outcome); err != nil {
+			return 0, err
+		}
+		if !requests.Scan() || requests.Text() == EndOfRow {
+			return written, requests.Err()
+		}
+		// The warm-up of a slice grows with the number of connections that have to be opened.
+		row.WarmUp, row.Duration = max(sliceWarmUp, time.Duration(row.Clients)*100*time.Microsecond), Slice
+	}
 }

@@ -48,7 +48,7 @@ type Task struct {
 	Duration  time.Duration `json:"duration"`
 	Fill      bool          `json:"fill"` // write every key before each row, also where nothing is read
 	Rows      []Row         `json:"rows"`
-	// Sliced makes the program measure its only row in slices, one for each line on its standard input, instead of for Duration.
+	// Sliced makes the program measure its rows in slices, one for each line on its standard input, instead of for Duration.
 	Sliced bool `json:"sliced,omitzero"`
 }
 
