@@ -63,7 +63,7 @@ func openDepots(t *testing.T, change func(*config.Config)) (nodes []*server.Serv
 }
 
 func TestOneFullMemberStopsGrowthOnEveryPort(t *testing.T) {
-	t.Parallel()
+	// Not parallel: the full node forces many garbage collections, which would also scan the heaps of the other tests.
 	nettest.Virtual(t, func(t *testing.T) {
 		nodes := openDepots(t, func(cfg *config.Config) {
 			if cfg.Node.ID == 3 {

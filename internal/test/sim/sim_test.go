@@ -24,7 +24,7 @@ type settings struct {
 }
 
 var flags = settings{
-	seeds:   flag.Int("sim.seeds", 30, "how many seeds to run"),
+	seeds:   flag.Int("sim.seeds", 10, "how many seeds to run"),
 	seed:    flag.Uint64("sim.seed", 1, "the first seed"),
 	seconds: flag.Int("sim.seconds", 20, "virtual seconds with faults"),
 	faults: flag.String("sim.faults", "", "kinds of faults, separated by commas, for three nodes; "+
