@@ -5,7 +5,7 @@
 //
 // With -all it runs every study that the documentation shows:
 //
-//	go run . -all -duration 1s -update ../docs/benchmarks.md,../README.md
+//	go run . -all -duration 2s -update ../docs/benchmarks.md,../README.md
 //
 // With -shards, -growth, -endure, -overload, -follow, -workers and -unread it measures Connect alone.
 //
