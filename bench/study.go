@@ -59,6 +59,9 @@ func comparison(chosen []system) *study {
 
 // choose keeps the rows whose names match. No match is an error: a study without rows would erase the figures of a page.
 func (s *study) choose(names *regexp.Regexp) error {
+	if len(s.turns) == 0 {
+		return fmt.Errorf("-systems: the %s study measures none of these; omit the flag to measure all that it supports", s.name)
+	}
 	var known []string
 	for _, row := range s.report(0).Rows {
 		known = append(known, fmt.Sprintf("%q", row.Name))

@@ -31,4 +31,7 @@ func TestChoose(t *testing.T) {
 	if err := growth().choose(regexp.MustCompile("groop")); err == nil || !strings.Contains(err.Error(), `"100,000 commands"`) {
 		t.Errorf("no row: %v", err)
 	}
+	if err := failover(nil).choose(regexp.MustCompile("")); err == nil || !strings.Contains(err.Error(), "-systems") {
+		t.Errorf("no system: %v", err)
+	}
 }
