@@ -73,7 +73,7 @@ type superblockGroup struct {
 // encode returns the bytes of the superblock.
 func (s *superblock) encode() []byte {
 	le := binary.LittleEndian
-	b := make([]byte, superblockHeadBytes, superblockHeadBytes+len(s.groups)*superblockGroupBytes+8)
+	b := make([]byte, superblockHeadBytes, superblockSize(len(s.groups), s.metadata))
 	copy(b, superblockMagic)
 	le.PutUint32(b[8:], formatVersion)
 	for i, v := range [...]uint64{s.counter, s.identity.NodeID, s.identity.Incarnation, s.segment,
@@ -435,8 +435,10 @@ func (l *Log) nextSuperblock(clean bool) []byte {
 func (l *Log) encodeSuperblock(counter uint64, clean bool) []byte {
 	s := superblock{counter: counter, identity: l.identity, segment: l.active.id,
 		durable: l.durable, sequence: l.sequence, clean: clean, next: l.nextSegment(), metadata: l.metadata}
-	l.super.listed, l.super.unlisted = make(map[uint64]bool), false
-	for _, g := range l.sortedGroups() {
+	groups := l.sortedGroups()
+	s.groups = make([]superblockGroup, 0, len(groups))
+	l.super.listed, l.super.unlisted = make(map[uint64]bool, len(groups)), false
+	for _, g := range groups {
 		if g.sequence == 0 {
 			continue
 		}
