@@ -34,6 +34,8 @@ type keyTable struct {
 	first          uint64
 	byID           map[[16]byte]*keyEntry
 	oldest, newest *keyEntry
+	// bytes is the total size of the keys.
+	bytes int
 	// keepFrom starts the longest suffix of the list that fits into keyTableBytes. keepBytes is the size of that suffix.
 	keepFrom  *keyEntry
 	keepBytes int
@@ -110,6 +112,7 @@ func (t *keyTable) add(e *keyEntry) {
 	if t.uncommitted == nil {
 		t.uncommitted = e
 	}
+	t.bytes += e.size()
 	t.keepBytes += e.size()
 	for t.keepBytes > keyTableBytes {
 		t.advanceKeepFrom()
@@ -130,6 +133,7 @@ func (t *keyTable) removeOldest() {
 		t.uncommitted = e.next
 	}
 	delete(t.byID, e.id)
+	t.bytes -= e.size()
 	t.first, t.oldest = t.first+1, e.next
 	if t.oldest == nil {
 		t.byID, t.newest = nil, nil // a Go map never shrinks

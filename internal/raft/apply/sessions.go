@@ -36,6 +36,9 @@ const activeTime = 120e9
 // SessionWindow is the maximum distance between a new sequence number and the session's last acknowledged one.
 const SessionWindow = 1024
 
+// sessionOverheadBytes approximates the memory of a session without its responses.
+const sessionOverheadBytes = 160
+
 func defaultLimits() limits {
 	return limits{sessions: SessionsKept, extended: 1 << 16, idle: hour, window: SessionWindow, sessionBytes: 1 << 20,
 		bytes: 64 << 20}

@@ -271,6 +271,11 @@ func OpenExtraSession() []byte { return []byte{systemOpenExtra} }
 // Sessions returns the number of sessions, and how many of them were used in the last two minutes.
 func (s *State) Sessions() (all, active int) { return s.sessions.count(s.at.Clock) }
 
+// TableBytes returns the approximate memory of the sessions and of the idempotency keys, including their responses.
+func (s *State) TableBytes() (sessions, keys int64) {
+	return int64(s.sessions.bytes + len(s.sessions.byID)*sessionOverheadBytes), int64(s.keys.bytes)
+}
+
 // ParseSession reads the response to OpenSession and OpenExtraSession.
 func ParseSession(response []byte) (id uint64, err error) {
 	d := codec.NewReader(response)

@@ -72,6 +72,7 @@ type ReplicatedState interface {
 	ServiceVersion() int
 	IsNew() bool
 	KeepKeysFrom() uint64
+	TableBytes() (sessions, keys int64)
 }
 
 var _ ReplicatedState = (*apply.State)(nil)
@@ -105,6 +106,8 @@ type Applier struct {
 	version atomic.Pointer[serviceVersion]
 	// keepKeysFrom is the last result of apply.State.KeepKeysFrom.
 	keepKeysFrom atomic.Uint64
+	// sessionBytes and keyBytes are the last results of apply.State.TableBytes.
+	sessionBytes, keyBytes atomic.Int64
 	// Proposed counts the applied commands that this replica proposed.
 	Proposed atomic.Uint64
 
@@ -328,6 +331,7 @@ func (a *Applier) HasUsedKeys() bool { return a.keepKeysFrom.Load() != 0 }
 // publish makes the applied index and the membership visible to other goroutines.
 func (a *Applier) publish() {
 	a.publishSessions()
+	a.publishTableBytes()
 	a.publishServiceVersion()
 	a.keepKeysFrom.Store(a.state.KeepKeysFrom())
 	a.applied.Store(a.state.Index())
