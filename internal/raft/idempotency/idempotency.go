@@ -20,8 +20,10 @@ var (
 
 // Key identifies a write that a group applies at most once.
 type Key struct {
-	// ID is a hash of the user, the command name and the client's key.
+	// ID is a hash of the user, the command name and the client's key as it was sent. Release 0.4 computes only this hash.
 	ID [16]byte
+	// Canonical is like ID, but hashes the key without its quotes and parameters, so it is the same for all spellings of a key.
+	Canonical [16]byte
 	// Fingerprint is a hash of the encoded command, so it does not depend on how the client formatted the arguments.
 	Fingerprint [16]byte
 	// KeepFrom is the leader's apply.State.KeepKeysFrom at the time of the proposal.
@@ -30,9 +32,15 @@ type Key struct {
 
 // NewKey returns the key for a write. The hashes are stored, so their computation must not change.
 func NewKey(user, commandName, clientKey string, command []byte) Key {
+	id, fingerprint := NewID(user, commandName, clientKey), sha256.Sum256(command)
+	return Key{ID: id, Canonical: id, Fingerprint: [16]byte(fingerprint[:])}
+}
+
+// NewID returns the hash for Key.ID or Key.Canonical.
+func NewID(user, commandName, clientKey string) [16]byte {
 	scope := codec.AppendString(codec.AppendString(nil, user), commandName)
-	id, fingerprint := sha256.Sum256(append(scope, clientKey...)), sha256.Sum256(command)
-	return Key{ID: [16]byte(id[:]), Fingerprint: [16]byte(fingerprint[:])}
+	id := sha256.Sum256(append(scope, clientKey...))
+	return [16]byte(id[:])
 }
 
 type contextKey struct{}
