@@ -31,8 +31,7 @@ type backupClient struct {
 	begins func(*backup.Group)
 	// accepts, unless it is nil, refuses a whole backup before it gets its name.
 	accepts func(*backup.Header) error
-	// source is the member that gave the last backup. backup --follow sets it, so that it is asked first, without a
-	// survey.
+	// source is the member that sent the last backup. It is asked first, without a survey.
 	source admin.Member
 	// lagged says when backup --follow has last left a member because it lagged. Such members are asked last.
 	lagged map[uint64]time.Time
@@ -65,6 +64,7 @@ func (t *backupClient) take(ctx context.Context, wanted *admin.Backup,
 	for _, m := range sources {
 		s, err := t.takeOnce(ctx, m, wanted, begin)
 		if err == nil {
+			t.source = m
 			return s, nil
 		}
 		if errors.Is(err, errNotWritten) {

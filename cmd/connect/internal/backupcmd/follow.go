@@ -252,6 +252,7 @@ func (c *chain) endWhole(w *wholeTaken) error {
 	if w.err != nil {
 		c.wants, c.rests = true, time.Now().Add(wholePause)
 		c.Say("full backup failed, will retry: %v", w.err)
+		c.ReloadMembers()
 		return nil
 	}
 	c.whole, c.newest = w.Summary, max(c.newest, w.number)
@@ -300,7 +301,11 @@ func (c *chain) followLog(ctx context.Context) error {
 	if err != nil {
 		c.Say("log backup failed%s: %v", c.asOfText(), err)
 		c.wants = c.wants || c.keep > 0 && errors.Is(err, syscall.ENOSPC) // the attempt removes what has expired
+		c.ReloadMembers()
 		return nil
+	}
+	if !s.Lags { // a lagging member may have a stale membership
+		c.Track(ctx, c.source.Admin)
 	}
 	c.noteAnswer(s)
 	if len(s.Groups) == 0 {
@@ -324,15 +329,6 @@ func (c *chain) followLog(ctx context.Context) error {
 		c.mu.lost[g.ID], c.wants = true, true
 	}
 	return nil
-}
-
-func (c *chain) addressOf(member uint64) string {
-	for _, m := range c.Asked {
-		if m.ID == member {
-			return m.Admin
-		}
-	}
-	return ""
 }
 
 // report prints that there is a whole backup.

@@ -15,7 +15,6 @@ const lagsMax = 5
 
 // noteAnswer records how far an answer with the log brings the directory, and which member to ask next.
 func (c *chain) noteAnswer(s *backup.Summary) {
-	c.source = admin.Member{ID: s.Member, Admin: c.addressOf(s.Member)}
 	if time.Until(s.Taken) > aheadMax {
 		c.Say("the clock of member %d is ahead of the local clock: the backup may appear newer than it is", s.Member)
 	}
