@@ -35,6 +35,8 @@ type fake struct {
 	// cut ends the connection of a change instead of an answer, after it has been done or not.
 	cut    func(what string) (cut, done bool)
 	backup func(member uint64, w io.Writer) // answers who asks for one
+	// drop is called with the path of each request, and closes the connection without a response if it returns true.
+	drop func(path string) bool
 	// silent answers no question any more; the first one closes unheard.
 	silent  atomic.Bool
 	unheard chan struct{}
@@ -143,6 +145,9 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	n.fake.mu.Lock()
 	defer n.fake.mu.Unlock()
+	if n.fake.drop != nil && n.fake.drop(r.URL.Path) {
+		panic(http.ErrAbortHandler)
+	}
 	var group uint64 // 0 = all groups: the request has no group parameter
 	if given := r.URL.Query().Get("group"); given != "" {
 		var err error

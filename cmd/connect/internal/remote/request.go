@@ -82,8 +82,17 @@ func (c *Cluster) Request(ctx context.Context, method, address, path string, in 
 	return nil, &wayError{address: address, err: fmt.Errorf("unexpected response: %s", response.Status)}
 }
 
-// Call sends a request and reads the answer into out.
+// Call sends a request and decodes the response into out. It repeats a GET once if the connection is reset or closed, so that
+// one lost connection does not make a running member appear unreachable.
 func (c *Cluster) Call(ctx context.Context, method, address, path string, in, out any) error {
+	err := c.callOnce(ctx, method, address, path, in, out)
+	if method == http.MethodGet && isConnectionLost(err) {
+		return c.callOnce(ctx, method, address, path, in, out)
+	}
+	return err
+}
+
+func (c *Cluster) callOnce(ctx context.Context, method, address, path string, in, out any) error {
 	response, err := c.Request(ctx, method, address, path, in)
 	if err != nil {
 		return err
@@ -140,8 +149,15 @@ var errHungUp = errors.New("connection closed before a response was received")
 // IsOtherPort reports whether a request has reached something that does not speak HTTP, such as the client port of a node, or
 // its peer port, which hangs up. A node that is just stopping may look the same.
 func IsOtherPort(err error) bool {
-	op, isSocket := errors.AsType[*net.OpError](err)
-	return errors.Is(err, errHungUp) || isSocket && op.Op == "read" || strings.Contains(err.Error(), "malformed HTTP")
+	return isConnectionLost(err) || strings.Contains(err.Error(), "malformed HTTP")
+}
+
+// isConnectionLost reports whether an established connection was reset or closed before the response was complete.
+func isConnectionLost(err error) bool {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		return op.Op == "read" || op.Op == "write"
+	}
+	return errors.Is(err, errHungUp)
 }
 
 // PlainError shortens a network error for the operator: it drops the URL and the local port.

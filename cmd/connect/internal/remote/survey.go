@@ -131,8 +131,22 @@ func (c *Cluster) GroupsAt(ctx context.Context, address string) (list admin.Grou
 
 // EveryGroup calls do for each group on each member. Removed nodes do not learn which groups were removed after them.
 // So it skips nodes that are removed from all groups, and groups that only nodes removed from the first group have and
-// that have no leader.
+// that have no leader. If a member fails after it has reported its status, EveryGroup starts again.
 func (c *Cluster) EveryGroup(ctx context.Context, do func(on *admin.Status, g *admin.Group)) error {
+	for {
+		err := c.everyGroupOnce(ctx, do)
+		if _, isFinal := errors.AsType[*cli.ExitError](err); isFinal || err == nil {
+			return err
+		}
+		c.Say("cannot list the groups: %v; retrying", err)
+		if !Pause(ctx) {
+			return cli.Failf("not done: %s; cannot list the groups: %w", EndReason(ctx), err)
+		}
+	}
+}
+
+// everyGroupOnce makes one attempt for EveryGroup. It calls do only if it succeeds.
+func (c *Cluster) everyGroupOnce(ctx context.Context, do func(on *admin.Status, g *admin.Group)) error {
 	answers := c.Survey(ctx, FirstGroup)
 	heard := false
 	alive := make(map[uint64]bool)
@@ -146,7 +160,11 @@ func (c *Cluster) EveryGroup(ctx context.Context, do func(on *admin.Status, g *a
 			continue
 		}
 		var list admin.Groups
-		if err := c.Call(ctx, http.MethodGet, a.Member.Admin, "/v1/groups", nil, &list); err != nil {
+		err := c.Call(ctx, http.MethodGet, a.Member.Admin, "/v1/groups", nil, &list)
+		if _, isTransient := errors.AsType[*wayError](err); isTransient {
+			return err
+		}
+		if err != nil {
 			return cli.Failf("%w", err)
 		}
 		heard = true
