@@ -21,18 +21,34 @@ func mustExist(t *testing.T, page, section string) {
 	}
 }
 
-// Programs of the releases 1285f40a and 5b328008 still run, and links to their pages are still around.
+// Programs of all releases still run, and links to their pages are still around.
 func TestWhatEarlierReleasesNameExists(t *testing.T) {
 	for _, page := range []string{
 		"architecture", "backup", "benchmarks", "clients", "configuration", "deploy", "durability", "embedding", "glossary", "kv",
 		"monitoring", "operations", "peer-protocol", "protocol", "redis", "security", "services", "testing", "testing-a-service",
 		"tutorial", "wal-format",
+		// Release 0.4 also names these.
+		"admin-api", "changing-a-service", "command-line", "errors", "follow", "incidents", "members", "undeclared-changes", "upgrades",
 	} {
 		mustExist(t, page+".md", "")
 	}
 	// Their error messages name these sections.
-	for _, section := range []string{"A lost majority", "A service that has stopped", "What to do about damage"} {
-		mustExist(t, "operations.md", section)
+	for page, sections := range map[string][]string{
+		"backup": {"Restore"},
+		"errors": {"Errors of your service"},
+		"incidents": {"A leader that does not serve", "A lost majority", "A service that has stopped", "Copy lost data back",
+			"Files changed under a node", "Links that connect and stall", "Recover without the majority", "Split brain",
+			"Two clusters with one id", "What to do about damage"},
+		"members":            {"Replace a machine"},
+		"operations":         {"A lost majority", "A service that has stopped", "What to do about damage"},
+		"security":           {"Locked out", "Replace the CA"},
+		"services":           {"Nodes that differ"},
+		"undeclared-changes": {"Divergence during a rollout", "The replay check"},
+		"upgrades":           {"Stored types"},
+	} {
+		for _, section := range sections {
+			mustExist(t, page+".md", section)
+		}
 	}
 }
 

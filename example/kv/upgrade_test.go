@@ -208,8 +208,8 @@ func TestUpgradeAndPart(t *testing.T) {
 	wantNumbers(t, c, parted)
 }
 
-// TestUpgradeOfAMixedBootstrap starts empty nodes with both programs. The release cannot agree on a UUID, so the cluster bootstraps
-// once all nodes are restarted with the new program.
+// TestUpgradeOfAMixedBootstrap starts empty nodes with both programs. Releases up to 0.3 cannot agree on a UUID, so with them the
+// cluster bootstraps only once all nodes are restarted with the new program. With later ones the restart may interrupt the bootstrap.
 func TestUpgradeOfAMixedBootstrap(t *testing.T) {
 	c, _ := releasedCluster(t)
 	c.Nodes[0].Program, c.Nodes[1].Program = proctest.Self(t), proctest.Self(t)
