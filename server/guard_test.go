@@ -215,7 +215,8 @@ func TestAccessOverHTTP(t *testing.T) {
 			{"GET", admin + "/status", "", codes{nobody: 401, wrong: 401, "reader": 200, "web": 200, "ops": 200, token: 200}},
 			{"GET", admin + "/metrics", "", codes{nobody: 401, wrong: 401, "reader": 200}},
 			{"GET", admin + "/v1/status", "", codes{nobody: 401, wrong: 401, "reader": 200}},
-			{"GET", admin + "/debug/pprof/cmdline", "", codes{nobody: 401, "reader": 200}},
+			{"GET", admin + "/debug/pprof/cmdline", "", codes{nobody: 401, "reader": 403, "web": 403, "ops": 200}},
+			{"GET", admin + "/%64ebug/pprof/heap", "", codes{"reader": 403, "ops": 200}},
 			{"GET", admin + "/nothing", "", codes{nobody: 401, "reader": 404}},
 			{"POST", admin + "/healthz", "", codes{nobody: 401, "web": 403}},
 			{"POST", admin + "/v1/snapshots", "{}",
@@ -253,7 +254,7 @@ func TestAccessOverHTTP(t *testing.T) {
 		request.Header.Set("Authorization", "Bearer "+opsToken)
 		_, metrics := do(t, request)
 		for _, want := range []string{`{port="admin",reason="unauthenticated"} 7`, `{port="admin",reason="wrong_secret"} 4`,
-			`{port="admin",reason="role"} 3`, `{port="http",reason="role"} 1`} {
+			`{port="admin",reason="role"} 6`, `{port="http",reason="role"} 1`} {
 			if !strings.Contains(metrics, "\nconnect_access_denied_total"+want+"\n") {
 				t.Errorf("no %s in /metrics", want)
 			}

@@ -20,7 +20,7 @@ func adminRules() guard.Rules {
 		switch {
 		case isRead && isProbe(r):
 			return access.None
-		case isRead:
+		case isRead && !strings.HasPrefix(r.URL.Path, "/debug/"): // profiles expose the command line and stack arguments
 			return access.Read
 		}
 		return access.Admin

@@ -25,15 +25,17 @@ type Port struct {
 	backend  *backend.Backend
 	options  Options
 	recorder *recorder // nil until the node is open
-	// streams has a token for each long request, so that these cannot take all connections.
-	streams chan struct{}
-	view    *clusterView
-	advisor advisor
+	view     *clusterView
+	advisor  advisor
+
+	// These have a token for each long request, so that such requests cannot take all connections. Any user may stream events,
+	// which must not block the backups and membership changes of an admin.
+	eventStreams, operationStreams chan struct{}
 }
 
 const (
-	connectionsMax = 128 // they must not use up the files the log needs
-	streamsMax     = 48
+	connectionsMax = 128             // they must not use up the files the log needs
+	streamsMax     = 48              // of each kind
 	writeTime      = 2 * time.Minute // a profile of a minute has to fit
 )
 
@@ -60,7 +62,8 @@ type ClientPort interface{ Full() *admin.PortFull }
 
 // New makes the port. It may be started before the node is open.
 func New(b *backend.Backend, l net.Listener, options Options) *Port {
-	a := &Port{backend: b, options: options, streams: make(chan struct{}, streamsMax)}
+	a := &Port{backend: b, options: options,
+		eventStreams: make(chan struct{}, streamsMax), operationStreams: make(chan struct{}, streamsMax)}
 	a.view, a.advisor.port = newClusterView(a), a
 	mux := http.NewServeMux()
 	mux.Handle("GET /{$}", page.Handler())

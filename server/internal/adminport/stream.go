@@ -29,8 +29,12 @@ func (a *Port) openStream(w http.ResponseWriter, r *http.Request) (s *stream, re
 }
 
 func (a *Port) openStreamOf(w http.ResponseWriter, r *http.Request, contentType string) (s *stream, release func(), err error) {
+	streams := a.operationStreams
+	if r.Method != http.MethodPost {
+		streams = a.eventStreams
+	}
 	select {
-	case a.streams <- struct{}{}:
+	case streams <- struct{}{}:
 	default:
 		return nil, nil, &admin.Error{Kind: admin.KindOverloaded, Outcome: admin.NotDone,
 			Message: "too many streams are open on this node; retry later or use another node"}
@@ -38,7 +42,7 @@ func (a *Port) openStreamOf(w http.ResponseWriter, r *http.Request, contentType 
 	s = &stream{w: w, r: r, controller: http.NewResponseController(w)}
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	return s, func() { <-a.streams }, s.flush(nil)
+	return s, func() { <-streams }, s.flush(nil)
 }
 
 // send writes a line at once. An error means that the caller has left, or has lost its rights.

@@ -20,6 +20,10 @@ const (
 		"<user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
 )
 
+// errUserHasWatches rejects a change of user. The watches would continue to read as the previous user, even after that user
+// is removed.
+var errUserHasWatches = errors.New("ERR unsubscribe from the reads that depend on the current user before logging in as another user")
+
 // auth answers AUTH. A wrong password leaves the user of the connection unchanged.
 func auth(c *connection, dst []byte, words [][]byte) []byte {
 	user, password := defaultUser, words[len(words)-1]
@@ -52,6 +56,9 @@ func (c *connection) logIn(client *clientState, user, password string) error {
 	if errors.Is(err, guard.ErrWrongPassword) {
 		c.attempts++
 		c.closing = c.closing || c.attempts >= clientport.LoginAttempts
+	}
+	if err == nil && grant.User() != client.grant.User() && c.subscriptions.dependOnUser() {
+		return errUserHasWatches
 	}
 	if err == nil {
 		client.grant = grant

@@ -72,6 +72,19 @@ func (s *subscriptions) find(name string) *channel {
 	return s.byName[name]
 }
 
+// dependOnUser reports whether any watched read has the user as an argument. s may be nil.
+func (s *subscriptions) dependOnUser() bool {
+	if s == nil {
+		return false
+	}
+	for _, ch := range s.byName {
+		if ch.declaration.HasUser() {
+			return true
+		}
+	}
+	return false
+}
+
 // isInSubscribedMode reports whether the client takes every reply for a message. Version 3 marks messages, and needs no mode.
 func (c *connection) isInSubscribedMode() bool {
 	return c.client.version == resp.V2 && (c.subscriptions != nil || c.listener != nil && c.listener.count() > 0)

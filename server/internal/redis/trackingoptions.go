@@ -108,10 +108,17 @@ func (c *connection) parseRedirect(before int64, word []byte) (int64, error) {
 		return 0, redisError("ERR A client can only redirect to a single other client")
 	case err != nil:
 		return 0, redisError("ERR value is not an integer or out of range")
-	case id != c.client.id && !c.backend.Announced.HasMailbox(id):
+	case id != c.client.id && !c.mayRedirectTo(id):
 		return 0, redisError("ERR The client ID you want redirect to does not exist")
 	}
 	return id, nil
+}
+
+// mayRedirectTo reports whether this client may send its invalidations to another connection. Without the check of the user, any
+// client could flush the cache of another user, or overflow that user's mailbox, which closes the connection.
+func (c *connection) mayRedirectTo(id int64) bool {
+	target := c.roster.find(id)
+	return target != nil && c.mayReach(new(target.read())) && c.backend.Announced.HasMailbox(id)
 }
 
 // check refuses options that contradict each other, or those that the connection has.
