@@ -186,6 +186,138 @@ func TestFailingEffectsDoNotStarveOthers(t *testing.T) {
 	})
 }
 
+func TestAttemptsThatIgnoreTheirContextAreAbandoned(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		const abandonedMax = 1000
+		var r recipient
+		unblock := make(chan struct{})
+		s, cfg := open(t, courierService(&r, func(_ context.Context, parcel string, attempt int64) (int64, error) {
+			switch {
+			case parcel == "exit" && attempt == 1:
+				runtime.Goexit()
+			case parcel == "slow":
+				time.Sleep(2 * courierTimeout)
+			case parcel == "stuck" && attempt == 1:
+				<-unblock
+			}
+			return attempt, nil
+		}), "")
+		release := sync.OnceFunc(func() { close(unblock) })
+		defer release()
+		expect := func(abandoned int, lastError string) {
+			t.Helper()
+			if e := statusOf(t, cfg).Groups[0].Effects[0]; !strings.HasPrefix(e.LastError, "deliver-1-") || !strings.Contains(e.LastError, lastError) {
+				t.Errorf("status is %+v, want a key and %q", e, lastError)
+			}
+			if want := fmt.Sprintf("connect_effects_abandoned{effect=\"deliver\"} %d\n", abandoned); !strings.Contains(metricsText(t, cfg, "/metrics"), want) {
+				t.Errorf("the metrics lack %s", want)
+			}
+		}
+
+		// The late result of an abandoned call counts.
+		sendParcels(t, s, "exit", "slow", "stuck")
+		time.Sleep(courierTimeout + 2*time.Second)
+		expect(2, "ignores its context")
+		time.Sleep(2 * courierTimeout)
+		awaitResults(t, s, "exit 2 <nil>", "slow 1 <nil>", "stuck 2 <nil>")
+		release()
+
+		var running atomic.Int64
+		end := make(chan struct{})
+		defer close(end)
+		stuck := statemachine.Effect("deliver", func(c *courier) *statemachine.Outbox[string] { return &c.Parcels },
+			func(*courier, statemachine.Meta, string, int, error) {}).Limit(400, time.Second)
+		s, cfg = open(t, func() server.Service {
+			return server.Typed(func() *courier { return new(courier) }, courierSend,
+				stuck.Bind(func(context.Context, statemachine.Caller, string, string) (int, error) {
+					running.Add(1)
+					<-end
+					return 0, nil
+				}))
+		}, "")
+		awaitReady(t, s)
+		time.Sleep(time.Second) // inherited items would get only half of the slots
+		sendParcels(t, s, slices.Repeat([]string{"stuck"}, 2000)...)
+		time.Sleep(12 * time.Second)
+		expect(abandonedMax, "already abandoned")
+		if n := running.Load(); n != abandonedMax+400 {
+			t.Errorf("%d calls are running, want %d", n, abandonedMax+400)
+		}
+	})
+}
+
+// label is an argument whose marshal methods fail as its text says.
+type label string
+
+func (l label) MarshalText() ([]byte, error) {
+	switch l {
+	case "error":
+		return nil, errors.New("bad label")
+	case "panic":
+		panic("bad label")
+	}
+	return []byte(l), nil
+}
+
+func (l *label) UnmarshalText(text []byte) error {
+	if *l = label(text); *l == "unreadable" {
+		return errors.New("bad label")
+	}
+	return nil
+}
+
+func TestInvalidItemsBlockNeitherOthersNorSnapshots(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		type labels struct {
+			Outbox  statemachine.Outbox[label]
+			Results statemachine.Map[string, string]
+		}
+		add := statemachine.Write("add", func(s *labels, m statemachine.Meta, texts []string) (keys []string, _ error) {
+			for _, text := range texts {
+				keys = append(keys, s.Outbox.Add(m, label(text)))
+			}
+			return keys, nil
+		})
+		result := statemachine.Read("result", func(s *labels, text string) (string, error) { return s.Results.At(text), nil })
+		effect := statemachine.Effect("print", func(s *labels) *statemachine.Outbox[label] { return &s.Outbox },
+			func(s *labels, _ statemachine.Meta, l label, _ int, err error) {
+				s.Results.Set(string(l), fmt.Sprint(err))
+			})
+		bound := effect.Limit(1, time.Hour).Bind(func(ctx context.Context, _ statemachine.Caller, _ string, l label) (int, error) {
+			if l == "hang" {
+				<-ctx.Done()
+			}
+			return 0, ctx.Err()
+		})
+		s, _ := open(t, func() server.Service { return server.Typed(func() *labels { return new(labels) }, add, result, bound) }, "")
+
+		// The last two items never get the only slot.
+		texts := []string{"error", "ok", "hang", "panic", "unreadable"}
+		keys, err := add.Call(t.Context(), s, texts[:2])
+		time.Sleep(500 * time.Millisecond)
+		more, moreErr := add.Call(t.Context(), s, texts[2:])
+		if err := errors.Join(err, moreErr); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Second)
+		for i, key := range append(keys, more...) {
+			want, isValid := map[string]string{"ok": "<nil>", "hang": ""}[texts[i]]
+			got, err := result.Call(t.Context(), s, texts[i])
+			if isValid && got != want {
+				t.Errorf("%s: got %q, %v, want %q", texts[i], got, err, want)
+			}
+			if !isValid && (!strings.HasPrefix(got, key+": ") || !strings.Contains(got, "bad label")) {
+				t.Errorf("%s: got %q, %v, want the key %s and the cause", texts[i], got, err, key)
+			}
+		}
+		if err := s.Snapshot(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestPlannedLeaderChangesRepeatNoEffect(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {

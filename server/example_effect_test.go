@@ -35,13 +35,16 @@ var (
 	ErrAddress = statemachine.NewError("ADDRESS", "invalid address")
 )
 
+// httpClient does not follow redirects. The default client would repeat a POST as a GET, and return the status of another page.
+var httpClient = &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+
 func sendMail(ctx context.Context, _ statemachine.Caller, key, address string) (none struct{}, err error) {
 	request, err := http.NewRequestWithContext(ctx, "POST", "http://mail.example/welcome", strings.NewReader(address))
 	if err != nil {
 		return none, err
 	}
 	request.Header.Set("Idempotency-Key", key)
-	response, err := http.DefaultClient.Do(request)
+	response, err := httpClient.Do(request)
 	if err != nil {
 		return none, err
 	}

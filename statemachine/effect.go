@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"time"
 
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/value"
 )
 
 // EffectOf is a call to another system, with arguments of type A and results of type R, in a service whose state has type S.
@@ -17,7 +19,9 @@ type EffectOf[S, A, R any] struct {
 	done   func(S, Meta, A, R, error)
 	// record and list are the internal write and read. Both have the name of the effect.
 	record *Command[S, effectRecord[R], struct{}]
-	list   *Command[S, typed.Selection, []selectedItem[A]]
+	list   *Command[S, typed.Selection, []selectedItem]
+	// argsType describes A. It is nil if A cannot be stored, in which case NewMachine rejects the state.
+	argsType *value.Type
 }
 
 // effectRecord is the argument of an effect's internal write. It is part of the log format.
@@ -41,13 +45,18 @@ const (
 // [EffectOf.Bind] supplies the function that makes the call.
 //
 // The first result that reaches the log removes the item and calls done; later results are ignored. Like a write, done runs
-// on every replica and must be deterministic. err is nil unless the call returned a [Permanent] error. Results are stored in
-// the log, so R must stay compatible like the arguments of a [Command].
+// on every replica and must be deterministic. err is nil unless the call returned a [Permanent] error, or the item's arguments
+// cannot be encoded. Results are stored in the log, so R must stay compatible like the arguments of a [Command].
+//
+// name is part of each item's key, so it must never change.
 func Effect[S, A, R any](name string, outbox func(state S) *Outbox[A],
 	done func(state S, meta Meta, args A, result R, err error)) *EffectOf[S, A, R] {
 	e := &EffectOf[S, A, R]{outbox: outbox, done: done}
 	e.record = Write(name, e.applyRecord).Frees()
-	e.list = Read(name, func(state S, s typed.Selection) ([]selectedItem[A], error) { return outbox(state).selectItems(s), nil })
+	e.argsType, _ = value.Of(reflect.TypeFor[A]())
+	e.list = Read(name, func(state S, s typed.Selection) ([]selectedItem, error) {
+		return outbox(state).selectItems(s, e.argsType), nil
+	})
 	d := e.Declaration()
 	d.Source, d.Func, d.IsInternal = e, done, true
 	d.Effect = &typed.Effect{
@@ -82,8 +91,9 @@ func (e *EffectOf[S, A, R]) Limit(concurrency int, timeout time.Duration) *Effec
 // can overlap after a leader change, so the receiver must deduplicate by key. Errors, timeouts and panics are retried with
 // backoff until run returns nil or a [Permanent] error.
 //
-// run must return when ctx is done, which happens after the timeout or when the node loses leadership. caller sends commands
-// to the item's group, or on a sharded cluster to the shard of each command's key.
+// run must return when ctx is done, which happens after the timeout or when the node loses leadership. A call that is
+// still running a second after the timeout is abandoned, and the item is retried. caller sends commands to the item's group, or
+// on a sharded cluster to the shard of each command's key.
 func (e *EffectOf[S, A, R]) Bind(run func(ctx context.Context, caller Caller, key string, args A) (R, error)) On[S] {
 	d := e.Declaration()
 	bound := Effect(d.Name, e.outbox, e.done).Limit(d.Effect.Concurrency, d.Effect.Timeout)
@@ -164,9 +174,25 @@ func (e *EffectOf[S, A, R]) fetch(read func([]byte) ([]byte, error), s typed.Sel
 	}
 	items := make([]typed.Item, len(selected))
 	for i, item := range selected {
-		items[i] = typed.Item{ID: item.ID, Key: item.Key, Args: item.Args}
+		items[i] = typed.Item{ID: item.ID, Key: item.Key}
+		if !s.OnlyIDs {
+			items[i].Args, items[i].Err = e.decodeArgs(item)
+		}
+		if items[i].Err != nil && !s.AllowInvalid {
+			return nil, fmt.Errorf("%s: %w", item.Key, items[i].Err)
+		}
 	}
 	return items, nil
+}
+
+func (e *EffectOf[S, A, R]) decodeArgs(item selectedItem) (args A, err error) {
+	if item.Err != nil {
+		return args, fmt.Errorf("cannot encode the arguments: %s", item.Err.Text)
+	}
+	if err := e.argsType.ParseElement(item.Args, reflect.ValueOf(&args).Elem()); err != nil {
+		return args, fmt.Errorf("cannot decode the arguments: %w", err)
+	}
+	return args, nil
 }
 
 func (e *EffectOf[S, A, R]) bind() (binding[S], error) {

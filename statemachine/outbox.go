@@ -47,6 +47,7 @@ const (
 
 // Add adds an item and returns its key, which every attempt receives. The key consists of the effect's name, the group, the
 // replicated time and a counter, and is never reused. The command must not modify memory that args refers to afterwards.
+// If args cannot be encoded, the result handler receives an error instead of a result.
 func (o *Outbox[A]) Add(meta Meta, args A) (key string) {
 	now := max(meta.Time.UnixNano(), 0)
 	header := o.entries.At(outboxHeader)
@@ -103,19 +104,24 @@ func (o *Outbox[A]) resume(generation string) {
 	o.entries.Set(outboxHeader, header)
 }
 
-// selectedItem is a typed.Item that can be encoded.
-type selectedItem[A any] struct {
+// selectedItem is a typed.Item in a response. The arguments are encoded separately, so that an error affects only their item.
+type selectedItem struct {
 	ID   int64
 	Key  string
-	Args A
+	Args []byte
+	// Err is the reason why the arguments cannot be encoded, or nil.
+	Err *typed.Failure
 }
 
-func (o *Outbox[A]) selectItems(s typed.Selection) (items []selectedItem[A]) {
+// selectItems encodes the selected items. argsType describes A.
+func (o *Outbox[A]) selectItems(s typed.Selection, argsType *value.Type) (items []selectedItem) {
 	add := func(id int64, item outboxEntry[A]) {
-		if s.OnlyIDs {
-			item = outboxEntry[A]{}
+		selected := selectedItem{ID: id}
+		if !s.OnlyIDs {
+			args, err := argsType.AppendElement(nil, reflect.ValueOf(&item.Args).Elem())
+			selected.Key, selected.Args, selected.Err = item.Key, args, failureOf(err)
 		}
-		items = append(items, selectedItem[A]{id, item.Key, item.Args})
+		items = append(items, selected)
 	}
 	for id, item := range o.entries.From(s.After + 1) {
 		if len(items) == s.Limit {

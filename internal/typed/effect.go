@@ -30,6 +30,8 @@ type Item struct {
 	ID   int64
 	Key  string
 	Args any
+	// Err is set if the item is invalid, which means that its arguments cannot be encoded and decoded.
+	Err error
 }
 
 // Selection selects items of an outbox: those in IDs that are still pending, and the first Limit items after the ID After.
@@ -39,6 +41,8 @@ type Selection struct {
 	Limit int
 	// OnlyIDs omits the keys and arguments from the result.
 	OnlyIDs bool
+	// AllowInvalid includes invalid items in the result. Without it, such an item is an error.
+	AllowInvalid bool
 }
 
 // Backlog summarizes an outbox.

@@ -17,6 +17,9 @@ type Payment struct{ Order, Cents int64 }
 // Provider is the provider's HTTP API.
 type Provider struct{ URL string }
 
+// httpClient does not follow redirects. The default client would repeat a POST as a GET, and return the status of another page.
+var httpClient = &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+
 // Send makes one attempt. Connect retries with the same key, which the provider must deduplicate.
 func (p *Provider) Send(ctx context.Context, _ statemachine.Caller, key string, a Payment) (receipt string, err error) {
 	request, err := http.NewRequestWithContext(ctx, "POST", fmt.Sprintf("%s?order=%d&cents=%d", p.URL, a.Order, a.Cents), nil)
@@ -24,7 +27,7 @@ func (p *Provider) Send(ctx context.Context, _ statemachine.Caller, key string, 
 		return "", err
 	}
 	request.Header.Set("Idempotency-Key", key)
-	response, err := http.DefaultClient.Do(request)
+	response, err := httpClient.Do(request)
 	if err != nil {
 		return "", err
 	}

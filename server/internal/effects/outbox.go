@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -29,9 +30,10 @@ type outbox struct {
 
 type outboxState struct {
 	backlog typed.Backlog
-	// lastError is cleared when the outbox becomes empty; failedAt is not.
-	lastError string
-	failedAt  time.Time
+	// lastError is the last error, and subject the key or operation that it concerns. lastError is cleared when the outbox becomes
+	// empty; failedAt is not.
+	subject, lastError string
+	failedAt           time.Time
 }
 
 func (o *outbox) state() outboxState {
@@ -60,11 +62,11 @@ func (o *outbox) setBacklog(b typed.Backlog) {
 	o.mu.backlog = b
 }
 
-func (o *outbox) setError(err error) (shouldLog bool) {
-	line, _, _ := strings.Cut(err.Error(), "\n")
+func (o *outbox) setError(subject string, err error) (shouldLog bool) {
+	line, _, _ := strings.Cut(fmt.Sprintf("%s: %v", subject, err), "\n") // fmt recovers from a panic in Error
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.mu.lastError, o.mu.failedAt = line[:min(len(line), errorBytesMax)], time.Now()
+	o.mu.subject, o.mu.lastError, o.mu.failedAt = subject, line[:min(len(line), errorBytesMax)], time.Now()
 	if time.Since(o.mu.loggedAt) < logPeriod {
 		return false
 	}

@@ -22,7 +22,7 @@ import (
 const (
 	// drainTime limits how long a leadership transfer or a shutdown waits for running effects and their results.
 	drainTime = 3 * time.Second
-	// cancelTime limits how long a shutdown then waits for the service's canceled functions to return.
+	// cancelTime is how long a function of the service has to return after its context is done, before it is abandoned.
 	cancelTime = time.Second
 	// restartDelay is the time between a panic of the WhileLeader function and its next call.
 	restartDelay = time.Second
@@ -51,7 +51,9 @@ type effect struct {
 	declaration *typed.Declaration
 	// An attempt holds one of slots until its result is applied. A retry also holds one of retrySlots, which has half the
 	// capacity, so that failing items cannot starve new ones.
-	slots, retrySlots  slots
+	slots, retrySlots slots
+	// abandoned has one element for each call that has outlived its attempt.
+	abandoned          slots
 	attempts, failures atomic.Uint64
 }
 
@@ -62,7 +64,8 @@ func New(b *backend.Backend, declared []*typed.Declaration, whileLeader func(con
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	for _, d := range declared {
 		n := d.Effect.Concurrency
-		r.effects = append(r.effects, &effect{Effect: d.Effect, declaration: d, slots: make(slots, n), retrySlots: make(slots, max(n/2, 1))})
+		r.effects = append(r.effects, &effect{Effect: d.Effect, declaration: d, slots: make(slots, n), retrySlots: make(slots, max(n/2, 1)),
+			abandoned: make(slots, abandonedMax)})
 	}
 	if len(declared) > 0 {
 		b.Metrics.AddEffects(r.metrics)

@@ -25,7 +25,8 @@ func (r *Runner) Status(group uint64) (list []admin.Effect) {
 func (r *Runner) metrics() []metrics.Effect {
 	totals := make([]metrics.Effect, len(r.effects))
 	for i, e := range r.effects {
-		totals[i] = metrics.Effect{Name: e.declaration.Name, Attempts: e.attempts.Load(), Failures: e.failures.Load()}
+		totals[i] = metrics.Effect{Name: e.declaration.Name, Attempts: e.attempts.Load(), Failures: e.failures.Load(),
+			Abandoned: len(e.abandoned)}
 	}
 	if !r.backend.IsOpen() {
 		return totals

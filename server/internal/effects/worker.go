@@ -22,12 +22,15 @@ const (
 	recheckDelay = 100 * time.Millisecond
 	// idsPerRead limits a read of the inherited backlog, which blocks commands while it runs.
 	idsPerRead = 4096
+	// checkPeriod is the time between two searches for invalid items, and checksPerRead limits one read of a search.
+	checkPeriod   = time.Second
+	checksPerRead = 64
 )
 
-// worker runs the items of one outbox for one term. It never rescans the backlog: runNew follows a cursor, and runRetries looks
-// items up by ID.
+// worker runs the items of one outbox for one term. It never rescans the backlog: runNew and rejectInvalid each follow a cursor,
+// and runRetries looks items up by ID.
 //
-// Invariant: every pending item up to the cursor is either being attempted or in retries.
+// Invariant: every pending item up to the cursor of runNew is either being attempted or in retries.
 type worker struct {
 	*outbox
 	runner *Runner
@@ -51,6 +54,7 @@ func newWorker(r *Runner, g *node.Group, o *outbox) *worker {
 }
 
 func (w *worker) run(ctx context.Context) {
+	w.runner.ended.Go(func() { w.rejectInvalid(ctx) })
 	cursor := w.inherit(ctx)
 	w.runner.ended.Go(func() { w.runRetries(ctx) })
 	w.runNew(ctx, cursor)
@@ -96,6 +100,27 @@ func (w *worker) runNew(ctx context.Context, cursor int64) {
 		}
 		if !ok {
 			sleep(ctx, recheckDelay)
+		}
+	}
+}
+
+// rejectInvalid checks each waiting item once. An invalid item prevents snapshots, so it must not wait for a slot or for the end
+// of a pause.
+func (w *worker) rejectInvalid(ctx context.Context) {
+	var cursor int64
+	for ctx.Err() == nil {
+		var items []typed.Item
+		if w.state().backlog.NewestID > cursor {
+			items, _ = w.fetch(ctx, typed.Selection{After: cursor, Limit: checksPerRead}) // fetch reports its error
+		}
+		for _, item := range items {
+			cursor = item.ID
+			if item.Err != nil {
+				_ = w.reject(ctx, item) // the item's attempt repeats this, and reports an error
+			}
+		}
+		if len(items) < checksPerRead {
+			sleep(ctx, checkPeriod)
 		}
 	}
 }
@@ -171,19 +196,17 @@ func (w *worker) claim(ctx context.Context, s typed.Selection) ([]typed.Item, bo
 }
 
 // fetch reads items linearizably, so it never returns an item whose result is committed, even while the log is being replayed.
-func (w *worker) fetch(ctx context.Context, s typed.Selection) (items []typed.Item, err error) {
+func (w *worker) fetch(ctx context.Context, s typed.Selection) ([]typed.Item, error) {
 	read := func(query []byte) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, w.runner.backend.Config.Limits.RequestTimeout)
 		defer cancel()
 		result, err := w.group.Read(ctx, query, node.Linearizable)
 		return result.Answer, err
 	}
-	err = catchPanic(func() (err error) { // the arguments may have their own unmarshal methods
-		items, err = w.Fetch(read, s)
-		return err
-	})
+	s.AllowInvalid = true
+	items, err := w.Fetch(read, s)
 	if err != nil {
-		w.report(ctx, fmt.Errorf("read the outbox: %w", err))
+		w.report(ctx, "read the outbox", err)
 	}
 	return items, err
 }
@@ -193,21 +216,16 @@ func (w *worker) attempt(ctx context.Context, item typed.Item, backoff time.Dura
 	defer w.slots.release(1)
 	defer w.runner.gate.leave(w.group.ID(), 1)
 	w.attempts.Add(1)
-	var result []byte
-	err := catchPanic(func() (err error) {
-		ctx, cancel := context.WithTimeout(ctx, w.Timeout)
-		defer cancel()
-		result, err = w.Run(ctx, w.runner.callerOf(w.group.ID()), item)
-		return err
-	})
-	if err == nil {
-		err = w.record(ctx, item, result)
+	run := w.execute
+	if item.Err != nil {
+		run = w.reject
 	}
+	err := run(ctx, item)
 	if err == nil || ctx.Err() != nil {
 		return
 	}
 	w.failures.Add(1)
-	w.report(ctx, fmt.Errorf("%s: %w", item.Key, err))
+	w.report(ctx, item.Key, err)
 	backoff = min(max(2*backoff, backoffMin), backoffMax)
 	w.retries.Set(retry{id: item.ID, due: time.Now().Add(backoff - rand.N(backoff/2)), backoff: backoff})
 	signal(w.failed)
@@ -225,18 +243,19 @@ func (w *worker) record(ctx context.Context, item typed.Item, result []byte) err
 		if ctx.Err() != nil || errors.Is(err, node.ErrTooLarge) { // only another attempt can produce a smaller result
 			return err
 		}
-		w.report(ctx, fmt.Errorf("%s: %w", item.Key, err))
+		w.report(ctx, item.Key, err)
 		sleep(ctx, recheckDelay)
 	}
 }
 
-// report shows an error in the status and in the log, unless the term has ended.
-func (w *worker) report(ctx context.Context, err error) {
+// report shows an error in the status and in the log, unless the term has ended. subject is an item's key or an operation.
+func (w *worker) report(ctx context.Context, subject string, err error) {
 	if ctx.Err() != nil {
 		return
 	}
-	if shouldLog := w.setError(err); shouldLog {
-		w.runner.backend.Logger.Warn("effect failed; retrying", "group", w.group.ID(), "effect", w.declaration.Name, "error", err)
+	if shouldLog := w.setError(subject, err); shouldLog {
+		w.runner.backend.Logger.Warn("effect failed; retrying", "group", w.group.ID(), "effect", w.declaration.Name,
+			"error", fmt.Errorf("%s: %w", subject, err))
 	}
 }
 

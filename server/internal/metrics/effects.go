@@ -5,7 +5,7 @@ import "github.com/prometheus/client_golang/prometheus"
 // Effect holds the metrics of one declared effect.
 type Effect struct {
 	Name               string
-	Pending            int
+	Pending, Abandoned int
 	OldestAge          float64 // in seconds
 	LastError          int64   // in Unix seconds
 	Paused             bool
@@ -21,6 +21,7 @@ func (m *Metrics) AddEffects(collect func() []Effect) {
 			s.gauge("connect_effects_oldest_age_seconds", "Age of the oldest outbox item in the groups that this node leads.", e.OldestAge)
 			s.gauge("connect_effects_last_error_timestamp_seconds", "Unix time of the effect's last error, or 0.", float64(e.LastError))
 			s.gauge("connect_effects_paused", "1 on a leader while effects are paused after a restore or recovery.", zeroOrOne(e.Paused))
+			s.gauge("connect_effects_abandoned", "Number of calls that are still running after their timeout.", float64(e.Abandoned))
 			s.counter("connect_effect_attempts_total", "Total number of attempts started on this node.", float64(e.Attempts))
 			s.counter("connect_effect_failures_total", "Total number of attempts that failed and will be retried.", float64(e.Failures))
 		}
