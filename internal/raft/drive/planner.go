@@ -100,12 +100,12 @@ func (n *Node) observeCluster(first *Group) placement.Cluster {
 	shardMap, catalog := n.ShardMap(), n.Catalog()
 	c := placement.Cluster{Zones: map[uint64]string{}}
 	for i, group := range shard.Groups(n.Shards.Count) {
+		s := &n.planner.shards[i]
 		if latest, ok := shardMap.Shard(group); ok {
-			s := &n.planner.shards[i]
 			n.observeShard(s, latest, shardMap.Nodes[latest.Leader])
 			n.observeMove(s, shardMap.Nodes[s.Move.To])
-			c.Shards = append(c.Shards, s.ShardState)
 		}
+		c.Shards = append(c.Shards, s.ShardState)
 	}
 	maps.DeleteFunc(n.planner.filledAt, func(_ uint64, tick int64) bool { return n.isPastDeadAfter(tick) })
 	for _, id := range first.Applier.Membership().ConfState.GetVoters() {
@@ -118,9 +118,23 @@ func (n *Node) observeCluster(first *Group) placement.Cluster {
 			Dead:            n.Silence(id) >= n.Shards.DeadAfter,
 			Decommissioning: catalog.IsDecommissioning(member),
 			DiskFull:        wasFilled || (report != nil && report.DiskFull),
+			Returned:        returnedReplica(shardMap, id),
 		})
 	}
 	return c
+}
+
+// returnedReplica returns placement.Member.Returned for a voter of group 1.
+func returnedReplica(shardMap *placement.Map, voter uint64) (returned uint64) {
+	if shardMap.Nodes[voter] != nil {
+		return 0
+	}
+	for id := range shardMap.Nodes {
+		if replicaid.Same(id, voter) {
+			returned = max(returned, id) // independent of the map's order
+		}
+	}
+	return returned
 }
 
 // observeShard records the latest state of a shard. leader is the report of its leader's node, or nil.

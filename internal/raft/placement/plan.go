@@ -23,9 +23,12 @@ type Member struct {
 	// Silent is true if the planner cannot reach the node, and Dead if that has lasted for Config.DeadAfter.
 	Silent, Dead              bool
 	Decommissioning, DiskFull bool
+	// Returned is another replica of this member that runs while ID is silent, or 0. Such a node has usually got its previous disk
+	// back, and will rejoin group 1, so its voters are not lost.
+	Returned uint64
 }
 
-// ShardState is what the planner knows about a shard.
+// ShardState is what the planner knows about a shard. Voters is empty if no replica has reported a membership.
 type ShardState struct {
 	Shard
 	// Unavailable is true if the shard has had no leader for longer than an election takes.
@@ -73,6 +76,10 @@ type node struct {
 	zone   string
 	// load counts the node's voters, as if the chosen moves were complete.
 	load int
+	// isProvisional is true if a shard may still need the member's previous disk, so that an operator may put that disk back. The
+	// replicas on the current disk would then be lost. A provisional node therefore only replaces its own member's voters: the return
+	// of any number of disks then leaves each shard with as many voters as it had without them.
+	isProvisional bool
 }
 
 // candidate is a possible move. A plan may compare 35,000 of them once per target, so comparisons avoid map lookups.
@@ -138,7 +145,9 @@ func newPlanner(c Cluster) *planner {
 	p := &planner{Cluster: c, Decision: Decision{Moves: map[uint64]Move{}}, nodes: map[uint64]*node{}}
 	for _, m := range c.Members {
 		if !m.Dead && !m.Decommissioning && !m.DiskFull {
-			p.targets = append(p.targets, p.node(m.ID))
+			target := p.node(m.ID)
+			target.isProvisional = slices.ContainsFunc(c.Shards, m.mayHavePredecessorIn)
+			p.targets = append(p.targets, target)
 		}
 		isReached := func(s ShardState) bool {
 			return s.Leader != 0 && slices.Contains(s.Voters, m.ID) && !slices.Contains(s.Unreached, m.ID)
@@ -154,6 +163,16 @@ func newPlanner(c Cluster) *planner {
 		}
 	}
 	return p
+}
+
+// mayHavePredecessorIn reports whether a previous replica of the member may be a voter of a shard. A shard is unknown if the disks of
+// all its voters are missing, and those may belong to any member that has a new replica ID.
+func (m Member) mayHavePredecessorIn(s ShardState) bool {
+	if len(s.Voters) == 0 {
+		return replicaid.JoinedAfterBootstrap(m.ID)
+	}
+	isPredecessor := func(id uint64) bool { return id != m.ID && replicaid.Same(id, m.ID) }
+	return slices.ContainsFunc(s.Voters, isPredecessor) || slices.ContainsFunc(s.Outgoing, isPredecessor)
 }
 
 func (s ShardState) acceptsSteps() bool { return !s.Unavailable && len(s.Outgoing) == 0 }
@@ -178,8 +197,9 @@ func (p *planner) candidates(s *ShardState) (list []*candidate) {
 	mustReplace, mostUrgent := false, balanceCounts
 	for _, from := range s.Voters {
 		source, why := p.node(from).member, balanceCounts
+		isObsolete := from != source.ID && from != source.Returned
 		switch {
-		case source.ID != from, source.Dead && slices.Contains(s.Unreached, from):
+		case isObsolete, source.Dead && slices.Contains(s.Unreached, from):
 			why, mustReplace = replaceLost, true
 		case source.Decommissioning:
 			why, mustReplace = replaceLeaving, true
@@ -225,6 +245,9 @@ func (p *planner) replacements(s *ShardState, from *node) []candidate {
 	}
 	for _, to := range p.targets {
 		if to == from || slices.ContainsFunc(others, func(n *node) bool { return n.member.ID == to.member.ID }) {
+			continue
+		}
+		if to.isProvisional && to.id != from.member.ID {
 			continue
 		}
 		c := candidate{shard: s, from: from, to: to, crowding: inZone(to.zone) - before}

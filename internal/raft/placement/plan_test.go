@@ -105,6 +105,38 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+// In each case, the first shard has no quorum and lists the previous replicas of the nodes with new disks.
+func TestPlanWhileDisksMayReturn(t *testing.T) {
+	for _, test := range []struct{ name, nodes, shards, want string }{
+		{"no balancing", "aN aN a a a", "312 345 345 345", ""},
+		{"no zone spreading", "aN bN c c c", "312 345", ""},
+		{"replaces its own predecessor", "aN bN c d d", "312 341 342", "3:+1 4:+2"},
+		{"replaces no other voter", "aN aN a a aD", "312 345", "stuck[3]"},
+		{"other nodes still receive", "aN aN a a aD a", "312 345", "3:+6"},
+		{"other new disks still receive", "aN aN a a a aN", "312 345 345", "3:+6"},
+	} {
+		c := parseCluster(test.nodes, test.shards)
+		c.Shards[0].Unavailable = true
+		if got := formatDecision(Plan(c)); got != test.want {
+			t.Errorf("%s: got %q, want %q", test.name, got, test.want)
+		}
+	}
+
+	c := parseCluster("aN aN aN a a a a", "123 456 456")
+	c.Shards[0] = ShardState{}
+	if got := formatDecision(Plan(c)); got != "3:+7" {
+		t.Errorf("unknown shard: got %q, want a move to the node that kept its disk", got)
+	}
+}
+
+func TestPlanKeepsTheVotersOfAReturnedDisk(t *testing.T) {
+	c := parseCluster("a a aNS a", "123")
+	c.Members[2].Returned = 3
+	if got := Plan(c).Steps; len(got) > 0 {
+		t.Errorf("got steps %+v", got)
+	}
+}
+
 func TestStepCheck(t *testing.T) {
 	next := replicaid.New(3, 0)
 	for _, test := range []struct {

@@ -118,6 +118,43 @@ func TestLostDiskIsReplacedWithoutSpareNode(t *testing.T) {
 	})
 }
 
+// Nodes 3 and 4 start without their disks for long enough to rejoin group 1, and every shard that has a quorum without them.
+func TestTwoDisksReturnAfterTheRejoin(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := start(t, counterService(), 5, 10, driftTicks, func(cfg *config.Config) { cfg.Raft.ReplaceAfter = 5 * time.Second })
+		c.incrementEachShard(1)
+		restartOn := func(dirs ...string) {
+			c.Kill(3)
+			c.Kill(4)
+			copy(c.Dirs[3:], dirs)
+			c.Restart(3)
+			c.Restart(4)
+		}
+		// countShards counts the shards that have the given number of voters on the new disks.
+		countShards := func(newVoters int) (count int) {
+			for _, s := range c.Servers[0].Node().ShardMap().Shards {
+				if len(slices.DeleteFunc(slices.Clone(s.Voters), func(id uint64) bool { return id <= 5 })) == newVoters {
+					count++
+				}
+			}
+			return count
+		}
+		disks := slices.Clone(c.Dirs[3:])
+		restartOn(t.TempDir(), t.TempDir())
+		c.await("a voter on a new disk", func() bool { return countShards(1) > 0 })
+		time.Sleep(20 * time.Second) // virtual time, for all moves
+		if count := countShards(2); count > 0 {
+			t.Fatalf("%d shards depend on the new disks", count)
+		}
+
+		restartOn(disks...)
+		c.await("all voters on the original disks", func() bool { return countShards(0) == c.count && c.hasVoterCounts(6, 6, 6, 6, 6) })
+		c.awaitOverview(0, "a healthy cluster", isHealthyAndSettled)
+		c.incrementEachShard(2)
+	})
+}
+
 func TestRemovedLeaderFinishesItsEffects(t *testing.T) {
 	t.Parallel()
 	type jobs struct{ Pending statemachine.Outbox[string] }
