@@ -71,12 +71,12 @@ func eventOf(e drive.Notification) Event {
 }
 
 // readDiskForPeer runs work, a disk read for a peer, on its own goroutine so that the transport's reader is
-// not blocked. If too many such reads are running it does nothing, and the peer retries.
-func (n *Node) readDiskForPeer(work func()) {
+// not blocked. If too many such reads are running it reports false, and the peer retries.
+func (n *Node) readDiskForPeer(work func()) (started bool) {
 	select {
 	case n.peerReadSlots <- struct{}{}:
 	default:
-		return
+		return false
 	}
 	n.background.Go(func() {
 		defer func() { <-n.peerReadSlots }()
@@ -84,6 +84,7 @@ func (n *Node) readDiskForPeer(work func()) {
 		defer n.directory.exclusive.RUnlock()
 		work()
 	})
+	return true
 }
 
 // peerReadsMax bounds the concurrent disk reads for peers.

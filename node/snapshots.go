@@ -83,7 +83,9 @@ func (s groupEnvironment) SendSnapshot(to uint64, m *pb.Message, done func(error
 	}
 	// A starting peer requested the snapshot. The request is dropped if too many disk reads for peers are in progress, and the peer
 	// retries.
-	s.node.readDiskForPeer(work)
+	if started := s.node.readDiskForPeer(work); !started {
+		done(errors.New("node: too many disk reads for peers are in progress"))
+	}
 }
 
 // send streams a snapshot to a peer, and logs the result.

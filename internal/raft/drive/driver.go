@@ -68,7 +68,8 @@ type Driver struct {
 func NewDriver(g *Group, l *Loop) *Driver {
 	g.raftLog.Store(g.Node.WAL().Group(g.ID))
 	g.NeedsVoterConfirmation.Store(g.HasEmptyLog())
-	return &Driver{Group: g, loop: l}
+	g.driver = &Driver{Group: g, loop: l}
+	return g.driver
 }
 
 // Core returns the group's core, or nil if the group has not started. Only the event loop may call it.

@@ -36,6 +36,8 @@ type Group struct {
 	CheckShardCall func(*Call) error
 	// router is nil for a replica; see NewRouter.
 	router *router
+	// driver runs this replica. Only functions that are passed to Do may use it.
+	driver *Driver
 
 	// InitialMembers lists the members that bootstrap the group. Any other node waits until it is added.
 	InitialMembers []uint64

@@ -43,6 +43,8 @@ type pin struct {
 	corrupt bool
 	// failures counts consecutive failed transfers to the follower.
 	failures int
+	// isRequested is true if the follower requested the snapshot before it started raft (repair.go), so raft is unaware of it.
+	isRequested bool
 }
 
 // pinState is the progress of a snapshot transfer. The normal sequence is pinSending, pinCatchingUp.

@@ -83,9 +83,23 @@ func (g *Group) requestSnapshotForPeers() {
 // sendSnapshot starts streaming the snapshot file that m refers to. It sets a pin, which prevents the file and the entries
 // after it from being removed. Within a term, raft sends one snapshot at a time to each peer. If a transfer from an earlier
 // term is still running, its result is ignored.
+//
+// A MsgSnap without a term comes from serveSnapshot. Such a transfer also stands in for the next one that raft wants. That is safe
+// because reporting success only makes raft probe the follower: it then finds the pinned entries, or asks for a snapshot again.
 func (d *Driver) sendSnapshot(to uint64, m *pb.Message) {
-	snapshot := m.GetSnapshot()
-	p := pin{state: pinSending, snapshot: snapshot, index: snapshot.GetMetadata().GetIndex(), failures: d.pins[to].failures}
+	snapshot, previous, isRequested := m.GetSnapshot(), d.pins[to], m.GetTerm() == 0
+	switch {
+	case !previous.isRequested:
+	case previous.state == pinSending:
+		return // raft gets the result of the running transfer
+	case previous.state == pinCatchingUp && !isRequested:
+		previous.isRequested = false
+		d.setPin(to, previous)
+		d.Do(func(r *replica.Replica) { r.SnapshotSent(to, nil) })
+		return
+	}
+	p := pin{state: pinSending, snapshot: snapshot, index: snapshot.GetMetadata().GetIndex(), failures: previous.failures,
+		isRequested: isRequested}
 	d.setPin(to, p)
 	d.SnapshotSender.SendSnapshot(to, m, func(err error) {
 		d.Do(func(r *replica.Replica) {

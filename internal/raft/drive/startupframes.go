@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/system/codec"
 	"github.com/connectraft/connect/transport"
@@ -162,8 +163,12 @@ func (g *Group) serveSnapshot(to uint64, payload []byte) error {
 		return nil // a snapshot is being taken
 	}
 	// Without a Term the message does not count as one from a leader. LogTerm is the term of this node: see DeferredStart.adoptTerm.
-	g.SnapshotSender.SendSnapshot(to, &pb.Message{Type: pb.MsgSnap.Enum(), From: new(g.Node.ID()), To: &to, LogTerm: new(g.Term.Load()),
-		Snapshot: snapshot}, func(error) {})
+	m := &pb.Message{Type: pb.MsgSnap.Enum(), From: new(g.Node.ID()), To: &to, LogTerm: new(g.Term.Load()), Snapshot: snapshot}
+	if g.IsLeader() { // it must retain the entries after the snapshot
+		g.Do(func(*replica.Replica) { g.driver.sendSnapshot(to, m) })
+	} else {
+		g.SnapshotSender.SendSnapshot(to, m, func(error) {})
+	}
 	return nil
 }
 

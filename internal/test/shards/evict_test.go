@@ -1,6 +1,7 @@
 package shards
 
 import (
+	"fmt"
 	"iter"
 	"path/filepath"
 	"runtime"
@@ -11,8 +12,10 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/replay"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
@@ -90,6 +93,57 @@ func TestEvictionReleasesMemory(t *testing.T) {
 			})
 		})
 	})
+}
+
+// The leader takes many snapshots while the returning replica fetches one.
+func TestReplicaThatMovesBackGetsOneSnapshot(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := start(t, counterService(), 4, 1, func(cfg *config.Config) { cfg.Snapshot.Entries, cfg.Snapshot.Rate = 10, 256<<10 })
+		write := func(key string) {
+			t.Helper()
+			if _, err := increment.Call(t.Context(), c.Servers[2], key); err != nil {
+				t.Fatal(err)
+			}
+		}
+		decommission := func(member uint64, on bool) {
+			t.Helper()
+			if err := c.Servers[2].Node().Decommission(t.Context(), member, on); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for i := range 30 {
+			write(fmt.Sprintf("%040000d", i))
+		}
+		returning := c.Servers[0].Node()
+		decommission(1, true)
+		c.await("the eviction", func() bool {
+			_, snapshots := returning.Storage()
+			return returning.Group(2) == nil && len(snapshots.List(2)) == 0
+		})
+
+		events := returning.Subscribe(1000)
+		decommission(1, false)
+		decommission(2, true)
+		c.await("the move back", func() bool {
+			write("key")
+			return returning.Route(2).Replica() != nil
+		})
+		if got := countEvents(events, node.SnapshotReceived, 2); got != 1 {
+			t.Errorf("received %d snapshots, want 1", got)
+		}
+	})
+}
+
+// countEvents ends a subscription, and counts its events of one kind and group.
+func countEvents(s *node.Subscription, kind node.EventKind, group uint64) (count int) {
+	s.Close()
+	for e := range s.C {
+		if e.Kind == kind && e.Group == group {
+			count++
+		}
+	}
+	return count
 }
 
 func TestEvictionOfOnDiskState(t *testing.T) {
