@@ -14,16 +14,23 @@ import (
 
 // Drain transfers leadership of all groups away from this node, and waits for the transfers to complete. For each
 // group it picks the most up-to-date voter, avoiding slow nodes if possible. Call Drain before Close, so that the
-// other nodes do not have to wait for an election timeout.
+// other nodes do not have to wait for an election timeout. No leadership is transferred to a node that is draining too.
 //
 // If ctx is done first, the error reports how many groups this node still leads. If the node is closed first, Drain
 // returns [ErrClosed].
 func (n *Node) Drain(ctx context.Context) error {
+	withdraw := n.drive.AnnounceStop()
+	defer withdraw()
 	if before := n.options.BeforeTransfer; before != nil {
 		defer before(ctx, 0)()
 	}
 	return n.handOver(ctx, 0)
 }
+
+// AnnounceShutdown makes the other nodes stop transferring leadership to this node. It cannot be undone.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+func (n *Node) AnnounceShutdown() { n.drive.AnnounceStop() }
 
 // handOverShard implements drive.Node.HandOver.
 func (n *Node) handOverShard(group uint64) {

@@ -58,6 +58,9 @@ func (s *Server) beginClose() <-chan struct{} {
 }
 
 func (s *Server) close() error {
+	if s.backend.IsOpen() {
+		s.backend.Node.AnnounceShutdown()
+	}
 	s.balancer.Stop()
 	s.activator.Stop()
 	s.effects.Stop() // before leadership moves, so that the next leader does not repeat running effects

@@ -132,6 +132,8 @@ type Node struct {
 	condition atomic.Pointer[Condition]
 	// hasPredecessor is set if a peer has reported another replica with this node's member ID.
 	hasPredecessor atomic.Bool
+	// stopAnnouncements counts the calls of AnnounceStop that have not been withdrawn.
+	stopAnnouncements atomic.Int32
 	// routers maps each shard to its router. It does not change once the event loops are running.
 	routers map[uint64]*Group
 	gossip  gossip

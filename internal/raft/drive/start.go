@@ -191,6 +191,7 @@ func (d *Driver) newCore(state wal.State, isNewGroup bool) (*replica.Replica, er
 		ReadSeed:             d.Node.Process.Random(),
 		RewriteSystemCommand: (&sessionLimit{group: d.Group}).revise,
 		ReserveMemory:        d.Node.reserveMemory,
+		IsStopping:           d.Node.Peers.isStopping,
 		Scratch:              &d.loop.scratch,
 		Logger:               raftLogger{d.Logger},
 	})

@@ -55,6 +55,8 @@ type Config struct {
 	// length. index is the expected index of the entry. The leader calls RewriteSystemCommand only after it has applied all
 	// entries of earlier terms.
 	RewriteSystemCommand func(command []byte, index uint64) []byte
+	// IsStopping, if set, reports whether a peer is shutting down. HandOverTo never chooses such a peer.
+	IsStopping func(id uint64) bool
 	// Scratch is the buffer for encoding entries. Replicas that run on the same goroutine may share it. If it is nil,
 	// the replica allocates its own.
 	Scratch *Scratch

@@ -90,6 +90,9 @@ func (r *Replica) HandOverTo(rank func(id uint64) uint64) (to uint64) {
 			p.State == tracker.StateSnapshot {
 			return
 		}
+		if r.config.IsStopping != nil && r.config.IsStopping(id) {
+			return
+		}
 		switch its := rank(id); {
 		case its == 0 || its < top:
 		case its > top || p.Match > best || p.Match == best && id-after < to-after: // ids wrap around

@@ -9,16 +9,19 @@ import (
 
 // Report is what a node tells its peers about itself, at the end of each beat:
 //
-//	uvarint sync, ns │ uvarint late, ns │ uvarint flags: 1 slow, 2 avoids leading
+//	uvarint sync, ns │ uvarint late, ns │ uvarint flags: 1 slow, 2 avoids leading, 4 stopping
 type Report struct {
 	Delays
 	Slow   bool // a majority is clearly better off now
 	Avoids bool // it is to get no leadership: it is slow, or was not long ago
+	// Stopping is true if the node is shutting down or draining. Peers then transfer no leadership to it.
+	Stopping bool
 }
 
 const (
 	flagSlow = 1 << iota
 	flagAvoids
+	flagStopping
 )
 
 // delayMax keeps the arithmetic on the figures of a peer from overflowing.
@@ -36,6 +39,9 @@ func (r *Report) Append(b []byte) []byte {
 	if r.Avoids {
 		flags |= flagAvoids
 	}
+	if r.Stopping {
+		flags |= flagStopping
+	}
 	b = binary.AppendUvarint(b, uint64(r.Sync))
 	b = binary.AppendUvarint(b, uint64(r.Late))
 	return binary.AppendUvarint(b, flags)
@@ -50,5 +56,5 @@ func ParseReport(b []byte) *Report {
 		return nil
 	}
 	return &Report{Delays: Delays{Sync: time.Duration(min(sync, delayMax)), Late: time.Duration(min(late, delayMax))},
-		Slow: flags&flagSlow != 0, Avoids: flags&flagAvoids != 0}
+		Slow: flags&flagSlow != 0, Avoids: flags&flagAvoids != 0, Stopping: flags&flagStopping != 0}
 }
