@@ -58,7 +58,8 @@ func (n *Node) ShardsReady() (votesIn []uint64, err error) {
 		if err == nil && s.Leader != 0 && slices.ContainsFunc(slices.Concat(s.Voters, s.Outgoing), isPredecessor) {
 			err = fmt.Errorf("%w: group %d: waiting for the replacement of this member's previous replica", ErrRejoining, s.Group)
 		}
-		hasLeader = hasLeader || s.Leader != 0
+		// A learner never campaigns, so on a node that is cut off it still reports its last leader.
+		hasLeader = hasLeader || shards.Nodes[s.Leader] != nil
 	}
 	if errors.Is(err, ErrNoLeader) && hasLeader && !first.drive.NodeRemoved() {
 		err = n.drive.CatalogError()

@@ -155,12 +155,12 @@ func (s *Server) IsLeader() bool { return s.backend.DefaultGroup.Leader() == s.b
 
 // WaitReady waits until the node is ready to serve clients, as reported by /readyz. If ctx is done first, the error
 // includes the reason why the node is not ready. WaitReady returns an error immediately if the node or its state machine
-// has failed, or the server is closed.
+// has failed, or the server is closed. A failed shard counts only if another node would serve clients better.
 func (s *Server) WaitReady(ctx context.Context) error {
 	ticker := time.NewTicker(readyPeriod)
 	defer ticker.Stop()
 	for {
-		err := s.backend.Ready(0)
+		err := s.backend.ReadyForClients(0)
 		if err == nil || errors.Is(err, node.ErrClosed) || errors.Is(err, node.ErrGroupFailed) {
 			return err
 		}

@@ -78,3 +78,21 @@ func (m *Map) Next(nodes map[uint64]*Report) *Map {
 	}
 	return next
 }
+
+// HasBetterNode reports whether clients should avoid a node whose replica of a shard is stuck at the given applied index. That is so
+// if the shard has continued without the replica, and some node has no stopped voter in a shard that has a leader.
+func (m *Map) HasBetterNode(group, applied uint64) bool {
+	if leader, _ := m.Nodes[m.Shards[group].Leader].Replica(group); leader.Applied <= applied {
+		return false
+	}
+	for id, report := range m.Nodes {
+		isStoppedVoter := func(r Replica) bool {
+			s := m.Shards[r.Group]
+			return r.Term == 0 && s.Leader != 0 && slices.Contains(s.Voters, id)
+		}
+		if !slices.ContainsFunc(report.Replicas, isStoppedVoter) {
+			return true
+		}
+	}
+	return false
+}

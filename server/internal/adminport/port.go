@@ -124,7 +124,7 @@ func (a *Port) readyz(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	answerReady(w, a.advisor.explain(a.hideStop(a.backend.Ready(only))))
+	answerReady(w, a.advisor.explain(a.hideStop(a.backend.ReadyForClients(only))))
 }
 
 func answerReady(w http.ResponseWriter, err error) {

@@ -36,9 +36,14 @@ func (b *Backend) MarkStopping() { b.phase.CompareAndSwap(serving, stopping) }
 // IsOpen reports whether the server has finished opening. It stays true when the server stops.
 func (b *Backend) IsOpen() bool { return b.phase.Load() != starting }
 
-// Ready returns nil if this node serves clients, and otherwise the reason. If only is not 0, it checks that group
-// alone.
-func (b *Backend) Ready(only uint64) error {
+// Ready returns nil if this node and all its replicas serve, and otherwise the reason. If only is not 0, it checks that group alone.
+func (b *Backend) Ready(only uint64) error { return b.checkReady(only, false) }
+
+// ReadyForClients is like Ready, but tolerates a faulty shard replica unless another node would serve clients better. A command that
+// stops one shard on all its nodes must not take the other shards out of service.
+func (b *Backend) ReadyForClients(only uint64) error { return b.checkReady(only, only == 0) }
+
+func (b *Backend) checkReady(only uint64, tolerateFaults bool) error {
 	if !b.IsOpen() {
 		return b.Recovery()
 	}
@@ -52,7 +57,7 @@ func (b *Backend) Ready(only uint64) error {
 		return err
 	}
 	if count := b.Config.Shards.Count; count > 0 && (only == 0 || shard.IsGroup(only, count)) {
-		return b.shardsReady(only)
+		return b.shardsReady(only, tolerateFaults)
 	}
 	if only != 0 {
 		g := b.Node.Group(only)
@@ -72,7 +77,7 @@ func (b *Backend) Ready(only uint64) error {
 
 // shardsReady implements Ready for a sharded cluster. The node can forward calls to any shard. It nevertheless waits for its voting
 // replicas, so that a rolling restart does not take two voters of a shard out of service.
-func (b *Backend) shardsReady(only uint64) error {
+func (b *Backend) shardsReady(only uint64, tolerateFaults bool) error {
 	votesIn, err := b.Node.ShardsReady()
 	if err != nil {
 		return err
@@ -81,11 +86,11 @@ func (b *Backend) shardsReady(only uint64) error {
 		if only != 0 && only != id {
 			continue
 		}
-		g := b.Node.Group(id)
-		if g == nil {
-			return b.notStarted(id)
+		applied, err := b.replicaReady(id)
+		if err == nil || isExternal(err) {
+			continue
 		}
-		if err := g.Ready(); err != nil && !isExternal(err) {
+		if !tolerateFaults || b.isStarting(id, err) || b.Node.ShardMap().HasBetterNode(id, applied) {
 			return err
 		}
 	}
@@ -93,6 +98,21 @@ func (b *Backend) shardsReady(only uint64) error {
 		return fmt.Errorf("group %d: %w", only, node.ErrNoLeader)
 	}
 	return nil
+}
+
+// replicaReady returns the applied index of the local replica of a shard, and the reason why it does not serve.
+func (b *Backend) replicaReady(id uint64) (applied uint64, err error) {
+	g := b.Node.Group(id)
+	if g == nil {
+		return 0, b.notStarted(id)
+	}
+	return g.Applied(), g.Ready()
+}
+
+// isStarting reports whether the local replica of a shard, which is unready with err, has neither failed nor caught up yet.
+func (b *Backend) isStarting(id uint64, err error) bool {
+	hasFailed := errors.Is(err, node.ErrGroupFailed) || b.Node.StartErrors()[id] != nil
+	return !hasFailed && b.Node.Route(id).Replica() == nil
 }
 
 func (b *Backend) groupReady(g *node.Group) error {
