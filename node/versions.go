@@ -74,7 +74,7 @@ func (n rolloutNode) LedBelow(version int) (groups []uint64) {
 }
 
 func (n rolloutNode) Activate(ctx context.Context, group uint64, version int) error {
-	g := n.Group(group)
+	g := n.Route(group)
 	if g == nil {
 		return ErrNoGroup
 	}

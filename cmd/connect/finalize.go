@@ -18,8 +18,8 @@ import (
 func newUpgradeFinalize() *cobra.Command {
 	command := &cobra.Command{Use: "finalize", Short: "Activate the service version that upgrade.hold has deferred", Args: cobra.NoArgs,
 		Long: `Activate the newest service version, although members have upgrade.hold set. Every member must be connected
-and support that version. Afterwards, the service cannot be rolled back. The command returns when group 1 has
-activated the version, and the other groups follow. It is safe to repeat.`}
+and support that version. Afterwards, the service cannot be rolled back. The command returns when group 1 and
+all shards have activated the version. Any other groups follow. It is safe to repeat.`}
 	return newAsk(command, changeLimit, func(ctx context.Context, c *cluster, _ []string) error {
 		answers := c.Survey(ctx, remote.FirstGroup)
 		i := slices.IndexFunc(answers, func(a overview.Answer) bool {

@@ -28,7 +28,7 @@ type Node interface {
 	Active(group uint64) (version int, isNew bool)
 	// LedBelow returns the groups that this node leads and whose active version is below the given one.
 	LedBelow(version int) []uint64
-	// Activate replicates apply.ActivateVersion.
+	// Activate replicates apply.ActivateVersion. The node needs no replica of a shard.
 	Activate(ctx context.Context, group uint64, version int) error
 }
 

@@ -3,9 +3,11 @@ package shards
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
@@ -71,6 +73,34 @@ func TestTimersEffectsAndVersionsMoveWithTheirShard(t *testing.T) {
 		}
 		if len(c.Servers[added].Node().Groups()) == 1 {
 			t.Error("no shard has moved")
+		}
+	})
+}
+
+func TestFinalizeWaitsForEveryShard(t *testing.T) {
+	t.Parallel()
+	version := statemachine.Write("version", func(_ *counters, m statemachine.Meta, _ string) (int, error) { return m.Version, nil }).Key()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := start(t, server.Typed(newCounters, version), 5, 5, driftTicks, func(cfg *config.Config) { cfg.Upgrade.Hold = true })
+		if _, err := version.Call(t.Context(), c.Servers[0], "key"); err != nil {
+			t.Fatal(err)
+		}
+		c.service = server.Typed(newCounters, version, statemachine.Upgrade[*counters](2, nil), statemachine.Upgrade[*counters](3, nil))
+		for i := range c.Servers {
+			c.Kill(i)
+			c.Restart(i)
+			if err := c.Servers[i].WaitReady(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.awaitOverview(0, "a healthy cluster", isHealthyAndSettled)
+		if code, body := c.adminCall(0, "POST", "/v1/upgrade/finalize", "{}"); code != http.StatusOK {
+			t.Fatalf("finalize: %d %s", code, body)
+		}
+		for _, group := range shard.Groups(c.count) { // node 0 stores only three of them
+			if got, err := version.Call(t.Context(), c.Servers[0], c.keyOf(group)); got != 3 {
+				t.Errorf("group %d runs version %d: %v", group, got, err)
+			}
 		}
 	})
 }

@@ -134,10 +134,11 @@ func (a *Activator) advanceLedGroups(ctx context.Context) {
 	}
 }
 
-// advance activates each version up to target in turn.
+// advance activates each version up to target in turn. Activating a version again has no effect, so the local replica may be
+// behind or absent.
 func (a *Activator) advance(ctx context.Context, group uint64, target int) error {
 	active, _ := a.link.Node.Active(group)
-	for version := active + 1; version <= target; version++ {
+	for version := max(1, active) + 1; version <= target; version++ {
 		if err := a.link.Node.Activate(ctx, group, version); err != nil {
 			return fmt.Errorf("activate service version %d in group %d: %w", version, group, err)
 		}
@@ -145,8 +146,8 @@ func (a *Activator) advance(ctx context.Context, group uint64, target int) error
 	return nil
 }
 
-// Finalize activates the members' newest version in group 1 despite any hold, and returns that version. The leaders of the other
-// groups then follow. Finalize is idempotent and works on any member.
+// Finalize activates the members' newest version in group 1 and in all shards despite any hold, and returns that version. The leaders
+// of other groups then follow. Finalize is idempotent and works on any member.
 func (a *Activator) Finalize(ctx context.Context) (version int, err error) {
 	if err := a.backend.DefaultGroup.CatchUp(ctx); err != nil {
 		return 0, err
@@ -161,7 +162,26 @@ func (a *Activator) Finalize(ctx context.Context) (version int, err error) {
 			return 0, conflict("member %d does not support service version %d; upgrade it first", id, version)
 		}
 	}
-	return version, a.advance(ctx, backend.FirstGroup, version)
+	if err := a.advance(ctx, backend.FirstGroup, version); err != nil {
+		return 0, err
+	}
+	return version, a.advanceShards(ctx, version)
+}
+
+// advanceShards returns when every shard has activated a version that is active in group 1.
+func (a *Activator) advanceShards(ctx context.Context, version int) error {
+	if a.backend.Config.Shards.Count == 0 {
+		return nil
+	}
+	var proposals errgroup.Group
+	for _, shard := range a.backend.Node.ShardCatalog().Groups() {
+		proposals.Go(func() error { return a.advance(ctx, shard.ID, version) })
+	}
+	if err := proposals.Wait(); err != nil {
+		return &admin.Error{Kind: admin.KindOther, Outcome: admin.Unknown, Message: fmt.Sprintf("service version %d is active in group 1, "+
+			"so a rollback is no longer possible, but not yet in all shards; see connect status: %v", version, err)}
+	}
+	return nil
 }
 
 func conflict(format string, args ...any) error {
