@@ -199,6 +199,8 @@ type Output struct {
 type Access struct {
 	// Users is the path of the users file. A relative path is resolved from the working directory.
 	Users string
+	// HideEffectErrors omits the error messages of effects from the status. They then appear only in the node's log.
+	HideEffectErrors bool
 }
 
 // fileBytesMax bounds what is read of a configuration file.

@@ -82,7 +82,10 @@ func (c *Config) sections() []section {
 			{"level", choice[string]{&c.Output.Level, []string{"debug", "info", "warn", "error"}}},
 			{"slow_write", duration{&c.Output.SlowWrite, 0, time.Hour}},
 		}},
-		{accessTable, []setting{{"users", optionalFile{&c.Access.Users, "a users file"}}}},
+		{accessTable, []setting{
+			{"users", optionalFile{&c.Access.Users, "a users file"}},
+			{"hide_effect_errors", optionalBoolean{boolean{&c.Access.HideEffectErrors}}},
+		}},
 		{tlsTable, c.TLS.settings()},
 	}
 }
@@ -113,6 +116,9 @@ func (s setting) required() bool {
 	return true
 }
 
+// optionalBoolean is omitted while it is false, so that releases without its key can read what String prints.
+type optionalBoolean struct{ boolean }
+
 // unset reports whether an optional key has no value, so that String omits it.
 func (s setting) unset() bool {
 	switch a := s.value.(type) {
@@ -132,6 +138,8 @@ func (s setting) unset() bool {
 		return *a.field == ""
 	case origins:
 		return len(*a.field) == 0
+	case optionalBoolean:
+		return !*a.field
 	case durationOrNever: // releases that do not know the key must be able to read what String prints
 		return *a.field == 0 || *a.field == Default().Raft.ReplaceAfter
 	}

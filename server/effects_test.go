@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -314,6 +317,36 @@ func TestInvalidItemsBlockNeitherOthersNorSnapshots(t *testing.T) {
 		}
 		if err := s.Snapshot(t.Context()); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+func TestEffectErrorsCanBeHidden(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		service := courierService(new(recipient), func(context.Context, string, int64) (int, error) { return 0, errors.New("card 4242") })
+		s, cfg := open(t, service, "")
+		sendParcels(t, s, "ok")
+		closeServer(t, s)
+		const token = "reader-0123456789abcdef"
+		cfg.Access.Users = filepath.Join(t.TempDir(), "users.toml")
+		users := fmt.Sprintf("[[user]]\nname = 'reader'\nrole = 'read'\ntoken = %q\n", access.HashToken(token))
+		if err := os.WriteFile(cfg.Access.Users, []byte(users), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, isHidden := range []bool{false, true} {
+			cfg.Access.HideEffectErrors = isHidden
+			if strings.Contains(cfg.String(), "hide_effect_errors") != isHidden { // earlier releases reject the key
+				t.Errorf("hidden is %v, and the configuration is\n%s", isHidden, cfg)
+			}
+			s = serve(t, cfg, service)
+			awaitReady(t, s)
+			time.Sleep(time.Second)
+			_, body := operate(t, cfg, http.MethodGet, "/v1/status", "", "Authorization", "Bearer "+token)
+			if !strings.Contains(body, `"last_error":"deliver-1-`) || strings.Contains(body, "card 4242") == isHidden {
+				t.Errorf("hidden is %v, and the status is %s", isHidden, body)
+			}
+			closeServer(t, s)
 		}
 	})
 }

@@ -42,13 +42,15 @@ func (w *worker) execute(ctx context.Context, item typed.Item) error {
 	}
 
 	overdue := fmt.Errorf("the function ignores its context: it is still running after the timeout of %v", w.Timeout)
-	if len(w.abandoned) == abandonedMax {
-		w.report(ctx, item.Key, fmt.Errorf("%w; %d calls are already abandoned, so the retry waits until one returns", overdue, abandonedMax))
-	}
 	select {
-	case <-c.done:
-		return finish()
 	case w.abandoned <- struct{}{}:
+	default:
+		w.report(ctx, item.Key, fmt.Errorf("%w; %d calls are already abandoned, so the retry waits until one returns", overdue, abandonedMax))
+		select {
+		case w.abandoned <- struct{}{}:
+		case <-c.done:
+			return finish()
+		}
 	}
 	w.runner.ended.Go(func() {
 		defer w.abandoned.release(1)

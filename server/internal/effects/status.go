@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
@@ -13,6 +14,9 @@ func (r *Runner) Status(group uint64) (list []admin.Effect) {
 		s := o.state()
 		e := admin.Effect{Name: o.declaration.Name, Pending: s.backlog.Len, Paused: r.isPaused(), LastError: s.lastError,
 			LastErrorAt: s.failedAt.UTC()}
+		if e.LastError != "" && r.backend.Config.Access.HideEffectErrors {
+			e.LastError = fmt.Sprintf("%s: hidden by access.hide_effect_errors; see the log of node %d", s.subject, r.backend.Config.Node.ID)
+		}
 		if e.Pending > 0 {
 			e.OldestAge = max(time.Since(s.backlog.Oldest).Seconds(), 0)
 		}
