@@ -97,6 +97,9 @@ func cost(n int) uint64 { return 1<<budgetBytesBits + uint64(n) }
 // commands returns how many commands are admitted.
 func (g *budget) commands() int64 { return int64(g.used.Load() >> budgetBytesBits) }
 
+// bytes returns the size of the admitted commands.
+func (g *budget) bytes() int64 { return int64(g.used.Load() & (1<<budgetBytesBits - 1)) }
+
 // enter admits a command of n bytes. It reports false if there is no capacity or other calls wait for capacity.
 func (g *budget) enter(n int) bool {
 	if g.waiting.Load() != 0 {

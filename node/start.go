@@ -61,7 +61,7 @@ func open(o Options) (*Node, error) {
 	n.directory.node = n
 	n.drive = &drive.Node{Options: n.driveOptions(), Logger: n.log, Clock: clocks.New(o.readClocks), Process: process{n},
 		Directory: &n.directory, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch](),
-		Memory: drive.Memory{Full: o.Memory.Full, Frees: o.Frees, Allocates: o.Allocates,
+		Memory: drive.Memory{Pressure: func() uint8 { return uint8(o.Memory.Pressure()) }, Frees: o.Frees, Allocates: o.Allocates,
 			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses, HandOver: n.handOverShard}
 	if err := n.openStorage(); err != nil {
 		n.cancel()
@@ -95,7 +95,7 @@ func open(o Options) (*Node, error) {
 	n.background.Go(func() { n.space.Monitor(n.ctx) })
 	n.background.Go(func() { n.space.Reclaim(n.ctx) })
 	n.background.Go(n.slowWatch.run)
-	n.background.Go(func() { o.Memory.Run(n.ctx) })
+	n.monitorMemory()
 	n.transport.Start()
 	n.starting.Go(n.rejoiner.run)
 	// Commands wait a limited time for peers to announce which commands they support. Start that timeout now.

@@ -39,7 +39,7 @@ func (s Service) checkEffectsBound() (err error) {
 	return err
 }
 
-// internalFrees reports whether a command is an internal write that is accepted near the memory limit, such as an effect's result.
+// internalFrees reports whether a command is an internal write that usually frees memory, such as an effect's result.
 func (s Service) internalFrees(command []byte) bool {
 	name, _, err := typed.Split(command)
 	return err == nil && slices.ContainsFunc(s.internal, func(d *typed.Declaration) bool { return d.Frees && d.Name == string(name) })

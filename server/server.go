@@ -108,6 +108,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	s.alarms = alarms.New(b)
 	s.balancer = balance.NewBalancer(b)
 	s.effects = effects.New(b, service.effects(), service.whileLeader, s.effectCaller)
+	s.trackOutboxes()
 	if err := s.start(ctx); err != nil {
 		return nil, errors.Join(err, s.closeAndWait())
 	}
@@ -239,11 +240,9 @@ func (s *Server) nodeOptions() node.Options {
 		Memory:           b.Heap,
 		Responses:        b.Responses,
 		Observer:         b.Observer(),
-		Allocates:        b.Commands.Allocates(b.Heap.Limit()),
+		Allocates:        s.allocationEstimator(),
 		BeforeTransfer:   s.effects.Hold,
-		Frees: func(command []byte) bool {
-			return b.Commands.Frees(command) || databases.Commands.Frees(command) || s.service.internalFrees(command)
-		},
+		Frees:            s.acceptsWhenFull,
 	}
 	for _, m := range c.Members {
 		member := backend.NodeMember(m)

@@ -42,9 +42,10 @@ func (m *machine[S]) Freeze() func(io.Writer) error {
 	if frozen == nil {
 		return nil
 	}
+	format := m.format()
 	return func(w io.Writer) error {
 		defer frozen.Close()
-		if err := m.writeFormat(w); err != nil {
+		if _, err := w.Write(format); err != nil {
 			return err
 		}
 		return frozen.Write(w)

@@ -99,6 +99,9 @@ func (m *machine[S]) Apply(meta Meta, command []byte) ([]byte, error) {
 		defer m.reschedule(m.state)
 		return m.commands.Apply(m.state, meta, command)
 	}
+	if typed.IsTick(command) {
+		m.schedule.isSuspended = typed.IsSuspendingTick(command)
+	}
 	if len(m.schedule.fields) > 0 {
 		m.fireTimers(meta)
 	}
@@ -134,16 +137,18 @@ func (m *machine[S]) Snapshot(w io.Writer) error {
 	if m.freezer.LockForRead() {
 		defer m.freezer.Unlock()
 	}
-	if err := m.writeFormat(w); err != nil {
+	if _, err := w.Write(m.format()); err != nil {
 		return err
 	}
 	return m.stateType.Write(w, reflect.ValueOf(m.state).Elem())
 }
 
-// writeFormat writes the format byte that starts a snapshot encoded by reflection.
-func (m *machine[S]) writeFormat(w io.Writer) error {
-	_, err := w.Write([]byte{stateFormat})
-	return err
+// format returns the byte that starts a snapshot of the current state, if it is encoded by reflection.
+func (m *machine[S]) format() []byte {
+	if m.schedule.isSuspended {
+		return []byte{typed.SuspendedStateFormat}
+	}
+	return []byte{stateFormat}
 }
 
 func (m *machine[S]) Restore(r io.Reader) error {
@@ -170,8 +175,10 @@ func (m *machine[S]) read(r io.Reader) error {
 	if _, err := io.ReadFull(r, format[:]); err != nil {
 		return fmt.Errorf("statemachine: read snapshot: %w", err)
 	}
-	if format[0] != stateFormat {
-		return fmt.Errorf("statemachine: unsupported snapshot format %d: this binary supports format %d", format[0], stateFormat)
+	m.schedule.isSuspended = format[0] == typed.SuspendedStateFormat
+	if format[0] != stateFormat && !m.schedule.isSuspended {
+		return fmt.Errorf("statemachine: unsupported snapshot format %d: this binary supports formats up to %d", format[0],
+			typed.SuspendedStateFormat)
 	}
 	err := m.stateType.Read(r, reflect.ValueOf(m.state).Elem())
 	if errors.Is(err, value.ErrMalformed) {

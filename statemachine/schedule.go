@@ -16,12 +16,16 @@ type schedule struct {
 	fields []timerField
 	// index is the last log entry for which timers were fired. Snapshots are taken between entries, so they need not store it.
 	index uint64
+	// isSuspended is set from a typed.SuspendingTick until the next ordinary tick. It is replicated, because every log entry would
+	// fire timers, including the deletes and effect results that a cluster at its memory limit needs.
+	isSuspended bool
 }
 
 // timerField is a Timers field with its handler.
 type timerField interface {
 	Declaration() *typed.Declaration
 	attach(*schedule)
+	count() int
 	first() (deadline, bool)
 	nextOrder(unixNano int64) uint64
 	// due returns the first timersPerEntry timers that are due, in firing order.
@@ -49,6 +53,9 @@ func (m *machine[S]) fireTimers(meta Meta) {
 		return
 	}
 	s.index = meta.Index
+	if s.isSuspended {
+		return
+	}
 
 	// Select the timers before any handler runs, so that timers set by handlers wait for the next entry.
 	var due []dueTimer
@@ -76,6 +83,14 @@ func (m *machine[S]) NextTimer() (next time.Time) {
 		}
 	}
 	return next
+}
+
+// TimerStatus returns the number of pending timers, and whether they are suspended. It is for package server.
+func (m *machine[S]) TimerStatus() (pending int, isSuspended bool) {
+	for _, f := range m.schedule.fields {
+		pending += f.count()
+	}
+	return pending, m.schedule.isSuspended
 }
 
 // NextWake returns when the machine needs a tick, for a timer or for a Waker.

@@ -16,6 +16,7 @@ import (
 // Due timers fire before the first command of a log entry. If the service is idle, the leader proposes an entry for
 // them. They fire by deadline and then in the order in which they were set, across all Timers of the state. At most
 // 1,000 fire per entry, and a timer that a handler sets waits for the next entry, so a command can see an overdue timer.
+// No timer fires while a member's heap keeps growing at its memory limit.
 //
 // Adding a timer to an existing write changes the behavior of that write, so it needs a new service version.
 func Timer[S any, K cmp.Ordered](name string, field func(state S) *Timers[K], fire func(state S, meta Meta, key K)) On[S] {

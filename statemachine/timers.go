@@ -128,6 +128,9 @@ func (t *Timers[K]) nextOrder(unixNano int64) (order uint64) {
 	return order
 }
 
+// count is like Len, but can be called between commands, without the lock of the freezer.
+func (t *Timers[K]) count() int { return t.byKey.tree.Len() }
+
 // first returns the deadline of the timer that fires next, if any is pending.
 func (t *Timers[K]) first() (deadline, bool) {
 	if t.queue == nil {

@@ -220,3 +220,40 @@ func TestTimersSetByUpgrade(t *testing.T) {
 		t.Errorf("fired %v, want [1 2]", fired)
 	}
 }
+
+// A replica that restores a snapshot must fire timers at the same entry as one that applied the suspending tick.
+func TestSuspensionOfTimersIsReplicated(t *testing.T) {
+	fired := 0
+	count := func(*agenda, statemachine.Meta, int) { fired++ }
+	tickAt := func(m statemachine.Machine, second int64, tick []byte) {
+		must[[]byte](t)(m.Apply(statemachine.Meta{Index: uint64(second), Time: time.Unix(second, 0)}, tick))
+	}
+	source := newAgenda(t, count)
+	applyAt(t, source, 1, appointment{Key: 1, Second: 2})
+	tickAt(source, 2, typed.SuspendingTick())
+	var direct, frozen bytes.Buffer
+	write := statemachine.FreezeOf(source)
+	if err := source.Snapshot(&direct); err != nil {
+		t.Fatal(err)
+	}
+	expectSuspended := func(name string, m statemachine.Machine) {
+		fired = 0
+		applyAt(t, m, 3, appointment{Key: 2})
+		before := fired
+		tickAt(m, 4, typed.Tick())
+		if before != 0 || fired != 1 {
+			t.Errorf("%s: %d timers fired before the ordinary tick and %d in total, want 0 and 1", name, before, fired)
+		}
+	}
+	expectSuspended("source", source)
+	if err := write(&frozen); err != nil { // after the source has resumed its timers
+		t.Fatal(err)
+	}
+	for name, snapshot := range map[string]io.Reader{"direct": &direct, "frozen": &frozen} {
+		m := newAgenda(t, count)
+		if err := m.Restore(snapshot); err != nil {
+			t.Fatal(err)
+		}
+		expectSuspended(name, m)
+	}
+}

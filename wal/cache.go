@@ -1,6 +1,10 @@
 package wal
 
-import "go.etcd.io/raft/v3/raftpb"
+import (
+	"sync/atomic"
+
+	"go.etcd.io/raft/v3/raftpb"
+)
 
 // cacheEntryCost is what the cache charges for an entry besides its data.
 const cacheEntryCost = 128
@@ -16,7 +20,12 @@ type cache struct {
 	head  int
 	// sweepAt is the length of the queue at which dead records are swept out.
 	sweepAt int
+	// published is bytes as of the last eviction. Any goroutine may read it.
+	published atomic.Int64
 }
+
+// CacheBytes returns the size of the entries that the log keeps in memory.
+func (l *Log) CacheBytes() int64 { return l.cache.published.Load() }
 
 // cacheRecord stands for one append of a group, which ended at index last. It is dead once those entries have
 // left the cache.
@@ -117,6 +126,7 @@ func (c *cache) evict() {
 	if len(c.queue) >= max(c.sweepAt, cacheSweepMin) {
 		c.sweep()
 	}
+	c.published.Store(c.bytes)
 }
 
 // sweep moves the records that are alive to the front of the queue.

@@ -21,6 +21,9 @@ const commandFormat = 2
 // StateFormat is the first byte of a state that is encoded by reflection. A value of package value follows.
 const StateFormat = 1
 
+// SuspendedStateFormat replaces StateFormat while timers are suspended; see [SuspendingTick].
+const SuspendedStateFormat = 2
+
 // NameBytes is the size of the longest name of a command.
 const NameBytes = 255
 

@@ -1,11 +1,24 @@
 package typed
 
-// A tick is a command that only tells a state machine what time it is. It is one byte, which no other command begins
-// with.
-const tickFormat = 3
+// A tick is a command that only tells a state machine what time it is. No other command begins with its first byte.
+// An ordinary tick has no other bytes.
+const (
+	tickFormat   = 3
+	tickSuspends = 1
+)
 
 // Tick returns a new tick.
 func Tick() []byte { return []byte{tickFormat} }
 
-// IsTick reports whether a command is a tick.
-func IsTick(command []byte) bool { return len(command) == 1 && command[0] == tickFormat }
+// SuspendingTick returns a tick after which no timer fires until the next ordinary tick. Release 0.4 cannot apply it.
+func SuspendingTick() []byte { return []byte{tickFormat, tickSuspends} }
+
+// IsTick reports whether a command is a tick of either kind.
+func IsTick(command []byte) bool {
+	return (len(command) == 1 && command[0] == tickFormat) || IsSuspendingTick(command)
+}
+
+// IsSuspendingTick reports whether a command is a [SuspendingTick].
+func IsSuspendingTick(command []byte) bool {
+	return len(command) == 2 && command[0] == tickFormat && command[1] == tickSuspends
+}

@@ -216,6 +216,11 @@ type Memory struct {
 	LiveBytes  int64 `json:"live_bytes"`  // heap and stacks, as of the last garbage collection
 	LimitBytes int64 `json:"limit_bytes"` // 0 = none
 	Full       bool  `json:"full"`        // writes that may grow the state are rejected because of this node
+	// Cause names the largest consumer and how to shrink it. It is empty unless Full is set.
+	Cause string `json:"cause,omitempty"`
+	// TimersSuspended and EffectsPaused are set if the heap has kept growing while this node was full.
+	TimersSuspended bool `json:"timers_suspended,omitempty"`
+	EffectsPaused   bool `json:"effects_paused,omitempty"`
 }
 
 // Subscribers are the figures of the followed reads on one node, over all its groups.

@@ -1,6 +1,10 @@
 package overview
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+	"strings"
+)
 
 // MemoryFull is a member whose live heap is near its memory limit.
 const MemoryFull Situation = "memory-full"
@@ -10,10 +14,17 @@ const memoryProblem = "memory is nearly full: writes that may grow the state are
 // aboutMemory gives one advice for all members that are short of memory, because members with equal limits get there together.
 func aboutMemory(rows []Row, ask string) []Advice {
 	var full []uint64
+	var causes strings.Builder
+	var timersSuspended, effectsPaused bool
 	for _, r := range rows {
-		if r.memoryFull && r.member {
-			full = append(full, r.ID)
+		if !r.memory.Full || !r.member {
+			continue
 		}
+		full = append(full, r.ID)
+		timersSuspended = timersSuspended || r.memory.TimersSuspended
+		effectsPaused = effectsPaused || r.memory.EffectsPaused
+		cause := cmp.Or(r.memory.Cause, "delete data, or raise the limit") // release 0.4 reports no cause
+		fmt.Fprintf(&causes, "On member %d, %s. ", r.ID, cause)
 	}
 	if len(full) == 0 {
 		return nil
@@ -22,8 +33,15 @@ func aboutMemory(rows []Row, ask string) []Advice {
 	if len(full) > 1 {
 		who = "members"
 	}
-	return []Advice{{Situation: MemoryFull, Text: fmt.Sprintf("Memory is nearly full on %s %s, so all members reject writes that may grow "+
-		"the state. Delete data, or raise the limit (limits.memory, GOMEMLIMIT or the container limit) and restart the nodes one at a "+
-		"time. If deletes are rejected too, stop the clients that add data, re-enable writes with this command, and then delete data:",
-		who, IDs(full)), Command: "connect snapshot " + IDs(full) + ask}}
+	text := fmt.Sprintf("Memory is nearly full on %s %s, so all members reject writes that may grow the state. ", who, IDs(full))
+	switch {
+	case effectsPaused:
+		text += "The heap kept growing, so any timers are suspended and any effects are paused. "
+	case timersSuspended:
+		text += "The heap kept growing, so any timers are suspended. "
+	}
+	text += causes.String() + "To raise the limit, change limits.memory, GOMEMLIMIT or the container limit, and restart the nodes one " +
+		"at a time. If the deletes, timers or effects that would free memory are blocked too, stop the clients that add data, " +
+		"and unblock them with this command:"
+	return []Advice{{Situation: MemoryFull, Text: text, Command: "connect snapshot " + IDs(full) + ask}}
 }

@@ -64,8 +64,8 @@ type Row struct {
 	member bool // counts for the health of the cluster
 	serves bool // leads the group, whatever is wrong with others
 	full   bool // refuses commands for lack of space
-	// memoryFull: is near its memory limit.
-	memoryFull bool
+	// memory is the member's memory status.
+	memory admin.Memory
 	// logFull: cannot even store a vote.
 	logFull bool
 	// files says what other programs have done to its data directory.
@@ -263,7 +263,8 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 		r.Error = fmt.Sprintf("%d of %d groups are not ready on this node", n, s.Summary.Groups)
 	}
 	r.files, r.Error = s.Files, cmp.Or(r.Error, s.Files.SnapshotsDenied)
-	if r.memoryFull = s.Memory.Full; r.memoryFull {
+	r.memory = s.Memory
+	if r.memory.Full {
 		r.Error = cmp.Or(r.Error, memoryProblem)
 	}
 	r.Healthy = r.Error == "" && s.State == admin.StateServing

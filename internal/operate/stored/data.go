@@ -81,7 +81,9 @@ type stateReader struct {
 
 func (s stateReader) Restore(r io.Reader) error {
 	var format [1]byte
-	if _, err := io.ReadFull(r, format[:]); err != nil || format[0] != typed.StateFormat {
+	_, err := io.ReadFull(r, format[:])
+	isKnown := format[0] == typed.StateFormat || format[0] == typed.SuspendedStateFormat
+	if err != nil || !isKnown {
 		r = strings.NewReader("")
 	}
 	s.read(r)

@@ -12,8 +12,8 @@ import (
 // that may grow the state are rejected while any live member is short of memory. Unlike a full disk, that is no reason to transfer
 // the leadership.
 type Memory struct {
-	// Full reports whether this node is short of memory; nil = it never is.
-	Full func() bool
+	// Pressure returns this node's memory.Pressure, which is above 0 while it is short of memory; nil = it never is.
+	Pressure func() uint8
 	// Frees reports whether a command is accepted while memory is short; nil = all are.
 	Frees func(command []byte) bool
 	// Allocates returns how many bytes a command may allocate beyond its own size; nil = no memory is reserved.
@@ -22,14 +22,49 @@ type Memory struct {
 	Reserve   func(bytes, groupBytes int64) bool
 	Unreserve func(bytes int64)
 
-	fullPeer atomic.Uint64 // a live member that is short of memory, as of the last tick; 0 = none
+	fullPeer     atomic.Uint64 // a live member that is short of memory, as of the last tick; 0 = none
+	peerPressure atomic.Uint32 // the pressure of fullPeer, which is the highest of all peers
 }
 
 // heartbeatMemoryFull is a flag in the rejection level of a node heartbeat. Earlier releases interpret it as a full disk,
 // and merely avoid the node as a leader.
 const heartbeatMemoryFull = 1 << 7
 
-func (m *Memory) isFull() bool { return m.Full != nil && m.Full() }
+// The two bits below heartbeatMemoryFull hold the pressure minus one. Release 0.4 sends zeros, and interprets other values as a
+// full disk.
+const (
+	heartbeatPressureShift = 5
+	heartbeatDiskMask      = 1<<heartbeatPressureShift - 1
+)
+
+// encodePressure returns the bits of a heartbeat's rejection level that describe memory.
+func encodePressure(pressure uint8) uint8 {
+	if pressure == 0 {
+		return 0
+	}
+	return heartbeatMemoryFull | (pressure-1)<<heartbeatPressureShift
+}
+
+func decodePressure(level uint8) uint8 {
+	if level&heartbeatMemoryFull == 0 {
+		return 0
+	}
+	return (level&^heartbeatMemoryFull)>>heartbeatPressureShift + 1
+}
+
+func (m *Memory) pressure() uint8 {
+	if m.Pressure == nil {
+		return 0
+	}
+	return m.Pressure()
+}
+
+func (m *Memory) isFull() bool { return m.pressure() > 0 }
+
+// MemoryPressure returns the highest pressure of a live member, which may be this node.
+func (n *Node) MemoryPressure() uint8 {
+	return max(n.Memory.pressure(), uint8(n.Memory.peerPressure.Load()))
+}
 
 // MemoryFullAt returns a member that is short of memory, which may be this node; 0 if there is none.
 func (n *Node) MemoryFullAt() uint64 {
@@ -75,13 +110,14 @@ func (c *Call) unreserveMemory() {
 	}
 }
 
-// watchPeerMemory records which member has reported a shortage in its last node heartbeat.
+// watchPeerMemory records which member has reported the highest pressure in its last node heartbeat.
 func (n *Node) watchPeerMemory() {
-	full := uint64(0)
+	full, highest := uint64(0), uint32(0)
 	for _, id := range n.Process.Members() {
-		if p := (*n.Peers.known.Load())[id]; p != nil && p.alive.Load() && p.memoryFull.Load() {
-			full = max(full, id)
+		if p := (*n.Peers.known.Load())[id]; p != nil && p.alive.Load() && p.memoryPressure.Load() > highest {
+			full, highest = id, p.memoryPressure.Load()
 		}
 	}
 	n.Memory.fullPeer.Store(full)
+	n.Memory.peerPressure.Store(highest)
 }

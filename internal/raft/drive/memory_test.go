@@ -19,3 +19,14 @@ func TestMemoryFullTravelsAsDiskFull(t *testing.T) {
 		t.Errorf("received %v, want %v", got, ErrDiskFull)
 	}
 }
+
+// Release 0.4 sends and reads only the highest bit.
+func TestPressureSharesAByteWithTheDiskLevel(t *testing.T) {
+	const diskLevel = 4
+	for pressure, bits := range []uint8{0, 0x80, 0xa0, 0xc0} {
+		sent := diskLevel | encodePressure(uint8(pressure))
+		if sent != diskLevel|bits || decodePressure(sent) != uint8(pressure) || sent&heartbeatDiskMask != diskLevel {
+			t.Errorf("pressure %d is sent as %#x, and received as %d", pressure, sent, decodePressure(sent))
+		}
+	}
+}

@@ -29,8 +29,8 @@ type peer struct {
 	slowest        atomic.Int64
 	rejectionLevel atomic.Uint32               // Disk.rejectionLevel of the peer; 0 likewise
 	report         atomic.Pointer[slow.Report] // nil if its last node heartbeat had none
-	// memoryFull is set if its last node heartbeat had heartbeatMemoryFull.
-	memoryFull atomic.Bool
+	// memoryPressure is the Memory.Pressure in its last node heartbeat.
+	memoryPressure atomic.Uint32
 	// shardReport is its latest gossip. It is cleared when the peer falls silent.
 	shardReport atomic.Pointer[placement.Report]
 }
@@ -170,10 +170,7 @@ func (n *Node) SendHeartbeat(peers ...uint64) {
 	beat := binary.LittleEndian.AppendUint64(nil, n.Peers.run)
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Clock.Now().Wall))
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Disk.slowest.Load()))
-	refusal := n.Disk.rejectionLevel()
-	if n.Memory.isFull() {
-		refusal |= heartbeatMemoryFull
-	}
+	refusal := n.Disk.rejectionLevel() | encodePressure(n.Memory.pressure())
 	beat = n.Report.Load().Append(append(beat, refusal))
 	for _, peer := range peers {
 		_ = n.Network.SendUrgent(peer, 0, KindHeartbeat, beat)
@@ -202,8 +199,8 @@ func (n *Node) handleHeartbeat(from uint64, payload []byte) error {
 	news := n.Peers.recordHeartbeat(from, run)
 	known := (*n.Peers.known.Load())[from]
 	known.slowest.Store(slowest)
-	known.rejectionLevel.Store(uint32(refusal &^ heartbeatMemoryFull))
-	known.memoryFull.Store(refusal&heartbeatMemoryFull != 0)
+	known.rejectionLevel.Store(uint32(refusal & heartbeatDiskMask))
+	known.memoryPressure.Store(uint32(decodePressure(refusal)))
 	known.report.Store(slow.ParseReport(d.Rest()))
 	if news {
 		n.wakeFor(from)

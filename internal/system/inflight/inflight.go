@@ -42,6 +42,11 @@ func (r *Responses) Of(isRead bool) *Budget {
 // while it waits for such a read, so two nodes could otherwise wait for each other. It does not support Reserve.
 func (r *Responses) Forwarded() *Budget { return &r.forwarded }
 
+// Used returns the bytes that all budgets hold.
+func (r *Responses) Used() int64 {
+	return r.reads.used.Load() + r.forwarded.used.Load() + r.writes.used.Load()
+}
+
 // Budget counts bytes of responses. It has room while it is below its limit, so a response of any size fits eventually. Only Reserve
 // blocks or uses a clock.
 type Budget struct {

@@ -3,6 +3,7 @@ package memory
 import (
 	"log/slog"
 	"runtime/debug"
+	"strings"
 	"testing"
 	"testing/fstest"
 )
@@ -110,5 +111,50 @@ func TestStalledGroupBlocksNoOtherGroup(t *testing.T) {
 	}
 	if m.Reserve(1, 1) {
 		t.Error("its second command does not wait")
+	}
+}
+
+func TestPressureRisesOnlyWhileTheHeapKeepsGrowing(t *testing.T) {
+	const percent = 100 << 20
+	m := NewMonitor(100*percent, slog.New(slog.DiscardHandler))
+	for _, step := range []struct {
+		name    string
+		release bool
+		live    int64
+		want    Pressure
+	}{
+		{name: "a burst of writes skips no level", live: 82, want: WritesRejected},
+		{name: "little growth", live: 86, want: WritesRejected},
+		{name: "a burst of timers skips no level", live: 93, want: TimersSuspended},
+		{name: "no growth", live: 93, want: TimersSuspended},
+		{name: "results grow the state", live: 99, want: EffectsPaused},
+		{name: "data is deleted", live: 90, want: TimersSuspended},
+		{name: "the operator resumes timers", release: true, live: 90, want: WritesRejected},
+		{name: "they grow the state", live: 96, want: TimersSuspended},
+		{name: "too little is freed", live: 94, want: TimersSuspended},
+		{name: "the outboxes drain", live: 70, want: WritesRejected},
+		{name: "they are empty", live: 60, want: NoPressure},
+		{name: "full again", live: 71, want: WritesRejected},
+		{name: "the earlier levels are forgotten", live: 77, want: TimersSuspended},
+	} {
+		m.measure = func() usage { return usage{step.live * percent, step.live * percent} }
+		if step.release {
+			m.Release()
+		}
+		m.updateLocked()
+		if got := m.Pressure(); got != step.want {
+			t.Errorf("%s: got %v, want %v", step.name, got, step.want)
+		}
+	}
+}
+
+func TestUsageAttributesTheRestToTheState(t *testing.T) {
+	m := NewMonitor(0, nil)
+	m.measure = func() usage { return usage{live: 100 << 20} }
+	for keys, want := range map[int64]string{30: "is state (about 70 MiB): delete data", 60: "is idempotency_keys (about 60 MiB): wait"} {
+		m.Track(IdempotencyKeys, func() int64 { return keys << 20 })
+		if got := m.Usage().Cause(); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -22,6 +22,7 @@ const (
 	// reservePercent includes garbage and reservations. Below it, Reserve does not wait for a collection.
 	reservePercent = 80
 	// garbagePercent, and at least garbageMin bytes, are allocated between two collections that the monitor forces under load.
+	// The same growth of live memory raises the pressure by one level.
 	garbagePercent = 5
 	garbageMin     = 4 << 20
 )
@@ -35,17 +36,25 @@ const (
 
 // Monitor measures the heap of the process. Its methods may be called from any goroutine.
 type Monitor struct {
+	// Cluster is set when the node opens.
+	Cluster Cluster
+
 	limit   int64 // 0 = none
 	log     *slog.Logger
-	measure func() usage // tests replace it
-	full    atomic.Bool
+	measure func() usage  // tests replace it
 	collect chan struct{} // holds a token while a collection is needed
 
-	mu       sync.Mutex // guards the fields below
-	sampled  time.Time
-	over     bool // live memory has passed the threshold, and has not fallen below resumePercent since
-	released bool
-	reserved int64 // bytes that the commands in flight may allocate
+	pressure  atomic.Uint32
+	changes   chan Pressure // new values of pressure, for the log
+	consumers sync.Map      // the arguments of Track
+	cause     atomic.Pointer[string]
+
+	mu         sync.Mutex // guards the fields below
+	sampled    time.Time
+	over       bool // live memory has passed the threshold, and has not fallen below resumePercent since
+	released   bool
+	escalation escalation // zero unless over is set
+	reserved   int64      // bytes that the commands in flight may allocate
 }
 
 // usage is the size of the heap objects and the stacks, in bytes.
@@ -56,7 +65,7 @@ type usage struct {
 
 // NewMonitor returns a monitor for a limit in bytes. With a limit of 0 it is never full.
 func NewMonitor(limit int64, log *slog.Logger) *Monitor {
-	return &Monitor{limit: limit, log: log, measure: measure, collect: make(chan struct{}, 1)}
+	return &Monitor{limit: limit, log: log, measure: measure, collect: make(chan struct{}, 1), changes: make(chan Pressure, 4)}
 }
 
 // Limit returns the limit in bytes, or 0.
@@ -66,7 +75,10 @@ func (m *Monitor) Limit() int64 { return m.limit }
 func (m *Monitor) Live() int64 { return m.measure().live }
 
 // Full reports whether writes that may grow the state have to be rejected.
-func (m *Monitor) Full() bool { return m.full.Load() }
+func (m *Monitor) Full() bool { return m.Pressure() >= WritesRejected }
+
+// Pressure returns the pressure of this node alone.
+func (m *Monitor) Pressure() Pressure { return Pressure(m.pressure.Load()) }
 
 // Observe takes a sample, unless the last one is recent. The caller has just done work that may have grown the heap.
 func (m *Monitor) Observe() {
@@ -104,12 +116,13 @@ func (m *Monitor) Unreserve(bytes int64) {
 	m.reserved -= bytes
 }
 
-// Release lets a full monitor accept writes up to releasedPercent, for a service whose deletes are rejected like other writes.
+// Release lets a full monitor accept writes up to releasedPercent, for a service whose deletes are rejected like other writes. It
+// also resumes timers and effects, until the heap grows further.
 func (m *Monitor) Release() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.over {
-		m.over, m.released = false, true
+		m.over, m.released, m.escalation = false, true, escalation{}
 		m.updateLocked()
 	}
 }
@@ -119,6 +132,9 @@ func (m *Monitor) Run(ctx context.Context) {
 	if m.limit == 0 {
 		return
 	}
+	var reporter sync.WaitGroup
+	defer reporter.Wait()
+	reporter.Go(func() { m.report(ctx) })
 	timer := time.NewTimer(idlePeriod)
 	defer timer.Stop()
 	for {
@@ -157,12 +173,21 @@ func (m *Monitor) updateLocked() (total, collectAt int64) {
 	case u.live > threshold:
 		m.over = true
 	case u.live < m.share(resumePercent):
-		m.over, m.released = false, false
+		m.over, m.released, m.escalation = false, false, escalation{}
 	}
-	m.setFull(m.over || u.total > m.share(burstPercent), u)
+	step := max(m.share(garbagePercent), garbageMin)
+	switch {
+	case m.over:
+		m.escalation.update(u.live, step)
+		m.setPressure(m.escalation.level)
+	case u.total > m.share(burstPercent):
+		m.setPressure(WritesRejected)
+	default:
+		m.setPressure(NoPressure)
+	}
 
 	// Only a collection tells whether the recent allocations are state or garbage.
-	collectAt = max(threshold, u.live+max(m.share(garbagePercent), garbageMin))
+	collectAt = max(threshold, u.live+step)
 	if u.total > collectAt {
 		select {
 		case m.collect <- struct{}{}:
@@ -172,12 +197,13 @@ func (m *Monitor) updateLocked() (total, collectAt int64) {
 	return u.total, collectAt
 }
 
-func (m *Monitor) setFull(full bool, u usage) {
-	switch was := m.full.Swap(full); {
-	case full && !was:
-		m.log.Error("memory is nearly full; rejecting writes that may grow the state", "live", u.live, "total", u.total, "limit", m.limit)
-	case was && !full:
-		m.log.Info("memory is available again", "live", u.live, "limit", m.limit)
+func (m *Monitor) setPressure(p Pressure) {
+	if Pressure(m.pressure.Swap(uint32(p))) == p {
+		return
+	}
+	select {
+	case m.changes <- p:
+	default: // report catches up with a later change or refresh
 	}
 }
 

@@ -70,7 +70,7 @@ func (a *Port) report(only uint64) *admin.Status {
 		Log: admin.Log{Segments: log.Segments, DiskBytes: log.DiskBytes, LiveBytes: log.LiveBytes,
 			Syncs: log.Syncs, SyncSeconds: log.SyncTime.Seconds(), Full: log.Full},
 		Disk:        a.disk(),
-		Memory:      admin.Memory{LiveBytes: a.backend.Heap.Live(), LimitBytes: a.backend.Heap.Limit(), Full: a.backend.Heap.Full()},
+		Memory:      a.backend.MemoryStatus(),
 		Subscribers: new(a.backend.Subscribers()),
 	}
 	for _, m := range a.backend.Config.Members {

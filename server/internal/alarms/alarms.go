@@ -5,8 +5,10 @@ package alarms
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/backend"
@@ -22,7 +24,9 @@ type Clock struct {
 	ctx     context.Context // ends with Stop
 	cancel  context.CancelFunc
 	ended   sync.WaitGroup
-	mu      struct {
+	// hooks maps a group's ID to its *Hook, if its machine supports timers.
+	hooks sync.Map
+	mu    struct {
 		sync.Mutex
 		due   map[uint64]time.Time // of each group, by the clock of this machine
 		armed time.Time            // when the timer of run fires
@@ -32,6 +36,10 @@ type Clock struct {
 const (
 	alarmPause = 100 * time.Millisecond // the least time to an alarm; paces ticks that come before replicated time is due
 	alarmTime  = 5 * time.Second        // for a tick
+	// suspendedPause is the time between two ticks while timers are suspended. The first ordinary tick resumes them.
+	suspendedPause = time.Second
+	// timerBytes is the approximate size of a timer with a short key, in its two trees.
+	timerBytes = 128
 )
 
 // New makes a clock without alarms.
@@ -39,6 +47,14 @@ func New(b *backend.Backend) *Clock {
 	a := &Clock{backend: b, wake: make(chan struct{}, 1)}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	a.mu.due = map[uint64]time.Time{}
+	b.Heap.Track(memory.Timers, func() (bytes int64) {
+		if n := b.EarlyNode(); n != nil {
+			for _, g := range n.Groups() {
+				bytes += timerBytes * a.pendingTimers(g.ID())
+			}
+		}
+		return bytes
+	})
 	return a
 }
 
@@ -49,12 +65,14 @@ type Hook struct {
 	next     func() time.Time
 	reported time.Time // the last result of next
 	// timers is nil unless the machine supports statemachine.Timers.
-	timers timerMachine
+	timers  timerMachine
+	pending atomic.Int64 // the number of timers
 }
 
 type timerMachine interface {
 	// NextTimer returns the earliest deadline, or the zero time.
 	NextTimer() time.Time
+	TimerStatus() (pending int, isSuspended bool)
 }
 
 // NewHook returns the hook for the state machine of a group, or nil if the machine has no NextWake method. It replaces the group's alarm.
@@ -64,23 +82,56 @@ func (a *Clock) NewHook(group uint64, m statemachine.Machine) *Hook {
 		return nil
 	}
 	h := &Hook{clock: a, group: group, next: w.NextWake}
-	h.timers, _ = m.(timerMachine)
+	if h.timers, ok = m.(timerMachine); ok {
+		a.hooks.Store(group, h)
+	}
 	h.Reset() // a new cluster may not receive a command for a long time
 	return h
 }
 
 // AfterApply updates the alarm if the command was a tick or changed the next wake time.
 func (h *Hook) AfterApply(meta statemachine.Meta, command []byte) {
-	if next := h.next(); next != h.reported || typed.IsTick(command) {
-		h.reported = next
+	next, isTick := h.next(), typed.IsTick(command)
+	isChanged := next != h.reported
+	h.reported = next
+	switch isSuspended := h.readTimers(); {
+	case isSuspended:
+		if isTick { // other commands must not postpone the tick that may resume the timers
+			h.clock.set(h.group, meta.Time, suspendedPause)
+		}
+	case isChanged && h.clock.mustSuspend(h.group): // in a busy group, timers fire before their alarm is due
+		h.clock.set(h.group, meta.Time, 0)
+	case isChanged || isTick:
 		// The time of an old log entry may be long past, and this machine's clock may be wrong, so take the shorter
 		// wait. An early tick is harmless: it brings the replicated time, and the alarm is set again.
 		after := next.Sub(meta.Time)
-		if !typed.IsTick(command) {
+		if !isTick {
 			after = min(after, time.Until(next))
 		}
 		h.clock.set(h.group, next, max(after, h.pause(meta.Time)))
 	}
+}
+
+// readTimers publishes the number of pending timers, and reports whether they are suspended.
+func (h *Hook) readTimers() (isSuspended bool) {
+	if h.timers == nil {
+		return false
+	}
+	pending, isSuspended := h.timers.TimerStatus()
+	h.pending.Store(int64(pending))
+	return isSuspended
+}
+
+func (a *Clock) pendingTimers(group uint64) int64 {
+	if h, ok := a.hooks.Load(group); ok {
+		return h.(*Hook).pending.Load()
+	}
+	return 0
+}
+
+// mustSuspend reports whether a group has timers that must not fire, because a member is short of memory.
+func (a *Clock) mustSuspend(group uint64) bool {
+	return a.backend.Heap.Cluster.Pressure() >= memory.TimersSuspended && a.pendingTimers(group) > 0
 }
 
 // pause returns the minimum time until the next tick. Each log entry fires a limited number of timers, so a backlog needs
@@ -97,6 +148,10 @@ func (h *Hook) pause(now time.Time) time.Duration {
 // Reset sets the alarm for a new or restored state, using the local clock.
 func (h *Hook) Reset() {
 	h.reported = h.next()
+	if isSuspended := h.readTimers(); isSuspended {
+		h.clock.set(h.group, time.Now(), suspendedPause)
+		return
+	}
 	h.clock.set(h.group, h.reported, max(time.Until(h.reported), alarmPause))
 }
 
@@ -195,13 +250,19 @@ func (a *Clock) tick(ctx context.Context, groups []*node.Group) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, alarmTime)
 	defer cancel()
-	calls := make([]node.Call, len(groups))
-	for i, g := range groups {
-		calls[i] = g.Go(typed.Tick())
+	calls := map[uint64]node.Call{}
+	for _, g := range groups {
+		switch {
+		case !a.mustSuspend(g.ID()):
+			calls[g.ID()] = g.Go(typed.Tick())
+		case a.backend.Heap.Cluster.CanSuspendTimers():
+			calls[g.ID()] = g.Go(typed.SuspendingTick())
+		default: // without a tick, timers fire only with other commands; takeDue has set the next alarm
+		}
 	}
-	for i, call := range calls {
+	for group, call := range calls {
 		if _, err := call.Wait(ctx); err != nil {
-			a.backend.Logger.Debug("failed to propose a timer tick", "group", groups[i].ID(), "error", err)
+			a.backend.Logger.Debug("failed to propose a timer tick", "group", group, "error", err)
 		}
 	}
 }

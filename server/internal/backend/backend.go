@@ -13,8 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/raft/question"
@@ -29,6 +27,7 @@ import (
 	"github.com/connectraft/connect/server/internal/follow"
 	"github.com/connectraft/connect/server/internal/guard"
 	"github.com/connectraft/connect/server/internal/metrics"
+	"github.com/connectraft/connect/server/internal/socket"
 )
 
 // FirstGroup is the group that every cluster has. Commands go to it unless the client names another one.
@@ -49,7 +48,7 @@ type Backend struct {
 	Started   time.Time
 	// Memory is the budget of all clients for large commands that are still arriving. The node limits the commands that
 	// have arrived.
-	Memory    *semaphore.Weighted
+	Memory    *socket.Budget
 	Heap      *memory.Monitor     // decides when writes are rejected for lack of memory
 	Responses *inflight.Responses // see HoldResponse
 	Follow    *follow.Hub         // the clients that watch reads
@@ -90,7 +89,7 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 		Started:   time.Now(),
 		WaitsFor:  func() error { return nil },
 		// A growing buffer may be twice as large as its command, so one command always fits.
-		Memory:  semaphore.NewWeighted(cfg.Limits.InflightBytes + 4*cfg.Limits.Command),
+		Memory:  socket.NewBudget(cfg.Limits.InflightBytes + 4*cfg.Limits.Command),
 		members: make(map[uint64]config.Member),
 		slow:    metrics.NewSlowWrites(logger, cfg.Output.SlowWrite),
 		noWait:  noWait,
@@ -115,6 +114,9 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 	b.Announced = announce.New(cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes))
 	b.Questions.Answer = b.Announced.Answer
 	b.Metrics.AddSubscribers(b.Subscribers)
+	b.Heap.Track(memory.Requests, b.Memory.Used)
+	b.Heap.Track(memory.Responses, b.Responses.Used)
+	b.Heap.Track(memory.Watches, func() int64 { return b.Follow.Stats().Bytes })
 	return b
 }
 
@@ -249,6 +251,17 @@ func (b *Backend) Subscribers() admin.Subscribers {
 	limit, limitBytes := b.Follow.Limits()
 	return admin.Subscribers{Count: s.Subscribers, Limit: limit, Reads: s.Reads, Bytes: s.Bytes, LimitBytes: limitBytes,
 		Runs: s.Runs, Answers: s.Sent, Refused: s.Refused}
+}
+
+// MemoryStatus returns the memory statistics of the admin API.
+func (b *Backend) MemoryStatus() admin.Memory {
+	pressure := b.Heap.Pressure()
+	m := admin.Memory{LiveBytes: b.Heap.Live(), LimitBytes: b.Heap.Limit(), Full: pressure >= memory.WritesRejected,
+		TimersSuspended: pressure >= memory.TimersSuspended, EffectsPaused: pressure >= memory.EffectsPaused}
+	if m.Full {
+		m.Cause = b.Heap.Usage().Cause()
+	}
+	return m
 }
 
 // CommandBytes is how large a RESP command may be: a value of limits.command bytes, plus room for its key, the name

@@ -112,5 +112,13 @@ func failureOf(err error, kind commands.Kind, address func(id uint64) string) Fa
 
 // Failure translates an error of the node for a client.
 func (b *Backend) Failure(err error, kind commands.Kind) Failure {
-	return failureOf(err, kind, b.ClientAddress)
+	f := failureOf(err, kind, b.ClientAddress)
+	if strings.HasPrefix(f.Text, "MEMORYFULL") {
+		if cause := b.Heap.Cause(); cause != "" {
+			f.Text += fmt.Sprintf("; on node %d, %s", b.Config.Node.ID, cause)
+		} else {
+			f.Text += "; connect status shows the cause"
+		}
+	}
+	return f
 }

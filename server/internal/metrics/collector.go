@@ -49,6 +49,12 @@ func (c NodeCollector) collectMemory(metrics chan<- prometheus.Metric) {
 	plain.gauge("connect_memory_live_bytes", "Live heap and stacks, as of the last garbage collection.", float64(c.Heap.Live()))
 	plain.gauge("connect_memory_limit_bytes", "The memory limit of the node; 0 if it has none.", float64(c.Heap.Limit()))
 	plain.gauge("connect_memory_full", "1 while writes are rejected because this node is near its memory limit.", zeroOrOne(c.Heap.Full()))
+	plain.gauge("connect_memory_pressure", "0 = none, 1 = writes are rejected, 2 = timers are suspended too, 3 = effects are paused too.",
+		float64(c.Heap.Pressure()))
+	for consumer, bytes := range c.Heap.Usage() {
+		sample{metrics, "consumer", string(consumer)}.gauge("connect_memory_consumer_bytes",
+			"Estimated memory of each consumer, summed over this node's groups.", float64(bytes))
+	}
 }
 
 func (c NodeCollector) collectCertificates(metrics chan<- prometheus.Metric) {

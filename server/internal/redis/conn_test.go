@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/server/internal/backend"
 	"github.com/connectraft/connect/server/internal/clientport"
@@ -39,7 +37,7 @@ func TestRepliesToShortCommandsAreBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in := socket.NewBuffer(semaphore.NewWeighted(1 << 20))
+	in := socket.NewBuffer(socket.NewBudget(1 << 20))
 	for sent := strings.NewReader(strings.Repeat("x\n", count)); in.Fill(sent) == nil; {
 	}
 	c := New(backend.New(config.Default(), table, 0, nil)).newConn(clientport.Client{Conn: conn, In: in})

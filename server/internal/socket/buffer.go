@@ -3,8 +3,6 @@ package socket
 import (
 	"errors"
 	"io"
-
-	"golang.org/x/sync/semaphore"
 )
 
 const (
@@ -18,13 +16,13 @@ const (
 type Buffer struct {
 	b           []byte
 	start, end  int
-	budget      *semaphore.Weighted
+	budget      *Budget
 	reserved    int64 // of the budget
 	HasDeadline bool  // the caller has set a deadline for the command at the front; Use clears it
 }
 
 // NewBuffer makes a small, empty buffer.
-func NewBuffer(budget *semaphore.Weighted) *Buffer {
+func NewBuffer(budget *Budget) *Buffer {
 	return &Buffer{b: make([]byte, firstBytes), budget: budget}
 }
 

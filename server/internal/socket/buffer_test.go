@@ -3,12 +3,10 @@ package socket
 import (
 	"bytes"
 	"testing"
-
-	"golang.org/x/sync/semaphore"
 )
 
 func TestInBufferTakesMemoryAsBytesArrive(t *testing.T) {
-	budget := semaphore.NewWeighted(1 << 20)
+	budget := NewBudget(1 << 20)
 	in := NewBuffer(budget)
 	source := bytes.NewReader(make([]byte, 300_000))
 	for in.Fill(source) == nil {
@@ -29,7 +27,7 @@ func TestInBufferTakesMemoryAsBytesArrive(t *testing.T) {
 }
 
 func TestInBuffersShareABudget(t *testing.T) {
-	budget := semaphore.NewWeighted(256 << 10)
+	budget := NewBudget(256 << 10)
 	first, second := NewBuffer(budget), NewBuffer(budget)
 	zeros := func(n int) *bytes.Reader { return bytes.NewReader(make([]byte, n)) }
 	for source := zeros(200_000); first.Fill(source) == nil; {

@@ -1,0 +1,107 @@
+package memory
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// Consumer is a kind of data in the heap. Its value appears in metrics and messages.
+type Consumer string
+
+// The consumers. docs/deploy.md describes them.
+const (
+	State           Consumer = "state" // the live heap that no other consumer accounts for
+	Outboxes        Consumer = "outboxes"
+	Timers          Consumer = "timers"
+	Sessions        Consumer = "sessions"
+	IdempotencyKeys Consumer = "idempotency_keys"
+	LogCache        Consumer = "log_cache"
+	Commands        Consumer = "commands"
+	Requests        Consumer = "requests"
+	Responses       Consumer = "responses"
+	Watches         Consumer = "watches"
+)
+
+// remedies describes how to shrink each consumer.
+var remedies = map[Consumer]string{
+	State:           "delete data",
+	Outboxes:        "repair the receivers of the pending effects",
+	Timers:          "cancel timers or wait until they fire",
+	Sessions:        "close clients or wait until their sessions expire",
+	IdempotencyKeys: "wait until keys expire",
+	LogCache:        "lower log.cache",
+	Commands:        "lower limits.inflight_bytes",
+	Requests:        "send fewer large requests or lower limits.inflight_bytes",
+	Responses:       "disconnect slow clients or lower limits.inflight_bytes",
+	Watches:         "close watches or lower limits.subscribed_bytes",
+}
+
+// Track registers the function that estimates the size of a consumer. bytes may be called from any goroutine.
+func (m *Monitor) Track(c Consumer, bytes func() int64) { m.consumers.Store(c, bytes) }
+
+// Usage holds the estimated bytes of each consumer.
+type Usage map[Consumer]int64
+
+// Usage measures all consumers.
+func (m *Monitor) Usage() Usage {
+	u, rest := Usage{}, m.Live()
+	for c, bytes := range m.consumers.Range {
+		n := bytes.(func() int64)()
+		u[c.(Consumer)] = n
+		rest -= n
+	}
+	u[State] = max(rest, 0)
+	return u
+}
+
+// Cause names the largest consumer and the way to shrink it.
+func (u Usage) Cause() string {
+	largest := State
+	for c, bytes := range u {
+		if bytes > u[largest] {
+			largest = c
+		}
+	}
+	return fmt.Sprintf("the largest consumer is %s (about %d MiB): %s, or raise the limit", largest, u[largest]>>20, remedies[largest])
+}
+
+// Cause returns a recent [Usage.Cause] without blocking, or "" if the monitor is not full or has not measured the consumers yet.
+func (m *Monitor) Cause() string {
+	if cause := m.cause.Load(); cause != nil && m.Full() {
+		return *cause
+	}
+	return ""
+}
+
+// report logs changes of the pressure, and keeps Cause up to date, until ctx ends. It has its own goroutine, because measuring a
+// consumer may wait for the apply stage.
+func (m *Monitor) report(ctx context.Context) {
+	logged := NoPressure
+	for {
+		var refresh <-chan time.Time
+		if logged != NoPressure {
+			refresh = time.After(idlePeriod)
+		}
+		var pressure Pressure
+		select {
+		case pressure = <-m.changes:
+		case <-refresh:
+			pressure = m.Pressure()
+		case <-ctx.Done():
+			return
+		}
+		if pressure != NoPressure {
+			m.cause.Store(new(m.Usage().Cause()))
+		}
+		switch u := m.measure(); pressure {
+		case logged:
+		case NoPressure:
+			m.log.Info("memory is available again", "live", u.live, "limit", m.limit)
+		default:
+			m.log.Error("memory is nearly full; rejecting writes that may grow the state", "pressure", pressure.String(),
+				"cause", *m.cause.Load(), "live", u.live, "total", u.total, "limit", m.limit)
+		}
+		logged = pressure
+	}
+}

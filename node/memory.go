@@ -1,0 +1,31 @@
+package node
+
+import "github.com/connectraft/connect/internal/system/memory"
+
+// memoryCluster implements memory.Cluster.
+type memoryCluster struct{ node *Node }
+
+func (c memoryCluster) Pressure() memory.Pressure {
+	return memory.Pressure(c.node.drive.MemoryPressure())
+}
+
+func (c memoryCluster) CanSuspendTimers() bool {
+	announced, unknown := c.node.peerCommands.peerFeatures()
+	for _, f := range announced {
+		if !f.SuspendsTimers {
+			return false
+		}
+	}
+	return len(unknown) == 0
+}
+
+// monitorMemory connects the node to its memory monitor, and starts the monitor.
+func (n *Node) monitorMemory() {
+	m := n.options.Memory
+	m.Cluster = memoryCluster{n}
+	m.Track(memory.Sessions, func() int64 { sessions, _ := n.drive.TableBytes(); return sessions })
+	m.Track(memory.IdempotencyKeys, func() int64 { _, keys := n.drive.TableBytes(); return keys })
+	m.Track(memory.LogCache, func() int64 { return n.wal().CacheBytes() })
+	m.Track(memory.Commands, func() int64 { return n.inflight.bytes() + n.forwarded.bytes() })
+	n.background.Go(func() { m.Run(n.ctx) })
+}

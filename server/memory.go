@@ -1,0 +1,92 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/connectraft/connect/internal/system/memory"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/databases"
+)
+
+// acceptsWhenFull implements node.Options.Frees. An effect's result removes an item, but its handler may add more than that. A rejected
+// result keeps its slot and is proposed again, so the effect pauses.
+func (s *Server) acceptsWhenFull(command []byte) bool {
+	if s.service.internalFrees(command) {
+		return s.backend.Heap.Cluster.Pressure() < memory.EffectsPaused
+	}
+	return s.backend.Commands.Frees(command) || databases.Commands.Frees(command)
+}
+
+// allocationEstimator returns node.Options.Allocates.
+func (s *Server) allocationEstimator() func(command []byte) int64 {
+	declared := s.backend.Commands.Allocates(s.backend.Heap.Limit())
+	if declared == nil || len(s.service.internal) == 0 {
+		return declared
+	}
+	return func(command []byte) int64 {
+		// The allocation of handlers is unknown. Near the limit, any reservation waits for a pending garbage collection, so
+		// timers and results cannot allocate faster than the monitor measures them.
+		if typed.IsTick(command) || s.service.internalFrees(command) {
+			return 1
+		}
+		return declared(command)
+	}
+}
+
+const (
+	// outboxSample is the number of items from which the size of an effect's items is estimated.
+	outboxSample = 4
+	// outboxSampleTime limits the wait for the samples of all effects. After it, the previous estimates are used.
+	outboxSampleTime = 200 * time.Millisecond
+	// outboxItemOverhead is the approximate memory of an item in addition to its encoded size.
+	outboxItemOverhead = 64
+)
+
+// trackOutboxes reports the size of all outboxes to the memory monitor.
+func (s *Server) trackOutboxes() {
+	declared := s.service.effects()
+	itemBytes := make([]atomic.Int64, len(declared))
+	s.backend.Heap.Track(memory.Outboxes, func() (bytes int64) {
+		if len(declared) == 0 || !s.backend.IsOpen() {
+			return 0
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), outboxSampleTime)
+		defer cancel()
+		for i, d := range declared {
+			var fullest *node.Group
+			total, most := 0, 0
+			for _, g := range s.backend.Node.Groups() {
+				status := s.effects.Status(g.ID()) // in the order of declared
+				if len(status) == 0 {
+					continue
+				}
+				total += status[i].Pending
+				if status[i].Pending > most {
+					fullest, most = g, status[i].Pending
+				}
+			}
+			if n := min(most, outboxSample); n > 0 {
+				if size := encodedItemBytes(ctx, fullest, d.Effect, n); size > 0 {
+					itemBytes[i].Store(int64(size / n))
+				}
+			}
+			bytes += int64(total) * (itemBytes[i].Load() + outboxItemOverhead)
+		}
+		return bytes
+	})
+}
+
+// encodedItemBytes returns the encoded size of the n oldest items in the local replica's outbox, or 0 if the read fails.
+func encodedItemBytes(ctx context.Context, g *node.Group, e *typed.Effect, n int) (size int) {
+	read := func(query []byte) ([]byte, error) {
+		result, _ := g.Read(ctx, query, node.AtLeast(0))
+		size = len(result.Answer)
+		return nil, errors.New("the items need not be decoded")
+	}
+	_, _ = e.Fetch(read, typed.Selection{Limit: n})
+	return size
+}

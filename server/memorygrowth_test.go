@@ -1,0 +1,177 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/memory"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// reporter adds a report to its outbox every second. If a result asks for it, the report is archived and sent again.
+type reporter struct {
+	Due     statemachine.Timers[int]
+	Reports statemachine.Outbox[string]
+	Archive statemachine.Map[int, string]
+	Fired   int
+}
+
+const reportBytes = 512 << 10
+
+var (
+	startReports = statemachine.Write("start", func(r *reporter, m statemachine.Meta, _ struct{}) (bool, error) {
+		r.Due.Set(0, m.Time)
+		return true, nil
+	})
+	clearArchive = statemachine.Write("clear", func(r *reporter, _ statemachine.Meta, _ struct{}) (fired int, _ error) {
+		r.Archive.DeleteFunc(func(int, string) bool { return true })
+		return r.Fired, nil
+	}).Frees()
+)
+
+// reportReceiver is down until it is told otherwise.
+type reportReceiver struct{ isUp, archives atomic.Bool }
+
+func (to *reportReceiver) service() server.Service {
+	fire := func(r *reporter, m statemachine.Meta, key int) {
+		r.Fired++
+		r.Reports.Add(m, strings.Repeat("x", reportBytes))
+		r.Due.Set(key, m.Time.Add(time.Second))
+	}
+	done := func(r *reporter, m statemachine.Meta, report string, archives bool, _ error) {
+		if archives {
+			r.Archive.Set(r.Archive.Len(), strings.Clone(report))
+			r.Reports.Add(m, report)
+		}
+	}
+	send := func(context.Context, statemachine.Caller, string, string) (bool, error) {
+		if !to.isUp.Load() {
+			return false, errors.New("the receiver is down")
+		}
+		time.Sleep(200 * time.Millisecond) // virtual
+		return to.archives.Load(), nil
+	}
+	return server.Typed(func() *reporter { return new(reporter) }, startReports, clearArchive,
+		statemachine.Timer("report", func(r *reporter) *statemachine.Timers[int] { return &r.Due }, fire),
+		statemachine.Effect("send", func(r *reporter) *statemachine.Outbox[string] { return &r.Reports }, done).Limit(1, time.Second).Bind(send))
+}
+
+// openReporters opens three nodes, of which only a follower has a memory limit. It returns the leader and that follower's configuration.
+func openReporters(t *testing.T, to *reportReceiver) (leader *server.Server, limited *config.Config) {
+	var nodes []*server.Server
+	configs := threeConfigs(t)
+	for _, cfg := range configs {
+		cfg.Raft.Balance = false
+		if cfg.Node.ID == 3 {
+			runtime.GC()
+			limited, cfg.Limits.Memory = cfg, 2*memory.NewMonitor(0, nil).Live()+64<<20 // the nodes share the heap of the tests
+		}
+		nodes = append(nodes, serve(t, cfg, to.service))
+	}
+	for _, s := range nodes {
+		awaitReady(t, s)
+	}
+	if !nodes[0].IsLeader() {
+		if err := nodes[0].Node().Group(1).TransferLeadership(t.Context(), 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := startReports.Call(t.Context(), nodes[0], struct{}{}); err != nil {
+		t.Fatal(err)
+	}
+	return nodes[0], limited
+}
+
+// awaitMemory waits in virtual time until the memory status of a node satisfies a condition. The heap must stay below the limit.
+func awaitMemory(t *testing.T, cfg *config.Config, what string, ok func(admin.Memory) bool) admin.Memory {
+	t.Helper()
+	for range 1000 {
+		m := statusOf(t, cfg).Memory
+		if m.LiveBytes > m.LimitBytes {
+			t.Fatalf("the limit was exceeded before %s: %+v", what, m)
+		}
+		if ok(m) {
+			return m
+		}
+		time.Sleep(time.Second)
+	}
+	t.Fatalf("timed out waiting until %s", what)
+	return admin.Memory{}
+}
+
+// These tests are not parallel, because they measure the heap of the process.
+
+func TestTimersAreSuspendedUntilTheOutboxDrains(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		var to reportReceiver
+		leader, cfg := openReporters(t, &to)
+		fired := func() int { // with a write, which would also fire overdue timers
+			n, err := clearArchive.Call(t.Context(), leader, struct{}{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return n
+		}
+		m := awaitMemory(t, cfg, "timers are suspended", func(m admin.Memory) bool { return m.TimersSuspended })
+		time.Sleep(2 * time.Second)
+		before := fired()
+		time.Sleep(5 * time.Second)
+		if after := fired(); after != before {
+			t.Errorf("%d timers fired at %+v", after-before, m)
+		}
+
+		to.isUp.Store(true)
+		awaitMemory(t, cfg, "the outbox has drained", func(m admin.Memory) bool { return !m.Full })
+		time.Sleep(2 * time.Second)
+		if fired() == before {
+			t.Error("the timers did not resume")
+		}
+	})
+}
+
+func TestResultsThatGrowTheStateArePaused(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		var to reportReceiver
+		to.isUp.Store(true)
+		to.archives.Store(true)
+		leader, cfg := openReporters(t, &to)
+		awaitMemory(t, cfg, "effects are paused", func(m admin.Memory) bool { return m.EffectsPaused })
+		time.Sleep(10 * time.Second)
+		awaitMemory(t, cfg, "the heap is measured", func(admin.Memory) bool { return true })
+
+		to.archives.Store(false)
+		if _, err := clearArchive.Call(t.Context(), leader, struct{}{}); err != nil {
+			t.Fatal(err)
+		}
+		awaitMemory(t, cfg, "the node has recovered", func(m admin.Memory) bool { return !m.Full })
+	})
+}
+
+func TestFullNodeNamesItsLargestConsumer(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		var to reportReceiver
+		cfg := anyPort(t)
+		runtime.GC()
+		cfg.Limits.Memory = 4*memory.NewMonitor(0, nil).Live() + 32<<20
+		s := serve(t, cfg, to.service)
+		awaitReady(t, s)
+		if _, err := startReports.Call(t.Context(), s, struct{}{}); err != nil {
+			t.Fatal(err)
+		}
+		m := awaitMemory(t, cfg, "timers are suspended", func(m admin.Memory) bool { return m.TimersSuspended })
+		if !strings.Contains(m.Cause, "is outboxes") {
+			t.Errorf("the cause is %q", m.Cause)
+		}
+		dial(t, cfg).expectFlat("start", "-MEMORYFULL memory full on node 1; not applied, reads and commands that free memory still work; "+
+			"on node 1, the largest consumer is outboxes…")
+	})
+}
