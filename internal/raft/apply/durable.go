@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/system/codec"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -23,22 +24,27 @@ import (
 //	"catalog":       as in a snapshot
 //	"version":       the service version, as in a snapshot; absent if a snapshot would omit it
 //	"idempotency":   the header of the key table; with a u64 appended, one key (see keys.go)
+//	"userkeys" u64:  the same for the key table of a user
+//	"envelopes":     u8 1; present if the group has used envelopes
 //	"session" u64:   uvarint use │ session, as in a snapshot; the id is big endian, and use grows with each use of any session
+//	                 if the session has an owner, the name ends with the owner, as a u64
 const durableFormat = 1
 
 var (
-	positionKey = []byte("at")
-	membersKey  = []byte("members")
-	catalogKey  = []byte("catalog")
-	versionKey  = []byte("version")
-	sessionKeys = []byte("session")
+	positionKey  = []byte("at")
+	membersKey   = []byte("members")
+	catalogKey   = []byte("catalog")
+	versionKey   = []byte("version")
+	sessionKeys  = []byte("session")
+	envelopesKey = []byte("envelopes")
 )
 
 // committed holds parts of the state as of the last commit, so that unchanged records are not rewritten.
 type committed struct {
-	membership *Membership
-	catalog    *Catalog
-	version    serviceVersion
+	membership    *Membership
+	catalog       *Catalog
+	version       serviceVersion
+	usesEnvelopes bool
 }
 
 // IsDurable reports whether the machine keeps its state on disk.
@@ -72,7 +78,7 @@ func (s *State) Commit() error {
 	if err := s.durable.Commit(s.records()); err != nil {
 		return fmt.Errorf("apply: commit the state at index %d: %w", s.at.Index, err)
 	}
-	s.committed = committed{s.membership, s.catalog.get(), s.storedVersion()}
+	s.committed = committed{s.membership, s.catalog.get(), s.storedVersion(), s.usesEnvelopes}
 	clear(s.sessions.changed)
 	s.keys.markCommitted()
 	s.pending = 0
@@ -112,9 +118,17 @@ func (s *State) records() []statemachine.Record {
 		}
 		records = append(records, r)
 	}
-	records = s.keys.appendRecords(records)
+	if s.usesEnvelopes != s.committed.usesEnvelopes {
+		records = append(records, statemachine.Record{Key: envelopesKey, Value: []byte{1}})
+	}
+	for _, t := range s.keys {
+		records = t.appendRecords(records)
+	}
 	for id := range s.sessions.changed {
 		r := statemachine.Record{Key: binary.BigEndian.AppendUint64(bytes.Clone(sessionKeys), id)}
+		if owner := s.sessions.changed[id]; owner != 0 {
+			r.Key = binary.LittleEndian.AppendUint64(r.Key, uint64(owner))
+		}
 		if one := s.sessions.byID[id]; one != nil {
 			r.Value = one.appendTo(binary.AppendUvarint(nil, one.use))
 		}
@@ -128,9 +142,11 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 	var keys []statemachine.Record
 	for _, r := range records {
 		switch id, isSession := bytes.CutPrefix(r.Key, sessionKeys); {
-		case isSession && len(id) == 8:
+		case isSession && (len(id) == 8 || len(id) == 16):
 			var one *session
 			if one, err = parseUsed(r.Value); err == nil {
+				owner := codec.NewReader(id[8:])
+				one.owner = idempotency.User(owner.U64()) // 0 if the name has no owner
 				sessions = append(sessions, one)
 			}
 		case bytes.Equal(r.Key, positionKey):
@@ -141,7 +157,9 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 			err = s.catalog.parse(r.Value)
 		case bytes.Equal(r.Key, versionKey):
 			err = s.version.parse(r.Value)
-		case bytes.HasPrefix(r.Key, keyRecordPrefix):
+		case bytes.Equal(r.Key, envelopesKey):
+			s.usesEnvelopes = true
+		case bytes.HasPrefix(r.Key, keyRecordPrefix), bytes.HasPrefix(r.Key, userKeyRecordPrefix):
 			keys = append(keys, r)
 		default:
 			err = fmt.Errorf("%w: unknown record %q: written by a different version of Connect", ErrOtherVersion, r.Key)
@@ -159,7 +177,7 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 		s.sessions.add(one)
 	}
 	clear(s.sessions.changed)
-	s.committed = committed{s.membership, s.catalog.get(), s.version}
+	s.committed = committed{s.membership, s.catalog.get(), s.version, s.usesEnvelopes}
 	return s.keys.readRecords(keys)
 }
 

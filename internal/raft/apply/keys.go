@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"slices"
 
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
@@ -16,29 +15,30 @@ import (
 const (
 	keyAgeMax        = 24 * hour // older keys expire
 	keyAgeMin        = 300e9     // younger keys are never evicted
-	keyTableBytes    = 64 << 20
-	keyResponseBytes = 64 << 10 // larger responses are not stored
-	keyOverheadBytes = 128      // approximates the memory of a key without its response
+	keyTableBytes    = 64 << 20  // of all users of a group; see Evictions
+	keyResponseBytes = 64 << 10  // larger responses are not stored
+	keyOverheadBytes = 128       // approximates the memory of a key without its response
 )
 
-// keyTable stores the first response for each idempotency key. Keys are numbered consecutively, and removed oldest first.
+// keyTable stores the first response for each idempotency key of one user. Keys are numbered consecutively, and removed oldest first.
 //
 // Invariant: at a given log index every replica has the same keys.
 //
 // Responses can differ in size, because a new binary may add a field or reword an error. If each replica enforced the byte
 // limit itself, replicas would apply different writes, and a replay could reject an acknowledged one. The leader therefore
-// puts its own keepFrom into each command, and replicas evict according to that number. As a result, the table can exceed its
-// limit by the writes that are in flight.
+// puts its own Evictions into each command, and replicas evict accordingly. As a result, the tables can exceed their limit by
+// the writes that are in flight.
 type keyTable struct {
-	// first is the number of the oldest key, or of the next key if the table is empty. It is 0 until the group uses keys.
+	user idempotency.User
+	// first is the number of the oldest key, or of the next key if the table is empty. It is 0 until the first key.
 	first          uint64
 	byID           map[[16]byte]*keyEntry
 	oldest, newest *keyEntry
 	// bytes is the total size of the keys.
-	bytes int
-	// keepFrom starts the longest suffix of the list that fits into keyTableBytes. keepBytes is the size of that suffix.
+	bytes int64
+	// keepFrom starts the suffix of the list that oldestWithin found last, or is nil if that suffix is empty. keepBytes is its size.
 	keepFrom  *keyEntry
-	keepBytes int
+	keepBytes int64
 	// The last on-disk commit contains the keys with numbers in [committedFirst, committedEnd). uncommitted is the oldest key
 	// that was added since then.
 	committedFirst, committedEnd uint64
@@ -54,12 +54,16 @@ type keyEntry struct {
 	next            *keyEntry
 }
 
-func (e *keyEntry) size() int { return keyOverheadBytes + len(e.response) }
+func (e *keyEntry) size() int64 { return keyOverheadBytes + int64(len(e.response)) }
 
 // applyKeyedCommand applies a command at most once per idempotency key. For a duplicate, it returns a copy of the first response.
 func (s *State) applyKeyedCommand(meta statemachine.Meta, c *replica.Command) (response []byte, rejection, err error) {
-	t := &s.keys
-	if e := t.byID[c.Key.ID]; e != nil {
+	// A command without an envelope uses only the table of user 0.
+	envelope, id := replica.Envelope{}, c.Key.ID
+	if c.Envelope != nil {
+		envelope, id = *c.Envelope, c.Key.Canonical
+	}
+	if e := s.keys.find(envelope.User, c.Key.ID, id); e != nil {
 		switch {
 		case e.fingerprint != c.Key.Fingerprint:
 			return nil, idempotency.ErrKeyReused, nil
@@ -68,30 +72,46 @@ func (s *State) applyKeyedCommand(meta statemachine.Meta, c *replica.Command) (r
 		}
 		return bytes.Clone(e.response), nil, nil
 	}
-	for t.oldest != nil && t.first < c.Key.KeepFrom {
-		if s.at.Clock-t.oldest.created < keyAgeMin {
+	if victim := s.keys.of(envelope.Victim); victim != nil {
+		if isComplete := victim.evict(c.Key.KeepFrom, s.at.Clock); !isComplete && !envelope.MayExceed {
 			return nil, idempotency.ErrKeyLimit, nil
 		}
-		t.removeOldest()
 	}
 	if response, err = s.machine.Apply(meta, c.Data); err != nil {
 		return nil, nil, err
 	}
-	e := &keyEntry{id: c.Key.ID, fingerprint: c.Key.Fingerprint, created: s.at.Clock}
+	e := &keyEntry{id: id, fingerprint: c.Key.Fingerprint, created: s.at.Clock}
 	if len(response) <= keyResponseBytes {
 		e.response = append([]byte{}, response...)
 	}
-	t.add(e)
+	s.keys.ensure(envelope.User).add(e)
 	return response, nil, nil
 }
 
-// KeepKeysFrom returns the number of the oldest idempotency key that fits into the byte limit on this replica. It returns 0 if
-// the group has never used keys.
-func (s *State) KeepKeysFrom() uint64 {
-	if e := s.keys.keepFrom; e != nil {
-		return e.number
+// evict removes the keys with numbers below keepFrom. It reports false if it stopped at a key that is too recent.
+func (t *keyTable) evict(keepFrom uint64, clock int64) (isComplete bool) {
+	for t.oldest != nil && t.first < keepFrom {
+		if clock-t.oldest.created < keyAgeMin {
+			return false
+		}
+		t.removeOldest()
 	}
-	return s.keys.first
+	return true
+}
+
+// oldestWithin returns the number of the oldest key that can stay if the table must fit into limit bytes. It continues from its
+// previous result, unless the limit has grown by more than the size of the largest key.
+func (t *keyTable) oldestWithin(limit int64) uint64 {
+	if t.keepBytes+keyOverheadBytes+keyResponseBytes < limit {
+		t.keepFrom, t.keepBytes = t.oldest, t.bytes
+	}
+	for t.keepBytes > limit {
+		t.advanceKeepFrom()
+	}
+	if t.keepFrom == nil {
+		return t.end()
+	}
+	return t.keepFrom.number
 }
 
 func (t *keyTable) isUsed() bool { return t.first != 0 }
@@ -103,7 +123,7 @@ func (t *keyTable) end() uint64 { return t.first + uint64(len(t.byID)) }
 func (t *keyTable) add(e *keyEntry) {
 	if t.oldest == nil {
 		t.first, t.byID = max(t.first, 1), map[[16]byte]*keyEntry{}
-		t.oldest, t.keepFrom = e, e
+		t.oldest = e
 	} else {
 		t.newest.next = e
 	}
@@ -112,11 +132,11 @@ func (t *keyTable) add(e *keyEntry) {
 	if t.uncommitted == nil {
 		t.uncommitted = e
 	}
+	if t.keepFrom == nil {
+		t.keepFrom = e
+	}
 	t.bytes += e.size()
 	t.keepBytes += e.size()
-	for t.keepBytes > keyTableBytes {
-		t.advanceKeepFrom()
-	}
 }
 
 func (t *keyTable) advanceKeepFrom() {
@@ -147,7 +167,8 @@ func (t *keyTable) expire(clock int64) {
 	}
 }
 
-// The table is stored as a header followed by the keys, oldest first. Each is a snapshot block or an on-disk record:
+// The table is stored as a header followed by the keys, oldest first. Each is a snapshot block or an on-disk record. Unless the user
+// is 0, the block or the record's name starts with the user, as a u64. The contents are:
 //
 //	header: uvarint first
 //	key:    ID, 16 bytes │ fingerprint, 16 bytes │ uvarint created │ u8 1 if the response is stored │ response
@@ -186,23 +207,32 @@ func (t *keyTable) load(src []byte) error {
 
 // writeBlocks writes the table to a snapshot. A shallow copy of the table can do so while the original changes.
 func (t *keyTable) writeBlocks(b *blockWriter) {
-	b.addTagged(tagKeys, t.appendHeader)
+	prefix := []byte{tagKeys}
+	if t.user != 0 {
+		prefix = binary.LittleEndian.AppendUint64([]byte{tagUserKeys}, uint64(t.user))
+	}
+	b.add(func(dst []byte) []byte { return t.appendHeader(append(dst, prefix...)) })
 	for e := t.oldest; e != nil; e = e.next {
-		b.addTagged(tagKeys, e.appendTo)
+		b.add(func(dst []byte) []byte { return e.appendTo(append(dst, prefix...)) })
 		if e == t.newest { // e.next may be written concurrently
 			break
 		}
 	}
 }
 
-// keyRecordPrefix is the name of the header's record. The record of a key has the key's number appended, in big endian.
-var keyRecordPrefix = []byte("idempotency")
+// keyRecordPrefix is the name of the header's record for user 0, and userKeyRecordPrefix precedes any other user. The record of a
+// key has the key's number appended, in big endian.
+var keyRecordPrefix, userKeyRecordPrefix = []byte("idempotency"), []byte("userkeys")
 
 // appendRecords appends the on-disk records that have changed since markCommitted.
 func (t *keyTable) appendRecords(records []statemachine.Record) []statemachine.Record {
-	name := func(number uint64) []byte { return binary.BigEndian.AppendUint64(bytes.Clone(keyRecordPrefix), number) }
+	prefix := keyRecordPrefix
+	if t.user != 0 {
+		prefix = binary.LittleEndian.AppendUint64(bytes.Clone(userKeyRecordPrefix), uint64(t.user))
+	}
+	name := func(number uint64) []byte { return binary.BigEndian.AppendUint64(bytes.Clone(prefix), number) }
 	if t.first != t.committedFirst {
-		records = append(records, statemachine.Record{Key: keyRecordPrefix, Value: t.appendHeader(nil)})
+		records = append(records, statemachine.Record{Key: prefix, Value: t.appendHeader(nil)})
 	}
 	for removed := t.committedFirst; removed < min(t.first, t.committedEnd); removed++ {
 		records = append(records, statemachine.Record{Key: name(removed)})
@@ -215,16 +245,4 @@ func (t *keyTable) appendRecords(records []statemachine.Record) []statemachine.R
 
 func (t *keyTable) markCommitted() {
 	t.committedFirst, t.committedEnd, t.uncommitted = t.first, t.end(), nil
-}
-
-// readRecords loads the table from its on-disk records, which may be in any order.
-func (t *keyTable) readRecords(records []statemachine.Record) error {
-	slices.SortFunc(records, func(a, b statemachine.Record) int { return bytes.Compare(a.Key, b.Key) })
-	for _, r := range records {
-		if err := t.load(r.Value); err != nil {
-			return err
-		}
-	}
-	t.markCommitted()
-	return nil
 }

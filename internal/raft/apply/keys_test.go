@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"io"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -20,6 +21,7 @@ import (
 func keyed(id int, data string, keepFrom uint64) replica.Command {
 	key := &idempotency.Key{KeepFrom: keepFrom}
 	binary.PutVarint(key.ID[:], int64(id))
+	key.Canonical = key.ID
 	copy(key.Fingerprint[:], data)
 	return replica.Command{Key: key, Data: []byte(data)}
 }
@@ -77,7 +79,9 @@ func TestKeyTableLimit(t *testing.T) {
 	follower, _ := initializedState(empty)
 	expect := func(id int, rejection error, applied int) {
 		t.Helper()
-		e := l.entry(keyed(id, "", leader.KeepKeysFrom()))
+		c := keyed(id, "", 0)
+		leader.Evictions(math.MaxInt64).EnvelopeFor(0, c.Key)
+		e := l.entry(c)
 		must(t, leader.ApplyEntry(e, nil, nil))
 		if got := run(t, follower, e)[0].refusal; got != rejection || large.applied != applied || empty.applied != applied {
 			t.Fatalf("key %d: got %v after %d and %d writes, want %v after %d", id, got, large.applied, empty.applied, rejection, applied)
@@ -118,7 +122,7 @@ func TestKeysOnDisk(t *testing.T) {
 	onDisk, _ := initializedState(&durableTape{disk: d})
 	for step := range uint64(500) {
 		l.clock += r.Int64N(int64(48*time.Hour)) >> r.IntN(16)
-		e := l.entry(keyed(r.IntN(20), "a", inMemory.KeepKeysFrom()+r.Uint64N(2)))
+		e := l.entry(prepared(inMemory, 1000, idempotency.User(r.IntN(3)), keyed(r.IntN(20), "a", 0)))
 		if want, got := run(t, inMemory, e), run(t, onDisk, e); !slices.Equal(got, want) {
 			t.Fatalf("step %d: got %v, want %v", step, got, want)
 		}
@@ -136,8 +140,8 @@ func TestKeysOnDisk(t *testing.T) {
 	l.clock += int64(25 * time.Hour)
 	run(t, onDisk, l.entry())
 	must(t, onDisk.Commit())
-	if restored(t, reopen(t, d), &tape{}).KeepKeysFrom() == 0 {
-		t.Error("after all keys expired, the state no longer records that the group has used keys")
+	if usesKeys, usesEnvelopes := restored(t, reopen(t, d), &tape{}).Formats(); !usesKeys || !usesEnvelopes {
+		t.Error("after all keys expired, the state no longer records that the group has used keys and envelopes")
 	}
 }
 

@@ -1,9 +1,11 @@
 package apply
 
 import (
+	"container/list"
 	"encoding/binary"
 	"slices"
 
+	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/system/codec"
 )
@@ -12,7 +14,7 @@ import (
 // every replica and are not configurable.
 type limits struct {
 	// sessions and extended are the table sizes at which OpenSession and OpenExtraSession, respectively, evict the
-	// least recently used session.
+	// least recently used session of the user who has the most sessions.
 	sessions, extended int
 	// idle is the replicated time, in nanoseconds, after which an unused session expires.
 	idle int64
@@ -20,7 +22,8 @@ type limits struct {
 	window int
 	// sessionBytes limits the cached responses of one session. At the limit, new commands are rejected.
 	sessionBytes int
-	// bytes limits the cached responses of all sessions. Above the limit, the least recently used session is evicted.
+	// bytes limits the cached responses of all sessions. Above the limit, the user whose sessions take the most memory loses the
+	// least recently used one.
 	bytes int
 }
 
@@ -36,9 +39,6 @@ const activeTime = 120e9
 // SessionWindow is the maximum distance between a new sequence number and the session's last acknowledged one.
 const SessionWindow = 1024
 
-// sessionOverheadBytes approximates the memory of a session without its responses.
-const sessionOverheadBytes = 160
-
 func defaultLimits() limits {
 	return limits{sessions: SessionsKept, extended: 1 << 16, idle: hour, window: SessionWindow, sessionBytes: 1 << 20,
 		bytes: 64 << 20}
@@ -52,15 +52,19 @@ type sessions struct {
 	// next is the ID of the next session. IDs are never reused unless log entries are lost.
 	next uint64
 	byID map[uint64]*session
+	// byOwner has an element for each user who has a session.
+	byOwner map[idempotency.User]*ownedSessions
+	// memory is the sum of session.memory.
+	memory int64
 	// oldest and newest are the least and most recently used sessions.
 	oldest, newest *session
 	// bytes is the total size of the cached responses.
 	bytes int
 	// uses is incremented whenever a session becomes the most recently used one.
 	uses uint64
-	// changed holds the IDs of the sessions modified since the on-disk state machine last committed. It is nil if the
-	// state is in memory.
-	changed map[uint64]struct{}
+	// changed holds the IDs and owners of the sessions modified since the on-disk state machine last committed. It is nil
+	// if the state is in memory.
+	changed map[uint64]idempotency.User
 	// active counts the sessions from oldestActive to newest; see count.
 	active       int
 	oldestActive *session
@@ -69,6 +73,12 @@ type sessions struct {
 // session caches the responses to the commands that one client may still retry.
 type session struct {
 	id uint64
+	// owner is the only user who can use or close the session. If it is 0, every user can.
+	owner idempotency.User
+	// element is the session's place in the ownedSessions of its owner.
+	element *list.Element
+	// memory is the approximate size of the session in bytes, as of the last call of updateMemory.
+	memory int64
 	// used is the replicated time of the last command, in nanoseconds.
 	used int64
 	// acked is the sequence number up to which the client no longer needs responses.
@@ -83,15 +93,18 @@ type session struct {
 }
 
 func newSessions() *sessions {
-	return &sessions{limits: defaultLimits(), next: 1, byID: map[uint64]*session{}}
+	return &sessions{limits: defaultLimits(), next: 1, byID: map[uint64]*session{}, byOwner: map[idempotency.User]*ownedSessions{}}
 }
 
-// open creates a session and returns its id. It evicts the least recently used session if the table has limit sessions or more.
-func (t *sessions) open(clock int64, limit int) uint64 {
-	if len(t.byID) >= limit {
-		t.remove(t.oldest)
+// open creates a session and returns its id. It evicts a session if the table has limit sessions or more.
+func (t *sessions) open(clock int64, limit int, owner idempotency.User) uint64 {
+	if owner != 0 { // every release that supports owners also supports the higher limit
+		limit = t.limits.extended
 	}
-	s := &session{id: t.next, used: clock}
+	if len(t.byID) >= limit {
+		t.remove(t.heaviest((*ownedSessions).count).oldest())
+	}
+	s := &session{id: t.next, owner: owner, used: clock}
 	t.next++
 	t.add(s)
 	return s.id
@@ -101,6 +114,7 @@ func (t *sessions) open(clock int64, limit int) uint64 {
 func (t *sessions) add(s *session) {
 	t.byID[s.id] = s
 	t.bytes += s.bytes
+	t.addToOwner(s)
 	t.link(s)
 }
 
@@ -144,7 +158,7 @@ func (t *sessions) count(clock int64) (all, active int) {
 // markChanged records that the session must be written with the next on-disk transaction.
 func (t *sessions) markChanged(s *session) {
 	if t.changed != nil {
-		t.changed[s.id] = struct{}{}
+		t.changed[s.id] = s.owner
 	}
 }
 
@@ -165,12 +179,13 @@ func (t *sessions) unlink(s *session) {
 func (t *sessions) remove(s *session) {
 	t.unlink(s)
 	t.markChanged(s)
+	t.removeFromOwner(s)
 	delete(t.byID, s.id)
 	t.bytes -= s.bytes
 }
 
-func (t *sessions) close(id uint64) {
-	if s := t.byID[id]; s != nil {
+func (t *sessions) close(id uint64, user idempotency.User) {
+	if s := t.find(id, user); s != nil {
 		t.remove(s)
 	}
 }
@@ -185,7 +200,7 @@ func (t *sessions) expire(clock int64) {
 // deduplicate checks a command against its session. For a new command it returns the session; the caller then applies the
 // command and calls storeResponse. For a duplicate it returns a nil session and the cached response.
 func (t *sessions) deduplicate(c *replica.Command, clock int64) (s *session, response []byte, err error) {
-	s = t.byID[c.Session]
+	s = t.find(c.Session, userOf(c))
 	if s == nil {
 		return nil, nil, ErrSessionExpired
 	}
@@ -194,6 +209,7 @@ func (t *sessions) deduplicate(c *replica.Command, clock int64) (s *session, res
 	if t.newest != s || !s.isActive {
 		t.unlink(s)
 		t.link(s)
+		t.byOwner[s.owner].lru.MoveToBack(s.element)
 	}
 	t.acknowledge(s, c.Acked)
 	if c.Sequence <= s.acked {
@@ -227,6 +243,7 @@ func (t *sessions) acknowledge(s *session, acked uint64) {
 		s.responses = nil
 	}
 	s.acked = acked
+	t.updateMemory(s)
 }
 
 // storeResponse caches a copy of the response to an admitted command.
@@ -238,8 +255,13 @@ func (t *sessions) storeResponse(s *session, sequence uint64, response []byte) {
 	s.responses[i] = append([]byte{}, response...)
 	s.bytes += len(response)
 	t.bytes += len(response)
-	for t.bytes > t.limits.bytes && t.oldest != s {
-		t.remove(t.oldest)
+	t.updateMemory(s)
+	for t.bytes > t.limits.bytes {
+		victim := t.heaviest((*ownedSessions).size).oldest()
+		if victim == s {
+			break
+		}
+		t.remove(victim)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/system/codec"
 	"github.com/connectraft/connect/internal/typed"
@@ -42,9 +43,11 @@ type State struct {
 	at         Position
 	membership *Membership
 	sessions   *sessions
-	keys       keyTable
+	keys       keyTables
 	catalog    catalog
 	version    serviceVersion
+	// usesEnvelopes is set once a command with a replica.Envelope has been applied.
+	usesEnvelopes bool
 
 	// durable is the on-disk state machine, or nil if the state is in memory.
 	durable statemachine.Durable
@@ -72,7 +75,7 @@ func (s *State) emptyAt(at Position) *State {
 	next.version, next.committed.version = impliedVersion, impliedVersion
 	next.sessions.limits = s.sessions.limits
 	if s.durable != nil {
-		next.sessions.changed = map[uint64]struct{}{}
+		next.sessions.changed = map[uint64]idempotency.User{}
 	}
 	return next
 }
@@ -195,12 +198,16 @@ func (s *State) applyCommands(data []byte, done func(int, []byte, error)) error 
 		case c.System && isShardBootstrap(c.Data) && (isShardingFinal || i > 0):
 			response = []byte{catalogExists} // only the group's first command can bootstrap shards
 		case c.System:
-			response, err = s.applySystemCommand(meta, c.Data)
+			response, err = s.applySystemCommand(meta, c.Data, userOf(&c))
 		default:
 			response, err = s.machine.Apply(meta, c.Data)
 		}
 		if err != nil {
 			return fmt.Errorf("state machine: %w", err)
+		}
+		if e := c.Envelope; e != nil {
+			s.usesEnvelopes = true
+			s.sessions.evict(e.Victim, int(e.KeepSessions))
 		}
 		if done != nil {
 			done(i, response, rejection)
@@ -234,22 +241,22 @@ const (
 	systemCatalog      = 3 // the payload is a catalog command
 	systemOpenExtra    = 4 // like systemOpenSession, with a higher session limit; unsupported before release 0.3
 	systemActivate     = 5 // the payload is a service version (uvarint); unsupported up to release 0.3
-// Type 6 is replica.SystemKeyedWrite, which the entry decoder unwraps.
+// Types 6 and 7 are a keyed write and a replica.Envelope, which the entry decoder unwraps.
 )
 
 // applySystemCommand applies an internal command, which changes the session table, the group catalog or the service version.
-func (s *State) applySystemCommand(meta statemachine.Meta, data []byte) (response []byte, err error) {
+func (s *State) applySystemCommand(meta statemachine.Meta, data []byte, user idempotency.User) (response []byte, err error) {
 	if len(data) == 0 {
 		return nil, fmt.Errorf("%w: empty system command", ErrMalformed)
 	}
 	d := codec.NewReader(data[1:])
 	switch data[0] {
 	case systemOpenSession:
-		return binary.AppendUvarint(nil, s.sessions.open(s.at.Clock, s.sessions.limits.sessions)), checkEnd(&d, "open session")
+		return binary.AppendUvarint(nil, s.sessions.open(s.at.Clock, s.sessions.limits.sessions, user)), checkEnd(&d, "open session")
 	case systemOpenExtra:
-		return binary.AppendUvarint(nil, s.sessions.open(s.at.Clock, s.sessions.limits.extended)), checkEnd(&d, "open session")
+		return binary.AppendUvarint(nil, s.sessions.open(s.at.Clock, s.sessions.limits.extended, user)), checkEnd(&d, "open session")
 	case systemCloseSession:
-		s.sessions.close(d.Uvarint())
+		s.sessions.close(d.Uvarint(), user)
 		return nil, checkEnd(&d, "close session")
 	case systemActivate:
 		return nil, s.activate(meta, &d)
@@ -270,11 +277,6 @@ func OpenExtraSession() []byte { return []byte{systemOpenExtra} }
 
 // Sessions returns the number of sessions, and how many of them were used in the last two minutes.
 func (s *State) Sessions() (all, active int) { return s.sessions.count(s.at.Clock) }
-
-// TableBytes returns the approximate memory of the sessions and of the idempotency keys, including their responses.
-func (s *State) TableBytes() (sessions, keys int64) {
-	return int64(s.sessions.bytes + len(s.sessions.byID)*sessionOverheadBytes), int64(s.keys.bytes)
-}
 
 // ParseSession reads the response to OpenSession and OpenExtraSession.
 func ParseSession(response []byte) (id uint64, err error) {

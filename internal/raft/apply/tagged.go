@@ -3,12 +3,17 @@ package apply
 import (
 	"fmt"
 	"io"
+
+	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/system/codec"
 )
 
 // The first byte of a tagged block says what the block contains. These values are part of the snapshot format.
 const (
-	tagVersion = 1 // a serviceVersion
-	tagKeys    = 2 // the header or one key of the keyTable
+	tagVersion  = 1 // a serviceVersion
+	tagKeys     = 2 // the header or one key of the keyTable of user 0
+	tagUserKeys = 3 // a u64 user, then the header or one key of that user's keyTable
+	tagOwners   = 4 // the owners of the sessions; present if the group has used envelopes
 )
 
 // taggedSection writes any number of tagged blocks. It may run concurrently with ApplyEntry, so it must not refer to the State.
@@ -19,8 +24,14 @@ func (s *State) taggedSections() (sections []taggedSection) {
 	if v := s.storedVersion(); v != impliedVersion {
 		sections = append(sections, func(b *blockWriter) { b.addTagged(tagVersion, v.appendTo) })
 	}
-	if s.keys.isUsed() {
-		frozen := s.keys
+	if s.usesEnvelopes {
+		owners := s.sessions.appendOwners(nil)
+		sections = append(sections, func(b *blockWriter) {
+			b.addTagged(tagOwners, func(dst []byte) []byte { return append(dst, owners...) })
+		})
+	}
+	for _, t := range s.keys {
+		frozen := *t
 		sections = append(sections, frozen.writeBlocks)
 	}
 	return sections
@@ -57,7 +68,14 @@ func (s *State) readTagged(r io.Reader) error {
 		case tagVersion:
 			err = s.version.parse(body)
 		case tagKeys:
-			err = s.keys.load(body)
+			err = s.keys.ensure(0).load(body)
+		case tagUserKeys:
+			d := codec.NewReader(body)
+			user := idempotency.User(d.U64())
+			err = s.keys.ensure(user).load(d.Rest())
+		case tagOwners:
+			s.usesEnvelopes = true
+			err = s.sessions.parseOwners(body)
 		default:
 			err = fmt.Errorf("%w: unknown snapshot block %d: written by a different version of Connect", ErrOtherVersion, tag)
 		}

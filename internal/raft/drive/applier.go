@@ -71,7 +71,8 @@ type ReplicatedState interface {
 	Sessions() (all, active int)
 	ServiceVersion() int
 	IsNew() bool
-	KeepKeysFrom() uint64
+	Formats() (usesKeys, usesEnvelopes bool)
+	Evictions(limit int64) *apply.Evictions
 	TableBytes() (sessions, keys int64)
 }
 
@@ -104,8 +105,11 @@ type Applier struct {
 	sessions atomic.Pointer[sessionCounts]
 	// version is nil until the state is loaded.
 	version atomic.Pointer[serviceVersion]
-	// keepKeysFrom is the last result of apply.State.KeepKeysFrom.
-	keepKeysFrom atomic.Uint64
+	// usesKeys and usesEnvelopes are set once apply.State.Formats has reported them. The leader sets usesEnvelopes earlier, when it
+	// prepares the first envelope.
+	usesKeys, usesEnvelopes atomic.Bool
+	// evictions is the last result of apply.State.Evictions.
+	evictions atomic.Pointer[apply.Evictions]
 	// sessionBytes and keyBytes are the last results of apply.State.TableBytes.
 	sessionBytes, keyBytes atomic.Int64
 	// Proposed counts the applied commands that this replica proposed.
@@ -326,14 +330,13 @@ func (a *Applier) complete(i int, response []byte, rejection error) {
 }
 
 // HasUsedKeys reports whether the applied part of the log contains a write with an idempotency key.
-func (a *Applier) HasUsedKeys() bool { return a.keepKeysFrom.Load() != 0 }
+func (a *Applier) HasUsedKeys() bool { return a.usesKeys.Load() }
 
 // publish makes the applied index and the membership visible to other goroutines.
 func (a *Applier) publish() {
 	a.publishSessions()
-	a.publishTableBytes()
+	a.publishTables()
 	a.publishServiceVersion()
-	a.keepKeysFrom.Store(a.state.KeepKeysFrom())
 	a.applied.Store(a.state.Index())
 	if before, d := a.Membership(), a.state.Membership(); d != before {
 		same := a.updateEquivalentVersion(before, d)

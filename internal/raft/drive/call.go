@@ -52,9 +52,11 @@ type Call struct {
 	// Retry enables retries of a command that was definitely not applied because the leader changed.
 	Retry bool
 	// System marks a call that does not reach the state machine: an internal command, or a read barrier.
-	System         bool
-	Session        *SessionCall
-	Key            *idempotency.Key
+	System  bool
+	Session *SessionCall
+	Key     *idempotency.Key
+	// User is the user on whose behalf the call uses a session or a key.
+	User           idempotency.User
 	Waiter         Waiter
 	Result         Result
 	Err            error
@@ -77,6 +79,7 @@ const (
 
 var (
 	_ replica.Proposal = (*Call)(nil)
+	_ replica.Preparer = (*Call)(nil)
 	_ replica.Read     = (*Call)(nil)
 )
 
@@ -204,11 +207,6 @@ func (c *Call) setOutcome(r Result, err error) {
 func (c *Call) Command() replica.Command {
 	if s := c.Session; s != nil {
 		return replica.Command{Session: s.ID, Sequence: s.Sequence, Acked: s.Acked, Data: c.Payload}
-	}
-	if c.Key != nil {
-		// KeepFrom tells all replicas which idempotency keys to evict. If a follower has forwarded the call, the leader overwrites the
-		// follower's value here.
-		c.Key.KeepFrom = c.holder().Applier.keepKeysFrom.Load()
 	}
 	return replica.Command{System: c.System, Key: c.Key, Data: c.Payload}
 }

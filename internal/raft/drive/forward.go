@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
 
+	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/system/codec"
 	"github.com/connectraft/connect/internal/system/inflight"
@@ -24,12 +26,13 @@ import (
 //
 // The frames are:
 //
-//	forward: u64 id │ uvarint count │ command × count
+//	forward: u64 id │ uvarint count │ command × count │ sender × count
+//	sender:  uvarint user │ Key.Canonical, if the command has a key
 //	reply:   u64 id │ uvarint count │ outcome × count
 //	outcome: u8 code │ uvarint index │ uvarint length │ bytes
 //
 // Integers are little endian. A command is encoded as in a log entry, including its session. bytes is the response or the
-// error text.
+// error text. The senders are omitted if no command has a user or a key. Releases up to 0.4 omit and ignore them.
 
 // SentBatch holds the calls that this node has forwarded in one frame, until the reply arrives.
 type SentBatch struct {
@@ -114,6 +117,7 @@ func (g *Group) sendFrame(to uint64, kind transport.Kind, calls []*Call, size in
 			payload = replica.AppendCommand(payload, c.Command())
 		}
 	}
+	payload = appendSenders(payload, calls)
 	forwards := g.Node.Forwards
 	// After Add, a lost connection may finish the calls at any moment, and their memory may be reused.
 	id := forwards.Add(SentBatch{to: to, group: g, calls: calls, sentAt: g.Node.Peers.Ticks(), kind: kind})
@@ -200,6 +204,10 @@ func (n *Node) readFrame(g *Group, group, from uint64, kind transport.Kind, payl
 		}
 		f.calls = append(f.calls, c)
 	}
+	readSenders(&d, f.calls)
+	if d.Failed() {
+		return nil, ErrFrame
+	}
 	f.unfinished.Store(int64(count))
 	return f, nil
 }
@@ -207,8 +215,36 @@ func (n *Node) readFrame(g *Group, group, from uint64, kind transport.Kind, payl
 func (c *Call) readCommand(d *codec.Reader) {
 	command := readCommand(d)
 	c.Payload, c.System, c.Key = command.Data, command.System, command.Key
+	if c.Key != nil {
+		c.Key.Canonical = c.Key.ID // unless the frame has senders
+	}
 	if command.Session != 0 {
 		c.Session = &SessionCall{ID: command.Session, Sequence: command.Sequence, Acked: command.Acked}
+	}
+}
+
+func appendSenders(dst []byte, calls []*Call) []byte {
+	if !slices.ContainsFunc(calls, func(c *Call) bool { return c.User != 0 || c.Key != nil }) {
+		return dst
+	}
+	for _, c := range calls {
+		dst = binary.AppendUvarint(dst, uint64(c.User))
+		if c.Key != nil {
+			dst = append(dst, c.Key.Canonical[:]...)
+		}
+	}
+	return dst
+}
+
+func readSenders(d *codec.Reader, calls []*Call) {
+	if d.Done() {
+		return
+	}
+	for _, c := range calls {
+		c.User = idempotency.User(d.Uvarint())
+		if c.Key != nil {
+			copy(c.Key.Canonical[:], d.Take(16))
+		}
 	}
 }
 

@@ -111,6 +111,7 @@ type Node struct {
 	Peers     *Peers
 	Disk      Disk
 	Memory    Memory
+	Tables    Tables
 	Forwards  Forwards
 	Closing   atomic.Bool
 	Failed    atomic.Bool

@@ -1,5 +1,5 @@
-// Package idempotency defines the keys that deduplicate HTTP writes, and passes them from a port to the node. Package replica
-// encodes the keys in the log, and package apply stores them with their responses.
+// Package idempotency defines the keys that deduplicate HTTP writes and the users who own keys and sessions, and passes both from a
+// port to the node. Package replica encodes them in the log, and package apply stores them with the responses.
 package idempotency
 
 import (
@@ -15,7 +15,7 @@ var (
 	ErrKeyReused    = errors.New("idempotency key reused with different arguments")
 	ErrKeyLimit     = errors.New("too many recent idempotency keys")
 	ErrResponseGone = errors.New("the response for this idempotency key was too large to store")
-	ErrUnsupported  = errors.New("idempotency keys can first be used when all members are connected and support them")
+	ErrUnsupported  = errors.New("idempotency keys can first be used when all members have announced support for them")
 )
 
 // Key identifies a write that a group applies at most once.
@@ -26,14 +26,16 @@ type Key struct {
 	Canonical [16]byte
 	// Fingerprint is a hash of the encoded command, so it does not depend on how the client formatted the arguments.
 	Fingerprint [16]byte
-	// KeepFrom is the leader's apply.State.KeepKeysFrom at the time of the proposal.
+	// User is the user who sent the key.
+	User User
+	// KeepFrom is the number of the oldest key that is not evicted. The leader sets it; see apply.Evictions.
 	KeepFrom uint64
 }
 
 // NewKey returns the key for a write. The hashes are stored, so their computation must not change.
 func NewKey(user, commandName, clientKey string, command []byte) Key {
 	id, fingerprint := NewID(user, commandName, clientKey), sha256.Sum256(command)
-	return Key{ID: id, Canonical: id, Fingerprint: [16]byte(fingerprint[:])}
+	return Key{ID: id, Canonical: id, Fingerprint: [16]byte(fingerprint[:]), User: UserOf(user)}
 }
 
 // NewID returns the hash for Key.ID or Key.Canonical.

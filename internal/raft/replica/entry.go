@@ -47,14 +47,19 @@ type Command struct {
 	// state machine. A system command has no session.
 	System bool
 	// Key is the idempotency key, or nil. A command with a key has no session and is not a system command.
-	Key  *idempotency.Key
-	Data []byte
+	Key *idempotency.Key
+	// Envelope is nil unless the leader has added one; see Preparer.
+	Envelope *Envelope
+	Data     []byte
 }
 
 // Size is the number of bytes that AppendCommand adds for c.
 func (c Command) Size() int {
+	if c.Envelope != nil {
+		return systemCommandSize(c.envelopeDataSize())
+	}
 	if c.Key != nil {
-		return c.keyedSize()
+		return systemCommandSize(keyHeaderSize + len(c.Data))
 	}
 	size := uvarintSize(uint64(len(c.Data))<<1) + len(c.Data)
 	if c.Session != 0 || c.System {
@@ -63,10 +68,23 @@ func (c Command) Size() int {
 	return size
 }
 
+// systemCommandSize returns the encoded size of a system command with n bytes of data.
+func systemCommandSize(n int) int {
+	return uvarintSize(uint64(n)<<1) + 3 + n // session, sequence and acked take one byte each
+}
+
+// appendSystemHeader starts a system command with n bytes of data, the first of which is its type.
+func appendSystemHeader(dst []byte, commandType byte, n int) []byte {
+	return append(binary.AppendUvarint(dst, uint64(n)<<1|special), 0, 0, 0, commandType) // session, sequence, acked, type
+}
+
 func uvarintSize(v uint64) int { return (bits.Len64(v|1) + 6) / 7 }
 
 // AppendCommand appends the encoding of c to dst.
 func AppendCommand(dst []byte, c Command) []byte {
+	if c.Envelope != nil {
+		return appendEnvelope(dst, c)
+	}
 	if c.Key != nil {
 		return appendKeyed(dst, c)
 	}
@@ -83,7 +101,9 @@ func AppendCommand(dst []byte, c Command) []byte {
 
 // ParseCommand reads the command at the beginning of src and returns what follows it. The command's
 // data aliases src.
-func ParseCommand(src []byte) (c Command, rest []byte, err error) {
+func ParseCommand(src []byte) (c Command, rest []byte, err error) { return parseCommand(src, true) }
+
+func parseCommand(src []byte, allowsEnvelope bool) (c Command, rest []byte, err error) {
 	if len(src) > 0 && src[0] < 0x80 && src[0]&special == 0 { // fast path: a short, ordinary command
 		if n := int(src[0]>>1) + 1; n <= len(src) {
 			return Command{Data: src[1:n:n]}, src[n:], nil
@@ -104,8 +124,12 @@ func ParseCommand(src []byte) (c Command, rest []byte, err error) {
 		return Command{}, nil, errCommand
 	}
 	c.Data = rest[:n:n]
-	if c.System && n > 0 && c.Data[0] == SystemKeyedWrite {
+	switch {
+	case !c.System || n == 0:
+	case c.Data[0] == SystemKeyedWrite:
 		c, err = parseKeyed(c.Data)
+	case c.Data[0] == systemEnvelope && allowsEnvelope:
+		c, err = parseEnvelope(c.Data)
 	}
 	return c, rest[n:], err
 }

@@ -11,23 +11,16 @@ import (
 //
 //	u8 SystemKeyedWrite │ ID, 16 bytes │ Fingerprint, 16 bytes │ u64 KeepFrom │ the write
 //
-// Only AppendCommand and ParseCommand see this envelope. All other code sees an ordinary Command that has a Key.
+// Only AppendCommand and ParseCommand see this encoding. All other code sees an ordinary Command that has a Key.
 const (
 	// SystemKeyedWrite is the type of the system command. Package apply defines the other types.
 	SystemKeyedWrite = 6
 	keyHeaderSize    = 1 + 16 + 16 + 8
 )
 
-// keyedSize implements Size for a command with a key.
-func (c Command) keyedSize() int {
-	n := keyHeaderSize + len(c.Data)
-	return uvarintSize(uint64(n)<<1) + 3 + n // session, sequence and acked take one byte each
-}
-
 // appendKeyed implements AppendCommand for a command with a key.
 func appendKeyed(dst []byte, c Command) []byte {
-	dst = binary.AppendUvarint(dst, uint64(keyHeaderSize+len(c.Data))<<1|special)
-	dst = append(dst, 0, 0, 0, SystemKeyedWrite) // session, sequence, acked, type
+	dst = appendSystemHeader(dst, SystemKeyedWrite, keyHeaderSize+len(c.Data))
 	dst = append(dst, c.Key.ID[:]...)
 	dst = append(dst, c.Key.Fingerprint[:]...)
 	dst = binary.LittleEndian.AppendUint64(dst, c.Key.KeepFrom)

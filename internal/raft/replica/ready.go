@@ -143,7 +143,7 @@ func (r *Replica) Ready(timestamp, elapsed int64) Ready {
 // On the leader:
 //
 //   - Raft has reached its limit of uncommitted bytes (uncommittedFull).
-//   - The next command must wait, because of Config.ReserveMemory or Config.RewriteSystemCommand (delayed).
+//   - The next command must wait, because of Config.ReserveMemory, Config.RewriteSystemCommand or a Preparer (delayed).
 //   - Config.AppendsAhead appends are already waiting for an fsync.
 //   - The previous entry is not applied yet, and waiting for it is likely to produce a larger batch (see pace).
 //   - The caller holds the commands (HoldCommands).
@@ -170,11 +170,12 @@ func (r *Replica) propose(now int64, out *Ready) {
 	if !r.canDrainQueue() {
 		return
 	}
-	if r.rn.BasicStatus().RaftState != raft.StateLeader {
+	status := r.rn.BasicStatus()
+	if status.RaftState != raft.StateLeader {
 		r.forward(out)
 		return
 	}
-	entries, packed := r.pack(now, out)
+	entries, packed := r.pack(now, status.GetTerm(), out)
 	if len(entries) == 0 {
 		return
 	}
@@ -221,10 +222,10 @@ func (r *Replica) proposal(entries []*pb.Entry) *pb.Message {
 const maxEntriesPerProposal = 16
 
 // pack drains the queue into up to maxEntriesPerProposal entries. packed[i] holds the proposals in entries[i].
-func (r *Replica) pack(now int64, out *Ready) (entries []*pb.Entry, packed []*Batch) {
+func (r *Replica) pack(now int64, term uint64, out *Ready) (entries []*pb.Entry, packed []*Batch) {
 	r.config.Scratch.reset()
 	for len(r.queue) > 0 && len(entries) < maxEntriesPerProposal && !r.uncommittedFull && !r.delayed {
-		batch, data := r.packOne(now, r.last+uint64(len(entries))+1, out)
+		batch, data := r.packOne(now, term, r.last+uint64(len(entries))+1, out)
 		if batch != nil {
 			entries = append(entries, &pb.Entry{Data: data})
 			packed = append(packed, batch)
@@ -238,23 +239,30 @@ func (r *Replica) pack(now int64, out *Ready) (entries []*pb.Entry, packed []*Ba
 
 // packOne encodes as many queued commands as fit into one entry. index is the expected log index of that entry.
 // packOne fails canceled and rejected commands, and returns nil if it packed no command.
-func (r *Replica) packOne(now int64, index uint64, out *Ready) (*Batch, []byte) {
+func (r *Replica) packOne(now int64, term, index uint64, out *Ready) (*Batch, []byte) {
 	payload := r.config.Scratch
 	var withdrawn []Proposal
 	queue, limit := r.queue, r.config.EntryBytes
+	hasAppliedEarlierTerms := r.members.applied.term == term
 	// The queue is filtered in place: queue[:consumed] has been processed, and queue[:accepted] is in the entry.
 	consumed, accepted, size := 0, 0, 0
 	for ; consumed < len(queue); consumed++ {
 		command := queue[consumed].Command()
-		need := command.Size()
-		if accepted > 0 && size+need > limit {
+		needsRewrite := command.System && r.config.RewriteSystemCommand != nil
+		var preparer Preparer
+		if command.System || command.Session != 0 || command.Key != nil {
+			preparer, _ = queue[consumed].(Preparer)
+		}
+		if !hasAppliedEarlierTerms && (needsRewrite || preparer != nil) {
+			// The commands behind this one could not complete before the entries of earlier terms are applied anyway.
+			r.delayed = true
 			break
 		}
-		needsRewrite := command.System && r.config.RewriteSystemCommand != nil
-		if needsRewrite && r.members.applied.term != r.rn.BasicStatus().GetTerm() {
-			// RewriteSystemCommand needs all entries of earlier terms to be applied. The commands behind this one could not complete
-			// before then anyway.
-			r.delayed = true
+		if preparer != nil {
+			command = preparer.Prepare(command)
+		}
+		need := command.Size()
+		if accepted > 0 && size+need > limit {
 			break
 		}
 		if !queue[consumed].Claim() {
