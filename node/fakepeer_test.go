@@ -73,8 +73,8 @@ func (p *fakePeer) heartbeat() {
 }
 
 func (p *fakePeer) HandleRequest(from, group uint64, kind transport.Kind, payload []byte) {
-	if kind == 5 { // how far are you? Not at all.
-		_ = p.Send(from, group, 6, make([]byte, 16))
+	if kind == 5 { // a term request: the fake proposes no voters
+		_ = p.Send(from, group, 22, nil)
 		return
 	}
 	if kind == 6 || kind == 11 { // how far node 1 is; a node heartbeat

@@ -122,8 +122,8 @@ func (v *fakeVoter) answerAppend(m, answer *pb.Message) {
 }
 
 func (v *fakeVoter) HandleRequest(from, group uint64, kind transport.Kind, _ []byte) {
-	if kind == 5 { // how far are you? Not at all.
-		_ = v.Send(from, group, 6, make([]byte, 16))
+	if kind == 5 { // a term request: the fake proposes no voters
+		_ = v.Send(from, group, 22, nil)
 	}
 }
 

@@ -69,6 +69,7 @@ func TestMembersThatAreLateForAGroupKeepTheirLogs(t *testing.T) {
 		c := newTestCluster(t, 5, nil)
 		c.ready()
 		c.registered()
+		c.stop(4)
 		c.startOther(2, 1, 2, 3, 5)
 		for id := range uint64(3) {
 			c.within("only the answer of node 4 is missing", func() bool {
@@ -76,6 +77,7 @@ func TestMembersThatAreLateForAGroupKeepTheirLogs(t *testing.T) {
 			})
 		}
 		c.stop(5)
+		c.start(4)
 		c.startOther(2, 4)
 		c.serves(2, 1, 2, 3, 4)
 		c.start(5)

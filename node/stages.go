@@ -207,10 +207,8 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 		err = n.handleWatchFrame(from, group, payload)
 	case kindQuestionResponse:
 		err = n.control.handleQuestionResponse(from, payload)
-	case drive.KindFetch, drive.KindEntries, drive.KindTermRequest, drive.KindTerm, drive.KindSnapshotRequest:
-		if g := n.driveGroup(group); g != nil {
-			err = g.HandleStartupFrame(from, kind, payload)
-		}
+	case drive.KindFetch, drive.KindEntries, drive.KindTermRequest, drive.KindTerm, drive.KindProposal, drive.KindSnapshotRequest:
+		err = n.drive.HandleStartupFrame(n.driveGroup(group), group, from, kind, payload)
 	case drive.KindShardStep:
 		err = n.drive.HandleShardStep(from, group, payload)
 	case drive.KindGossip:

@@ -191,9 +191,8 @@ func (n *Node) openTransport() error {
 // Startup continues in the background if it needs other members. Until it completes, calls fail immediately with
 // ErrNoLeader. [Group.Ready] reports whether the group can serve requests.
 //
-// Members that were added after the cluster's bootstrap, or that have lost their disk, can join a new group only after it
-// has elected a leader. If this applies to half or more of Options.Members, the group cannot elect one: use
-// [Node.CreateGroup] instead.
+// A new group is bootstrapped once every member of the cluster has confirmed that it does not have the group yet. The first
+// node to start it decides its voters. Nodes that start it concurrently wait until their Options.Members are equal.
 func (n *Node) StartGroup(id uint64, machine statemachine.Machine) (*Group, error) {
 	if machine == nil {
 		return nil, fmt.Errorf("node %d: start group %d: the state machine must not be nil",
@@ -224,7 +223,7 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 	g.divergence = n.divergence.NewGroup(shared, machine, divergenceHost{g})
 	state := apply.NewForGroup(g.divergence.Machine, id, n.options.Rollout.Supported)
 	if state.IsDurable() {
-		g.state, g.queries = &diskState{state: state, machine: g.divergence.Machine, dir: n.statePath(id)}, newQueries(n.pool)
+		g.state, g.queries = &diskState{group: shared, state: state, machine: g.divergence.Machine, dir: n.statePath(id)}, newQueries(n.pool)
 		shared.DiskState = g.state
 	}
 	shared.Applier = drive.NewApplier(shared, timedState{state, &g.timer})
@@ -347,12 +346,16 @@ func (g *Group) startupError() error {
 
 func (g *Group) describeAwaited(w drive.Awaited) string {
 	switch {
+	case len(w.Conflicting) > 0:
+		return " (nodes " + formatMembers(w.Conflicting) + " are starting it with other voters; restart the nodes with equal Options.Members)"
 	case len(w.Missing) > 0 && len(w.Answered) == 0:
 		return " (none of nodes " + formatMembers(w.Missing) + " has responded)"
 	case len(w.Missing) > 0 && g.drive.NeedsVoterConfirmation.Load():
-		return " (no response from nodes " + formatMembers(w.Missing) + "; a new group needs all its initial members)"
+		return " (no response from nodes " + formatMembers(w.Missing) + "; a new group needs all members of the cluster)"
 	case len(w.Missing) > 0:
 		return " (no response from nodes " + formatMembers(w.Missing) + ")"
+	case g.drive.NeedsVoterConfirmation.Load():
+		return ""
 	}
 	return " (if no member has the missing data, see \"What to do about damage\" in docs/incidents.md)"
 }

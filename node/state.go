@@ -23,11 +23,14 @@ const (
 
 // diskState is the state of a group on disk. The goroutine that starts the group owns it first, then the apply stage.
 type diskState struct {
+	group   *drive.Group
 	state   *apply.State
 	machine *divergence.Machine
 	dir     string
 	opened  bool
 	aside   bool // there may be a state that was set aside
+	// hasClusterFile is true if the cluster file is known to name this node's cluster; see statecluster.go.
+	hasClusterFile bool
 }
 
 var _ drive.StateStore = (*diskState)(nil)
@@ -56,12 +59,12 @@ func (n *Node) statesOnDisk() (groups []uint64) {
 // removeState removes the state of a group that was removed.
 func (n *Node) removeState(group uint64) error {
 	path := n.statePath(group)
-	return errors.Join(os.RemoveAll(path), os.RemoveAll(path+setAside))
+	return errors.Join(os.RemoveAll(path), os.RemoveAll(path+setAside), os.RemoveAll(path+clusterFile))
 }
 
 // Open opens the state. A directory with files but without a commit holds an unfinished state, and is emptied.
 func (s *diskState) Open() (found bool, err error) {
-	s.aside = true
+	s.aside, s.hasClusterFile = true, false
 	if err := errors.Join(s.close(), (vfs.OS{}).MkdirAll(s.dir)); err != nil { // the group may have opened it before the WAL reset
 		return false, err
 	}
@@ -71,6 +74,10 @@ func (s *diskState) Open() (found bool, err error) {
 	}
 	found, err = s.open()
 	if found {
+		found, err = s.checkCluster()
+		if !found {
+			return false, err
+		}
 		s.machine.MarkUsed()
 	}
 	if found || err != nil || len(entries) == 0 {
@@ -94,8 +101,9 @@ func (s *diskState) openEmpty() error {
 }
 
 // Replace sets the present state aside and opens an empty one.
-func (s *diskState) Replace() error {
-	aside := s.dir + setAside
+func (s *diskState) Replace() error { return s.replace(s.dir + setAside) }
+
+func (s *diskState) replace(aside string) error {
 	err := errors.Join(s.close(), os.RemoveAll(aside))
 	if err == nil {
 		err = os.Rename(s.dir, aside)
@@ -109,6 +117,9 @@ func (s *diskState) Replace() error {
 // Commit commits the state, and then removes a state that was set aside.
 func (s *diskState) Commit() error {
 	err := s.state.Commit()
+	if err == nil && !s.hasClusterFile {
+		err = s.writeClusterFile()
+	}
 	if err == nil && s.aside {
 		s.aside = false
 		err = os.RemoveAll(s.dir + setAside)

@@ -1,17 +1,27 @@
 package drive
 
 import (
+	"encoding/binary"
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// An application may start a group long after the bootstrap. The initial voters of that group come from the options, which may
-// have changed since. So an initial voter first queries the others. If the group has had an election, this replica starts empty
-// and receives the actual membership in a snapshot. It cannot vote twice in either case, because its intact log shows that it
-// has never voted.
+// An application may start a group long after the cluster's bootstrap, when the nodes' options differ and members have new
+// replica IDs. All replicas must still start from the same initial voters. So a replica with an empty log queries its peers:
+//
+//   - If a peer has had an election in the group, this replica starts empty, and receives the membership in a snapshot.
+//   - If a peer has bootstrapped the group, this replica adopts the peer's initial voters.
+//   - Otherwise it proposes the current replicas of its configured members. It bootstraps the group once every node of the cluster
+//     has responded with the same proposal, or with none.
+//
+// Two replicas cannot bootstrap with different voters. Each publishes its proposal before it queries the other, so the one that
+// publishes last sees the other's. A proposal changes only with the cluster's committed membership, and is then queried again.
+// Releases up to 0.4 report no proposals, so this replica waits until they have bootstrapped the group or are upgraded.
 
 // PeerPosition is the term and last index of a peer's log.
 type PeerPosition struct {
@@ -22,51 +32,145 @@ type PeerPosition struct {
 // isNew reports whether the peer has had no election and no entry since the bootstrap.
 func (p PeerPosition) isNew() bool { return p.Term <= 1 && p.Last <= 1 }
 
+// mayBecomeInitialVoter reports whether a group with an empty log may yet be bootstrapped with this replica, even if the options do
+// not list its replica ID. That excludes the first group, which is as old as the cluster, and a group with data from an earlier log.
+func (g *Group) mayBecomeInitialVoter() bool {
+	hasData := g.HasState() || len(g.Snapshots.Store.List()) > 0
+	return g.ID != apply.FirstGroup && !g.CreatedAtRuntime && !hasData
+}
+
 // decideEmptyLog reports whether a group that is new to the log can start.
 func (r *DeferredStart) decideEmptyLog() bool {
-	if len(r.silentVoters()) == 0 || r.peerHasSameVoters() {
-		r.answerAll()
-		return true
-	}
-	for _, p := range r.positions.get() {
-		if !p.isNew() {
-			r.driver.missedBootstrap.Store(true)
+	d, positions := r.driver, r.positions.get()
+	for _, id := range sortedKeys(positions) {
+		if p := positions[id]; p.isNew() && len(p.Members.GetVoters()) > 0 {
+			d.proposedVoters.Store(p.Members) // that peer may need this replica's vote for the first election
 			return true
 		}
 	}
-	r.ask(KindTermRequest, nil, none) // also those that have responded: they may have started by now
+	for _, p := range positions {
+		if !p.isNew() {
+			d.missedBootstrap.Store(true)
+			return true
+		}
+	}
+	r.updateProposal()
+	if r.isProposalAccepted() {
+		return true
+	}
+	r.ask(KindTermRequest, []byte{wantsProposal}, none) // also those that have responded: they may have started by now
 	r.logMissing()
 	r.countTick()
 	return false
 }
 
-// peerHasSameVoters reports whether a peer has just started the group with the voters that this node would start it with. That peer
-// may need this node's vote for the first election.
-func (r *DeferredStart) peerHasSameVoters() bool {
-	for _, p := range r.positions.get() {
-		if p.isNew() && slices.Equal(p.Members.GetVoters(), r.driver.initialVoters().GetVoters()) {
-			return true
+// clusterMembers returns the membership of the lowest group that runs on this node, or nil if there is none. isCurrent is false
+// while that group is catching up.
+func (n *Node) clusterMembers() (members *pb.ConfState, isCurrent bool) {
+	var lowest *Group
+	n.Process.Each(func(g *Group) {
+		isRunning := g.Started.Load() && g.Failure() == nil && !g.NodeRemoved()
+		if isRunning && (lowest == nil || g.ID < lowest.ID) {
+			lowest = g
 		}
-	}
-	return false
-}
-
-// answerAll tells every peer that nothing has happened here, at the last moment at which that is true. Their requests may have come
-// before the program started the group, and the first election does not wait until they ask again.
-func (r *DeferredStart) answerAll() {
-	for _, id := range r.peers() {
-		if err := r.driver.serveTerm(id); err != nil {
-			r.driver.Logger.Debug("cannot send log position", "peer", id, "error", err)
-		}
-	}
-}
-
-// silentVoters returns the other initial voters that have not responded that nothing has happened. One whose member has a new replica
-// never will.
-func (r *DeferredStart) silentVoters() []uint64 {
-	n := r.driver.Node
-	return slices.DeleteFunc(OtherVoters(r.driver.initialVoters(), n.ID()), func(id uint64) bool {
-		isSuccessor := func(peer uint64) bool { return peer != id && replicaid.Same(peer, id) }
-		return r.wasNew.get()[id] || slices.ContainsFunc(n.Network.Peers(), isSuccessor)
 	})
+	if lowest == nil {
+		return nil, true
+	}
+	isCurrent = lowest.CaughtUp.Load() // first: the membership must be at least as new
+	return lowest.Applier.Membership().ConfState, isCurrent
+}
+
+// updateProposal publishes the configured voters, with each member ID replaced by the member's voting replica.
+func (r *DeferredStart) updateProposal() {
+	d := r.driver
+	cluster, isCurrent := d.Node.clusterMembers()
+	if !isCurrent {
+		return
+	}
+	voters := d.configuredVoters()
+	for _, id := range cluster.GetVoters() {
+		if i := slices.Index(voters, replicaid.Member(id)); i >= 0 && !d.CreatedAtRuntime {
+			voters[i] = id
+		}
+	}
+	slices.Sort(voters)
+	if before := d.proposedVoters.Load(); before == nil || !slices.Equal(before.GetVoters(), voters) {
+		d.proposedVoters.Store(&pb.ConfState{Voters: voters})
+		r.proposals.clear()
+		r.askNow()
+	}
+}
+
+// isProposalAccepted reports whether this replica may bootstrap the group with the voters that it has proposed.
+func (r *DeferredStart) isProposalAccepted() bool {
+	n, proposal := r.driver.Node, r.driver.proposedVoters.Load()
+	canElect := IsQuorum(proposal, func(id uint64) bool { return !n.hasSuccessor(id) })
+	if !slices.Contains(proposal.GetVoters(), n.ID()) || !canElect {
+		return false
+	}
+	silent, conflicting := r.objections()
+	return len(silent) == 0 && len(conflicting) == 0
+}
+
+// objections returns the proposed voters and members of the cluster that have not responded, and those that propose other voters.
+// It omits replicas whose member has a new replica, because they will never respond.
+func (r *DeferredStart) objections() (silent, conflicting []uint64) {
+	n, own, proposals := r.driver.Node, r.driver.initialVoters().GetVoters(), r.proposals.get()
+	cluster, _ := n.clusterMembers()
+	for _, id := range AllIDs(&pb.ConfState{Voters: own, Learners: AllIDs(cluster)}) {
+		voters, hasResponded := proposals[id]
+		switch {
+		case replicaid.Same(id, n.ID()) || n.hasSuccessor(id):
+		case !hasResponded:
+			silent = append(silent, id)
+		case len(voters) > 0 && !slices.Equal(voters, own):
+			conflicting = append(conflicting, id)
+		}
+	}
+	return silent, conflicting
+}
+
+// hasSuccessor reports whether the member of a replica is connected only with another replica.
+func (n *Node) hasSuccessor(id uint64) bool {
+	peers := n.Network.Peers()
+	return !slices.Contains(peers, id) && slices.ContainsFunc(peers, func(peer uint64) bool { return replicaid.Same(peer, id) })
+}
+
+// serveProposal reports which voters this node proposes for a group. g is nil if the group is not running here. A node that has
+// data of the group does not respond; it reports its position when it has started.
+func (n *Node) serveProposal(g *Group, group, to uint64) error {
+	if !n.mayStartGroups() {
+		return nil
+	}
+	var payload []byte
+	if g != nil && g.NeedsVoterConfirmation.Load() {
+		proposal := g.proposedVoters.Load()
+		if proposal == nil {
+			return nil
+		}
+		for _, id := range proposal.GetVoters() {
+			payload = binary.LittleEndian.AppendUint64(payload, id)
+		}
+	} else if slices.Contains(n.WAL().Groups(), group) {
+		return nil
+	}
+	return n.Network.Send(to, group, KindProposal, payload)
+}
+
+// handleProposal records the response of a peer to serveProposal.
+func (r *DeferredStart) handleProposal(from uint64, payload []byte) error {
+	var voters []uint64
+	d := codec.NewReader(payload)
+	for range len(payload) / 8 {
+		voters = append(voters, d.U64())
+	}
+	if len(d.Rest()) > 0 {
+		return ErrFrame
+	}
+	if r != nil {
+		r.proposals.add(from, voters, func([]uint64) bool { return true })
+		r.driver.Observer.OnStartupResponse()
+	}
+	return nil
 }

@@ -46,7 +46,7 @@ func newAsker(t *testing.T, first ...uint64) *asker {
 
 func (a *asker) hearFrame(from uint64, kind transport.Kind, payload []byte) {
 	a.t.Helper()
-	if err := a.group.HandleStartupFrame(from, kind, payload); err != nil {
+	if err := a.group.Node.HandleStartupFrame(a.group, a.group.ID, from, kind, payload); err != nil {
 		a.t.Fatal(err)
 	}
 }
@@ -85,49 +85,54 @@ func (a *asker) asked(by uint64) []transport.Kind {
 	return a.sent
 }
 
+// propose delivers the proposal of some peers.
+func (a *asker) propose(voters []uint64, from ...uint64) {
+	a.t.Helper()
+	var payload []byte
+	for _, id := range voters {
+		payload = binary.LittleEndian.AppendUint64(payload, id)
+	}
+	for _, peer := range from {
+		a.hearFrame(peer, KindProposal, payload)
+	}
+}
+
 func TestHowALaterGroupStarts(t *testing.T) {
+	own, other := []uint64{1, 2, 3}, []uint64{1, 2, 3, 4, 5}
 	for name, c := range map[string]struct {
 		happens func(*asker)
 		want    outcome
-		isEmpty bool
+		voters  []uint64 // nil if the log stays empty
 	}{
-		"nothing has happened at all others":       {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(PeerPosition{Term: 1, Last: 1}, 3) }, hasBegun, false},
-		"one has started, and the other is silent": {func(a *asker) { a.hear(PeerPosition{1, 1, voters(1, 2, 3)}, 2) }, hasBegun, false},
-		"one is silent":                        {func(a *asker) { a.hear(PeerPosition{}, 2, 9) }, waiting, true},
-		"one has seen an election":             {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(elected, 3) }, hasBegun, true},
-		"one has seen it in another group":     {func(a *asker) { a.hear(PeerPosition{}, 2); a.hear(PeerPosition{Term: 1}, 3) }, hasBegun, false},
-		"one has, and the other is silent":     {func(a *asker) { a.hear(elected, 3) }, hasBegun, true},
-		"the election came after the response": {func(a *asker) { a.hear(PeerPosition{}, 2, 3); a.hear(elected, 2, 3) }, hasBegun, false},
+		"all propose the same voters":          {func(a *asker) { a.propose(own, 2, 3) }, hasBegun, own},
+		"one has not started the group":        {func(a *asker) { a.propose(own, 2); a.propose(nil, 3) }, hasBegun, own},
+		"one proposes other voters":            {func(a *asker) { a.propose(own, 2); a.propose(other, 3) }, waiting, nil},
+		"one is silent":                        {func(a *asker) { a.propose(own, 2, 9) }, waiting, nil},
+		"one runs an earlier release":          {func(a *asker) { a.propose(own, 2); a.hear(PeerPosition{}, 2, 3) }, waiting, nil},
+		"one has bootstrapped":                 {func(a *asker) { a.hear(PeerPosition{1, 1, voters(own...)}, 2) }, hasBegun, own},
+		"one has, with other voters":           {func(a *asker) { a.hear(PeerPosition{1, 1, voters(other...)}, 2) }, hasBegun, other},
+		"one has, without this replica":        {func(a *asker) { a.hear(PeerPosition{1, 1, voters(2, 3)}, 2) }, hasBegun, nil},
+		"one has had an election":              {func(a *asker) { a.hear(elected, 3) }, hasBegun, nil},
+		"the election came after the proposal": {func(a *asker) { a.propose(own, 2, 3); a.hear(elected, 2) }, hasBegun, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a := newAsker(t, 1, 2, 3)
+			a := newAsker(t, own...)
+			a.wait(1) // publishes the proposal
 			c.happens(a)
-			if got := a.wait(100); got != c.want || a.group.HasEmptyLog() != c.isEmpty {
-				t.Errorf("%s, and its log is empty: %t; want: %s, %t", got, a.group.HasEmptyLog(), c.want, c.isEmpty)
+			got := a.wait(100)
+			if voters := a.group.RaftLog().Mark().ConfState.GetVoters(); got != c.want || !slices.Equal(voters, c.voters) {
+				t.Errorf("%s with voters %v; want: %s, %v", got, voters, c.want, c.voters)
 			}
 		})
 	}
 }
 
-// The peer may begin with this node's answer and hold an election. Its own answer must be on the way by then.
-func TestFounderAsksBackBeforeItAnswers(t *testing.T) {
+// Earlier releases log an error for a frame of an unknown kind, and need the position to bootstrap the group.
+func TestEarlierReleaseGetsOnlyThePosition(t *testing.T) {
 	a := newAsker(t, 1, 2, 3)
-	if got := a.asked(2); !slices.Equal(got, []transport.Kind{KindTermRequest, KindTerm}) {
-		t.Errorf("sends %v, want a question and then the answer", got)
-	}
-	a.hear(PeerPosition{}, 2)
+	a.wait(1)
 	if got := a.asked(2); !slices.Equal(got, []transport.Kind{KindTerm}) {
-		t.Errorf("sends %v to a peer that has answered, want only the answer", got)
-	}
-}
-
-// Requests may have come before the program started the group, and its election may come before they are repeated.
-func TestInitialVoterRespondsBeforeItStarts(t *testing.T) {
-	a := newAsker(t, 1, 2, 3)
-	a.peers = []uint64{2, 3}
-	a.hear(PeerPosition{}, 2, 3)
-	if got := a.wait(1); got != hasBegun || !slices.Equal(a.sent, []transport.Kind{KindTerm, KindTerm}) {
-		t.Errorf("%s, and has sent %v; want a response for each peer", got, a.sent)
+		t.Errorf("sends %v, want only the position", got)
 	}
 }
 
@@ -177,8 +182,12 @@ func votesFor(t *testing.T, candidate uint64, first []uint64, told map[uint64]Pe
 	member := &founder{fake: f}
 	d.Node.Network = member
 	a := startAsking(f, d)
+	a.wait(1)
 	for id, p := range told {
 		a.hear(p, id)
+		if p.Last == 0 {
+			a.propose(first, id)
+		}
 	}
 	a.wait(100)
 	f.Post(Event{Kind: EventMessages, From: candidate, Messages: []*pb.Message{{Type: pb.MsgVote.Enum(), From: &candidate,

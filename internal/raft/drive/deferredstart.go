@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Most groups start from their own log and snapshot (start.go). The start is deferred if an initial voter has an empty log
+// Most groups start from their own log and snapshot (start.go). The start is deferred if the group may be new
 // (confirmvoters.go), if the log has a corrupted range or the snapshots are lost (repair.go), and while the WAL has no cluster
 // UUID or is retired (rejoin.go).
 
@@ -34,7 +34,7 @@ type DeferredStart struct {
 	receiving         atomic.Bool                 // a snapshot is being received
 	senderTerm        atomic.Uint64               // the term of the peer that sent the snapshot
 	positions         peerResponses[PeerPosition] // the log positions of peers
-	wasNew            peerResponses[bool]         // peers that have reported no election so far
+	proposals         peerResponses[[]uint64]     // the initial voters that peers propose; empty for none
 	entries           peerResponses[fetched]      // the entries that peers have sent for the repair
 }
 
@@ -129,6 +129,8 @@ func (r *DeferredStart) members() *pb.ConfState {
 // Awaited lists by member ID who has answered a DeferredStart and who has not.
 type Awaited struct {
 	Answered, Missing []uint64
+	// Conflicting lists the members that propose other initial voters for a new group.
+	Conflicting []uint64
 }
 
 // Awaited returns the members that the group waits for.
@@ -136,7 +138,9 @@ func (r *DeferredStart) Awaited() Awaited {
 	positions := r.positions.get()
 	w := Awaited{Answered: replicaid.Members(sortedKeys(positions))}
 	if r.driver.NeedsVoterConfirmation.Load() {
-		w.Missing = replicaid.Members(r.silentVoters())
+		silent, conflicting := r.objections()
+		w.Answered = replicaid.Members(sortedKeys(r.proposals.get()))
+		w.Missing, w.Conflicting = replicaid.Members(silent), replicaid.Members(conflicting)
 		return w
 	}
 	w.Missing = replicaid.Members(slices.DeleteFunc(OtherVoters(r.members(), r.driver.Node.ID()), func(id uint64) bool {

@@ -23,6 +23,7 @@ const (
 	KindSnapshotRequest transport.Kind = 12
 	KindPass            transport.Kind = 13 // commands to pass on to the leader: earlier releases send it, and are rejected
 	KindQuery           transport.Kind = 14
+	KindProposal        transport.Kind = 22
 )
 
 // ErrFrame is the error for a frame that cannot be parsed.

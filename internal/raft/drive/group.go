@@ -54,6 +54,8 @@ type Group struct {
 	raftLog       atomic.Pointer[wal.Group]
 	// progress is the leader's latest report on this replica during a rejoin, or nil.
 	progress atomic.Pointer[rejoinStatus]
+	// proposedVoters are the initial voters that a DeferredStart has proposed or adopted, or nil; see confirmvoters.go.
+	proposedVoters atomic.Pointer[pb.ConfState]
 	// missedBootstrap is set if the group was bootstrapped without this node, although InitialMembers lists it.
 	missedBootstrap atomic.Bool
 	View

@@ -23,7 +23,7 @@ func TestLateEntriesAreDropped(t *testing.T) {
 	}
 	hear := func(peer uint64) {
 		t.Helper()
-		if err := d.HandleStartupFrame(peer, KindEntries, answer); err != nil {
+		if err := d.Node.HandleStartupFrame(d.Group, d.ID, peer, KindEntries, answer); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -145,7 +145,7 @@ func TestPeersAreNotAskedAgainForTheirAnswers(t *testing.T) {
 func TestGroupWaitsForRoomToBegin(t *testing.T) {
 	a := newAsker(t, 1, 2, 3)
 	a.full = true
-	a.hear(PeerPosition{}, 2, 3)
+	a.hear(PeerPosition{1, 1, voters(1, 2, 3)}, 2)
 	if a.wait(3*retryTicks) != waiting {
 		t.Fatal("the group does not wait while the disk is full")
 	}

@@ -25,6 +25,7 @@ func (d *Driver) Start() (mustWait bool, err error) {
 	d.startedWith = n.ownLog.Load()
 	d.raftLog.Store(n.WAL().Group(d.ID))
 	d.removal.Store(nil)
+	d.proposedVoters.Store(nil)
 	if n.HasTombstone(d.ID) {
 		d.missedBootstrap.Store(true) // an initial voter that failed to start is evicted with an empty log
 	}
@@ -44,14 +45,15 @@ func (d *Driver) Start() (mustWait bool, err error) {
 	// The next checks concern only an empty or corrupt log; a normal restart continues at startCore.
 	//
 	// A group with an empty log normally confirms its initial voters with its peers (confirmvoters.go). That is unnecessary if this
-	// replica is not an initial voter, or if the voters were agreed at bootstrap. The agreement counts only until the first
+	// replica cannot be an initial voter, or if the voters were agreed at bootstrap. The agreement counts only until the first
 	// election, because the membership can change after that. The initial voters of a shard are in the catalog.
 	votersAlreadyAgreed := d.usesBootstrapVoters() && !isPastBootstrapTerm(n.WAL())
-	if d.awaitsLeaderSnapshot() || votersAlreadyAgreed || n.IsShard(d.ID) {
+	cannotBeInitialVoter := d.awaitsLeaderSnapshot() && !d.mayBecomeInitialVoter()
+	if cannotBeInitialVoter || votersAlreadyAgreed || n.IsShard(d.ID) {
 		d.NeedsVoterConfirmation.Store(false)
 	}
 	hasPeers := !d.isOnlyReplica()
-	needsConfirmation := d.NeedsVoterConfirmation.Load() && hasPeers
+	needsConfirmation := d.NeedsVoterConfirmation.Load() && (hasPeers || len(n.Process.Members()) > 0)
 	needsRepair := d.RaftLog().Corruption() != nil
 	if needsConfirmation || needsRepair {
 		return true, nil
@@ -220,10 +222,18 @@ func (g *Group) bootstrapIfNew() error {
 
 // initialVoters returns the group's initial configuration.
 func (g *Group) initialVoters() *pb.ConfState {
-	if g.usesBootstrapVoters() {
-		return &pb.ConfState{Voters: slices.Clone(g.Node.ownLog.Load().initialVoters)}
+	if proposal := g.proposedVoters.Load(); proposal != nil {
+		return &pb.ConfState{Voters: slices.Clone(proposal.GetVoters())}
 	}
-	return &pb.ConfState{Voters: slices.Sorted(slices.Values(g.InitialMembers))}
+	return &pb.ConfState{Voters: g.configuredVoters()}
+}
+
+// configuredVoters returns a copy of the initial voters according to the bootstrap, the options or the catalog.
+func (g *Group) configuredVoters() []uint64 {
+	if g.usesBootstrapVoters() {
+		return slices.Clone(g.Node.ownLog.Load().initialVoters)
+	}
+	return slices.Sorted(slices.Values(g.InitialMembers))
 }
 
 // usesBootstrapVoters reports whether the initial voters of the group are those that were agreed in the bootstrap.

@@ -19,9 +19,10 @@ import (
 //
 //	fetch:    u64 first │ u64 last
 //	entries:  u64 first │ uvarint count │ { uvarint term │ u8 type │ uvarint length │ bytes } × count
-//	ask term: nothing
+//	ask term: nothing, or u8 wantsProposal
 //	term:     u64 term │ u64 last index │ members (protobuf of raft's ConfState, may be missing);
 //	          term and index are 0 or 1 before anything has happened (see serveTerm)
+//	proposal: u64 × the proposed initial voters
 //
 // Integers are little endian. A peer that lacks any of the entries answers with none. It stays silent instead while its own log is
 // being repaired, and is asked again.
@@ -29,8 +30,20 @@ import (
 // repairBytesMax bounds one answer. A larger hole is left to the leader, or to a snapshot.
 const repairBytesMax = 32 << 20
 
-// HandleStartupFrame handles a question from the DeferredStart of a peer, or an answer to the DeferredStart of this group.
-func (g *Group) HandleStartupFrame(from uint64, kind transport.Kind, payload []byte) error {
+// wantsProposal marks a term request whose sender can read KindProposal. Releases up to 0.4 neither send nor read the mark.
+const wantsProposal = 1
+
+// HandleStartupFrame handles a request from the DeferredStart of a peer, or a response to the DeferredStart of a group. g is nil if
+// the group is not running here.
+func (n *Node) HandleStartupFrame(g *Group, group, from uint64, kind transport.Kind, payload []byte) error {
+	if kind == KindTermRequest && len(payload) > 0 {
+		if err := n.serveProposal(g, group, from); err != nil {
+			return err
+		}
+	}
+	if g == nil {
+		return nil
+	}
 	switch kind {
 	case KindFetch:
 		return g.serveFetch(from, payload)
@@ -42,6 +55,8 @@ func (g *Group) HandleStartupFrame(from uint64, kind transport.Kind, payload []b
 		return g.DeferredStart.Load().hearEntries(from, payload)
 	case KindTerm:
 		return g.DeferredStart.Load().hearTerm(from, payload)
+	case KindProposal:
+		return g.DeferredStart.Load().handleProposal(from, payload)
 	}
 	return nil
 }
@@ -73,9 +88,6 @@ func (r *DeferredStart) hearTerm(from uint64, payload []byte) error {
 	if r == nil {
 		return nil
 	}
-	if p.isNew() {
-		r.wasNew.add(from, true, func(bool) bool { return false })
-	}
 	r.positions.add(from, p, func(before PeerPosition) bool { return p.Term >= before.Term })
 	r.driver.Observer.OnStartupResponse()
 	return nil
@@ -85,16 +97,13 @@ func (r *DeferredStart) hearTerm(from uint64, payload []byte) error {
 // unapplied membership change, because earlier releases rely on that.
 //
 // Those releases also use the response to decide whether to bootstrap on an empty directory. So a replica that joined after the
-// bootstrap never reports a new group.
+// bootstrap reports a new group only if it has bootstrapped that group itself.
 func (g *Group) serveTerm(from uint64) error {
 	var p PeerPosition
-	switch r := g.DeferredStart.Load(); {
+	switch {
 	case g.NeedsVoterConfirmation.Load():
-		if r == nil || !g.Node.mayStartGroups() {
+		if g.DeferredStart.Load() == nil || !g.Node.mayStartGroups() {
 			return nil
-		}
-		if !r.wasNew.get()[from] {
-			r.send(from, KindTermRequest, nil) // first: the peer may begin with this answer, and hold an election
 		}
 	case g.Started.Load() && g.Failure() == nil && g.MembersSettled():
 		p.Members = g.conf.Load() // first: the term must be at least that in which they were committed
@@ -102,7 +111,8 @@ func (g *Group) serveTerm(from uint64) error {
 	default:
 		return nil
 	}
-	if p.isNew() && replicaid.JoinedAfterBootstrap(g.Node.ID()) && !g.CreatedAtRuntime {
+	isEmpty := p.isNew() && len(p.Members.GetVoters()) == 0
+	if isEmpty && replicaid.JoinedAfterBootstrap(g.Node.ID()) && !g.CreatedAtRuntime {
 		return nil
 	}
 	if p.isNew() && isPastBootstrapTerm(g.Node.WAL()) {

@@ -111,9 +111,7 @@ func (p *process) hear(from, group uint64, kind transport.Kind, payload []byte) 
 	case drive.KindMembershipRequest, drive.KindMembership:
 		err = p.shards.HandleFrame(group, from, kind, payload)
 	default:
-		if g := p.Group(group); g != nil {
-			err = g.HandleStartupFrame(from, kind, payload)
-		}
+		err = p.node.HandleStartupFrame(p.Group(group), group, from, kind, payload)
 	}
 	if errors.Is(err, drive.ErrFrame) {
 		p.w.violated("gate", "node %d cannot read a frame of node %d: %v", p.h.id, from, err)

@@ -324,8 +324,7 @@ var sourceMutants = []sourceMutant{
 		under(faultKill).with(rejoining(2, 1))},
 	{"progress: a group waits for a replica that was replaced", []mutanttest.Edit{
 		{"internal/raft/drive/start.go", "return !g.CreatedAtRuntime && g.Node.ownLog", "return false && g.Node.ownLog"},
-		{"internal/raft/drive/confirmvoters.go", "return peer != id && replicaid.Same(peer, id)",
-			"return false && replicaid.Same(peer, id)"}},
+		{"internal/raft/drive/confirmvoters.go", "return !slices.Contains(peers, id) &&", "return false &&"}},
 		under(faultEarly, faultKill).with(rejoining(3, 4), lossy, pace(5000, 1000))},
 	{"progress: a wiped node does not join the cluster that dials it", []mutanttest.Edit{
 		{"internal/raft/drive/rejoin.go", "if s == nil || !s.ReceiverIsMember {", "if s == nil || !n.Join {"}},
