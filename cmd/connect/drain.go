@@ -17,7 +17,8 @@ func newDrain() *cobra.Command {
 	command := &cobra.Command{Use: "drain ID", Short: "Transfer leadership of all groups away from a member",
 		Args: cobra.ExactArgs(1),
 		Long: `Transfer leadership of all groups away from a member, and wait for the transfers to complete. The member
-can then be stopped without interrupting service. It continues as a follower and may be elected again later.
+can then be stopped without interrupting service, unless a quorum depends on it: the command warns if that applies
+to group 1 or a shard. The member continues as a follower and may be elected again later.
 A node drains automatically on SIGTERM.
 
 Exit codes: 0 success; 1 the member still leads a group; 2 usage error; 3 outcome unknown.`}
@@ -36,6 +37,9 @@ Exit codes: 0 success; 1 the member still leads a group; 2 usage error; 3 outcom
 		}
 		if g := answers[i].Group(remote.FirstGroup); g != nil && g.Role == "leader" && len(g.Membership.Voters) == 1 {
 			return cli.Failf("member %d is the only voter of group %d: cannot transfer leadership", id, remote.FirstGroup)
+		}
+		if overview.IsNeededForQuorum(answers, id) {
+			c.Say("warning: do not stop member %d now, because a group would lose its quorum; see connect status", id)
 		}
 		c.Say("member %d is transferring leadership of %d of %d groups", id, answers[i].Status.Summary.Leading,
 			answers[i].Status.Summary.Groups)

@@ -106,7 +106,7 @@ func (c *cluster) changeGroups(ctx context.Context, group uint64, order groupOrd
 	}
 	if !c.Changed.Load() {
 		c.Say("nothing to do: already in the requested state")
-	} else if c.isSharded && len(memberIDs(results[0])) > len(memberIDs(c.members)) {
+	} else if c.isSharded && len(results[0].Voters) > len(c.members.Voters) { // learners store no shards
 		c.Say("shards are rebalanced in the background; to wait for that, run: %s", c.Reach().Complete("connect status --settled --timeout 1h"))
 	}
 	return c.printMemberships(results)

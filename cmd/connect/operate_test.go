@@ -48,6 +48,21 @@ func TestTransferAndDrain(t *testing.T) {
 	expect(t, 1, "drain", "1", one)
 }
 
+func TestDrainWarnsIfTheQuorumNeedsTheMember(t *testing.T) {
+	t.Parallel()
+	f := newFake(t, 3, 1)
+	warns := func() bool {
+		return strings.Contains(expect(t, 0, "drain", "3", "--admin", f.address(1)).stderr, "do not stop member 3")
+	}
+	if warns() {
+		t.Error("drain warns in a healthy cluster")
+	}
+	f.nodes[2].server.Close()
+	if !warns() {
+		t.Error("drain does not warn while member 2 is down")
+	}
+}
+
 // The leader of the first group knows which groups exist: a member that lags still runs one that was removed, and one that
 // no member could start is on no list.
 func TestGroupListFollowsTheCatalog(t *testing.T) {

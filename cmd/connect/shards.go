@@ -62,6 +62,7 @@ func sumEffects(shards []overview.PlacedShard) (sums []admin.Effect) {
 			}
 			sum := &sums[i]
 			sum.Pending += e.Pending
+			sum.Paused = sum.Paused || e.Paused
 			sum.OldestAge = max(sum.OldestAge, e.OldestAge)
 			if e.LastError != "" && (sum.LastError == "" || e.LastErrorAt.After(sum.LastErrorAt)) {
 				sum.LastError, sum.LastErrorAt = e.LastError, e.LastErrorAt

@@ -127,6 +127,9 @@ func (c *cluster) printRows(rows []overview.Row) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
+	if overview.HasPlacement(rows) {
+		c.Printf("the figures above are those of group 1, which stores only metadata; for a shard, use --group ID\n")
+	}
 	c.printGenerations(rows)
 	c.printConflict(rows)
 	c.printServiceVersions(rows)

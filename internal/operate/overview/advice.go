@@ -65,8 +65,11 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 		if group != firstGroup && r.lostLog && !r.member { // it may be a member of other groups only
 			continue
 		}
-		a := cmp.Or(r.filesAdvice(rows, ask), r.learnerAdvice(m, ask), r.downAdvice(rows, ask),
+		a := cmp.Or(r.filesAdvice(rows, m, ask), r.learnerAdvice(m, ask), r.downAdvice(rows, ask),
 			r.advice(ask, m != nil && (isLed || hasStopped), current))
+		if a != nil && a.waits && r.blocksShard() {
+			continue // waiting does not restore the shard's quorum
+		}
 		if a != nil && (serves || !hasStopped || !a.waits) {
 			a.Member = rows[i].ID
 			list = append(list, *a)
@@ -142,7 +145,7 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 		return r.tlsAdvice()
 	case r.isSilent() && r.peerConnected && !r.timedOut: // a frozen process also keeps its connections
 		return r.adminMovedAdvice(ask)
-	case r.isSilent() && !mayReplace:
+	case r.isSilent() && (!mayReplace || r.blocksShard()):
 		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, unless it was removed. If it exited on its own, check its log output "+
 			"for the reason. %s. To wait until all members are ready:", r.startIt(), lastResort), Command: waitCommand + ask}
 	case r.isSilent():

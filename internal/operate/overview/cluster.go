@@ -105,26 +105,17 @@ func Of(answers []Answer, silent map[uint64]time.Duration, find string) *Cluster
 		c.Verdict = err.Error()
 	}
 	membership := Newest(answers, firstGroup)
-	able := 0
 	for i := range rows {
 		m := MemberFigures{Row: rows[i], Silent: silent[rows[i].ID].Seconds()}
 		if membership != nil {
 			_, m.Votes = membership.Find(m.ID)
 		}
-		if m.Votes && (m.Healthy || m.onlyDiffers || m.onlySlow) { // one that catches up does not help a majority yet
-			able++
-		}
 		c.Serves = c.Serves || m.serves
 		c.Members = append(c.Members, m)
 	}
-	if membership != nil {
-		c.Spare = max(0, able-len(membership.Voters)/2-1)
-	}
+	c.Spare = spareVoters(answers, rows)
 	if c.Placement = placementIn(rows); c.Placement != nil {
 		c.Serves = c.Placement.Unavailable == 0
-		for _, s := range c.Placement.Shards {
-			c.Spare = min(c.Spare, max(0, len(s.Voters)/2-len(s.Missing)))
-		}
 	}
 	groups := groupsOf(answers)
 	for i := range answers {

@@ -28,7 +28,7 @@ func DiskProblem(s *admin.Status) string {
 func aboutDisks(answers []Answer, rows []Row, ask string) (list []Advice) {
 	var short []uint64
 	var ended string
-	refusesAll, serves := false, false
+	refusesAll, serves, leads := false, false, false
 	for _, r := range rows {
 		serves = serves || r.serves
 		for i := range answers {
@@ -42,6 +42,7 @@ func aboutDisks(answers []Answer, rows []Row, ask string) (list []Advice) {
 			default:
 				short, ended = append(short, r.ID), ended+aboutEnded(r.ID, &s.Disk)
 				refusesAll = refusesAll || s.Disk.Shortage == admin.ShortageNoCommands
+				leads = leads || r.Groups.Leading > 0 // a shard, for example, whose replicas are all short of space
 			}
 		}
 	}
@@ -53,7 +54,7 @@ func aboutDisks(answers []Answer, rows []Row, ask string) (list []Advice) {
 		text = fmt.Sprintf("The data has outgrown the disks of members %s", IDs(short))
 	}
 	switch add := "." + ended + " Enlarge the disk, remove other files from it, or "; {
-	case serves:
+	case serves && !leads:
 		text += "; another member is the leader" + add + "delete data and then run:"
 	case refusesAll:
 		text += ", and writes are rejected" + add + "stop the clients that add data, run the following command, and then delete data. " +

@@ -3,6 +3,8 @@ package overview
 import (
 	"fmt"
 	"slices"
+
+	"github.com/connectraft/connect/internal/operate/admin"
 )
 
 // The situations of a member whose data directory was changed by another program.
@@ -29,16 +31,17 @@ func aboutLastCopies(rows []Row, ask string) []Advice {
 		Command: "connect backup --output rescue.backup" + ask}}
 }
 
-// filesAdvice says what to do about the files of a member; nil = nothing is wrong with them.
-func (r *Row) filesAdvice(rows []Row, ask string) *Advice {
+// filesAdvice says what to do about the files of a member; nil = nothing is wrong with them. m may be nil.
+func (r *Row) filesAdvice(rows []Row, m *admin.Membership, ask string) *Advice {
 	switch {
 	case r.files.LogDeleted:
-		return r.deletedLogAdvice(rows, ask)
+		return r.deletedLogAdvice(rows, m, ask)
 	case r.files.NoInodes:
 		return &Advice{Situation: NoInodes, Text: fmt.Sprintf("The disk of member %d has no inodes left (df -i): delete unrelated files "+
 			"of any size from it. The member resumes automatically.", r.ID)}
 	case r.files.SnapshotsDenied != "":
-		return &Advice{Situation: SnapshotsDenied, Text: fmt.Sprintf("Member %d cannot write snapshots, so its log keeps growing. "+
+		return &Advice{Situation: SnapshotsDenied, Text: fmt.Sprintf("Member %d cannot write snapshots, which it needs for backups, for "+
+			"lagging peers and, unless its state is on disk, to keep its log from growing. "+
 			"Snapshots resume automatically once you fix this error: %s", r.ID, r.files.SnapshotsDenied)}
 	}
 	return nil
@@ -46,14 +49,17 @@ func (r *Row) filesAdvice(rows []Row, ask string) *Advice {
 
 // deletedLogAdvice is for a member that runs without its log. A restart costs its vote until a majority of the others has admitted
 // it again, so the advice is to restart only one such member, and only while no other vote is missing.
-func (r *Row) deletedLogAdvice(rows []Row, ask string) *Advice {
+func (r *Row) deletedLogAdvice(rows []Row, m *admin.Membership, ask string) *Advice {
 	var first []uint64
 	isLast := true
 	for _, other := range rows {
 		if !other.member || other.ID == r.ID {
 			continue
 		}
-		if !other.hasData() || other.NewDisk != "" || other.hasStopped() || other.missesLeader || other.files.LogDeleted && other.ID < r.ID {
+		isLearner := m != nil && slices.Contains(idsOf(m.Learners), other.ID) && !slices.Contains(m.NewDisks, other.ID)
+		isMissing := !other.hasData() || other.NewDisk != "" || other.hasStopped() || other.missesLeader || other.hasLostReplicas()
+		restartsEarlier := other.files.LogDeleted && other.ID < r.ID
+		if !isLearner && (isMissing || restartsEarlier) {
 			first = append(first, other.ID)
 		}
 		isLast = isLast && !other.files.LogDeleted

@@ -46,16 +46,20 @@ type PlacedShard struct {
 	Missing []uint64 `json:"missing,omitempty"`
 	// Move describes the move in progress, if any.
 	Move string `json:"move,omitempty"`
-	// WriteRate is the sum over the replicas, Bytes is the maximum, and Effects is the leader's; see admin.ShardReplica.
+	// WriteRate is the sum over the replicas, Bytes is the maximum, and Effects is the leader's, or else another voter's; see
+	// admin.ShardReplica.
 	WriteRate float64        `json:"writes_per_second"`
 	Bytes     int64          `json:"bytes"`
 	Effects   []admin.Effect `json:"effects,omitempty"`
+
+	ready []uint64 // the voters whose replica serves
+	lost  []uint64 // Lost, and the voters with a new disk that group 1 has not admitted yet
 }
 
 // The values of PlacedShard.State.
 const (
 	ShardOK       = "ok"
-	ShardDegraded = "degraded" // available, but a voter is missing
+	ShardDegraded = "degraded" // available, but a voter is missing or not ready
 	ShardNoLeader = "no leader"
 	ShardNoQuorum = "no quorum"
 	ShardUnknown  = "unknown" // its voters may be running, but their status is not accessible
@@ -122,21 +126,28 @@ func replicaIn(view *admin.Sharding, group uint64) admin.ShardReplica {
 func placeShard(shard admin.Shard, views map[uint64]*admin.Sharding, answers []Answer) PlacedShard {
 	leader := replicaIn(views[shard.Leader], shard.Group)
 	s := PlacedShard{Shard: shard, Effects: leader.Effects, Move: describeMove(shard, leader.Transfers)}
-	isAvailable, mayBeRunning := false, 0
+	mayBeRunning := 0
 	for _, id := range s.Voters {
 		r := replicaIn(views[id], s.Group)
 		switch {
-		case slices.Contains(s.Lost, id), views[id] == nil && isDown(id, answers):
+		case slices.Contains(s.Lost, id), r.Group == 0 && hasNewDisk(id, answers):
+			s.Missing, s.lost = append(s.Missing, id), append(s.lost, id)
+		case views[id] == nil && isDown(id, answers):
 			s.Missing = append(s.Missing, id)
 		case views[id] == nil:
 			mayBeRunning++
 		}
-		isAvailable = isAvailable || r.Ready
+		if r.Ready {
+			s.ready = append(s.ready, id)
+		}
+		if s.Effects == nil {
+			s.Effects = r.Effects
+		}
 		s.WriteRate += r.WriteRate
 		s.Bytes = max(s.Bytes, r.Bytes)
 	}
-	switch {
-	case isAvailable && len(s.Missing) == 0:
+	switch isAvailable := len(s.ready) > 0; {
+	case isAvailable && len(s.Missing) == 0 && len(s.ready)+mayBeRunning == len(s.Voters):
 		s.State = ShardOK
 	case isAvailable:
 		s.State = ShardDegraded
@@ -148,6 +159,11 @@ func placeShard(shard admin.Shard, views map[uint64]*admin.Sharding, answers []A
 		s.State, s.Leader = ShardNoLeader, 0
 	}
 	return s
+}
+
+// hasNewDisk reports whether a member responds, and has lost its log.
+func hasNewDisk(id uint64, answers []Answer) bool {
+	return slices.ContainsFunc(answers, func(a Answer) bool { return a.Member.ID == id && a.hasLostLog(firstGroup) })
 }
 
 // isDown reports whether there is no sign that a member without a view is running with its data.

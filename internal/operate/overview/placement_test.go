@@ -7,6 +7,26 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
+// shardedAnswers returns a healthy cluster with one shard on members 1 to 3. The last member leads group 1.
+func shardedAnswers(size uint64) (answers []Answer) {
+	m := admin.Membership{Group: 1, Version: 1}
+	var nodes []admin.ShardNode
+	for i := range size {
+		m.Voters = append(m.Voters, admin.Member{ID: i + 1, Admin: fmt.Sprint("127.0.0.1:", 7201+i)})
+		nodes = append(nodes, admin.ShardNode{Member: m.Voters[i]})
+	}
+	for _, member := range m.Voters {
+		view := &admin.Sharding{Nodes: nodes, Balanced: true, Shards: []admin.Shard{{Group: 2, Leader: 1, Voters: []uint64{1, 2, 3}}}}
+		if member.ID <= 3 {
+			view.Stored = []admin.ShardReplica{{Group: 2, Ready: true}}
+		}
+		answers = append(answers, Answer{Member: member, Status: &admin.Status{Self: member, State: admin.StateServing, Sharding: view,
+			Groups: []admin.Group{{Group: 1, Role: "follower", Leader: size, Term: 2, Membership: m}}}})
+	}
+	answers[size-1].Group(1).Role = "leader"
+	return answers
+}
+
 // Five healthy members have one shard on members 1 to 3. Each case changes one thing.
 func TestShardStates(t *testing.T) {
 	denied := &admin.Error{Kind: admin.KindDenied}
@@ -28,23 +48,10 @@ func TestShardStates(t *testing.T) {
 			}
 		}, ShardUnknown, "the cluster is available, but 3 of 5 members are not healthy", false},
 	} {
-		m := admin.Membership{Group: 1, Version: 1}
-		var nodes []admin.ShardNode
-		for i := range uint64(5) {
-			m.Voters = append(m.Voters, admin.Member{ID: i + 1})
-			nodes = append(nodes, admin.ShardNode{Member: m.Voters[i]})
-		}
-		var answers []Answer
-		for i, member := range m.Voters {
-			view := &admin.Sharding{Nodes: nodes, Balanced: true, Shards: []admin.Shard{{Group: 2, Leader: 1, Voters: []uint64{1, 2, 3}}}}
-			if member.ID <= 3 {
-				view.Stored = []admin.ShardReplica{{Group: 2, Ready: true}}
-			}
-			answers = append(answers, Answer{Member: member, Status: &admin.Status{Self: member, State: admin.StateServing, Sharding: view,
-				Groups: []admin.Group{{Group: 1, Role: "follower", Leader: 5, Term: 2, Membership: m}}}})
+		answers := shardedAnswers(5)
+		for i := range answers {
 			test.edit(&answers[i])
 		}
-		answers[4].Group(1).Role = "leader"
 		p, verdict := PlacementOf(answers), fmt.Sprint(Verdict(Rows(answers, 1)))
 		if p.Shards[0].State != test.state || verdict != test.verdict || p.Settled != test.settled {
 			t.Errorf("%s: state %q, verdict %q, settled %v", test.name, p.Shards[0].State, verdict, p.Settled)

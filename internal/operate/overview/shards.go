@@ -15,7 +15,7 @@ func (p *Placement) summary() string {
 	}
 	text += fmt.Sprintf("%d available", len(p.groupsIn(ShardOK))+p.Degraded)
 	if p.Degraded > 0 {
-		text += fmt.Sprintf(", %d degraded", p.Degraded)
+		text += fmt.Sprintf(" (%d degraded)", p.Degraded)
 	}
 	return text + fmt.Sprintf(", placement is not settled (moves: %d, replicas to evict: %d)", p.Moving, p.Strays)
 }
@@ -35,7 +35,8 @@ func (p *Placement) warnings(views map[uint64]*admin.Sharding) (list []string) {
 	voters := make(map[string]int)
 	for _, n := range p.Nodes {
 		voters[n.Zone]++
-		if view := views[n.ID]; view != nil && len(view.NoTarget) > 0 {
+		// While a shard has no quorum, the planner also avoids the members whose previous disks could restore it.
+		if view := views[n.ID]; view != nil && len(view.NoTarget) > 0 && len(p.groupsIn(ShardNoQuorum)) == 0 {
 			list = append(list, fmt.Sprintf("%d shards must replace a replica, but no node can take it; "+
 				"free disk space or memory, or add a member in the zone of the old replica", len(view.NoTarget)))
 		}
@@ -67,10 +68,26 @@ func markShards(rows []Row, p *Placement) {
 				lost++
 			}
 		}
-		if r.Healthy && lost > 0 {
-			r.Healthy, r.Error = false, fmt.Sprintf("lost shard replicas are being replaced: %d left", lost)
+		switch {
+		case !r.Healthy || lost == 0:
+		case r.blocksShard():
+			r.Healthy, r.Error = false, fmt.Sprintf("lost shard replicas: %d; those of shards without a quorum cannot be replaced", lost)
+		default:
+			r.Healthy, r.Error = false, fmt.Sprintf("lost shard replicas await replacement: %d left", lost)
 		}
 	}
+}
+
+// blocksShard reports whether the member is a missing voter of a shard without a quorum. Only its original disk helps then.
+func (r *Row) blocksShard() bool {
+	return r.placement != nil && slices.ContainsFunc(r.placement.Shards, func(s PlacedShard) bool {
+		return s.State == ShardNoQuorum && slices.Contains(s.Missing, r.ID)
+	})
+}
+
+// hasLostReplicas reports whether a shard still lists a replica that the member has lost.
+func (r *Row) hasLostReplicas() bool {
+	return r.placement != nil && slices.ContainsFunc(r.placement.Shards, func(s PlacedShard) bool { return slices.Contains(s.lost, r.ID) })
 }
 
 // HasPlacement reports whether the rows describe group 1 of a sharded cluster.
@@ -100,10 +117,27 @@ func shardVerdict(rows []Row) error {
 
 // advice says what to do about unavailable shards.
 func (p *Placement) advice(rows []Row, ask string) (list []Advice) {
-	if groups := p.groupsIn(ShardNoQuorum); len(groups) > 0 {
+	var down, lost, members []uint64
+	for _, s := range p.Shards {
+		switch {
+		case s.State != ShardNoQuorum:
+		case len(s.lost) > 0 && 2*len(s.lost) >= len(s.Voters):
+			lost, members = append(lost, s.Group), append(members, s.lost...)
+		default:
+			down = append(down, s.Group)
+		}
+	}
+	if len(lost) > 0 {
+		slices.Sort(members)
+		list = append(list, Advice{Situation: LogsLost, Text: fmt.Sprintf("These shards have no quorum, and waiting does not help: %s. "+
+			"Their replicas on %s are lost, and cannot be replaced. If the previous disks still exist, restart those members on them. "+
+			"Otherwise stop all nodes and recover from their data directories: see \"Recover a sharded cluster\" in docs/incidents.md.",
+			IDs(lost), membersText(slices.Compact(members))), Command: "connect recover " + directories(rows)})
+	}
+	if len(down) > 0 {
 		list = append(list, Advice{Situation: NoMajority, Text: fmt.Sprintf("These shards have no quorum: %s. Their replicas cannot be "+
 			"replaced, so do not erase or remove a member. To restore quorum, %s. To list each shard's missing members:",
-			IDs(groups), majorityAdvice), Command: "connect status --shards" + ask})
+			IDs(down), majorityAdvice), Command: "connect status --shards" + ask})
 	}
 	if groups := p.groupsIn(ShardNoLeader); len(groups) > 0 && len(stoppedMembers(rows)) == 0 {
 		list = append(list, Advice{Situation: NoLeader, Text: fmt.Sprintf("These shards have no serving leader: %s. "+

@@ -12,6 +12,9 @@ func aboutSuccessors(list []Advice, rows []Row, ask string) (more []Advice) {
 	if len(down) != 1 || !slices.ContainsFunc(rows, func(r Row) bool { return r.serves }) {
 		return nil
 	}
+	if slices.ContainsFunc(rows, func(r Row) bool { return r.blocksShard() }) {
+		return nil // the replacement could not complete
+	}
 	for _, r := range rows {
 		if !r.member && slices.ContainsFunc(list, func(a Advice) bool { return a.Situation == NotAdded && a.Member == r.ID }) {
 			more = append(more, Advice{Situation: NotAdded, Member: r.ID, Text: fmt.Sprintf("Only if the machine of member %d is "+

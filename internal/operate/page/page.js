@@ -205,7 +205,7 @@ function members(c) {
   return [
     h("h2", {}, "Members"),
     table([["Member", "name"], ["Role", "word"], ["Lag", "n"], ["Writes/s", "n"], ["Reads/s", "n"], ["Write p99", "n"], ["Fsync", "n"],
-      ["Log", "n"], ["Snapshot", "n"], ["Disk free", "n"]], rows),
+      ["Log", "n"], [many ? "Snapshot of group 1" : "Snapshot", "n"], ["Disk free", "n"]], rows),
   ];
 }
 
@@ -259,7 +259,7 @@ function subscribers(c) {
   const s = c.subscribers;
   if (!s || s.count + s.answers + s.refused === 0) return [];
   const figures = [
-    `${counted(s.count, "watcher")} on ${counted(s.reads, "read")}`,
+    `${counted(s.count, "watcher")} on ${counted(s.reads, "read")}${c.placement ? " (including proxies between nodes)" : ""}`,
     s.answer_rate >= 0 && `${rate(s.answer_rate)} updates/s`,
     `${bytes(s.bytes)} of memory`,
     s.refused > 0 && `${count(s.refused)} rejected by a limit since the members started`,

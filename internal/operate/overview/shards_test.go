@@ -1,0 +1,123 @@
+package overview
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+)
+
+// loseReplicas makes members rejoin group 1 with new disks, while the shard still lists their old replicas.
+func loseReplicas(answers []Answer, members ...uint64) {
+	for _, a := range answers {
+		a.Status.Sharding.Shards[0].Lost = members
+		if slices.Contains(members, a.Member.ID) {
+			a.Status.Sharding.Stored = nil
+		}
+	}
+}
+
+func stopMember(a *Answer) { a.Status, a.Err = nil, errors.New("connection refused") }
+
+// Each case changes a healthy cluster of seven members with one shard on members 1 to 3.
+func TestAdviceInShardedClusters(t *testing.T) {
+	loseQuorum := func(answers []Answer) { answers[2].Status.Sharding.Stored[0].Ready = false }
+	for _, test := range []struct {
+		name         string
+		edit         func(answers []Answer)
+		want, reject []string
+	}{
+		{"one lost replica", func(answers []Answer) { loseReplicas(answers, 1) },
+			[]string{"await replacement", "not ready yet"}, []string{"connect recover"}},
+		{"two lost replicas", func(answers []Answer) {
+			loseReplicas(answers, 1, 2)
+			loseQuorum(answers)
+		}, []string{"on members 1 2 are lost", "connect recover DIR"}, []string{"await replacement", "--wait", "start the missing"}},
+		{"two new disks", func(answers []Answer) {
+			for _, a := range answers[:2] {
+				a.Status.Sharding, a.Status.NewDisk, a.Status.State = nil, true, admin.StateRefused
+				a.Status.Groups = []admin.Group{{Group: 1, NewDisk: true}}
+			}
+			loseQuorum(answers)
+		}, []string{"on members 1 2 are lost"}, []string{"automatically", "member replace", "--wait"}},
+		{"two members down", func(answers []Answer) {
+			stopMember(&answers[0])
+			stopMember(&answers[1])
+			loseQuorum(answers)
+		}, []string{"start the missing members"}, []string{"empty directory", "Replace a machine", "are lost"}},
+		{"deleted log while a replica is lost", func(answers []Answer) {
+			loseReplicas(answers, 1)
+			answers[1].Status.Files.LogDeleted = true
+		}, []string{"repair member 1 first"}, []string{"restart the member now"}},
+		{"deleted log while a learner is down", func(answers []Answer) {
+			for _, a := range answers {
+				m := &a.Group(1).Membership
+				m.Learners, m.Voters = m.Voters[5:6], append(slices.Clone(m.Voters[:5]), m.Voters[6])
+			}
+			stopMember(&answers[5])
+			answers[1].Status.Files.LogDeleted = true
+		}, []string{"restart the member now"}, []string{"repair member 6"}},
+		{"all replicas short of space", func(answers []Answer) {
+			for _, a := range answers[:3] {
+				a.Status.Disk.Shortage = admin.ShortageNoCommands
+			}
+			answers[0].Status.Summary.Leading = 1
+		}, []string{"writes are rejected. "}, []string{"another member is the leader"}},
+	} {
+		answers := shardedAnswers(7)
+		test.edit(answers)
+		rows := Rows(answers, 1)
+		text := ""
+		for _, r := range rows {
+			text += r.Error + "\n"
+		}
+		for _, a := range Next(answers, rows, 1) {
+			text += a.Lines("") + "\n"
+		}
+		for _, phrase := range slices.Concat(test.want, test.reject) {
+			if isWanted := slices.Contains(test.want, phrase); strings.Contains(text, phrase) != isWanted {
+				t.Errorf("%s: %q is wanted: %v\n%s", test.name, phrase, isWanted, text)
+			}
+		}
+	}
+}
+
+func TestFaultToleranceOfShards(t *testing.T) {
+	for _, test := range []struct {
+		name string
+		edit func(a *Answer) // changes member 2
+		want string
+	}{
+		{"healthy", func(*Answer) {}, "ok, spare 1, needed []"},
+		{"down", stopMember, "degraded, spare 0, needed [1 3]"},
+		{"failed replica", func(a *Answer) { a.Status.Sharding.Stored[0].Ready = false }, "degraded, spare 0, needed [1 3]"},
+	} {
+		answers := shardedAnswers(7)
+		test.edit(&answers[1])
+		needed := slices.DeleteFunc([]uint64{1, 2, 3, 4}, func(id uint64) bool { return !IsNeededForQuorum(answers, id) })
+		c := Of(answers, nil, "")
+		if got := fmt.Sprintf("%s, spare %d, needed %v", c.Placement.Shards[0].State, c.Spare, needed); got != test.want {
+			t.Errorf("%s: got %s, want %s", test.name, got, test.want)
+		}
+	}
+}
+
+func TestMemberWithFullMemoryStillVotes(t *testing.T) {
+	answers := shardedAnswers(3)
+	answers[1].Status.Memory.Full = true
+	if spare := Of(answers, nil, "").Spare; spare != 1 {
+		t.Errorf("%d voters can fail, want 1", spare)
+	}
+}
+
+func TestShardWithoutLeaderReportsItsEffects(t *testing.T) {
+	answers := shardedAnswers(5)
+	stopMember(&answers[0])
+	answers[1].Status.Sharding.Stored[0].Effects = []admin.Effect{{Name: "charge", Pending: 3}}
+	if effects := PlacementOf(answers).Shards[0].Effects; len(effects) != 1 || effects[0].Pending != 3 {
+		t.Errorf("got %+v, want the follower's outbox", effects)
+	}
+}

@@ -1,0 +1,58 @@
+package overview
+
+import "slices"
+
+// canVote reports whether the member counts toward the quorum of the rows' group now. One that is catching up does not.
+func (r *Row) canVote() bool {
+	return r.Healthy || r.onlyDiffers || r.onlySlow || r.Error == memoryProblem
+}
+
+// voterSet is a set of members of which a group needs a quorum.
+type voterSet struct {
+	voters    []uint64
+	available []uint64 // may include other members
+}
+
+// spare returns how many more voters can fail before the quorum is lost. It is negative if the quorum is lost already.
+func (s voterSet) spare() int {
+	count := 0
+	for _, id := range s.voters {
+		if slices.Contains(s.available, id) {
+			count++
+		}
+	}
+	return count - (len(s.voters)/2 + 1)
+}
+
+// voterSets returns the sets of group 1 and of all shards. rows must describe group 1.
+func voterSets(answers []Answer, rows []Row) []voterSet {
+	var first voterSet
+	if m := Newest(answers, firstGroup); m != nil {
+		first.voters = idsOf(m.Voters)
+	}
+	for i := range rows {
+		if rows[i].canVote() {
+			first.available = append(first.available, rows[i].ID)
+		}
+	}
+	sets := []voterSet{first}
+	if p := placementIn(rows); p != nil {
+		for _, s := range p.Shards {
+			sets = append(sets, voterSet{voters: s.Voters, available: s.ready})
+		}
+	}
+	return sets
+}
+
+// spareVoters returns how many arbitrary voters can fail before group 1 or a shard loses its quorum.
+func spareVoters(answers []Answer, rows []Row) int {
+	least := slices.MinFunc(voterSets(answers, rows), func(a, b voterSet) int { return a.spare() - b.spare() })
+	return max(0, least.spare())
+}
+
+// IsNeededForQuorum reports whether group 1 or a shard would lose its quorum if a member stopped.
+func IsNeededForQuorum(answers []Answer, member uint64) bool {
+	return slices.ContainsFunc(voterSets(answers, Rows(answers, firstGroup)), func(s voterSet) bool {
+		return slices.Contains(s.voters, member) && slices.Contains(s.available, member) && s.spare() == 0
+	})
+}
