@@ -52,6 +52,13 @@ func (n *Node) AbandonedFiles() (dirs []string, bytes int64) {
 	return dirs, bytes
 }
 
+// StateBytes returns the size of the files of the group's on-disk state, or 0 if the state is in memory. It reads the directory.
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+func (g *Group) StateBytes() int64 {
+	return diskspace.DirSize(g.node.statePath(g.id))
+}
+
 // PendingSize implements diskspace.Host.
 func (s *snapshots) PendingSize() int64 {
 	if u := s.unstored.Load(); u != nil && s.group.drive.Applier.Applied() < u.index {

@@ -24,6 +24,7 @@ func newSnapshot() *cobra.Command {
 A member whose latest snapshot is up to date is skipped. If a member is rejecting writes for lack of disk space, this
 command also allows writes to use half of the remaining space, so that you can delete data. Use --all-groups in that
 case, because the groups share the disk. If one snapshot fails, the command continues with the others.
+A group whose state is on disk commits that state instead, and writes no snapshot file.
 
 Exit codes: 0 success; 1 a snapshot failed; 2 usage error; 3 outcome unknown.`}
 	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
@@ -140,6 +141,10 @@ func (c *cluster) cutSnapshot(ctx context.Context, m admin.Member, group uint64,
 	if c.JSON {
 		return c.PrintJSON(cut)
 	}
-	c.Printf("member %d: group %d has a snapshot up to index %d\n", m.ID, group, cut.Index)
+	result := "a snapshot"
+	if cut.OnDisk {
+		result = "committed its on-disk state"
+	}
+	c.Printf("member %d: group %d has %s up to index %d\n", m.ID, group, result, cut.Index)
 	return nil
 }

@@ -97,6 +97,8 @@ type SnapshotCut struct {
 	Member uint64 `json:"member,omitempty"` // in the output of the command line
 	Group  uint64 `json:"group,omitempty"`  // likewise, with --all-groups
 	Index  uint64 `json:"index"`            // the last entry in the newest snapshot
+	// OnDisk is set if the group has committed its on-disk state up to Index, instead of writing a snapshot.
+	OnDisk bool `json:"on_disk,omitempty"`
 }
 
 // NewGroup is the body of POST /v1/groups.

@@ -41,7 +41,7 @@ type Shard struct {
 type ShardReplica struct {
 	Group uint64 `json:"group"`
 	Ready bool   `json:"ready"`
-	// Bytes is the size of the latest snapshot plus that of the log.
+	// Bytes is the size of the on-disk state, or else of the latest snapshot, plus that of the log.
 	Bytes int64 `json:"bytes"`
 	// WriteRate is the recent rate of commands that this replica committed as the leader.
 	WriteRate float64 `json:"writes_per_second"`

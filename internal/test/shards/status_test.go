@@ -155,6 +155,26 @@ func TestStatusOfShards(t *testing.T) {
 	})
 }
 
+func TestStatusOfOnDiskShards(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		c := start(t, backupOnDisk(), 3, 1)
+		view := c.awaitOverview(0, "the bootstrap", isHealthyAndSettled)
+		const emptyFileBytes = 16 << 10 // the four initial pages of bbolt
+		if size := view.Placement.Shards[0].Bytes; size < emptyFileBytes {
+			t.Errorf("the shard has %d bytes, which excludes its state", size)
+		}
+		response, err := c.httpClient.Post("http://"+c.Members[0].Admin+"/v1/snapshots", "application/json", strings.NewReader(`{"group":2}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		if body, _ := io.ReadAll(response.Body); !strings.Contains(strings.ReplaceAll(string(body), " ", ""), `"on_disk":true`) {
+			t.Errorf("the response claims a snapshot: %s", body)
+		}
+	})
+}
+
 func TestStatusReportsPanickedVoter(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()

@@ -1,6 +1,7 @@
 package adminport
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strconv"
@@ -59,7 +60,8 @@ func (a *Port) storedShards(logBytes map[uint64]int64) []admin.ShardReplica {
 		if g.ID() == backend.FirstGroup {
 			continue
 		}
-		r := admin.ShardReplica{Group: g.ID(), Ready: g.Ready() == nil, Bytes: g.Status().SnapshotBytes + logBytes[g.ID()],
+		stateBytes := cmp.Or(g.StateBytes(), g.Status().SnapshotBytes)
+		r := admin.ShardReplica{Group: g.ID(), Ready: g.Ready() == nil, Bytes: stateBytes + logBytes[g.ID()],
 			WriteRate: a.recorder.writeRate(g.ID()), Effects: a.options.Effects.Status(g.ID())}
 		for _, t := range g.SnapshotTransfers() {
 			r.Transfers = append(r.Transfers, admin.SnapshotTransfer(t))

@@ -30,5 +30,5 @@ func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request) {
 		answerError(w, err)
 		return
 	}
-	answerJSON(w, admin.SnapshotCut{Index: index})
+	answerJSON(w, admin.SnapshotCut{Index: index, OnDisk: g.StateBytes() > 0})
 }
