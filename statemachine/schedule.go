@@ -26,6 +26,7 @@ type timerField interface {
 	Declaration() *typed.Declaration
 	attach(*schedule)
 	count() int
+	identify(visit func(id string))
 	first() (deadline, bool)
 	nextOrder(unixNano int64) uint64
 	// due returns the first timersPerEntry timers that are due, in firing order.

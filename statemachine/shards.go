@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/typed"
 )
 
 // Key names the argument fields that determine which shard runs the command. Without fields, the whole argument is the key.
@@ -91,6 +93,26 @@ func shardCountIn(err error) (count int, ok bool) {
 		return 0, false
 	}
 	return shard.ParseAllShards(e.code + " " + e.text)
+}
+
+// PendingWork calls visit for each timer and outbox item. kind describes the declaration, and id identifies the item within it. It is
+// for shard.Ledger.
+func (m *machine[S]) PendingWork(visit func(kind, id string)) error {
+	for _, f := range m.schedule.fields {
+		kind := fmt.Sprintf("%q timers", f.Declaration().Name)
+		f.identify(func(id string) { visit(kind, id) })
+	}
+	for _, e := range m.effects {
+		items, err := e.declaration.Effect.Fetch(m.Query, typed.Selection{Limit: math.MaxInt, OnlyIDs: true})
+		if err != nil {
+			return err
+		}
+		kind := fmt.Sprintf("%q effects", e.declaration.Name)
+		for _, item := range items {
+			visit(kind, fmt.Sprint(item.ID))
+		}
+	}
+	return nil
 }
 
 // Shard returns the group to which [Command.Each] has addressed the request, or 0.

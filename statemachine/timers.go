@@ -2,6 +2,7 @@ package statemachine
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"reflect"
 	"time"
@@ -130,6 +131,13 @@ func (t *Timers[K]) nextOrder(unixNano int64) (order uint64) {
 
 // count is like Len, but can be called between commands, without the lock of the freezer.
 func (t *Timers[K]) count() int { return t.byKey.tree.Len() }
+
+// identify calls visit with the key and the time of each pending timer, as text.
+func (t *Timers[K]) identify(visit func(id string)) {
+	for key, d := range t.byKey.All() {
+		visit(fmt.Sprintf("%#v %d", key, d.UnixNano))
+	}
+}
 
 // first returns the deadline of the timer that fires next, if any is pending.
 func (t *Timers[K]) first() (deadline, bool) {

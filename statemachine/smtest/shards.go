@@ -114,6 +114,9 @@ func (s *shardCheck) checkSlot(slot int) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkConservation(slot, half); err != nil {
+		return err
+	}
 	// Only AllShards reads can observe data that Retain should have deleted.
 	want, err := s.respond(shardRun{slot: slot, splits: true})
 	if i := s.firstDifference(split, want, everySlot, half); i >= 0 {
@@ -121,6 +124,35 @@ func (s *shardCheck) checkSlot(slot int) error {
 			s.methodPlace("Retain"), s.describeDifference(i, split[i], want[i]))
 	}
 	return err
+}
+
+// checkConservation splits the state after n requests into one slot and all others. Like a real split, it requires each timer and
+// outbox item to remain in exactly one part.
+func (s *shardCheck) checkConservation(slot, n int) error {
+	ledger := shard.Ledger{}
+	for _, ownsSlot := range []bool{true, false} {
+		err := s.withCopy(func(r *replica) error {
+			for i := range n {
+				if _, err := r.deliver(i, s.slots[i] != noSlot); err != nil {
+					return r.stopped(i, err)
+				}
+			}
+			var err error
+			if ownsSlot {
+				err = ledger.AddParent(r.machine)
+			}
+			owns := func(key string) bool { return (shard.Slot(key) == slot) == ownsSlot }
+			retainErr := guarded(func() error { return shard.Retain(r.machine, owns) })
+			return errors.Join(err, retainErr, ledger.AddChild(r.machine))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := ledger.Check(); err != nil {
+		return fmt.Errorf("the method Retain%s would fail a split: %w", s.methodPlace("Retain"), err)
+	}
+	return nil
 }
 
 // firstDifference returns the first position, starting at from, at which a request of a slot has different responses, or -1.

@@ -22,8 +22,8 @@ type league struct {
 }
 
 func (s *league) Retain(owns func(string) bool) {
-	s.Points.DeleteFunc(func(key string, _ int) bool { return s.Mistake == "deletes" || s.Mistake == "" && !owns(key) })
-	s.Resets.DeleteFunc(func(key string, _ time.Time) bool { return !owns(key) })
+	s.Points.DeleteFunc(func(key string, _ int) bool { return s.Mistake == "deletes" || (s.Mistake != "keeps" && !owns(key)) })
+	s.Resets.DeleteFunc(func(key string, _ time.Time) bool { return s.Mistake != "keeps timers" && !owns(key) })
 	s.Bonuses.DeleteFunc(func(_, key string) bool { return !owns(key) })
 }
 
@@ -79,6 +79,10 @@ func TestShardCheck(t *testing.T) {
 	const outside = "reads or writes outside its key"
 	ownKey := func(s *league, _ meta, a match) int { return s.add(a.Winner, 1) }
 	bothKeys := func(s *league, _ meta, a match) int { s.add(a.Loser, -1); return s.add(a.Winner, 1) }
+	setsTimer := func(s *league, m meta, a match) int {
+		s.Resets.Set(a.Winner, m.Time.AddDate(100, 0, 0))
+		return s.add(a.Winner, 1)
+	}
 	for name, c := range map[string]struct {
 		write   func(*league, meta, match) int
 		keys    string
@@ -95,6 +99,7 @@ func TestShardCheck(t *testing.T) {
 		"counter":                 {func(s *league, _ meta, a match) int { s.LastID++; return s.add(a.Winner, s.LastID) }, "Winner", "", ""},
 		"Retain deletes too much": {ownKey, "Winner", "deletes", "deletes data of a key that the shard owns"},
 		"Retain keeps too much":   {ownKey, "Winner", "keeps", "does not keep exactly"},
+		"Retain forgets timers":   {setsTimer, "Winner", "keeps timers", `the pending "reset" timers would change`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("CONNECT_SEED", "1")

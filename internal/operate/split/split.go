@@ -2,7 +2,8 @@
 // knows which data belongs to a key.
 //
 // The new count is a multiple of the old one, so each new shard has exactly one parent: a shard of the source, or group 1 of an
-// unsharded source. A new shard is its parent's state after Retain, at the same log index. Group 1 gets the initial state.
+// unsharded source. A new shard is its parent's state after Retain, at the same log index. Group 1 of an unsharded source gets the
+// initial state.
 package split
 
 import (
@@ -28,7 +29,7 @@ type Options struct {
 	Count int
 	// NewMachine creates the service's state machine.
 	NewMachine func() (statemachine.Machine, error)
-	// Internal holds the service's declarations of versions and effects.
+	// Internal holds the service's declarations of versions.
 	Internal []*typed.Declaration
 	// Progress receives a line for each finished shard.
 	Progress io.Writer
@@ -41,21 +42,15 @@ type splitter struct {
 	// clock is the replicated time of all new groups. It is later than that of every source group: an effect's key consists of the
 	// group ID and the time, and a new shard may get the ID of an unrelated old one.
 	clock int64
-	// surplus is the number of pending items in a parent's children minus the number in the parent.
-	surplus map[outbox]int
+	// ledgers compares the timers and outbox items of each parent with those of its children.
+	ledgers map[uint64]shard.Ledger
 	out     *backup.Writer
 	scratch string
 }
 
-// outbox identifies an outbox of the source.
-type outbox struct {
-	parent uint64
-	effect string
-}
-
 // Run writes the target, or nothing if it fails. It holds one state at a time, and reads the source once per child of a parent.
 func Run(ctx context.Context, o Options) error {
-	s := &splitter{Options: o, surplus: map[outbox]int{}}
+	s := &splitter{Options: o, ledgers: map[uint64]shard.Ledger{}}
 	h, err := s.checkSource()
 	if err != nil {
 		return err
@@ -122,10 +117,9 @@ func (s *splitter) writeGroups(ctx context.Context) error {
 			return err
 		}
 	}
-	for o, surplus := range s.surplus {
-		if surplus != 0 {
-			return fmt.Errorf("the split would change the number of pending %q effects of group %d by %+d: "+
-				"Retain must keep each item in exactly one shard; use Outbox.DeleteFunc", o.effect, o.parent, surplus)
+	for _, parent := range s.parents {
+		if err := s.ledgers[parent].Check(); err != nil {
+			return fmt.Errorf("group %d: %w", parent, err)
 		}
 	}
 	_, err := backup.ReadFile(s.Source, func(g *backup.Group, r *backup.Reader) error {
@@ -146,6 +140,10 @@ func (s *splitter) writeGroup(id uint64, parent *backup.Group, r io.Reader, isFi
 	}
 	// Retain is written for the newest version, and could overlook data that an upgrade has yet to convert.
 	if err := apply.SplitPreamble(s.out, r, id, s.Count, typed.VersionsOf(s.Internal).Newest); err != nil {
+		return err
+	}
+	if !slices.Contains(s.parents, parent.ID) { // group 1 of a sharded source, where an upgrade may have added timers or effects
+		_, err := io.Copy(s.out, r)
 		return err
 	}
 	machine, err := s.NewMachine()
@@ -169,22 +167,17 @@ func (s *splitter) writeGroup(id uint64, parent *backup.Group, r io.Reader, isFi
 		return err
 	}
 	if isFirstChild {
-		s.countEffects(machine, parent.ID, -1)
+		s.ledgers[parent.ID] = shard.Ledger{}
+		if err := s.ledgers[parent.ID].AddParent(apply.Innermost(machine)); err != nil {
+			return err
+		}
 	}
 	owns := func(key string) bool { return shard.Group(shard.Slot(key), s.Count) == id }
 	if err := shard.Retain(apply.Innermost(machine), owns); err != nil {
 		return err
 	}
-	s.countEffects(machine, parent.ID, +1)
-	return machine.Snapshot(s.out)
-}
-
-// countEffects adds the machine's pending effects to surplus, or subtracts them if sign is -1.
-func (s *splitter) countEffects(machine statemachine.Machine, parent uint64, sign int) {
-	inMemory, ok := machine.(interface{ State() any })
-	for _, d := range s.Internal {
-		if ok && d.Effect != nil {
-			s.surplus[outbox{parent, d.Name}] += sign * d.Effect.Backlog(inMemory.State()).Len
-		}
+	if err := s.ledgers[parent.ID].AddChild(apply.Innermost(machine)); err != nil {
+		return err
 	}
+	return machine.Snapshot(s.out)
 }

@@ -25,13 +25,16 @@ import (
 type state struct {
 	Mail statemachine.Outbox[string]
 	Due  statemachine.Timers[string]
-	// KeepsMail makes Retain incorrect.
-	KeepsMail bool
+	// KeepsMail, KeepsTimers and DelaysTimers make Retain incorrect.
+	KeepsMail, KeepsTimers, DelaysTimers bool
 }
 
 func (s *state) Retain(owns func(string) bool) {
 	s.Mail.DeleteFunc(func(_, user string) bool { return !owns(user) && !s.KeepsMail })
-	s.Due.DeleteFunc(func(user string, _ time.Time) bool { return !owns(user) })
+	s.Due.DeleteFunc(func(user string, _ time.Time) bool { return !owns(user) && !s.KeepsTimers })
+	if at, ok := s.Due.Get("0"); ok && s.DelaysTimers {
+		s.Due.Set("0", at.Add(time.Hour))
+	}
 }
 
 var (
@@ -137,9 +140,27 @@ func TestSplitKeepsVersionTimersEffectsAndIdempotencyKeys(t *testing.T) {
 	}
 }
 
+func TestSplitKeepsGroup1OfAShardedSource(t *testing.T) {
+	o := newSource(t).save(t, 1, 2)
+	must(t, split.Run(t.Context(), o))
+	timers := 0
+	_, err := backup.ReadFile(o.Target, func(saved *backup.Group, r *backup.Reader) error {
+		g := newGroup(t, saved.ID)
+		must(t, g.Restore(apply.Position{Index: saved.Index, Clock: saved.Clock}, r))
+		timers += g.state().Due.Len()
+		return nil
+	})
+	must(t, err)
+	if timers != 2*users {
+		t.Errorf("%d timers, want %d", timers, 2*users)
+	}
+}
+
 func TestSplitRefuses(t *testing.T) {
 	source, faulty := newSource(t), newSource(t)
 	faulty.state().KeepsMail = true
+	duplicates, delays := newSource(t), newSource(t)
+	duplicates.state().KeepsTimers, delays.state().DelaysTimers = true, true
 	noRetain, overwrites := source.save(t, 0, 1), source.save(t, 0, 1)
 	noRetain.NewMachine = func() (statemachine.Machine, error) {
 		m, err := newMachine()
@@ -147,13 +168,15 @@ func TestSplitRefuses(t *testing.T) {
 	}
 	overwrites.Target = overwrites.Source
 	for want, o := range map[string]split.Options{
-		"user-created groups":   source.save(t, 0, 2),
-		"not a full backup":     source.save(t, 3, 3),
-		"must be a multiple":    source.save(t, 2, 3),
-		"has service version 1": newGroup(t, 1).save(t, 0, 1),
-		"exactly one shard":     faulty.save(t, 0, 1),
-		"method Retain":         noRetain,
-		"refusing to overwrite": overwrites,
+		"user-created groups":                             source.save(t, 0, 2),
+		"not a full backup":                               source.save(t, 3, 3),
+		"must be a multiple":                              source.save(t, 2, 3),
+		"has service version 1":                           newGroup(t, 1).save(t, 0, 1),
+		"exactly one shard":                               faulty.save(t, 0, 1),
+		`"due" timers would change (their number by +40)`: duplicates.save(t, 0, 1),
+		`"due" timers would change (their number by +0)`:  delays.save(t, 0, 1),
+		"method Retain":                                   noRetain,
+		"refusing to overwrite":                           overwrites,
 	} {
 		err := split.Run(t.Context(), o)
 		if files, _ := filepath.Glob(o.Source + "*"); err == nil || !strings.Contains(err.Error(), want) || len(files) != 1 {
