@@ -177,7 +177,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is near its memory limit: the cluster rejects writes that may grow the state"
-          description: "Delete data or raise the limit. Run connect status for the steps."
+          description: "Run connect status for the largest consumer and the steps."
 
       # Most corruption is found when a node starts, before Prometheus has seen its counter at 0.
       - alert: ConnectDamageFound
