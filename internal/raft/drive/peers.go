@@ -171,7 +171,7 @@ func (n *Node) SendHeartbeat(peers ...uint64) {
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Clock.Now().Wall))
 	beat = binary.LittleEndian.AppendUint64(beat, uint64(n.Disk.slowest.Load()))
 	refusal := n.Disk.rejectionLevel() | encodePressure(n.Memory.pressure())
-	beat = n.Report.Load().Append(append(beat, refusal))
+	beat = n.heartbeatReport().Append(append(beat, refusal))
 	for _, peer := range peers {
 		_ = n.Network.SendUrgent(peer, 0, KindHeartbeat, beat)
 	}
