@@ -62,7 +62,16 @@ func (g *Group) Go(command []byte) Call { return g.submit(newCall(g, command)).a
 //
 // Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
 func (g *Group) GoSession(session, sequence, acked uint64, command []byte) Call {
+	return g.GoSessionAs("", session, sequence, acked, command)
+}
+
+// GoSessionAs is like [Group.GoSession], for a client that has logged in as user. If the session belongs to another user, the call
+// fails with [ErrSessionExpired].
+//
+// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
+func (g *Group) GoSessionAs(user string, session, sequence, acked uint64, command []byte) Call {
 	c := newSessionCall(g, command, drive.SessionCall{ID: session, Sequence: sequence, Acked: acked})
+	c.User = idempotency.UserOf(user)
 	if session == 0 {
 		c.Reject(ErrSessionExpired)
 		return c.asCall()
@@ -191,7 +200,10 @@ func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
 		}
 	}
 	c := newCall(g, command)
-	c.Retry, c.Key = true, key
+	c.Retry = true
+	if key != nil {
+		c.Key, c.User = key, key.User
+	}
 	return g.submitAndWait(ctx, c)
 }
 

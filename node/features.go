@@ -11,6 +11,8 @@ type features struct {
 	HoldsUpgrade bool `json:"holds_upgrade,omitempty"`
 	// IdempotencyKeys is set if the release can apply writes with an idempotency key.
 	IdempotencyKeys bool `json:"idempotency_keys,omitempty"`
+	// Envelopes is set if the release can apply commands with a replica.Envelope.
+	Envelopes bool `json:"envelopes,omitempty"`
 	// SuspendsTimers is set if the release can apply typed.SuspendingTick.
 	SuspendsTimers bool `json:"suspends_timers,omitempty"`
 }
@@ -18,7 +20,7 @@ type features struct {
 // ownFeatures returns the features that this node announces.
 func (n *Node) ownFeatures() features {
 	return features{ServiceVersion: n.options.Rollout.Supported.Newest, HoldsUpgrade: n.options.Rollout.Hold, IdempotencyKeys: true,
-		SuspendsTimers: true}
+		SuspendsTimers: true, Envelopes: true}
 }
 
 // peerFeatures returns the features of the other members of all groups, including learners, by member ID. A member is listed in

@@ -10,8 +10,7 @@ import (
 
 // checkKeySupport returns an error if a write with an idempotency key could stop a member that runs an earlier release.
 //
-// Only the group's first key needs every member. After that, the log requires support anyway, so keyed writes stay available
-// while a member is down.
+// Only the group's first key needs every member's announcement. After that, the log requires support anyway.
 func (g *Group) checkKeySupport(ctx context.Context) error {
 	if g.drive.IsRouter() || g.drive.Applier.HasUsedKeys() { // every release with shards supports keys
 		return nil
@@ -26,12 +25,7 @@ func (g *Group) checkKeySupport(ctx context.Context) error {
 	if g.drive.Applier.HasUsedKeys() {
 		return nil
 	}
-	announced, missing := g.node.peerCommands.peerFeatures()
-	for member, f := range announced {
-		if !f.IdempotencyKeys {
-			missing = append(missing, member)
-		}
-	}
+	missing := g.node.peerCommands.peersWithout(func(f features) bool { return f.IdempotencyKeys })
 	if len(missing) > 0 {
 		return fmt.Errorf("%w: start or upgrade node %d", idempotency.ErrUnsupported, slices.Min(missing))
 	}

@@ -108,6 +108,8 @@ func (p *peerCommands) update() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.mu.announced, p.isObsolete)
+	lackEnvelopes := p.peersWithoutLocked(members, func(f features) bool { return f.Envelopes })
+	p.node.drive.Tables.EnvelopesSupported.Store(len(lackEnvelopes) == 0)
 	p.node.drive.ExtraSessions.Store(int32(p.extraSessionsLocked(members, speaks)))
 	elsewhere := map[string][]CommandMismatch{}
 	for name, own := range p.node.options.Commands {
@@ -133,6 +135,26 @@ func (p *peerCommands) update() {
 		return
 	}
 	p.elsewhere.Store(&elsewhere)
+}
+
+// peersWithout returns the IDs of the other members that have not announced a feature since they last started. Unlike peerFeatures,
+// it trusts the last announcement of a member that is down, so that clients can use the feature during an outage. If that member
+// returns with an earlier release, it stops the groups that have used the feature.
+func (p *peerCommands) peersWithout(has func(features) bool) []uint64 {
+	members := p.node.registry.members()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.peersWithoutLocked(members, has)
+}
+
+func (p *peerCommands) peersWithoutLocked(members []uint64, has func(features) bool) (missing []uint64) {
+	for _, id := range members {
+		a := p.mu.announced[id]
+		if run, _ := p.node.drive.Peers.Run(id); a.run != run || !has(a.features) {
+			missing = append(missing, replicaid.Member(id))
+		}
+	}
+	return missing
 }
 
 // CommandMismatches returns the peers that declare a command differently from this node, as can happen during a

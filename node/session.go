@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/idempotency"
 )
 
 // Session provides exactly-once commands. It numbers each command and retries it while the outcome is unknown. The
@@ -16,7 +17,7 @@ import (
 //
 // A session expires after an hour without commands; there is no keepalive. A group also evicts its least recently
 // used session when it has 4,096 sessions. That limit grows on demand to 65,536 if all members set
-// [Options.Commands] and run release 0.3 or later.
+// [Options.Commands] and run release 0.3 or later. A server also evicts sessions to stay within its memory limit.
 //
 // Concurrent commands in one session may be applied in any order, because a retry does not block later commands. To
 // order two commands, wait for the first response before sending the second command.
@@ -50,7 +51,7 @@ func (g *Group) OpenSession(ctx context.Context) (*Session, error) {
 }
 
 // CloseSession closes the session with the given ID, which may have been opened on any node. It is not an error if
-// the session does not exist.
+// the session does not exist. A session that belongs to a user of package server is not affected.
 func (g *Group) CloseSession(ctx context.Context, id uint64) error {
 	if _, _, err := g.proposeSystem(ctx, apply.CloseSession(id)); err != nil {
 		return fmt.Errorf("node: close session %d: %w", id, err)
@@ -62,7 +63,9 @@ func (g *Group) CloseSession(ctx context.Context, id uint64) error {
 // or ctx ends. The error is that of the last submission; uncertain reports that an earlier one may have been applied.
 func (g *Group) proposeSystem(ctx context.Context, command []byte) (result Result, uncertain bool, err error) {
 	for {
-		result, err = g.submitAndWait(ctx, newSystemCall(g, command))
+		c := newSystemCall(g, command)
+		c.User = idempotency.UserFromContext(ctx)
+		result, err = g.submitAndWait(ctx, c)
 		if OutcomeOf(err) != Unknown || ctx.Err() != nil {
 			return result, uncertain, err
 		}

@@ -2,8 +2,10 @@ package server_test
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
@@ -95,5 +97,49 @@ func TestIdempotencyKeyInCluster(t *testing.T) {
 			post(node, "/pay", "a", `{"amount":1}`).expect(200, "1")
 			post(node, "/pay", fmt.Sprint(node), `{"amount":1}`).expect(200, fmt.Sprint(2+node))
 		}
+	})
+}
+
+func TestFirstKeyWhileAMemberIsDown(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		configs := threeConfigs(t)
+		for i, cfg := range configs {
+			cfg.Members[i].HTTP = nettest.Address(t)
+		}
+		servers := serveAll(t, configs, keyedService)
+		newWebUser(t, servers[0], nil).start("POST", "/pay", `{"amount":1}`)().expect(200, "1")
+		closeServer(t, servers[2])
+		for _, s := range servers[:2] {
+			awaitReady(t, s)
+			newWebUser(t, s, nil).postKeyed("/pay", "a", `{"amount":1}`).expect(200, "2")
+		}
+	})
+}
+
+// With 40 groups, the keys of each group may take 1/400 of the memory limit.
+func TestKeysStayWithinTheMemoryLimit(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		const groups, keysPerGroup = 40, 400
+		cfg := anyPort(t)
+		cfg.Limits.Memory = 10 * groups * keysPerGroup * (64 << 10)
+		cfg.Access.Users = filepath.Join(t.TempDir(), "users.toml")
+		writeUsers(t, cfg.Access.Users, "web", "ops")
+		s := openWith(t, cfg, keyedService(), server.Options{})
+		for group := uint64(2); group <= groups; group++ {
+			if err := s.Node().CreateGroup(t.Context(), group); err != nil {
+				t.Fatal(err)
+			}
+		}
+		web, ops := newWebUser(t, s, nil, authorizeWeb), newWebUser(t, s, nil, authorizeOps)
+		for i := range keysPerGroup + 1 { // each key takes 64 KiB
+			web.postKeyed("/pad", fmt.Sprint(i), "65404").expect(200, "")
+		}
+		synctest.Wait() // the leader responds before it plans evictions
+		web.postKeyed("/pay", "new", `{"amount":1}`).expect(429, "KEYLIMIT")
+		web.postKeyed("/pad", "0", "65404").expect(200, "")
+		web.start("POST", "/pay", `{"amount":1}`)().expect(200, "1")
+		ops.postKeyed("/pay", "new", `{"amount":1}`).expect(200, "2")
 	})
 }

@@ -111,7 +111,7 @@ type pendingCall struct {
 	reserved int64
 
 	// session is the request to open or close a session. It is nil for a command.
-	session *wire.Frame
+	session *sessionChange
 }
 
 // callPool recycles calls. The queues hold pointers, because a queue is long and usually almost empty.
@@ -305,7 +305,7 @@ func (c *connection) startCommand(group *node.Group, f *wire.Frame, a commands.V
 	// Group.Go, GoSession and GoRead do not wait for the result. On a follower, the node forwards a write to the leader.
 	switch {
 	case kind == commands.Write && f.Session != 0: // the session deduplicates retries
-		call.call = group.GoSession(f.Session, f.Sequence, f.Acked, call.Command)
+		call.call = group.GoSessionAs(c.login.grant.User(), f.Session, f.Sequence, f.Acked, call.Command)
 	case kind == commands.Write:
 		call.call = group.Go(call.Command)
 	default:

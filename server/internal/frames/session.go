@@ -5,16 +5,23 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 )
+
+// sessionChange is a request to open or close a session. user is the user who was logged in when the request arrived.
+type sessionChange struct {
+	wire.Frame
+	user string
+}
 
 // startSessionChange queues a request to open or close a session. f is a copy, so that the frames of commands do not escape to the heap.
 func (c *connection) startSessionChange(group *node.Group, f wire.Frame) (wire.Status, string) {
 	if err := c.permit(commands.Write, "session"); err != nil {
 		return wire.Refused, err.Error()
 	}
-	c.enqueue(f.Group, queueSessions, pendingCall{id: f.ID, group: group, started: time.Now(), session: &f})
+	c.enqueue(f.Group, queueSessions, pendingCall{id: f.ID, group: group, started: time.Now(), session: &sessionChange{f, c.login.grant.User()}})
 	return wire.OK, ""
 }
 
@@ -36,6 +43,7 @@ func (c *connection) changeSessions(calls <-chan *pendingCall) {
 
 // changeSession opens or closes a session.
 func (c *pendingCall) changeSession(ctx context.Context) (node.Result, error) {
+	ctx = idempotency.WithUser(ctx, c.session.user)
 	if c.session.Kind == wire.CloseSession {
 		return node.Result{}, c.group.CloseSession(ctx, c.session.Session)
 	}
