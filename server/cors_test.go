@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"net/http"
 	"path/filepath"
 	"testing"
 
@@ -39,8 +40,31 @@ func TestCORS(t *testing.T) {
 		}
 		u.get("Sec-Fetch-Site: cross-site").expect(403, "http.origins")
 		u.get("Sec-Fetch-Site: same-origin", "Referer: "+pageOrigin+"/index.html").expect(200, "one")
-		u.get("Origin: "+pageOrigin).expect(200, "one").expectHeader("Access-Control-Expose-Headers", "Connect-Id, Connect-Anew")
+		u.get("Origin: "+pageOrigin).expect(200, "one").expectHeader("Access-Control-Expose-Headers", "Connect-Id, Connect-Anew, Retry-After")
 		u.get("Origin: "+pageOrigin, acceptEvents).expectHeader(allow, pageOrigin).expectAnswer(`"one"`)
 		u.get().expect(200, "one").expectHeader(allow, "")
+	})
+}
+
+// With Referrer-Policy: no-referrer, only the Host header identifies a page that shares a proxy with the port.
+func TestSameOriginPageWithoutReferrer(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		_, s := openBoard(t, func(c *config.Config) { c.HTTP.Origins = []string{pageOrigin, "http://localhost:5173"} })
+		for _, c := range []struct {
+			host, site, origin string
+			want               int
+		}{
+			{"app.example.com", "same-origin", "", 200}, {"app.example.com", "same-origin", "null", 200},
+			{"localhost:5173", "same-origin", "", 200}, {"other.example.com", "same-origin", "", 403},
+			{"app.example.com", "same-site", "", 403}, {"app.example.com", "cross-site", "null", 403},
+		} {
+			request, _ := http.NewRequest(http.MethodGet, "http://"+s.HTTPAddr().String()+"/openapi.json", nil)
+			request.Host = c.host
+			request.Header = http.Header{"Sec-Fetch-Site": {c.site}, "Origin": {c.origin}, "X-Forwarded-Host": {"app.example.com"}}
+			if status, _ := do(t, request); status != c.want {
+				t.Errorf("%+v: got status %d", c, status)
+			}
+		}
 	})
 }

@@ -50,8 +50,11 @@ func TestEncodingsOfHTTPBodies(t *testing.T) {
 			{"over the limit", "gzip", gzipped(atLimit + " "), 400, "TOOLARGE"},
 			{"compressed size over the limit", "gzip", strings.Repeat(gzipped(""), 100), 400, "TOOLARGE"},
 			{"truncated", "gzip", gzipped(text)[:20], 400, "gzip"},
-			{"not compressed", "gzip", atLimit, 400, "gzip"},
-			{"other encoding", "br", text, 415, "Content-Encoding"},
+			{"not compressed", "gzip", atLimit, 200, "3"},
+			{"charset as encoding", "utf-8", text, 200, "3"},
+			{"charset and no body", "utf-8", "", 200, "0"},
+			{"charset and gzip", "utf-8, gzip", gzipped(text), 200, "3"},
+			{"other encoding", "br", "\x0b\x02\x80" + text + "\x03", 415, "Content-Encoding"},
 		} {
 			request, _ := http.NewRequest(http.MethodPost, "http://"+s.HTTPAddr().String()+"/length", strings.NewReader(c.body))
 			request.Header.Set("Content-Encoding", c.encoding)

@@ -19,7 +19,7 @@ func (p padding) MarshalBinary() ([]byte, error) { return make([]byte, p), nil }
 func (*padding) UnmarshalBinary([]byte) error    { return nil }
 
 func keyedService() server.Service {
-	return server.Typed(newAccount, payAfter, clearAll, whoami,
+	return server.Typed(newAccount, payAfter, clearAll, whoami, sign,
 		statemachine.Write("pad", func(_ *account, _ statemachine.Meta, size int) (padding, error) { return padding(size), nil }),
 		statemachine.Write("fail", func(a *account, _ statemachine.Meta, _ struct{}) (int, error) {
 			return 0, fmt.Errorf("balance %d", a.Balance)
@@ -46,7 +46,13 @@ func TestIdempotencyKey(t *testing.T) {
 		web.postKeyed("/pay", "k", `{"fee": 0, "amount": 1}`).expect(200, "1")
 		web.postKeyed("/fail", "k", "").expect(409, "balance 1")
 		web.postKeyed("/whoami", "", "").expect(200, "web")
+		for _, key := range []string{`"k"`, `"k";attempt=2`} {
+			web.postKeyed("/pay", key, `{"amount":1}`).expect(200, "1")
+		}
 		for _, key := range []string{"", "é", strings.Repeat("k", 256)} {
+			web.postKeyed("/sign", key, "").expect(200, "web:")
+		}
+		for _, key := range []string{`""`, `"a", "b"`} {
 			web.postKeyed("/pay", key, `{"amount":1}`).expect(400, "printable ASCII")
 		}
 		web.postKeyed("/pay", "a", `{"amount":1}`, "Idempotency-Key: b").expect(400, "one value")
@@ -54,7 +60,7 @@ func TestIdempotencyKey(t *testing.T) {
 		for i := range 1024 { // each key takes 64 KiB; with the keys above, the last one exceeds the limit
 			web.postKeyed("/pad", fmt.Sprint(i), "65404").expect(200, "")
 		}
-		web.postKeyed("/pay", "new", `{"amount":1}`).expect(429, "KEYLIMIT")
+		web.postKeyed("/pay", "new", `{"amount":1}`).expect(429, "KEYLIMIT").expectHeader("Retry-After", "10")
 		web.start("POST", "/clear", "")().expect(200, "2")
 	})
 }

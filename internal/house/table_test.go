@@ -552,6 +552,7 @@ func edges() []edge {
 		{"internal/test/cmd/torture", "internal/test/torture/accidents", "a program is made of its package"},
 
 		{"cmd/connect", "internal/vet", "the command line finds mistakes in the source of a service"},
+		{"internal/vet", "internal/value", "it reports the arguments that a URL makes ambiguous"},
 		{"statemachine/smtest", "internal/vet", "and so does a test"},
 		{"statemachine/smtest", "statemachine", "it tests state machines"},
 		{"statemachine/smtest", "internal/typed", "it names the function of a command, and varies its arguments"},
@@ -635,7 +636,7 @@ func dependencies() []dependency {
 			[]string{"server", "server/internal/metrics"}},
 		{"github.com/google/pprof", "the difference of two profiles", []string{"server/internal/profiles"}},
 		{"golang.org/x/sync", "groups of goroutines",
-			[]string{"client", "node", "server/internal/adminport", "server/internal/clientport",
+			[]string{"client", "node", "server/internal/adminport", "server/internal/backend", "server/internal/clientport",
 				"server/internal/activation", "server/internal/socket", "transport"}},
 		{"golang.org/x/sys", "calls of the operating system that os does not have",
 			[]string{"internal/test/disktest", "internal/test/proctest", "internal/vfs", "server/internal/socket"}},

@@ -28,10 +28,10 @@ func (d *Declaration) findUserField() error {
 		}
 		tag, isTagged := f.Tag.Lookup(tagKey)
 		switch {
-		case !isTagged:
+		case !isTagged, value.IsURLTag(tag):
 			continue
 		case tag != userTag:
-			return fmt.Errorf(`%v.%s: unknown tag connect:%q: want connect:"user"`, args, f.Name, tag)
+			return fmt.Errorf(`%v.%s: unknown tag connect:%q: want "user", "raw" or "base64"`, args, f.Name, tag)
 		case f.Type.Kind() != reflect.String || !f.IsExported():
 			return fmt.Errorf(`%v.%s: the tag connect:"user" requires an exported string field`, args, f.Name)
 		case d.HasUser():
@@ -42,7 +42,7 @@ func (d *Declaration) findUserField() error {
 	return nil
 }
 
-// rejectNestedTags returns an error if t contains a field with tagKey in its tag, at any depth.
+// rejectNestedTags returns an error if t contains a field with tagKey in its tag, at any depth. Tags for URLs are harmless.
 func rejectNestedTags(t reflect.Type, seen map[reflect.Type]bool) error {
 	if seen[t] {
 		return nil
@@ -58,7 +58,7 @@ func rejectNestedTags(t reflect.Type, seen map[reflect.Type]bool) error {
 		return rejectNestedTags(t.Elem(), seen)
 	case reflect.Struct:
 		for f := range t.Fields() {
-			if _, isTagged := f.Tag.Lookup(tagKey); isTagged {
+			if tag, isTagged := f.Tag.Lookup(tagKey); isTagged && !value.IsURLTag(tag) {
 				return fmt.Errorf(`%v.%s: connect:"user" must be on a direct field of an argument struct without marshal methods`, t, f.Name)
 			}
 			if err := rejectNestedTags(f.Type, seen); err != nil {

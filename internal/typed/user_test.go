@@ -24,6 +24,12 @@ func TestMisplacedUserTag(t *testing.T) {
 	type number struct {
 		User int `connect:"user"`
 	}
+	type notBytes struct {
+		From string `connect:"base64"`
+	}
+	type cursor struct {
+		From []byte `connect:"base64"`
+	}
 	type twice struct {
 		From, To string `connect:"user"`
 	}
@@ -31,12 +37,17 @@ func TestMisplacedUserTag(t *testing.T) {
 		args any
 		want string
 	}{
-		{misspelled{}, "unknown tag"}, {number{}, "string field"}, {twice{}, "only one field"},
+		{misspelled{}, "unknown tag"}, {number{}, "string field"}, {twice{}, "only one field"}, {notBytes{}, "[]byte field"},
 		{struct{ Signed }{}, "direct field"}, {[]*Signed{}, "direct field"}, {map[Signed]int{}, "direct field"}, {marshaled{}, "direct field"},
 	} {
 		err := typed.Declare("post", false, reflect.TypeOf(c.args), reflect.TypeFor[int]()).Err
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%T: got %v, want %q", c.args, err, c.want)
+		}
+	}
+	for _, args := range []any{cursor{}, []cursor{}} {
+		if err := typed.Declare("list", true, reflect.TypeOf(args), reflect.TypeFor[int]()).Err; err != nil {
+			t.Errorf("%T: %v", args, err)
 		}
 	}
 	if err := typed.Declare("post", false, reflect.TypeFor[Signed](), reflect.TypeFor[[]Signed]()).Err; err != nil {

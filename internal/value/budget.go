@@ -35,6 +35,27 @@ func (r *budget) spend(count uint64, size uintptr) bool {
 // entrySize is the memory for a key and an element of a map.
 func (t *Type) entrySize() uintptr { return t.key.size + t.elem.size }
 
+// itemSize is the memory that a decoder allocates for one item of a slice, a map or a pointer. It is 0 for other kinds.
+func (t *Type) itemSize() uintptr {
+	switch t.kind {
+	case kindSlice, kindPointer:
+		return t.elem.size
+	case kindMap, kindSorted:
+		return t.entrySize()
+	}
+	return 0
+}
+
+// LargestItem returns the most memory that one byte of input can make a decoder allocate for the type.
+func (t *Type) LargestItem() int { return int(t.largestItem) }
+
+// DecodingBytes estimates the peak memory for decoding an untrusted input of a size, in any format.
+func DecodingBytes(size, largestItem int) int64 {
+	const syntaxFactor = 32 // a JSON tree or a list of words, which is built before the value
+	items := min(int64(size)*int64(largestItem), int64(budgetFor(size)))
+	return syntaxFactor*int64(size) + items
+}
+
 func errOverBudget(name string) error {
 	return fmt.Errorf("%s: too many items: decoding is limited to %d MiB of memory plus %d bytes per input byte",
 		cmp.Or(name, "the arguments"), untrustedBytes>>20, untrustedFactor)

@@ -8,7 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/big"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -151,7 +153,11 @@ func (t *Type) fromJSON(tree any, v reflect.Value, name string, left *budget) er
 	case json.Number:
 		isNumber := t.kind >= kindInt && t.kind <= kindFloat64 && !t.isText
 		if isNumber {
-			if err := t.parseText(j.String(), v); err != nil {
+			err := t.parseText(j.String(), v)
+			if err != nil {
+				err = t.parseText(plainInteger(j.String()), v)
+			}
+			if err != nil {
 				return t.notA(name, j.String(), err)
 			}
 			return nil
@@ -164,6 +170,19 @@ func (t *Type) fromJSON(tree any, v reflect.Value, name string, left *budget) er
 		return t.fromObject(j, v, name, left)
 	}
 	return t.wrongJSON(tree, name)
+}
+
+// shortNumber matches the JSON numbers that are cheap to evaluate exactly.
+var shortNumber = regexp.MustCompile(`^-?[0-9.]{1,100}([eE][+-]?0*[0-9]{1,2})?$`)
+
+// plainInteger rewrites a number such as 1.0 or 1e3, which JSON Schema counts as an integer. It returns other numbers unchanged.
+func plainInteger(number string) string {
+	if shortNumber.MatchString(number) {
+		if r, ok := new(big.Rat).SetString(number); ok && r.IsInt() {
+			return r.RatString()
+		}
+	}
+	return number
 }
 
 func (t *Type) wrongJSON(tree any, name string) error {

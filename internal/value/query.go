@@ -7,16 +7,37 @@ import (
 	"strings"
 )
 
-// Bytes are base64 in JSON, but raw in a query string. Existing clients depend on both, and a value such as "user" is valid in both
-// forms, so the form cannot be detected. A query parameter is therefore base64 in only two cases: its name ends in base64Suffix, or it
-// is a paging cursor.
+// Bytes are base64 in JSON, but raw in a query string. A query parameter is base64 if its name ends in base64Suffix, or if its
+// field has the tag connect:"base64". For an untagged paging cursor, clients send both forms, so looksRaw has to guess.
 const base64Suffix = ":base64"
 
-var cursorName = regexp.MustCompile(`(?i)cursor|page|next|from|start|after|before`)
+// The values of the struct tag connect that select the form of a []byte field in a query string.
+const (
+	RawTag    = "raw"
+	Base64Tag = "base64"
+)
+
+var (
+	cursorName = regexp.MustCompile(`(?i)cursor|page|next|from|start|after|before`)
+	plainWord  = regexp.MustCompile(`^[A-Z]?[a-z0-9/]+$`)
+	plainKey   = regexp.MustCompile(`^[\pL\pN _:./@-]+$`)
+)
+
+// IsURLTag reports whether the value of a connect tag is RawTag or Base64Tag.
+func IsURLTag(tag string) bool { return tag == RawTag || tag == Base64Tag }
+
+// IsCursorName reports whether a parameter is named like a paging cursor.
+func IsCursorName(name string) bool { return cursorName.MatchString(name) }
 
 // isCursor reports whether a parameter of bytes is a paging cursor: it is named like one, and the response can supply its value.
 func isCursor(name string, response *Type) bool {
-	return cursorName.MatchString(name) && response.hasBytes(map[*Type]bool{})
+	return IsCursorName(name) && response.hasBytes(map[*Type]bool{})
+}
+
+// looksRaw reports whether valid base64 is more likely a word, such as "user", than a cursor. Base64 usually has padding or
+// capitals after its first character. Without them, it is a cursor only if it decodes to a readable key, as "cmlv" does to "rio".
+func looksRaw(text string, decoded []byte) bool {
+	return plainWord.MatchString(text) && !plainKey.Match(decoded)
 }
 
 func (t *Type) hasBytes(seen map[*Type]bool) bool {
@@ -44,20 +65,22 @@ func (t *Type) wordType() *Type {
 }
 
 // queryWord converts one value of the query parameter key to the form that parseWord reads.
-func (t *Type) queryWord(key, text string, response *Type) ([]byte, error) {
-	isExplicit := strings.HasSuffix(key, base64Suffix)
+func (f *field) queryWord(key, text string, response *Type) ([]byte, error) {
+	t, hasSuffix := f.wordType(), strings.HasSuffix(key, base64Suffix)
 	switch {
-	case t.kind == kindBytes && (isExplicit || isCursor(key, response)):
-		decoded, err := base64.StdEncoding.Strict().DecodeString(restorePlus(text))
-		if err == nil {
-			return decoded, nil
-		}
-		if isExplicit {
+	case t.kind != kindBytes && hasSuffix:
+		return nil, fmt.Errorf("%s: only an argument of type []byte accepts the suffix %s", shown(key), base64Suffix)
+	case hasSuffix || f.tag.inURL == Base64Tag:
+		decoded, err := base64.StdEncoding.DecodeString(restorePlus(text))
+		if err != nil {
 			return nil, t.notA(shown(key), text, err)
 		}
-		// A cursor that is not valid base64 stays raw.
-	case isExplicit:
-		return nil, fmt.Errorf("%s: only an argument of type []byte accepts the suffix %s", shown(key), base64Suffix)
+		return decoded, nil
+	case t.kind == kindBytes && f.tag.inURL != RawTag && isCursor(key, response):
+		decoded, err := base64.StdEncoding.Strict().DecodeString(restorePlus(text))
+		if err == nil && !looksRaw(text, decoded) {
+			return decoded, nil
+		}
 	case t.kind == kindBinary && !t.isText && !strings.Contains(text, `"`):
 		return appendString(nil, restorePlus(text)), nil // parseWord reads this kind as base64 in a JSON string
 	}

@@ -13,6 +13,8 @@ func TestBytesInAQueryString(t *testing.T) {
 		Cursors   []*[]byte
 		After     string
 		Link      *url.URL // has MarshalBinary
+		Token     []byte   `connect:"base64"`
+		Start     []byte   `connect:"raw"`
 	}
 	type page struct {
 		Parent *page
@@ -30,7 +32,18 @@ func TestBytesInAQueryString(t *testing.T) {
 		{query: "key:base64=dHdv", response: 0, want: args{Key: []byte("two")}},
 		{query: "link=dHdv", response: 0, want: args{Link: &url.URL{Path: "two"}}},
 
+		{query: "from=cmlv", response: page{}, want: args{From: []byte("rio")}},
+		{query: "from=5pel", response: page{}, want: args{From: []byte("日")}},
+		{query: "from=AAAB", response: page{}, want: args{From: []byte{0, 0, 1}}},
+
+		// A tag ends the guessing.
+		{query: "token=user&start=dHdv", response: page{}, want: args{Token: []byte{0xba, 0xc7, 0xab}, Start: []byte("dHdv")}},
+		{query: "start:base64=dHdv", response: page{}, want: args{Start: []byte("two")}},
+		{query: "token=two", response: 0, wantErr: "want base64"},
+
 		// Queries of earlier releases.
+		{query: "from=user&cursors=Rome&cursors=file&cursors=user/123", response: page{},
+			want: args{From: []byte("user"), Cursors: []*[]byte{new([]byte("Rome")), new([]byte("file")), new([]byte("user/123"))}}},
 		{query: "from=two&key=user&after=dHdv", response: page{}, want: args{From: []byte("two"), Key: []byte("user"), After: "dHdv"}},
 		{query: "from=user", response: 0, want: args{From: []byte("user")}},
 		{query: `link="dHdv"`, response: 0, want: args{Link: &url.URL{Path: "two"}}},

@@ -2,6 +2,7 @@ package value
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"reflect"
 	"regexp"
@@ -14,6 +15,7 @@ type Object = map[string]any
 
 // Schemas describes the JSON form of types in JSON Schema. It mirrors ParseJSON and ParseFields for requests, and Tree and AppendJSON
 // for responses. Alternative spellings that the parsers tolerate, such as field names in another case, are not described.
+// The parsers accept everything that an input schema allows, unless a type's own Unmarshal method rejects it.
 type Schemas struct {
 	// Components has the schemas of named composite types. Other schemas refer to them, which also ends the recursion for a
 	// recursive type. Entries that the caller adds first keep their names.
@@ -73,34 +75,62 @@ func (s *Schemas) unusedName(c component) string {
 	return name
 }
 
+// These patterns allow only input that the parsers accept. The digits of a duration are limited, so that it cannot overflow.
+const (
+	base64Pattern   = `^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$`
+	durationPattern = `^-?(0|([0-9]{1,5}(\.[0-9]+)?h|[0-9]{1,7}(\.[0-9]+)?(m|s|ms|us|µs|ns)){1,6})$`
+)
+
 func (t *Type) scalarSchema(isInput bool) Object {
 	if t.isText && t.kind != kindTime {
-		return Object{"type": "string"}
+		return Object{"type": "string", "description": "The text form of " + t.goType.String() + "."}
 	}
 	switch t.kind {
 	case kindBool:
 		return Object{"type": "boolean"}
 	case kindInt:
-		largest := int64(math.MaxInt64) >> (64 - t.goType.Bits())
+		largest := int64(t.largest())
 		return Object{"type": "integer", "format": "int" + strconv.Itoa(t.goType.Bits()), "minimum": -largest - 1, "maximum": largest}
 	case kindUint:
-		largest := uint64(math.MaxUint64) >> (64 - t.goType.Bits())
-		return Object{"type": "integer", "format": "uint" + strconv.Itoa(t.goType.Bits()), "minimum": 0, "maximum": largest}
+		return Object{"type": "integer", "format": "uint" + strconv.Itoa(t.goType.Bits()), "minimum": 0, "maximum": t.largest()}
 	case kindFloat32, kindFloat64:
 		if isInput {
-			return Object{"type": "number"}
+			return Object{"type": "number", "minimum": -t.largestFloat(), "maximum": t.largestFloat()}
 		}
 		return Object{"anyOf": []Object{{"type": "number"}, {"type": "string", "enum": []string{"NaN", "+Inf", "-Inf"}}}}
 	case kindBytes:
-		return nullable(Object{"type": "string", "contentEncoding": "base64"})
+		return nullable(base64Schema())
 	case kindBinary:
-		return Object{"type": "string", "contentEncoding": "base64"}
+		return base64Schema()
 	case kindTime:
 		return nullable(Object{"type": "string", "format": "date-time"})
 	case kindDuration:
-		return Object{"type": "string", "description": "A duration such as 1m30s."}
+		schema := Object{"type": "string", "description": "A duration such as 1m30s."}
+		if isInput {
+			schema["pattern"] = durationPattern
+		}
+		return schema
 	}
 	return Object{"type": "string"}
+}
+
+func base64Schema() Object {
+	return Object{"type": "string", "contentEncoding": "base64", "pattern": base64Pattern}
+}
+
+// largest returns the maximum of an integer type.
+func (t *Type) largest() uint64 {
+	if t.kind == kindInt {
+		return math.MaxInt64 >> (64 - t.goType.Bits())
+	}
+	return math.MaxUint64 >> (64 - t.goType.Bits())
+}
+
+func (t *Type) largestFloat() float64 {
+	if t.kind == kindFloat32 {
+		return Shortest(math.MaxFloat32)
+	}
+	return math.MaxFloat64
 }
 
 func (s *Schemas) composite(t *Type, isInput bool) Object {
@@ -117,8 +147,10 @@ func (s *Schemas) composite(t *Type, isInput bool) Object {
 		return Object{"type": "array", "items": elem, "minItems": t.goType.Len(), "maxItems": t.goType.Len()}
 	}
 	entries := Object{"type": "object", "additionalProperties": elem}
-	if t.key.kind == kindInt || t.key.kind == kindUint {
-		entries["propertyNames"] = t.key.quotedSchema()
+	if t.key.kind <= kindUint {
+		entries["propertyNames"] = t.key.quotedSchema(isInput)
+	} else if isInput && t.key.kind != kindString {
+		entries["propertyNames"] = s.text(t.key)
 	}
 	if t.kind == kindSorted && !isInput { // unlike a Go map, it is never nil
 		return entries
@@ -149,28 +181,47 @@ func (s *Schemas) field(f *field, isInput bool) Object {
 	case quoted == nil:
 		return s.of(f.Type, isInput)
 	case f.kind == kindPointer:
-		return nullable(quoted.quotedSchema())
+		return nullable(quoted.quotedSchema(isInput))
 	}
-	return quoted.quotedSchema()
+	return quoted.quotedSchema(isInput)
 }
 
 // quotedSchema describes a boolean, number or string that is written inside a JSON string.
-func (t *Type) quotedSchema() Object {
-	switch t.kind {
-	case kindBool:
+func (t *Type) quotedSchema(isInput bool) Object {
+	switch {
+	case t.kind == kindBool:
 		return Object{"type": "string", "enum": []string{"true", "false"}}
-	case kindInt:
-		return Object{"type": "string", "pattern": "^-?(0|[1-9][0-9]*)$"}
-	case kindUint:
-		return Object{"type": "string", "pattern": "^(0|[1-9][0-9]*)$"}
+	case t.kind == kindInt:
+		return Object{"type": "string", "pattern": fmt.Sprintf("^(-?(%s)|-%d)$", upTo(t.largest()), t.largest()+1)}
+	case t.kind == kindUint:
+		return Object{"type": "string", "pattern": "^(" + upTo(t.largest()) + ")$"}
+	case t.kind != kindString && isInput: // a float
+		exponent := upTo(uint64(math.Log10(t.largestFloat())) - 1)
+		return Object{"type": "string", "pattern": `^-?((0|[1-9][0-9]{0,20})(\.[0-9]+)?(e-[0-9]+)?|[0-9](\.[0-9]+)?e\+?(` + exponent + "))$"}
 	}
 	return Object{"type": "string", "contentMediaType": "application/json"}
+}
+
+// upTo returns the alternatives of a regular expression for the numbers from 0 to largest, without leading zeros.
+func upTo(largest uint64) string {
+	digits := strconv.FormatUint(largest, 10)
+	alternatives, lowest := []string{"0", digits}, byte('1')
+	if len(digits) > 1 {
+		alternatives = append(alternatives, fmt.Sprintf("[1-9][0-9]{0,%d}", len(digits)-2))
+	}
+	for i, digit := range []byte(digits) { // the numbers of the same length that first differ at position i
+		if digit > lowest {
+			alternatives = append(alternatives, fmt.Sprintf("%s[%c-%c][0-9]{%d}", digits[:i], lowest, digit-1, len(digits)-i-1))
+		}
+		lowest = '0'
+	}
+	return strings.Join(alternatives, "|")
 }
 
 func nullable(schema Object) Object { return Object{"anyOf": []Object{schema, {"type": "null"}}} }
 
 // Parameters returns the OpenAPI query parameters of a read.
-func (s *Schemas) Parameters(args, response *Type) []Object {
+func (s *Schemas) Parameters(args *Type) []Object {
 	fields := args.fields
 	if args.kind != kindStruct {
 		fields = []field{{Type: args, name: "value"}} // ParseFields accepts any name
@@ -178,7 +229,7 @@ func (s *Schemas) Parameters(args, response *Type) []Object {
 	var parameters []Object
 	for _, f := range fields {
 		name := f.name
-		if f.wordType().kind == kindBytes && !isCursor(name, response) {
+		if f.wordType().kind == kindBytes && f.tag.inURL != Base64Tag {
 			name += base64Suffix
 		}
 		schema := s.word(&f)
@@ -194,15 +245,23 @@ func (s *Schemas) Parameters(args, response *Type) []Object {
 func (s *Schemas) word(f *field) Object {
 	switch t := f.wordType(); {
 	case t.kind == kindBytes:
-		return Object{"type": "string", "contentEncoding": "base64"}
+		return base64Schema()
 	case t.kind == kindTime:
 		return Object{"type": "string", "format": "date-time"}
 	case t.kind >= kindStruct:
 		// With the schema of the value itself, generated clients would send name[field]=value instead of JSON.
-		return Object{"type": "string", "contentMediaType": "application/json", "contentSchema": s.Input(t)}
+		return s.text(t)
 	case f.quotedType() != nil && t.kind != kindString:
-		return t.quotedSchema()
+		return t.quotedSchema(true)
 	default:
 		return s.Input(t)
 	}
+}
+
+// text describes the string from which parseWord reads a value that is neither a boolean nor a number.
+func (s *Schemas) text(t *Type) Object {
+	if t.isScalar() {
+		return s.Input(t)
+	}
+	return Object{"type": "string", "contentMediaType": "application/json", "contentSchema": s.Input(t)}
 }

@@ -8,12 +8,15 @@ import (
 
 // tagOptions are the options in the json tag of a field. They mean what they mean in encoding/json, and affect only JSON: the
 // stored encoding and RESP always have all fields.
-type tagOptions struct{ quoted, omitEmpty, omitZero bool }
+type tagOptions struct {
+	quoted, omitEmpty, omitZero bool
+	inURL                       string // the field's connect tag; see RawTag
+}
 
 func tagOptionsOf(f reflect.StructField) tagOptions {
 	options := strings.Split(f.Tag.Get("json"), ",")[1:]
 	return tagOptions{quoted: slices.Contains(options, "string"), omitEmpty: slices.Contains(options, "omitempty"),
-		omitZero: slices.Contains(options, "omitzero")}
+		omitZero: slices.Contains(options, "omitzero"), inURL: f.Tag.Get("connect")}
 }
 
 // quotedType returns the type of the value that the option "string" puts inside a JSON string, or nil. The option applies to

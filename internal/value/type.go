@@ -52,6 +52,8 @@ type Type struct {
 	elem   *Type        // of a slice, an array, a map or a pointer
 	elems  reflect.Type // of a Go map: a slice of its elements
 
+	largestItem uintptr // the maximum itemSize of all parts; set only in the result of Of
+
 	blank    func() *blank // of kindBinary and kindText
 	core     *Type         // of kindBinary and kindText: see coreOf
 	hasBlank bool          // is kindBinary or kindText, or contains one directly in a struct or an array
@@ -80,6 +82,7 @@ func Of(t reflect.Type) (*Type, error) {
 	}
 	for _, part := range b.known {
 		part.hasBlank = part.findBlank()
+		result.largestItem = max(result.largestItem, part.itemSize())
 	}
 	return result, errors.Join(b.errs...)
 }
@@ -239,8 +242,11 @@ func (b *builder) structure(result *Type, t reflect.Type, path string) {
 			b.refuse(at, "an unexported field cannot be stored")
 			continue
 		}
-		result.fields = append(result.fields, field{Type: b.of(f.Type, at), index: f.Index[0], offset: f.Offset,
-			name: FieldName(f), tag: tagOptionsOf(f)})
+		next := field{Type: b.of(f.Type, at), index: f.Index[0], offset: f.Offset, name: FieldName(f), tag: tagOptionsOf(f)}
+		if tag := next.tag.inURL; IsURLTag(tag) && next.wordType().kind != kindBytes {
+			b.refuse(at, fmt.Sprintf("the tag connect:%q requires a []byte field", tag))
+		}
+		result.fields = append(result.fields, next)
 	}
 }
 

@@ -201,12 +201,23 @@ func (t *Type) parseText(text string, v reflect.Value) error {
 		v.SetInt(int64(d))
 		return err
 	case kindTime:
-		at, err := time.Parse(time.RFC3339Nano, text)
+		at, err := parseTime(text)
 		*v.Addr().Interface().(*time.Time) = at.UTC()
 		return err
 	}
 	v.SetString(text)
 	return nil
+}
+
+// parseTime parses RFC 3339, including the lower-case letters and leap seconds that time.Parse rejects.
+func parseTime(text string) (time.Time, error) {
+	const secondsAt = len("2006-01-02T15:04:")
+	text, leap := strings.ToUpper(text), time.Duration(0)
+	if len(text) > secondsAt && strings.HasPrefix(text[secondsAt:], "60") {
+		text, leap = text[:secondsAt]+"59"+text[secondsAt+2:], time.Second
+	}
+	at, err := time.Parse(time.RFC3339Nano, text)
+	return at.Add(leap), err
 }
 
 // ParseFields reads the fields of a struct from words by their names, in any case, into v, which must be addressable
@@ -232,14 +243,14 @@ func (t *Type) ParseFields(fields map[string][]string, response *Type, v reflect
 			return errTwice(name)
 		}
 		taken = append(taken, f)
-		part, at := t, v
+		part, at := &field{Type: t}, v
 		if f != nil {
-			part, at = f.Type, v.Field(f.index)
+			part, at = f, v.Field(f.index)
 		}
 		words := make([][]byte, len(fields[key]))
 		for i, text := range fields[key] {
 			var err error
-			if words[i], err = part.wordType().queryWord(key, text, response); err != nil {
+			if words[i], err = part.queryWord(key, text, response); err != nil {
 				return err
 			}
 		}
@@ -253,14 +264,18 @@ func (t *Type) ParseFields(fields map[string][]string, response *Type, v reflect
 	return nil
 }
 
-// fieldOf returns the field of a struct with a name, in any case, or nil.
-func (t *Type) fieldOf(name string) *field {
+// fieldOf returns the field of a struct with a name, in any case, or nil. An exact match takes precedence.
+func (t *Type) fieldOf(name string) (found *field) {
 	for i := range t.fields {
-		if strings.EqualFold(t.fields[i].name, name) {
-			return &t.fields[i]
+		f := &t.fields[i]
+		if f.name == name {
+			return f
+		}
+		if found == nil && strings.EqualFold(f.name, name) {
+			found = f
 		}
 	}
-	return nil
+	return found
 }
 
 // shown escapes and shortens a name that a caller has sent, so that it is safe to print.

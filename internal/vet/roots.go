@@ -109,6 +109,9 @@ func (p *program) addCommand(c *ast.CallExpr, isWrite bool) {
 			r.kind = volatile
 		}
 	}
+	if !isWrite {
+		p.checkCursors(c, typeArgs.At(1), typeArgs.At(2))
+	}
 	p.roots = append(p.roots, r)
 	p.addMethods(r.state, write, stateMethods...)
 	p.addMethods(typeArgs.At(1), volatile, "Validate") // it runs before the log, and not at a replay

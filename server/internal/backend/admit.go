@@ -17,12 +17,8 @@ import (
 //
 // The errors in this file are sent to clients unchanged, so each starts with an error code.
 func (b *Backend) Validate(payload []byte, kind commands.Kind, user string) (a commands.Validated, err error) {
-	if typed.Is(payload) {
-		if a, err = b.checkTyped(payload, user); err != nil {
-			err = b.upgradingErrorOr(payload, err)
-		}
-	} else {
-		a, err = b.Commands.ValidateRESP(payload, b.Databases, user)
+	if a, err = b.decode(payload, user); err != nil && typed.Is(payload) {
+		err = b.upgradingErrorOr(payload, err)
 	}
 	if err == nil && a.Spec.Kind != kind {
 		err = fmt.Errorf("ERR '%s' was sent as the wrong kind of request (read or write)", a.Spec.Name)
@@ -31,6 +27,15 @@ func (b *Backend) Validate(payload []byte, kind commands.Kind, user string) (a c
 		err = b.CheckSupported(a.Spec, a.Command)
 	}
 	return a, err
+}
+
+// decode checks a command in either encoding, within the budget for decoding.
+func (b *Backend) decode(payload []byte, user string) (commands.Validated, error) {
+	defer b.ReserveDecoding(len(payload))()
+	if typed.Is(payload) {
+		return b.checkTyped(payload, user)
+	}
+	return b.Commands.ValidateRESP(payload, b.Databases, user)
 }
 
 // checkTyped checks the name and the arguments of a typed command, and sets its user field.

@@ -47,7 +47,7 @@ type Backend struct {
 	Version   string // the version of the binary
 	Started   time.Time
 	// Memory is the budget of all clients for large commands that are still arriving. The node limits the commands that
-	// have arrived.
+	// have arrived, except that an HTTP request keeps its share until the response, because it may wait for the node.
 	Memory    *socket.Budget
 	Heap      *memory.Monitor     // decides when writes are rejected for lack of memory
 	Responses *inflight.Responses // see HoldResponse
@@ -70,9 +70,10 @@ type Backend struct {
 	phase     atomic.Int32 // see ready.go
 	earlyNode atomic.Pointer[node.Node]
 
-	members map[uint64]config.Member // of the configuration
-	slow    *metrics.SlowWrites
-	noWait  context.Context // is cancelled
+	members  map[uint64]config.Member // of the configuration
+	slow     *metrics.SlowWrites
+	decoding decodingBudget
+	noWait   context.Context // is cancelled
 }
 
 // New makes a backend without a node.
@@ -114,7 +115,8 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 	b.Announced = announce.New(cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes))
 	b.Questions.Answer = b.Announced.Answer
 	b.Metrics.AddSubscribers(b.Subscribers)
-	b.Heap.Track(memory.Requests, b.Memory.Used)
+	b.decoding.init(table)
+	b.Heap.Track(memory.Requests, func() int64 { return b.Memory.Used() + b.decoding.used.Load() })
 	b.Heap.Track(memory.Responses, b.Responses.Used)
 	b.Heap.Track(memory.Watches, func() int64 { return b.Follow.Stats().Bytes })
 	return b

@@ -8,7 +8,7 @@ import (
 
 const (
 	// exposedHeaders lists the response headers that scripts may read, in addition to those that browsers always expose.
-	exposedHeaders = idHeader + ", " + anewHeader
+	exposedHeaders = idHeader + ", " + anewHeader + ", " + retryHeader
 	// preflightSeconds is how long a browser may cache a preflight. Each request is still checked against the origins.
 	preflightSeconds = "7200"
 )
@@ -19,7 +19,7 @@ const (
 // Preflights carry no credentials, so allowOrigins must run before authentication.
 func allowOrigins(origins []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		origin, isFromPage := originOf(r)
+		origin, isFromPage := originOf(r, origins)
 		if !isFromPage {
 			next.ServeHTTP(w, r)
 			return
@@ -46,17 +46,21 @@ func allowOrigins(origins []string, next http.Handler) http.Handler {
 }
 
 // originOf reports whether a web page sent the request, and returns the page's origin if it is known.
-func originOf(r *http.Request) (origin string, isFromPage bool) {
-	if origin := r.Header.Get("Origin"); origin != "" {
-		return origin, true
+func originOf(r *http.Request, listed []string) (origin string, isFromPage bool) {
+	origin, site := r.Header.Get("Origin"), r.Header.Get("Sec-Fetch-Site")
+	isHidden := origin == "" || origin == "null"
+	if site != "same-origin" || !isHidden {
+		isDirect := site == "" || site == "none" // a program, or a URL that the user typed
+		return origin, origin != "" || !isDirect
 	}
-	switch r.Header.Get("Sec-Fetch-Site") {
-	case "", "none": // a program, or a URL that the user typed
-		return "", false
-	case "same-origin": // one proxy serves both the page and this port, so a GET has no Origin header
-		if page, err := url.Parse(r.Referer()); err == nil {
-			return page.Scheme + "://" + page.Host, true
-		}
+	// One proxy serves both the page and this port, so a GET has no Origin header.
+	if page, err := url.Parse(r.Referer()); err == nil && page.Host != "" {
+		return page.Scheme + "://" + page.Host, true
 	}
-	return "", true
+	// The page's referrer policy hides its URL. Unlike X-Forwarded-Host, Host cannot be set by a script. It lacks the scheme, but
+	// browsers send Sec-Fetch-Site only over HTTPS or to the local machine.
+	if secure := "https://" + r.Host; slices.Contains(listed, secure) {
+		return secure, true
+	}
+	return "http://" + r.Host, true
 }

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"mime"
 	"net/http"
@@ -31,6 +30,8 @@ const eventStreamType = "text/event-stream"
 const (
 	waitDefault = 30 * time.Second // proxies commonly end a request after 60 s of silence
 	waitMax     = 10 * time.Minute
+	// waitPattern describes the usual spellings up to waitMax in the OpenAPI document.
+	waitPattern = `^(([1-5]?[0-9]{1,2}|600)s?|([0-9]|10)m|[0-9]{1,5}ms)$`
 )
 
 // following is how a request wants to follow its read. A plain request has neither isStream nor after.
@@ -53,8 +54,6 @@ func parseFollowing(h http.Header, spec *commands.Spec) (f following, err error)
 	case spec.Kind != commands.Read:
 		return f, fmt.Errorf("'%s' is a write, and only a read can be watched: omit %s and %s; not applied",
 			spec.Name, afterHeader, waitHeader)
-	case f.isStream && wait != "":
-		return f, errors.New("an event stream has no timeout: use either " + waitHeader + " or Accept: " + eventStreamType + ", not both")
 	}
 	// A library that reconnects repeats the headers of its first request, and adds the newer Last-Event-ID.
 	if last := valueOf(lastEventHeader); f.isStream && last != "" {

@@ -51,7 +51,7 @@ func TestHeadersThatFollow(t *testing.T) {
 		{headers: "Connect-After: 9999999999999999999" + text, refusal: "Connect-After is"},
 		{headers: "Connect-After: " + restored + "|Connect-After: " + text, refusal: "Connect-After is"},
 		{headers: "Accept: text/event-stream|Last-Event-ID: " + text + "-", refusal: "Last-Event-ID is"},
-		{headers: "Accept: text/event-stream|Connect-Wait: 1", refusal: "not both"},
+		{headers: "Accept: text/event-stream|Connect-Wait: 30", want: stream},
 	} {
 		h := http.Header{}
 		for line := range strings.SplitSeq(test.headers, "|") {

@@ -35,6 +35,9 @@ import (
 // groupHeader names the group that a request is for; without it, that is the first one, or the shard that owns the key.
 const groupHeader = "Connect-Group"
 
+// retryHeader accompanies status 429. Keys become evictable as they age, so a short wait may be enough.
+const retryHeader, retrySeconds = "Retry-After", "10"
+
 // api has the handlers.
 type api struct {
 	backend     *backend.Backend
@@ -92,7 +95,12 @@ func checkCertificate(security *guard.TLS, next http.Handler) http.Handler {
 // handler returns the handler of one command.
 func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		command, err := a.readCommand(w, r, spec)
+		held := reservation{backend: a.backend}
+		defer held.release()
+		command, err := a.readCommand(w, r, spec, &held)
+		if err == nil {
+			err = held.resize(int64(len(command)))
+		}
 		if errors.Is(err, socket.ErrNoMemory) {
 			a.refuse(w, http.StatusServiceUnavailable, socket.ErrNoMemory.Error())
 			return
@@ -138,6 +146,7 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 		if f.isPlain() {
 			a.execute(w, r, spec, g, command)
 		} else {
+			held.release() // limits.subscribed_bytes covers the query of a watch
 			a.follow(w, r, spec, follow.Subscription{Group: g, Query: command, Confirms: f.isStream}, f)
 		}
 	}
@@ -179,11 +188,12 @@ func (a *api) refuse(w http.ResponseWriter, status int, text string) {
 
 // readCommand returns the command of a request, encoded for the log. It refuses arguments in the wrong place: ignoring
 // them would make a read answer another question.
-func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands.Spec) ([]byte, error) {
+func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands.Spec, held *reservation) ([]byte, error) {
 	if r.Method != http.MethodPost { // GET or HEAD
 		if n, _ := r.Body.Read(make([]byte, 1)); n > 0 { // a body of unknown size may be empty
 			return nil, errors.New("pass the arguments in the query string, or use POST to send a body")
 		}
+		defer a.backend.ReserveDecoding(len(r.URL.RawQuery))()
 		fields, err := url.ParseQuery(r.URL.RawQuery)
 		if err != nil {
 			return nil, err
@@ -193,19 +203,23 @@ func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands
 	if r.URL.RawQuery != "" {
 		return nil, errors.New("pass the arguments in the request body, not in the URL")
 	}
-	body, err := a.decodeBody(w, r)
+	body, err := a.decodeBody(w, r, held)
 	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return nil, statemachine.NewError("TOOLARGE", fmt.Sprintf("the body exceeds limits.command (%d bytes)", tooLarge.Limit))
 	}
 	if err != nil {
 		return nil, err
 	}
-	return spec.Declaration.EncodeJSON(withoutByteOrderMark(body), guard.User(r))
+	defer a.backend.ReserveDecoding(len(body))()
+	return spec.Declaration.EncodeJSON(body, guard.User(r))
 }
 
 // answerClusterError answers an error of the node.
 func (a *api) answerClusterError(w http.ResponseWriter, err error, kind commands.Kind) {
 	status, text := a.clusterError(err, kind)
+	if status == http.StatusTooManyRequests {
+		w.Header().Set(retryHeader, retrySeconds)
+	}
 	answerJSON(w, status, text)
 }
 

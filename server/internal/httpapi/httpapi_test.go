@@ -17,7 +17,7 @@ func TestHeadAsksForTheSameAsGet(t *testing.T) {
 	a, spec := &api{backend: &backend.Backend{Config: config.Default()}}, &commands.Spec{Declaration: holder.Declaration()}
 	var asked [2]string
 	for i, method := range []string{http.MethodGet, http.MethodHead} {
-		command, err := a.readCommand(httptest.NewRecorder(), httptest.NewRequest(method, "/holder?seat=1A", nil), spec)
+		command, err := a.readCommand(httptest.NewRecorder(), httptest.NewRequest(method, "/holder?seat=1A", nil), spec, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,7 @@ func (id answerID) String() string {
 	return text
 }
 
-var idForm = regexp.MustCompile(`^([0-9]+)-([0-9a-f]{16})(?:-([0-9A-Za-z._-]+))?$`)
+var idForm = regexp.MustCompile(`^([0-9]{1,19})-([0-9a-f]{16})(?:-([0-9A-Za-z._-]+))?$`)
 
 // parseID is the inverse of String.
 func parseID(text string) (id answerID, ok bool) {

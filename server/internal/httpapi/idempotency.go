@@ -3,6 +3,8 @@ package httpapi
 import (
 	"fmt"
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/connectraft/connect/internal/raft/idempotency"
@@ -10,24 +12,50 @@ import (
 	"github.com/connectraft/connect/server/internal/guard"
 )
 
+const idempotencyHeader = "Idempotency-Key"
+
+// The IETF draft defines the header as an Item of RFC 8941 whose value is a String. These expressions follow that grammar.
 const (
-	idempotencyHeader   = "Idempotency-Key"
-	idempotencyKeyBytes = 255
+	stringChar = `(?:[ !#-\[\]-~]|\\["\\])`
+	bareItem   = `-?\d{1,15}|-?\d{1,12}\.\d{1,3}|"` + stringChar + `*"|[A-Za-z*][\w!#$%&'*+.^\x60|~:/-]*|:[A-Za-z0-9+/=]*:|\?[01]`
+	parameter  = `; *[a-z*][a-z0-9_.*-]*(?:=(?:` + bareItem + `))?`
+
+	// keyPattern describes a bare or quoted key in the OpenAPI document.
+	keyPattern = `^([!#-~][ -~]{0,254}|"` + stringChar + `{1,255}")$`
 )
 
+var (
+	quotedKey = regexp.MustCompile(`^"(` + stringChar + `+)"(?:` + parameter + `)*$`)
+	unescaper = strings.NewReplacer(`\"`, `"`, `\\`, `\`)
+)
+
+// parseKey returns the key in a header value, without quotes and parameters. A value that does not start with a quote is a
+// bare key, which is used as it is.
+func parseKey(value string) (key string, ok bool) {
+	if !strings.HasPrefix(value, `"`) {
+		return value, true
+	}
+	match := quotedKey.FindStringSubmatch(value)
+	if match == nil {
+		return "", false
+	}
+	return unescaper.Replace(match[1]), true
+}
+
 // withIdempotencyKey returns a request whose context carries the idempotency key of a write. It returns r itself for a read,
-// and for a write without the header.
+// and for a write whose header is missing or empty.
 func withIdempotencyKey(r *http.Request, spec *commands.Spec, command []byte) (*http.Request, error) {
-	values := r.Header[idempotencyHeader]
-	if len(values) == 0 || spec.Kind == commands.Read {
+	values := slices.Compact(slices.Clone(r.Header[idempotencyHeader])) // a proxy may repeat the header
+	header := strings.Join(values, ", ")
+	if header == "" || spec.Kind == commands.Read {
 		return r, nil
 	}
-	key := values[0]
-	isUnprintable := func(c rune) bool { return c < ' ' || c > '~' }
-	if len(values) > 1 || key == "" || len(key) > idempotencyKeyBytes || strings.ContainsFunc(key, isUnprintable) {
-		return nil, fmt.Errorf("%s is %.80q: want one value of 1 to %d printable ASCII characters; not applied",
-			idempotencyHeader, strings.Join(values, ", "), idempotencyKeyBytes)
+	key, ok := parseKey(header)
+	if !ok || len(values) > 1 {
+		return nil, fmt.Errorf("%s is %.80q: want one value, either bare or a nonempty quoted string of printable ASCII; not applied",
+			idempotencyHeader, header)
 	}
-	hashed := idempotency.NewKey(guard.User(r), spec.Name, key, command)
+	hashed := idempotency.NewKey(guard.User(r), spec.Name, header, command)
+	hashed.Canonical = idempotency.NewID(guard.User(r), spec.Name, key)
 	return r.WithContext(idempotency.NewContext(r.Context(), hashed)), nil
 }

@@ -86,9 +86,10 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 	case d.IsRead:
 		text := object{"type": "string"}
 		parameters = append(parameters,
-			header(afterHeader, "Wait until the result differs from the one with this "+idHeader+".", text),
-			header(waitHeader, "How long to wait, such as 45s. The default is 30s, and the maximum is 10m.", text),
-			header(lastEventHeader, "Resume an event stream after this event.", text))
+			header(afterHeader, "Wait until the result differs from the one with this "+idHeader+".", stringMatching(idForm.String())),
+			header(waitHeader, "How long to wait, such as 45s. The default is 30s, and the maximum is 10m. Event streams ignore it.",
+				stringMatching(waitPattern)),
+			header(lastEventHeader, "Resume an event stream after this event.", stringMatching(idForm.String())))
 		headers := object{
 			idHeader:   object{"description": "The value for " + afterHeader + ".", "schema": text},
 			anewHeader: object{"description": "Set to true if the history was reset, for example by a restore.", "schema": text},
@@ -99,13 +100,13 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 		responses["204"] = object{"description": "The result did not change within " + waitHeader + ".", "headers": headers}
 	default:
 		parameters = append(parameters, header("Idempotency-Key", "A repeated write with this key returns the first response.",
-			object{"type": "string", "pattern": "^[ -~]{1,255}$"}))
+			stringMatching(keyPattern)))
 	}
 
 	operation := object{"operationId": d.Name, "summary": d.Summary, "responses": responses}
 	if method == http.MethodGet {
 		operation["operationId"] = d.Name + "ByQuery" // unique, because command names are lower case
-		parameters = append(parameters, schemas.Parameters(d.ClientArgs(), d.Response())...)
+		parameters = append(parameters, schemas.Parameters(d.ClientArgs())...)
 	} else {
 		operation["requestBody"] = jsonContent("The arguments. Omitted values are zero.", schemas.Input(d.ClientArgs()))
 	}
@@ -133,6 +134,8 @@ func (a *api) errorResponses(isRead bool, method string) object {
 		add("410", "The write with this idempotency key was applied earlier, but its response was too large to store.")
 		add("422", "The idempotency key was used with other arguments; not applied.")
 		add("429", "The group cannot store another idempotency key now; not applied.")
+		responses["429"].(object)["headers"] = object{
+			retryHeader: object{"description": "The seconds to wait before a retry.", "schema": object{"type": "integer"}}}
 	}
 	return responses
 }
@@ -151,3 +154,5 @@ func jsonContent(description string, schema object) object {
 func header(name, description string, schema object) object {
 	return object{"name": name, "in": "header", "description": description, "schema": schema}
 }
+
+func stringMatching(pattern string) object { return object{"type": "string", "pattern": pattern} }

@@ -170,6 +170,7 @@ func (c *connection) setting() wire.Setting {
 // encode returns a command encoded for the log. The result belongs to the node and is never written again.
 func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) {
 	if spec.Declaration != nil {
+		defer c.backend.ReserveDecoding(wire.CommandBytes("", args))()
 		return spec.Declaration.EncodeWords(args, c.client.grant.User())
 	}
 	p, setting := &c.pipeline, c.settingFor(spec)

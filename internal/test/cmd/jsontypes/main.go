@@ -52,6 +52,10 @@ type addArgs struct {
 	User string `connect:"user"`
 }
 
+type listArgs struct {
+	From []byte `connect:"base64"`
+}
+
 var errFull = statemachine.NewError("FULL", "the list is full")
 
 func (s *state) add(_ statemachine.Meta, a addArgs) (int, error) {
@@ -63,7 +67,7 @@ func (s *state) add(_ statemachine.Meta, a addArgs) (int, error) {
 }
 
 // list returns one name per page. The length of the cursor is the position.
-func (s *state) list(a struct{ From []byte }) (p Page[string], _ error) {
+func (s *state) list(a listArgs) (p Page[string], _ error) {
 	if i := len(a.From); i < len(s.Names) {
 		p = Page[string]{s.Names[i : i+1], append(a.From, 0xfb)}
 	}
