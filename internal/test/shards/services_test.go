@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -81,11 +82,17 @@ func TestFinalizeWaitsForEveryShard(t *testing.T) {
 	t.Parallel()
 	version := statemachine.Write("version", func(_ *counters, m statemachine.Meta, _ string) (int, error) { return m.Version, nil }).Key()
 	nettest.Virtual(t, func(t *testing.T) {
-		c := start(t, server.Typed(newCounters, version), 5, 5, driftTicks, func(cfg *config.Config) { cfg.Upgrade.Hold = true })
+		release := make(chan struct{})
+		hang := statemachine.Write("hang", func(*counters, statemachine.Meta, string) (int, error) {
+			<-release
+			return 0, nil
+		}).Key()
+		c := start(t, server.Typed(newCounters, version, hang), 5, 5, driftTicks, func(cfg *config.Config) { cfg.Upgrade.Hold = true })
 		if _, err := version.Call(t.Context(), c.Servers[0], "key"); err != nil {
 			t.Fatal(err)
 		}
-		c.service = server.Typed(newCounters, version, statemachine.Upgrade[*counters](2, nil), statemachine.Upgrade[*counters](3, nil))
+		c.service = server.Typed(newCounters, version, hang, statemachine.Upgrade[*counters](2, nil),
+			statemachine.Upgrade[*counters](3, nil))
 		for i := range c.Servers {
 			c.Kill(i)
 			c.Restart(i)
@@ -94,6 +101,13 @@ func TestFinalizeWaitsForEveryShard(t *testing.T) {
 			}
 		}
 		c.awaitOverview(0, "a healthy cluster", isHealthyAndSettled)
+
+		go hang.Call(t.Context(), c.Servers[0], c.keyOf(4))
+		time.Sleep(time.Second) // virtual time
+		if code, body := c.adminCall(0, "POST", "/v1/upgrade/finalize", "{}"); !strings.Contains(body, "not yet in all shards") {
+			t.Errorf("finalize while a shard hangs: %d %s", code, body)
+		}
+		close(release)
 		if code, body := c.adminCall(0, "POST", "/v1/upgrade/finalize", "{}"); code != http.StatusOK {
 			t.Fatalf("finalize: %d %s", code, body)
 		}
