@@ -159,8 +159,12 @@ func (c *cluster) printTransfers(rows []overview.Row) error {
 	return nil
 }
 
-// snapshotText is the size of the newest snapshot and the index it reaches.
+// snapshotText is the size of the newest snapshot and the index it reaches. An on-disk state has no lasting snapshot, so its own
+// size is shown.
 func snapshotText(r overview.Row) string {
+	if r.StateBytes > 0 {
+		return overview.Bytes(r.StateBytes) + " on disk"
+	}
 	if r.SnapshotIndex == 0 {
 		return "-"
 	}

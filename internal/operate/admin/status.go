@@ -148,6 +148,8 @@ type Group struct {
 	// ServiceVersion is the active version of the service. Releases up to 0.3 leave it out.
 	ServiceVersion int      `json:"service_version,omitempty"`
 	Effects        []Effect `json:"effects,omitempty"`
+	// StateBytes is the size of the on-disk state, or 0 if the state is in memory. Releases up to 0.4 leave it out.
+	StateBytes int64 `json:"state_bytes,omitempty"`
 }
 
 // Difference says how another member's replica of a group differs from that of this node.

@@ -28,6 +28,7 @@ type Row struct {
 	SnapshotIndex uint64 `json:"snapshot_index"`
 	SnapshotBytes int64  `json:"snapshot_bytes"`
 	// As in admin.Group.
+	StateBytes   int64   `json:"state_bytes,omitempty"`
 	SnapshotAge  float64 `json:"snapshot_age_seconds"`
 	SnapshotTook float64 `json:"snapshot_took_seconds"`
 	Standstill   float64 `json:"standstill_seconds"`
@@ -187,8 +188,8 @@ func Rows(answers []Answer, group uint64) []Row {
 	if membership != nil {
 		rows = append(rows, displaced(membership, rows)...)
 	}
-	addHelp(rows, membership)
 	markShards(rows, PlacementOf(answers))
+	addHelp(rows, membership)
 	markDifferences(rows, answers, group, membership)
 	markSlow(rows)
 	markSplitBrain(rows)
@@ -246,7 +247,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 		r.LogBytes, r.SnapshotIndex, r.SnapshotBytes = g.LogBytes, g.SnapshotIndex, g.SnapshotBytes
 		r.SnapshotAge, r.SnapshotTook, r.Standstill = g.SnapshotAge, g.SnapshotTook, g.Standstill
 		r.Transfers, r.needsRepair = g.Transfers, needsRepair(g)
-		r.Effects = g.Effects
+		r.Effects, r.StateBytes = g.Effects, g.StateBytes
 		r.ServiceVersion, r.Service = g.ServiceVersion, a.Status.Service
 		if s.State == admin.StateServing || s.State == admin.StateNotReady {
 			r.Role = g.Role

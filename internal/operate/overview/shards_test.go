@@ -60,6 +60,11 @@ func TestAdviceInShardedClusters(t *testing.T) {
 			stopMember(&answers[5])
 			answers[1].Status.Files.LogDeleted = true
 		}, []string{"restart the member now"}, []string{"repair member 6"}},
+		{"panic on all replicas", func(answers []Answer) {
+			for _, a := range answers[:3] {
+				a.Status.Stop = &admin.Stop{Group: 2, Reason: "panic in the state machine"}
+			}
+		}, []string{"would replay the log and panic again"}, []string{"Restart the node"}},
 		{"all replicas short of space", func(answers []Answer) {
 			for _, a := range answers[:3] {
 				a.Status.Disk.Shortage = admin.ShortageNoCommands

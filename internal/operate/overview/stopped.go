@@ -41,13 +41,6 @@ func stopOf(a *Answer, r *Row, group uint64) *Stop {
 // addHelp fills in what helps each member that has stopped. A command that stops most voters is taken to stop all: the last
 // ones may only be spared because they do not learn that it is committed. m may be nil.
 func addHelp(rows []Row, m *admin.Membership) {
-	voters := slices.DeleteFunc(slices.Clone(rows), func(r Row) bool {
-		if m == nil {
-			return false
-		}
-		_, votes := m.Find(r.ID)
-		return !votes
-	})
 	for _, r := range rows {
 		if r.Stop == nil {
 			continue
@@ -62,7 +55,7 @@ func addHelp(rows []Row, m *admin.Membership) {
 			r.Stop.Help = "Stop the rollout. This node's data is intact. See \"The replay check\" in docs/undeclared-changes.md."
 			continue
 		}
-		stopped := 0
+		stopped, voters := 0, votersOf(r.Stop.Group, rows, m)
 		for _, v := range voters {
 			if v.Stop != nil && (v.Stop.Group == r.Stop.Group || v.Stop.Group == 0 || r.Stop.Group == 0) {
 				stopped++
@@ -70,6 +63,20 @@ func addHelp(rows []Row, m *admin.Membership) {
 		}
 		r.Stop.Help = r.Stop.help(stopped > len(voters)/2) + " See \"A service that has stopped\" in docs/incidents.md."
 	}
+}
+
+// votersOf returns the rows of a group's voters. Unless the group is a shard, they are the voters of m, or all rows if m is nil.
+func votersOf(group uint64, rows []Row, m *admin.Membership) []Row {
+	if m == nil {
+		return rows
+	}
+	voters := idsOf(m.Voters)
+	if p := placementIn(rows); p != nil {
+		if i := slices.IndexFunc(p.Shards, func(s PlacedShard) bool { return s.Group == group }); i >= 0 {
+			voters = p.Shards[i].Voters
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !slices.Contains(voters, r.ID) })
 }
 
 // isAhead reports whether the member has stopped because it has committed entries that its leader lacks.

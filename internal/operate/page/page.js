@@ -173,6 +173,12 @@ function table(columns, rows) {
 
 const last = (list) => (list && list.length > 0 ? list[list.length - 1] : undefined);
 
+// snapshot describes a member's latest snapshot, or its on-disk state, which has no lasting snapshot.
+function snapshot(m) {
+  if (m.state_bytes) return [bytes(m.state_bytes), h("small", {}, "on disk")];
+  return m.snapshot_index ? [bytes(m.snapshot_bytes), h("small", {}, span(m.snapshot_age_seconds) + " old")] : none;
+}
+
 function members(c) {
   const many = c.groups.all > 1;
   const rows = c.members.map((m) => {
@@ -197,7 +203,7 @@ function members(c) {
         known ? took(last(f.write_p99)) : none,
         known ? took(last(f.sync)) : none,
         known ? bytes(m.log.live_bytes) : none,
-        known && m.snapshot_index ? [bytes(m.snapshot_bytes), h("small", {}, span(m.snapshot_age_seconds) + " old")] : none,
+        known ? snapshot(m) : none,
         known ? bytes(m.disk.free_bytes) : none,
       ],
     };

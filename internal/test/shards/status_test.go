@@ -164,6 +164,9 @@ func TestStatusOfOnDiskShards(t *testing.T) {
 		if size := view.Placement.Shards[0].Bytes; size < emptyFileBytes {
 			t.Errorf("the shard has %d bytes, which excludes its state", size)
 		}
+		if size := view.Members[0].StateBytes; size < emptyFileBytes {
+			t.Errorf("the state of group 1 has %d bytes", size)
+		}
 		response, err := c.httpClient.Post("http://"+c.Members[0].Admin+"/v1/snapshots", "application/json", strings.NewReader(`{"group":2}`))
 		if err != nil {
 			t.Fatal(err)

@@ -201,7 +201,7 @@ func groupReport(g *node.Group, s *node.Status, notReady error) admin.Group {
 		FirstIndex: s.FirstIndex, LastIndex: s.LastIndex, LastTerm: s.LastTerm, SnapshotIndex: s.SnapshotIndex,
 		SnapshotBytes: s.SnapshotBytes, SnapshotAge: s.SnapshotAge, SnapshotTook: s.SnapshotTook,
 		Standstill: s.Standstill, Inflight: s.Inflight, Failed: s.Failed, Differs: s.Differs,
-		ServiceVersion: s.ServiceVersion, Membership: membershipOf(s.Group, g.Membership())}
+		ServiceVersion: s.ServiceVersion, StateBytes: g.StateBytes(), Membership: membershipOf(s.Group, g.Membership())}
 	for _, d := range g.Divergences() {
 		report.Differences = append(report.Differences, admin.Difference(d))
 	}
