@@ -41,6 +41,10 @@ func (s Service) storedTypes() *stored.Types {
 	for _, d := range s.effects() {
 		types.Writes[d.Name] = d.Layout()
 	}
+	if len(s.effects()) > 0 {
+		machine, _ := s.NewMachine() // the service has no errors
+		types.Effects = machine.(interface{ EffectNames() map[string]string }).EffectNames()
+	}
 	return &types
 }
 

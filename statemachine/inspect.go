@@ -21,4 +21,14 @@ func (m *machine[S]) Declared() (newState any, commands []*typed.Declaration) {
 	return m.newState, commands
 }
 
+// EffectNames returns the name of each outbox's effect, by typed.Field.Position. It is for package server.
+func (m *machine[S]) EffectNames() map[string]string {
+	fields, _ := typed.FindFields(m.state, "Outbox") // initFields has reported the error
+	names := map[string]string{}
+	for i, e := range m.effects {
+		names[fields[i].Position] = e.declaration.Name
+	}
+	return names
+}
+
 func (b *bound[S, A, R]) declared() *typed.Declaration { return b.command.declaration }

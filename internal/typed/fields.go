@@ -13,6 +13,8 @@ const statemachinePath = "github.com/connectraft/connect/statemachine"
 type Field struct {
 	// Path names the field in messages, for example "State.Orders.Expiry".
 	Path string
+	// Position identifies the field in snapshots, like the keys of value.Initial: ".2.0" is the first field of the third.
+	Position string
 	// Pointer points to the field.
 	Pointer any
 }
@@ -21,15 +23,19 @@ type Field struct {
 // the order of their declaration. It searches nested structs too. It returns an error for each use of the type elsewhere, such as
 // in a map, because Connect could not find such values. state must be a non-nil pointer.
 func FindFields(state any, generic string) (fields []Field, err error) {
-	var visit func(v reflect.Value, path string)
-	visit = func(v reflect.Value, path string) {
+	var visit func(v reflect.Value, path, position string)
+	visit = func(v reflect.Value, path, position string) {
 		switch {
 		case isInstance(v.Type(), generic):
-			fields = append(fields, Field{path, v.Addr().Interface()})
+			fields = append(fields, Field{path, position, v.Addr().Interface()})
 		case !Contains(v.Type(), generic):
 		case v.Kind() == reflect.Struct && !hidesInstance(v.Type(), generic):
+			index := 0
 			for f, inner := range v.Fields() {
-				visit(inner, path+"."+f.Name)
+				if f.Name != "_" { // blank fields are not stored
+					visit(inner, path+"."+f.Name, fmt.Sprintf("%s.%d", position, index))
+					index++
+				}
 			}
 		default:
 			err = errors.Join(err, fmt.Errorf("%s: %s must be an exported field of the state or of a nested struct, "+
@@ -37,7 +43,7 @@ func FindFields(state any, generic string) (fields []Field, err error) {
 		}
 	}
 	root := reflect.ValueOf(state).Elem()
-	visit(root, root.Type().Name())
+	visit(root, root.Type().Name(), "")
 	return fields, err
 }
 

@@ -58,6 +58,7 @@ func newCheck(r *Record, program *Types) *check {
 
 // run reads only what may be affected. If the program has only added or renamed something, that is nothing at all.
 func (c *check) run(ctx context.Context, data Data) error {
+	c.checkEffects()
 	readsState := len(c.state.Differences) > 0 || len(c.program.Initial.Renewed(c.record.Dropped)) > 0
 	readsLog := len(c.removed) > 0
 	for _, w := range c.writes {
@@ -92,6 +93,26 @@ func (c *check) run(ctx context.Context, data Data) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// checkEffects rejects a program that has another effect name for an existing outbox. Items get their keys from that name, also when
+// the log is replayed, so a receiver would see one item under two keys. The data does not matter: during a rolling upgrade, old and
+// new members would give different keys to any new item.
+func (c *check) checkEffects() {
+	for _, position := range slices.Sorted(maps.Keys(c.program.Effects)) {
+		name, before := c.program.Effects[position], c.record.Effects[position]
+		what := fmt.Sprintf("the effect %q was renamed to %q", before, name)
+		isRenamed := before != "" && before != name
+		if c.record.Effects == nil { // release 0.4 records only which fields and which names exist
+			what = fmt.Sprintf("the effect %q had another name", name)
+			isRenamed = c.record.Initial[position] != "" && c.record.Writes[name] == nil && len(c.removed) > 0
+		}
+		if isRenamed {
+			f := finding{weight: certain, subject: what}
+			c.found[f] = what + ", which would change the keys of its pending items (restore the name)"
+			c.order = append(c.order, f)
+		}
+	}
 }
 
 func (c *check) checkState(r io.Reader, group, index uint64, isLoaded bool) {
