@@ -40,6 +40,7 @@ const (
 //	                print a summary of the state and exit; if a read command follows the flags,
 //	                print its response instead
 //	-group N        group to replay (default 1)
+//	-replay-user U  user who sends the read of -replay
 //	-split N        convert a backup into one with N shards and exit; the source and target files follow the flags
 //
 // Flags override environment variables, which override the cluster file. [Service.WithFlags] adds your own flags.
@@ -76,6 +77,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 	types := flags.Bool("types", false, "print the stored types, for connect upgrade check, and exit")
 	replayTo := flags.String("replay", "", "apply the log in the data directory up to `index` and show the state; 0 = all")
 	group := flags.Uint64("group", backend.FirstGroup, "`group` to replay with -replay")
+	replayUser := flags.String("replay-user", "", "`name` of the user who sends the read of -replay")
 	splitInto := flags.String("split", "", "convert a backup into one with `count` shards; the source and target files follow the flags")
 	if err := service.addFlags(flags); err != nil {
 		_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)
@@ -107,7 +109,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 		return 0
 	}
 	if *replayTo != "" {
-		if err := replayLog(escape.Writer{Raw: stdout}, stderr, service, *data, *group, *replayTo, flags.Args()); err != nil {
+		if err := replayLog(escape.Writer{Raw: stdout}, stderr, service, *data, *group, *replayTo, *replayUser, flags.Args()); err != nil {
 			_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)
 			return exitFailure
 		}

@@ -72,7 +72,7 @@ func TestNodeWithANewLogRejoins(t *testing.T) {
 		last := fmt.Sprint(servers[2].Node().Group(2).Applied())
 		closeServer(t, servers[2])
 		var out strings.Builder
-		err := server.ReplayLog(&out, &out, groupsService(), lost.Node.Data, 2, last, []string{"get"})
+		err := server.ReplayLog(&out, &out, groupsService(), lost.Node.Data, 2, last, "", []string{"get"})
 		if err != nil || out.String() != ":3\r\n" {
 			t.Errorf("replay: %q, %v", &out, err)
 		}

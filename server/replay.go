@@ -18,8 +18,8 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// replayLog applies the log of a stopped node, and prints the state or the answer to a read.
-func replayLog(out, warnings io.Writer, service Service, dir string, group uint64, index string, words []string) error {
+// replayLog applies the log of a stopped node, and prints the state or the answer to a read that user sends.
+func replayLog(out, warnings io.Writer, service Service, dir string, group uint64, index, user string, words []string) error {
 	to, err := strconv.ParseUint(index, 10, 64)
 	if err != nil {
 		return fmt.Errorf("-replay %s: want a log index, or 0 for all committed entries", index)
@@ -29,7 +29,7 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 	}
 	var read commands.Validated
 	if len(words) > 0 {
-		if read, err = service.readOf(words); err != nil {
+		if read, err = service.readOf(words, user); err != nil {
 			return err
 		}
 	}
@@ -75,8 +75,8 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 }
 
 // readOf checks the read that words on the command line call.
-func (s Service) readOf(words []string) (commands.Validated, error) {
-	a, err := s.commands.ValidateRESP(NewCommand(words[0], words[1:]...).words.Append(nil), s.databases, "")
+func (s Service) readOf(words []string, user string) (commands.Validated, error) {
+	a, err := s.commands.ValidateRESP(NewCommand(words[0], words[1:]...).words.Append(nil), s.databases, user)
 	if err == nil && a.Spec.Kind != commands.Read {
 		err = fmt.Errorf("%s is a write: want a read", words[0])
 	}

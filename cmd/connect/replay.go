@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,7 @@ import (
 
 func newReplay() *cobra.Command {
 	var to, group uint64
+	var user string
 	command := &cobra.Command{Use: "replay [flags] PROGRAM DIR [READ...]", Short: "Replay a node's log offline and inspect the resulting state",
 		Args: cobra.MinimumNArgs(2),
 		Long: `Replay the log in a node's data directory through PROGRAM's state machine, up to an index. Print the size and hash of the
@@ -25,14 +27,18 @@ stopped; the directory is not modified. PROGRAM is a directory with a Go program
 Exit codes: 0 success; 1 the log cannot be replayed up to the index; 2 usage error.`}
 	command.Flags().Uint64Var(&to, "to", 0, "last `index` to apply (default the commit index stored in the log)")
 	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
+	command.Flags().StringVar(&user, "user", "", "run READ as the user with this `name`")
 	command.Flags().SetInterspersed(false)
 	command.RunE = func(c *cobra.Command, args []string) error {
 		binary, err := dev.BuildProgram(c.Context(), args[0])
 		if err != nil {
 			return err
 		}
-		given := []string{"-data", args[1], "-replay", strconv.FormatUint(to, 10), "-group", strconv.FormatUint(group, 10), "--"}
-		run := exec.CommandContext(c.Context(), binary, append(given, args[2:]...)...)
+		given := []string{"-data", args[1], "-replay", strconv.FormatUint(to, 10), "-group", strconv.FormatUint(group, 10)}
+		if user != "" { // programs of earlier releases lack the flag
+			given = append(given, "-replay-user", user)
+		}
+		run := exec.CommandContext(c.Context(), binary, slices.Concat(given, []string{"--"}, args[2:])...)
 		run.Stdout, run.Stderr = c.OutOrStdout(), c.ErrOrStderr()
 		if len(args) > 2 && !cli.IsTerminal(os.Stdout) {
 			run.Stdout = escape.Raw(run.Stdout) // the response to a read may be in RESP, which has no escapes
