@@ -86,7 +86,11 @@ func (f *devFolder) members(file string) []config.Member {
 
 // writeService makes the folder a module with testdata/devservice, and returns the text of its main.go.
 func (f *devFolder) writeService() string {
-	root := sourceDir()
+	connect, err := findDependency("")
+	if err != nil {
+		f.Fatal(err)
+	}
+	root := connect.checkout
 	text := f.read(filepath.Join(root, "cmd/connect/testdata/devservice/main.go"))
 	f.write("main.go", text)
 	f.write("go.sum", f.read(filepath.Join(root, "go.sum")))

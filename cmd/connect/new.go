@@ -10,9 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"text/template"
 
@@ -25,22 +23,23 @@ import (
 //go:embed template
 var templates embed.FS
 
-// modulePath is the module that a new service needs.
-const modulePath = "github.com/connectraft/connect"
-
 func newNew() *cobra.Command {
-	return &cobra.Command{Use: "new NAME", Short: "Create a new service from a template",
+	var source string
+	command := &cobra.Command{Use: "new NAME", Short: "Create a new service from a template",
 		Long: `Create a Go module in the directory NAME. The module contains a job queue implemented as a typed state machine,
 a worker, tests, and a cluster file for three local nodes. NAME may be a module path, such as
 example.com/queue; the directory is then queue.
 
   connect new queue && cd queue && go test ./... && connect dev
 
-If this binary was built from a checkout, go.mod gets a replace directive that points to the checkout.
+If this binary was built from a checkout, go.mod gets a replace directive that points to the checkout. If the
+binary is not a release and cannot find its checkout, for example after a build with -trimpath, specify --source.
 
 Exit codes: 0 success; 1 the directory exists, or dependencies cannot be downloaded; 2 usage error.`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error { return writeService(c, args[0]) }}
+		RunE: func(c *cobra.Command, args []string) error { return writeService(c, args[0], source) }}
+	command.Flags().StringVar(&source, "source", "", "use the Connect checkout in this `directory`")
+	return command
 }
 
 // ignored is what a new service keeps out of its repository: data, programs, and the keys and tokens that connect cert and
@@ -67,7 +66,7 @@ func isStandard(ctx context.Context, module string) bool {
 	return err == nil && strings.TrimSpace(string(out)) == "true"
 }
 
-func writeService(c *cobra.Command, module string) error {
+func writeService(c *cobra.Command, module, source string) error {
 	dir := path.Base(module)
 	s := service{Module: module, Package: strings.NewReplacer("-", "", "_", "", ".", "").Replace(dir)}
 	if !packagePattern.MatchString(s.Package) {
@@ -83,6 +82,10 @@ func writeService(c *cobra.Command, module string) error {
 	if _, err := os.Lstat(dir); err == nil {
 		return cli.Failf("%s already exists; refusing to overwrite it", dir)
 	}
+	connect, err := findDependency(source)
+	if err != nil {
+		return err
+	}
 	cluster, err := clusterfile.Generate(uniqueID(s.Package), []string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}, true)
 	if err != nil {
 		return err
@@ -93,8 +96,7 @@ func writeService(c *cobra.Command, module string) error {
 			return cli.Failf("%w", err)
 		}
 	}
-	source := sourceDir()
-	files := map[string]string{"cluster.toml": cluster, "go.mod": goMod(module, source), ".gitignore": ignored}
+	files := map[string]string{"cluster.toml": cluster, "go.mod": connect.goMod(module), ".gitignore": ignored}
 	for name, from := range map[string]string{
 		"main.go":                                "main.go.tmpl",
 		"cmd/worker/main.go":                     "worker.go.tmpl",
@@ -112,10 +114,10 @@ func writeService(c *cobra.Command, module string) error {
 			return cli.Failf("%w", err)
 		}
 	}
-	if source != "" {
+	if connect.checkout != "" {
 		fmt.Fprintf(c.OutOrStdout(), "%s has a replace directive that points to the Connect checkout %s.\n"+
 			"To build the service on another machine, run 'go mod vendor' in its directory, or change the directive.\n",
-			filepath.Join(dir, "go.mod"), source)
+			filepath.Join(dir, "go.mod"), connect.checkout)
 	}
 	if err := getModules(c.Context(), dir); err != nil {
 		return err
@@ -133,35 +135,6 @@ func (s service) fill(name string) (string, error) {
 	var b strings.Builder
 	err = t.Execute(&b, s)
 	return b.String(), err
-}
-
-// goMod returns a go.mod that requires the version of Connect that this program was built from: the checkout in the
-// directory source, or the installed version if source is empty.
-func goMod(module, source string) string {
-	version := strings.TrimPrefix(runtime.Version(), "go")
-	version, _, _ = strings.Cut(version, " ")
-	text := fmt.Sprintf("module %s\n\ngo %s\n\n", module, version)
-	if source != "" {
-		if strings.ContainsAny(source, " \t") {
-			source = strconv.Quote(source)
-		}
-		return text + fmt.Sprintf("require %s v0.0.0\n\nreplace %s => %s\n", modulePath, modulePath, source)
-	}
-	return text + fmt.Sprintf("require %s %s\n", modulePath, buildVersion())
-}
-
-// sourceDir returns the checkout that the program was built in, or "" when it came as a module.
-func sourceDir() string {
-	_, file, _, _ := runtime.Caller(0)
-	if !filepath.IsAbs(file) || strings.Contains(file, "@") {
-		return ""
-	}
-	dir := filepath.Dir(filepath.Dir(filepath.Dir(file)))
-	text, err := os.ReadFile(filepath.Join(dir, "go.mod"))
-	if err != nil || !strings.HasPrefix(string(text), "module "+modulePath+"\n") {
-		return ""
-	}
-	return dir
 }
 
 // getModules has the go command find what the service needs.
