@@ -37,6 +37,17 @@ func TestDevRefuses(t *testing.T) {
 	if code, stderr := connect("dev", "fails"); code != cli.ExitFailed || !strings.Contains(stderr, ": the port is in use\n") {
 		t.Errorf("a program that fails: exit code %d: %s", code, stderr)
 	}
+	if err := proctest.WriteScript(filepath.Join(dir, "fails"), "echo \"got $7=$8.\"\nexit 1\n"); err != nil {
+		t.Fatal(err)
+	}
+	if _, stderr := connect("dev", "fails", "--", "-name", "a b"); !strings.Contains(stderr, "got -name=a b.") {
+		t.Errorf("the program did not receive its flags: %s", stderr)
+	}
+	for want, args := range map[string][]string{`"other"`: {"dev", "fails", "other"}, `"-data=x"`: {"dev", "--", "-data=x"}} {
+		if code, stderr := connect(args...); code != cli.ExitUsage || !strings.Contains(stderr, want) {
+			t.Errorf("%q: exit code %d: %s", args, code, stderr)
+		}
+	}
 	if err := proctest.WriteScript(filepath.Join(dir, "fails"), "exit 1\n"); err != nil {
 		t.Fatal(err)
 	}

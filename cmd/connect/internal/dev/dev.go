@@ -9,6 +9,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -38,18 +41,22 @@ var (
 type devFlags struct {
 	file               string
 	http, watch, fresh bool
+	// service holds the flags that each node receives.
+	service []string
 }
 
 // NewCommand returns connect dev.
 func NewCommand() *cobra.Command {
 	var flags devFlags
-	command := &cobra.Command{Use: "dev [PROGRAM]", Short: "Run a local development cluster",
+	command := &cobra.Command{Use: "dev [PROGRAM] [-- FLAG...]", Short: "Run a local development cluster",
 		Long: `Build PROGRAM and run one process for each member in the cluster file until interrupted. PROGRAM is a directory
 with a Go program (default the current directory) or an executable. A node that exits is restarted, so you can test
 failover with kill -9. If a node fails to start, the others keep running.
 
 When a source file changes, the program is rebuilt and the nodes are restarted one at a time. If the build fails
 or a node fails to start with the new binary, the previous binary keeps running.
+
+Each node receives the flags after --, for example: connect dev . -- -level debug
 
 Data is stored in ` + clusterfile.DevDir + ` and persists across runs. To run a different program, delete the data with --fresh.
 
@@ -58,12 +65,12 @@ If a port is in use, all nodes switch to free ports. Other commands use those po
 
 Exit codes: 0 interrupted; 1 the initial build failed, no node started, or another connect dev is running in this
 directory; 2 usage error or invalid cluster file.`,
-		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			program := "."
-			if len(args) > 0 {
-				program = args[0]
+			program, service, err := splitArgs(args)
+			if err != nil {
+				return err
 			}
+			flags.service = service
 			return runDev(c.Context(), c.OutOrStdout(), program, flags)
 		}}
 	f := command.Flags()
@@ -75,8 +82,26 @@ directory; 2 usage error or invalid cluster file.`,
 	return command
 }
 
+// ownFlagPattern matches the flags that connect dev sets for each node.
+var ownFlagPattern = regexp.MustCompile(`^--?(config|id|data)(=|$)`)
+
+// splitArgs separates the program from its flags. Only an argument after -- can start with a dash.
+func splitArgs(args []string) (program string, flags []string, err error) {
+	program, flags = ".", args
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		program, flags = args[0], args[1:]
+	}
+	if len(flags) > 0 && !strings.HasPrefix(flags[0], "-") {
+		return "", nil, fmt.Errorf("unexpected argument %q: want at most one program, followed by -- and its flags", flags[0])
+	}
+	if i := slices.IndexFunc(flags, ownFlagPattern.MatchString); i >= 0 {
+		return "", nil, fmt.Errorf("flag %q is not allowed after --: connect dev sets -config, -id and -data for each node", flags[i])
+	}
+	return program, flags, nil
+}
+
 // dev is a cluster whose nodes are processes of this one. Each node has a goroutine that keeps it running. Those call say,
-// and read file and starter; everything else belongs to the goroutine of the command.
+// and read file, serviceFlags and starter; everything else belongs to the goroutine of the command.
 type dev struct {
 	out    io.Writer  // of the terminal
 	saying sync.Mutex // held to write to out
@@ -86,6 +111,8 @@ type dev struct {
 	members *remote.Cluster // asks the admin ports
 	starter *children.Starter
 	nodes   []*devNode
+
+	serviceFlags []string // follow the flags that connect dev sets
 
 	program *devProgram
 	watcher *watcher      // nil with --watch=false
@@ -107,7 +134,7 @@ func runDev(ctx context.Context, out io.Writer, source string, flags devFlags) e
 		return err
 	}
 	defer lock.Close()
-	d := &dev{out: out, program: program, built: make(chan struct{}, 1)}
+	d := &dev{out: out, program: program, serviceFlags: flags.service, built: make(chan struct{}, 1)}
 	if d.file, d.cfg, err = devConfig(flags.file, flags.http); err != nil {
 		return err
 	}

@@ -140,8 +140,8 @@ type process struct {
 
 // start returns a new process of the node. It has ended already if it could not be started.
 func (n *devNode) start() *process {
-	p := &process{log: logOf(n.ID), ended: make(chan struct{}),
-		command: exec.Command(*n.binary.Load(), "-config", n.dev.file, "-id", strconv.FormatUint(n.ID, 10), "-data", dataOf(n.ID))}
+	args := append([]string{"-config", n.dev.file, "-id", strconv.FormatUint(n.ID, 10), "-data", dataOf(n.ID)}, n.dev.serviceFlags...)
+	p := &process{log: logOf(n.ID), ended: make(chan struct{}), command: exec.Command(*n.binary.Load(), args...)}
 	// keep repeats a start that fails, and tells why. Programs of earlier releases would refuse the flag -wait.
 	p.command.Env = append(os.Environ(), "CONNECT_START_WAIT=0")
 	log, err := os.OpenFile(p.log, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
