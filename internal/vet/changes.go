@@ -13,6 +13,8 @@ import (
 func (p *program) checkChanges() {
 	for _, r := range p.roots {
 		switch {
+		case r.kind == local:
+			p.checkLocalChanges(r)
 		case !r.isPlain():
 		case r.kind == write:
 			p.checkRollback(r)
@@ -26,6 +28,39 @@ func (p *program) checkChanges() {
 			}
 		}
 	}
+}
+
+// checkLocalChanges reports an effect or WhileLeader function that changes the state, which it can reach only through a receiver or
+// a variable outside its body.
+func (p *program) checkLocalChanges(r *root) {
+	fn := p.function(r.entry.(ast.Expr))
+	if fn == nil {
+		return
+	}
+	for n := range ast.Preorder(fn.body) {
+		for _, target := range p.targets(n, 3) {
+			isInState := is[*ast.CallExpr](n) && p.isState(target)
+			base := target
+			for operand(base) != nil {
+				base = operand(base)
+				isInState = isInState || p.isState(base)
+			}
+			if v := p.object(base); isInState && v != nil && !contains(fn.body, v.Pos()) {
+				p.report(n, nil, fmt.Sprintf("an effect or WhileLeader function changes the state through %s: it runs only on the leader, "+
+					"so the replicas diverge", types.ExprString(target)),
+					"Return a result and make the change in the effect's result handler, or send a write through the Caller.")
+			}
+		}
+	}
+}
+
+// isState reports whether e points to a struct that is the state of a command, and in which every field is replicated.
+func (p *program) isState(e ast.Expr) bool {
+	t := p.TypeOf(e)
+	if t == nil || !is[*types.Struct](pointee(t).Underlying()) || p.method(t, nil, "Snapshot") != nil {
+		return false
+	}
+	return slices.ContainsFunc(p.roots, func(r *root) bool { return r.state != nil && types.Identical(r.state, t) })
 }
 
 // bookkeeping matches the names of what a write may well change although it refuses the caller.

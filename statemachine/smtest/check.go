@@ -107,7 +107,7 @@ func CheckMachine(t testing.TB, newMachine func([]statemachine.Request) (statema
 		if err := c.compareCopies(); err != nil {
 			return err
 		}
-		return c.orRareDifference(c.checkRestart())
+		return blameRead(t, c.inMemory, c.orRareDifference(c.checkRestart()))
 	})
 }
 

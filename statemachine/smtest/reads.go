@@ -39,7 +39,8 @@ type copies func(use func(*replica) error) error
 
 // checkReads applies the commands to a copy of its own, and asks typed reads several times.
 func (c *check) checkReads(t testing.TB, withCopy copies) error {
-	if !slices.ContainsFunc(c.requests, mustBeStable) {
+	isTypedRead := func(r statemachine.Request) bool { return r.IsRead && r.Declaration() != nil }
+	if !slices.ContainsFunc(c.requests, isTypedRead) {
 		return nil
 	}
 	return blameRead(t, withCopy, withCopy.ask(t, askEvery, snapshotEvery))
@@ -87,11 +88,11 @@ func (c *check) inMemory(use func(*replica) error) error {
 	return use(r)
 }
 
-// askAgain applies the commands. It checks the answers of one typed read in answersEvery, and the state around one in stateEvery.
+// askAgain applies the commands. It checks the answers of one read in answersEvery, and the state around one in stateEvery.
 func (r *replica) askAgain(t testing.TB, answersEvery, stateEvery int) error {
 	reads := -1 // so that the first read is checked
 	for i, request := range r.requests {
-		if !mustBeStable(request) {
+		if !request.IsRead {
 			continue
 		}
 		if reads++; reads%answersEvery != 0 {
@@ -140,10 +141,14 @@ func (q question) askAtOtherTimes() (replies []reply) {
 }
 
 // askOften returns two replies by the real clock, and then those at other times. The real clock comes first, so that a
-// channel or a timer that the read creates on first use does not belong to a virtual clock.
+// channel or a timer that the read creates on first use does not belong to a virtual clock. A read whose response may
+// change gets only one reply, so that only its effect on the state is checked.
 func (q question) askOften() (replies []reply, err error) {
-	replies = append(replies, q.ask(), q.ask())
-	replies = append(replies, q.askAtOtherTimes()...)
+	replies = append(replies, q.ask())
+	if mustBeStable(q.request) {
+		replies = append(replies, q.ask())
+		replies = append(replies, q.askAtOtherTimes()...)
+	}
 	for _, a := range replies {
 		if a.err != nil {
 			return nil, q.stopped(q.applied, a.err)
@@ -254,7 +259,11 @@ func isPermutation(a, b []byte) bool {
 
 // read names the read, its arguments and the place of its function.
 func (q question) read() string {
-	return fmt.Sprintf("%s%s, command %d,", describe(q.request), q.place(q.request.Declaration().Func), q.applied+1)
+	var place string
+	if d := q.request.Declaration(); d != nil {
+		place = q.place(d.Func)
+	}
+	return fmt.Sprintf("%s%s, command %d,", describe(q.request), place, q.applied+1)
 }
 
 // changeSince says how the state differs from an earlier snapshot.

@@ -106,6 +106,9 @@ func TestReadsThatChange(t *testing.T) {
 		"counts in the state": {ask(func(l *loans, _ string) int { l.Asked++; return l.Asked }),
 			[]string{"changes the state", "returned 1 and then 2", "in a write"}},
 		"counts silently": {ask(func(l *loans, _ string) bool { l.Asked++; return true }), []string{"changes the state"}},
+		"volatile, stores the time": {ask(func(l *loans, book string) bool { l.Since[book] = time.Now(); return true }).Volatile(),
+			[]string{"changes the state"}},
+		"volatile, counts": {ask(func(l *loans, _ string) int { l.Asked++; return l.Asked }).Volatile(), []string{"changes the state"}},
 		"takes": {ask(func(l *loans, book string) bool {
 			_, ok := l.Since[book]
 			delete(l.Since, book)

@@ -64,7 +64,7 @@ func (c *check) simulate(t *testing.T, service server.Service) error {
 		return simulatedMachine{m, c}, err
 	}
 	if err := sim.Run(t, c.seed, simulateTime, sim.Subject{New: newMachine, Draw: draw}); err != nil {
-		return fmt.Errorf("cluster simulation failed: %w", err)
+		return blameRead(t, c.inMemory, fmt.Errorf("cluster simulation failed: %w", err))
 	}
 	return nil
 }
