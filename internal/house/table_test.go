@@ -120,6 +120,7 @@ func edges() []edge {
 		{"node", "internal/raft/idempotency", "Propose takes the key from its context"},
 		{"server/internal/backend", "internal/raft/idempotency", "errors about keys have codes"},
 		{"server/internal/httpapi", "internal/raft/idempotency", "clients send keys in a header"},
+		{"server/internal/frames", "internal/raft/idempotency", "a session belongs to the user who opened it"},
 		{"node", "internal/raft/question", "the node carries the questions of its server"},
 		{"node", "internal/system/memory", "the heap is measured after commands are applied"},
 		{"server", "internal/system/memory", "Main gives the memory limit to the garbage collector"},
