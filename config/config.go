@@ -118,6 +118,8 @@ type Raft struct {
 	HeartbeatTicks int
 	// Balance spreads the leaders of the Raft groups evenly across the members.
 	Balance bool
+	// DisableFastFailover makes followers wait for the election timeout even if the leader's process is evidently dead.
+	DisableFastFailover bool
 
 	// ReplaceAfter delays the automatic rejoin of a node that has lost its log. The node replaces its old replicas only
 	// after the leaders have received no message from those replicas for this long. Zero means one minute, and a negative

@@ -49,6 +49,7 @@ func (c *Config) sections() []section {
 			{"election_ticks", number[int]{&c.Raft.ElectionTicks, 2, 1000}},
 			{"heartbeat_ticks", number[int]{&c.Raft.HeartbeatTicks, 1, 100}},
 			{"balance", boolean{&c.Raft.Balance}},
+			{"disable_fast_failover", optionalBoolean{boolean{&c.Raft.DisableFastFailover}}},
 			{"replace_after", durationOrNever{duration{&c.Raft.ReplaceAfter, time.Second, 24 * time.Hour}}},
 		}},
 		{"log", []setting{

@@ -224,6 +224,7 @@ var (
 	_ transport.HandshakeHandler = handler{}
 	_ transport.Admitter         = handler{}
 	_ transport.RefusalHandler   = handler{}
+	_ transport.DownHandler      = handler{}
 )
 
 func (h handler) PeerLost(peer uint64) {
@@ -231,6 +232,12 @@ func (h handler) PeerLost(peer uint64) {
 	h.node.drive.FailForwards(peer)
 	h.node.control.peerDisconnected(peer)
 	h.node.groups.each(func(g *Group) { g.drive.PeerDisconnected(peer) })
+}
+
+func (h handler) PeerDown(peer uint64) {
+	if !h.node.options.DisableFastFailover {
+		h.node.drive.PeerDown(peer)
+	}
 }
 
 func (h handler) PeerUp(peer, _ uint64) {

@@ -120,6 +120,10 @@ type Options struct {
 	// members with faster disks, and does not campaign until the fsync completes. The default is one election timeout.
 	SyncTimeout time.Duration
 
+	// DisableFastFailover makes followers wait for the election timeout even if the leader's process has closed its connections
+	// and refuses new ones. Set it if peers connect through a proxy whose outages must not cause an election.
+	DisableFastFailover bool
+
 	// ReplaceAfter delays the automatic rejoin of a node that has lost its log. The node rejoins once the leaders have
 	// received no message from its previous replica for this long. The default is one minute. A negative value disables
 	// automatic rejoin; use [Group.ChangeMembership] instead.

@@ -55,6 +55,13 @@ type Admitter interface {
 	AdmitPeer(peer, incarnation uint64, address string) error
 }
 
+// DownHandler is an optional interface of a Handler. PeerDown reports that the process of peer has probably died: all its
+// connections have closed, and it refuses new ones. An outage of a proxy looks the same, so this is only a hint. PeerDown is called
+// concurrently and must not block.
+type DownHandler interface {
+	PeerDown(peer uint64)
+}
+
 // RefusalHandler is an optional interface of a Handler. PeerRefused reports that peer has rejected this node.
 // text is the human-readable reason. removed is true if the peer has seen this node's removal from the cluster. It
 // is called at every attempt to connect, concurrently, and must not block.

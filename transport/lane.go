@@ -73,11 +73,13 @@ func (l *lane) skipBackoff() {
 func (l *lane) run() {
 	ctx := l.peer.ctx
 	backoff := backoffMin
+	var detector downDetector
 	for ctx.Err() == nil {
 		lasted, err := l.attempt(ctx)
 		if ctx.Err() != nil {
 			return
 		}
+		l.detectDown(&detector, lasted, err)
 		l.transport.reportRefusal(l.peer, err)
 		isOtherReplica := l.transport.switchToOtherReplica(l.peer, l.dialled, err)
 		if l.peer.recordFailure(l.number, l.dialled, err) {
@@ -97,6 +99,10 @@ func (l *lane) run() {
 		}
 		if lasted >= steadyAfter {
 			backoff = backoffMin
+		}
+		if detector.isUndecided() {
+			l.wait(ctx, downBackoff)
+			continue
 		}
 		if l.wait(ctx, backoff) {
 			backoff = backoffMin

@@ -28,7 +28,7 @@ type Driver struct {
 	// core is nil before the group starts and after it is removed.
 	core *replica.Replica
 
-	// retries holds the commands that are proposed again at the next tick.
+	// retries holds the commands that are proposed again at the next tick, or when there is a new leader.
 	retries []replica.Proposal
 	// readProbeSent is true once the probe read has been submitted; see publishStatus.
 	readProbeSent bool
@@ -305,10 +305,7 @@ func (d *Driver) tick(diskStalled bool) {
 	d.tickBlockingSnapshot()
 	d.tickPins()
 	d.tickDiskState()
-	if calls := d.retries; len(calls) > 0 {
-		d.retries = nil
-		d.propose(calls)
-	}
+	d.proposeRetries()
 	// Remove canceled calls even if a leader is known. That leader may never respond: a learner may still follow a former
 	// leader.
 	withdrawn, reads := d.core.Sweep()
@@ -316,6 +313,13 @@ func (d *Driver) tick(diskStalled bool) {
 	failReads(reads, ErrNoLeader)
 	d.processReady()
 	d.tryQuiesce()
+}
+
+func (d *Driver) proposeRetries() {
+	if calls := d.retries; len(calls) > 0 {
+		d.retries = nil
+		d.propose(calls)
+	}
 }
 
 // flush sends the core's deferred messages.
@@ -368,6 +372,10 @@ func (d *Driver) publishLeader(s *replica.Status) {
 		}
 		if s.Leader != raft.None {
 			d.Node.expireForwards()
+			d.proposeRetries()
+		}
+		if s.Leader == d.Node.ID() && d.Node.IsShard(d.ID) {
+			d.Node.gossipSoon()
 		}
 	}
 	if s.Leader == raft.None && before != raft.None && before != d.Node.ID() {

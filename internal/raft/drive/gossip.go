@@ -15,8 +15,8 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// KindGossip is the frame in which a node of a sharded cluster sends its placement.Report to each peer: every gossipInterval, and
-// at the first tick after a change. Each report replaces the previous one, so a lost frame only delays the shard map. Reports are
+// KindGossip is the frame in which a node of a sharded cluster sends its placement.Report to each peer: every gossipInterval, at
+// the first tick after a change, and immediately when it becomes the leader of a shard. Each report replaces the previous one, so a lost frame only delays the shard map. Reports are
 // built from what the groups have published, and therefore wake no quiesced group.
 //
 // All numbers are uvarints. A list starts with its length, which is at most shard.CountMax. Trailing bytes are ignored.
@@ -32,6 +32,9 @@ type gossip struct {
 	shardMap atomic.Pointer[placement.Map]
 	// hasNewPeer is set when a peer comes up, so that it gets a report at the next tick.
 	hasNewPeer atomic.Bool
+	// loop is the first event loop. isUrgent is set if it must update the gossip without waiting for a tick.
+	loop     *Loop
+	isUrgent atomic.Bool
 	// report is the last report that was sent, sentAt is its tick, and sentStates is what it was built from.
 	report     *placement.Report
 	sentAt     int64
@@ -46,7 +49,7 @@ type replicaState struct {
 	caughtUp     bool
 }
 
-// ShardMap returns this node's view of where the shards are, as of the last tick. Any goroutine may call it.
+// ShardMap returns this node's view of where the shards are. Any goroutine may call it.
 func (n *Node) ShardMap() *placement.Map {
 	if m := n.gossip.shardMap.Load(); m != nil {
 		return m
@@ -63,8 +66,16 @@ func (n *Node) Silence(id uint64) time.Duration {
 	return time.Duration(cmp.Or(n.Peers.ticksSinceHeartbeat(id), n.Peers.Ticks())) * n.Tick
 }
 
-// tickGossip sends this node's report if it is due, and updates the shard map.
-func (n *Node) tickGossip() {
+// gossipSoon makes the first event loop call updateGossip in its next iteration, so that routers find a new leader without delay.
+// Any goroutine may call it.
+func (n *Node) gossipSoon() {
+	if !n.gossip.isUrgent.Swap(true) {
+		n.gossip.loop.env.Kick()
+	}
+}
+
+// updateGossip sends this node's report if it is due, and updates the shard map.
+func (n *Node) updateGossip() {
 	if n.Shards.Count == 0 || n.Failed.Load() {
 		return
 	}
@@ -88,7 +99,13 @@ func (n *Node) tickGossip() {
 		}
 	}
 	if m := n.ShardMap(); !maps.Equal(reports, m.Nodes) {
-		s.shardMap.Store(m.Next(maps.Clone(reports))) // the clone keeps reports off the heap in all other ticks
+		next := m.Next(maps.Clone(reports)) // the clone keeps reports off the heap in all other ticks
+		s.shardMap.Store(next)
+		for _, id := range shard.Groups(n.Shards.Count) {
+			if router := n.routers[id]; router != nil && next.Shards[id].Leader != m.Shards[id].Leader {
+				router.Events.Post(Event{Kind: EventStep})
+			}
+		}
 	}
 }
 
@@ -140,7 +157,7 @@ type SnapshotMeter interface {
 	IncomingSnapshotBytes() uint64
 }
 
-// HandleGossip stores a peer's report. The next tick adds it to the shard map.
+// HandleGossip stores a peer's report. The next tick adds it to the shard map, unless the peer is a new leader.
 func (n *Node) HandleGossip(from uint64, payload []byte) error {
 	report, err := decodeGossip(payload)
 	if err != nil {
@@ -150,6 +167,10 @@ func (n *Node) HandleGossip(from uint64, payload []byte) error {
 	report.Replicas = slices.DeleteFunc(report.Replicas, func(r placement.Replica) bool { return !n.IsShard(r.Group) })
 	if known := (*n.Peers.known.Load())[from]; known != nil {
 		known.shardReport.Store(report)
+	}
+	shards := n.ShardMap().Shards
+	if slices.ContainsFunc(report.Replicas, func(r placement.Replica) bool { return r.Leader == from && shards[r.Group].Leader != from }) {
+		n.gossipSoon()
 	}
 	return nil
 }

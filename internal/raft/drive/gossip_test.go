@@ -40,7 +40,7 @@ func TestGossipIsSentEverySecondAndAfterChanges(t *testing.T) {
 		t.Helper()
 		f.sent = nil
 		d.Node.Peers.now.Add(ticks)
-		d.Node.tickGossip()
+		d.Node.updateGossip()
 		if len(f.sent) != frames || f.turns != turns {
 			t.Errorf("sent %d frames and woke the group %d times, want %d and 0", len(f.sent), f.turns-turns, frames)
 		}
@@ -65,7 +65,7 @@ func TestShardMapPrefersVersionThenTerm(t *testing.T) {
 	}
 	expect := func(want placement.Shard) {
 		t.Helper()
-		n.tickGossip()
+		n.updateGossip()
 		if got := n.ShardMap().Shards; len(got) != 1 || !reflect.DeepEqual(got[2], want) {
 			t.Errorf("the map has %+v, want only %+v", got, want)
 		}

@@ -45,9 +45,14 @@ type LoopEnvironment interface {
 	Kick()
 }
 
-// NewLoop returns an event loop that may have up to quota requests in the log writer's queue.
+// NewLoop returns an event loop that may have up to quota requests in the log writer's queue. The first loop of a node must
+// also call Node.OnTick.
 func NewLoop(n *Node, quota int, env LoopEnvironment) *Loop {
-	return &Loop{node: n, env: env, queuedAppendsMax: int64(quota)}
+	l := &Loop{node: n, env: env, queuedAppendsMax: int64(quota)}
+	if n.gossip.loop == nil {
+		n.gossip.loop = l
+	}
+	return l
 }
 
 // Tick ticks the groups that are awake. It iterates backwards, because a group that quiesces is swapped with the last
@@ -60,7 +65,7 @@ func (l *Loop) Tick() {
 }
 
 // Finish completes a loop iteration. It resumes blocked groups if the log writer's queue has capacity, starts the next round of
-// proposals if it is due, and notifies peers of the groups that have quiesced or woken.
+// proposals if it is due, and notifies peers of the groups that have quiesced, woken or elected a leader.
 func (l *Loop) Finish() {
 	if len(l.blocked) > 0 && l.hasCapacity() {
 		blocked := l.blocked
@@ -72,6 +77,10 @@ func (l *Loop) Finish() {
 		l.rounds.starting = false
 	}
 	l.advanceRound()
+	if gossip := &l.node.gossip; gossip.loop == l && gossip.isUrgent.Load() {
+		gossip.isUrgent.Store(false)
+		l.node.updateGossip()
+	}
 	l.sendQuiesceBatches()
 }
 

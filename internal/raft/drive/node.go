@@ -148,7 +148,7 @@ func (n *Node) OnTick(full bool, syncing time.Duration) {
 	n.tickHeartbeats()
 	n.watchPeerMemory()
 	n.tickCatalog()
-	n.tickGossip()
+	n.updateGossip()
 	n.tickPlanner()
 	n.expireForwards()
 }

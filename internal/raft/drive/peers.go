@@ -25,6 +25,8 @@ type peer struct {
 	firstSeen atomic.Int64 // when this run of the peer was first heard, as Peers.now
 	lastSeen  atomic.Int64 // when the peer was last heard, as Peers.now
 	alive     atomic.Bool
+	// suspectedRun is the last run for which PeerDown was called.
+	suspectedRun atomic.Uint64
 	// slowest is Disk.slowest of the peer; 0 if its release does not send it.
 	slowest        atomic.Int64
 	rejectionLevel atomic.Uint32               // Disk.rejectionLevel of the peer; 0 likewise

@@ -11,14 +11,20 @@ import (
 // A lease lets the leader answer reads without a round of ReadIndex. Raft's own lease (ReadOnlyLeaseBased) lasts
 // until the leader notices that it is partitioned. That takes up to two election timeouts, while the others may elect
 // a new leader after one (raft issue 166). This lease rests on a promise of the followers instead: a replica that
-// hears from a leader withholds its vote for an election timeout. So if a quorum confirms a round that started at
-// time t, no other leader is elected before t + Config.Lease.
+// receives the heartbeat of a round withholds its vote for an election timeout. So if a quorum confirms a round that
+// started at time t, no other leader is elected before t + Config.Lease.
+//
+// The promise delays an early election (suspicion.go), so the leader asks for it only in a round that serves a leased
+// read or renews the lease. It waives the promise in all other heartbeats by setting Reject, which raft does not use in
+// a heartbeat. Releases up to 0.4 never waive, and always promise.
 //
 // That holds because
 //
-//   - a replica ignores vote requests for ElectionTicks ticks after each message from a leader, whatever else it
-//     receives meanwhile. It does the same after a restart, because it does not remember what it had promised.
+//   - a replica ignores vote requests for ElectionTicks ticks after each such heartbeat, whatever else it
+//     receives or suspects meanwhile. It does the same after a restart, because it does not remember what it had promised.
 //     (Raft's own check ends with a message of a higher term, and with a restart.)
+//   - raft confirms a round only with heartbeats that were created after it started, and none of these has a waiver
+//     while the round is open and grants a lease.
 //   - ticks never come in bursts, so n ticks take at least n-2 tick intervals: one tick may have been due before the
 //     message, and the next may follow at once.
 //   - the promise does not cover the election of a leadership transfer (campaignTransfer), but only the leader's
@@ -36,21 +42,52 @@ var errLeaseActive = errors.New("replica: cannot campaign while a leader may sti
 // campaignTransfer is how raft marks the vote requests of a leadership transfer.
 var campaignTransfer = []byte("CampaignTransfer")
 
-// resetNoVoteTicks restarts noVoteTicks if m comes from a leader. Raft may still reject m, but withholding the vote for
-// too long only costs time.
-func (r *Replica) resetNoVoteTicks(m *pb.Message) {
+// recordLeaderMessage restarts the delays of the vote if m comes from a leader. Raft may still reject m, but withholding
+// the vote for too long only costs time.
+func (r *Replica) recordLeaderMessage(m *pb.Message) {
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
-		if m.GetTerm() >= r.term {
-			r.noVoteTicks = r.config.ElectionTicks
+		if m.GetTerm() < r.term {
+			return
+		}
+		r.noVoteTicks, r.suspicion = r.config.ElectionTicks, suspicion{}
+		if isRoundHeartbeat(m) && !m.GetReject() {
+			r.promiseTicks = r.config.ElectionTicks
 		}
 	}
+}
+
+// isRoundHeartbeat reports whether the response to m can confirm a round of ReadIndex.
+func isRoundHeartbeat(m *pb.Message) bool {
+	return m.GetType() == pb.MsgHeartbeat && len(m.GetContext()) > 0 && pollID(m) == 0
+}
+
+// waivePromise marks an outgoing heartbeat if no lease will depend on its response.
+func (r *Replica) waivePromise(m *pb.Message) {
+	needsPromise := r.reads.inFlight && r.reads.round.grantsLease
+	if isRoundHeartbeat(m) && !needsPromise {
+		m.Reject = new(true)
+	}
+}
+
+// tickVoteDelays counts down the delays of the vote.
+func (r *Replica) tickVoteDelays() {
+	r.noVoteTicks, r.promiseTicks = max(0, r.noVoteTicks-1), max(0, r.promiseTicks-1)
+	if r.noVoteTicks == 0 {
+		r.suspicion = suspicion{}
+	}
+}
+
+// mayVote reports whether the replica may vote or campaign, apart from a leadership transfer.
+func (r *Replica) mayVote() bool {
+	hasLiveLeader := r.noVoteTicks > 0 && r.suspicion.term == 0
+	return r.promiseTicks == 0 && !hasLiveLeader
 }
 
 // withholdsVote reports whether m is a vote request that must go unanswered. A request of an earlier term passes,
 // because raft answers it only to tell the candidate the higher term.
 func (r *Replica) withholdsVote(m *pb.Message) bool {
-	if r.noVoteTicks == 0 || m.GetTerm() < r.term {
+	if r.mayVote() || m.GetTerm() < r.term {
 		return false
 	}
 	switch m.GetType() {

@@ -158,6 +158,10 @@ func (h *host) tick() {
 	h.ticked = true
 	h.giveKept()
 	leads, hung := h.core.Status().Role == raft.StateLeader, h.hung > h.plan.election
+	// Wrong hints come in bursts, so that a quorum may suspect a live leader.
+	if h.trial.now/randomTick%100 < 15 && h.rng.IntN(4) == 0 {
+		h.core.Suspect(h.core.Status().Leader, !h.outside() && !hung)
+	}
 	if leads && hung {
 		h.core.HandOver()
 	}

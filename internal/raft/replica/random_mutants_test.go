@@ -39,6 +39,8 @@ var randomMutants = []randomMutant{
 	{"a transfer does not end the lease", "partitions,transfers", 200, []mutanttest.Edit{
 		{"transfer.go", "	r.reads.revoke()\n", ""},
 		{"lease.go", " || status.LeadTransferee != raft.None ||\n		r.forcedTerm == lease.term ||", " ||"}}},
+	{"a suspicion ends the promise", "partitions", 2000,
+		[]mutanttest.Edit{{"lease.go", "return r.promiseTicks == 0 && !hasLiveLeader", "return !hasLiveLeader"}}},
 	{"the clock stands still during a suspension", "partitions,suspensions", 200,
 		[]mutanttest.Edit{{"../clocks/clock.go", "Elapsed: r.Mono + e.leaped", "Elapsed: r.Mono"}}},
 }

@@ -43,6 +43,8 @@ type reads struct {
 	arrived []Read // since the last Ready
 	waiting []Read // for the next round
 	renewal bool   // start a round to renew the lease, even if no read waits
+	// wantsLease is set if a leased read waits for the next round.
+	wantsLease bool
 
 	// The round under way, when open.
 	inFlight bool
@@ -80,9 +82,10 @@ func (r *reads) needsRound() bool {
 
 // start begins a round and returns its id.
 func (r *reads) start(leader, term uint64, mono int64) uint64 {
-	r.inFlight, r.renewal = true, false
+	grantsLease := r.renewal || r.wantsLease
+	r.inFlight, r.renewal, r.wantsLease = true, false, false
 	r.current, r.waiting = r.waiting, nil
-	r.round = round{id: r.next, began: mono, leader: leader, term: term, grantsLease: true}
+	r.round = round{id: r.next, began: mono, leader: leader, term: term, grantsLease: grantsLease}
 	r.ticks = 0
 	r.next++
 	return r.round.id
@@ -150,11 +153,14 @@ func (r *Replica) routeReads(mono int64, out *Ready) {
 	if len(r.reads.arrived) == 0 {
 		return
 	}
-	leased := ReadRound{Index: r.leased(mono)}
-	var recent ReadRound
+	var leased, recent ReadRound
 	waiting := r.reads.arrived[:0]
 	for _, read := range r.reads.arrived {
 		freshness := read.Freshness()
+		if freshness.Leased && leased.Index == 0 {
+			leased.Index = r.leased(mono)
+			r.reads.wantsLease = r.reads.wantsLease || leased.Index == 0
+		}
 		if index, ok := r.reads.recent(freshness.MaxAge, mono); ok {
 			recent.Index = index
 			recent.Reads = append(recent.Reads, read)

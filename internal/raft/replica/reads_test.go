@@ -100,7 +100,7 @@ var leased = replica.Freshness{Leased: true}
 func leading(t *testing.T) *cluster {
 	c := newCluster(t)
 	c.elect(1)
-	r := &read{}
+	r := &read{freshness: leased}
 	c.cores[1].Read([]replica.Read{r})
 	c.settle()
 	if _, ok := c.reads[r]; !ok {
@@ -137,7 +137,7 @@ func TestWhatTheLeaseDoesNotSurvive(t *testing.T) {
 				c.settle()
 				c.tick()
 			}
-			r := &read{}
+			r := &read{freshness: leased}
 			c.cores[1].Read([]replica.Read{r})
 			c.settle()
 			if _, ok := c.reads[r]; !ok || len(c.transferred) != 1 {

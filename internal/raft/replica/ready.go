@@ -325,6 +325,8 @@ func (r *Replica) handleRaftReady(elapsed int64, out *Ready) {
 			switch m.GetType() {
 			case pb.MsgTimeoutNow:
 				r.forcedTerm = m.GetTerm() // disables lease reads for the rest of the term
+			case pb.MsgHeartbeat:
+				r.waivePromise(m)
 			case pb.MsgSnap:
 				m.Context = r.terms.encode() // lets the follower check for diverged logs
 			case pb.MsgPreVote:

@@ -126,9 +126,12 @@ type Replica struct {
 
 	// stepped counts the messages received since the last Ready.
 	stepped int
-	// noVoteTicks is the number of ticks until the replica may vote or campaign again. Leader leases depend on this
-	// delay (lease.go). Leadership transfers are exempt.
+	// noVoteTicks is the number of ticks until the replica may vote or campaign again, unless it suspects that the leader
+	// has died. Leadership transfers are exempt.
 	noVoteTicks int
+	// promiseTicks is the part of that delay on which a lease may depend (lease.go). A suspicion does not shorten it.
+	promiseTicks int
+	suspicion    suspicion
 	// rejectedPreVote is set if the replica has rejected a pre-vote since the last TickRemoved.
 	rejectedPreVote bool
 	// forcedTerm is the last term in which this replica sent MsgTimeoutNow. It must not use a lease in that term.
@@ -202,18 +205,19 @@ func New(config Config) (*Replica, error) {
 	}
 	status := rn.BasicStatus()
 	r := &Replica{
-		noVoteTicks: noVoteTicks,
-		config:      config,
-		rn:          rn,
-		role:        status.RaftState,
-		term:        status.GetTerm(),
-		commit:      status.GetCommit(),
-		last:        last,
-		terms:       readHistory(config.Storage, last),
-		acks:        acks{stable: last, queuedForApply: position{config.Applied, appliedTerm}, applied: config.Applied},
-		members:     members{state: state, version: config.Version, logged: last},
-		reads:       reads{next: config.ReadSeed},
-		empty:       len(state.GetVoters()) == 0,
+		noVoteTicks:  noVoteTicks,
+		promiseTicks: noVoteTicks,
+		config:       config,
+		rn:           rn,
+		role:         status.RaftState,
+		term:         status.GetTerm(),
+		commit:       status.GetCommit(),
+		last:         last,
+		terms:        readHistory(config.Storage, last),
+		acks:         acks{stable: last, queuedForApply: position{config.Applied, appliedTerm}, applied: config.Applied},
+		members:      members{state: state, version: config.Version, logged: last},
+		reads:        reads{next: config.ReadSeed},
+		empty:        len(state.GetVoters()) == 0,
 	}
 	return r, nil
 }
@@ -234,13 +238,13 @@ func (r *Replica) Step(from uint64, m *pb.Message) error {
 	if err := r.validate(from, m); err != nil {
 		return err
 	}
+	r.recordLeaderMessage(m)
 	m = r.limitHeartbeatCommit(m)
-	r.resetNoVoteTicks(m)
 	r.recordPollResponse(m)
 	r.recordResponder(m)
 	// Raft has similar checks, but it ignores vote requests only while it has a leader, and postpones ReadIndex
 	// requests only if there are several voters.
-	if r.withholdsVote(m) || r.isPrematureReadIndex(m) {
+	if r.withholdsVote(m) || r.losesTieBreak(m) || r.isPrematureReadIndex(m) {
 		return nil
 	}
 	if r.isStaleTermResponse(m) {
@@ -343,7 +347,10 @@ func (r *Replica) tick(tickRaft bool) {
 	if tickRaft {
 		r.rn.Tick()
 	}
-	r.noVoteTicks = max(0, r.noVoteTicks-1)
+	r.tickVoteDelays()
+	if tickRaft {
+		r.campaignEarly()
+	}
 	r.uncommittedFull, r.delayed, r.forwardFailed = false, false, false
 	r.pace.awaitedIndex, r.reads.serving = 0, false // batching delays last at most one tick
 	r.Flush()
@@ -387,7 +394,7 @@ func (r *Replica) TickRemoved() {
 	}
 	r.rejectedPreVote = false
 	r.forgetSilentLeader() // raft is not ticked, so it would never clear the leader
-	r.noVoteTicks = max(0, r.noVoteTicks-1)
+	r.tickVoteDelays()
 	r.uncommittedFull, r.delayed, r.forwardFailed = false, false, false
 	r.Flush()
 	r.tickTransfer()
@@ -443,7 +450,7 @@ func (r *Replica) Campaign() error {
 	if r.empty {
 		return errEmpty
 	}
-	if r.noVoteTicks > 0 {
+	if !r.mayVote() {
 		return errLeaseActive
 	}
 	return r.rn.Campaign()

@@ -16,7 +16,7 @@ func TestSuspendedLeaderAnswersNothingOld(t *testing.T) {
 	c := newCluster(t)
 	c.elect(1)
 	c.mono = clock.Now().Elapsed
-	c.cores[1].Read([]replica.Read{&read{}}) // begins a round
+	c.cores[1].Read([]replica.Read{&read{freshness: leased}}) // begins a round
 	c.settle()
 	levels := map[string]replica.Freshness{"lease": leased, "stale": {MaxAge: 100 * time.Millisecond}}
 	for name, level := range levels {

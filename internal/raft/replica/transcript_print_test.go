@@ -226,7 +226,9 @@ func describe(m *pb.Message) string {
 	case pb.MsgReadIndexResp:
 		text += fmt.Sprintf(" at %d", m.GetIndex())
 	}
-	if m.GetReject() {
+	if m.GetReject() && m.GetType() == pb.MsgHeartbeat {
+		text += " without a promise"
+	} else if m.GetReject() {
 		text += " rejected"
 	}
 	if c := m.GetContext(); len(c) == 8 && binary.LittleEndian.Uint64(c)&pollMark != 0 {

@@ -61,6 +61,8 @@ var accents = []accent{
 	{5, []faultKind{faultMajority}, func(p *plan, _ *rand.Rand) { p.config.spares = 0 }},
 	// First members that lose their directories while the cluster begins.
 	{5, []faultKind{faultEarly}, func(*plan, *rand.Rand) {}},
+	// Wrong hints that a leader has died.
+	{20, []faultKind{faultSuspect}, func(*plan, *rand.Rand) {}},
 }
 
 func (p *plan) manyVoters(r *rand.Rand) { p.config.replicas = 5 + r.IntN(3) }

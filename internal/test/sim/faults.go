@@ -78,6 +78,7 @@ const (
 	faultResize                     // a node of a sharded cluster is added or decommissioned
 	faultRival                      // a second planner sends steps
 	faultStaleMap                   // a node receives no gossip
+	faultSuspect                    // nodes get a wrong hint that a process has died
 	faultKinds
 )
 
@@ -86,7 +87,7 @@ func (k faultKind) String() string {
 		"crash in recovery", "again", "pause", "rate", "jump", "stall", "full", "io", "read", "lie", "flip",
 		"wipe", "foreign disk", "rot", "isolate", "split", "one way", "partial", "clog", "change",
 		"move", "upgrade", "wander", "set back",
-		"joint", "late disk", "rejoin", "early", "late majority", "resize", "rival", "stale map"}[k]
+		"joint", "late disk", "rejoin", "early", "late majority", "resize", "rival", "stale map", "suspect"}[k]
 }
 
 // drawPlan draws a plan. Each run has a random subset of the kinds of faults, and its own pace. If kinds
@@ -132,6 +133,7 @@ func drawPlanWith(seed uint64, length time.Duration, set []func(*plan), only []f
 	p.config.fewWrong = p.config.spares == 0 && p.config.quiesces != p.config.registers
 	p.config.durable = p.config.durable || set == nil && seed%3 == 0
 	p.config.busy = p.config.busy || set == nil && seed%4 < 2
+	p.config.detectsDown = p.config.detectsDown || set == nil && seed%7 < 4
 	p.config.upgraded = p.config.upgraded || set == nil && seed%5 == 0
 	p.drawFaults(r, kinds)
 	return p
@@ -184,6 +186,8 @@ func (w *world) inject(f fault) {
 		w.runRivalPlanner(choose(r, w.shards()...), h.replicaID, f.lasts+w.plan.config.electionTime(), r)
 	case faultStaleMap:
 		h.dropGossip(2 * f.lasts)
+	case faultSuspect:
+		w.suspect(f, r)
 	case faultMove:
 		w.move(f, r)
 	case faultWander:

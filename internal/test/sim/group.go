@@ -43,7 +43,8 @@ type group struct {
 	members      uint64            // the index at which the members were last checked
 	handed       *logView          // the log as the core has handed it out
 	readBefore   uint64            // index of the last round of reads, for a mutant
-	heard        int64             // promises.heard as of the last turn
+	promises     promises          // as of the last turn
+	hasHint      bool              // the replica may have been told that its leader has died
 	mayVote      []uint64          // by member: the highest term in which it asked for a vote that this replica was free to give
 	coming       uint64            // the highest term of messages since the last turn
 	told         *apply.Membership // the newest membership without this replica that a peer has reported
@@ -56,7 +57,7 @@ func newGroup(p *process, id uint64) *group {
 		mayVote: make([]uint64, len(p.w.hosts)+1), isAbsent: p.node.IsShard(id)}
 	g.machine.slow = p.w.plan.config.snapshotTime != 0
 	g.turns = g.applyAll
-	g.heard = p.h.promises[id].heard
+	g.promises = p.h.promises[id]
 	shared := &drive.Group{ID: id, Node: p.node, Logger: p.w.logger(p.h.id, id),
 		Events: g, ApplyStage: g, Limiter: g, SnapshotSender: g, Observer: g}
 	if p.h.isFirst() {

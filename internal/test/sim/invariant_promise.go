@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"math/rand/v2"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -10,11 +11,14 @@ import (
 
 // The promise that leases depend on (internal/raft/replica, lease.go): a member that has heard from a
 // leader votes for no other candidate for an election timeout of its own clock, across restarts too,
-// unless that leader has forced the election.
+// unless that leader has forced the election. After a hint that the leader has died, only the
+// heartbeats that asked for the promise count.
 
 // promises is what a host owes to the leader of a group.
 type promises struct {
 	heard int64 // when the leader's last message was accepted, by the host's clock; 0 = never
+	// promised is like heard, for the last heartbeat of a read round that did not waive the promise.
+	promised int64
 }
 
 // notePromises records messages before the core sees them. The core may ignore a message that follows
@@ -29,11 +33,17 @@ func (g *group) notePromises(messages []*pb.Message) {
 		case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 			if m.GetTerm() >= max(term, g.coming) {
 				h.promises[g.id].heard = h.mono()
+				if asksForPromise(m) {
+					h.promises[g.id].promised = h.mono()
+				}
 			}
 		case pb.MsgVote, pb.MsgPreVote:
 			c := &g.w.plan.config
 			silence := int64(time.Duration(c.electionTicks-2) * c.tick)
 			heard := h.promises[g.id].heard
+			if g.hasHint {
+				heard = h.promises[g.id].promised
+			}
 			if heard == 0 || h.mono()-heard >= silence || string(m.GetContext()) == "CampaignTransfer" {
 				from := replicaid.Member(m.GetFrom())
 				g.mayVote[from] = max(g.mayVote[from], m.GetTerm())
@@ -48,9 +58,37 @@ func (g *group) notePromises(messages []*pb.Message) {
 func (g *group) notHeard() {
 	p := &g.p.h.promises[g.id]
 	if g.drive.Core() == nil || g.isAbsent {
-		p.heard = g.heard
+		*p = g.promises
 	}
-	g.heard = p.heard
+	g.promises = *p
+}
+
+// asksForPromise reports whether m is the heartbeat of a read round without a waiver. The highest bit of the context marks a poll.
+func asksForPromise(m *pb.Message) bool {
+	context := m.GetContext()
+	return m.GetType() == pb.MsgHeartbeat && len(context) == 8 && context[7]&0x80 == 0 && !m.GetReject()
+}
+
+// suspect gives most replicas a wrong hint that their leader has died. Often the leader of one group is then cut off, and continues
+// to serve reads for as long as it has a lease.
+func (w *world) suspect(f fault, r *rand.Rand) {
+	for _, h := range w.hosts {
+		if h.proc == nil || r.IntN(5) == 0 {
+			continue
+		}
+		for _, g := range h.proc.groups {
+			leader := g.drive.Leader.Load()
+			g.hasHint = true
+			g.drive.Suspect(leader)
+			if leader != 0 {
+				f.node = replicaid.Member(leader)
+			}
+		}
+	}
+	if r.IntN(3) > 0 {
+		f.kind = faultIsolate
+		w.inject(f)
+	}
 }
 
 // checkPromise checks that each outgoing vote answers a request that came while the replica was free to

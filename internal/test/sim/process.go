@@ -272,6 +272,10 @@ func (p *process) peerLost(peer uint64) {
 	p.endAsks(peer)
 	for _, g := range p.groups {
 		g.drive.PeerDisconnected(peer)
+		g.hasHint = g.hasHint || p.w.plan.config.detectsDown
+	}
+	if p.w.plan.config.detectsDown {
+		p.node.PeerDown(peer)
 	}
 }
 

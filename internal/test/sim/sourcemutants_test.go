@@ -37,6 +37,12 @@ var sourceMutants = []sourceMutant{
 			"	r.reads.now = elapsed\n	r.proposeChange()\n"}},
 		under(faultPause).with(shortElections, cluster(3, 0, 1), lateFrames, fastDisks,
 			leased(8, 1), pace(300, 500))},
+	{"a suspicion ends the promise", []mutanttest.Edit{
+		{"internal/raft/replica/lease.go", "return r.promiseTicks == 0 && !hasLiveLeader", "return !hasLiveLeader"}},
+		under(faultSuspect).with(cluster(3, 0, 1), fastDisks, leased(8, 20), pace(1000, 600))},
+	{"a round with a waiver grants a lease", []mutanttest.Edit{
+		{"internal/raft/replica/lease.go", "isRoundHeartbeat(m) && !needsPromise", "isRoundHeartbeat(m) || needsPromise"}},
+		under(faultSuspect).with(cluster(3, 0, 1), fastDisks, leased(8, 20), pace(1000, 600))},
 	{"promise to a leader forgotten over a restart", []mutanttest.Edit{
 		{"internal/raft/replica/replica.go", "	noVoteTicks := config.ElectionTicks\n", "	noVoteTicks := 0\n"}},
 		under(faultPartial).with(cluster(3, 0, 4), slowHeartbeats, load(1, 20, 100),
@@ -142,7 +148,7 @@ var sourceMutants = []sourceMutant{
 			load(2, 20, 50), pace(500, 300))},
 	{"removed node is needed and does not vote", []mutanttest.Edit{
 		{"internal/raft/replica/ready.go", "		r.syncCommit(out)\n", ""},
-		{"internal/raft/replica/replica.go", "raft is not ticked, so it would never clear the leader\n	r.noVoteTicks = max(0, r.noVoteTicks-1)\n", "\n"}},
+		{"internal/raft/replica/replica.go", "raft is not ticked, so it would never clear the leader\n	r.tickVoteDelays()\n", "\n"}},
 		under(faultChange, faultChange, faultChange, faultKill).with(shortElections,
 			cluster(2, 2, 4), load(1, 20, 2000), pace(1000, 100), bursts(50))},
 	{"votes asked for before the own one is durable", []mutanttest.Edit{

@@ -1,0 +1,30 @@
+package drive
+
+import "github.com/connectraft/connect/internal/raft/replica"
+
+// PeerDown handles a hint that the process of a peer has died: the groups that it leads start an early election.
+//
+// Only the first hint for each run of the peer counts. A second one proves that the first was wrong, as it is for a peer behind an
+// unreliable proxy. Any goroutine may call PeerDown.
+func (n *Node) PeerDown(peer uint64) {
+	known := (*n.Peers.known.Load())[peer]
+	if known == nil {
+		return
+	}
+	run := known.run.Load()
+	if known.suspectedRun.Swap(run) == run {
+		return
+	}
+	n.Logger.Info("peer's process is probably down", "peer", peer)
+	n.Process.Each(func(g *Group) { g.Suspect(peer) })
+}
+
+// Suspect starts an early election if peer is the group's leader. A replica that could not lead now only votes.
+func (g *Group) Suspect(peer uint64) {
+	if g.Leader.Load() != peer {
+		return
+	}
+	g.Do(func(r *replica.Replica) {
+		r.Suspect(peer, !g.NodeRemoved() && !g.Node.Disk.Stalled.Load() && !g.driver.inBlockingSnapshot())
+	})
+}

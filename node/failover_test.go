@@ -1,0 +1,181 @@
+package node_test
+
+import (
+	"fmt"
+	"log/slog"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/node"
+)
+
+// failoverTick is the default tick. A failover that takes less has waited for no timer.
+const failoverTick = 100 * time.Millisecond
+
+// newFailoverCluster returns a cluster whose nodes have been running for longer than the promise after a start.
+func newFailoverCluster(t *testing.T, size int, change func(*node.Options)) *testCluster {
+	c := newTestCluster(t, 0, func(o *node.Options) {
+		withMachines(o)
+		o.Tick, o.SegmentBytes = failoverTick, 1<<20
+		for id := range uint64(size) {
+			o.Members = append(o.Members, node.Member{ID: id + 1, Address: network.Address()})
+		}
+		change(o)
+	})
+	c.logTo = slog.DiscardHandler
+	for id := range uint64(size) {
+		c.start(id + 1)
+	}
+	c.ready()
+	time.Sleep(2 * time.Second)
+	return c
+}
+
+// timeUntilWrite returns how long after start a group has acknowledged a write. An attempt may have reached the dead leader.
+func timeUntilWrite(t *testing.T, g *node.Group, start time.Time) time.Duration {
+	ctx := background(t)
+	for ctx.Err() == nil {
+		if _, err := g.Propose(ctx, number(1)); err == nil {
+			break
+		}
+		time.Sleep(time.Millisecond)
+	}
+	return time.Since(start)
+}
+
+func TestAllGroupsFailOverWithinATick(t *testing.T) {
+	for _, size := range []int{3, 5} {
+		t.Run(fmt.Sprint(size, " nodes"), virtually(func(t *testing.T) {
+			c := newFailoverCluster(t, size, func(*node.Options) {})
+			var wg sync.WaitGroup
+			for id := range uint64(30) {
+				wg.Go(func() {
+					if err := c.nodes[1].CreateGroup(background(t), id+2); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			wg.Wait()
+			time.Sleep(8 * time.Second) // the groups quiesce
+			victim := c.leader()
+			survivor, start := c.nodes[victim%uint64(size)+1], time.Now()
+			terms := map[uint64]uint64{}
+			for _, g := range survivor.Groups() {
+				if s := g.Status(); s.Leader == victim {
+					terms[g.ID()] = s.Term
+				}
+			}
+			c.stop(victim)
+			for id, term := range terms {
+				g := survivor.Group(id)
+				wg.Go(func() {
+					if took, now := timeUntilWrite(t, g, start), g.Status().Term; took >= failoverTick || now != term+1 {
+						t.Errorf("group %d: the first write took %v, and the term went from %d to %d", id, took, term, now)
+					}
+				})
+				wg.Go(func() {
+					if _, err := g.Read(background(t), nil, node.Linearizable); err != nil || time.Since(start) >= failoverTick {
+						t.Errorf("group %d: the first read returned %v after %v", id, err, time.Since(start))
+					}
+				})
+			}
+			wg.Wait()
+		}))
+	}
+}
+
+func TestWhatDelaysAFailover(t *testing.T) {
+	for name, test := range map[string]struct {
+		level              node.ReadLevel
+		isDisabled, isFast bool
+	}{
+		"a linearizable read does not": {level: node.Linearizable, isFast: true},
+		"a lease":                      {level: node.Lease},
+		"the option":                   {level: node.Linearizable, isDisabled: true},
+	} {
+		t.Run(name, virtually(func(t *testing.T) {
+			c := newFailoverCluster(t, 3, func(o *node.Options) { o.DisableFastFailover = test.isDisabled })
+			leader, follower := c.leader(), c.follower()
+			c.add(leader, 1)
+			if _, err := c.groups[leader].Read(background(t), nil, test.level); err != nil {
+				t.Fatal(err)
+			}
+			start := time.Now()
+			c.stop(leader)
+			took := timeUntilWrite(t, c.groups[follower], start)
+			if test.isFast && took >= failoverTick {
+				t.Errorf("the first write took %v", took)
+			} else if !test.isFast && took < 8*failoverTick {
+				t.Errorf("the first write took only %v", took)
+			}
+		}))
+	}
+}
+
+// interrupt closes all connections through the proxies of a node. For the duration of the outage, the proxies also close each new
+// connection after accepting it.
+func (c *linkedCluster) interrupt(id uint64, outage time.Duration) {
+	set := func(isDown bool) {
+		for ends, k := range c.links {
+			if ends[0] != id && ends[1] != id {
+				continue
+			}
+			k.mu.Lock()
+			k.mu.ended = isDown
+			if isDown {
+				for conn := range k.mu.conns {
+					conn.Close()
+				}
+			}
+			k.mu.Unlock()
+		}
+	}
+	set(true)
+	time.Sleep(outage)
+	set(false)
+}
+
+// newProxiedCluster returns three nodes that connect through proxies, and the status of their leader.
+func newProxiedCluster(t *testing.T) (*linkedCluster, node.Status) {
+	c := newLinkedCluster(t, 1, failoverTick)
+	timeUntilWrite(t, c.nodes[1].Group(1), time.Now())
+	time.Sleep(2 * time.Second)
+	return c, c.nodes[1].Group(1).Status()
+}
+
+func TestFailoverBehindAProxy(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c, before := newProxiedCluster(t)
+		start := time.Now()
+		if err := c.nodes[before.Leader].Close(); err != nil {
+			t.Fatal(err)
+		}
+		if took := timeUntilWrite(t, c.nodes[before.Leader%3+1].Group(1), start); took >= failoverTick {
+			t.Errorf("the first write took %v", took)
+		}
+	})
+}
+
+func TestSpuriousElections(t *testing.T) {
+	for name, test := range map[string]struct {
+		outage    time.Duration
+		elections uint64
+	}{"connection resets cause none": {0, 0}, "outages of a proxy cause one for each run": {300 * time.Millisecond, 1}} {
+		t.Run(name, virtually(func(t *testing.T) {
+			c, before := newProxiedCluster(t)
+			g := c.nodes[before.Leader].Group(1)
+			var elections uint64
+			for range 8 {
+				c.within("the node leads again", func() bool { return g.TransferLeadership(background(t), before.Leader) == nil })
+				term := g.Status().Term
+				c.interrupt(before.Leader, test.outage)
+				time.Sleep(3 * time.Second)
+				elections += g.Status().Term - term
+			}
+			if elections != test.elections {
+				t.Errorf("%d elections, want %d", elections, test.elections)
+			}
+		}))
+	}
+}
