@@ -116,6 +116,9 @@ func (n *Node) openStorage() (err error) {
 	if n.snaps, err = snap.Open(n.path(snapDir), snap.Options{Logger: n.log}); err != nil {
 		return fmt.Errorf("open the snapshots: %w", err)
 	}
+	if groups := n.snaps.Groups(); len(groups) > 0 {
+		n.drive.StoredMembers = drive.AllIDs(n.snaps.List(slices.Min(groups))[0].ConfState)
+	}
 	if err = n.drive.OpenLog(n.hasPeers()); errors.Is(err, wal.ErrDiskFull) && n.removeUnfinished() {
 		err = n.drive.OpenLog(n.hasPeers())
 	}
@@ -192,7 +195,7 @@ func (n *Node) openTransport() error {
 // Startup continues in the background if it needs other members. Until it completes, calls fail immediately with
 // ErrNoLeader. [Group.Ready] reports whether the group can serve requests.
 //
-// A new group is bootstrapped once every member of the cluster has confirmed that it does not have the group yet. The first
+// A new group is bootstrapped once every voter of the cluster has confirmed that it does not have the group yet. The first
 // node to start it decides its voters. Nodes that start it concurrently wait until their Options.Members are equal.
 func (n *Node) StartGroup(id uint64, machine statemachine.Machine) (*Group, error) {
 	if machine == nil {
@@ -352,7 +355,7 @@ func (g *Group) describeAwaited(w drive.Awaited) string {
 	case len(w.Missing) > 0 && len(w.Answered) == 0:
 		return " (none of nodes " + formatMembers(w.Missing) + " has responded)"
 	case len(w.Missing) > 0 && g.drive.NeedsVoterConfirmation.Load():
-		return " (no response from nodes " + formatMembers(w.Missing) + "; a new group needs all members of the cluster)"
+		return " (no response from nodes " + formatMembers(w.Missing) + "; a new group needs all voters of the cluster)"
 	case len(w.Missing) > 0:
 		return " (no response from nodes " + formatMembers(w.Missing) + ")"
 	case g.drive.NeedsVoterConfirmation.Load():

@@ -112,6 +112,33 @@ func TestAddedMembersBootstrapAGroup(t *testing.T) {
 	}
 }
 
+// The first member still lists only itself, and starts the new group before it knows from group 1 that the cluster has grown.
+func TestFirstMemberDoesNotBootstrapAnExistingGroupAlone(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		c.ready()
+		all := append(slices.Clone(c.options.Members), c.join(2), c.join(3))
+		c.change(1, node.Change{Add: all[1:]})
+		c.ready()
+		c.registered()
+		clear(c.joining)
+		c.restartListing(all, []uint64{1, 2, 3}, 2, 3)
+		c.startOther(2, 2, 3)
+		c.serves(2, 2, 3)
+		c.addTo(2, 2, 7)
+
+		c.stop(1)
+		c.options.Members = all[:1]
+		c.open(1)
+		c.startOther(2, 1)
+		c.serve(1)
+		c.wantVoters([]uint64{1, 2, 3}, 1)
+		if got := c.addTo(1, 2, 1); got != 8 {
+			t.Errorf("the sum is %d, want 8", got)
+		}
+	})
+}
+
 // startFiledSecond starts group 2 with an on-disk state.
 func (c *testCluster) startFiledSecond(nodes ...uint64) {
 	c.t.Helper()
@@ -181,8 +208,8 @@ func TestStateOfAnotherClusterIsNotUsed(t *testing.T) {
 			if err != nil || total(r.Answer) != 1 {
 				t.Errorf("node 3 reads %d, %v; want 1", total(r.Answer), err)
 			}
-			if _, err := os.Stat(filepath.Join(dir, "2.foreign", "sum")); err != nil {
-				t.Errorf("the other cluster's state was not kept: %v", err)
+			if kept, err := filepath.Glob(filepath.Join(dir, "2.foreign-*", "sum")); len(kept) != 1 {
+				t.Errorf("the other cluster's state was not kept: %v, %v", kept, err)
 			}
 		}))
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 
 	"github.com/connectraft/connect/internal/raft/clusterid"
@@ -18,8 +19,8 @@ import (
 // The file is written after a commit. A state without it, or with one from before a recovery, is trusted only together with a log.
 const (
 	clusterFile = ".cluster"
-	// foreignState is the suffix of a state that was not used because it may belong to another cluster. No commit deletes it.
-	foreignState = ".foreign"
+	// foreignState is the suffix, followed by a random number, of a state that may belong to another cluster. It is never deleted.
+	foreignState = ".foreign-"
 )
 
 // checkCluster reports whether the open state belongs to this node's cluster. If not, it replaces the state with an empty one.
@@ -51,8 +52,9 @@ func (s *diskState) checkCluster() (isOwn bool, err error) {
 	if !n.HasConfiguredPeers && !isNewReplica {
 		return false, fmt.Errorf("%w: mount the volumes of one cluster, or move this state away", cause)
 	}
-	s.group.Logger.Error("on-disk state may belong to another cluster, rebuilding it", "error", cause, "moved_to", s.dir+foreignState)
-	return false, s.replace(s.dir + foreignState)
+	aside := fmt.Sprintf("%s%s%08x", s.dir, foreignState, rand.Uint32())
+	s.group.Logger.Error("on-disk state may belong to another cluster, rebuilding it", "error", cause, "moved_to", aside)
+	return false, s.replace(aside)
 }
 
 // writeClusterFile records that the committed state belongs to this node's cluster.

@@ -16,12 +16,13 @@ import (
 //
 //   - If a peer has had an election in the group, this replica starts empty, and receives the membership in a snapshot.
 //   - If a peer has bootstrapped the group, this replica adopts the peer's initial voters.
-//   - Otherwise it proposes the current replicas of its configured members. It bootstraps the group once every node of the cluster
+//   - Otherwise it proposes the current replicas of its configured members. It bootstraps the group once every voter of the cluster
 //     has responded with the same proposal, or with none.
 //
-// Two replicas cannot bootstrap with different voters. Each publishes its proposal before it queries the other, so the one that
-// publishes last sees the other's. A proposal changes only with the cluster's committed membership, and is then queried again.
-// Releases up to 0.4 report no proposals, so this replica waits until they have bootstrapped the group or are upgraded.
+// Two replicas cannot bootstrap with different voters. Only the cluster's voters decide, and each publishes its proposal before it
+// queries the others, so the one that publishes last sees the other's. A proposal changes only with the cluster's committed
+// membership, and is then queried again. Releases up to 0.4 report no proposals, so while a voter runs such a release, this replica
+// can only adopt.
 
 // PeerPosition is the term and last index of a peer's log.
 type PeerPosition struct {
@@ -64,8 +65,8 @@ func (r *DeferredStart) decideEmptyLog() bool {
 	return false
 }
 
-// clusterMembers returns the membership of the lowest group that runs on this node, or nil if there is none. isCurrent is false
-// while that group is catching up.
+// clusterMembers returns the membership of the lowest group that runs on this node. isCurrent is false while that group is
+// catching up. If no group runs, it returns Options.StoredMembers as voters.
 func (n *Node) clusterMembers() (members *pb.ConfState, isCurrent bool) {
 	var lowest *Group
 	n.Process.Each(func(g *Group) {
@@ -75,10 +76,16 @@ func (n *Node) clusterMembers() (members *pb.ConfState, isCurrent bool) {
 		}
 	})
 	if lowest == nil {
-		return nil, true
+		return &pb.ConfState{Voters: n.StoredMembers}, true
 	}
 	isCurrent = lowest.CaughtUp.Load() // first: the membership must be at least as new
 	return lowest.Applier.Membership().ConfState, isCurrent
+}
+
+// hasOtherVoters reports whether the cluster has, or may by now have, other voters than this node.
+func (n *Node) hasOtherVoters() bool {
+	cluster, _ := n.clusterMembers()
+	return slices.ContainsFunc(AllIDs(cluster), func(id uint64) bool { return !replicaid.Same(id, n.ID()) })
 }
 
 // updateProposal publishes the configured voters, with each member ID replaced by the member's voting replica.
@@ -106,22 +113,24 @@ func (r *DeferredStart) updateProposal() {
 func (r *DeferredStart) isProposalAccepted() bool {
 	n, proposal := r.driver.Node, r.driver.proposedVoters.Load()
 	canElect := IsQuorum(proposal, func(id uint64) bool { return !n.hasSuccessor(id) })
-	if !slices.Contains(proposal.GetVoters(), n.ID()) || !canElect {
+	cluster, _ := n.clusterMembers()
+	isClusterVoter := len(cluster.GetVoters()) == 0 || slices.Contains(cluster.GetVoters(), n.ID())
+	if !slices.Contains(proposal.GetVoters(), n.ID()) || !isClusterVoter || !canElect {
 		return false
 	}
 	silent, conflicting := r.objections()
 	return len(silent) == 0 && len(conflicting) == 0
 }
 
-// objections returns the proposed voters and members of the cluster that have not responded, and those that propose other voters.
+// objections returns the proposed voters and the voters of the cluster that have not responded, and those that propose other voters.
 // It omits replicas whose member has a new replica, because they will never respond.
 func (r *DeferredStart) objections() (silent, conflicting []uint64) {
 	n, own, proposals := r.driver.Node, r.driver.initialVoters().GetVoters(), r.proposals.get()
 	cluster, _ := n.clusterMembers()
-	for _, id := range AllIDs(&pb.ConfState{Voters: own, Learners: AllIDs(cluster)}) {
+	for _, id := range OtherVoters(&pb.ConfState{Voters: own, VotersOutgoing: OtherVoters(cluster, n.ID())}, n.ID()) {
 		voters, hasResponded := proposals[id]
 		switch {
-		case replicaid.Same(id, n.ID()) || n.hasSuccessor(id):
+		case n.hasSuccessor(id):
 		case !hasResponded:
 			silent = append(silent, id)
 		case len(voters) > 0 && !slices.Equal(voters, own):

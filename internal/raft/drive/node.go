@@ -41,6 +41,8 @@ type Options struct {
 	Member uint64
 	// HasConfiguredPeers is true if the configuration lists any other node.
 	HasConfiguredPeers bool
+	// StoredMembers lists the replicas in the lowest group's newest snapshot, as of the start of the node.
+	StoredMembers []uint64
 	// Initial lists the configured initial members in ascending order.
 	Initial []uint64
 	// Join is true if this node must join an existing cluster instead of bootstrapping, even if Initial lists it.

@@ -53,7 +53,7 @@ func (d *Driver) Start() (mustWait bool, err error) {
 		d.NeedsVoterConfirmation.Store(false)
 	}
 	hasPeers := !d.isOnlyReplica()
-	needsConfirmation := d.NeedsVoterConfirmation.Load() && (hasPeers || len(n.Process.Members()) > 0)
+	needsConfirmation := d.NeedsVoterConfirmation.Load() && (hasPeers || n.hasOtherVoters())
 	needsRepair := d.RaftLog().Corruption() != nil
 	if needsConfirmation || needsRepair {
 		return true, nil
