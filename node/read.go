@@ -19,7 +19,8 @@ var Linearizable = ReadLevel{}
 
 // Lease reads skip the ReadIndex round trip on a leader that holds a lease. Otherwise they behave like Linearizable
 // reads. They are linearizable if the members' clock rates differ by at most 10% and all members use the same Tick
-// and ElectionTicks. Do not use them during a rolling change of those options.
+// and ElectionTicks. Do not use them during a rolling change of those options. A leader that dies while it holds
+// a lease is replaced only after an election timeout.
 var Lease = ReadLevel{drive.Level{Freshness: replica.Freshness{Leased: true}}}
 
 // Stale returns a level with bounded staleness: the read reflects every command acknowledged at least maxAge before
