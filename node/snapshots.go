@@ -14,6 +14,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/transport"
@@ -50,7 +51,7 @@ func (s *snapshots) Create(meta snap.Meta) (drive.SnapshotWriter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return snapshotWriter{w}, nil
+	return &snapshotWriter{Writer: w, memory: s.group.node.options.Memory}, nil
 }
 
 // List returns the snapshots of the group, the newest first.
@@ -259,19 +260,49 @@ func (n *Node) awaitWritableWAL(ctx context.Context) error {
 	return nil
 }
 
-// snapshotWriter wraps out-of-space errors in ErrDiskFull.
-type snapshotWriter struct{ *snap.Writer }
+// unreservedSnapshotBytes is the size up to which a snapshot does not wait for memory.
+const unreservedSnapshotBytes = 256 << 10
 
-func (w snapshotWriter) Write(p []byte) (int, error) {
+// snapshotWriter wraps out-of-space errors in ErrDiskFull. It also limits how many large background snapshots are written at once:
+// evenly loaded shards reach their thresholds together, and their buffers could exceed the memory limit.
+type snapshotWriter struct {
+	*snap.Writer
+	memory       *memory.Monitor
+	isBackground bool // a blocking snapshot never waits, because it pauses the group
+	written      int64
+	release      func() // ends the reservation; nil if there is none
+}
+
+// SyncIncrementally is called before a snapshot is written in the background.
+func (w *snapshotWriter) SyncIncrementally() {
+	w.isBackground = true
+	w.Writer.SyncIncrementally()
+}
+
+func (w *snapshotWriter) Write(p []byte) (int, error) {
+	w.written += int64(len(p))
+	if w.isBackground && w.release == nil && w.written > unreservedSnapshotBytes {
+		w.release = sync.OnceFunc(w.memory.ReserveSnapshot())
+	}
 	n, err := w.Writer.Write(p)
 	return n, asDiskFull(err)
 }
 
-func (w snapshotWriter) IsDryRun() bool { return false }
+func (w *snapshotWriter) IsDryRun() bool { return false }
 
-func (w snapshotWriter) Commit() (snap.Manifest, error) {
+func (w *snapshotWriter) Commit() (snap.Manifest, error) {
+	if w.release != nil {
+		defer w.release()
+	}
 	m, err := w.Writer.Commit()
 	return m, asDiskFull(err)
+}
+
+func (w *snapshotWriter) Abort() error {
+	if w.release != nil {
+		defer w.release()
+	}
+	return w.Writer.Abort()
 }
 
 func asDiskFull(err error) error {

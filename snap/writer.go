@@ -204,6 +204,8 @@ func (w *Writer) createDB() error {
 		db, err := bbolt.Open(w.temp, 0o600, &bbolt.Options{
 			Timeout: lockTimeout, PageSize: pageBytes, NoSync: true, NoGrowSync: true,
 			NoFreelistSync: true, FreelistType: bbolt.FreelistArrayType, NoStatistics: true,
+			// bbolt copies the whole batch each time that it doubles its map, so start with one that fits the first batches.
+			InitialMmapSize: 3 * len(w.batch) * chunkBytes,
 		})
 		if err != nil {
 			return err

@@ -43,6 +43,8 @@ type Monitor struct {
 	log     *slog.Logger
 	measure func() usage  // tests replace it
 	collect chan struct{} // holds a token while a collection is needed
+	// snapshots holds a token for each snapshot that ReserveSnapshot has admitted.
+	snapshots chan struct{}
 
 	pressure  atomic.Uint32
 	changes   chan Pressure // new values of pressure, for the log
@@ -65,7 +67,20 @@ type usage struct {
 
 // NewMonitor returns a monitor for a limit in bytes. With a limit of 0 it is never full.
 func NewMonitor(limit int64, log *slog.Logger) *Monitor {
-	return &Monitor{limit: limit, log: log, measure: measure, collect: make(chan struct{}, 1), changes: make(chan Pressure, 4)}
+	return &Monitor{limit: limit, log: log, measure: measure, collect: make(chan struct{}, 1), changes: make(chan Pressure, 4),
+		snapshots: make(chan struct{}, max(1, limit/limitPerSnapshot))}
+}
+
+// A snapshot's writer needs about 12 MiB. With one writer per limitPerSnapshot, they take about 5 % of the limit together.
+const limitPerSnapshot = 256 << 20
+
+// ReserveSnapshot waits until there is memory for the buffers of another snapshot. The caller must call release exactly once.
+func (m *Monitor) ReserveSnapshot() (release func()) {
+	if m.limit == 0 {
+		return func() {}
+	}
+	m.snapshots <- struct{}{}
+	return func() { <-m.snapshots }
 }
 
 // Limit returns the limit in bytes, or 0.
