@@ -80,6 +80,8 @@ prove "simulation, 1,000 seeds of rejoins" ./internal/test/sim -run TestRejoinWh
 prove "simulation, 10,000 seeds of sharded clusters" ./internal/test/sim -run TestShardSeeds -sim.shardseeds=10000
 prove "sharded and split states, 10,000 seeds" ./statemachine/smtest -run RespondLikeOne -smtest.shardseeds=10000
 prove "simulation, mutants" ./internal/test/sim -run 'MutantsAreCaught$' -sim.mutants
+prove "torture with everything on, 8 rounds" ./internal/test/torture/everything -run '^TestEverything$' \
+	-everything.release="$latest_release" -everything.rounds=8
 # In the foreground, or Ctrl-C would not reach it.
 prove_by "torture, 3 minutes" timeout --foreground "$limit" scripts/torture.sh -duration 3m
 prove_by "torture, 40 rounds of accidents" timeout --foreground "$limit" scripts/torture.sh -rounds 40

@@ -70,6 +70,11 @@ limit=${limit:-20m}
 # By default the race detector maps new shadow memory for each large allocation, which costs page faults. Clearing it is faster.
 export GORACE="clear_shadow_mmap_threshold=$((64 << 20)) ${GORACE:-}"
 
+# releases has the commits of all releases, the oldest first.
+releases=(1285f40ab88982ebe89633504e2e8dc89749afe0 5b328008c5cd490879d7b67b434b09adde0c3193 b827db0d1d8cb669638f66cd39a98bf81434a085
+	7bdbcdd19ade0b0c1e2f8f12c9bb886df78a93a4)
+latest_release=${releases[${#releases[@]} - 1]}
+
 # slow_under_race has the packages that take minutes under the race detector.
 slow_under_race=(./cmd/connect ./internal/test/shards ./internal/test/situations ./internal/test/torture ./node ./statemachine/smtest)
 

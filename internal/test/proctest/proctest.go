@@ -50,10 +50,13 @@ type Node struct {
 	Log                 string // file with the output of all its runs
 	Program             string // overrides the cluster's binary
 	Config              string // overrides the cluster's file
-	cluster             *Cluster
-	cmd                 *exec.Cmd
-	stopped             bool // by SIGSTOP
-	ended               chan error
+	// AdminTransport, if set, sends the requests to the admin port. A node with TLS or users needs one.
+	AdminTransport http.RoundTripper
+
+	cluster *Cluster
+	cmd     *exec.Cmd
+	stopped bool // by SIGSTOP
+	ended   chan error
 }
 
 // New writes the configuration of a cluster of size nodes; extra is appended to it. Nothing is
@@ -249,15 +252,15 @@ func Lines(r io.Reader) func() (string, error) {
 	}
 }
 
-var httpClient = &http.Client{Timeout: waittest.Patience,
-	Transport: &http.Transport{DisableKeepAlives: true}}
+var plainTransport http.RoundTripper = &http.Transport{DisableKeepAlives: true}
 
 // Get asks the admin listener; the code is 0 when there is no answer. A node that the test has stopped is not waited for.
 func (n *Node) Get(path string) (code int, body []byte) {
 	if n.stopped {
 		return 0, nil
 	}
-	r, err := httpClient.Get("http://" + n.Admin + path)
+	client := http.Client{Timeout: waittest.Patience, Transport: cmp.Or(n.AdminTransport, plainTransport)}
+	r, err := client.Get("http://" + n.Admin + path)
 	if err != nil {
 		return 0, nil
 	}

@@ -1,0 +1,225 @@
+package everything
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/test/porttest"
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/torture/everything/testdata/ledger"
+	"github.com/connectraft/connect/internal/test/waittest"
+)
+
+// settings is the cluster file without its members. Snapshots are frequent, so that restarts and moves use them.
+const settings = proctest.QuickReturn + `[shards]
+count = 4
+[snapshot]
+entries = 300
+[log]
+segment = "2MiB"
+cache = "4MiB"
+[limits]
+memory = "%[1]dB"
+inflight_bytes = "4MiB"
+[upgrade]
+hold = true
+[access]
+users = "%[2]s/users.toml"
+[tls]
+cert = "%[2]s/node-{id}.crt"
+key = "%[2]s/node-{id}.key"
+ca = "%[2]s/ca.crt"
+`
+
+// roles has the role of each user.
+var roles = map[string]string{"ann": "write", "bob": "write", "eve": "write", "reader": "read", "operator": "admin"}
+
+func password(user string) string { return "the-password-of-" + user }
+func token(user string) string    { return "the-bearer-token-of-" + user }
+
+// run is one execution of TestEverything. Only the test's goroutine controls processes. The goroutines of the load read the nodes'
+// addresses, and write to history.
+type run struct {
+	t        *testing.T
+	random   *rand.Rand // for the test's goroutine
+	cluster  *proctest.Cluster
+	operator *proctest.Operator
+	upgraded string // the binary of the working tree
+	secrets  string // the directory with certificates, users and the operator's token
+	tls      *tls.Config
+	http     *http.Client
+
+	members []*proctest.Node
+	spare   *proctest.Node // is not a member, and does not run
+	backup  backup
+
+	load     sync.WaitGroup // all goroutines of the load
+	writers  []*writer
+	stopping atomic.Bool // writers start no more writes
+	// Writes that start now get at least minVersion of the service. Those that have ended got at most maxVersion.
+	minVersion, maxVersion atomic.Int64
+	cancelWatches          context.CancelFunc
+
+	mu      sync.Mutex // guards what the load records in history
+	history history
+}
+
+// newRun builds the programs, and configures three members and a spare node.
+func newRun(t *testing.T) *run {
+	r := &run{t: t, random: rand.New(rand.NewPCG(*seed, 0)), secrets: t.TempDir()}
+	r.minVersion.Store(1)
+	r.maxVersion.Store(1)
+	r.operator = proctest.NewOperator(t, "../../../../cmd/connect")
+	r.upgraded = proctest.Build(t, "./testdata/ledger/v2")
+	released := buildRelease(t)
+
+	t.Setenv(ledger.ReceiverVariable, r.startReceiver())
+	t.Setenv("GOMEMLIMIT", fmt.Sprint(memoryLimit-32<<20)) // as docs/deploy.md advises for a small limit
+	var nodes []*proctest.Node
+	for i := range 4 {
+		a := porttest.Addresses(t, 4)
+		nodes = append(nodes, &proctest.Node{Client: a[0], Peer: a[1], Admin: a[2], HTTP: a[3], Join: i == 3})
+	}
+	r.cluster = proctest.NewWith(t, released, "everything", nodes, fmt.Sprintf(settings, memoryLimit, r.secrets))
+	r.members, r.spare = slices.Clone(r.cluster.Nodes[:3]), r.cluster.Nodes[3]
+	r.spare.Program = r.upgraded
+	for _, n := range r.cluster.Nodes {
+		n.Log = filepath.Join(t.ArtifactDir(), filepath.Base(n.Log))
+	}
+	r.createUsers()
+	r.createCertificates()
+	t.Cleanup(r.load.Wait) // the test's context has ended by then
+	return r
+}
+
+// buildRelease builds version 1 of the service against the sources of the release.
+func buildRelease(t *testing.T) string {
+	const service = "internal/test/torture/everything/testdata/ledger"
+	dir := t.TempDir()
+	execute := func(name string, args ...string) {
+		if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
+			t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
+		}
+	}
+	archive, binary := filepath.Join(dir, "release.tar"), filepath.Join(dir, "released")
+	execute("git", "-C", "../../../..", "archive", "--output", archive, *release)
+	execute("tar", "-xf", archive, "-C", dir)
+	must(t, os.RemoveAll(filepath.Join(dir, service)))
+	must(t, os.CopyFS(filepath.Join(dir, service), os.DirFS("testdata/ledger")))
+	execute("go", "build", "-C", dir, "-trimpath", "-buildvcs=false", "-o", binary, "./"+service+"/v1")
+	return binary
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (r *run) createUsers() {
+	var file strings.Builder
+	for user, role := range roles {
+		variable := "LEDGER_" + strings.ToUpper(user)
+		r.t.Setenv(variable+"_PASSWORD", password(user))
+		r.t.Setenv(variable+"_TOKEN", token(user))
+		fmt.Fprintf(&file, "[[user]]\nname = %q\nrole = %q\npassword = \"env:%[3]s_PASSWORD\"\ntoken = \"env:%[3]s_TOKEN\"\n",
+			user, role, variable)
+	}
+	must(r.t, os.WriteFile(filepath.Join(r.secrets, "users.toml"), []byte(file.String()), 0o600))
+	must(r.t, os.WriteFile(filepath.Join(r.secrets, "operator.token"), []byte(token("operator")), 0o600))
+	r.t.Setenv("CONNECT_TOKEN", token("reader")) // for the nodes
+}
+
+func (r *run) createCertificates() {
+	r.operator.Run("cert --config", r.cluster.Config)
+	ca, err := os.ReadFile(filepath.Join(r.secrets, "ca.crt"))
+	must(r.t, err)
+	r.tls = &tls.Config{RootCAs: x509.NewCertPool()}
+	r.tls.RootCAs.AppendCertsFromPEM(ca)
+	r.http = &http.Client{Timeout: waittest.Patience, Transport: &http.Transport{TLSClientConfig: r.tls, MaxIdleConnsPerHost: 16}}
+
+	certificate, err := tls.LoadX509KeyPair(filepath.Join(r.secrets, "operator.crt"), filepath.Join(r.secrets, "operator.key"))
+	must(r.t, err)
+	mutual := &tls.Config{RootCAs: r.tls.RootCAs, Certificates: []tls.Certificate{certificate}}
+	for _, n := range r.cluster.Nodes {
+		n.AdminTransport = adminTransport{&http.Transport{TLSClientConfig: mutual}}
+	}
+}
+
+// adminTransport sends requests over TLS, as the operator.
+type adminTransport struct{ next http.RoundTripper }
+
+func (a adminTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	request = request.Clone(request.Context())
+	request.URL.Scheme = "https"
+	request.Header.Set("Authorization", "Bearer "+token("operator"))
+	return a.next.RoundTrip(request)
+}
+
+// step runs one step of the test, and waits until the cluster is healthy and all writers make progress.
+func (r *run) step(name string, do func(*run)) {
+	r.t.Helper()
+	r.t.Logf("%s %s", time.Now().Format(time.TimeOnly), name)
+	do(r)
+	r.settle()
+	r.awaitWrites()
+	for _, n := range r.members {
+		r.recordPeakMemory(n)
+	}
+}
+
+// await waits for a condition. It ends the test as soon as the load has reported an error.
+func (r *run) await(what string, condition func() bool) {
+	r.t.Helper()
+	r.cluster.Await(what, func() bool {
+		if r.t.Failed() {
+			r.t.FailNow()
+		}
+		return condition()
+	})
+}
+
+// settle waits until the cluster is healthy, which includes that no replicas have diverged, and no shard is moving.
+func (r *run) settle() {
+	r.t.Helper()
+	r.cluster.Ready()
+	r.connect("status --settled")
+}
+
+// connectFlags returns the flags with which the command line reaches the current members.
+func (r *run) connectFlags() string {
+	var addresses []string
+	for _, n := range r.members {
+		addresses = append(addresses, n.Admin)
+	}
+	return fmt.Sprintf("--admin %s --certs %[2]s --token-file %[2]s/operator.token", strings.Join(addresses, ","), r.secrets)
+}
+
+// connect repeats a command until it succeeds, as an operator does after a timeout.
+func (r *run) connect(command string) {
+	r.t.Helper()
+	r.await("connect "+command+" succeeds", func() bool {
+		code, output := r.operator.Try(command, r.connectFlags())
+		if code != 0 {
+			r.t.Logf("connect %s: exit code %d\n%s", command, code, output)
+		}
+		if code == 2 { // invalid usage
+			r.t.FailNow()
+		}
+		return code == 0
+	})
+}

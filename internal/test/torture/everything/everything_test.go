@@ -1,0 +1,78 @@
+package everything
+
+import (
+	"flag"
+	"math/rand/v2"
+	"testing"
+)
+
+var (
+	release = flag.String("everything.release", "", "the `commit` of the release from which TestEverything upgrades")
+	rounds  = flag.Int("everything.rounds", 1, "how often TestEverything injects each fault")
+	seed    = flag.Uint64("everything.seed", 0, "the seed of the faults and the load; 0 draws one")
+)
+
+// fault disturbs a healthy cluster under load, and returns when all members run again.
+type fault struct {
+	name   string
+	inject func(*run)
+}
+
+// faults are injected once per round, in random order.
+var faults = []fault{
+	{"kill a node", (*run).killOne},
+	{"kill all nodes", (*run).killAll},
+	{"kill the backup", (*run).killBackup},
+	{"wipe a disk", (*run).wipe},
+	{"add and remove a node", (*run).moveShards},
+	{"fill the memory", (*run).fillMemory},
+}
+
+// TestEverything runs a service that uses all features through a rolling upgrade and all faults, and then restores its backup.
+//
+// To add a feature, use it in testdata/ledger, start its load here, record what the load observes in [history], and add an entry
+// to [oracles] with a case in TestOraclesDetectViolations. A new fault needs only an entry in [faults].
+func TestEverything(t *testing.T) {
+	if *release == "" {
+		t.Skip("needs -everything.release: see .ci/run")
+	}
+	for *seed == 0 {
+		*seed = rand.Uint64()
+	}
+	t.Logf("to repeat: -everything.release=%s -everything.rounds=%d -everything.seed=%d", *release, *rounds, *seed)
+
+	r := newRun(t)
+	r.step("bootstrap the release", (*run).bootstrap)
+	r.startBackup()
+	r.startWriters()
+	r.startWatchers()
+	r.awaitWrites()
+
+	r.step("kill a node of the release", (*run).killOne)
+	r.step("upgrade", (*run).upgrade)
+	for range *rounds {
+		for _, i := range r.random.Perm(len(faults)) {
+			r.step(faults[i].name, faults[i].inject)
+		}
+	}
+	r.step("activate version 2", (*run).activate)
+
+	r.stopWriters()
+	r.awaitTimersAndEffects()
+	r.stopWatchers()
+	r.history.final = r.readState()
+	r.step("restore the backup", (*run).restore)
+	r.history.restored = r.readState()
+	r.repeatKeyedWrites()
+	r.kill(r.members...)
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	t.Log(r.history.summary())
+	for name, check := range oracles {
+		violations := check(&r.history)
+		for _, violation := range violations[:min(len(violations), 10)] {
+			t.Errorf("%s (%d violations): %s", name, len(violations), violation)
+		}
+	}
+}

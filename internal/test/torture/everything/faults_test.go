@@ -1,0 +1,96 @@
+package everything
+
+import (
+	"fmt"
+	"slices"
+	"syscall"
+
+	"github.com/connectraft/connect/internal/test/proctest"
+)
+
+func (r *run) start(nodes ...*proctest.Node) {
+	for _, n := range nodes {
+		r.cluster.Start(n)
+	}
+}
+
+// kill ends nodes with SIGKILL.
+func (r *run) kill(nodes ...*proctest.Node) {
+	for _, n := range nodes {
+		r.recordPeakMemory(n)
+		r.cluster.Kill(n)
+	}
+}
+
+func (r *run) randomMember() *proctest.Node {
+	n := r.members[r.random.IntN(len(r.members))]
+	r.t.Logf("  node %d", n.ID)
+	return n
+}
+
+func (r *run) bootstrap() { r.start(r.members...) }
+
+// killOne requires that writes continue while the node is down.
+func (r *run) killOne() {
+	n := r.randomMember()
+	r.kill(n)
+	r.awaitWrites()
+	r.start(n)
+}
+
+func (r *run) killAll() {
+	r.kill(r.members...)
+	r.start(r.members...)
+}
+
+func (r *run) wipe() {
+	n := r.randomMember()
+	r.kill(n)
+	r.cluster.Wipe(n)
+	r.start(n)
+}
+
+// moveShards adds the spare node, and kills a member while shards move to it. Then it removes a member, which becomes the spare.
+func (r *run) moveShards() {
+	r.start(r.spare)
+	r.connect("member add " + r.spare.Admin)
+	r.members = append(r.members, r.spare)
+	r.killOne()
+	r.settle()
+	if groups := len(r.spare.Report().Groups); groups < 2 {
+		r.t.Fatalf("no shard has moved to node %d, which runs %d groups", r.spare.ID, groups)
+	}
+
+	r.spare = r.randomMember()
+	r.connect(fmt.Sprint("member remove ", r.spare.ID))
+	r.members = slices.DeleteFunc(r.members, func(n *proctest.Node) bool { return n == r.spare })
+	r.kill(r.spare)
+	r.cluster.Wipe(r.spare)
+}
+
+// upgrade is a rolling restart with the binary of the working tree. After the first restart, it also kills a node.
+func (r *run) upgrade() {
+	for i, member := range r.random.Perm(len(r.members)) {
+		n := r.members[member]
+		r.t.Logf("  upgrading node %d", n.ID)
+		r.recordPeakMemory(n)
+		must(r.t, n.Signal(syscall.SIGTERM))
+		if code := r.cluster.Wait(n); code != 0 {
+			r.t.Fatalf("node %d exited with %d after SIGTERM", n.ID, code)
+		}
+		n.Program = r.upgraded
+		r.start(n)
+		r.settle()
+		r.awaitWrites()
+		if i == 0 {
+			r.killOne()
+			r.settle()
+		}
+	}
+}
+
+func (r *run) activate() {
+	r.maxVersion.Store(2)
+	r.connect("upgrade finalize")
+	r.minVersion.Store(2)
+}

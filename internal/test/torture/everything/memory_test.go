@@ -1,0 +1,79 @@
+package everything
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/torture/everything/testdata/ledger"
+)
+
+// memoryLimit is limits.memory of every node, in bytes.
+const memoryLimit = 160 << 20
+
+// fillMemory adds ballast until the cluster rejects it. Then it kills a node, which must recover the full state within the limit,
+// and frees the ballast. There are three members, so each stores all of it.
+func (r *run) fillMemory() {
+	accepted := 0
+	for accepted*ledger.BallastBytes <= memoryLimit {
+		var got response
+		r.await("the cluster accepts or rejects ballast", func() bool {
+			got = r.post(r.t.Context(), "ann", "fill", accepted, nil)
+			return !got.isTransient() || strings.Contains(got.body, `"MEMORYFULL"`)
+		})
+		if got.isTransient() {
+			break
+		}
+		if got.status != http.StatusOK {
+			r.t.Fatalf("fill: status %d: %s", got.status, got.body)
+		}
+		accepted++
+	}
+	r.history.ballast = append(r.history.ballast, accepted*ledger.BallastBytes)
+
+	n := r.randomMember()
+	r.kill(n)
+	r.start(n)
+	r.cluster.Ready()
+
+	// Reads and commands that free memory continue. An attempt with an unknown outcome may have added one more key.
+	c := r.openClient("ann")
+	defer c.Close()
+	if stored := r.readSizes(c).Ballast; stored < accepted {
+		r.t.Fatalf("%d keys of ballast were acknowledged, but %d are stored", accepted, stored)
+	}
+	var waits []func(context.Context) (struct{}, error)
+	for key := range accepted + 1 {
+		waits = append(waits, ledger.Free.Start(r.t.Context(), c, key))
+	}
+	for _, wait := range waits {
+		_, err := wait(r.t.Context())
+		must(r.t, err)
+	}
+	r.await("no node's memory is full", func() bool {
+		return !slices.ContainsFunc(r.members, func(n *proctest.Node) bool { return n.Report().Memory.Full })
+	})
+}
+
+// recordPeakMemory records the largest resident set that a node's process has had. It also fails the test if the process has exited
+// by itself. It works only on Linux.
+func (r *run) recordPeakMemory(n *proctest.Node) {
+	if runtime.GOOS != "linux" {
+		return
+	}
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
+	_, line, found := strings.Cut(string(status), "VmHWM:")
+	if !found {
+		r.t.Fatalf("node %d has exited by itself (%v)", n.ID, err)
+	}
+	var kib int
+	_, err = fmt.Sscan(line, &kib)
+	must(r.t, err)
+	r.history.peaks = append(r.history.peaks, peak{node: n.ID, bytes: kib << 10, at: time.Now()})
+}

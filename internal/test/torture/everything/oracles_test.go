@@ -1,0 +1,318 @@
+package everything
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/test/torture/everything/testdata/ledger"
+)
+
+// history is everything that a run has observed.
+type history struct {
+	writes          []*write              // all are acknowledged
+	deliveries      map[string][]delivery // by the ID of the entry
+	watches         []*watch
+	ballast         []int // for each time that the memory was filled, the bytes accepted before the first rejection
+	peaks           []peak
+	final, restored state
+}
+
+type write struct {
+	args                   ledger.AppendArgs
+	key                    string // the idempotency key, or "" for a write in a session
+	minVersion, maxVersion int    // the service versions that may have applied it
+	responses              []int  // to the write and to its repetitions
+}
+
+// delivery is an attempt of an effect, as the receiver saw it. The receipt of a failed attempt is empty.
+type delivery struct{ key, receipt string }
+
+// watch has the counts that a watcher of an account has received, in order.
+type watch struct {
+	account string
+	counts  []int
+}
+
+// last returns the latest count, or -1 if there is none.
+func (w *watch) last() int {
+	if len(w.counts) == 0 {
+		return -1
+	}
+	return w.counts[len(w.counts)-1]
+}
+
+// peak is the largest resident set that the process of a node has had up to a time.
+type peak struct {
+	node  uint64
+	bytes int
+	at    time.Time
+}
+
+// state is the content of all shards.
+type state struct {
+	entries map[string]ledger.Entry
+	counts  map[string]int
+	sizes   ledger.Sizes
+}
+
+func (h *history) writesByAccount() map[string]int {
+	counts := map[string]int{}
+	for _, w := range h.writes {
+		counts[w.args.Account]++
+	}
+	return counts
+}
+
+func (h *history) distantTimers() (count int) {
+	for _, w := range h.writes {
+		if w.args.Delay == distant {
+			count++
+		}
+	}
+	return count
+}
+
+func (h *history) summary() string {
+	var responses, attempts, updates, resident int
+	for _, w := range h.writes {
+		responses += len(w.responses)
+	}
+	for _, d := range h.deliveries {
+		attempts += len(d)
+	}
+	for _, w := range h.watches {
+		updates += len(w.counts)
+	}
+	for _, p := range h.peaks {
+		resident = max(resident, p.bytes)
+	}
+	return fmt.Sprintf("%d writes, %d repeated; %d effects in %d attempts; %d updates of watches; up to %d MiB of ballast, %d of %d MiB resident",
+		len(h.writes), responses-len(h.writes), len(h.deliveries), attempts, updates, slices.Max(h.ballast)>>20, resident>>20, memoryLimit>>20)
+}
+
+// violations describe how a history breaks a guarantee.
+type violations []string
+
+func (v *violations) add(format string, args ...any) { *v = append(*v, fmt.Sprintf(format, args...)) }
+
+// oracles check the guarantees of one feature each.
+var oracles = map[string]func(*history) violations{
+	"writes":   checkWrites,
+	"versions": checkVersions,
+	"timers":   checkTimers,
+	"effects":  checkEffects,
+	"watches":  checkWatches,
+	"memory":   checkMemory,
+	"backup":   checkBackup,
+}
+
+func checkWrites(h *history) (v violations) {
+	for _, w := range h.writes {
+		e := h.final.entries[w.args.ID]
+		switch {
+		case e.Applied != 1:
+			v.add("%s was applied %d times", w.args.ID, e.Applied)
+		case e.Args != w.args:
+			v.add("%+v was stored as %+v", w.args, e.Args)
+		case slices.ContainsFunc(w.responses, func(position int) bool { return position != e.Position }):
+			v.add("%s has position %d, but got the responses %v", w.args.ID, e.Position, w.responses)
+		}
+	}
+	if len(h.final.entries) != len(h.writes) {
+		v.add("there are %d entries after %d writes", len(h.final.entries), len(h.writes))
+	}
+	for account, want := range h.writesByAccount() {
+		if got := h.final.counts[account]; got != want {
+			v.add("account %s counts %d of %d writes", account, got, want)
+		}
+	}
+	return v
+}
+
+func checkVersions(h *history) (v violations) {
+	for _, w := range h.writes {
+		if got := h.final.entries[w.args.ID].Version; got < w.minVersion || got > w.maxVersion {
+			v.add("%s was applied by version %d, want %d to %d", w.args.ID, got, w.minVersion, w.maxVersion)
+		}
+	}
+	return v
+}
+
+func checkTimers(h *history) (v violations) {
+	for id, e := range h.final.entries {
+		switch {
+		case e.Fired > 0 && e.FiredAt < e.Due:
+			v.add("%s fired %d ns early", id, e.Due-e.FiredAt)
+		case e.Args.Delay == distant && e.Fired > 0:
+			v.add("%s fired within the test, but its delay is %v", id, distant)
+		case e.Args.Delay != distant && e.Fired != 1:
+			v.add("%s fired %d times", id, e.Fired)
+		}
+	}
+	if got, want := h.final.sizes.Deadlines, h.distantTimers(); got != want {
+		v.add("%d timers are pending, want %d", got, want)
+	}
+	return v
+}
+
+func checkEffects(h *history) (v violations) {
+	owners := map[string]string{} // by key
+	for id, attempts := range h.deliveries {
+		for _, d := range attempts {
+			if want := h.final.entries[id].EffectKey; d.key != want {
+				v.add("%s was delivered with the key %q, want %q", id, d.key, want)
+			}
+			if owner, exists := owners[d.key]; exists && owner != id {
+				v.add("%s and %s share the key %q", id, owner, d.key)
+			}
+			owners[d.key] = id
+		}
+	}
+	for id, e := range h.final.entries {
+		isIssued := e.Receipt != "" && slices.Contains(h.deliveries[id], delivery{e.EffectKey, e.Receipt})
+		switch {
+		case e.Results != e.Fired:
+			v.add("%s has %d results for %d items", id, e.Results, e.Fired)
+		case e.Results > 0 && !isIssued:
+			v.add("%s has the receipt %q, which is from none of its attempts %v", id, e.Receipt, h.deliveries[id])
+		}
+	}
+	return v
+}
+
+func checkWatches(h *history) (v violations) {
+	for _, w := range h.watches {
+		for i := 1; i < len(w.counts); i++ {
+			if w.counts[i] < w.counts[i-1] {
+				v.add("account %s went back from %d to %d", w.account, w.counts[i-1], w.counts[i])
+			}
+		}
+		if want := h.final.counts[w.account]; w.last() != want {
+			v.add("account %s ended at %d, want %d", w.account, w.last(), want)
+		}
+	}
+	return v
+}
+
+func checkMemory(h *history) (v violations) {
+	for _, bytes := range h.ballast {
+		if bytes > memoryLimit {
+			v.add("growth was not rejected: %d MiB were accepted", bytes>>20)
+		}
+		if bytes < memoryLimit/4 {
+			v.add("growth was rejected after only %d MiB", bytes>>20)
+		}
+	}
+	for _, p := range h.peaks {
+		if p.bytes > memoryLimit {
+			v.add("node %d had %d MiB resident before %s, with a limit of %d MiB",
+				p.node, p.bytes>>20, p.at.Format(time.TimeOnly), memoryLimit>>20)
+		}
+	}
+	return v
+}
+
+func checkBackup(h *history) (v violations) {
+	for id, want := range h.final.entries {
+		if got := h.restored.entries[id]; got != want {
+			v.add("%+v was restored as %+v", want, got)
+		}
+	}
+	if got, want := len(h.restored.entries), len(h.final.entries); got != want {
+		v.add("%d entries were restored, want %d", got, want)
+	}
+	if !maps.Equal(h.restored.counts, h.final.counts) {
+		v.add("the counts %v were restored as %v", h.final.counts, h.restored.counts)
+	}
+	if h.restored.sizes != h.final.sizes {
+		v.add("the sizes %+v were restored as %+v", h.final.sizes, h.restored.sizes)
+	}
+	return v
+}
+
+// validHistory has two writes: x has completed all steps, and y has a distant timer.
+func validHistory() *history {
+	x, y := ledger.AppendArgs{Account: "a", ID: "x", User: "ann"}, ledger.AppendArgs{Account: "a", ID: "y", Delay: distant, User: "bob"}
+	newState := func() state {
+		return state{counts: map[string]int{"a": 2}, sizes: ledger.Sizes{Deadlines: 1}, entries: map[string]ledger.Entry{
+			"x": {Args: x, Position: 1, Version: 1, Applied: 1, Fired: 1, Results: 1, Due: 5, FiredAt: 5, EffectKey: "k", Receipt: "r"},
+			"y": {Args: y, Position: 2, Version: 2, Applied: 1, Due: 9},
+		}}
+	}
+	return &history{
+		writes: []*write{
+			{args: x, minVersion: 1, maxVersion: 1, responses: []int{1, 1}},
+			{args: y, minVersion: 2, maxVersion: 2, responses: []int{2}},
+		},
+		deliveries: map[string][]delivery{"x": {{"k", ""}, {"k", "r"}}},
+		watches:    []*watch{{"a", []int{0, 2, 2}}},
+		ballast:    []int{memoryLimit / 2},
+		peaks:      []peak{{node: 1, bytes: memoryLimit}},
+		final:      newState(),
+		restored:   newState(),
+	}
+}
+
+func TestOraclesDetectViolations(t *testing.T) {
+	entry := func(id string, change func(*ledger.Entry)) func(*history) {
+		return func(h *history) {
+			e := h.final.entries[id]
+			change(&e)
+			h.final.entries[id] = e
+		}
+	}
+	tests := []struct {
+		oracle, want string
+		change       func(*history)
+	}{
+		{"writes", "applied 0 times", func(h *history) { delete(h.final.entries, "x") }},
+		{"writes", "applied 2 times", entry("x", func(e *ledger.Entry) { e.Applied++ })},
+		{"writes", "was stored as", entry("x", func(e *ledger.Entry) { e.Args.User = "bob" })},
+		{"writes", "got the responses", func(h *history) { h.writes[0].responses[1] = 3 }},
+		{"writes", "3 entries", func(h *history) { h.final.entries["z"] = ledger.Entry{} }},
+		{"writes", "counts 3 of 2", func(h *history) { h.final.counts["a"]++ }},
+		{"versions", "by version 2", entry("x", func(e *ledger.Entry) { e.Version = 2 })},
+		{"versions", "by version 1", entry("y", func(e *ledger.Entry) { e.Version = 1 })},
+		{"timers", "early", entry("x", func(e *ledger.Entry) { e.FiredAt-- })},
+		{"timers", "within the test", entry("y", func(e *ledger.Entry) { e.Fired, e.FiredAt = 1, e.Due })},
+		{"timers", "fired 0 times", entry("x", func(e *ledger.Entry) { e.Fired-- })},
+		{"timers", "fired 2 times", entry("x", func(e *ledger.Entry) { e.Fired++ })},
+		{"timers", "0 timers are pending", func(h *history) { h.final.sizes.Deadlines-- }},
+		{"effects", "delivered with the key", func(h *history) { h.deliveries["x"][0].key = "other" }},
+		{"effects", "share the key", func(h *history) { h.deliveries["y"] = h.deliveries["x"] }},
+		{"effects", "0 results", entry("x", func(e *ledger.Entry) { e.Results-- })},
+		{"effects", "2 results", entry("x", func(e *ledger.Entry) { e.Results++ })},
+		{"effects", "none of its attempts", func(h *history) { delete(h.deliveries, "x") }},
+		{"effects", "none of its attempts", entry("x", func(e *ledger.Entry) { e.Receipt = "" })},
+		{"watches", "went back", func(h *history) { h.watches[0].counts = []int{1, 0, 2} }},
+		{"watches", "ended at 1", func(h *history) { h.watches[0].counts = []int{0, 1} }},
+		{"memory", "not rejected", func(h *history) { h.ballast[0] = memoryLimit + 1 }},
+		{"memory", "after only", func(h *history) { h.ballast[0] = 0 }},
+		{"memory", "resident", func(h *history) { h.peaks[0].bytes++ }},
+		{"backup", "was restored as", func(h *history) { h.restored.entries["x"] = ledger.Entry{} }},
+		{"backup", "3 entries", func(h *history) { h.restored.entries["z"] = ledger.Entry{} }},
+		{"backup", "the counts", func(h *history) { h.restored.counts["a"]-- }},
+		{"backup", "the sizes", func(h *history) { h.restored.sizes.Deadlines-- }},
+	}
+	tested := map[string]bool{}
+	for _, test := range tests {
+		tested[test.oracle] = true
+		h := validHistory()
+		test.change(h)
+		if got := oracles[test.oracle](h); !strings.Contains(strings.Join(got, "\n"), test.want) {
+			t.Errorf("oracle %s reports %q, want %q", test.oracle, got, test.want)
+		}
+	}
+	for name, check := range oracles {
+		if got := check(validHistory()); len(got) > 0 {
+			t.Errorf("oracle %s rejects a valid history: %q", name, got)
+		}
+		if !tested[name] {
+			t.Errorf("oracle %s has no test case", name)
+		}
+	}
+}
