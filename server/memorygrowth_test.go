@@ -156,6 +156,39 @@ func TestResultsThatGrowTheStateArePaused(t *testing.T) {
 	})
 }
 
+// hoarder grows whenever it is woken.
+type hoarder struct {
+	Next  time.Time
+	Hoard statemachine.Map[int, string]
+}
+
+func (h *hoarder) NextWake() time.Time { return h.Next }
+
+func (h *hoarder) Wake(m statemachine.Meta) {
+	h.Hoard.Set(h.Hoard.Len(), strings.Repeat("x", reportBytes))
+	h.Next = m.Time.Add(time.Second)
+}
+
+func TestWakerThatGrowsTheStateGetsNoTicks(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		size := statemachine.Read("size", func(h *hoarder, _ struct{}) (int, error) { return h.Hoard.Len(), nil })
+		cfg := anyPort(t)
+		runtime.GC()
+		cfg.Limits.Memory = 2*memory.NewMonitor(0, nil).Live() + 64<<20
+		s := serve(t, cfg, func() server.Service {
+			return server.Typed(func() *hoarder { return &hoarder{Next: time.Unix(1, 0)} }, size)
+		})
+		awaitReady(t, s)
+		awaitMemory(t, cfg, "ticks stop", func(m admin.Memory) bool { return m.EffectsPaused })
+		time.Sleep(time.Second)
+		before, _ := size.Call(t.Context(), s, struct{}{})
+		time.Sleep(10 * time.Second)
+		if after, err := size.Call(t.Context(), s, struct{}{}); err != nil || after != before {
+			t.Errorf("the state grew from %d to %d items: %v", before, after, err)
+		}
+	})
+}
+
 func TestFullNodeNamesItsLargestConsumer(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		var to reportReceiver

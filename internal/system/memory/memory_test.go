@@ -151,7 +151,7 @@ func TestPressureRisesOnlyWhileTheHeapKeepsGrowing(t *testing.T) {
 func TestUsageAttributesTheRestToTheState(t *testing.T) {
 	m := NewMonitor(0, nil)
 	m.measure = func() usage { return usage{live: 100 << 20} }
-	for keys, want := range map[int64]string{30: "is state (about 70 MiB): delete data", 60: "is idempotency_keys (about 60 MiB): wait"} {
+	for keys, want := range map[int64]string{30: "is state (about 70 MiB): delete data", 60: "is idempotency_keys (about 60 MiB): run"} {
 		m.Track(IdempotencyKeys, func() int64 { return keys << 20 })
 		if got := m.Usage().Cause(); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)

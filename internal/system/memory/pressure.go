@@ -12,7 +12,7 @@ const (
 	NoPressure Pressure = iota
 	WritesRejected
 	TimersSuspended
-	EffectsPaused
+	EffectsPaused // a typed service also receives no ticks
 )
 
 func (p Pressure) String() string {

@@ -248,6 +248,10 @@ func (a *Clock) tick(ctx context.Context, groups []*node.Group) {
 	if !a.backend.IsSupported(commands.TickFeature) {
 		return // some member has yet to be upgraded, and a tick would stop its group
 	}
+	// A Waker cannot be suspended, but it may be what grows the heap. RESP services keep their ticks, which expire keys.
+	if a.backend.Heap.Cluster.Pressure() >= memory.EffectsPaused && a.backend.Commands.AreTyped() {
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, alarmTime)
 	defer cancel()
 	calls := map[uint64]node.Call{}
