@@ -118,7 +118,7 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 	b.decoding.init(table)
 	b.Heap.Track(memory.Requests, func() int64 { return b.Memory.Used() + b.decoding.used.Load() })
 	b.Heap.Track(memory.Responses, b.Responses.Used)
-	b.Heap.Track(memory.Watches, func() int64 { return b.Follow.Stats().Bytes })
+	b.Heap.Track(memory.Watches, func() int64 { return b.Follow.Stats().Bytes + b.Announced.Stats().Bytes })
 	return b
 }
 
