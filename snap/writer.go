@@ -60,7 +60,7 @@ func (s *Store) Create(meta Meta) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Writer{store: s, meta: meta, temp: temp, chunk: newChunk()}, nil
+	return &Writer{store: s, meta: meta, temp: temp, chunk: make([]byte, chunkCRCBytes, 4<<10)}, nil
 }
 
 // Write appends p to the snapshot. Data is buffered and written in batches of 4 MiB. Unless SyncIncrementally was
@@ -130,9 +130,6 @@ const pauseMax = 500 * time.Millisecond
 // large fsync at the end would stall the fsyncs of the WAL.
 func (w *Writer) SyncIncrementally() { w.syncEachBatch = true }
 
-// newChunk returns an empty chunk with space reserved for its checksum.
-func newChunk() []byte { return make([]byte, chunkCRCBytes, 4<<10) }
-
 // sealChunk adds the full chunk to the batch, and flushes the batch when it is full.
 func (w *Writer) sealChunk() error {
 	w.batch = append(w.batch, w.chunk)
@@ -148,10 +145,10 @@ func (w *Writer) sealChunk() error {
 	return nil
 }
 
-// nextChunk returns an empty chunk, reusing a spare buffer if there is one.
+// nextChunk returns an empty chunk, reusing a spare buffer if there is one. Only the first chunk starts small.
 func (w *Writer) nextChunk() []byte {
 	if len(w.spare) == 0 {
-		return newChunk()
+		return make([]byte, chunkCRCBytes, chunkCRCBytes+chunkBytes)
 	}
 	last := len(w.spare) - 1
 	chunk := w.spare[last][:chunkCRCBytes]
