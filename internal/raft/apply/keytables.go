@@ -35,9 +35,13 @@ func (ts *keyTables) ensure(user idempotency.User) *keyTable {
 }
 
 // find returns the user's key with one of two IDs, or nil. It also searches the table of user 0, which has the keys that were stored
-// without an envelope. An ID includes the user's name, so it never matches another user's key.
+// without an envelope. For user 0 it searches all tables, because a node of release 0.4 forwards a retry without its user. An ID
+// includes the user's name, so it never matches another user's key.
 func (ts keyTables) find(user idempotency.User, id, canonical [16]byte) *keyEntry {
-	for _, t := range [...]*keyTable{ts.of(user), ts.of(0)} {
+	if user != 0 {
+		ts = keyTables{ts.of(user), ts.of(0)}
+	}
+	for _, t := range ts {
 		if t == nil {
 			continue
 		}

@@ -140,6 +140,15 @@ func TestKeyIsFoundInEverySpellingAndFormat(t *testing.T) {
 	}
 }
 
+// A node of release 0.4 that only routes to a shard forwards a retry without its user.
+func TestKeyIsFoundWithoutItsUser(t *testing.T) {
+	s, l := initializedState(&tape{})
+	got := run(t, s, l.entry(prepared(s, noLimit, ann, keyed(1, "a", 0)), keyed(1, "a", 0)))
+	if want := []answer{{text: "1:a"}, {text: "1:a"}}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 // An on-disk replica that restarts and installs snapshots keeps the owners, and evicts the same sessions as an in-memory replica.
 func TestOwnersOnDisk(t *testing.T) {
 	r, d := rand.New(rand.NewPCG(1, 2)), &disk{}
