@@ -203,6 +203,24 @@ func TestLostSnapshotsComeFromAPeer(t *testing.T) {
 	})
 }
 
+func TestNodeStartsWithOnlyTruncatedSnapshots(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(o *node.Options) { o.SnapshotEntries = 20 })
+		c.ready()
+		c.growBeyond(1, 100)
+		c.agree()
+		c.stop(1)
+		for _, file := range c.snapshotFiles(1, firstGroup) {
+			if err := os.Truncate(file, 5000); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.start(1)
+		c.ready()
+		c.agree()
+	})
+}
+
 // A snapshot whose end is damaged is not listed. It goes with the others of its age.
 func TestDamagedSnapshotsAreRemoved(t *testing.T) {
 	virtual(t, func(t *testing.T) {

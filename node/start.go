@@ -116,8 +116,11 @@ func (n *Node) openStorage() (err error) {
 	if n.snaps, err = snap.Open(n.path(snapDir), snap.Options{Logger: n.log}); err != nil {
 		return fmt.Errorf("open the snapshots: %w", err)
 	}
-	if groups := n.snaps.Groups(); len(groups) > 0 {
-		n.drive.StoredMembers = drive.AllIDs(n.snaps.List(slices.Min(groups))[0].ConfState)
+	for _, group := range n.snaps.Groups() {
+		if list := n.snaps.List(group); len(list) > 0 { // List omits corrupted snapshots
+			n.drive.StoredMembers = drive.AllIDs(list[0].ConfState)
+			break
+		}
 	}
 	if err = n.drive.OpenLog(n.hasPeers()); errors.Is(err, wal.ErrDiskFull) && n.removeUnfinished() {
 		err = n.drive.OpenLog(n.hasPeers())

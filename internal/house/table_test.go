@@ -76,6 +76,7 @@ func edges() []edge {
 		{"internal/operate/recovery", "internal/raft/clusterid", "directories of two clusters are not mixed"},
 		{"cmd/connect", "internal/raft/clusterid", "recover compares directories, nodes and backups"},
 		{"transport", "internal/raft/generation", "nodes of another generation are refused"},
+		{"node", "internal/raft/clusterid", "an on-disk state is stored with its cluster's UUID"},
 		{"node", "internal/raft/generation", "a data directory belongs to a generation of the cluster"},
 
 		{"internal/raft/apply", "statemachine", "the apply stage applies commands to machines"},
