@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/test/nettest"
@@ -36,7 +37,9 @@ func TestLargeRequestsOfAllProtocolsShareTheDecodingBudget(t *testing.T) {
 	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		length := statemachine.Read("length", func(_ *int, a probedArgs) (int, error) { return len(a.Text), nil })
-		s := openTyped(t, server.Typed(func() *int { return new(int) }, length), server.Options{})
+		cfg := anyPort(t)
+		cfg.Limits.RequestTimeout = time.Second
+		s := openWith(t, cfg, server.Typed(func() *int { return new(int) }, length), server.Options{})
 		text := strings.Repeat("x", 200_000)
 		decodingProbe.proceed = nil
 		read, _ := length.With(probedArgs{Text: text})
@@ -45,6 +48,8 @@ func TestLargeRequestsOfAllProtocolsShareTheDecodingBudget(t *testing.T) {
 
 		web := newWebUser(t, s, nil, "Content-Encoding: gzip")
 		response := web.start("POST", "/length", gzipped(`{"text":"`+text+`"}`))
+		settle() // this request is decoded first
+		web.start("POST", "/length", `{"text":"`+text+`"}`)().expect(503, "OVERLOADED")
 		redis := dialAt(t, s.ClientAddr().String())
 		redis.send("*2\r\n$6\r\nlength\r\n$200000\r\n" + text + "\r\n")
 		binary, done := frames(t, s.ClientAddr().String()), make(chan wire.Frame)

@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -37,22 +38,36 @@ func (d *decodingBudget) init(table commands.Table) {
 // ReserveDecoding waits until there is memory to decode a request of the given size. The caller must not block before it calls
 // release. A request that exceeds the whole budget for large requests runs alone.
 func (b *Backend) ReserveDecoding(size int) (release func()) {
-	d := &b.decoding
-	estimate := value.DecodingBytes(size, d.largestItem)
-	if estimate <= socket.LargeBytes {
-		return func() {}
-	}
-	if estimate <= smallDecodingBytes/4 {
-		return d.acquire(d.small, estimate, estimate)
-	}
-	return d.acquire(d.large, min(estimate, largeDecodingBytes), estimate)
+	release, _ = b.decoding.acquire(context.Background(), size, 0) // fails only after a timeout
+	return release
 }
 
-func (d *decodingBudget) acquire(share *semaphore.Weighted, weight, estimate int64) (release func()) {
-	_ = share.Acquire(context.Background(), weight) // fails only if the context ends
+// TryReserveDecoding is like ReserveDecoding, but returns socket.ErrNoMemory if ctx ends or the request timeout passes first.
+func (b *Backend) TryReserveDecoding(ctx context.Context, size int) (release func(), err error) {
+	return b.decoding.acquire(ctx, size, b.Config.Limits.RequestTimeout)
+}
+
+// acquire reserves the memory for a request. A timeout of 0 means none.
+func (d *decodingBudget) acquire(ctx context.Context, size int, timeout time.Duration) (release func(), err error) {
+	estimate := value.DecodingBytes(size, d.largestItem)
+	if estimate <= socket.LargeBytes {
+		return func() {}, nil
+	}
+	share, weight := d.small, min(estimate, largeDecodingBytes)
+	if estimate > smallDecodingBytes/4 {
+		share = d.large
+	}
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	if share.Acquire(ctx, weight) != nil {
+		return nil, socket.ErrNoMemory
+	}
 	d.used.Add(estimate)
 	return func() {
 		d.used.Add(-estimate)
 		share.Release(weight)
-	}
+	}, nil
 }

@@ -210,7 +210,11 @@ func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands
 	if err != nil {
 		return nil, err
 	}
-	defer a.backend.ReserveDecoding(len(body))()
+	release, err := a.backend.TryReserveDecoding(r.Context(), len(body)) // the response has a deadline
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	return spec.Declaration.EncodeJSON(body, guard.User(r))
 }
 
