@@ -5,17 +5,11 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/bench/report"
-	"github.com/connectraft/connect/bench/trial"
 )
 
 // published returns the studies that docs/benchmarks.md shows, without some rows to keep the run short. The most important
 // come first, in case the run is interrupted.
 func published(chosen []system) []*study {
-	figures := comparison(chosen)
-	for i, t := range figures.turns {
-		figures.turns[i].rows = slices.DeleteFunc(t.rows, func(row trial.Row) bool { return row.ValueBytes != usual().ValueBytes })
-	}
-
 	recovery := growth()
 	recovery.name = "recovery"
 	recovery.turns = slices.DeleteFunc(recovery.turns, func(t turn) bool { return t.rows[0].Name != "1,000,000 commands" })
@@ -25,5 +19,5 @@ func published(chosen []system) []*study {
 	watches.turns = slices.DeleteFunc(watches.turns, func(t turn) bool { return strings.HasPrefix(t.rows[0].Name, "1 answer,") })
 	watches.repetitionFactor = 1.0 / 3 // Each run has three rounds.
 
-	return []*study{figures, groups(), failover(chosen), shards(), overload(), recovery, watches}
+	return []*study{comparison(chosen), groups(), failover(chosen), shards(), overload(), recovery, watches}
 }

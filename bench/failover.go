@@ -5,15 +5,31 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// failover kills the leader of a new cluster after a short load. Election timeouts are random, so it needs more runs than other studies.
+// failover measures the pauses after the leader fails. The rows of a turn share its failures.
 func failover(chosen []system) *study {
-	s := &study{name: "failover", repetitionFactor: 2, durationFactor: 0.1, draw: noPictures,
-		show: func(r *report.Report, _ string) report.Sections { return report.Sections{"failover": r.Failover()} }}
-	row := trial.Row{Name: "kill -9 of the leader", KillLeader: true, Plan: usual()}
-	row.Clients = 1
+	s := &study{name: "failover", draw: noPictures, show: func(r *report.Report, _ string) report.Sections {
+		return report.Sections{"failover": r.Failover(), "failover headline": r.FailoverHeadline()}
+	}}
+	add := func(to system, failure trial.Failure, operations ...string) {
+		t := turn{system: to}
+		for _, operation := range operations {
+			t.rows = append(t.rows, trial.Row{Name: report.FailoverRow(failure, operation), Failure: failure})
+		}
+		s.turns = append(s.turns, t)
+	}
+	connect := func(flags ...string) system {
+		return system{System: report.System{Name: report.Connect, Title: "Connect", Kind: serving}, program: "failover", flags: flags}
+	}
 	for _, system := range chosen {
-		if system.Name == "connect-native" || system.Name == "etcd" {
-			s.turns = append(s.turns, turn{system: system, rows: []trial.Row{row}})
+		switch system.Name {
+		case "connect-native":
+			add(connect(), trial.Killed, report.GoWrites, report.HTTPWrites, report.RedisWrites, report.Reads, report.Watches, report.Effects)
+			add(connect(), trial.Killed, report.Timers) // The writes of other rows would fire the timer.
+			add(connect("-nodes=6", "-shards=24"), trial.Killed, report.ShardWrites)
+			add(connect(), trial.Stopped, report.GoWrites)
+		case report.Etcd:
+			add(system, trial.Killed, report.GoWrites)
+			add(system, trial.Stopped, report.GoWrites)
 		}
 	}
 	return s

@@ -66,7 +66,7 @@ func parse() (*options, error) {
 	quick := flag.Bool("quick", false, "1.5 s for each row, and not 5")
 	wanted := flag.String("systems", strings.Join(known, ","), "what to measure")
 	flag.BoolVar(&o.all, "all", false, "run every study that the documentation shows")
-	failsOver := flag.Bool("failover", false, "measure the time without writes after kill -9 of the leader, in Connect and etcd")
+	failsOver := flag.Bool("failover", false, "measure the pauses after kill -9 or SIGSTOP of the leader, in Connect and etcd")
 	sharded := flag.Bool("shards", false, "measure how throughput scales from three to six nodes; requires cgroups")
 	grows := flag.Bool("growth", false, "measure how Connect grows, instead of comparing it")
 	manyGroups := flag.Bool("groups", false, "compare Connect with dragonboat in 1 to 1,000 groups")

@@ -71,7 +71,7 @@ func (o *options) runPaired(ctx context.Context) (err error) {
 // isPairable reports whether the turn puts a closed-loop load on Connect.
 func (t *turn) isPairable() bool {
 	isConnect := t.program == "connect" || t.program == "connectkv"
-	return isConnect && t.rows[0].Overload == 0 && !t.rows[0].KillLeader
+	return isConnect && t.rows[0].Overload == 0
 }
 
 // measurePairs starts a new cluster from each side's directory, and returns one pair for each of the turn's rows.

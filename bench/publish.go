@@ -81,8 +81,8 @@ func (o *options) publish(results map[*study]*report.Report) error {
 //
 // With -all, the section "environment" states the commit, machine and date once. A study from any other run states its own.
 func (o *options) sections(results map[*study]*report.Report, pictures string) report.Sections {
-	all := report.Sections{"environment": "", "figures": "", "headlines": "", "groups": "", "failover": "", "shards": "",
-		"overload": "", "recovery": "", "following": "", "growth": "", "endurance": "", "workers": "", "unread": ""}
+	all := report.Sections{"environment": "", "figures": "", "headlines": "", "groups": "", "failover": "", "failover headline": "",
+		"shards": "", "overload": "", "recovery": "", "following": "", "growth": "", "endurance": "", "workers": "", "unread": ""}
 	for _, s := range o.studies {
 		r := results[s]
 		if r == nil {

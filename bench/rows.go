@@ -22,8 +22,8 @@ func rows() []trial.Row {
 		row("write, 1 client", 1, 0, 128),
 		row(write64, 64, 0, 128),
 		row(write1024, 1024, 0, 128),
-		row("write 4 KiB, 64 clients", 64, 0, 4<<10),
 		row(read64, 64, 100, 128),
 		row("9 reads for each write, 64 clients", 64, 90, 128),
+		row("write 4 KiB, 64 clients", 64, 0, 4<<10), // last, so that its snapshots and compactions affect no other row
 	}
 }

@@ -4,17 +4,83 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/connectraft/connect/bench/trial"
 )
 
-// Failover returns the section with each system's time without writes after its leader was killed.
+// Etcd is the name of the system with which failovers are compared.
+const Etcd = "etcd"
+
+// The operations whose pause the failover study measures.
+const (
+	GoWrites    = "writes, Go client"
+	HTTPWrites  = "writes, HTTP"
+	RedisWrites = "writes, Redis protocol"
+	ShardWrites = "writes to all of 24 shards on six nodes"
+	Reads       = "linearizable reads"
+	Watches     = "a watch"
+	Timers      = "a timer"
+	Effects     = "an effect"
+)
+
+// FailoverRow returns the name of the row that measures an operation after a failure.
+func FailoverRow(failure trial.Failure, operation string) string {
+	return string(failure) + ": " + operation
+}
+
+// pauses are the sorted pauses of a row, in milliseconds.
+type pauses []float64
+
+func (r *Report) pauses(system, row string) (all pauses) {
+	for _, run := range r.Runs {
+		if run.System == system && run.Row == row {
+			all = append(all, run.Pauses...)
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+func (p pauses) p90() float64 { return p[(len(p)*9-1)/10] }
+
+// Failover returns the section with the pauses after a leader's failure. Each is compared with etcd's writes after the same failure.
 func (r *Report) Failover() string {
 	b := new(strings.Builder)
-	b.WriteString("| time without writes | kills | median | maximum |\n|---|---|---|---|\n")
-	for _, s := range r.Systems {
-		seconds := r.values(s.Name, r.Rows[0].Name, func(run Run) float64 { return run.FailoverSeconds })
-		if len(seconds) > 0 {
-			fmt.Fprintf(b, "| %s | %d | %.2f s | %.2f s |\n", s.Title, len(seconds), median(seconds), slices.Max(seconds))
+	b.WriteString("| pause in ms | system | failures | median | p90 | maximum | against etcd's writes (median / p90) |\n" +
+		"|---|---|---|---|---|---|---|\n")
+	for _, row := range r.Rows {
+		etcd := r.pauses(Etcd, FailoverRow(row.Failure, GoWrites))
+		for _, s := range r.Systems {
+			p := r.pauses(s.Name, row.Name)
+			if len(p) == 0 {
+				continue
+			}
+			ratios := "–"
+			if s.Name != Etcd && len(etcd) > 0 {
+				ratios = fmt.Sprintf("%.3f / %.3f", median(p)/median(etcd), p.p90()/etcd.p90())
+			}
+			fmt.Fprintf(b, "| %s | %s | %d | %s | %s | %s | %s |\n", row.Name, s.Title, len(p), thousands(median(p)), thousands(p.p90()),
+				thousands(slices.Max(p)), ratios)
 		}
 	}
 	return b.String() + r.leftOut()
+}
+
+// FailoverHeadline returns the section for the README.
+func (r *Report) FailoverHeadline() string {
+	b := new(strings.Builder)
+	b.WriteString("| median time without writes | Connect | etcd |\n|---|---|---|\n")
+	for _, line := range []struct {
+		failure trial.Failure
+		title   string
+	}{
+		{trial.Killed, "the leader's process dies (`kill -9`)"},
+		{trial.Stopped, "the leader stops responding (SIGSTOP), as when its machine fails"},
+	} {
+		row := FailoverRow(line.failure, GoWrites)
+		if ours, theirs := r.pauses(Connect, row), r.pauses(Etcd, row); len(ours) > 0 && len(theirs) > 0 {
+			fmt.Fprintf(b, "| %s | %s ms | %s ms |\n", line.title, thousands(median(ours)), thousands(median(theirs)))
+		}
+	}
+	return b.String()
 }

@@ -118,8 +118,8 @@ func (r *Run) Details() string {
 		return fmt.Sprintf("; nodes %s, client %s, %d subscribers, %d connections opened", mebibytes(u.NodeBytes...),
 			mebibytes(u.ClientBytes), u.Subscribers, u.Opened)
 	}
-	if r.FailoverSeconds > 0 {
-		return fmt.Sprintf("; %.2f s without writes", r.FailoverSeconds)
+	if len(r.Pauses) > 0 {
+		return fmt.Sprintf("; pauses of %.0f ms", r.Pauses)
 	}
 	if r.CPUMicroseconds > 0 {
 		return fmt.Sprintf(" %8.2f µs CPU/op, %.2f cores", r.CPUMicroseconds, r.Cores)

@@ -72,11 +72,23 @@ func TestMixedRow(t *testing.T) {
 
 func TestFailover(t *testing.T) {
 	r := measured()
-	for i, seconds := range []float64{1.1, 2.5, 1.2} {
-		r.Runs[i].FailoverSeconds = seconds
+	row := report.FailoverRow(trial.Killed, report.GoWrites)
+	r.Rows = []trial.Row{{Name: row, Failure: trial.Killed}}
+	r.Systems[1] = report.System{Name: report.Etcd, Title: "etcd"}
+	r.Runs = []report.Run{
+		{System: report.Connect, Outcome: trial.Outcome{Row: row, Pauses: []float64{200, 30, 30, 30, 60}}},
+		{System: report.Connect, Outcome: trial.Outcome{Row: row, Pauses: []float64{20, 20, 20, 40, 40}}},
+		{System: report.Etcd, Outcome: trial.Outcome{Row: row, Pauses: []float64{1000, 2000, 1500}}},
 	}
-	if text := r.Failover(); !strings.Contains(text, "| Connect | 3 | 1.20 s | 2.50 s |\n") {
-		t.Errorf("the section is\n%s", text)
+	text := r.Failover() + r.FailoverHeadline()
+	for _, want := range []string{
+		"| Connect | 10 | 30 | 60 | 200 | 0.020 / 0.030 |\n",
+		"| etcd | 3 | 1,500 | 2,000 | 2,000 | – |\n",
+		"process dies (`kill -9`) | 30 ms | 1,500 ms |\n",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in\n%s", want, text)
+		}
 	}
 }
 

@@ -16,8 +16,11 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// Node has the addresses of a node of Connect.
-type Node struct{ Client, Admin, HTTP string }
+// Node has the member ID and the addresses of a node of Connect.
+type Node struct {
+	ID                  int
+	Client, Admin, HTTP string
+}
 
 // StartCluster starts three nodes of a program with the default configuration, and waits until they serve. The leader comes first.
 // Only a typed service can have an HTTP port.
@@ -33,7 +36,7 @@ func (g *Group) StartNodes(ctx context.Context, program string, count int, hasHT
 	}
 	config := "[cluster]\nid = \"bench\"\n" + tables
 	for a := range slices.Chunk(addresses, 4) {
-		nodes = append(nodes, Node{Client: a[1], Admin: a[2], HTTP: a[3]})
+		nodes = append(nodes, Node{ID: len(nodes) + 1, Client: a[1], Admin: a[2], HTTP: a[3]})
 		config += fmt.Sprintf("[[member]]\nid = %d\npeer = %q\nclient = %q\nadmin = %q\n", len(nodes), a[0], a[1], a[2])
 		if hasHTTP {
 			config += fmt.Sprintf("http = %q\n", a[3])

@@ -7,8 +7,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"time"
 
+	"github.com/connectraft/connect/bench/trial"
 	"github.com/connectraft/connect/internal/system/children"
 )
 
@@ -17,6 +19,7 @@ type Group struct {
 	directory string
 	starter   *children.Starter
 	running   []*exec.Cmd
+	names     []string // parallel to running
 }
 
 // New makes a group without servers, which log into a directory.
@@ -24,18 +27,22 @@ func New(directory string) *Group { return &Group{directory: directory, starter:
 
 // Start starts a server. What it prints goes to the file NAME.log.
 func (g *Group) Start(name, program string, args ...string) error {
-	log, err := os.Create(filepath.Join(g.directory, name+".log"))
+	command, err := g.start(name, program, args)
+	if err == nil {
+		g.running, g.names = append(g.running, command), append(g.names, name)
+	}
+	return err
+}
+
+func (g *Group) start(name, program string, args []string) (*exec.Cmd, error) {
+	log, err := os.OpenFile(filepath.Join(g.directory, name+".log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { _ = log.Close() }() // the server has its own descriptor
 	command := exec.Command(program, args...)
 	command.Dir, command.Stdout, command.Stderr = g.directory, log, log
-	if err := g.starter.Start(command); err != nil {
-		return err
-	}
-	g.running = append(g.running, command)
-	return nil
+	return command, g.starter.Start(command)
 }
 
 // Processes returns the ids of the servers.
@@ -46,14 +53,35 @@ func (g *Group) Processes() (ids []int) {
 	return ids
 }
 
-// Kill sends SIGKILL to the server that was started at the given index and waits for it. It returns the time of the signal.
-func (g *Group) Kill(index int) (time.Time, error) {
-	killed := time.Now()
-	if err := g.running[index].Process.Kill(); err != nil {
-		return killed, err
+// Fail signals the server that was started at the given index, and waits until it has exited or stopped. It returns the time of
+// the signal.
+func (g *Group) Fail(index int, how trial.Failure) (time.Time, error) {
+	command, signaled := g.running[index], time.Now()
+	if how == trial.Stopped {
+		if err := command.Process.Signal(syscall.SIGSTOP); err != nil {
+			return signaled, err
+		}
+		_, err := syscall.Wait4(command.Process.Pid, nil, syscall.WUNTRACED, nil)
+		return signaled, err
 	}
-	_ = g.running[index].Wait() // The error only reports the signal.
-	return killed, nil
+	if err := command.Process.Kill(); err != nil {
+		return signaled, err
+	}
+	_ = command.Wait() // The error only reports the signal.
+	return signaled, nil
+}
+
+// Recover resumes or restarts a server after Fail.
+func (g *Group) Recover(index int, how trial.Failure) error {
+	old := g.running[index]
+	if how == trial.Stopped {
+		return old.Process.Signal(syscall.SIGCONT)
+	}
+	command, err := g.start(g.names[index], old.Path, old.Args[1:])
+	if err == nil {
+		g.running[index] = command
+	}
+	return err
 }
 
 // Close kills the servers and waits for them. Their data is discarded, and a graceful shutdown can take seconds once the quorum

@@ -2,55 +2,143 @@ package trial
 
 import (
 	"context"
-	"errors"
+	"encoding/json"
 	"fmt"
+	"io"
+	"math/rand/v2"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// Killable is a [System] whose leader runs in its own process.
-type Killable interface {
-	System
-	// KillLeader sends SIGKILL to the leader, waits until it has exited, and returns the time of the signal. Afterwards clients
-	// know the addresses of all members, including the dead one, and Check compares the survivors.
-	KillLeader(ctx context.Context) (time.Time, error)
+// Failure is the way in which a leader fails.
+type Failure string
+
+// The failures of a leader.
+const (
+	Killed  Failure = "kill -9" // The kernel closes its connections.
+	Stopped Failure = "SIGSTOP" // Its connections stay open, like those of a machine that has lost power.
+)
+
+// Cluster is a system whose servers run in their own processes.
+type Cluster interface {
+	// Leader returns the index of the server that should fail next. It returns an error unless all servers are healthy.
+	Leader(ctx context.Context) (int, error)
+	// Probes connects new clients for a row, which last until ctx ends. The row's pause ends when each probe has succeeded.
+	Probes(ctx context.Context, row Row, leader int) ([]Probe, error)
+	// Fail makes a server fail, and returns the time of the signal once it has taken effect.
+	Fail(server int, how Failure) (time.Time, error)
+	// Recover restarts or resumes the server.
+	Recover(server int, how Failure) error
 }
 
-// probeInterval is the time between the writes that detect the end of an outage.
-const probeInterval = 10 * time.Millisecond
+// Probe makes one attempt at an operation that needs a leader.
+type Probe func(ctx context.Context) error
 
-// failover kills the leader and returns the seconds until a new write is acknowledged. It starts writes without waiting for earlier
-// ones, because a write that was forwarded to the dead leader would otherwise make it measure the client's timeout.
-func failover(ctx context.Context, row Row, system System) (float64, error) {
-	cluster, ok := system.(Killable)
-	if !ok {
-		return 0, errors.New("the system has no leader process")
+const (
+	// failuresPerRun is how often the leader of one cluster fails.
+	failuresPerRun = 10
+	// probeInterval is the time between two attempts of a probe, and thus the resolution of a pause.
+	probeInterval = 2 * time.Millisecond
+	// heartbeatInterval is the default of both Connect and etcd.
+	heartbeatInterval = 100 * time.Millisecond
+)
+
+// Failovers makes the leader fail repeatedly, and prints the pauses of each row. The rows must have the same Failure, because they
+// are measured concurrently.
+func (t *Task) Failovers(ctx context.Context, c Cluster, out io.Writer) error {
+	outcomes := make([]Outcome, len(t.Rows))
+	for range failuresPerRun {
+		pauses, err := failover(ctx, c, t.Rows)
+		if err != nil {
+			return err
+		}
+		for i, pause := range pauses {
+			outcomes[i].Pauses = append(outcomes[i].Pauses, load.Milliseconds(pause))
+		}
 	}
-	killed, err := cluster.KillLeader(ctx)
-	if err != nil {
-		return 0, err
+	for i, outcome := range outcomes {
+		outcome.Row, outcome.Result = t.Rows[i].Name, new(load.Result)
+		if err := json.NewEncoder(out).Encode(outcome); err != nil {
+			return err
+		}
 	}
-	var probes sync.WaitGroup
-	defer probes.Wait()
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	return nil
+}
+
+// failover makes the leader fail once, and returns the pause of each row.
+func failover(ctx context.Context, c Cluster, rows []Row) ([]time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	acknowledged := make(chan struct{})
-	acknowledge := sync.OnceFunc(func() { close(acknowledged) })
-	oneWrite := load.Plan{Clients: 1, Depth: 1, Keys: 1, ValueBytes: row.ValueBytes}
+	var leader int
+	err := Await(ctx, "the cluster is not healthy", func(ctx context.Context) (err error) {
+		leader, err = c.Leader(ctx)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	time.Sleep(heartbeatInterval + rand.N(heartbeatInterval)) // Failures must not be in phase with the servers' ticks.
+	probes := make([][]Probe, len(rows))
+	for i, row := range rows {
+		if probes[i], err = c.Probes(ctx, row, leader); err != nil {
+			return nil, fmt.Errorf("%s: %w", row.Name, err)
+		}
+	}
+	failed, err := c.Fail(leader, rows[0].Failure)
+	if err != nil {
+		return nil, err
+	}
+	pauses := make([]time.Duration, len(rows))
+	var running errgroup.Group
+	for i, row := range rows {
+		running.Go(func() error {
+			succeeded, err := awaitAll(ctx, probes[i])
+			if err != nil {
+				return fmt.Errorf("%s: no success after the leader failed: %w", row.Name, err)
+			}
+			pauses[i] = succeeded.Sub(failed)
+			return nil
+		})
+	}
+	if err := running.Wait(); err != nil {
+		return nil, err
+	}
+	return pauses, c.Recover(leader, rows[0].Failure)
+}
+
+// awaitAll returns the time at which the last of the probes first succeeded.
+func awaitAll(ctx context.Context, probes []Probe) (time.Time, error) {
+	var running errgroup.Group
+	for _, p := range probes {
+		running.Go(func() error { return p.await(ctx) })
+	}
+	err := running.Wait()
+	return time.Now(), err
+}
+
+// await repeats the probe until it succeeds. It starts attempts without waiting for earlier ones, because a request that was sent to
+// the failed leader would otherwise make it measure the client's timeout. The remaining attempts are canceled.
+func (p Probe) await(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	succeeded := make(chan struct{})
+	succeed := sync.OnceFunc(func() { close(succeeded) })
 	for ticks := time.Tick(probeInterval); ; {
+		go func() {
+			if p(ctx) == nil {
+				succeed()
+			}
+		}()
 		select {
 		case <-ticks:
-			probes.Go(func() {
-				if load.Fill(ctx, oneWrite, system.Dial) == nil {
-					acknowledge()
-				}
-			})
-		case <-acknowledged:
-			return time.Since(killed).Seconds(), nil
+		case <-succeeded:
+			return nil
 		case <-ctx.Done():
-			return 0, fmt.Errorf("no write succeeded after the leader was killed: %w", ctx.Err())
+			return ctx.Err()
 		}
 	}
 }

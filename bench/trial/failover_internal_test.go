@@ -5,37 +5,41 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// electing is a system that never responds to the writes that it receives during an election.
+// electing is a cluster with one probe for each election. A probe never responds to the attempts that start during its election.
 type electing struct {
-	System
-	election time.Duration
-	killed   time.Time
+	elections []time.Duration
+	failed    time.Time
 }
 
-func (e *electing) KillLeader(context.Context) (time.Time, error) {
-	e.killed = time.Now()
-	return e.killed, nil
+func (*electing) Leader(context.Context) (int, error) { return 0, nil }
+func (*electing) Recover(int, Failure) error          { return nil }
+
+func (e *electing) Fail(int, Failure) (time.Time, error) {
+	e.failed = time.Now()
+	return e.failed, nil
 }
 
-func (e *electing) Dial(context.Context, int) (load.Conn, error) {
-	return &Caller{Do: func(ctx context.Context, _ load.Request) error {
-		if time.Since(e.killed) < e.election {
-			<-ctx.Done()
-		}
-		return ctx.Err()
-	}}, nil
+func (e *electing) Probes(context.Context, Row, int) (probes []Probe, _ error) {
+	for _, election := range e.elections {
+		probes = append(probes, func(ctx context.Context) error {
+			if time.Since(e.failed) < election {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		})
+	}
+	return probes, nil
 }
 
-func TestFailoverDoesNotWaitForLostWrites(t *testing.T) {
+func TestFailoverWaitsForEveryProbeButNotForLostAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if seconds, err := failover(t.Context(), Row{}, &electing{election: 245 * time.Millisecond}); seconds != 0.25 || err != nil {
-			t.Errorf("got %v s, %v; want 0.25 s", seconds, err)
+		pauses, err := failover(t.Context(), &electing{elections: []time.Duration{31 * time.Millisecond, 0}}, []Row{{}})
+		if err != nil || pauses[0] != 32*time.Millisecond {
+			t.Errorf("got %v, %v; want 32ms", pauses, err)
 		}
-		if _, err := failover(t.Context(), Row{}, &electing{election: time.Hour}); err == nil {
+		if _, err := failover(t.Context(), &electing{elections: []time.Duration{time.Hour}}, []Row{{}}); err == nil {
 			t.Error("a cluster that stays unavailable caused no error")
 		}
 	})

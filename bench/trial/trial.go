@@ -36,8 +36,8 @@ type Row struct {
 	// Overload is the multiple of the row's measured rate that a [Refuser] is offered afterwards; 0 =
 	// overload is not measured.
 	Overload float64 `json:"overload,omitempty"`
-	// KillLeader measures a failover after the load. Only the last row of a task may set it.
-	KillLeader bool `json:"kill_leader,omitzero"`
+	// Failure, if set, makes this a row of [Task.Failovers], for which the system must be a [Cluster].
+	Failure Failure `json:"failure,omitzero"`
 	load.Plan
 }
 
@@ -66,8 +66,8 @@ type Outcome struct {
 	Following *Following   `json:"following,omitempty"`
 	Jobs      *Jobs        `json:"jobs,omitempty"`
 	Unread    *Unread      `json:"unread,omitempty"`
-	// FailoverSeconds is the time from killing the leader until a write succeeded.
-	FailoverSeconds float64 `json:"failover_seconds,omitzero"`
+	// Pauses has one time for each failure of the leader, in milliseconds.
+	Pauses []float64 `json:"pauses_ms,omitempty"`
 }
 
 // Recovery is how long a node took to restart from its log, in seconds.
@@ -107,10 +107,11 @@ func (t *Task) run(ctx context.Context, open func(context.Context, string) (Syst
 		return err
 	}
 	defer func() { err = errors.Join(err, system.Close()) }()
-	if !t.Rows[0].KillLeader { // The time of a failover depends on timeouts, not on the disk.
-		if err := settle(ctx, func() int64 { return machine.Written(processes(system)) }); err != nil {
-			return err
-		}
+	if cluster, ok := system.(Cluster); ok && t.Rows[0].Failure != "" {
+		return t.Failovers(ctx, cluster, out)
+	}
+	if err := settle(ctx, func() int64 { return machine.Written(processes(system)) }); err != nil {
+		return err
 	}
 	if t.Sliced {
 		return t.runSlices(ctx, system, os.Stdin, out)
@@ -134,11 +135,6 @@ func (t *Task) run(ctx context.Context, open func(context.Context, string) (Syst
 				return err
 			}
 			written += outcome.Overload.Writes.Count
-		}
-		if row.KillLeader {
-			if outcome.FailoverSeconds, err = failover(ctx, row, system); err != nil {
-				return err
-			}
 		}
 		if err := json.NewEncoder(out).Encode(outcome); err != nil {
 			return err

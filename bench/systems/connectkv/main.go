@@ -134,16 +134,6 @@ func (c *cluster) connect(ctx context.Context) (err error) {
 	return nil
 }
 
-// KillLeader implements [trial.Killable].
-func (c *cluster) KillLeader(ctx context.Context) (time.Time, error) {
-	if err := c.findLeader(ctx); err != nil {
-		return time.Time{}, err
-	}
-	leader := c.members[0]
-	c.members = c.members[1:]
-	return c.servers.Kill(leader.id - 1)
-}
-
 var _ trial.Servers = (*cluster)(nil)
 
 // Processes returns the ids of the servers.

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -30,10 +29,9 @@ func main() {
 }
 
 type cluster struct {
-	servers *servers.Group
-	urls    []string
-	leader  string
-	client  *clientv3.Client // nil before there is a leader
+	*servers.Group
+	urls   []string
+	client *clientv3.Client // nil before there is a leader
 }
 
 func open(ctx context.Context, directory string) (trial.System, error) {
@@ -45,7 +43,7 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{servers: servers.New(directory)}
+	c := &cluster{Group: servers.New(directory)}
 	var members []string
 	for i := range 3 {
 		c.urls = append(c.urls, "http://"+addresses[i])
@@ -53,7 +51,7 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 	}
 	for i, url := range c.urls {
 		name := fmt.Sprintf("n%d", i)
-		if err := c.servers.Start(name, self, "serve", name, url, "http://"+addresses[3+i],
+		if err := c.Start(name, self, "serve", name, url, "http://"+addresses[3+i],
 			strings.Join(members, ",")); err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
@@ -68,48 +66,20 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 // requests. The clients share one connection, as Connect's do. With 64 connections etcd answers fewer
 // requests.
 func (c *cluster) connect(ctx context.Context) error {
-	err := trial.Await(ctx, "no leader of etcd", func(ctx context.Context) error {
-		for _, url := range c.urls {
-			err := ask(ctx, url, func(ctx context.Context, client *clientv3.Client) error {
-				status, err := client.Status(ctx, url)
-				if err == nil && status.Leader == status.Header.MemberId && status.Leader != 0 {
-					c.leader = url
-				}
-				return err
-			})
-			if err != nil {
-				return err
-			}
-		}
-		if c.leader == "" {
-			return errors.New("no member leads")
-		}
-		return nil
+	var leader int
+	err := trial.Await(ctx, "no leader of etcd", func(ctx context.Context) (err error) {
+		leader, err = c.Leader(ctx)
+		return err
 	})
 	if err != nil {
 		return err
 	}
-	c.client, err = dial(c.leader)
+	c.client, err = dial(c.urls[leader])
 	return err
 }
 
-// KillLeader implements [trial.Killable].
-func (c *cluster) KillLeader(ctx context.Context) (time.Time, error) {
-	status, err := c.client.Status(ctx, c.leader)
-	if err != nil {
-		return time.Time{}, err
-	}
-	if status.Leader != status.Header.MemberId {
-		return time.Time{}, errors.New("the leader changed during the load")
-	}
-	c.client.SetEndpoints(slices.Clone(c.urls)...)
-	leader := slices.Index(c.urls, c.leader)
-	c.urls = slices.Delete(c.urls, leader, leader+1)
-	return c.servers.Kill(leader)
-}
-
-func dial(url string) (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{Endpoints: []string{url}, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
+func dial(urls ...string) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{Endpoints: urls, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
 }
 
 // ask calls a member over a connection of its own.
@@ -134,9 +104,6 @@ func (c *cluster) Dial(context.Context, int) (load.Conn, error) {
 		return err
 	}}, nil
 }
-
-// Processes returns the IDs of the servers.
-func (c *cluster) Processes() []int { return c.servers.Processes() }
 
 // Check waits until all members have the same hash of their keys, at a revision that counts every write.
 func (c *cluster) Check(ctx context.Context, written uint64) error {
@@ -168,5 +135,5 @@ func (c *cluster) Close() error {
 	if c.client != nil {
 		err = c.client.Close()
 	}
-	return errors.Join(err, c.servers.Close())
+	return errors.Join(err, c.Group.Close())
 }

@@ -1,0 +1,101 @@
+// Failover measures the pauses of Connect after its leader fails. docs/benchmarks.md describes the method.
+//
+// The program also runs as the nodes.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/connectraft/connect/bench/servers"
+	"github.com/connectraft/connect/bench/trial"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/server"
+)
+
+var (
+	nodes  = flag.Int("nodes", 3, "number of nodes")
+	shards = flag.Int("shards", 0, "number of shards; 0 for an unsharded cluster")
+)
+
+func main() {
+	if len(os.Args) > 1 && os.Args[1] == "-config" {
+		server.Main(service())
+		return
+	}
+	trial.Program(run)
+}
+
+// cluster implements [trial.Cluster].
+type cluster struct {
+	*servers.Group
+	nodes []servers.Node // by server index
+	// hasRestarted is true from the start of a node until its vote is available.
+	hasRestarted bool
+}
+
+func run(ctx context.Context, t *trial.Task, out io.Writer) (err error) {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	c := &cluster{Group: servers.New(t.Directory), hasRestarted: true}
+	defer func() { err = errors.Join(err, c.Close()) }()
+	var tables string
+	if *shards > 0 {
+		tables = fmt.Sprintf("[shards]\ncount = %d\nreplicas = 3\n", *shards)
+	}
+	if c.nodes, err = c.StartNodes(ctx, self, *nodes, true, tables); err != nil {
+		return err
+	}
+	slices.SortFunc(c.nodes, func(a, b servers.Node) int { return a.ID - b.ID })
+	return t.Failovers(ctx, c, out)
+}
+
+// voteDelay is slightly longer than the election timeout, for which a restarted node withholds its vote.
+const voteDelay = 1100 * time.Millisecond
+
+// Leader returns the node that leads the most groups.
+func (c *cluster) Leader(ctx context.Context) (int, error) {
+	led, total := make([]int, len(c.nodes)), 0
+	for i, n := range c.nodes {
+		if _, err := n.Get(ctx, "/readyz"); err != nil {
+			return 0, err
+		}
+		page, err := n.Get(ctx, "/v1/status")
+		if err != nil {
+			return 0, err
+		}
+		var status admin.Status
+		if err := json.Unmarshal([]byte(page), &status); err != nil {
+			return 0, err
+		}
+		for _, g := range status.Groups {
+			if g.Role == "leader" {
+				led[i]++
+				total++
+			}
+		}
+	}
+	if groups := 1 + *shards; total != groups {
+		return 0, fmt.Errorf("%d leaders for %d groups", total, groups)
+	}
+	if c.hasRestarted {
+		c.hasRestarted = false
+		time.Sleep(voteDelay)
+		return c.Leader(ctx)
+	}
+	return slices.Index(led, slices.Max(led)), nil
+}
+
+func (c *cluster) Recover(server int, how trial.Failure) error {
+	c.hasRestarted = how == trial.Killed
+	return c.Group.Recover(server, how)
+}
