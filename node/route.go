@@ -41,10 +41,21 @@ func newRouters(n *Node) (routers []*Group) {
 		g.admission.group.limit(n.options.InflightCommands, n.options.InflightBytes)
 		g.admission.node = &n.inflight
 		env := groupEnvironment{g}
-		g.drive = drive.NewRouter(&drive.Group{ID: id, Node: n.drive, Logger: g.log, Events: env, Limiter: env}, g.eventLoop.loop, n.driveGroup)
+		router := &drive.Group{ID: id, Node: n.drive, Logger: g.log, Events: env, Limiter: env, Observer: routerObserver{env}}
+		g.drive = drive.NewRouter(router, g.eventLoop.loop, n.driveGroup)
 		routers = append(routers, g)
 	}
 	return routers
+}
+
+// routerObserver passes the leader changes of a router to the server. They are not events, which only replicas emit.
+type routerObserver struct{ groupEnvironment }
+
+func (o routerObserver) Emit(e drive.Notification) {
+	exchange := o.node.options.Questions
+	if e.Kind == drive.LeaderChanged && exchange != nil && exchange.OnShardLeaderChange != nil {
+		exchange.OnShardLeaderChange(o.id)
+	}
 }
 
 // kindWatch carries proxied watches. Package server/internal/follow defines the payload.

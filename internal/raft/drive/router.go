@@ -216,6 +216,9 @@ func (d *Driver) updateLeader() (changed bool) {
 	}
 	d.LeaderSince.Store(d.Node.Peers.Ticks()) // before Leader, as in publishLeader
 	d.Leader.Store(leader)
+	if d.Observer != nil {
+		d.Observer.Emit(Notification{Kind: LeaderChanged, Peer: leader})
+	}
 	return true
 }
 

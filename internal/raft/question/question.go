@@ -30,4 +30,6 @@ type Exchange struct {
 	SendWatchFrame func(to, group uint64, payload []byte) error
 	// ShardLeader is set by node.Open. It returns the replica ID of a shard's leader, or 0 if the leader is unknown.
 	ShardLeader func(group uint64) uint64
+	// OnShardLeaderChange is set by the server, and is called when the result of ShardLeader may have changed. It must not block.
+	OnShardLeaderChange func(group uint64)
 }

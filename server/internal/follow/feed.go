@@ -27,6 +27,8 @@ type feed struct {
 	// router is nil unless the group is a shard. upstream is set if the feed has no local replica; see proxy.go.
 	router   *node.Group
 	upstream *stream
+	// leaderChanged wakes monitor.
+	leaderChanged chan struct{}
 	// isRunning is true while runBatch waits for its reads.
 	isRunning atomic.Bool
 

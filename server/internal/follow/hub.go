@@ -88,6 +88,9 @@ func New(o Options) *Hub {
 	h := &Hub{options: o}
 	h.mu.sources = map[sourceKey]*source{}
 	h.feeds.Store(&map[uint64]*feed{})
+	if o.Peers != nil {
+		o.Peers.OnShardLeaderChange = h.checkOrigin
+	}
 	return h
 }
 

@@ -21,6 +21,8 @@ const checksPerTimeout = 10
 // bindLocked chooses the origin of a shard's feed, before the feed is published.
 func (f *feed) bindLocked(router *node.Group) {
 	f.router, f.group = router, router.Replica()
+	f.leaderChanged = make(chan struct{}, 1)
+	signal(f.leaderChanged) // checkOrigin does not find the feed until it is published
 	if f.group != nil {
 		return
 	}
@@ -42,21 +44,31 @@ func (f *feed) hasMoved() bool {
 	return local != nil || (leader != 0 && leader != f.upstream.peer)
 }
 
+// checkOrigin wakes the monitor of a shard's feed, if there is one.
+func (h *Hub) checkOrigin(group uint64) {
+	if f := h.feedOf(group); f != nil {
+		signal(f.leaderChanged)
+	}
+}
+
 // monitor replaces the feed of a shard when its origin changes or fails, and enforces a proxy's time limit for confirmations.
 func (f *feed) monitor() {
 	h := f.hub
 	ticker := time.NewTicker(h.options.ElectionTimeout / checksPerTimeout)
 	defer ticker.Stop()
 	for {
+		isPeriodic := false // A failed origin is retried only periodically, because it may fail again at once.
 		select {
 		case <-ticker.C:
+			isPeriodic = true
+		case <-f.leaderChanged:
 		case <-f.ctx.Done():
 			return
 		}
 		h.mu.Lock()
 		if f.upstream != nil && time.Since(f.confirmedAt) > patienceTimeouts*h.options.ElectionTimeout {
 			f.endLocked(fmt.Errorf("%w: timed out waiting for a confirmation from the shard's leader", node.ErrNoLeader))
-		} else if f.isBroken || f.hasMoved() {
+		} else if mustRetry := f.isBroken && isPeriodic; mustRetry || f.hasMoved() {
 			f.replaceLocked()
 		}
 		h.mu.Unlock()
