@@ -23,7 +23,8 @@ func failover(chosen []system) *study {
 	for _, system := range chosen {
 		switch system.Name {
 		case "connect-native":
-			add(connect(), trial.Killed, report.GoWrites, report.HTTPWrites, report.RedisWrites, report.Reads, report.Watches, report.Effects)
+			add(connect(), trial.Killed, report.GoWrites, report.HTTPWrites, report.RedisWrites,
+				report.Reads, report.Watches, report.Effects)
 			add(connect(), trial.Killed, report.Timers) // The writes of other rows would fire the timer.
 			add(connect("-nodes=6", "-shards=24"), trial.Killed, report.ShardWrites)
 			add(connect(), trial.Stopped, report.GoWrites)

@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
@@ -49,7 +50,10 @@ func killLeader(t *testing.T, service func() server.Service, prepare func(c fail
 			events := c.Servers[c.follower].Node().Subscribe(1024)
 			defer events.Close()
 			killed := time.Now()
-			c.Kill(c.leader)
+			var killing sync.WaitGroup
+			defer killing.Wait()
+			killing.Go(func() { c.Kill(c.leader) }) // Kill closes the node at once, but then waits for idle clients.
+			time.Sleep(2 * memnet.Latency)          // A write that is forwarded before the connection closes has an unknown outcome.
 			if err := operation(); err != nil {
 				t.Fatal(err)
 			}

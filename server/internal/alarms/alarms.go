@@ -39,7 +39,8 @@ const (
 	// suspendedPause is the time between two ticks while timers are suspended. The first ordinary tick resumes them.
 	suspendedPause = time.Second
 	// timerBytes is the approximate size of a timer with a short key, in its two trees.
-	timerBytes = 128
+	timerBytes  = 128
+	eventBuffer = 256
 )
 
 // New makes a clock without alarms.
@@ -166,9 +167,13 @@ func (a *Clock) set(group uint64, next time.Time, after time.Duration) {
 		a.mu.due[group] = at
 	}
 	a.mu.Unlock()
-	if !isSooner {
-		return
+	if isSooner {
+		a.wakeUp()
 	}
+}
+
+// wakeUp makes run check the alarms.
+func (a *Clock) wakeUp() {
 	select {
 	case a.wake <- struct{}{}:
 	default:
@@ -184,7 +189,21 @@ func (a *Clock) IsSet(group uint64) bool {
 }
 
 // Start begins to send ticks. The node is open.
-func (a *Clock) Start() { a.ended.Go(func() { a.run(a.ctx) }) }
+func (a *Clock) Start() {
+	events := a.backend.Node.Subscribe(eventBuffer)
+	context.AfterFunc(a.ctx, events.Close)
+	a.ended.Go(func() { a.followLeadership(events) })
+	a.ended.Go(func() { a.run(a.ctx) })
+}
+
+// followLeadership checks the alarms when this node becomes a leader, because some may have become due during the election.
+func (a *Clock) followLeadership(events *node.Subscription) {
+	for e := range events.C {
+		if e.Kind == node.LeaderChanged && e.Peer == a.backend.Config.Node.ID {
+			a.wakeUp()
+		}
+	}
+}
 
 // Stop ends the clock and waits for its ticks.
 func (a *Clock) Stop() {
@@ -221,7 +240,7 @@ func (a *Clock) takeDue() (groups []*node.Group, wait time.Duration) {
 	for id, at := range a.mu.due {
 		g := a.backend.Node.Group(id) // nil = it is about to start, or was removed
 		if g != nil && g.Leader() != a.backend.Config.Node.ID {
-			// This node may become the leader in the meantime, so check again at the deadline, and periodically after it.
+			// This node may become the leader, and the event may be dropped. So check again at the deadline, and periodically after it.
 			wait = min(wait, max(at.Sub(now), alarmPause))
 			at = at.Add(a.followerDelay())
 		}
