@@ -10,13 +10,7 @@ func (c memoryCluster) Pressure() memory.Pressure {
 }
 
 func (c memoryCluster) CanSuspendTimers() bool {
-	announced, unknown := c.node.peerCommands.peerFeatures()
-	for _, f := range announced {
-		if !f.SuspendsTimers {
-			return false
-		}
-	}
-	return len(unknown) == 0
+	return len(c.node.peerCommands.peersWithout(func(f features) bool { return f.SuspendsTimers })) == 0
 }
 
 // monitorMemory connects the node to its memory monitor, and starts the monitor.

@@ -118,8 +118,8 @@ func leaderAmong(t *testing.T, nodes []*server.Server) (i int) {
 	return i
 }
 
+// This test is not parallel, because the heap of other tests would raise the memory pressure until results wait.
 func TestEffectsAreRetriedUntilTheyHaveAResult(t *testing.T) {
-	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
 		var r recipient
 		service := courierService(&r, deliverByName)

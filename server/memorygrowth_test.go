@@ -3,6 +3,7 @@ package server_test
 import (
 	"context"
 	"errors"
+	"regexp"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -65,7 +66,8 @@ func (to *reportReceiver) service() server.Service {
 		statemachine.Effect("send", func(r *reporter) *statemachine.Outbox[string] { return &r.Reports }, done).Limit(1, time.Second).Bind(send))
 }
 
-// openReporters opens three nodes, of which only a follower has a memory limit. It returns the leader and that follower's configuration.
+// openReporters opens three nodes, of which only a follower has a memory limit, and stops the other follower. It returns the
+// leader and the running follower's configuration.
 func openReporters(t *testing.T, to *reportReceiver) (leader *server.Server, limited *config.Config) {
 	var nodes []*server.Server
 	configs := threeConfigs(t)
@@ -88,6 +90,7 @@ func openReporters(t *testing.T, to *reportReceiver) (leader *server.Server, lim
 	if _, err := startReports.Call(t.Context(), nodes[0], struct{}{}); err != nil {
 		t.Fatal(err)
 	}
+	closeServer(t, nodes[1])
 	return nodes[0], limited
 }
 
@@ -203,6 +206,12 @@ func TestFullNodeNamesItsLargestConsumer(t *testing.T) {
 		m := awaitMemory(t, cfg, "timers are suspended", func(m admin.Memory) bool { return m.TimersSuspended })
 		if !strings.Contains(m.Cause, "is outboxes") {
 			t.Errorf("the cause is %q", m.Cause)
+		}
+		metrics := metricsText(t, cfg, "/metrics")
+		for _, want := range []string{`(?m)^connect_memory_pressure 2$`, `(?m)^connect_memory_consumer_bytes{consumer="outboxes"} [1-9]`} {
+			if !regexp.MustCompile(want).MatchString(metrics) {
+				t.Errorf("no metric matches %s:\n%s", want, metrics)
+			}
 		}
 		dial(t, cfg).expectFlat("start", "-MEMORYFULL memory full on node 1; not applied, reads and commands that free memory still work; "+
 			"on node 1, the largest consumer is outboxes…")
