@@ -25,21 +25,19 @@ const (
 )
 
 var (
-	quotedKey = regexp.MustCompile(`^"(` + stringChar + `+)"(?:` + parameter + `)*$`)
+	// quotedKey matches an Item, and the comma after it if the value is a list.
+	quotedKey = regexp.MustCompile(`^"(` + stringChar + `*)"(?:` + parameter + `)*(?:$|[ \t]*(,))`)
 	unescaper = strings.NewReplacer(`\"`, `"`, `\\`, `\`)
 )
 
-// parseKey returns the key in a header value, without quotes and parameters. A value that does not start with a quote is a
-// bare key, which is used as it is.
+// parseKey returns the key in a header value, without quotes and parameters. It rejects an empty string and a list. Any other
+// value that is not a quoted string is a bare key, which is used as it is.
 func parseKey(value string) (key string, ok bool) {
-	if !strings.HasPrefix(value, `"`) {
-		return value, true
-	}
 	match := quotedKey.FindStringSubmatch(value)
 	if match == nil {
-		return "", false
+		return value, true
 	}
-	return unescaper.Replace(match[1]), true
+	return unescaper.Replace(match[1]), match[1] != "" && match[2] == ""
 }
 
 // withIdempotencyKey returns a request whose context carries the idempotency key of a write. It returns r itself for a read,

@@ -24,6 +24,7 @@ func TestSpellingsOfAKey(t *testing.T) {
 	for header, want := range map[string]string{
 		`k`: "k", `"k"`: "k", `"k";attempt=2`: "k", `"k"; a;b=-1.5;c="x;\"";d=t/k;e=:YQ==:;f=?1`: "k",
 		`"a\"\\b"`: `a"\b`, `a;b=1`: "a;b=1", `a, b`: "a, b", "é": "é", long: long,
+		`"a`: `"a`, `"a"b`: `"a"b`, `"a\b"`: `"a\b"`, `"é"`: `"é"`, `"a";B=1`: `"a";B=1`, `"a";b=`: `"a";b=`,
 	} {
 		key, err := keyOf(header, header)
 		if err != nil {
@@ -36,7 +37,7 @@ func TestSpellingsOfAKey(t *testing.T) {
 			t.Errorf("%s would not match the key that release 0.4 stored", header)
 		}
 	}
-	for _, header := range []string{`""`, `"a", "b"`, `"a`, `"a"b`, `"a\b"`, `"é"`, `"a";B=1`, `"a" ;b`, `"a";b=`, "a\nb"} {
+	for _, header := range []string{`""`, `"";a`, `"a", "b"`, `"a";p=1 ,b`, "a\nb"} {
 		if _, err := keyOf(strings.Split(header, "\n")...); err == nil {
 			t.Errorf("%q was accepted", header)
 		}
