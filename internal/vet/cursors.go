@@ -21,7 +21,7 @@ func (p *program) checkCursors(declaration ast.Node, args, response types.Type) 
 		jsonName, _, _ := strings.Cut(tag.Get("json"), ",")
 		isCursor := value.IsCursorName(cmp.Or(jsonName, f.Name())) && hasBytes(f.Type(), false, map[types.Type]bool{})
 		if isCursor && !value.IsURLTag(tag.Get("connect")) {
-			p.report(declaration, nil, "the HTTP port has to guess whether the argument "+f.Name()+" is raw or base64 in a URL",
+			p.advise(declaration, "the HTTP port has to guess whether the argument "+f.Name()+" is raw or base64 in a URL",
 				`Tag the field connect:"base64" if clients send back a value from a response, or connect:"raw" if they send text.`)
 		}
 	}

@@ -26,6 +26,8 @@ type Finding struct {
 	Problem, Remedy string
 	// Chain leads from the command to the function with the line. It is empty for a mistake outside commands.
 	Chain []string
+	// IsAdvice is set if the program is correct without the remedy. Such a finding must not fail its existing tests.
+	IsAdvice bool
 }
 
 func (f Finding) String() string {
@@ -117,8 +119,16 @@ func (p *program) noteAllowed(file *ast.File) {
 
 func (p *program) report(n ast.Node, chain []string, problem, remedy string) {
 	at := p.lineOf(n.Pos())
+	if earlier, has := p.findings[at]; (!has || earlier.IsAdvice) && !p.allowed[at] {
+		p.findings[at] = Finding{File: at.file, Line: at.number, Problem: problem, Remedy: remedy, Chain: chain}
+	}
+}
+
+// advise is like report, for a finding that any mistake on the same line replaces.
+func (p *program) advise(n ast.Node, problem, remedy string) {
+	at := p.lineOf(n.Pos())
 	if _, has := p.findings[at]; !has && !p.allowed[at] {
-		p.findings[at] = Finding{at.file, at.number, problem, remedy, chain}
+		p.findings[at] = Finding{File: at.file, Line: at.number, Problem: problem, Remedy: remedy, IsAdvice: true}
 	}
 }
 

@@ -92,7 +92,8 @@ func TestStrictVet(t *testing.T) {
 		"example/app/service/service.go": {Data: []byte(`package service
 			import ("errors"; "github.com/connectraft/connect/statemachine")
 			var Prefix, ErrEmpty = "", errors.New("empty")
-			var Get = statemachine.Read("get", func(int, int) (string, error) { return Prefix, ErrEmpty })`)},
+			var Get = statemachine.Read("get", func(int, int) (string, error) { return Prefix, ErrEmpty })
+			var List = statemachine.Read("list", func(int, struct{ From []byte }) ([]byte, error) { return nil, nil }) // only advice`)},
 		"example/app/main.go": {Data: []byte(`package main
 			import ("os"; "github.com/connectraft/connect/example/app/service")
 			func main() { service.Prefix = os.Getenv("PREFIX") }`)},

@@ -39,7 +39,11 @@ func Vet(t testing.TB) {
 		t.Fatalf("smtest.Vet: %v", err)
 	}
 	for _, f := range findings {
-		t.Errorf("\n%s", f)
+		if f.IsAdvice {
+			t.Logf("\n%s", f)
+		} else {
+			t.Errorf("\n%s", f)
+		}
 	}
 	if len(findings) > 0 {
 		t.Log(vet.Hint)
