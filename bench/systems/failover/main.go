@@ -50,7 +50,8 @@ func run(ctx context.Context, t *trial.Task, out io.Writer) (err error) {
 	defer func() { err = errors.Join(err, c.Close()) }()
 	var tables string
 	if *shards > 0 {
-		tables = fmt.Sprintf("[shards]\ncount = %d\nreplicas = 3\n", *shards)
+		// With default segments, the WAL preallocation of so many nodes would delay fsyncs on their shared disk.
+		tables = fmt.Sprintf("[log]\nsegment = \"4MiB\"\n[shards]\ncount = %d\nreplicas = 3\n", *shards)
 	}
 	if c.nodes, err = c.StartNodes(ctx, self, *nodes, true, tables); err != nil {
 		return err
