@@ -33,7 +33,8 @@ type failover struct {
 func killLeader(t *testing.T, service func() server.Service, prepare func(c failover) (operation func() error)) {
 	for _, phase := range []time.Duration{10 * time.Millisecond, 60 * time.Millisecond} {
 		nettest.Virtual(t, func(t *testing.T) {
-			c := failover{cluster: start(t, service(), 4, 1, func(cfg *config.Config) { cfg.Raft.Balance = false })}
+			c := failover{cluster: start(t, service(), 4, 1, driftTicks, func(cfg *config.Config) { cfg.Raft.Balance = false })}
+			c.await("a leader", func() bool { return c.Servers[0].Node().Route(shard.FirstGroup).Leader() != 0 })
 			time.Sleep(2*time.Second + phase) // A node that has just started does not vote.
 			for i, s := range c.Servers {
 				switch g := s.Node().Group(shard.FirstGroup); {
@@ -48,7 +49,6 @@ func killLeader(t *testing.T, service func() server.Service, prepare func(c fail
 			operation := prepare(c)
 
 			events := c.Servers[c.follower].Node().Subscribe(1024)
-			defer events.Close()
 			killed := time.Now()
 			var killing sync.WaitGroup
 			defer killing.Wait()
@@ -58,6 +58,8 @@ func killLeader(t *testing.T, service func() server.Service, prepare func(c fail
 				t.Fatal(err)
 			}
 			resumed := time.Now()
+			time.Sleep(time.Second) // The follower may learn of the election last.
+			events.Close()
 			for e := range events.C {
 				if e.Kind == node.LeaderChanged && e.Group == shard.FirstGroup && e.Peer != 0 {
 					election, delay := e.Time.Sub(killed), resumed.Sub(e.Time)
@@ -68,6 +70,7 @@ func killLeader(t *testing.T, service func() server.Service, prepare func(c fail
 					return
 				}
 			}
+			t.Error("no leader was elected")
 		})
 	}
 }
