@@ -236,7 +236,7 @@ func TestProblems(t *testing.T) {
 				`cluster.toml:11: member.colour = 'red': unknown key; want id, peer, client, admin, http, ` +
 					`join, listen_peer, listen_client, listen_admin, leads or zone`,
 				`cluster.toml:13: raft.tik = "1s": unknown key; want tick, election_ticks, ` +
-					`heartbeat_ticks, balance or replace_after`,
+					`heartbeat_ticks, balance, disable_fast_failover or replace_after`,
 				`cluster.toml:14: rafts: unknown key; want [cluster], [node], [[member]], [raft], ` +
 					`[log], [snapshot], [limits], [listen], [redis], [http], [shards], [upgrade], [output], [access] or [tls]`}},
 		{"dotted keys", "raft.tick = \"1h\"\nlog.\"segment\" = 7\n" + valid, config.Overrides{},
