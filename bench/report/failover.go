@@ -68,19 +68,18 @@ func (r *Report) Failover() string {
 
 // FailoverHeadline returns the section for the README.
 func (r *Report) FailoverHeadline() string {
-	b := new(strings.Builder)
-	b.WriteString("| median time without writes | Connect | etcd |\n|---|---|---|\n")
-	for _, line := range []struct {
+	var sentences []string
+	for _, s := range []struct {
 		failure trial.Failure
-		title   string
+		format  string
 	}{
-		{trial.Killed, "the leader's process dies (`kill -9`)"},
-		{trial.Stopped, "the leader stops responding (SIGSTOP), as when its machine fails"},
+		{trial.Killed, "**Failover:** if the leader's process dies, writes resume after a median of **%s ms** (etcd: %s ms)."},
+		{trial.Stopped, "If the leader falls silent, as when its machine fails, they resume after %s ms (etcd: %s ms)."},
 	} {
-		row := FailoverRow(line.failure, GoWrites)
+		row := FailoverRow(s.failure, GoWrites)
 		if ours, theirs := r.pauses(Connect, row), r.pauses(Etcd, row); len(ours) > 0 && len(theirs) > 0 {
-			fmt.Fprintf(b, "| %s | %s ms | %s ms |\n", line.title, thousands(median(ours)), thousands(median(theirs)))
+			sentences = append(sentences, fmt.Sprintf(s.format, thousands(median(ours)), thousands(median(theirs))))
 		}
 	}
-	return b.String()
+	return strings.Join(sentences, " ") + "\n"
 }
