@@ -24,9 +24,9 @@ type Clock struct {
 	ctx     context.Context // ends with Stop
 	cancel  context.CancelFunc
 	ended   sync.WaitGroup
-	// hooks maps a group's ID to its *Hook, if its machine supports timers.
-	hooks sync.Map
-	mu    struct {
+	// pending maps a group's ID to Hook.pending. It must not refer to the hook, which would retain the state of an evicted replica.
+	pending sync.Map
+	mu      struct {
 		sync.Mutex
 		due   map[uint64]time.Time // of each group, by the clock of this machine
 		armed time.Time            // when the timer of run fires
@@ -67,7 +67,7 @@ type Hook struct {
 	reported time.Time // the last result of next
 	// timers is nil unless the machine supports statemachine.Timers.
 	timers  timerMachine
-	pending atomic.Int64 // the number of timers
+	pending *atomic.Int64 // the number of timers
 }
 
 type timerMachine interface {
@@ -84,7 +84,8 @@ func (a *Clock) NewHook(group uint64, m statemachine.Machine) *Hook {
 	}
 	h := &Hook{clock: a, group: group, next: w.NextWake}
 	if h.timers, ok = m.(timerMachine); ok {
-		a.hooks.Store(group, h)
+		h.pending = new(atomic.Int64)
+		a.pending.Store(group, h.pending)
 	}
 	h.Reset() // a new cluster may not receive a command for a long time
 	return h
@@ -124,8 +125,8 @@ func (h *Hook) readTimers() (isSuspended bool) {
 }
 
 func (a *Clock) pendingTimers(group uint64) int64 {
-	if h, ok := a.hooks.Load(group); ok {
-		return h.(*Hook).pending.Load()
+	if count, ok := a.pending.Load(group); ok {
+		return count.(*atomic.Int64).Load()
 	}
 	return 0
 }
