@@ -34,7 +34,7 @@ var randomMutants = []randomMutant{
 	{"a leader that lacks committed entries is not compared", "partitions,power cuts,unseen losses", 500,
 		[]mutanttest.Edit{{"compare.go", "if m.GetTerm() == r.terms.last() || m.GetTerm() < r.term {",
 			"if r.config.Group != 0 {"}}},
-	{"the comparison with a leader is answered before the log is durable", "partitions,slow disks,transfers", 100,
+	{"the comparison with a leader is answered before the log is durable", "partitions,slow disks,transfers", 2000,
 		[]mutanttest.Edit{{"compare.go", "	sendAfterSync(r.compared, out)", "	out.Messages = append(out.Messages, r.compared...)"}}},
 	{"a transfer does not end the lease", "partitions,transfers", 200, []mutanttest.Edit{
 		{"transfer.go", "	r.reads.revoke()\n", ""},
