@@ -54,8 +54,9 @@ func (to *reportReceiver) service() server.Service {
 			r.Reports.Add(m, report)
 		}
 	}
-	send := func(context.Context, statemachine.Caller, string, string) (bool, error) {
+	send := func(ctx context.Context, _ statemachine.Caller, _, _ string) (bool, error) {
 		if !to.isUp.Load() {
+			<-ctx.Done() // immediate failures would make the test decode the whole outbox again and again
 			return false, errors.New("the receiver is down")
 		}
 		time.Sleep(200 * time.Millisecond) // virtual
@@ -66,6 +67,13 @@ func (to *reportReceiver) service() server.Service {
 		statemachine.Effect("send", func(r *reporter) *statemachine.Outbox[string] { return &r.Reports }, done).Limit(1, time.Second).Bind(send))
 }
 
+// liveHeap returns the size of the heap without the garbage of earlier tests. Pools release theirs only in the second collection.
+func liveHeap() int64 {
+	runtime.GC()
+	runtime.GC()
+	return memory.NewMonitor(0, nil).Live()
+}
+
 // openReporters opens three nodes, of which only a follower has a memory limit, and stops the other follower. It returns the
 // leader and the running follower's configuration.
 func openReporters(t *testing.T, to *reportReceiver) (leader *server.Server, limited *config.Config) {
@@ -74,8 +82,7 @@ func openReporters(t *testing.T, to *reportReceiver) (leader *server.Server, lim
 	for _, cfg := range configs {
 		cfg.Raft.Balance = false
 		if cfg.Node.ID == 3 {
-			runtime.GC()
-			limited, cfg.Limits.Memory = cfg, 2*memory.NewMonitor(0, nil).Live()+64<<20 // the nodes share the heap of the tests
+			limited, cfg.Limits.Memory = cfg, 2*liveHeap()+64<<20 // the nodes share the heap of the tests
 		}
 		nodes = append(nodes, serve(t, cfg, to.service))
 	}
@@ -176,8 +183,7 @@ func TestWakerThatGrowsTheStateGetsNoTicks(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		size := statemachine.Read("size", func(h *hoarder, _ struct{}) (int, error) { return h.Hoard.Len(), nil })
 		cfg := anyPort(t)
-		runtime.GC()
-		cfg.Limits.Memory = 2*memory.NewMonitor(0, nil).Live() + 64<<20
+		cfg.Limits.Memory = 2*liveHeap() + 64<<20
 		s := serve(t, cfg, func() server.Service {
 			return server.Typed(func() *hoarder { return &hoarder{Next: time.Unix(1, 0)} }, size)
 		})
@@ -196,8 +202,7 @@ func TestFullNodeNamesItsLargestConsumer(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		var to reportReceiver
 		cfg := anyPort(t)
-		runtime.GC()
-		cfg.Limits.Memory = 4*memory.NewMonitor(0, nil).Live() + 32<<20
+		cfg.Limits.Memory = 4*liveHeap() + 32<<20
 		s := serve(t, cfg, to.service)
 		awaitReady(t, s)
 		if _, err := startReports.Call(t.Context(), s, struct{}{}); err != nil {
