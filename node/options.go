@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/clocks"
+	"github.com/connectraft/connect/internal/raft/peerrpc"
 	"github.com/connectraft/connect/internal/raft/placement"
-	"github.com/connectraft/connect/internal/raft/question"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/system/inflight"
@@ -73,7 +73,7 @@ type Options struct {
 	Commands map[string]string
 
 	// Experimental: Questions carries the node-to-node requests of package server. Its type is internal: leave it nil.
-	Questions *question.Exchange
+	Questions *peerrpc.Exchange
 	// Experimental: Rollout lets package server activate service versions. Its type is internal: leave it nil.
 	Rollout *rollout.Link
 	// Experimental: Shards lets package server run a sharded cluster. Its type is internal: leave it unset.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/connectraft/connect/internal/raft/drive"
-	"github.com/connectraft/connect/internal/raft/question"
+	"github.com/connectraft/connect/internal/raft/peerrpc"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
 )
@@ -30,14 +30,14 @@ const (
 	incomingServerRequestsMax = 16
 )
 
-// queryPeers is [question.Exchange.AskOthers].
+// queryPeers is [peerrpc.Exchange.AskOthers].
 func (c *control) queryPeers(ctx context.Context, group uint64, text []byte) ([][]byte, error) {
 	g := c.node.Group(group)
 	if g == nil {
 		return nil, drive.ErrGroupNotRunning
 	}
-	if len(text) > question.BytesMax {
-		return nil, fmt.Errorf("%w: a peer query is limited to %d bytes", ErrTooLarge, question.BytesMax)
+	if len(text) > peerrpc.BytesMax {
+		return nil, fmt.Errorf("%w: a peer query is limited to %d bytes", ErrTooLarge, peerrpc.BytesMax)
 	}
 	select {
 	case c.outgoingServerRequests <- struct{}{}:
@@ -146,12 +146,12 @@ func (c *control) handleQuestion(from, group, id uint64, text []byte) error {
 // wouldDelayAppends reports whether an answer is large and the link to a peer is congested. The peer asks again after a timeout, so on a
 // slow link the answers would otherwise fill the queue until it drops appends.
 func (c *control) wouldDelayAppends(peer uint64, answer []byte) bool {
-	return len(answer) > controlBytesMax && c.node.peer(peer).QueueBytes > question.AnswerBytesMax
+	return len(answer) > controlBytesMax && c.node.peer(peer).QueueBytes > peerrpc.AnswerBytesMax
 }
 
 // handleQuestionResponse passes an answer to its caller, if that still waits.
 func (c *control) handleQuestionResponse(from uint64, payload []byte) error {
-	if len(payload) < 8 || len(payload) > 8+question.AnswerBytesMax {
+	if len(payload) < 8 || len(payload) > 8+peerrpc.AnswerBytesMax {
 		return drive.ErrFrame
 	}
 	if a, ok := c.pending.Take(binary.LittleEndian.Uint64(payload), func(a pendingRequest) bool { return a.to == from }); ok {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/raft/question"
+	"github.com/connectraft/connect/internal/raft/peerrpc"
 	"github.com/connectraft/connect/node"
 )
 
@@ -26,7 +26,7 @@ func (p *fakePeer) request(t *testing.T, id uint64, ask string) {
 func TestSlowAnswersLeaveRoomForOtherRequests(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		n, p := besideFakeLeader(t, func(o *node.Options) {
-			o.Questions = &question.Exchange{Answer: func(ctx context.Context, _ uint64, _ []byte) []byte {
+			o.Questions = &peerrpc.Exchange{Answer: func(ctx context.Context, _ uint64, _ []byte) []byte {
 				<-ctx.Done()
 				return nil
 			}}
@@ -52,7 +52,7 @@ func TestRepeatedQuestionIsWorkedOnOnce(t *testing.T) {
 		var calls atomic.Int64
 		counted := make(chan struct{})
 		_, p := besideFakeLeader(t, func(o *node.Options) {
-			o.Questions = &question.Exchange{Answer: func(context.Context, uint64, []byte) []byte {
+			o.Questions = &peerrpc.Exchange{Answer: func(context.Context, uint64, []byte) []byte {
 				calls.Add(1)
 				<-counted
 				return []byte("counts")
@@ -83,9 +83,9 @@ func (c congested) Write(b []byte) (int, error) {
 
 func TestLargeAnswersLeaveRoomForAppends(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		answer := make([]byte, question.AnswerBytesMax)
+		answer := make([]byte, peerrpc.AnswerBytesMax)
 		n, p := besideFakeLeader(t, func(o *node.Options) {
-			o.Questions = &question.Exchange{Answer: func(context.Context, uint64, []byte) []byte { return answer }}
+			o.Questions = &peerrpc.Exchange{Answer: func(context.Context, uint64, []byte) []byte { return answer }}
 			o.PeerDial = func(ctx context.Context, address string) (net.Conn, error) {
 				conn, err := network.Dial(ctx, address)
 				if err != nil {
@@ -97,7 +97,7 @@ func TestLargeAnswersLeaveRoomForAppends(t *testing.T) {
 		for id := range uint64(20) {
 			p.request(t, 1+id, "program")
 		}
-		if queued := n.Peers()[0].QueueBytes; queued < question.AnswerBytesMax || queued > 2*question.AnswerBytesMax {
+		if queued := n.Peers()[0].QueueBytes; queued < peerrpc.AnswerBytesMax || queued > 2*peerrpc.AnswerBytesMax {
 			t.Errorf("%d bytes wait for the peer, want one answer", queued)
 		}
 	})

@@ -58,7 +58,7 @@ func (o routerObserver) Emit(e drive.Notification) {
 	}
 }
 
-// kindWatch carries proxied watches. Package server/internal/follow defines the payload.
+// kindWatch carries proxied watches. Package server/internal/request/watch defines the payload.
 const kindWatch transport.Kind = 21
 
 // shardLeader implements question.Exchange.ShardLeader. A node that may not serve reads must not proxy watches either.

@@ -66,7 +66,7 @@ prove "nodes on a network with jitter, 3 times" ./node -count=3 -node.jitter
 prove "interrupted snapshot transfers, 4 rounds" ./server -run 'TransfersThatBreak' -transfer.rounds=4
 prove "quorum loss, 6 rounds" ./example/kv -run 'TestLostMajority$' -recover.rounds=6
 prove "10,000 orders, 50 killed leaders" ./example/orders -run 'TestLeaderKills$' -orders.kills=50
-prove "watchers on killed nodes, 20 rounds" ./server/internal/follow -run 'TestSubscribersOutliveKills$' -follow.rounds=20
+prove "watchers on killed nodes, 20 rounds" ./server/internal/request/watch -run 'TestSubscribersOutliveKills$' -follow.rounds=20
 prove "watchers on moving shards, 90 seeds" ./internal/test/shards -run 'TestWatchSeeds$' -processes -shards.seeds=90
 prove "scripts and blocking commands, 60 killed leaders" ./internal/test/torture -run 'TestStructuresOutliveLeaders$' -torture.kills=60
 prove "crash images, 20,000 of them, and a fault in every operation" ./wal -wal.images=20000 -wal.faults=1 -wal.long

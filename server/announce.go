@@ -1,6 +1,6 @@
 package server
 
-import "github.com/connectraft/connect/server/internal/announce"
+import "github.com/connectraft/connect/server/internal/port/redis/pubsub"
 
 // Publisher is an optional interface for a RESP state machine whose commands publish messages. If it is implemented, the
 // server handles SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE, the matching UNSUBSCRIBE commands and PUBSUB. PUBSUB reports
@@ -18,19 +18,19 @@ type Publisher interface {
 // command, so messages reach the subscribers on all nodes, in log order.
 //
 // Call its methods only from Apply or Wake. They copy their arguments, and never wait for a client. The zero value does nothing.
-type Channels struct{ source *announce.Source }
+type Channels struct{ source *pubsub.Source }
 
 // Publish sends a message to the subscribers of a channel, and of the patterns that match it.
 func (c Channels) Publish(channel, message []byte) {
 	if c.source != nil {
-		c.source.Publish(announce.Channel, channel, message)
+		c.source.Publish(pubsub.Channel, channel, message)
 	}
 }
 
 // PublishToShard sends a message to the clients that have subscribed to a channel with SSUBSCRIBE.
 func (c Channels) PublishToShard(channel, message []byte) {
 	if c.source != nil {
-		c.source.Publish(announce.Shard, channel, message)
+		c.source.Publish(pubsub.Shard, channel, message)
 	}
 }
 
@@ -46,7 +46,7 @@ type Invalidator interface {
 //
 // Call its methods only from Apply, Wake or Query. They never wait for a client, and are cheap when no client uses
 // tracking. The zero value does nothing.
-type Tracking struct{ source *announce.Source }
+type Tracking struct{ source *pubsub.Source }
 
 // IsActive reports whether any client may be tracking keys during the current command. If not, the state machine can skip
 // reporting.
@@ -84,10 +84,10 @@ func (t Tracking) ChangedAll() {
 
 // MatchGlob reports whether text matches a Redis glob pattern, as used by PSUBSCRIBE and KEYS: * matches any string, ?
 // any byte, [a-c] a byte in the class and [^a-c] a byte outside it. A backslash escapes the next byte.
-func MatchGlob(pattern, text string) bool { return announce.Matches(pattern, text) }
+func MatchGlob(pattern, text string) bool { return pubsub.Matches(pattern, text) }
 
 // newPubSubHook connects a state to the hub. It returns nil if the state is neither a Publisher nor an Invalidator.
-func newPubSubHook(hub *announce.Hub, group uint64, state any) *announce.Source {
+func newPubSubHook(hub *pubsub.Hub, group uint64, state any) *pubsub.Source {
 	if n, ok := state.(*numbered); ok {
 		state = n.machine
 	}

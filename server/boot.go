@@ -13,9 +13,9 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/system/logqueue"
-	"github.com/connectraft/connect/server/internal/boot"
-	"github.com/connectraft/connect/server/internal/process"
-	"github.com/connectraft/connect/server/internal/socket"
+	"github.com/connectraft/connect/server/internal/request/socket"
+	"github.com/connectraft/connect/server/internal/startup/boot"
+	"github.com/connectraft/connect/server/internal/startup/process"
 )
 
 const (

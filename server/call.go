@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/backend"
-	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/request/backend"
+	"github.com/connectraft/connect/server/internal/request/commands"
 	"github.com/connectraft/connect/statemachine"
 )
 

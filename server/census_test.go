@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/internal/raft/question"
+	"github.com/connectraft/connect/internal/raft/peerrpc"
 	"github.com/connectraft/connect/server"
 )
 
@@ -105,10 +105,10 @@ func TestPubSubIsBounded(t *testing.T) {
 				s.expectFlat(fmt.Sprint("subscribe ", i, long), "*3|subscribe|…")
 			}
 		}
-		fit := question.AnswerBytesMax / len(long)
+		fit := peerrpc.AnswerBytesMax / len(long)
 		subscribe(0, fit)
 		c.expectFlat("pubsub channels", fmt.Sprintf("*%d|…", fit+1))
-		long = strings.Repeat("y", question.BytesMax)
+		long = strings.Repeat("y", peerrpc.BytesMax)
 		c.send(fmt.Sprintf("*4\r\n$6\r\npubsub\r\n$6\r\nnumsub\r\n$1\r\na\r\n$%d\r\n%s\r\n", len(long), long))
 		c.expectFlat("", "*4|a|:1|y…")
 		c.send(fmt.Sprintf("*3\r\n$6\r\npubsub\r\n$8\r\nchannels\r\n$%d\r\n%s\r\n", len(long), long))

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/connectraft/connect/server/internal/databases"
+	"github.com/connectraft/connect/server/internal/port/redis/databases"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"time"
 
-	"github.com/connectraft/connect/server/internal/balance"
-	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/background/balance"
+	"github.com/connectraft/connect/server/internal/request/commands"
 )
 
 // CreateGroup creates a group, as the admin listener does.

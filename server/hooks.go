@@ -4,12 +4,12 @@ import (
 	"io"
 
 	"github.com/connectraft/connect/internal/value"
-	"github.com/connectraft/connect/server/internal/alarms"
-	"github.com/connectraft/connect/server/internal/announce"
-	"github.com/connectraft/connect/server/internal/effects"
-	"github.com/connectraft/connect/server/internal/follow"
-	"github.com/connectraft/connect/server/internal/outcomes"
-	"github.com/connectraft/connect/server/internal/waiting"
+	"github.com/connectraft/connect/server/internal/background/effects"
+	"github.com/connectraft/connect/server/internal/background/timers"
+	"github.com/connectraft/connect/server/internal/port/redis/blocking"
+	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
+	"github.com/connectraft/connect/server/internal/request/watch"
+	"github.com/connectraft/connect/server/internal/startup/outcomes"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -22,13 +22,13 @@ type hookedMachine struct {
 	statemachine.Machine
 
 	// pubsub delivers Pub/Sub messages and cache invalidations to Redis clients.
-	pubsub *announce.Source
+	pubsub *pubsub.Source
 	// blocking records the last change of the state, so that blocked commands are retried.
-	blocking *waiting.Hook
+	blocking *blocking.Hook
 	// alarm schedules the next call of a statemachine.Waker.
-	alarm *alarms.Hook
+	alarm *timers.Hook
 	// watches marks watched reads as stale.
-	watches *follow.Hook
+	watches *watch.Hook
 	// effects reports the backlog of each outbox to the effect runner.
 	effects *effects.Hook
 	// outcomes records whether each write succeeded, and checks the record during replay.
@@ -49,7 +49,7 @@ func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {
 	return &hookedMachine{
 		Machine:  machine,
 		pubsub:   newPubSubHook(s.backend.Announced, group, state),
-		blocking: waiting.NewHook(s.service.commands, machine),
+		blocking: blocking.NewHook(s.service.commands, machine),
 		alarm:    s.alarms.NewHook(group, machine),
 		watches:  s.backend.Follow.NewHook(group, machine),
 		effects:  s.effects.NewHook(group, machine),
@@ -90,7 +90,7 @@ func (m *hookedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, e
 }
 
 func (m *hookedMachine) Query(query []byte) ([]byte, error) {
-	if m.watches != nil && follow.IsTicket(query) {
+	if m.watches != nil && watch.IsTicket(query) {
 		return m.watches.RunRead(query, m.query)
 	}
 	return m.query(query)
@@ -98,11 +98,11 @@ func (m *hookedMachine) Query(query []byte) ([]byte, error) {
 
 // query runs a read of the service, or one of the internal reads of the hooks.
 func (m *hookedMachine) query(query []byte) ([]byte, error) {
-	if m.blocking != nil && string(query) == waiting.LastChangeQuery {
+	if m.blocking != nil && string(query) == blocking.LastChangeQuery {
 		return m.blocking.LastChange(), nil
 	}
 	if m.pubsub != nil {
-		if string(query) == announce.ProbeQuery {
+		if string(query) == pubsub.ProbeQuery {
 			return []byte{}, nil
 		}
 		m.pubsub.BeforeCommand(query)

@@ -14,9 +14,9 @@ import (
 	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/internal/system/memory"
-	"github.com/connectraft/connect/server/internal/backend"
-	"github.com/connectraft/connect/server/internal/boot"
-	"github.com/connectraft/connect/server/internal/process"
+	"github.com/connectraft/connect/server/internal/request/backend"
+	"github.com/connectraft/connect/server/internal/startup/boot"
+	"github.com/connectraft/connect/server/internal/startup/process"
 )
 
 // Exit codes of a program that calls Main.

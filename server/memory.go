@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/databases"
+	"github.com/connectraft/connect/server/internal/port/redis/databases"
 )
 
 // acceptsWhenFull implements node.Options.Frees. An effect's result removes an item, but its handler may add more than that. A rejected

@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/server/internal/boot"
-	"github.com/connectraft/connect/server/internal/socket"
+	"github.com/connectraft/connect/server/internal/request/socket"
+	"github.com/connectraft/connect/server/internal/startup/boot"
 )
 
 // Options holds additional settings for an embedded server. The zero value selects the defaults.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/server/internal/backend"
+	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
 // TestPortsShareTheFiles has a port for HTTP beside that for other clients.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/system/executable"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/outcomes"
+	"github.com/connectraft/connect/server/internal/startup/outcomes"
 )
 
 // startReplayCheck starts recording whether each write of a typed service succeeds, so that a replay by a later binary can be

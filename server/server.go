@@ -15,21 +15,21 @@ import (
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/activation"
-	"github.com/connectraft/connect/server/internal/adminport"
-	"github.com/connectraft/connect/server/internal/alarms"
-	"github.com/connectraft/connect/server/internal/backend"
-	"github.com/connectraft/connect/server/internal/balance"
-	"github.com/connectraft/connect/server/internal/boot"
-	"github.com/connectraft/connect/server/internal/clientport"
-	"github.com/connectraft/connect/server/internal/databases"
-	"github.com/connectraft/connect/server/internal/effects"
-	"github.com/connectraft/connect/server/internal/frames"
-	"github.com/connectraft/connect/server/internal/guard"
-	"github.com/connectraft/connect/server/internal/httpapi"
-	"github.com/connectraft/connect/server/internal/outcomes"
-	"github.com/connectraft/connect/server/internal/redis"
-	"github.com/connectraft/connect/server/internal/socket"
+	"github.com/connectraft/connect/server/internal/background/activation"
+	"github.com/connectraft/connect/server/internal/background/balance"
+	"github.com/connectraft/connect/server/internal/background/effects"
+	"github.com/connectraft/connect/server/internal/background/timers"
+	"github.com/connectraft/connect/server/internal/port/adminport"
+	"github.com/connectraft/connect/server/internal/port/binaryapi"
+	"github.com/connectraft/connect/server/internal/port/clientport"
+	"github.com/connectraft/connect/server/internal/port/httpapi"
+	"github.com/connectraft/connect/server/internal/port/redis"
+	"github.com/connectraft/connect/server/internal/port/redis/databases"
+	"github.com/connectraft/connect/server/internal/request/auth"
+	"github.com/connectraft/connect/server/internal/request/backend"
+	"github.com/connectraft/connect/server/internal/request/socket"
+	"github.com/connectraft/connect/server/internal/startup/boot"
+	"github.com/connectraft/connect/server/internal/startup/outcomes"
 )
 
 // Server is a running node of the cluster with its client and admin listeners.
@@ -48,7 +48,7 @@ type Server struct {
 	admin   *adminport.Port
 	http    *socket.HTTPServer // nil unless an HTTP address is configured
 
-	alarms    *alarms.Clock
+	alarms    *timers.Clock
 	balancer  *balance.Balancer
 	activator *activation.Activator
 	effects   *effects.Runner
@@ -105,7 +105,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	b.WaitsFor = o.waiter.Reason
 	s := &Server{backend: b, service: service, options: o, flushLog: flushLog}
 	s.activator = activation.New(b, typed.VersionsOf(service.internal))
-	s.alarms = alarms.New(b)
+	s.alarms = timers.New(b)
 	s.balancer = balance.NewBalancer(b)
 	s.effects = effects.New(b, service.effects(), service.whileLeader, s.effectCaller)
 	s.trackOutboxes()
@@ -152,7 +152,7 @@ func (s *Server) start(ctx context.Context) error {
 		return err
 	}
 	s.clients = clientport.New(b, client, s.connectionsPerPort(socket.OpenFiles()),
-		frames.New(b), redis.New(b))
+		binaryapi.New(b), redis.New(b))
 	s.clients.Start()
 	if err := s.serveHTTP(ctx, self.HTTP); err != nil {
 		return err
@@ -266,11 +266,11 @@ func (s *Server) nodeOptions() node.Options {
 func (s *Server) loadCredentials() (err error) {
 	b := s.backend
 	if b.Guard == nil {
-		if b.Guard, err = guard.Open(b.Config.Access.Users, b.Logger, b.Metrics); err != nil {
+		if b.Guard, err = auth.Open(b.Config.Access.Users, b.Logger, b.Metrics); err != nil {
 			return err
 		}
 	}
-	if b.TLS, err = guard.OpenTLS(b.Config, s.options.Dialer, b.Logger); err != nil {
+	if b.TLS, err = auth.OpenTLS(b.Config, s.options.Dialer, b.Logger); err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
 	return nil

@@ -9,9 +9,9 @@ import (
 
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/backend"
-	"github.com/connectraft/connect/server/internal/commands"
-	"github.com/connectraft/connect/server/internal/follow"
+	"github.com/connectraft/connect/server/internal/request/backend"
+	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/request/watch"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -64,7 +64,7 @@ func (l *localStream) run(ctx context.Context, request statemachine.Request) err
 	outbox := b.Follow.NewOutbox()
 	defer outbox.Close()
 	for l.servedAt = time.Now(); ctx.Err() == nil; {
-		if err = outbox.Subscribe(follow.Subscription{Group: g, Query: read.Command, Confirms: l.progressNotify}); err == nil {
+		if err = outbox.Subscribe(watch.Subscription{Group: g, Query: read.Command, Confirms: l.progressNotify}); err == nil {
 			err = l.receive(ctx, outbox, &read)
 		}
 		if err == nil || ctx.Err() == nil && !isPassing(err) {
@@ -85,7 +85,7 @@ func (l *localStream) run(ctx context.Context, request statemachine.Request) err
 }
 
 // receive yields messages until the subscriber or ctx ends, or the loop is left, which is no error.
-func (l *localStream) receive(ctx context.Context, outbox *follow.Outbox, read *commands.Validated) error {
+func (l *localStream) receive(ctx context.Context, outbox *watch.Outbox, read *commands.Validated) error {
 	for ctx.Err() == nil {
 		m, ok := outbox.Next()
 		if !ok {

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/connectraft/connect/internal/stop"
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/typed"
 )
 
@@ -31,7 +31,7 @@ func NewError(code, text string) *Error {
 	if text != "" && typed.IsClusterCode(code) && isInitializing() {
 		panic(fmt.Sprintf("statemachine: %s: NewError(%q, …): %[2]s is a reserved error code, so callers would misjudge whether "+
 			"their write was applied; choose another code. To match the cluster's own error, or if a running service "+
-			"already returns this code, see \"Errors of your service\" in docs/errors.md", stop.Caller(), code))
+			"already returns this code, see \"Errors of your service\" in docs/errors.md", applyerror.Caller(), code))
 	}
 	return &Error{code: code, text: text}
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/connectraft/connect/internal/stop"
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/block"
 )
@@ -25,7 +25,7 @@ func (e *fatalError) Unwrap() error { return e.err }
 // Fatal marks err as a failure of the state machine itself. If a command returns such an error, the node stops its
 // replica of the Raft group instead of sending the error as the response. The node's status shows the error message and
 // the source location of the Fatal call.
-func Fatal(err error) error { return &fatalError{err, stop.Caller()} }
+func Fatal(err error) error { return &fatalError{err, applyerror.Caller()} }
 
 // asFatal returns the fatal error in err, or nil if there is none.
 func asFatal(err error) *fatalError {
@@ -36,7 +36,7 @@ func asFatal(err error) *fatalError {
 }
 
 // in returns the error with which a command stops the machine.
-func (e *fatalError) in(command string) error { return stop.MarkFatal(e.err, command, e.place) }
+func (e *fatalError) in(command string) error { return applyerror.MarkFatal(e.err, command, e.place) }
 
 // Codec turns typed commands and responses into bytes and back. Its methods are called concurrently.
 type Codec[C, R any] interface {

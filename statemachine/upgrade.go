@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/connectraft/connect/internal/stop"
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/typed"
 )
 
@@ -68,7 +68,7 @@ func (v *versionDeclaration[S]) bind() (binding[S], error)       { return v, nil
 
 func (v *versionDeclaration[S]) apply(state S, meta Meta, _ []byte) ([]byte, error) {
 	if err := v.convert(state, meta); err != nil {
-		return nil, stop.MarkFatal(err, v.declaration.Name, "")
+		return nil, applyerror.MarkFatal(err, v.declaration.Name, "")
 	}
 	return nil, nil
 }

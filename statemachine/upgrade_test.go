@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/stop"
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -41,7 +41,7 @@ func TestUpgradeRunsBeforeWakeAndItsErrorIsFatal(t *testing.T) {
 	}
 	_, err = m.Apply(statemachine.Meta{Index: 7, Time: time.Unix(2, 0), Version: 2}, typed.Upgrade(2))
 	const want = `fatal error in the state machine: command "upgrade to version 2", index 7: 0 wakes`
-	if got := fmt.Sprint(stop.OfError(err, 7)); got != want {
+	if got := fmt.Sprint(applyerror.OfError(err, 7)); got != want {
 		t.Fatalf("got %s, want %s", got, want)
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/stop"
 )
 
 // The situations of members on which a group has stopped.
@@ -51,7 +51,7 @@ func addHelp(rows []Row, m *admin.Membership) {
 				"docs/incidents.md."
 			continue
 		}
-		if r.Stop.Cause == stop.Changed {
+		if r.Stop.Cause == applyerror.Changed {
 			r.Stop.Help = "Stop the rollout. This node's data is intact. See \"The replay check\" in docs/undeclared-changes.md."
 			continue
 		}

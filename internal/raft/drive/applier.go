@@ -8,10 +8,10 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/replica"
-	"github.com/connectraft/connect/internal/stop"
 )
 
 // Task is a unit of work for the apply stage. Any combination of fields may be set; perform defines their order.
@@ -174,7 +174,7 @@ func (a *Applier) Do(t Task) {
 	defer func() {
 		if v := recover(); v != nil {
 			a.group.logPanic("state machine", v)
-			a.fail(&t, stop.OfPanic(v, a.state.Running(), a.state.Index()))
+			a.fail(&t, applyerror.OfPanic(v, a.state.Running(), a.state.Index()))
 		}
 	}()
 	if err := a.perform(&t); err != nil {
@@ -309,7 +309,7 @@ func (a *Applier) applyEntry(e *pb.Entry, members *pb.ConfState, batch *replica.
 		a.Proposed.Add(uint64(len(batch.Proposals)))
 	}
 	if err := a.state.ApplyEntry(e, members, done); err != nil {
-		return stop.OfError(fmt.Errorf("node: %w", err), e.GetIndex())
+		return applyerror.OfError(fmt.Errorf("node: %w", err), e.GetIndex())
 	}
 	if batch != nil && a.completed != len(batch.Proposals) {
 		panic(fmt.Sprintf("entry %d has %d commands, but its batch has %d", e.GetIndex(), a.completed,
@@ -378,7 +378,7 @@ func (a *Applier) restoreState(r SnapshotReader) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			a.group.logPanic("state machine", v)
-			err = stop.OfPanic(v, "", r.Meta().Index)
+			err = applyerror.OfPanic(v, "", r.Meta().Index)
 		}
 	}()
 	meta := r.Meta()

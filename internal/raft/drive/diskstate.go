@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/connectraft/connect/internal/stop"
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/wal"
@@ -67,7 +67,7 @@ func (g *Group) openGuarded() (found bool, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			g.logPanic("state machine", v)
-			err = stop.OfPanic(v, "", 0)
+			err = applyerror.OfPanic(v, "", 0)
 		}
 	}()
 	return g.DiskState.Open()

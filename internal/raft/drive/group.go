@@ -10,10 +10,10 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/replica"
-	"github.com/connectraft/connect/internal/stop"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )
@@ -111,11 +111,11 @@ type Lifecycle struct {
 	leaderlessRounds int
 }
 
-// failure is the error that calls to a stopped group return. It wraps only ErrGroupFailed and a stop.Reason. If it wrapped
+// failure is the error that calls to a stopped group return. It wraps only ErrGroupFailed and a applyerror.Reason. If it wrapped
 // other causes, such as ErrDiskFull, callers would mistake them for the outcome of their own call.
 type failure struct {
 	text   string
-	reason *stop.Reason // nil unless the state machine caused the failure
+	reason *applyerror.Reason // nil unless the state machine caused the failure
 }
 
 func (f *failure) Error() string { return ErrGroupFailed.Error() + ": " + f.text }
@@ -225,7 +225,7 @@ func (g *Group) StopError() error {
 // Fail stops the group on this node. It handles no more messages, ticks or commands, so another node takes over the
 // leadership. The other groups keep running.
 func (g *Group) Fail(err error) {
-	reason, _ := errors.AsType[*stop.Reason](err)
+	reason, _ := errors.AsType[*applyerror.Reason](err)
 	f, leads := &failure{err.Error(), reason}, g.IsLeader()
 	if !g.stop(f) {
 		return

@@ -7,9 +7,9 @@ import (
 	"sort"
 	"sync/atomic"
 
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/shard"
-	"github.com/connectraft/connect/internal/stop"
 )
 
 // pendingReads holds the reads that wait in the apply stage until their index is applied, sorted by index.
@@ -179,7 +179,7 @@ func (a *Applier) finishQuery(call *Call, applied uint64, answer []byte, err err
 			callErr = fmt.Errorf("%w: %v", shard.ErrFatalRead, err) // a wrapped cause could make the error retryable
 		}
 		call.Finish(Result{}, callErr)
-		return stop.OfError(fmt.Errorf("node: state machine query: %w", err), 0)
+		return applyerror.OfError(fmt.Errorf("node: state machine query: %w", err), 0)
 	}
 	call.Finish(Result{Index: applied, Answer: answer}, nil)
 	return nil

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/connectraft/connect/internal/stop"
+	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )
@@ -338,7 +338,7 @@ func (g *Group) writeState(write func(io.Writer) error, w io.Writer) (err error)
 	defer func() {
 		if v := recover(); v != nil {
 			g.logPanic("state machine snapshot", v)
-			err = stop.OfPanic(v, "", 0)
+			err = applyerror.OfPanic(v, "", 0)
 		}
 	}()
 	return write(w)

@@ -1,0 +1,49 @@
+package effects
+
+import (
+	"context"
+	"slices"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/backend"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// isPaused reports whether the cluster was restored or recovered, and no operator has resumed effects since.
+//
+// Any outbox of group 1 decides for the whole cluster, so groups and outboxes that are added later are not paused. The local
+// replica may lag, but that only prolongs the pause.
+func (r *Runner) isPaused() bool {
+	generation := r.backend.Node.Generation()
+	isResumed := func(o *outbox) bool { return o.state().backlog.Resumed == generation }
+	return generation != "" && !slices.ContainsFunc(r.outboxesOf(backend.FirstGroup), isResumed)
+}
+
+// Resume ends the pause by recording the current generation in the log of group 1. It is idempotent, and works on any node.
+func (r *Runner) Resume(ctx context.Context) error {
+	if len(r.effects) == 0 {
+		return &admin.Error{Kind: admin.KindInvalid, Outcome: admin.NotDone, Message: "the service declares no effects"}
+	}
+	if err := r.backend.DefaultGroup.CatchUp(ctx); err != nil || !r.isPaused() {
+		return err
+	}
+	// One command makes the change atomic.
+	e := r.effects[0]
+	command, err := e.Resume(r.backend.Node.Generation())
+	if err != nil {
+		return err
+	}
+	return r.propose(ctx, r.backend.DefaultGroup, e, command)
+}
+
+// propose proposes the internal write of an effect, unless a member could not apply it.
+func (r *Runner) propose(ctx context.Context, g *node.Group, e *effect, command []byte) error {
+	if err := r.backend.CheckSupportedInLog(&commands.Spec{Name: e.declaration.Name, Declaration: e.declaration}, command); err != nil {
+		return &admin.Error{Kind: admin.KindInvalid, Outcome: admin.NotDone, Message: err.Error()}
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.backend.Config.Limits.RequestTimeout)
+	defer cancel()
+	_, err := g.Propose(ctx, command)
+	return err
+}

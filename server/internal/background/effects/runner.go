@@ -1,0 +1,229 @@
+// Package effects runs the code of a service that belongs on the leader: the effects in its outboxes, and the function passed
+// to server.Service.WhileLeader.
+//
+// The replicated outbox is the only record of pending work. Everything in this package, including attempt counts and backoff,
+// is local to a node, and each new leader starts from the outbox again.
+package effects
+
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/backend"
+	"github.com/connectraft/connect/statemachine"
+)
+
+const (
+	// drainTime limits how long a leadership transfer or a shutdown waits for running effects and their results.
+	drainTime = 3 * time.Second
+	// cancelTime is how long a function of the service has to return after its context is done, before it is abandoned.
+	cancelTime = time.Second
+	// restartDelay is the time between a panic of the WhileLeader function and its next call.
+	restartDelay = time.Second
+	eventBuffer  = 256
+)
+
+// Runner starts a worker for each outbox of each group that this node leads.
+type Runner struct {
+	backend     *backend.Backend
+	effects     []*effect
+	whileLeader func(context.Context, statemachine.Caller) // may be nil
+	callerOf    func(group uint64) statemachine.Caller
+
+	gate gate
+	// outboxes maps a group's ID to its []*outbox, in the order of effects.
+	outboxes sync.Map
+
+	ctx    context.Context // canceled by Stop
+	cancel context.CancelFunc
+	ended  sync.WaitGroup
+}
+
+// effect holds the limits and counters that all groups on this node share for one declared effect.
+type effect struct {
+	*typed.Effect
+	declaration *typed.Declaration
+	// An attempt holds one of slots until its result is applied. A retry also holds one of retrySlots, which has half the
+	// capacity, so that failing items cannot starve new ones.
+	slots, retrySlots slots
+	// abandoned has one element for each call that has outlived its attempt.
+	abandoned          slots
+	attempts, failures atomic.Uint64
+}
+
+// New returns a runner for the declared effects. callerOf returns the caller that the service's functions receive.
+func New(b *backend.Backend, declared []*typed.Declaration, whileLeader func(context.Context, statemachine.Caller),
+	callerOf func(group uint64) statemachine.Caller) *Runner {
+	r := &Runner{backend: b, whileLeader: whileLeader, callerOf: callerOf, gate: newGate()}
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	for _, d := range declared {
+		n := d.Effect.Concurrency
+		r.effects = append(r.effects, &effect{Effect: d.Effect, declaration: d, slots: make(slots, n), retrySlots: make(slots, max(n/2, 1)),
+			abandoned: make(slots, abandonedMax)})
+	}
+	if len(declared) > 0 {
+		b.Metrics.AddEffects(r.metrics)
+	}
+	return r
+}
+
+// Start starts the runner. The node must be open.
+func (r *Runner) Start() {
+	if len(r.effects) == 0 && r.whileLeader == nil {
+		return
+	}
+	events := r.backend.Node.Subscribe(eventBuffer)
+	context.AfterFunc(r.ctx, events.Close)
+	r.ended.Go(func() { r.followLeadership(events) })
+}
+
+// Hold stops starting the effects of a group, or of all groups if group is 0, until release is called. It waits for the running
+// effects and their results, so that the next leader does not repeat them. It uses at most half of the time until the deadline of
+// ctx, because the caller needs the rest to transfer leadership.
+func (r *Runner) Hold(ctx context.Context, group uint64) (release func()) {
+	limit := drainTime
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	release = r.gate.hold(group)
+	if r.ctx.Err() != nil {
+		return release // Stop has already waited
+	}
+	if running := r.gate.wait(ctx, group); running > 0 {
+		r.backend.Logger.Warn("timed out waiting for running effects; the next leader may repeat them", "effects", running)
+	}
+	return release
+}
+
+// Stop waits for running effects like Hold, and then cancels all work. It abandons functions that ignore their context.
+func (r *Runner) Stop() {
+	r.Hold(r.ctx, allGroups)
+	r.cancel()
+	ended := make(chan struct{})
+	go func() {
+		r.ended.Wait()
+		close(ended)
+	}()
+	select {
+	case <-ended:
+	case <-time.After(cancelTime):
+		r.backend.Logger.Warn("an effect or the WhileLeader function is still running after its context was canceled")
+	}
+}
+
+// leadership identifies one term in which this node leads a group. The zero value means that it does not lead.
+type leadership struct {
+	group *node.Group
+	term  uint64
+}
+
+func (r *Runner) leadershipOf(id uint64) leadership {
+	if g := r.backend.Node.Group(id); g != nil && r.backend.Node.CatalogError() == nil {
+		if s := g.Status(); s.Role == "leader" {
+			return leadership{g, s.Term}
+		}
+	}
+	return leadership{}
+}
+
+// followLeadership starts and cancels work as leadership changes, until the subscription is closed. An event only triggers a
+// check of the group's current status. All groups are also checked periodically, because events can be dropped, and the end of a
+// cluster ID conflict or of a node's CatalogError has no event.
+func (r *Runner) followLeadership(events *node.Subscription) {
+	defer r.cancel()
+	type work struct {
+		leadership
+		cancel context.CancelFunc
+	}
+	led := map[uint64]work{}
+	update := func(id uint64) {
+		before, now := led[id], r.leadershipOf(id)
+		if before.leadership == now {
+			return
+		}
+		if before.group != nil {
+			before.cancel()
+			delete(led, id)
+		}
+		if now.group != nil {
+			led[id] = work{now, r.lead(now.group)}
+		}
+	}
+	updateAll := func() {
+		for id := range led {
+			update(id)
+		}
+		for _, g := range r.backend.Node.Groups() {
+			update(g.ID())
+		}
+	}
+
+	updateAll()
+	ticker := time.NewTicker(r.backend.ElectionTimeout())
+	defer ticker.Stop()
+	for {
+		select {
+		case <-r.backend.Node.Done():
+			return
+		case e, ok := <-events.C:
+			if !ok {
+				return
+			}
+			update(e.Group)
+		case <-ticker.C:
+			updateAll()
+		}
+	}
+}
+
+// lead starts the work for one term of a group.
+func (r *Runner) lead(g *node.Group) context.CancelFunc {
+	ctx, cancel := context.WithCancel(r.ctx)
+	for _, o := range r.outboxesOf(g.ID()) {
+		w := newWorker(r, g, o)
+		r.ended.Go(func() { w.run(ctx) })
+	}
+	if r.whileLeader != nil && g.ID() == backend.FirstGroup {
+		r.ended.Go(func() { r.runWhileLeader(ctx) })
+	}
+	return cancel
+}
+
+func (r *Runner) runWhileLeader(ctx context.Context) {
+	for ctx.Err() == nil {
+		err := catchPanic(func() error {
+			r.whileLeader(ctx, r.callerOf(backend.FirstGroup))
+			return nil
+		})
+		if err == nil {
+			return
+		}
+		r.backend.Logger.Error("the WhileLeader function failed; restarting it", "error", err)
+		sleep(ctx, restartDelay)
+	}
+}
+
+// catchPanic converts a panic in the service's code to an error. Otherwise the panic would crash each leader in turn.
+func catchPanic(f func() error) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("panic: %v\n%s", v, debug.Stack())
+		}
+	}()
+	return f()
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

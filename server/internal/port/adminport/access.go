@@ -1,0 +1,51 @@
+package adminport
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/request/auth"
+	"github.com/connectraft/connect/server/internal/request/metrics"
+)
+
+// waitingPasswordsMax bounds the requests that wait for a password check, so that probes still get through.
+const waitingPasswordsMax = 16
+
+// adminRules says which role a request needs. Probes need no password.
+func adminRules() auth.Rules {
+	needs := func(r *http.Request) access.Role {
+		isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+		switch {
+		case isRead && isProbe(r):
+			return access.None
+		case isRead && !strings.HasPrefix(r.URL.Path, "/debug/"): // profiles expose the command line and stack arguments
+			return access.Read
+		}
+		return access.Admin
+	}
+	refuse := func(w http.ResponseWriter, r *http.Request, status int, text string) {
+		if !strings.HasPrefix(r.URL.Path, "/v1/") {
+			http.Error(w, text, status)
+			return
+		}
+		answerErrorStatus(w, status, &admin.Error{Kind: admin.KindDenied, Outcome: admin.NotDone, Message: text})
+	}
+	return auth.Rules{Port: metrics.PortAdmin, Needs: needs, Refuse: refuse,
+		Waiting: make(chan struct{}, waitingPasswordsMax), Unlogged: backupLogPath, Revokes: true}
+}
+
+// requireCertificate refuses operators without the certificate that the port demands. Probes need none.
+func requireCertificate(security *auth.TLS, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := security.CheckOperator(r); err != nil && !isProbe(r) {
+			answerErrorStatus(w, http.StatusForbidden, &admin.Error{Kind: admin.KindForbidden, Outcome: admin.NotDone,
+				Message: err.Error()})
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func isProbe(r *http.Request) bool { return r.URL.Path == "/healthz" || r.URL.Path == "/readyz" }

@@ -1,0 +1,306 @@
+package adminport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/backup"
+	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/backend"
+)
+
+const (
+	backupBytesMax  = 1 << 20         // of the request, which lists the caller's position in each group
+	backupWriteTime = time.Minute     // for the caller to take a frame, at whatever rate it reads
+	backupAlive     = 5 * time.Second // between two keep-alive frames while a snapshot is written
+	backupLogBytes  = 256 << 10       // of the log, read at once
+	backupReadsMax  = 256             // groups that catch up at the same time
+	backupGroupWait = 10 * time.Second
+	backupGroupPoll = 100 * time.Millisecond
+)
+
+// backupLogPath is polled every second by a caller that follows the log after its backup. These requests are not
+// logged.
+const backupLogPath = "/v1/backup/log"
+
+// postBackup streams the groups of the cluster as this node has them. It is a POST because the node writes snapshots
+// for it, which a web page must not be able to trigger.
+func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
+	var wanted admin.Backup
+	if err := decodeUpTo(w, r, backupBytesMax, &wanted); err != nil {
+		answerError(w, err)
+		return
+	}
+	if len(wanted.Shards) > shard.CountMax {
+		answerError(w, invalid("shards: want at most %d", shard.CountMax))
+		return
+	}
+	s, release, err := a.openStreamOf(w, r, "application/octet-stream")
+	if err != nil {
+		answerError(w, err)
+		return
+	}
+	defer release()
+	b := &backupStream{backend: a.backend, isIncremental: len(wanted.Have) > 0 || wanted.Only, only: wanted.Only,
+		isRelayed: len(wanted.Shards) > 0, have: make(map[uint64]admin.Have), done: make(map[uint64]bool)}
+	for _, h := range wanted.Have {
+		b.have[h.Group] = h
+	}
+	h := backup.Header{Cluster: a.backend.Config.Cluster.ID, Generation: a.backend.Node.Generation(),
+		Member: a.backend.Config.Node.ID, Taken: a.backend.Node.Now().UTC().Truncate(time.Millisecond), Program: a.backend.Version}
+	h.Lags, h.Only = !b.catchUp(r.Context()), wanted.Only
+	h.Shards, _ = a.backend.Node.ShardCatalog().Sharding()
+	a.addHistory(&h)
+	b.out, err = backup.NewWriter(backupWriter{s}, h)
+	if err != nil {
+		return // the caller has left
+	}
+	switch {
+	case b.isRelayed:
+		err = b.sendLocalShards(r.Context(), wanted.Shards)
+	case h.Shards > 0 || a.backend.Config.Shards.Count > 0:
+		err = b.sendSharded(r, &h)
+	default:
+		err = b.send(r.Context())
+	}
+	if err != nil {
+		a.backend.Logger.Warn("failed to send backup", "to", r.RemoteAddr, "error", err)
+		_ = b.out.Fail(err) // the caller may be gone
+		return
+	}
+	_ = b.out.Close()
+}
+
+// addHistory fills in the fields by which backup.History tells this cluster from another one with the same name. The cluster
+// registers the incarnations of its initial members after the bootstrap; this node always knows its own.
+func (a *Port) addHistory(h *backup.Header) {
+	if cluster := a.backend.Node.Cluster(); !cluster.Created.IsZero() {
+		h.UUID = cluster.UUID
+	}
+	h.Incarnations = map[uint64]uint64{a.backend.Config.Node.ID: a.backend.Node.Incarnation()}
+	first := a.backend.Node.Group(backend.FirstGroup)
+	if first == nil {
+		return
+	}
+	m := first.Membership()
+	h.Applied = first.Applied()
+	for _, member := range slices.Concat(m.Voters, m.Learners, m.Leaving) {
+		if member.ID != a.backend.Config.Node.ID && member.Incarnation != 0 {
+			h.Incarnations[member.ID] = member.Incarnation
+		}
+	}
+	// Registration changes the membership too, but only a removal explains why an earlier data directory is gone.
+	if first.HasRemovedReplica() {
+		h.MembersChanged = m.Version
+	}
+}
+
+// backupWriter sets a new deadline for each write, and flushes it.
+type backupWriter struct{ *stream }
+
+func (w backupWriter) Write(p []byte) (int, error) {
+	if err := w.beginWrite(backupWriteTime); err != nil {
+		return 0, err
+	}
+	n, err := w.w.Write(p)
+	if err == nil {
+		err = w.controller.Flush()
+	}
+	return n, err
+}
+
+// backupStream sends one backup.
+type backupStream struct {
+	backend       *backend.Backend
+	out           *backup.Writer
+	isIncremental bool // the caller has a backup, and wants the log after it
+	only          bool
+	have          map[uint64]admin.Have
+	done          map[uint64]bool
+	// isRelayed is set if the caller is another member; see admin.Backup.Shards.
+	isRelayed bool
+	// isPartial is set once a part of the current shard has been written. Another replica can no longer supply that shard.
+	isPartial bool
+	// needsLog is set while a replica whose log does not reach the caller's position is skipped, because another one's may.
+	needsLog bool
+}
+
+// catchUp waits a moment until this node has applied what the leaders have acknowledged, and reports whether it has. It
+// covers the groups whose log is requested; a state is always up to date. A group without a sign of news is skipped,
+// because a read every second could keep it from quiescing. The first group stands in for those.
+func (b *backupStream) catchUp(ctx context.Context) bool {
+	timing := b.backend.Config.Raft
+	ctx, cancel := context.WithTimeout(ctx, min(timing.Tick*time.Duration(timing.ElectionTicks)/2, backupAlive))
+	defer cancel()
+	var reads errgroup.Group
+	reads.SetLimit(backupReadsMax)
+	for id, have := range b.have {
+		g := b.backend.Node.Group(id)
+		if g == nil || shard.IsGroup(id, b.backend.Config.Shards.Count) { // sendLocalShards waits for shards
+			continue
+		}
+		s := g.Status()
+		if s.Resting || id != backend.FirstGroup && s.LastIndex == have.Index && s.Leader != 0 && len(g.SnapshotTransfers()) == 0 {
+			continue
+		}
+		reads.Go(func() error { return g.CatchUp(ctx) })
+	}
+	return reads.Wait() == nil
+}
+
+// send sends all groups. The first group holds the catalog of the others, so it comes last: a group that is removed
+// meanwhile is in the backup but not in the catalog, which removes it again. A second pass sends the groups that were
+// created meanwhile.
+func (b *backupStream) send(ctx context.Context) error {
+	for range 2 {
+		groups, err := b.groups(ctx)
+		if err != nil {
+			return err
+		}
+		slices.Reverse(groups)
+		for _, id := range groups {
+			if b.done[id] {
+				continue
+			}
+			b.done[id] = true
+			if err := b.sendGroup(ctx, id); err != nil && !errors.Is(err, node.ErrGroupRemoved) {
+				return fmt.Errorf("group %d: %w", id, err)
+			}
+		}
+	}
+	return nil
+}
+
+// groups returns the ids of all groups, in order. An incremental backup uses those that this node knows, because asking
+// the leader would wake the first group every time.
+func (b *backupStream) groups(ctx context.Context) ([]uint64, error) {
+	if b.isIncremental {
+		return b.backend.Node.KnownGroups(), nil
+	}
+	return b.backend.Node.Catalog(ctx)
+}
+
+func (b *backupStream) sendGroup(ctx context.Context, id uint64) error {
+	if _, ok := b.have[id]; !ok && b.only {
+		return nil
+	}
+	g, err := b.awaitGroup(ctx, id)
+	if g == nil {
+		return err
+	}
+	return b.sendReplica(ctx, g)
+}
+
+// sendReplica sends the log of a local replica after the caller's position, or its state if the caller has none.
+func (b *backupStream) sendReplica(ctx context.Context, g *node.Group) error {
+	id := g.ID()
+	have, ok := b.have[id]
+	if !ok {
+		return b.sendState(ctx, g)
+	}
+	if err := g.Ready(); err != nil {
+		return err
+	}
+	log, err := g.OpenLog(have.Index, have.Term)
+	if err != nil && b.needsLog {
+		return err
+	}
+	if err != nil { // the log no longer continues from the caller's position
+		return b.out.Begin(backup.Group{ID: id})
+	}
+	return b.sendLog(id, have, log)
+}
+
+// awaitGroup waits until a group serves here: a new group starts a moment after it enters the catalog. It returns nil
+// for a group that was removed meanwhile.
+func (b *backupStream) awaitGroup(ctx context.Context, id uint64) (*node.Group, error) {
+	ctx, cancel := context.WithTimeout(ctx, backupGroupWait)
+	defer cancel()
+	for {
+		g := b.backend.Node.Group(id)
+		if g != nil && g.Ready() == nil {
+			return g, nil
+		}
+		if ids, err := b.groups(ctx); err == nil && !slices.Contains(ids, id) {
+			return nil, nil
+		}
+		select {
+		case <-time.After(backupGroupPoll):
+			continue
+		case <-ctx.Done():
+		}
+		if g == nil {
+			return nil, errors.New("the group is not running on this member")
+		}
+		return g, nil // using it returns the reason
+	}
+}
+
+// sendLog sends the entries of a group after the caller's position, if there are any.
+func (b *backupStream) sendLog(id uint64, have admin.Have, sendLog *node.LogReader) error {
+	index, term := sendLog.Last()
+	if index == have.Index && !b.isRelayed {
+		return nil
+	}
+	b.isPartial = true
+	err := b.out.Begin(backup.Group{ID: id, After: backup.Position{Index: have.Index, Term: have.Term},
+		Position: backup.Position{Index: index, Term: term}})
+	for err == nil {
+		var entries []node.LogEntry
+		entries, err = sendLog.Read(backupLogBytes)
+		for i := 0; i < len(entries) && err == nil; i++ {
+			err = b.out.Entry(entries[i].Term, entries[i].Data)
+		}
+	}
+	if err == io.EOF {
+		return nil
+	}
+	return err
+}
+
+// sendState sends the whole state of a group, and keep-alive frames while the node writes the snapshot.
+func (b *backupStream) sendState(ctx context.Context, g *node.Group) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type opened struct {
+		*node.SnapshotReader
+		err error
+	}
+	opening := make(chan opened, 1)
+	go func() {
+		r, err := g.OpenSnapshot(ctx)
+		opening <- opened{r, err}
+	}()
+	alive := time.NewTicker(backupAlive)
+	defer alive.Stop()
+	var unheard error
+	for {
+		select {
+		case <-alive.C:
+			if unheard = b.out.Alive(); unheard != nil {
+				cancel()
+			}
+		case o := <-opening:
+			if o.err != nil {
+				return errors.Join(unheard, o.err)
+			}
+			return errors.Join(unheard, b.copySnapshot(g.ID(), o.SnapshotReader), o.Close())
+		}
+	}
+}
+
+func (b *backupStream) copySnapshot(id uint64, r *node.SnapshotReader) error {
+	m := r.Meta()
+	b.isPartial = true
+	return b.out.Copy(backup.Group{ID: id, Position: backup.Position{Index: m.Index, Term: m.Term}, Clock: m.Time,
+		Machine: m.Machine, Version: m.Version}, r)
+}

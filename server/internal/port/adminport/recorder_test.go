@@ -1,0 +1,36 @@
+package adminport
+
+import (
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/backend"
+)
+
+// A thousand groups that change their leader at once, or a busy machine, must not push everything else out.
+func TestEventsThatAreAlikeAreOne(t *testing.T) {
+	t.Parallel()
+	r := newRecorder(backend.New(config.Default(), nil, 0, nil))
+	at := time.Now()
+	r.record(&node.Event{Time: at, Kind: node.DiskFull})
+	for i := range 1000 {
+		r.record(&node.Event{Time: at.Add(time.Duration(i) * time.Millisecond), Kind: node.LeaderChanged,
+			Group: uint64(i + 1), Peer: 2})
+		took := time.Duration(1000-i) * time.Millisecond
+		r.record(&node.Event{Time: at.Add(time.Duration(i) * 20 * time.Millisecond), Kind: node.SlowStage, Took: took,
+			Detail: node.StageLog})
+	}
+	r.record(&node.Event{Time: at.Add(time.Minute), Kind: node.LeaderChanged, Group: 1, Peer: 2})
+	events := r.report().Events
+	if len(events) != 4 {
+		t.Fatalf("%d events are kept: %+v", len(events), events)
+	}
+	if e := events[1]; e.Kind != "leader_changed" || e.Group != 1 || e.More != 999 {
+		t.Errorf("got %+v, want the first change of a leader and 999 more", e)
+	}
+	if e := events[2]; e.Took != time.Second || e.More != 999 || !e.Time.Equal(at.Add(999*20*time.Millisecond)) {
+		t.Errorf("got %+v, want the last time of a slow stage with the longest one", e)
+	}
+}

@@ -1,0 +1,225 @@
+package adminport
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/backend"
+	"github.com/connectraft/connect/server/internal/request/metrics"
+)
+
+// getStatus answers the state of this node; ?group=N leaves out the other groups, and ?recent=true adds the last minutes.
+func (a *Port) getStatus(w http.ResponseWriter, r *http.Request) {
+	only, err := groupQuery(r)
+	var recent bool
+	if err == nil {
+		recent, err = boolQuery(r, "recent")
+	}
+	if err != nil {
+		answerError(w, err)
+		return
+	}
+	if recent {
+		answerJSON(w, a.reportWithHistory(only))
+		return
+	}
+	answerJSON(w, a.report(only))
+}
+
+// getGroups answers the groups that run on this node; with ?catalog=true also which exist in the cluster, as
+// the leader of the first group knows them now.
+func (a *Port) getGroups(w http.ResponseWriter, r *http.Request) {
+	all, err := boolQuery(r, "catalog")
+	var catalog []uint64
+	if err == nil && all {
+		ctx, cancel := operationContext(r)
+		defer cancel()
+		catalog, err = a.backend.Node.Catalog(ctx)
+	}
+	if err != nil {
+		answerError(w, err)
+		return
+	}
+	answerJSON(w, admin.Groups{Groups: a.report(0).Groups, Catalog: catalog})
+}
+
+// differingShown bounds admin.Status.Differing.
+const differingShown = 16
+
+// report is the state of this node with one group, or with all if only is 0.
+func (a *Port) report(only uint64) *admin.Status {
+	log := a.backend.Node.LogStats()
+	bytes := make(map[uint64]int64, len(log.Groups))
+	for _, g := range log.Groups {
+		bytes[g.Group] = g.Bytes
+	}
+	st := &admin.Status{
+		Cluster:       a.backend.Config.Cluster.ID,
+		Generation:    a.backend.Node.Generation(),
+		Version:       a.backend.Version,
+		PID:           os.Getpid(),
+		UptimeSeconds: int64(time.Since(a.backend.Started).Seconds()),
+		Self:          a.self(),
+		Groups:        []admin.Group{},
+		Peers:         []admin.Peer{},
+		Log: admin.Log{Segments: log.Segments, DiskBytes: log.DiskBytes, LiveBytes: log.LiveBytes,
+			Syncs: log.Syncs, SyncSeconds: log.SyncTime.Seconds(), Full: log.Full},
+		Disk:        a.disk(),
+		Memory:      a.backend.MemoryStatus(),
+		Subscribers: new(a.backend.Subscribers()),
+	}
+	for _, m := range a.backend.Config.Members {
+		st.Configured = append(st.Configured, adminMember(backend.NodeMember(m)))
+	}
+	st.Service = a.service()
+	st.Sharding = a.sharding(bytes)
+	st.Files = a.files(log.Full)
+	st.UsersRejected = a.backend.Guard.HasStaleUsers()
+	if a.options.Clients != nil && a.backend.IsOpen() {
+		st.ClientsRefused = a.options.Clients().Full()
+	}
+	st.CertificateLacks = a.backend.TLS.LackingHost(st.Self.Client)
+	if s := a.backend.Node.Slowness(); s != nil {
+		st.Slow = &admin.Slow{Cause: s.Cause, Seconds: s.Own.Seconds(), OthersSeconds: s.Others.Seconds(), Leads: s.Leads, Stays: s.Stays}
+	}
+	ready := a.backend.Ready(0)
+	st.State = stateOf(ready)
+	if errors.Is(ready, node.ErrRejoining) && a.backend.DefaultGroup.Ready() == nil { // only other groups have not admitted this node yet
+		st.State = admin.StateNotReady
+	}
+	if ready != nil {
+		st.NotReady = ready.Error()
+	}
+	for _, g := range a.backend.Node.Groups() {
+		status, notReady := g.Status(), g.Ready()
+		if !status.Moving {
+			addToSummary(&st.Summary, &status, notReady)
+			st.NewDisk = st.NewDisk || errors.Is(notReady, node.ErrRejoining)
+		}
+		if s := stopOf(&status, notReady); s != nil && (st.Stop == nil || s.Group == only) {
+			st.Stop = s
+		}
+		if status.Differs != "" && len(st.Differing) < differingShown {
+			st.Differing = append(st.Differing, status.Group)
+		}
+		if only != 0 && only != status.Group {
+			continue
+		}
+		report := groupReport(g, &status, notReady)
+		report.LogBytes = bytes[report.Group]
+		report.Effects = a.options.Effects.Status(report.Group)
+		st.Groups = append(st.Groups, report)
+	}
+	cluster := a.backend.Node.Cluster() // after the groups: a status with data and no UUID would pass for that of an earlier release
+	st.UUID, st.Created, st.Conflict = cluster.UUID, cluster.Created.UTC(), cluster.Conflict
+	//lint:ignore SA1019 the status keeps the keys of earlier releases
+	st.Namesake, st.BeganApart = st.Conflict != "", a.backend.Node.BeganApart()
+	st.Manual = st.NewDisk && a.backend.Config.Raft.ReplaceAfter < 0
+	for _, p := range a.backend.Node.Peers() {
+		report := admin.Peer{ID: p.ID, Address: p.Address, Connected: p.Connected,
+			Incarnation: p.Incarnation, QueueBytes: p.QueueBytes, Dropped: p.Drops}
+		if p.LastError != "" {
+			report.LastError = p.LastErrorAt.UTC().Format(time.RFC3339) + ": " + p.LastError
+		}
+		st.Peers = append(st.Peers, report)
+	}
+	return st
+}
+
+// reportWithHistory is report with the recent history and a brief status of every group.
+func (a *Port) reportWithHistory(only uint64) *admin.Status {
+	st := a.report(only)
+	st.Recent = a.recorder.report()
+	for _, g := range a.backend.Node.Groups() {
+		status, trouble := g.Status(), ""
+		if status.Moving {
+			continue // it is expected to lag, and the placement shows it
+		}
+		if err := g.Ready(); err != nil {
+			trouble = err.Error()
+		}
+		brief := admin.GroupBrief{Group: status.Group, Role: status.Role, Leader: status.Leader, Term: status.Term,
+			Commit: status.Commit, Applied: status.Applied, Trouble: cmp.Or(status.Failed, trouble, status.Differs)}
+		for _, t := range g.SnapshotTransfers() {
+			brief.Transfers = append(brief.Transfers, admin.SnapshotTransfer(t))
+		}
+		st.Recent.Groups = append(st.Recent.Groups, brief)
+	}
+	return st
+}
+
+// self is this node with the addresses of its own configuration.
+func (a *Port) self() admin.Member {
+	m := backend.NodeMember(a.backend.Config.Self())
+	m.Incarnation = a.backend.Node.Incarnation()
+	return adminMember(m)
+}
+
+// stateOf classifies the reason why a node does not serve.
+func stateOf(notReady error) string {
+	switch {
+	case notReady == nil:
+		return admin.StateServing
+	case errors.Is(notReady, node.ErrNotAdded):
+		return admin.StateWaiting
+	case errors.Is(notReady, node.ErrRefused):
+		return admin.StateRefused
+	case errors.Is(notReady, node.ErrRemoved):
+		return admin.StateRemoved
+	}
+	return admin.StateNotReady
+}
+
+// addToSummary counts a group, unless this node is no member of it.
+func addToSummary(s *admin.Summary, group *node.Status, notReady error) {
+	if errors.Is(notReady, node.ErrNotAdded) && !errors.Is(notReady, node.ErrRejoining) || errors.Is(notReady, node.ErrRemoved) {
+		return
+	}
+	s.Groups++
+	if group.Role == "leader" {
+		s.Leading++
+	}
+	if group.Leader == 0 {
+		s.NoLeader++
+	}
+	if group.Failed != "" {
+		s.Failed++
+	}
+	if notReady != nil {
+		s.NotReady++
+	}
+}
+
+func groupReport(g *node.Group, s *node.Status, notReady error) admin.Group {
+	report := admin.Group{Group: s.Group, Role: s.Role, Leader: s.Leader, Term: s.Term,
+		Commit: s.Commit, Applied: s.Applied, Lag: s.Commit - min(s.Applied, s.Commit),
+		FirstIndex: s.FirstIndex, LastIndex: s.LastIndex, LastTerm: s.LastTerm, SnapshotIndex: s.SnapshotIndex,
+		SnapshotBytes: s.SnapshotBytes, SnapshotAge: s.SnapshotAge, SnapshotTook: s.SnapshotTook,
+		Standstill: s.Standstill, Inflight: s.Inflight, Failed: s.Failed, Differs: s.Differs,
+		ServiceVersion: s.ServiceVersion, StateBytes: g.StateBytes(), Membership: membershipOf(s.Group, g.Membership())}
+	for _, d := range g.Divergences() {
+		report.Differences = append(report.Differences, admin.Difference(d))
+	}
+	for _, t := range g.SnapshotTransfers() {
+		report.Transfers = append(report.Transfers, admin.SnapshotTransfer(t))
+	}
+	if notReady != nil {
+		report.NotReady, report.NewDisk = notReady.Error(), errors.Is(notReady, node.ErrRejoining)
+	}
+	return report
+}
+
+// disk describes the file system of the data directory.
+func (a *Port) disk() admin.Disk {
+	d, n := metrics.DiskOf(a.backend.Config.Node.Data), a.backend.Node
+	if shortage := n.DiskShortage(); shortage != node.DiskOK {
+		d.Shortage = shortage.String()
+		d.Ended, d.EndedBytes = n.AbandonedFiles()
+	}
+	return d
+}

@@ -1,0 +1,76 @@
+package adminport
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/server/internal/request/auth"
+)
+
+const (
+	streamPeriod    = 5 * time.Second  // between two empty lines, which keep the connection alive
+	progressPeriod  = time.Second      // between two lines about the same step
+	streamWriteTime = 10 * time.Second // for the caller to take a line
+)
+
+// stream is an answer of JSON lines without a time limit. Only the goroutine of its request uses it.
+type stream struct {
+	w          http.ResponseWriter
+	r          *http.Request
+	controller *http.ResponseController
+}
+
+// openStream begins an answer, unless too many streams are open. Call release at its end.
+func (a *Port) openStream(w http.ResponseWriter, r *http.Request) (s *stream, release func(), err error) {
+	return a.openStreamOf(w, r, "application/x-ndjson")
+}
+
+func (a *Port) openStreamOf(w http.ResponseWriter, r *http.Request, contentType string) (s *stream, release func(), err error) {
+	streams := a.operationStreams
+	if r.Method != http.MethodPost {
+		streams = a.eventStreams
+	}
+	select {
+	case streams <- struct{}{}:
+	default:
+		return nil, nil, &admin.Error{Kind: admin.KindOverloaded, Outcome: admin.NotDone,
+			Message: "too many streams are open on this node; retry later or use another node"}
+	}
+	s = &stream{w: w, r: r, controller: http.NewResponseController(w)}
+	w.Header().Set("Content-Type", contentType)
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	return s, func() { <-streams }, s.flush(nil)
+}
+
+// send writes a line at once. An error means that the caller has left, or has lost its rights.
+func (s *stream) send(v any) error {
+	line, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return s.flush(append(line, '\n'))
+}
+
+// keepAlive writes an empty line.
+func (s *stream) keepAlive() error { return s.flush([]byte{'\n'}) }
+
+// beginWrite gives the next write its time. It fails if the caller may no longer read the stream.
+func (s *stream) beginWrite(limit time.Duration) error {
+	if err := context.Cause(s.r.Context()); err == auth.ErrRevoked {
+		return err
+	}
+	return s.controller.SetWriteDeadline(time.Now().Add(limit))
+}
+
+func (s *stream) flush(line []byte) error {
+	if err := s.beginWrite(streamWriteTime); err != nil {
+		return err
+	}
+	if _, err := s.w.Write(line); err != nil {
+		return err
+	}
+	return s.controller.Flush()
+}

@@ -1,0 +1,537 @@
+// Package binaryapi serves the binary protocol of package client. docs/internals/protocol.md describes the protocol, and package
+// wire encodes it.
+//
+// The client port accepts a connection, completes the TLS handshake and calls [Protocol.Serve]. From there, conn.go has the
+// whole path of a write, in this order:
+//
+//  1. readRequests reads a frame.
+//  2. startRequest and startCommand validate the command and submit it to the node, without waiting for the result.
+//  3. awaitResponses waits for the result and builds the reply.
+//  4. writeReplies writes the reply to the connection.
+//
+// The path is the same on the leader and on a follower, because forwarding is done by the node.
+package binaryapi
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/rawio"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/port/clientport"
+	"github.com/connectraft/connect/server/internal/request/backend"
+	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/request/socket"
+)
+
+const (
+	queuesMax         = 16       // queues per connection before additional groups share queues
+	queueLength       = 1024     // requests in flight per queue
+	sessionChangesMax = 128      // concurrent requests to open or close a session
+	repliesMax        = 64       // replies queued for the writer
+	writeBytes        = 64 << 10 // frames are batched into one socket write up to this size
+	skipBytesMax      = 64 << 20 // an oversized frame is skipped up to this size; a larger one is a protocol error
+)
+
+// Protocol serves the binary protocol for one server.
+type Protocol struct{ backend *backend.Backend }
+
+var _ clientport.Protocol = (*Protocol)(nil)
+
+// New creates the protocol handler for a server.
+func New(b *backend.Backend) *Protocol { return &Protocol{b} }
+
+// Serve handles a client's requests until the client disconnects or violates the protocol, or the server stops.
+func (p *Protocol) Serve(client clientport.Client) { newConnection(p.backend, client).serve() }
+
+// connection serves one client, with three kinds of goroutines. The reader starts requests and queues them by group and
+// kind. One waiter per queue waits for the results, so that a slow read does not delay writes, and a slow group does not
+// delay other groups. The writer sends all replies.
+//
+// Invariants:
+//   - Commands are submitted to the node in the order in which they arrive.
+//   - Every queued request produces exactly one reply. The replies to the commands of one queue are in request order.
+//   - Queues are bounded. The reader blocks on a full queue, which applies backpressure to the client.
+type connection struct {
+	backend *backend.Backend
+	port    *clientport.Port
+	conn    net.Conn
+
+	// These fields are owned by the reader.
+	in     *bufio.Reader
+	queues map[queueKey]chan *pendingCall
+	login  loginState
+	// proxyConn, if not nil, is the connection to the member that this client will be proxied to.
+	proxyConn net.Conn
+	// hasDrainDeadline is true once drainingReader has set the read deadline for shutdown.
+	hasDrainDeadline bool
+	// hasAnnouncedShards is true once the shard notice has been queued.
+	hasAnnouncedShards bool
+
+	// These fields are shared between the goroutines.
+	waiters    sync.WaitGroup
+	replies    chan outgoing
+	readBudget readBudget
+	// inFlight counts the queued requests that have no reply yet.
+	inFlight atomic.Int64
+	// mayProxy makes the reader call switchToProxy before the next request.
+	mayProxy atomic.Bool
+	// watches is nil until the client starts a watch.
+	watches atomic.Pointer[subscribers]
+}
+
+// outgoing is a reply queued for the writer. The zero value only wakes the writer.
+type outgoing struct {
+	wire.Frame
+	// reserved is the number of bytes that the writer returns to the read budget.
+	reserved int64
+	// written, if not nil, is closed after the frame has been written.
+	written chan struct{}
+}
+
+// pendingCall is a request in flight: either a command, or a request to open or close a session.
+type pendingCall struct {
+	id      uint64
+	group   *node.Group
+	started time.Time
+
+	// These fields are set for a command.
+	commands.Validated
+	kind commands.Kind
+	call node.Call
+	// reserved is the number of bytes that a read has reserved in the read budget.
+	reserved int64
+
+	// session is the request to open or close a session. It is nil for a command.
+	session *sessionChange
+}
+
+// callPool recycles calls. The queues hold pointers, because a queue is long and usually almost empty.
+var callPool = sync.Pool{New: func() any { return new(pendingCall) }}
+
+// newConnection creates a connection. Its input starts with the bytes that the port read to detect the protocol.
+func newConnection(b *backend.Backend, client clientport.Client) *connection {
+	c := &connection{
+		backend: b,
+		port:    client.Port,
+		conn:    client.Conn,
+		queues:  make(map[queueKey]chan *pendingCall),
+		replies: make(chan outgoing, repliesMax),
+	}
+	c.in = bufio.NewReader(io.MultiReader(bytes.NewReader(client.In.Unread()), drainingReader{c, rawio.Reader(c.conn)}))
+	c.readBudget.init()
+	c.mayProxy.Store(true)
+	return c
+}
+
+// serve runs the reader, and then waits until all pending replies are written.
+func (c *connection) serve() {
+	var writer sync.WaitGroup
+	writer.Go(c.writeReplies)
+	err := c.readRequests()
+	for _, queue := range c.queues {
+		close(queue)
+	}
+	c.waiters.Wait()
+	close(c.replies)
+	writer.Wait()
+	if c.proxyConn != nil {
+		in := socket.NewBuffer(c.backend.Memory)
+		defer in.Release()
+		c.port.Proxy(c.conn, c.proxyConn, in,
+			io.MultiReader(bytes.NewReader(wire.AppendPreamble(nil)), c.in))
+	}
+	if err != nil {
+		c.backend.Metrics.ProtocolErrors.Inc()
+		c.backend.Logger.Warn("client connection closed", "client", c.conn.RemoteAddr(), "error", err)
+	}
+}
+
+// readRequests reads and starts requests until the connection is closed or switches to a proxy. It returns an error only
+// for a protocol violation.
+func (c *connection) readRequests() error {
+	if err := wire.ReadPreamble(c.in); err != nil {
+		return protocolError(err)
+	}
+	limit := int(c.backend.Config.Limits.Command) + wire.Overhead
+	for {
+		if _, err := c.in.Peek(1); err != nil {
+			return nil
+		}
+		if c.mayProxy.Load() {
+			if switched := c.switchToProxy(); switched {
+				return nil
+			}
+		}
+		f, err := c.readFrame(c.sizeLimit(limit))
+		if err != nil {
+			return protocolError(err)
+		}
+		switch {
+		case f.Kind == wire.Reply:
+			return wire.ErrFrame
+		case c.backend.Guard != nil && f.IsLogin():
+			if keepOpen := c.logIn(f); !keepOpen {
+				return nil
+			}
+		case f.Kind == wire.CancelWatch: // cancels a watch
+			c.watches.Load().cancel(f.ID)
+		case f.IsWatchProbe(): // queries whether this server supports watches
+			c.replies <- outgoing{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Leader: c.leaderIfLoggedIn()}}
+		default: // the normal case: a write, a read, or a session or watch request
+			if status, text := c.startRequest(f); status != wire.OK {
+				c.reject(&f, status, text)
+			}
+		}
+	}
+}
+
+// readFrame reads the next request. A large frame has to arrive within the request timeout, because it holds memory
+// that other clients need.
+func (c *connection) readFrame(limit int) (wire.Frame, error) {
+	header, err := c.in.Peek(wire.LengthBytes)
+	if err != nil {
+		return wire.Frame{}, err
+	}
+	length := int64(wire.Length(header))
+	if length <= int64(min(limit, socket.LargeBytes)) || length > skipBytesMax {
+		return wire.ReadFrame(c.in, limit) // ReadFrame returns an error if length exceeds limit
+	}
+	due := time.Now().Add(c.backend.Config.Limits.RequestTimeout)
+	if err := c.readUntil(due); err != nil {
+		return wire.Frame{}, err
+	}
+	f, err := c.readLarge(length, limit)
+	if err != nil {
+		return wire.Frame{}, err
+	}
+	return f, c.readUntil(time.Time{})
+}
+
+// startRequest checks a request, starts it and queues it. It returns wire.OK, or the status and text of a rejection.
+func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
+	isRouted := c.backend.ShardCount() > 0 && f.Group != wire.ProbeGroup && !f.IsLogin()
+	if isRouted {
+		c.announceShards()
+	}
+	if status, text := c.checkLogin(&f); status != wire.OK {
+		return status, text
+	}
+	switch {
+	case c.port.IsStopping() && f.Group != wire.ProbeGroup: // liveness probes use a reserved group ID, and are still answered
+		return c.failure(node.ErrClosed, commands.Write)
+	case f.Kind == frameTooLarge:
+		return c.failure(node.ErrTooLarge, commands.Write)
+	case f.Kind == frameNoMemory:
+		return wire.Overloaded, socket.ErrNoMemory.Error()
+	}
+	var admitted commands.Validated
+	if isRouted {
+		if status, text := c.route(&f, &admitted); status != wire.OK {
+			return status, text
+		}
+	}
+	group := c.backend.Group(f.Group)
+	if group == nil {
+		c.mayProxy.Store(true)
+		if f.Kind == wire.Watch && c.backend.MayStart(f.Group) { // a client does not retry a watch after NoGroup
+			return wire.Behind, "BEHIND this node has not started the group yet; not applied, try another node"
+		}
+		return wire.NoGroup, backend.NoGroup(f.Group)
+	}
+	if needsLeader(f) && group.LeaderIsOverdue() {
+		// This node may be partitioned from the leader. Fail fast, so that the client has time to try another node.
+		return wire.NoLeader, "CLUSTERDOWN this node has no leader; not applied, try another node"
+	}
+
+	switch f.Kind {
+	case wire.Write:
+		return c.startCommand(group, &f, admitted, commands.Write, queueWrites)
+	case wire.Read:
+		return c.startRead(group, &f, admitted)
+	case wire.Watch:
+		return c.startWatch(group, &f, admitted)
+	default: // wire.OpenSession or wire.CloseSession
+		return c.startSessionChange(group, f)
+	}
+}
+
+// admit validates a write, a read or a watch, and stores the command in a. It does nothing if route has already done so.
+func (c *connection) admit(f *wire.Frame, a *commands.Validated) (wire.Status, string) {
+	if a.Spec != nil {
+		return wire.OK, ""
+	}
+	kind := commands.Read
+	if f.Kind == wire.Write {
+		kind = commands.Write
+	}
+
+	// Shortly after startup, the peers may not have reported which commands they support. Reject a write instead of blocking
+	// the reader, which also responds to the client's liveness probes.
+	if kind == commands.Write && !c.backend.Node.PeerCommandsKnown() && c.backend.Commands.AreTyped() {
+		return wire.NoLeader, "CLUSTERDOWN this node has just started and is waiting for other members; not applied, try again"
+	}
+
+	// Validate checks that the command is well formed and that every member supports it. permit checks the user's role.
+	var err error
+	if *a, err = c.backend.Validate(f.Payload, kind, c.login.grant.User()); err == nil {
+		err = c.permit(kind, a.Spec.Name)
+	}
+	if err != nil {
+		return wire.Refused, err.Error()
+	}
+	return wire.OK, ""
+}
+
+// startCommand validates a write or a read, submits it to the node, and queues the pending call.
+func (c *connection) startCommand(group *node.Group, f *wire.Frame, a commands.Validated, kind commands.Kind, queue int) (wire.Status, string) {
+	call := pendingCall{id: f.ID, group: group, Validated: a, kind: kind, started: time.Now()}
+	err := c.backend.CheckDatabaseLayout(group, kind) // always nil unless the service has numbered Redis databases
+	if err != nil {
+		return c.failure(err, kind)
+	}
+	if status, text := c.admit(f, &call.Validated); status != wire.OK {
+		return status, text
+	}
+
+	// Group.Go, GoSession and GoRead do not wait for the result. On a follower, the node forwards a write to the leader.
+	switch {
+	case kind == commands.Write && f.Session != 0: // the session deduplicates retries
+		call.call = group.GoSessionAs(c.login.grant.User(), f.Session, f.Sequence, f.Acked, call.Command)
+	case kind == commands.Write:
+		call.call = group.Go(call.Command)
+	default:
+		call.reserved = c.readBudget.reserve()
+		call.call = group.GoRead(call.Command, readLevel(f.Level, f.Bound))
+	}
+	c.enqueue(f.Group, queue, call)
+	return wire.OK, ""
+}
+
+// startRead selects the queue for a read, and starts the read.
+func (c *connection) startRead(group *node.Group, f *wire.Frame, a commands.Validated) (wire.Status, string) {
+	queue := queueReads + int(f.Level)
+	if isLocalRead(*f) {
+		if group.BlockedBySnapshot() {
+			return wire.Behind, "BEHIND this node is writing a snapshot; not applied, try another node"
+		}
+		if f.Bound <= group.Applied() {
+			queue = queueLocalReads
+		}
+	}
+	return c.startCommand(group, f, a, commands.Read, queue)
+}
+
+// needsLeader reports whether a request can only be served if the group has a leader.
+func needsLeader(f wire.Frame) bool {
+	isWeakLevel := f.Level == wire.AtLeast || f.Level == wire.Stale
+	return f.Kind != wire.Read || !isWeakLevel
+}
+
+// queueKey identifies the queue for one kind of request to one group.
+type queueKey struct {
+	group uint64 // 0 = all groups without a queue of their own
+	kind  int
+}
+
+const (
+	queueWrites     = 0
+	queueSessions   = 1
+	queueLocalReads = 2 // reads that this node can serve immediately
+	queueReads      = 3 // other reads use queueReads + their consistency level
+)
+
+// enqueue adds a call to the queue for its group and kind. It creates the queue and starts its waiter on first use.
+func (c *connection) enqueue(group uint64, kind int, call pendingCall) {
+	key := queueKey{max(group, 1), kind}
+	queue := c.queues[key]
+	if queue == nil && len(c.queues) >= queuesMax+queuesPerShard*c.backend.ShardCount() {
+		key.group = 0
+		queue = c.queues[key]
+	}
+	if queue == nil {
+		queue = make(chan *pendingCall, queueLength)
+		c.queues[key] = queue
+		wait := c.awaitResponses
+		if kind == queueSessions {
+			wait = c.changeSessions
+		}
+		c.waiters.Go(func() { wait(queue) })
+	}
+	c.inFlight.Add(1)
+	pooled := callPool.Get().(*pendingCall)
+	*pooled = call
+	queue <- pooled
+}
+
+// awaitResponses waits for the calls of one queue in order, and passes the replies to the writer. Calls that started at
+// about the same time share a timeout context, because creating one per call is expensive.
+func (c *connection) awaitResponses(calls <-chan *pendingCall) {
+	timeout := c.backend.Config.Limits.RequestTimeout
+	ctx, cancel := context.WithCancel(context.Background())
+	var ctxStarted time.Time
+	for pooled := range calls {
+		call := *pooled
+		*pooled = pendingCall{}
+		callPool.Put(pooled)
+		if call.started.Sub(ctxStarted) > timeout/100 {
+			cancel()
+			ctxStarted = call.started
+			ctx, cancel = context.WithDeadline(context.Background(), ctxStarted.Add(timeout))
+		}
+		result, err := call.call.Wait(ctx)
+		c.backend.Observe(call.group, call.Spec, call.kind, result.Answer, err, time.Since(call.started))
+		if call.kind == commands.Read {
+			c.readBudget.recordAnswer(len(result.Answer), call.reserved)
+		}
+		c.send(outgoing{Frame: c.reply(call, result, err), reserved: call.reserved}, call.kind)
+		c.inFlight.Add(-1)
+	}
+	cancel()
+}
+
+// send passes a reply to the writer. For a large reply it blocks until the reply is written, so that a slow client pins at
+// most one large reply per queue.
+func (c *connection) send(reply outgoing, kind commands.Kind) {
+	if len(reply.Payload) < writeBytes {
+		c.replies <- reply
+		return
+	}
+	defer c.backend.HoldResponse(kind, len(reply.Payload))()
+	reply.written = make(chan struct{})
+	c.replies <- reply
+	<-reply.written
+}
+
+// reply builds the reply frame for a call. On a follower, the frame includes the leader's address as a hint for the client.
+func (c *connection) reply(call pendingCall, result node.Result, err error) wire.Frame {
+	f := wire.Frame{ID: call.id, Kind: wire.Reply, Index: result.Index, Payload: result.Answer,
+		Leader: c.backend.LeaderHint(call.group)}
+	if err == nil {
+		f.Payload = call.ConvertResponse(f.Payload)
+		return f
+	}
+	status, text := c.failure(err, call.kind)
+	f.Status, f.Payload = status, []byte(text)
+	return f
+}
+
+// writer sends all frames of a connection. After an error it closes the connection, which stops the reader, and discards
+// further replies so that their senders do not block.
+type writer struct {
+	*connection
+	out      []byte // frames that are not written yet
+	failed   bool
+	tryWrite func([]byte) int
+}
+
+// writeReplies runs the writer until c.replies is closed.
+func (c *connection) writeReplies() {
+	w := writer{connection: c, tryWrite: rawio.TryWriter(c.conn)}
+	for f := range c.replies {
+		w.sendReplies(f)
+		if s := c.watches.Load(); s != nil {
+			w.runWithWatches(s)
+			return
+		}
+	}
+}
+
+// sendReplies batches f and any other queued replies into one socket write.
+func (w *writer) sendReplies(f outgoing) {
+	var reserved int64
+	for more := true; more; {
+		if f.Kind == wire.Reply {
+			w.out = wire.AppendFrame(w.out, f.Frame)
+			reserved += f.reserved
+		}
+		if f.written != nil {
+			defer close(f.written)
+		}
+		if len(w.out) >= writeBytes {
+			break
+		}
+		select {
+		case f, more = <-w.replies:
+		default:
+			more = false
+		}
+	}
+	w.flush()
+	w.readBudget.release(reserved)
+}
+
+func (w *writer) flush() {
+	w.write(w.out)
+	w.out = w.out[:0]
+	if cap(w.out) > 2*writeBytes {
+		w.out = nil
+	}
+}
+
+func (w *writer) write(b []byte) {
+	if len(b) == 0 || w.failed {
+		return
+	}
+	written := w.tryWrite(b)
+	if written == len(b) {
+		return
+	}
+	if err := socket.Write(w.conn, b[written:], w.backend.Config.Limits.RequestTimeout); err != nil {
+		w.failed = true
+		_ = w.conn.Close()
+	}
+}
+
+// reject replies to a request that was not started.
+func (c *connection) reject(f *wire.Frame, status wire.Status, text string) {
+	if f.Group != wire.ProbeGroup && f.Group != wire.LookupGroup {
+		c.backend.Metrics.Refused.Inc()
+	}
+	c.replies <- outgoing{Frame: wire.Frame{ID: f.ID, Kind: wire.Reply, Status: status, Payload: []byte(text)}}
+}
+
+// failure converts an error from the node to the status and text of a reply. If the cluster has rejected this node, the
+// client's next request may be proxied.
+func (c *connection) failure(err error, kind commands.Kind) (wire.Status, string) {
+	if errors.Is(err, node.ErrRefused) {
+		c.mayProxy.Store(true)
+	}
+	failure := c.backend.Failure(err, kind)
+	return failure.Status, failure.Text
+}
+
+// switchToProxy connects to another member if this node has lost its log and cannot serve clients. It reports whether the
+// reader must stop.
+func (c *connection) switchToProxy() bool {
+	c.mayProxy.Store(false)
+	member := c.port.DialMember()
+	if member == nil {
+		return false
+	}
+	if c.login.grant.User() == "" {
+		c.proxyConn = member
+	} else {
+		c.port.CancelProxy(member) // a login cannot be transferred, so the client must reconnect
+	}
+	return true
+}
+
+// protocolError returns err if it is a protocol violation, and nil if it is an I/O error.
+func protocolError(err error) error {
+	_, isSize := errors.AsType[*wire.SizeError](err)
+	for _, fault := range []error{wire.ErrPreamble, wire.ErrChecksum, wire.ErrFrame} {
+		if isSize || errors.Is(err, fault) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,28 @@
+package binaryapi
+
+import (
+	"math"
+	"time"
+
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/node"
+)
+
+// isLocalRead reports whether a read is answered from the state of this node without asking the leader.
+func isLocalRead(f wire.Frame) bool {
+	return f.Level == wire.AtLeast || f.Level == wire.Stale && f.Bound == 0
+}
+
+// readLevel converts a read level of the protocol to that of the node.
+func readLevel(level wire.Level, bound uint64) node.ReadLevel {
+	switch level {
+	case wire.Lease:
+		return node.Lease
+	case wire.AtLeast:
+		return node.AtLeast(bound)
+	case wire.Stale:
+		const max = uint64(math.MaxInt64 / time.Microsecond)
+		return node.Stale(time.Duration(min(bound, max)) * time.Microsecond)
+	}
+	return node.Linearizable
+}

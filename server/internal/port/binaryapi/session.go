@@ -1,0 +1,55 @@
+package binaryapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// sessionChange is a request to open or close a session. user is the user who was logged in when the request arrived.
+type sessionChange struct {
+	wire.Frame
+	user string
+}
+
+// startSessionChange queues a request to open or close a session. f is a copy, so that the frames of commands do not escape to the heap.
+func (c *connection) startSessionChange(group *node.Group, f wire.Frame) (wire.Status, string) {
+	if err := c.permit(commands.Write, "session"); err != nil {
+		return wire.Refused, err.Error()
+	}
+	c.enqueue(f.Group, queueSessions, pendingCall{id: f.ID, group: group, started: time.Now(), session: &sessionChange{f, c.login.grant.User()}})
+	return wire.OK, ""
+}
+
+// changeSessions opens and closes sessions, many at a time, because each change waits for the log.
+func (c *connection) changeSessions(calls <-chan *pendingCall) {
+	timeout, slots := c.backend.Config.Limits.RequestTimeout, make(chan struct{}, sessionChangesMax)
+	for call := range calls {
+		slots <- struct{}{}
+		c.waiters.Go(func() {
+			defer func() { <-slots }()
+			ctx, cancel := context.WithDeadline(context.Background(), call.started.Add(timeout))
+			defer cancel()
+			result, err := call.changeSession(ctx)
+			c.replies <- outgoing{Frame: c.reply(*call, result, err)}
+			c.inFlight.Add(-1)
+		})
+	}
+}
+
+// changeSession opens or closes a session.
+func (c *pendingCall) changeSession(ctx context.Context) (node.Result, error) {
+	ctx = idempotency.WithUser(ctx, c.session.user)
+	if c.session.Kind == wire.CloseSession {
+		return node.Result{}, c.group.CloseSession(ctx, c.session.Session)
+	}
+	session, err := c.group.OpenSession(ctx)
+	if err != nil {
+		return node.Result{}, err
+	}
+	return node.Result{Answer: wire.AppendSession(nil, session.ID())}, nil
+}

@@ -1,0 +1,118 @@
+package clientport
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"net"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/connectraft/connect/server/internal/request/socket"
+)
+
+// Drain stops accepting connections and reading from them, except for the last requests, which are refused. It waits until the
+// commands in flight are answered or ctx ends. It is called once.
+func (p *Port) Drain(ctx context.Context) {
+	_ = p.listener.Close()
+	p.mu.Lock()
+	p.mu.stopping = true
+	p.mu.Unlock()
+	close(p.stop)
+	for _, conn := range p.openConnections() {
+		_ = conn.SetReadDeadline(time.Now())
+	}
+	done := make(chan struct{})
+	go func() { // ends at the latest when Close has ended the last connection
+		p.served.Wait()
+		close(done)
+	}()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+}
+
+// Close ends the remaining connections and waits for their goroutines. Call Drain first.
+func (p *Port) Close() {
+	p.end()
+	for _, conn := range p.openConnections() {
+		_ = conn.Close()
+	}
+	p.served.Wait()
+}
+
+func (p *Port) openConnections() []net.Conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Collect(maps.Keys(p.mu.connections))
+}
+
+// Stopping is closed when Drain is called.
+func (p *Port) Stopping() <-chan struct{} { return p.stop }
+
+// Ended returns a context that ends when Close is called.
+func (p *Port) Ended() context.Context { return p.ended }
+
+// IsStopping reports whether Drain was called.
+func (p *Port) IsStopping() bool {
+	select {
+	case <-p.stop:
+		return true
+	default:
+		return false
+	}
+}
+
+// LastDeadline returns the read deadline for the requests that are in transit when the server stops.
+func (p *Port) LastDeadline() time.Time {
+	return time.Now().Add(socket.LastRequestsTime)
+}
+
+// ReadUntil sets the read deadline of a client; zero = none. Once the server is stopping the deadline is now, and only
+// a caller that sets LastDeadline reads on.
+func (p *Port) ReadUntil(conn net.Conn, deadline time.Time) error {
+	err := conn.SetReadDeadline(deadline)
+	if p.IsStopping() { // do not undo the deadline that Drain has set
+		err = conn.SetReadDeadline(time.Now())
+	}
+	return err
+}
+
+// awaitDelivery waits up to lingerTime until the client of a stopping server has received its last answers. Closing a socket with
+// unread input resets the connection and drops answers in transit, and the client would repeat commands that were applied.
+func (p *Port) awaitDelivery(tcp net.Conn) {
+	half, ok := tcp.(interface{ CloseWrite() error })
+	if !ok || !p.IsStopping() || socket.Unsent(tcp) == 0 || half.CloseWrite() != nil {
+		return
+	}
+	const steps = 100
+	for range steps {
+		if tcp.SetReadDeadline(time.Now().Add(lingerTime/steps)) != nil {
+			return
+		}
+		if _, err := io.Copy(io.Discard, tcp); !errors.Is(err, os.ErrDeadlineExceeded) || socket.Unsent(tcp) == 0 {
+			return
+		}
+	}
+}
+
+const (
+	lingerTime  = time.Second
+	lingerBytes = 1 << 20
+)
+
+// Linger ends a connection after the server has written why it closes it. It reads for a moment what the client still
+// sends: closing a socket with unread bytes resets the connection, and the client would lose the reason.
+func (p *Port) Linger(conn net.Conn) {
+	half, ok := conn.(interface{ CloseWrite() error })
+	if !ok || half.CloseWrite() != nil || p.IsStopping() || p.ReadUntil(conn, time.Now().Add(lingerTime)) != nil {
+		return
+	}
+	_, err := io.CopyN(io.Discard, conn, lingerBytes)
+	if err != nil && !errors.Is(err, io.EOF) {
+		p.backend.Logger.Debug("client disconnected", "client", conn.RemoteAddr(), "error", err)
+	}
+}

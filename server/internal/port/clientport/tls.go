@@ -1,0 +1,54 @@
+package clientport
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"time"
+
+	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/server/internal/request/auth"
+	"github.com/connectraft/connect/server/internal/request/socket"
+)
+
+// handshakeTime is how long a client may take for the handshake of TLS.
+const handshakeTime = 10 * time.Second
+
+// handshake returns the connection to serve a client on: conn itself, or TLS over it. It runs on the goroutine of the
+// connection, and tells the client about a failure if it can.
+func (p *Port) handshake(conn net.Conn) (net.Conn, error) {
+	s := p.backend.TLS
+	if s.Clients == auth.TLSOff {
+		return conn, nil
+	}
+	if s.Clients != auth.TLSOptional { // with optional TLS a client may stay silent, as without TLS
+		if err := p.ReadUntil(conn, time.Now().Add(handshakeTime)); err != nil {
+			return nil, err
+		}
+	}
+	first := make([]byte, 1)
+	if _, err := io.ReadFull(conn, first); err != nil {
+		return nil, err
+	}
+	begun := certs.Unread(conn, first)
+	if first[0] != certs.RecordStart {
+		if s.Clients == auth.TLSOptional {
+			return begun, nil
+		}
+		_, _ = conn.Write([]byte("-ERR this port requires TLS\r\n")) // the first write does not block
+		p.Linger(conn)
+		return nil, errNoTLS
+	}
+	if err := p.ReadUntil(conn, time.Now().Add(handshakeTime)); err != nil {
+		return nil, err
+	}
+	c := tls.Server(socket.UnderTLS(begun, p.backend.Config.Limits.RequestTimeout), s.ForClients())
+	if err := c.Handshake(); err != nil {
+		p.Linger(conn)
+		return nil, err
+	}
+	return c, p.ReadUntil(conn, time.Time{})
+}
+
+var errNoTLS = errors.New("the client did not use TLS")

@@ -1,0 +1,87 @@
+package httpapi
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/request/watch"
+)
+
+func TestHeadersThatFollow(t *testing.T) {
+	const text, restored = "7-0123456789abcdef", "9-0123456789abcdef-20260102030405-00ff00ff00ff00ff"
+	id := answerID{index: 7, digest: "0123456789abcdef"}
+	later := answerID{index: 9, digest: id.digest, generation: "20260102030405-00ff00ff00ff00ff"}
+	if id.String() != text || later.String() != restored {
+		t.Errorf("the IDs are %v and %v", id, later)
+	}
+	stream := following{isStream: true, wait: waitDefault}
+	for _, test := range []struct {
+		headers string // separated by |
+		want    following
+		refusal string
+	}{
+		{headers: "Accept: */*"},
+		{headers: "Accept: text/*"},
+		{headers: "Accept: application/json, text/event-stream"},
+		{headers: "Accept: text/event-stream;q=0"},
+		{headers: "Accept: text/event-stream;q=x"},
+		{headers: "Accept: text/event-streams"},
+		{headers: "Last-Event-ID: of another server"},
+		{headers: "Connect-After: "},
+		{headers: "Accept: Text/Event-Stream; charset=utf-8", want: stream},
+		{headers: "Accept: application/json;q=0.5|Accept: text/event-stream, */*", want: stream},
+		{headers: "Accept: text/event-stream|Last-Event-ID: ", want: stream},
+		{headers: "Accept: text/event-stream|Connect-After: " + text, want: following{true, id, waitDefault}},
+		{headers: "Accept: text/event-stream|Connect-After: " + text + "|Last-Event-ID: " + restored,
+			want: following{true, later, waitDefault}},
+		{headers: "Connect-After: " + text, want: following{after: id, wait: waitDefault}},
+		{headers: "Connect-After: " + text + "|Connect-Wait: 0", want: following{after: id}},
+		{headers: "Connect-Wait: 1.5", want: following{wait: 1500 * time.Millisecond}},
+		{headers: "Connect-Wait: 10m", want: following{wait: waitMax}},
+		{headers: "Connect-Wait: 601", refusal: `Connect-Wait is "601": want a duration from 0s to 10m`},
+		{headers: "Connect-Wait: -1s", refusal: "Connect-Wait is"},
+		{headers: "Connect-Wait: soon", refusal: "Connect-Wait is"},
+		{headers: "Connect-Wait: 99999999999999999999", refusal: "Connect-Wait is"},
+		{headers: "Connect-Wait: 1|Connect-Wait: 2", refusal: "Connect-Wait is"},
+		{headers: "Connect-After: 7", refusal: `Connect-After is "7": want the unmodified Connect-Id`},
+		{headers: "Connect-After: " + text[:10], refusal: "Connect-After is"},
+		{headers: "Connect-After: 9999999999999999999" + text, refusal: "Connect-After is"},
+		{headers: "Connect-After: " + restored + "|Connect-After: " + text, refusal: "Connect-After is"},
+		{headers: "Accept: text/event-stream|Last-Event-ID: " + text + "-", refusal: "Last-Event-ID is"},
+		{headers: "Accept: text/event-stream|Connect-Wait: 30", want: stream},
+	} {
+		h := http.Header{}
+		for line := range strings.SplitSeq(test.headers, "|") {
+			name, value, _ := strings.Cut(line, ": ")
+			h.Add(name, value)
+		}
+		got, err := parseFollowing(h, &commands.Spec{Kind: commands.Read})
+		if test.refusal == "" && (err != nil || got != test.want) ||
+			test.refusal != "" && (err == nil || !strings.Contains(err.Error(), test.refusal)) {
+			t.Errorf("%s: %+v, %v, want %+v, %q", test.headers, got, err, test.want, test.refusal)
+		}
+	}
+}
+
+func TestWhichMessagesAClientNeeds(t *testing.T) {
+	one, two := &watch.Answer{Bytes: []byte("1")}, &watch.Answer{Bytes: []byte("2")}
+	var id answerID
+	for i, step := range []struct {
+		watch.Message
+		isChanged, isAnew bool
+	}{
+		{watch.Message{Generation: "a", Index: 5, Answer: one}, true, false},
+		{watch.Message{Generation: "a", Index: 6}, false, false},
+		{watch.Message{Generation: "a", Index: 7, Answer: one}, false, false},
+		{watch.Message{Generation: "a", Index: 7, Answer: two}, true, false},
+		{watch.Message{Generation: "a", Index: 6, Answer: two}, true, true},
+		{watch.Message{Generation: "b", Index: 9, Answer: two}, true, true},
+	} {
+		if isChanged, isAnew := id.advance(step.Message); isChanged != step.isChanged || isAnew != step.isAnew || id.index != step.Index {
+			t.Errorf("step %d: changed %v, anew %v, ID %v", i, isChanged, isAnew, id)
+		}
+	}
+}

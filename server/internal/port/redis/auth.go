@@ -1,0 +1,110 @@
+package redis
+
+import (
+	"errors"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/port/clientport"
+	"github.com/connectraft/connect/server/internal/request/auth"
+	"github.com/connectraft/connect/server/internal/request/backend"
+	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/request/metrics"
+)
+
+const (
+	// defaultUser is the user of an AUTH that names none.
+	defaultUser = "default"
+
+	helloNoAuth = "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH " +
+		"<user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
+)
+
+// errUserHasWatches rejects a change of user. The watches would continue to read as the previous user, even after that user
+// is removed.
+var errUserHasWatches = errors.New("ERR unsubscribe from the reads that depend on the current user before logging in as another user")
+
+// authCommand answers AUTH. A wrong password leaves the user of the connection unchanged.
+func authCommand(c *connection, dst []byte, words [][]byte) []byte {
+	user, password := defaultUser, words[len(words)-1]
+	switch {
+	case len(words) > 3:
+		return resp.AppendError(dst, "ERR syntax error")
+	case len(words) == 3:
+		user = string(words[1])
+	case c.backend.Guard == nil:
+		return resp.AppendError(dst, "ERR AUTH <password> called without any password configured for the default user. "+
+			"Are you sure your configuration is correct?")
+	}
+	if err := c.logIn(&c.client, user, string(password)); err != nil {
+		return resp.AppendError(dst, err.Error())
+	}
+	return resp.AppendOK(dst)
+}
+
+// logIn checks a password and gives client its grant. A server without users accepts "default" with any password, like
+// Redis.
+func (c *connection) logIn(client *clientState, user, password string) error {
+	g := c.backend.Guard
+	if g == nil && !is([]byte(user), defaultUser) {
+		return auth.ErrWrongPassword
+	}
+	if g == nil {
+		return nil
+	}
+	grant, err := c.port.LogIn(c.conn, user, password)
+	if errors.Is(err, auth.ErrWrongPassword) {
+		c.attempts++
+		c.closing = c.closing || c.attempts >= clientport.LoginAttempts
+	}
+	if err == nil && grant.User() != client.grant.User() && c.subscriptions.dependOnUser() {
+		return errUserHasWatches
+	}
+	if err == nil {
+		client.grant = grant
+		c.allowLongPipelines()
+	}
+	return err
+}
+
+// isAnonymous reports whether the client has to authenticate first.
+func (c *connection) isAnonymous() bool {
+	return c.backend.Guard.Role(&c.client.grant) == access.None
+}
+
+// answerAnonymous answers a client that has not authenticated. Commands of the service are refused, whatever their
+// names. An open transaction ends: the user who began it has lost access.
+func (c *connection) answerAnonymous(words [][]byte) {
+	c.transaction.end(c)
+	if b := c.builtins.find(words[0]); b != nil {
+		switch b.Name {
+		case "auth", "hello", "quit", "reset":
+			c.answerBuiltin(words)
+			return
+		}
+	}
+	c.backend.Guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+	c.refuse(auth.ErrNoAuth.Error())
+}
+
+// permit returns an error in RESP form if a command of the service must not run for this client.
+func (c *connection) permit(spec *commands.Spec) error {
+	if c.leftInStall && spec.Kind != commands.Read {
+		return errLeftInStall
+	}
+	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
+}
+
+// limitSize keeps commands small until the client has authenticated.
+func (c *connection) limitSize() {
+	if c.backend.Guard == nil {
+		return
+	}
+	most := backend.CommandBytes(c.backend.Config)
+	if c.isAnonymous() {
+		most = min(most, clientport.AnonymousBytes)
+	}
+	c.parser.Limit(most)
+}
+
+var errLeftInStall = errors.New("CLOSED the client closed its side of the connection while the node was stalled; not applied")

@@ -1,0 +1,65 @@
+package blocking
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// LastChangeQuery is the read that stands for the whole state. No command begins with its byte, so the ports do not admit it.
+//
+// The answer has two numbers of 8 bytes. The first is the index of the last entry that may have changed the state, or unknownIndex. The
+// second counts the restores, so that each of them changes the answer. Nodes may differ in both, so neither enters the answer to a
+// command.
+const LastChangeQuery = "\xfe"
+
+// unknownIndex says that nothing was applied since a restore.
+const unknownIndex = 1<<64 - 1
+
+// Hook records the last change of a state machine. It runs in the apply stage.
+type Hook struct {
+	nextWake   func() time.Time
+	wakeBefore time.Time // the result of nextWake before the current command
+	changedAt  uint64
+	restores   uint64
+}
+
+// NewHook returns the hook for a state machine, or nil if no command of the table can block. Only RESP commands can, and their
+// machines come from statemachine.FromStateMachine, which provides NextWake.
+func NewHook(table commands.Table, m statemachine.Machine) *Hook {
+	if !table.HasWaits() {
+		return nil
+	}
+	return &Hook{nextWake: m.(interface{ NextWake() time.Time }).NextWake}
+}
+
+// BeforeApply saves the next wake time, so that AfterApply can detect that a Waker ran before the command.
+func (h *Hook) BeforeApply() { h.wakeBefore = h.nextWake() }
+
+// AfterApply counts every command as a change, except one that blocked: otherwise blocked commands would wake each other forever.
+func (h *Hook) AfterApply(index uint64, response []byte) {
+	switch {
+	case !commands.IsWait(response), !h.nextWake().Equal(h.wakeBefore):
+		h.changedAt = index
+	case h.changedAt == unknownIndex:
+		h.changedAt = index - 1
+	}
+}
+
+// BeforeRestore counts a restore as a change at an unknown index.
+func (h *Hook) BeforeRestore() {
+	h.changedAt = unknownIndex
+	h.restores++
+}
+
+// LastChange returns the response to LastChangeQuery.
+func (h *Hook) LastChange() []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, h.changedAt), h.restores)
+}
+
+// lastChange returns the latest index at which the state may have changed, given the answer to LastChangeQuery at an index.
+func lastChange(answer []byte, index uint64) uint64 {
+	return min(binary.BigEndian.Uint64(answer), index)
+}

@@ -1,0 +1,114 @@
+package blocking
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// model drives a queue without a hub.
+type model struct {
+	*queue
+	arrivals uint64
+	index    uint64
+}
+
+func newModel() *model {
+	return &model{queue: &queue{cohorts: map[string]*cohort{}, byQuery: map[string]*key{}, byTag: map[uint64]*key{}, pending: map[*key]bool{}}}
+}
+
+func (m *model) arrive(command string, keys ...string) *Waiter {
+	m.arrivals++
+	w := &Waiter{command: command, arrival: m.arrivals, turn: make(chan error, 1)}
+	m.failAttempt(w, keys...)
+	return w
+}
+
+// failAttempt reports an attempt that has seen version 0 of its keys.
+func (m *model) failAttempt(w *Waiter, keys ...string) {
+	m.index++
+	seen := attempt{at: within(m.index)}
+	for _, name := range keys {
+		seen.versions = append(seen.versions, commands.Version{Key: name})
+	}
+	m.remove(w)
+	m.add(w, seen)
+	m.pass()
+}
+
+func (m *model) change(keys ...string) {
+	m.index++
+	for _, name := range keys {
+		k := m.key(versionQuery(name))
+		k.told, m.pending[k] = sighting{after(m.index), m.index}, true
+	}
+	m.pass()
+}
+
+func (m *model) leave(w *Waiter) {
+	m.remove(w)
+	m.pass()
+}
+
+func (m *model) pass() {
+	keys := slices.Collect(maps.Keys(m.pending))
+	m.pending = map[*key]bool{}
+	m.giveTurns(keys)
+}
+
+func TestTurnsFollowTheOrderOfArrivalAcrossKeys(t *testing.T) {
+	m := newModel()
+	all := []*Waiter{m.arrive("b", "b"), m.arrive("other b", "b"), m.arrive("a b", "a", "b"), m.arrive("b", "b"), m.arrive("a", "a")}
+	expect := func(want ...int) {
+		t.Helper()
+		var got []int
+		for i, w := range all {
+			if len(w.turn) > 0 {
+				<-w.turn
+				got = append(got, i)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Fatalf("waiters %v have got a turn, want %v", got, want)
+		}
+	}
+	expect()
+	m.change("a", "b")
+	expect(0)
+	m.leave(all[0])
+	expect(1)
+	m.failAttempt(all[1], "b") // which spares waiter 3 its attempt
+	expect(2)
+	m.leave(all[2])
+	expect(4)
+	m.change("b")
+	expect(1)
+}
+
+// BenchmarkTurn serves one waiter, lets the next one fail, and adds a new one. The time should hardly depend on how many wait.
+func BenchmarkTurn(b *testing.B) {
+	for _, distinct := range []int{1, 1 << 30} {
+		for _, count := range []int{1000, 10_000} {
+			b.Run(fmt.Sprintf("waiters=%d/commands=%d", count, min(distinct, count)), func(b *testing.B) {
+				m := newModel()
+				var all []*Waiter
+				arrive := func() { all = append(all, m.arrive(fmt.Sprint(int(m.arrivals)%distinct), "jobs")) }
+				for range count {
+					arrive()
+				}
+				for b.Loop() {
+					m.change("jobs")
+					<-all[0].turn
+					m.leave(all[0])
+					<-all[1].turn
+					m.failAttempt(all[1], "jobs")
+					all = all[1:]
+					arrive()
+				}
+			})
+		}
+	}
+}

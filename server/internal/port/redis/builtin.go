@@ -1,0 +1,124 @@
+package redis
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// builtin is a command that every server answers itself. A command of the service with the same name overrides it.
+type builtin struct {
+	commands.Spec
+	// answer appends the reply. The arity is already checked.
+	answer func(c *connection, dst []byte, words [][]byte) []byte
+	// notInTransaction says that the command cannot be a part of a transaction.
+	notInTransaction bool
+}
+
+// builtinTable has the builtin commands by name.
+type builtinTable map[string]*builtin
+
+func newBuiltinTable() builtinTable {
+	all := []builtin{
+		{declare("ping", -1, "[message]", "Returns PONG, or the message if one is given."), ping, false},
+		{declare("echo", 2, "message", "Returns the message."), echo, false},
+		{declare("select", 2, "index", "Selects the group or database for subsequent commands."), selectGroup, false},
+		{declare("hello", -1, "[protover [AUTH username password] [SETNAME name]]",
+			"Selects the protocol version."), hello, true},
+		{declare("auth", -2, "[username] password", "Authenticates the connection."), authCommand, true},
+		{declare("client", -2, "subcommand [argument ...]", "Inspects and configures client connections."), answerClient, false},
+		{declare("reset", 1, "", "Resets the connection to its initial state."), reset, true},
+		{declare("quit", -1, "", "Closes the connection."), quit, true},
+		{declare("command", -1, "[subcommand [argument ...]]", "Lists the available commands."), answerCommand, false},
+		{declare("config", -2, "GET parameter [parameter ...]", "Returns configuration parameters."), answerConfig, false},
+		{declare("info", -1, "[section ...]", "Returns server information."), answerInfo, false},
+		{declare("wait", 3, "numreplicas timeout", "Returns how many replicas are guaranteed to have all earlier writes."),
+			countReplicas, false},
+		{declare("multi", 1, "", "Opens a transaction."), multi, true},
+		{declare("exec", 1, "", "Applies the commands of a transaction atomically."), exec, true},
+		{declare("discard", 1, "", "Aborts the open transaction."), discard, true},
+		{declare("watch", -2, "key [key ...]", "Aborts the next EXEC if any of the keys changes."), watchCommand, true},
+		{declare("unwatch", 1, "", "Stops watching all keys."), unwatch, false},
+		{declare("cluster", -2, "subcommand [argument ...]", "Shows the members as one shard with all slots."), answerCluster, false},
+		{declare("readonly", 1, "", "Has no effect: every node accepts all commands."), readFromAny, false},
+		{declare("readwrite", 1, "", "Has no effect, like READONLY."), readFromAny, false},
+		{declare("sentinel", -2, "subcommand [name]", "Reports this node as the master, and the other nodes as sentinels."),
+			answerSentinel, false},
+		{declare("role", 1, "", "Always returns master, because every node accepts writes."), answerRole, false},
+	}
+	table := make(builtinTable, len(all))
+	for i := range all {
+		table[all[i].Name] = &all[i]
+	}
+	return table
+}
+
+// declare describes a builtin command as COMMAND shows it.
+func declare(name string, arity int, syntax, summary string) commands.Spec {
+	return commands.Spec{Name: name, Arity: arity, Kind: commands.Read, Doc: commands.Doc{Syntax: syntax, Summary: summary}}
+}
+
+// find returns a command that the server answers itself, or nil. Names are in any case.
+func (t builtinTable) find(name []byte) *builtin {
+	var buffer [16]byte
+	return t[string(commands.AppendLower(buffer[:0], name))]
+}
+
+// answerBuiltin answers a command that the service has not declared.
+func (c *connection) answerBuiltin(words [][]byte) {
+	c.startHeld() // first: the builtin may change a setting that the held commands depend on
+	b := c.builtins.find(words[0])
+	switch {
+	case b == nil:
+		c.refuseUnknown(words)
+	case !b.Accepts(len(words)):
+		c.refuse(commands.WrongArity(b.Name))
+	default:
+		if strings.HasSuffix(b.Name, "subscribe") || b.Name == "pubsub" {
+			c.awaitReplies() // an earlier command may publish, and its timeout must not begin after a wait
+		}
+		c.backend.Metrics.Builtin.Inc()
+		c.lastCommand = &b.Spec
+		c.reply(b.answer(c, nil, words))
+	}
+}
+
+func (c *connection) refuseUnknown(words [][]byte) {
+	// A web page can make a browser send an HTTP request here with commands in its body. No Redis client begins like
+	// that, so close the connection before the body is reached.
+	if name := strings.ToLower(string(words[0])); name == "post" || name == "host:" {
+		c.closing = true
+	}
+	c.refuse(commands.Unknown(words[0], words[1:]))
+}
+
+func ping(c *connection, dst []byte, words [][]byte) []byte {
+	if c.isInSubscribedMode() && len(words) <= 2 {
+		return appendBulks(dst, [][]byte{[]byte("pong"), bytes.Join(words[1:], nil)})
+	}
+	switch len(words) {
+	case 1:
+		return resp.AppendSimple(dst, "PONG")
+	case 2:
+		return resp.AppendBulk(dst, words[1])
+	}
+	return resp.AppendError(dst, commands.WrongArity("ping"))
+}
+
+func echo(_ *connection, dst []byte, words [][]byte) []byte { return resp.AppendBulk(dst, words[1]) }
+
+func quit(c *connection, dst []byte, _ [][]byte) []byte {
+	c.closing = true
+	return resp.AppendOK(dst)
+}
+
+// unknownSubcommand refuses a subcommand that does not exist, or has the wrong arguments.
+func unknownSubcommand(dst []byte, words [][]byte) []byte {
+	return resp.AppendError(dst, fmt.Sprintf("ERR unknown subcommand '%.*s'", commands.EchoBytes, words[1]))
+}
+
+// is reports whether a word is a keyword, in any case.
+func is(word []byte, keyword string) bool { return strings.EqualFold(string(word), keyword) }

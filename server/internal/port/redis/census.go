@@ -1,0 +1,102 @@
+package redis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/raft/peerrpc"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// answerPubSub answers PUBSUB, with the subscriptions of all nodes in the selected group.
+func answerPubSub(c *connection, dst []byte, words [][]byte) []byte {
+	name, args := strings.ToLower(string(words[1])), words[2:]
+	census := pubsub.Census{Kind: pubsub.Channel, Pattern: "*"}
+	if strings.HasPrefix(name, "shard") {
+		census.Kind = pubsub.Shard
+	}
+	switch name {
+	case "channels", "shardchannels":
+		if len(args) > 1 {
+			return resp.AppendError(dst, "ERR unknown subcommand or wrong number of arguments for '"+string(words[1])+"'. Try PUBSUB HELP.")
+		}
+		if len(args) == 1 {
+			census.Pattern = string(args[0])
+		}
+		return c.appendCensus(dst, census, func(counts pubsub.Counts) []byte { return appendBulks(dst, slices.Sorted(maps.Keys(counts))) })
+	case "numsub", "shardnumsub":
+		if len(args) == 0 {
+			return resp.AppendArray(dst, 0)
+		}
+		for _, channel := range args {
+			census.Names = append(census.Names, string(channel))
+		}
+		return c.appendCensus(dst, census, func(counts pubsub.Counts) []byte {
+			dst = resp.AppendArray(dst, 2*len(args))
+			for _, channel := range census.Names {
+				dst = resp.AppendInt(resp.AppendBulk(dst, channel), counts[channel])
+			}
+			return dst
+		})
+	case "numpat":
+		if len(args) > 0 {
+			return resp.AppendError(dst, commands.WrongArity("pubsub|numpat"))
+		}
+		census.Kind = pubsub.Pattern
+		return c.appendCensus(dst, census, func(counts pubsub.Counts) []byte { return resp.AppendInt(dst, int64(len(counts))) })
+	case "help":
+		return appendFlags(dst, resp.V2, "These subcommands report the subscriptions on all nodes:", "CHANNELS [pattern]",
+			"NUMSUB [channel ...]", "NUMPAT", "SHARDCHANNELS [pattern]", "SHARDNUMSUB [shardchannel ...]")
+	}
+	return unknownSubcommand(dst, words)
+}
+
+const censusLate = "UNKNOWN timed out counting subscriptions; try again"
+
+// appendCensus counts on all nodes, and appends an error or lets appendCounts append the reply.
+func (c *connection) appendCensus(dst []byte, census pubsub.Census, appendCounts func(pubsub.Counts) []byte) []byte {
+	if c.isLate { // the commands of a batch share one timeout
+		return resp.AppendError(dst, censusLate)
+	}
+	ctx := c.timeout.Context()
+	counts, err := c.countOnAllNodes(ctx, census)
+	switch c.isLate = ctx.Err() != nil; {
+	case errors.Is(err, node.ErrTooLarge):
+		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE the pattern exceeds %d KiB", peerrpc.BytesMax>>10))
+	case errors.Is(err, pubsub.ErrTooManyNames):
+		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE %v: their names exceed %d MiB; narrow the query", err,
+			peerrpc.AnswerBytesMax>>20))
+	case err != nil:
+		c.mayProxy = c.mayProxy || errors.Is(err, node.ErrRefused)
+		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
+	case c.isLate:
+		return resp.AppendError(dst, censusLate)
+	}
+	return appendCounts(counts)
+}
+
+// countOnAllNodes takes a census of the selected group. The result is incomplete if ctx has ended.
+func (c *connection) countOnAllNodes(ctx context.Context, census pubsub.Census) (pubsub.Counts, error) {
+	g := c.client.group
+	if err := g.CatchUp(ctx); err != nil { // a partitioned node would find all others silent
+		return nil, err
+	}
+	answers, err := c.backend.Questions.AskOthers(ctx, g.ID(), census.Question())
+	if err != nil {
+		return nil, err
+	}
+	counts := c.backend.Announced.Count(ctx, g.ID(), census)
+	for _, answer := range answers {
+		if err := counts.Add(answer); err != nil {
+			return nil, err
+		}
+	}
+	return counts, nil
+}

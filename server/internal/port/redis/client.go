@@ -1,0 +1,228 @@
+package redis
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/backend"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// redisVersion is the release of Redis whose protocol, replies and error texts the server follows. Clients decide by it what they
+// send, so a later one would invite commands and options that are not there.
+const redisVersion = "7.0.15"
+
+// clientState has the settings of a connection.
+type clientState struct {
+	id       int64
+	begun    time.Time
+	version  resp.Version
+	group    *node.Group // of its commands
+	database uint64      // of its commands, if the service has databases
+	name     string
+	library  [2]string // its name and its version
+	caching  caching
+	state    string // see server.Connection
+	grant    access.Grant
+
+	saidHello bool // see mayBeProbing
+}
+
+func newClientState(b *backend.Backend, id int64) clientState {
+	return clientState{id: id, begun: time.Now(), version: resp.V2, group: b.DefaultGroup}
+}
+
+// isInitial reports whether the client has changed no setting that it would miss on a new connection.
+func (c *clientState) isInitial(b *backend.Backend) bool {
+	return c.version == resp.V2 && c.group == b.DefaultGroup && c.database == 0 && c.name == "" && c.state == "" &&
+		c.caching == notCaching && c.grant.User() == ""
+}
+
+const (
+	badName = "ERR Client names cannot contain spaces, newlines or special characters."
+)
+
+// selectGroup answers SELECT, which chooses the group of the following commands, or their database if the service has
+// databases. Both 0, which client libraries send, and 1 mean the first group. The calls in flight finish first, so that
+// the commands of a connection take effect in order across groups.
+func selectGroup(c *connection, dst []byte, words [][]byte) []byte {
+	group, database, err := c.parseSelect(words[1])
+	if err != "" {
+		return resp.AppendError(dst, err)
+	}
+	if group != c.client.group {
+		c.awaitReplies()
+	}
+	c.client.group, c.client.database = group, database
+	return resp.AppendOK(dst)
+}
+
+// parseSelect returns the group and database that an argument of SELECT names, or an error in RESP form.
+func (c *connection) parseSelect(index []byte) (group *node.Group, database uint64, problem string) {
+	id, err := strconv.ParseUint(string(index), 10, 64)
+	if databases := c.backend.Databases; databases > 0 {
+		switch {
+		case err != nil:
+			return nil, 0, "ERR invalid DB index"
+		case id >= uint64(databases):
+			return nil, 0, commands.NoDatabase
+		}
+		return c.client.group, id, ""
+	}
+	if err != nil {
+		return nil, 0, "ERR invalid DB index: want a group ID"
+	}
+	if k := c.backend.DatabaseLayout; k != nil && id < uint64(k.Count()) {
+		return c.chooseNumber(id)
+	}
+	if group = c.backend.Group(id); group == nil {
+		c.mayProxy = true
+		return nil, 0, backend.NoGroup(id)
+	}
+	return group, 0, ""
+}
+
+// hello answers HELLO, which chooses the version of the protocol. After an error no setting has changed.
+func hello(c *connection, dst []byte, words [][]byte) []byte {
+	next, login := c.client, [][]byte(nil)
+	if len(words) > 1 {
+		version, err := strconv.ParseInt(string(words[1]), 10, 64)
+		switch {
+		case err != nil:
+			return resp.AppendError(dst, "ERR Protocol version is not an integer or out of range")
+		case version != 2 && version != 3:
+			return resp.AppendError(dst, "NOPROTO unsupported protocol version")
+		}
+		if next.version = resp.Version(version); next.version != resp.V3 {
+			next.caching = notCaching
+		}
+	}
+	for i := 2; i < len(words); i++ {
+		switch left := len(words) - i - 1; {
+		case is(words[i], "auth") && left >= 2:
+			login = words[i+1 : i+3]
+			i += 2
+		case is(words[i], "setname") && left >= 1:
+			if !isClientName(words[i+1]) {
+				return resp.AppendError(dst, badName)
+			}
+			next.name = string(words[i+1])
+			i++
+		default:
+			return resp.AppendError(dst, fmt.Sprintf("ERR Syntax error in HELLO option '%.*s'", commands.EchoBytes, words[i]))
+		}
+	}
+	if login != nil {
+		if err := c.logIn(&next, string(login[0]), string(login[1])); err != nil {
+			return resp.AppendError(dst, err.Error())
+		}
+	}
+	if c.backend.Guard.Role(&next.grant) == access.None {
+		return resp.AppendError(dst, helloNoAuth)
+	}
+	next.saidHello = true
+	c.client = next
+	return c.appendHello(dst)
+}
+
+// appendHello describes the server. The role is "master" on every node, because every node takes writes.
+func (c *connection) appendHello(dst []byte) []byte {
+	dst = c.client.version.AppendMap(dst, 7)
+	for _, field := range [...]struct {
+		name  string
+		value any
+	}{
+		{"server", "connect"}, {"version", redisVersion}, {"proto", int64(c.client.version)}, {"id", c.client.id},
+		{"mode", "standalone"}, {"role", "master"}, {"modules", []any{}},
+	} {
+		dst = resp.AppendBulk(dst, field.name)
+		dst = commands.AppendTree(dst, c.client.version, field.value)
+	}
+	return dst
+}
+
+// reset answers RESET, which restores the initial settings.
+func reset(c *connection, dst []byte, _ [][]byte) []byte {
+	c.awaitReplies()
+	c.transaction.end(c)
+	c.endSubscriptions()
+	c.endListening()
+	next := newClientState(c.backend, c.client.id)
+	next.begun = c.client.begun
+	c.client = next
+	return resp.AppendSimple(dst, "RESET")
+}
+
+// isClientName reports whether a name can be shown in a list of clients.
+func isClientName(name []byte) bool {
+	for _, b := range name {
+		if b < '!' || '~' < b {
+			return false
+		}
+	}
+	return len(name) <= commands.EchoBytes
+}
+
+// answerClient answers CLIENT. The subcommands that concern other connections are in others.go.
+func answerClient(c *connection, dst []byte, words [][]byte) []byte {
+	name := strings.ToLower(string(words[1]))
+	if c.backend.Announced.HasChanges() {
+		if reply, ok := c.answerTracking(dst, name, words[2:]); ok {
+			return reply
+		}
+	}
+	switch args := words[2:]; {
+	case name == "id" && len(args) == 0:
+		return resp.AppendInt(dst, c.client.id)
+	case name == "getname" && len(args) == 0:
+		if c.client.name == "" {
+			return c.client.version.AppendNull(dst)
+		}
+		return resp.AppendBulk(dst, c.client.name)
+	case name == "setname" && len(args) == 1:
+		if !isClientName(args[0]) {
+			return resp.AppendError(dst, badName)
+		}
+		c.client.name = string(args[0])
+		return resp.AppendOK(dst)
+	case name == "setinfo" && len(args) == 2:
+		return c.setInfo(dst, args[0], args[1])
+	case name == "info" && len(args) == 0:
+		c.updateListing()
+		return c.client.version.AppendVerbatim(dst, c.listing.line())
+	case name == "list":
+		return c.clientList(dst, args)
+	case name == "kill" && len(args) > 0:
+		return c.clientKill(dst, args)
+	case name == "unblock" && (len(args) == 1 || len(args) == 2):
+		return c.clientUnblock(dst, args)
+	case (name == "no-evict" || name == "no-touch") && len(args) == 1 && (is(args[0], "on") || is(args[0], "off")):
+		return resp.AppendOK(dst) // nothing is ever evicted
+	case name == "tracking" && len(args) > 0:
+		return c.clientTracking(dst, args)
+	case name == "caching" && len(args) == 1:
+		return c.clientCaching(dst, args[0])
+	}
+	return unknownSubcommand(dst, words)
+}
+
+func (c *connection) setInfo(dst []byte, attribute, text []byte) []byte {
+	i := 0
+	switch {
+	case is(attribute, "lib-ver"):
+		i = 1
+	case !is(attribute, "lib-name"):
+		return resp.AppendError(dst, fmt.Sprintf("ERR Unrecognized option '%.*s'", commands.EchoBytes, attribute))
+	}
+	if !isClientName(text) {
+		return resp.AppendError(dst, fmt.Sprintf("ERR %s cannot contain spaces, newlines or special characters.",
+			strings.ToLower(string(attribute))))
+	}
+	c.client.library[i] = string(text)
+	return resp.AppendOK(dst)
+}

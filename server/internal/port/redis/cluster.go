@@ -1,0 +1,129 @@
+package redis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/server/internal/request/auth"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// CLUSTER describes one shard that has all slots, with this node as its master and the other members as replicas; see members.go. No
+// command is ever redirected, or refused for the slots of its keys.
+
+const slots = shard.Slots
+
+// noCluster is the text by which clients know a single Redis server. Some compare all of it.
+const noCluster = "ERR This instance has cluster support disabled"
+
+// clusterLibraries ask for slots only when their user has chosen the cluster mode. They go by the start of their names.
+var clusterLibraries = []string{"go-redis", "ioredis", "node-redis", "redis-py"}
+
+// mayBeProbing reports whether a client may be asking only to find out what kind of server this is. rueidis sends CLUSTER SLOTS to any
+// server, and the same bytes whether it has one address or several. After an answer it panics on keys of different slots, and leaves
+// the address of a balancer for those of the members. It always says HELLO, but its name can be changed or left out.
+// StackExchange.Redis probes with CLUSTER NODES.
+func (c *connection) mayBeProbing(subcommand string) bool {
+	switch library := c.client.library[0]; {
+	case subcommand == "nodes":
+		return true
+	case subcommand != "slots" && subcommand != "info":
+		return false
+	case library == "":
+		return c.client.saidHello
+	case subcommand == "info": // the other libraries never ask this, so it is their program that does
+		return !strings.HasPrefix(library, "ioredis")
+	default:
+		return !slices.ContainsFunc(clusterLibraries, func(name string) bool { return strings.HasPrefix(library, name) })
+	}
+}
+
+// answerCluster answers CLUSTER.
+func answerCluster(c *connection, dst []byte, words [][]byte) []byte {
+	switch name := strings.ToLower(string(words[1])); {
+	case !c.backend.Config.Redis.Cluster && c.mayBeProbing(name):
+		return resp.AppendError(dst, noCluster)
+	case name == "keyslot" && len(words) == 3:
+		return resp.AppendInt(dst, int64(shard.Slot(words[2])))
+	case len(words) > 2:
+	case name == "myid":
+		return resp.AppendBulk(dst, c.self().id)
+	case name == "info":
+		return c.client.version.AppendVerbatim(dst, c.clusterInfo())
+	case (name == "slots" || name == "shards" || name == "nodes") && !c.canBeMaster():
+		return resp.AppendError(dst, nodeIsDown)
+	case name == "slots":
+		return commands.AppendTree(dst, c.client.version, c.clusterSlots())
+	case name == "shards":
+		return commands.AppendTree(dst, c.client.version, c.clusterShards())
+	case name == "nodes":
+		return c.client.version.AppendVerbatim(dst, c.clusterNodes())
+	}
+	return unknownSubcommand(dst, words)
+}
+
+// shard returns the master, and then the replicas.
+func (c *connection) shard() []endpoint { return append([]endpoint{c.self()}, c.otherMembers()...) }
+
+func (c *connection) clusterSlots() []any {
+	all := []any{int64(0), int64(slots - 1)}
+	for _, e := range c.shard() {
+		all = append(all, []any{e.host, e.port, e.id, []value.Member{}})
+	}
+	return []any{all}
+}
+
+func (c *connection) clusterShards() []any {
+	var nodes []any
+	role := "master"
+	for _, e := range c.shard() {
+		node := fields("id", e.id, "port", e.port, "ip", e.host, "endpoint", e.host, "role", role, "replication-offset", int64(0),
+			"health", "online")
+		if c.backend.TLS.Clients != auth.TLSOff {
+			node = append(node, fields("tls-port", e.port)...)
+		}
+		nodes, role = append(nodes, node), "replica"
+	}
+	return []any{fields("slots", []any{int64(0), int64(slots - 1)}, "nodes", nodes)}
+}
+
+func (c *connection) clusterNodes() string {
+	self := c.self()
+	text := fmt.Sprintf("%s %s:%d@0 myself,master - 0 0 1 connected 0-%d\n", self.id, self.host, self.port, slots-1)
+	for _, e := range c.otherMembers() {
+		text += fmt.Sprintf("%s %s:%d@0 slave %s 0 0 1 connected\n", e.id, e.host, e.port, self.id)
+	}
+	return text
+}
+
+func (c *connection) clusterInfo() string {
+	state, served := "ok", slots
+	if !c.canBeMaster() {
+		state, served = "fail", 0
+	}
+	return fmt.Sprintf("cluster_state:%s\r\ncluster_slots_assigned:%d\r\ncluster_slots_ok:%d\r\ncluster_slots_pfail:0\r\n"+
+		"cluster_slots_fail:%d\r\ncluster_known_nodes:%d\r\ncluster_size:1\r\n", state, slots, served, slots-served, len(c.shard()))
+}
+
+// clusterEnabled is the field of INFO by which redis-py and monitoring tools know a Redis Cluster.
+func (c *connection) clusterEnabled() int {
+	if c.backend.Config.Redis.Cluster {
+		return 1
+	}
+	return 0
+}
+
+// readFromAny answers READONLY and READWRITE. Every member answers reads and writes, and no read is stale.
+func readFromAny(_ *connection, dst []byte, _ [][]byte) []byte { return resp.AppendOK(dst) }
+
+// fields makes a map of a reply from names and values in turn.
+func fields(pairs ...any) (list []value.Member) {
+	for pair := range slices.Chunk(pairs, 2) {
+		list = append(list, value.Member{Name: pair[0].(string), Value: pair[1]})
+	}
+	return list
+}

@@ -1,0 +1,159 @@
+package redis
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// answerCommand answers COMMAND, with which redis-cli and client libraries list the commands of the service and the
+// builtin ones.
+func answerCommand(c *connection, dst []byte, words [][]byte) []byte {
+	known := c.allCommands()
+	if len(words) == 1 {
+		return c.appendCommands(dst, known, slices.Sorted(maps.Keys(known)), appendCommandInfo)
+	}
+	names := make([]string, 0, len(words)-2)
+	for _, word := range words[2:] {
+		names = append(names, strings.ToLower(string(word)))
+	}
+	switch {
+	case is(words[1], "count") && len(names) == 0:
+		return resp.AppendInt(dst, int64(len(known)))
+	case is(words[1], "list") && len(names) == 0:
+		return appendBulks(dst, slices.Sorted(maps.Keys(known)))
+	case is(words[1], "info"):
+		if len(names) == 0 {
+			names = slices.Sorted(maps.Keys(known))
+		}
+		return c.appendCommands(dst, known, names, appendCommandInfo)
+	case is(words[1], "docs"):
+		return c.appendDocs(dst, known, names)
+	case is(words[1], "getkeys") && len(names) > 0:
+		return appendKeysOf(dst, cmp.Or(c.backend.Commands.Find(words[2:]), known[names[0]]), words[2:])
+	}
+	return unknownSubcommand(dst, words)
+}
+
+// allCommands returns the commands that clients can call, by name.
+func (p *Protocol) allCommands() map[string]*commands.Spec {
+	all := make(map[string]*commands.Spec, len(p.builtins)+len(p.backend.Commands))
+	for name, b := range p.builtins {
+		all[name] = &b.Spec
+	}
+	for name, spec := range p.backend.Commands {
+		if spec.Extends == "" && spec.NameWords() == 1 && !spec.IsInternal() {
+			all[name] = withExtension(spec)
+		}
+	}
+	return all
+}
+
+// withExtension returns a command as clients see it: merged with the command that extends it.
+func withExtension(s *commands.Spec) *commands.Spec {
+	if s.Extension == nil {
+		return s
+	}
+	both, most := *s, s.Extension
+	if both.Arity = -min(max(s.Arity, -s.Arity), max(most.Arity, -most.Arity)); most.Doc != (commands.Doc{}) {
+		both.Doc = most.Doc
+	}
+	if most.Kind == commands.Write {
+		both.Kind = commands.Write
+	}
+	return &both
+}
+
+func (c *connection) appendCommands(dst []byte, known map[string]*commands.Spec, names []string,
+	appendOne func([]byte, resp.Version, *commands.Spec) []byte) []byte {
+	dst = resp.AppendArray(dst, len(names))
+	for _, name := range names {
+		if spec := known[name]; spec != nil {
+			dst = appendOne(dst, c.client.version, spec)
+		} else {
+			dst = c.client.version.AppendNullArray(dst)
+		}
+	}
+	return dst
+}
+
+// appendCommandInfo appends the ten fields that Redis has: name, arity, flags, first key, last key, step, categories,
+// tips, key specifications and subcommands.
+func appendCommandInfo(dst []byte, v resp.Version, s *commands.Spec) []byte {
+	flags := []string{"write"}
+	if s.Kind == commands.Read {
+		flags[0] = "readonly"
+	}
+	if s.Waits {
+		flags = append(flags, "blocking")
+	}
+	if s.KeysBy != nil {
+		flags = append(flags, "movablekeys")
+	}
+	dst = resp.AppendBulk(resp.AppendArray(dst, 10), s.RedisName())
+	dst = resp.AppendInt(dst, int64(s.Arity))
+	dst = appendFlags(dst, v, flags...)
+	for _, n := range [...]int{s.Keys.First, s.Keys.Last, s.Keys.Step} {
+		dst = resp.AppendInt(dst, int64(n))
+	}
+	dst = appendFlags(dst, v)
+	subcommands := s.Subcommands()
+	dst = resp.AppendArray(resp.AppendArray(resp.AppendArray(dst, 0), 0), len(subcommands))
+	for _, sub := range subcommands {
+		dst = appendCommandInfo(dst, v, withExtension(sub))
+	}
+	return dst
+}
+
+// appendFlags appends a set of simple strings, which is how redis-cli wants flags.
+func appendFlags(dst []byte, v resp.Version, flags ...string) []byte {
+	dst = v.AppendSet(dst, len(flags))
+	for _, flag := range flags {
+		dst = resp.AppendSimple(dst, flag)
+	}
+	return dst
+}
+
+// appendBulks appends an array of bulk strings.
+func appendBulks[T string | []byte](dst []byte, items []T) []byte {
+	dst = resp.AppendArray(dst, len(items))
+	for _, item := range items {
+		dst = resp.AppendBulk(dst, item)
+	}
+	return dst
+}
+
+func appendKeysOf(dst []byte, s *commands.Spec, words [][]byte) []byte {
+	switch {
+	case s == nil:
+		return resp.AppendError(dst, "ERR Invalid command specified")
+	case !s.Accepts(len(words)):
+		return resp.AppendError(dst, "ERR Invalid number of arguments specified for command")
+	}
+	keys := keysOf(s, words)
+	if len(keys) == 0 {
+		return resp.AppendError(dst, "ERR The command has no key arguments")
+	}
+	return appendBulks(dst, keys)
+}
+
+// keysOf returns the keys of a command.
+func keysOf(s *commands.Spec, words [][]byte) (keys []string) {
+	if s.KeysBy != nil {
+		defer func() { _ = recover() }() // one client's arguments must not crash the node
+		return (*s.KeysBy)(commands.Words{Name: s.Name, Args: words[s.NameWords():]})
+	}
+	k := s.Keys
+	last := k.Last
+	if last < 0 {
+		last += len(words)
+	}
+	for i := k.First; 0 < i && i <= last && i < len(words); i += k.Step {
+		keys = append(keys, string(words[i]))
+	}
+	return keys
+}

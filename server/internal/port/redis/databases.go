@@ -1,0 +1,150 @@
+package redis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/port/redis/databases"
+	"github.com/connectraft/connect/server/internal/request/backend"
+	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/request/metrics"
+)
+
+// This file is for services whose SELECT chooses both databases and groups; see package databases. Each command carries the number that
+// its client has chosen, and the state machine decides what that number means at the command's place in the log.
+
+// addPart adds the command that parts the databases.
+func (t builtinTable) addPart() {
+	t["partdb"] = &builtin{declare("partdb", 2, "0|1",
+		"Enables numbered databases (SELECT) on a cluster created without them. Existing keys go to the given database."), part, true}
+}
+
+// chooseNumber is parseSelect for a number that may be a database.
+func (c *connection) chooseNumber(number uint64) (group *node.Group, database uint64, problem string) {
+	b := c.backend
+	if number <= 1 {
+		return b.DefaultGroup, number, ""
+	}
+	if b.Group(number) == nil && !c.databases.Has(number) {
+		if err := c.refreshDatabases(); err != nil {
+			c.closing = true // pipelined commands would go to the number that was chosen before
+			return nil, 0, err.Error()
+		}
+	}
+	if group = b.Group(number); group != nil {
+		return group, 0, ""
+	}
+	if c.databases.Has(number) {
+		return b.DefaultGroup, number, ""
+	}
+	c.mayProxy = true
+	if problem = backend.NoGroup(number); !slices.Contains(b.Node.KnownGroups(), number) {
+		problem += ". To use this number as a database, an operator must run PARTDB"
+	}
+	return nil, 0, problem
+}
+
+// refreshDatabases asks the first group which numbers are databases. The error is in RESP form.
+func (c *connection) refreshDatabases() error {
+	set, err := c.backend.DatabaseLayout.Current(c.timeout.Context())
+	if err != nil {
+		return c.failure(err, &commands.Spec{Kind: commands.Read})
+	}
+	c.databases = set
+	return nil
+}
+
+// awaitDecision holds up a write until this node knows whether the cluster is new. The error is in RESP form.
+func (c *connection) awaitDecision(spec *commands.Spec) error {
+	ctx, cancel := context.WithCancel(c.timeout.Context())
+	defer cancel()
+	if c.isLate { // the commands of a batch share one timeout
+		cancel()
+	}
+	if err := c.backend.AwaitDatabaseLayout(ctx, c.client.group, spec.Kind); err != nil {
+		c.isLate = true
+		return c.failure(err, spec)
+	}
+	return nil
+}
+
+// numberedVersions is versions for the keys of the chosen database. It also returns the names that the versions belong to.
+func (c *connection) numberedVersions(keys []string) (names []string, v versions, err error) {
+	database := c.client.database
+	if !c.databases.IsParted() {
+		// The versions are those of the right keys only if the databases are still not parted after they were read.
+		v, err = c.versions(keys)
+		if err != nil || !slices.ContainsFunc(keys, func(key string) bool { return !databases.IsOwnName(database, key) }) {
+			return keys, v, err
+		}
+		if err = c.refreshDatabases(); err != nil || !c.databases.IsParted() {
+			return keys, v, err
+		}
+	}
+	for _, key := range keys {
+		names = append(names, c.databases.Name(database, key))
+	}
+	v, err = c.versions(names)
+	return names, v, err
+}
+
+// databaseCount is for CONFIG GET.
+func (c *connection) databaseCount() int {
+	if k := c.backend.DatabaseLayout; k != nil && k.Local(c.timeout.Context()).IsParted() {
+		return k.Count()
+	}
+	return max(c.backend.Databases, 1)
+}
+
+// part answers PARTDB.
+func part(c *connection, dst []byte, words [][]byte) []byte {
+	c.awaitReplies()
+	keeper, err := c.admitPart(string(words[1]))
+	if err != nil {
+		return resp.AppendError(dst, err.Error())
+	}
+	k := c.backend.DatabaseLayout
+	c.backend.Logger.Info("splitting the keyspace into numbered databases (PARTDB)", "keeper", keeper, "from", c.conn.RemoteAddr())
+	before, after, err := k.Part(c.timeout.Context(), keeper)
+	if err != nil {
+		return resp.AppendError(dst, c.failure(err, &commands.Spec{Kind: commands.Write}).Error())
+	}
+	text := fmt.Sprintf("OK the databases are now separate: the keys are in database %d, and database %d is empty", keeper, 1-keeper)
+	if before.IsParted() {
+		text = "OK the databases were already separate: no keys were moved"
+	}
+	if after.Len() < k.Count() {
+		text += ". These numbers select groups:"
+		for number := range uint64(k.Count()) {
+			if !after.Has(number) {
+				text += " " + strconv.FormatUint(number, 10)
+			}
+		}
+	}
+	return resp.AppendSimple(dst, text)
+}
+
+// admitPart checks PARTDB and returns its argument. The error is in RESP form.
+func (c *connection) admitPart(arg string) (keeper uint64, err error) {
+	if g, grant := c.backend.Guard, &c.client.grant; g.Role(grant) < access.Admin {
+		g.Deny(metrics.PortClient, c.conn.RemoteAddr(), grant.User(), metrics.DeniedRole)
+		return 0, fmt.Errorf("NOPERM User %s has no permissions to run the 'partdb' command", grant.User())
+	}
+	if keeper, err = strconv.ParseUint(arg, 10, 1); err != nil {
+		return 0, errors.New("ERR want 0 or 1: the database that receives the existing keys")
+	}
+	if err = c.backend.CheckFeature(databases.Feature, "separate databases"); err != nil {
+		return 0, err
+	}
+	if silent := c.backend.Node.PeersWithoutCommand(databases.Feature); len(silent) > 0 { // this step cannot be undone
+		return 0, fmt.Errorf("UPGRADING node %d has not reported its version; not applied, "+
+			"start that node with the new binary or remove it", silent[0])
+	}
+	return keeper, nil
+}

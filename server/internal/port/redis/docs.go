@@ -1,0 +1,87 @@
+package redis
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// appendDocs appends the documentation of commands, from which redis-cli shows hints. Without names it is that of all.
+func (c *connection) appendDocs(dst []byte, known map[string]*commands.Spec, names []string) []byte {
+	if len(names) == 0 {
+		names = slices.Sorted(maps.Keys(known))
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return known[name] == nil })
+	dst = c.client.version.AppendMap(dst, len(names))
+	for _, name := range names {
+		dst = resp.AppendBulk(dst, name)
+		dst = appendDoc(dst, c.client.version, known[name])
+	}
+	return dst
+}
+
+// appendDoc appends the documentation of one command. A typed command knows the names of its arguments.
+func appendDoc(dst []byte, v resp.Version, s *commands.Spec) []byte {
+	doc := s.Doc
+	if d := s.Declaration; d != nil {
+		doc = commands.Doc{Syntax: strings.TrimSpace(strings.TrimPrefix(d.Usage(), d.Name)), Summary: d.Summary}
+	}
+	arguments := splitSyntax(doc.Syntax)
+	dst = v.AppendMap(dst, 3+min(len(arguments), 1))
+	dst = appendField(dst, "summary", doc.Summary)
+	dst = appendField(dst, "since", "1.0.0")
+	dst = appendField(dst, "group", "generic")
+	if len(arguments) == 0 {
+		return dst
+	}
+	dst = resp.AppendArray(resp.AppendBulk(dst, "arguments"), len(arguments))
+	for _, text := range arguments {
+		dst = appendArgumentDoc(dst, v, text)
+	}
+	return dst
+}
+
+// splitSyntax splits "key value [EX seconds]" at the spaces outside of brackets.
+func splitSyntax(syntax string) (arguments []string) {
+	depth := 0
+	return strings.FieldsFunc(syntax, func(r rune) bool {
+		switch r {
+		case '[':
+			depth++
+		case ']':
+			depth--
+		}
+		return r == ' ' && depth == 0
+	})
+}
+
+// appendArgumentDoc describes one argument: "key", "key...", "[key]" or "[EX seconds]".
+func appendArgumentDoc(dst []byte, v resp.Version, text string) []byte {
+	var flags []string
+	inner, isOptional := strings.CutPrefix(text, "[")
+	if isOptional {
+		text = strings.TrimSuffix(inner, "]")
+	}
+	if one, isMultiple := strings.CutSuffix(text, "..."); isMultiple && !strings.Contains(one, "[") {
+		text, flags = strings.TrimSpace(one), append(flags, "multiple")
+	}
+	if isOptional {
+		flags = append(flags, "optional")
+	}
+	dst = v.AppendMap(dst, 3+min(len(flags), 1))
+	dst = appendField(dst, "name", strings.ToLower(text))
+	dst = appendField(dst, "type", "string")
+	dst = appendField(dst, "display_text", text)
+	if len(flags) == 0 {
+		return dst
+	}
+	return appendFlags(resp.AppendBulk(dst, "flags"), v, flags...)
+}
+
+// appendField appends an entry of a map.
+func appendField(dst []byte, name, text string) []byte {
+	return resp.AppendBulk(resp.AppendBulk(dst, name), text)
+}

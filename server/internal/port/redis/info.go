@@ -1,0 +1,128 @@
+package redis
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"runtime"
+	measure "runtime/metrics"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// infoSection is a part of the answer to INFO. Client libraries and exporters know the names of Redis.
+type infoSection struct {
+	name   string
+	fields []infoField
+}
+
+type infoField struct {
+	name  string
+	value any
+}
+
+// answerInfo answers INFO with all sections, or with those that are named.
+func answerInfo(c *connection, dst []byte, words [][]byte) []byte {
+	var names []string
+	for _, word := range words[1:] {
+		names = append(names, strings.ToLower(string(word)))
+	}
+	isAll := len(names) == 0 || slices.Contains(names, "all") || slices.Contains(names, "default") ||
+		slices.Contains(names, "everything")
+	var b strings.Builder
+	for _, section := range c.infoSections() {
+		if !isAll && !slices.Contains(names, strings.ToLower(section.name)) {
+			continue
+		}
+		if b.Len() > 0 {
+			b.WriteString("\r\n")
+		}
+		fmt.Fprintf(&b, "# %s\r\n", section.name)
+		for _, f := range section.fields {
+			fmt.Fprintf(&b, "%s:%v\r\n", f.name, f.value)
+		}
+	}
+	return c.client.version.AppendVerbatim(dst, b.String())
+}
+
+func (c *connection) infoSections() []infoSection {
+	st, now := c.backend.DefaultGroup.Status(), time.Now()
+	uptime := int64(now.Sub(c.backend.Started).Seconds())
+	memory := []measure.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}}
+	measure.Read(memory)
+	open, accepted := c.port.Connections()
+	followed, announced := c.backend.Subscribers(), c.backend.Announced.Stats()
+	return []infoSection{
+		{"Server", []infoField{
+			{"redis_version", redisVersion}, {"redis_mode", "standalone"}, {"connect_version", c.backend.Version},
+			{"os", runtime.GOOS + " " + runtime.GOARCH}, {"process_id", os.Getpid()}, {"tcp_port", c.port.Number()},
+			{"server_time_usec", now.UnixMicro()}, {"uptime_in_seconds", uptime},
+			{"uptime_in_days", uptime / (24 * 3600)}}},
+		{"Clients", []infoField{{"connected_clients", open}, {"tracking_clients", announced.Trackers}, {"maxclients", c.port.Limit},
+			{"blocked_clients", c.roster.blocked.Load()}}},
+		{"Memory", []infoField{{"used_memory", memory[0].Value.Uint64()}, {"used_memory_human", mebibytes(memory[0])},
+			{"used_memory_rss", memory[1].Value.Uint64()}, {"used_memory_rss_human", mebibytes(memory[1])},
+			{"maxmemory", 0}, {"maxmemory_policy", "noeviction"}}},
+		{"Persistence", []infoField{{"loading", 0}, {"aof_enabled", 1}, {"aof_last_write_status", "ok"}}},
+		{"Stats", []infoField{{"total_connections_received", accepted},
+			{"total_commands_processed", c.backend.Metrics.Processed.Load()},
+			{"evicted_keys", 0},
+			{"pubsub_channels", announced.Names[pubsub.Channel]}, {"pubsub_patterns", announced.Names[pubsub.Pattern]},
+			{"pubsubshard_channels", announced.Names[pubsub.Shard]}, {"tracking_total_keys", announced.Keys},
+			{"tracking_total_items", announced.KeysOfTrackers}, {"tracking_total_prefixes", announced.Prefixes}}},
+		{"Replication", []infoField{{"role", "master"}, {"connected_slaves", 0}}},
+		{"Cluster", []infoField{{"cluster_enabled", c.clusterEnabled()}}},
+		{"Subscribers", []infoField{ // of all protocols
+			{"subscribers", followed.Count}, {"subscribers_limit", followed.Limit}, {"subscribed_reads", followed.Reads},
+			{"subscribed_bytes", followed.Bytes}, {"subscribed_limit_bytes", followed.LimitBytes},
+			{"subscribed_read_runs", followed.Runs}, {"subscriber_answers", followed.Answers},
+			{"subscribers_refused", followed.Refused}, {"pubsub_and_tracking_bytes", announced.Bytes}}},
+		{"Raft", []infoField{
+			{"cluster", c.backend.Config.Cluster.ID}, {"node", c.backend.Config.Node.ID},
+			{"raft_role", st.Role}, {"raft_leader", st.Leader},
+			{"raft_leader_address", c.backend.ClientAddress(st.Leader)}, {"raft_term", st.Term}, {"raft_commit_index", st.Commit},
+			{"raft_applied_index", st.Applied}}},
+	}
+}
+
+func mebibytes(s measure.Sample) string {
+	return fmt.Sprintf("%.2fM", float64(s.Value.Uint64())/(1<<20))
+}
+
+// answerConfig answers CONFIG GET. There is no CONFIG SET: the cluster file has the configuration.
+func answerConfig(c *connection, dst []byte, words [][]byte) []byte {
+	switch {
+	case is(words[1], "set"), is(words[1], "rewrite"), is(words[1], "resetstat"):
+		return resp.AppendError(dst, "ERR only CONFIG GET is supported: edit the cluster file to change the configuration")
+	case !is(words[1], "get"):
+		return unknownSubcommand(dst, words)
+	case len(words) < 3:
+		return resp.AppendError(dst, commands.WrongArity("config|get"))
+	}
+	parameters := c.parameters()
+	parameters = slices.DeleteFunc(parameters, func(p infoField) bool {
+		return !slices.ContainsFunc(words[2:], func(pattern []byte) bool {
+			isIt, err := path.Match(strings.ToLower(string(pattern)), p.name)
+			return err == nil && isIt
+		})
+	})
+	dst = c.client.version.AppendMap(dst, len(parameters))
+	for _, p := range parameters {
+		dst = resp.AppendBulk(resp.AppendBulk(dst, p.name), fmt.Sprint(p.value))
+	}
+	return dst
+}
+
+// parameters returns the parameters of Redis that mean something for this server.
+func (c *connection) parameters() []infoField {
+	return []infoField{
+		{"appendfsync", "always"}, {"appendonly", "yes"}, {"databases", c.databaseCount()},
+		{"maxclients", c.port.Limit}, {"maxmemory", 0}, {"maxmemory-policy", "noeviction"}, {"port", c.port.Number()},
+		{"proto-max-bulk-len", c.backend.Config.Limits.Command}, {"save", ""}, {"timeout", 0},
+	}
+}

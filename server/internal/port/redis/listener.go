@@ -1,0 +1,150 @@
+package redis
+
+import (
+	"time"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
+	"github.com/connectraft/connect/server/internal/request/auth"
+	"github.com/connectraft/connect/server/internal/request/metrics"
+)
+
+// listener is the part of a connection that hears what a RESP service announces: messages (pubsub.go) and invalidations
+// (tracking.go). They are sent only while no command is in flight, so an invalidation never overtakes the reply that it invalidates.
+//
+// A client that would miss a message is disconnected. No last message says why, because it would look like a published one.
+type listener struct {
+	stream  // its outbox has the probes, with the ids of their groups as tags; see probe.go
+	mailbox *pubsub.Mailbox
+	joined  map[uint64]bool // the groups in the outbox
+	taken   []pubsub.Delivery
+
+	group    *node.Group // of the subscriptions
+	byName   [pubsub.Shard + 1]map[string]*pubsub.Subscription
+	caughtUp *node.Group // this node has applied what the group had acknowledged when the present input arrived
+	lostAt   time.Time   // when the probe of group has ended; zero = it has been confirmed since
+	retryAt  time.Time   // when to join group again
+
+	tracking *tracking // nil = off
+}
+
+// listen returns the listener of the connection, which it keeps until RESET.
+func (c *connection) listen() *listener {
+	if c.listener == nil {
+		c.listener = &listener{stream: c.newStream(), mailbox: c.backend.Announced.NewMailbox(c.client.id), joined: map[uint64]bool{}}
+		c.listener.mail = c.listener.mailbox.Wake()
+	}
+	return c.listener
+}
+
+// endListening removes the listener.
+func (c *connection) endListening() {
+	l := c.listener
+	if l == nil {
+		return
+	}
+	for _, subscriptions := range l.byName {
+		for _, s := range subscriptions {
+			s.Cancel()
+		}
+	}
+	if t := l.tracking; t != nil {
+		if t.tracker.Close(); t.redirect != 0 {
+			c.backend.Announced.Forward(t.redirect, nil) // the other connection outlives this one, and will hear no more
+		}
+	}
+	l.outbox.Close()
+	l.mailbox.Close()
+	c.listener = nil
+}
+
+func (c *connection) failListener(why error) {
+	if !c.listener.hasFailed {
+		c.listener.hasFailed = true
+		c.backend.Logger.Debug("subscriber disconnected", "client", c.conn.RemoteAddr(), "error", why)
+	}
+}
+
+// deliver runs before and after each batch. So messages that were there before a command precede its reply, and the invalidations that
+// it causes leave together with the reply.
+func (c *connection) deliver() {
+	l := c.listener
+	if l == nil {
+		return
+	}
+	l.caughtUp = nil
+	if l.tracking != nil && l.tracking.isBroadcast { // the client may have selected another group
+		if err := l.join(c.client.group); err != nil {
+			c.failListener(err)
+		}
+	}
+	if !c.closing && c.appendAnnounced() != nil {
+		c.closing = true
+	}
+	if l.hasFailed {
+		c.closing = true
+		_ = c.pushUntil(c.client.begun.Add(connectionAgeMin)) // the connection ends in any case
+	}
+	if c.closing {
+		c.endListening()
+	}
+}
+
+// pushDuringWait sends messages while a command waits, and reports whether the connection goes on.
+func (c *connection) pushDuringWait() bool {
+	return c.push() == nil && !c.listener.hasFailed
+}
+
+// signals returns the channels that deliver when there may be something to push. l may be nil.
+func (l *listener) signals() (probe, mail <-chan struct{}) {
+	if l == nil {
+		return nil, nil
+	}
+	return l.wake(), l.mail
+}
+
+// appendAnnounced appends the messages that wait, but not many that arrive meanwhile: the client's commands need their turn.
+func (c *connection) appendAnnounced() error {
+	l := c.listener
+	if c.isAnonymous() {
+		if !l.hasFailed {
+			c.backend.Guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+		}
+		c.failListener(auth.ErrNoAuth)
+		return nil
+	}
+	c.checkProbes()
+	defer func() { clear(l.taken[:cap(l.taken)]) }()
+	for left := l.mailbox.Len(); ; {
+		var missed error
+		if l.taken, missed = l.mailbox.Take(l.taken[:0]); missed != nil {
+			c.failListener(missed)
+		}
+		for _, d := range l.taken {
+			if err := c.appendDelivery(d); err != nil {
+				return err
+			}
+		}
+		if left -= len(l.taken); left <= 0 || len(l.taken) == 0 {
+			return nil
+		}
+	}
+}
+
+func (c *connection) appendDelivery(d pubsub.Delivery) error {
+	s := d.Subscription
+	switch {
+	case s == nil:
+		return c.appendInvalidation(d)
+	case isSentinelEvent(d.Channel):
+		return nil
+	case s.Kind == pubsub.Pattern:
+		c.out = resp.AppendBulk(resp.AppendBulk(c.appendPush(c.out, 4), "pmessage"), s.Name)
+	case s.Kind == pubsub.Shard:
+		c.out = c.appendPushHead(c.out, "smessage")
+	default:
+		c.out = c.appendPushHead(c.out, "message")
+	}
+	return c.pushTail(d.Channel, d.Text)
+}

@@ -1,0 +1,179 @@
+package redis
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/request/metrics"
+	"github.com/connectraft/connect/server/internal/request/socket"
+)
+
+// This file has the subcommands of CLIENT that concern other connections to this node. An admin reaches all of them, and any other
+// user only its own. Ending a connection or a wait takes the right to write.
+
+var (
+	errNotInteger = errors.New("ERR value is not an integer or out of range")
+	errUnblocked  = errors.New("UNBLOCKED client unblocked via CLIENT UNBLOCK")
+)
+
+// clientFilter reports whether a command means a client.
+type clientFilter func(*listing, *clientFacts) bool
+
+// others returns the clients that this one may reach, itself included, and that pass all filters.
+func (c *connection) others(filters ...clientFilter) []*listing {
+	c.updateListing()
+	return slices.DeleteFunc(c.roster.all(), func(l *listing) bool {
+		facts := l.read()
+		return !c.mayReach(&facts) || slices.ContainsFunc(filters, func(passes clientFilter) bool { return !passes(l, &facts) })
+	})
+}
+
+func (c *connection) mayReach(other *clientFacts) bool {
+	return other.user == c.client.grant.User() || c.backend.Guard.Role(&c.client.grant) == access.Admin
+}
+
+func (c *connection) permitEnding(command string) error {
+	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, commands.Write, command)
+}
+
+// clientList answers CLIENT LIST.
+func (c *connection) clientList(dst []byte, args [][]byte) []byte {
+	filter, err := parseListFilter(args)
+	if err != nil {
+		return resp.AppendError(dst, err.Error())
+	}
+	if len(dst) > heldAnswers { // a transaction may repeat the command any number of times
+		return resp.AppendError(dst, answersTooLarge)
+	}
+	var lines strings.Builder
+	for _, l := range c.others(filter) {
+		lines.WriteString(l.line())
+	}
+	return c.client.version.AppendVerbatim(dst, lines.String())
+}
+
+func parseListFilter(args [][]byte) (clientFilter, error) {
+	switch {
+	case len(args) == 0:
+		return func(*listing, *clientFacts) bool { return true }, nil
+	case len(args) == 2 && is(args[0], "type"):
+		return parseClientType(args[1])
+	case len(args) < 2 || !is(args[0], "id"):
+		return nil, errSyntax
+	}
+	ids := make(map[int64]bool)
+	for _, word := range args[1:] {
+		id, err := strconv.ParseInt(string(word), 10, 64)
+		if err != nil {
+			return nil, errors.New("ERR Invalid client ID")
+		}
+		ids[id] = true
+	}
+	return func(l *listing, _ *clientFacts) bool { return ids[l.id] }, nil
+}
+
+func parseClientType(word []byte) (clientFilter, error) {
+	switch name := strings.ToLower(string(word)); name {
+	case "normal", "pubsub":
+		return func(_ *listing, f *clientFacts) bool { return f.isSubscriber() == (name == "pubsub") }, nil
+	case "master", "replica", "slave": // members use the peer port
+		return func(*listing, *clientFacts) bool { return false }, nil
+	}
+	return nil, fmt.Errorf("ERR Unknown client type '%.*s'", commands.EchoBytes, word)
+}
+
+// clientKill answers CLIENT KILL, with an address or with filters.
+func (c *connection) clientKill(dst []byte, args [][]byte) []byte {
+	isAddress := len(args) == 1
+	if isAddress {
+		args = [][]byte{[]byte("addr"), args[0], []byte("skipme"), []byte("no")}
+	}
+	filters, err := c.parseKillFilters(args)
+	if err = cmp.Or(c.permitEnding("client|kill"), err); err != nil {
+		return resp.AppendError(dst, err.Error())
+	}
+	killed := c.others(filters...)
+	for _, l := range killed {
+		if c.roster.remove(l); l == &c.listing {
+			c.closing = true
+		} else {
+			_ = socket.Underlying(l.conn).Close() // closing TLS would write, and may wait for the client
+		}
+	}
+	switch {
+	case !isAddress:
+		return resp.AppendInt(dst, int64(len(killed)))
+	case len(killed) == 0:
+		return resp.AppendError(dst, "ERR No such client")
+	}
+	return resp.AppendOK(dst)
+}
+
+// parseKillFilters parses pairs of words. As in Redis, a later pair replaces an earlier one with the same name.
+func (c *connection) parseKillFilters(args [][]byte) (filters []clientFilter, err error) {
+	if len(args)%2 != 0 {
+		return nil, errSyntax
+	}
+	values := map[string][]byte{"skipme": []byte("yes")}
+	for pair := range slices.Chunk(args, 2) {
+		values[strings.ToLower(string(pair[0]))] = pair[1]
+	}
+	for name, value := range values {
+		filter, err := c.parseKillFilter(name, value)
+		if err != nil {
+			return nil, err
+		}
+		filters = append(filters, filter)
+	}
+	return filters, nil
+}
+
+func (c *connection) parseKillFilter(name string, value []byte) (clientFilter, error) {
+	switch {
+	case name == "id":
+		id, err := strconv.ParseInt(string(value), 10, 64)
+		if err != nil || id < 1 {
+			return nil, errors.New("ERR client-id should be greater than 0")
+		}
+		return func(l *listing, _ *clientFacts) bool { return l.id == id }, nil
+	case name == "type":
+		return parseClientType(value)
+	case name == "addr":
+		return func(l *listing, _ *clientFacts) bool { return l.conn.RemoteAddr().String() == string(value) }, nil
+	case name == "laddr":
+		return func(l *listing, _ *clientFacts) bool { return l.conn.LocalAddr().String() == string(value) }, nil
+	case name == "user":
+		return func(_ *listing, f *clientFacts) bool { return cmp.Or(f.user, defaultUser) == string(value) }, nil
+	case name == "skipme" && (is(value, "yes") || is(value, "no")):
+		return func(l *listing, _ *clientFacts) bool { return l != &c.listing || is(value, "no") }, nil
+	}
+	return nil, errSyntax
+}
+
+// clientUnblock answers CLIENT UNBLOCK.
+func (c *connection) clientUnblock(dst []byte, args [][]byte) []byte {
+	if err := c.permitEnding("client|unblock"); err != nil {
+		return resp.AppendError(dst, err.Error())
+	}
+	var reason error
+	if len(args) == 2 && is(args[1], "error") {
+		reason = errUnblocked
+	} else if len(args) == 2 && !is(args[1], "timeout") {
+		return resp.AppendError(dst, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
+	}
+	id, err := strconv.ParseInt(string(args[0]), 10, 64)
+	if err != nil {
+		return resp.AppendError(dst, errNotInteger.Error())
+	}
+	if l := c.roster.find(id); l != nil && c.mayReach(new(l.read())) && l.endWait(reason) {
+		return resp.AppendInt(dst, 1)
+	}
+	return resp.AppendInt(dst, 0)
+}

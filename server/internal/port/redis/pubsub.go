@@ -1,0 +1,154 @@
+package redis
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/port/clientport"
+	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
+	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// The commands of channels for a service that publishes; see server.Publisher.
+
+// kindPrefixes begin the names of the commands for each kind of subscription.
+var kindPrefixes = [...]string{pubsub.Channel: "", pubsub.Pattern: "p", pubsub.Shard: "s"}
+
+// addPubSub adds the commands of channels.
+func (t builtinTable) addPubSub() {
+	for kind, noun := range [...]string{pubsub.Channel: "channel", pubsub.Pattern: "pattern", pubsub.Shard: "shardchannel"} {
+		kind, prefix := pubsub.Kind(kind), kindPrefixes[kind]
+		t[prefix+"subscribe"] = &builtin{
+			Spec:   declare(prefix+"subscribe", -2, noun+" ["+noun+" ...]", "Subscribes to messages published from now on."),
+			answer: func(c *connection, dst []byte, words [][]byte) []byte { return c.subscribeTo(dst, kind, words[1:]) }}
+		t[prefix+"unsubscribe"] = &builtin{
+			Spec: declare(prefix+"unsubscribe", -1, "["+noun+" ...]",
+				"Cancels the given subscriptions, or all of this type if none is given."),
+			answer: func(c *connection, dst []byte, words [][]byte) []byte { return c.unsubscribeFrom(dst, kind, words[1:]) }}
+	}
+	t["pubsub"] = &builtin{Spec: declare("pubsub", -2, "subcommand [argument ...]", "Reports the subscriptions on all nodes."),
+		answer: answerPubSub}
+}
+
+// count returns the number of subscriptions. l may be nil.
+func (l *listener) count() int {
+	return l.countOf(pubsub.Channel) + l.countOf(pubsub.Pattern) + l.countOf(pubsub.Shard)
+}
+
+// countOf returns the number of subscriptions of a kind. l may be nil.
+func (l *listener) countOf(kind pubsub.Kind) int {
+	if l == nil {
+		return 0
+	}
+	return len(l.byName[kind])
+}
+
+// confirmed returns the number in a confirmation. Redis counts channels and patterns together, and shard channels apart.
+func (l *listener) confirmed(kind pubsub.Kind) int {
+	if kind == pubsub.Shard {
+		return l.countOf(kind)
+	}
+	return l.countOf(pubsub.Channel) + l.countOf(pubsub.Pattern)
+}
+
+// subscribeTo answers SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE. If it refuses one name, it adds none.
+func (c *connection) subscribeTo(dst []byte, kind pubsub.Kind, names [][]byte) []byte {
+	l, isInTransaction := c.listen(), len(dst) > 0 // dst has the start of the reply to EXEC
+	if l.count() > 0 && l.group != c.client.group {
+		return resp.AppendError(dst, "ERR all subscriptions of a connection must be in the same group; nothing was subscribed")
+	}
+	added, err := c.addSubscriptions(kind, names)
+	switch {
+	case err == nil:
+	case isInTransaction, errors.Is(err, statemachine.ErrWatchLimit):
+		l.leaveIfIdle()
+		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
+	default: // libraries subscribe again after a lost connection, and not after an error: see push.go
+		c.failListener(err)
+		c.closing = true
+		return dst
+	}
+	if l.group = c.client.group; l.byName[kind] == nil {
+		l.byName[kind] = map[string]*pubsub.Subscription{}
+	}
+	for _, name := range names {
+		if len(added) > 0 && added[0].Name == string(name) {
+			l.byName[kind][added[0].Name], added = added[0], added[1:]
+		}
+		dst = c.appendConfirmation(dst, kindPrefixes[kind]+"subscribe", string(name), l.confirmed(kind))
+	}
+	return dst
+}
+
+// addSubscriptions subscribes to the names that are new, in their order. It first lets this node catch up, so that a lagging node
+// delivers no message that was acknowledged before.
+func (c *connection) addSubscriptions(kind pubsub.Kind, names [][]byte) ([]*pubsub.Subscription, error) {
+	l, g := c.listener, c.client.group
+	var fresh []string
+	isListed := map[string]bool{}
+	for _, word := range names {
+		if name := string(word); l.byName[kind][name] == nil && !isListed[name] {
+			fresh, isListed[name] = append(fresh, name), true
+		}
+	}
+	if len(fresh) == 0 {
+		return nil, nil
+	}
+	if err := l.join(g); err != nil {
+		return nil, err
+	}
+	if l.caughtUp != g {
+		ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&c.backend.Config.Limits))
+		defer cancel()
+		if err := g.CatchUp(ctx); err != nil {
+			return nil, err
+		}
+		l.caughtUp = g
+	}
+	return l.mailbox.Subscribe(g.ID(), kind, fresh)
+}
+
+// unsubscribeFrom answers the three forms of UNSUBSCRIBE. Like Redis, it also confirms a name that the connection does not have.
+func (c *connection) unsubscribeFrom(dst []byte, kind pubsub.Kind, names [][]byte) []byte {
+	l, command := c.listener, kindPrefixes[kind]+"unsubscribe"
+	if l.countOf(kind) == 0 {
+		return c.appendNoChange(dst, command, names, l.confirmed(kind))
+	}
+	if len(names) == 0 {
+		for _, name := range slices.Sorted(maps.Keys(l.byName[kind])) {
+			names = append(names, []byte(name))
+		}
+	}
+	for _, name := range names {
+		if s := l.byName[kind][string(name)]; s != nil {
+			s.Cancel()
+			delete(l.byName[kind], s.Name)
+		}
+		dst = c.appendConfirmation(dst, command, string(name), l.confirmed(kind))
+	}
+	l.leaveIfIdle()
+	return dst
+}
+
+// receiversOf returns how many subscriptions on this node a command is about to reach, if it is PUBLISH or SPUBLISH. They are counted
+// before the command starts, because a subscriber may leave as soon as it has the message.
+func (c *connection) receiversOf(spec *commands.Spec, words [][]byte) int {
+	switch {
+	case len(words) < 2:
+	case spec == c.publish:
+		return c.backend.Announced.Receivers(c.client.group.ID(), pubsub.Channel, words[1])
+	case spec == c.shardPublish:
+		return c.backend.Announced.Receivers(c.client.group.ID(), pubsub.Shard, words[1])
+	}
+	return 0
+}
+
+// isPublished reports whether the answer to a command is to be replaced by the number of its receivers.
+func (p *Protocol) isPublished(spec *commands.Spec, answer []byte) bool {
+	return (spec == p.publish || spec == p.shardPublish) && bytes.HasPrefix(answer, []byte(":"))
+}

@@ -1,0 +1,162 @@
+package redis
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// roster has the Redis clients of this node, so that one client can see and end the connections of others.
+type roster struct {
+	blocked atomic.Int64 // clients whose command waits
+
+	mu   sync.Mutex
+	byID map[int64]*listing
+}
+
+// listing is the part of a connection that other goroutines may use. The connection copies its facts here after each batch.
+type listing struct {
+	id   int64
+	conn net.Conn
+
+	mu      sync.Mutex
+	facts   clientFacts
+	unblock chan error // ends the wait of its command: nil as a timeout does, or with that error. nil = no command waits
+}
+
+// clientFacts is what CLIENT LIST shows of a connection.
+type clientFacts struct {
+	name, user                        string
+	command                           *commands.Spec // the last one; nil = none
+	library                           [2]string
+	begun, active                     time.Time
+	database                          uint64
+	version                           resp.Version
+	channels, patterns, shardChannels int
+	queued, watched                   int // queued is -1 outside of a transaction
+	isBlocked                         bool
+}
+
+func (r *roster) add(l *listing) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byID == nil {
+		r.byID = make(map[int64]*listing)
+	}
+	r.byID[l.id] = l
+}
+
+func (r *roster) remove(l *listing) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.byID, l.id)
+}
+
+// find returns a client, or nil.
+func (r *roster) find(id int64) *listing {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.byID[id]
+}
+
+// all returns the clients, the oldest first.
+func (r *roster) all() []*listing {
+	r.mu.Lock()
+	all := slices.Collect(maps.Values(r.byID))
+	r.mu.Unlock()
+	slices.SortFunc(all, func(a, b *listing) int { return cmp.Compare(a.id, b.id) })
+	return all
+}
+
+// updateListing shows the present state of the connection to other clients.
+func (c *connection) updateListing() {
+	facts := clientFacts{name: c.client.name, user: c.client.grant.User(), command: c.lastCommand, library: c.client.library,
+		begun: c.client.begun, active: time.Now(), database: c.client.database, version: c.client.version,
+		channels: c.subscriptions.count() + c.listener.countOf(pubsub.Channel), patterns: c.listener.countOf(pubsub.Pattern),
+		shardChannels: c.listener.countOf(pubsub.Shard), queued: -1, watched: c.transaction.watched}
+	if c.transaction.isOpen {
+		facts.queued = len(c.transaction.parts)
+	}
+	c.listing.mu.Lock()
+	c.listing.facts = facts
+	c.listing.mu.Unlock()
+}
+
+// markBlocked shows that the command of the connection waits, until markUnblocked. CLIENT UNBLOCK sends to the channel.
+func (c *connection) markBlocked() <-chan error {
+	l := &c.listing
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.unblock == nil {
+		l.unblock = make(chan error, 1)
+		c.roster.blocked.Add(1)
+	}
+	return l.unblock
+}
+
+func (c *connection) markUnblocked() {
+	l := &c.listing
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.unblock != nil {
+		l.unblock = nil
+		c.roster.blocked.Add(-1)
+	}
+}
+
+// endWait ends the wait of the client's command, and reports whether there was one. An attempt that is under way is completed first.
+func (l *listing) endWait(err error) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	select {
+	case l.unblock <- err:
+		return true
+	default:
+		return false
+	}
+}
+
+func (l *listing) read() clientFacts {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	facts := l.facts
+	facts.isBlocked = l.unblock != nil
+	return facts
+}
+
+// line describes a client in the form of Redis. The sizes of buffers are always 0: redis-py fails without these fields.
+func (l *listing) line() string {
+	f, command := l.read(), "NULL"
+	if f.command != nil {
+		command = f.command.RedisName()
+	}
+	return fmt.Sprintf("id=%d addr=%v laddr=%v name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d watch=%d "+
+		"qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 cmd=%s user=%s lib-name=%s lib-ver=%s resp=%d\n",
+		l.id, l.conn.RemoteAddr(), l.conn.LocalAddr(), f.name, int(time.Since(f.begun).Seconds()), int(time.Since(f.active).Seconds()),
+		f.flags(), f.database, f.channels, f.patterns, f.shardChannels, f.queued, f.watched, command,
+		cmp.Or(f.user, defaultUser), f.library[0], f.library[1], f.version)
+}
+
+func (f *clientFacts) isSubscriber() bool { return f.channels+f.patterns+f.shardChannels > 0 }
+
+func (f *clientFacts) flags() (flags string) {
+	if f.isSubscriber() {
+		flags += "P"
+	}
+	if f.queued >= 0 {
+		flags += "x"
+	}
+	if f.isBlocked {
+		flags += "b"
+	}
+	return cmp.Or(flags, "N")
+}

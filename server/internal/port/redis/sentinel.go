@@ -1,0 +1,74 @@
+package redis
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// Every member is a sentinel that names itself as the master; see members.go. There are no replicas, so libraries read from the master.
+
+// isSentinelEvent reports whether libraries take a message on this channel for the word of a sentinel. They follow it to any address,
+// and send their password there. Any user who may write can publish, so such messages are not delivered.
+func isSentinelEvent(channel string) bool {
+	switch channel {
+	case "+switch-master", "+sentinel", "+reboot", "+slave", "+sdown", "-sdown":
+		return true
+	}
+	return false
+}
+
+// masterNames returns the names by which clients ask for the master: the id of the cluster, and the name in most examples.
+func (c *connection) masterNames() []string {
+	return slices.Compact([]string{c.backend.Config.Cluster.ID, "mymaster"})
+}
+
+// answerSentinel answers the questions that client libraries ask a sentinel.
+func answerSentinel(c *connection, dst []byte, words [][]byte) []byte {
+	question, list := strings.ToLower(string(words[1])), []any{}
+	switch {
+	case question == "masters" && len(words) == 2:
+		for _, name := range c.masterNames() {
+			list = append(list, c.describeMaster(name))
+		}
+	case len(words) != 3 || !slices.Contains([]string{"master", "get-master-addr-by-name", "sentinels", "replicas", "slaves"}, question):
+		return unknownSubcommand(dst, words)
+	case !slices.Contains(c.masterNames(), string(words[2])):
+		return resp.AppendError(dst, "ERR No such master with that name: want "+strings.Join(c.masterNames(), " or "))
+	case !c.canBeMaster():
+		return resp.AppendError(dst, nodeIsDown)
+	case question == "master":
+		return commands.AppendTree(dst, c.client.version, c.describeMaster(string(words[2])))
+	case question == "get-master-addr-by-name":
+		self := c.self()
+		list = []any{self.host, fmt.Sprint(self.port)}
+	case question == "sentinels":
+		for _, e := range c.otherMembers() {
+			list = append(list, e.describe(e.id, "sentinel"))
+		}
+	}
+	return commands.AppendTree(dst, c.client.version, list)
+}
+
+func (c *connection) describeMaster(name string) []value.Member {
+	flags := "master"
+	if !c.canBeMaster() {
+		flags += ",s_down" // redis-py asks the next sentinel after this flag, and not after an error
+	}
+	return append(c.self().describe(name, flags),
+		fields("num-slaves", "0", "num-other-sentinels", strconv.Itoa(len(c.otherMembers())), "config-epoch", "0")...)
+}
+
+func (e endpoint) describe(name, flags string) []value.Member {
+	return fields("name", name, "ip", e.host, "port", fmt.Sprint(e.port), "runid", e.id, "flags", flags)
+}
+
+// answerRole answers ROLE, with which clients check the master that a sentinel has named.
+func answerRole(c *connection, dst []byte, _ [][]byte) []byte {
+	return commands.AppendTree(dst, c.client.version, []any{"master", c.backend.DefaultGroup.Status().Applied, []any{}})
+}

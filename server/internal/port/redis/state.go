@@ -1,0 +1,29 @@
+package redis
+
+import (
+	"fmt"
+
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// stateBytesMax bounds the state of a connection, which goes into the log with each of its commands.
+const stateBytesMax = 1 << 10
+
+// changeState runs a command that was declared with server.Connection.
+func (c *connection) changeState(spec *commands.Spec, words [][]byte) {
+	if !spec.Accepts(len(words)) {
+		c.refuse(spec.WrongArity())
+		return
+	}
+	call := commands.Words{Name: spec.Name, Args: words[spec.NameWords():], Setting: c.setting()}
+	next, reply, err := spec.ChangeConnection(c.client.state, call, c.client.version)
+	if err == nil && len(next) > stateBytesMax {
+		err = fmt.Errorf("per-connection state exceeds the limit of %d bytes", stateBytesMax)
+	}
+	if err != nil {
+		c.refuse(commands.ErrorText(err))
+		return
+	}
+	c.client.state = next
+	c.reply(reply)
+}

@@ -1,0 +1,243 @@
+package redis
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// A channel of a typed service is a read with its words, and its messages are the answers of that read. This file has the
+// commands, and push.go sends the messages. Only parseChannel and push.go know that channels are reads.
+
+// subscriptions has the channels of a connection. A connection without channels has no subscriptions.
+type subscriptions struct {
+	byName  map[string]*channel
+	byTag   map[uint64]*channel
+	lastTag uint64
+	// unstarted has the channels of the current batch. They get their subscribers after it, so that their first answers
+	// reflect the writes that were pipelined before.
+	unstarted []*channel
+
+	stream
+}
+
+// channel is one subscription.
+type channel struct {
+	name        string
+	tag         uint64 // of its subscriber in the outbox
+	group       *node.Group
+	declaration *typed.Declaration
+	query       []byte // nil once the outbox has it
+	sent        string // the digest of the last answer that was sent
+}
+
+// addSubscribe adds the commands of channels, if the service is typed and has no SUBSCRIBE of its own.
+func (t builtinTable) addSubscribe(service commands.Table) {
+	if !service.AreTyped() || service["subscribe"] != nil {
+		return
+	}
+	for _, b := range []builtin{
+		{Spec: declare("subscribe", -2, "read [read ...]", "Subscribes to read commands: sends each result immediately and whenever it changes."),
+			answer: subscribe},
+		{Spec: declare("unsubscribe", -1, "[read ...]", "Stops watching the given reads, or all reads if none is given."),
+			answer: unsubscribe},
+		{Spec: declare("punsubscribe", -1, "[pattern ...]", "Has no effect: this service does not support patterns."),
+			answer: punsubscribe},
+		{Spec: declare("sunsubscribe", -1, "[channel ...]", "Has no effect: this service does not support shard channels."),
+			answer: sunsubscribe},
+	} {
+		t[b.Name] = &b
+	}
+}
+
+// count returns the number of channels. s may be nil.
+func (s *subscriptions) count() int {
+	if s == nil {
+		return 0
+	}
+	return len(s.byName)
+}
+
+// find returns a channel, or nil. s may be nil.
+func (s *subscriptions) find(name string) *channel {
+	if s == nil {
+		return nil
+	}
+	return s.byName[name]
+}
+
+// dependOnUser reports whether any watched read has the user as an argument. s may be nil.
+func (s *subscriptions) dependOnUser() bool {
+	if s == nil {
+		return false
+	}
+	for _, ch := range s.byName {
+		if ch.declaration.HasUser() {
+			return true
+		}
+	}
+	return false
+}
+
+// isInSubscribedMode reports whether the client takes every reply for a message. Version 3 marks messages, and needs no mode.
+func (c *connection) isInSubscribedMode() bool {
+	return c.client.version == resp.V2 && (c.subscriptions != nil || c.listener != nil && c.listener.count() > 0)
+}
+
+// answerInSubscribedMode answers the few commands that Redis allows in that mode, and refuses the others.
+func (c *connection) answerInSubscribedMode(words [][]byte) {
+	spec := c.backend.Commands.Find(words)
+	if b := c.builtins.find(words[0]); b != nil {
+		switch spec = &b.Spec; b.Name {
+		case "subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe", "ping", "quit", "reset":
+			c.answerBuiltin(words)
+			return
+		}
+	}
+	if spec == nil {
+		c.refuseUnknown(words)
+		return
+	}
+	c.refuse(fmt.Sprintf("ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "+
+		"in this context", spec.Name))
+}
+
+// subscribe answers SUBSCRIBE. If it refuses one channel, it adds none.
+func subscribe(c *connection, dst []byte, words [][]byte) []byte {
+	channels := make([]*channel, len(words)-1)
+	for i, name := range words[1:] {
+		var err error
+		if channels[i], err = c.parseChannel(name); err != nil {
+			return resp.AppendError(dst, fmt.Sprintf("%v (channel '%.*s'); nothing was subscribed", err, commands.EchoBytes, name))
+		}
+	}
+	for _, ch := range channels {
+		if c.subscriptions.find(ch.name) == nil {
+			c.addChannel(ch)
+		}
+		dst = c.appendConfirmation(dst, "subscribe", ch.name, c.subscriptions.count())
+	}
+	return dst
+}
+
+// parseChannel checks that a name is a read with its words. The error is in RESP form.
+func (c *connection) parseChannel(name []byte) (*channel, error) {
+	words, err := resp.SplitLine(name)
+	if err != nil {
+		return nil, fmt.Errorf("ERR %w", err)
+	}
+	if len(words) == 0 {
+		return nil, errors.New("ERR the channel name must be a read command and its arguments")
+	}
+	spec := c.backend.Commands.Find(words)
+	switch {
+	case spec == nil:
+		return nil, fmt.Errorf("ERR unknown read '%.*s': the channel name must be a read command and its arguments, quoted as one string",
+			commands.EchoBytes, words[0])
+	case spec.Kind != commands.Read:
+		return nil, fmt.Errorf("ERR '%s' is a write: only a read can be watched", spec.Name)
+	}
+	ch := &channel{name: string(name), declaration: spec.Declaration}
+	if ch.query, err = c.admit(spec, words); err != nil {
+		return nil, err
+	}
+	if ch.group, err = c.groupFor(spec, ch.query); err != nil {
+		return nil, err
+	}
+	if old := c.subscriptions.find(ch.name); old != nil && old.group != ch.group {
+		return nil, fmt.Errorf("ERR this connection is already watching the read in group %d", old.group.ID())
+	}
+	return ch, nil
+}
+
+func (c *connection) addChannel(ch *channel) {
+	if c.subscriptions == nil {
+		c.subscriptions = &subscriptions{byName: map[string]*channel{}, byTag: map[uint64]*channel{}, stream: c.newStream()}
+	}
+	s := c.subscriptions
+	s.lastTag++
+	ch.tag = s.lastTag
+	s.byName[ch.name], s.byTag[ch.tag], s.unstarted = ch, ch, append(s.unstarted, ch)
+}
+
+// unsubscribe answers UNSUBSCRIBE. Like Redis, it also confirms a channel that the connection does not have.
+func unsubscribe(c *connection, dst []byte, words [][]byte) []byte {
+	var names []string
+	for _, name := range words[1:] {
+		names = append(names, string(name))
+	}
+	if len(names) == 0 && c.subscriptions == nil {
+		return c.appendNoChange(dst, "unsubscribe", nil, 0)
+	}
+	if len(names) == 0 {
+		names = slices.Sorted(maps.Keys(c.subscriptions.byName))
+	}
+	for _, name := range names {
+		if ch := c.subscriptions.find(name); ch != nil {
+			c.removeChannel(ch)
+		}
+		dst = c.appendConfirmation(dst, "unsubscribe", name, c.subscriptions.count())
+	}
+	return dst
+}
+
+func (c *connection) removeChannel(ch *channel) {
+	s := c.subscriptions
+	s.outbox.Cancel(ch.tag)
+	delete(s.byName, ch.name)
+	delete(s.byTag, ch.tag)
+	if s.count() == 0 {
+		c.endSubscriptions()
+	}
+}
+
+// endSubscriptions removes all channels.
+func (c *connection) endSubscriptions() {
+	if c.subscriptions != nil {
+		c.subscriptions.outbox.Close()
+		c.subscriptions = nil
+	}
+}
+
+// punsubscribe answers PUNSUBSCRIBE, which libraries send before they close. Redis counts channels and patterns together.
+func punsubscribe(c *connection, dst []byte, words [][]byte) []byte {
+	return c.appendNoChange(dst, "punsubscribe", words[1:], c.subscriptions.count())
+}
+
+// sunsubscribe answers SUNSUBSCRIBE, for the same reason. Redis counts shard channels apart.
+func sunsubscribe(c *connection, dst []byte, words [][]byte) []byte {
+	return c.appendNoChange(dst, "sunsubscribe", words[1:], 0)
+}
+
+// appendNoChange confirms the end of subscriptions that did not exist: one for each name, or one without a name.
+func (c *connection) appendNoChange(dst []byte, command string, names [][]byte, count int) []byte {
+	if len(names) == 0 {
+		return resp.AppendInt(c.client.version.AppendNull(c.appendPushHead(dst, command)), int64(count))
+	}
+	for _, name := range names {
+		dst = c.appendConfirmation(dst, command, string(name), count)
+	}
+	return dst
+}
+
+func (c *connection) appendConfirmation(dst []byte, command, name string, count int) []byte {
+	return resp.AppendInt(resp.AppendBulk(c.appendPushHead(dst, command), name), int64(count))
+}
+
+// appendPushHead begins a confirmation or a message. Two values follow.
+func (c *connection) appendPushHead(dst []byte, kind string) []byte {
+	return resp.AppendBulk(c.appendPush(dst, 3), kind)
+}
+
+func (c *connection) appendPush(dst []byte, values int) []byte {
+	if c.client.version == resp.V3 {
+		return resp.AppendPush(dst, values)
+	}
+	return resp.AppendArray(dst, values)
+}

@@ -1,0 +1,262 @@
+package redis
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// trackingOptions are the options of CLIENT TRACKING ON, without the prefixes.
+type trackingOptions struct {
+	redirect    int64 // the id of the connection that gets the invalidations; 0 = this one
+	isBroadcast bool
+	isOptIn     bool
+	isOptOut    bool
+	isNoLoop    bool
+}
+
+// prefixesMax bounds the prefixes of a connection. Each new one is compared with all others.
+const prefixesMax = 10_000
+
+// idsPerNode keeps the ids of the clients of different nodes apart, so that REDIRECT to a client of another node is refused, and does
+// not reach a stranger. The ids stay below 2^53, for JavaScript.
+const idsPerNode, idNodes = 1_000_000_000_000, 9000
+
+// redisError is an error in RESP form, with the words and the punctuation of Redis.
+type redisError string
+
+func (e redisError) Error() string { return string(e) }
+
+const errSyntax = redisError("ERR syntax error")
+
+// answerTracking answers the subcommands of CLIENT that concern tracking. ok is false for any other.
+func (c *connection) answerTracking(dst []byte, name string, args [][]byte) (_ []byte, ok bool) {
+	var err error
+	switch {
+	case name == "tracking" && len(args) > 0:
+		err = c.setTracking(args)
+	case name == "caching" && len(args) == 1:
+		err = c.setCaching(args[0])
+	case name == "getredir" && len(args) == 0:
+		return resp.AppendInt(dst, c.redirect()), true
+	case name == "trackinginfo" && len(args) == 0:
+		return c.appendTrackingInfo(dst), true
+	case name == "id":
+		c.listen() // another connection may be about to redirect to this one
+		fallthrough
+	default:
+		return dst, false
+	}
+	if err != nil {
+		return resp.AppendError(dst, err.Error()), true
+	}
+	if t := c.tracking(); t != nil && len(dst) > 0 {
+		// dst has the start of the reply to EXEC. The reads of the transaction have run already, and may not have been tracked.
+		c.client.caching = notCaching
+		t.tracker.Flush()
+	}
+	return resp.AppendOK(dst), true
+}
+
+// setTracking carries out CLIENT TRACKING. The error is in RESP form, with the text of Redis.
+func (c *connection) setTracking(args [][]byte) error {
+	options, prefixes, err := c.parseTracking(args[1:])
+	switch {
+	case err != nil:
+		return err
+	case is(args[0], "on"):
+		return c.startTracking(options, prefixes)
+	case !is(args[0], "off"):
+		return errSyntax
+	}
+	c.stopTracking()
+	return nil
+}
+
+func (c *connection) parseTracking(args [][]byte) (o trackingOptions, prefixes []string, err error) {
+	for i := 0; i < len(args) && err == nil; i++ {
+		switch hasValue := i+1 < len(args); {
+		case is(args[i], "redirect") && hasValue:
+			i++
+			o.redirect, err = c.parseRedirect(o.redirect, args[i])
+		case is(args[i], "prefix") && hasValue:
+			i++
+			prefixes = append(prefixes, string(args[i]))
+		case is(args[i], "bcast"):
+			o.isBroadcast = true
+		case is(args[i], "optin"):
+			o.isOptIn = true
+		case is(args[i], "optout"):
+			o.isOptOut = true
+		case is(args[i], "noloop"):
+			o.isNoLoop = true
+		default:
+			err = errSyntax
+		}
+	}
+	return o, prefixes, err
+}
+
+func (c *connection) parseRedirect(before int64, word []byte) (int64, error) {
+	id, err := strconv.ParseInt(string(word), 10, 64)
+	switch {
+	case before != 0:
+		return 0, redisError("ERR A client can only redirect to a single other client")
+	case err != nil:
+		return 0, redisError("ERR value is not an integer or out of range")
+	case id != c.client.id && !c.mayRedirectTo(id):
+		return 0, redisError("ERR The client ID you want redirect to does not exist")
+	}
+	return id, nil
+}
+
+// mayRedirectTo reports whether this client may send its invalidations to another connection. Without the check of the user, any
+// client could flush the cache of another user, or overflow that user's mailbox, which closes the connection.
+func (c *connection) mayRedirectTo(id int64) bool {
+	target := c.roster.find(id)
+	return target != nil && c.mayReach(new(target.read())) && c.backend.Announced.HasMailbox(id)
+}
+
+// check refuses options that contradict each other, or those that the connection has.
+func (o trackingOptions) check(old *tracking, hasPrefixes bool) error {
+	const turnOff = " before disabling tracking for this client, and then re-enabling it with a different mode."
+	switch {
+	case hasPrefixes && !o.isBroadcast:
+		return redisError("ERR PREFIX option requires BCAST mode to be enabled")
+	case old != nil && old.isBroadcast != o.isBroadcast:
+		return redisError("ERR You can't switch BCAST mode on/off" + turnOff)
+	case o.isBroadcast && (o.isOptIn || o.isOptOut):
+		return redisError("ERR OPTIN and OPTOUT are not compatible with BCAST")
+	case o.isOptIn && o.isOptOut:
+		return redisError("ERR You can't specify both OPTIN mode and OPTOUT mode")
+	case old != nil && (o.isOptIn && old.isOptOut || o.isOptOut && old.isOptIn):
+		return redisError("ERR You can't switch OPTIN/OPTOUT mode" + turnOff)
+	}
+	return nil
+}
+
+func (c *connection) startTracking(o trackingOptions, prefixes []string) error {
+	old := c.tracking()
+	if err := o.check(old, len(prefixes) > 0); err != nil {
+		return err
+	}
+	l := c.listen()
+	if old == nil {
+		l.tracking = &tracking{tracker: l.mailbox.NewTracker()}
+	}
+	if o.isBroadcast {
+		if err := c.addPrefixes(prefixes); err != nil {
+			if old == nil {
+				c.stopTracking()
+			}
+			return err
+		}
+	}
+	if !o.isOptIn && !o.isOptOut {
+		c.client.caching = notCaching
+	}
+	l.tracking.trackingOptions, l.tracking.isBroken = o, false
+	return nil
+}
+
+func (c *connection) addPrefixes(prefixes []string) error {
+	tracker := c.tracking().tracker
+	old := tracker.Prefixes()
+	if err := checkPrefixes(old, prefixes); err != nil {
+		return err
+	}
+	if len(prefixes) == 0 && !slices.Contains(old, "") {
+		prefixes = []string{""}
+	}
+	err := c.listener.join(c.client.group)
+	if err == nil {
+		err = tracker.AddPrefixes(prefixes)
+	}
+	if err != nil {
+		return redisError(c.backend.Failure(err, commands.Read).Text)
+	}
+	return nil
+}
+
+// checkPrefixes refuses prefixes of which one key could have two.
+func checkPrefixes(old, added []string) error {
+	if len(old)+len(added) > prefixesMax {
+		return fmt.Errorf("ERR a connection can track at most %d prefixes", prefixesMax)
+	}
+	const text = "ERR Prefix '%.*s' overlaps with %s prefix '%.*s'. Prefixes for a single client must not overlap."
+	for i, prefix := range added {
+		overlaps := func(other string) bool { return strings.HasPrefix(prefix, other) || strings.HasPrefix(other, prefix) }
+		if j := slices.IndexFunc(old, overlaps); j >= 0 {
+			return redisError(fmt.Sprintf(text, commands.EchoBytes, prefix, "an existing", commands.EchoBytes, old[j]))
+		}
+		if j := slices.IndexFunc(added[i+1:], overlaps); j >= 0 {
+			return redisError(fmt.Sprintf(text, commands.EchoBytes, prefix, "another provided", commands.EchoBytes, added[i+1+j]))
+		}
+	}
+	return nil
+}
+
+func (c *connection) stopTracking() {
+	if t := c.tracking(); t != nil {
+		t.tracker.Close()
+		c.listener.tracking, c.client.caching = nil, notCaching
+		c.listener.leaveIfIdle()
+	}
+}
+
+// setCaching carries out CLIENT CACHING, which makes the next command the exception to OPTIN or OPTOUT.
+func (c *connection) setCaching(answer []byte) error {
+	switch t := c.tracking(); {
+	case t == nil:
+		return redisError("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
+	case is(answer, "yes") && !t.isOptIn:
+		return redisError(notOptIn)
+	case is(answer, "no") && !t.isOptOut:
+		return redisError("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
+	case !is(answer, "yes") && !is(answer, "no"):
+		return errSyntax
+	}
+	c.client.caching = cachingNext
+	return nil
+}
+
+// redirect returns the answer to CLIENT GETREDIR.
+func (c *connection) redirect() int64 {
+	if t := c.tracking(); t != nil {
+		return t.redirect
+	}
+	return -1
+}
+
+func (c *connection) appendTrackingInfo(dst []byte) []byte {
+	flags, prefixes := []string{"off"}, []string(nil)
+	if t := c.tracking(); t != nil {
+		flags, prefixes = t.flags(c.client.caching == cachingNext), t.tracker.Prefixes()
+	}
+	v := c.client.version
+	dst = v.AppendSet(resp.AppendBulk(v.AppendMap(dst, 3), "flags"), len(flags))
+	for _, flag := range flags {
+		dst = resp.AppendBulk(dst, flag)
+	}
+	dst = resp.AppendInt(resp.AppendBulk(dst, "redirect"), c.redirect())
+	return appendBulks(resp.AppendBulk(dst, "prefixes"), prefixes)
+}
+
+func (t *tracking) flags(isMarked bool) (names []string) {
+	for _, flag := range [...]struct {
+		name  string
+		isSet bool
+	}{
+		{"on", true}, {"bcast", t.isBroadcast}, {"optin", t.isOptIn}, {"caching-yes", t.isOptIn && isMarked}, {"optout", t.isOptOut},
+		{"caching-no", t.isOptOut && isMarked}, {"noloop", t.isNoLoop}, {"broken_redirect", t.isBroken},
+	} {
+		if flag.isSet {
+			names = append(names, flag.name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,388 @@
+package redis
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/port/clientport"
+	"github.com/connectraft/connect/server/internal/request/backend"
+	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/request/socket"
+)
+
+// transaction has the commands that a connection has queued since MULTI, and the keys that it watches. EXEC turns them
+// into one command of the log; see package block.
+type transaction struct {
+	isOpen           bool
+	isRefused        bool        // a command was refused, so EXEC applies nothing
+	parts            []blockPart // in their order
+	bytes            int64       // memory of the parts
+	reserved         int64       // the share of bytes that comes from the budget of all clients
+	selectedDatabase uint64      // follows SELECT inside the transaction
+
+	watched int // keys
+	group   *node.Group
+	guard   block.Guard
+}
+
+// blockPart is a command of a transaction, or one that is held back.
+type blockPart struct {
+	spec    *commands.Spec
+	command []byte // encoded for the log
+	builtin *builtin
+	words   [][]byte // of builtin, or those that receiversOf needs at EXEC
+
+	receivers int // see receiversOf
+}
+
+// watchedMax bounds the keys of a transaction: nothing else is applied while they are compared.
+const watchedMax = 1000
+
+const (
+	execAborted     = "EXECABORT Transaction discarded because of previous errors."
+	otherGroup      = "ERR all commands and watched keys of a transaction must be in the same group; not applied"
+	notInside       = "ERR Command not allowed inside a transaction"
+	queuedBytes     = 256 // of memory for a queued command, besides its words
+	answersTooLarge = "UNKNOWN the transaction's writes were applied, but its responses are too large or took too long to compute"
+	readPanicked    = "ERR the service panicked on this read, see the node's log"
+)
+
+func (t *transaction) isUnused() bool { return !t.isOpen && t.watched == 0 }
+
+// abort notes that a command was refused. EXEC will apply nothing, so abort releases the memory of the queued commands.
+func (t *transaction) abort(c *connection) {
+	if t.reserved > 0 {
+		c.backend.Memory.Release(t.reserved)
+	}
+	t.isRefused, t.parts, t.bytes, t.reserved = true, nil, 0, 0
+}
+
+// database returns the database of the next command.
+func (t *transaction) database(c *connection) uint64 {
+	if t.isOpen {
+		return t.selectedDatabase
+	}
+	return c.client.database
+}
+
+// end forgets the transaction and the watched keys.
+func (t *transaction) end(c *connection) {
+	if t.reserved > 0 {
+		c.backend.Memory.Release(t.reserved)
+	}
+	*t = transaction{}
+}
+
+func multi(c *connection, dst []byte, _ [][]byte) []byte {
+	c.transaction.isOpen, c.transaction.isRefused, c.transaction.selectedDatabase = true, false, c.client.database
+	return resp.AppendOK(dst)
+}
+
+func exec(_ *connection, dst []byte, _ [][]byte) []byte {
+	return resp.AppendError(dst, "ERR EXEC without MULTI")
+}
+
+func discard(_ *connection, dst []byte, _ [][]byte) []byte {
+	return resp.AppendError(dst, "ERR DISCARD without MULTI")
+}
+
+func unwatch(c *connection, dst []byte, _ [][]byte) []byte {
+	c.transaction.watched, c.transaction.guard = 0, block.Guard{}
+	return resp.AppendOK(dst)
+}
+
+// queue handles a command between MULTI and the end of the transaction.
+func (c *connection) queue(words [][]byte) {
+	t := &c.transaction
+	b := c.builtins.find(words[0])
+	if b != nil && b.notInTransaction {
+		if !b.Accepts(len(words)) {
+			t.abort(c)
+			c.refuse(commands.WrongArity(b.Name))
+			return
+		}
+		c.controlTransaction(b, words)
+		return
+	}
+	part, err := c.parsePart(b, words)
+	if err == nil {
+		err = t.add(c, &part)
+	}
+	if err != nil {
+		t.abort(c)
+		c.refuse(err.Error())
+		return
+	}
+	c.reply(resp.AppendSimple(nil, "QUEUED"))
+}
+
+// controlTransaction answers a builtin command that cannot be queued, such as EXEC.
+func (c *connection) controlTransaction(b *builtin, words [][]byte) {
+	switch b.Name {
+	case "exec":
+		c.exec()
+	case "discard":
+		c.transaction.end(c)
+		c.reply(resp.AppendOK(nil))
+	case "quit", "reset":
+		c.reply(b.answer(c, nil, words))
+	case "multi":
+		c.refuse("ERR MULTI calls can not be nested")
+	case "watch":
+		c.refuse("ERR WATCH inside MULTI is not allowed")
+	default:
+		c.transaction.abort(c)
+		c.refuse(notInside)
+	}
+}
+
+// parsePart makes a part of a transaction, or says why the command cannot be one.
+func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err error) {
+	if spec := c.backend.Commands.Find(words); spec != nil {
+		if c.isSharded() {
+			return q, errShardedTransaction
+		}
+		if spec.Change != nil {
+			return q, errors.New(notInside)
+		}
+		if q.spec = spec; len(words) > 1 && (spec == c.publish || spec == c.shardPublish) {
+			q.words = [][]byte{nil, bytes.Clone(words[1])}
+		}
+		if q.command, err = c.admit(spec, words); err == nil && spec.Kind == commands.Read {
+			err = c.backend.CheckSupportedInLog(spec, q.command)
+		}
+		return q, err
+	}
+	switch {
+	case b == nil:
+		return q, fmt.Errorf("%s", commands.Unknown(words[0], words[1:]))
+	case !b.Accepts(len(words)):
+		return q, fmt.Errorf("%s", commands.WrongArity(b.Name))
+	case b.Name == "select":
+		group, database, problem := c.parseSelect(words[1])
+		if problem == "" && group != c.client.group {
+			problem = otherGroup
+		}
+		if problem != "" {
+			return q, fmt.Errorf("%s", problem)
+		}
+		c.transaction.selectedDatabase = database
+		b = &builtin{answer: func(c *connection, dst []byte, _ [][]byte) []byte { // the number may mean something else by then
+			c.client.database = database
+			return resp.AppendOK(dst)
+		}}
+	}
+	q.builtin = b
+	for _, word := range words {
+		q.words = append(q.words, append([]byte{}, word...))
+	}
+	return q, nil
+}
+
+// add adds a part if there is memory for it. After a refused command it keeps nothing.
+func (t *transaction) add(c *connection, part *blockPart) error {
+	if t.isRefused {
+		return nil
+	}
+	size := int64(queuedBytes + len(part.command))
+	for _, word := range part.words {
+		size += int64(len(word)) + queuedBytes/8
+	}
+	if t.bytes += size; t.bytes > socket.LargeBytes {
+		if !c.backend.Memory.TryAcquire(t.bytes - t.reserved) {
+			return fmt.Errorf("OVERLOADED too many large commands and transactions are waiting; not applied, try again later")
+		}
+		t.reserved = t.bytes
+	}
+	t.parts = append(t.parts, *part)
+	return nil
+}
+
+// watchCommand records the current versions of keys. It reads them linearizably, so the client's next reads see nothing older.
+func watchCommand(c *connection, dst []byte, words [][]byte) []byte {
+	if c.isSharded() {
+		return resp.AppendError(dst, errShardedTransaction.Error())
+	}
+	c.awaitReplies()
+	t, keys, group := &c.transaction, words[1:], c.client.group
+	if t.watched+len(keys) > watchedMax {
+		return resp.AppendError(dst, fmt.Sprintf("ERR at most %d keys can be watched; not applied", watchedMax))
+	}
+	if t.watched > 0 && t.group != group {
+		return resp.AppendError(dst, otherGroup)
+	}
+	if err := c.backend.CheckFeature(commands.BlockFeature, "transactions"); err != nil {
+		return resp.AppendError(dst, err.Error())
+	}
+	size := 0
+	for _, key := range t.guard.Keys {
+		size += len(key.Name)
+	}
+	for _, key := range keys {
+		size += len(key)
+	}
+	if size > backend.CommandBytes(c.backend.Config) { // the transaction would be too large as well
+		return resp.AppendError(dst, c.backend.Failure(node.ErrTooLarge, commands.Write).Text)
+	}
+	names := make([]string, len(keys))
+	for i, key := range keys {
+		names[i] = string(key)
+	}
+	var v versions
+	var err error
+	if c.backend.DatabaseLayout != nil && group == c.backend.DefaultGroup {
+		names, v, err = c.numberedVersions(names)
+	} else {
+		v, err = c.versions(names)
+	}
+	if err != nil {
+		return resp.AppendError(dst, err.Error())
+	}
+	t.watched, t.group = t.watched+len(keys), group
+	if v.numbers == nil || c.client.database > 0 && c.backend.DatabaseLayout == nil || c.client.state != "" {
+		// The service has no versions of keys, or none for this client's database or state: watch the whole group.
+		if t.guard.After == 0 {
+			t.guard.After = v.index
+		}
+		return resp.AppendOK(dst)
+	}
+	for i, version := range v.numbers {
+		t.guard.Keys = append(t.guard.Keys, block.Key{Name: names[i], Version: version})
+	}
+	return resp.AppendOK(dst)
+}
+
+// versions has the versions of some keys at an index of the log.
+type versions struct {
+	numbers []uint64 // nil = the service does not tell them
+	index   uint64
+}
+
+// versions reads the versions of keys in the chosen group. The error is in RESP form.
+func (c *connection) versions(names []string) (versions, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&c.backend.Config.Limits))
+	defer cancel()
+	result, err := c.client.group.Read(ctx, block.AppendVersionsOf(nil, names), node.Linearizable)
+	if err != nil {
+		return versions{}, errors.New(c.backend.Failure(err, commands.Read).Text)
+	}
+	numbers, err := block.ParseVersions(result.Answer, len(names))
+	if err != nil {
+		return versions{}, errors.New(commands.ErrorText(err))
+	}
+	return versions{numbers, result.Index}, nil
+}
+
+// exec has the group apply the transaction.
+func (c *connection) exec() {
+	t := c.transaction
+	defer t.end(c)
+	c.transaction = transaction{}
+	if t.isRefused {
+		c.refuse(execAborted)
+		return
+	}
+	all := block.Block{Guard: t.guard}
+	hasOwn := false
+	for i, part := range t.parts {
+		if part.spec != nil {
+			if err := c.permit(part.spec); err != nil { // the user's role has changed meanwhile
+				c.refuse(err.Error())
+				return
+			}
+			t.parts[i].receivers = c.receiversOf(part.spec, part.words)
+			all.Parts = append(all.Parts, block.Part{IsRead: part.spec.Kind == commands.Read, Command: part.command})
+		}
+		hasOwn = hasOwn || part.builtin != nil
+	}
+	switch {
+	case t.watched > 0 && t.group != c.client.group:
+		c.refuse(otherGroup)
+		return
+	case t.guard.After != 0 && c.client.group.Status().Applied > t.guard.After:
+		// The transaction would fail, and its log entry would make those of other clients fail too.
+		c.reply(c.client.version.AppendNullArray(nil))
+		return
+	case len(all.Parts) == 0 && t.guard.IsZero():
+		c.awaitReplies() // a builtin command may change what the replies before it need
+		c.reply(c.appendAnswers(resp.AppendArray(nil, len(t.parts)), c.client.version, t.parts, nil))
+		return
+	}
+	if err := c.backend.CheckFeature(commands.BlockFeature, "transactions"); err != nil {
+		c.refuse(err.Error())
+		return
+	}
+	hidden := c.enclose(&all, t.parts)
+	c.start(all.Append(nil), commands.Write, replyForm{version: c.client.version, block: execBlock, parts: t.parts, hidden: hidden})
+	if hasOwn {
+		c.awaitReplies()
+	}
+}
+
+// enclose adds the commands of server.AroundTransaction to the block of a transaction, and returns how many precede its parts.
+func (c *connection) enclose(all *block.Block, parts []blockPart) (count int) {
+	names := make([]string, 0, len(parts))
+	for _, part := range parts {
+		if part.spec != nil {
+			names = append(names, part.spec.Name)
+		}
+	}
+	for _, spec := range c.enclosing {
+		if !(*spec.Encloses)(names) || len(c.backend.Node.PeersWithoutCommand(spec.Name)) > 0 {
+			continue
+		}
+		limit := fmt.Append(nil, c.backend.Heap.Limit())
+		with := func(arg string) []block.Part {
+			return []block.Part{{Command: wire.AppendCommand(nil, spec.Name, [][]byte{[]byte(arg), limit})}}
+		}
+		all.Parts = slices.Concat(with("begin"), all.Parts, with("end"))
+		count++
+	}
+	return count
+}
+
+// appendBlock appends the reply to EXEC, or those to the commands that were held.
+func (c *connection) appendBlock(dst []byte, f *replyForm, answer []byte) []byte {
+	answers, isApplied, err := block.ParseAnswers(answer)
+	switch {
+	case err != nil:
+		return commands.AppendError(dst, err)
+	case !isApplied:
+		return f.version.AppendNullArray(dst)
+	case f.block == execBlock:
+		dst = resp.AppendArray(dst, len(f.parts))
+	}
+	return c.appendAnswers(dst, f.version, f.parts, answers[min(f.hidden, len(answers)):])
+}
+
+// appendAnswers appends the answers to the parts of a block, and executes the builtin commands among them.
+func (c *connection) appendAnswers(dst []byte, v resp.Version, parts []blockPart, answers []block.Answer) []byte {
+	for _, part := range parts {
+		if part.builtin != nil {
+			dst = part.builtin.answer(c, dst, part.words)
+			continue
+		}
+		if len(answers) == 0 {
+			return resp.AppendError(dst, "ERR missing response for a command of the transaction")
+		}
+		switch a := answers[0]; a.Outcome {
+		case block.Panicked:
+			c.backend.Logger.Error("the service panicked on a read", "command", part.spec.Name, "panic", string(a.Bytes))
+			dst = resp.AppendError(dst, readPanicked)
+		case block.TooLarge:
+			dst = resp.AppendError(dst, answersTooLarge)
+		default:
+			form := replyForm{version: v, spec: part.spec, receivers: part.receivers}
+			dst = form.append(dst, c, a.Bytes)
+		}
+		answers = answers[1:]
+	}
+	return dst
+}

@@ -1,0 +1,132 @@
+package redis
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/request/socket"
+)
+
+// Client libraries give up on a command after some seconds, close the connection and send the command again on another
+// one. It must not be applied twice. So the server replies before that (clientport.ShortTimeout), and when a client
+// leaves, the server withdraws its writes that have not reached the log.
+
+// clientCheckPeriod is how often the server checks that a client is still connected while it waits for the client's
+// writes.
+const clientCheckPeriod = 100 * time.Millisecond
+
+// beginWait returns the context in which the calls in flight are awaited. The commands of a batch share one timeout:
+// after one of them was late, the others get only a moment.
+func (c *connection) beginWait() (ctx context.Context, end func()) {
+	ctx, cancel := c.timeout.Context(), context.CancelFunc(func() {})
+	if c.isLate {
+		ctx, cancel = context.WithTimeout(context.Background(), clientCheckPeriod)
+	}
+	if c.pipeline.kind == commands.Read {
+		return ctx, cancel // a read goes on when its client leaves: see wait
+	}
+	if c.clientCheck == nil {
+		c.clientCheck = time.NewTicker(clientCheckPeriod)
+	} else {
+		c.clientCheck.Reset(clientCheckPeriod)
+	}
+	return ctx, func() {
+		c.clientCheck.Stop()
+		cancel()
+	}
+}
+
+// wait waits for the i-th call in flight.
+func (c *connection) wait(ctx context.Context, i int) outcome {
+	p := &c.pipeline
+	if early, ok := p.early[i]; ok {
+		return early
+	}
+	waiting := &p.calls[i]
+	var look <-chan time.Time
+	if p.kind != commands.Read { // a repeated read is harmless, and a client that has half-closed may still want the answer
+		look = c.clientCheck.C
+	}
+	result, err := c.firstAttempt(ctx, waiting, look)
+	if isNotLeader(err) && p.kind == commands.Write && c.retryKeepsOrder(ctx, i) && c.isConnected() {
+		// The leader changed, and the command was certainly not applied.
+		result, err = c.proposeAgain(ctx, waiting.group, waiting.payload)
+	}
+	if p.kind == commands.Read && err == nil {
+		readIndex := c.readIndexOf(waiting.group)
+		if result.Index < *readIndex { // the node has repeated an earlier read, and this one must not show an older state
+			result, err = waiting.group.Read(ctx, waiting.payload, node.AtLeast(*readIndex))
+		}
+		*readIndex = max(*readIndex, result.Index)
+	}
+	c.isLate = c.isLate || err != nil && ctx.Err() != nil // ctx may also have ended while a slow client read the earlier replies
+	c.noteAnswer(waiting.payload, p.kind, result, err)
+	return outcome{result.Answer, err}
+}
+
+// attempt is the result of node.Call.Wait, which may be called only once.
+type attempt struct {
+	result node.Result
+	err    error
+}
+
+// firstAttempt waits for a call, unless retryKeepsOrder has already done so.
+func (c *connection) firstAttempt(ctx context.Context, r *pendingReply, look <-chan time.Time) (node.Result, error) {
+	if r.awaited != nil {
+		return r.awaited.result, r.awaited.err
+	}
+	return r.call.WaitWhile(ctx, look, c.isConnected)
+}
+
+// retryKeepsOrder reports whether the i-th write can be retried without being applied after a later write to the same group. Shards
+// change leaders routinely, so on a sharded cluster it waits to see whether the later writes were rejected too.
+func (c *connection) retryKeepsOrder(ctx context.Context, i int) bool {
+	calls := c.pipeline.calls
+	if !c.isSharded() {
+		return i == len(calls)-1
+	}
+	for j := i + 1; j < len(calls); j++ {
+		later := &calls[j]
+		if later.group != calls[i].group {
+			continue
+		}
+		if later.awaited == nil {
+			result, err := c.firstAttempt(ctx, later, c.clientCheck.C)
+			later.awaited = &attempt{result, err}
+		}
+		if !isNotLeader(later.awaited.err) {
+			return false
+		}
+	}
+	return true
+}
+
+func isNotLeader(err error) bool {
+	_, ok := errors.AsType[*node.NotLeaderError](err)
+	return ok
+}
+
+// proposeAgain proposes a command again, and gives up when the client leaves.
+func (c *connection) proposeAgain(ctx context.Context, g *node.Group, command []byte) (node.Result, error) {
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	go func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-c.clientCheck.C:
+				if !c.isConnected() {
+					leave()
+				}
+			}
+		}
+	}()
+	return g.Propose(ctx, command)
+}
+
+// isConnected reports whether the client's side is still open, as far as the operating system tells.
+func (c *connection) isConnected() bool { return !socket.PeerClosed(c.conn) }

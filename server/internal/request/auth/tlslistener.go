@@ -1,0 +1,99 @@
+package auth
+
+import (
+	"crypto/tls"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+
+	"github.com/connectraft/connect/internal/security/certs"
+)
+
+// Listener wraps the listener of an HTTP port so that it speaks TLS as demand, a value of [tls], says.
+func (s *TLS) Listener(l net.Listener, demand string) net.Listener {
+	if demand == TLSOff {
+		return l
+	}
+	config := &tls.Config{MinVersion: tls.VersionTLS13,
+		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+			if demand != TLSMutual {
+				return s.Keeper.Config(), nil
+			}
+			c := s.Keeper.Config().Clone()
+			c.ClientAuth = tls.RequestClientCert // the handler checks it, and can say what is wrong with it
+			c.SessionTicketsDisabled = true
+			return c, nil
+		}}
+	if demand == TLSOptional {
+		return &optionalListener{l, config}
+	}
+	return tls.NewListener(l, config)
+}
+
+// CheckOperator returns an error if the admin port demands a certificate and r lacks a valid one.
+func (s *TLS) CheckOperator(r *http.Request) error {
+	if s.Operators != TLSMutual {
+		return nil
+	}
+	return certs.CheckOperator(r.TLS.PeerCertificates, s.Keeper.Set().Roots(), s.cluster)
+}
+
+// CheckClient returns an error if the HTTP port demands a certificate and r lacks a valid one.
+func (s *TLS) CheckClient(r *http.Request) error {
+	if s.Clients != TLSMutual {
+		return nil
+	}
+	return certs.CheckClient(r.TLS.PeerCertificates, s.Keeper.Set().Roots(), s.cluster)
+}
+
+// optionalListener accepts connections with and without TLS.
+type optionalListener struct {
+	net.Listener
+	config *tls.Config
+}
+
+func (l *optionalListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &optionalConn{Conn: conn, config: l.config}, nil
+}
+
+// optionalConn finds out with the first read whether its client speaks TLS.
+type optionalConn struct {
+	net.Conn
+	config *tls.Config
+	once   sync.Once
+	over   net.Conn // Conn or TLS over it; set by once
+	err    error    // set by once
+}
+
+func (c *optionalConn) detect() {
+	first := make([]byte, 1)
+	if _, c.err = io.ReadFull(c.Conn, first); c.err != nil {
+		return
+	}
+	c.over = certs.Unread(c.Conn, first)
+	if first[0] == certs.RecordStart {
+		c.over = tls.Server(c.over, c.config)
+	}
+}
+
+func (c *optionalConn) Read(b []byte) (int, error) {
+	if c.once.Do(c.detect); c.err != nil {
+		return 0, c.err
+	}
+	return c.over.Read(b)
+}
+
+func (c *optionalConn) Write(b []byte) (int, error) {
+	if c.once.Do(c.detect); c.err != nil {
+		return 0, c.err
+	}
+	return c.over.Write(b)
+}
+
+// NetConn returns the connection under TLS.
+func (c *optionalConn) NetConn() net.Conn { return c.Conn }

@@ -1,0 +1,143 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// Validate validates an encoded command before it is proposed. It accepts only commands that every member can apply, so that a
+// bad request cannot stop a state machine. If a RESP request names a typed command, Validate converts it to the typed
+// encoding.
+//
+// The errors in this file are sent to clients unchanged, so each starts with an error code.
+func (b *Backend) Validate(payload []byte, kind commands.Kind, user string) (a commands.Validated, err error) {
+	if a, err = b.decode(payload, user); err != nil && typed.Is(payload) {
+		err = b.upgradingErrorOr(payload, err)
+	}
+	if err == nil && a.Spec.Kind != kind {
+		err = fmt.Errorf("ERR '%s' was sent as the wrong kind of request (read or write)", a.Spec.Name)
+	}
+	if err == nil {
+		err = b.CheckSupported(a.Spec, a.Command)
+	}
+	return a, err
+}
+
+// decode checks a command in either encoding, within the budget for decoding.
+func (b *Backend) decode(payload []byte, user string) (commands.Validated, error) {
+	defer b.ReserveDecoding(len(payload))()
+	if typed.Is(payload) {
+		return b.checkTyped(payload, user)
+	}
+	return b.Commands.ValidateRESP(payload, b.Databases, user)
+}
+
+// checkTyped checks the name and the arguments of a typed command, and sets its user field.
+func (b *Backend) checkTyped(payload []byte, user string) (a commands.Validated, err error) {
+	name, args, err := typed.Split(payload)
+	if err != nil {
+		return a, fmt.Errorf("ERR %w", err)
+	}
+	spec := b.Commands[string(name)]
+	switch {
+	case spec == nil:
+		return a, errors.New(commands.Unknown(name, nil))
+	case spec.Declaration == nil:
+		return a, fmt.Errorf("ERR '%s' is a RESP command and does not accept typed arguments", spec.Name)
+	}
+	if spec.Declaration.HasUser() {
+		payload, err = spec.Declaration.Reencode(args, user)
+	} else {
+		err = spec.Declaration.Check(args)
+	}
+	if err != nil {
+		return a, errors.New(commands.RefusalText(err))
+	}
+	return commands.Validated{Command: payload, Spec: spec}, nil
+}
+
+// CheckFeature returns an error if a member does not support a feature. The error refers to the feature by description.
+func (b *Backend) CheckFeature(feature, description string) error {
+	for _, p := range b.Node.CommandMismatches(context.Background(), feature) {
+		return fmt.Errorf("UPGRADING node %d does not support %s yet; not applied, upgrade that node first",
+			p.Member, description)
+	}
+	return nil
+}
+
+// CheckSupported returns an error if a member could not apply a command. Reads do not enter the log, so for a read it
+// checks only the connection state that the command carries, such as the selected database and the RESP version.
+func (b *Backend) CheckSupported(spec *commands.Spec, command []byte) error {
+	hasConnOptions, hasConnState := wire.HasSetting(command)
+	if hasConnOptions {
+		if err := b.CheckFeature(commands.SettingFeature, "databases and RESP3"); err != nil {
+			return err
+		}
+	}
+	if hasConnState {
+		if err := b.CheckFeature(commands.TextFeature, "per-connection state"); err != nil {
+			return err
+		}
+	}
+	// In a sharded cluster another node may run the read. A read never waits for the peers to report their commands.
+	checksReads := b.Config.Shards.Count > 0 && b.Node.PeerCommandsKnown()
+	if spec.Kind == commands.Read && !checksReads {
+		return nil
+	}
+	return b.CheckSupportedInLog(spec, command)
+}
+
+// CheckSupportedInLog returns an error if a member does not support a command or one of its arguments. Reads need this
+// check only as part of a transaction, which enters the log.
+func (b *Backend) CheckSupportedInLog(spec *commands.Spec, command []byte) error {
+	ctx := context.Background()
+	if spec.Declaration == nil { // a member that has not reported its commands is assumed to support a RESP command, so do not wait
+		ctx = b.noWait
+	}
+	for _, p := range b.Node.CommandMismatches(ctx, spec.Name) {
+		why := "does not support '" + spec.Name + "'"
+		if p.IsKnown && spec.Declaration != nil {
+			_, args, err := typed.Split(command)
+			if err != nil || value.FitsShape(args, p.Form) == nil {
+				continue
+			}
+			why = "does not support all arguments of '" + spec.Name + "'"
+		}
+		return fmt.Errorf("UPGRADING node %d %s yet; not applied, upgrade that node first", p.Member,
+			why)
+	}
+	return nil
+}
+
+// upgradingErrorOr returns an UPGRADING error if another member supports a typed command that this node does not, and err
+// otherwise. UPGRADING means that the client can retry after this node has been upgraded.
+func (b *Backend) upgradingErrorOr(command []byte, err error) error {
+	name, args, malformed := typed.Split(command)
+	if malformed != nil {
+		return err
+	}
+	if spec := b.Commands[string(name)]; spec != nil {
+		if spec.Declaration == nil || value.FitsShape(args, spec.Declaration.Shape()) == nil {
+			return err // the rejection is unrelated to this node's version
+		}
+	}
+	for _, p := range b.Node.CommandMismatches(b.noWait, string(name)) {
+		if p.IsKnown && value.FitsShape(args, p.Form) == nil {
+			return fmt.Errorf("UPGRADING node %d does not support '%s' with these arguments yet, but node %d does; not applied, "+
+				"finish the upgrade first", b.Config.Node.ID, name, p.Member)
+		}
+	}
+	return err
+}
+
+// IsSupported reports whether all members support a feature. It does not wait for members that have not reported their
+// features yet.
+func (b *Backend) IsSupported(feature string) bool {
+	return len(b.Node.CommandMismatches(b.noWait, feature)) == 0
+}

@@ -1,0 +1,292 @@
+// Package backend holds the state and the helpers that the client, HTTP and admin ports share. Every protocol admits a command
+// with [Backend.Validate] or [Backend.CheckSupported], starts it on a [Backend.Group], counts it with [Backend.Observe] and
+// converts an error with [Backend.Failure], so that all of them behave alike.
+package backend
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/raft/peerrpc"
+	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/inflight"
+	"github.com/connectraft/connect/internal/system/memory"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/port/redis/databases"
+	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
+	"github.com/connectraft/connect/server/internal/request/auth"
+	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/request/metrics"
+	"github.com/connectraft/connect/server/internal/request/socket"
+	"github.com/connectraft/connect/server/internal/request/watch"
+)
+
+// FirstGroup is the group that every cluster has. Commands go to it unless the client names another one.
+const FirstGroup = 1
+
+// responseBytesMin is the least budget for responses. A low limits.inflight_bytes is meant for commands.
+const responseBytesMin = 16 << 20
+
+// Backend is the state that the ports of a server share. Package server fills it in while it opens; no field changes
+// once it is set.
+type Backend struct {
+	Config    *config.Config
+	Commands  commands.Table
+	Databases int // the number of Redis databases; if 0, SELECT selects a Raft group
+	Logger    *slog.Logger
+	Metrics   *metrics.Metrics
+	Version   string // the version of the binary
+	Started   time.Time
+	// Memory is the budget of all clients for large commands that are still arriving. The node limits the commands that
+	// have arrived, except that an HTTP request keeps its share until the response, because it may wait for the node.
+	Memory    *socket.Budget
+	Heap      *memory.Monitor     // decides when writes are rejected for lack of memory
+	Responses *inflight.Responses // see HoldResponse
+	Follow    *watch.Hub          // the clients that watch reads
+	Announced *pubsub.Hub         // the clients that subscribe to channels or track keys
+	Questions peerrpc.Exchange    // queries peers for their Pub/Sub counts
+	Rollout   rollout.Link        // see package activation
+
+	// These are set before any port starts.
+	Guard *auth.Guard // nil if authentication is disabled
+	TLS   *auth.TLS
+	// WaitsFor returns the error that holds up the start, such as a port in use, or nil.
+	WaitsFor func() error
+
+	// These are set before the ports for clients start. The admin port starts earlier, and uses them once IsOpen is true.
+	Node           *node.Node // see SetNode
+	DefaultGroup   *node.Group
+	DatabaseLayout *databases.Keeper // nil unless SELECT chooses both databases and groups
+
+	phase     atomic.Int32 // see ready.go
+	earlyNode atomic.Pointer[node.Node]
+
+	members  map[uint64]config.Member // of the configuration
+	slow     *metrics.SlowWrites
+	decoding decodingBudget
+	noWait   context.Context // is cancelled
+}
+
+// New makes a backend without a node.
+func New(cfg *config.Config, table commands.Table, databaseCount int, logger *slog.Logger) *Backend {
+	noWait, cancel := context.WithCancel(context.Background())
+	cancel()
+	b := &Backend{
+		Config:    cfg,
+		Commands:  table,
+		Databases: databaseCount,
+		Logger:    logger,
+		Metrics:   metrics.New(table),
+		Version:   BuildVersion(),
+		Started:   time.Now(),
+		WaitsFor:  func() error { return nil },
+		// A growing buffer may be twice as large as its command, so one command always fits.
+		Memory:  socket.NewBudget(cfg.Limits.InflightBytes + 4*cfg.Limits.Command),
+		members: make(map[uint64]config.Member),
+		slow:    metrics.NewSlowWrites(logger, cfg.Output.SlowWrite),
+		noWait:  noWait,
+	}
+	for _, m := range cfg.Members {
+		b.members[m.ID] = m
+	}
+	b.Heap = memory.NewMonitor(memory.Limit(cfg.Limits.Memory), logger)
+	b.Responses = inflight.New(max(cfg.Limits.InflightBytes, responseBytesMin))
+	limits := config.Default().Limits
+	b.Follow = watch.New(watch.Options{
+		Subscribers:     cmp.Or(cfg.Limits.Subscribers, limits.Subscribers),
+		Bytes:           cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes),
+		ElectionTimeout: b.ElectionTimeout(),
+		IsVolatile:      table.IsVolatile,
+		Generation:      func() string { return b.Node.Generation() },
+		Router:          b.router,
+		Peers:           &b.Questions,
+		Owns:            b.Owns,
+	})
+	b.Questions.HandleWatchFrame = b.Follow.HandleFrame
+	b.Announced = pubsub.New(cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes))
+	b.Questions.Answer = b.Announced.Answer
+	b.Metrics.AddSubscribers(b.Subscribers)
+	b.decoding.init(table)
+	b.Heap.Track(memory.Requests, func() int64 { return b.Memory.Used() + b.decoding.used.Load() })
+	b.Heap.Track(memory.Responses, b.Responses.Used)
+	b.Heap.Track(memory.Watches, func() int64 { return b.Follow.Stats().Bytes + b.Announced.Stats().Bytes })
+	return b
+}
+
+// ElectionTimeout returns how long a follower waits for a silent leader.
+func (b *Backend) ElectionTimeout() time.Duration {
+	return time.Duration(b.Config.Raft.ElectionTicks) * b.Config.Raft.Tick
+}
+
+// Group returns a group by the id that clients use, where 0 also means the first group. It returns nil for a group that
+// does not run on this node. For a shard it returns the router; see [node.Node.Route].
+func (b *Backend) Group(id uint64) *node.Group {
+	if id == 0 || id == FirstGroup {
+		return b.DefaultGroup
+	}
+	return b.Node.Route(id)
+}
+
+// router implements watch.Options.Router. A peer's frame may arrive before the node is set.
+func (b *Backend) router(id uint64) *node.Group {
+	if n := b.EarlyNode(); n != nil && shard.IsGroup(id, b.Config.Shards.Count) {
+		return n.Route(id)
+	}
+	return nil
+}
+
+// MayStart reports whether a group that does not run on this node may be about to: the catalog has it, or may be out of date.
+func (b *Backend) MayStart(id uint64) bool {
+	return b.DefaultGroup.Ready() != nil || slices.Contains(b.Node.KnownGroups(), id)
+}
+
+// AwaitDatabaseLayout blocks a write to group 1 until the node has determined, at startup, whether the cluster uses
+// separate Redis databases. This applies only to a service created with server.RESPDatabases; see [databases.Keeper.Await].
+func (b *Backend) AwaitDatabaseLayout(ctx context.Context, g *node.Group, kind commands.Kind) error {
+	if b.DatabaseLayout.IsDecided() || kind == commands.Read || g != b.DefaultGroup {
+		return nil
+	}
+	return b.DatabaseLayout.Await(ctx)
+}
+
+// CreateGroup creates a group, unless that would hide a database.
+func (b *Backend) CreateGroup(ctx context.Context, id uint64) error {
+	if b.DatabaseLayout != nil {
+		return b.DatabaseLayout.CreateGroup(ctx, id)
+	}
+	return b.Node.CreateGroup(ctx, id)
+}
+
+// NoGroup returns the error, in RESP form, for a group that does not run on this node.
+func NoGroup(id uint64) string {
+	return fmt.Sprintf("NOGROUP group %d does not run on this node; not applied", id)
+}
+
+// CheckDatabaseLayout is like AwaitDatabaseLayout, but returns an error instead of blocking.
+func (b *Backend) CheckDatabaseLayout(g *node.Group, kind commands.Kind) error {
+	return b.AwaitDatabaseLayout(b.noWait, g, kind)
+}
+
+// Start proposes a write or starts a linearizable read, and does not wait. The node takes ownership of payload.
+func Start(g *node.Group, payload []byte, kind commands.Kind) node.Call {
+	if kind == commands.Write {
+		return g.Go(payload)
+	}
+	return g.GoRead(payload, node.Linearizable)
+}
+
+// Ask proposes a write or reads linearizably, and waits for the response. Unlike Start, it waits for in-flight capacity, and
+// retries a proposal that a leader change has dropped.
+func Ask(ctx context.Context, g *node.Group, command []byte, kind commands.Kind) (node.Result, error) {
+	if kind == commands.Read {
+		return g.Read(ctx, command, node.Linearizable)
+	}
+	return g.Propose(ctx, command)
+}
+
+// Execute is Ask and Observe for an admitted command.
+func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (r node.Result, err error) {
+	begun := time.Now()
+	r, err = Ask(ctx, g, command, spec.Kind)
+	b.Observe(g, spec, spec.Kind, r.Answer, err, time.Since(begun))
+	return r, err
+}
+
+// HoldResponse charges a response to the node's memory budget. The caller calls release after writing the response.
+func (b *Backend) HoldResponse(kind commands.Kind, bytes int) (release func()) {
+	budget := b.Responses.Of(kind == commands.Read)
+	budget.Add(bytes)
+	return func() { budget.Release(bytes) }
+}
+
+// Observe records the metrics of a finished command. It logs a slow write only on a follower; the leader logs slow writes
+// through Observer. spec is nil for a transaction.
+func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind, response []byte, err error, took time.Duration) {
+	b.Metrics.Observe(spec, kind, response, err, took)
+	if kind != commands.Write || !b.slow.IsSlow(took) {
+		return
+	}
+	if leader := g.Leader(); leader != b.Config.Node.ID {
+		b.slow.LogForwarded(g.ID(), leader, took, err)
+	}
+}
+
+// Observer returns the observer for write latencies.
+func (b *Backend) Observer() node.Observer { return b.Metrics.Observer(b.slow) }
+
+// LeaderHint returns the client address of a group's leader when it is another node, else "".
+func (b *Backend) LeaderHint(g *node.Group) string {
+	leader := g.Leader()
+	if leader == b.Config.Node.ID {
+		return ""
+	}
+	return b.ClientAddress(leader)
+}
+
+// ClientAddress returns the client address of a member, or "" for an unknown one. The membership of the first group
+// takes precedence over the configuration.
+func (b *Backend) ClientAddress(id uint64) string {
+	if m, ok := b.DefaultGroup.Member(id); ok && m.Client != "" {
+		return m.Client
+	}
+	return b.members[id].Client
+}
+
+// NodeCollector returns a collector for the node, whose log has to be open. groups selects groups; nil = all.
+func (b *Backend) NodeCollector(groups []uint64) *metrics.NodeCollector {
+	return &metrics.NodeCollector{Node: b.EarlyNode(), Dir: b.Config.Node.Data, Certificates: b.TLS.Keeper, Groups: groups,
+		Heap: b.Heap}
+}
+
+// Subscribers returns the watch statistics, as the metrics, the admin API and INFO report them.
+func (b *Backend) Subscribers() admin.Subscribers {
+	s := b.Follow.Stats()
+	limit, limitBytes := b.Follow.Limits()
+	return admin.Subscribers{Count: s.Subscribers, Limit: limit, Reads: s.Reads, Bytes: s.Bytes, LimitBytes: limitBytes,
+		Runs: s.Runs, Answers: s.Sent, Refused: s.Refused}
+}
+
+// MemoryStatus returns the memory statistics of the admin API.
+func (b *Backend) MemoryStatus() admin.Memory {
+	pressure := b.Heap.Pressure()
+	m := admin.Memory{LiveBytes: b.Heap.Live(), LimitBytes: b.Heap.Limit(), Full: pressure >= memory.WritesRejected,
+		TimersSuspended: pressure >= memory.TimersSuspended, EffectsPaused: pressure >= memory.EffectsPaused}
+	if m.Full {
+		m.Cause = b.Heap.Usage().Cause()
+	}
+	return m
+}
+
+// CommandBytes is how large a RESP command may be: a value of limits.command bytes, plus room for its key, the name
+// of the command and their lengths.
+func CommandBytes(c *config.Config) int {
+	const besides, most = 4 << 10, 32 << 20
+	return int(min(c.Limits.Command+besides, most))
+}
+
+// BuildVersion is the version of the module that the program was built from.
+func BuildVersion() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return "unknown"
+	}
+	version := info.Main.Version
+	for _, setting := range info.Settings {
+		if setting.Key == "vcs.revision" && (version == "" || version == "(devel)") {
+			version = setting.Value[:min(len(setting.Value), 12)]
+		}
+	}
+	if version == "" {
+		version = "(devel)"
+	}
+	return version
+}

@@ -1,0 +1,59 @@
+package backend
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+func TestFailures(t *testing.T) {
+	address := func(id uint64) string { return map[uint64]string{2: "127.0.0.1:7002"}[id] }
+	tests := []struct {
+		err    error
+		kind   commands.Kind
+		status wire.Status
+		begin  string
+	}{
+		{node.ErrNoLeader, commands.Write, wire.NoLeader, "CLUSTERDOWN "},
+		{fmt.Errorf("wrapped: %w", node.ErrOverloaded), commands.Write, wire.Overloaded, "OVERLOADED "},
+		{node.ErrTooLarge, commands.Write, wire.TooLarge, "TOOLARGE "},
+		{node.ErrDiskFull, commands.Write, wire.DiskFull, "DISKFULL "},
+		{node.ErrClosed, commands.Read, wire.Closed, "CLOSED "},
+		{node.ErrGroupFailed, commands.Read, wire.Failed, "FAILED "},
+		{node.ErrQueryPanic, commands.Read, wire.Refused, "ERR "},
+		{&node.NotLeaderError{Leader: 2}, commands.Write, wire.NotLeader, "NOTLEADER "},
+		{&node.NotLeaderError{}, commands.Write, wire.NotLeader, "NOTLEADER "},
+		{node.ErrBehind, commands.Read, wire.Behind, "BEHIND "},
+		{node.ErrGroupRemoved, commands.Write, wire.NoGroup, "NOGROUP "},
+		{node.ErrSessionExpired, commands.Write, wire.SessionExpired, "SESSIONEXPIRED "},
+		{node.ErrSequenceTooOld, commands.Write, wire.SequenceTooOld, "SEQUENCETOOOLD "},
+		{node.ErrSessionFull, commands.Write, wire.SessionFull, "SESSIONFULL "},
+		{fmt.Errorf("%w: before: %w", node.ErrUnknown, node.ErrSessionExpired), commands.Write,
+			wire.Unknown, "UNKNOWN "},
+		{fmt.Errorf("%w: before: %w", node.ErrUnknown, &node.NotLeaderError{Leader: 2}), commands.Write,
+			wire.Unknown, "UNKNOWN "},
+		{node.ErrUnknown, commands.Write, wire.Unknown, "UNKNOWN outcome unknown"},
+		{errors.New("something new"), commands.Write, wire.Unknown, "UNKNOWN outcome unknown"},
+		{node.ErrUnknown, commands.Read, wire.Unknown, "UNKNOWN the read timed out"},
+	}
+	for _, test := range tests {
+		f := failureOf(test.err, test.kind, address)
+		if f.Status != test.status || !strings.HasPrefix(f.Text, test.begin) {
+			t.Errorf("%v: got %v %q", test.err, f.Status, f.Text)
+		}
+		// What a client is told must agree with what the node knows.
+		isSure := node.OutcomeOf(test.err) == node.NotApplied
+		if says := strings.Contains(f.Text, "not applied"); says != isSure {
+			t.Errorf("%v: not applied is %v, the text is %q", test.err, isSure, f.Text)
+		}
+	}
+	if f := failureOf(&node.NotLeaderError{Leader: 2}, commands.Write, address); !strings.HasSuffix(
+		f.Text, "ask 127.0.0.1:7002") {
+		t.Errorf("the leader is not named: %q", f.Text)
+	}
+}

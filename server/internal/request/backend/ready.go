@@ -1,0 +1,197 @@
+package backend
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// The phases of a server, in their order.
+const (
+	starting = iota // only the admin port answers
+	serving
+	stopping // the ports for clients refuse new commands
+)
+
+// SetNode sets the node once its log is open, while its groups are still recovering.
+func (b *Backend) SetNode(n *node.Node) {
+	b.Node = n
+	b.earlyNode.Store(n)
+}
+
+// EarlyNode returns the node, or nil while its log is being read. Unlike the field Node it may be used at any time.
+func (b *Backend) EarlyNode() *node.Node { return b.earlyNode.Load() }
+
+// MarkServing records that all fields are set and all ports have started.
+func (b *Backend) MarkServing() { b.phase.Store(serving) }
+
+// MarkStopping records that the ports for clients are closing. A server that never opened stays starting.
+func (b *Backend) MarkStopping() { b.phase.CompareAndSwap(serving, stopping) }
+
+// IsOpen reports whether the server has finished opening. It stays true when the server stops.
+func (b *Backend) IsOpen() bool { return b.phase.Load() != starting }
+
+// Ready returns nil if this node and all its replicas serve, and otherwise the reason. If only is not 0, it checks that group alone.
+func (b *Backend) Ready(only uint64) error { return b.checkReady(only, false) }
+
+// ReadyForClients is like Ready, but tolerates a faulty shard replica unless another node would serve clients better. A command that
+// stops one shard on all its nodes must not take the other shards out of service.
+func (b *Backend) ReadyForClients(only uint64) error { return b.checkReady(only, only == 0) }
+
+func (b *Backend) checkReady(only uint64, tolerateFaults bool) error {
+	if !b.IsOpen() {
+		return b.Recovery()
+	}
+	if err := b.Node.Err(); err != nil {
+		return err
+	}
+	if b.phase.Load() == stopping {
+		return node.ErrClosed
+	}
+	if err := b.Node.LogDeleted(); err != nil {
+		return err
+	}
+	if count := b.Config.Shards.Count; count > 0 && (only == 0 || shard.IsGroup(only, count)) {
+		return b.shardsReady(only, tolerateFaults)
+	}
+	if only != 0 {
+		g := b.Node.Group(only)
+		if g == nil {
+			if slices.Contains(b.Node.KnownGroups(), only) {
+				return b.notStarted(only)
+			}
+			return fmt.Errorf("group %d does not run on this node", only)
+		}
+		return b.groupReady(g)
+	}
+	if err := b.groupReady(b.DefaultGroup); err != nil {
+		return err
+	}
+	return b.checkOtherGroups()
+}
+
+// shardsReady implements Ready for a sharded cluster. The node can forward calls to any shard. It nevertheless waits for its voting
+// replicas, so that a rolling restart does not take two voters of a shard out of service.
+func (b *Backend) shardsReady(only uint64, tolerateFaults bool) error {
+	votesIn, err := b.Node.ShardsReady()
+	if err != nil {
+		return err
+	}
+	for _, id := range votesIn {
+		if only != 0 && only != id {
+			continue
+		}
+		applied, err := b.replicaReady(id)
+		if err == nil || isExternal(err) {
+			continue
+		}
+		if !tolerateFaults || b.isStarting(id, err) || b.Node.ShardMap().HasBetterNode(id, applied) {
+			return err
+		}
+	}
+	if only != 0 && b.Group(only).Leader() == 0 {
+		return fmt.Errorf("group %d: %w", only, node.ErrNoLeader)
+	}
+	return nil
+}
+
+// replicaReady returns the applied index of the local replica of a shard, and the reason why it does not serve.
+func (b *Backend) replicaReady(id uint64) (applied uint64, err error) {
+	g := b.Node.Group(id)
+	if g == nil {
+		return 0, b.notStarted(id)
+	}
+	return g.Applied(), g.Ready()
+}
+
+// isStarting reports whether the local replica of a shard, which is unready with err, has neither failed nor caught up yet.
+func (b *Backend) isStarting(id uint64, err error) bool {
+	hasFailed := errors.Is(err, node.ErrGroupFailed) || b.Node.StartErrors()[id] != nil
+	return !hasFailed && b.Node.Route(id).Replica() == nil
+}
+
+func (b *Backend) groupReady(g *node.Group) error {
+	if err := g.Ready(); err != nil {
+		return err
+	}
+	if err := b.CheckDatabaseLayout(g, commands.Write); err != nil {
+		return fmt.Errorf("checking whether the cluster is new: %w", err)
+	}
+	return nil
+}
+
+// Recovery describes the progress of a server that has not finished opening.
+func (b *Backend) Recovery() error {
+	if err := b.WaitsFor(); err != nil {
+		return fmt.Errorf("%s%w", admin.CannotStartYet, err)
+	}
+	n := b.EarlyNode()
+	if n == nil {
+		return errors.New("starting: reading the log")
+	}
+	if g := n.Group(FirstGroup); g != nil {
+		if err := g.Ready(); err != nil {
+			return fmt.Errorf("starting: %w", err)
+		}
+	}
+	return errors.New("starting")
+}
+
+// checkOtherGroups returns an error that names a group, other than the first, which this node should serve and does
+// not. It ignores groups that the node is no member of, and groups without a leader: one group without a majority would
+// make every node unready. The first group must have caught up, so that the node knows which groups exist.
+func (b *Backend) checkOtherGroups() (first error) {
+	groups, count := b.Node.Groups(), 0
+	runs := make(map[uint64]bool, len(groups))
+	for _, g := range groups {
+		runs[g.ID()] = true
+	}
+	for _, id := range b.Node.KnownGroups() { // after Groups, so that a group that is removed meanwhile does not count
+		if runs[id] {
+			continue
+		}
+		if count++; first == nil {
+			first = b.notStarted(id)
+		}
+	}
+	for _, g := range groups {
+		err := g.Ready()
+		if g == b.DefaultGroup || err == nil || isExternal(err) {
+			continue
+		}
+		if count++; first == nil {
+			first = err
+		}
+	}
+	if count > 1 {
+		return fmt.Errorf("%d groups are not ready on this node: %w", count, first)
+	}
+	return first
+}
+
+// notStarted is the error for a group of the cluster that does not run on this node yet.
+func (b *Backend) notStarted(group uint64) error {
+	if err := b.Node.StartErrors()[group]; err != nil {
+		return fmt.Errorf("group %d could not be started: %w", group, err)
+	}
+	return fmt.Errorf("group %d is starting", group)
+}
+
+// isExternal reports whether the reason why a group does not serve lies outside of this node.
+func isExternal(err error) bool {
+	if errors.Is(err, node.ErrRejoining) { // which may be ErrRefused too
+		return false
+	}
+	for _, reason := range []error{node.ErrNotAdded, node.ErrRemoved, node.ErrRefused,
+		node.ErrGroupRemoved, node.ErrNoLeader} {
+		if errors.Is(err, reason) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,73 @@
+package metrics
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/request/commands"
+)
+
+// commandMetrics measures each command of the service. Only declared commands that were sent at least once have a series,
+// whatever else clients send.
+type commandMetrics struct {
+	seconds *prometheus.HistogramVec
+	errors  *prometheus.CounterVec
+	of      map[string]*atomic.Pointer[commandSeries] // nil until the command was sent; the map itself never changes
+}
+
+// commandSeries caches the series of one command, so that observing it needs no label lookup.
+type commandSeries struct {
+	seconds prometheus.Observer
+	errors  [3]prometheus.Counter // by node.Outcome
+}
+
+// transactionLabel is the command that transactions are counted as.
+const transactionLabel = "exec"
+
+func newCommandMetrics(table commands.Table) commandMetrics {
+	seconds := prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		Name:    "connect_service_command_seconds",
+		Help:    "Command latency on this node, by command name.",
+		Buckets: prometheus.ExponentialBuckets(100e-6, 4, 10), // 100 microseconds to 26 seconds
+	}, []string{"command"})
+	errors := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "connect_service_command_errors_total",
+		Help: "Commands that ended with an error, by command name and outcome. Errors returned by the service have the outcome applied.",
+	}, []string{"command", "outcome"})
+	t := commandMetrics{seconds: seconds, errors: errors, of: make(map[string]*atomic.Pointer[commandSeries], len(table))}
+	for name := range table {
+		t.of[name] = new(atomic.Pointer[commandSeries])
+	}
+	if t.of[transactionLabel] == nil {
+		t.of[transactionLabel] = new(atomic.Pointer[commandSeries])
+	}
+	return t
+}
+
+// observe counts one command. A transaction has no declaration: spec is nil.
+func (t *commandMetrics) observe(spec *commands.Spec, outcome node.Outcome, response []byte, took time.Duration) {
+	name := transactionLabel
+	if spec != nil {
+		name = spec.Name
+	}
+	cached := t.of[name]
+	if cached == nil {
+		return
+	}
+	series := cached.Load()
+	if series == nil {
+		series = &commandSeries{seconds: t.seconds.WithLabelValues(name)}
+		for i, label := range outcomeLabels() {
+			series.errors[i] = t.errors.WithLabelValues(name, label)
+		}
+		cached.Store(series)
+	}
+	series.seconds.Observe(took.Seconds())
+	if outcome != node.Applied || typed.IsError(response) {
+		series.errors[outcome].Inc()
+	}
+}

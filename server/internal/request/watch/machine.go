@@ -1,0 +1,102 @@
+package watch
+
+import (
+	"encoding/binary"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed/footprint"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// Hook notifies the hub of the reads that a state machine may have changed. It runs in the apply stage.
+type Hook struct {
+	hub     *Hub
+	group   uint64
+	tracker *footprint.Tracker // nil = every command may change every read
+}
+
+// NewHook returns the hook for the state machine of a group.
+func (h *Hub) NewHook(group uint64, m statemachine.Machine) *Hook {
+	h.isOnDisk.Store(statemachine.DurableOf(m) != nil)
+	hook := &Hook{hub: h, group: group}
+	// Do not unwrap m: a wrapper in the service may have state of its own, which the tracker does not cover.
+	if tracked, ok := m.(interface{ Tracker() *footprint.Tracker }); ok {
+		hook.tracker = tracked.Tracker()
+	}
+	return hook
+}
+
+// news is what the apply stage shares with a feed.
+type news struct {
+	isAllStale atomic.Bool
+	changedAt  atomic.Uint64 // the index of the last command that has set isAllStale
+
+	sync.Mutex
+	byID  map[uint64]*read
+	stale []*read // as the tracker has found; each at most once after it has run
+}
+
+// AfterApply marks all reads of the group as stale, unless a tracker has already marked the affected ones.
+func (h *Hook) AfterApply(index uint64) {
+	if h.tracker != nil {
+		return
+	}
+	if f := h.hub.feedOf(h.group); f != nil {
+		f.news.changedAt.Store(index)
+		f.staleAll()
+	}
+}
+
+// AfterRestore marks all reads of the group as stale.
+func (h *Hook) AfterRestore() {
+	if f := h.hub.feedOf(h.group); f != nil {
+		f.staleAll()
+	}
+}
+
+func (f *feed) staleAll() {
+	if !f.news.isAllStale.Swap(true) {
+		signal(f.wake)
+	}
+}
+
+func (f *feed) staleOne(r *read) {
+	f.news.Lock()
+	f.news.stale = append(f.news.stale, r)
+	isFirst := len(f.news.stale) == 1
+	f.news.Unlock()
+	if isFirst {
+		signal(f.wake)
+	}
+}
+
+// A feed queries an in-memory machine with a ticket instead of the query: this byte, followed by the ID of the read. No command starts
+// with this byte, so the ports reject a ticket from a client.
+const ticketFormat = 0xff
+
+func ticket(id uint64) []byte { return binary.BigEndian.AppendUint64([]byte{ticketFormat}, id) }
+
+// IsTicket reports whether a query is a ticket, which must be passed to [Hook.RunRead].
+func IsTicket(query []byte) bool { return len(query) == 1+8 && query[0] == ticketFormat }
+
+// RunRead calls query with the watched read that a ticket identifies, and records the read's footprint and duration.
+func (h *Hook) RunRead(ticket []byte, query func([]byte) ([]byte, error)) (answer []byte, err error) {
+	var r *read
+	if f := h.hub.feedOf(h.group); f != nil {
+		f.news.Lock()
+		r = f.news.byID[binary.BigEndian.Uint64(ticket[1:])]
+		f.news.Unlock()
+	}
+	if r == nil {
+		return nil, nil // its last subscriber has left
+	}
+	defer func(begun time.Time) { r.took.Store(int64(time.Since(begun))) }(time.Now())
+	if h.tracker == nil {
+		return query(r.query)
+	}
+	spans := h.tracker.Run(&r.footprint, func() { answer, err = query(r.query) })
+	r.spans.Store(int64(spans))
+	return answer, err
+}

@@ -1,0 +1,166 @@
+package watch
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// source serves a peer's proxy from the local replica of a shard. To the hub it is an ordinary connection with an outbox, so the
+// hub's limits and pacing apply. It sends a frame only after the previous one was acknowledged, so a slow peer skips answers.
+type source struct {
+	stream
+	router *node.Group
+	cancel context.CancelFunc
+	outbox *Outbox
+	// rejected holds the failures of subscriptions that never reached the outbox, until the next frame.
+	rejected []item
+}
+
+// sourceKey identifies a source. A hub has at most one for each peer and shard.
+type sourceKey struct{ peer, group uint64 }
+
+// keepalivesPerTimeout is how many frames an idle source sends in an election timeout.
+const keepalivesPerTimeout = 4
+
+// deliverToSource passes a frame to its source. The first frame of a stream replaces the peer's previous source.
+func (h *Hub) deliverToSource(from, group uint64, in frame) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	key, router := sourceKey{from, group}, h.options.Router(group)
+	if in.sequence == 1 && router != nil && !h.mu.isClosed {
+		if old := h.mu.sources[key]; old != nil {
+			old.cancel()
+		}
+		ctx, cancel := context.WithCancel(context.Background())
+		s := &source{router: router, cancel: cancel, outbox: h.NewOutbox(),
+			stream: stream{hub: h, peer: from, group: group, id: in.stream, inbox: make(chan frame, inboxFrames)}}
+		h.mu.sources[key] = s
+		h.ended.Go(func() { s.run(ctx) })
+	}
+	if s := h.mu.sources[key]; s != nil {
+		s.deliver(in)
+	}
+}
+
+// run serves the proxy until the stream fails, the proxy falls silent, or the local replica is no longer current.
+func (s *source) run(ctx context.Context) {
+	defer s.close()
+	timeout := s.hub.options.ElectionTimeout
+	keepalive := time.NewTicker(timeout / keepalivesPerTimeout)
+	defer keepalive.Stop()
+	acked, heardAt := uint64(0), time.Now()
+	for s.hasReplica() && time.Since(heardAt) < patienceTimeouts*timeout {
+		isDue := false
+		select {
+		case in := <-s.inbox:
+			if ok := s.accept(in) && s.handle(in.items); !ok {
+				return
+			}
+			acked, heardAt = in.ack, time.Now()
+		case <-s.outbox.Wake():
+		case <-keepalive.C:
+			isDue = true
+		case <-ctx.Done():
+			return
+		}
+		if acked != s.sent {
+			continue
+		}
+		if out := s.nextFrame(); isDue || len(out.items) > 0 {
+			if ok := s.send(out); !ok {
+				return
+			}
+		}
+	}
+}
+
+// hasReplica reports whether the local replica is current, or may still report a fatal read.
+func (s *source) hasReplica() bool {
+	f := s.hub.feedOf(s.group)
+	return s.router.Replica() != nil || (f != nil && f.awaitsFatalRead())
+}
+
+// handle executes the proxy's requests, and reports false if the proxy has closed the stream.
+func (s *source) handle(items []item) bool {
+	for _, it := range items {
+		switch it.kind {
+		case itemSubscribe:
+			if !s.hub.options.Owns(s.group, it.data) {
+				s.rejected = append(s.rejected, item{kind: itemNotOwner, tag: it.tag})
+			} else if err := s.outbox.Subscribe(Subscription{Tag: it.tag, Group: s.router, Query: it.data, Confirms: true}); err != nil {
+				s.rejected = append(s.rejected, itemOf(Message{Tag: it.tag, Err: err}))
+			}
+		case itemCancel:
+			s.outbox.Cancel(it.tag)
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+// nextFrame takes the waiting messages, up to about frameBytes.
+func (s *source) nextFrame() frame {
+	out := frame{kind: frameToProxy, age: math.MaxInt64, items: s.rejected}
+	s.rejected = nil
+	for size := 0; size < frameBytes; {
+		m, ok := s.outbox.Next()
+		if !ok {
+			break
+		}
+		it := itemOf(m)
+		out.items = append(out.items, it)
+		size += itemBytes + len(it.data)
+	}
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	if f := s.hub.feedOf(s.group); f != nil {
+		out.age = time.Since(f.caughtUpAt)
+	}
+	return out
+}
+
+// answerBytesMax is the largest answer that a source sends. It always fits in a frame of the transport.
+const answerBytesMax = 32 << 20
+
+func itemOf(m Message) item {
+	it := item{tag: m.Tag, index: m.Index}
+	switch {
+	case errors.Is(m.Err, statemachine.ErrWatchLimit), m.Answer != nil && len(m.Answer.Bytes) > answerBytesMax:
+		it.kind = itemLimit
+	case errors.Is(m.Err, node.ErrQueryPanic):
+		it.kind = itemPanic
+	case errors.Is(m.Err, shard.ErrFatalRead):
+		it.kind, it.data = itemFatal, []byte(m.Err.Error())
+	case m.Err != nil: // another node may be able to serve the read
+		it.kind = itemClose
+	case m.Answer == nil:
+		it.kind = itemUnchanged
+	default:
+		it.kind, it.data = itemAnswer, m.Answer.Bytes
+	}
+	return it
+}
+
+// close ends the stream. The last frame reports fatal reads, which the proxy would otherwise repeat on the next leader.
+func (s *source) close() {
+	var items []item
+	for m, ok := s.outbox.Next(); ok; m, ok = s.outbox.Next() {
+		if it := itemOf(m); it.kind == itemFatal {
+			items = append(items, it)
+		}
+	}
+	s.send(frame{kind: frameToProxy, items: append(items, item{kind: itemClose})})
+	s.outbox.Close()
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	if key := (sourceKey{s.peer, s.group}); s.hub.mu.sources[key] == s {
+		delete(s.hub.mu.sources, key)
+	}
+}

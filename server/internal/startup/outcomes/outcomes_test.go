@@ -1,0 +1,202 @@
+package outcomes
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/connectraft/connect/internal/applyerror"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/statemachine"
+)
+
+var (
+	add         = []byte("\x02\x03add")
+	transaction = (&block.Block{Parts: []block.Part{{Command: add}}}).Append(nil)
+	failure     = typed.AppendFailure(nil, &typed.Failure{})
+
+	// writes maps the characters of a test log to a command and its response.
+	writes = map[rune][2][]byte{
+		'+': {add, {0}},
+		'-': {add, failure},
+		'.': {typed.Tick(), nil},
+		'S': {transaction, block.AppendAnswers(nil, []block.Answer{{Bytes: []byte{0}}})},
+		'F': {transaction, block.AppendAnswers(nil, []block.Answer{{Bytes: failure}})},
+		'?': {transaction, block.AppendAnswers(nil, []block.Answer{{Outcome: block.TooLarge}})},
+		'W': {transaction, block.AppendChanged(nil)},
+	}
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// fakeNode runs group 1.
+type fakeNode struct {
+	dir            string
+	history        int64 // the time of all entries
+	committed      uint64
+	first, applied atomic.Uint64
+}
+
+func (n *fakeNode) Applied(group uint64) (uint64, bool) { return n.applied.Load(), group == 1 }
+func (n *fakeNode) Committed(uint64) uint64             { return n.committed }
+func (n *fakeNode) Logs() map[uint64]Range              { return map[uint64]Range{1: {n.first.Load(), 1 << 40}} }
+
+func (n *fakeNode) open(binary uint64) *Recorder {
+	n.applied.Store(0)
+	return Open(n.dir, binary, n, slog.New(slog.DiscardHandler))
+}
+
+// apply applies entries that are separated by spaces, and returns the index at which the hook stopped, or 0. "!" is a panic.
+func (n *fakeNode) apply(h *Hook, log string) uint64 {
+	for entry := range strings.FieldsSeq(log) {
+		meta := statemachine.Meta{Index: n.applied.Load() + 1, Time: time.Unix(0, n.history)}
+		for _, c := range entry {
+			if c == '!' {
+				return 0
+			}
+			if reason, ok := errors.AsType[*applyerror.Reason](h.AfterApply(meta, writes[c][0], writes[c][1])); ok {
+				return reason.Index
+			}
+		}
+		n.applied.Add(1)
+	}
+	return 0
+}
+
+func (n *fakeNode) expect(t *testing.T, binary uint64, log string, stopsAt uint64) {
+	t.Helper()
+	r := n.open(binary)
+	defer r.Close()
+	if got := n.apply(r.NewHook(1), log); got != stopsAt {
+		t.Errorf("binary %d with %q stopped at index %d, want %d", binary, log, got, stopsAt)
+	}
+}
+
+func TestReplay(t *testing.T) {
+	t.Setenv(OverrideVariable, "0000000000000009")
+	for name, runs := range map[string][]struct {
+		binary  uint64
+		log     string
+		stopsAt uint64
+	}{
+		"stricter, twice":    {{1, "+ ++ +", 0}, {2, "+ +- +", 2}, {2, "+ +- +", 2}, {3, "+ ++ -", 3}},
+		"more lenient":       {{1, "-++++++++-", 0}, {2, "-+++++++++", 1}},
+		"restart":            {{1, "+", 0}, {1, "-", 0}},
+		"rollback":           {{1, "+", 0}, {2, "+ -", 0}, {1, "+ +", 0}, {3, "+ +", 0}, {4, "+ -", 2}},
+		"rollback when idle": {{1, ".", 0}, {2, ". -", 0}, {1, ". +", 0}},
+		"interrupted replay": {{1, "+ +", 0}, {2, "+", 0}, {2, "+ -", 2}},
+		"fixed panic":        {{1, "+ +!", 0}, {2, "+ +-", 0}},
+		"override":           {{1, "+", 0}, {9, "-", 0}, {2, "-", 0}, {1, "+", 0}},
+		"unknown binary":     {{1, "+", 0}, {0, "-", 0}},
+		"transactions":       {{1, "S W", 0}, {2, "F", 1}, {2, "W", 1}, {2, "S S", 2}, {2, "S W", 0}},
+		"dropped responses":  {{1, "?- F+", 0}, {2, "F- ?+", 0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := &fakeNode{dir: t.TempDir()}
+			for _, run := range runs {
+				n.expect(t, run.binary, run.log, run.stopsAt)
+			}
+		})
+	}
+}
+
+// After a crash, the persisted commit index can be lower than the last recorded entry.
+func TestSnapshotsDoNotWaitForUncommittedEntries(t *testing.T) {
+	n := &fakeNode{dir: t.TempDir(), committed: 2}
+	n.expect(t, 1, "+ + +", 0)
+	r := n.open(2)
+	defer r.Close()
+	h := r.NewHook(1)
+	for _, want := range []bool{true, false} {
+		n.apply(h, "+")
+		if got := h.MayStop(); got != want {
+			t.Errorf("at index %d: MayStop = %v, want %v", n.applied.Load(), got, want)
+		}
+	}
+}
+
+func TestAnotherHistoryIsNotChecked(t *testing.T) {
+	n := &fakeNode{dir: t.TempDir()}
+	n.expect(t, 1, "+ +", 0)
+	n.history++
+	n.expect(t, 2, "- -", 0)
+	n.expect(t, 3, "- +", 2)
+}
+
+func TestUnusableFileStopsNothing(t *testing.T) {
+	n := &fakeNode{dir: t.TempDir()}
+	path := filepath.Join(n.dir, fileName)
+	n.expect(t, 1, "+ -", 0)
+	intact, err := os.ReadFile(path)
+	must(t, err)
+	for i := range intact {
+		flipped := bytes.Clone(intact)
+		flipped[i] ^= 1
+		for _, content := range [][]byte{flipped, intact[:i]} {
+			must(t, os.WriteFile(path, content, 0o600))
+			n.expect(t, 2, "- +", 0)
+			n.expect(t, 3, "+", 1) // the replay has rebuilt the record
+		}
+	}
+	must(t, errors.Join(os.Remove(path), os.MkdirAll(filepath.Join(path, "neither readable nor writable"), 0o700)))
+	n.expect(t, 4, "+", 0)
+}
+
+func TestBackgroundFlushAndCompaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const entries = slackBytes / 10
+		n := &fakeNode{dir: t.TempDir()}
+		r := n.open(1)
+		defer r.Stop()
+		n.apply(r.NewHook(2), "+ +") // a group that is removed
+		h := r.NewHook(1)
+		for range 2 {
+			n.apply(h, strings.Repeat("+ ", entries))
+			n.first.Store(n.applied.Load())
+			time.Sleep(flushInterval)
+			synctest.Wait()
+		}
+		if records, err := r.read(); err != nil || len(records[1].entries) != 1 || r.size > 100 || len(r.hooks) != 1 {
+			t.Errorf("%d bytes and %d hooks remain: %v, %v", r.size, len(r.hooks), records, err)
+		}
+	})
+}
+
+func TestLimitsKeepTheNewest(t *testing.T) {
+	var all record
+	for i := range uint64(100) {
+		all.entries, all.binaries = append(all.entries, entry{index: i + 1}), append(all.binaries, i+1)
+	}
+	records, err := decode(encode(map[uint64]record{1: all, 2: all}, 300), map[uint64]Range{1: {1, 99}})
+	must(t, err)
+	if r := records[1]; len(records) != 1 || len(r.entries) != 24 || r.entries[0].index != 76 || r.binaries[0] != 101-binariesMax {
+		t.Errorf("%+v", records)
+	}
+}
+
+// BenchmarkAfterApply measures the worst case, in which each entry has one write.
+func BenchmarkAfterApply(b *testing.B) {
+	r := (&fakeNode{dir: b.TempDir()}).open(1)
+	r.Stop()
+	h, response := r.NewHook(1), []byte{0}
+	b.ReportAllocs()
+	for meta := (statemachine.Meta{Index: 1}); b.Loop(); meta.Index++ {
+		_ = h.AfterApply(meta, add, response)
+		if meta.Index%10_000 == 0 {
+			r.collect()
+		}
+	}
+}
