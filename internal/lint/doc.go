@@ -1,3 +1,2 @@
-// Package lint holds the rules of the repository as tests: which package may import which, that
-// every package explains itself once, and what may not stand in the sources. It has no code.
+// Package lint enforces the repository's conventions, such as the import layers. It contains only tests.
 package lint

@@ -118,45 +118,6 @@ func sources(t *testing.T) []source {
 	return files
 }
 
-func TestImportsWithinTheModule(t *testing.T) {
-	allowed := make(map[[2]string]bool)
-	for _, e := range edges() {
-		if e.reason == "" {
-			t.Errorf("%s may import %s for no reason", e.from, e.to)
-		}
-		allowed[[2]string{e.from, e.to}] = true
-	}
-	for _, s := range sources(t) {
-		for _, path := range s.imports() {
-			to, ours := strings.CutPrefix(path, module)
-			if ours && !s.test && !allowed[[2]string{s.dir, to}] {
-				t.Errorf("%s imports %s, which is not in the table of internal/lint/table_test.go: "+
-					"imports point one way", s.path, to)
-			}
-		}
-	}
-}
-
-func TestImportsOfOthers(t *testing.T) {
-	for _, s := range sources(t) {
-		for _, path := range s.imports() {
-			host, _, _ := strings.Cut(path, "/")
-			if s.test || strings.HasPrefix(path, module) || !strings.Contains(host, ".") {
-				continue
-			}
-			i := slices.IndexFunc(dependencies(), func(d dependency) bool {
-				return path == d.module || strings.HasPrefix(path, d.module+"/")
-			})
-			if i < 0 {
-				t.Errorf("%s imports %s, a dependency that nobody has given a reason for", s.path, path)
-			} else if d := dependencies()[i]; !slices.Contains(d.users, s.dir) {
-				t.Errorf("%s imports %s, which is for %s alone", s.path, path,
-					strings.Join(d.users, ", "))
-			}
-		}
-	}
-}
-
 // Core, apply stage and driver can be simulated because nothing in them happens by itself. The stages of the driver share
 // atomic variables, and it writes log lines to whatever logger it is given.
 func TestNothingHappensByItself(t *testing.T) {

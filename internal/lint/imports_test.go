@@ -1,0 +1,118 @@
+package lint_test
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// layers lists directories from the bottom layer to the top. A package belongs to the nearest listed directory. Except in its
+// tests, it may import only from its own layer and lower ones.
+var layers = [][]string{
+	{"internal/system"},
+	{"internal/applyerror", "internal/shard", "internal/typed", "internal/value", "internal/vfs"},
+	{"internal/raft/clusterid", "internal/raft/generation", "internal/raft/replicaid", "internal/security/certs"},
+	{"snap", "statemachine", "transport", "wal"},
+	{"internal/raft"},
+	{"node"},
+	{"client", "config", "internal/protocol", "internal/security"},
+	{"internal/operate", "internal/vet"},
+	{"server/internal/request"},
+	{"server/internal"},
+	{"server"},
+	{"cmd", "example"},
+	harnesses,
+}
+
+// harnesses exist only to test other packages. They form the top layer, so no service links them.
+var harnesses = []string{"docs", "internal/lint", "internal/test", "scripts", "statemachine/smtest"}
+
+func isHarness(pkg string) bool { return within(pkg, harnesses...) }
+
+// within reports whether a package is one of the directories or lies below one.
+func within(pkg string, dirs ...string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool { return pkg == dir || strings.HasPrefix(pkg, dir+"/") })
+}
+
+// layerOf returns the index of a package's layer, or -1 if it has none.
+func layerOf(pkg string) int {
+	for dir := pkg; dir != "."; dir = path.Dir(dir) {
+		if i := slices.IndexFunc(layers, func(layer []string) bool { return slices.Contains(layer, dir) }); i >= 0 {
+			return i
+		}
+	}
+	return -1
+}
+
+func TestImportsFollowTheLayers(t *testing.T) {
+	files := sources(t)
+	for _, dir := range slices.Concat(layers...) {
+		if !slices.ContainsFunc(files, func(s source) bool { return within(s.dir, dir) }) {
+			t.Errorf("the layers list %s, which does not exist", dir)
+		}
+	}
+	for _, s := range files {
+		if s.test {
+			continue
+		}
+		if layerOf(s.dir) < 0 {
+			t.Errorf("%s is in no layer: add its directory to internal/lint/imports_test.go", s.path)
+			continue
+		}
+		for _, imported := range s.imports() {
+			to, isOurs := strings.CutPrefix(imported, module)
+			switch {
+			case !isOurs:
+			case layerOf(to) > layerOf(s.dir):
+				t.Errorf("%s imports %s, which is in a higher layer", s.path, to)
+			case within(s.dir, "example") && within(to, "internal"):
+				t.Errorf("%s imports %s: examples use only the public API", s.path, to)
+			case within(s.dir, "internal/raft") && within(to, "internal/security"):
+				t.Errorf("%s imports %s: the Raft core leaves TLS to the transport", s.path, to)
+			}
+		}
+	}
+}
+
+// A program that only calls a service imports client and statemachine.
+func TestClientsLinkNeitherRaftNorBbolt(t *testing.T) {
+	visited := make(map[string]bool)
+	var visit func(pkg, chain string)
+	visit = func(pkg, chain string) {
+		if visited[pkg] {
+			return
+		}
+		visited[pkg] = true
+		if within(pkg, "go.etcd.io/raft", "go.etcd.io/bbolt") {
+			t.Errorf("forbidden dependency: %s", chain)
+		}
+		for _, s := range sources(t) {
+			if !s.test && module+s.dir == pkg {
+				for _, imported := range s.imports() {
+					visit(imported, chain+" -> "+strings.TrimPrefix(imported, module))
+				}
+			}
+		}
+	}
+	visit(module+"client", "client")
+	visit(module+"statemachine", "statemachine")
+}
+
+func TestReadmeListsEveryDependency(t *testing.T) {
+	_, section, _ := strings.Cut(readFile(t, root+"/README.md"), "\n## Dependencies\n")
+	var listed []string
+	for _, match := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(section, -1) {
+		listed = append(listed, match[1])
+	}
+	for _, s := range sources(t) {
+		for _, imported := range s.imports() {
+			host, _, _ := strings.Cut(imported, "/")
+			isThirdParty := strings.Contains(host, ".") && !strings.HasPrefix(imported, module)
+			if isThirdParty && !s.test && !within(imported, listed...) {
+				t.Errorf("%s imports %s, which is missing from the dependencies in README.md", s.path, imported)
+			}
+		}
+	}
+}
