@@ -2,14 +2,12 @@ package torture
 
 import (
 	"bufio"
-	"bytes"
-	"errors"
 	"fmt"
-	"io"
 	"net"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/connectraft/connect/internal/protocol/resp"
 )
 
 // reply is an answer of the service, of either protocol.
@@ -19,75 +17,39 @@ type reply struct {
 	failed string // the text of an error
 }
 
-var errReply = errors.New("malformed reply")
+// toReply flattens a RESP value. The elements of an array are joined with spaces.
+func toReply(v any) reply {
+	switch v := v.(type) {
+	case nil:
+		return reply{absent: true}
+	case resp.ErrorReply:
+		return reply{failed: string(v)}
+	case []any:
+		var texts []string
+		for _, element := range v {
+			r := toReply(element)
+			texts = append(texts, r.text+r.failed)
+		}
+		return reply{text: strings.Join(texts, " ")}
+	}
+	return reply{text: fmt.Sprint(v)}
+}
 
-// readReply reads one RESP value. The text of an array has its elements with spaces between them.
 func readReply(r *bufio.Reader) (reply, error) {
-	line, err := r.ReadString('\n')
+	v, err := resp.ReadReply(r)
 	if err != nil {
 		return reply{}, err
 	}
-	line, whole := strings.CutSuffix(line, "\r\n")
-	if !whole || line == "" {
-		return reply{}, fmt.Errorf("%w: %q", errReply, line)
-	}
-	switch body := line[1:]; line[0] {
-	case '+', ':':
-		return reply{text: body}, nil
-	case '-':
-		return reply{failed: body}, nil
-	case '$':
-		return readBulk(r, body)
-	case '*':
-		return readArray(r, body)
-	}
-	return reply{}, fmt.Errorf("%w: %q", errReply, line)
+	return toReply(v), nil
 }
 
-func readArray(r *bufio.Reader, length string) (reply, error) {
-	n, err := strconv.ParseInt(length, 10, 8)
-	if err != nil || n < -1 {
-		return reply{}, fmt.Errorf("%w: length %q", errReply, length)
-	}
-	var texts []string
-	for range n {
-		element, err := readReply(r)
-		if err != nil {
-			return reply{}, err
-		}
-		texts = append(texts, element.text+element.failed)
-	}
-	return reply{text: strings.Join(texts, " "), absent: n == -1}, nil
-}
-
-func readBulk(r *bufio.Reader, length string) (reply, error) {
-	const bytesMax = 64 << 10
-	n, err := strconv.Atoi(length)
-	switch {
-	case err != nil || n < -1 || n > bytesMax:
-		return reply{}, fmt.Errorf("%w: length %q", errReply, length)
-	case n == -1:
-		return reply{absent: true}, nil
-	}
-	b := make([]byte, n+2)
-	if _, err := io.ReadFull(r, b); err != nil {
+// parseReply parses the payload of a response in the binary protocol.
+func parseReply(payload []byte) (reply, error) {
+	v, err := resp.ParseReply(payload)
+	if err != nil {
 		return reply{}, err
 	}
-	value, whole := bytes.CutSuffix(b, []byte("\r\n"))
-	if !whole {
-		return reply{}, fmt.Errorf("%w: %q", errReply, b)
-	}
-	return reply{text: string(value)}, nil
-}
-
-// parseReply reads the answer of package client, which is a RESP value.
-func parseReply(answer []byte) (reply, error) {
-	r := bufio.NewReader(bytes.NewReader(answer))
-	parsed, err := readReply(r)
-	if err == nil && r.Buffered() > 0 {
-		err = fmt.Errorf("%w: something behind %q", errReply, answer)
-	}
-	return parsed, err
+	return toReply(v), nil
 }
 
 // respConn is a connection to one node.
@@ -120,10 +82,7 @@ func (c *respConn) send(limit time.Duration, commands ...[]string) error {
 	}
 	var request []byte
 	for _, words := range commands {
-		request = fmt.Appendf(request, "*%d\r\n", len(words))
-		for _, word := range words {
-			request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(word), word)
-		}
+		request = resp.AppendCommand(request, words)
 	}
 	_, err := c.conn.Write(request)
 	return err

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
 	"strconv"
 	"sync/atomic"
@@ -105,10 +104,7 @@ func (c *redisConn) do(words ...[]byte) error {
 }
 
 func (c *redisConn) send(words ...[]byte) error {
-	c.buffer = resp.AppendArray(c.buffer[:0], len(words))
-	for _, word := range words {
-		c.buffer = resp.AppendBulk(c.buffer, word)
-	}
+	c.buffer = resp.AppendCommand(c.buffer[:0], words)
 	_, err := c.out.Write(c.buffer)
 	return err
 }
@@ -145,33 +141,11 @@ func (c *redisConn) Close() error {
 	return c.conn.Close()
 }
 
-// readAnswer reads a value of any kind and discards it. It returns any error that the value contains.
-func readAnswer(in *bufio.Reader) (refused error) {
-	for values := 1; values > 0; values-- {
-		line, err := in.ReadSlice('\n')
-		if err != nil {
-			return err
-		}
-		if len(line) < 3 {
-			return fmt.Errorf("invalid RESP response: %q", line)
-		}
-		kind, text := line[0], string(line[1:len(line)-2])
-		switch kind {
-		case '-':
-			refused = refusal(text)
-		case '$', '*':
-			size, err := strconv.Atoi(text)
-			if err != nil {
-				return fmt.Errorf("invalid RESP response: %q", line)
-			}
-			if kind == '*' {
-				values += max(size, 0)
-			} else if size >= 0 {
-				if _, err := in.Discard(size + len("\r\n")); err != nil {
-					return err
-				}
-			}
-		}
+// readAnswer discards one reply. An error reply in it is returned as a [*load.Failure].
+func readAnswer(in *bufio.Reader) error {
+	err := resp.SkipReply(in)
+	if text, ok := errors.AsType[resp.ErrorReply](err); ok {
+		return refusal(string(text))
 	}
-	return refused
+	return err
 }

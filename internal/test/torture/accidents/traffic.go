@@ -93,7 +93,7 @@ func (t *traffic) client(ctx context.Context, group uint64, prefix string, rando
 				next++
 				batch, commands = append(batch, w), append(commands, []string{"set", w.key, w.value})
 			}
-			var answers []*string
+			var answers []any
 			answers, err = c.do(answerMax, commands...)
 			t.note(group, batch, answers)
 			calm := time.Duration(4+random.IntN(9)) * time.Millisecond
@@ -114,11 +114,11 @@ func (t *traffic) address(random *rand.Rand) string {
 }
 
 // note records writes with their answers, of which there may be fewer.
-func (t *traffic) note(group uint64, batch []write, answers []*string) {
+func (t *traffic) note(group uint64, batch []write, answers []any) {
 	at := time.Since(t.began)
 	for i := range batch {
 		batch[i].at = at
-		batch[i].acknowledged = i < len(answers) && answers[i] != nil && *answers[i] == "OK"
+		batch[i].acknowledged = i < len(answers) && answers[i] == "OK"
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

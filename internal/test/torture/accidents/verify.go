@@ -37,7 +37,7 @@ func (r *round) verify(ctx context.Context) error {
 }
 
 // read asks one member for all keys, and first writes through it.
-func (r *round) read(ctx context.Context, m *machine, group uint64, writes []write) ([]*string, error) {
+func (r *round) read(ctx context.Context, m *machine, group uint64, writes []write) ([]any, error) {
 	const limit = 20 * time.Second
 	c, err := dial(m.client, group, limit)
 	if err != nil {
@@ -62,7 +62,7 @@ func (r *round) read(ctx context.Context, m *machine, group uint64, writes []wri
 }
 
 // missing returns an error if a member does not have what was acknowledged.
-func missing(m *machine, group uint64, writes []write, values []*string) error {
+func missing(m *machine, group uint64, writes []write, values []any) error {
 	var lost []string
 	acknowledged := 0
 	for i, w := range writes {
@@ -70,7 +70,7 @@ func missing(m *machine, group uint64, writes []write, values []*string) error {
 			continue
 		}
 		acknowledged++
-		if values[i] == nil || *values[i] != w.value {
+		if values[i] != w.value {
 			lost = append(lost, fmt.Sprintf("%s (%.2f s, by %s)", w.key, w.at.Seconds(), w.by))
 		}
 	}
@@ -83,7 +83,7 @@ func missing(m *machine, group uint64, writes []write, values []*string) error {
 
 // differing returns an error if a member lacks an unanswered write that another member was seen to have.
 // It adds this member's writes to seen.
-func differing(m *machine, group uint64, writes []write, values []*string, seen []bool) error {
+func differing(m *machine, group uint64, writes []write, values []any, seen []bool) error {
 	var keys []string
 	for i, w := range writes {
 		if !w.acknowledged && values[i] == nil && seen[i] {
