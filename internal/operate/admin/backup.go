@@ -1,17 +1,17 @@
 package admin
 
-// Backup is the body of POST /v1/backup. The answer is a backup in the format of package backup.
+// Backup is the body of POST /v1/backup. The response is a backup in the format of package backup.
 type Backup struct {
 	// Have lists the groups of which the caller already has a backup. For each, the node sends the log after that
-	// point, or says that it no longer has that log. For all other groups it sends the whole state, unless Only is set.
+	// point, or reports that it no longer has that log. For all other groups it sends the full state, unless Only is set.
 	Have []Have `json:"have,omitempty"`
 	Only bool   `json:"only,omitempty"`
-	// Shards is set by a member that relays a backup. The node then sends only those of these shards of which it has a current
-	// replica. It sends an empty part of the log for a shard without new entries.
+	// Shards is set by a member that relays a backup. The node then sends only the listed shards for which it has a current
+	// replica, with an empty log range for a shard without new entries.
 	Shards []uint64 `json:"shards,omitempty"`
 }
 
-// Have says up to which entry the caller has the log of a group.
+// Have identifies the last log entry of a group that the caller has backed up.
 type Have struct {
 	Group uint64 `json:"group"`
 	Index uint64 `json:"index"`

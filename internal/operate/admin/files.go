@@ -1,12 +1,11 @@
 package admin
 
-// Files says what other programs have done to the data directory of a running node. Older releases leave it out.
+// Files reports file system problems in the data directory of a running node. Older releases omit it.
 type Files struct {
-	// LogDeleted says that the file to which the node appends was deleted or moved. The node is not ready, and still gives
-	// backups.
+	// LogDeleted is set if the active WAL segment was deleted or moved. The node is not ready, but still serves backups.
 	LogDeleted bool `json:"log_deleted,omitempty"`
-	// SnapshotsDenied says why the directory for snapshots cannot be written, and what helps.
+	// SnapshotsDenied explains why the snapshot directory is not writable, and how to fix it.
 	SnapshotsDenied string `json:"snapshots_denied,omitempty"`
-	// NoInodes says that the log is full because its file system can hold no more files.
+	// NoInodes is set if the WAL cannot grow because its file system is out of inodes.
 	NoInodes bool `json:"no_inodes,omitempty"`
 }

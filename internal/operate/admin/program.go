@@ -4,21 +4,21 @@ import "encoding/json"
 
 // CheckProgram is the body of POST /v1/upgrade/check.
 type CheckProgram struct {
-	Types json.RawMessage `json:"types"` // what the program prints for the flag -types
+	Types json.RawMessage `json:"types"` // the new binary's -types output
 }
 
-// ProgramCheck is the answer to CheckProgram. It holds for the data that the node has at that moment.
+// ProgramCheck is the response to CheckProgram. It applies to the node's data at the time of the check.
 type ProgramCheck struct {
 	Member   uint64   `json:"member"`
-	Refusals []string `json:"refusals,omitempty"` // why the program would not start; none = it would
-	// Misreadings are like Refusals, but in data from before the node recorded types. They do not keep the program from starting.
+	Refusals []string `json:"refusals,omitempty"` // reasons why the new binary would not start
+	// Misreadings lists incompatibilities in data written before the node recorded its types. They do not prevent startup.
 	Misreadings []string `json:"misreadings,omitempty"`
-	Advice      string   `json:"advice,omitempty"` // what to do about them
-	// MustNotBeUsed lists what the present program can store and the other one cannot read.
+	Advice      string   `json:"advice,omitempty"` // how to resolve Refusals and Misreadings
+	// MustNotBeUsed lists the commands and fields that the running binary can store but the new one cannot read.
 	MustNotBeUsed []string `json:"must_not_be_used,omitempty"`
-	// WayBackClosedBy lists the events after which the node's present program could not follow the other one any more.
+	// WayBackClosedBy lists the events that would make a rollback to the running binary impossible.
 	WayBackClosedBy []string `json:"way_back_closed_by,omitempty"`
-	// Clients is nil if the node or the program uses Connect 0.3, which does not describe responses and reads.
+	// Clients is nil if the node or the new binary uses Connect 0.3, which does not describe responses and reads.
 	Clients *ClientCheck `json:"clients,omitempty"`
 }
 

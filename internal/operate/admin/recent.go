@@ -2,18 +2,18 @@ package admin
 
 import "time"
 
-// Recent is what a node remembers of the last minutes. It is a part of the answer to GET /v1/status?recent=true; nil
-// elsewhere, and from nodes that do not know this query.
+// Recent holds a node's metrics and events for the last few minutes. It is included only in the response to GET
+// /v1/status?recent=true, and older releases omit it.
 type Recent struct {
 	Figures Figures        `json:"figures"`
-	Stages  []Stage        `json:"stages,omitempty"` // of writes over the last minute, in their order
-	Events  []RecentEvent  `json:"events,omitempty"` // the oldest first
+	Stages  []Stage        `json:"stages,omitempty"` // write latency over the last minute, in pipeline order
+	Events  []RecentEvent  `json:"events,omitempty"` // oldest first
 	Changes []ActiveChange `json:"changes,omitempty"`
-	Groups  []GroupBrief   `json:"groups,omitempty"` // all that run on the node
+	Groups  []GroupBrief   `json:"groups,omitempty"` // every group running on the node
 }
 
-// Figures has one value for each period, the oldest first; -1 = no value. Rates count the commands that clients sent to
-// this node. Latencies are in seconds, from the start of a command on this node to its outcome.
+// Figures holds time series with one sample per period, oldest first; -1 marks a missing sample. Rates count the commands that
+// clients sent to this node. Latencies are in seconds, from the start of a command on this node to its outcome.
 type Figures struct {
 	PeriodSeconds float64   `json:"period_seconds"`
 	Writes        []float64 `json:"writes"` // per second
@@ -23,12 +23,12 @@ type Figures struct {
 	WriteP99      []float64 `json:"write_p99"`
 	ReadP50       []float64 `json:"read_p50"`
 	ReadP99       []float64 `json:"read_p99"`
-	Sync          []float64 `json:"sync"` // seconds for one sync of the log, on average
-	// Answers are those sent to subscribers, per second; nil from a node of a release that cannot follow reads.
+	Sync          []float64 `json:"sync"` // mean WAL fsync latency
+	// Answers is the number of updates sent to watchers per second. It is nil for releases without watches.
 	Answers []float64 `json:"answers,omitempty"`
 }
 
-// Stage is how long writes took in one stage of the write path.
+// Stage holds the latency percentiles of one stage of the write path.
 type Stage struct {
 	Name string  `json:"name"`
 	P50  float64 `json:"p50"`
@@ -41,14 +41,14 @@ type RecentEvent struct {
 	More int `json:"more,omitempty"`
 }
 
-// ActiveChange is a change of members that a node is carrying out.
+// ActiveChange is a membership change in progress on a node.
 type ActiveChange struct {
 	Group    uint64    `json:"group"`
 	Begun    time.Time `json:"begun"`
 	Progress Progress  `json:"progress"`
 }
 
-// GroupBrief is a short status of a group on one node: enough to tell whether the group needs a closer look.
+// GroupBrief summarizes a group on one node, so that callers can decide whether to fetch its full status.
 type GroupBrief struct {
 	Group     uint64             `json:"group"`
 	Role      string             `json:"role"`
@@ -56,6 +56,6 @@ type GroupBrief struct {
 	Term      uint64             `json:"term,omitempty"`
 	Commit    uint64             `json:"commit,omitempty"`
 	Applied   uint64             `json:"applied,omitempty"`
-	Trouble   string             `json:"trouble,omitempty"`   // why it does not serve here, or what else is wrong
+	Trouble   string             `json:"trouble,omitempty"`   // why the replica is not ready, or another problem
 	Transfers []SnapshotTransfer `json:"transfers,omitempty"` // as in Group
 }

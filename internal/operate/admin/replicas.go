@@ -7,8 +7,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// A node of a release without random replica IDs (package replicaid) takes such a replica for a new member, and reports its replica
-// ID. The methods here translate such reports, so that a cluster looks the same from every node during an upgrade.
+// A node of a release without random replica IDs (package replicaid) treats a replica with such an ID as a new member, and
+// reports its replica ID. The methods here translate such reports, so that a cluster looks the same from every node during an
+// upgrade.
 
 // ToMembers replaces replica IDs with member IDs.
 func (s *Status) ToMembers() {
@@ -35,7 +36,7 @@ func transfersToMembers(list []SnapshotTransfer) {
 	}
 }
 
-// ToMembers lists each member once, in the first of Voters, Learners and Leaving that has one of its replicas, and reports
+// ToMembers lists each member once, in the first of Voters, Learners and Leaving that contains one of its replicas, and reports
 // whether there was a random replica ID to translate.
 func (m *Membership) ToMembers() bool {
 	if !slices.ContainsFunc(slices.Concat(m.Voters, m.Learners, m.Leaving), func(x Member) bool { return replicaid.JoinedAfterBootstrap(x.ID) }) {
@@ -43,17 +44,17 @@ func (m *Membership) ToMembers() bool {
 	}
 	seen := map[uint64]bool{}
 	for _, list := range []*[]Member{&m.Voters, &m.Learners, &m.Leaving} {
-		once := []Member{}
+		unique := []Member{}
 		for _, x := range *list {
 			x.ID = replicaid.Member(x.ID)
 			if !seen[x.ID] {
-				seen[x.ID], once = true, append(once, x)
+				seen[x.ID], unique = true, append(unique, x)
 			} else if list == &m.Learners && !slices.Contains(m.NewDisks, x.ID) {
 				m.NewDisks = append(m.NewDisks, x.ID)
 			}
 		}
-		slices.SortFunc(once, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
-		*list = once
+		slices.SortFunc(unique, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+		*list = unique
 	}
 	if m.Removed != nil {
 		m.Removed = slices.DeleteFunc(replicaid.Members(m.Removed), func(id uint64) bool { return seen[id] })

@@ -10,31 +10,31 @@ import (
 	"strings"
 )
 
-// A directory of continuous backups has whole backups, <number>.whole, and parts of the log, <number>.log. Numbers grow
-// in the order in which the files were started. Log that was received while a whole backup was being made has higher
-// numbers than that backup, so the newest whole backup and all files after it give the newest state.
+// A continuous backup directory contains full backups, <number>.whole, and log backups, <number>.log. Files are numbered in the
+// order in which they were started. Entries received during a full backup go into files with higher numbers, so the newest full
+// backup and all later files restore the latest state.
 const (
-	wholeSuffix = ".whole"
-	logSuffix   = ".log"
+	fullSuffix = ".whole"
+	logSuffix  = ".log"
 )
 
-// FileName returns the name of a backup with a number.
-func FileName(number uint64, isWhole bool) string {
-	if isWhole {
-		return fmt.Sprintf("%010d%s", number, wholeSuffix)
+// FileName returns the name of a full or log backup with the given sequence number.
+func FileName(number uint64, isFull bool) string {
+	if isFull {
+		return fmt.Sprintf("%010d%s", number, fullSuffix)
 	}
 	return fmt.Sprintf("%010d%s", number, logSuffix)
 }
 
-// ParseFileName accepts exactly what FileName makes.
-func ParseFileName(name string) (number uint64, isWhole, ok bool) {
-	isWhole = strings.HasSuffix(name, wholeSuffix)
+// ParseFileName is the inverse of FileName. It rejects all other names.
+func ParseFileName(name string) (number uint64, isFull, ok bool) {
+	isFull = strings.HasSuffix(name, fullSuffix)
 	_, err := fmt.Sscanf(name, "%d", &number)
-	return number, isWhole, err == nil && FileName(number, isWhole) == name
+	return number, isFull, err == nil && FileName(number, isFull) == name
 }
 
-// Chain returns the files that give the newest state, in order: path itself if it is a file, else the directory's
-// newest whole backup and all files after it.
+// Chain returns the files needed to restore the latest state, in order: path itself if it is a file, otherwise the directory's
+// newest full backup and all later files.
 func Chain(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -57,17 +57,17 @@ func Chain(path string) ([]string, error) {
 	return chain, nil
 }
 
-// File is a numbered file of a directory.
+// File is a numbered file in a continuous backup directory.
 type File struct {
 	Path    string
 	Number  uint64
 	IsWhole bool
 }
 
-// timestampMin is the lowest number that may be a time in a file name, as in 1798345847.log or 2026122704.log.
+// timestampMin is the lowest number that may be a timestamp in a file name, as in 1798345847.log or 2026122704.log.
 const timestampMin = 1_000_000_000
 
-// isForeign reports whether a file is another program's log, named after a time. A file with a lower number counts as a
+// isForeign reports whether a file is another program's log, named after a timestamp. A file with a lower number counts as a
 // backup whatever its content, so that corruption is reported.
 func (f File) isForeign() bool {
 	if f.IsWhole || f.Number < timestampMin {
@@ -77,7 +77,7 @@ func (f File) isForeign() bool {
 	return errors.Is(err, ErrForeign)
 }
 
-// List returns the oldest whole backup of a directory and all files after it, in order.
+// List returns the oldest full backup in dir and all later files, in order.
 func List(dir string) ([]File, error) {
 	files, err := ListAll(dir)
 	if err != nil {
@@ -91,13 +91,13 @@ func List(dir string) ([]File, error) {
 	return files[first:], nil
 }
 
-// ListAll is like List, but includes the parts of the log before the oldest whole backup, which restore nothing.
+// ListAll is like List, but includes log backups that precede the oldest full backup and therefore cannot be restored.
 func ListAll(dir string) ([]File, error) {
 	entries, err := os.ReadDir(dir)
 	var files []File
 	for _, e := range entries {
-		number, isWhole, ok := ParseFileName(e.Name())
-		f := File{filepath.Join(dir, e.Name()), number, isWhole}
+		number, isFull, ok := ParseFileName(e.Name())
+		f := File{filepath.Join(dir, e.Name()), number, isFull}
 		if ok && !f.isForeign() {
 			files = append(files, f)
 		}
@@ -106,26 +106,26 @@ func ListAll(dir string) ([]File, error) {
 	return files, err
 }
 
-// Cut selects a part of a group from a sequence of backups: one state, and the log after it up to an entry.
+// Cut selects the data to restore for a group: one snapshot, and the subsequent entries up to Last.
 type Cut struct {
-	State uint64 // the index of the state
+	State uint64 // snapshot index
 	Last  Position
 }
 
-// Ends tracks how far each group reaches in a sequence of backups.
+// Ends tracks the last position of each group in a sequence of backups.
 type Ends map[uint64]End
 
-// End is how far a group reaches.
+// End is the last position of a group that has been backed up.
 type End struct {
 	Position
-	// IsLost says that the log broke off here. The group can continue only with a whole state.
+	// IsLost is set if the subsequent entries are unavailable. The group's backup can resume only with a snapshot.
 	IsLost bool
 }
 
-// Add adds a group of the next backup, and reports whether it has anything new. The group's data may overlap what was
-// added before. A gap means that a backup is missing, unless the log was lost.
+// Add adds a group of the next backup, and reports whether it contains new data. The group's data may overlap earlier data. A gap
+// means that a backup is missing, unless the log was lost.
 func (e Ends) Add(g *Group) (isNew bool, err error) {
-	end, begun := e[g.ID]
+	end, seen := e[g.ID]
 	switch {
 	case g.IsLost():
 		end.IsLost = true
@@ -133,7 +133,7 @@ func (e Ends) Add(g *Group) (isNew bool, err error) {
 		return false, nil
 	case g.IsLog() && end.IsLost:
 		return false, nil
-	case g.IsLog() && (!begun || g.After.Index > end.Index):
+	case g.IsLog() && (!seen || g.After.Index > end.Index):
 		return false, fmt.Errorf("backup: the log of group %d resumes after index %d, but the preceding data ends at %d: "+
 			"a backup file is missing", g.ID, g.After.Index, end.Index)
 	case g.Index < end.Index:

@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 )
 
-// CheckedName is the file that tells an idle cluster from one that is no longer followed. A request for the log that
-// brings nothing adds no numbered file, but replaces this one. It is a backup without groups.
+// CheckedName names the file that distinguishes an idle cluster from a stopped continuous backup. A poll that returns no entries
+// replaces this file instead of adding a numbered one. It contains a backup without groups.
 const CheckedName = "checked"
 
-// Checked returns the content of that file. h is the header of the empty answer, and last is the highest number of a
-// file in the directory.
+// Checked returns the content of the [CheckedName] file. h is the header of the empty response, and last is the highest file
+// number in the directory.
 func Checked(h Header, last uint64) ([]byte, error) {
 	var file bytes.Buffer
 	h.Follows = last
@@ -24,8 +24,8 @@ func Checked(h Header, last uint64) ([]byte, error) {
 	return file.Bytes(), err
 }
 
-// ReadChecked returns the header in that file, or nil. Without the file a directory only seems older than it is, so no
-// error is reported. Call it before listing the directory: later it may refer to files that are not in the list.
+// ReadChecked returns the header of the [CheckedName] file, or nil. Errors are ignored, because without the file the backup
+// merely appears older. Call it before listing the directory, or the header may refer to files that are not in the list.
 func ReadChecked(dir string) *Header {
 	content, err := os.ReadFile(filepath.Join(dir, CheckedName))
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package backup has the format of backups: one stream with the state, or a part of the log, of each group of a
-// cluster. It knows nothing of servers, and needs memory for one frame, however large a group is.
+// Package backup implements the backup format: a stream that contains a snapshot or a log range for each group of a cluster. It
+// does not depend on the server, and buffers only one frame regardless of a group's size.
 //
 //	file:  magic "CNCTBKUP" │ version u32 = 1 │ frame × n
 //	frame: kind u8 │ length u32 │ payload │ crc u32
@@ -9,11 +9,11 @@
 //
 //	kind   payload
 //	1      the [Header], as JSON; the first frame
-//	2      a [Group], as JSON; what follows up to the next one belongs to it
+//	2      a [Group], as JSON; subsequent data frames belong to this group
 //	3      data of the group, up to 256 KiB
-//	4      nothing: a keep-alive while the sender prepares the next data
-//	5      why the sender gave up, as text; the last frame of a backup that is not whole
-//	6      the SHA-256 of everything before this frame; the last frame of a whole backup
+//	4      empty: a keep-alive while the sender prepares the next data
+//	5      an error message; the last frame of an aborted backup
+//	6      the SHA-256 of everything before this frame; the last frame of a complete backup
 //
 // The data of a group is its state, as the apply stage writes it into a snapshot, or the entries of its log after an
 // index:
@@ -22,6 +22,6 @@
 //
 // A membership change has no data here, because a restored cluster gets its own membership.
 //
-// JSON may get further fields. Readers ignore unknown fields, so a field that readers must understand needs a new
+// Fields may be added to the JSON. Readers ignore unknown fields, so a field that readers must understand needs a new
 // version. The fields for shards are an exception, because releases up to 0.3 cannot load the catalog of such a backup.
 package backup

@@ -6,16 +6,16 @@ import (
 )
 
 var (
-	// ErrForeign is returned by [NewReader] for something that is no backup, or one of another version.
+	// ErrForeign is returned by [NewReader] if the input is not a backup, or has an unsupported format version.
 	ErrForeign = errors.New("backup: unrecognized format")
-	// ErrGivenUp is returned by [Reader.Next] and [Reader.Read] for a backup whose sender could not finish it, with its
-	// reason. Another attempt may succeed.
+	// ErrGivenUp is returned by [Reader.Next] and [Reader.Read], wrapped with the reason, if the sender aborted the backup. A
+	// retry may succeed.
 	ErrGivenUp = errors.New("backup: aborted by the sender")
 )
 
-// DamageError says that a backup is not what was written. Nothing of it may be used.
+// DamageError reports a corrupted backup. None of its data may be used.
 type DamageError struct {
-	// Offset is the start of the frame that fails its check. The damage may be anywhere in that frame.
+	// Offset is the start of the frame that failed verification. The corruption may be anywhere in that frame.
 	Offset          int64
 	Expected, Found string
 }

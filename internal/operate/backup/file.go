@@ -15,7 +15,7 @@ func ReadFile(name string, visit func(*Group, *Reader) error) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }() // read-only
 	b, err := NewReader(f)
 	if err == nil {
 		err = b.Each(func(g *Group) error { return visit(g, b) })
@@ -62,7 +62,7 @@ func CreateFile(name string, h Header, fill func(w *Writer, scratch string) erro
 	return vfs.OS{}.SyncName(name)
 }
 
-// lockScratch creates and locks a temporary directory, and removes what a killed process has left in it. Closing the result
+// lockScratch creates and locks a temporary directory, and removes any files left by a killed process. Closing the result
 // releases the lock.
 func lockScratch(dir string) (*os.File, error) {
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {

@@ -6,11 +6,11 @@ import (
 	"fmt"
 )
 
-// ErrBegunAnew is returned by [History.Add] for a cluster that has lost its data directories and begun anew with empty
-// ones. It has the same name and generation as before.
+// ErrBegunAnew is returned by [History.Add] if the cluster lost its data directories and was bootstrapped again with the same
+// name and generation.
 var ErrBegunAnew = errors.New("the cluster lost its data and was bootstrapped again")
 
-// History is what the headers of successive backups say about the cluster. Its zero value has seen none.
+// History checks that successive backups come from the same Raft history. The zero value is ready to use.
 type History struct {
 	isKnown                   bool
 	cluster, generation, uuid string
@@ -25,7 +25,7 @@ func (h *History) Add(next *Header) error {
 		return fmt.Errorf("the earlier backups are from cluster %q, generation %q, but the next backup is from cluster %q, generation %q",
 			h.cluster, h.generation, next.Cluster, next.Generation)
 	}
-	if h.isKnown && h.isAnew(next) {
+	if h.isKnown && h.isReset(next) {
 		return fmt.Errorf("%w: every member's data directory has changed since the previous backup", ErrBegunAnew)
 	}
 	if !h.isKnown {
@@ -38,16 +38,15 @@ func (h *History) Add(next *Header) error {
 	return nil
 }
 
-// isAnew reports whether the cluster was bootstrapped again. A UUID from a bootstrap decides that.
+// isReset reports whether the cluster was bootstrapped again. If both backups have a UUID from a bootstrap, it compares them.
 //
-// Two histories can share a derived UUID. Then the sign is that none of the earlier data directories is left. One member with a
-// new directory proves nothing, because its id may have been given to a new node. One known directory proves the
-// opposite, because a new cluster and a member of the old one refuse each other.
+// Two histories can share a derived UUID. In that case a reset is indicated by all data directories being new. One new directory
+// proves nothing, because a member ID can be reassigned to a new node. One known directory rules out a reset, because a new
+// cluster and a member of the old one reject each other.
 //
-// If all members or all directories are new, either they replaced the old ones one by one, or they began an empty
-// cluster. In the first case the log has only grown, a replica was removed, and the membership has changed
-// since the previous backup.
-func (h *History) isAnew(next *Header) bool {
+// If all members or all directories are new, they either replaced the old ones one by one or bootstrapped an empty cluster. In
+// the first case the log has only grown, a replica was removed, and the membership has changed since the previous backup.
+func (h *History) isReset(next *Header) bool {
 	if h.uuid != "" && next.UUID != "" {
 		return h.uuid != next.UUID
 	}
@@ -59,7 +58,7 @@ func (h *History) isAnew(next *Header) bool {
 		}
 		hasChanged = hasChanged || ok
 	}
-	if h.uuid != next.UUID { // only now, because the command of an earlier release omits the UUID from the file CheckedName
+	if h.uuid != next.UUID { // checked after the incarnations, because older CLIs omit the UUID from the CheckedName file
 		return true
 	}
 	if h.applied != 0 && next.MembersChanged > h.applied {

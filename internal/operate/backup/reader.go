@@ -11,10 +11,10 @@ import (
 	"io"
 )
 
-// Reader reads a backup, and checks each frame before it returns any of its data. Only when Next has returned io.EOF is
-// the backup known to be whole. One goroutine uses it.
+// Reader reads a backup, and verifies each frame before returning its data. The backup is known to be complete only after Next
+// has returned io.EOF. A Reader is not safe for concurrent use.
 type Reader struct {
-	// OnAlive is called for each keep-alive frame, unless it is nil. An error stops the reader.
+	// OnAlive, if set, is called for each keep-alive frame. An error stops the reader.
 	OnAlive func() error
 
 	r      io.Reader
@@ -23,13 +23,13 @@ type Reader struct {
 	hash   hash.Hash
 	offset int64
 
-	frame []byte // the last one that was read, without its checksum
+	frame []byte // current frame, without its checksum
 	kind  byte
 	data  []byte // the frame's unread data
-	err   error  // why reading has stopped; io.EOF at the end of a whole backup
+	err   error  // sticky error; io.EOF at the end of a complete backup
 }
 
-// NewReader reads the beginning of a backup. The error is [ErrForeign], a [*DamageError] or that of r.
+// NewReader reads the header of a backup. It fails with [ErrForeign], a [*DamageError] or an error from r.
 func NewReader(r io.Reader) (*Reader, error) {
 	b := &Reader{r: r, hash: sha256.New()}
 	head := make([]byte, len(magic)+4)
@@ -38,10 +38,10 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, err
 	}
 	if n < len(magic) || string(head[:len(magic)]) != magic {
-		return nil, foreign(head[:n], r)
+		return nil, formatError(head[:n], r)
 	}
 	if err != nil {
-		return nil, b.damage("a version", "end of file")
+		return nil, b.corrupted("a version", "end of file")
 	}
 	if v := binary.BigEndian.Uint32(head[len(magic):]); v != version {
 		return nil, fmt.Errorf("%w: the file has version %d, but this binary supports version %d", ErrForeign, v, version)
@@ -52,7 +52,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, err
 	}
 	if b.kind != kindHeader {
-		return nil, b.damage("a header", fmt.Sprintf("a frame of kind %d", b.kind))
+		return nil, b.corrupted("a header", fmt.Sprintf("a frame of kind %d", b.kind))
 	}
 	return b, b.parse(&b.header)
 }
@@ -60,8 +60,8 @@ func NewReader(r io.Reader) (*Reader, error) {
 // Header returns the backup's header.
 func (b *Reader) Header() Header { return b.header }
 
-// Next skips what was not read of a group, and returns the next one. It returns io.EOF after the last one of a whole
-// backup, and otherwise [ErrGivenUp], a [*DamageError] or the error of the underlying reader.
+// Next skips the rest of the current group and returns the next one. It returns io.EOF at the end of a complete backup, and fails
+// with [ErrGivenUp], a [*DamageError] or an error from the underlying reader.
 func (b *Reader) Next() (*Group, error) {
 	for b.err == nil && b.kind != kindGroup {
 		b.err = b.next()
@@ -118,14 +118,14 @@ func (b *Reader) ReadByte() (byte, error) {
 	return one[0], err
 }
 
-// Entry returns the next entry of the log of the group, io.EOF at its end.
+// Entry returns the current group's next log entry, or io.EOF after the last one.
 func (b *Reader) Entry() (term uint64, data []byte, err error) {
 	if term, err = binary.ReadUvarint(b); err != nil {
 		return 0, nil, err
 	}
 	length, err := binary.ReadUvarint(b)
 	if err == nil {
-		// Memory grows with what is there, not with what a length claims.
+		// The length is untrusted, so do not preallocate.
 		data, err = io.ReadAll(io.LimitReader(b, int64(min(length, 1<<40))))
 	}
 	if err == io.EOF || err == nil && uint64(len(data)) < length {
@@ -134,10 +134,10 @@ func (b *Reader) Entry() (term uint64, data []byte, err error) {
 	return term, data, err
 }
 
-// Bytes returns how much of the backup was read.
+// Bytes returns the number of bytes read so far.
 func (b *Reader) Bytes() int64 { return b.offset }
 
-// Digest returns the SHA-256 from the last frame of a whole backup. Only identical backups have the same digest.
+// Digest returns the SHA-256 from the last frame of a complete backup. Only identical backups have the same digest.
 func (b *Reader) Digest() (digest [sha256.Size]byte) {
 	if b.kind == kindEnd {
 		copy(digest[:], b.frame[frameHeadBytes:])
@@ -145,7 +145,7 @@ func (b *Reader) Digest() (digest [sha256.Size]byte) {
 	return digest
 }
 
-// next reads a frame. It returns io.EOF for the last one, when the backup is whole.
+// next reads a frame. It returns io.EOF after verifying the final frame.
 func (b *Reader) next() error {
 	var head [frameHeadBytes]byte
 	if err := b.fill(head[:], 0); err != nil {
@@ -153,7 +153,7 @@ func (b *Reader) next() error {
 	}
 	kind, length := head[0], binary.BigEndian.Uint32(head[1:])
 	if kind < kindHeader || kind > kindEnd || length > dataBytes {
-		return b.damage("a frame", fmt.Sprintf("kind %d with %d bytes", kind, length))
+		return b.corrupted("a frame", fmt.Sprintf("kind %d with %d bytes", kind, length))
 	}
 	size := frameHeadBytes + int(length) + crcBytes
 	if cap(b.frame) < size {
@@ -167,7 +167,7 @@ func (b *Reader) next() error {
 	end := len(frame) - crcBytes
 	b.crc = checksum(b.crc, frame[:end])
 	if want := binary.BigEndian.Uint32(frame[end:]); b.crc != want {
-		return b.damage(fmt.Sprintf("checksum %08x", want), fmt.Sprintf("%08x", b.crc))
+		return b.corrupted(fmt.Sprintf("checksum %08x", want), fmt.Sprintf("%08x", b.crc))
 	}
 	b.kind, b.frame, b.data = kind, frame[:end], nil
 	switch kind {
@@ -183,7 +183,7 @@ func (b *Reader) next() error {
 		return io.EOF
 	}
 	b.accept(frame)
-	if kind == kindAlive && b.OnAlive != nil {
+	if kind == kindKeepAlive && b.OnAlive != nil {
 		return b.OnAlive()
 	}
 	return nil
@@ -192,27 +192,27 @@ func (b *Reader) next() error {
 // checkEnd verifies the digest in the last frame, and that nothing follows the frame.
 func (b *Reader) checkEnd() error {
 	if digest := b.hash.Sum(nil); !bytes.Equal(digest, b.frame[frameHeadBytes:]) {
-		return b.damage(fmt.Sprintf("digest %x", b.frame[frameHeadBytes:]), fmt.Sprintf("%x", digest))
+		return b.corrupted(fmt.Sprintf("digest %x", b.frame[frameHeadBytes:]), fmt.Sprintf("%x", digest))
 	}
 	var more [1]byte
 	if _, err := io.ReadFull(b.r, more[:]); err == nil {
-		return b.damage("nothing after the last frame", "more")
+		return b.corrupted("nothing after the last frame", "more")
 	} else if err != io.EOF {
 		return err
 	}
 	return nil
 }
 
-// fill reads a part of a frame. had is how much of the frame was read before.
-func (b *Reader) fill(p []byte, had int) error {
+// fill reads len(p) bytes of the current frame, of which consumed bytes have already been read.
+func (b *Reader) fill(p []byte, consumed int) error {
 	n, err := io.ReadFull(b.r, p)
 	if err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
-		return b.damage("more data", fmt.Sprintf("end of file after %d bytes", b.offset+int64(had+n)))
+		return b.corrupted("more data", fmt.Sprintf("end of file after %d bytes", b.offset+int64(consumed+n)))
 	}
 	return err
 }
 
-// accept adds checked bytes to the digest and the offset.
+// accept adds verified bytes to the digest and the offset.
 func (b *Reader) accept(p []byte) {
 	b.hash.Write(p)
 	b.offset += int64(len(p))
@@ -220,11 +220,11 @@ func (b *Reader) accept(p []byte) {
 
 func (b *Reader) parse(into any) error {
 	if err := json.Unmarshal(b.frame[frameHeadBytes:], into); err != nil {
-		return b.damage("valid JSON for this version", err.Error())
+		return b.corrupted("valid JSON for this version", err.Error())
 	}
 	return nil
 }
 
-func (b *Reader) damage(expected, found string) error {
+func (b *Reader) corrupted(expected, found string) error {
 	return &DamageError{Offset: b.offset, Expected: expected, Found: found}
 }

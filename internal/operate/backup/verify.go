@@ -6,23 +6,23 @@ import (
 	"io"
 )
 
-// Summary is what a whole backup has.
+// Summary describes the contents of a backup.
 type Summary struct {
 	Header
-	Groups []Content // in the order of the file
+	Groups []Content // in file order
 	Bytes  int64
 	Digest [sha256.Size]byte // see [Reader.Digest]
 }
 
-// Content is a group of a backup with the size of its data.
+// Content describes one group in a backup and the size of its data.
 type Content struct {
 	Group
 	Bytes int64
 }
 
-// Verify reads a backup to its end. If the backup is damaged or incomplete, it returns an error and a summary of what
-// came before. If begins is not nil, it is called for each group before the group's data is read.
-func Verify(r io.Reader, begins func(*Group)) (*Summary, error) {
+// Verify reads an entire backup. If it is corrupted or incomplete, Verify returns an error and a summary of the preceding groups.
+// onGroupStart, if set, is called before a group's data is read.
+func Verify(r io.Reader, onGroupStart func(*Group)) (*Summary, error) {
 	b, err := NewReader(r)
 	if err != nil {
 		return nil, err
@@ -37,10 +37,10 @@ func Verify(r io.Reader, begins func(*Group)) (*Summary, error) {
 		if err != nil {
 			return s, err
 		}
-		if begins != nil {
-			begins(g)
+		if onGroupStart != nil {
+			onGroupStart(g)
 		}
-		bytes, err := b.check(g)
+		bytes, err := b.verifyGroup(g)
 		if err != nil {
 			return s, err
 		}
@@ -48,8 +48,7 @@ func Verify(r io.Reader, begins func(*Group)) (*Summary, error) {
 	}
 }
 
-// check reads the data of a group.
-func (b *Reader) check(g *Group) (bytes int64, err error) {
+func (b *Reader) verifyGroup(g *Group) (bytes int64, err error) {
 	if !g.IsLog() {
 		return io.Copy(io.Discard, b)
 	}
@@ -60,7 +59,7 @@ func (b *Reader) check(g *Group) (bytes int64, err error) {
 			return bytes, nil
 		}
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
-			return 0, b.damage(fmt.Sprintf("entries of group %d up to %d", g.ID, g.Index),
+			return 0, b.corrupted(fmt.Sprintf("entries of group %d up to %d", g.ID, g.Index),
 				fmt.Sprintf("last index %d", last.Index))
 		}
 		if err != nil {

@@ -17,40 +17,40 @@ const (
 
 	frameHeadBytes = 5
 	crcBytes       = 4
-	dataBytes      = 256 << 10 // of a frame
-	textBytesMax   = 64 << 10  // of a frame that is no data
+	dataBytes      = 256 << 10 // maximum payload of a frame
+	textBytesMax   = 64 << 10  // maximum length of an error message
 )
 
 const (
 	kindHeader byte = 1 + iota
 	kindGroup
 	kindData
-	kindAlive
+	kindKeepAlive
 	kindFailure
 	kindEnd
 )
 
-// Header says where and when a backup was taken.
+// Header records where and when a backup was taken.
 type Header struct {
 	Cluster    string    `json:"cluster"`
-	Generation string    `json:"generation,omitempty"` // of the cluster
-	Member     uint64    `json:"member"`               // that it was taken from
-	Taken      time.Time `json:"taken"`                // when it was begun, by the clock that this member trusts
+	Generation string    `json:"generation,omitempty"`
+	Member     uint64    `json:"member"` // source member
+	Taken      time.Time `json:"taken"`  // start time, by the source's trusted clock
 	Program    string    `json:"program,omitempty"`
-	// UUID is that of the cluster. It is empty if it is derived from Cluster and Generation.
+	// UUID is the cluster UUID. It is empty if it is derived from Cluster and Generation.
 	UUID string `json:"uuid,omitempty"`
-	// Incarnations tells the data directories of the members apart, by member; see [History].
+	// Incarnations identifies each member's data directory; see [History].
 	Incarnations map[uint64]uint64 `json:"incarnations,omitempty"`
-	// Applied is the index up to which that member had applied the log of the first group when the backup was begun.
+	// Applied is the source's applied index in group 1 at the start of the backup.
 	Applied uint64 `json:"applied,omitempty"`
-	// MembersChanged is the index in that log of the last change of the members. It is 0 until a replica has been removed.
+	// MembersChanged is the index of the last membership change in group 1. It is 0 until a replica has been removed.
 	MembersChanged uint64 `json:"members_changed,omitempty"`
-	// Lags says that the member could not catch up with the leaders in time. The entries that it sends are committed, but
+	// Lags is set if the source could not catch up with the leaders in time. The entries that it sends are committed, but
 	// writes that were acknowledged before Taken may be missing.
 	Lags bool `json:"lags,omitempty"`
-	// Only says that the caller has asked for some groups only, so the absence of a group does not mean that it has no news.
+	// Only is set if the caller requested a subset of the groups, so an omitted group may still have new entries.
 	Only bool `json:"only,omitempty"`
-	// Follows is set only in the file [CheckedName]: the number of the last file of the directory at that time.
+	// Follows is set only in the [CheckedName] file. It is the directory's highest file number when that file was written.
 	Follows uint64 `json:"follows,omitempty"`
 	// Shards is the number of shards, or 0 if the cluster is not sharded.
 	Shards int `json:"shards,omitempty"`
@@ -64,39 +64,39 @@ type Position struct {
 	Term  uint64 `json:"term"`
 }
 
-// Group says what the data of a group is.
+// Group describes the data that follows it: a snapshot or a log range.
 type Group struct {
 	ID uint64 `json:"group"`
-	// After is the entry before the first one, if the data is a part of the log. It is zero for a whole state.
+	// After is the entry that precedes a log range. It is zero for a snapshot.
 	After Position `json:"after,omitzero"`
 	// Position is the last entry that the data covers. It is zero if the sender no longer has the requested log.
 	Position
-	// Clock is the replicated time of a whole state, in nanoseconds since 1970.
+	// Clock is the replicated time of a snapshot, in Unix nanoseconds.
 	Clock int64 `json:"clock,omitempty"`
-	// Machine and Version are what the snapshot says about the state machine.
+	// Machine and Version identify the state machine, as in the snapshot's metadata.
 	Machine string `json:"machine,omitempty"`
 	Version uint32 `json:"version,omitempty"`
 	// IsInitial marks the state of a newly bootstrapped group, which has no data. Only connect recover writes it.
 	IsInitial bool `json:"initial,omitempty"`
 }
 
-// IsLog reports whether the data is a part of the log, and not a whole state.
+// IsLog reports whether the data is a log range rather than a snapshot.
 func (g *Group) IsLog() bool { return g.After.Index != 0 }
 
 // IsLost reports whether there is no data, because the sender no longer has the log that follows the receiver's backup.
 func (g *Group) IsLost() bool { return g.Index == 0 }
 
-// Writer writes a backup. One goroutine uses it. After an error, every later call returns that error.
+// Writer writes a backup. It is not safe for concurrent use. After an error, every later call returns that error.
 type Writer struct {
 	w     io.Writer
 	crc   uint32
 	hash  hash.Hash
-	frame []byte // the pending data frame, including its head
+	frame []byte // the pending data frame, including its header
 	text  []byte // buffer for other frames
 	err   error
 }
 
-// NewWriter begins a backup.
+// NewWriter writes the backup header to w.
 func NewWriter(w io.Writer, h Header) (*Writer, error) {
 	b := &Writer{w: w, hash: sha256.New(), frame: make([]byte, frameHeadBytes, frameHeadBytes+dataBytes+crcBytes)}
 	head := binary.BigEndian.AppendUint32([]byte(magic), version)
@@ -107,7 +107,7 @@ func NewWriter(w io.Writer, h Header) (*Writer, error) {
 	return b, b.putJSON(kindHeader, h)
 }
 
-// Begin begins a group. What is written after it is its data.
+// Begin starts a group. Subsequent writes supply its data.
 func (b *Writer) Begin(g Group) error {
 	if err := b.flush(); err != nil {
 		return err
@@ -115,7 +115,7 @@ func (b *Writer) Begin(g Group) error {
 	return b.putJSON(kindGroup, g)
 }
 
-// Copy begins a group, and copies its data from r.
+// Copy starts a group, and copies its data from r.
 func (b *Writer) Copy(g Group, r io.Reader) error {
 	if err := b.Begin(g); err != nil {
 		return err
@@ -140,7 +140,7 @@ func (b *Writer) Write(p []byte) (int, error) {
 	return written, b.err
 }
 
-// Entry writes the next entry of the log of the group.
+// Entry writes the current group's next log entry.
 func (b *Writer) Entry(term uint64, data []byte) error {
 	head := binary.AppendUvarint(binary.AppendUvarint(b.text[:0], term), uint64(len(data)))
 	b.text = head
@@ -151,21 +151,21 @@ func (b *Writer) Entry(term uint64, data []byte) error {
 	return err
 }
 
-// Alive tells the reader that the writer is preparing what comes next.
+// Alive writes a keep-alive frame.
 func (b *Writer) Alive() error {
 	if err := b.flush(); err != nil {
 		return err
 	}
-	return b.put(kindAlive, nil)
+	return b.put(kindKeepAlive, nil)
 }
 
-// Fail ends a backup that is not whole, and tells the reader why.
-func (b *Writer) Fail(why error) error {
-	text := why.Error()
+// Fail aborts the backup, and sends the cause to the reader.
+func (b *Writer) Fail(cause error) error {
+	text := cause.Error()
 	return b.put(kindFailure, []byte(text[:min(len(text), textBytesMax)]))
 }
 
-// Close ends a whole backup.
+// Close completes the backup by writing its digest.
 func (b *Writer) Close() error {
 	if err := b.flush(); err != nil {
 		return err
@@ -185,13 +185,12 @@ func (b *Writer) putJSON(kind byte, v any) error {
 	return b.put(kind, text)
 }
 
-// put writes a frame that is no data.
+// put writes a control frame.
 func (b *Writer) put(kind byte, payload []byte) error {
 	b.text = append(append(b.text[:0], make([]byte, frameHeadBytes)...), payload...)
 	return b.seal(kind, b.text)
 }
 
-// flush writes the pending data frame.
 func (b *Writer) flush() error {
 	if len(b.frame) == frameHeadBytes {
 		return b.err
@@ -201,7 +200,7 @@ func (b *Writer) flush() error {
 	return b.seal(kindData, frame)
 }
 
-// seal fills in the head of a frame, appends its checksum and writes it.
+// seal fills in the header of a frame, appends its checksum and writes it.
 func (b *Writer) seal(kind byte, frame []byte) error {
 	frame[0] = kind
 	binary.BigEndian.PutUint32(frame[1:], uint32(len(frame)-frameHeadBytes))
@@ -218,7 +217,6 @@ func (b *Writer) write(p []byte) error {
 	return b.err
 }
 
-// checksum extends a CRC-32C with p.
 func checksum(crc uint32, p []byte) uint32 {
 	return crc32.Update(crc, crc32.MakeTable(crc32.Castagnoli), p)
 }

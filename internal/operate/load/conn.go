@@ -6,23 +6,23 @@ import "context"
 type Request struct {
 	IsRead bool
 	Key    int    // from 0 to Plan.Keys - 1
-	Value  []byte // of a write; it may be kept, but not changed
+	Value  []byte // value to write; may be retained, but not modified
 }
 
-// Conn carries the requests of one client, several at a time. One goroutine uses it.
+// Conn pipelines the requests of one client. It need not be safe for concurrent use.
 type Conn interface {
-	// Send sends a request, at the latest when Receive is called.
+	// Send sends a request. It may buffer the request until Receive is called.
 	Send(ctx context.Context, r Request) error
-	// Receive waits for the answer to the oldest request that has none. A [*Failure] concerns that request alone. Any
-	// other error, also of Send, ends the connection, and with it the requests that are under way.
+	// Receive waits for the response to the oldest pending request. A [*Failure] affects only that request. Any other error from
+	// Receive or Send closes the connection and fails all requests in flight.
 	Receive(ctx context.Context) error
 	Close() error
 }
 
-// Dial makes the connection of a client. Clients are numbered from 0.
+// Dial opens a client's connection. Clients are numbered from 0.
 type Dial func(ctx context.Context, client int) (Conn, error)
 
-// Failure is what went wrong with a single request. Failures of a kind are counted together.
+// Failure is an error that affects a single request. Failures are counted by Kind.
 type Failure struct {
 	Kind string
 	Err  error

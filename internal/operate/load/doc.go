@@ -1,6 +1,6 @@
-// Package load puts a load on a system and measures how it answers.
+// Package load generates load and measures throughput and latency.
 //
-// In a closed loop each client sends its next request when it has an answer, so a system that stalls gets less to
-// do, and its latencies look better than its users find them. In an open loop requests are due at a fixed rate. Their
-// latency counts from the moment when they were due, so those that had to wait for a stall show how long it was.
+// In a closed loop, each client sends its next request after receiving a response. A stalled system then receives fewer requests,
+// so the results understate latency (coordinated omission). In an open loop, requests are scheduled at a fixed rate and latency
+// is measured from the scheduled time, so it includes stalls.
 package load

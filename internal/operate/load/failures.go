@@ -6,21 +6,20 @@ import (
 	"sync"
 )
 
-// FailureCount is how many requests, or attempts to connect, have failed in one way.
+// FailureCount is the number of requests or connection attempts that failed with one kind of error.
 type FailureCount struct {
 	Kind  string `json:"kind"`
 	Count uint64 `json:"count"`
-	First string `json:"first"` // the text of the first one
+	First string `json:"first"` // first error message
 }
 
-// failures counts them by kind.
 type failures struct {
 	mu     sync.Mutex
 	byKind map[string]*FailureCount
 	total  uint64
 }
 
-// kindsMax bounds the kinds, because a service can return any number of error codes.
+// kindsMax limits the number of distinct kinds, because a service can return any number of error codes.
 const kindsMax = 100
 
 func (f *failures) add(kind string, err error) {
@@ -45,7 +44,7 @@ func (f *failures) count() uint64 {
 	return f.total
 }
 
-// list returns them, the most frequent first.
+// list returns the counts, most frequent first.
 func (f *failures) list() []FailureCount {
 	f.mu.Lock()
 	defer f.mu.Unlock()

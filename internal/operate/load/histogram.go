@@ -10,15 +10,14 @@ import (
 const (
 	stepBits = 6 // each power of two is divided into 64 buckets, which keeps the error of a quantile below 1.6 %
 	steps    = 1 << stepBits
-	buckets  = (40 - stepBits) * steps // up to 9 minutes; the last one has everything above
+	buckets  = (40 - stepBits) * steps // covers 9 minutes; larger values fall into the last bucket
 )
 
-// histogram counts latencies. Any goroutine may add to it.
+// histogram counts latencies. It is safe for concurrent use.
 type histogram [buckets]atomic.Uint64
 
 func (h *histogram) add(latency time.Duration) { h[bucketOf(latency)].Add(1) }
 
-// distribution returns what was counted so far.
 func (h *histogram) distribution() *distribution {
 	d := new(distribution)
 	for i := range h {
@@ -36,8 +35,7 @@ func bucketOf(latency time.Duration) int {
 	return min(power*steps+int(n>>(power-1))-steps, buckets-1)
 }
 
-// longest returns the longest latency that belongs to a bucket.
-func longest(bucket int) time.Duration {
+func upperBound(bucket int) time.Duration {
 	if bucket < steps {
 		return time.Duration(bucket)
 	}
@@ -45,10 +43,10 @@ func longest(bucket int) time.Duration {
 	return time.Duration((steps+step+1)<<(power-1) - 1)
 }
 
-// distribution is how often each latency was counted, by bucket.
+// distribution is a snapshot of a histogram's bucket counts.
 type distribution [buckets]uint64
 
-// since returns what was counted after an earlier distribution of the same histogram.
+// since subtracts an earlier snapshot of the same histogram.
 func (d *distribution) since(earlier *distribution) *distribution {
 	difference := new(distribution)
 	for i := range d {
@@ -73,17 +71,17 @@ func (d *distribution) count() (n uint64) {
 }
 
 // quantile returns the lowest latency that the given fraction of requests did not exceed; 1 gives the maximum.
-func (d *distribution) quantile(part float64) time.Duration {
+func (d *distribution) quantile(fraction float64) time.Duration {
 	total := d.count()
 	if total == 0 {
 		return 0
 	}
-	rank := uint64(max(math.Ceil(part*float64(total)), 1)) - 1
+	rank := uint64(max(math.Ceil(fraction*float64(total)), 1)) - 1
 	for i, c := range d {
 		if rank < c {
-			return longest(i)
+			return upperBound(i)
 		}
 		rank -= c
 	}
-	return longest(buckets - 1)
+	return upperBound(buckets - 1)
 }

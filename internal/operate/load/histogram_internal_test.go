@@ -10,7 +10,7 @@ import (
 
 func TestBuckets(t *testing.T) {
 	for i := range buckets - 1 {
-		if at := longest(i); bucketOf(at) != i || bucketOf(at+1) != i+1 {
+		if at := upperBound(i); bucketOf(at) != i || bucketOf(at+1) != i+1 {
 			t.Fatalf("bucket %d ends at %d, which is in %d, and the next one in %d", i, at, bucketOf(at), bucketOf(at+1))
 		}
 	}

@@ -2,14 +2,14 @@ package load
 
 import "time"
 
-// Plan says which load a run puts on a system.
+// Plan describes a workload.
 type Plan struct {
-	Clients int `json:"clients"` // each has a connection
-	Depth   int `json:"depth"`   // requests that a client has under way at most
-	// Rate is how many requests are due in a second, over all clients: an open loop. 0 is for a closed loop, in which
-	// every client always has Depth requests under way.
+	Clients int `json:"clients"` // number of connections
+	Depth   int `json:"depth"`   // maximum requests in flight per client
+	// Rate is the total number of requests per second in an open loop. 0 selects a closed loop, in which every client keeps Depth
+	// requests in flight.
 	Rate       float64       `json:"rate,omitempty"`
-	WarmUp     time.Duration `json:"-"` // comes before Duration and is not counted
+	WarmUp     time.Duration `json:"-"` // precedes Duration and is not measured
 	Duration   time.Duration `json:"-"`
 	Reads      int           `json:"reads_percent"`
 	Keys       int           `json:"keys"`

@@ -7,16 +7,16 @@ import (
 	"sync/atomic"
 )
 
-// Prepare tries one request of each kind that the plan has, and then writes every key, so that reads find something.
-// The error is that of the first request that fails.
+// Prepare checks that the service supports the plan's requests. If the plan includes reads, it then populates every key. It
+// returns the first error.
 func Prepare(ctx context.Context, plan Plan, dial Dial) error {
-	if err := try(ctx, plan, dial, newValues(plan.ValueBytes)); err != nil || plan.Reads == 0 {
+	if err := probe(ctx, plan, dial, newValues(plan.ValueBytes)); err != nil || plan.Reads == 0 {
 		return err
 	}
 	return Fill(ctx, plan, dial)
 }
 
-// Fill writes every key of the plan once, with all its clients.
+// Fill writes every key of the plan once, using all clients concurrently.
 func Fill(ctx context.Context, plan Plan, dial Dial) error {
 	values := newValues(plan.ValueBytes)
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -34,13 +34,13 @@ func Fill(ctx context.Context, plan Plan, dial Dial) error {
 	return context.Cause(ctx)
 }
 
-// try makes sure that the system knows the requests.
-func try(ctx context.Context, plan Plan, dial Dial, values values) error {
+// probe sends one request of each kind, to fail early if the service does not support it.
+func probe(ctx context.Context, plan Plan, dial Dial, values values) error {
 	conn, err := dial(ctx, 0)
 	if err != nil {
 		return err
 	}
-	requests := []Request{{Value: values.draw(newRandom())}}
+	requests := []Request{{Value: values.pick(newRandom())}}
 	if plan.Reads > 0 {
 		requests = append(requests, Request{IsRead: true})
 	}
@@ -55,21 +55,21 @@ func try(ctx context.Context, plan Plan, dial Dial, values values) error {
 	return cmp.Or(err, conn.Close())
 }
 
-// fill writes the keys that no other client has taken.
+// fill claims keys from the shared counter next and writes them.
 func fill(ctx context.Context, plan Plan, dial Dial, client int, values values, next *atomic.Int64) error {
 	conn, err := dial(ctx, client)
 	if err != nil {
 		return err
 	}
-	random, underway := newRandom(), 0
-	for key := next.Add(1) - 1; err == nil && (underway > 0 || key < int64(plan.Keys)); {
-		if underway < plan.Depth && key < int64(plan.Keys) {
-			err = conn.Send(ctx, Request{Key: int(key), Value: values.draw(random)})
-			key, underway = next.Add(1)-1, underway+1
+	random, pending := newRandom(), 0
+	for key := next.Add(1) - 1; err == nil && (pending > 0 || key < int64(plan.Keys)); {
+		if pending < plan.Depth && key < int64(plan.Keys) {
+			err = conn.Send(ctx, Request{Key: int(key), Value: values.pick(random)})
+			key, pending = next.Add(1)-1, pending+1
 			continue
 		}
 		err = conn.Receive(ctx)
-		underway--
+		pending--
 	}
 	return cmp.Or(err, conn.Close())
 }

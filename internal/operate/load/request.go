@@ -13,7 +13,7 @@ type values struct {
 const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
 
 func newValues(size int) values {
-	const spread = 64 << 10 // places where a value may begin
+	const spread = 64 << 10 // number of possible start offsets
 	text := make([]byte, size+spread)
 	random := newRandom()
 	for i := range text {
@@ -22,18 +22,18 @@ func newValues(size int) values {
 	return values{text, size}
 }
 
-func (v values) draw(random *rand.Rand) []byte {
+func (v values) pick(random *rand.Rand) []byte {
 	at := random.IntN(len(v.text) - v.size)
 	return v.text[at : at+v.size : at+v.size]
 }
 
 func newRandom() *rand.Rand { return rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())) }
 
-// request draws a request.
+// request generates a random request.
 func (p *Plan) request(random *rand.Rand, values values) Request {
 	r := Request{Key: random.IntN(p.Keys), IsRead: random.IntN(100) < p.Reads}
 	if !r.IsRead {
-		r.Value = values.draw(random)
+		r.Value = values.pick(random)
 	}
 	return r
 }

@@ -6,57 +6,55 @@ import (
 	"time"
 )
 
-// lastWait is how long an interrupted run waits for the requests that are under way.
-const lastWait = time.Second
+// drainTimeout is how long an interrupted run waits for requests in flight.
+const drainTimeout = time.Second
 
-// run is the state of a running load.
 type run struct {
-	plan     Plan
-	dial     Dial
-	schedule schedule
-	values   values
-	reads    histogram
-	writes   histogram
-	failed   histogram
-	refusals histogram
-	failures failures
+	plan       Plan
+	dial       Dial
+	schedule   schedule
+	values     values
+	reads      histogram
+	writes     histogram
+	failed     histogram
+	rejections histogram
+	failures   failures
 }
 
 func newRun(plan Plan, dial Dial) *run {
 	return &run{plan: plan, dial: dial, values: newValues(plan.ValueBytes)}
 }
 
-// Run puts a load on a system until the plan is over or ctx ends, and returns what was measured. tell is called with
-// what happened in each second.
-func Run(ctx context.Context, plan Plan, dial Dial, tell func(Second)) *Result {
+// Run generates load until the plan's duration has elapsed or ctx is canceled. It calls onSecond with each second's statistics.
+func Run(ctx context.Context, plan Plan, dial Dial, onSecond func(Second)) *Result {
 	r := newRun(plan, dial)
-	return r.carryOut(ctx, r.use, tell)
+	return r.execute(ctx, r.drive, onSecond)
 }
 
-// useConn is what a client does with a connection, until that breaks or sending ends and every request has its outcome.
-type useConn func(requests, sending context.Context, conn Conn) error
+// clientLoop sends requests until the connection fails, or until sending is canceled and all requests have completed.
+type clientLoop func(requests, sending context.Context, conn Conn) error
 
-func (r *run) carryOut(ctx context.Context, use useConn, tell func(Second)) *Result {
-	r.schedule.began, r.schedule.rate = time.Now(), r.plan.Rate
+func (r *run) execute(ctx context.Context, drive clientLoop, onSecond func(Second)) *Result {
+	r.schedule.start, r.schedule.rate = time.Now(), r.plan.Rate
 
-	requests, cut := context.WithCancel(context.WithoutCancel(ctx))
-	defer cut()
+	requests, abort := context.WithCancel(context.WithoutCancel(ctx))
+	defer abort()
 	sending, stop := context.WithCancel(requests)
 	var clients sync.WaitGroup
 	for i := range r.plan.Clients {
-		clients.Go(func() { r.client(requests, sending, i, use) })
+		clients.Go(func() { r.client(requests, sending, i, drive) })
 	}
-	measured := r.watch(ctx, tell)
+	measured := r.measure(ctx, onSecond)
 	stop()
-	// Wait for hanging requests, as real users would have to. After an interrupt, wait only for lastWait.
-	interrupted := context.AfterFunc(ctx, func() { time.AfterFunc(lastWait, cut) })
+	// Wait for hanging requests, as real users would have to. After an interrupt, wait only for drainTimeout.
+	unregister := context.AfterFunc(ctx, func() { time.AfterFunc(drainTimeout, abort) })
 	clients.Wait()
-	interrupted()
+	unregister()
 	return measured.result(r)
 }
 
-// client sends the requests of one client, over a new connection when one has ended.
-func (r *run) client(requests, sending context.Context, number int, use useConn) {
+// client runs one client, and reconnects whenever its connection fails.
+func (r *run) client(requests, sending context.Context, number int, drive clientLoop) {
 	const pause = 10 * time.Millisecond
 	for sending.Err() == nil {
 		conn, err := r.dial(requests, number)
@@ -65,21 +63,20 @@ func (r *run) client(requests, sending context.Context, number int, use useConn)
 			sleep(sending, pause)
 			continue
 		}
-		if err := use(requests, sending, conn); err != nil {
+		if err := drive(requests, sending, conn); err != nil {
 			sleep(sending, pause)
 		}
-		_ = conn.Close() // every request has its outcome
+		_ = conn.Close() // no request is pending
 	}
 }
 
-// inflight is a request without an answer.
 type inflight struct {
 	since  time.Time
 	isRead bool
 }
 
-// use sends requests over a connection until it breaks, or sending ends and every request has its answer.
-func (r *run) use(requests, sending context.Context, conn Conn) error {
+// drive is the clientLoop of Run.
+func (r *run) drive(requests, sending context.Context, conn Conn) error {
 	random := newRandom()
 	var queue []inflight
 	for {
@@ -96,29 +93,29 @@ func (r *run) use(requests, sending context.Context, conn Conn) error {
 			request := r.plan.request(random, r.values)
 			queue = append(queue, inflight{since, request.IsRead})
 			if err := conn.Send(requests, request); err != nil {
-				r.unanswered(queue...)
-				return r.lost(requests, len(queue), err)
+				r.recordFailure(queue...)
+				return r.recordLost(requests, len(queue), err)
 			}
 		}
 		if len(queue) == 0 {
 			return nil
 		}
 		err := conn.Receive(requests)
-		if failure, ok := err.(*Failure); ok { //nolint:errorlint // of this very request, and in the path of every one
-			r.unanswered(queue[0])
+		if failure, ok := err.(*Failure); ok { //nolint:errorlint // never wrapped, and on the hot path
+			r.recordFailure(queue[0])
 			r.failures.add(failure.Kind, failure.Err)
-			sleep(sending, time.Millisecond) // avoid a tight loop when the system refuses everything at once
+			sleep(sending, time.Millisecond) // avoid a tight loop when the system rejects every request immediately
 		} else if err != nil {
-			r.unanswered(queue...)
-			return r.lost(requests, len(queue), err)
+			r.recordFailure(queue...)
+			return r.recordLost(requests, len(queue), err)
 		} else {
-			r.answered(queue[0])
+			r.recordSuccess(queue[0])
 		}
 		queue = append(queue[:0], queue[1:]...)
 	}
 }
 
-func (r *run) answered(request inflight) {
+func (r *run) recordSuccess(request inflight) {
 	latency := time.Since(request.since)
 	if request.isRead {
 		r.reads.add(latency)
@@ -127,15 +124,14 @@ func (r *run) answered(request inflight) {
 	r.writes.add(latency)
 }
 
-// unanswered counts how long requests took until they failed.
-func (r *run) unanswered(requests ...inflight) {
+func (r *run) recordFailure(requests ...inflight) {
 	for _, request := range requests {
 		r.failed.add(time.Since(request.since))
 	}
 }
 
-// lost counts the requests whose connection broke, or that had no answer when the run was interrupted.
-func (r *run) lost(requests context.Context, count int, err error) error {
+// recordLost counts requests that were pending when their connection failed or the run was interrupted.
+func (r *run) recordLost(requests context.Context, count int, err error) error {
 	kind := "connection lost"
 	if requests.Err() != nil {
 		kind = "no answer when the run was interrupted"

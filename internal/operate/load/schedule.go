@@ -6,23 +6,22 @@ import (
 	"time"
 )
 
-// schedule says when requests are due. All clients take them from the same one, so a client that waits for an answer
-// leaves the next request to another one.
+// schedule determines when requests are due. All clients share it, so a blocked client does not delay the next request.
 type schedule struct {
-	began time.Time
-	rate  float64 // per second; 0 = whenever a client has room
+	start time.Time
+	rate  float64 // requests per second; 0 for a closed loop
 	taken atomic.Int64
 }
 
-// timerError is how late a timer may wake a client on a machine that is not busy. That is no latency of the system.
-const timerError = 2 * time.Millisecond
+// timerSlack is how late a timer may fire on an idle machine. Such a delay does not count as latency.
+const timerSlack = 2 * time.Millisecond
 
 // due returns when a request of an open loop is due.
 func (s *schedule) due(number int64) time.Time {
-	return s.began.Add(time.Duration(float64(number) / s.rate * float64(time.Second)))
+	return s.start.Add(time.Duration(float64(number) / s.rate * float64(time.Second)))
 }
 
-// next takes a request that is due, and returns the moment from which its latency counts.
+// next claims a request if one is due, and returns the time from which its latency is measured.
 func (s *schedule) next() (since time.Time, ok bool) {
 	now := time.Now()
 	if s.rate == 0 {
@@ -40,7 +39,7 @@ func (s *schedule) next() (since time.Time, ok bool) {
 	}
 }
 
-// await takes the next request and waits until it is due. It returns false when ctx ends before.
+// await claims the next request and waits until it is due. It returns false if ctx is canceled first.
 func (s *schedule) await(ctx context.Context) (since time.Time, ok bool) {
 	if ctx.Err() != nil {
 		return time.Time{}, false
@@ -56,13 +55,13 @@ func (s *schedule) await(ctx context.Context) (since time.Time, ok bool) {
 	if !sleep(ctx, early) {
 		return time.Time{}, false
 	}
-	if now := time.Now(); now.Sub(due) < timerError {
+	if now := time.Now(); now.Sub(due) < timerSlack {
 		return now, true
 	}
 	return due, true
 }
 
-// awaitBatch takes requests and waits until the last of them is due. It returns false when ctx ends before.
+// awaitBatch claims count requests and waits until the last is due. It returns false if ctx is canceled first.
 func (s *schedule) awaitBatch(ctx context.Context, count int) bool {
 	last := s.taken.Add(int64(count)) - 1
 	if early := time.Until(s.due(last)); early > 0 {
@@ -71,15 +70,15 @@ func (s *schedule) awaitBatch(ctx context.Context, count int) bool {
 	return ctx.Err() == nil
 }
 
-// missed returns how many requests were due at a moment and were not taken.
+// missed returns the number of requests that were due but unclaimed at the given time.
 func (s *schedule) missed(at time.Time) uint64 {
 	if s.rate == 0 {
 		return 0
 	}
-	return uint64(max(0, int64(at.Sub(s.began).Seconds()*s.rate)-s.taken.Load()))
+	return uint64(max(0, int64(at.Sub(s.start).Seconds()*s.rate)-s.taken.Load()))
 }
 
-// sleep reports whether it slept to the end.
+// sleep waits for d. It returns false if ctx is canceled first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -12,7 +12,7 @@ import (
 // NoAnswer is the situation in which no member responds.
 const NoAnswer Situation = "no-answer"
 
-// The situations of one member.
+// Situations that concern a single member.
 const (
 	LoginNeeded  Situation = "login-needed"
 	OtherCluster Situation = "other-cluster"
@@ -25,68 +25,68 @@ const (
 	NotReady     Situation = "not-ready"
 )
 
-// Next says what to do about the members of a group, the most urgent first; nothing when all is well. The commands name
-// a responding member, so they can be run from any machine.
-func Next(answers []Answer, rows []Row, group uint64) []Advice {
-	if a := aboutConflicts(rows); a != nil {
+// Next returns the advice for a group, most urgent first, or nil if there is nothing to do. Suggested commands include a
+// reachable member's address, so they work from any machine.
+func Next(responses []Answer, rows []Row, group uint64) []Advice {
+	if a := conflictAdvice(rows); a != nil {
 		return a
 	}
-	if a := aboutSplitBrain(rows); a != nil {
+	if a := splitBrainAdvice(rows); a != nil {
 		return a
 	}
-	ask := adminFlag(rows)
-	if a := aboutLastCopies(rows, ask); a != nil {
+	adminArg := adminFlag(rows)
+	if a := allLogsDeletedAdvice(rows, adminArg); a != nil {
 		return a
 	}
-	list, hasStopped := aboutStops(rows), len(stoppedMembers(rows)) > 0
+	list, hasStopped := stopAdvice(rows), len(stoppedMembers(rows)) > 0
 	serves := slices.ContainsFunc(rows, func(r Row) bool { return r.serves })
-	isLed := slices.ContainsFunc(rows, func(r Row) bool { return r.Leader != 0 })
+	hasLeader := slices.ContainsFunc(rows, func(r Row) bool { return r.Leader != 0 })
 	current := currentGeneration(rows)
-	isFull := func(r Row) bool { return r.full && r.Role == "leader" } // a leader that refuses writes
-	m := Newest(answers, group)
-	if a := aboutLostLogs(answers, rows, m, ask); a != nil {
+	isFull := func(r Row) bool { return r.full && r.Role == "leader" } // a leader that rejects writes
+	m := Newest(responses, group)
+	if a := lostLogsAdvice(responses, rows, m, adminArg); a != nil {
 		return a
 	}
-	if m == nil && len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.ID == 0 || !r.isSilent() }) {
-		return []Advice{{Situation: NoAnswer, Text: "No member is reachable: " + majorityAdvice +
+	if m == nil && len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.ID == 0 || !r.isUnresponsive() }) {
+		return []Advice{{Situation: NoAnswer, Text: "No member is reachable: " + restoreQuorumText +
 			". If a node exited on its own, check its log output for the reason."}}
 	}
 	if m != nil && !serves && !slices.ContainsFunc(rows, isFull) {
 		var a *Advice
-		if a, rows = aboutLeader(answers, rows, m, ask); a != nil {
+		if a, rows = leaderlessAdvice(responses, rows, m, adminArg); a != nil {
 			list = append(list, *a)
 		}
 	}
 	if p := placementIn(rows); p != nil {
-		list = append(list, p.advice(rows, ask)...)
+		list = append(list, p.advice(rows, adminArg)...)
 	}
 	for i := range rows {
 		r := &rows[i]
 		if group != firstGroup && r.lostLog && !r.member { // it may be a member of other groups only
 			continue
 		}
-		a := cmp.Or(r.filesAdvice(rows, m, ask), r.learnerAdvice(m, ask), r.downAdvice(rows, ask),
-			r.advice(ask, m != nil && (isLed || hasStopped), current))
-		if a != nil && a.waits && r.blocksShard() {
+		a := cmp.Or(r.filesAdvice(rows, m, adminArg), r.learnerAdvice(m, adminArg), r.downAdvice(rows, adminArg),
+			r.advice(adminArg, m != nil && (hasLeader || hasStopped), current))
+		if a != nil && a.waitOnly && r.blocksShard() {
 			continue // waiting does not restore the shard's quorum
 		}
-		if a != nil && (serves || !hasStopped || !a.waits) {
+		if a != nil && (serves || !hasStopped || !a.waitOnly) {
 			a.Member = rows[i].ID
 			list = append(list, *a)
 			if serves && a.Situation == NewDisk {
-				list = append(list, r.admitAdvice(ask)...)
+				list = append(list, r.admitAdvice(adminArg)...)
 			}
 		}
 	}
-	list = append(list, aboutSuccessors(list, rows, ask)...)
-	list = append(list, aboutDisks(answers, rows, ask)...)
-	list = append(list, aboutMemory(rows, ask)...)
-	list = append(list, aboutOtherGroups(rows)...)
-	list = append(list, aboutDifferences(rows, group, ask)...)
-	list = append(list, aboutSlowMembers(rows, ask)...)
-	list = append(list, aboutCertificates(rows)...)
-	list = append(list, aboutUsers(rows)...)
-	list = append(list, aboutConnections(rows)...)
+	list = append(list, replacementAdvice(list, rows, adminArg)...)
+	list = append(list, diskAdvice(responses, rows, adminArg)...)
+	list = append(list, memoryAdvice(rows, adminArg)...)
+	list = append(list, otherGroupsAdvice(rows)...)
+	list = append(list, divergenceAdvice(rows, group, adminArg)...)
+	list = append(list, slowMemberAdvice(rows, adminArg)...)
+	list = append(list, certificateAdvice(rows)...)
+	list = append(list, usersAdvice(rows)...)
+	list = append(list, connectionsAdvice(rows)...)
 	for i := range list {
 		if group != firstGroup && strings.HasPrefix(list[i].Command, waitCommand) {
 			list[i].Command += fmt.Sprintf(" --group %d", group)
@@ -94,9 +94,9 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 	}
 	slices.SortStableFunc(list, func(a, b Advice) int {
 		switch {
-		case a.waits == b.waits:
+		case a.waitOnly == b.waitOnly:
 			return 0
-		case b.waits:
+		case b.waitOnly:
 			return -1
 		}
 		return 1
@@ -105,34 +105,34 @@ func Next(answers []Answer, rows []Row, group uint64) []Advice {
 }
 
 // adminFlag returns the flag that sends a suggested command to a member with data, preferably the leader. If no such member has
-// responded, it names one that was too slow, because a command from a node's log must work without a cluster file.
+// responded, it names one that timed out, because a command from a node's log must work without a cluster file.
 func adminFlag(rows []Row) string {
-	for _, fits := range []func(Row) bool{
+	for _, matches := range []func(Row) bool{
 		func(r Row) bool { return r.Term != 0 && r.serves },
 		func(r Row) bool { return r.Term != 0 },
 		func(r Row) bool { return r.timedOut && r.Admin != "" },
 	} {
-		if i := slices.IndexFunc(rows, fits); i >= 0 {
+		if i := slices.IndexFunc(rows, matches); i >= 0 {
 			return " --admin " + Word(rows[i].Admin)
 		}
 	}
 	return ""
 }
 
-// isSilent reports whether the member gives no sign that it runs.
-func (r *Row) isSilent() bool {
+// isUnresponsive reports whether the status request failed without any indication that the node is running.
+func (r *Row) isUnresponsive() bool {
 	return r.Role == RoleUnreachable && r.cause == causeSilent
 }
 
-// advice says what to do about one member; nil = nothing. mayReplace says that the membership is known and the
-// majority is not in doubt. Otherwise a silent node may also be a removed member that is still in the cluster file.
-func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
+// advice returns the advice for one member, or nil. mayReplace is set if the membership is known and a quorum exists. Otherwise
+// an unresponsive node could be a removed member that is still listed in the cluster file.
+func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 	switch {
-	case r.Healthy, r.onlyDiffers, r.onlySlow, r.ID == 0:
+	case r.Healthy, r.onlyDiverged, r.onlySlow, r.ID == 0:
 		return nil
 	case r.cause == causeNotAsked:
 		return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d is not yet in this node's membership. To query all members and "+
-			"wait until they are ready:", r.ID), Command: waitCommand + ask, waits: true}
+			"wait until they are ready:", r.ID), Command: waitCommand + adminArg, waitOnly: true}
 	case r.cause == causeDenied:
 		return r.loginAdvice()
 	case r.cause == causeOtherCluster:
@@ -140,66 +140,66 @@ func (r *Row) advice(ask string, mayReplace bool, current string) *Advice {
 			"check the cluster ID and the addresses in the cluster file. If the cluster ID was edited, revert the edit: "+
 			"a cluster cannot be renamed.", r.ID)}
 	case r.cannotStart():
-		return r.cannotStartAdvice(ask)
+		return r.cannotStartAdvice(adminArg)
 	case r.cause == causeTLS:
 		return r.tlsAdvice()
-	case r.isSilent() && r.peerConnected && !r.timedOut: // a frozen process also keeps its connections
-		return r.adminMovedAdvice(ask)
-	case r.isSilent() && (!mayReplace || r.blocksShard()):
+	case r.isUnresponsive() && r.peerConnected && !r.timedOut: // a frozen process also keeps its connections
+		return r.adminMovedAdvice(adminArg)
+	case r.isUnresponsive() && (!mayReplace || r.blocksShard()):
 		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, unless it was removed. If it exited on its own, check its log output "+
-			"for the reason. %s. To wait until all members are ready:", r.startIt(), lastResort), Command: waitCommand + ask}
-	case r.isSilent():
+			"for the reason. %s. To wait until all members are ready:", r.restartText(), lastResort), Command: waitCommand + adminArg}
+	case r.isUnresponsive():
 		return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, or with an empty directory if the data is lost. If it exited on its "+
 			"own, check its log output. If it is still running, check its log output, the network and the addresses in its cluster file. "+
 			"Only if its machine is permanently lost, see \"Replace a machine\" in docs/members.md. "+
-			"To wait until all members are ready:", r.startIt()),
-			Command: waitCommand + ask}
-	case r.hasConflict: // with a later generation; aboutConflicts covers the rest
+			"To wait until all members are ready:", r.restartText()),
+			Command: waitCommand + adminArg}
+	case r.hasConflict: // superseded by a later generation; conflictAdvice covers other conflicts
 		return r.generationAdvice(current)
-	case r.keepsFormerData() && mayReplace && r.Generation != current && current != severalGenerations:
+	case r.retainsGeneration() && mayReplace && r.Generation != current && current != severalGenerations:
 		return r.generationAdvice(current)
 	case r.Role == admin.StateWaiting && r.NewDisk == "", r.lostLog && !r.member,
-		r.Role == admin.StateRemoved && r.isEmpty && !r.member: // it is about to begin a new log
+		r.Role == admin.StateRemoved && r.isEmpty && !r.member: // about to reset its WAL
 		return &Advice{Situation: NotAdded, Text: fmt.Sprintf("Node %d is waiting to be added. If it should replace a member, "+
 			"see \"Replace a machine\" in docs/members.md instead.", r.ID),
-			Command: "connect member add " + Word(r.Admin) + ask}
+			Command: "connect member add " + Word(r.Admin) + adminArg}
 	case r.NewDisk != "" && !r.full && r.Role != "failed":
-		return r.newDiskAdvice(ask)
+		return r.newDiskAdvice(adminArg)
 	case r.Role == admin.StateRefused:
 		return r.newIDAdvice("restarted with a different data directory and is excluded from the cluster. If the other members were "+
-			"bootstrapped by mistake, restart them with their previous directories and skip the following steps", ask)
+			"bootstrapped by mistake, restart them with their previous directories and skip the following steps", adminArg)
 	case r.Role == admin.StateRemoved && r.Groups.Groups == 0:
 		return &Advice{Situation: Removed, Text: fmt.Sprintf("Node %d was removed and will not rejoin automatically: stop it and move its "+
 			"data directory aside. To add it again, start it with an empty directory; connect status then shows the command to run.", r.ID)}
-	case !r.member: // it has left only this group
+	case !r.member: // removed from this group only
 		return nil
-	case r.full, r.Error == memoryProblem: // see aboutDisks and aboutMemory
+	case r.full, r.Error == memoryProblem: // see diskAdvice and memoryAdvice
 		return nil
-	case r.Role == RoleNone, r.Stop != nil: // see aboutStops
+	case r.Role == RoleNone, r.Stop != nil: // see stopAdvice
 		return nil
 	}
-	if a := cmp.Or(r.generationAdvice(current), r.movedAdvice(ask), r.peerCAAdvice()); a != nil {
+	if a := cmp.Or(r.generationAdvice(current), r.movedAdvice(adminArg), r.peerCAAdvice()); a != nil {
 		return a
 	}
-	if r.missesLeader {
+	if r.isPartitioned {
 		return &Advice{Situation: CutOff, Text: fmt.Sprintf("Member %d is running but receives no messages from the leader. "+
 			"If this persists, check the network between their peer addresses in both directions, and check their log output for errors. "+
 			"To wait until all members are ready:", r.ID),
-			Command: waitCommand + ask}
+			Command: waitCommand + adminArg}
 	}
 	if r.Role == "leader" && !r.serves {
 		return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d is the leader but is not serving; its status shows the reason. "+
 			"If the state machine is blocked, a slow command such as a script is running. If this persists or the member does not catch "+
 			"up, see \"A leader that does not serve\" in docs/incidents.md. "+
-			"To wait until all members are ready:", r.ID), Command: waitCommand + ask, waits: true}
+			"To wait until all members are ready:", r.ID), Command: waitCommand + adminArg, waitOnly: true}
 	}
 	return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d is not ready yet; its status shows the reason. "+
-		"To wait until all members are ready:", r.ID), Command: waitCommand + ask, waits: true}
+		"To wait until all members are ready:", r.ID), Command: waitCommand + adminArg, waitOnly: true}
 }
 
-// newIDAdvice is for a node that cannot come back under the id of its member.
-func (r *Row) newIDAdvice(why, ask string) *Advice {
+// newIDAdvice returns the advice for a node that cannot rejoin with its current member ID.
+func (r *Row) newIDAdvice(problem, adminArg string) *Advice {
 	return &Advice{Situation: NeedsNewID, Text: fmt.Sprintf("Node %d %s. Stop the node and keep its data directory. Start it with an "+
-		"empty directory, join = true and a previously unused ID, then use it to replace member %d.", r.ID, why, r.ID),
-		Command: r.replaceCommand(ask)}
+		"empty directory, join = true and a previously unused ID, then use it to replace member %d.", r.ID, problem, r.ID),
+		Command: r.replaceCommand(adminArg)}
 }

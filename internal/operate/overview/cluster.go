@@ -11,62 +11,62 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// firstGroup has every member of the cluster.
+// firstGroup includes every member of the cluster.
 const firstGroup = 1
 
 const (
-	groupsShown = 50
-	eventsShown = 60
-	lagging     = 1000            // a member that lags by this many entries is reported
-	sameMoment  = 2 * time.Second // equal events of several members within this time are shown as one
+	groupsShown      = 50
+	eventsShown      = 60
+	lagThreshold     = 1000            // entries behind at which a member is reported
+	eventMergeWindow = 2 * time.Second // identical events from several members within this window are merged
 )
 
-// Cluster is the answer to GET /v1/cluster: everything that the page of the admin port shows, as one node has heard it.
+// Cluster is the response to GET /v1/cluster: the data for the status page, as collected by one node.
 type Cluster struct {
 	Cluster string    `json:"cluster"`
-	Self    uint64    `json:"self"` // the node that answers
-	Time    time.Time `json:"time"` // by its clock
-	// Verdict is "" when every member is healthy and a leader serves, else it says what is wrong.
+	Self    uint64    `json:"self"` // responding node
+	Time    time.Time `json:"time"` // responding node's clock
+	// Verdict describes the cluster's problem. It is empty if all members are healthy and a leader is serving.
 	Verdict string          `json:"verdict,omitempty"`
 	Serves  bool            `json:"serves"`
-	Spare   int             `json:"spare"` // voters that may still fail before nothing can be written any more
+	Spare   int             `json:"spare"` // number of further voter failures that the cluster tolerates
 	Advice  []Advice        `json:"advice"`
 	Members []MemberFigures `json:"members"`
 	Changes []Activity      `json:"changes"`
 	Groups  Groups          `json:"groups"`
-	Events  []Event         `json:"events"` // the newest first
+	Events  []Event         `json:"events"` // newest first
 
 	Subscribers Subscribers `json:"subscribers"`
 	// Placement is nil unless the cluster is sharded.
 	Placement *Placement `json:"placement,omitempty"`
 }
 
-// MemberFigures is a node with the figures of all its groups.
+// MemberFigures is a member's status, with metrics aggregated over its groups.
 type MemberFigures struct {
 	Row
 	Votes   bool   `json:"votes"`
 	Version string `json:"version,omitempty"`
 	Uptime  int64  `json:"uptime_seconds,omitempty"`
-	// Silent is for how long a member that does not answer has been silent.
+	// Silent is how long the member has been unreachable.
 	Silent   float64        `json:"silent_seconds,omitempty"`
-	MostLag  uint64         `json:"most_lag"` // of any group
+	MostLag  uint64         `json:"most_lag"` // maximum over all groups
 	LagGroup uint64         `json:"lag_group,omitempty"`
 	Log      admin.Log      `json:"log"`
 	Disk     admin.Disk     `json:"disk"`
-	Figures  *admin.Figures `json:"figures,omitempty"` // nil = none are known
+	Figures  *admin.Figures `json:"figures,omitempty"` // nil if not reported
 	Stages   []admin.Stage  `json:"stages,omitempty"`
 }
 
-// Activity is a change of members, or a snapshot on its way.
+// Activity is a membership change or snapshot transfer in progress.
 type Activity struct {
 	Node  uint64    `json:"node"`
 	Group uint64    `json:"group"`
 	Text  string    `json:"text"`
 	Begun time.Time `json:"begun,omitzero"`
-	Part  float64   `json:"part,omitempty"` // that is done, from 0 to 1; 0 where it is not known
+	Part  float64   `json:"part,omitempty"` // completed fraction; 0 if unknown
 }
 
-// Groups has the groups that are in trouble first, and not more than a page can show.
+// Groups lists up to groupsShown groups, unhealthy ones first.
 type Groups struct {
 	All      int     `json:"all"`
 	Troubled int     `json:"troubled"`
@@ -74,14 +74,14 @@ type Groups struct {
 	Shown    []Group `json:"shown"`
 }
 
-// Group is a group on all its members.
+// Group is a group's status, aggregated over its members.
 type Group struct {
 	Group   uint64   `json:"group"`
-	Leader  uint64   `json:"leader"` // 0 = no member says that it leads
+	Leader  uint64   `json:"leader"` // 0 if no member reports itself as leader
 	Term    uint64   `json:"term"`
 	Commit  uint64   `json:"commit"`
-	Lag     uint64   `json:"lag"`     // of the member that lacks most
-	Members []uint64 `json:"members"` // on which it runs, of those that answer
+	Lag     uint64   `json:"lag"`     // maximum over all members
+	Members []uint64 `json:"members"` // responding members that have a replica
 	Trouble string   `json:"trouble,omitempty"`
 }
 
@@ -96,30 +96,30 @@ type Event struct {
 	Bad   bool      `json:"bad,omitempty"`
 }
 
-// Of combines the members' answers to GET /v1/status?group=1&recent=true. silent says how long each unresponsive member
-// has been silent. find selects the groups whose id begins with it.
-func Of(answers []Answer, silent map[uint64]time.Duration, find string) *Cluster {
-	rows := Rows(answers, firstGroup)
-	c := &Cluster{Advice: append([]Advice{}, Next(answers, rows, firstGroup)...), Members: []MemberFigures{}, Changes: []Activity{}}
+// Of combines the members' responses to GET /v1/status?group=1&recent=true. downtime holds how long each unreachable member has
+// been down. prefix filters the groups by their decimal ID.
+func Of(responses []Answer, downtime map[uint64]time.Duration, prefix string) *Cluster {
+	rows := Rows(responses, firstGroup)
+	c := &Cluster{Advice: append([]Advice{}, Next(responses, rows, firstGroup)...), Members: []MemberFigures{}, Changes: []Activity{}}
 	if err := Verdict(rows); err != nil {
 		c.Verdict = err.Error()
 	}
-	membership := Newest(answers, firstGroup)
+	membership := Newest(responses, firstGroup)
 	for i := range rows {
-		m := MemberFigures{Row: rows[i], Silent: silent[rows[i].ID].Seconds()}
+		m := MemberFigures{Row: rows[i], Silent: downtime[rows[i].ID].Seconds()}
 		if membership != nil {
 			_, m.Votes = membership.Find(m.ID)
 		}
 		c.Serves = c.Serves || m.serves
 		c.Members = append(c.Members, m)
 	}
-	c.Spare = spareVoters(answers, rows)
+	c.Spare = spareVoters(responses, rows)
 	if c.Placement = placementIn(rows); c.Placement != nil {
 		c.Serves = c.Placement.Unavailable == 0
 	}
-	groups := groupsOf(answers)
-	for i := range answers {
-		if s := answers[i].Status; s != nil {
+	groups := groupsOf(responses)
+	for i := range responses {
+		if s := responses[i].Status; s != nil {
 			at := slices.IndexFunc(c.Members, func(m MemberFigures) bool { return m.ID == s.Self.ID })
 			if at >= 0 {
 				c.Members[at].add(s, groups)
@@ -127,13 +127,13 @@ func Of(answers []Answer, silent map[uint64]time.Duration, find string) *Cluster
 			c.Changes = append(c.Changes, changesOf(s)...)
 		}
 	}
-	c.Groups = chosen(groups, find)
-	c.Events = eventsOf(answers)
-	c.Subscribers = subscribersOf(answers)
+	c.Groups = filterGroups(groups, prefix)
+	c.Events = eventsOf(responses)
+	c.Subscribers = sumWatchers(responses)
 	return c
 }
 
-// add fills in what only the page shows of a member.
+// add fills in the fields that only the status page shows.
 func (m *MemberFigures) add(s *admin.Status, groups map[uint64]*Group) {
 	m.Version, m.Uptime, m.Log, m.Disk = s.Version, s.UptimeSeconds, s.Log, s.Disk
 	if s.Recent == nil {
@@ -156,13 +156,13 @@ func (g *Group) lagOf(member *admin.GroupBrief) uint64 {
 	return g.Commit - min(member.Applied, g.Commit)
 }
 
-// groupsOf puts together what each member says of its groups.
-func groupsOf(answers []Answer) map[uint64]*Group {
+// groupsOf merges the members' group summaries.
+func groupsOf(responses []Answer) map[uint64]*Group {
 	groups := make(map[uint64]*Group)
-	each := func(do func(on uint64, g *admin.GroupBrief, all *Group)) {
-		for i := range answers {
-			s := answers[i].Status
-			if s == nil || s.Recent == nil || answers[i].IsOut() {
+	each := func(visit func(member uint64, g *admin.GroupBrief, all *Group)) {
+		for i := range responses {
+			s := responses[i].Status
+			if s == nil || s.Recent == nil || responses[i].IsOut() {
 				continue
 			}
 			for j := range s.Recent.Groups {
@@ -170,27 +170,27 @@ func groupsOf(answers []Answer) map[uint64]*Group {
 				if groups[g.Group] == nil {
 					groups[g.Group] = &Group{Group: g.Group, Members: []uint64{}}
 				}
-				do(s.Self.ID, g, groups[g.Group])
+				visit(s.Self.ID, g, groups[g.Group])
 			}
 		}
 	}
-	each(func(on uint64, g *admin.GroupBrief, all *Group) {
+	each(func(member uint64, g *admin.GroupBrief, all *Group) {
 		all.Commit = max(all.Commit, g.Commit)
-		all.Members = append(all.Members, on)
+		all.Members = append(all.Members, member)
 		if g.Role == "leader" && g.Term >= all.Term {
-			all.Leader = on
+			all.Leader = member
 		}
 		all.Term = max(all.Term, g.Term)
 	})
-	each(func(on uint64, g *admin.GroupBrief, all *Group) {
+	each(func(member uint64, g *admin.GroupBrief, all *Group) {
 		lag := all.lagOf(g)
 		all.Lag = max(all.Lag, lag)
 		switch {
 		case all.Trouble != "":
 		case g.Trouble != "":
-			all.Trouble = fmt.Sprintf("member %d: %s", on, strings.TrimPrefix(g.Trouble, fmt.Sprintf("group %d: ", g.Group)))
-		case lag >= lagging:
-			all.Trouble = fmt.Sprintf("member %d is %d entries behind", on, lag)
+			all.Trouble = fmt.Sprintf("member %d: %s", member, strings.TrimPrefix(g.Trouble, fmt.Sprintf("group %d: ", g.Group)))
+		case lag >= lagThreshold:
+			all.Trouble = fmt.Sprintf("member %d is %d entries behind", member, lag)
 		}
 	})
 	for _, g := range groups {
@@ -201,20 +201,20 @@ func groupsOf(answers []Answer) map[uint64]*Group {
 	return groups
 }
 
-// chosen sorts the groups, those in trouble first, and returns the first ones that match find.
-func chosen(groups map[uint64]*Group, find string) Groups {
+// filterGroups returns the first groups whose ID starts with prefix, unhealthy ones first.
+func filterGroups(groups map[uint64]*Group, prefix string) Groups {
 	list := Groups{All: len(groups), Shown: []Group{}}
 	for id, g := range groups {
 		if g.Trouble != "" {
 			list.Troubled++
 		}
-		if strings.HasPrefix(strconv.FormatUint(id, 10), find) {
+		if strings.HasPrefix(strconv.FormatUint(id, 10), prefix) {
 			list.Shown = append(list.Shown, *g)
 		}
 	}
 	slices.SortFunc(list.Shown, func(a, b Group) int {
 		if (a.Trouble == "") != (b.Trouble == "") {
-			return cmp.Compare(b.Trouble, a.Trouble) // the empty one is the lesser
+			return cmp.Compare(b.Trouble, a.Trouble) // reversed, so that an empty Trouble sorts last
 		}
 		return cmp.Compare(a.Group, b.Group)
 	})
@@ -223,7 +223,7 @@ func chosen(groups map[uint64]*Group, find string) Groups {
 	return list
 }
 
-// changesOf returns the changes of members that a node carries out, and the snapshots that it sends.
+// changesOf returns a node's active membership changes and outgoing snapshot transfers.
 func changesOf(s *admin.Status) (changes []Activity) {
 	if s.Recent == nil {
 		return nil
@@ -242,11 +242,11 @@ func changesOf(s *admin.Status) (changes []Activity) {
 	return changes
 }
 
-// eventsOf returns the newest events. Equal events of several members are merged.
-func eventsOf(answers []Answer) []Event {
+// eventsOf returns the newest events. Identical events from several members are merged.
+func eventsOf(responses []Answer) []Event {
 	var all []admin.RecentEvent
-	for i := range answers {
-		if s := answers[i].Status; s != nil && s.Recent != nil {
+	for i := range responses {
+		if s := responses[i].Status; s != nil && s.Recent != nil {
 			all = append(all, s.Recent.Events...)
 		}
 	}
@@ -256,7 +256,7 @@ func eventsOf(answers []Answer) []Event {
 		e := &all[i]
 		text := EventText(&e.Event)
 		same := slices.IndexFunc(events, func(k Event) bool {
-			return k.Text == text && k.Group == e.Group && k.Time.Sub(e.Time) < sameMoment
+			return k.Text == text && k.Group == e.Group && k.Time.Sub(e.Time) < eventMergeWindow
 		})
 		if same >= 0 {
 			if k := &events[same]; !slices.Contains(k.Nodes, e.Node) {
@@ -274,7 +274,7 @@ func eventsOf(answers []Answer) []Event {
 	return events
 }
 
-// isBad reports whether an event is one to look at when something is wrong.
+// isBad reports whether an event indicates a problem.
 func isBad(e *admin.Event) bool {
 	switch e.Kind {
 	case "snapshot_failed", "damage_found", "log_renewed", "group_fenced", "disk_full", "disk_hung", "slow_stage",

@@ -6,12 +6,12 @@ import (
 	"unicode"
 )
 
-// waitCommand ends when all members serve. The default timeout is shorter than a member with a new disk has to wait.
+// waitCommand blocks until all members are ready. The default timeout is too short for a member that rejoins with a new disk.
 const waitCommand = "connect status --wait --timeout 10m"
 
-// replaceCommand puts the node at the address of a row in the place of its member.
-func (r *Row) replaceCommand(ask string) string {
-	return fmt.Sprintf("connect member replace %d=%s%s", r.ID, Word(r.Admin), ask)
+// replaceCommand returns the command that replaces the member with the node now running at its address.
+func (r *Row) replaceCommand(adminArg string) string {
+	return fmt.Sprintf("connect member replace %d=%s%s", r.ID, Word(r.Admin), adminArg)
 }
 
 // Word quotes a path or an address for a POSIX shell, if that is needed.
@@ -25,22 +25,22 @@ func Word(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// Reach is how an operator reaches a cluster: the values of the command line's flags, "" for those that are not needed.
+// Reach holds the CLI flags with which the operator connects to the cluster. Unused flags are empty.
 type Reach struct {
 	Admin, Config, TokenFile, Certs string
-	// CertsInUse is the directory of the operator's certificate, also if the cluster file has led to it.
+	// CertsInUse is the effective certificate directory, whether it came from a flag or from the cluster file.
 	CertsInUse string
 }
 
-// Complete adds the flags with which a command reaches the same cluster, so that it can be pasted.
+// Complete appends the connection flags to a suggested command, so that it can be pasted into a shell.
 func (r Reach) Complete(command string) string {
 	flags := [][2]string{{"--admin", r.Admin}, {"--config", r.Config}, {"--token-file", r.TokenFile}, {"--certs", r.Certs}}
 	switch {
 	case command == "":
 		return ""
-	case strings.HasPrefix(command, "connect cert"): // it asks no member
+	case strings.HasPrefix(command, "connect cert"): // runs offline
 		flags = [][2]string{{"--config", r.Config}, {"--dir", r.Certs}}
-	case strings.Contains(command, " --admin "): // it does not read the cluster file
+	case strings.Contains(command, " --admin "): // does not read the cluster file
 		flags = [][2]string{{"--token-file", r.TokenFile}, {"--certs", r.CertsInUse}}
 	}
 	for _, f := range flags {

@@ -9,10 +9,10 @@ import (
 	"github.com/connectraft/connect/internal/raft/generation"
 )
 
-// TwoClusters is the situation in which the nodes are in several clusters with the same id.
+// TwoClusters means that the nodes belong to different clusters with the same cluster ID.
 const TwoClusters Situation = "two-clusters"
 
-// History describes the responding nodes that have one cluster UUID.
+// History describes the responding nodes that share a cluster UUID.
 type History struct {
 	UUID      string
 	Created   time.Time // zero for a derived UUID, which counts as older than any other
@@ -21,7 +21,8 @@ type History struct {
 	hasLeader bool
 }
 
-// Histories returns the clusters that the nodes are in, the oldest first. It omits those that a restore or a recovery has superseded.
+// Histories returns the clusters that the nodes belong to, oldest first. It omits those that a restore or a recovery has
+// superseded.
 func Histories(rows []Row) (list []History) {
 	for _, r := range rows {
 		if r.UUID == "" || r.isSuperseded(rows) {
@@ -39,16 +40,16 @@ func Histories(rows []Row) (list []History) {
 	return list
 }
 
-// isSuperseded reports whether another node has a later generation that can stem from this node's cluster. It cannot if this cluster
-// was bootstrapped afterwards.
+// isSuperseded reports whether another node has a later generation that can descend from this node's cluster. It cannot if this
+// cluster was bootstrapped afterwards.
 func (r *Row) isSuperseded(rows []Row) bool {
 	return r.UUID != "" && slices.ContainsFunc(rows, func(other Row) bool {
 		return other.Generation > r.Generation && !r.created.Truncate(time.Second).After(generation.ID(other.Generation).Time())
 	})
 }
 
-// markConflicts makes the nodes unhealthy that are not in the oldest cluster. Such a node may consider itself healthy.
-func markConflicts(rows []Row, answers []Answer) {
+// markConflicts marks nodes outside the oldest cluster as unhealthy, even if they report no problem.
+func markConflicts(rows []Row, responses []Answer) {
 	histories := Histories(rows)
 	for i := range rows {
 		r := &rows[i]
@@ -56,11 +57,11 @@ func markConflicts(rows []Row, answers []Answer) {
 		if len(histories) > 1 {
 			isForeign = r.UUID != "" && r.UUID != histories[0].UUID
 		} else {
-			isForeign = slices.ContainsFunc(answers, r.isForeignTo)
+			isForeign = slices.ContainsFunc(responses, r.isForeignTo)
 		}
 		if isForeign {
 			r.hasConflict, r.member = true, true
-			r.Healthy, r.serves, r.onlyDiffers, r.onlySlow = false, false, false, false
+			r.Healthy, r.serves, r.onlyDiverged, r.onlySlow = false, false, false, false
 			r.Error = cmp.Or(r.Error, "belongs to a different cluster that has the same name (cluster.id)")
 		}
 	}
@@ -76,9 +77,10 @@ func (r *Row) isForeignTo(peer Answer) bool {
 	return ok && (r.incarnation == 0 || r.incarnation == incarnation)
 }
 
-// aboutConflicts returns the only advice while the nodes may be in several clusters, else nil. Each cluster may have the only copy
-// of some writes, so the advice keeps every directory. It has no command, which could move a node into the wrong cluster.
-func aboutConflicts(rows []Row) (list []Advice) {
+// conflictAdvice returns advice if the nodes may belong to different clusters; it overrides all other advice. Each cluster may
+// hold the only copy of some writes, so the advice preserves every directory. It suggests no command, because one could move a
+// node into the wrong cluster.
+func conflictAdvice(rows []Row) (list []Advice) {
 	const caution = "Do not delete any directory or change the membership: see \"Two clusters with one id\" in docs/incidents.md."
 	if histories := Histories(rows); len(histories) > 1 {
 		oldest := histories[0]

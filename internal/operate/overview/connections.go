@@ -2,11 +2,11 @@ package overview
 
 import "fmt"
 
-// ConnectionsFull is a member that refuses new clients.
+// ConnectionsFull means that a member has reached its client connection limit.
 const ConnectionsFull Situation = "connections-full"
 
-// aboutConnections names the members whose client ports are full. They stay healthy, because they serve the clients that they have.
-func aboutConnections(rows []Row) (list []Advice) {
+// connectionsAdvice reports members at their connection limit. They count as healthy, because they still serve existing clients.
+func connectionsAdvice(rows []Row) (list []Advice) {
 	for _, r := range rows {
 		if f := r.portFull; f != nil {
 			list = append(list, Advice{Situation: ConnectionsFull, Member: r.ID, Text: fmt.Sprintf("Member %d is rejecting new clients: "+

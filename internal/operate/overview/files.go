@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// The situations of a member whose data directory was changed by another program.
+// Situations caused by external changes to a member's data directory.
 const (
 	LogDeleted      Situation = "log-deleted"
 	AllLogsDeleted  Situation = "all-logs-deleted"
@@ -15,12 +15,12 @@ const (
 	NoInodes        Situation = "no-inodes"
 )
 
-// aboutLastCopies returns the only advice while all running members that have data have it only in memory, else nil. A restart,
-// which helps in most other situations, would lose the data.
-func aboutLastCopies(rows []Row, ask string) []Advice {
+// allLogsDeletedAdvice applies if the running members hold their data only in memory. It overrides all other advice, because a
+// restart would lose the data.
+func allLogsDeletedAdvice(rows []Row, adminArg string) []Advice {
 	isDeleted := func(r Row) bool { return r.member && r.files.LogDeleted }
-	isWhole := func(r Row) bool { return r.member && r.hasData() && !r.lostLog && !r.files.LogDeleted }
-	if !slices.ContainsFunc(rows, isDeleted) || slices.ContainsFunc(rows, isWhole) {
+	isIntact := func(r Row) bool { return r.member && r.hasData() && !r.lostLog && !r.files.LogDeleted }
+	if !slices.ContainsFunc(rows, isDeleted) || slices.ContainsFunc(rows, isIntact) {
 		return nil
 	}
 	return []Advice{{Situation: AllLogsDeleted, Text: "Do not stop or restart any member: the logs of all reachable members were deleted " +
@@ -28,14 +28,14 @@ func aboutLastCopies(rows []Row, ask string) []Advice {
 		"restoring copies does not help. Otherwise start the members that are down. If none of those has its data, take a backup now. " +
 		"Then stop all nodes, move their data directories aside even if they were empty, and see \"Restore\" in docs/backup.md. " +
 		"To take the backup:",
-		Command: "connect backup --output rescue.backup" + ask}}
+		Command: "connect backup --output rescue.backup" + adminArg}}
 }
 
-// filesAdvice says what to do about the files of a member; nil = nothing is wrong with them. m may be nil.
-func (r *Row) filesAdvice(rows []Row, m *admin.Membership, ask string) *Advice {
+// filesAdvice returns the advice for a file system problem on the member, or nil. m may be nil.
+func (r *Row) filesAdvice(rows []Row, m *admin.Membership, adminArg string) *Advice {
 	switch {
 	case r.files.LogDeleted:
-		return r.deletedLogAdvice(rows, m, ask)
+		return r.deletedLogAdvice(rows, m, adminArg)
 	case r.files.NoInodes:
 		return &Advice{Situation: NoInodes, Text: fmt.Sprintf("The disk of member %d has no inodes left (df -i): delete unrelated files "+
 			"of any size from it. The member resumes automatically.", r.ID)}
@@ -47,20 +47,20 @@ func (r *Row) filesAdvice(rows []Row, m *admin.Membership, ask string) *Advice {
 	return nil
 }
 
-// deletedLogAdvice is for a member that runs without its log. A restart costs its vote until a majority of the others has admitted
-// it again, so the advice is to restart only one such member, and only while no other vote is missing.
-func (r *Row) deletedLogAdvice(rows []Row, m *admin.Membership, ask string) *Advice {
-	var first []uint64
+// deletedLogAdvice covers a running member whose WAL was deleted. After a restart it cannot vote until a quorum has readmitted
+// it, so such members must be restarted one at a time, and only while all other voters are available.
+func (r *Row) deletedLogAdvice(rows []Row, m *admin.Membership, adminArg string) *Advice {
+	var repairFirst []uint64
 	isLast := true
 	for _, other := range rows {
 		if !other.member || other.ID == r.ID {
 			continue
 		}
 		isLearner := m != nil && slices.Contains(idsOf(m.Learners), other.ID) && !slices.Contains(m.NewDisks, other.ID)
-		isMissing := !other.hasData() || other.NewDisk != "" || other.hasStopped() || other.missesLeader || other.hasLostReplicas()
+		isMissing := !other.hasData() || other.NewDisk != "" || other.hasStopped() || other.isPartitioned || other.hasLostReplicas()
 		restartsEarlier := other.files.LogDeleted && other.ID < r.ID
 		if !isLearner && (isMissing || restartsEarlier) {
-			first = append(first, other.ID)
+			repairFirst = append(repairFirst, other.ID)
 		}
 		isLast = isLast && !other.files.LogDeleted
 	}
@@ -68,13 +68,13 @@ func (r *Row) deletedLogAdvice(rows []Row, m *admin.Membership, ask string) *Adv
 		"so its writes are not durable. If the log was renamed, rename it back. If it was replaced with a copy, "+
 		"delete the copy, which is stale. ", r.ID)}
 	switch {
-	case len(first) > 0:
-		a.Text += fmt.Sprintf("Do not restart this member yet, because the quorum may depend on it: repair %s first.", membersText(first))
+	case len(repairFirst) > 0:
+		a.Text += fmt.Sprintf("Do not restart this member yet, because the quorum may depend on it: repair %s first.", membersText(repairFirst))
 	case isLast:
 		a.Text += "If the log cannot be moved back, restart the member now: it will copy the data from its peers. " +
 			"To wait until all members are ready:"
-		a.Command = waitCommand + ask
-	default: // waitCommand would not end
+		a.Command = waitCommand + adminArg
+	default: // waitCommand would block on the other affected members
 		a.Text += "If the log cannot be moved back, restart the member now: it will copy the data from its peers. connect status then " +
 			"shows when to restart the next member."
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// The situations after a restore or a recovery that has not included all members.
+// Situations caused by a restore or recovery that did not include all members.
 const (
 	GenerationsDiffer Situation = "generations-differ"
 	EarlierGeneration Situation = "earlier-generation"
@@ -28,7 +28,7 @@ func currentGeneration(rows []Row) string {
 		if r.member && r.hasData() {
 			all[r.Generation] = true
 		}
-		if r.Leader != 0 { // the leader may be reachable for its members, though not from here
+		if r.Leader != 0 { // the leader itself may be unreachable from here
 			leading[r.Generation] = true
 		}
 	}
@@ -45,13 +45,13 @@ func currentGeneration(rows []Row) string {
 // the others.
 func (r *Row) hasData() bool { return r.Term != 0 }
 
-// keepsFormerData reports whether the node has lost its log, and keeps the generation of its directory: members of another
-// generation never admit it. A node that waits may be empty, and then adopts theirs when they reach it.
-func (r *Row) keepsFormerData() bool { return r.lostLog && r.Role != admin.StateWaiting }
+// retainsGeneration reports whether the node lost its log but kept its generation, so that members of another generation never
+// admit it. A waiting node may be empty, in which case it adopts their generation on first contact.
+func (r *Row) retainsGeneration() bool { return r.lostLog && r.Role != admin.StateWaiting }
 
-// aboutGenerations is the advice when currentGeneration cannot decide. A member that does not answer may complete a majority of one
-// generation, whose writes a restore would lose.
-func aboutGenerations(rows []Row) *Advice {
+// mixedGenerationsAdvice applies if there is no current generation. An unreachable member may complete one generation's quorum,
+// and a restore would lose that generation's writes.
+func mixedGenerationsAdvice(rows []Row) *Advice {
 	step := "Stop all members"
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.member && r.Role == RoleUnreachable }) {
 		step = "First restart the unreachable members, which may restore quorum. Only if they are permanently lost, stop the others"
@@ -61,9 +61,9 @@ func aboutGenerations(rows []Row) *Advice {
 		"that passes connect backup verify: see docs/backup.md."}
 }
 
-// generationAdvice says what to do about a member whose data does not fit that of the others; nil if it fits.
+// generationAdvice returns the advice for a member whose data comes from a different restore or recovery, or nil.
 func (r *Row) generationAdvice(current string) *Advice {
-	switch isBound := r.hasData() || r.keepsFormerData(); {
+	switch isBound := r.hasData() || r.retainsGeneration(); {
 	case isBound && r.Generation < current:
 		return &Advice{Situation: EarlierGeneration, Text: fmt.Sprintf("Member %d has data from an earlier generation and is excluded: "+
 			"the cluster was restored or recovered without it. To make it rejoin, stop it, move its data directory aside, "+
@@ -72,7 +72,7 @@ func (r *Row) generationAdvice(current string) *Advice {
 		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered, but the other members were "+
 			"not, or were restored from a different backup. Either stop the other members, move their data directories aside and restore "+
 			"them from the same backup, or stop member %d, move its data directory aside, and start it with an empty directory.", r.ID, r.ID)}
-	case r.missesLeader && r.newDir && strings.Contains(r.Error, "this node refuses others"): // in the words of package node
+	case r.isPartitioned && r.newDir && strings.Contains(r.Error, "this node refuses others"):
 		return &Advice{Situation: RestoredAgain, Text: fmt.Sprintf("Member %d rejects the serving members because their data directories "+
 			"have changed. If they were restored again without it, it may hold the only copy of some writes: stop it, "+
 			"move its data directory aside, and start it with an empty directory. Keep the old directory.", r.ID)}

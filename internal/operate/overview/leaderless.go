@@ -8,28 +8,28 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// The situations of a group that no leader serves.
+// Situations in which a group has no serving leader.
 const (
 	NoMajority Situation = "no-majority"
 	NoLeader   Situation = "no-leader"
 )
 
-// aboutLeader says what to do when no leader serves; nil if the advice about single members covers it. It also returns the rows
-// that still need advice of their own.
-func aboutLeader(answers []Answer, rows []Row, m *admin.Membership, ask string) (*Advice, []Row) {
-	e, lacks := errors.AsType[*MajorityError](Majority(m, ofVoters(m, answers)))
+// leaderlessAdvice returns the advice for a group without a serving leader, or nil if per-member advice is sufficient. It also
+// returns the rows that still need per-member advice.
+func leaderlessAdvice(responses []Answer, rows []Row, m *admin.Membership, adminArg string) (*Advice, []Row) {
+	e, noQuorum := errors.AsType[*MajorityError](Majority(m, voterResponses(m, responses)))
 	switch {
-	case lacks && !e.Stopped:
-		hidden := slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.isHidden() })
-		if mayHaveMajority(m, answers, hidden) {
-			return nil, slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.isHidden() && !r.isSilent() })
+	case noQuorum && !e.Stopped:
+		unknown := slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.isUnknown() })
+		if mayHaveQuorum(m, responses, unknown) {
+			return nil, slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.isUnknown() && !r.isUnresponsive() })
 		}
 		return &Advice{Situation: NoMajority, Text: fmt.Sprintf("No quorum: at least %d of the voters (%s) must be available. "+
 			"To restore quorum, %s.",
-			len(m.Voters)/2+1, IDs(idsOf(m.Voters)), majorityAdvice)}, hidden
+			len(m.Voters)/2+1, IDs(idsOf(m.Voters)), restoreQuorumText)}, unknown
 	case currentGeneration(rows) == severalGenerations:
-		return aboutGenerations(rows), slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.hasData() })
-	case len(stoppedMembers(rows)) > 0, isLedFromAfar(rows), hasFollowedLeader(rows, m):
+		return mixedGenerationsAdvice(rows), slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return r.hasData() })
+	case len(stoppedMembers(rows)) > 0, hasUnreachableLeader(rows), hasElectedLeader(rows, m):
 		return nil, rows
 	case slices.ContainsFunc(rows, func(r Row) bool { return r.member && (r.cannotStart() || r.logFull || r.hasConflict) }):
 		return nil, rows // a more likely cause than the network
@@ -37,12 +37,12 @@ func aboutLeader(answers []Answer, rows []Row, m *admin.Membership, ask string) 
 	return &Advice{Situation: NoLeader, Text: "A quorum is reachable, but there is no leader yet. An election takes about a second. " +
 		"If this persists, check that the members can reach each other's peer addresses, and check their log output for errors. " +
 		"If peers reconnect repeatedly, see \"Links that connect and stall\" in docs/incidents.md. " + lastResort +
-		". To wait until all members are ready:", Command: waitCommand + ask}, rows
+		". To wait until all members are ready:", Command: waitCommand + adminArg}, rows
 }
 
-// aboutOtherGroups points to the groups in which the leader of the rows' group knows no leader; nil if there are none. The rows do
-// not tell why, and the advice about single members would only be to wait.
-func aboutOtherGroups(rows []Row) []Advice {
+// otherGroupsAdvice reports other groups that are leaderless according to this group's leader. The rows do not show the cause,
+// and per-member advice would only suggest waiting.
+func otherGroupsAdvice(rows []Row) []Advice {
 	i := slices.IndexFunc(rows, func(r Row) bool { return r.Role == "leader" && r.Groups.NoLeader > 0 })
 	if i < 0 || HasPlacement(rows) || slices.ContainsFunc(rows, func(r Row) bool { return r.Stop != nil }) {
 		return nil
@@ -51,33 +51,33 @@ func aboutOtherGroups(rows []Row) []Advice {
 		"run connect group list to find the groups, and connect status --group ID for advice. %s.", rows[i].ID, rows[i].Groups.NoLeader, lastResort)}}
 }
 
-// isHidden reports whether the member's state is not known, although nothing suggests that it is down.
-func (r *Row) isHidden() bool {
-	return r.refusesUs() || r.cause == causeNotAsked
+// isUnknown reports whether the member's status is unavailable although the member may be running.
+func (r *Row) isUnknown() bool {
+	return r.deniesAccess() || r.cause == causeNotAsked
 }
 
-// mayHaveMajority reports whether the hidden voters are a majority together with those that have their logs.
-func mayHaveMajority(m *admin.Membership, answers []Answer, hidden []Row) bool {
-	able := 0
-	for _, a := range ofVoters(m, answers) {
-		isHidden := slices.ContainsFunc(hidden, func(r Row) bool { return r.ID == a.Member.ID })
-		if g := a.Group(m.Group); isHidden || g != nil && g.Term != 0 && !g.NewDisk && g.Failed == "" {
-			able++
+// mayHaveQuorum reports whether the voters with unknown status and those with intact logs together form a quorum.
+func mayHaveQuorum(m *admin.Membership, responses []Answer, unknown []Row) bool {
+	available := 0
+	for _, a := range voterResponses(m, responses) {
+		isUnknown := slices.ContainsFunc(unknown, func(r Row) bool { return r.ID == a.Member.ID })
+		if g := a.Group(m.Group); isUnknown || g != nil && g.Term != 0 && !g.NewDisk && g.Failed == "" {
+			available++
 		}
 	}
-	return len(hidden) > 0 && able > len(m.Voters)/2
+	return len(unknown) > 0 && available > len(m.Voters)/2
 }
 
-// isLedFromAfar reports whether members follow a leader that cannot be asked from here. Its own advice says what to do.
-func isLedFromAfar(rows []Row) bool {
+// hasUnreachableLeader reports whether members follow a leader that cannot be queried. Per-member advice covers that leader.
+func hasUnreachableLeader(rows []Row) bool {
 	return slices.ContainsFunc(rows, func(leader Row) bool {
 		return leader.ID != 0 && leader.Role == RoleUnreachable && slices.ContainsFunc(rows, func(r Row) bool { return r.Leader == leader.ID })
 	})
 }
 
-// hasFollowedLeader reports whether a majority follows a member that says that it leads. No election is missing then, and the leader's
-// own advice says why it may not serve.
-func hasFollowedLeader(rows []Row, m *admin.Membership) bool {
+// hasElectedLeader reports whether a quorum follows a member that reports itself as leader. If so, per-member advice explains why
+// that leader is not serving.
+func hasElectedLeader(rows []Row, m *admin.Membership) bool {
 	return slices.ContainsFunc(rows, func(leader Row) bool {
 		following := 0
 		for _, r := range rows {
@@ -89,15 +89,15 @@ func hasFollowedLeader(rows []Row, m *admin.Membership) bool {
 	})
 }
 
-// ofVoters returns an answer for each voter.
-func ofVoters(m *admin.Membership, answers []Answer) (voters []Answer) {
+// voterResponses returns a response for each voter.
+func voterResponses(m *admin.Membership, responses []Answer) (voters []Answer) {
 	for _, v := range m.Voters {
-		i := slices.IndexFunc(answers, func(a Answer) bool { return a.Member.ID == v.ID })
+		i := slices.IndexFunc(responses, func(a Answer) bool { return a.Member.ID == v.ID })
 		if i < 0 {
-			voters = append(voters, Answer{Member: v, Err: errDisplaced})
+			voters = append(voters, Answer{Member: v, Err: errWrongNode})
 			continue
 		}
-		voters = append(voters, answers[i])
+		voters = append(voters, responses[i])
 	}
 	return voters
 }

@@ -7,14 +7,14 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// LearnerDown is the situation of a learner that does not answer, which an interrupted connect member add can leave.
+// LearnerDown means that a learner is unreachable, for example after an interrupted connect member add.
 const LearnerDown Situation = "learner-down"
 
-// learnerAdvice is for a silent learner; nil for other members, and for a voter that is a learner while it gets a new disk.
-func (r *Row) learnerAdvice(m *admin.Membership, ask string) *Advice {
-	if m == nil || !r.isSilent() || !slices.Contains(idsOf(m.Learners), r.ID) || slices.Contains(m.NewDisks, r.ID) {
+// learnerAdvice returns the advice for an unreachable learner, or nil. It excludes voters that are rejoining with a new disk.
+func (r *Row) learnerAdvice(m *admin.Membership, adminArg string) *Advice {
+	if m == nil || !r.isUnresponsive() || !slices.Contains(idsOf(m.Learners), r.ID) || slices.Contains(m.NewDisks, r.ID) {
 		return nil
 	}
 	return &Advice{Situation: LearnerDown, Text: fmt.Sprintf("%s. It is a learner, so quorum is not affected. "+
-		"If it is permanently lost, remove it:", r.startIt()), Command: fmt.Sprintf("connect member remove %d%s", r.ID, ask)}
+		"If it is permanently lost, remove it:", r.restartText()), Command: fmt.Sprintf("connect member remove %d%s", r.ID, adminArg)}
 }

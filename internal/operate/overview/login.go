@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// loginAdvice says what to do about a member that refuses to tell its status.
+// loginAdvice returns the advice for a member that denies access to its status.
 func (r *Row) loginAdvice() *Advice {
 	switch {
 	case strings.Contains(r.Error, "WRONGPASS"):
@@ -22,41 +22,41 @@ func (r *Row) loginAdvice() *Advice {
 		"certificate (docs/security.md).", r.ID)}
 }
 
-// refusesUs reports whether the member runs, and TLS or a login keeps its status from the one who asks.
-func (r *Row) refusesUs() bool { return r.cause == causeTLS || r.cause == causeDenied }
+// deniesAccess reports whether the member is running, but the status request failed on TLS or authentication.
+func (r *Row) deniesAccess() bool { return r.cause == causeTLS || r.cause == causeDenied }
 
-// downAdvice is for a silent member while others cannot be asked and no leader is seen; else nil. The cluster may well serve,
-// so it speaks of no recovery.
-func (r *Row) downAdvice(rows []Row, ask string) *Advice {
-	if r.ID == 0 || !r.isSilent() || !slices.ContainsFunc(rows, func(r Row) bool { return r.refusesUs() }) ||
+// downAdvice covers an unreachable member when no leader is visible and other members deny access. The cluster may be available,
+// so the advice does not mention recovery.
+func (r *Row) downAdvice(rows []Row, adminArg string) *Advice {
+	if r.ID == 0 || !r.isUnresponsive() || !slices.ContainsFunc(rows, func(r Row) bool { return r.deniesAccess() }) ||
 		slices.ContainsFunc(rows, func(r Row) bool { return r.Leader != 0 }) {
 		return nil
 	}
 	return &Advice{Situation: MemberDown, Text: fmt.Sprintf("%s, unless it was removed. If it is running, check its log output: "+
 		"a node opens no ports until its certificates and users file are valid. "+
-		"To wait until all members are ready:", r.startIt()), Command: waitCommand + ask}
+		"To wait until all members are ready:", r.restartText()), Command: waitCommand + adminArg}
 }
 
-// unknownVerdict returns the verdict if no leader is seen and the answers cannot show that there is none, else nil.
+// unknownVerdict returns an error if too few members could be queried to determine whether there is a leader.
 func unknownVerdict(rows []Row) error {
-	var all, answering, refusing int
-	leads := false // a member that refuses is the leader of another one
+	var all, responding, denying int
+	leads := false // whether some member's leader denies access
 	for _, r := range rows {
 		if !r.member {
 			continue
 		}
 		all++
-		if r.refusesUs() {
-			refusing++
+		if r.deniesAccess() {
+			denying++
 			leads = leads || r.ID != 0 && slices.ContainsFunc(rows, func(f Row) bool { return f.Leader == r.ID })
-		} else if !r.isSilent() {
-			answering++
+		} else if !r.isUnresponsive() {
+			responding++
 		}
 	}
 	switch {
-	case refusing > 0 && (leads || answering <= all/2):
-		return fmt.Errorf("cluster availability is unknown: %d of %d members are running but cannot be queried", refusing, all)
-	case all > 0 && answering == 0:
+	case denying > 0 && (leads || responding <= all/2):
+		return fmt.Errorf("cluster availability is unknown: %d of %d members are running but cannot be queried", denying, all)
+	case all > 0 && responding == 0:
 		return errors.New("no member is reachable")
 	}
 	return nil

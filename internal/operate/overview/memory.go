@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// MemoryFull is a member whose live heap is near its memory limit.
+// MemoryFull means that a member's live heap is close to its memory limit.
 const MemoryFull Situation = "memory-full"
 
 const memoryProblem = "memory is nearly full: writes that may grow the state are rejected"
 
-// aboutMemory gives one advice for all members that are short of memory, because members with equal limits get there together.
-func aboutMemory(rows []Row, ask string) []Advice {
+// memoryAdvice returns one entry for all members that are low on memory, because equal limits are reached at the same time.
+func memoryAdvice(rows []Row, adminArg string) []Advice {
 	var full []uint64
 	var causes strings.Builder
 	var timersSuspended, effectsPaused bool
@@ -43,5 +43,5 @@ func aboutMemory(rows []Row, ask string) []Advice {
 	text += causes.String() + "To raise the limit, change limits.memory, GOMEMLIMIT or the container limit, and restart the nodes one " +
 		"at a time. If the deletes, timers or effects that would free memory are blocked too, stop the clients that add data, " +
 		"and unblock them with this command:"
-	return []Advice{{Situation: MemoryFull, Text: text, Command: "connect snapshot " + IDs(full) + ask}}
+	return []Advice{{Situation: MemoryFull, Text: text, Command: "connect snapshot " + IDs(full) + adminArg}}
 }

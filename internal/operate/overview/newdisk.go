@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// The situations of members that have lost their logs.
+// Situations in which members have lost their logs.
 const (
 	LogsLost      Situation = "logs-lost"
 	LogsCorrupted Situation = "logs-corrupted"
@@ -19,7 +19,7 @@ const (
 	NewDiskWaits  Situation = "new-disk-waits"
 )
 
-// hasLostLog reports whether a node has lost its log of a group, and has no vote there yet.
+// hasLostLog reports whether a node has lost a group's log and cannot vote yet.
 func (a *Answer) hasLostLog(group uint64) bool {
 	if g := a.Group(group); g != nil {
 		return g.NewDisk
@@ -27,7 +27,7 @@ func (a *Answer) hasLostLog(group uint64) bool {
 	return a.Status != nil && a.Status.NewDisk
 }
 
-// newDiskOf describes the progress of a member that has lost its log, "" for any other node. m may be nil.
+// newDiskOf describes the progress of a member that has lost its log. It returns "" for any other node. m may be nil.
 func newDiskOf(a *Answer, r *Row, m *admin.Membership) string {
 	isLearner := m != nil && slices.Contains(m.NewDisks, r.ID)
 	switch {
@@ -41,8 +41,8 @@ func newDiskOf(a *Answer, r *Row, m *admin.Membership) string {
 		return "new disk, not admitted yet"
 	}
 	const text = "new disk, catching up"
-	if done, all := received(a.Status); all > 0 {
-		return text + ": " + partOf(done, all)
+	if done, all := snapshotProgress(a.Status); all > 0 {
+		return text + ": " + formatFraction(done, all)
 	}
 	if n := a.Status.Summary.NotReady; n > 0 && a.Status.Summary.Groups > 1 {
 		return fmt.Sprintf("%s: %d of %d groups remaining", text, n, a.Status.Summary.Groups)
@@ -53,8 +53,8 @@ func newDiskOf(a *Answer, r *Row, m *admin.Membership) string {
 	return text
 }
 
-// received sums up the snapshots that a node is being sent, in the groups that its status has.
-func received(s *admin.Status) (done, all int64) {
+// snapshotProgress sums the incoming snapshot transfers in a status.
+func snapshotProgress(s *admin.Status) (done, all int64) {
 	byGroup := map[uint64][]admin.SnapshotTransfer{}
 	for i := range s.Groups {
 		byGroup[s.Groups[i].Group] = s.Groups[i].Transfers
@@ -74,8 +74,8 @@ func received(s *admin.Status) (done, all int64) {
 	return done, all
 }
 
-// partOf returns a text such as "340 of 1024 MiB", in the largest unit that leaves the total two digits.
-func partOf(done, all int64) string {
+// formatFraction returns a text such as "340 of 1024 MiB", in the largest unit in which the total has at least two digits.
+func formatFraction(done, all int64) string {
 	units := []string{"B", "KiB", "MiB", "GiB"}
 	for len(units) > 1 && all >= 10<<10 {
 		done, all, units = done>>10, all>>10, units[1:]
@@ -83,38 +83,37 @@ func partOf(done, all int64) string {
 	return fmt.Sprintf("%d of %d %s", done, all, units[0])
 }
 
-// needsRepair reports whether a group waits for a peer to supply log entries or a snapshot, and is not receiving one. It goes by
-// the text, which all releases report.
+// needsRepair reports whether a group is waiting for a peer to supply log entries or a snapshot, with no transfer in progress.
 func needsRepair(g *admin.Group) bool {
 	isCorrupted := strings.Contains(g.NotReady, "the log is damaged, asking") || strings.Contains(g.NotReady, "its snapshots are lost, asking")
 	return isCorrupted && len(g.Transfers) == 0
 }
 
-// unaskedPeers counts the peers of the responding nodes for which there is no row.
-func unaskedPeers(answers []Answer, rows []Row) int {
-	unasked := map[uint64]bool{}
-	for _, a := range answers {
+// unqueriedPeers counts the peers of the responding nodes for which there is no row.
+func unqueriedPeers(responses []Answer, rows []Row) int {
+	unqueried := map[uint64]bool{}
+	for _, a := range responses {
 		if a.Status == nil {
 			continue
 		}
 		for _, p := range a.Status.Peers {
-			unasked[p.ID] = true
+			unqueried[p.ID] = true
 		}
 	}
 	for _, r := range rows {
-		delete(unasked, r.ID)
+		delete(unqueried, r.ID)
 	}
-	return len(unasked)
+	return len(unqueried)
 }
 
-// aboutLostLogs returns the only advice when so many voters have lost or corrupted logs that the others are no quorum, else nil.
-// Without a membership all rows count as voters, and peers that were not asked count as intact voters. Every member that was
-// asked has to respond: one that does not may serve under a membership that the others do not know.
-func aboutLostLogs(answers []Answer, rows []Row, m *admin.Membership, ask string) []Advice {
+// lostLogsAdvice applies if the voters with intact logs do not form a quorum; it overrides all other advice. Without a
+// membership, all rows count as voters, and unqueried peers as intact voters. Every queried member must have responded, because
+// an unreachable one may be serving under a newer membership.
+func lostLogsAdvice(responses []Answer, rows []Row, m *admin.Membership, adminArg string) []Advice {
 	var lost, corrupted []uint64
 	voters := 0
 	if m == nil {
-		voters = unaskedPeers(answers, rows)
+		voters = unqueriedPeers(responses, rows)
 	}
 	for _, r := range rows {
 		if r.Leader != 0 || r.Role == RoleUnreachable {
@@ -133,15 +132,15 @@ func aboutLostLogs(answers []Answer, rows []Row, m *admin.Membership, ask string
 			corrupted = append(corrupted, r.ID)
 		}
 	}
-	unable := slices.Sorted(slices.Values(slices.Concat(lost, corrupted)))
-	if len(unable) == 0 || voters-len(unable) > voters/2 {
+	unavailable := slices.Sorted(slices.Values(slices.Concat(lost, corrupted)))
+	if len(unavailable) == 0 || voters-len(unavailable) > voters/2 {
 		return nil
 	}
 	if voters-len(lost) > voters/2 { // a repair could still restore the quorum
 		return []Advice{{Situation: LogsCorrupted, Text: fmt.Sprintf("No quorum: %d of the %d voters have corrupted or lost data (%s), "+
 			"and no peer has supplied the data missing on %s. If a peer has the data, the repair starts within seconds. "+
 			"Otherwise waiting does not help: stop all nodes and recover from their data directories, or restore a backup. "+
-			"See \"A lost majority\" in docs/incidents.md.", len(unable), voters, IDs(unable), membersText(corrupted)),
+			"See \"A lost majority\" in docs/incidents.md.", len(unavailable), voters, IDs(unavailable), membersText(corrupted)),
 			Command: "connect recover " + directories(rows)}}
 	}
 	if slices.ContainsFunc(rows, func(r Row) bool { return strings.Contains(r.Error, "files that look like segments") }) {
@@ -149,7 +148,7 @@ func aboutLostLogs(answers []Answer, rows []Row, m *admin.Membership, ask string
 			"and another program seems to have renamed or compressed the log files. Do not recover yet. Stop these nodes, "+
 			"copy their data directories, decompress the segment files and restore their original names, and start the nodes: "+
 			"see \"Files changed under a node\" in docs/incidents.md. "+
-			"To wait until all members are ready:", len(lost), voters, IDs(lost)), Command: waitCommand + ask}}
+			"To wait until all members are ready:", len(lost), voters, IDs(lost)), Command: waitCommand + adminArg}}
 	}
 	return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No quorum, and waiting does not help: %d of the %d voters have lost all or "+
 		"part of their log (%s). If a disk is just unmounted, mount it and restart the node. Otherwise stop all nodes and recover from "+
@@ -157,22 +156,22 @@ func aboutLostLogs(answers []Answer, rows []Row, m *admin.Membership, ask string
 		Command: "connect recover " + directories(rows)}}
 }
 
-// directories returns the data directories of all nodes for a command line. If they are not all known, or not on one machine,
-// the operator has to bring them together and name them.
+// directories formats the nodes' data directories as command arguments. It returns a placeholder unless all are known and on one
+// machine.
 func directories(rows []Row) string {
-	var words []string
+	var args []string
 	hosts := map[string]bool{}
 	for _, r := range rows {
-		host, _, _ := net.SplitHostPort(r.Admin) // "" is a host too
-		if hosts[host] = true; len(hosts) > 1 || !path.IsAbs(r.dir) || slices.Contains(words, Word(r.dir)) {
+		host, _, _ := net.SplitHostPort(r.Admin) // invalid addresses count as one host
+		if hosts[host] = true; len(hosts) > 1 || !path.IsAbs(r.dir) || slices.Contains(args, Word(r.dir)) {
 			return "DIR..."
 		}
-		words = append(words, Word(r.dir))
+		args = append(args, Word(r.dir))
 	}
-	return strings.Join(words, " ")
+	return strings.Join(args, " ")
 }
 
-// hasMoved reports whether a node has another peer address than its member has in m, which may be nil.
+// hasMoved reports whether a node's peer address differs from the one registered in m, which may be nil.
 func hasMoved(a *Answer, m *admin.Membership) bool {
 	if a.Status == nil || m == nil {
 		return false
@@ -181,58 +180,58 @@ func hasMoved(a *Answer, m *admin.Membership) bool {
 	return known != nil && known.Peer != "" && known.Peer != a.Status.Self.Peer
 }
 
-// hasTwin reports whether some member is connected to a node with the id of this one, and another data directory.
-func hasTwin(a *Answer, answers []Answer) bool {
-	isTwin := func(p admin.Peer) bool {
+// hasDuplicate reports whether any member is connected to a node with the same ID but a different data directory.
+func hasDuplicate(a *Answer, responses []Answer) bool {
+	isDuplicate := func(p admin.Peer) bool {
 		return p.ID == a.Status.Self.ID && p.Connected && p.Incarnation != 0 && p.Incarnation != a.Status.Self.Incarnation
 	}
-	return a.Status != nil && a.Status.Self.Incarnation != 0 && slices.ContainsFunc(answers, func(other Answer) bool {
-		return other.Status != nil && slices.ContainsFunc(other.Status.Peers, isTwin)
+	return a.Status != nil && a.Status.Self.Incarnation != 0 && slices.ContainsFunc(responses, func(other Answer) bool {
+		return other.Status != nil && slices.ContainsFunc(other.Status.Peers, isDuplicate)
 	})
 }
 
-// newDiskAdvice says what to do about a node that has lost its log.
-func (r *Row) newDiskAdvice(ask string) *Advice {
+// newDiskAdvice returns the advice for a node that has lost its log.
+func (r *Row) newDiskAdvice(adminArg string) *Advice {
 	switch {
 	case r.ID > replicaid.RandomMemberMax:
-		return r.newIDAdvice("has lost its log, and its ID is too large for automatic rejoin", ask)
-	case r.hasTwin:
+		return r.newIDAdvice("has lost its log, and its ID is too large for automatic rejoin", adminArg)
+	case r.hasDuplicate:
 		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Node %d has a new log, but the members are still connected to another node "+
 			"with the same ID. If this persists, the node with the new log is a duplicate: "+
-			"stop the duplicate.", r.ID), Command: waitCommand + ask, waits: true}
+			"stop the duplicate.", r.ID), Command: waitCommand + adminArg, waitOnly: true}
 	case r.Role == admin.StateWaiting && r.moved:
 		return &Advice{Situation: NewDiskWaits, Text: fmt.Sprintf("Node %d has lost its log and is not at the registered address of "+
 			"member %d. If it belongs to another cluster, correct its cluster file. If the member has moved and its previous disk is "+
-			"lost, replace the member with this node.", r.ID, r.ID), Command: r.replaceCommand(ask)}
+			"lost, replace the member with this node.", r.ID, r.ID), Command: r.replaceCommand(adminArg)}
 	case r.Role == admin.StateWaiting: // no member dials it
 		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Node %d has lost its log, and no member has connected to it yet. "+
 			"If this persists while the cluster has a leader, check the addresses in the node's cluster file.", r.ID),
-			Command: waitCommand + ask, waits: true}
+			Command: waitCommand + adminArg, waitOnly: true}
 	case r.needsReplace && r.admitted && r.Lag > 0:
 		return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d was added as a learner and is catching up. "+
 			"The command below promotes it once it has caught up. If that command has "+
-			"exited, run it again:", r.ID), Command: r.replaceCommand(ask),
-			waits: true}
+			"exited, run it again:", r.ID), Command: r.replaceCommand(adminArg),
+			waitOnly: true}
 	case r.needsReplace:
 		return &Advice{Situation: NewDiskWaits, Text: fmt.Sprintf("Member %d has lost its log, and replace_after is \"never\". "+
-			"Make sure that its previous disk is permanently lost, then admit the new disk.", r.ID), Command: r.replaceCommand(ask)}
+			"Make sure that its previous disk is permanently lost, then admit the new disk.", r.ID), Command: r.replaceCommand(adminArg)}
 	}
 	return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d has lost its log and will rejoin automatically; its status shows the "+
-		"progress. To wait until all members are ready:", r.ID), Command: waitCommand + ask, waits: true}
+		"progress. To wait until all members are ready:", r.ID), Command: waitCommand + adminArg, waitOnly: true}
 }
 
-// admitAdvice offers to end the wait of a node whose new log the membership does not have yet; nil for other nodes. The caller has
-// seen a leader that serves.
-func (r *Row) admitAdvice(ask string) []Advice {
-	if !r.lostLog || !r.newDir || r.Role != admin.StateRefused || r.hasTwin || r.moved || r.needsReplace {
+// admitAdvice suggests admitting a new disk without waiting for replace_after. It returns nil unless the node is awaiting
+// admission. The group must have a serving leader.
+func (r *Row) admitAdvice(adminArg string) []Advice {
+	if !r.lostLog || !r.newDir || r.Role != admin.StateRefused || r.hasDuplicate || r.moved || r.needsReplace {
 		return nil
 	}
 	return []Advice{{Situation: NewDisk, Member: r.ID, Text: fmt.Sprintf("If the previous disk of member %d is just unmounted, "+
 		"mount it and restart the node. If it is permanently lost, you need not wait for replace_after. To admit the new disk immediately:", r.ID),
-		Command: r.replaceCommand(ask), waits: true}}
+		Command: r.replaceCommand(adminArg), waitOnly: true}}
 }
 
-// hasNewDirectory reports whether m, which may be nil, knows the member of a node with another data directory.
+// hasNewDirectory reports whether a node's data directory differs from the one registered in m, which may be nil.
 func hasNewDirectory(a *Answer, m *admin.Membership) bool {
 	if a.Status == nil || m == nil {
 		return false

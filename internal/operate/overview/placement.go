@@ -52,7 +52,7 @@ type PlacedShard struct {
 	Bytes     int64          `json:"bytes"`
 	Effects   []admin.Effect `json:"effects,omitempty"`
 
-	ready []uint64 // the voters whose replica serves
+	ready []uint64 // voters whose replica is ready
 	lost  []uint64 // Lost, and the voters with a new disk that group 1 has not admitted yet
 }
 
@@ -66,8 +66,8 @@ const (
 )
 
 // PlacementOf returns the placement, or nil if no member reports that the cluster is sharded.
-func PlacementOf(answers []Answer) *Placement {
-	views, newest := shardingViews(answers)
+func PlacementOf(responses []Answer) *Placement {
+	views, newest := shardingViews(responses)
 	if newest == nil {
 		return nil
 	}
@@ -80,7 +80,7 @@ func PlacementOf(answers []Answer) *Placement {
 				s = other
 			}
 		}
-		p.addShard(placeShard(s, views, answers))
+		p.addShard(placeShard(s, views, responses))
 	}
 	for _, n := range newest.Nodes {
 		p.addNode(n, views[n.ID])
@@ -90,15 +90,15 @@ func PlacementOf(answers []Answer) *Placement {
 	return p
 }
 
-// shardingViews returns the members' views by ID, and the view of the member that has applied most of group 1.
-func shardingViews(answers []Answer) (views map[uint64]*admin.Sharding, newest *admin.Sharding) {
-	answers = slices.DeleteFunc(slices.Clone(answers), func(a Answer) bool {
+// shardingViews returns the members' views by ID, and the view of the member with the highest applied index in group 1.
+func shardingViews(responses []Answer) (views map[uint64]*admin.Sharding, newest *admin.Sharding) {
+	responses = slices.DeleteFunc(slices.Clone(responses), func(a Answer) bool {
 		return a.Group(firstGroup) == nil || a.Status.Sharding == nil || a.IsOut()
 	})
-	history := CurrentHistory(answers)
-	slices.SortStableFunc(answers, func(a, b Answer) int { return cmp.Compare(b.Group(firstGroup).Applied, a.Group(firstGroup).Applied) })
+	history := CurrentHistory(responses)
+	slices.SortStableFunc(responses, func(a, b Answer) int { return cmp.Compare(b.Group(firstGroup).Applied, a.Group(firstGroup).Applied) })
 	views = make(map[uint64]*admin.Sharding)
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Status.History() != history {
 			continue
 		}
@@ -123,16 +123,16 @@ func replicaIn(view *admin.Sharding, group uint64) admin.ShardReplica {
 
 // placeShard derives the state of a shard. A shard is available if any voter is ready, because a replica stays ready during a
 // normal leader change, but not without a quorum.
-func placeShard(shard admin.Shard, views map[uint64]*admin.Sharding, answers []Answer) PlacedShard {
+func placeShard(shard admin.Shard, views map[uint64]*admin.Sharding, responses []Answer) PlacedShard {
 	leader := replicaIn(views[shard.Leader], shard.Group)
 	s := PlacedShard{Shard: shard, Effects: leader.Effects, Move: describeMove(shard, leader.Transfers)}
 	mayBeRunning := 0
 	for _, id := range s.Voters {
 		r := replicaIn(views[id], s.Group)
 		switch {
-		case slices.Contains(s.Lost, id), r.Group == 0 && hasNewDisk(id, answers):
+		case slices.Contains(s.Lost, id), r.Group == 0 && hasNewDisk(id, responses):
 			s.Missing, s.lost = append(s.Missing, id), append(s.lost, id)
-		case views[id] == nil && isDown(id, answers):
+		case views[id] == nil && isDown(id, responses):
 			s.Missing = append(s.Missing, id)
 		case views[id] == nil:
 			mayBeRunning++
@@ -162,21 +162,21 @@ func placeShard(shard admin.Shard, views map[uint64]*admin.Sharding, answers []A
 }
 
 // hasNewDisk reports whether a member responds, and has lost its log.
-func hasNewDisk(id uint64, answers []Answer) bool {
-	return slices.ContainsFunc(answers, func(a Answer) bool { return a.Member.ID == id && a.hasLostLog(firstGroup) })
+func hasNewDisk(id uint64, responses []Answer) bool {
+	return slices.ContainsFunc(responses, func(a Answer) bool { return a.Member.ID == id && a.hasLostLog(firstGroup) })
 }
 
 // isDown reports whether there is no sign that a member without a view is running with its data.
-func isDown(id uint64, answers []Answer) bool {
-	i := slices.IndexFunc(answers, func(a Answer) bool { return a.Member.ID == id })
-	if i < 0 || answers[i].Err == nil {
+func isDown(id uint64, responses []Answer) bool {
+	i := slices.IndexFunc(responses, func(a Answer) bool { return a.Member.ID == id })
+	if i < 0 || responses[i].Err == nil {
 		return true
 	}
-	r := rowOf(&answers[i], firstGroup, nil)
-	return r.isSilent() && (r.timedOut || !isPeerConnected(id, answers))
+	r := rowOf(&responses[i], firstGroup, nil)
+	return r.isUnresponsive() && (r.timedOut || !isPeerConnected(id, responses))
 }
 
-// describeMove returns the value of PlacedShard.Move. transfers are those of the shard's leader.
+// describeMove returns the value of PlacedShard.Move. transfers lists the leader's snapshot transfers.
 func describeMove(s admin.Shard, transfers []admin.SnapshotTransfer) string {
 	if len(s.Outgoing) > 0 {
 		return fmt.Sprintf("switching voters from %s to %s", IDs(s.Outgoing), IDs(s.Voters))

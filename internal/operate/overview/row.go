@@ -14,42 +14,40 @@ import (
 
 // Row is the status of one member, and of one group on it.
 type Row struct {
-	ID    uint64 `json:"id"` // 0 if the member does not answer and no other member names it
+	ID    uint64 `json:"id"` // 0 if the member is unreachable and its ID is unknown
 	Admin string `json:"admin"`
-	// Role in the group; where the group does not run, the state of the node: waiting, refused,
-	// removed, or unreachable.
+	// Role is the member's Raft role. If the group is not running there, it is the node's state or RoleUnreachable.
 	Role          string `json:"role"`
 	Term          uint64 `json:"term"`
 	Leader        uint64 `json:"leader"`
 	Commit        uint64 `json:"commit"`
 	Applied       uint64 `json:"applied"`
-	Lag           uint64 `json:"lag"` // committed anywhere, and not applied here
+	Lag           uint64 `json:"lag"` // highest commit index of any member, minus Applied
 	LogBytes      int64  `json:"log_bytes"`
 	SnapshotIndex uint64 `json:"snapshot_index"`
 	SnapshotBytes int64  `json:"snapshot_bytes"`
-	// As in admin.Group.
+	// StateBytes and the next three fields are copied from admin.Group.
 	StateBytes   int64   `json:"state_bytes,omitempty"`
 	SnapshotAge  float64 `json:"snapshot_age_seconds"`
 	SnapshotTook float64 `json:"snapshot_took_seconds"`
 	Standstill   float64 `json:"standstill_seconds"`
-	// Healthy says that the member serves this group and every other; Error is why it does not.
+	// Healthy is set if the member serves all of its groups. Otherwise Error holds the reason.
 	Healthy   bool                     `json:"healthy"`
-	Transfers []admin.SnapshotTransfer `json:"transfers,omitempty"` // of snapshots, to this member and from it
+	Transfers []admin.SnapshotTransfer `json:"transfers,omitempty"` // incoming and outgoing snapshots
 	Error     string                   `json:"error,omitempty"`
 	Groups    admin.Summary            `json:"groups"`
-	// Generation of the cluster that the member's data belongs to: "" until it is restored or recovered.
+	// Generation is the cluster generation of the member's data. It is empty until the first restore or recovery.
 	Generation string `json:"generation,omitempty"`
-	// UUID is that of the member's cluster, or "" if it is in none.
+	// UUID is the cluster UUID, or "" if the node has not joined a cluster.
 	UUID string `json:"uuid,omitempty"`
-	// NewDisk describes the progress of a member that has lost its log, such as "new disk, catching up: 340 of 1024
-	// MiB".
+	// NewDisk describes the progress of a member that has lost its log, such as "new disk, catching up: 340 of 1024 MiB".
 	NewDisk string `json:"new_disk,omitempty"`
-	// Stop says why this group has stopped on the member, or else another group, and what helps.
+	// Stop describes the failure of this group on the member or, if it is running, of another group.
 	Stop *Stop `json:"stop,omitempty"`
-	// Differs says how the member's replica differs from others. Odd says that a majority agrees, and this member is not in it.
+	// Differs describes how the replica has diverged. Odd is set if it disagrees with a majority.
 	Differs string `json:"differs,omitempty"`
 	Odd     bool   `json:"odd,omitempty"`
-	// Slow is set while the member is much slower than a majority. It is not healthy then if it leads.
+	// Slow is set while the member is much slower than a majority. A slow leader counts as unhealthy.
 	Slow *admin.Slow `json:"slow,omitempty"`
 	// ServiceVersion is as in admin.Group, and Service as in admin.Status.
 	ServiceVersion int            `json:"service_version,omitempty"`
@@ -57,68 +55,64 @@ type Row struct {
 	// Effects describes the outboxes of the group.
 	Effects []admin.Effect `json:"effects,omitempty"`
 
-	differsIn   uint64 // the group that Differs is about
-	inRollout   bool   // the diverged members of that group run different binaries
-	onlyDiffers bool   // the member would be healthy otherwise
-	onlySlow    bool   // likewise
+	divergedGroup uint64 // group that Differs refers to
+	inRollout     bool   // the diverged members of that group run different binaries
+	onlyDiverged  bool   // divergence is the member's only problem
+	onlySlow      bool   // slowness is the member's only problem
 
-	member bool // counts for the health of the cluster
-	serves bool // leads the group, whatever is wrong with others
-	full   bool // refuses commands for lack of space
-	// memory is the member's memory status.
-	memory admin.Memory
-	// logFull: cannot even store a vote.
+	member  bool // counts toward the cluster's health
+	serves  bool // is this group's serving leader, regardless of other groups
+	full    bool // rejects commands for lack of disk space
+	memory  admin.Memory
 	logFull bool
-	// files says what other programs have done to its data directory.
-	files admin.Files
-	// cause says why there is no status, if Role is RoleUnreachable.
+	files   admin.Files
+	// cause classifies the failed status request if Role is RoleUnreachable.
 	cause    cause
-	timedOut bool // with ErrNoAnswer
-	// peerConnected says that another member has a connection to this one's peer address.
-	peerConnected bool
-	// elsewhere says where the others expect a member that has no leader.
-	elsewhere elsewhere
-	// hasConflict: the node may be in the wrong one of two clusters with the same id.
+	timedOut bool // the request failed with ErrNoAnswer
+	// peerConnected is set if another member has a connection to this one's peer address.
+	peerConnected   bool
+	addressMismatch addressMismatch
+	// hasConflict is set if the node may belong to a different cluster with the same ID.
 	hasConflict bool
 	lostLog     bool // has lost its log of the group, and does not vote yet
-	// needsRepair: cannot start the group until a peer supplies what is corrupted or missing on its disk.
+	// needsRepair is set if the group cannot start until a peer supplies corrupted or missing data.
 	needsRepair bool
-	// needsReplace: has lost its log, and only an operator gets it admitted.
-	needsReplace bool
-	admitted     bool   // has lost its log, and a leader sends it the data
-	moved        bool   // the node listens for peers at another address than the membership has
-	missesLeader bool   // has data and knows no leader, while another member leads
-	isEmpty      bool   // has no entry of the first group
-	newDir       bool   // the membership has this member with another data directory
-	hasTwin      bool   // a member is connected to another node with this id
-	dir          string // the data directory, as the node names it
+	// needsReplace is set if the node has lost its log and must be readmitted by an operator.
+	needsReplace  bool
+	admitted      bool   // has lost its log and is catching up as a learner
+	moved         bool   // peer address differs from the registered one
+	isPartitioned bool   // has data but no leader, although the group has one
+	isEmpty       bool   // has no log entries in group 1
+	newDir        bool   // data directory differs from the registered one
+	hasDuplicate  bool   // a member is connected to another node with this id
+	dir           string // data directory path on the node
 
 	incarnation uint64    // 0 without a status
 	created     time.Time // as in admin.Status
 	lastIndex   uint64
 
-	otherCA          uint64 // see peerOfOtherCA
+	otherCA          uint64 // see untrustedPeer
 	certificateLacks string // as in admin.Status
-	usersRejected    bool   // likewise
+	usersRejected    bool
 	portFull         *admin.PortFull
 
 	// placement is shared by all rows. It is set only for group 1 of a sharded cluster.
 	placement *Placement
 }
 
-// cause is the reason why a member has given no status.
+// cause classifies a failed status request.
 type cause uint8
 
 const (
-	causeSilent       cause = iota // nothing answers, or another member of this cluster does
+	causeSilent       cause = iota // no response, or one from a different member
 	causeDenied                    // the node denies access to its status
-	causeOtherCluster              // a node of another cluster answers at the address
+	causeOtherCluster              // a node of another cluster responds at the address
 	causeTLS                       // the TLS handshake fails
 	causeStarting                  // the node is still reading its data
 	causeNotAsked                  // see ErrNotAsked
 )
 
-// ErrNotAsked stands for the answer of a member whose address the asking node does not trust.
+// ErrNotAsked is recorded for a member that was not queried, because the querying node does not trust its address.
 var ErrNotAsked = errors.New("not yet in this node's membership; query another node")
 
 func causeOf(a *Answer) cause {
@@ -140,82 +134,82 @@ func causeOf(a *Answer) cause {
 	return causeSilent
 }
 
-// The roles of members on which the group does not run. The others are states of the node, or those of admin.Group.
+// Values of Row.Role for a member on which the group is not running.
 const (
 	RoleUnreachable = "unreachable"
 	RoleNone        = "-" // the node serves other groups
 )
 
-// FullDisk is what is wrong with a member whose log has no room.
+// FullDisk is the error text for a member whose WAL is out of disk space.
 const FullDisk = "the disk is full: cannot append to the log"
 
-// Rows makes a row for each member, by id.
-func Rows(answers []Answer, group uint64) []Row {
-	membership := Newest(answers, group)
+// Rows returns a row for each member, sorted by ID.
+func Rows(responses []Answer, group uint64) []Row {
+	membership := Newest(responses, group)
 	commits := map[string]uint64{} // by history, because indexes of different ones are unrelated
-	for i := range answers {
-		if g := answers[i].Group(group); g != nil {
-			of := answers[i].Status.History()
-			commits[of] = max(commits[of], g.Commit)
+	for i := range responses {
+		if g := responses[i].Group(group); g != nil {
+			history := responses[i].Status.History()
+			commits[history] = max(commits[history], g.Commit)
 		}
 	}
 	var rows []Row
-	for i := range answers {
-		r := rowOf(&answers[i], group, commits)
+	for i := range responses {
+		r := rowOf(&responses[i], group, commits)
 		r.member = membership == nil || r.hasConflict || isMember(membership, r.ID)
-		if !r.member && r.Role == RoleNone && answers[i].Status.Sharding != nil {
+		if !r.member && r.Role == RoleNone && responses[i].Status.Sharding != nil {
 			continue // the shard is placed on other nodes
 		}
-		r.lostLog = answers[i].hasLostLog(group)
+		r.lostLog = responses[i].hasLostLog(group)
 		r.admitted = membership != nil && slices.Contains(membership.NewDisks, r.ID) && (r.Leader != 0 || len(r.Transfers) > 0)
-		r.moved, r.hasTwin = hasMoved(&answers[i], membership), hasTwin(&answers[i], answers)
-		r.elsewhere = expectedElsewhere(&answers[i], answers, group)
-		r.peerConnected = isPeerConnected(r.ID, answers)
-		r.newDir = hasNewDirectory(&answers[i], membership)
-		if led := asLeaderHas(answers, group); led != nil && r.hasData() && r.Leader == 0 {
+		r.moved, r.hasDuplicate = hasMoved(&responses[i], membership), hasDuplicate(&responses[i], responses)
+		r.addressMismatch = findAddressMismatch(&responses[i], responses, group)
+		r.peerConnected = isPeerConnected(r.ID, responses)
+		r.newDir = hasNewDirectory(&responses[i], membership)
+		if leader := leaderStatus(responses, group); leader != nil && r.hasData() && r.Leader == 0 {
 			// The newest membership may be this member's own, from another restore of the same backup.
-			r.missesLeader, r.newDir = true, hasNewDirectory(&answers[i], &led.Membership)
+			r.isPartitioned, r.newDir = true, hasNewDirectory(&responses[i], &leader.Membership)
 		}
-		r.NewDisk = newDiskOf(&answers[i], &r, membership)
-		r.Stop = stopOf(&answers[i], &r, group)
-		if g := answers[i].Group(group); r.Stop != nil && r.Role == "leader" && g.NotReady == "" && !r.full {
+		r.NewDisk = newDiskOf(&responses[i], &r, membership)
+		r.Stop = stopOf(&responses[i], &r, group)
+		if g := responses[i].Group(group); r.Stop != nil && r.Role == "leader" && g.NotReady == "" && !r.full {
 			r.serves = true // another group has stopped
 		}
-		if r.member || answers[i].Status != nil || r.ID == 0 {
+		if r.member || responses[i].Status != nil || r.ID == 0 {
 			rows = append(rows, r)
 		}
 	}
 	if membership != nil {
-		rows = append(rows, displaced(membership, rows)...)
+		rows = append(rows, missingRows(membership, rows)...)
 	}
-	markShards(rows, PlacementOf(answers))
+	markShards(rows, PlacementOf(responses))
 	addHelp(rows, membership)
-	markDifferences(rows, answers, group, membership)
+	markDiverged(rows, responses, group, membership)
 	markSlow(rows)
 	markSplitBrain(rows)
 	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(a.ID-1, b.ID-1) })
-	markConflicts(rows, answers)
+	markConflicts(rows, responses)
 	return rows
 }
 
-// asLeaderHas returns the group on a member that says that it leads; nil if none does.
-func asLeaderHas(answers []Answer, group uint64) *admin.Group {
-	for i := range answers {
-		if g := answers[i].Group(group); g != nil && g.Role == "leader" {
+// leaderStatus returns the group's status on a member that reports itself as leader, or nil.
+func leaderStatus(responses []Answer, group uint64) *admin.Group {
+	for i := range responses {
+		if g := responses[i].Group(group); g != nil && g.Role == "leader" {
 			return g
 		}
 	}
 	return nil
 }
 
-var errDisplaced = errors.New("a different node is listening at this address")
+var errWrongNode = errors.New("a different node is listening at this address")
 
-// displaced are the members without a row, because another node answers at their address.
-func displaced(membership *admin.Membership, rows []Row) (missing []Row) {
+// missingRows returns rows for the members that have none because a different node responded at their address.
+func missingRows(membership *admin.Membership, rows []Row) (missing []Row) {
 	for _, m := range slices.Concat(membership.Voters, membership.Learners) {
 		if !slices.ContainsFunc(rows, func(r Row) bool { return r.ID == m.ID }) {
 			missing = append(missing, Row{ID: m.ID, Admin: admin.Dialable(m.Admin, m.Peer), member: true,
-				Role: RoleUnreachable, Error: errDisplaced.Error()})
+				Role: RoleUnreachable, Error: errWrongNode.Error()})
 		}
 	}
 	return missing
@@ -233,7 +227,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	r.Groups, r.Role, r.Error, r.Generation = s.Summary, s.State, s.NotReady, s.Generation
 	r.hasConflict, r.needsReplace, r.dir = s.Conflict != "" || s.Namesake, s.Manual, s.Disk.Directory
 	r.Slow, r.logFull = s.Slow, s.Log.Full
-	r.otherCA, r.certificateLacks = peerOfOtherCA(s), s.CertificateLacks
+	r.otherCA, r.certificateLacks = untrustedPeer(s), s.CertificateLacks
 	r.usersRejected, r.portFull = s.UsersRejected, s.ClientsRefused
 	if g := a.Group(firstGroup); g != nil {
 		r.isEmpty = g.LastIndex == 0
@@ -272,16 +266,16 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	return r
 }
 
-// Verdict returns nil when every member is healthy and a leader serves, else an error that says what is wrong.
+// Verdict returns nil if all members are healthy and a leader is serving, and otherwise an error that describes the problem.
 func Verdict(rows []Row) error {
-	var sick, all int
-	serves, runs, lacks := false, false, false
+	var unhealthy, all int
+	serves, runs, isAbsent := false, false, false
 	for _, r := range rows {
-		serves, runs, lacks = serves || r.serves, runs || r.Term != 0, lacks || r.Role == RoleNone
+		serves, runs, isAbsent = serves || r.serves, runs || r.Term != 0, isAbsent || r.Role == RoleNone
 		if r.member {
 			all++
 			if !r.Healthy {
-				sick++
+				unhealthy++
 			}
 		}
 	}
@@ -292,24 +286,24 @@ func Verdict(rows []Row) error {
 		return errSplitBrain
 	case shardErr != nil:
 		return shardErr
-	case serves && sick == 0:
+	case serves && unhealthy == 0:
 		return nil
 	case OnlyDiffer(rows):
-		return differenceVerdict(rows)
+		return divergenceVerdict(rows)
 	case serves:
-		return fmt.Errorf("the cluster is available, but %d of %d members are not healthy", sick, all)
+		return fmt.Errorf("the cluster is available, but %d of %d members are not healthy", unhealthy, all)
 	}
 	if stopped := stoppedMembers(rows); len(stopped) > 0 {
 		return fmt.Errorf("the service has stopped on %d of %d members", len(stopped), all)
 	}
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.full && r.Role == "leader" }) {
-		return fmt.Errorf("the leader is rejecting some or all writes; %d of %d members are not healthy", sick, all)
+		return fmt.Errorf("the leader is rejecting some or all writes; %d of %d members are not healthy", unhealthy, all)
 	}
-	if lacks && !runs {
+	if isAbsent && !runs {
 		return errors.New("the group is not running on any reachable member; see connect group list")
 	}
 	if err := unknownVerdict(rows); err != nil {
 		return err
 	}
-	return fmt.Errorf("no leader is serving; %d of %d members are not healthy", sick, all)
+	return fmt.Errorf("no leader is serving; %d of %d members are not healthy", unhealthy, all)
 }

@@ -20,7 +20,6 @@ func (p *Placement) summary() string {
 	return text + fmt.Sprintf(", placement is not settled (moves: %d, replicas to evict: %d)", p.Moving, p.Strays)
 }
 
-// groupsIn returns the shards that are in a state.
 func (p *Placement) groupsIn(state string) (groups []uint64) {
 	for _, s := range p.Shards {
 		if s.State == state {
@@ -78,7 +77,8 @@ func markShards(rows []Row, p *Placement) {
 	}
 }
 
-// blocksShard reports whether the member is a missing voter of a shard without a quorum. Only its original disk helps then.
+// blocksShard reports whether the member is a missing voter of a shard without a quorum. Only its original disk can restore the
+// quorum.
 func (r *Row) blocksShard() bool {
 	return r.placement != nil && slices.ContainsFunc(r.placement.Shards, func(s PlacedShard) bool {
 		return s.State == ShardNoQuorum && slices.Contains(s.Missing, r.ID)
@@ -115,8 +115,8 @@ func shardVerdict(rows []Row) error {
 	return nil
 }
 
-// advice says what to do about unavailable shards.
-func (p *Placement) advice(rows []Row, ask string) (list []Advice) {
+// advice returns the advice for unavailable shards.
+func (p *Placement) advice(rows []Row, adminArg string) (list []Advice) {
 	var down, lost, members []uint64
 	for _, s := range p.Shards {
 		switch {
@@ -137,11 +137,11 @@ func (p *Placement) advice(rows []Row, ask string) (list []Advice) {
 	if len(down) > 0 {
 		list = append(list, Advice{Situation: NoMajority, Text: fmt.Sprintf("These shards have no quorum: %s. Their replicas cannot be "+
 			"replaced, so do not erase or remove a member. To restore quorum, %s. To list each shard's missing members:",
-			IDs(down), majorityAdvice), Command: "connect status --shards" + ask})
+			IDs(down), restoreQuorumText), Command: "connect status --shards" + adminArg})
 	}
 	if groups := p.groupsIn(ShardNoLeader); len(groups) > 0 && len(stoppedMembers(rows)) == 0 {
 		list = append(list, Advice{Situation: NoLeader, Text: fmt.Sprintf("These shards have no serving leader: %s. "+
-			"If this persists, inspect one of them:", IDs(groups)), Command: fmt.Sprintf("connect status --group %d%s", groups[0], ask)})
+			"If this persists, inspect one of them:", IDs(groups)), Command: fmt.Sprintf("connect status --group %d%s", groups[0], adminArg)})
 	}
 	return list
 }

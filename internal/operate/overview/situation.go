@@ -1,23 +1,23 @@
 package overview
 
-// Situation names something that is wrong with a cluster. Scripts and runbooks use the names, so they never change.
+// Situation identifies a kind of cluster problem. Scripts and runbooks depend on the values, so they never change.
 //
-// Each situation is declared in the file that has its words. It needs a line in docs/incidents.md, and a row in
-// internal/test/situations that brings it about and follows the advice.
+// Each situation is declared next to its advice. It needs an entry in docs/incidents.md, and a test case in
+// internal/test/situations that reproduces it and follows the advice.
 type Situation string
 
-// Advice tells an operator what to do about a situation.
+// Advice is the recommended action for a situation.
 type Advice struct {
 	Situation Situation `json:"situation"`
-	Member    uint64    `json:"member,omitempty"` // 0 = it is about the cluster
+	Member    uint64    `json:"member,omitempty"` // 0 for cluster-wide advice
 	Text      string    `json:"text"`
-	// Command is what to run after doing what Text says, "" for none. It is a line for a shell, which [Reach.Complete]
-	// finishes. Words in capitals stand for what no member can know.
-	Command string `json:"command,omitempty"`
-	waits   bool   // nothing needs to be done but to wait
+	// Command is an optional shell command to run after the steps in Text. [Reach.Complete] adds its connection flags. Uppercase
+	// arguments are placeholders for the operator to fill in.
+	Command  string `json:"command,omitempty"`
+	waitOnly bool   // the problem resolves without intervention
 }
 
-// Lines returns the advice as people read it: the words in one line, and the command indented below them.
+// Lines formats the advice for display: the text on one line, and the command indented below it.
 func (a *Advice) Lines(indent string) string {
 	text := indent + "[" + string(a.Situation) + "] " + Line(a.Text)
 	if a.Command != "" {

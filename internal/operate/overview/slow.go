@@ -8,10 +8,10 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// MemberSlow is the situation of a member that waits much longer for its disk or a processor than a majority does.
+// MemberSlow means that a member's fsync latency or CPU scheduling delay is much higher than the majority's.
 const MemberSlow Situation = "member-slow"
 
-// markSlow makes the members unhealthy that are slow and lead. A slow follower stays healthy and only gets advice: commits do not
+// markSlow marks slow leaders as unhealthy. A slow follower stays healthy and only gets advice: commits do not
 // wait for it, and a cluster may have a weaker machine on purpose.
 func markSlow(rows []Row) {
 	for i := range rows {
@@ -21,8 +21,8 @@ func markSlow(rows []Row) {
 	}
 }
 
-// IgnoreSlowness returns a copy of rows in which a leader that is only slow is healthy. Such a leader may stay for as long as the
-// load does, and another member can be stopped meanwhile.
+// IgnoreSlowness returns a copy of rows in which slowness does not make a leader unhealthy. Slowness can last as long as the
+// load, and does not make it unsafe to stop another member.
 func IgnoreSlowness(rows []Row) []Row {
 	rows = slices.Clone(rows)
 	for i := range rows {
@@ -42,9 +42,8 @@ func slowText(s *admin.Slow) string {
 	return fmt.Sprintf("CPU scheduling delay is %v, compared with %v on other members", own, others)
 }
 
-// aboutSlowMembers says what to do about slow members. It leaves out those that have another problem, which is more urgent and
-// may be the cause.
-func aboutSlowMembers(rows []Row, ask string) (list []Advice) {
+// slowMemberAdvice skips members that have another problem, which is more urgent and may be the cause.
+func slowMemberAdvice(rows []Row, adminArg string) (list []Advice) {
 	for _, r := range rows {
 		if r.Slow == nil || !r.member || !r.Healthy && !r.onlySlow {
 			continue
@@ -65,7 +64,7 @@ func aboutSlowMembers(rows []Row, ask string) (list []Advice) {
 			a.Text += "It is still a leader, and will try to transfer leadership within a minute. To transfer now:"
 		}
 		if r.Slow.Leads {
-			a.Command = fmt.Sprintf("connect drain %d%s", r.ID, ask)
+			a.Command = fmt.Sprintf("connect drain %d%s", r.ID, adminArg)
 		}
 		list = append(list, a)
 	}

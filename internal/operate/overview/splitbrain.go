@@ -8,13 +8,13 @@ import (
 	"slices"
 )
 
-// SplitBrain is the situation in which several generations of a cluster serve. It follows a recovery or a restore beside members
-// that still were a majority.
+// SplitBrain means that several generations of a cluster are serving. It results from a recovery or restore while the other
+// members still had a quorum.
 const SplitBrain Situation = "split-brain"
 
 var errSplitBrain = errors.New("split brain: several generations of the cluster have a leader and accept writes independently")
 
-// sides returns the members of each generation that has a leader, the largest side first; nil unless there are several.
+// sides returns the members of each generation that has a leader, largest side first. It returns nil unless there are several.
 func sides(rows []Row) [][]*Row {
 	members := map[string][]*Row{}
 	for i := range rows {
@@ -38,16 +38,16 @@ func leaderOf(side []*Row) *Row {
 	return nil
 }
 
-// markSplitBrain makes the members of all sides unhealthy. Each of them takes itself for healthy.
+// markSplitBrain marks the members of all sides as unhealthy, even though they report no problem.
 func markSplitBrain(rows []Row) {
 	for _, r := range slices.Concat(sides(rows)...) {
-		r.member, r.Healthy, r.onlyDiffers, r.onlySlow = true, false, false, false
+		r.member, r.Healthy, r.onlyDiverged, r.onlySlow = true, false, false, false
 		r.Error = cmp.Or(r.Error, "another generation of the cluster is also serving")
 	}
 }
 
-// aboutSplitBrain returns the only advice while several generations serve, else nil. It keeps the largest side.
-func aboutSplitBrain(rows []Row) (list []Advice) {
+// splitBrainAdvice recommends keeping the largest side of a split brain. It overrides all other advice.
+func splitBrainAdvice(rows []Row) (list []Advice) {
 	all := sides(rows)
 	if all == nil {
 		return nil
@@ -64,7 +64,7 @@ func aboutSplitBrain(rows []Row) (list []Advice) {
 			"Send all clients to %[1]s. Then stop %[2]s, move each data directory aside and keep it, "+
 			"and restart each stopped node with an empty directory. See \"Split brain\" in docs/incidents.md to recover "+
 			"the missing writes.", names(all[0]), names(side))}
-		if leader := leaderOf(side); leader.Generation == currentGeneration(rows) { // a backup is always of the latest one
+		if leader := leaderOf(side); leader.Generation == currentGeneration(rows) { // connect backup always uses the latest generation
 			a.Text += fmt.Sprintf(" Before you stop %s, take a backup of that cluster:", names(side))
 			a.Command = fmt.Sprintf("connect backup --output split-%d.backup --admin %s", leader.ID, Word(leader.Admin))
 		}

@@ -9,20 +9,20 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// The situations of members on which a group has stopped.
+// Situations in which a group has stopped on a member.
 const (
 	ServiceStopped Situation = "service-stopped"
 	AheadOfLeader  Situation = "ahead-of-leader"
 )
 
-// Stop says why a group has stopped on a member, and what helps.
+// Stop describes why a group has stopped on a member, and how to fix it.
 type Stop struct {
 	admin.Stop
 	Help string `json:"help"`
 }
 
-// stopOf returns why the group has stopped on a member, or else another group; nil if none has. An older release reports only
-// a text, and for another group not its id.
+// stopOf returns the failure of the given group on a member, otherwise that of another group, or nil. Older releases report only
+// a message, and omit the ID of another group.
 func stopOf(a *Answer, r *Row, group uint64) *Stop {
 	s, g := a.Status, a.Group(group)
 	switch {
@@ -38,8 +38,8 @@ func stopOf(a *Answer, r *Row, group uint64) *Stop {
 	return nil
 }
 
-// addHelp fills in what helps each member that has stopped. A command that stops most voters is taken to stop all: the last
-// ones may only be spared because they do not learn that it is committed. m may be nil.
+// addHelp sets Stop.Help in each row. A command that stops a quorum is assumed to stop every voter: the rest may be running only
+// because they have not received the commit index. m may be nil.
 func addHelp(rows []Row, m *admin.Membership) {
 	for _, r := range rows {
 		if r.Stop == nil {
@@ -84,24 +84,23 @@ func (s *Stop) isAhead() bool {
 	return s.Cause == "" && strings.Contains(s.Reason, "replica: the leader lacks entries")
 }
 
-// help goes by the text of the reason where an older release has the same cause.
-func (s *Stop) help(onMost bool) string {
-	const correct = "fix the program so that it no longer fails here (a command may return an error instead), and deploy it to every " +
+func (s *Stop) help(onQuorum bool) string {
+	const fix = "fix the program so that it no longer fails here (a command may return an error instead), and deploy it to every " +
 		"node. No acknowledged write is lost."
 	switch {
 	case s.Cause == "" && strings.Contains(s.Reason, "statemachine: this program "):
 		return "The data was written by another version of the program: run that version on this node. No data is lost."
-	case !onMost:
+	case !onQuorum:
 		return "Restart the node. If it stops again while the other members are serving, look for a local cause, such as its disk or " +
 			"binary. If the other members are not serving either, fix the program."
 	case strings.Contains(s.Reason, "panic in the state machine"):
-		return "A restart would replay the log and panic again: " + correct
+		return "A restart would replay the log and panic again: " + fix
 	}
-	return "If the cause is external to the program, resolve it and restart the nodes. Otherwise " + correct
+	return "If the cause is external to the program, resolve it and restart the nodes. Otherwise " + fix
 }
 
-// aboutStops returns one advice for all members that have stopped for the same reason.
-func aboutStops(rows []Row) (list []Advice) {
+// stopAdvice returns one entry per distinct failure, listing the affected members.
+func stopAdvice(rows []Row) (list []Advice) {
 	var stops []Stop
 	members := map[Stop][]uint64{}
 	for _, r := range rows {
@@ -114,9 +113,9 @@ func aboutStops(rows []Row) (list []Advice) {
 		members[*r.Stop] = append(members[*r.Stop], r.ID)
 	}
 	for _, s := range stops {
-		a, what, ids := Advice{Situation: ServiceStopped}, "The service", members[s]
+		a, subject, ids := Advice{Situation: ServiceStopped}, "The service", members[s]
 		if s.Group > firstGroup {
-			what = fmt.Sprintf("The service of group %d", s.Group)
+			subject = fmt.Sprintf("The service of group %d", s.Group)
 		}
 		if s.isAhead() {
 			a.Situation = AheadOfLeader
@@ -124,13 +123,13 @@ func aboutStops(rows []Row) (list []Advice) {
 		if len(ids) == 1 {
 			a.Member = ids[0]
 		}
-		a.Text = fmt.Sprintf("%s has stopped on %s: %s. %s", what, membersText(ids), strings.TrimSuffix(Line(s.Reason), "."), s.Help)
+		a.Text = fmt.Sprintf("%s has stopped on %s: %s. %s", subject, membersText(ids), strings.TrimSuffix(Line(s.Reason), "."), s.Help)
 		list = append(list, a)
 	}
 	return list
 }
 
-// stoppedMembers returns the members on which the group of the rows has stopped.
+// stoppedMembers returns the members on which the rows' group has stopped.
 func stoppedMembers(rows []Row) (ids []uint64) {
 	for _, r := range rows {
 		if r.hasStopped() {
@@ -140,7 +139,7 @@ func stoppedMembers(rows []Row) (ids []uint64) {
 	return ids
 }
 
-// hasStopped reports whether the group of the row has stopped, and not only another one.
+// hasStopped reports whether the row's own group has stopped.
 func (r *Row) hasStopped() bool { return r.Stop != nil && r.Role == "failed" }
 
 func membersText(ids []uint64) string {

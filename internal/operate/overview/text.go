@@ -10,13 +10,13 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// IDs joins ids for people.
+// IDs formats IDs as a space-separated list.
 func IDs(list []uint64) string {
-	words := make([]string, len(list))
+	texts := make([]string, len(list))
 	for i, id := range list {
-		words[i] = fmt.Sprint(id)
+		texts[i] = fmt.Sprint(id)
 	}
-	return strings.Join(words, " ")
+	return strings.Join(texts, " ")
 }
 
 // Line makes an untrusted text safe to print on one line, by escaping unprintable characters.
@@ -35,7 +35,7 @@ func Line(text string) string {
 	return b.String()
 }
 
-// Bytes is a number of bytes for people.
+// Bytes formats a size in binary units.
 func Bytes(n int64) string {
 	const kib = 1 << 10
 	switch {
@@ -103,7 +103,7 @@ func Progress(p *admin.Progress) string {
 	return b.String()
 }
 
-// Transfer formats the progress of a snapshot that a node sends. It names the limit of the rate if that makes the rest take long.
+// Transfer formats the progress of an outgoing snapshot. It mentions the rate limit if that implies at least another minute.
 func Transfer(from uint64, t *admin.SnapshotTransfer) string {
 	text := fmt.Sprintf("node %d is sending node %d the snapshot at index %d: %s of %s (%d %%)", from, t.Peer, t.Index, Bytes(t.Done),
 		Bytes(t.Bytes), t.Done*100/max(t.Bytes, 1))

@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/internal/system/dial"
 )
 
-// The situations of a member's certificates.
+// Situations that concern TLS and certificates.
 const (
 	CertificateExpired      Situation = "certificate-expired"
 	CertificateLacksAddress Situation = "certificate-lacks-address"
@@ -44,7 +44,7 @@ const (
 		"and continue with " + replaceCA + "."
 )
 
-// tlsAdvice says what to do about a member with which TLS fails.
+// tlsAdvice returns the advice for a failed TLS handshake with the member.
 func (r *Row) tlsAdvice() *Advice {
 	switch {
 	case strings.Contains(r.Error, saysExpired):
@@ -70,8 +70,8 @@ func (r *Row) tlsAdvice() *Advice {
 		"file and the certificates of both sides (docs/security.md).", r.ID)}
 }
 
-// peerOfOtherCA returns a peer that a node cannot connect to because one does not trust the CA of the other; 0 = none.
-func peerOfOtherCA(s *admin.Status) uint64 {
+// untrustedPeer returns a peer that the node cannot connect to because of a CA mismatch, or 0.
+func untrustedPeer(s *admin.Status) uint64 {
 	for _, p := range s.Peers {
 		if !p.Connected && strings.Contains(p.LastError, saysOtherCA) {
 			return p.ID
@@ -80,7 +80,7 @@ func peerOfOtherCA(s *admin.Status) uint64 {
 	return 0
 }
 
-// peerCAAdvice says what to do about a member that has no leader and is kept from a peer by their CAs; nil if it is not.
+// peerCAAdvice returns the advice for a leaderless member that has a CA mismatch with a peer, or nil.
 func (r *Row) peerCAAdvice() *Advice {
 	if r.otherCA == 0 || r.Leader != 0 {
 		return nil
@@ -89,9 +89,9 @@ func (r *Row) peerCAAdvice() *Advice {
 		"the other's CA. %s", r.ID, r.otherCA, alignCAs)}
 }
 
-// aboutCertificates names the members whose certificates lack their client addresses. They stay healthy: clients may dial
-// another name.
-func aboutCertificates(rows []Row) (list []Advice) {
+// certificateAdvice reports members whose certificate does not cover their client address. They count as healthy, because clients
+// may dial another name.
+func certificateAdvice(rows []Row) (list []Advice) {
 	for _, r := range rows {
 		if r.certificateLacks != "" && r.member {
 			list = append(list, Advice{Situation: CertificateLacksAddress, Member: r.ID, Text: fmt.Sprintf("The certificate of member %d "+
@@ -102,8 +102,8 @@ func aboutCertificates(rows []Row) (list []Advice) {
 	return list
 }
 
-// WithoutCAKey adapts the advice to an operator whose directory of certificates lacks the key of the CA. A command that needs
-// the key would fail there, so it is only named.
+// WithoutCAKey adapts the advice for an operator whose certificate directory lacks the CA key. A command that needs the key would
+// fail there, so it is moved into the text.
 func (a *Advice) WithoutCAKey(dir string) {
 	if a.Command == renewCommand {
 		a.Text += fmt.Sprintf(" The CA key is not in %s; on the machine that has the key, run %s.", Word(dir), renewCommand)
@@ -111,14 +111,13 @@ func (a *Advice) WithoutCAKey(dir string) {
 	}
 }
 
-// TLSError says that a node runs, but the TLS handshake with it fails.
+// TLSError reports a failed TLS handshake with a running node.
 type TLSError struct{ Err error }
 
 func (e *TLSError) Error() string { return e.Err.Error() }
 func (e *TLSError) Unwrap() error { return e.Err }
 
-// DialTLS returns a dial function that uses TLS. When the other side is there and TLS with it fails, the error has a
-// [TLSError].
+// DialTLS returns a dial function that uses TLS. Handshake errors wrap a [TLSError].
 func DialTLS(dialer dial.Dialer, config *tls.Config) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial.TLS(ctx, dialer, address, config)
@@ -129,7 +128,7 @@ func DialTLS(dialer dial.Dialer, config *tls.Config) func(ctx context.Context, n
 	}
 }
 
-// WantsTLS reports whether an answer over HTTP comes from a node that takes TLS only.
-func WantsTLS(answer []byte) bool {
-	return bytes.Contains(answer, []byte("HTTPS server")) // in the words of net/http
+// WantsTLS reports whether a response body is the one that a TLS server sends for a plain HTTP request.
+func WantsTLS(body []byte) bool {
+	return bytes.Contains(body, []byte("HTTPS server")) // net/http provides only this text
 }

@@ -4,10 +4,10 @@ import "slices"
 
 // canVote reports whether the member counts toward the quorum of the rows' group now. One that is catching up does not.
 func (r *Row) canVote() bool {
-	return r.Healthy || r.onlyDiffers || r.onlySlow || r.Error == memoryProblem
+	return r.Healthy || r.onlyDiverged || r.onlySlow || r.Error == memoryProblem
 }
 
-// voterSet is a set of members of which a group needs a quorum.
+// voterSet is a set of members from which a group needs a quorum.
 type voterSet struct {
 	voters    []uint64
 	available []uint64 // may include other members
@@ -25,9 +25,9 @@ func (s voterSet) spare() int {
 }
 
 // voterSets returns the sets of group 1 and of all shards. rows must describe group 1.
-func voterSets(answers []Answer, rows []Row) []voterSet {
+func voterSets(responses []Answer, rows []Row) []voterSet {
 	var first voterSet
-	if m := Newest(answers, firstGroup); m != nil {
+	if m := Newest(responses, firstGroup); m != nil {
 		first.voters = idsOf(m.Voters)
 	}
 	for i := range rows {
@@ -45,14 +45,14 @@ func voterSets(answers []Answer, rows []Row) []voterSet {
 }
 
 // spareVoters returns how many arbitrary voters can fail before group 1 or a shard loses its quorum.
-func spareVoters(answers []Answer, rows []Row) int {
-	least := slices.MinFunc(voterSets(answers, rows), func(a, b voterSet) int { return a.spare() - b.spare() })
+func spareVoters(responses []Answer, rows []Row) int {
+	least := slices.MinFunc(voterSets(responses, rows), func(a, b voterSet) int { return a.spare() - b.spare() })
 	return max(0, least.spare())
 }
 
 // IsNeededForQuorum reports whether group 1 or a shard would lose its quorum if a member stopped.
-func IsNeededForQuorum(answers []Answer, member uint64) bool {
-	return slices.ContainsFunc(voterSets(answers, Rows(answers, firstGroup)), func(s voterSet) bool {
+func IsNeededForQuorum(responses []Answer, member uint64) bool {
+	return slices.ContainsFunc(voterSets(responses, Rows(responses, firstGroup)), func(s voterSet) bool {
 		return slices.Contains(s.voters, member) && slices.Contains(s.available, member) && s.spare() == 0
 	})
 }

@@ -2,11 +2,11 @@ package overview
 
 import "fmt"
 
-// UsersRejected is a member that cannot use its file of users.
+// UsersRejected means that a member failed to reload its users file.
 const UsersRejected Situation = "users-rejected"
 
-// aboutUsers names the members that still have the users of an earlier file. They stay healthy, because they serve.
-func aboutUsers(rows []Row) (list []Advice) {
+// usersAdvice reports members that still use an outdated users file. They count as healthy, because they serve requests.
+func usersAdvice(rows []Row) (list []Advice) {
 	for _, r := range rows {
 		if r.usersRejected {
 			list = append(list, Advice{Situation: UsersRejected, Member: r.ID, Text: fmt.Sprintf("Member %d failed to reload its users "+

@@ -1,4 +1,4 @@
-// Package page has the page of the admin port: one document that talks only to the node that served it.
+// Package page serves the admin port's status page, a single document that sends requests only to the node that served it.
 package page
 
 import (
@@ -18,8 +18,8 @@ var (
 	script string
 )
 
-// Handler serves the page. Its style and its script are in the document, so that it is there as a whole or not at
-// all, and the browser runs nothing but what has their checksums.
+// Handler serves the status page. The style sheet and script are inlined, so the page cannot load partially, and the Content
+// Security Policy allows only their hashes.
 func Handler() http.Handler {
 	body := strings.NewReplacer("/*style*/", style, "/*script*/", script).Replace(document)
 	policy := "default-src 'none'; connect-src 'self'; img-src data:; style-src " + checksum(style) + "; script-src " +
@@ -31,7 +31,7 @@ func Handler() http.Handler {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cache-Control", "no-store")
-		_, _ = w.Write([]byte(body)) // the browser may be gone
+		_, _ = w.Write([]byte(body)) // the browser may have disconnected
 	})
 }
 

@@ -16,20 +16,20 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Result is what a recovery has done.
+// Result describes a completed recovery.
 type Result struct {
 	Generation generation.ID
-	Aside      map[string]string // where the directories of the others are now
+	Aside      map[string]string // maps each archived data directory to its new path
 }
 
 // Apply makes the target the only member of a new generation, and renames the directories of the others. All survivors
 // of the verdict must be directories of stopped nodes.
 //
-//  1. The log of the target is locked, and the target prepared for its generation: no node starts on it any more. A
-//     repeated recovery recognizes the target by that.
-//  2. The groups of which others know more are copied to it.
-//  3. The change of the members is appended to all groups, with one write.
-//  4. The target gets its generation: this is the commit point.
+//  1. The target's WAL is locked and the new generation is prepared, which prevents a node from starting on it. A
+//     repeated recovery recognizes the target by the prepared generation.
+//  2. Groups for which another survivor has a newer log are copied to the target.
+//  3. The membership change is appended to all groups in one write.
+//  4. The new generation is installed. This is the commit point.
 //  5. The other directories are renamed, or emptied where that fails.
 func (v *Verdict) Apply() (*Result, error) {
 	if err := v.Refuse(); err != nil {
@@ -50,7 +50,7 @@ func (v *Verdict) Apply() (*Result, error) {
 			if s.Dir == "" || s.Admin != "" || IsAside(s.Dir) {
 				continue
 			}
-			to, err := setAside(s.Dir, r.Generation)
+			to, err := archive(s.Dir, r.Generation)
 			if err != nil {
 				return r, fmt.Errorf("member %d was recovered, but %s was not renamed: %w; stop its node and move the contents of "+
 					"the directory away",
@@ -95,7 +95,7 @@ func (v *Verdict) rewrite(g generation.ID) (err error) {
 	return nil
 }
 
-// check refuses a target on which a node has run since it was read.
+// check rejects a target on which a node has run since it was read.
 func (t *target) check() error {
 	for id, g := range t.Groups {
 		last := t.log.Group(id).LastIndex()
@@ -107,7 +107,7 @@ func (t *target) check() error {
 	return nil
 }
 
-// rewriteGroups copies each group from its best survivor, and ends its log with the membership change.
+// rewriteGroups copies each group from its best survivor, and appends the membership change.
 func (t *target) rewriteGroups(v *Verdict) error {
 	var updates []wal.Update
 	for _, c := range v.Groups {
@@ -116,11 +116,11 @@ func (t *target) rewriteGroups(v *Verdict) error {
 				return fmt.Errorf("copy group %d from %s: %w", c.Group, c.Best.Dir, err)
 			}
 		} else if ahead := c.Best.Groups[c.Group].ahead; ahead != nil {
-			if err := t.beginAfter(c.Group, ahead); err != nil {
+			if err := t.resetLog(c.Group, ahead); err != nil {
 				return err
 			}
 		}
-		u, err := t.soleMemberUpdate(&c, v.termOf(c.Group))
+		u, err := t.soleMemberUpdate(&c, v.nextTerm(c.Group))
 		if err != nil {
 			return err
 		}
@@ -149,8 +149,8 @@ func segmentBytes(dir string) (size int64) {
 	return min(size, 1<<30)
 }
 
-// termOf returns a term above all that the survivors have seen.
-func (v *Verdict) termOf(group uint64) (term uint64) {
+// nextTerm returns a term higher than any that the survivors have seen.
+func (v *Verdict) nextTerm(group uint64) (term uint64) {
 	for _, s := range append([]*Survivor{v.Target}, v.Sources...) {
 		if g := s.Groups[group]; g != nil {
 			term = max(term, g.Term, g.Last.Term)
@@ -159,8 +159,8 @@ func (v *Verdict) termOf(group uint64) (term uint64) {
 	return term + 1
 }
 
-// beginAfter resets the log of a group to begin after a state that is ahead of it, as a starting node does.
-func (t *target) beginAfter(group uint64, m *snap.Meta) error {
+// resetLog restarts a group's log after a snapshot that is ahead of it, as a node does at startup.
+func (t *target) resetLog(group uint64, m *snap.Meta) error {
 	state := t.log.Group(group).State()
 	if m.Term > state.Term {
 		state.Term, state.Vote = m.Term, 0
@@ -205,9 +205,9 @@ func (t *target) soleMemberUpdate(c *Choice, term uint64) (wal.Update, error) {
 	return u, errors.Join(errs...)
 }
 
-// unfence lifts the fences of groups that have lost the end of their log: no member relies on those entries any more.
-// That includes groups that do not continue, because one lost end would keep the whole node from taking part. A hole
-// with entries after it does not, and keeps its fence.
+// unfence unfences the groups that lost their log tail, since no member relies on those entries any more. This includes groups
+// that are not recovered, because one lost tail would block the entire node. A gap in the middle of a log does not, and stays
+// fenced.
 func (t *target) unfence() error {
 	for _, group := range t.log.Groups() {
 		if d := t.log.Group(group).Corruption(); d == nil || d.Resume != 0 {

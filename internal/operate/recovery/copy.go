@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// copyGroup replaces the target's snapshot, state on disk and log of a group by those of the best survivor. The
+// copyGroup replaces the target's snapshot, on-disk state and log for a group with the best survivor's. The
 // target's own log was a prefix of that log, or was never committed.
 func (t *target) copyGroup(c *Choice) error {
 	from := c.Best.Groups[c.Group]
@@ -24,7 +24,7 @@ func (t *target) copyGroup(c *Choice) error {
 		return err
 	}
 	if from.ahead != nil {
-		return t.beginAfter(c.Group, from.ahead)
+		return t.resetLog(c.Group, from.ahead)
 	}
 	store, err := readSnapshots(c.Best.Dir)
 	if err != nil {
@@ -77,8 +77,8 @@ func (t *target) copySnapshot(dir string, from *Group) error {
 	return errors.Join(err, store.close())
 }
 
-// copyState copies the state on disk, if there is one, and renames the copy into place when it is complete. The
-// target's old state is kept beside it, as a node keeps an unusable state, until the next such state replaces it.
+// copyState copies the on-disk state, if any, and renames the complete copy into place. The target's old state is kept with the
+// suffix that a node uses for an unusable state, replacing any earlier one.
 func (t *target) copyState(dir string, group uint64) error {
 	name := strconv.FormatUint(group, 10)
 	from, to := filepath.Join(dir, stateDir, name), filepath.Join(t.Dir, stateDir, name)
@@ -107,7 +107,7 @@ func (t *target) copyState(dir string, group uint64) error {
 	return files.SyncDir(filepath.Dir(to))
 }
 
-// syncTree makes the files of a directory durable, and their names.
+// syncTree fsyncs all files and directories under dir.
 func syncTree(dir string) error {
 	files := vfs.OS{}
 	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {

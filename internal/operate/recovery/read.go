@@ -28,23 +28,24 @@ const (
 	snapDir  = "snap"
 	stateDir = "state"
 
-	entryBytes = 4 << 20 // read at once
+	entryBytes = 4 << 20 // read batch size
 )
 
-// ErrNoLog is returned for a node's data directory whose log was never started, or is completely lost. It has nothing to recover.
+// ErrNoLog is returned for a node's data directory whose log was never initialized or is completely lost. There is nothing to
+// recover.
 var ErrNoLog = errors.New("the log was never initialized or is completely lost")
 
-// Read inspects the data directory of a stopped node, and changes nothing. The error is [wal.ErrLocked] if the node
-// runs, and [ErrNoLog] if it has no log.
+// Read inspects a stopped node's data directory without modifying it. It returns [wal.ErrLocked] if the node is running, and
+// [ErrNoLog] if there is no log.
 func Read(dir string) (*Survivor, error) {
 	s, err := read(dir)
-	for _, ended := range []string{filepath.Join(dir, logDir+".ended"), filepath.Join(dir, logDir, "ended")} {
+	for _, archived := range []string{filepath.Join(dir, logDir+".ended"), filepath.Join(dir, logDir, "ended")} {
 		switch {
-		case isMissing(ended):
+		case isMissing(archived):
 		case err == nil:
-			s.Ended = ended
+			s.Ended = archived
 		case !errors.Is(err, wal.ErrLocked):
-			err = fmt.Errorf("%w; the node archived its previous log in %s: to use that log, move it back to %s", err, ended,
+			err = fmt.Errorf("%w; the node archived its previous log in %s: to use that log, move it back to %s", err, archived,
 				filepath.Join(dir, logDir))
 		}
 	}
@@ -99,7 +100,7 @@ func read(dir string) (*Survivor, error) {
 	return s, errors.Join(err, store.close())
 }
 
-// ReadUUID returns the cluster UUID of a log that has data, in a data directory of generation g. It returns "" if both superblocks
+// ReadUUID returns the cluster UUID of a non-empty log in a data directory of generation g. It returns "" if both superblocks
 // are lost.
 func ReadUUID(walDir, cluster string, g generation.ID) (string, error) {
 	record, ok, err := readRecord(walDir, g)
@@ -118,7 +119,7 @@ func readRecord(walDir string, g generation.ID) (record clusterid.Record, ok boo
 	return record, ok, err
 }
 
-// snapshots are those of a data directory. The store is nil if it has never had any.
+// snapshots wraps a data directory's snapshot store, which is nil if the snapshot directory does not exist.
 type snapshots struct{ store *snap.Store }
 
 // openSnapshots opens the snapshots, and creates their directory if it is missing, as a node would.
@@ -142,7 +143,7 @@ func (s snapshots) close() error {
 	return s.store.Close()
 }
 
-// list returns the snapshots of a group, the newest first.
+// list returns a group's snapshots, newest first.
 func (s snapshots) list(group uint64) []snap.Manifest {
 	if s.store == nil {
 		return nil
@@ -150,7 +151,7 @@ func (s snapshots) list(group uint64) []snap.Manifest {
 	return s.store.List(group)
 }
 
-// ends returns where the whole snapshots of a group end: the log lacks nothing that one of them covers.
+// ends returns the positions of a group's intact snapshots. Entries that a snapshot covers do not count as lost.
 func (s snapshots) ends(group uint64) (ends []wal.Mark) {
 	for _, m := range s.list(group) {
 		if _, err := s.check(group, m.Index); err == nil {
@@ -179,14 +180,14 @@ type reader struct {
 	group   uint64
 	log     *wal.Group
 	store   snapshots
-	at      uint64 // the entry that State belongs to
-	hasBase bool   // State is that of a snapshot or of a state on disk
-	clock   int64  // replicated time there
+	at      uint64 // index of the base
+	hasBase bool   // whether State comes from a snapshot or an on-disk state
+	clock   int64  // replicated time of the base
 }
 
 func (r *reader) read() error {
 	state := r.log.State()
-	r.Term, r.Commit, r.knew = state.Term, min(state.Commit, r.log.LastIndex()), state.Commit
+	r.Term, r.Commit, r.storedCommit = state.Term, min(state.Commit, r.log.LastIndex()), state.Commit
 	if d := r.log.Corruption(); d != nil {
 		r.Damage = d.Error()
 	}
@@ -214,25 +215,24 @@ func (r *reader) read() error {
 	return r.eachEntry(r.log.FirstIndex(), r.scanEntry)
 }
 
-// findBase finds the state that the log continues from: the newest intact snapshot that the log reaches, or a state on
-// disk.
+// findBase finds the base to which the log applies: the newest intact snapshot that leaves no gap, or an on-disk state.
 func (r *reader) findBase(mark wal.Mark) error {
-	reached := mark.Index <= 1
+	covered := mark.Index <= 1
 	for _, m := range r.store.list(r.group) {
 		if m.Index < mark.Index || r.base != nil {
 			break
 		}
-		if shards, damage := r.store.check(r.group, m.Index); damage != nil {
-			r.Damage = damage.Error()
+		if shards, corruption := r.store.check(r.group, m.Index); corruption != nil {
+			r.Damage = corruption.Error()
 		} else if r.tryBase(&m.Meta) {
-			r.base, r.Shards, reached = &m, shards, true
+			r.base, r.Shards, covered = &m, shards, true
 		}
 	}
 	dir := filepath.Join(r.dir, stateDir, strconv.FormatUint(r.group, 10))
 	records, err := bolt.Records(dir)
 	switch {
 	case err != nil:
-		r.Damage = err.Error() // the node rebuilds the state, if the log reaches back to the beginning or to a snapshot
+		r.Damage = err.Error() // the node can rebuild the state from a snapshot or a complete log
 	case len(records) > 0:
 		at, catalog, err := apply.PositionOf(records)
 		if err != nil {
@@ -243,31 +243,31 @@ func (r *reader) findBase(mark wal.Mark) error {
 		before := r.ahead
 		if at.Index >= mark.Index && r.tryBase(&snap.Meta{Group: r.group, Index: at.Index, Term: at.Term,
 			ConfState: at.Members, Time: at.Clock}) {
-			reached = true
+			covered = true
 			if r.ahead != before { // entries are in the log before they are applied
 				r.Damage = cmp.Or(r.Damage, fmt.Sprintf("the log is missing entry %d, which the on-disk state has applied", at.Index))
 			}
 		}
 	default:
 		if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 {
-			reached = true // a state that this program cannot read: its node will
+			covered = true // a custom state format, which only the service can read
 		}
 	}
-	if !reached {
+	if !covered {
 		r.Unusable = fmt.Sprintf("the log starts after index %d, and no intact snapshot covers that index", mark.Index)
 	}
 	return nil
 }
 
-// tryBase records a snapshot or a state on disk as the base, and reports whether a node could start from it: the log
+// tryBase records a snapshot or an on-disk state as the base, and reports whether a node could start from it: the log
 // must contain its last entry, or be older. Everything in a base was committed.
 func (r *reader) tryBase(m *snap.Meta) bool {
 	term, err := r.log.Term(m.Index)
-	fits, at := err == nil && term == m.Term, Position{m.Term, m.Index}
+	matches, at := err == nil && term == m.Term, Position{m.Term, m.Index}
 	switch {
 	case r.hasBase && m.Index <= r.at:
-		return fits
-	case fits && r.ahead == nil:
+		return matches
+	case matches && r.ahead == nil:
 	case at.Compare(r.Last) > 0:
 		r.ahead, r.Last = m, at
 	default:
@@ -275,7 +275,7 @@ func (r *reader) tryBase(m *snap.Meta) bool {
 	}
 	r.Term, r.Commit = max(r.Term, m.Term), max(r.Commit, m.Index)
 	r.State, r.at, r.clock, r.hasBase = m.ConfState, m.Index, m.Time, true
-	if m.Time != 0 { // 0 = no command was applied yet
+	if m.Time != 0 { // zero until a command has been applied
 		r.Until = time.Unix(0, m.Time).UTC()
 	}
 	return true

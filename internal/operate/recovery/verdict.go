@@ -13,43 +13,43 @@ import (
 	"github.com/connectraft/connect/internal/raft/generation"
 )
 
-// Choice names the survivor with the newest log of a group, and says how much of the group is left.
+// Choice identifies the survivor with the newest log of a group, and records whether a quorum survived.
 type Choice struct {
 	Group    uint64
 	Best     *Survivor
-	Voters   []uint64 // members, as the best one knows them
-	Present  []uint64 // voters that are left, and have lost nothing
-	Majority bool     // these are a majority
+	Voters   []uint64 // member IDs of the voters in Best's configuration
+	Present  []uint64 // surviving voters with intact data
+	Majority bool     // whether Present is a quorum
 	// IsComplete is set if Best has every acknowledged write. Besides Majority, this requires a quorum of each configuration whose
 	// replacement is not known to be committed, because its voters may have elected another leader.
 	IsComplete bool
-	// Uncertain is how many of the last entries are not known to be committed. The recovery commits them.
+	// Uncertain is the number of trailing entries not known to be committed. Recovery commits them.
 	Uncertain uint64
 }
 
-// Verdict is what can be done for a cluster.
+// Verdict is the recovery plan for a cluster.
 type Verdict struct {
 	Cluster string
 	// Target is the survivor that continues alone. It is nil if no suitable data directory is available.
 	Target *Survivor
-	Groups []Choice // by id
-	// Hopeless says of which groups no survivor has enough to go on, and why.
+	Groups []Choice // sorted by group ID
+	// Hopeless lists the groups that cannot be recovered from any survivor, with the reasons.
 	Hopeless []string
-	// Behind are the directories of an earlier generation: a recovery has left them behind.
+	// Behind lists the survivors from an earlier generation, which a previous recovery excluded.
 	Behind []*Survivor
 	// Sources are the other directories of the current generation. The target copies groups from them where they are
 	// newer.
 	Sources []*Survivor
-	// Objections are the reasons not to recover, each with what to do instead.
+	// Objections are the reasons not to recover, each with an alternative.
 	Objections []string
-	// Done says that the target has already been recovered, and only the other directories remain to be put aside.
+	// Done is set if the target is already recovered, and only the other directories remain to be archived.
 	Done bool
 }
 
-// Judge compares the survivors of a cluster. An error means that they do not belong together.
+// Judge compares the survivors and plans a recovery. It returns an error if they are inconsistent with each other.
 func Judge(survivors []*Survivor) (*Verdict, error) {
 	v := &Verdict{}
-	if err := v.sort(survivors); err != nil {
+	if err := v.partition(survivors); err != nil {
 		return nil, err
 	}
 	current := v.currentSurvivors(survivors)
@@ -64,7 +64,7 @@ func Judge(survivors []*Survivor) (*Verdict, error) {
 		}
 		for _, s := range current {
 			if g := s.Groups[id]; g != nil && g.Unusable != "" {
-				v.Hopeless = append(v.Hopeless, fmt.Sprintf("group %d cannot be recovered from %s: %s", id, s.place(), g.Unusable))
+				v.Hopeless = append(v.Hopeless, fmt.Sprintf("group %d cannot be recovered from %s: %s", id, s.location(), g.Unusable))
 			}
 		}
 	}
@@ -81,25 +81,25 @@ func (v *Verdict) preferTarget() {
 			return
 		}
 		c := &v.Groups[i]
-		if c.isAsGood(v.Target) {
+		if c.isUpToDate(v.Target) {
 			c.Best = v.Target
 		}
 	}
 }
 
-// isAsGood reports whether a survivor is the best one, or has a whole log that ends where that of the best one does.
-func (c *Choice) isAsGood(s *Survivor) bool {
+// isUpToDate reports whether s is Best, or has an intact log with the same last entry.
+func (c *Choice) isUpToDate(s *Survivor) bool {
 	g := s.Groups[c.Group]
 	return s == c.Best || g != nil && g.Damage == "" && g.Unusable == "" && g.Last == c.Best.Groups[c.Group].Last
 }
 
-// sort checks that the survivors belong to one cluster, and sets those of earlier generations apart.
-func (v *Verdict) sort(survivors []*Survivor) error {
+// partition checks that the survivors belong to one cluster, and adds those from earlier generations to Behind.
+func (v *Verdict) partition(survivors []*Survivor) error {
 	var current []*Survivor
 	for _, s := range survivors {
 		v.Cluster = cmp.Or(v.Cluster, s.Cluster)
 		if s.Cluster != v.Cluster {
-			return fmt.Errorf("%s belongs to cluster %q, but another survivor belongs to cluster %q", s.place(), s.Cluster, v.Cluster)
+			return fmt.Errorf("%s belongs to cluster %q, but another survivor belongs to cluster %q", s.location(), s.Cluster, v.Cluster)
 		}
 	}
 	newest := newestOf(survivors)
@@ -111,10 +111,10 @@ func (v *Verdict) sort(survivors []*Survivor) error {
 		for _, other := range current {
 			if conflict(s.UUID, other.UUID) || conflict(s.Origin, other.Origin) { // equal terms and indexes do not mean equal entries
 				return fmt.Errorf("%s and %s belong to two clusters with the same name: stop all nodes and pass only the directories of one "+
-					"cluster; use connect wal dump to inspect them", other.place(), s.place())
+					"cluster; use connect wal dump to inspect them", other.location(), s.location())
 			}
 			if other.ID == s.ID {
-				return fmt.Errorf("%s and %s both belong to member %d: pass only the most recently used directory", other.place(), s.place(), s.ID)
+				return fmt.Errorf("%s and %s both belong to member %d: pass only the most recently used directory", other.location(), s.location(), s.ID)
 			}
 		}
 		current = append(current, s)
@@ -136,7 +136,7 @@ func (v *Verdict) currentSurvivors(survivors []*Survivor) []*Survivor {
 	return slices.DeleteFunc(slices.Clone(survivors), func(s *Survivor) bool { return slices.Contains(v.Behind, s) })
 }
 
-func (s *Survivor) place() string { return cmp.Or(s.Dir, "the node at "+s.Admin) }
+func (s *Survivor) location() string { return cmp.Or(s.Dir, "the node at "+s.Admin) }
 
 func groupsOf(survivors []*Survivor) []uint64 {
 	all := map[uint64]bool{}
@@ -148,8 +148,8 @@ func groupsOf(survivors []*Survivor) []uint64 {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// choose finds the survivor that knows most about a group. Between equal logs it prefers the target of an interrupted
-// recovery, then an undamaged log, then an available directory.
+// choose finds the survivor with the newest log of a group. Between equal logs it prefers the target of an interrupted
+// recovery, then an intact log, then an available directory.
 func choose(id uint64, survivors []*Survivor) (Choice, error) {
 	c := Choice{Group: id}
 	for _, s := range survivors {
@@ -169,12 +169,12 @@ func choose(id uint64, survivors []*Survivor) (Choice, error) {
 			continue
 		}
 		commit = max(commit, min(g.Commit, best.Last.Index))
-		here, there := best.termAt(g.Commit), g.termAt(g.Commit)
+		bestTerm, otherTerm := best.termAt(g.Commit), g.termAt(g.Commit)
 		known := g.Commit
-		if !c.Best.Interrupted { // an interrupted target has already copied what there was
-			known = max(known, g.knew)
+		if !c.Best.Interrupted { // an interrupted target has already copied the available entries
+			known = max(known, g.storedCommit)
 		}
-		if known > best.Last.Index || here != 0 && there != 0 && here != there {
+		if known > best.Last.Index || bestTerm != 0 && otherTerm != 0 && bestTerm != otherTerm {
 			return c, fmt.Errorf("group %d: member %d has committed entry %d, which is missing from the newer log of member %d: "+
 				"a disk has lost data; pass only the directories that you trust", id, s.ID, known,
 				c.Best.ID)
@@ -194,7 +194,7 @@ func choose(id uint64, survivors []*Survivor) (Choice, error) {
 	}
 	slices.Sort(c.Present)
 	hasQuorum := func(state *pb.ConfState) bool {
-		return c.isMajority(state.GetVoters(), intact) && c.isMajority(state.GetVotersOutgoing(), intact)
+		return c.hasQuorum(state.GetVoters(), intact) && c.hasQuorum(state.GetVotersOutgoing(), intact)
 	}
 	c.Majority = hasQuorum(best.State)
 	c.IsComplete = c.Majority && len(voters) > 0
@@ -206,20 +206,19 @@ func choose(id uint64, survivors []*Survivor) (Choice, error) {
 
 func better(group uint64, a, b *Survivor) bool {
 	x, y := a.Groups[group], b.Groups[group]
-	return cmp.Or(x.Last.Compare(y.Last), order(a.Interrupted)-order(b.Interrupted),
-		order(x.Damage == "")-order(y.Damage == ""), order(a.Dir != "")-order(b.Dir != ""), cmp.Compare(b.ID, a.ID)) > 0
+	return cmp.Or(x.Last.Compare(y.Last), boolToInt(a.Interrupted)-boolToInt(b.Interrupted),
+		boolToInt(x.Damage == "")-boolToInt(y.Damage == ""), boolToInt(a.Dir != "")-boolToInt(b.Dir != ""), cmp.Compare(b.ID, a.ID)) > 0
 }
 
-// order puts true after false.
-func order(yes bool) int {
-	if yes {
+func boolToInt(b bool) int {
+	if b {
 		return 1
 	}
 	return 0
 }
 
-// isMajority is true for no voters: there is no outgoing configuration then.
-func (c *Choice) isMajority(voters []uint64, present []*Survivor) bool {
+// hasQuorum reports whether present includes a quorum of voters. An empty set, as in a non-joint configuration, counts as met.
+func (c *Choice) hasQuorum(voters []uint64, present []*Survivor) bool {
 	count := 0
 	for _, s := range present {
 		if s.isAmong(voters, c.Best) {
@@ -229,11 +228,11 @@ func (c *Choice) isMajority(voters []uint64, present []*Survivor) bool {
 	return len(voters) == 0 || count > len(voters)/2
 }
 
-// chooseTarget picks the stopped survivor that is best for the most groups, so that the least has to be copied.
+// chooseTarget picks the stopped survivor that is best for the most groups, to minimize copying.
 func (v *Verdict) chooseTarget(current []*Survivor) {
 	best := func(s *Survivor) (count int) {
 		for _, c := range v.Groups {
-			if c.isAsGood(s) {
+			if c.isUpToDate(s) {
 				count++
 			}
 		}
@@ -243,7 +242,7 @@ func (v *Verdict) chooseTarget(current []*Survivor) {
 		if s.Dir == "" || s.Admin != "" || len(s.Groups) == 0 {
 			continue
 		}
-		if t := v.Target; t == nil || cmp.Or(order(s.Interrupted)-order(t.Interrupted), best(s)-best(t),
+		if t := v.Target; t == nil || cmp.Or(boolToInt(s.Interrupted)-boolToInt(t.Interrupted), best(s)-best(t),
 			cmp.Compare(t.ID, s.ID)) > 0 {
 			v.Target = s
 		}
@@ -267,7 +266,7 @@ func (v *Verdict) chooseTarget(current []*Survivor) {
 	}
 }
 
-// findObjections looks for reasons not to recover: a leader, a surviving majority, or a running node with the newest
+// findObjections looks for reasons not to recover: a leader, a surviving quorum, or a running node with the newest
 // log.
 func (v *Verdict) findObjections(current []*Survivor) {
 	if v.Done {
@@ -281,29 +280,29 @@ func (v *Verdict) findObjections(current []*Survivor) {
 			}
 		}
 	}
-	lacks := slices.ContainsFunc(v.Groups, func(c Choice) bool { return !c.Majority })
-	if interrupted := v.Target != nil && v.Target.Interrupted; !lacks && !interrupted && len(v.Groups) > 0 {
+	lacksQuorum := slices.ContainsFunc(v.Groups, func(c Choice) bool { return !c.Majority })
+	if interrupted := v.Target != nil && v.Target.Interrupted; !lacksQuorum && !interrupted && len(v.Groups) > 0 {
 		v.Objections = append(v.Objections, fmt.Sprintf("a quorum has survived: start members %s with their data directories, "+
-			"and no data is lost", listed(v.Groups[0].Present)))
+			"and no data is lost", formatIDs(v.Groups[0].Present)))
 	}
 	if len(v.Objections) > 0 {
 		return
 	}
 	for _, s := range current {
-		var most []uint64
+		var newestIn []uint64
 		for _, c := range v.Groups {
 			if c.Best == s && s.Admin != "" {
-				most = append(most, c.Group)
+				newestIn = append(newestIn, c.Group)
 			}
 		}
-		if len(most) > 0 {
+		if len(newestIn) > 0 {
 			v.Objections = append(v.Objections, fmt.Sprintf("member %d, running at %s, has the newest log of group %s: "+
-				"stop it and pass its data directory (or a copy) too", s.ID, s.Admin, listed(most)))
+				"stop it and pass its data directory (or a copy) too", s.ID, s.Admin, formatIDs(newestIn)))
 		}
 	}
 }
 
-// Refuse returns why these survivors cannot be recovered, or nil. It does not consider Objections.
+// Refuse returns an error if recovery is impossible. It does not consider Objections.
 func (v *Verdict) Refuse() error {
 	switch {
 	case len(v.Groups) == 0:
@@ -314,10 +313,10 @@ func (v *Verdict) Refuse() error {
 	return nil
 }
 
-func listed(ids []uint64) string {
-	words := make([]string, len(ids))
+func formatIDs(ids []uint64) string {
+	texts := make([]string, len(ids))
 	for i, id := range ids {
-		words[i] = fmt.Sprint(id)
+		texts[i] = fmt.Sprint(id)
 	}
-	return strings.Join(words, " ")
+	return strings.Join(texts, " ")
 }

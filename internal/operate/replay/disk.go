@@ -11,7 +11,7 @@ import (
 
 // loadStateOnDisk opens a copy of the state that the machine keeps on disk. It reports false if the machine keeps none,
 // or if that state is unusable; in the latter case it opens an empty state.
-func (r *replay) loadStateOnDisk() (begun bool, err error) {
+func (r *replay) loadStateOnDisk() (loaded bool, err error) {
 	if !r.stage.IsDurable() {
 		return false, nil
 	}
@@ -30,7 +30,7 @@ func (r *replay) loadStateOnDisk() (begun bool, err error) {
 			r.state.Snapshot = at
 			return true, nil
 		}
-		r.unusable = err
+		r.diskStateErr = err
 		if err := r.stage.Close(); err != nil {
 			return false, err
 		}

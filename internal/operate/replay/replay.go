@@ -1,4 +1,4 @@
-// Package replay applies the log of a node to a state machine, without the node.
+// Package replay applies a stopped node's log to a state machine offline.
 package replay
 
 import (
@@ -22,12 +22,12 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// Options say what is replayed.
+// Options configures a replay.
 type Options struct {
-	Dir     string // data directory of a node that does not run
+	Dir     string // data directory of a stopped node
 	Group   uint64
-	To      uint64               // the last index to apply, 0 = all that the log knows to be committed
-	Machine statemachine.Machine // in its initial state
+	To      uint64               // last index to apply; 0 means the commit index
+	Machine statemachine.Machine // must be in its initial state
 	// Scratch is an empty directory for a machine that keeps its state on disk. Afterwards it holds a copy of the
 	// state, which the machine still has open.
 	Scratch string
@@ -39,14 +39,14 @@ type Options struct {
 type State struct {
 	Index, Term uint64
 	Time        time.Time // replicated time
-	Snapshot    uint64    // the index of the snapshot, or of the state on disk, that the replay began with, 0 = with the first entry
-	Committed   uint64    // what the log knows to be committed; entries after it may yet be replaced
+	Snapshot    uint64    // index of the snapshot or on-disk state that the replay started from, or 0
+	Committed   uint64    // stored commit index; later entries may still be overwritten
 	Hash        [sha256.Size]byte
-	Bytes       int64 // of the state, as the machine writes it
-	Damage      error // of the log, which may have had more committed entries; nil = it is whole
+	Bytes       int64 // size of the serialized state
+	Damage      error // log corruption, if any; committed entries may then be missing
 }
 
-// Run replays a log. It changes nothing in the directory.
+// Run replays a log. It does not modify the directory.
 func Run(o Options) (*State, error) {
 	logDir := filepath.Join(o.Dir, "wal")
 	if _, err := os.Stat(logDir); err != nil {
@@ -74,8 +74,8 @@ type replay struct {
 	log   *wal.Group
 	stage *apply.State
 	state State
-	// unusable is why the state that the machine keeps on disk cannot be used; nil = it can, or there is none.
-	unusable error
+	// diskStateErr is the error from opening the on-disk state, if any.
+	diskStateErr error
 }
 
 func (r *replay) run() error {
@@ -94,7 +94,7 @@ func (r *replay) run() error {
 		r.To = r.state.Committed
 	}
 	if r.To > max(last, r.state.Snapshot) {
-		return r.beyond(last)
+		return r.pastEndError(last)
 	}
 	for next := r.stage.Index() + 1; next <= r.To; next = r.stage.Index() + 1 {
 		entries, err := r.log.Entries(next, r.To+1, entryBytes)
@@ -110,16 +110,16 @@ func (r *replay) run() error {
 	at := r.stage.Position()
 	r.state.Index, r.state.Term, r.state.Time = at.Index, at.Term, time.Unix(0, at.Clock).UTC()
 	hash := sha256.New()
-	count := &counter{Writer: hash}
+	count := &countingWriter{Writer: hash}
 	err := r.Machine.Snapshot(count)
 	r.state.Bytes = count.bytes
 	hash.Sum(r.state.Hash[:0])
 	return err
 }
 
-const entryBytes = 4 << 20 // read at once
+const entryBytes = 4 << 20 // read batch size
 
-func (r *replay) beyond(last uint64) error {
+func (r *replay) pastEndError(last uint64) error {
 	if d := r.log.Corruption(); d != nil {
 		return fmt.Errorf("cannot replay to index %d: the log ends at %d: %w", r.To, last, d)
 	}
@@ -129,7 +129,7 @@ func (r *replay) beyond(last uint64) error {
 // loadBase loads the state to replay from: the state on disk, else the newest snapshot at or before To, else the
 // initial state.
 func (r *replay) loadBase() error {
-	if begun, err := r.loadStateOnDisk(); begun || err != nil {
+	if loaded, err := r.loadStateOnDisk(); loaded || err != nil {
 		return err
 	}
 	mark := r.log.Mark()
@@ -137,14 +137,14 @@ func (r *replay) loadBase() error {
 	if err != nil {
 		return err
 	}
-	damage := []error{r.unusable}
+	errs := []error{r.diskStateErr}
 	for _, m := range manifests {
 		if m.Index < mark.Index || r.To != 0 && m.Index > r.To {
 			continue
 		}
 		opened, err := store.Load(r.Group, m.Index)
 		if err != nil {
-			damage = append(damage, err)
+			errs = append(errs, err)
 			continue
 		}
 		r.state.Snapshot = m.Index
@@ -152,17 +152,17 @@ func (r *replay) loadBase() error {
 	}
 	if mark.Index > 1 {
 		return fmt.Errorf("the log starts after index %d, and no usable snapshot covers that index: %w", mark.Index,
-			cmp.Or(errors.Join(damage...), errors.New("no snapshot is old enough")))
+			cmp.Or(errors.Join(errs...), errors.New("no snapshot is old enough")))
 	}
 	r.stage.Init(apply.Position{Index: mark.Index, Term: mark.Term, Members: &pb.ConfState{}}, nil)
 	return nil
 }
 
-// snapshots lists those of the group, the newest first.
+// snapshots lists the group's snapshots, newest first.
 func (r *replay) snapshots() ([]snap.Manifest, *snap.Store, error) {
 	dir := filepath.Join(r.Dir, "snap")
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
-		return nil, nil, nil // Open would make it
+		return nil, nil, nil // Open would create the directory
 	}
 	store, err := snap.Open(dir, snap.Options{})
 	if err != nil {
@@ -175,17 +175,17 @@ func (r *replay) restore(s *snap.Reader) error {
 	m := s.Meta()
 	err := r.stage.Restore(apply.Position{Index: m.Index, Term: m.Term, Clock: m.Time, Members: m.ConfState}, s)
 	if err == nil {
-		_, err = io.Copy(io.Discard, s) // what the machine left unread must be whole too
+		_, err = io.Copy(io.Discard, s) // also verify the data that the machine did not read
 	}
 	return cmp.Or(err, s.Close())
 }
 
-type counter struct {
+type countingWriter struct {
 	io.Writer
 	bytes int64
 }
 
-func (c *counter) Write(b []byte) (int, error) {
+func (c *countingWriter) Write(b []byte) (int, error) {
 	n, err := c.Writer.Write(b)
 	c.bytes += int64(n)
 	return n, err

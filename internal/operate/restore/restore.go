@@ -1,20 +1,19 @@
 // Package restore builds the data directories of a new cluster from backups.
 //
-// Every member gets the same data: for each group a snapshot with the new membership, and a log that begins after it.
-// Members of a running cluster have just that, so the restored nodes start in the usual way. In a sharded cluster, a member
-// gets only group 1 and the shards that are placed on it.
+// Every member gets the same data: for each group a snapshot with the new membership, and a log that starts after it. This is the
+// normal layout of a data directory, so the restored nodes start in the usual way. In a sharded cluster, a member gets only group
+// 1 and the shards that are placed on it.
 //
 // # Crash safety
 //
-// A directory that is only half written must not start, because its node would take part in a cluster with a part of
-// the state.
+// A node must not start on a partially written directory, because it would join the cluster with incomplete state.
 //
 //  1. The caller may call [Reserve] first, and read the backups.
-//  2. Everything is written and synced under state/restoring. A node does not start on such a directory, nor write to it:
+//  2. Everything is written and fsynced under state/restoring. A node does not start on such a directory, nor write to it:
 //     see [generation.ErrRestoring].
-//  3. The generation and the snapshots are moved to their places, then the log. That move is the commit point.
-//  4. The caller removes what is left of state/restoring with [Finish], once it has written all its members. A node
-//     can start before that; [IsWritten] tells a repeated restore that the directory is already done.
+//  3. The generation and the snapshots are moved into place, then the log. That move is the commit point.
+//  4. The caller removes the remains of state/restoring with [Finish], once it has written all its members. A node
+//     can start before that; [IsWritten] lets a repeated restore skip the directory.
 package restore
 
 import (
@@ -39,28 +38,28 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// ErrNotEmpty is returned for a directory that has something in it. It stays as it is.
+// ErrNotEmpty is returned if the target directory is not empty. The directory is not modified.
 var ErrNotEmpty = errors.New("restore: the directory is not empty")
 
-// Target is a member of the new cluster, and where its data goes.
+// Target describes the member to restore.
 type Target struct {
 	Cluster      string
-	Generation   generation.ID // of the new cluster, the same for all members
+	Generation   generation.ID // new generation; must be the same for all members
 	ID           uint64
-	Voters       []uint64 // of the new cluster, this one among them; they are the same for all members
-	Dir          string   // empty, or not there
-	SegmentBytes int64    // of the log, 0 = its default
-	// Cuts has the groups to restore, and how much of each; nil = everything in the backups.
+	Voters       []uint64 // new voters, including ID; must be the same for all members
+	Dir          string   // data directory; must be empty or absent
+	SegmentBytes int64    // WAL segment size; 0 selects the default
+	// Cuts selects the groups and log ranges to restore. If it is nil, everything is restored.
 	Cuts map[uint64]backup.Cut
 	// Shards is the sharding of the new cluster. Its Zones must have an element for each of Voters.
 	Shards placement.Config
-	// Progress is called before the state of a group is written, unless it is nil.
+	// Progress, if set, is called before a group's snapshot is written.
 	Progress func(group uint64)
 }
 
 // Write writes the data directory of a member from backups, each of which continues the previous ones. The caller must
 // have checked them with [backup.Verify], and calls [Finish] afterwards. After an error no partly written directory is
-// left for a node to start on. If ctx ends, Write removes what it has written, and the directory stays reserved.
+// left for a node to start on. If ctx is canceled, Write removes its output, and the directory stays reserved.
 func Write(ctx context.Context, m Target, backups []string) error {
 	if err := CheckEmpty(m.Dir); err != nil {
 		return err
@@ -89,45 +88,45 @@ func Write(ctx context.Context, m Target, backups []string) error {
 	return nil
 }
 
-// Reserve keeps nodes from starting on an empty directory while the caller verifies the backups. Call free if Write is
+// Reserve keeps nodes from starting on an empty directory while the caller verifies the backups. Call release if Write is
 // not called after all. If the directory is not empty, or cannot be created, Reserve does nothing, and Write reports
 // the reason.
-func Reserve(dir string) (free func()) {
-	var made []string // from the deepest one up
+func Reserve(dir string) (release func()) {
+	var created []string // deepest first
 	if CheckEmpty(dir) == nil {
 		for path := filepath.Join(dir, generation.Restoring); ; path = filepath.Dir(path) {
 			if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
 				break
 			}
-			made = append(made, path)
+			created = append(created, path)
 		}
 	}
-	if len(made) > 0 {
-		_ = vfs.OS{}.MkdirAll(made[0])
+	if len(created) > 0 {
+		_ = vfs.OS{}.MkdirAll(created[0])
 	}
 	return func() {
-		for _, path := range made {
-			_ = os.Remove(path) // fails, as it should, if the directory is not empty
+		for _, path := range created {
+			_ = os.Remove(path) // removes the directory only if it is empty
 		}
 	}
 }
 
-// early has the parts of the data directory that are moved into place before the log. Moving the log commits the restore.
-var early = []string{"generation", "snap"}
+// movedBeforeLog lists the directory entries that are moved into place before the WAL. Moving the WAL commits the restore.
+var movedBeforeLog = []string{"generation", "snap"}
 
-// isPublishing reports whether an unfinished attempt still has its log in temp. The parts in early may already be in place then.
+// isPublishing reports whether temp still contains a WAL, in which case movedBeforeLog may already be in place.
 func isPublishing(temp string) bool {
 	_, err := os.Stat(filepath.Join(temp, "wal"))
 	return err == nil
 }
 
-// discard removes an unfinished attempt, with the parts that are already in place. Temp itself stays: without it a node would start.
+// discard removes an unfinished attempt, including files already moved into place. It keeps temp, which blocks node startup.
 func discard(dir, temp string) error {
 	if isPublishing(temp) {
 		if err := discardCopy(dir); err != nil {
 			return err
 		}
-		for _, part := range early {
+		for _, part := range movedBeforeLog {
 			if err := os.RemoveAll(filepath.Join(dir, part)); err != nil {
 				return err
 			}
@@ -146,10 +145,10 @@ func discard(dir, temp string) error {
 	return err
 }
 
-// CheckEmpty returns [ErrNotEmpty] for a directory that has anything in it but an unfinished attempt.
+// CheckEmpty returns [ErrNotEmpty] if dir contains anything other than an unfinished restore.
 func CheckEmpty(dir string) error {
 	unpublished := isPublishing(filepath.Join(dir, generation.Restoring))
-	for _, level := range []struct{ dir, but string }{{dir, "state"}, {filepath.Join(dir, "state"), "restoring"}} {
+	for _, level := range []struct{ dir, except string }{{dir, "state"}, {filepath.Join(dir, "state"), "restoring"}} {
 		entries, err := os.ReadDir(level.dir)
 		if errors.Is(err, os.ErrNotExist) {
 			return nil
@@ -158,10 +157,10 @@ func CheckEmpty(dir string) error {
 			return err
 		}
 		for _, e := range entries {
-			if level.dir == dir && (unpublished && slices.Contains(early, e.Name()) || e.Name() == "wal" && isLogFree(dir, unpublished)) {
+			if level.dir == dir && (unpublished && slices.Contains(movedBeforeLog, e.Name()) || e.Name() == "wal" && isLogFree(dir, unpublished)) {
 				continue
 			}
-			if e.Name() != level.but && e.Name() != "lost+found" {
+			if e.Name() != level.except && e.Name() != "lost+found" {
 				return fmt.Errorf("%w: %s", ErrNotEmpty, filepath.Join(level.dir, e.Name()))
 			}
 		}
@@ -180,10 +179,10 @@ func removeEmpty(dir string) error {
 	return os.Remove(dir)
 }
 
-// publish moves the parts of the directory to their places.
+// publish moves the restored files from temp into dir.
 func publish(dir, temp string) error {
 	disk := vfs.OS{}
-	for _, part := range early {
+	for _, part := range movedBeforeLog {
 		if err := disk.Rename(filepath.Join(temp, part), filepath.Join(dir, part)); err != nil {
 			return err
 		}
@@ -200,15 +199,15 @@ func IsWritten(m Target) bool {
 	if _, err := os.Stat(filepath.Join(m.Dir, generation.Restoring)); err != nil {
 		return false
 	}
-	g, err := generation.Read(m.Dir) // an error if it is not whole
+	g, err := generation.Read(m.Dir) // fails if the restore has not committed
 	return err == nil && g == m.Generation
 }
 
-// Finish removes the last trace of Write from a directory. Its node may run.
+// Finish removes Write's temporary directory. The node may already be running.
 func Finish(dir string) error {
 	temp := filepath.Join(dir, generation.Restoring)
 	err := os.RemoveAll(temp)
-	_ = os.Remove(filepath.Dir(temp)) // the node may have put something there
+	_ = os.Remove(filepath.Dir(temp)) // fails if the node has stored a state there
 	return err
 }
 
@@ -218,7 +217,7 @@ type writer struct {
 	snaps   *snap.Store
 	log     *wal.Log
 	ends    backup.Ends
-	session uint64 // the first id of new sessions, see firstSession; 0 = the next one
+	session uint64 // first ID for new sessions (see firstSession); 0 continues the backup's sequence
 	terms   uint64 // see termsSince
 	// shardVoters and bootstrap describe the placement of the shards. They are empty for an unsharded cluster.
 	shardVoters [][]uint64
@@ -237,8 +236,8 @@ func write(ctx context.Context, m Target, dir string, backups []string) (err err
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, w.log.Close()) }() // which makes it durable
-	if len(backups) == 1 {                                   // if a log follows the state, its sessions must get the ids that their clients know
+	defer func() { err = errors.Join(err, w.log.Close()) }() // Close fsyncs the WAL
+	if len(backups) == 1 {                                   // otherwise a log is replayed, and its sessions must keep their original IDs
 		w.session = firstSession(m.Generation)
 	}
 	for _, name := range backups {
@@ -252,7 +251,7 @@ func write(ctx context.Context, m Target, dir string, backups []string) (err err
 		}
 	}
 	for _, group := range append([]uint64{apply.FirstGroup}, shard.Groups(m.Shards.Count)...) {
-		if w.ends[group].Index == 0 { // also if the backup only says that its log was lost
+		if w.ends[group].Index == 0 { // includes a group that the backup only marks as lost
 			return fmt.Errorf("the backup does not contain group %d", group)
 		}
 	}
@@ -291,7 +290,7 @@ func (w *writer) writeBackup(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if b.Header().IsRecovered { // logs follow the states
+	if b.Header().IsRecovered { // log ranges follow the snapshots
 		w.session = 0
 	}
 	for {
@@ -322,20 +321,20 @@ func (w *writer) writeBackup(ctx context.Context, name string) error {
 	}
 }
 
-// cut reports whether a group of a backup has anything that Cuts selects, and moves the end of its log back to the cut.
+// cut reports whether g contains data selected by Cuts, and truncates its log range to the cut.
 func (w *writer) cut(g *backup.Group) bool {
 	c, isWanted := w.Cuts[g.ID]
-	end, isBegun := w.ends[g.ID]
+	end, isStarted := w.ends[g.ID]
 	if !g.IsLog() {
-		return isWanted && !isBegun && g.Index == c.State
+		return isWanted && !isStarted && g.Index == c.State
 	}
 	if g.Index > c.Last.Index {
 		g.Position = c.Last
 	}
-	return isBegun && end.Index < c.Last.Index
+	return isStarted && end.Index < c.Last.Index
 }
 
-// writeState writes a whole state as the snapshot that a group's log begins after.
+// writeState writes a group's snapshot, and starts its log at the snapshot's index.
 func (w *writer) writeState(g *backup.Group, r io.Reader) (err error) {
 	if w.Progress != nil {
 		w.Progress(g.ID)
@@ -367,11 +366,11 @@ func (w *writer) writeState(g *backup.Group, r io.Reader) (err error) {
 	return w.log.Append(start, false)
 }
 
-// updateBytes is how much of the log is written at once.
+// updateBytes is the batch size for WAL appends.
 const updateBytes = 1 << 20
 
 // writeEntries appends a backup's entries of a group, up to the position of g. It skips those up to end: they overlap a
-// whole backup that was made while the log was being received.
+// full backup that was taken while the log was being received.
 func (w *writer) writeEntries(g *backup.Group, end backup.Position, r *backup.Reader) error {
 	u, bytes := wal.Update{Group: g.ID}, 0
 	for index := g.After.Index + 1; ; index++ {

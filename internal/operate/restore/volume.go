@@ -9,17 +9,17 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// The directory of the log may exist already, as a mount point or a link to another volume. No rename can replace that, so the
-// log is copied into it. Meanwhile the log in temp keeps nodes from starting, and renaming that is the commit point.
+// The WAL directory may already exist as a mount point or a symlink to another volume. A rename cannot replace it, so the WAL is
+// copied into it. During the copy, the WAL in temp prevents nodes from starting; renaming it is the commit point.
 
-// copyMark is a file in the directory of the log. It says that the other files there are an unfinished copy.
-const copyMark = "restoring"
+// copyMarker names the file that marks the contents of the WAL directory as an unfinished copy.
+const copyMarker = "restoring"
 
-// logFiles returns the names in the directory of the log, except for lost+found and the mark.
+// logFiles lists the WAL directory, excluding lost+found and the marker.
 func logFiles(dir string) (names []string, isMarked bool, err error) {
 	entries, err := os.ReadDir(filepath.Join(dir, "wal"))
 	for _, e := range entries {
-		if e.Name() == copyMark {
+		if e.Name() == copyMarker {
 			isMarked = true
 		} else if e.Name() != "lost+found" {
 			names = append(names, e.Name())
@@ -28,19 +28,19 @@ func logFiles(dir string) (names []string, isMarked bool, err error) {
 	return names, isMarked, err
 }
 
-// isLogFree reports whether the directory of the log is empty, or has only the copy of an attempt that is unpublished.
+// isLogFree reports whether the WAL directory is empty, or contains only a copy from an uncommitted restore.
 func isLogFree(dir string, unpublished bool) bool {
 	names, isMarked, err := logFiles(dir)
 	return err == nil && (len(names) == 0 || isMarked && unpublished)
 }
 
-// discardCopy removes the files of an unfinished copy, and then the mark.
+// discardCopy removes the files of an unfinished copy, and then the marker.
 func discardCopy(dir string) error {
 	names, isMarked, _ := logFiles(dir)
 	if !isMarked {
 		return nil
 	}
-	for _, name := range append(names, copyMark) {
+	for _, name := range append(names, copyMarker) {
 		if err := os.Remove(filepath.Join(dir, "wal", name)); err != nil {
 			return err
 		}
@@ -51,7 +51,7 @@ func discardCopy(dir string) error {
 	return nil
 }
 
-// publishLog moves the log to its place, or copies it if its directory exists.
+// publishLog moves the WAL into place, or copies it if the target directory exists.
 func publishLog(dir, temp string) error {
 	disk, from, to := vfs.OS{}, filepath.Join(temp, "wal"), filepath.Join(dir, "wal")
 	if _, err := os.Lstat(to); err != nil {
@@ -64,8 +64,8 @@ func publishLog(dir, temp string) error {
 	if err != nil {
 		return err
 	}
-	mark := filepath.Join(to, copyMark)
-	if err := errors.Join(vfs.WriteFile(disk, mark, nil), disk.SyncDir(to)); err != nil {
+	marker := filepath.Join(to, copyMarker)
+	if err := errors.Join(vfs.WriteFile(disk, marker, nil), disk.SyncDir(to)); err != nil {
 		return err
 	}
 	for _, name := range names {
@@ -82,7 +82,7 @@ func publishLog(dir, temp string) error {
 	if err := disk.SyncDir(temp); err != nil {
 		return err
 	}
-	_ = os.Remove(mark) // without a log in temp it means nothing
+	_ = os.Remove(marker) // the marker is ignored once temp contains no WAL
 	return nil
 }
 

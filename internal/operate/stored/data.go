@@ -43,7 +43,7 @@ func (d Data) lastIndexes() map[uint64]uint64 {
 	return last
 }
 
-// snapshots returns the indexes of the two newest snapshots that the log continues, the newest first.
+// snapshots returns the indexes of the two newest snapshots that are contiguous with the log, newest first.
 func (d Data) snapshots(group uint64) (indexes []uint64) {
 	for _, m := range d.Snapshots.List(group) {
 		if len(indexes) < 2 && m.Index >= d.Log.Group(group).Mark().Index {
@@ -53,18 +53,18 @@ func (d Data) snapshots(group uint64) (indexes []uint64) {
 	return indexes
 }
 
-// readState calls read with the encoded state in a snapshot. For a state in a format of its own, the reader may be empty.
+// readState calls read with the encoded state in a snapshot. For a custom state format, the reader may be empty.
 func (d Data) readState(ctx context.Context, group, index uint64, read func(io.Reader)) error {
 	if ctx.Err() != nil {
-		return nil // the caller looks at ctx
+		return nil // the caller checks ctx
 	}
 	return d.restore(apply.New(stateReader{read: read}), group, index)
 }
 
 func (d Data) restore(state *apply.State, group, index uint64) error {
-	r, err := d.Snapshots.Load(group, index) // which verifies the whole file
+	r, err := d.Snapshots.Load(group, index) // verifySnapshots the entire file
 	if err == nil {
-		defer func() { _ = r.Close() }() // it was only read
+		defer func() { _ = r.Close() }() // read-only
 		err = state.Restore(apply.Position{Index: index, Members: r.Meta().ConfState}, r)
 	}
 	if err != nil {
@@ -73,7 +73,7 @@ func (d Data) restore(state *apply.State, group, index uint64) error {
 	return nil
 }
 
-// stateReader is a machine that only looks at the state that it is to restore.
+// stateReader is a stub state machine whose Restore passes the snapshot data to read.
 type stateReader struct {
 	statemachine.Machine
 	read func(io.Reader)
@@ -90,7 +90,7 @@ func (s stateReader) Restore(r io.Reader) error {
 	return nil
 }
 
-const entryBytes = 4 << 20 // read at once
+const entryBytes = 4 << 20 // read batch size
 
 // readCommands calls read for each typed write in the log after an index.
 func (d Data) readCommands(ctx context.Context, group, after uint64, read func(index uint64, name, args []byte)) error {

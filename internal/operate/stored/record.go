@@ -18,26 +18,26 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// FileName is the file of a data directory that has the record: a line of JSON, and a line with its CRC-32 in hexadecimal.
+// FileName names the file in a data directory that stores the record: a line of JSON, and a line with its CRC-32 in hexadecimal.
 const FileName = "types"
 
 const recordFormat = 1
 
-// Record is what is known of the types in a data directory. It does not change while a node runs.
+// Record describes the types stored in a data directory. It does not change while a node runs.
 type Record struct {
 	Format  int    `json:"format"`
-	Program string `json:"program"` // a digest of the types of the last program
-	// Types are those of the last program, with the fields and commands that it lacks and that stored values may still have.
+	Program string `json:"program"` // digest of the last binary's types
+	// Types holds the last binary's types, plus removed fields and commands that may still occur in stored values.
 	Types
-	// Dropped has the initial values of the fields of the state that earlier programs had and the last one lacks.
+	// Dropped holds the initial values of state fields that existed in earlier binaries but not in the last one.
 	Dropped value.Initial `json:"dropped,omitempty"`
-	// Since has the last index of each group when the record was begun. Nothing is known of the programs before that.
+	// Since holds each group's last index when the record was created. The types of older data are unknown.
 	Since map[uint64]uint64 `json:"since,omitempty"`
 }
 
-// Admit checks that a program reads what a data directory holds, and records its types. The caller holds the lock of the
-// directory, and has started no group. If the program is refused, the record stays as it is.
-func Admit(dir string, program *Types, data Data, log *slog.Logger) (*Record, error) {
+// Admit checks that a binary can read the data in dir, and records its types. The caller must hold the directory lock and must
+// not have started any group. If the binary is rejected, the record is unchanged.
+func Admit(dir string, binary *Types, data Data, log *slog.Logger) (*Record, error) {
 	path := filepath.Join(dir, FileName)
 	before, err := Read(dir)
 	switch {
@@ -45,18 +45,18 @@ func Admit(dir string, program *Types, data Data, log *slog.Logger) (*Record, er
 		log.Error("cannot read the stored type definitions; skipping the compatibility check and recording the current types", "error", err)
 		fallthrough
 	case before == nil:
-		before = &Record{Types: *program, Since: data.lastIndexes()}
-	case before.Program == program.digest():
+		before = &Record{Types: *binary, Since: data.lastIndexes()}
+	case before.Program == binary.digest():
 		return before, nil
 	}
-	c := newCheck(before, program)
+	c := newCheck(before, binary)
 	if err := c.run(context.Background(), data); err != nil {
 		return nil, err
 	}
-	if refusals := c.findings(certain); len(refusals) > 0 {
+	if problems := c.findings(certain); len(problems) > 0 {
 		return nil, fmt.Errorf("this program is incompatible with the data in %s, which was not modified: %s. Run the version that wrote "+
 			"the data. %s. If you are sure that this program reads the data correctly, remove %s",
-			dir, strings.Join(refusals, "; "), c.advice(), path)
+			dir, strings.Join(problems, "; "), c.advice(), path)
 	}
 	for _, text := range c.findings(doubtful) {
 		log.Warn("this binary and the previous binary decode older data differently; cannot determine which of them wrote the data",
@@ -64,7 +64,7 @@ func Admit(dir string, program *Types, data Data, log *slog.Logger) (*Record, er
 	}
 	next := c.nextRecord()
 	if err := next.write(path); err != nil {
-		if c.hasChanges() { // the old record would misdescribe what this program stores
+		if c.hasChanges() { // the old record would not match the data that this binary writes
 			err = errors.Join(err, os.Remove(path))
 		}
 		log.Warn("failed to record the type definitions; will retry at the next start", "error", err)
@@ -72,15 +72,15 @@ func Admit(dir string, program *Types, data Data, log *slog.Logger) (*Record, er
 	return next, nil
 }
 
-// DroppedBy returns Dropped, together with the fields that a program is the first to lack. r may be nil.
-func (r *Record) DroppedBy(program *Types) value.Initial {
+// DroppedBy returns Dropped plus the fields that binary removes. r may be nil.
+func (r *Record) DroppedBy(binary *Types) value.Initial {
 	if r == nil {
 		return nil
 	}
 	dropped := value.Initial{}
 	maps.Copy(dropped, r.Dropped)
 	for position, digest := range r.Initial {
-		if program.Initial[position] == "" {
+		if binary.Initial[position] == "" {
 			dropped[position] = digest
 		}
 	}

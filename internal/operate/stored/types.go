@@ -1,12 +1,11 @@
-// Package stored keeps a program from starting on data that it would misread.
+// Package stored prevents a binary from starting on data that it would decode incorrectly.
 //
-// Logs and snapshots hold the fields of a struct by position, without names. So each data directory has a record of the types of
-// the program that ran on it last. When a program with other types starts, the node looks through its log and its snapshots for
-// values that the differences affect, and refuses the program if it finds one. It refuses nothing for the record alone, so a type
-// can change once no such value is left, and a program that has stored nothing cannot lock out another one. The exception is a
-// renamed effect: see checkEffects.
+// Logs and snapshots encode struct fields by position, without names, so each data directory records the types of the last binary
+// that ran on it. When a binary with different types starts, the node scans its log and snapshots for affected values, and fails
+// to start if it finds one. A type difference alone is not an error: a type can change once no affected value remains, and a
+// binary that stored nothing cannot lock out another. The exception is a renamed effect: see checkEffects.
 //
-// The record is an aid and holds no data. Without it every program starts, as with the releases that do not know it.
+// The record is only a safeguard. If it is missing, any binary can start, as in releases that predate it.
 package stored
 
 import (
@@ -18,11 +17,11 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// Types are the types of a program that end up in logs and snapshots.
+// Types describes the types that a binary stores in logs and snapshots.
 type Types struct {
 	State    value.Layout            `json:"state"`
 	Initial  value.Initial           `json:"initial,omitempty"`
-	Writes   map[string]value.Layout `json:"writes"` // the arguments, by the name of the command
+	Writes   map[string]value.Layout `json:"writes"` // argument layouts by command name
 	IsOnDisk bool                    `json:"on_disk,omitempty"`
 	// Effects holds the name of each outbox's effect, by the outbox's position as in Initial. Release 0.4 does not record it.
 	Effects map[string]string `json:"effects,omitempty"`
@@ -37,7 +36,7 @@ func (t *Types) validate() error {
 }
 
 func (t *Types) digest() string {
-	text, _ := json.Marshal(t) // it has only strings, numbers and booleans
+	text, _ := json.Marshal(t) // cannot fail for strings, numbers and booleans
 	return fmt.Sprintf("%x", sha256.Sum256(text))
 }
 

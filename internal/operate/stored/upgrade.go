@@ -11,31 +11,31 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// CheckUpgrade says what would happen if the program next took the place of the running one, on the data as it is now.
+// CheckUpgrade reports the consequences of replacing the running binary with next, given the current data.
 func (r *Record) CheckUpgrade(ctx context.Context, running, next *Program, data Data) (admin.ProgramCheck, error) {
 	c := newCheck(r, &next.Types)
-	c.verifies = !running.IsOnDisk // a state on disk does not start from its snapshots
+	c.verifySnapshots = !running.IsOnDisk // an on-disk state is not loaded from snapshots
 	unsupported := c.checkVersions(ctx, running, next, data)
 	if err := c.run(ctx, data); err != nil {
 		return admin.ProgramCheck{}, err
 	}
-	answer := admin.ProgramCheck{Refusals: c.findings(certain), Misreadings: c.findings(doubtful), Clients: checkClients(running, next)}
+	result := admin.ProgramCheck{Refusals: c.findings(certain), Misreadings: c.findings(doubtful), Clients: checkClients(running, next)}
 	if len(unsupported) > 0 {
-		answer.Refusals, answer.Advice = append(unsupported, answer.Refusals...), versionAdvice
-	} else if len(answer.Refusals)+len(answer.Misreadings) > 0 {
-		answer.Advice = c.advice()
-	} else if err := c.needSnapshots(ctx, data); err != nil {
+		result.Refusals, result.Advice = append(unsupported, result.Refusals...), versionAdvice
+	} else if len(result.Refusals)+len(result.Misreadings) > 0 {
+		result.Advice = c.advice()
+	} else if err := c.requireSnapshots(ctx, data); err != nil {
 		return admin.ProgramCheck{}, err
-	} else if c.unread != nil {
+	} else if c.readErr != nil {
 		return admin.ProgramCheck{}, &admin.Error{Kind: admin.KindOther, Outcome: admin.NotDone, Message: fmt.Sprintf("some data cannot "+
 			"be read: %v; to take a newer snapshot, write to that group, run connect snapshot ID --all-groups with the ID of this "+
-			"member, and check again", c.unread)}
+			"member, and check again", c.readErr)}
 	}
 	if next.NewestVersion > running.NewestVersion {
-		answer.WayBackClosedBy = []string{fmt.Sprintf("service version %d is activated", running.NewestVersion+1)}
+		result.WayBackClosedBy = []string{fmt.Sprintf("service version %d is activated", running.NewestVersion+1)}
 	}
 	eachDifference(running, next, func(subject string, _ *value.Difference) {
-		answer.MustNotBeUsed = append(answer.MustNotBeUsed, subject)
+		result.MustNotBeUsed = append(result.MustNotBeUsed, subject)
 	})
 	eachDifference(next, running, func(subject string, d *value.Difference) {
 		event := "a value of " + subject + " is stored in its new form"
@@ -47,14 +47,14 @@ func (r *Record) CheckUpgrade(ctx context.Context, running, next *Program, data 
 		case d.Kind == value.Narrowed:
 			event = "a value of " + subject + " does not fit the old type"
 		}
-		answer.WayBackClosedBy = append(answer.WayBackClosedBy, event)
+		result.WayBackClosedBy = append(result.WayBackClosedBy, event)
 	})
-	return answer, nil
+	return result, nil
 }
 
-// needSnapshots returns an error if the program stores the state in another way, and the state of a group is only in memory so far.
-// The running program may write it to a snapshot at any moment.
-func (c *check) needSnapshots(ctx context.Context, data Data) error {
+// requireSnapshots returns an error if the binary encodes the state differently and a group has no snapshot to check. The running
+// binary could write an incompatible snapshot at any time.
+func (c *check) requireSnapshots(ctx context.Context, data Data) error {
 	i := slices.IndexFunc(c.state.Differences, func(d *value.Difference) bool { return d.Kind != value.Missing })
 	if i < 0 {
 		return nil
@@ -62,7 +62,7 @@ func (c *check) needSnapshots(ctx context.Context, data Data) error {
 	for _, group := range data.groups() {
 		hasWrites := false
 		if len(data.snapshots(group)) == 0 {
-			c.unread = cmp.Or(c.unread, data.readCommands(ctx, group, 0, func(uint64, []byte, []byte) { hasWrites = true }))
+			c.readErr = cmp.Or(c.readErr, data.readCommands(ctx, group, 0, func(uint64, []byte, []byte) { hasWrites = true }))
 		}
 		if d := c.state.Differences[i]; hasWrites {
 			return &admin.Error{Kind: admin.KindOther, Outcome: admin.NotDone, Message: fmt.Sprintf("in the state, %s (stored: %s, "+
@@ -73,8 +73,7 @@ func (c *check) needSnapshots(ctx context.Context, data Data) error {
 	return nil
 }
 
-// eachDifference calls f for everything that one program can store and another cannot read. d is nil for a command that the reader
-// lacks.
+// eachDifference calls f for everything that writer can store but reader cannot read. d is nil if reader lacks a command.
 func eachDifference(writer, reader *Program, f func(subject string, d *value.Difference)) {
 	compare := func(subject string, written, read value.Layout) {
 		for _, d := range value.Compare(written, read).Differences {

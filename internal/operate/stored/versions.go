@@ -18,7 +18,7 @@ const versionAdvice = "Use a binary that supports these service versions. Before
 	"connect snapshot ID --all-groups for every member"
 
 // checkVersions lists the service versions that the data requires and next lacks, each with the first group that requires it.
-func (c *check) checkVersions(ctx context.Context, running, next *Program, data Data) (refusals []string) {
+func (c *check) checkVersions(ctx context.Context, running, next *Program, data Data) (problems []string) {
 	// An on-disk state is committed at shutdown, so it replays no older version.
 	mayReplayOlder := next.OldestVersion > running.OldestVersion && !running.IsOnDisk
 	reported := map[int]bool{}
@@ -26,16 +26,16 @@ func (c *check) checkVersions(ctx context.Context, running, next *Program, data 
 		version, where := data.ActiveVersions[group], "is active in"
 		if next.supports(version) && mayReplayOlder {
 			first, err := data.firstVersion(ctx, group)
-			c.unread = cmp.Or(c.unread, err)
+			c.readErr = cmp.Or(c.readErr, err)
 			version, where = first, "is needed to replay"
 		}
 		if version != 0 && !next.supports(version) && !reported[version] {
 			reported[version] = true
-			refusals = append(refusals, fmt.Sprintf("the program supports service %v, but version %d %s group %d",
+			problems = append(problems, fmt.Sprintf("the program supports service %v, but version %d %s group %d",
 				typed.Versions{Oldest: next.OldestVersion, Newest: next.NewestVersion}, version, where, group))
 		}
 	}
-	return refusals
+	return problems
 }
 
 // firstVersion returns the oldest service version that a restart of the group needs: that of the newest snapshot, or of the first

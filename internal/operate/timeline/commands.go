@@ -15,22 +15,22 @@ import (
 
 // Command is a write in the log.
 type Command struct {
-	// Time is the replicated time of its entry. The state at that moment has neither the entry nor a later one.
+	// Time is the entry's replicated time. Restoring to this time excludes the entry and all later ones.
 	Time         time.Time
 	Group, Index uint64
 	Write
 }
 
-// Write is what a client has sent.
+// Write is a decoded client command.
 type Write struct {
 	Name     string   // "?" if the service has its own encoding
 	Args     [][]byte // nil for a typed command, whose arguments only the service can read
-	Database uint64   // that a Redis client has chosen
+	Database uint64   // database selected by a Redis client
 }
 
 // Commands calls visit for each write in the log of a directory, in the order of the files. It stops at the first error of
 // visit. It skips the rest of a file that cannot be read, and returns the errors of the first few such files.
-func Commands(dir string, visit func(*Command) error) (damage []error, err error) {
+func Commands(dir string, visit func(*Command) error) (fileErrs []error, err error) {
 	files, err := backup.List(dir)
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func Commands(dir string, visit func(*Command) error) (damage []error, err error
 		if f.IsWhole {
 			continue
 		}
-		_, unread := backup.ReadFile(f.Path, func(g *backup.Group, b *backup.Reader) error {
+		_, readErr := backup.ReadFile(f.Path, func(g *backup.Group, b *backup.Reader) error {
 			if !g.IsLog() {
 				return nil
 			}
@@ -53,13 +53,13 @@ func Commands(dir string, visit func(*Command) error) (damage []error, err error
 			})
 		})
 		if err != nil {
-			return damage, err
+			return fileErrs, err
 		}
-		if unread != nil && len(damage) < damageMax {
-			damage = append(damage, unread)
+		if readErr != nil && len(fileErrs) < fileErrorsMax {
+			fileErrs = append(fileErrs, readErr)
 		}
 	}
-	return damage, nil
+	return fileErrs, nil
 }
 
 // Writes calls visit for each write in the data of a log entry.
@@ -71,7 +71,7 @@ func Writes(data []byte, visit func(Write) error) error {
 	return eachWrite(e, visit)
 }
 
-// eachWrite visits the writes in an entry: those of the service, also in transactions, and changes of the list of groups.
+// eachWrite visits an entry's service writes, including those in transactions, and its group creations and removals.
 func eachWrite(e replica.Unpacked, visit func(Write) error) error {
 	for range e.Commands {
 		c, err := e.Next()
@@ -96,10 +96,10 @@ func eachWrite(e replica.Unpacked, visit func(Write) error) error {
 
 func visitCommand(command []byte, visit func(Write) error) error {
 	if typed.IsTick(command) {
-		return nil // no client has sent it
+		return nil // not a client command
 	}
 	if !block.Is(command) {
-		return visit(split(command))
+		return visit(parseWrite(command))
 	}
 	b, err := block.Parse(command)
 	if err != nil {
@@ -109,14 +109,14 @@ func visitCommand(command []byte, visit func(Write) error) error {
 		if part.IsRead {
 			continue
 		}
-		if err := visit(split(part.Command)); err != nil {
+		if err := visit(parseWrite(part.Command)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func split(command []byte) Write {
+func parseWrite(command []byte) Write {
 	if name, _, err := typed.Split(command); err == nil {
 		return Write{Name: string(name)}
 	}

@@ -9,31 +9,31 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// Times are in nanoseconds since 1970 throughout.
+// All int64 times in this package are Unix nanoseconds.
 
-// content is what a timeline needs of an intact file.
+// content summarizes an intact backup file.
 type content struct {
 	backup.Header
 	digest [32]byte
 	parts  []part
 }
 
-// part is the data of one group in a file. Clock is the latest time in it, also for a part of the log.
+// part summarizes one group's data in a file. Clock is its latest timestamp, and is also set for a log range.
 type part struct {
 	backup.Group
-	cut     backup.Position // the last entry of the log that belongs to the wanted moment; zero = none
-	catalog *apply.Catalog  // in a state of the first group
-	changes []change        // in the log of the first group
+	cut     backup.Position // last entry before the target time, or zero
+	catalog *apply.Catalog  // set for a snapshot of group 1
+	changes []change        // set for a log range of group 1
 }
 
-// change is a command that creates or removes a group. The catalog may refuse it.
+// change is a command that creates or removes a group. The catalog may reject it.
 type change struct {
 	index, group uint64
 	clock        int64
 	command      []byte
 }
 
-// readContent reads and verifies a file. until is the wanted moment.
+// readContent reads and verifies a file. until is the target time.
 func readContent(name string, until int64) (*content, error) {
 	c := &content{}
 	b, err := backup.ReadFile(name, func(g *backup.Group, b *backup.Reader) (err error) {
@@ -70,8 +70,8 @@ func (p *part) add(at backup.Position, e replica.Unpacked, until int64) error {
 	return nil
 }
 
-// begins returns the first moment that a whole backup can be the base of.
-func (c *content) begins() int64 {
+// earliestTime returns the earliest time that can be restored from this full backup.
+func (c *content) earliestTime() int64 {
 	at := c.Taken.UnixNano()
 	for _, p := range c.parts {
 		at = max(at, p.Clock+1)
@@ -79,7 +79,7 @@ func (c *content) begins() int64 {
 	return at
 }
 
-// eachEntry calls visit for each entry with commands in a part of the log.
+// eachEntry calls visit for each entry with commands in a log range.
 func eachEntry(g *backup.Group, b *backup.Reader, visit func(backup.Position, replica.Unpacked) error) error {
 	for index := g.After.Index + 1; index <= g.Index; index++ {
 		term, data, err := b.Entry()

@@ -10,31 +10,30 @@ import (
 	"github.com/connectraft/connect/internal/operate/backup"
 )
 
-// ErrNotKept is returned by [PlanFor] for a moment that the directory cannot restore. [Survey] says which ones it can.
+// ErrNotKept is returned by [PlanFor] if the directory does not cover the target time. [Survey] lists the covered ranges.
 var ErrNotKept = errors.New("timeline: the backup does not cover the requested time")
 
-// Plan says how to restore a moment.
+// Plan describes a point-in-time restore.
 type Plan struct {
-	Base  backup.Header // of the whole backup that it begins with
+	Base  backup.Header // header of the full backup to start from
 	Files []string      // verified, in order
 	Cuts  map[uint64]backup.Cut
-	// Identity is the same for two plans only if they have the same moment and write the same data. Later files of the
-	// directory do not change it.
+	// Identity is equal for two plans only if they have the same target time and write the same data. Adding files to the
+	// directory does not change it.
 	Identity []byte
-	// Ahead is how far the times in the log were ahead of the clock of the member that sent them, at most.
+	// Ahead is the maximum by which log timestamps were ahead of the sending member's clock.
 	Ahead time.Duration
 }
 
-// PlanFor returns the plan for the state just before a moment. It reads the newest whole backup that has nothing after
-// the moment, and the log from there to the next whole backup after the moment. It reads other whole backups only if a
-// group needs a state from them.
-func PlanFor(dir string, moment time.Time) (*Plan, error) {
+// PlanFor returns the plan for the state just before target. It reads the newest full backup that contains no later writes, and
+// the log from there to the first full backup after target. It reads other full backups only if a group needs their snapshot.
+func PlanFor(dir string, target time.Time) (*Plan, error) {
 	checked := backup.ReadChecked(dir)
 	files, err := backup.List(dir)
 	if err != nil {
 		return nil, err
 	}
-	s, base := findBase(files, moment)
+	s, base := findBase(files, target)
 	if s == nil {
 		return nil, ErrNotKept
 	}
@@ -46,7 +45,7 @@ func PlanFor(dir string, moment time.Time) (*Plan, error) {
 		if s.latest >= s.until {
 			break
 		}
-		// So far only the clock of a member says that the moment has passed. It may be ahead, so the log is read further.
+		// Only a member's clock indicates that the target time has passed. That clock may be fast, so keep reading the log.
 		s.settleAll()
 	}
 	s.finish(checked)
@@ -56,18 +55,18 @@ func PlanFor(dir string, moment time.Time) (*Plan, error) {
 	return nil, ErrNotKept
 }
 
-// findBase returns the newest intact whole backup that can be the base of a moment, and a scan that has read it. The
-// scan is nil if there is none.
-func findBase(files []backup.File, moment time.Time) (*scan, int) {
+// findBase finds the newest intact full backup from which target can be restored. It returns a scan that has read the backup, or
+// nil if there is none, and the backup's index in files.
+func findBase(files []backup.File, target time.Time) (*scan, int) {
 	for i, f := range slices.Backward(files) {
 		if !f.IsWhole {
 			continue
 		}
-		if h, err := backup.ReadHeader(f.Path); err != nil || h.Taken.After(moment) {
+		if h, err := backup.ReadHeader(f.Path); err != nil || h.Taken.After(target) {
 			continue
 		}
-		s := newScan(moment.UnixNano())
-		if s.read(f); s.base != nil && s.base.begins() <= s.until {
+		s := newScan(target.UnixNano())
+		if s.read(f); s.base != nil && s.base.earliestTime() <= s.until {
 			return s, i
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// Prune removes the files that no moment from oldest on needs: those before the base of that moment. It verifies the base
-// first, so a damaged whole backup never replaces an intact one.
+// Prune removes the files that are not needed to restore oldest or any later time. It first verifies the full backup that it
+// keeps, so an intact backup is never deleted in favor of a corrupted one.
 func Prune(dir string, oldest time.Time) error {
 	files, err := backup.ListAll(dir)
 	if err != nil || len(files) == 0 {
@@ -23,17 +23,17 @@ func Prune(dir string, oldest time.Time) error {
 	return nil
 }
 
-// RemoveBefore removes the files with lower numbers. The whole backups go first, the oldest one first of all, so a crash
-// never leaves one whose log has holes.
+// RemoveBefore removes the files numbered below number. It removes full backups first, oldest first, so that a crash never leaves
+// a full backup followed by a gap in the log.
 func RemoveBefore(dir string, number uint64) error {
 	files, err := backup.ListAll(dir)
 	if err != nil {
 		return err
 	}
 	files = slices.DeleteFunc(files, func(f backup.File) bool { return f.Number >= number })
-	for _, isWhole := range []bool{true, false} {
+	for _, isFull := range []bool{true, false} {
 		for _, f := range files {
-			if f.IsWhole != isWhole {
+			if f.IsWhole != isFull {
 				continue
 			}
 			if err := os.Remove(f.Path); err != nil && !errors.Is(err, os.ErrNotExist) {

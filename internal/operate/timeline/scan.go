@@ -13,43 +13,43 @@ import (
 
 const never = math.MaxInt64
 
-// scan reads the files of a directory in order, beginning with a whole backup. Its memory grows with the number of
+// scan reads the files of a directory in order, starting at a full backup. Its memory grows with the number of
 // groups and of files, but not with their sizes.
 type scan struct {
-	until   int64 // the wanted moment
-	groups  map[uint64]*group
-	history backup.History
-	base    *content      // the first intact whole backup
-	intact  []backup.File // from base on
-	damage  []error       // of the first files that cannot be used
-	// checked is the last time at which a member has said that the followed groups have no further entry.
+	until    int64 // target time
+	groups   map[uint64]*group
+	history  backup.History
+	base     *content      // first intact full backup
+	intact   []backup.File // intact files, starting with base
+	fileErrs []error       // errors for the first few unusable files
+	// checked is the last time at which a poll confirmed that the tracked groups had no further entries.
 	checked int64
-	latest  int64 // the latest time in a part of the log
-	// ahead is how far the times in the log were ahead of the clock of the member that sent them, at most.
+	latest  int64 // latest timestamp in any log range
+	// ahead is reported as Plan.Ahead.
 	ahead time.Duration
 }
 
-// group is what the files so far have of a group.
+// group accumulates the coverage of one Raft group.
 type group struct {
-	created, removed int64  // it exists at the moments after created, up to and including removed
-	head             uint64 // the highest index that a file has mentioned
-	isFollowed       bool   // a file of the log that lacks the group says that it has no news
+	created, removed int64  // the group exists during (created, removed]
+	head             uint64 // highest index seen in any file
+	isTracked        bool   // if set, absence from a log backup means that the group had no new entries
 	spans            []*span
 }
 
-// span is a state, and the log that continues it.
+// span is a snapshot and the contiguous log that follows it.
 type span struct {
-	from, to int64  // the first and the last moment that it covers
+	from, to int64  // covered time range, inclusive
 	end      uint64 // the index of its last entry
 	clock    int64  // the replicated time at end
 	cut      backup.Cut
-	first    int            // the file with the state, in scan.intact
-	last     int            // the file with cut.Last
-	catalog  *apply.Catalog // at end; only in the first group
+	first    int            // index in scan.intact of the file that contains the snapshot
+	last     int            // index in scan.intact of the file that contains cut.Last
+	catalog  *apply.Catalog // catalog as of end; set only for group 1
 }
 
-// damageMax bounds how many unusable files are reported.
-const damageMax = 8
+// fileErrorsMax bounds how many unusable files are reported.
+const fileErrorsMax = 8
 
 func newScan(until int64) *scan { return &scan{until: until, groups: map[uint64]*group{}} }
 
@@ -60,7 +60,7 @@ func (s *scan) group(id uint64) *group {
 	return s.groups[id]
 }
 
-// read adds the next file. After a file that cannot be used the scan goes on, because later files may begin new spans.
+// read adds the next file. The scan continues after an unusable file, because later files may start new spans.
 func (s *scan) read(f backup.File) {
 	if s.base == nil && !f.IsWhole {
 		return
@@ -77,13 +77,13 @@ func (s *scan) read(f backup.File) {
 	if err == nil {
 		return
 	}
-	if len(s.damage) < damageMax {
-		s.damage = append(s.damage, err)
+	if len(s.fileErrs) < fileErrorsMax {
+		s.fileErrs = append(s.fileErrs, err)
 	}
-	if !f.IsWhole { // it may have had entries of any group
+	if !f.IsWhole { // the file may have contained entries for any group
 		s.settleAll()
 		for _, g := range s.groups {
-			g.isFollowed = false
+			g.isTracked = false
 		}
 	}
 }
@@ -97,7 +97,7 @@ func (s *scan) add(f backup.File, c *content) error {
 		switch {
 		case p.IsLost():
 			s.settle(g)
-			g.isFollowed = false
+			g.isTracked = false
 		case !p.IsLog():
 			s.addState(g, p, taken)
 		default:
@@ -105,7 +105,7 @@ func (s *scan) add(f backup.File, c *content) error {
 				return err
 			}
 			s.latest = max(s.latest, p.Clock)
-			if i == 0 && p.Clock > taken { // later parts may have been read long after the file was begun
+			if i == 0 && p.Clock > taken { // later parts may have been read long after the file was started
 				s.ahead = max(s.ahead, time.Duration(p.Clock-taken))
 			}
 		}
@@ -123,18 +123,18 @@ func (s *scan) finish(checked *backup.Header) {
 	}
 }
 
-// reach returns the last moment that a span covers. Deriving it from checked spares a visit to every group for every file.
-func (s *scan) reach(g *group, sp *span) int64 {
-	if g.isFollowed && sp.end == g.head {
+// coveredUntil returns the last time that a span covers. Deriving it from checked avoids updating every group for every file.
+func (s *scan) coveredUntil(g *group, sp *span) int64 {
+	if g.isTracked && sp.end == g.head {
 		return max(sp.to, s.checked)
 	}
 	return sp.to
 }
 
-// settle stores the reach of a group's spans, before checked ceases to apply to them.
+// settle stores the current end time of a group's spans. Call it before checked stops applying to them.
 func (s *scan) settle(g *group) {
 	for _, sp := range g.spans {
-		sp.to = s.reach(g, sp)
+		sp.to = s.coveredUntil(g, sp)
 	}
 }
 
@@ -144,28 +144,28 @@ func (s *scan) settleAll() {
 	}
 }
 
-// addState begins a span. A member catches up before it sends a state, so the state has all writes from before taken.
+// addState starts a span. A member catches up before sending a snapshot, so the snapshot includes all writes before taken.
 func (s *scan) addState(g *group, p *part, taken int64) {
 	s.settle(g)
 	file := len(s.intact) - 1
 	g.spans = append(g.spans, &span{from: p.Clock + 1, to: max(p.Clock, taken), end: p.Index, clock: p.Clock,
 		cut: backup.Cut{State: p.Index, Last: p.Position}, first: file, last: file, catalog: p.catalog})
-	g.head, g.isFollowed = max(g.head, p.Index), g.removed == never
+	g.head, g.isTracked = max(g.head, p.Index), g.removed == never
 	g.merge()
 	if p.catalog == nil {
 		return
 	}
 	g.created = 0
 	for _, created := range p.catalog.Groups() {
-		s.note(created.ID, p.catalog, p.Clock)
+		s.updateLifetime(created.ID, p.catalog, p.Clock)
 	}
 	for id := range s.groups {
-		s.note(id, p.catalog, p.Clock)
+		s.updateLifetime(id, p.catalog, p.Clock)
 	}
 }
 
-// addLog extends the spans that a part of the log continues. A span that it does not continue is not settled: a file is
-// missing, so the files since have not told the whole truth about the group.
+// addLog extends the spans that are contiguous with a log range. Other spans are not settled: a file is missing, so the group's
+// absence from the intervening files does not prove that it was idle.
 func (s *scan) addLog(g *group, p *part) error {
 	for _, sp := range g.spans {
 		if p.After.Index > sp.end || p.Index <= sp.end {
@@ -177,10 +177,10 @@ func (s *scan) addLog(g *group, p *part) error {
 		if sp.clock < s.until && p.cut.Index > sp.end {
 			sp.cut.Last, sp.last = p.cut, len(s.intact)-1
 		}
-		sp.to = max(s.reach(g, sp), p.Clock)
+		sp.to = max(s.coveredUntil(g, sp), p.Clock)
 		sp.end, sp.clock = p.Index, max(sp.clock, p.Clock)
 	}
-	g.head, g.isFollowed = max(g.head, p.Index), g.removed == never
+	g.head, g.isTracked = max(g.head, p.Index), g.removed == never
 	g.merge()
 	return nil
 }
@@ -193,21 +193,21 @@ func (s *scan) addChanges(sp *span, changes []change) (err error) {
 		if sp.catalog, err = sp.catalog.After(c.command); err != nil {
 			return err
 		}
-		s.note(c.group, sp.catalog, max(sp.clock, c.clock))
+		s.updateLifetime(c.group, sp.catalog, max(sp.clock, c.clock))
 	}
 	return nil
 }
 
-// note records what the catalog at some time says about a group. Members do not send the log of a removed group, so
-// its last entries may be missing.
-func (s *scan) note(id uint64, catalog *apply.Catalog, clock int64) {
+// updateLifetime records a group's creation or removal, given the catalog at time clock. Members do not send the log of a removed
+// group, so its last entries may be missing.
+func (s *scan) updateLifetime(id uint64, catalog *apply.Catalog, clock int64) {
 	if _, exists := catalog.Group(id); exists {
 		g := s.group(id)
 		g.created = min(g.created, clock)
 	} else if catalog.Removed(id) {
 		g := s.group(id)
 		s.settle(g)
-		g.removed, g.isFollowed = min(g.removed, clock), false
+		g.removed, g.isTracked = min(g.removed, clock), false
 	}
 }
 
@@ -222,16 +222,16 @@ func (g *group) merge() {
 	}
 }
 
-func (g *group) existsAt(moment int64) bool { return g.created < moment && moment <= g.removed }
+func (g *group) existsAt(t int64) bool { return g.created < t && t <= g.removed }
 
-// cover returns a span for each group that existed at the wanted moment, or nil if the files so far lack one.
+// cover returns a span for each group that existed at the target time, or nil if the files so far lack one.
 func (s *scan) cover() map[uint64]*span {
 	spans := map[uint64]*span{}
 	for id, g := range s.groups {
 		if !g.existsAt(s.until) {
 			continue
 		}
-		i := slices.IndexFunc(g.spans, func(sp *span) bool { return sp.from <= s.until && s.until <= s.reach(g, sp) })
+		i := slices.IndexFunc(g.spans, func(sp *span) bool { return sp.from <= s.until && s.until <= s.coveredUntil(g, sp) })
 		if i < 0 {
 			return nil
 		}

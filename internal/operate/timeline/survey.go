@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 )
 
-// Range is a period in which every moment can be restored, both ends included.
+// Range is an inclusive range of restorable times.
 type Range struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
@@ -17,10 +17,10 @@ type Range struct {
 	Lacking uint64 `json:"lacking_group,omitempty"`
 }
 
-// Kept is what a directory can restore.
+// Kept lists the time ranges that can be restored from a directory.
 type Kept struct {
 	Ranges []Range // in order
-	Damage []error // of the first few files that cannot be used
+	Damage []error // errors for the first few unusable files
 }
 
 // Survey reads and verifies all files of a directory.
@@ -35,10 +35,10 @@ func Survey(dir string) (*Kept, error) {
 		s.read(f)
 	}
 	s.finish(checked)
-	return &Kept{Ranges: s.ranges(), Damage: s.damage}, nil
+	return &Kept{Ranges: s.ranges(), Damage: s.fileErrs}, nil
 }
 
-// gap is a period in which a group existed and no span covers it, both ends included.
+// gap is an inclusive time range during which a group existed but is not covered by any span.
 type gap struct {
 	group    uint64
 	from, to int64
@@ -52,7 +52,7 @@ func (s *scan) gaps() (gaps []gap) {
 		next := g.created + 1
 		for _, sp := range slices.SortedFunc(slices.Values(g.spans), func(a, b *span) int { return cmp.Compare(a.from, b.from) }) {
 			gaps = append(gaps, gap{id, next, min(sp.from-1, g.removed)})
-			next = max(next, s.reach(g, sp)+1)
+			next = max(next, s.coveredUntil(g, sp)+1)
 		}
 		gaps = append(gaps, gap{id, next, g.removed})
 	}
@@ -66,7 +66,7 @@ func (s *scan) ranges() (ranges []Range) {
 	if s.base == nil || s.group(apply.FirstGroup).created == never {
 		return nil
 	}
-	next := s.base.begins()
+	next := s.base.earliestTime()
 	for _, g := range s.gaps() {
 		if next < g.from {
 			ranges = append(ranges, Range{time.Unix(0, next).UTC(), time.Unix(0, g.from-1).UTC(), g.group})

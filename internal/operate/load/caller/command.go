@@ -1,4 +1,4 @@
-// Package caller has the clients with which package load calls a service: the Go client, and Redis connections.
+// Package caller implements load.Conn for the Go client and for Redis connections.
 package caller
 
 import (
@@ -11,51 +11,51 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 )
 
-// Command is a command of a service. In its words, {key} stands for a key and {value} for a value of the load.
-type Command struct{ words [][]byte }
+// Command is a command template. The placeholders {key} and {value} in its arguments are replaced for each request.
+type Command struct{ args [][]byte }
 
-var keyMark, valueMark = []byte("{key}"), []byte("{value}")
+var keyPlaceholder, valuePlaceholder = []byte("{key}"), []byte("{value}")
 
-// ParseCommand reads a command as a user types it, with quotes around words that contain spaces.
+// ParseCommand parses a command line. Arguments that contain spaces must be quoted.
 func ParseCommand(text string) (Command, error) {
-	words, err := resp.SplitLine([]byte(text))
+	args, err := resp.SplitLine([]byte(text))
 	if err != nil {
 		return Command{}, fmt.Errorf("%q: %w", text, err)
 	}
-	if len(words) == 0 {
+	if len(args) == 0 {
 		return Command{}, errors.New("empty command")
 	}
-	return Command{words}, nil
+	return Command{args}, nil
 }
 
-// Commands are those that a load gives to a service.
+// Commands holds the templates for a workload's writes and reads.
 type Commands struct {
 	Write, Read Command
-	Prefix      string // every key begins with it
+	Prefix      string // key prefix
 }
 
-// SetAndGet are the commands of example/kv, and of Redis.
+// SetAndGet returns the SET and GET templates for example/kv and Redis.
 func SetAndGet() *Commands {
 	return &Commands{
-		Write: Command{[][]byte{[]byte("set"), keyMark, valueMark}},
-		Read:  Command{[][]byte{[]byte("get"), keyMark}},
+		Write: Command{[][]byte{[]byte("set"), keyPlaceholder, valuePlaceholder}},
+		Read:  Command{[][]byte{[]byte("get"), keyPlaceholder}},
 	}
 }
 
-// fill returns the words of the command for a request, with its key and value filled in.
+// fill expands the template for r.
 func (c *Commands) fill(r load.Request) [][]byte {
 	command := c.Write
 	if r.IsRead {
 		command = c.Read
 	}
 	key := strconv.AppendInt([]byte(c.Prefix), int64(r.Key), 10)
-	filled := make([][]byte, len(command.words))
-	for i, word := range command.words {
-		if bytes.IndexByte(word, '{') >= 0 {
-			word = bytes.ReplaceAll(word, keyMark, key)
-			word = bytes.ReplaceAll(word, valueMark, r.Value)
+	filled := make([][]byte, len(command.args))
+	for i, arg := range command.args {
+		if bytes.IndexByte(arg, '{') >= 0 {
+			arg = bytes.ReplaceAll(arg, keyPlaceholder, key)
+			arg = bytes.ReplaceAll(arg, valuePlaceholder, r.Value)
 		}
-		filled[i] = word
+		filled[i] = arg
 	}
 	return filled
 }

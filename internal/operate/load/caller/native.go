@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Native is a load that uses the Go client as a program would: all clients share it.
+// Native returns a dialer whose connections share one Go client, as the goroutines of an application would.
 func Native(group *client.Group, commands *Commands) load.Dial {
 	return func(context.Context, int) (load.Conn, error) {
 		return &nativeConn{group: group, commands: commands}, nil
@@ -24,12 +24,12 @@ type nativeConn struct {
 }
 
 func (c *nativeConn) Send(ctx context.Context, r load.Request) error {
-	words := c.commands.fill(r)
-	args := make([]string, len(words)-1)
-	for i, word := range words[1:] {
-		args[i] = string(word)
+	argv := c.commands.fill(r)
+	args := make([]string, len(argv)-1)
+	for i, arg := range argv[1:] {
+		args[i] = string(arg)
 	}
-	command := client.Command(string(words[0]), args...)
+	command := client.Command(string(argv[0]), args...)
 	c.pending = append(c.pending, c.group.Start(ctx, statemachine.Request{Command: command, IsRead: r.IsRead}))
 	return nil
 }
@@ -37,19 +37,19 @@ func (c *nativeConn) Send(ctx context.Context, r load.Request) error {
 func (c *nativeConn) Receive(ctx context.Context) error {
 	oldest := c.pending[0]
 	c.pending = append(c.pending[:0], c.pending[1:]...)
-	answer, err := oldest.Wait(ctx)
+	response, err := oldest.Wait(ctx)
 	if err != nil {
 		return &load.Failure{Kind: kindOf(err), Err: err}
 	}
-	if len(answer) > 0 && answer[0] == '-' {
-		return refusal(strings.TrimSpace(string(answer[1:])))
+	if len(response) > 0 && response[0] == '-' {
+		return refusal(strings.TrimSpace(string(response[1:])))
 	}
 	return nil
 }
 
 func (c *nativeConn) Close() error { return nil }
 
-// kindOf names what a request has ended with.
+// kindOf classifies a client error for the failure counts.
 func kindOf(err error) string {
 	for _, kind := range []error{client.ErrUnknown, client.ErrUnavailable, client.ErrRefused, client.ErrTooLarge} {
 		if errors.Is(err, kind) {
@@ -59,7 +59,7 @@ func kindOf(err error) string {
 	return "other"
 }
 
-// refusal is an answer of the service that is an error. Its first word is its code.
+// refusal converts a RESP error reply to a failure, using its error code as the kind.
 func refusal(text string) error {
 	code, _, _ := strings.Cut(text, " ")
 	return &load.Failure{Kind: code, Err: errors.New(text)}

@@ -15,14 +15,14 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 )
 
-// Redis is a load over the protocol of Redis. Every client has a connection of its own.
+// Redis generates load over the Redis protocol, with one connection per client.
 type Redis struct {
-	Addresses []string    // the first one is used while it works
-	TLS       *tls.Config // nil = plain TCP
-	Group     uint64      // of Connect; 0 for another server
+	Addresses []string    // tried in order; the next is used after a connection failure
+	TLS       *tls.Config // nil for plain TCP
+	Group     uint64      // Raft group to select; 0 for servers other than Connect
 	Timeout   time.Duration
 	Commands  *Commands
-	// User and Password are for a server that wants them.
+	// User and Password are sent with AUTH if Password is set.
 	User, Password string
 
 	lost atomic.Uint64 // counts lost connections; selects the address for new ones
@@ -37,14 +37,14 @@ func (r *Redis) Dial(ctx context.Context, _ int) (load.Conn, error) {
 		return nil, err
 	}
 	c := r.newConn(conn)
-	// Reads and writes ignore ctx, so close the connection when ctx ends. Its user then gets an error.
+	// Reads and writes ignore ctx, so interrupt them by closing the connection.
 	c.release = context.AfterFunc(ctx, func() { _ = conn.Close() })
 	if r.Password != "" {
 		if err := c.do([]byte("auth"), []byte(cmp.Or(r.User, "default")), []byte(r.Password)); err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
 	}
-	if r.Group > 1 { // all commands that follow are for it
+	if r.Group > 1 {
 		if err := c.do([]byte("select"), strconv.AppendUint(nil, r.Group, 10)); err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
@@ -60,7 +60,7 @@ func (r *Redis) connect(ctx context.Context, address string) (net.Conn, error) {
 	return (&tls.Dialer{NetDialer: dialer, Config: r.TLS}).DialContext(ctx, "tcp", address)
 }
 
-// timedConn gives each read and each write the whole timeout. A client may be idle for longer between its requests.
+// timedConn resets the deadline before each read and write, so idle time between requests does not count as a timeout.
 type timedConn struct {
 	net.Conn
 	timeout time.Duration
@@ -95,16 +95,16 @@ func (r *Redis) newConn(conn net.Conn) *redisConn {
 	return &redisConn{redis: r, conn: conn, in: bufio.NewReaderSize(timed, size), out: bufio.NewWriterSize(timed, size)}
 }
 
-// do sends a command that is no part of the load.
-func (c *redisConn) do(words ...[]byte) error {
-	if err := c.send(words...); err != nil {
+// do executes a setup command, which is not measured.
+func (c *redisConn) do(args ...[]byte) error {
+	if err := c.send(args...); err != nil {
 		return err
 	}
 	return c.receive()
 }
 
-func (c *redisConn) send(words ...[]byte) error {
-	c.buffer = resp.AppendCommand(c.buffer[:0], words)
+func (c *redisConn) send(args ...[]byte) error {
+	c.buffer = resp.AppendCommand(c.buffer[:0], args)
 	_, err := c.out.Write(c.buffer)
 	return err
 }
@@ -117,14 +117,13 @@ func (c *redisConn) Receive(context.Context) error { return c.countLoss(c.receiv
 
 // countLoss returns err. If err means that the connection is lost, new connections go to the next address.
 func (c *redisConn) countLoss(err error) error {
-	if _, alone := errors.AsType[*load.Failure](err); err != nil && !alone {
+	if _, isRequestError := errors.AsType[*load.Failure](err); err != nil && !isRequestError {
 		c.redis.lost.Add(1)
 	}
 	return err
 }
 
-// receive reads an answer. It flushes buffered commands first, unless answers are ready to be read: that way one packet
-// carries several commands.
+// receive reads a reply. It flushes pending commands only if no reply is buffered, so that several commands share a packet.
 func (c *redisConn) receive() error {
 	if c.in.Buffered() == 0 {
 		if err := c.out.Flush(); err != nil {

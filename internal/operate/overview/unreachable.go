@@ -5,12 +5,12 @@ import (
 	"fmt"
 )
 
-// ErrNoAnswer says that a request has timed out. The machine may be down or only slow, or the process may hang.
+// ErrNoAnswer indicates that a request timed out. The machine may be down or slow, or the process may be hung.
 var ErrNoAnswer = errors.New("request timed out")
 
-// startIt begins the advice for a silent member. A machine refuses connections to a process that has ended, so after a timeout
-// the process may still be there.
-func (r *Row) startIt() string {
+// restartText returns the opening of the advice for an unreachable member. An exited process causes "connection refused", so
+// after a timeout the process may still exist.
+func (r *Row) restartText() string {
 	if r.timedOut {
 		return fmt.Sprintf("Member %d timed out: its process is hung, or its machine or the network is down. A frozen process (state T or "+
 			"D in ps) still holds its ports, so kill it first. Then start the member with its data directory", r.ID)

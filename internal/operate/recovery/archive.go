@@ -13,30 +13,30 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// asideMark joins the old name of a renamed directory and the generation that has replaced it.
-const asideMark = ".before-"
+// archiveInfix separates an archived directory's original name from the generation that replaced it.
+const archiveInfix = ".before-"
 
-// IsAside reports whether a recovery has renamed a directory.
-func IsAside(dir string) bool { return strings.Contains(filepath.Base(dir), asideMark) }
+// IsAside reports whether dir was archived by a recovery.
+func IsAside(dir string) bool { return strings.Contains(filepath.Base(dir), archiveInfix) }
 
-// AsideOf returns where a recovery has moved the data of a directory, "" if the directory has a log or was not moved.
+// AsideOf returns the path to which a recovery archived dir, or "" if dir contains a WAL or was not archived.
 func AsideOf(dir string) (to string) {
 	dir = filepath.Clean(dir)
 	absolute, err := filepath.Abs(dir)
 	if err != nil || !isMissing(filepath.Join(dir, logDir)) {
 		return ""
 	}
-	in := dir
+	parent := dir
 	if isMissing(dir) {
-		in = filepath.Dir(dir)
+		parent = filepath.Dir(dir)
 	}
-	entries, err := os.ReadDir(in)
+	entries, err := os.ReadDir(parent)
 	if err != nil {
 		return ""
 	}
-	for _, entry := range entries { // the last one is of the latest generation
-		if strings.HasPrefix(entry.Name(), filepath.Base(absolute)+asideMark) {
-			to = filepath.Join(in, entry.Name())
+	for _, entry := range entries { // the latest generation sorts last
+		if strings.HasPrefix(entry.Name(), filepath.Base(absolute)+archiveInfix) {
+			to = filepath.Join(parent, entry.Name())
 		}
 	}
 	return to
@@ -47,9 +47,9 @@ func isMissing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// setAside renames a data directory. That fails for a mount point, and where the directory above is read-only. Then
-// the data moves to a directory of the new name inside the old one.
-func setAside(dir string, g generation.ID) (to string, err error) {
+// archive renames a data directory. If that fails, as it does for a mount point or under a read-only parent, the data is moved
+// into a subdirectory with the new name.
+func archive(dir string, g generation.ID) (to string, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return "", err
 	}
@@ -59,17 +59,17 @@ func setAside(dir string, g generation.ID) (to string, err error) {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	to = dir + asideMark + string(g)
+	to = dir + archiveInfix + string(g)
 	inside := filepath.Join(dir, filepath.Base(to))
-	if isMissing(inside) && files.Rename(dir, to) == nil { // else an interrupted attempt may have moved a part
+	if isMissing(inside) && files.Rename(dir, to) == nil { // if inside exists, resume the interrupted move
 		return to, files.SyncName(to)
 	}
 	return inside, moveInto(dir, inside)
 }
 
-// moveInto moves the content of a data directory to a directory inside it. The log goes after the other data, so
-// after a crash the directory still counts as a survivor, and a repetition moves the rest. The generation goes last, so that no
-// node starts on that log in generation zero. After an error the parts are moved back.
+// moveInto moves the contents of a data directory into a subdirectory. The WAL is moved after the other data, so after a crash
+// the directory still counts as a survivor and a retry moves the rest. The generation file is moved last, so that no node starts
+// on that WAL in generation zero. An error rolls back the moves.
 func moveInto(dir, inside string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -93,7 +93,7 @@ func moveInto(dir, inside string) error {
 	moved := map[string]string{}
 	for i, name := range parts {
 		to := filepath.Join(inside, name)
-		for name != logDir && !isMissing(to) { // a node that was started after a crash has made this part anew
+		for name != logDir && !isMissing(to) { // recreated by a node that was started after a crash
 			to += ".again"
 		}
 		moved[name] = to
@@ -101,7 +101,7 @@ func moveInto(dir, inside string) error {
 			for _, name := range slices.Backward(parts[:i]) {
 				err = errors.Join(err, files.Rename(moved[name], filepath.Join(dir, name)))
 			}
-			_ = os.Remove(inside) // fails, as it should, if the directory is not empty
+			_ = os.Remove(inside) // removes the directory only if it is empty
 			return err
 		}
 		if err := errors.Join(files.SyncDir(inside), files.SyncDir(dir)); err != nil {

@@ -9,14 +9,14 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// Answer is a member's status, or the error from asking for it.
+// Answer is the result of a status request to one member.
 type Answer struct {
-	Member admin.Member // as the others or the cluster file have it; ID is 0 if no member names it
+	Member admin.Member // from the membership or the cluster file; ID is 0 if unknown
 	Status *admin.Status
 	Err    error
 }
 
-// Group returns the member's status of a group; nil if the group does not run there or was not asked for.
+// Group returns the member's status for a group, or nil if the group does not run there or was not requested.
 func (a *Answer) Group(id uint64) *admin.Group {
 	if a.Status == nil {
 		return nil
@@ -34,14 +34,13 @@ func (a *Answer) IsOut() bool {
 		a.Status.State == admin.StateRemoved && a.Status.Summary.Groups == 0)
 }
 
-// isStarting reports whether the node is still reading its data. Err says how far it is.
+// isStarting reports whether the node is still loading its data. Err then describes the progress.
 func (a *Answer) isStarting() bool {
 	e, ok := errors.AsType[*admin.Error](a.Err)
 	return ok && e.Kind == admin.KindOverloaded
 }
 
-// Check returns an error if a status is not that of the member that was asked. An id of 0 or an empty name of the
-// cluster matches any.
+// Check verifies that a status comes from the expected member and cluster. A zero member or an empty cluster matches any.
 func Check(s *admin.Status, member uint64, cluster string) error {
 	switch {
 	case s.Self.ID == 0:
@@ -54,27 +53,27 @@ func Check(s *admin.Status, member uint64, cluster string) error {
 	return nil
 }
 
-// StrangerError says that another node than the expected one answers at an address.
+// StrangerError reports that an unexpected node responded at an address.
 type StrangerError struct {
 	text string
-	ID   uint64 // the unexpected id that the node reports; 0 = the id is right, but the cluster is another one
+	ID   uint64 // the responder's member ID, or 0 if it belongs to another cluster
 }
 
 func (e *StrangerError) Error() string { return e.text }
 
-// OneForEach keeps one answer for each member, and prefers answers that have a status.
-func OneForEach(answers []Answer) []Answer {
+// OneForEach deduplicates responses by member, preferring successful ones.
+func OneForEach(responses []Answer) []Answer {
 	var list []Answer
 	seen := make(map[uint64]int)
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Status != nil {
 			a.Member.ID = a.Status.Self.ID
 		}
-		at, twice := seen[a.Member.ID]
+		at, isDuplicate := seen[a.Member.ID]
 		switch {
 		case a.Member.ID == 0:
 			list = append(list, a)
-		case !twice:
+		case !isDuplicate:
 			seen[a.Member.ID] = len(list)
 			list = append(list, a)
 		case list[at].Status == nil && a.Status != nil:
@@ -84,21 +83,21 @@ func OneForEach(answers []Answer) []Answer {
 	return list
 }
 
-// Newest is the membership of a group with the highest version, nil when no member has one. Versions of different histories are
+// Newest returns a group's latest membership, or nil if no member reports one. Versions of different histories are
 // unrelated, so only one history counts, preferably one in which the group has a leader.
-func Newest(answers []Answer, group uint64) *admin.Membership {
-	var all, led []Answer
-	for _, a := range answers {
+func Newest(responses []Answer, group uint64) *admin.Membership {
+	var all, withLeader []Answer
+	for _, a := range responses {
 		if g := a.Group(group); g != nil && len(g.Membership.Voters) > 0 {
 			all = append(all, a)
 			if g.Leader != 0 {
-				led = append(led, a)
+				withLeader = append(withLeader, a)
 			}
 		}
 	}
 	current := CurrentHistory(all)
-	if len(led) > 0 {
-		current = CurrentHistory(led)
+	if len(withLeader) > 0 {
+		current = CurrentHistory(withLeader)
 	}
 	var newest *admin.Membership
 	for _, a := range all {
@@ -109,12 +108,13 @@ func Newest(answers []Answer, group uint64) *admin.Membership {
 	return newest
 }
 
-// CurrentHistory returns the [admin.Status.History] of the oldest cluster of the latest generation. All answers must have a status.
-func CurrentHistory(answers []Answer) string {
-	if len(answers) == 0 {
+// CurrentHistory returns the [admin.Status.History] of the oldest cluster of the latest generation. All responses must have a
+// status.
+func CurrentHistory(responses []Answer) string {
+	if len(responses) == 0 {
 		return ""
 	}
-	return slices.MinFunc(answers, func(a, b Answer) int {
+	return slices.MinFunc(responses, func(a, b Answer) int {
 		return cmp.Or(cmp.Compare(b.Status.Generation, a.Status.Generation), a.Status.Created.Compare(b.Status.Created))
 	}).Status.History()
 }

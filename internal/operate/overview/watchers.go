@@ -6,29 +6,28 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// nearLimit is the part of a limit on subscribers from which a member is reported. The alert ConnectSubscribersNearLimit
-// uses the same value.
+// nearLimit is the fraction of a watch limit that triggers a warning. It matches the ConnectSubscribersNearLimit alert.
 const nearLimit = 0.8
 
-// Subscribers is the sum over the members that report their subscribers.
+// Subscribers holds watch statistics, summed over the members that report them.
 type Subscribers struct {
 	Count int   `json:"count"`
-	Reads int   `json:"reads"` // a read that is followed on two members counts twice
+	Reads int   `json:"reads"` // a read watched on two members counts twice
 	Bytes int64 `json:"bytes"`
-	// Answers and Refused count from the start of each member.
+	// Answers and Refused count the updates sent and the watchers rejected since each member started.
 	Answers uint64 `json:"answers"`
 	Refused uint64 `json:"refused"`
-	// AnswerRate is the answers per second in the last period; -1 = no member has measured it yet.
+	// AnswerRate is the number of updates per second in the last period, or -1 if there is no sample yet.
 	AnswerRate float64 `json:"answer_rate"`
 	// Warning names the member that is closest to a limit, if it is near one. Limits apply to each member, so the sums
 	// do not show that.
 	Warning string `json:"warning,omitempty"`
 }
 
-func subscribersOf(answers []Answer) Subscribers {
+func sumWatchers(responses []Answer) Subscribers {
 	sum, fullest := Subscribers{AnswerRate: -1}, 0.0
-	for i := range answers {
-		status := answers[i].Status
+	for i := range responses {
+		status := responses[i].Status
 		if status == nil || status.Subscribers == nil {
 			continue
 		}
@@ -38,7 +37,7 @@ func subscribersOf(answers []Answer) Subscribers {
 		sum.Bytes += s.Bytes
 		sum.Answers += s.Answers
 		sum.Refused += s.Refused
-		if rate := answerRate(status.Recent); rate >= 0 {
+		if rate := updateRate(status.Recent); rate >= 0 {
 			sum.AnswerRate = max(sum.AnswerRate, 0) + rate
 		}
 		if key, used := closestLimit(s); used >= nearLimit && used > fullest {
@@ -48,15 +47,15 @@ func subscribersOf(answers []Answer) Subscribers {
 	return sum
 }
 
-// answerRate returns the newest rate of answers of a member, or -1.
-func answerRate(r *admin.Recent) float64 {
+// updateRate returns a member's latest rate of watch updates, or -1.
+func updateRate(r *admin.Recent) float64 {
 	if r == nil || len(r.Figures.Answers) == 0 {
 		return -1
 	}
 	return r.Figures.Answers[len(r.Figures.Answers)-1]
 }
 
-// closestLimit returns the configuration key of the limit that a member is closest to, and the part of it that is used.
+// closestLimit returns the configuration key of the limit that a member is closest to, and the fraction in use.
 func closestLimit(s *admin.Subscribers) (key string, used float64) {
 	count, bytes := float64(s.Count)/float64(max(s.Limit, 1)), float64(s.Bytes)/float64(max(s.LimitBytes, 1))
 	if bytes > count {

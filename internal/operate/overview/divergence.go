@@ -10,15 +10,15 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// MembersDiffer is the situation of members whose replicas have different states.
+// MembersDiffer means that replicas have diverged.
 const MembersDiffer Situation = "members-differ"
 
-// differences has, for each member that differs from another, the other members and how. It is symmetric: the report of one of
-// the two is enough.
-type differences map[uint64]map[uint64]admin.Difference
+// divergences maps each pair of diverged members to their first difference. It is symmetric, so a report from either member is
+// sufficient.
+type divergences map[uint64]map[uint64]admin.Difference
 
-func differencesOf(answers []Answer, group uint64, membership *admin.Membership) differences {
-	all := differences{}
+func divergencesOf(responses []Answer, group uint64, membership *admin.Membership) divergences {
+	all := divergences{}
 	add := func(member, other uint64, d admin.Difference) {
 		if all[member] == nil {
 			all[member] = map[uint64]admin.Difference{}
@@ -26,12 +26,12 @@ func differencesOf(answers []Answer, group uint64, membership *admin.Membership)
 		d.OtherBinary = d.OtherBinary || all[member][other].OtherBinary // release 0.3 does not report it
 		all[member][other] = d
 	}
-	for i := range answers {
-		g := answers[i].Group(group)
+	for i := range responses {
+		g := responses[i].Group(group)
 		if g == nil || membership == nil {
 			continue
 		}
-		self := answers[i].Status.Self.ID
+		self := responses[i].Status.Self.ID
 		for _, d := range g.Differences {
 			if isMember(membership, self) && isMember(membership, d.Member) {
 				add(self, d.Member, d)
@@ -43,8 +43,8 @@ func differencesOf(answers []Answer, group uint64, membership *admin.Membership)
 }
 
 // hasMajority reports whether more than half of the members agree: each differs from less than a majority, and from none of the
-// others. A single difference among three members does not tell which of the two differs from the third.
-func (all differences) hasMajority(members int) bool {
+// others. A single difference among three members does not show which of the two differs from the third.
+func (all divergences) hasMajority(members int) bool {
 	agreeing := members
 	for member, others := range all {
 		if all.isOutvoted(member, members) {
@@ -61,7 +61,7 @@ func (all differences) hasMajority(members int) bool {
 }
 
 // spansBinaries reports whether any two diverged members run different executables.
-func (all differences) spansBinaries() bool {
+func (all divergences) spansBinaries() bool {
 	for _, others := range all {
 		for _, d := range others {
 			if d.OtherBinary {
@@ -72,12 +72,12 @@ func (all differences) spansBinaries() bool {
 	return false
 }
 
-func (all differences) isOutvoted(member uint64, members int) bool {
+func (all divergences) isOutvoted(member uint64, members int) bool {
 	return len(all[member]) > members/2
 }
 
-// describe says from which members one differs, and in what it differed first.
-func (all differences) describe(member uint64) string {
+// describe lists the members that member has diverged from, and the earliest difference.
+func (all divergences) describe(member uint64) string {
 	others := slices.Sorted(maps.Keys(all[member]))
 	first := all[member][others[0]]
 	for _, other := range others {
@@ -88,10 +88,10 @@ func (all differences) describe(member uint64) string {
 	return fmt.Sprintf("diverged from %s in %s; detected at %s", membersText(others), first.What, first.Found.UTC().Format(time.RFC3339))
 }
 
-// markDifferences makes the members unhealthy that differ from the majority, or all that differ if no majority agrees. They still
-// serve, so this comes after everything else that may be wrong.
-func markDifferences(rows []Row, answers []Answer, group uint64, membership *admin.Membership) {
-	all, members := differencesOf(answers, group, membership), 0
+// markDiverged marks members that diverged from the majority as unhealthy, or all diverged members if no majority agrees. They
+// still serve requests, so any other error takes precedence.
+func markDiverged(rows []Row, responses []Answer, group uint64, membership *admin.Membership) {
+	all, members := divergencesOf(responses, group, membership), 0
 	if membership != nil {
 		members = len(membership.Voters) + len(membership.Learners)
 	}
@@ -100,23 +100,23 @@ func markDifferences(rows []Row, answers []Answer, group uint64, membership *adm
 	hasMajority := !inRollout && all.hasMajority(members)
 	for i := range rows {
 		r := &rows[i]
-		at := slices.IndexFunc(answers, func(a Answer) bool { return a.Status != nil && a.Status.Self.ID == r.ID })
+		at := slices.IndexFunc(responses, func(a Answer) bool { return a.Status != nil && a.Status.Self.ID == r.ID })
 		if at < 0 {
 			continue
 		}
 		if r.Odd = hasMajority && all.isOutvoted(r.ID, members); r.Odd || !hasMajority && len(all[r.ID]) > 0 {
-			r.Differs, r.differsIn, r.inRollout = all.describe(r.ID), group, inRollout
+			r.Differs, r.divergedGroup, r.inRollout = all.describe(r.ID), group, inRollout
 		} else {
-			r.Differs, r.differsIn = otherDifference(&answers[at], group)
+			r.Differs, r.divergedGroup = otherDivergence(&responses[at], group)
 		}
 		if r.Differs != "" && r.Healthy {
-			r.Healthy, r.Error, r.onlyDiffers = false, r.Differs, true
+			r.Healthy, r.Error, r.onlyDiverged = false, r.Differs, true
 		}
 	}
 }
 
-// otherDifference returns a difference of which there are no details: one that an earlier release reports, or one in another group.
-func otherDifference(a *Answer, group uint64) (text string, in uint64) {
+// otherDivergence returns a divergence without details: one reported by an older release, or one in another group.
+func otherDivergence(a *Answer, group uint64) (text string, in uint64) {
 	if g := a.Group(group); g != nil && g.Differs != "" && len(g.Differences) == 0 {
 		return g.Differs, group
 	}
@@ -128,47 +128,46 @@ func otherDifference(a *Answer, group uint64) (text string, in uint64) {
 	return "", 0
 }
 
-// OnlyDiffer reports whether a leader serves, and nothing is wrong except that members differ. Waiting does not end that.
+// OnlyDiffer reports whether a leader is serving and divergence is the only problem. Waiting does not resolve it.
 func OnlyDiffer(rows []Row) bool {
 	return slices.ContainsFunc(rows, func(r Row) bool { return r.serves }) && shardVerdict(rows) == nil &&
-		slices.ContainsFunc(rows, func(r Row) bool { return r.member && r.onlyDiffers }) &&
-		!slices.ContainsFunc(rows, func(r Row) bool { return r.member && !r.Healthy && !r.onlyDiffers })
+		slices.ContainsFunc(rows, func(r Row) bool { return r.member && r.onlyDiverged }) &&
+		!slices.ContainsFunc(rows, func(r Row) bool { return r.member && !r.Healthy && !r.onlyDiverged })
 }
 
-// differing returns the members that differ in a group, or in any if group is 0, and those among them that differ from the majority.
-func differing(rows []Row, group uint64) (all, odd []uint64) {
+// divergedMembers returns the members that diverged in a group (any group if 0), and the subset that disagrees with a majority.
+func divergedMembers(rows []Row, group uint64) (all, outliers []uint64) {
 	for _, r := range rows {
-		if r.member && r.Differs != "" && cmp.Or(group, r.differsIn) == r.differsIn {
+		if r.member && r.Differs != "" && cmp.Or(group, r.divergedGroup) == r.divergedGroup {
 			all = append(all, r.ID)
 			if r.Odd {
-				odd = append(odd, r.ID)
+				outliers = append(outliers, r.ID)
 			}
 		}
 	}
-	return all, odd
+	return all, outliers
 }
 
-// differenceVerdict is the verdict when OnlyDiffer is true.
-func differenceVerdict(rows []Row) error {
-	all, odd := differing(rows, 0)
+// divergenceVerdict is the verdict when OnlyDiffer is true.
+func divergenceVerdict(rows []Row) error {
+	all, outliers := divergedMembers(rows, 0)
 	switch {
-	case len(odd) == 1:
-		return fmt.Errorf("the cluster is available, but member %d has diverged from the majority", odd[0])
-	case len(odd) > 1:
-		return fmt.Errorf("the cluster is available, but members %s have diverged from the majority", IDs(odd))
+	case len(outliers) == 1:
+		return fmt.Errorf("the cluster is available, but member %d has diverged from the majority", outliers[0])
+	case len(outliers) > 1:
+		return fmt.Errorf("the cluster is available, but members %s have diverged from the majority", IDs(outliers))
 	case len(all) == 1:
 		return fmt.Errorf("the cluster is available, but member %d has diverged from another member", all[0])
 	}
 	return fmt.Errorf("the cluster is available, but members %s have diverged", IDs(all))
 }
 
-// aboutDifferences says what to do about members that differ.
-func aboutDifferences(rows []Row, group uint64, ask string) (list []Advice) {
+func divergenceAdvice(rows []Row, group uint64, adminArg string) (list []Advice) {
 	const cause = " A command probably depends on time.Now, a random number or map iteration order. Find it with smtest, " +
 		"and deploy the fix one node at a time, running \"connect status --wait --may-differ\" after each restart."
 	const guide = " See \"Nodes that differ\" in docs/services.md."
-	all, odd := differing(rows, group)
-	for _, id := range odd {
+	all, outliers := divergedMembers(rows, group)
+	for _, id := range outliers {
 		list = append(list, Advice{Situation: MembersDiffer, Member: id, Text: fmt.Sprintf("Member %d has diverged from the majority and "+
 			"is still serving clients.%s If the member still diverges and all others are healthy, stop it, move its data directory aside, "+
 			"and start it with an empty directory.%s", id, cause, guide)})
@@ -177,14 +176,14 @@ func aboutDifferences(rows []Row, group uint64, ask string) (list []Advice) {
 		list = append(list, Advice{Situation: MembersDiffer, Text: "The diverged members run different binaries, so a command may have " +
 			"changed without a new service version. Stop the rollout and roll back. The majority may be wrong, so keep all data " +
 			"directories. See \"Divergence during a rollout\" in docs/undeclared-changes.md."})
-	} else if len(all) > 0 && len(odd) == 0 {
+	} else if len(all) > 0 && len(outliers) == 0 {
 		list = append(list, Advice{Situation: MembersDiffer, Text: "Replicas have diverged and no majority is known to agree, " +
 			"so the faulty member cannot be identified. All members are still serving clients." + cause + guide})
 	}
-	if i := slices.IndexFunc(rows, func(r Row) bool { return r.member && r.Differs != "" && r.differsIn != group }); i >= 0 {
-		other := rows[i].differsIn
+	if i := slices.IndexFunc(rows, func(r Row) bool { return r.member && r.Differs != "" && r.divergedGroup != group }); i >= 0 {
+		other := rows[i].divergedGroup
 		list = append(list, Advice{Situation: MembersDiffer, Text: fmt.Sprintf("Members have diverged in group %d. To list them:", other),
-			Command: fmt.Sprintf("connect status --group %d%s", other, ask)})
+			Command: fmt.Sprintf("connect status --group %d%s", other, adminArg)})
 	}
 	return list
 }
