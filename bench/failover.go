@@ -7,7 +7,7 @@ import (
 
 // failover measures the pauses after the leader fails. The rows of a turn share its failures.
 func failover(chosen []system) *study {
-	s := &study{name: "failover", draw: noPictures, show: func(r *report.Report, _ string) report.Sections {
+	s := &study{name: "failover", show: func(r *report.Report, _ string) report.Sections {
 		return report.Sections{"failover": r.Failover(), "failover headline": r.FailoverHeadline()}
 	}}
 	add := func(to system, failure trial.Failure, operations ...string) {

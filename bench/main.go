@@ -7,7 +7,7 @@
 //
 //	go run . -all -duration 2s -update ../docs/benchmarks.md,../README.md
 //
-// With -shards, -growth, -endure, -overload, -follow, -workers and -unread it measures Connect alone.
+// With -shards, -overload, -recovery or -watch it measures Connect alone.
 //
 // With -paired it compares two commits of Connect. More repetitions narrow the confidence intervals.
 //
@@ -68,13 +68,11 @@ func parse() (*options, error) {
 	flag.BoolVar(&o.all, "all", false, "run every study that the documentation shows")
 	failsOver := flag.Bool("failover", false, "measure the pauses after kill -9 or SIGSTOP of the leader, in Connect and etcd")
 	sharded := flag.Bool("shards", false, "measure how throughput scales from three to six nodes; requires cgroups")
-	grows := flag.Bool("growth", false, "measure how Connect grows, instead of comparing it")
+	restarts := flag.Bool("recovery", false, "measure how long a node takes to restart from a long log")
 	manyGroups := flag.Bool("groups", false, "compare Connect with dragonboat in 1 to 1,000 groups")
-	endures := flag.Duration("endure", 0, "have Connect endure a load for so long, instead of comparing it")
 	overloads := flag.Bool("overload", false, "offer Connect more than it can do, instead of comparing it")
-	follows := flag.Bool("follow", false, "measure what 10,000 subscribers get and cost, instead of comparing Connect")
-	waits := flag.Bool("workers", false, "measure how soon a waiting worker has a job, instead of comparing Connect")
-	unreadFor := flag.Duration("unread", 0, "watch the memory for so long while subscribers never read, instead of comparing Connect")
+	watching := flag.Bool("watch", false, "measure the notification latency and the cost of 10,000 watchers")
+	flag.BoolVar(watching, "follow", false, "deprecated alias of -watch")
 	names := new(regexp.Regexp)
 	flag.TextVar(names, "rows", regexp.MustCompile(""), "measure only rows whose names match this `expression`")
 	pages := flag.String("update", "", "`pages`, separated by commas, that get the figures in their sections")
@@ -108,10 +106,6 @@ func parse() (*options, error) {
 		return nil, fmt.Errorf("-repetitions %d: want 1 or more", o.repetitions)
 	case o.duration <= 0:
 		return nil, fmt.Errorf("-duration %v: want more than 0, such as 5s", o.duration)
-	case *endures < 0:
-		return nil, fmt.Errorf("-endure %v: want more than 0, such as 30m", *endures)
-	case *unreadFor < 0:
-		return nil, fmt.Errorf("-unread %v: want more than 0, such as 1h", *unreadFor)
 	}
 	var s *study
 	switch {
@@ -125,22 +119,14 @@ func parse() (*options, error) {
 		s = failover(chosen)
 	case *sharded:
 		s = shards()
-	case *grows:
-		s = growth()
+	case *restarts:
+		s = recovery()
 	case *manyGroups:
 		s = groups()
 	case *overloads:
 		s = overload()
-	case *follows:
-		s = following()
-	case *waits:
-		s = workers()
-	case *unreadFor > 0:
-		s = unread(*unreadFor)
-		o.repetitions, o.duration = 1, *unreadFor/time.Duration(len(s.turns[0].rows))
-	case *endures > 0:
-		s = endurance(*endures)
-		o.repetitions, o.duration = 1, *endures/time.Duration(len(s.turns[0].rows))
+	case *watching:
+		s = watches()
 	default:
 		s = comparison(chosen)
 	}

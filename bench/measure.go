@@ -105,7 +105,7 @@ func (o *options) measureStudy(ctx context.Context, s *study, facts *machine.Fac
 // build builds the programs of the systems that are measured.
 func build(ctx context.Context, turns []turn, programs string) error {
 	fmt.Fprintln(os.Stderr, "building")
-	packages := []string{"github.com/connectraft/connect/example/kv", "github.com/connectraft/connect/example/queue"}
+	packages := []string{"github.com/connectraft/connect/example/kv"}
 	for _, t := range turns {
 		if name := "./systems/" + t.program; !slices.Contains(packages, name) {
 			packages = append(packages, name)
@@ -139,7 +139,7 @@ func (t *turn) measure(ctx context.Context, duration time.Duration, programs, di
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(directory)) }()
-	task := trial.Task{Directory: directory, WarmUp: min(warmUp, duration), Duration: duration, Fill: t.fill, Rows: t.rows}
+	task := trial.Task{Directory: directory, WarmUp: min(warmUp, duration), Duration: duration, Rows: t.rows}
 	command, err := t.command(ctx, programs, task)
 	if err != nil {
 		return nil, err

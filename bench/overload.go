@@ -10,7 +10,7 @@ import (
 // overload offers Connect three times its peak rate, with two limits on a group's commands in flight:
 // the default, and a limit for a service whose clients would rather be refused than wait.
 func overload() *study {
-	s := &study{name: "overload", draw: noPictures, show: func(r *report.Report, _ string) report.Sections {
+	s := &study{name: "overload", show: func(r *report.Report, _ string) report.Sections {
 		return report.Sections{"overload": r.Overload()}
 	}}
 	for _, bound := range []int{65_536, 8192} {

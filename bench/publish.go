@@ -51,11 +51,12 @@ func (o *options) load() (map[*study]*report.Report, error) {
 
 // publish prints the tables, or writes them into the pages.
 func (o *options) publish(results map[*study]*report.Report) error {
-	if o.out != "" {
-		for s, r := range results {
-			if err := s.draw(r, o.out); err != nil {
-				return err
-			}
+	for s, r := range results {
+		if o.out == "" || s.draw == nil {
+			continue
+		}
+		if err := s.draw(r, o.out); err != nil {
+			return err
 		}
 	}
 	if len(o.pages) == 0 {
@@ -82,7 +83,7 @@ func (o *options) publish(results map[*study]*report.Report) error {
 // With -all, the section "environment" states the commit, machine and date once. A study from any other run states its own.
 func (o *options) sections(results map[*study]*report.Report, pictures string) report.Sections {
 	all := report.Sections{"environment": "", "figures": "", "headlines": "", "groups": "", "failover": "", "failover headline": "",
-		"shards": "", "overload": "", "recovery": "", "following": "", "growth": "", "endurance": "", "workers": "", "unread": ""}
+		"shards": "", "overload": "", "recovery": "", "following": ""}
 	for _, s := range o.studies {
 		r := results[s]
 		if r == nil {

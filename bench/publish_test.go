@@ -6,6 +6,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/connectraft/connect/bench/report"
+	"github.com/connectraft/connect/bench/trial"
+	"github.com/connectraft/connect/internal/operate/load"
 )
 
 // TestPublishSavedResults renders the results of -all into a copy of the real page.
@@ -48,4 +52,41 @@ func TestPublishSavedResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(true, "Left out: a run of ", len(o.studies)-1)
+}
+
+// The comparison alone updates its tables and the README's headline, and leaves the other studies unchanged.
+func TestPublishComparison(t *testing.T) {
+	s := comparison(systems())
+	r := s.report(time.Second)
+	for _, system := range r.Systems {
+		for _, row := range r.Rows {
+			outcome := trial.Outcome{Row: row.Name, Result: &load.Result{PerSecond: 777}}
+			r.Runs = append(r.Runs, report.Run{System: system.Name, Outcome: outcome})
+		}
+	}
+	for source, want := range map[string]string{
+		"../docs/benchmarks.md": "| write 4 KiB, 64 clients | 777 ",
+		"../README.md":          "| three servers, 64 writers | 777 | etcd: 777 |",
+	} {
+		before, err := os.ReadFile(source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		page := filepath.Join(t.TempDir(), "page.md")
+		if err := os.WriteFile(page, before, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		o := &options{studies: []*study{s}, out: filepath.Dir(page), pages: []string{page}}
+		if err := o.checkPages(); err != nil {
+			t.Fatal(err)
+		}
+		if err := o.publish(map[*study]*report.Report{s: r}); err != nil {
+			t.Fatal(err)
+		}
+		after, err := os.ReadFile(page)
+		_, others, _ := strings.Cut(string(before), "<!-- measured: failover")
+		if err != nil || !strings.Contains(string(after), want) || !strings.HasSuffix(string(after), others) {
+			t.Errorf("%s: want %q and the other studies unchanged, got %v and\n%s", source, want, err, after)
+		}
+	}
 }

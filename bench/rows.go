@@ -12,6 +12,9 @@ const (
 	read64    = "read, 64 clients"
 )
 
+// usual returns the workload of the studies that vary something other than the load.
+func usual() load.Plan { return load.Plan{Clients: 256, Depth: 1, Keys: 10_000, ValueBytes: 128} }
+
 // rows are the same for every system.
 func rows() []trial.Row {
 	row := func(name string, clients, reads, valueBytes int) trial.Row {

@@ -11,7 +11,7 @@ func shards() *study {
 		return turn{rows: []trial.Row{{Name: name}}, system: system{
 			System: report.System{Name: report.Connect, Title: "Connect", Kind: serving}, program: "shards", flags: flags}}
 	}
-	return &study{name: "shards", durationFactor: 4, draw: noPictures, turns: []turn{
+	return &study{name: "shards", durationFactor: 4, turns: []turn{
 		setup("3 nodes, unsharded", "-nodes=3", "-shards=0"),
 		setup("3 nodes, 24 shards", "-nodes=3", "-shards=24"),
 		setup("6 nodes, 24 shards", "-nodes=6", "-shards=24"),

@@ -29,7 +29,7 @@ func startSliced(ctx context.Context, starter *children.Starter, t *turn, direct
 	if err := os.Mkdir(c.data, 0o755); err != nil {
 		return nil, err
 	}
-	task := trial.Task{Directory: c.data, WarmUp: warmUp, Fill: t.fill, Rows: t.rows, Sliced: true}
+	task := trial.Task{Directory: c.data, WarmUp: warmUp, Rows: t.rows, Sliced: true}
 	if c.command, err = t.command(ctx, filepath.Join(directory, t.Name), task); err != nil {
 		return nil, err
 	}

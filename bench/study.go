@@ -20,17 +20,19 @@ type study struct {
 	// show returns the sections for the pages. pictures is the directory of the pictures, relative to
 	// the page.
 	show func(r *report.Report, pictures string) report.Sections
+	// draw, if set, writes the charts into directory.
 	draw func(r *report.Report, directory string) error
 }
 
-// noPictures draws nothing.
-func noPictures(*report.Report, string) error { return nil }
+// published returns all studies. The most important come first, in case the run is interrupted.
+func published(chosen []system) []*study {
+	return []*study{comparison(chosen), groups(), failover(chosen), shards(), overload(), recovery(), watches()}
+}
 
 // turn is one system running some rows, starting from an empty directory.
 type turn struct {
 	system
 	rows []trial.Row
-	fill bool // write every key before measuring
 }
 
 // title names the turn in messages.

@@ -4,12 +4,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 )
 
 // Outcomes are told apart by the names of their rows.
 func TestStudies(t *testing.T) {
-	for _, s := range append(published(systems()), growth(), endurance(3*time.Minute), following(), workers(), unread(3*time.Minute)) {
+	for _, s := range published(systems()) {
 		seen := make(map[[2]string]bool)
 		for _, turn := range s.turns {
 			for _, row := range turn.rows {
@@ -24,11 +23,11 @@ func TestStudies(t *testing.T) {
 
 // TestChoose checks that -rows must match a row. An empty study would erase the figures of a page.
 func TestChoose(t *testing.T) {
-	s := growth()
-	if err := s.choose(regexp.MustCompile(`^100,000 commands$`)); err != nil || len(s.turns) != 1 {
+	s := overload()
+	if err := s.choose(regexp.MustCompile(`^8,192 commands$`)); err != nil || len(s.turns) != 1 {
 		t.Errorf("one row: %d turns, %v", len(s.turns), err)
 	}
-	if err := growth().choose(regexp.MustCompile("groop")); err == nil || !strings.Contains(err.Error(), `"100,000 commands"`) {
+	if err := overload().choose(regexp.MustCompile("groop")); err == nil || !strings.Contains(err.Error(), `"8,192 commands"`) {
 		t.Errorf("no row: %v", err)
 	}
 	if err := failover(nil).choose(regexp.MustCompile("")); err == nil || !strings.Contains(err.Error(), "-systems") {

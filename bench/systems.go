@@ -37,9 +37,14 @@ func systems() []system {
 // comparisons are the headlines.
 func comparisons() []report.Comparison {
 	return []report.Comparison{
-		{Work: "three servers, 64 writers", Row: write64, Connect: "connect-native", Other: "etcd"},
-		{Work: "three servers, 64 linearizable readers", Row: read64, Connect: "connect-native", Other: "etcd"},
-		{Work: "three nodes in one process, 1,024 writers", Row: write1024, Connect: "connect", Other: "hashicorp"},
+		{Work: "three servers, 64 writers", Row: write64, Connect: "connect-native", Other: "etcd",
+			Difference: "Connect keeps the latest values in memory. etcd does more: it keeps every revision in bbolt, and uses gRPC."},
+		{Work: "the same, with state on disk", Row: write64, Connect: "connect-disk", Other: "etcd",
+			Difference: "Both use bbolt, but Connect keeps no revisions."},
+		{Work: "three servers, 64 linearizable readers", Row: read64, Connect: "connect-native", Other: "etcd",
+			Difference: "Connect reads from memory, and etcd from its multi-version store."},
+		{Work: "three nodes in one process, 1,024 writers", Row: write1024, Connect: "connect", Other: "hashicorp",
+			Difference: "The state machine is the same. Connect packs many commands into a log entry, and hashicorp/raft one."},
 	}
 }
 

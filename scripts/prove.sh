@@ -28,22 +28,23 @@ long_tests() {
 	printf -- '-run ^(%s)$' "$names"
 }
 
-# benchmarks tests the module that measures Connect beside other systems, and has it measure for moments.
+# benchmarks tests the bench module, and runs each study briefly.
 benchmarks() {
 	local packages
 	packages=$(bench_packages) || return 1
 	# shellcheck disable=SC2086
 	go test -C bench $packages || return 1
 	(cd bench && go run . -systems bound,connect,hashicorp,connect-native,connect-typed,connect-disk -repetitions 1 -duration 100ms) || return 1
-	(cd bench && go run . -growth -rows '^(4 clients|100,000 commands)$' -repetitions 1 -duration 100ms) || return 1
+	(cd bench && go run . -recovery -repetitions 1) || return 1
 	(cd bench && go run . -paired .,. -groups -rows '^24 groups$' -repetitions 2 -duration 200ms) || return 1
 	(cd bench && go run . -failover -systems connect-native -repetitions 1 -duration 1s) || return 1
 	(cd bench && go run . -overload -repetitions 1 -duration 100ms) || return 1
-	(cd bench && go run . -follow -repetitions 1 -duration 100ms) || return 1
-	(cd bench && go run . -workers -repetitions 1 -duration 100ms) || return 1
-	(cd bench && go run . -unread 1s) || return 1
-	(cd bench && go run ./systems/shards -rounds 1 -duration 200ms -callers 64 -quota 0.5 -values 1000) || return 1
-	(cd bench && go run . -endure 1s)
+	(cd bench && go run . -watch -repetitions 1 -duration 100ms) || return 1
+	if [[ -w /sys/fs/cgroup/cgroup.procs || -w /sys/fs/cgroup/cpu ]]; then
+		(cd bench && go run . -shards -rows '^3 nodes, 24' -repetitions 1 -duration 1s)
+	else
+		echo "skipping -shards, which needs permission to create cgroups"
+	fi
 }
 
 # random_scripts compares scripts with a Redis server of its own. Redis compares strings by its locale.

@@ -5,26 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
-
-// CPUTime returns the CPU time that a process has used. It requires Linux.
-func CPUTime(process int) (user, kernel time.Duration, err error) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", process))
-	if err != nil {
-		return 0, 0, err
-	}
-	// See proc_pid_stat(5). The name of the program ends at the last parenthesis.
-	const userField, tick = 11, 10 * time.Millisecond
-	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-	if _, err := fmt.Sscan(fields[userField]+" "+fields[userField+1], &user, &kernel); err != nil {
-		return 0, 0, fmt.Errorf("CPU time of process %d: %w", process, err)
-	}
-	return user * tick, kernel * tick, nil
-}
 
 // LimitCPU moves a process into a new cgroup that may use the given number of cores, measured over periods of 20 ms. It usually
 // requires root. Call remove after the process has exited.
@@ -48,8 +32,8 @@ func LimitCPU(process int, cores float64) (remove func() error, err error) {
 	return remove, nil
 }
 
-// TotalCPUTime returns the user and system time that the processes have used together. It reads their CPU clocks, which count
-// nanoseconds, whereas [CPUTime] counts steps of 10 ms. It requires Linux.
+// TotalCPUTime returns the sum of the user and system time of the processes. It reads their CPU clocks, which have nanosecond
+// resolution, whereas /proc reports steps of 10 ms. It requires Linux.
 func TotalCPUTime(processes []int) (total time.Duration, _ error) {
 	for _, process := range processes {
 		clock := int32(^process<<3 | 2) // This is the ID that clock_getcpuclockid(3) returns.

@@ -1,8 +1,10 @@
 package machine
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 )
 
@@ -20,4 +22,15 @@ func Written(processes []int) (total int64) {
 		}
 	}
 	return total
+}
+
+// Evict drops files from the page cache, so that the next read goes to the disk.
+func Evict(ctx context.Context, files ...string) error {
+	for _, file := range files {
+		out, err := exec.CommandContext(ctx, "dd", "if="+file, "iflag=nocache", "count=0", "status=none").CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("dd of GNU is needed to empty the page cache of %s: %w %s", file, err, out)
+		}
+	}
+	return nil
 }

@@ -8,9 +8,6 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// Etcd is the name of the system with which failovers are compared.
-const Etcd = "etcd"
-
 // The operations whose pause the failover study measures.
 const (
 	GoWrites    = "writes, Go client"
@@ -81,5 +78,6 @@ func (r *Report) FailoverHeadline() string {
 			sentences = append(sentences, fmt.Sprintf(s.format, thousands(median(ours)), thousands(median(theirs))))
 		}
 	}
-	return strings.Join(sentences, " ") + "\n"
+	return strings.Join(sentences, " ") + "\n" +
+		"Both use their default timeouts. Connect starts an election once the leader refuses connections; etcd waits for a timeout.\n"
 }

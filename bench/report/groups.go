@@ -5,9 +5,6 @@ import (
 	"strings"
 )
 
-// Dragonboat is the name of the system that [Report.Groups] compares Connect with.
-const Dragonboat = "dragonboat"
-
 // Groups returns the section that compares Connect's write throughput in many groups with that in one group, and with dragonboat's.
 func (r *Report) Groups() string {
 	b := new(strings.Builder)
@@ -15,7 +12,7 @@ func (r *Report) Groups() string {
 	b.WriteString("\n| groups | Connect, writes/s | dragonboat, writes/s | Connect against 1 group | Connect against dragonboat |\n" +
 		"|---|---|---|---|---|\n")
 	single, _ := r.figure(Connect, Count(1, "group"))
-	for _, row := range r.rowsOf(Groups) {
+	for _, row := range r.Rows {
 		connect, _ := r.figure(Connect, row.Name)
 		dragonboat, _ := r.figure(Dragonboat, row.Name)
 		fmt.Fprintf(b, "| %s | %s | %s | %s | %s |\n", row.Name, r.cell(Connect, row.Name), r.cell(Dragonboat, row.Name),

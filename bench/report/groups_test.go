@@ -15,7 +15,7 @@ func TestGroups(t *testing.T) {
 			Result: &load.Result{PerSecond: perSecond, All: load.Latencies{Count: 1, P50: 1, P99: 2}}}}
 	}
 	r := &report.Report{
-		Rows: []trial.Row{{Name: "1 group", Dimension: report.Groups}, {Name: "24 groups", Dimension: report.Groups}},
+		Rows: []trial.Row{{Name: "1 group"}, {Name: "24 groups"}},
 		Runs: []report.Run{run(report.Connect, "1 group", 800), run(report.Connect, "24 groups", 600),
 			run(report.Dragonboat, "24 groups", 200)},
 	}

@@ -42,8 +42,8 @@ func (r *Report) rowOfOverload(b *strings.Builder, row string) {
 		refusal = digits(1000*median(refusals)) + " µs"
 	}
 	peak, _ := r.figure(Connect, row)
-	fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s | %.1f | %s |\n", row, peak.cell(), thousands(median(offered)),
-		figure{median(accepted), median(p50), median(p99)}.cell(), thousands(median(refused)), percent(median(ofPeak), 1),
+	fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %.0f %% | %.1f | %s |\n", row, peak.cell(), thousands(median(offered)),
+		figure{median(accepted), median(p50), median(p99)}.cell(), thousands(median(refused)), 100*median(ofPeak),
 		median(ofPeakP99), refusal)
 }
 

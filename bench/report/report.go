@@ -11,6 +11,13 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
+// Names of the systems that tables refer to.
+const (
+	Connect    = "connect"
+	Dragonboat = "dragonboat"
+	Etcd       = "etcd"
+)
+
 // System is a column of a table.
 type System struct {
 	Name  string `json:"name"`
@@ -55,6 +62,21 @@ func (r *Report) Write(path string) error {
 type Run struct {
 	System string `json:"system"`
 	trial.Outcome
+}
+
+// Details returns what the line of progress for a run says after its rate.
+func (r *Run) Details() string {
+	if f := r.Following; f != nil {
+		return fmt.Sprintf(", %.0f/s without subscribers; p50 %s ms, p99 %s ms, %d missing", f.Without, digits(f.Delays.P50),
+			digits(f.Delays.P99), f.Missing)
+	}
+	if len(r.Pauses) > 0 {
+		return fmt.Sprintf("; pauses of %.0f ms", r.Pauses)
+	}
+	if r.CPUMicroseconds > 0 {
+		return fmt.Sprintf(" %8.2f µs CPU/op, %.2f cores", r.CPUMicroseconds, r.Cores)
+	}
+	return ""
 }
 
 // figure is the median of a system's runs of a row.

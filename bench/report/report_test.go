@@ -94,48 +94,25 @@ func TestFailover(t *testing.T) {
 
 func TestHeadlines(t *testing.T) {
 	text := measured().Headlines([]report.Comparison{
-		{Work: "to write", Row: "write", Connect: "connect", Other: "x"},
+		{Work: "to write", Row: "write", Connect: "connect", Other: "x", Difference: "X does more."},
 		{Work: "to read", Row: "read & write", Connect: "connect", Other: "x"},
 	}, "p.svg")
-	if !strings.Contains(text, "| to write | 30,000 | X: 10,000 | × 3.0 |\n") || strings.Contains(text, "to read") ||
+	if !strings.Contains(text, "| to write | 30,000 | X: 10,000 | × 3.0 | X does more. |\n") || strings.Contains(text, "to read") ||
 		!strings.Contains(text, "(p.svg)") {
 		t.Errorf("the headlines are\n%s", text)
 	}
 }
 
-// Each row is compared with the best one before it: values by their bytes.
-func TestGrowth(t *testing.T) {
-	r := new(report.Report)
-	add := func(dimension, name string, valueBytes int, perSecond float64, recovery *trial.Recovery) {
-		r.Rows = append(r.Rows, trial.Row{Name: name, Dimension: dimension, Plan: load.Plan{ValueBytes: valueBytes}})
-		r.Runs = append(r.Runs, report.Run{System: report.Connect, Outcome: trial.Outcome{Row: name, Recovery: recovery,
-			Result: &load.Result{PerSecond: perSecond, Writes: load.Latencies{Count: 1, P50: 1, P99: 2}}}})
+func TestRecovery(t *testing.T) {
+	name := report.Count(1e7, "command")
+	times := &trial.Recovery{LogBytes: 3 << 29, Read: 2, Apply: 1, Open: 2.5, Complete: 3}
+	r := &report.Report{
+		Rows: []trial.Row{{Name: name}, {Name: "a failed node"}},
+		Runs: []report.Run{{Outcome: trial.Outcome{Row: name, Recovery: times}}},
 	}
-	add(report.Clients, report.Count(1, "client"), 100, 1000, nil)
-	add(report.Clients, report.Count(1024, "client"), 100, 5000, nil)
-	add(report.Clients, report.Count(4096, "client"), 100, 4000, nil)
-	add(report.Values, report.Bytes(100), 100, 3000, nil)
-	add(report.Values, report.Bytes(1<<10), 1<<10, 1000, nil)
-	add(report.Commands, report.Count(1e7, "command"), 0, 1,
-		&trial.Recovery{LogBytes: 3 << 29, Read: 2, Apply: 1, Open: 2.5, Complete: 3})
-	r.Runs = append(r.Runs, report.Run{System: report.Bound, Outcome: trial.Outcome{Row: "1 KiB",
-		Result: &load.Result{PerSecond: 1250}}})
-	r.Rows = append(r.Rows, trial.Row{Name: "a failed client", Dimension: report.Clients},
-		trial.Row{Name: "a failed node", Dimension: report.Commands})
-	text := r.Growth()
-	for _, want := range []string{
-		"| 1 client | 1,000 (1.0 / 2.0) | 98 KiB | 100 % | – |\n| 1,024 clients | 5,000 (1.0 / 2.0) | 488 KiB | 100 % | – |\n" +
-			"| 4,096 clients | 4,000 (1.0 / 2.0) | 391 KiB | 80 % | – |\n",
-		"| 100 B | 3,000 (1.0 / 2.0) | 293 KiB | 100 % | – |\n| 1 KiB | 1,000 (1.0 / 2.0) | 1000 KiB | 100 % | 80 % |\n",
-		"| 10,000,000 commands | 1.5 GiB | 2.0 s | 1.0 s | 2.5 s | 3.0 s | 1.5 |\n| a failed node | – | – | – | – | – | – |\n",
-		"| a failed client | – | – | – | – |\n",
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("no %q in\n%s", want, text)
-		}
-	}
-	if strings.Contains(text, report.Keys) {
-		t.Errorf("there is a table without rows:\n%s", text)
+	want := "| 10,000,000 commands | 1.5 GiB | 2.0 s | 1.0 s | 2.5 s | 3.0 s | 1.5 |\n| a failed node | – | – | – | – | – | – |\n"
+	if text := r.Recovery(); !strings.Contains(text, want) {
+		t.Errorf("no %q in\n%s", want, text)
 	}
 }
 
@@ -159,20 +136,6 @@ func TestOverload(t *testing.T) {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
-	}
-}
-
-func TestEndurance(t *testing.T) {
-	r := &report.Report{Seconds: 60}
-	for minute, perSecond := range map[string]float64{"minute 1": 2000, "minute 2": 1500} {
-		r.Runs = append(r.Runs, report.Run{Outcome: trial.Outcome{Row: minute,
-			Footprint: trial.Footprint{Memory: 1 << 20, Disk: 2 << 30},
-			Result:    &load.Result{PerSecond: perSecond, Writes: load.Latencies{Count: 1, P50: 1, P99: 2}}}})
-	}
-	text := r.Endurance()
-	if !strings.Contains(text, " had 75 % of the ") ||
-		!strings.Contains(text, "| minute 2 | 1,500 (1.0 / 2.0) | 1 MiB | 2 GiB |\n") {
-		t.Errorf("the section is\n%s", text)
 	}
 }
 

@@ -38,13 +38,13 @@ func (t *Task) runSlices(ctx context.Context, system System, requests io.Reader,
 
 // sliceRow warms a system up and then measures one slice for each request. It prints an [Outcome] for the warm-up and for each slice.
 func (t *Task) sliceRow(ctx context.Context, row Row, system System, requests *bufio.Scanner, out *json.Encoder) (uint64, error) {
-	if err := t.prepare(ctx, row.Plan, system); err != nil {
+	if err := load.Prepare(ctx, row.Plan, system.Dial); err != nil {
 		return 0, err
 	}
 	row.Duration = t.WarmUp
 	var written uint64
 	for {
-		outcome, err := measure(ctx, row, system, func(load.Second) {})
+		outcome, err := measure(ctx, row, system)
 		if err != nil {
 			return 0, err
 		}

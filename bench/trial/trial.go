@@ -27,12 +27,16 @@ type System interface {
 	Close() error
 }
 
+// Servers is a [System] that runs in separate processes, so its CPU time excludes the load generator.
+type Servers interface {
+	System
+	// Processes returns the servers' process IDs.
+	Processes() []int
+}
+
 // Row is one kind of work.
 type Row struct {
 	Name string `json:"name"`
-	// Dimension names the parameter that varies among the rows that share it; "" = this row stands
-	// alone.
-	Dimension string `json:"dimension,omitempty"`
 	// Overload is the multiple of the row's measured rate that a [Refuser] is offered afterwards; 0 =
 	// overload is not measured.
 	Overload float64 `json:"overload,omitempty"`
@@ -46,7 +50,6 @@ type Task struct {
 	Directory string        `json:"directory"` // for its files; it is there and empty
 	WarmUp    time.Duration `json:"warm_up"`   // before each row
 	Duration  time.Duration `json:"duration"`
-	Fill      bool          `json:"fill"` // write every key before each row, also where nothing is read
 	Rows      []Row         `json:"rows"`
 	// Sliced makes the program measure its rows in slices, one for each line on its standard input, instead of for Duration.
 	Sliced bool `json:"sliced,omitzero"`
@@ -60,12 +63,9 @@ type Outcome struct {
 	Cores           float64 `json:"cores,omitzero"`
 	CPUMicroseconds float64 `json:"cpu_us_per_op,omitzero"`
 	*load.Result
-	Footprint Footprint    `json:"footprint,omitzero"`
 	Recovery  *Recovery    `json:"recovery,omitempty"`
 	Overload  *load.Result `json:"overload,omitempty"`
 	Following *Following   `json:"following,omitempty"`
-	Jobs      *Jobs        `json:"jobs,omitempty"`
-	Unread    *Unread      `json:"unread,omitempty"`
 	// Pauses has one time for each failure of the leader, in milliseconds.
 	Pauses []float64 `json:"pauses_ms,omitempty"`
 }
@@ -119,16 +119,13 @@ func (t *Task) run(ctx context.Context, open func(context.Context, string) (Syst
 	var written uint64
 	for _, row := range t.Rows {
 		row.WarmUp, row.Duration = t.WarmUp, t.Duration
-		if err := t.prepare(ctx, row.Plan, system); err != nil {
+		if err := load.Prepare(ctx, row.Plan, system.Dial); err != nil {
 			return fmt.Errorf("%s: %w", row.Name, err)
 		}
-		watch := watcher{system: system, directory: t.Directory}
-		outcome, err := measure(ctx, row, system, func(load.Second) { watch.look() })
+		outcome, err := measure(ctx, row, system)
 		if err != nil {
 			return err
 		}
-		watch.look()
-		outcome.Footprint = watch.most
 		written += outcome.Writes.Count
 		if row.Overload > 0 {
 			if outcome.Overload, err = overload(ctx, row, outcome.PerSecond, system); err != nil {
@@ -143,11 +140,11 @@ func (t *Task) run(ctx context.Context, open func(context.Context, string) (Syst
 	return system.Check(ctx, written)
 }
 
-// measure runs a row once. It calls everySecond as [load.Run] does.
-func measure(ctx context.Context, row Row, system System, everySecond func(load.Second)) (Outcome, error) {
+// measure runs a row once.
+func measure(ctx context.Context, row Row, system System) (Outcome, error) {
 	cores := make(chan float64)
 	go func() { cores <- busyCores(ctx, row.Plan, processes(system)) }()
-	result := load.Run(ctx, row.Plan, system.Dial, everySecond)
+	result := load.Run(ctx, row.Plan, system.Dial, func(load.Second) {})
 	outcome := Outcome{Row: row.Name, Result: result, Cores: <-cores}
 	if result.PerSecond > 0 {
 		outcome.CPUMicroseconds = 1e6 * outcome.Cores / result.PerSecond
@@ -164,15 +161,4 @@ func failure(ctx context.Context, row Row, result *load.Result) error {
 		return fmt.Errorf("%s: %d requests have failed: %s", row.Name, result.Failures[0].Count, result.Failures[0].First)
 	}
 	return nil
-}
-
-// fillers is how many clients fill a system, regardless of the row's own number.
-const fillers = 1024
-
-func (t *Task) prepare(ctx context.Context, plan load.Plan, system System) error {
-	if err := load.Prepare(ctx, plan, system.Dial); err != nil || !t.Fill {
-		return err
-	}
-	plan.Clients = fillers
-	return load.Fill(ctx, plan, system.Dial)
 }

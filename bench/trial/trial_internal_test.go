@@ -5,8 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -18,7 +16,6 @@ import (
 // memory counts writes, and fails them when it is broken.
 type memory struct {
 	writes atomic.Uint64
-	keys   sync.Map // that were written
 	broken error
 	closed bool
 }
@@ -28,7 +25,6 @@ func (m *memory) Dial(context.Context, int) (load.Conn, error) {
 		time.Sleep(time.Millisecond)
 		if !r.IsRead {
 			m.writes.Add(1)
-			m.keys.Store(r.Key, true)
 		}
 		return m.broken
 	}}, nil
@@ -114,24 +110,6 @@ func TestOverload(t *testing.T) {
 		err := task.run(t.Context(), func(context.Context, string) (System, error) { return new(memory), nil }, out)
 		if err == nil {
 			t.Error("a system that refuses nothing was overloaded")
-		}
-	})
-}
-
-// A row of writes finds every key when the task says so, however short it is.
-func TestFill(t *testing.T) {
-	const keys = 3000
-	task := &Task{Duration: time.Millisecond, Fill: true, Rows: []Row{{Plan: load.Plan{Clients: 1, Depth: 1, Keys: keys}}}}
-	synctest.Test(t, func(t *testing.T) {
-		m := new(memory)
-		open := func(context.Context, string) (System, error) { return m, nil }
-		if err := task.run(t.Context(), open, io.Discard); err != nil {
-			t.Fatal(err)
-		}
-		for key := range keys {
-			if _, ok := m.keys.Load(key); !ok {
-				t.Fatalf("key %d was not written", key)
-			}
 		}
 	})
 }

@@ -2,7 +2,6 @@ package main_test
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -14,36 +13,9 @@ import (
 	"github.com/connectraft/connect/internal/test/waittest"
 )
 
-// BenchmarkFailover measures how long clients of the other nodes miss a leader that ends (kill -9) or
-// falls silent (SIGSTOP: its connections stay open), at the default timeouts. On each other node a RESP
-// client and a Go client write all the time. A round takes until the last of them has the answer to a
-// write that it sent after the signal. Run it with -benchtime 50x for 50 rounds each.
-func BenchmarkFailover(b *testing.B) {
-	binary := proctest.Self(b)
-	for _, way := range []struct {
-		name   string
-		signal syscall.Signal
-	}{{"killed", syscall.SIGKILL}, {"silent", syscall.SIGSTOP}} {
-		b.Run(way.name, func(b *testing.B) {
-			c := proctest.New(b, binary, 3, proctest.DefaultTimeout)
-			c.StartAll()
-			c.Ready()
-			var took []time.Duration
-			for b.Loop() {
-				took = append(took, failOver(b, c, way.signal))
-			}
-			slices.Sort(took)
-			b.ReportMetric(0, "ns/op") // the restart is in it: not what is measured
-			b.ReportMetric(float64(took[len(took)/2].Milliseconds()), "p50-ms")
-			b.ReportMetric(float64(took[(len(took)-1)*99/100].Milliseconds()), "p99-ms")
-			b.ReportMetric(float64(took[len(took)-1].Milliseconds()), "max-ms")
-		})
-	}
-}
-
-// failOver sends the leader a signal and returns how long the slowest client of the other nodes had to
+// failOver sends the leader SIGSTOP and returns how long the slowest client of the other nodes had to
 // wait. Afterwards all nodes serve again.
-func failOver(tb testing.TB, c *proctest.Cluster, signal syscall.Signal) time.Duration {
+func failOver(tb testing.TB, c *proctest.Cluster) time.Duration {
 	leader := c.AwaitLeader()
 	ctx, cancel := context.WithTimeout(tb.Context(), waittest.Max)
 	defer cancel()
@@ -61,9 +33,7 @@ func failOver(tb testing.TB, c *proctest.Cluster, signal syscall.Signal) time.Du
 		<-w.warm
 	}
 	began := time.Now()
-	if signal == syscall.SIGKILL {
-		c.Kill(leader)
-	} else if err := leader.Signal(signal); err != nil {
+	if err := leader.Signal(syscall.SIGSTOP); err != nil {
 		tb.Fatal(err)
 	}
 	for _, w := range writers {
@@ -152,7 +122,7 @@ func goWrites(tb testing.TB, n *proctest.Node) func(context.Context) bool {
 }
 
 // TestSilentLeaderIsReplaced has the leader stand still while the clients of the other nodes write. They get
-// answers although it never goes on. BenchmarkFailover measures how soon, and TestSilentLeaderIsReplacedSoon in
+// answers although it never goes on. The failover study in bench measures how soon, and TestSilentLeaderIsReplacedSoon in
 // internal/raft/replica bounds the election in virtual time.
 func TestSilentLeaderIsReplaced(t *testing.T) {
 	proctest.Long(t)
@@ -160,5 +130,5 @@ func TestSilentLeaderIsReplaced(t *testing.T) {
 	c := proctest.New(t, proctest.Self(t), 3, "")
 	c.StartAll()
 	c.Ready()
-	t.Logf("the last client had an answer after %v", failOver(t, c, syscall.SIGSTOP))
+	t.Logf("the last client had an answer after %v", failOver(t, c))
 }

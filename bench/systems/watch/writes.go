@@ -72,7 +72,7 @@ func runWriter(ctx context.Context, leader node) (perSecond float64, _ error) {
 	if err != nil {
 		return 0, err
 	}
-	command := exec.CommandContext(ctx, self, "-write-to="+leader.Client, "-writer="+*writer, flag.Arg(0))
+	command := exec.CommandContext(ctx, self, "-write-to="+leader.Client, flag.Arg(0))
 	command.Stderr = os.Stderr
 	out, err := command.Output()
 	if err != nil {
@@ -95,10 +95,7 @@ func saturate(ctx context.Context, t *trial.Task, emit func(any) error) error {
 	for range writers {
 		go func() {
 			for ; ctx.Err() == nil; count.Add(1) {
-				key := 0
-				if *writer == "others" {
-					key = -1 - rand.N(otherKeys)
-				}
+				key := -1 - rand.N(otherKeys)                                      // Negative keys are not watched.
 				if _, err := bump.Call(context.Background(), c, key); err != nil { // closing the client ends the call
 					fail(err)
 				}

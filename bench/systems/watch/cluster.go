@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"runtime"
 	"strconv"
@@ -25,13 +24,13 @@ type cluster struct {
 type node struct{ servers.Node }
 
 // startCluster runs a program that is in the directory of this one, and waits until its nodes serve.
-func startCluster(ctx context.Context, directory, program string) (*cluster, error) {
+func startCluster(ctx context.Context, directory string) (*cluster, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
 	c := &cluster{servers: servers.New(directory)}
-	nodes, err := c.servers.StartCluster(ctx, filepath.Join(filepath.Dir(self), program), program != "kv")
+	nodes, err := c.servers.StartCluster(ctx, self, true)
 	for _, n := range nodes {
 		c.nodes = append(c.nodes, node{n})
 	}

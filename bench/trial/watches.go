@@ -14,17 +14,3 @@ type Following struct {
 	NodeBytes   int64 `json:"node_bytes,omitzero"`
 	ClientBytes int64 `json:"client_bytes,omitzero"`
 }
-
-// Jobs are the times from submitting a job until a waiting worker is told, and until it has claimed the job.
-type Jobs struct {
-	Told    load.Latencies `json:"told"`
-	Claimed load.Latencies `json:"claimed"`
-}
-
-// Unread is a sample of a cluster whose subscribers never read. The bytes are live heap and stacks.
-type Unread struct {
-	NodeBytes   []int64 `json:"node_bytes"`
-	ClientBytes int64   `json:"client_bytes"`
-	Subscribers int     `json:"subscribers"` // that the nodes have now
-	Opened      int     `json:"opened"`      // connections that never read, since the start
-}

@@ -18,11 +18,9 @@ import (
 )
 
 var (
-	answers  = flag.Int("answers", 1, "how many different answers the subscribers follow")
-	writer   = flag.String("writer", "", "the keys that a saturating writer changes: others or followed (default: no writer)")
-	worker   = flag.String("worker", "", "measure this kind of worker instead: go, stream, long, subscribe, subscribe-piped or blpop")
-	isUnread = flag.Bool("unread", false, "measure subscribers that never read instead")
-	writeTo  = flag.String("write-to", "", "be the saturating writer of the node with this `address`")
+	answers = flag.Int("keys", 1, "number of distinct keys that are watched")
+	writer  = flag.Bool("writer", false, "saturate the cluster with writes to unwatched keys")
+	writeTo = flag.String("write-to", "", "be the saturating writer of the node with this `address`")
 )
 
 func main() {
@@ -32,13 +30,8 @@ func main() {
 	}
 	trial.Program(func(ctx context.Context, t *trial.Task, out io.Writer) error {
 		emit := json.NewEncoder(out).Encode
-		switch {
-		case *writeTo != "":
+		if *writeTo != "" {
 			return saturate(ctx, t, emit)
-		case *worker != "":
-			return measureWorker(ctx, t, emit)
-		case *isUnread:
-			return measureUnread(ctx, t, emit)
 		}
 		return measureSubscribers(ctx, t, emit)
 	})

@@ -28,7 +28,7 @@ type experiment struct {
 }
 
 func measureSubscribers(ctx context.Context, t *trial.Task, emit func(any) error) error {
-	c, err := startCluster(ctx, t.Directory, "follow")
+	c, err := startCluster(ctx, t.Directory)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func measureSubscribers(ctx context.Context, t *trial.Task, emit func(any) error
 // phase makes the timed changes, and returns the rate of the writer if there is one.
 func (e *experiment) phase(ctx context.Context) (perSecond float64, err error) {
 	e.last, err = changeDuring(ctx, e.client, e.last.next(), func(ctx context.Context) (err error) {
-		if *writer == "" {
+		if !*writer {
 			return sleep(ctx, e.task.Duration)
 		}
 		perSecond, err = runWriter(ctx, e.nodes[0])
@@ -66,7 +66,7 @@ func (e *experiment) phase(ctx context.Context) (perSecond float64, err error) {
 }
 
 func (e *experiment) withoutSubscribers(ctx context.Context, o *trial.Outcome) (err error) {
-	if *writer == "" {
+	if !*writer {
 		return nil
 	}
 	if _, err := e.memory(ctx); err != nil { // both kinds of phase begin after a garbage collection
@@ -102,7 +102,7 @@ func (e *experiment) withSubscribers(ctx context.Context, o *trial.Outcome) erro
 	if err != nil {
 		return err
 	}
-	if *writer == "" { // else the writer's log entries would hide the subscribers
+	if !*writer { // else the writer's log entries would hide the subscribers
 		for i := range nodesAfter {
 			o.Following.NodeBytes += (nodesAfter[i] - nodesBefore[i]) / subscriberCount
 		}
@@ -181,7 +181,7 @@ func (s *subscriber) follow(ctx context.Context, c *client.Client, begun func())
 	defer begun()
 	ctx, cancel := context.WithCancel(ctx) // so that the loops do not contend for one context
 	defer cancel()
-	for a, err := range get.Watch(ctx, c, getArgs{Key: s.key}) {
+	for result, err := range get.Watch(ctx, c, getArgs{Key: s.key}) {
 		if errors.Is(err, statemachine.ErrUnconfirmed) {
 			setbacks.Add(1)
 			continue
@@ -189,8 +189,8 @@ func (s *subscriber) follow(ctx context.Context, c *client.Client, begun func())
 		if err != nil {
 			return err
 		}
-		s.arrivals = append(s.arrivals, arrival{a.Cell.Change, time.Now()})
-		s.change.Store(int64(a.Cell.Change))
+		s.arrivals = append(s.arrivals, arrival{result.Change, time.Now()})
+		s.change.Store(int64(result.Change))
 		begun()
 	}
 	return errors.New("a subscriber has ended without an error")

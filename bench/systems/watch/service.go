@@ -1,10 +1,6 @@
 package main
 
-import (
-	"strings"
-
-	"github.com/connectraft/connect/statemachine"
-)
+import "github.com/connectraft/connect/statemachine"
 
 // state is a Map of plain elements, so a write runs only the followed reads of its key.
 type state struct{ statemachine.Map[int, cell] }
@@ -16,12 +12,7 @@ type cell struct {
 
 type changeArgs struct{ Key, Number int }
 
-type getArgs struct{ Key, Padding int }
-
-type answer struct {
-	Cell    cell
-	Padding string
-}
+type getArgs struct{ Key int }
 
 var (
 	change = statemachine.Write("change", func(s *state, _ statemachine.Meta, a changeArgs) (bool, error) {
@@ -36,7 +27,7 @@ var (
 		s.Set(key, c)
 		return true, nil
 	})
-	get = statemachine.Read("get", func(s *state, a getArgs) (answer, error) {
-		return answer{s.At(a.Key), strings.Repeat("x", a.Padding)}, nil
+	get = statemachine.Read("get", func(s *state, a getArgs) (cell, error) {
+		return s.At(a.Key), nil
 	})
 )

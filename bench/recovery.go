@@ -1,0 +1,19 @@
+package main
+
+import (
+	"github.com/connectraft/connect/bench/report"
+	"github.com/connectraft/connect/bench/trial"
+)
+
+// recovery measures how long one node takes to restart from a long log.
+func recovery() *study {
+	const commands = 1_000_000
+	row := trial.Row{Name: report.Count(commands, "command"), Plan: usual()}
+	row.Keys = commands // The log is filled with one command per key.
+	node := system{System: report.System{Name: "recovery", Title: "Connect", Kind: "one node"}, program: "recovery"}
+	return &study{
+		name:  "recovery",
+		turns: []turn{{system: node, rows: []trial.Row{row}}},
+		show:  func(r *report.Report, _ string) report.Sections { return report.Sections{"recovery": r.Recovery()} },
+	}
+}

@@ -1,0 +1,55 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/connectraft/connect/bench/trial"
+)
+
+// Following returns the section that shows how soon changes reach subscribers, and what the subscribers cost.
+func (r *Report) Following() string {
+	b := new(strings.Builder)
+	b.WriteString(r.leftOut())
+	fmt.Fprintf(b, "Medians of all rounds of %s, with phases of %v s. Delays are in milliseconds. The longest delay and the "+
+		"memory are the largest of any round, and the brackets have the smallest and the largest ratio.\n\n", Count(r.Repetitions, "run"), r.Seconds)
+	b.WriteString("|  | p50 | p99 | longest | missing | writes per second without watchers | with | with / without | " +
+		"nodes' memory per watcher | client's |\n|---|---|---|---|---|---|---|---|---|---|\n")
+	for _, row := range r.Rows {
+		r.rowOfFollowing(b, row.Name)
+	}
+	for _, run := range r.Runs {
+		if f := run.Following; f != nil && f.Setbacks > 0 {
+			fmt.Fprintf(b, "\nIn a round of %q, %d changes were sent again or answers were unconfirmed.\n", run.Row, f.Setbacks)
+		}
+	}
+	return b.String()
+}
+
+func (r *Report) rowOfFollowing(b *strings.Builder, row string) {
+	var p50, p99, without, with, ratios []float64
+	var worst trial.Following
+	for _, run := range r.Runs {
+		f := run.Following
+		if run.Row != row || f == nil {
+			continue
+		}
+		p50, p99 = append(p50, f.Delays.P50), append(p99, f.Delays.P99)
+		worst.Delays.Longest, worst.Missing = max(worst.Delays.Longest, f.Delays.Longest), worst.Missing+f.Missing
+		worst.NodeBytes, worst.ClientBytes = max(worst.NodeBytes, f.NodeBytes), max(worst.ClientBytes, f.ClientBytes)
+		if f.Without > 0 {
+			without, with, ratios = append(without, f.Without), append(with, run.PerSecond), append(ratios, run.PerSecond/f.Without)
+		}
+	}
+	if len(p50) == 0 {
+		return
+	}
+	fmt.Fprintf(b, "| %s | %s | %s | %s | %d | ", row, digits(median(p50)), digits(median(p99)), digits(worst.Delays.Longest), worst.Missing)
+	if len(ratios) == 0 {
+		fmt.Fprintf(b, "– | – | – | %s | %s |\n", Bytes(worst.NodeBytes), Bytes(worst.ClientBytes))
+		return
+	}
+	fmt.Fprintf(b, "%s | %s | %.0f %% (%.0f to %.0f) | – | – |\n", thousands(median(without)), thousands(median(with)),
+		100*median(ratios), 100*slices.Min(ratios), 100*slices.Max(ratios))
+}
