@@ -11,8 +11,8 @@ import (
 // workingTree stands for the working tree, with its uncommitted changes, where a commit is expected.
 const workingTree = "."
 
-// buildCommit builds the turns' programs with the Connect of a commit. Each system gets a subdirectory with its name.
-func buildCommit(ctx context.Context, commit string, turns []turn, directory string) error {
+// buildCommit builds the jobs' binaries against the given commit of Connect, in one subdirectory per system.
+func buildCommit(ctx context.Context, commit string, jobs []job, directory string) error {
 	fmt.Fprintln(os.Stderr, "building", commit)
 	module := workingTree
 	if commit != workingTree {
@@ -22,18 +22,19 @@ func buildCommit(ctx context.Context, commit string, turns []turn, directory str
 		}
 		module = filepath.Join(source, "bench")
 	}
-	for _, t := range turns {
-		programs := filepath.Join(directory, t.Name)
-		// The RESP load generator is not under test. Building it here allows commits whose internal packages differ from today's.
+	for _, j := range jobs {
+		binDir := filepath.Join(directory, j.Name)
+		// The RESP load generator is not under test. Building it from the working tree supports commits with other internal
+		// packages.
 		harness := module
-		if t.Name == "connect-resp" {
+		if j.Name == "connect-resp" {
 			harness = workingTree
 		}
-		if err := goBuild(ctx, harness, programs, "./systems/"+t.program); err != nil {
+		if err := goBuild(ctx, harness, binDir, "./systems/"+j.binary); err != nil {
 			return err
 		}
-		if t.program == "connectkv" {
-			if err := goBuild(ctx, module, programs, "github.com/connectraft/connect/example/kv"); err != nil {
+		if j.binary == "connectkv" {
+			if err := goBuild(ctx, module, binDir, "github.com/connectraft/connect/example/kv"); err != nil {
 				return err
 			}
 		}

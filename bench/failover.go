@@ -5,20 +5,21 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// failover measures the pauses after the leader fails. The rows of a turn share its failures.
+// failover measures how long operations are unavailable after the leader fails. A job's rows are measured during the same
+// failures.
 func failover(chosen []system) *study {
-	s := &study{name: "failover", show: func(r *report.Report, _ string) report.Sections {
+	s := &study{name: "failover", render: func(r *report.Report, _ string) report.Sections {
 		return report.Sections{"failover": r.Failover(), "failover headline": r.FailoverHeadline()}
 	}}
 	add := func(to system, failure trial.Failure, operations ...string) {
-		t := turn{system: to}
+		j := job{system: to}
 		for _, operation := range operations {
-			t.rows = append(t.rows, trial.Row{Name: report.FailoverRow(failure, operation), Failure: failure})
+			j.rows = append(j.rows, trial.Row{Name: report.FailoverRow(failure, operation), Failure: failure})
 		}
-		s.turns = append(s.turns, t)
+		s.jobs = append(s.jobs, j)
 	}
 	connect := func(flags ...string) system {
-		return system{System: report.System{Name: report.Connect, Title: "Connect", Kind: serving}, program: "failover", flags: flags}
+		return system{System: report.System{Name: report.Connect, Title: "Connect", Kind: serverKind}, binary: "failover", flags: flags}
 	}
 	for _, system := range chosen {
 		switch system.Name {

@@ -1,5 +1,5 @@
-// Bench measures Connect beside other systems, with the same work for each, and writes what it finds as tables, pictures
-// and JSON. docs/benchmarks.md says what is compared, and has the figures.
+// Bench runs the same workloads on Connect and on other systems, and writes the results as tables, charts and JSON.
+// docs/benchmarks.md describes the method and the results.
 //
 //	go run . -quick
 //
@@ -31,17 +31,17 @@ import (
 	"github.com/connectraft/connect/bench/report"
 )
 
-// options are the flags.
+// options holds the parsed command line.
 type options struct {
 	studies     []*study
-	all         bool // the studies are those that the documentation shows
+	all         bool // run every study
 	repetitions int
-	duration    time.Duration // of a row
-	directory   string        // on the disk that is measured
-	out         string        // for the pictures and the JSON
-	pages       []string      // that have sections to replace
-	from        string        // file with earlier results to show again; "" = measure
-	paired      []string      // the two commits to compare; nil = compare systems
+	duration    time.Duration // measurement time per row
+	directory   string        // parent of the data directories
+	out         string        // output directory for charts and JSON
+	pages       []string      // Markdown files to update
+	from        string        // if set, render these saved results instead of measuring
+	paired      []string      // if set, compare these two commits instead of systems
 }
 
 func main() {
@@ -63,24 +63,24 @@ func parse() (*options, error) {
 	for _, s := range systems() {
 		known = append(known, s.Name)
 	}
-	quick := flag.Bool("quick", false, "1.5 s for each row, and not 5")
-	wanted := flag.String("systems", strings.Join(known, ","), "what to measure")
+	quick := flag.Bool("quick", false, "measure each row for 1.5 s instead of 5 s")
+	wanted := flag.String("systems", strings.Join(known, ","), "comma-separated systems to measure")
 	flag.BoolVar(&o.all, "all", false, "run every study that the documentation shows")
-	failsOver := flag.Bool("failover", false, "measure the pauses after kill -9 or SIGSTOP of the leader, in Connect and etcd")
-	sharded := flag.Bool("shards", false, "measure how throughput scales from three to six nodes; requires cgroups")
-	restarts := flag.Bool("recovery", false, "measure how long a node takes to restart from a long log")
-	manyGroups := flag.Bool("groups", false, "compare Connect with dragonboat in 1 to 1,000 groups")
-	overloads := flag.Bool("overload", false, "offer Connect more than it can do, instead of comparing it")
-	watching := flag.Bool("watch", false, "measure the notification latency and the cost of 10,000 watchers")
-	flag.BoolVar(watching, "follow", false, "deprecated alias of -watch")
+	runFailover := flag.Bool("failover", false, "measure the pauses after kill -9 or SIGSTOP of the leader, in Connect and etcd")
+	runShards := flag.Bool("shards", false, "measure how throughput scales from three to six nodes; requires cgroups")
+	runRecovery := flag.Bool("recovery", false, "measure how long a node takes to restart from a long log")
+	runGroups := flag.Bool("groups", false, "compare Connect with dragonboat in 1 to 1,000 groups")
+	runOverload := flag.Bool("overload", false, "measure Connect at three times its peak load")
+	runWatches := flag.Bool("watch", false, "measure the notification latency and the cost of 10,000 watchers")
+	flag.BoolVar(runWatches, "follow", false, "deprecated alias of -watch")
 	names := new(regexp.Regexp)
 	flag.TextVar(names, "rows", regexp.MustCompile(""), "measure only rows whose names match this `expression`")
-	pages := flag.String("update", "", "`pages`, separated by commas, that get the figures in their sections")
+	pages := flag.String("update", "", "comma-separated Markdown `files` to update with the results")
 	flag.IntVar(&o.repetitions, "repetitions", 3, "how often each row is measured")
 	flag.DurationVar(&o.duration, "duration", 5*time.Second, "how long a row is measured")
 	flag.StringVar(&o.directory, "dir", os.TempDir(), "a directory on the disk that is measured")
-	flag.StringVar(&o.out, "out", "", "`directory` for the pictures and the JSON (default: benchmarks, beside the first page)")
-	flag.StringVar(&o.from, "from", "", "`file` with the JSON of a run, to show it again instead of measuring; with -all, their directory")
+	flag.StringVar(&o.out, "out", "", "`directory` for charts and JSON (default: benchmarks, next to the first page)")
+	flag.StringVar(&o.from, "from", "", "render the results in this JSON `file` instead of measuring; with -all, a directory")
 	flag.Func("paired", "compare two commits `A,B` of Connect on the chosen rows; . is the working tree", func(commits string) error {
 		o.paired = strings.Split(commits, ",")
 		return nil
@@ -113,28 +113,28 @@ func parse() (*options, error) {
 		if names.String() != "" || o.paired != nil {
 			return nil, errors.New("-all: omit -rows and -paired, which apply to a single study")
 		}
-		o.studies = published(chosen)
+		o.studies = allStudies(chosen)
 		return o, nil
-	case *failsOver:
+	case *runFailover:
 		s = failover(chosen)
-	case *sharded:
+	case *runShards:
 		s = shards()
-	case *restarts:
+	case *runRecovery:
 		s = recovery()
-	case *manyGroups:
+	case *runGroups:
 		s = groups()
-	case *overloads:
+	case *runOverload:
 		s = overload()
-	case *watching:
+	case *runWatches:
 		s = watches()
 	default:
 		s = comparison(chosen)
 	}
 	o.studies = []*study{s}
-	return o, s.choose(names)
+	return o, s.filterRows(names)
 }
 
-// run measures, or reads what was measured, and shows it.
+// run measures or loads the results, and publishes them.
 func (o *options) run(ctx context.Context) error {
 	if o.paired != nil {
 		return o.runPaired(ctx)
@@ -142,7 +142,7 @@ func (o *options) run(ctx context.Context) error {
 	if err := o.checkPages(); err != nil {
 		return err
 	}
-	if o.out != "" { // fail before the measurement if the directory cannot be made
+	if o.out != "" { // Fail early if the directory cannot be created.
 		if err := os.MkdirAll(o.out, 0o755); err != nil {
 			return err
 		}

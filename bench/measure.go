@@ -23,15 +23,15 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// measureAll builds the programs once and runs every study. It returns the results so far even if it also returns an error.
+// measureAll builds the binaries once and runs every study. It may return partial results along with an error.
 func (o *options) measureAll(ctx context.Context) (_ map[*study]*report.Report, err error) {
-	var turns []turn
+	var jobs []job
 	for _, s := range o.studies {
-		turns = append(turns, s.turns...)
+		jobs = append(jobs, s.jobs...)
 	}
-	for _, s := range turns {
-		if _, err := exec.LookPath(s.needs); s.needs != "" && err != nil {
-			return nil, fmt.Errorf("install %s, or choose others with -systems or -rows", s.needs)
+	for _, s := range jobs {
+		if _, err := exec.LookPath(s.requires); s.requires != "" && err != nil {
+			return nil, fmt.Errorf("install %s, or choose others with -systems or -rows", s.requires)
 		}
 	}
 	parent, err := filepath.Abs(o.directory) // each server runs in its own working directory
@@ -43,54 +43,54 @@ func (o *options) measureAll(ctx context.Context) (_ map[*study]*report.Report, 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(directory)) }()
-	facts, err := machine.Look(ctx, directory)
+	info, err := machine.Inspect(ctx, directory)
 	if err != nil {
 		return nil, err
 	}
-	if err := o.checkPublishable(facts); err != nil {
+	if err := o.checkPublishable(info); err != nil {
 		return nil, err
 	}
-	if facts.IsBusy() {
-		fmt.Fprintf(os.Stderr, "the machine is busy (load average %s): measure again when it is quiet\n", facts.Load)
+	if info.IsBusy() {
+		fmt.Fprintf(os.Stderr, "the machine is busy (load average %s): measure again when it is quiet\n", info.Load)
 	}
-	programs := filepath.Join(directory, "programs")
-	if err := build(ctx, turns, programs); err != nil {
+	binDir := filepath.Join(directory, "programs")
+	if err := build(ctx, jobs, binDir); err != nil {
 		return nil, err
 	}
 	results := make(map[*study]*report.Report)
 	var failures error
 	for _, s := range o.studies {
 		start := time.Now()
-		r, err := o.measureStudy(ctx, s, facts, programs, filepath.Join(directory, "data"))
+		r, err := o.measureStudy(ctx, s, info, binDir, filepath.Join(directory, "data"))
 		if err != nil {
 			return results, err
 		}
 		fmt.Fprintf(os.Stderr, "%s took %v\n", s.name, time.Since(start).Round(time.Second))
 		results[s] = r
-		if len(r.LeftOut) > 0 {
-			failures = errors.Join(failures, fmt.Errorf("%s: %d runs were left out", s.name, len(r.LeftOut)))
+		if len(r.Excluded) > 0 {
+			failures = errors.Join(failures, fmt.Errorf("%s: %d runs were left out", s.name, len(r.Excluded)))
 		}
 	}
 	return results, failures
 }
 
-// measureStudy runs the rows of every system, and saves the results after each repetition. The systems take turns, so that a change
-// on the machine affects all of them alike.
-func (o *options) measureStudy(ctx context.Context, s *study, facts *machine.Facts, programs, directory string) (*report.Report, error) {
+// measureStudy runs every job, and saves the results after each repetition. The systems alternate, so that background noise
+// affects them equally.
+func (o *options) measureStudy(ctx context.Context, s *study, info *machine.Info, binDir, directory string) (*report.Report, error) {
 	repetitions := int(math.Ceil(float64(o.repetitions) * cmp.Or(s.repetitionFactor, 1)))
 	duration := time.Duration(float64(o.duration) * cmp.Or(s.durationFactor, 1))
 	r := s.report(duration)
-	r.Facts = *facts
+	r.Machine = *info
 	for i := range repetitions {
-		for j := range s.turns { // rotate which system goes first
-			t := &s.turns[(i+j)%len(s.turns)]
-			runs, err := t.measure(ctx, duration, programs, directory)
+		for offset := range s.jobs { // rotate which system goes first
+			j := &s.jobs[(i+offset)%len(s.jobs)]
+			runs, err := j.measure(ctx, duration, binDir, directory)
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
 			if err != nil { // the other runs are still valid
-				r.LeftOut = append(r.LeftOut, fmt.Sprintf("%s, run %d: %v", t.title(), i+1, err))
-				fmt.Fprintln(os.Stderr, "left out:", r.LeftOut[len(r.LeftOut)-1])
+				r.Excluded = append(r.Excluded, fmt.Sprintf("%s, run %d: %v", j.title(), i+1, err))
+				fmt.Fprintln(os.Stderr, "left out:", r.Excluded[len(r.Excluded)-1])
 			}
 			r.Runs = append(r.Runs, runs...)
 		}
@@ -102,50 +102,49 @@ func (o *options) measureStudy(ctx context.Context, s *study, facts *machine.Fac
 	return r, nil
 }
 
-// build builds the programs of the systems that are measured.
-func build(ctx context.Context, turns []turn, programs string) error {
+func build(ctx context.Context, jobs []job, binDir string) error {
 	fmt.Fprintln(os.Stderr, "building")
 	packages := []string{"github.com/connectraft/connect/example/kv"}
-	for _, t := range turns {
-		if name := "./systems/" + t.program; !slices.Contains(packages, name) {
+	for _, j := range jobs {
+		if name := "./systems/" + j.binary; !slices.Contains(packages, name) {
 			packages = append(packages, name)
 		}
 	}
-	return goBuild(ctx, workingTree, programs, packages...)
+	return goBuild(ctx, workingTree, binDir, packages...)
 }
 
-// goBuild builds packages in the directory module and writes the binaries to the directory programs.
-func goBuild(ctx context.Context, module, programs string, packages ...string) error {
-	if err := os.MkdirAll(programs, 0o755); err != nil {
+// goBuild builds packages of the given module directory, and writes the binaries to binDir.
+func goBuild(ctx context.Context, module, binDir string, packages ...string) error {
+	if err := os.MkdirAll(binDir, 0o755); err != nil {
 		return err
 	}
 	// With -trimpath, copies of a package in different directories share the build cache.
-	command := exec.CommandContext(ctx, "go", append([]string{"build", "-C", module, "-trimpath", "-o", programs + "/"}, packages...)...)
-	// The temporary files of go build go into the directory that is removed at the end. An interrupt, unlike a kill, makes
-	// go build stop its compilers too.
-	command.Env = append(os.Environ(), "GOTMPDIR="+filepath.Dir(programs))
+	command := exec.CommandContext(ctx, "go", append([]string{"build", "-C", module, "-trimpath", "-o", binDir + "/"}, packages...)...)
+	// Keep the temporary files of go build in the directory that is removed on exit. SIGINT, unlike SIGKILL, lets go build stop
+	// its compilers too.
+	command.Env = append(os.Environ(), "GOTMPDIR="+filepath.Dir(binDir))
 	command.Cancel = func() error { return command.Process.Signal(os.Interrupt) }
 	command.Stdout, command.Stderr = os.Stderr, os.Stderr
 	return command.Run()
 }
 
-// warmUp is how long a row is loaded before it is measured, at most.
+// warmUp is the maximum time that the load runs before measurement starts.
 const warmUp = 500 * time.Millisecond
 
-// measure runs the rows of a system once, in a directory that is removed afterwards. On an error it
-// returns no runs: the figures of a system whose replicas differ at the end do not count.
-func (t *turn) measure(ctx context.Context, duration time.Duration, programs, directory string) (_ []report.Run, err error) {
+// measure runs the job once, in a directory that it removes afterwards. It discards all results on an error, because the replicas
+// may have diverged.
+func (j *job) measure(ctx context.Context, duration time.Duration, binDir, directory string) (_ []report.Run, err error) {
 	if err := os.Mkdir(directory, 0o755); err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(directory)) }()
-	task := trial.Task{Directory: directory, WarmUp: min(warmUp, duration), Duration: duration, Rows: t.rows}
-	command, err := t.command(ctx, programs, task)
+	task := trial.Task{Directory: directory, WarmUp: min(warmUp, duration), Duration: duration, Rows: j.rows}
+	command, err := j.command(ctx, binDir, task)
 	if err != nil {
 		return nil, err
 	}
-	var said bytes.Buffer
-	command.Stderr = &said
+	var stderr bytes.Buffer
+	command.Stderr = &stderr
 	out, err := command.StdoutPipe()
 	if err != nil {
 		return nil, err
@@ -153,32 +152,30 @@ func (t *turn) measure(ctx context.Context, duration time.Duration, programs, di
 	if err := command.Start(); err != nil {
 		return nil, err
 	}
-	runs, err := read(out, t.Name)
-	if ended := command.Wait(); ended != nil {
-		reason, _, _ := strings.Cut(said.String(), "\n")
-		return nil, fmt.Errorf("%w: %s", ended, reason)
+	runs, err := read(out, j.Name)
+	if exitErr := command.Wait(); exitErr != nil {
+		reason, _, _ := strings.Cut(stderr.String(), "\n")
+		return nil, fmt.Errorf("%w: %s", exitErr, reason)
 	}
 	return runs, err
 }
 
-// command returns the command that runs a task with the turn's program.
-func (t *turn) command(ctx context.Context, programs string, task trial.Task) (*exec.Cmd, error) {
+func (j *job) command(ctx context.Context, binDir string, task trial.Task) (*exec.Cmd, error) {
 	encoded, err := json.Marshal(task)
 	if err != nil {
 		return nil, err
 	}
-	command := exec.CommandContext(ctx, programs+"/"+t.program, append(slices.Clone(t.flags), string(encoded))...)
+	command := exec.CommandContext(ctx, binDir+"/"+j.binary, append(slices.Clone(j.flags), string(encoded))...)
 	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) } // so that it can stop its servers
-	if t.Kind == libraries {
-		// A goroutine in a sync holds one of the GOMAXPROCS slots until the scheduler notices. With one
-		// slot for each core, three nodes in one process would hold each other up, which they never do
-		// on separate machines.
+	if j.Kind == libraryKind {
+		// A goroutine blocked in fsync holds its GOMAXPROCS slot until the scheduler reclaims it. With one slot per core, three
+		// nodes in one process would delay each other, unlike nodes on separate machines.
 		command.Env = append(os.Environ(), fmt.Sprintf("GOMAXPROCS=%d", 4*runtime.NumCPU()))
 	}
 	return command, nil
 }
 
-// read decodes the outcomes of a system as they arrive, and prints a line for each.
+// read decodes a system's results as they arrive, and prints a progress line for each.
 func read(out io.Reader, name string) (runs []report.Run, err error) {
 	for decoder := json.NewDecoder(out); ; {
 		run := report.Run{System: name}

@@ -7,18 +7,18 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// overload offers Connect three times its peak rate, with two limits on a group's commands in flight:
-// the default, and a limit for a service whose clients would rather be refused than wait.
+// overload sends requests at three times Connect's peak rate. It compares the default limit on in-flight commands with a lower
+// one, which favors early rejection over queueing.
 func overload() *study {
-	s := &study{name: "overload", show: func(r *report.Report, _ string) report.Sections {
+	s := &study{name: "overload", render: func(r *report.Report, _ string) report.Sections {
 		return report.Sections{"overload": r.Overload()}
 	}}
-	for _, bound := range []int{65_536, 8192} {
-		cluster := system{System: report.System{Name: report.Connect, Title: "Connect", Kind: libraries}, program: "connect",
-			flags: []string{fmt.Sprintf("-inflight=%d", bound)}}
-		row := trial.Row{Name: report.Count(bound, "command"), Plan: usual(), Overload: 3}
+	for _, limit := range []int{65_536, 8192} {
+		cluster := system{System: report.System{Name: report.Connect, Title: "Connect", Kind: libraryKind}, binary: "connect",
+			flags: []string{fmt.Sprintf("-inflight=%d", limit)}}
+		row := trial.Row{Name: report.Count(limit, "command"), Plan: defaultPlan(), Overload: 3}
 		row.Clients = 1024 // enough to reach the peak
-		s.turns = append(s.turns, turn{system: cluster, rows: []trial.Row{row}})
+		s.jobs = append(s.jobs, job{system: cluster, rows: []trial.Row{row}})
 	}
 	return s
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/connectraft/connect/internal/system/children"
 )
 
-// runPaired compares two commits on the study's rows of Connect, and prints a table.
+// runPaired runs the study's Connect workloads on two commits, and prints a comparison table.
 func (o *options) runPaired(ctx context.Context) (err error) {
-	turns := slices.DeleteFunc(o.studies[0].turns, func(t turn) bool { return !t.isPairable() })
+	jobs := slices.DeleteFunc(o.studies[0].jobs, func(j job) bool { return !j.isPairable() })
 	switch {
 	case len(o.paired) != 2 || slices.Contains(o.paired, ""):
 		return errors.New("-paired: want two commits, such as main,HEAD")
@@ -23,7 +23,7 @@ func (o *options) runPaired(ctx context.Context) (err error) {
 		return errors.New("-paired: a confidence interval needs -repetitions 2 or more")
 	case o.out != "" || o.from != "":
 		return errors.New("-paired only prints a table: omit -update, -out and -from")
-	case len(turns) == 0:
+	case len(jobs) == 0:
 		return errors.New("-paired: none of the chosen rows measures the throughput of Connect")
 	}
 	parent, err := filepath.Abs(o.directory)
@@ -37,7 +37,7 @@ func (o *options) runPaired(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(directory)) }()
 	sides := [2]string{filepath.Join(directory, "A"), filepath.Join(directory, "B")}
 	for i, commit := range o.paired {
-		if err := buildCommit(ctx, commit, turns, sides[i]); err != nil {
+		if err := buildCommit(ctx, commit, jobs, sides[i]); err != nil {
 			return fmt.Errorf("build %s: %w", commit, err)
 		}
 	}
@@ -45,16 +45,16 @@ func (o *options) runPaired(ctx context.Context) (err error) {
 	table := fmt.Sprintf("A is `%s` and B is `%s`. Each row has %d pairs of new clusters.\n\n%s", o.paired[0], o.paired[1],
 		o.repetitions, report.PairedHeader)
 	defer func() { fmt.Print(table) }() // The finished rows remain valid after an error.
-	for _, t := range turns {
-		title := func(row int) string { return (&turn{system: t.system, rows: t.rows[row : row+1]}).title() }
-		byRow := make([][]report.Pair, len(t.rows))
+	for _, j := range jobs {
+		title := func(row int) string { return (&job{system: j.system, rows: j.rows[row : row+1]}).title() }
+		byRow := make([][]report.Pair, len(j.rows))
 		for i := range o.repetitions {
-			pairs, err := o.measurePairs(ctx, &t, sides, i%2)
+			pairs, err := o.measurePairs(ctx, &j, sides, i%2)
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
 			if err != nil {
-				return fmt.Errorf("%s: %w", t.title(), err)
+				return fmt.Errorf("%s: %w", j.title(), err)
 			}
 			for row, pair := range pairs {
 				byRow[row] = append(byRow[row], pair)
@@ -68,24 +68,24 @@ func (o *options) runPaired(ctx context.Context) (err error) {
 	return nil
 }
 
-// isPairable reports whether the turn puts a closed-loop load on Connect.
-func (t *turn) isPairable() bool {
-	isConnect := t.program == "connect" || t.program == "connectkv"
-	return isConnect && t.rows[0].Overload == 0
+// isPairable reports whether the job puts a closed-loop load on Connect.
+func (j *job) isPairable() bool {
+	isConnect := j.binary == "connect" || j.binary == "connectkv"
+	return isConnect && j.rows[0].Overload == 0
 }
 
-// measurePairs starts a new cluster from each side's directory, and returns one pair for each of the turn's rows.
-func (o *options) measurePairs(ctx context.Context, t *turn, sides [2]string, first int) (pairs []report.Pair, err error) {
+// measurePairs starts a new cluster from each commit's build directory, and returns one sample for each of the job's rows.
+func (o *options) measurePairs(ctx context.Context, j *job, sides [2]string, first int) (pairs []report.Pair, err error) {
 	starter := children.New()
 	defer starter.Close()
 	var clusters [2]*slicedCluster
 	for _, i := range []int{first, 1 - first} {
-		if clusters[i], err = startSliced(ctx, starter, t, sides[i]); err != nil {
+		if clusters[i], err = startSliced(ctx, starter, j, sides[i]); err != nil {
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, clusters[i].close()) }()
 	}
-	for range t.rows {
+	for range j.rows {
 		pair, err := o.measurePair(clusters, first)
 		if err != nil {
 			return nil, err

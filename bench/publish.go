@@ -10,10 +10,10 @@ import (
 	"github.com/connectraft/connect/bench/report"
 )
 
-// checkPublishable rejects an update of the pages with figures that no commit reproduces.
-func (o *options) checkPublishable(facts *machine.Facts) error {
-	if len(o.pages) > 0 && !facts.IsCommitted() {
-		return fmt.Errorf("-update: the measured tree (%s) is not a clean commit; commit and measure again, or omit -update", facts.Commit)
+// checkPublishable rejects -update if the results come from uncommitted code, because they could not be reproduced.
+func (o *options) checkPublishable(info *machine.Info) error {
+	if len(o.pages) > 0 && !info.IsCommitted() {
+		return fmt.Errorf("-update: the measured tree (%s) is not a clean commit; commit and measure again, or omit -update", info.Commit)
 	}
 	return nil
 }
@@ -26,7 +26,7 @@ func (o *options) save(s *study, r *report.Report) error {
 	return r.Write(filepath.Join(o.out, s.name+".json"))
 }
 
-// load reads saved results. It returns those that it could read even if it also returns an error.
+// load reads saved results. It may return partial results along with an error.
 func (o *options) load() (map[*study]*report.Report, error) {
 	results := make(map[*study]*report.Report)
 	var failures error
@@ -40,7 +40,7 @@ func (o *options) load() (map[*study]*report.Report, error) {
 			failures = errors.Join(failures, err)
 			continue
 		}
-		if err := o.checkPublishable(&r.Facts); err != nil {
+		if err := o.checkPublishable(&r.Machine); err != nil {
 			return nil, err
 		}
 		results[s] = r
@@ -67,21 +67,21 @@ func (o *options) publish(results map[*study]*report.Report) error {
 		}
 	}
 	for _, page := range o.pages {
-		pictures, err := filepath.Rel(filepath.Dir(page), o.out)
+		charts, err := filepath.Rel(filepath.Dir(page), o.out)
 		if err != nil {
 			return err
 		}
-		if err := o.sections(results, filepath.ToSlash(pictures)).Update(page); err != nil {
+		if err := o.sections(results, filepath.ToSlash(charts)).Update(page); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// sections returns every section that a page may have. Those of other studies are empty, so they stay unchanged.
+// sections renders all known sections. Sections of unselected studies are empty, which leaves them unchanged in the page.
 //
-// With -all, the section "environment" states the commit, machine and date once. A study from any other run states its own.
-func (o *options) sections(results map[*study]*report.Report, pictures string) report.Sections {
+// With -all, the "environment" section lists the commit, machine and date once. Results from another run get their own header.
+func (o *options) sections(results map[*study]*report.Report, charts string) report.Sections {
 	all := report.Sections{"environment": "", "figures": "", "headlines": "", "groups": "", "failover": "", "failover headline": "",
 		"shards": "", "overload": "", "recovery": "", "following": ""}
 	for _, s := range o.studies {
@@ -90,7 +90,7 @@ func (o *options) sections(results map[*study]*report.Report, pictures string) r
 			all[s.name] = "This study was not measured.\n"
 			continue
 		}
-		maps.Copy(all, s.show(r, pictures))
+		maps.Copy(all, s.render(r, charts))
 		if o.all && all["environment"] == "" {
 			all["environment"] = r.Environment()
 		}
@@ -101,7 +101,7 @@ func (o *options) sections(results map[*study]*report.Report, pictures string) r
 	return all
 }
 
-// checkPages fails if a page has no section for the figures, so that this is known before the measurement.
+// checkPages verifies that each page has a section to update, so that a wrong path fails before the benchmarks run.
 func (o *options) checkPages() error {
 	empty := make(map[*study]*report.Report)
 	for _, s := range o.studies {

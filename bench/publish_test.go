@@ -19,10 +19,10 @@ func TestPublishSavedResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := filepath.Join(directory, "benchmarks.md")
-	o := &options{all: true, studies: published(systems()), out: directory, from: directory, pages: []string{page}}
+	o := &options{all: true, studies: allStudies(systems()), out: directory, from: directory, pages: []string{page}}
 	save := func(s *study, commit string) {
 		r := s.report(time.Second)
-		r.Facts.Commit, r.LeftOut = commit, []string{"a run of " + s.name}
+		r.Machine.Commit, r.Excluded = commit, []string{"a run of " + s.name}
 		if err := o.save(s, r); err != nil {
 			t.Fatal(err)
 		}

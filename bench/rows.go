@@ -12,10 +12,10 @@ const (
 	read64    = "read, 64 clients"
 )
 
-// usual returns the workload of the studies that vary something other than the load.
-func usual() load.Plan { return load.Plan{Clients: 256, Depth: 1, Keys: 10_000, ValueBytes: 128} }
+// defaultPlan returns the workload for studies that vary something other than the load.
+func defaultPlan() load.Plan { return load.Plan{Clients: 256, Depth: 1, Keys: 10_000, ValueBytes: 128} }
 
-// rows are the same for every system.
+// rows returns the workloads that every system runs in the comparison.
 func rows() []trial.Row {
 	row := func(name string, clients, reads, valueBytes int) trial.Row {
 		return trial.Row{Name: name, Plan: load.Plan{Clients: clients, Depth: 1, Reads: reads, Keys: 10_000,

@@ -15,7 +15,8 @@ import (
 	"github.com/connectraft/connect/internal/system/children"
 )
 
-// slicedCluster is a system's program that runs a sliced [trial.Task]. The program and its servers form a process group.
+// slicedCluster controls a child process that runs a [trial.Task] in short time slices. The child and its servers form a process
+// group.
 type slicedCluster struct {
 	command  *exec.Cmd
 	data     string
@@ -23,14 +24,14 @@ type slicedCluster struct {
 	outcomes *json.Decoder
 }
 
-// startSliced starts a turn's program from a directory that buildCommit has filled.
-func startSliced(ctx context.Context, starter *children.Starter, t *turn, directory string) (_ *slicedCluster, err error) {
+// startSliced starts a job's binary from an output directory of buildCommit.
+func startSliced(ctx context.Context, starter *children.Starter, j *job, directory string) (_ *slicedCluster, err error) {
 	c := &slicedCluster{data: filepath.Join(directory, "data")}
 	if err := os.Mkdir(c.data, 0o755); err != nil {
 		return nil, err
 	}
-	task := trial.Task{Directory: c.data, WarmUp: warmUp, Rows: t.rows, Sliced: true}
-	if c.command, err = t.command(ctx, filepath.Join(directory, t.Name), task); err != nil {
+	task := trial.Task{Directory: c.data, WarmUp: warmUp, Rows: j.rows, Sliced: true}
+	if c.command, err = j.command(ctx, filepath.Join(directory, j.Name), task); err != nil {
 		return nil, err
 	}
 	c.command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -46,7 +47,7 @@ func startSliced(ctx context.Context, starter *children.Starter, t *turn, direct
 	return c, starter.Start(c.command)
 }
 
-// slice measures one slice.
+// slice runs the load for one time slice, and returns the result.
 func (c *slicedCluster) slice() (trial.Outcome, error) {
 	if _, err := fmt.Fprintln(c.requests); err != nil {
 		return trial.Outcome{}, err
@@ -54,13 +55,13 @@ func (c *slicedCluster) slice() (trial.Outcome, error) {
 	return c.outcome()
 }
 
-// endRow lets the program warm up for its next row, if it has one.
+// endRow finishes the current workload. The child then warms up for the next one, if any.
 func (c *slicedCluster) endRow() error {
 	_, err := fmt.Fprintln(c.requests, trial.EndOfRow)
 	return err
 }
 
-// outcome waits for the next outcome. The first one of each row is that of the warm-up.
+// outcome reads the next result. The first result of each row covers the warm-up.
 func (c *slicedCluster) outcome() (o trial.Outcome, err error) {
 	err = c.outcomes.Decode(&o)
 	return o, err
@@ -72,7 +73,7 @@ func (c *slicedCluster) suspend() error { return syscall.Kill(-c.command.Process
 
 func (c *slicedCluster) resume() error { return syscall.Kill(-c.command.Process.Pid, syscall.SIGCONT) }
 
-// close waits until the program has compared its replicas and exited, and removes the data. The cluster must not be suspended.
+// close waits for the child to verify its replicas and exit, and removes the data. The cluster must not be suspended.
 func (c *slicedCluster) close() error {
 	return errors.Join(c.requests.Close(), c.command.Wait(), os.RemoveAll(c.data))
 }

@@ -8,14 +8,14 @@ import (
 
 // Outcomes are told apart by the names of their rows.
 func TestStudies(t *testing.T) {
-	for _, s := range published(systems()) {
+	for _, s := range allStudies(systems()) {
 		seen := make(map[[2]string]bool)
-		for _, turn := range s.turns {
-			for _, row := range turn.rows {
-				if seen[[2]string{turn.Name, row.Name}] {
-					t.Errorf("%s has two rows with the name %q for %s", s.name, row.Name, turn.Name)
+		for _, job := range s.jobs {
+			for _, row := range job.rows {
+				if seen[[2]string{job.Name, row.Name}] {
+					t.Errorf("%s has two rows with the name %q for %s", s.name, row.Name, job.Name)
 				}
-				seen[[2]string{turn.Name, row.Name}] = true
+				seen[[2]string{job.Name, row.Name}] = true
 			}
 		}
 	}
@@ -24,13 +24,13 @@ func TestStudies(t *testing.T) {
 // TestChoose checks that -rows must match a row. An empty study would erase the figures of a page.
 func TestChoose(t *testing.T) {
 	s := overload()
-	if err := s.choose(regexp.MustCompile(`^8,192 commands$`)); err != nil || len(s.turns) != 1 {
-		t.Errorf("one row: %d turns, %v", len(s.turns), err)
+	if err := s.filterRows(regexp.MustCompile(`^8,192 commands$`)); err != nil || len(s.jobs) != 1 {
+		t.Errorf("one row: %d turns, %v", len(s.jobs), err)
 	}
-	if err := overload().choose(regexp.MustCompile("groop")); err == nil || !strings.Contains(err.Error(), `"8,192 commands"`) {
+	if err := overload().filterRows(regexp.MustCompile("groop")); err == nil || !strings.Contains(err.Error(), `"8,192 commands"`) {
 		t.Errorf("no row: %v", err)
 	}
-	if err := failover(nil).choose(regexp.MustCompile("")); err == nil || !strings.Contains(err.Error(), "-systems") {
+	if err := failover(nil).filterRows(regexp.MustCompile("")); err == nil || !strings.Contains(err.Error(), "-systems") {
 		t.Errorf("no system: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-// Package machine describes the machine that a figure was measured on.
+// Package machine describes the benchmark host, and measures and limits the resource use of its processes.
 package machine
 
 import (
@@ -11,60 +11,60 @@ import (
 	"time"
 )
 
-// Facts describe the machine and the versions. They are published with the figures.
-type Facts struct {
+// Info describes the hardware and the software versions. It is published with the results.
+type Info struct {
 	Time      time.Time `json:"time"`
-	Commit    string    `json:"commit"` // of Connect; with a + if files were changed since
+	Commit    string    `json:"commit"` // Connect's commit, followed by "+" if the tree is dirty
 	Processor string    `json:"processor"`
 	Cores     int       `json:"cores"`
-	System    string    `json:"system"` // with the version of the kernel
+	System    string    `json:"system"` // operating system and kernel version
 	Go        string    `json:"go"`
-	// Load is the load average of the last minute before the first run, which shows whether the machine was quiet.
+	// Load is the one-minute load average before the first run.
 	Load     string            `json:"load"`
 	Sync     Sync              `json:"sync"`
-	Versions map[string]string `json:"versions"` // of the other systems
+	Versions map[string]string `json:"versions"` // keyed by module path, or "redis"
 }
 
-// IsBusy reports whether the machine has other work, which would make the figures worse.
-func (f *Facts) IsBusy() bool {
-	load, err := strconv.ParseFloat(f.Load, 64)
-	return err == nil && load > 0.5*float64(f.Cores)
+// IsBusy reports whether background load is high enough to distort the results.
+func (info *Info) IsBusy() bool {
+	load, err := strconv.ParseFloat(info.Load, 64)
+	return err == nil && load > 0.5*float64(info.Cores)
 }
 
-// IsCommitted reports whether the measured source is exactly that of a known commit.
-func (f *Facts) IsCommitted() bool { return f.Commit != unknown && !strings.HasSuffix(f.Commit, "+") }
+// IsCommitted reports whether the benchmarks were built from a clean, known commit.
+func (info *Info) IsCommitted() bool {
+	return info.Commit != unknown && !strings.HasSuffix(info.Commit, "+")
+}
 
-// peers are the modules of the other systems, whose versions are reported.
-var peers = []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "go.etcd.io/etcd/server/v3",
+var comparedModules = []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "go.etcd.io/etcd/server/v3",
 	"github.com/lni/dragonboat/v4"}
 
-// Look collects the facts, including the sync latency of the disk that holds directory. A fact that this
-// machine does not report is "unknown".
-func Look(ctx context.Context, directory string) (*Facts, error) {
+// Inspect describes this machine, and measures the fsync latency in directory. Unavailable values are set to "unknown".
+func Inspect(ctx context.Context, directory string) (*Info, error) {
 	sync, err := measureSync(directory)
 	if err != nil {
 		return nil, err
 	}
-	f := &Facts{Time: time.Now().UTC().Truncate(time.Second), Processor: processor(), Cores: runtime.NumCPU(),
+	info := &Info{Time: time.Now().UTC().Truncate(time.Second), Processor: processor(), Cores: runtime.NumCPU(),
 		System: run(ctx, "uname", "-sr"), Go: runtime.Version(), Load: load(), Sync: sync, Versions: map[string]string{"redis": unknown}}
-	f.Commit = run(ctx, "git", "describe", "--always", "--exclude=*")
+	info.Commit = run(ctx, "git", "describe", "--always", "--exclude=*")
 	if run(ctx, "git", "status", "--porcelain") != "" { // Untracked files count too, because they may be compiled.
-		f.Commit += "+"
+		info.Commit += "+"
 	}
-	for _, module := range peers {
-		f.Versions[module] = run(ctx, "go", "list", "-m", "-f", "{{.Version}}", module)
+	for _, module := range comparedModules {
+		info.Versions[module] = run(ctx, "go", "list", "-m", "-f", "{{.Version}}", module)
 	}
-	for _, word := range strings.Fields(run(ctx, "redis-server", "--version")) {
-		if version, ok := strings.CutPrefix(word, "v="); ok {
-			f.Versions["redis"] = version
+	for _, field := range strings.Fields(run(ctx, "redis-server", "--version")) {
+		if version, ok := strings.CutPrefix(field, "v="); ok {
+			info.Versions["redis"] = version
 		}
 	}
-	return f, nil
+	return info, nil
 }
 
 const unknown = "unknown"
 
-// run returns what a command prints.
+// run returns a command's output, or "unknown" if it fails.
 func run(ctx context.Context, name string, args ...string) string {
 	out, err := exec.CommandContext(ctx, name, args...).Output()
 	if err != nil {

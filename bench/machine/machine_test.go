@@ -9,7 +9,7 @@ import (
 // A machine without the programs that tell the versions has no gaps in the line below the figures.
 func TestUnknownVersions(t *testing.T) {
 	t.Setenv("PATH", "")
-	facts, err := machine.Look(t.Context(), t.TempDir())
+	facts, err := machine.Inspect(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

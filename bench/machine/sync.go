@@ -10,8 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// Sync is how long the disk takes to write and sync 4 KiB in a preallocated file. No log can acknowledge
-// a write faster.
+// Sync is the latency of writing and fsyncing 4 KiB in a preallocated file. It is a lower bound for a durable write.
 type Sync struct {
 	P50 float64 `json:"p50_ms"`
 	P99 float64 `json:"p99_ms"`
@@ -30,13 +29,13 @@ func measureSync(directory string) (_ Sync, err error) {
 	defer func() { err = errors.Join(err, file.Close(), os.Remove(path)) }()
 	data := make([]byte, block)
 	for i := range data {
-		data[i] = byte(i) // zeros may cost less
+		data[i] = byte(i) // Some devices optimize writes of zeros.
 	}
 	// The first round allocates the file's blocks and is not measured.
 	var latencies []time.Duration
 	for round := range 2 {
 		for i := range blocks {
-			began := time.Now()
+			start := time.Now()
 			if _, err := file.WriteAt(data, int64(i*block)); err != nil {
 				return Sync{}, err
 			}
@@ -46,7 +45,7 @@ func measureSync(directory string) (_ Sync, err error) {
 			if err := file.SyncData(); err != nil {
 				return Sync{}, err
 			}
-			latencies = append(latencies, time.Since(began))
+			latencies = append(latencies, time.Since(start))
 		}
 		if err := file.Sync(); err != nil {
 			return Sync{}, err

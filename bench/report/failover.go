@@ -25,7 +25,7 @@ func FailoverRow(failure trial.Failure, operation string) string {
 	return string(failure) + ": " + operation
 }
 
-// pauses are the sorted pauses of a row, in milliseconds.
+// pauses holds sorted durations of unavailability, in milliseconds.
 type pauses []float64
 
 func (r *Report) pauses(system, row string) (all pauses) {
@@ -40,7 +40,7 @@ func (r *Report) pauses(system, row string) (all pauses) {
 
 func (p pauses) p90() float64 { return p[(len(p)*9-1)/10] }
 
-// Failover returns the section with the pauses after a leader's failure. Each is compared with etcd's writes after the same failure.
+// Failover renders the table of failover times. Each row is compared with etcd's writes after the same kind of failure.
 func (r *Report) Failover() string {
 	b := new(strings.Builder)
 	b.WriteString("| pause in ms | system | failures | median | p90 | maximum | against etcd's writes (median / p90) |\n" +
@@ -60,10 +60,10 @@ func (r *Report) Failover() string {
 				thousands(slices.Max(p)), ratios)
 		}
 	}
-	return b.String() + r.leftOut()
+	return b.String() + r.excludedRuns()
 }
 
-// FailoverHeadline returns the section for the README.
+// FailoverHeadline returns the failover summary for the README.
 func (r *Report) FailoverHeadline() string {
 	var sentences []string
 	for _, s := range []struct {

@@ -7,29 +7,29 @@ import (
 
 // Comparison compares Connect with another system in one row.
 type Comparison struct {
-	// Work describes the workload, and Row names the row that measures it.
-	Work, Row string
+	// Workload describes the workload, and Row names the row that measures it.
+	Workload, Row string
 	// Connect and Other are system names.
 	Connect, Other string
 	// Difference explains how the two systems differ in the work that they do per request.
 	Difference string
 }
 
-// Headlines is the section for the README: a line for each comparison, and one picture.
-func (r *Report) Headlines(comparisons []Comparison, picture string) string {
+// Headlines renders the summary for the README: a table of the comparisons, and a link to the chart.
+func (r *Report) Headlines(comparisons []Comparison, chart string) string {
 	b := new(strings.Builder)
-	f := &r.Facts
+	f := &r.Machine
 	b.WriteString("| requests per second | Connect | compared with | ratio | what differs |\n|---|---|---|---|---|\n")
 	for _, c := range comparisons {
-		ours, measured := r.figure(c.Connect, c.Row)
-		theirs, compared := r.figure(c.Other, c.Row)
+		ours, measured := r.summary(c.Connect, c.Row)
+		theirs, compared := r.summary(c.Other, c.Row)
 		if !measured || !compared || theirs.perSecond == 0 {
 			continue
 		}
-		fmt.Fprintf(b, "| %s | %s | %s: %s | × %.1f | %s |\n", c.Work, thousands(ours.perSecond), r.title(c.Other),
+		fmt.Fprintf(b, "| %s | %s | %s: %s | × %.1f | %s |\n", c.Workload, thousands(ours.perSecond), r.title(c.Other),
 			thousands(theirs.perSecond), ours.perSecond/theirs.perSecond, c.Difference)
 	}
-	fmt.Fprintf(b, "\n![requests per second](%s)\n\n", picture)
+	fmt.Fprintf(b, "\n![requests per second](%s)\n\n", chart)
 	b.WriteString("Every system fsyncs before it acknowledges a write. ")
 	fmt.Fprintf(b, "%s, %d cores, one disk for all replicas (an fsync takes %.2f ms), %s.\n", f.Processor, f.Cores, f.Sync.P50,
 		f.Time.Format("January 2006"))

@@ -7,20 +7,20 @@ import (
 	"strings"
 )
 
-// Figures returns the versions of the other systems, and a table and a picture for each kind of system.
-// pictures is the directory of the pictures, relative to the page; "" = no pictures.
-func (r *Report) Figures(pictures string) string {
+// Throughput renders the versions of the other systems, and a table for each kind of system. charts is the chart directory,
+// relative to the page. If it is empty, the chart links are omitted.
+func (r *Report) Throughput(charts string) string {
 	b := new(strings.Builder)
-	f := &r.Facts
+	f := &r.Machine
 	fmt.Fprintf(b, "hashicorp/raft %s with raft-wal %s, dragonboat %s, etcd %s, Redis %s.\n\n", f.Versions["github.com/hashicorp/raft"],
 		f.Versions["github.com/hashicorp/raft-wal"], f.Versions["github.com/lni/dragonboat/v4"],
 		f.Versions["go.etcd.io/etcd/server/v3"], f.Versions["redis"])
-	b.WriteString(r.medians() + r.leftOut())
+	b.WriteString(r.caption() + r.excludedRuns())
 	for _, kind := range r.kinds() {
-		systems := r.of(kind)
-		r.table(b, capital(kind), titles(systems), func(column int, row string) string { return r.cell(systems[column].Name, row) })
-		if pictures != "" {
-			fmt.Fprintf(b, "\n![%s, requests per second](%s/%s)\n", capital(kind), pictures, pictureName(kind))
+		systems := r.systemsOf(kind)
+		r.table(b, capitalize(kind), titles(systems), func(column int, row string) string { return r.cell(systems[column].Name, row) })
+		if charts != "" {
+			fmt.Fprintf(b, "\n![%s, requests per second](%s/%s)\n", capitalize(kind), charts, chartName(kind))
 		}
 	}
 	return b.String()
@@ -34,16 +34,16 @@ func (r *Report) Ratios(pairs [][2]string) string {
 	}
 	b := new(strings.Builder)
 	r.table(b, "Throughput ratios", columns, func(column int, row string) string {
-		first, _ := r.figure(pairs[column][0], row)
-		second, _ := r.figure(pairs[column][1], row)
-		return first.against(second)
+		first, _ := r.summary(pairs[column][0], row)
+		second, _ := r.summary(pairs[column][1], row)
+		return first.ratioTo(second)
 	})
 	return b.String()
 }
 
 // CPUTimes returns a table of the CPU time per request of the systems of a kind, or "" if there are none.
 func (r *Report) CPUTimes(kind string) string {
-	systems := r.of(kind)
+	systems := r.systemsOf(kind)
 	if len(systems) == 0 {
 		return ""
 	}
@@ -79,14 +79,14 @@ func titles(systems []System) (titles []string) {
 
 // Environment returns a paragraph with the date, commit and machine of the run.
 func (r *Report) Environment() string {
-	f := &r.Facts
+	f := &r.Machine
 	return fmt.Sprintf("%s, commit `%s`. %s, %d cores, %s, %s. The disk takes %.2f ms to fsync 4 KiB (p99 %.2f ms). "+
 		"Load average before: %s.\n", f.Time.Format("2 January 2006, 15:04 UTC"), f.Commit, f.Processor, f.Cores, f.System,
 		f.Go, f.Sync.P50, f.Sync.P99, f.Load)
 }
 
-// medians is a line that tells what the figures of a table are.
-func (r *Report) medians() string {
+// caption describes the number, duration and variation of the runs.
+func (r *Report) caption() string {
 	line := fmt.Sprintf("The median of %d runs of %v s.", r.Repetitions, r.Seconds)
 	if len(r.Runs) > 0 {
 		line += fmt.Sprintf(" Single runs differ from it by up to %.0f %%.", 100*r.spread())
@@ -94,42 +94,42 @@ func (r *Report) medians() string {
 	return line + "\n"
 }
 
-// leftOut has a paragraph for each run that failed.
-func (r *Report) leftOut() string {
+// excludedRuns returns a paragraph for each failed run.
+func (r *Report) excludedRuns() string {
 	b := new(strings.Builder)
-	for _, failed := range r.LeftOut {
+	for _, failed := range r.Excluded {
 		fmt.Fprintf(b, "\nLeft out: %s.\n", failed)
 	}
 	return b.String()
 }
 
 func (r *Report) cell(system, row string) string {
-	f, ok := r.figure(system, row)
+	f, ok := r.summary(system, row)
 	if !ok {
 		return "–"
 	}
 	return f.cell()
 }
 
-// cell has the throughput, and the latencies in brackets.
-func (f figure) cell() string {
+// cell formats the summary as "rate (p50 / p99)".
+func (f summary) cell() string {
 	return fmt.Sprintf("%s (%s / %s)", thousands(f.perSecond), digits(f.p50), digits(f.p99))
 }
 
 // spread returns the largest relative deviation of a run from the median of its system and row.
-func (r *Report) spread() (most float64) {
+func (r *Report) spread() (largest float64) {
 	for _, run := range r.Runs {
-		if f, ok := r.figure(run.System, run.Row); ok && f.perSecond > 0 {
-			most = max(most, math.Abs(run.PerSecond/f.perSecond-1))
+		if f, ok := r.summary(run.System, run.Row); ok && f.perSecond > 0 {
+			largest = max(largest, math.Abs(run.PerSecond/f.perSecond-1))
 		}
 	}
-	return most
+	return largest
 }
 
-func capital(text string) string { return strings.ToUpper(text[:1]) + text[1:] }
+func capitalize(text string) string { return strings.ToUpper(text[:1]) + text[1:] }
 
-// pictureName is the file of the picture of a kind.
-func pictureName(kind string) string {
+// chartName returns the chart's file name for a kind of system.
+func chartName(kind string) string {
 	words := strings.FieldsFunc(kind, func(c rune) bool { return c == ' ' || c == ',' })
 	return strings.Join(slices.Compact(words), "-") + ".svg"
 }

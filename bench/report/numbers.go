@@ -5,15 +5,15 @@ import (
 	"strconv"
 )
 
-// Count writes a number of things, such as "1 client" or "4,096 clients".
-func Count(number int, thing string) string {
+// Count formats a number with a noun, such as "1 client" or "4,096 clients".
+func Count(number int, noun string) string {
 	if number != 1 {
-		thing += "s"
+		noun += "s"
 	}
-	return commas(strconv.Itoa(number)) + " " + thing
+	return commas(strconv.Itoa(number)) + " " + noun
 }
 
-// Bytes writes a size with the unit that suits it, such as "8 KiB" or "1.5 GiB".
+// Bytes formats a size with a binary unit, such as "8 KiB" or "1.5 GiB".
 func Bytes(size int64) string {
 	value, units := float64(size), []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	for ; value >= 1024 && len(units) > 1; units = units[1:] {
@@ -42,7 +42,7 @@ func commas(digits string) string {
 	return digits
 }
 
-// digits formats a latency with two significant digits, or with all digits before the point.
+// digits formats a latency with two significant digits, but never rounds the integer part.
 func digits(ms float64) string {
 	decimals := 0
 	for limit := 10.0; ms < limit && decimals < 3; limit /= 10 {

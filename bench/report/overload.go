@@ -5,55 +5,55 @@ import (
 	"strings"
 )
 
-// Overload is the section that shows what becomes of the requests when there are more than the system can take.
+// Overload renders the table of accepted and rejected requests under a load that exceeds capacity.
 func (r *Report) Overload() string {
 	b := new(strings.Builder)
-	b.WriteString(r.medians() + r.leftOut())
+	b.WriteString(r.caption() + r.excludedRuns())
 	if len(r.Runs) == 0 {
 		return b.String()
 	}
 	b.WriteString("\n| limit | peak | offered | accepted | rejected | accepted / peak | p99 / p99 at the peak | " +
 		"p99 of a rejection |\n|---|---|---|---|---|---|---|---|\n")
 	for _, row := range r.Rows {
-		r.rowOfOverload(b, row.Name)
+		r.writeOverloadRow(b, row.Name)
 	}
 	fmt.Fprintf(b, "\nOf the requests that were due, the load could not offer %.1f %% in the worst run.\n", 100*r.missed())
 	return b.String()
 }
 
-func (r *Report) rowOfOverload(b *strings.Builder, row string) {
-	var offered, accepted, refused, p50, p99, ofPeak, ofPeakP99, refusals []float64
+func (r *Report) writeOverloadRow(b *strings.Builder, row string) {
+	var offered, accepted, rejected, p50, p99, rateRatios, p99Ratios, rejectionP99 []float64
 	for _, run := range r.Runs {
 		o := run.Overload
 		if run.Row != row || o == nil {
 			continue
 		}
-		offered, refused = append(offered, o.PerSecond+o.RefusedPerSecond), append(refused, o.RefusedPerSecond)
-		accepted, ofPeak = append(accepted, o.PerSecond), append(ofPeak, o.PerSecond/run.PerSecond)
+		offered, rejected = append(offered, o.PerSecond+o.RefusedPerSecond), append(rejected, o.RefusedPerSecond)
+		accepted, rateRatios = append(accepted, o.PerSecond), append(rateRatios, o.PerSecond/run.PerSecond)
 		p50, p99 = append(p50, o.Writes.P50), append(p99, o.Writes.P99)
-		ofPeakP99, refusals = append(ofPeakP99, o.Writes.P99/run.Writes.P99), append(refusals, o.Refusals.P99)
+		p99Ratios, rejectionP99 = append(p99Ratios, o.Writes.P99/run.Writes.P99), append(rejectionP99, o.Refusals.P99)
 	}
 	if len(offered) == 0 {
 		fmt.Fprintf(b, "| %s | – | – | – | – | – | – | – |\n", row)
 		return
 	}
-	refusal := "–"
-	if median(refused) > 0 {
-		refusal = digits(1000*median(refusals)) + " µs"
+	rejection := "–"
+	if median(rejected) > 0 {
+		rejection = digits(1000*median(rejectionP99)) + " µs"
 	}
-	peak, _ := r.figure(Connect, row)
+	peak, _ := r.summary(Connect, row)
 	fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %.0f %% | %.1f | %s |\n", row, peak.cell(), thousands(median(offered)),
-		figure{median(accepted), median(p50), median(p99)}.cell(), thousands(median(refused)), 100*median(ofPeak),
-		median(ofPeakP99), refusal)
+		summary{median(accepted), median(p50), median(p99)}.cell(), thousands(median(rejected)), 100*median(rateRatios),
+		median(p99Ratios), rejection)
 }
 
-// missed returns the fraction of due requests that the load failed to send, in the worst run.
-func (r *Report) missed() (most float64) {
+// missed returns the fraction of scheduled requests that the load generator failed to send, in the worst run.
+func (r *Report) missed() (largest float64) {
 	for _, run := range r.Runs {
 		if o := run.Overload; o != nil && o.Missed > 0 {
 			missed := float64(o.Missed)
-			most = max(most, missed/(missed+(o.PerSecond+o.RefusedPerSecond)*o.Seconds))
+			largest = max(largest, missed/(missed+(o.PerSecond+o.RefusedPerSecond)*o.Seconds))
 		}
 	}
-	return most
+	return largest
 }

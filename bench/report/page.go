@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// Sections are the texts that this program writes into a page, by name. Each goes between two HTML
-// comments:
+// Sections maps section names to generated Markdown. In a page, two HTML comments delimit each section:
 //
 //	<!-- measured: NAME -->
 //	<!-- end -->
@@ -22,7 +21,7 @@ const (
 	sectionEnd   = "<!-- end -->"
 )
 
-// Check reports whether Update can replace the sections of a page.
+// Check is a dry run of Update.
 func (s Sections) Check(path string) error {
 	_, err := s.read(path)
 	return err

@@ -7,10 +7,10 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// Totals is the sum of the slices that one cluster has run.
+// Totals accumulates the results of one cluster's time slices.
 type Totals struct{ Seconds, CPUSeconds, Operations float64 }
 
-// Add adds a slice.
+// Add adds the result of one time slice.
 func (t *Totals) Add(o trial.Outcome) {
 	t.Seconds += o.Seconds
 	t.CPUSeconds += o.Cores * o.Seconds
@@ -33,7 +33,7 @@ type Pair [2]Totals
 const PairedHeader = "| row | CPU µs/op, A | B | B / A (95 % CI) | operations/s, A | B | B / A (95 % CI) |\n" +
 	"|---|---|---|---|---|---|---|\n"
 
-// PairedRow returns the table row for two or more pairs. Its figures are geometric means.
+// PairedRow returns the table row for two or more pairs. The values are geometric means.
 func PairedRow(title string, pairs []Pair) string {
 	cells := func(metric func(Totals) float64, format func(float64) string) string {
 		var a, b, ratios []float64

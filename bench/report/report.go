@@ -1,4 +1,4 @@
-// Package report shows what was measured: as tables, as pictures and as JSON.
+// Package report renders benchmark results as Markdown tables, SVG charts and JSON.
 package report
 
 import (
@@ -18,25 +18,25 @@ const (
 	Etcd       = "etcd"
 )
 
-// System is a column of a table.
+// System identifies a system under test.
 type System struct {
 	Name  string `json:"name"`
 	Title string `json:"title"`
-	Kind  string `json:"kind"` // systems of one kind are compared
+	Kind  string `json:"kind"` // Systems of the same kind share a table.
 }
 
 // Report holds all results of one study.
 type Report struct {
-	Facts       machine.Facts `json:"facts"`
-	Seconds     float64       `json:"seconds"` // duration of one run of a row
-	Repetitions int           `json:"repetitions"`
-	Systems     []System      `json:"systems"`
-	Rows        []trial.Row   `json:"rows"`
-	Runs        []Run         `json:"runs"`
-	LeftOut     []string      `json:"left_out,omitempty"` // runs that failed, and why
+	Machine     machine.Info `json:"facts"`
+	Seconds     float64      `json:"seconds"` // duration of one run of a row
+	Repetitions int          `json:"repetitions"`
+	Systems     []System     `json:"systems"`
+	Rows        []trial.Row  `json:"rows"`
+	Runs        []Run        `json:"runs"`
+	Excluded    []string     `json:"left_out,omitempty"` // error messages of failed runs
 }
 
-// Read reads a report that Write has written.
+// Read loads a report from a JSON file.
 func Read(path string) (*Report, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -64,10 +64,10 @@ type Run struct {
 	trial.Outcome
 }
 
-// Details returns what the line of progress for a run says after its rate.
+// Details returns the study-specific suffix of a run's progress line.
 func (r *Run) Details() string {
-	if f := r.Following; f != nil {
-		return fmt.Sprintf(", %.0f/s without subscribers; p50 %s ms, p99 %s ms, %d missing", f.Without, digits(f.Delays.P50),
+	if f := r.Watches; f != nil {
+		return fmt.Sprintf(", %.0f/s without watchers; p50 %s ms, p99 %s ms, %d missing", f.BaselineRate, digits(f.Delays.P50),
 			digits(f.Delays.P99), f.Missing)
 	}
 	if len(r.Pauses) > 0 {
@@ -79,20 +79,20 @@ func (r *Run) Details() string {
 	return ""
 }
 
-// figure is the median of a system's runs of a row.
-type figure struct {
+// summary holds the medians over all runs of one system and row.
+type summary struct {
 	perSecond, p50, p99 float64
 }
 
-// figure returns false if the system has not done the row.
-func (r *Report) figure(system, row string) (figure, bool) {
+// summary returns false if the system has no results for the row.
+func (r *Report) summary(system, row string) (summary, bool) {
 	var rates, p50, p99 []float64
 	for _, run := range r.Runs {
 		if run.System != system || run.Row != row {
 			continue
 		}
 		latencies := run.All
-		if latencies.Count == 0 { // older reports have no field All
+		if latencies.Count == 0 { // Older reports lack the All field.
 			latencies = run.Writes
 			if run.Reads.Count > run.Writes.Count {
 				latencies = run.Reads
@@ -102,12 +102,12 @@ func (r *Report) figure(system, row string) (figure, bool) {
 		p50, p99 = append(p50, latencies.P50), append(p99, latencies.P99)
 	}
 	if len(rates) == 0 {
-		return figure{}, false
+		return summary{}, false
 	}
-	return figure{median(rates), median(p50), median(p99)}, true
+	return summary{median(rates), median(p50), median(p99)}, true
 }
 
-// values returns one value of each of a system's runs of a row.
+// values extracts a metric from each run of the given system and row.
 func (r *Report) values(system, row string, value func(Run) float64) (values []float64) {
 	for _, run := range r.Runs {
 		if run.System == system && run.Row == row {
@@ -126,7 +126,7 @@ func median(values []float64) float64 {
 	return sorted[middle]
 }
 
-// kinds returns the kinds of systems, in their order.
+// kinds returns the distinct kinds of systems, in order of first appearance.
 func (r *Report) kinds() (kinds []string) {
 	for _, s := range r.Systems {
 		if !slices.Contains(kinds, s.Kind) {
@@ -136,8 +136,7 @@ func (r *Report) kinds() (kinds []string) {
 	return kinds
 }
 
-// of returns the systems of a kind.
-func (r *Report) of(kind string) (systems []System) {
+func (r *Report) systemsOf(kind string) (systems []System) {
 	for _, s := range r.Systems {
 		if s.Kind == kind {
 			systems = append(systems, s)

@@ -18,13 +18,13 @@ import (
 // measured is a report of two systems, of which one has not done the second row.
 func measured() *report.Report {
 	r := &report.Report{Repetitions: 3, Seconds: 1, Rows: []trial.Row{{Name: "write"}, {Name: "read & write"}},
-		Facts:   machine.Facts{Processor: "Abacus", Cores: 2, Commit: "c0ffee"},
+		Machine: machine.Info{Processor: "Abacus", Cores: 2, Commit: "c0ffee"},
 		Systems: []report.System{{Name: "connect", Title: "Connect", Kind: "servers"}, {Name: "x", Title: "X", Kind: "servers"}}}
 	run := func(system, row string, perSecond, p50 float64) {
 		r.Runs = append(r.Runs, report.Run{System: system, Outcome: trial.Outcome{Row: row, Result: &load.Result{
 			PerSecond: perSecond, Writes: load.Latencies{Count: 1, P50: p50, P99: 12.34}}}})
 	}
-	r.LeftOut = []string{"X, run 2: no leader"}
+	r.Excluded = []string{"X, run 2: no leader"}
 	run("connect", "write", 24_000, 0.5)
 	run("connect", "write", 98_765, 0.4567)
 	run("connect", "write", 30_000, 0.1)
@@ -42,7 +42,7 @@ func TestFigures(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := r.Environment() + r.Figures("pictures") + r.Ratios([][2]string{{"connect", "x"}})
+	text := r.Environment() + r.Throughput("pictures") + r.Ratios([][2]string{{"connect", "x"}})
 	for _, want := range []string{
 		"commit `c0ffee`. Abacus, 2 cores",
 		"|  | Connect / X |\n|---|---|\n| write | 3.00 |\n| read & write | – |\n",
@@ -65,7 +65,7 @@ func TestMixedRow(t *testing.T) {
 		Runs: []report.Run{{System: "x", Outcome: trial.Outcome{Row: "mixed", Result: &load.Result{PerSecond: 100,
 			Reads: load.Latencies{Count: 90, P50: 1, P99: 2}, Writes: load.Latencies{Count: 10, P50: 5, P99: 20},
 			All: load.Latencies{Count: 100, P50: 1.1, P99: 15}}}}}}
-	if text := r.Figures(""); !strings.Contains(text, "| mixed | 100 (1.1 / 15) |") {
+	if text := r.Throughput(""); !strings.Contains(text, "| mixed | 100 (1.1 / 15) |") {
 		t.Errorf("the figures are\n%s", text)
 	}
 }
@@ -94,8 +94,8 @@ func TestFailover(t *testing.T) {
 
 func TestHeadlines(t *testing.T) {
 	text := measured().Headlines([]report.Comparison{
-		{Work: "to write", Row: "write", Connect: "connect", Other: "x", Difference: "X does more."},
-		{Work: "to read", Row: "read & write", Connect: "connect", Other: "x"},
+		{Workload: "to write", Row: "write", Connect: "connect", Other: "x", Difference: "X does more."},
+		{Workload: "to read", Row: "read & write", Connect: "connect", Other: "x"},
 	}, "p.svg")
 	if !strings.Contains(text, "| to write | 30,000 | X: 10,000 | × 3.0 | X does more. |\n") || strings.Contains(text, "to read") ||
 		!strings.Contains(text, "(p.svg)") {
@@ -141,10 +141,10 @@ func TestOverload(t *testing.T) {
 
 func TestPictures(t *testing.T) {
 	dir := t.TempDir()
-	if err := measured().WritePictures(dir, "servers", []string{"write"}); err != nil {
+	if err := measured().WriteCharts(dir, "servers", []string{"write"}); err != nil {
 		t.Fatal(err)
 	}
-	for name, bars := range map[string]int{"servers.svg": 3, report.HeadlinePicture: 2} {
+	for name, bars := range map[string]int{"servers.svg": 3, report.HeadlineChart: 2} {
 		data, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			t.Fatal(err)

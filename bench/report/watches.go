@@ -8,38 +8,38 @@ import (
 	"github.com/connectraft/connect/bench/trial"
 )
 
-// Following returns the section that shows how soon changes reach subscribers, and what the subscribers cost.
-func (r *Report) Following() string {
+// Watches renders the table of watch latency, memory use and write throughput.
+func (r *Report) Watches() string {
 	b := new(strings.Builder)
-	b.WriteString(r.leftOut())
+	b.WriteString(r.excludedRuns())
 	fmt.Fprintf(b, "Medians of all rounds of %s, with phases of %v s. Delays are in milliseconds. The longest delay and the "+
 		"memory are the largest of any round, and the brackets have the smallest and the largest ratio.\n\n", Count(r.Repetitions, "run"), r.Seconds)
 	b.WriteString("|  | p50 | p99 | longest | missing | writes per second without watchers | with | with / without | " +
 		"nodes' memory per watcher | client's |\n|---|---|---|---|---|---|---|---|---|---|\n")
 	for _, row := range r.Rows {
-		r.rowOfFollowing(b, row.Name)
+		r.writeWatchRow(b, row.Name)
 	}
 	for _, run := range r.Runs {
-		if f := run.Following; f != nil && f.Setbacks > 0 {
-			fmt.Fprintf(b, "\nIn a round of %q, %d changes were sent again or answers were unconfirmed.\n", run.Row, f.Setbacks)
+		if f := run.Watches; f != nil && f.TransientErrors > 0 {
+			fmt.Fprintf(b, "\nIn a round of %q, %d changes were sent again or answers were unconfirmed.\n", run.Row, f.TransientErrors)
 		}
 	}
 	return b.String()
 }
 
-func (r *Report) rowOfFollowing(b *strings.Builder, row string) {
+func (r *Report) writeWatchRow(b *strings.Builder, row string) {
 	var p50, p99, without, with, ratios []float64
-	var worst trial.Following
+	var worst trial.Watches
 	for _, run := range r.Runs {
-		f := run.Following
+		f := run.Watches
 		if run.Row != row || f == nil {
 			continue
 		}
 		p50, p99 = append(p50, f.Delays.P50), append(p99, f.Delays.P99)
 		worst.Delays.Longest, worst.Missing = max(worst.Delays.Longest, f.Delays.Longest), worst.Missing+f.Missing
 		worst.NodeBytes, worst.ClientBytes = max(worst.NodeBytes, f.NodeBytes), max(worst.ClientBytes, f.ClientBytes)
-		if f.Without > 0 {
-			without, with, ratios = append(without, f.Without), append(with, run.PerSecond), append(ratios, run.PerSecond/f.Without)
+		if f.BaselineRate > 0 {
+			without, with, ratios = append(without, f.BaselineRate), append(with, run.PerSecond), append(ratios, run.PerSecond/f.BaselineRate)
 		}
 	}
 	if len(p50) == 0 {

@@ -1,4 +1,4 @@
-// Package state is the state that the libraries replicate: a key-value map in memory.
+// Package state implements the in-memory key-value map that all benchmarked Raft libraries replicate.
 package state
 
 import (
@@ -12,15 +12,15 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// State is one replica. Its methods may be called from any goroutine.
+// State is one replica of the map. It is safe for concurrent use.
 type State struct {
 	mu      sync.RWMutex
 	values  map[uint32][]byte
 	applied uint64
-	order   uint64 // depends on every command, and on their order
+	order   uint64 // order-sensitive hash of the written keys
 }
 
-// Command is what a library replicates for a write: the key in four bytes, and the value.
+// Command encodes a write as a four-byte key followed by the value.
 func Command(r load.Request) []byte {
 	return AppendCommand(make([]byte, 0, CommandBytes(r)), r)
 }
@@ -55,13 +55,13 @@ func (s *State) Get(key int) []byte {
 	return slices.Clone(s.values[uint32(key)])
 }
 
-// Applied returns how many commands were applied.
+// Applied returns the number of applied commands.
 func (s *State) Applied() uint64 {
 	applied, _ := s.progress()
 	return applied
 }
 
-// Compare waits until the replicas have applied the same commands in the same order, and as many as were acknowledged.
+// Compare waits until the replicas have applied the same commands in the same order, including all acknowledged writes.
 func Compare(ctx context.Context, written uint64, replicas ...*State) error {
 	return trial.Await(ctx, "the replicas differ", func(context.Context) error {
 		applied, order := replicas[0].progress()

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Await polls ready until it returns nil, for at most a minute. After that it returns the last error.
-func Await(ctx context.Context, what string, ready func(ctx context.Context) error) error {
+// Await polls ready until it returns nil. After one minute it gives up and returns the last error.
+func Await(ctx context.Context, message string, ready func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
@@ -17,7 +17,7 @@ func Await(ctx context.Context, what string, ready func(ctx context.Context) err
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s: %w", what, err)
+			return fmt.Errorf("%s: %w", message, err)
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

@@ -6,8 +6,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// Caller is the connection of a client that calls a function and waits for its answer. The rows that it serves have a
-// depth of 1.
+// Caller adapts a blocking function to [load.Conn]. It does not pipeline, so the workload's Depth must be 1.
 type Caller struct {
 	Do   func(ctx context.Context, r load.Request) error
 	next load.Request
@@ -15,14 +14,14 @@ type Caller struct {
 
 var _ load.Conn = (*Caller)(nil)
 
-// Send remembers the request.
+// Send stores the request for Receive.
 func (c *Caller) Send(_ context.Context, r load.Request) error {
 	c.next = r
 	return nil
 }
 
-// Receive carries it out.
+// Receive executes the stored request.
 func (c *Caller) Receive(ctx context.Context) error { return c.Do(ctx, c.next) }
 
-// Close does nothing: the function belongs to the system.
+// Close is a no-op.
 func (c *Caller) Close() error { return nil }

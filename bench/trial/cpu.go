@@ -17,8 +17,8 @@ func processes(system System) []int {
 	return []int{os.Getpid()}
 }
 
-// busyCores returns the mean number of cores that the processes use during the measured interval of a plan that starts now.
-// It returns 0 if ctx ends first or the operating system does not report CPU time.
+// busyCores returns the mean number of cores that the processes use after the plan's warm-up. Call it when the load starts. It
+// returns 0 if ctx is canceled or the operating system does not report CPU time.
 func busyCores(ctx context.Context, plan load.Plan, processes []int) float64 {
 	var used [2]time.Duration
 	var at [2]time.Time

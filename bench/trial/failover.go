@@ -17,7 +17,7 @@ import (
 // Failure is the way in which a leader fails.
 type Failure string
 
-// The failures of a leader.
+// Supported failure modes.
 const (
 	Killed  Failure = "kill -9" // The kernel closes its connections.
 	Stopped Failure = "SIGSTOP" // Its connections stay open, like those of a machine that has lost power.
@@ -27,7 +27,8 @@ const (
 type Cluster interface {
 	// Leader returns the index of the server that should fail next. It returns an error unless all servers are healthy.
 	Leader(ctx context.Context) (int, error)
-	// Probes connects new clients for a row, which last until ctx ends. The row's pause ends when each probe has succeeded.
+	// Probes connects new clients for a row, which are closed when ctx is canceled. The failover is complete once every probe has
+	// succeeded.
 	Probes(ctx context.Context, row Row, leader int) ([]Probe, error)
 	// Fail makes a server fail, and returns the time of the signal once it has taken effect.
 	Fail(server int, how Failure) (time.Time, error)
@@ -39,7 +40,6 @@ type Cluster interface {
 type Probe func(ctx context.Context) error
 
 const (
-	// failuresPerRun is how often the leader of one cluster fails.
 	failuresPerRun = 10
 	// probeInterval is the time between two attempts of a probe, and thus the resolution of a pause.
 	probeInterval = 2 * time.Millisecond
@@ -47,8 +47,8 @@ const (
 	heartbeatInterval = 100 * time.Millisecond
 )
 
-// Failovers makes the leader fail repeatedly, and prints the pauses of each row. The rows must have the same Failure, because they
-// are measured concurrently.
+// Failovers makes the leader fail repeatedly, and prints each row's failover times. The rows must have the same Failure, because
+// they are measured concurrently.
 func (t *Task) Failovers(ctx context.Context, c Cluster, out io.Writer) error {
 	outcomes := make([]Outcome, len(t.Rows))
 	for range failuresPerRun {
@@ -69,7 +69,7 @@ func (t *Task) Failovers(ctx context.Context, c Cluster, out io.Writer) error {
 	return nil
 }
 
-// failover makes the leader fail once, and returns the pause of each row.
+// failover makes the leader fail once, and returns how long each row's operation was unavailable.
 func failover(ctx context.Context, c Cluster, rows []Row) ([]time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// Slice is the measured length of one slice of a sliced [Task].
+	// Slice is the duration of one measurement when [Task.Sliced] is set.
 	Slice = 100 * time.Millisecond
 	// sliceWarmUp precedes each slice. In this time the clients connect, and the timers that expired since the last slice fire.
 	sliceWarmUp = 30 * time.Millisecond
-	// EndOfRow is the request that ends a row of a sliced [Task]. Any other line requests a slice.
+	// EndOfRow is the input line that advances to the next row. Any other line requests one more time slice.
 	EndOfRow = "end"
 )
 
@@ -29,7 +29,7 @@ func (t *Task) runSlices(ctx context.Context, system System, requests io.Reader,
 			return err
 		}
 		total += written
-		if lines.Text() != EndOfRow { // the requests have ended
+		if lines.Text() != EndOfRow { // end of input
 			break
 		}
 	}

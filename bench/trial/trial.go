@@ -1,5 +1,5 @@
-// Package trial runs the same rows of work on every system. Each system is a separate program that calls
-// Main, so no system is affected by the memory and the goroutines of another.
+// Package trial runs workloads against a system under test. Each system is a separate binary that calls Main, so that systems do
+// not share a heap or a scheduler.
 package trial
 
 import (
@@ -18,11 +18,11 @@ import (
 	"github.com/connectraft/connect/internal/operate/load"
 )
 
-// System is a key-value store, with three replicas unless it says otherwise.
+// System is a key-value store under test, usually with three replicas.
 type System interface {
-	// Dial makes a connection of the load; see [load.Dial].
+	// Dial opens a connection for the load generator; see [load.Dial].
 	Dial(ctx context.Context, client int) (load.Conn, error)
-	// Check compares the replicas after the load. written is how many writes were acknowledged at least.
+	// Check verifies after the run that the replicas agree. written is a lower bound on the number of acknowledged writes.
 	Check(ctx context.Context, written uint64) error
 	Close() error
 }
@@ -34,24 +34,23 @@ type Servers interface {
 	Processes() []int
 }
 
-// Row is one kind of work.
+// Row is a workload, which produces one row of a results table.
 type Row struct {
 	Name string `json:"name"`
-	// Overload is the multiple of the row's measured rate that a [Refuser] is offered afterwards; 0 =
-	// overload is not measured.
+	// Overload, if positive, adds a second run at this multiple of the measured throughput. It requires a [LoadShedder].
 	Overload float64 `json:"overload,omitempty"`
-	// Failure, if set, makes this a row of [Task.Failovers], for which the system must be a [Cluster].
+	// Failure, if set, selects a failover measurement (see [Task.Failovers]). It requires a [Cluster].
 	Failure Failure `json:"failure,omitzero"`
 	load.Plan
 }
 
-// Task is what a program is told to do.
+// Task specifies a benchmark run. The parent process passes it to a system's binary as a JSON argument.
 type Task struct {
-	Directory string        `json:"directory"` // for its files; it is there and empty
-	WarmUp    time.Duration `json:"warm_up"`   // before each row
+	Directory string        `json:"directory"` // existing, empty data directory
+	WarmUp    time.Duration `json:"warm_up"`   // unmeasured load before each row
 	Duration  time.Duration `json:"duration"`
 	Rows      []Row         `json:"rows"`
-	// Sliced makes the program measure its rows in slices, one for each line on its standard input, instead of for Duration.
+	// Sliced measures one short time slice for each line on standard input, and ignores Duration.
 	Sliced bool `json:"sliced,omitzero"`
 }
 
@@ -63,37 +62,36 @@ type Outcome struct {
 	Cores           float64 `json:"cores,omitzero"`
 	CPUMicroseconds float64 `json:"cpu_us_per_op,omitzero"`
 	*load.Result
-	Recovery  *Recovery    `json:"recovery,omitempty"`
-	Overload  *load.Result `json:"overload,omitempty"`
-	Following *Following   `json:"following,omitempty"`
-	// Pauses has one time for each failure of the leader, in milliseconds.
+	Recovery *Recovery    `json:"recovery,omitempty"`
+	Overload *load.Result `json:"overload,omitempty"`
+	Watches  *Watches     `json:"following,omitempty"`
+	// Pauses holds the duration of unavailability after each leader failure, in milliseconds.
 	Pauses []float64 `json:"pauses_ms,omitempty"`
 }
 
-// Recovery is how long a node took to restart from its log, in seconds.
+// Recovery holds the timings of a node's restart from its log, in seconds.
 type Recovery struct {
 	LogBytes int64   `json:"log_bytes"`
-	Read     float64 `json:"read_seconds"`     // of a loop that reads the same files, and does nothing with them
-	Apply    float64 `json:"apply_seconds"`    // of a loop that gives the state machine as many commands
-	Open     float64 `json:"open_seconds"`     // until the log was read and verified
-	Complete float64 `json:"complete_seconds"` // until the state had all commands
+	Read     float64 `json:"read_seconds"`     // baseline: time to read the log files
+	Apply    float64 `json:"apply_seconds"`    // baseline: time to apply the commands
+	Open     float64 `json:"open_seconds"`     // time until the log is read and verified
+	Complete float64 `json:"complete_seconds"` // time until all commands are applied
 }
 
-// Main is the main function of a system's program.
+// Main opens a system, and runs the task on the command line against it.
 func Main(open func(ctx context.Context, directory string) (System, error)) {
-	Program(func(ctx context.Context, t *Task, out io.Writer) error { return t.run(ctx, open, out) })
+	MainFunc(func(ctx context.Context, t *Task, out io.Writer) error { return t.run(ctx, open, out) })
 }
 
-// Program reads a [Task] from the program's argument and passes it to carryOut, which prints an
-// [Outcome] for each row as JSON.
-func Program(carryOut func(ctx context.Context, t *Task, out io.Writer) error) {
+// MainFunc decodes a [Task] from the command line and passes it to run, which must print an [Outcome] for each row as JSON.
+func MainFunc(run func(ctx context.Context, t *Task, out io.Writer) error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	flag.Parse()
 	var task Task
 	err := json.Unmarshal([]byte(flag.Arg(0)), &task)
 	if err == nil {
-		err = carryOut(ctx, &task, os.Stdout)
+		err = run(ctx, &task, os.Stdout)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -140,7 +138,6 @@ func (t *Task) run(ctx context.Context, open func(context.Context, string) (Syst
 	return system.Check(ctx, written)
 }
 
-// measure runs a row once.
 func measure(ctx context.Context, row Row, system System) (Outcome, error) {
 	cores := make(chan float64)
 	go func() { cores <- busyCores(ctx, row.Plan, processes(system)) }()
@@ -149,11 +146,11 @@ func measure(ctx context.Context, row Row, system System) (Outcome, error) {
 	if result.PerSecond > 0 {
 		outcome.CPUMicroseconds = 1e6 * outcome.Cores / result.PerSecond
 	}
-	return outcome, failure(ctx, row, result)
+	return outcome, checkResult(ctx, row, result)
 }
 
-// failure returns why a result does not count, or nil.
-func failure(ctx context.Context, row Row, result *load.Result) error {
+// checkResult returns an error if the run was canceled or any request failed.
+func checkResult(ctx context.Context, row Row, result *load.Result) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

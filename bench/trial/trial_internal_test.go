@@ -77,7 +77,7 @@ func TestTask(t *testing.T) {
 // full is a memory that also takes requests directly, and then refuses every second one.
 type full struct{ memory }
 
-func (f *full) DialDirectly(context.Context, int) (load.Conn, error) {
+func (f *full) DialAsync(context.Context, int) (load.Conn, error) {
 	requests := 0
 	return &Caller{Do: func(context.Context, load.Request) error {
 		if requests++; requests%2 == 0 {

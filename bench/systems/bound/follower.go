@@ -15,7 +15,7 @@ type follower struct {
 	state state.State
 }
 
-// run writes and syncs all records that have arrived together, and acknowledges them with one number.
+// run writes and fsyncs the received records in batches, and sends one cumulative acknowledgement per batch.
 func (f *follower) run() {
 	in := bufio.NewReaderSize(f.conn, 1<<20)
 	var acknowledged [8]byte
@@ -41,7 +41,7 @@ func (f *follower) run() {
 			if i+1 < len(starts) {
 				end = starts[i+1]
 			}
-			f.state.Apply(commandsOf(records[start:end])...)
+			f.state.Apply(decodeRecord(records[start:end])...)
 		}
 	}
 }

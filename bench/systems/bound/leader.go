@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/bench/state"
 )
 
-// command waits until it is applied.
+// command is a pending write. Its channel is closed once it is applied.
 type command struct {
 	data    []byte
 	applied chan struct{}
@@ -25,16 +25,16 @@ type leader struct {
 	goroutines sync.WaitGroup
 
 	mu      sync.Mutex
-	records [][]*command // not committed yet
+	records [][]*command // uncommitted records, oldest first
 	applied uint64       // number of the last committed record
-	synced  [3]uint64    // number of the last record that each replica has synced
+	synced  [3]uint64    // last record that each replica has fsynced
 }
 
 func newLeader(l *log) *leader {
 	return &leader{log: l, waiting: newQueue[*command](), reads: reads{waiting: newQueue[chan struct{}]()}}
 }
 
-// write returns when a command is applied.
+// write replicates a command, and blocks until it is applied.
 func (l *leader) write(data []byte) {
 	c := &command{data, make(chan struct{})}
 	l.waiting.add(c)
@@ -60,7 +60,7 @@ func (l *leader) run() {
 	}
 }
 
-// receive takes the acknowledgements of a follower: the number of records that it has synced.
+// receive reads a follower's acknowledgements. Each is the total number of records that the follower has fsynced.
 func (l *leader) receive(replica int) {
 	var number [8]byte
 	for {
@@ -71,7 +71,7 @@ func (l *leader) receive(replica int) {
 	}
 }
 
-// acknowledge notes what a replica has synced, and applies what two of the three have.
+// acknowledge records a replica's progress, and applies the records that a quorum has fsynced.
 func (l *leader) acknowledge(replica int, number uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -92,7 +92,7 @@ func (l *leader) acknowledge(replica int, number uint64) {
 	}
 }
 
-// close is called when nothing is under way.
+// close must not be called while requests are in flight.
 func (l *leader) close() error {
 	l.waiting.close()
 	l.reads.waiting.close()
@@ -105,7 +105,7 @@ func (l *leader) close() error {
 	return nil
 }
 
-// must panics on an error: a run with errors is no valid bound.
+// must panics on an error, because any I/O error invalidates the measurement.
 func must(_ int, err error) {
 	if err != nil {
 		panic(err)

@@ -8,8 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// logBytes is the size of a log. A full log wraps around, so the file never grows and a sync writes only
-// the records.
+// logBytes is the size of the log file. The log wraps around, so the file never grows and an fsync writes no metadata.
 const logBytes = 16 << 20
 
 type log struct {
@@ -31,7 +30,7 @@ func openLog(path string) (*log, error) {
 	return &log{file: file}, file.Sync()
 }
 
-// append writes records and syncs them.
+// append writes records and fsyncs them.
 func (l *log) append(records []byte) error {
 	if l.end+int64(len(records)) > logBytes {
 		l.end = 0
@@ -43,8 +42,7 @@ func (l *log) append(records []byte) error {
 	return l.file.SyncData()
 }
 
-// A record consists of its size, a checksum of the rest, and the commands, each preceded by its size.
-// All numbers have four bytes.
+// A record consists of its size, a checksum of the payload, and the length-prefixed commands. All integers are 32 bits wide.
 const headerBytes = 8
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -60,8 +58,7 @@ func appendRecord(buffer []byte, commands []*command) []byte {
 	return buffer
 }
 
-// commandsOf returns the commands of a record.
-func commandsOf(record []byte) (commands [][]byte) {
+func decodeRecord(record []byte) (commands [][]byte) {
 	for rest := record[headerBytes:]; len(rest) > 0; {
 		size := binary.LittleEndian.Uint32(rest)
 		commands = append(commands, rest[4:4+size])

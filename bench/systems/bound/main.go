@@ -1,11 +1,9 @@
-// Bound does the least work that a log with three replicas can do. It is not a usable system: it has a
-// fixed leader, no terms, no elections and no recovery. The other systems are measured against what it
-// reaches on the same machine.
+// Bound is a minimal replicated log with three replicas, which serves as the baseline for the Raft libraries. It is not a usable
+// system: it has a fixed leader, and no terms, elections or recovery.
 //
-// All waiting commands become one record. The leader sends the record to both followers while it writes
-// and syncs it. When two of the three have synced a record, its commands are applied and answered. The
-// leader sends the next record only after its own sync, so with few clients a system that does not wait
-// for that sync can be faster.
+// The leader batches all pending commands into one record, and sends it to both followers before writing and fsyncing it. Once a
+// quorum has fsynced a record, its commands are applied and acknowledged. The leader sends the next record only after its own
+// fsync, so with few clients a system that pipelines can be faster.
 package main
 
 import (
@@ -75,7 +73,7 @@ func (r *replicas) Check(ctx context.Context, written uint64) error {
 
 func (r *replicas) Close() error { return r.leader.close() }
 
-// pair is a connection between the leader and a follower.
+// pair holds both ends of a connection between the leader and a follower.
 type pair struct{ leader, follower net.Conn }
 
 func connect() (p pair, err error) {

@@ -4,15 +4,15 @@ import "sync"
 
 // queue is an unbounded queue with one consumer.
 type queue[T any] struct {
-	mu     sync.Mutex
-	more   *sync.Cond
-	items  []T
-	closed bool
+	mu       sync.Mutex
+	nonEmpty *sync.Cond
+	items    []T
+	closed   bool
 }
 
 func newQueue[T any]() *queue[T] {
 	q := new(queue[T])
-	q.more = sync.NewCond(&q.mu)
+	q.nonEmpty = sync.NewCond(&q.mu)
 	return q
 }
 
@@ -20,15 +20,15 @@ func (q *queue[T]) add(item T) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.items = append(q.items, item)
-	q.more.Signal()
+	q.nonEmpty.Signal()
 }
 
-// take returns everything that waits, and nil when the queue is closed.
+// take blocks until the queue is non-empty, and removes and returns all items. It returns nil if the queue is closed and empty.
 func (q *queue[T]) take() []T {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for len(q.items) == 0 && !q.closed {
-		q.more.Wait()
+		q.nonEmpty.Wait()
 	}
 	items := q.items
 	q.items = nil
@@ -39,5 +39,5 @@ func (q *queue[T]) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.more.Signal()
+	q.nonEmpty.Signal()
 }

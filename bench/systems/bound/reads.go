@@ -5,7 +5,7 @@ import (
 	"net"
 )
 
-// reads asks a follower whether the leader still leads, once for all reads that wait. That makes them linearizable.
+// reads models the cost of ReadIndex: each batch of pending reads waits for one round trip to a follower.
 type reads struct {
 	conn    net.Conn
 	waiting *queue[chan struct{}]
@@ -19,19 +19,19 @@ func (r *reads) confirm() {
 }
 
 func (r *reads) run() {
-	var question [16]byte
+	var heartbeat [16]byte
 	for {
 		waiting := r.waiting.take()
 		if waiting == nil {
 			return
 		}
-		must(r.conn.Write(question[:]))
-		must(io.ReadFull(r.conn, question[:]))
+		must(r.conn.Write(heartbeat[:]))
+		must(io.ReadFull(r.conn, heartbeat[:]))
 		for _, confirmed := range waiting {
 			close(confirmed)
 		}
 	}
 }
 
-// echo answers the questions.
-func echo(conn net.Conn) { _, _ = io.Copy(conn, conn) } // until it is closed
+// echo is the follower's side of the round trip. It runs until conn is closed.
+func echo(conn net.Conn) { _, _ = io.Copy(conn, conn) }

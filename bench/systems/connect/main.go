@@ -1,4 +1,4 @@
-// Connect is three nodes of package node in one process, called directly.
+// Connect benchmarks package node as a library, with three nodes in one process.
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 
 var (
 	groups   = flag.Int("groups", 1, "how many groups share the keys")
-	inflight = flag.Int("inflight", 0, "how many commands a group takes at a time (default: that of package node)")
+	inflight = flag.Int("inflight", 0, "limit on in-flight commands per group; 0 uses the default")
 )
 
 func main() { trial.Main(open) }
@@ -48,7 +48,7 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 		newMachine := func(id uint64) (statemachine.Machine, error) { return machine{&c.states[id-1][i]}, nil }
 		n, err := node.Open(node.Options{ClusterID: "bench", ID: member.ID, Members: members, Machines: newMachine,
 			Dir: filepath.Join(directory, strconv.Itoa(i)), InflightCommands: *inflight,
-			SnapshotEntries: 1 << 40, SnapshotBytes: 1 << 50}) // no system writes snapshots while it is measured
+			SnapshotEntries: 1 << 40, SnapshotBytes: 1 << 50}) // Snapshots are disabled in all libraries.
 		if err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
@@ -57,38 +57,37 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 			return nil, errors.Join(err, c.Close())
 		}
 	}
-	if err := c.begin(ctx); err != nil {
+	if err := c.createGroups(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-// begin creates the groups, many at a time because each waits for its first election.
-func (c *cluster) begin(ctx context.Context) error {
+// createGroups creates the groups concurrently, because each has to wait for its first election.
+func (c *cluster) createGroups(ctx context.Context) error {
 	if err := trial.Await(ctx, "no leader", func(context.Context) error { return c.findLeader(1) }); err != nil {
 		return err
 	}
-	var beginning sync.WaitGroup
+	var wg sync.WaitGroup
 	errs := make([]error, len(c.leaders))
 	for i := 1; i < len(c.leaders); i++ {
-		beginning.Go(func() {
+		wg.Go(func() {
 			id := uint64(i + 1)
 			if errs[i] = c.nodes[i%len(c.nodes)].CreateGroup(ctx, id); errs[i] == nil {
 				errs[i] = trial.Await(ctx, "no leader", func(context.Context) error { return c.findLeader(id) })
 			}
 		})
 	}
-	beginning.Wait()
+	wg.Wait()
 	return errors.Join(errs...)
 }
 
-// findLeader finds the leader of a group. The load calls it directly, because a follower would forward
-// the commands.
+// findLeader records a group's leader. The load generator calls it directly, to avoid forwarding.
 func (c *cluster) findLeader(id uint64) error {
 	for _, n := range c.nodes {
 		replica := n.Group(id)
 		if replica == nil {
-			return errors.New("a node has not begun with the group")
+			return errors.New("a node has not started the group")
 		}
 		if err := replica.Ready(); err != nil {
 			return err
@@ -98,7 +97,7 @@ func (c *cluster) findLeader(id uint64) error {
 		}
 	}
 	if c.leaders[id-1] == nil {
-		return errors.New("no node leads")
+		return errors.New("no node is the leader")
 	}
 	return nil
 }

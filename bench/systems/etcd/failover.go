@@ -14,7 +14,7 @@ import (
 func (c *cluster) Leader(ctx context.Context) (int, error) {
 	leader := -1
 	for i, url := range c.urls {
-		err := ask(ctx, url, func(ctx context.Context, client *clientv3.Client) error {
+		err := withClient(ctx, url, func(ctx context.Context, client *clientv3.Client) error {
 			if _, err := client.Get(ctx, "key"); err != nil {
 				return err
 			}

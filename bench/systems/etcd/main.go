@@ -1,6 +1,6 @@
-// Etcd is three servers of etcd, called by its own Go client.
+// Etcd benchmarks a three-member etcd cluster through etcd's Go client.
 //
-// A put is more work there than in the other systems: etcd keeps old revisions, in a tree on disk.
+// A put does more work in etcd than in the other systems, because etcd keeps old revisions in an on-disk B+tree.
 package main
 
 import (
@@ -31,7 +31,7 @@ func main() {
 type cluster struct {
 	*servers.Group
 	urls   []string
-	client *clientv3.Client // nil before there is a leader
+	client *clientv3.Client // nil until a leader is elected
 }
 
 func open(ctx context.Context, directory string) (trial.System, error) {
@@ -62,9 +62,8 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 	return c, nil
 }
 
-// connect finds the leader, which the clients call directly because a follower would forward their
-// requests. The clients share one connection, as Connect's do. With 64 connections etcd answers fewer
-// requests.
+// connect dials the leader, to avoid forwarding. All clients share one connection, as in the Connect benchmark. etcd's throughput
+// is lower with 64 connections.
 func (c *cluster) connect(ctx context.Context) error {
 	var leader int
 	err := trial.Await(ctx, "no leader of etcd", func(ctx context.Context) (err error) {
@@ -82,8 +81,8 @@ func dial(urls ...string) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: urls, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
 }
 
-// ask calls a member over a connection of its own.
-func ask(ctx context.Context, url string, do func(context.Context, *clientv3.Client) error) error {
+// withClient calls do with a temporary client for one member.
+func withClient(ctx context.Context, url string, do func(context.Context, *clientv3.Client) error) error {
 	client, err := dial(url)
 	if err != nil {
 		return err
@@ -105,13 +104,13 @@ func (c *cluster) Dial(context.Context, int) (load.Conn, error) {
 	}}, nil
 }
 
-// Check waits until all members have the same hash of their keys, at a revision that counts every write.
+// Check waits until all members report the same KV hash, at a revision that includes every write.
 func (c *cluster) Check(ctx context.Context, written uint64) error {
 	return trial.Await(ctx, "the members differ", func(ctx context.Context) error {
 		var first *clientv3.HashKVResponse
 		for _, url := range c.urls {
 			var hash *clientv3.HashKVResponse
-			if err := ask(ctx, url, func(ctx context.Context, client *clientv3.Client) (err error) {
+			if err := withClient(ctx, url, func(ctx context.Context, client *clientv3.Client) (err error) {
 				hash, err = client.HashKV(ctx, url, 0)
 				return err
 			}); err != nil {

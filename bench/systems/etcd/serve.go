@@ -24,20 +24,20 @@ func serve(args []string) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	ended := make(chan os.Signal, 1)
-	signal.Notify(ended, syscall.SIGTERM, os.Interrupt)
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
 	select {
-	case <-ended:
+	case <-signals:
 	case err := <-server.Err():
 		fmt.Fprintln(os.Stderr, err)
 	}
-	// The directory is thrown away, so nothing is gained by an orderly end.
+	// The data is discarded, so a graceful shutdown is unnecessary.
 }
 
 func address(text string) []url.URL {
 	parsed, err := url.Parse(text)
 	if err != nil {
-		panic(err) // it was made by open
+		panic(err) // The parent process generated the URL.
 	}
 	return []url.URL{*parsed}
 }

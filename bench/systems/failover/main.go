@@ -1,6 +1,6 @@
-// Failover measures the pauses of Connect after its leader fails. docs/benchmarks.md describes the method.
+// Failover measures how long Connect is unavailable after its leader fails. docs/benchmarks.md describes the method.
 //
-// The program also runs as the nodes.
+// The binary re-executes itself to run the nodes.
 package main
 
 import (
@@ -30,14 +30,14 @@ func main() {
 		server.Main(service())
 		return
 	}
-	trial.Program(run)
+	trial.MainFunc(run)
 }
 
 // cluster implements [trial.Cluster].
 type cluster struct {
 	*servers.Group
-	nodes []servers.Node // by server index
-	// hasRestarted is true from the start of a node until its vote is available.
+	nodes []servers.Node // indexed like the processes in Group
+	// hasRestarted is set while a recently started node may still withhold its vote.
 	hasRestarted bool
 }
 
@@ -70,12 +70,12 @@ func (c *cluster) Leader(ctx context.Context) (int, error) {
 		if _, err := n.Get(ctx, "/readyz"); err != nil {
 			return 0, err
 		}
-		page, err := n.Get(ctx, "/v1/status")
+		body, err := n.Get(ctx, "/v1/status")
 		if err != nil {
 			return 0, err
 		}
 		var status admin.Status
-		if err := json.Unmarshal([]byte(page), &status); err != nil {
+		if err := json.Unmarshal([]byte(body), &status); err != nil {
 			return 0, err
 		}
 		for _, g := range status.Groups {

@@ -19,7 +19,8 @@ import (
 	"github.com/connectraft/connect/internal/shard"
 )
 
-// Probes implements [trial.Cluster]. Go clients know all nodes and start at the leader. Other clients use a surviving node.
+// Probes implements [trial.Cluster]. Go clients are configured with all addresses, and connect to the leader first. Other clients
+// use a surviving node.
 func (c *cluster) Probes(ctx context.Context, row trial.Row, leader int) ([]trial.Probe, error) {
 	var options client.Options
 	for _, n := range slices.Concat(c.nodes[leader:], c.nodes[:leader]) {
@@ -60,7 +61,7 @@ func (c *cluster) Probes(ctx context.Context, row trial.Row, leader int) ([]tria
 	}
 }
 
-// warm runs each probe once, so that it has its connection and its session.
+// warm runs each probe once, to establish its connection and session.
 func warm(ctx context.Context, probes ...trial.Probe) ([]trial.Probe, error) {
 	for _, probe := range probes {
 		if err := trial.Await(ctx, "the probe fails on a healthy cluster", probe); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// state has a counter for each key. A timer or an effect increments the counter of its key when it completes.
+// state holds a counter for each key. A timer or an effect increments its key's counter when it completes.
 type state struct {
 	Counters statemachine.Map[string, int]
 	Timers   statemachine.Timers[string]
@@ -21,7 +21,7 @@ type timerArgs struct {
 	At  time.Time
 }
 
-// job is an effect that does not complete in the process BlockedIn, so that it is left to the next leader.
+// job is an effect that blocks in the process whose ID is BlockedIn, so the next leader has to complete it.
 type job struct {
 	Key       string
 	BlockedIn int

@@ -1,4 +1,4 @@
-// Hashicorp is three nodes of hashicorp/raft in one process, with raft-wal as their log.
+// Hashicorp benchmarks three hashicorp/raft nodes in one process, with raft-wal as the log store.
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 
 func main() { trial.Main(open) }
 
-// applyTimeout bounds how long a command waits for the leader to take it.
+// applyTimeout limits how long a command waits to be enqueued on the leader.
 const applyTimeout = 10 * time.Second
 
 type cluster struct {
@@ -54,14 +54,13 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 	return c, nil
 }
 
-// start runs a node with the settings that are the fastest here: larger appends than the default, and batches for the
-// state machine.
+// start starts a node that is tuned for this benchmark, with larger appends than the default and batched apply.
 func start(directory string, self raft.Server, members []raft.Server, fsm raft.FSM) (*raft.Raft, error) {
 	if err := os.MkdirAll(directory, 0o755); err != nil {
 		return nil, err
 	}
-	quiet := hclog.NewNullLogger()
-	log, err := wal.Open(directory, wal.WithLogger(quiet))
+	logger := hclog.NewNullLogger()
+	log, err := wal.Open(directory, wal.WithLogger(logger))
 	if err != nil {
 		return nil, err
 	}
@@ -69,26 +68,26 @@ func start(directory string, self raft.Server, members []raft.Server, fsm raft.F
 	if err != nil {
 		return nil, err
 	}
-	transport, err := raft.NewTCPTransportWithLogger(string(self.Address), nil, 3, applyTimeout, quiet)
+	transport, err := raft.NewTCPTransportWithLogger(string(self.Address), nil, 3, applyTimeout, logger)
 	if err != nil {
 		return nil, err
 	}
 	config := raft.DefaultConfig()
 	config.LocalID = self.ID
-	config.Logger = quiet
+	config.Logger = logger
 	config.NoLegacyTelemetry = true
 	config.MaxAppendEntries = 1024
 	config.BatchApplyCh = true
-	config.SnapshotThreshold = 1 << 40 // no system writes snapshots while it is measured
+	config.SnapshotThreshold = 1 << 40 // Snapshots are disabled in all libraries.
 	snapshots := raft.NewDiscardSnapshotStore()
-	everyone := raft.Configuration{Servers: members}
-	if err := raft.BootstrapCluster(config, cached, log, snapshots, transport, everyone); err != nil {
+	membership := raft.Configuration{Servers: members}
+	if err := raft.BootstrapCluster(config, cached, log, snapshots, transport, membership); err != nil {
 		return nil, err
 	}
 	return raft.NewRaft(config, fsm, cached, log, snapshots, transport)
 }
 
-// findLeader finds the node that the load calls, and waits until it has applied everything.
+// findLeader records the leader, and waits until it has applied all committed entries.
 func (c *cluster) findLeader(context.Context) error {
 	for i, n := range c.nodes {
 		if n.State() == raft.Leader {
@@ -100,13 +99,13 @@ func (c *cluster) findLeader(context.Context) error {
 }
 
 func (c *cluster) Dial(context.Context, int) (load.Conn, error) {
-	leader, leading := c.nodes[c.leader], &c.states[c.leader]
+	leader, leaderState := c.nodes[c.leader], &c.states[c.leader]
 	return &trial.Caller{Do: func(_ context.Context, r load.Request) error {
 		if r.IsRead {
 			if err := leader.VerifyLeader().Error(); err != nil {
 				return err
 			}
-			leading.Get(r.Key)
+			leaderState.Get(r.Key)
 			return nil
 		}
 		return leader.Apply(state.Command(r), applyTimeout).Error()

@@ -11,20 +11,20 @@ import (
 
 // counter is a state machine that signals when it has applied a given number of commands.
 type counter struct {
-	state    state.State
-	missing  int
-	complete chan struct{}
+	state     state.State
+	remaining int
+	complete  chan struct{}
 }
 
 var _ statemachine.Machine = (*counter)(nil)
 
 func newCounter(commands int) *counter {
-	return &counter{missing: commands, complete: make(chan struct{})}
+	return &counter{remaining: commands, complete: make(chan struct{})}
 }
 
 func (c *counter) Apply(_ statemachine.Meta, command []byte) ([]byte, error) {
 	c.state.Apply(command)
-	if c.missing--; c.missing == 0 {
+	if c.remaining--; c.remaining == 0 {
 		close(c.complete)
 	}
 	return nil, nil

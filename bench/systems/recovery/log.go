@@ -12,11 +12,11 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// logFiles are the files of a log. The sizes exclude the unused space at their ends.
+// logFiles lists the WAL's segment files. The sizes exclude preallocated space.
 type logFiles struct {
 	names []string
 	sizes []int64
-	bytes int64 // of all
+	bytes int64 // sum of sizes
 }
 
 func findLog(directory string) (*logFiles, error) {
@@ -36,18 +36,18 @@ func findLog(directory string) (*logFiles, error) {
 // evict drops the log from the page cache.
 func (l *logFiles) evict(ctx context.Context) error { return machine.Evict(ctx, l.names...) }
 
-// read reads the log from the disk, does nothing with it, and returns how many seconds that takes.
+// read returns the time in seconds that it takes to read the log with a cold page cache.
 func (l *logFiles) read(ctx context.Context) (float64, error) {
 	if err := l.evict(ctx); err != nil {
 		return 0, err
 	}
-	began := time.Now()
+	start := time.Now()
 	for i, name := range l.names {
 		if err := readFile(name, l.sizes[i]); err != nil {
 			return 0, err
 		}
 	}
-	return time.Since(began).Seconds(), nil
+	return time.Since(start).Seconds(), nil
 }
 
 func readFile(name string, size int64) (err error) {

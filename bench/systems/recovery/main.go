@@ -1,4 +1,4 @@
-// Recovery measures how long a node of package node takes to restart from a log with many commands.
+// Recovery measures how long a node takes to restart from a long log.
 package main
 
 import (
@@ -19,10 +19,10 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-func main() { trial.Program(carryOut) }
+func main() { trial.MainFunc(run) }
 
-// carryOut measures one restart for each row, from a log with as many commands as the row has keys.
-func carryOut(ctx context.Context, task *trial.Task, out io.Writer) error {
+// run measures one restart for each row. The row's Keys field is the number of commands in the log.
+func run(ctx context.Context, task *trial.Task, out io.Writer) error {
 	addresses, err := servers.Addresses(1)
 	if err != nil {
 		return err
@@ -30,7 +30,7 @@ func carryOut(ctx context.Context, task *trial.Task, out io.Writer) error {
 	for i, row := range task.Rows {
 		options := node.Options{ClusterID: "bench", ID: 1, Members: []node.Member{{ID: 1, Address: addresses[0]}},
 			Dir:             filepath.Join(task.Directory, fmt.Sprint(i)),
-			SnapshotEntries: 1 << 40, SnapshotBytes: 1 << 50} // the log has everything
+			SnapshotEntries: 1 << 40, SnapshotBytes: 1 << 50} // Disable snapshots, so the entire log is replayed.
 		if err := write(ctx, options, row.Plan); err != nil {
 			return fmt.Errorf("%s: %w", row.Name, err)
 		}
@@ -48,7 +48,7 @@ func carryOut(ctx context.Context, task *trial.Task, out io.Writer) error {
 
 const (
 	writers   = 4096
-	keysInUse = 10_000 // the state stays small, however many commands there are
+	keysInUse = 10_000 // keeps the state small regardless of the log's length
 )
 
 // write fills the log of a new node.
@@ -71,12 +71,12 @@ func write(ctx context.Context, options node.Options, plan load.Plan) (err error
 	if err := load.Fill(ctx, plan, dial); err != nil {
 		return err
 	}
-	// This last command stores the commit index of those before it. Otherwise the restarted node would
-	// have to win an election to learn it.
+	// One more command persists the commit index of the earlier ones. Otherwise the restarted node would have to win an election
+	// before it could apply them.
 	return propose(ctx, load.Request{})
 }
 
-// reopen opens the node again, and measures how long that takes.
+// reopen measures the node's restart and the baselines.
 func reopen(ctx context.Context, options node.Options, plan load.Plan) (_ *trial.Recovery, err error) {
 	log, err := findLog(filepath.Join(options.Dir, "wal"))
 	if err != nil {
@@ -94,16 +94,16 @@ func reopen(ctx context.Context, options node.Options, plan load.Plan) (_ *trial
 		return nil, err
 	}
 	applied := newCounter(plan.Keys)
-	began := time.Now()
+	start := time.Now()
 	n, _, err := open(options, applied)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, n.Close()) }()
-	r.Open = time.Since(began).Seconds()
+	r.Open = time.Since(start).Seconds()
 	select {
 	case <-applied.complete:
-		r.Complete = time.Since(began).Seconds()
+		r.Complete = time.Since(start).Seconds()
 		return r, nil
 	case <-n.Done():
 		return nil, n.Err()
@@ -112,16 +112,16 @@ func reopen(ctx context.Context, options node.Options, plan load.Plan) (_ *trial
 	}
 }
 
-// apply gives the commands to a state machine alone, and returns how many seconds that takes.
+// apply returns the time in seconds that the state machine needs for the commands, without Raft or I/O.
 func apply(plan load.Plan) float64 {
 	var replica state.State
 	command := state.Command(load.Request{Value: make([]byte, plan.ValueBytes)})
-	began := time.Now()
+	start := time.Now()
 	for i := range plan.Keys {
 		binary.LittleEndian.PutUint32(command, uint32(i%keysInUse))
 		replica.Apply(command)
 	}
-	return time.Since(began).Seconds()
+	return time.Since(start).Seconds()
 }
 
 func open(options node.Options, m statemachine.Machine) (*node.Node, *node.Group, error) {

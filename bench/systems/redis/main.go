@@ -1,5 +1,4 @@
-// Redis is a single redis-server that syncs every write before it answers. It has no replicas: when its machine is
-// gone, so are the data.
+// Redis benchmarks a single, unreplicated redis-server that fsyncs every write before it responds.
 package main
 
 import (
@@ -35,7 +34,7 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 		"--appendonly", "yes", "--appendfsync", "always",
 		"--save", "", "--auto-aof-rewrite-percentage", "0") // no snapshots or rewrites, which favors Redis
 	if err == nil {
-		err = trial.Await(ctx, "redis-server does not answer", s.answers)
+		err = trial.Await(ctx, "redis-server is not ready", s.checkReady)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -43,7 +42,7 @@ func open(ctx context.Context, directory string) (trial.System, error) {
 	return s, nil
 }
 
-func (s *server) answers(ctx context.Context) error {
+func (s *server) checkReady(ctx context.Context) error {
 	conn, err := s.Dial(ctx, 0)
 	if err != nil {
 		return err
@@ -51,10 +50,10 @@ func (s *server) answers(ctx context.Context) error {
 	return conn.Close()
 }
 
-// Processes returns the ID of the server.
+// Processes implements [trial.Servers].
 func (s *server) Processes() []int { return s.servers.Processes() }
 
-// Check has nothing to compare.
+// Check is a no-op, because there are no replicas to compare.
 func (s *server) Check(context.Context, uint64) error { return nil }
 
 func (s *server) Close() error { return s.servers.Close() }

@@ -16,7 +16,7 @@ import (
 	"github.com/connectraft/connect/client"
 )
 
-// cluster is a running setup with one client, which has the default options except for a longer timeout.
+// cluster holds the node processes and the client that all writers share.
 type cluster struct {
 	processes []int
 	client    *client.Client
@@ -73,11 +73,11 @@ func (c *cluster) limitCPU() error {
 func (c *cluster) measureWrites(ctx context.Context, duration time.Duration) (rate float64, cores []float64, err error) {
 	const keys, value = 10_000, "0123456789abcdef"
 	var writes atomic.Int64
-	var isOver atomic.Bool
+	var done atomic.Bool
 	writers, ctx := errgroup.WithContext(ctx)
 	for range callers {
 		writers.Go(func() error {
-			for !isOver.Load() {
+			for !done.Load() {
 				if _, err := set.Call(ctx, c.client, setArgs{rand.IntN(keys), value}); err != nil {
 					return err
 				}
@@ -101,6 +101,6 @@ func (c *cluster) measureWrites(ctx context.Context, duration time.Duration) (ra
 	for i, after := range cpuTimes() {
 		cores = append(cores, (after-before[i]).Seconds()/seconds)
 	}
-	isOver.Store(true)
+	done.Store(true)
 	return rate, cores, errors.Join(err, writers.Wait())
 }

@@ -1,7 +1,7 @@
 // Shards measures how write throughput scales from three to six nodes, with an equal CPU quota per node.
 // docs/benchmarks.md describes the method. It requires Linux.
 //
-// The program also runs as the nodes.
+// The binary re-executes itself to run the nodes.
 package main
 
 import (
@@ -53,7 +53,7 @@ func main() {
 		server.Main(server.Typed(func() *state { return new(state) }, set))
 		return
 	}
-	trial.Program(run)
+	trial.MainFunc(run)
 }
 
 func run(ctx context.Context, t *trial.Task, out io.Writer) error {

@@ -17,13 +17,12 @@ import (
 type cluster struct {
 	servers *servers.Group
 	nodes   []node         // the leader comes first
-	client  *client.Client // for writes
+	client  *client.Client // sends the writes
 }
 
-// node has the addresses of a process.
 type node struct{ servers.Node }
 
-// startCluster runs a program that is in the directory of this one, and waits until its nodes serve.
+// startCluster starts this binary as three nodes, and waits until they are ready.
 func startCluster(ctx context.Context, directory string) (*cluster, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -52,14 +51,14 @@ func (c *cluster) close() {
 }
 
 var (
-	subscribersMetric = regexp.MustCompile(`(?m)^connect_subscribers(?:\{.*\})? (\d+)$`)
-	heapAndStacks     = regexp.MustCompile(`(?ms)^# HeapAlloc = (\d+)$.*^# Stack = (\d+) /`)
+	watchersMetric = regexp.MustCompile(`(?m)^connect_subscribers(?:\{.*\})? (\d+)$`)
+	heapAndStacks  = regexp.MustCompile(`(?ms)^# HeapAlloc = (\d+)$.*^# Stack = (\d+) /`)
 )
 
-// subscribers returns how many subscribers the nodes have.
-func (c *cluster) subscribers(ctx context.Context) (sum int, _ error) {
+// watchers returns the number of watchers on all nodes.
+func (c *cluster) watchers(ctx context.Context) (sum int, _ error) {
 	for _, n := range c.nodes {
-		count, err := n.sum(ctx, "/metrics", subscribersMetric)
+		count, err := n.sum(ctx, "/metrics", watchersMetric)
 		if err != nil {
 			return 0, err
 		}
@@ -68,9 +67,9 @@ func (c *cluster) subscribers(ctx context.Context) (sum int, _ error) {
 	return sum, nil
 }
 
-func (c *cluster) awaitSubscribers(ctx context.Context, want int) error {
-	return trial.Await(ctx, fmt.Sprintf("want %d subscribers", want), func(ctx context.Context) error {
-		count, err := c.subscribers(ctx)
+func (c *cluster) awaitWatchers(ctx context.Context, want int) error {
+	return trial.Await(ctx, fmt.Sprintf("want %d watchers", want), func(ctx context.Context) error {
+		count, err := c.watchers(ctx)
 		if err == nil && count != want {
 			err = fmt.Errorf("the nodes have %d", count)
 		}
@@ -78,7 +77,7 @@ func (c *cluster) awaitSubscribers(ctx context.Context, want int) error {
 	})
 }
 
-// memory returns the live heap and the stacks of each node.
+// memory forces a garbage collection, and returns each node's live heap and stack memory in bytes.
 func (c *cluster) memory(ctx context.Context) (bytes []int64, err error) {
 	bytes = make([]int64, len(c.nodes))
 	for i, n := range c.nodes {
@@ -91,7 +90,7 @@ func (c *cluster) memory(ctx context.Context) (bytes []int64, err error) {
 	return bytes, nil
 }
 
-// ownMemory returns the live heap and the stacks of this process.
+// ownMemory returns this process's live heap and stack memory in bytes.
 func ownMemory() int64 {
 	runtime.GC()
 	runtime.GC()
@@ -100,18 +99,18 @@ func ownMemory() int64 {
 	return int64(stats.HeapAlloc + stats.StackInuse)
 }
 
-// open returns a client whose subscribers are on this node.
+// open returns a client whose watches run on this node.
 func (n node) open() (*client.Client, error) {
 	return client.Open(client.Options{Addresses: []string{n.Client}})
 }
 
-// sum adds the numbers that the groups of an expression match in a page of the admin port.
+// sum fetches an admin endpoint, and adds up the numbers that the regular expression captures.
 func (n node) sum(ctx context.Context, path string, numbers *regexp.Regexp) (sum int64, _ error) {
-	page, err := n.Get(ctx, path)
+	body, err := n.Get(ctx, path)
 	if err != nil {
 		return 0, err
 	}
-	match := numbers.FindStringSubmatch(page)
+	match := numbers.FindStringSubmatch(body)
 	if match == nil {
 		return 0, fmt.Errorf("%s has no match for %s", path, numbers)
 	}

@@ -1,6 +1,7 @@
-// Follow measures followed reads on three node processes. docs/benchmarks.md describes the method.
+// Watch measures the latency and cost of watches on a three-node cluster. docs/benchmarks.md describes the method.
 //
-// The program also runs as the nodes and as the saturating writer, so that these do not share a Go runtime with the subscribers.
+// The binary re-executes itself for the nodes and the background writer, so that they do not share a Go runtime with the
+// watchers.
 package main
 
 import (
@@ -18,9 +19,9 @@ import (
 )
 
 var (
-	answers = flag.Int("keys", 1, "number of distinct keys that are watched")
-	writer  = flag.Bool("writer", false, "saturate the cluster with writes to unwatched keys")
-	writeTo = flag.String("write-to", "", "be the saturating writer of the node with this `address`")
+	watchedKeys = flag.Int("keys", 1, "number of distinct keys that are watched")
+	hasWriter   = flag.Bool("writer", false, "saturate the cluster with writes to unwatched keys")
+	writeTo     = flag.String("write-to", "", "run as the background writer, against the node at this `address`")
 )
 
 func main() {
@@ -28,12 +29,12 @@ func main() {
 		server.Main(server.Typed(func() *state { return new(state) }, change, bump, get))
 		return
 	}
-	trial.Program(func(ctx context.Context, t *trial.Task, out io.Writer) error {
+	trial.MainFunc(func(ctx context.Context, t *trial.Task, out io.Writer) error {
 		emit := json.NewEncoder(out).Encode
 		if *writeTo != "" {
 			return saturate(ctx, t, emit)
 		}
-		return measureSubscribers(ctx, t, emit)
+		return measureWatchers(ctx, t, emit)
 	})
 }
 
@@ -49,7 +50,7 @@ func summarize(times []time.Duration) load.Latencies {
 	return load.Latencies{Count: uint64(len(times)), P50: at(500), P90: at(900), P99: at(990), P999: at(999), Longest: at(1000)}
 }
 
-// sleep returns early, with the cause, if ctx ends.
+// sleep waits for d. If ctx is canceled first, it returns the cause.
 func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):

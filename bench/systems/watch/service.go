@@ -2,12 +2,12 @@ package main
 
 import "github.com/connectraft/connect/statemachine"
 
-// state is a Map of plain elements, so a write runs only the followed reads of its key.
+// state is a Map of plain values, so a write invalidates only the watches on its key.
 type state struct{ statemachine.Map[int, cell] }
 
 type cell struct {
-	Change int // the highest number of a timed change
-	Bumps  int // writes of the saturating writer
+	Change int // highest sequence number applied
+	Bumps  int // number of background writes
 }
 
 type changeArgs struct{ Key, Number int }

@@ -24,33 +24,33 @@ const (
 	otherKeys    = 10_000
 )
 
-// setbacks counts changes that were sent again, and subscribers that were told ErrUnconfirmed. Both happen on a starved machine.
-var setbacks atomic.Int64
+// transientErrors counts retried writes and ErrUnconfirmed errors. Both occur when the machine is starved of CPU.
+var transientErrors atomic.Int64
 
-// changes are timed writes with consecutive numbers. Change n goes to the key n % *answers.
+// changes records the send times of writes with consecutive sequence numbers. Change n modifies key n % *watchedKeys.
 type changes struct {
 	first int
 	sent  []time.Time
 }
 
-// next returns the number after the last change.
 func (c changes) next() int { return c.first + len(c.sent) }
 
-// changeDuring sends 100 changes a second while during runs, and waits for their answers. A slow answer delays no later change.
+// changeDuring sends 100 changes per second until during returns, and then waits for the responses. The changes are sent
+// concurrently, so a slow response does not delay later ones.
 func changeDuring(ctx context.Context, c *client.Client, first int, during func(context.Context) error) (changes, error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	ended := make(chan error, 1)
-	go func() { ended <- during(ctx) }()
-	made := changes{first: first}
+	done := make(chan error, 1)
+	go func() { done <- during(ctx) }()
+	history := changes{first: first}
 	var calls sync.WaitGroup
-	for begun := time.Now(); ; {
-		args := changeArgs{Key: made.next() % *answers, Number: made.next()}
-		made.sent = append(made.sent, time.Now())
+	for started := time.Now(); ; {
+		args := changeArgs{Key: history.next() % *watchedKeys, Number: history.next()}
+		history.sent = append(history.sent, time.Now())
 		calls.Go(func() {
 			_, err := change.Call(ctx, c, args)
-			for errors.Is(err, client.ErrUnknown) && ctx.Err() == nil { // a change may be applied twice
-				setbacks.Add(1)
+			for errors.Is(err, client.ErrUnknown) && ctx.Err() == nil { // Changes are idempotent.
+				transientErrors.Add(1)
 				_, err = change.Call(ctx, c, args)
 			}
 			if err != nil {
@@ -58,15 +58,15 @@ func changeDuring(ctx context.Context, c *client.Client, first int, during func(
 			}
 		})
 		select {
-		case <-time.After(time.Duration(len(made.sent))*changePeriod - time.Since(begun)):
-		case err := <-ended:
+		case <-time.After(time.Duration(len(history.sent))*changePeriod - time.Since(started)):
+		case err := <-done:
 			calls.Wait()
-			return made, errors.Join(context.Cause(ctx), err)
+			return history, errors.Join(context.Cause(ctx), err)
 		}
 	}
 }
 
-// runWriter runs saturate in another process, and returns its writes a second.
+// runWriter runs saturate in a child process, and returns its throughput.
 func runWriter(ctx context.Context, leader node) (perSecond float64, _ error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -82,7 +82,7 @@ func runWriter(ctx context.Context, leader node) (perSecond float64, _ error) {
 	return perSecond, err
 }
 
-// saturate writes as fast as the cluster answers, and emits the rate after the warm-up.
+// saturate runs a closed-loop write load, and emits its throughput, excluding the warm-up.
 func saturate(ctx context.Context, t *trial.Task, emit func(any) error) error {
 	c, err := node{servers.Node{Client: *writeTo}}.open()
 	if err != nil {
@@ -96,7 +96,7 @@ func saturate(ctx context.Context, t *trial.Task, emit func(any) error) error {
 		go func() {
 			for ; ctx.Err() == nil; count.Add(1) {
 				key := -1 - rand.N(otherKeys)                                      // Negative keys are not watched.
-				if _, err := bump.Call(context.Background(), c, key); err != nil { // closing the client ends the call
+				if _, err := bump.Call(context.Background(), c, key); err != nil { // Closing the client aborts the call.
 					fail(err)
 				}
 			}
@@ -105,9 +105,9 @@ func saturate(ctx context.Context, t *trial.Task, emit func(any) error) error {
 	if err := sleep(ctx, t.WarmUp); err != nil {
 		return err
 	}
-	before, begun := count.Load(), time.Now()
+	before, started := count.Load(), time.Now()
 	if err := sleep(ctx, t.Duration); err != nil {
 		return err
 	}
-	return emit(float64(count.Load()-before) / time.Since(begun).Seconds())
+	return emit(float64(count.Load()-before) / time.Since(started).Seconds())
 }

@@ -13,7 +13,7 @@ func TestDelays(t *testing.T) {
 	for n := range int64(12) {
 		c.sent = append(c.sent, at(5+n))
 	}
-	s := &subscriber{key: 1, arrivals: []arrival{{4, at(0)}, {7, at(8)}, {13, at(15)}}} // key 1 of 3 gets the changes 7, 10, 13 and 16
+	s := &watcher{key: 1, arrivals: []arrival{{4, at(0)}, {7, at(8)}, {13, at(15)}}} // key 1 of 3 gets the changes 7, 10, 13 and 16
 	delays, missing := s.delays(c, 3)
 	if want := []time.Duration{time.Second, 5 * time.Second, 2 * time.Second}; !slices.Equal(delays, want) || missing != 1 {
 		t.Errorf("delays %v and %d missing, want %v and 1", delays, missing, want)
