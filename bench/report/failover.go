@@ -78,6 +78,6 @@ func (r *Report) FailoverHeadline() string {
 			sentences = append(sentences, fmt.Sprintf(s.format, thousands(median(ours)), thousands(median(theirs))))
 		}
 	}
-	return strings.Join(sentences, " ") + "\n" +
-		"Both use their default timeouts. Connect starts an election once the leader refuses connections; etcd waits for a timeout.\n"
+	return strings.Join(sentences, " ") +
+		" Both use their default timeouts. Connect starts an election once the leader refuses connections; etcd waits for a timeout.\n"
 }

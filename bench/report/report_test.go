@@ -84,7 +84,7 @@ func TestFailover(t *testing.T) {
 	for _, want := range []string{
 		"| Connect | 10 | 30 | 60 | 200 | 0.020 / 0.030 |\n",
 		"| etcd | 3 | 1,500 | 2,000 | 2,000 | – |\n",
-		"process dies, writes resume after a median of **30 ms** (etcd: 1,500 ms).\n",
+		"process dies, writes resume after a median of **30 ms** (etcd: 1,500 ms). Both use",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
