@@ -120,12 +120,11 @@ const commandRoom = 4
 
 // Command encodes a command of a RESP service for Write or Read. The name is case-insensitive, as in RESP.
 func Command(name string, args ...string) []byte {
-	words, size := make([][]byte, len(args)), commandRoom+len(name)
-	for i, arg := range args {
-		words[i] = []byte(arg)
+	size := commandRoom + len(name)
+	for _, arg := range args {
 		size += commandRoom + len(arg)
 	}
-	return wire.AppendCommand(make([]byte, 0, size), strings.ToLower(name), words)
+	return wire.AppendStringCommand(make([]byte, 0, size), strings.ToLower(name), args)
 }
 
 // Write sends a command to group 1; see [Group.Write].

@@ -35,7 +35,6 @@ type connection struct {
 	mu struct {
 		sync.Mutex
 		out     []byte        // frames that were not written yet
-		spare   []byte        // the previous buffer, for reuse
 		taken   chan struct{} // closed when the writer takes the buffer out; nil = no request waits for that
 		nextID  uint64
 		waiting map[uint64]unanswered // unanswered requests by id
@@ -285,6 +284,7 @@ const outBytesKeep = 1 << 20
 
 func (c *connection) write() {
 	tryWrite := rawio.TryWriter(c.socket)
+	var spare []byte // alternates with c.mu.out
 	for {
 		select {
 		case <-c.kick:
@@ -294,12 +294,15 @@ func (c *connection) write() {
 		runtime.Gosched() // callers that were answered together send their next requests together
 		c.mu.Lock()
 		out := c.mu.out
-		c.mu.out, c.mu.spare = c.mu.spare[:0], nil
+		c.mu.out, spare = spare[:0], nil
 		if c.mu.taken != nil {
 			close(c.mu.taken)
 			c.mu.taken = nil
 		}
 		c.mu.Unlock()
+		if cap(out) <= outBytesKeep {
+			spare = out
+		}
 		if len(out) == 0 {
 			continue
 		}
@@ -312,11 +315,6 @@ func (c *connection) write() {
 				c.fail(err)
 			}
 			return
-		}
-		if cap(out) <= outBytesKeep {
-			c.mu.Lock()
-			c.mu.spare = out
-			c.mu.Unlock()
 		}
 	}
 }

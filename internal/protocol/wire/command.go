@@ -85,6 +85,11 @@ func AppendCommand(dst []byte, name string, args [][]byte) []byte {
 	return appendWords(append(dst, commandFormat), name, args, false)
 }
 
+// AppendStringCommand is like AppendCommand, and saves a caller that has strings from copying them.
+func AppendStringCommand(dst []byte, name string, args []string) []byte {
+	return appendWords(append(dst, commandFormat), name, args, false)
+}
+
 // AppendCommandWith appends the encoding of a command with a setting.
 func AppendCommandWith(dst []byte, s Setting, name string, args [][]byte) []byte {
 	if s.IsPlain() {
@@ -96,7 +101,7 @@ func AppendCommandWith(dst []byte, s Setting, name string, args [][]byte) []byte
 	return appendWords(s.append(dst), name, args, false)
 }
 
-func appendWords(dst []byte, name string, args [][]byte, hasLongCount bool) []byte {
+func appendWords[T string | []byte](dst []byte, name string, args []T, hasLongCount bool) []byte {
 	if len(name) > NameBytes {
 		name = name[:NameBytes]
 	}
