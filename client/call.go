@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/system/deadline"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -42,7 +43,7 @@ func (g *Group) Call(ctx context.Context, request statemachine.Request) ([]byte,
 
 func (g *Group) attemptsOf(r statemachine.Request) attempts {
 	a := attempts{request: wire.Frame{Kind: wire.Read, Payload: r.Command},
-		routing: routing{isByKey: g.id <= 1, declaration: r.Declaration(), owner: r.Shard()}}
+		routing: routing{isByKey: g.id <= 1, declaration: private.Of(r).Declaration(), owner: private.Of(r).Shard()}}
 	if !r.IsRead {
 		a.request.Kind, a.once.wantsSession = wire.Write, !g.client.options.AtMostOnce
 	}

@@ -14,6 +14,4 @@ func (s groupEnvironment) SendPermitMessage(to uint64, note drive.PermitMessage)
 
 // BlockedBySnapshot reports whether this node's state machine is paused to write a snapshot. While paused, it
 // applies no commands and serves no reads, so [AtLeast] and Stale(0) reads are faster on another node.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (g *Group) BlockedBySnapshot() bool { return g.drive.BlockedBySnapshotFor() != 0 }
+func (g privateGroup) BlockedBySnapshot() bool { return g.drive.BlockedBySnapshotFor() != 0 }

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/idempotency"
 )
 
-// This file is the caller's side of a write. Group.Go or Group.GoSession admits the command and posts it to the event loop
+// This file is the caller's side of a write. Group.Go or GoSession admits the command and posts it to the event loop
 // (stages.go). When the outcome is known, pooledCall.Notify wakes the caller in Call.Wait.
 
 // Result is the response to a command or a read.
@@ -23,6 +23,8 @@ type Result struct {
 
 // Call is a pending command or read. [Call.Wait] must be called exactly once.
 type Call struct {
+	access[privateCall] //lint:ignore U1000 used by private.Of
+
 	call *pooledCall
 	// use is the value of call.uses when this Call was created. A mismatch reveals a second Wait.
 	use uint32
@@ -60,17 +62,9 @@ func (g *Group) Go(command []byte) Call { return g.submit(newCall(g, command)).a
 // Derive the first sequence number from the current time, as [Session] does. This distinguishes two sessions that
 // have the same ID after a restore.
 //
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (g *Group) GoSession(session, sequence, acked uint64, command []byte) Call {
-	return g.GoSessionAs("", session, sequence, acked, command)
-}
-
-// GoSessionAs is like [Group.GoSession], for a client that has logged in as user. If the session belongs to another user, the call
-// fails with [ErrSessionExpired].
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (g *Group) GoSessionAs(user string, session, sequence, acked uint64, command []byte) Call {
-	c := newSessionCall(g, command, drive.SessionCall{ID: session, Sequence: sequence, Acked: acked})
+// user is the client's login, or "". If the session belongs to another user, the call fails with [ErrSessionExpired].
+func (g privateGroup) GoSession(user string, session, sequence, acked uint64, command []byte) Call {
+	c := newSessionCall(g.Group, command, drive.SessionCall{ID: session, Sequence: sequence, Acked: acked})
 	c.User = idempotency.UserOf(user)
 	if session == 0 {
 		c.Reject(ErrSessionExpired)
@@ -128,13 +122,13 @@ func (c *pooledCall) Notify(*drive.Call) {
 
 // Wait returns the result of the call. If ctx is done first, a call that has not been proposed yet is withdrawn
 // ([NotApplied]), and a proposed call has the outcome [Unknown]. A second Wait panics.
-func (c Call) Wait(ctx context.Context) (Result, error) { return c.WaitWhile(ctx, nil, nil) }
+func (c Call) Wait(ctx context.Context) (Result, error) {
+	return privateCall{c}.WaitWhile(ctx, nil, nil)
+}
 
 // WaitWhile is like [Call.Wait], but calls isWanted whenever the poll channel fires, for example to check that the client is still
 // connected. If isWanted returns false and the call has not been proposed yet, the call is withdrawn.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (c Call) WaitWhile(ctx context.Context, poll <-chan time.Time, isWanted func() bool) (Result, error) {
+func (c privateCall) WaitWhile(ctx context.Context, poll <-chan time.Time, isWanted func() bool) (Result, error) {
 	if !c.call.uses.CompareAndSwap(c.use, c.use+1) {
 		panic("node: Call.Wait called twice")
 	}

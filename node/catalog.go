@@ -14,6 +14,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -179,7 +180,7 @@ func (k *groupReconciler) sweep(c *apply.Catalog) {
 		return
 	}
 	k.swept = k.caughtUp() && k.wanted.Load() == c
-	ids := slices.Concat(k.node.wal().Groups(), k.node.snaps.Groups(), k.node.snaps.PartialGroups(), k.node.statesOnDisk())
+	ids := slices.Concat(k.node.wal().Groups(), k.node.snaps.Groups(), private.Of(k.node.snaps).PartialGroups(), k.node.statesOnDisk())
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		switch {
@@ -377,14 +378,12 @@ func (n *Node) Catalog(ctx context.Context) ([]uint64, error) {
 	if err != nil {
 		return nil, fmt.Errorf("node: list groups: %w", err)
 	}
-	return n.KnownGroups(), nil
+	return private.Of(n).KnownGroups(), nil
 }
 
 // KnownGroups is like [Node.Catalog], but reads this node's possibly stale copy. It includes groups that are not
 // running on this node.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) KnownGroups() []uint64 {
+func (n privateNode) KnownGroups() []uint64 {
 	ids := []uint64{apply.FirstGroup}
 	if c := n.reconciler.wanted.Load(); c != nil {
 		for _, g := range c.Groups() {

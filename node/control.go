@@ -39,7 +39,7 @@ const (
 	opChange        = "change"   // proposes one configuration change
 	opTransfer      = "transfer" // transfers leadership
 	opCompare       = "compare"  // exchanges checksums: see package divergence
-	opServerRequest = "program"  // passes an opaque request to package server: see question.go
+	opServerRequest = "program"  // passes an opaque request to package server: see peerrpc.go
 
 	// The remaining operations are notifications.
 	opRemoved  = "gone"  // reports that the receiver was removed from the group
@@ -68,7 +68,7 @@ type controlRequest struct {
 	Commands map[string]string     `json:"commands,omitempty"`
 	Sums     *divergence.Checksums `json:"sums,omitempty"`
 	Permit   *drive.PermitMessage  `json:"cut,omitempty"`
-	Question []byte                `json:"question,omitempty"`
+	Payload  []byte                `json:"question,omitempty"`
 
 	// ExtraSessions is set in opCommands if the sender supports apply.OpenExtraSession.
 	ExtraSessions bool `json:"extra_sessions,omitempty"`
@@ -118,7 +118,7 @@ type controlResponse struct {
 	// Sums is the result of opCompare.
 	Sums *divergence.Checksums `json:"sums,omitempty"`
 
-	// payload is the body of a kindQuestionResponse frame.
+	// payload is the body of a kindServerResponse frame.
 	payload []byte
 }
 
@@ -165,7 +165,7 @@ func newControl(n *Node) *control {
 	c := &control{node: n, requestSlots: make(chan struct{}, controlRequestsMax), outgoingServerRequests: make(chan struct{}, outgoingServerRequestsMax),
 		incomingServerRequests: make(chan struct{}, incomingServerRequestsMax), pending: newRequests[pendingRequest]()}
 	if exchange := n.options.Questions; exchange != nil {
-		exchange.AskOthers, exchange.SendWatchFrame, exchange.ShardLeader = c.queryPeers, n.sendWatchFrame, n.shardLeader
+		exchange.Broadcast, exchange.SendWatchFrame, exchange.ShardLeader = c.broadcast, n.sendWatchFrame, n.shardLeader
 	}
 	return c
 }
@@ -264,7 +264,7 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 		return nil
 	}
 	if r.Op == opServerRequest && c.node.options.Questions != nil {
-		return c.handleQuestion(from, group, id, r.Question)
+		return c.handleServerRequest(from, group, id, r.Payload)
 	}
 	select {
 	case c.requestSlots <- struct{}{}:

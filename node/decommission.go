@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 )
 
 // evictionWait limits how long a removal waits for a running node to delete its replicas. No shard depends on them anymore.
@@ -55,7 +56,7 @@ func (o *operation) deferRemoval(ctx context.Context, s step) (step, error) {
 		}
 		return wait, err
 	}
-	listed, stored := replicasLeft(n.ShardMap(), leaving)
+	listed, stored := replicasLeft(private.Of(n).ShardMap(), leaving)
 	if len(listed) > 0 || o.unlistedAt.IsZero() {
 		o.unlistedAt = time.Now()
 	}
@@ -81,7 +82,7 @@ func (o *operation) markLeaving(ctx context.Context, leaving []uint64) error {
 	if err := o.group.CatchUp(ctx); err != nil {
 		return err
 	}
-	catalog, remaining := n.ShardCatalog(), 0
+	catalog, remaining := private.Of(n).ShardCatalog(), 0
 	for _, m := range o.group.Membership().Voters {
 		switch {
 		case catalog.IsDecommissioning(m.ID):
@@ -100,7 +101,7 @@ func (o *operation) markLeaving(ctx context.Context, leaving []uint64) error {
 	}
 	o.started = true
 	for _, member := range leaving {
-		if err := n.Decommission(ctx, member, true); err != nil {
+		if err := private.Of(n).Decommission(ctx, member, true); err != nil {
 			return err
 		}
 	}
@@ -110,7 +111,7 @@ func (o *operation) markLeaving(ctx context.Context, leaving []uint64) error {
 
 // hasShardWithoutQuorum reports whether the shard map shows a shard of which at most half of the voters are running.
 func (n *Node) hasShardWithoutQuorum() bool {
-	m := n.ShardMap()
+	m := private.Of(n).ShardMap()
 	return slices.ContainsFunc(shard.Groups(n.options.Shards.Count), func(group uint64) bool {
 		voters, running := m.Shards[group].Voters, 0
 		for _, id := range voters {
@@ -152,7 +153,7 @@ func replicasLeft(m *placement.Map, members []uint64) (listed, stored []MemberPr
 func (n *Node) confirmUnlisted(ctx context.Context, group uint64, members []uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, n.control.timeout())
 	defer cancel()
-	shardMap, request := n.ShardMap(), controlRequest{Op: opInspect, Confirm: true}
+	shardMap, request := private.Of(n).ShardMap(), controlRequest{Op: opInspect, Confirm: true}
 	var resp controlResponse
 	var err error
 	if leader := shardMap.Shards[group].Leader; leader == n.id() {
@@ -177,9 +178,7 @@ func (n *Node) confirmUnlisted(ctx context.Context, group uint64, members []uint
 }
 
 // ShardPlan returns the replica IDs of the voters of group 1, and the planner's latest decision, which is nil on other nodes.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) ShardPlan() (voters []uint64, decision *placement.Decision) {
+func (n privateNode) ShardPlan() (voters []uint64, decision *placement.Decision) {
 	if first, err := n.firstGroup(); err == nil {
 		voters = idsOf(first.membership().Voters)
 	}
@@ -194,6 +193,6 @@ func (g *Group) isMoving() bool {
 	if g.drive.NodeRemoved() || g.drive.RemovalUnconfirmed() { // the shard map lags
 		return true
 	}
-	s, isKnown := g.node.ShardMap().Shard(g.id)
+	s, isKnown := private.Of(g.node).ShardMap().Shard(g.id)
 	return isKnown && !slices.Contains(s.Voters, g.node.id())
 }

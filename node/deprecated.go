@@ -1,6 +1,15 @@
 package node
 
-import "context"
+import (
+	"context"
+	"time"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/placement"
+	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/snap"
+	"github.com/connectraft/connect/wal"
+)
 
 // Deprecated: Use [DiskOK].
 //
@@ -70,9 +79,7 @@ var ErrNewDisk = ErrRejoining
 //go:fix inline
 type Difference = Divergence
 
-// Deprecated: Use [CommandMismatch].
-//
-//go:fix inline
+// Deprecated: This is internal to Connect, and has no replacement.
 type Program = CommandMismatch
 
 // Deprecated: Use [Group.ChangeMembership].
@@ -97,32 +104,22 @@ func (g *Group) Transfers() []SnapshotTransfer { return g.SnapshotTransfers() }
 //go:fix inline
 func (g *Group) Differences() (list []Divergence) { return g.Divergences() }
 
-// Deprecated: Use [Group.BlockedBySnapshot].
-//
-//go:fix inline
-func (g *Group) StandsStill() bool { return g.BlockedBySnapshot() }
+// Deprecated: This is internal to Connect, and has no replacement.
+func (g *Group) StandsStill() bool { return private.Of(g).BlockedBySnapshot() }
 
-// Deprecated: Use [Node.AbandonedFiles].
-//
-//go:fix inline
-func (n *Node) EndedFiles() (dirs []string, bytes int64) { return n.AbandonedFiles() }
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) EndedFiles() (dirs []string, bytes int64) { return private.Of(n).AbandonedFiles() }
 
-// Deprecated: Use [Node.CommandMismatches].
-//
-//go:fix inline
+// Deprecated: This is internal to Connect, and has no replacement.
 func (n *Node) KnownElsewhere(ctx context.Context, command string) []CommandMismatch {
-	return n.CommandMismatches(ctx, command)
+	return private.Of(n).CommandMismatches(ctx, command)
 }
 
-// Deprecated: Use [Node.PeerCommandsKnown].
-//
-//go:fix inline
-func (n *Node) KnowsPrograms() bool { return n.PeerCommandsKnown() }
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) KnowsPrograms() bool { return private.Of(n).PeerCommandsKnown() }
 
-// Deprecated: Use [Node.SnapshotDirError].
-//
-//go:fix inline
-func (n *Node) SnapshotsDenied() error { return n.SnapshotDirError() }
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) SnapshotsDenied() error { return private.Of(n).SnapshotDirError() }
 
 // MeetsNamesake reports whether this node rejects its clients because of a conflict with another cluster.
 //
@@ -131,10 +128,10 @@ func (n *Node) SnapshotsDenied() error { return n.SnapshotDirError() }
 //go:fix inline
 func (n *Node) MeetsNamesake() bool { return n.Cluster().Conflict != "" }
 
-// Deprecated: Use [Node.PeersWithoutCommand].
-//
-//go:fix inline
-func (n *Node) Unconfirmed(command string) []uint64 { return n.PeersWithoutCommand(command) }
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) Unconfirmed(command string) []uint64 {
+	return private.Of(n).PeersWithoutCommand(command)
+}
 
 // Deprecated: Use [Node.StartErrors].
 //
@@ -165,3 +162,89 @@ const AskAnother = RetryOnAnotherNode
 //
 //go:fix inline
 const AskLeader = RetryOnLeader
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (g *Group) OpenLog(index, term uint64) (*LogReader, error) {
+	return private.Of(g).OpenLog(index, term)
+}
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (g *Group) BlockedBySnapshot() bool { return private.Of(g).BlockedBySnapshot() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (g *Group) GoSession(session, sequence, acked uint64, command []byte) Call {
+	return private.Of(g).GoSession("", session, sequence, acked, command)
+}
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (c Call) WaitWhile(ctx context.Context, poll <-chan time.Time, isWanted func() bool) (Result, error) {
+	return private.Of(c).WaitWhile(ctx, poll, isWanted)
+}
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) KnownGroups() []uint64 { return private.Of(n).KnownGroups() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) ShardPlan() (voters []uint64, decision *placement.Decision) {
+	return private.Of(n).ShardPlan()
+}
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) Storage() (*wal.Log, *snap.Store) { return private.Of(n).Storage() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) LogDeleted() error { return private.Of(n).LogDeleted() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) SnapshotDirError() error { return private.Of(n).SnapshotDirError() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (g *Group) HasRemovedReplica() bool { return private.Of(g).HasRemovedReplica() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+type CommandMismatch = commandMismatch
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) CommandMismatches(ctx context.Context, command string) []CommandMismatch {
+	return private.Of(n).CommandMismatches(ctx, command)
+}
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) PeersWithoutCommand(command string) []uint64 {
+	return private.Of(n).PeersWithoutCommand(command)
+}
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) PeerCommandsKnown() bool { return private.Of(n).PeerCommandsKnown() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) Route(id uint64) *Group { return private.Of(n).Route(id) }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (g *Group) Replica() *Group { return private.Of(g).Replica() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) CatalogError() error { return private.Of(n).CatalogError() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) ShardCatalog() *apply.Catalog { return private.Of(n).ShardCatalog() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) Decommission(ctx context.Context, member uint64, on bool) error {
+	return private.Of(n).Decommission(ctx, member, on)
+}
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) ShardsReady() (votesIn []uint64, err error) { return private.Of(n).ShardsReady() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) ShardMap() *placement.Map { return private.Of(n).ShardMap() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) AvoidsLeading(member uint64) bool { return private.Of(n).AvoidsLeading(member) }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (n *Node) AbandonedFiles() (dirs []string, bytes int64) { return private.Of(n).AbandonedFiles() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (g *Group) LeaderIsOverdue() bool { return private.Of(g).LeaderIsOverdue() }

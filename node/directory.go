@@ -15,6 +15,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
@@ -123,7 +124,7 @@ func (d *directory) RetireSnapshots() (err error) {
 	if err = errors.Join(err, n.moveAside(snapDir), n.moveAside(stateDir)); err != nil {
 		return err
 	}
-	for _, id := range slices.Concat(n.snaps.Groups(), n.snaps.PartialGroups()) {
+	for _, id := range slices.Concat(n.snaps.Groups(), private.Of(n.snaps).PartialGroups()) {
 		err = errors.Join(err, n.snaps.RemoveGroup(id)) // drops the moved files from the store's index
 	}
 	return err
@@ -231,7 +232,7 @@ func (n *Node) explainOpenError(err error) error {
 
 // withStrayFiles extends a WAL error with the names of unexpected files that may contain the missing data. err may be nil.
 func (n *Node) withStrayFiles(err error) error {
-	if files := wal.DescribeStrayFiles(n.options.logFS, n.path(walDir)); err != nil && files != "" {
+	if files := private.Static[wal.Log]().DescribeStrayFiles(n.options.logFS, n.path(walDir)); err != nil && files != "" {
 		return fmt.Errorf("%w; %s", err, files)
 	}
 	return err
@@ -243,7 +244,7 @@ func (n *Node) removeUnfinished() bool {
 	if err != nil {
 		return false
 	}
-	for _, group := range n.snaps.PartialGroups() {
+	for _, group := range private.Of(n.snaps).PartialGroups() {
 		n.snaps.RemovePartials(group, math.MaxUint64)
 	}
 	return errors.Join(n.snaps.RemoveUnfinished(), lock.Close()) == nil
@@ -263,9 +264,7 @@ func (n *Node) checkUnlocked() error {
 }
 
 // Storage returns the WAL and the snapshot store. The caller must only read them; the node modifies them concurrently.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) Storage() (*wal.Log, *snap.Store) { return n.wal(), n.snaps }
+func (n privateNode) Storage() (*wal.Log, *snap.Store) { return n.wal(), n.snaps }
 
 // intactSnapshots verifies all snapshots of a group, and returns the log positions of the intact ones.
 func (n *Node) intactSnapshots(group uint64) (marks []wal.Mark) {

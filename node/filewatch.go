@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -39,9 +40,7 @@ type fileWatch struct {
 }
 
 // LogDeleted returns an error if the active WAL segment is missing from the data directory.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) LogDeleted() error {
+func (n privateNode) LogDeleted() error {
 	if file := n.files.deleted.Load(); file != nil {
 		return fmt.Errorf("node: the log was deleted or moved while this node was running: %s is missing; do not stop "+
 			"the node yet; for the recovery steps, run: connect status", *file)
@@ -54,7 +53,7 @@ func (n *Node) watchFiles() {
 	ticker := time.NewTicker(n.options.Tick * time.Duration(n.options.ElectionTicks))
 	defer ticker.Stop()
 	for round := 1; n.awaitWakeup(ticker.C, nil); round++ {
-		if n.checkSegments(); n.LogDeleted() != nil {
+		if n.checkSegments(); private.Of(n).LogDeleted() != nil {
 			continue
 		}
 		n.checkSnapshotDir()
@@ -66,13 +65,13 @@ func (n *Node) watchFiles() {
 
 func (n *Node) checkSegments() {
 	w := &n.files
-	d, err := n.wal().Deleted()
+	d, err := private.Of(n.wal()).Deleted()
 	switch {
 	case err != nil: // such as too many open files, which says nothing about the segments
 		return
 	case d.Active:
 		if w.deleted.Swap(&d.File) == nil {
-			n.log.Error("active WAL segment is missing; rejecting writes until the file is restored", "error", n.LogDeleted())
+			n.log.Error("active WAL segment is missing; rejecting writes until the file is restored", "error", private.Of(n).LogDeleted())
 		}
 		return
 	case w.deleted.Swap(nil) != nil:
@@ -96,7 +95,7 @@ func (n *Node) logRejectsWrites() bool { return n.wal().Full() || n.files.delete
 // prepareRescue creates the directory for the snapshot of a backup, if it was deleted together with the log. The node does
 // not create it earlier, so that a data directory that was only moved can be moved back.
 func (n *Node) prepareRescue() error {
-	if n.LogDeleted() == nil {
+	if private.Of(n).LogDeleted() == nil {
 		return nil
 	}
 	return vfs.OS{}.MkdirAll(n.path(snapDir))
@@ -104,9 +103,7 @@ func (n *Node) prepareRescue() error {
 
 // SnapshotDirError returns an error if a snapshot has failed and the snapshot directory is still not writable. The
 // node continues to serve requests, but cannot compact its log.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) SnapshotDirError() error {
+func (n privateNode) SnapshotDirError() error {
 	if err := n.files.denied.Load(); err != nil {
 		return *err
 	}
@@ -118,7 +115,7 @@ func (n *Node) SnapshotDirError() error {
 func (n *Node) checkSnapshots() {
 	for _, g := range n.Groups() {
 		s := &g.drive.Snapshots
-		if m := s.Newest(); g.state == nil && m != nil && n.snaps.IsMissing(*m) && s.Newest() == m && !g.drive.Halted.Load() {
+		if m := s.Newest(); g.state == nil && m != nil && private.Of(n.snaps).IsMissing(*m) && s.Newest() == m && !g.drive.Halted.Load() {
 			g.log.Warn("the latest snapshot was deleted; taking a new snapshot", "index", m.Index)
 			g.drive.CompactUnreadableLog()
 		}

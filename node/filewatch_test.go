@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 )
 
@@ -33,7 +34,7 @@ func TestOldSegmentDeletedWhileRunning(t *testing.T) {
 		segments := c.nodes[1].LogStats().Segments
 		c.delete(c.segments(1)[0])
 		c.within("the log is truncated", func() bool { return c.nodes[1].LogStats().Segments < segments })
-		if err := c.nodes[1].LogDeleted(); err != nil {
+		if err := private.Of(c.nodes[1]).LogDeleted(); err != nil {
 			t.Error(err)
 		}
 		c.restart()
@@ -55,7 +56,7 @@ func TestDirectoryDeletedWhileRunning(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.delete(c.nodeOptions(1).Dir)
-		c.within("the node notices", func() bool { return n.LogDeleted() != nil && n.DiskFull() })
+		c.within("the node notices", func() bool { return private.Of(n).LogDeleted() != nil && n.DiskFull() })
 		if _, err := g.Propose(background(t), number(1)); !errors.Is(err, node.ErrDiskFull) {
 			t.Errorf("a write ends with %v, want ErrDiskFull", err)
 		}
@@ -79,11 +80,11 @@ func TestDirectoryMovedAndBack(t *testing.T) {
 		if err := os.Rename(dir, dir+".moved"); err != nil {
 			t.Fatal(err)
 		}
-		c.within("another member leads", func() bool { return c.nodes[id].LogDeleted() != nil && c.leader() != id })
+		c.within("another member leads", func() bool { return private.Of(c.nodes[id]).LogDeleted() != nil && c.leader() != id })
 		if err := os.Rename(dir+".moved", dir); err != nil {
 			t.Fatal(err)
 		}
-		c.within("the node notices", func() bool { return c.nodes[id].LogDeleted() == nil && !c.nodes[id].DiskFull() })
+		c.within("the node notices", func() bool { return private.Of(c.nodes[id]).LogDeleted() == nil && !c.nodes[id].DiskFull() })
 	})
 }
 
@@ -144,11 +145,11 @@ func TestSnapshotsDenied(t *testing.T) {
 			t.Fatal("a snapshot without a directory succeeds")
 		}
 		c.within("the node names the directory", func() bool {
-			err := c.nodes[1].SnapshotDirError()
+			err := private.Of(c.nodes[1]).SnapshotDirError()
 			return err != nil && strings.Contains(err.Error(), dir)
 		})
 		c.delete(dir)
-		c.within("the complaint ends", func() bool { return c.nodes[1].SnapshotDirError() == nil })
+		c.within("the complaint ends", func() bool { return private.Of(c.nodes[1]).SnapshotDirError() == nil })
 	})
 }
 
@@ -175,14 +176,14 @@ func TestCopyOfTheDirectoryIsPutBack(t *testing.T) {
 		if err := os.Rename(o.Dir, o.Dir+".moved"); err != nil {
 			t.Fatal(err)
 		}
-		c.within("the node notices", func() bool { return n.LogDeleted() != nil })
+		c.within("the node notices", func() bool { return private.Of(n).LogDeleted() != nil })
 		if err := os.CopyFS(o.Dir, os.DirFS(o.Dir+".moved")); err != nil {
 			t.Fatal(err)
 		}
 		c.delete(o.Dir + ".moved")
 		time.Sleep(time.Minute) // of virtual time
-		if _, err := c.groups[1].Propose(background(t), number(1)); !errors.Is(err, node.ErrDiskFull) || n.LogDeleted() == nil {
-			t.Errorf("a write ends with %v, and LogDeleted returns %v", err, n.LogDeleted())
+		if _, err := c.groups[1].Propose(background(t), number(1)); !errors.Is(err, node.ErrDiskFull) || private.Of(n).LogDeleted() == nil {
+			t.Errorf("a write ends with %v, and LogDeleted returns %v", err, private.Of(n).LogDeleted())
 		}
 	})
 }

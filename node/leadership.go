@@ -28,9 +28,7 @@ func (n *Node) Drain(ctx context.Context) error {
 }
 
 // AnnounceShutdown makes the other nodes stop transferring leadership to this node. It cannot be undone.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) AnnounceShutdown() { n.drive.AnnounceStop() }
+func (n privateNode) AnnounceShutdown() { n.drive.AnnounceStop() }
 
 // handOverShard implements drive.Node.HandOver.
 func (n *Node) handOverShard(group uint64) {

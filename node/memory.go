@@ -1,6 +1,9 @@
 package node
 
-import "github.com/connectraft/connect/internal/system/memory"
+import (
+	"github.com/connectraft/connect/internal/system/memory"
+	"github.com/connectraft/connect/internal/system/private"
+)
 
 // memoryCluster implements memory.Cluster.
 type memoryCluster struct{ node *Node }
@@ -19,7 +22,7 @@ func (n *Node) monitorMemory() {
 	m.Cluster = memoryCluster{n}
 	m.Track(memory.Sessions, func() int64 { sessions, _ := n.drive.TableBytes(); return sessions })
 	m.Track(memory.IdempotencyKeys, func() int64 { _, keys := n.drive.TableBytes(); return keys })
-	m.Track(memory.LogCache, func() int64 { return n.wal().CacheBytes() })
+	m.Track(memory.LogCache, func() int64 { return private.Of(n.wal()).CacheBytes() })
 	m.Track(memory.Commands, func() int64 { return n.inflight.bytes() + n.forwarded.bytes() })
 	n.background.Go(func() { m.Run(n.ctx) })
 }

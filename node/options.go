@@ -44,6 +44,8 @@ type Member struct {
 // Options configures a node. ClusterID, ID, Dir and Members are required. For all other fields, the zero value
 // selects the default.
 type Options struct {
+	access[privateOptions] //lint:ignore U1000 used by private.Of
+
 	// ClusterID is the cluster's name, 1 to 63 bytes long. Peers with a different ClusterID are rejected.
 	ClusterID string
 	// ID is this node's member ID. It must appear in Members.
@@ -68,15 +70,14 @@ type Options struct {
 	Machines func(group uint64) (statemachine.Machine, error)
 
 	// Commands maps the name of each supported command to a signature, which may be empty. The signature must change
-	// whenever the command changes incompatibly. Nodes exchange these maps to detect mixed versions; see
-	// [Node.CommandMismatches].
+	// whenever the command changes incompatibly. Nodes exchange these maps to detect mixed versions.
 	Commands map[string]string
 
-	// Experimental: Questions carries the node-to-node requests of package server. Its type is internal: leave it nil.
+	// Deprecated: Questions carries the node-to-node requests of package server. Its type is internal: leave it nil.
 	Questions *peerrpc.Exchange
-	// Experimental: Rollout lets package server activate service versions. Its type is internal: leave it nil.
+	// Deprecated: Rollout lets package server activate service versions. Its type is internal: leave it nil.
 	Rollout *rollout.Link
-	// Experimental: Shards lets package server run a sharded cluster. Its type is internal: leave it unset.
+	// Deprecated: Shards lets package server run a sharded cluster. Its type is internal: leave it unset.
 	Shards placement.Config
 	// Owns reports whether the key of a forwarded command or query belongs to a shard. It is reserved for package server.
 	Owns func(group uint64, command []byte) bool

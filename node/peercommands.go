@@ -17,7 +17,7 @@ import (
 type peerCommands struct {
 	node *Node
 	// elsewhere is what CommandMismatches returns, by command; it is replaced as a whole. nil = all know the same.
-	elsewhere atomic.Pointer[map[string][]CommandMismatch]
+	elsewhere atomic.Pointer[map[string][]commandMismatch]
 	heard     chan struct{} // closed when all members have announced, or the wait has timed out
 	once      sync.Once     // closes heard
 	mu        struct {
@@ -37,10 +37,8 @@ type announcement struct {
 	features      features
 }
 
-// CommandMismatch describes a member that declares a command differently from this node.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-type CommandMismatch struct {
+// commandMismatch describes a member that declares a command differently from this node.
+type commandMismatch struct {
 	Member uint64
 	// IsKnown is set if the member supports the command.
 	IsKnown bool
@@ -111,7 +109,7 @@ func (p *peerCommands) update() {
 	lackEnvelopes := p.peersWithoutLocked(members, func(f features) bool { return f.Envelopes })
 	p.node.drive.Tables.EnvelopesSupported.Store(len(lackEnvelopes) == 0)
 	p.node.drive.ExtraSessions.Store(int32(p.extraSessionsLocked(members, speaks)))
-	elsewhere := map[string][]CommandMismatch{}
+	elsewhere := map[string][]commandMismatch{}
 	for name, own := range p.node.options.Commands {
 		for _, id := range members {
 			t, hasTold := p.mu.announced[id]
@@ -119,14 +117,14 @@ func (p *peerCommands) update() {
 				continue // an old version that knows the command, or not heard since this node started
 			}
 			if form, ok := t.commands[name]; !ok || form != own {
-				elsewhere[name] = append(elsewhere[name], CommandMismatch{replicaid.Member(id), ok, form})
+				elsewhere[name] = append(elsewhere[name], commandMismatch{replicaid.Member(id), ok, form})
 			}
 		}
 	}
 	for _, id := range members {
 		for name, form := range p.mu.announced[id].commands {
 			if _, known := p.node.options.Commands[name]; !known {
-				elsewhere[name] = append(elsewhere[name], CommandMismatch{replicaid.Member(id), true, form})
+				elsewhere[name] = append(elsewhere[name], commandMismatch{replicaid.Member(id), true, form})
 			}
 		}
 	}
@@ -164,9 +162,7 @@ func (p *peerCommands) peersWithoutLocked(members []uint64, has func(features) b
 //
 // A peer whose release does not announce commands is assumed to support exactly the commands with an empty
 // signature. A peer that has sent no message since this node started is assumed to support every command.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) CommandMismatches(ctx context.Context, command string) []CommandMismatch {
+func (n privateNode) CommandMismatches(ctx context.Context, command string) []commandMismatch {
 	if !n.PeerCommandsKnown() {
 		n.peerCommands.wait(ctx)
 	}
@@ -177,11 +173,9 @@ func (n *Node) CommandMismatches(ctx context.Context, command string) []CommandM
 }
 
 // PeersWithoutCommand returns the sorted IDs of the peers that have not announced support for a command. Unlike
-// [Node.CommandMismatches], it never waits, and it includes peers that have sent no message since this node
+// CommandMismatches, it never waits, and it includes peers that have sent no message since this node
 // started.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) PeersWithoutCommand(command string) []uint64 {
+func (n privateNode) PeersWithoutCommand(command string) []uint64 {
 	members, p := n.registry.members(), n.peerCommands
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -192,9 +186,7 @@ func (n *Node) PeersWithoutCommand(command string) []uint64 {
 }
 
 // PeerCommandsKnown reports whether CommandMismatches returns without waiting for other members.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) PeerCommandsKnown() bool {
+func (n privateNode) PeerCommandsKnown() bool {
 	select {
 	case <-n.peerCommands.heard:
 		return true

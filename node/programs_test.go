@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/transport"
 )
@@ -61,13 +62,13 @@ func TestMemberThatCannotTellItsCommands(t *testing.T) {
 		n = openNode(t, o)
 		start()
 		eventually(t, "node 1 gets a connection", func() bool { return len(n.Peers()) == 1 && n.Peers()[0].Connected })
-		if lacking := n.CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
+		if lacking := private.Of(n).CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
 			t.Errorf("a member that cannot tell counts as one that does not know the command: %+v", lacking)
 		}
 		reaches.Store(true)
 		eventually(t, "the member that tells nothing counts as old", func() bool {
 			p.heartbeat()
-			return len(n.CommandMismatches(t.Context(), "pay")) == 1
+			return len(private.Of(n).CommandMismatches(t.Context(), "pay")) == 1
 		})
 	})
 }
@@ -90,14 +91,14 @@ func TestMemberGoesBackToAnOldVersion(t *testing.T) {
 			t.Fatal(err)
 		}
 		eventually(t, "the member has told that it knows the command", n.PeerCommandsKnown)
-		if lacking := n.CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
+		if lacking := private.Of(n).CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
 			t.Fatalf("the member does not know the command: %+v", lacking)
 		}
 		time.Sleep(10 * tick) // of the virtual clock
 		p.restart(t)
 		eventually(t, "the member counts as old", func() bool {
 			_ = beat(2) // fails until it is connected
-			return len(n.CommandMismatches(t.Context(), "pay")) == 1
+			return len(private.Of(n).CommandMismatches(t.Context(), "pay")) == 1
 		})
 	})
 }
@@ -119,7 +120,7 @@ func TestAnnouncementOvertakesTheFirstBeat(t *testing.T) {
 			}
 			time.Sleep(tick) // of the virtual clock
 		}
-		if lacking := n.CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
+		if lacking := private.Of(n).CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
 			t.Errorf("the member does not know the command: %+v", lacking)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/system/private"
 )
 
 // registry has the members of all groups of this node. It keeps the transport's peers up to date, and decides for
@@ -120,8 +121,8 @@ func (r *registry) placeMemberLocked(d *apply.Membership, id uint64) {
 	}
 	r.mu.placed[id] = true
 	t.SetPeer(id, address)
-	t.SetFallback(id, r.fallback(id, address))
-	t.SetAddressHint(id, search)
+	private.Of(t).SetFallback(id, r.fallback(id, address))
+	private.Of(t).SetAddressHint(id, search)
 }
 
 // fallback returns the address to try if another node answers at a member's address. That is the address in the

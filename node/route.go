@@ -3,29 +3,26 @@ package node
 import (
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/transport"
 )
 
 // Route returns the Group that takes clients' requests for a group ID. For a shard this is its router, which works whether or not
 // the node stores the shard, and stays valid when replicas move. For any other ID, Route is like [Node.Group].
 //
-// A router supports commands, reads, sessions and the methods that report the leader. For anything else, use [Group.Replica].
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) Route(id uint64) *Group {
+// A router supports commands, reads, sessions and the methods that report the leader. For anything else, use Replica.
+func (n privateNode) Route(id uint64) *Group {
 	if n.drive.IsShard(id) {
 		return n.routers[id-shard.FirstGroup]
 	}
 	return n.Group(id)
 }
 
-// Replica returns g, unless g is a router (see [Node.Route]). It then returns this node's replica of the shard, or nil if the node
+// Replica returns g, unless g is a router (see Route). It then returns this node's replica of the shard, or nil if the node
 // has none that is a voter and has caught up.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (g *Group) Replica() *Group {
+func (g privateGroup) Replica() *Group {
 	if !g.drive.IsRouter() {
-		return g
+		return g.Group
 	}
 	if local := g.node.Group(g.id); local != nil && local.drive.IsCurrent() {
 		return local
@@ -61,9 +58,9 @@ func (o routerObserver) Emit(e drive.Notification) {
 // kindWatch carries proxied watches. Package server/internal/request/watch defines the payload.
 const kindWatch transport.Kind = 21
 
-// shardLeader implements question.Exchange.ShardLeader. A node that may not serve reads must not proxy watches either.
+// shardLeader implements peerrpc.Exchange.ShardLeader. A node that may not serve reads must not proxy watches either.
 func (n *Node) shardLeader(group uint64) uint64 {
-	router := n.Route(group)
+	router := private.Of(n).Route(group)
 	if router.drive.Check(&drive.Call{}, false) != nil {
 		return 0
 	}
@@ -96,6 +93,4 @@ func (g *Group) checkShardCall(c *drive.Call) error {
 }
 
 // CatalogError returns an error until a node of a sharded cluster has confirmed its shard count and its key declarations.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) CatalogError() error { return n.drive.CatalogError() }
+func (n privateNode) CatalogError() error { return n.drive.CatalogError() }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 )
 
@@ -34,7 +35,7 @@ func TestSessionsGetOwnersAfterTheLastMemberIsUpgraded(t *testing.T) {
 			want    error
 		}{{"ann", before, nil}, {"bob", before, nil}, {"ann", after, nil}, {"bob", after, node.ErrSessionExpired}} {
 			for id, g := range c.groups {
-				if _, err := g.GoSessionAs(step.user, step.session, 1, 0, number(1)).Wait(ctx); !errors.Is(err, step.want) {
+				if _, err := private.Of(g).GoSession(step.user, step.session, 1, 0, number(1)).Wait(ctx); !errors.Is(err, step.want) {
 					t.Errorf("%s uses session %d on node %d: got %v, want %v", step.user, step.session, id, err, step.want)
 				}
 			}

@@ -13,15 +13,11 @@ import (
 )
 
 // ShardCatalog returns this node's possibly stale copy of the catalog. It is never nil.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) ShardCatalog() *apply.Catalog { return n.drive.Catalog() }
+func (n privateNode) ShardCatalog() *apply.Catalog { return n.drive.Catalog() }
 
 // Decommission sets or clears the mark that makes the planner move all shard replicas off a member. It returns [ErrInvalidChange] if
 // too few nodes would remain. Removing the member from group 1 clears the mark.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) Decommission(ctx context.Context, member uint64, on bool) error {
+func (n privateNode) Decommission(ctx context.Context, member uint64, on bool) error {
 	if n.options.Shards.Count == 0 {
 		return fmt.Errorf("%w: the cluster is not sharded", ErrInvalidChange)
 	}
@@ -38,9 +34,7 @@ func (n *Node) Decommission(ctx context.Context, member uint64, on bool) error {
 
 // ShardsReady is the readiness check of a node in a sharded cluster. It is like [Group.Ready] for group 1, but tolerates the loss of
 // that group's quorum while a shard has a leader. It also returns the shards in which this node votes; the caller must check those.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) ShardsReady() (votesIn []uint64, err error) {
+func (n privateNode) ShardsReady() (votesIn []uint64, err error) {
 	first, err := n.firstGroup()
 	if err != nil {
 		return nil, err

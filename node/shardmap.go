@@ -6,9 +6,7 @@ import (
 )
 
 // ShardMap returns this node's view of where the shards are. It is empty if the cluster is not sharded.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) ShardMap() *placement.Map { return n.drive.ShardMap() }
+func (n privateNode) ShardMap() *placement.Map { return n.drive.ShardMap() }
 
 var _ drive.SnapshotMeter = groupEnvironment{}
 

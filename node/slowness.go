@@ -26,8 +26,7 @@ type Slowness struct {
 	Own, Others time.Duration
 	// Leads is set if the node is still the leader of a group, and therefore slows that group down.
 	Leads bool
-	// Stays is set if the node retains leadership because too many other members are also unfit to lead; see
-	// [Node.AvoidsLeading].
+	// Stays is set if the node retains leadership because too many other members are also unfit to lead.
 	Stays bool
 }
 
@@ -42,9 +41,7 @@ func (n *Node) Slowness() *Slowness {
 
 // AvoidsLeading reports whether a member is unfit to be leader because it is slow, was recently slow, or has a full
 // disk. The member may be this node. [Group.TransferLeadership] does not check this condition.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) AvoidsLeading(member uint64) bool {
+func (n privateNode) AvoidsLeading(member uint64) bool {
 	if member == n.options.ID {
 		own := n.drive.Report.Load()
 		return own != nil && own.Avoids

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 )
 
@@ -64,7 +65,7 @@ func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
 			t.Errorf("the slow follower says %+v", s)
 		}
 		for id, n := range c.nodes {
-			if !n.AvoidsLeading(slow) || n.AvoidsLeading(slow%3+1) || id != slow && n.Slowness() != nil {
+			if !private.Of(n).AvoidsLeading(slow) || private.Of(n).AvoidsLeading(slow%3+1) || id != slow && n.Slowness() != nil {
 				t.Errorf("node %d is wrong about which member is slow", id)
 			}
 		}
@@ -83,7 +84,7 @@ func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
 		}
 
 		time.Sleep(2 * time.Minute) // without writes there is nothing to hold against its disk
-		if s := c.nodes[slow].Slowness(); s != nil || c.nodes[slow%3+1].AvoidsLeading(slow) {
+		if s := c.nodes[slow].Slowness(); s != nil || private.Of(c.nodes[slow%3+1]).AvoidsLeading(slow) {
 			t.Errorf("long after its last slow sync it avoids leading, and says %+v", s)
 		}
 	})
@@ -95,7 +96,7 @@ func TestDrainPassesOverASlowMember(t *testing.T) {
 		leader := c.leader()
 		slow := leader%3 + 1 // the first one to be asked among equals
 		c.isSlow[slow].Store(true)
-		if !c.write(15, func() bool { return c.nodes[leader].AvoidsLeading(slow) }) {
+		if !c.write(15, func() bool { return private.Of(c.nodes[leader]).AvoidsLeading(slow) }) {
 			t.Fatal("the leader does not learn that a follower is slow")
 		}
 		if err := c.nodes[leader].Drain(background(t)); err != nil || c.leader() == slow {

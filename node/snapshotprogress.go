@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/transport"
 )
@@ -130,7 +131,7 @@ func (i incoming) Resume(have int64) (from int64, err error) {
 // removePartials removes partly received snapshots that their groups no longer need: a new leader may have sent the entries
 // instead.
 func (n *Node) removePartials() {
-	for _, id := range n.snaps.PartialGroups() {
+	for _, id := range private.Of(n.snaps).PartialGroups() {
 		if g := n.Group(id); g != nil {
 			n.snaps.RemovePartials(id, g.drive.Applier.Applied())
 		}

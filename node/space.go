@@ -38,9 +38,7 @@ func (n *Node) ReleaseDiskReserve() {
 
 // AbandonedFiles returns the directories of a retired replica, such as wal.ended, and their total size. The node never reads
 // them, and they can be deleted once the node is ready.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (n *Node) AbandonedFiles() (dirs []string, bytes int64) {
+func (n privateNode) AbandonedFiles() (dirs []string, bytes int64) {
 	for _, part := range []string{walDir, snapDir, stateDir} {
 		beside, inside := n.retiredPaths(part)
 		for _, dir := range []string{beside, inside} {
@@ -53,9 +51,7 @@ func (n *Node) AbandonedFiles() (dirs []string, bytes int64) {
 }
 
 // StateBytes returns the size of the files of the group's on-disk state, or 0 if the state is in memory. It reads the directory.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (g *Group) StateBytes() int64 {
+func (g privateGroup) StateBytes() int64 {
 	return diskspace.DirSize(g.node.statePath(g.id))
 }
 

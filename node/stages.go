@@ -205,8 +205,8 @@ func (h handler) HandleRequest(from, group uint64, kind transport.Kind, payload 
 		err = n.control.handle(from, group, kind, payload)
 	case kindWatch:
 		err = n.handleWatchFrame(from, group, payload)
-	case kindQuestionResponse:
-		err = n.control.handleQuestionResponse(from, payload)
+	case kindServerResponse:
+		err = n.control.handleServerResponse(from, payload)
 	case drive.KindFetch, drive.KindEntries, drive.KindTermRequest, drive.KindTerm, drive.KindProposal, drive.KindSnapshotRequest:
 		err = n.drive.HandleStartupFrame(n.driveGroup(group), group, from, kind, payload)
 	case drive.KindShardStep:

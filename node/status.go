@@ -3,6 +3,8 @@ package node
 import (
 	"errors"
 	"fmt"
+
+	"github.com/connectraft/connect/internal/system/private"
 )
 
 // Status is one node's view of a group at one moment.
@@ -97,9 +99,7 @@ var (
 // LeaderIsOverdue reports whether this node has had no leader for longer than a typical election. The node may be
 // partitioned, so a server should redirect its clients to another node. Requests on this node continue to wait for
 // a leader.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (g *Group) LeaderIsOverdue() bool {
+func (g privateGroup) LeaderIsOverdue() bool {
 	return g.drive.LeaderIsOverdue() && (g.drive.IsRouter() || errors.Is(g.Ready(), ErrNoLeader))
 }
 
@@ -140,7 +140,7 @@ func (g *Group) Ready() error {
 	if since := d.Applier.StalledFor(); since != 0 {
 		return fmt.Errorf("group %d: the state machine has been blocked for %v", g.id, since)
 	}
-	if g.BlockedBySnapshot() {
+	if private.Of(g).BlockedBySnapshot() {
 		return fmt.Errorf("group %d: %w", g.id, errBlockedBySnapshot)
 	}
 	if d.Leaderless() {

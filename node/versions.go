@@ -7,6 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/system/private"
 )
 
 // errAwaitingVersion wraps ErrNoLeader so that clients retry, as they do while a new group elects its first leader.
@@ -74,7 +75,7 @@ func (n rolloutNode) LedBelow(version int) (groups []uint64) {
 }
 
 func (n rolloutNode) Activate(ctx context.Context, group uint64, version int) error {
-	g := n.Route(group)
+	g := private.Of(n.Node).Route(group)
 	if g == nil {
 		return ErrNoGroup
 	}

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/commands"
@@ -50,7 +51,7 @@ func (s *Server) route(named uint64, r statemachine.Request) (commands.Validated
 	if err != nil {
 		return a, nil, err
 	}
-	g, err := s.backend.GroupFor(cmp.Or(r.Shard(), named), a.Spec, a.Command)
+	g, err := s.backend.GroupFor(cmp.Or(private.Of(r).Shard(), named), a.Spec, a.Command)
 	return a, g, refuse(err)
 }
 
@@ -180,7 +181,7 @@ const readyPeriod = 10 * time.Millisecond
 // admitRequest admits a request of this process. A request that one of the service's own declarations has made needs no
 // second check of its arguments, and keeps the value of its user field.
 func (s *Server) admitRequest(r statemachine.Request) (a commands.Validated, err error) {
-	if d := r.Declaration(); d != nil {
+	if d := private.Of(r).Declaration(); d != nil {
 		if spec := s.backend.Commands[d.Name]; spec != nil && spec.Declaration == d {
 			return commands.Validated{Command: r.Command, Spec: spec}, refuse(s.backend.CheckSupported(spec, r.Command))
 		}

@@ -105,10 +105,10 @@ func TestPubSubIsBounded(t *testing.T) {
 				s.expectFlat(fmt.Sprint("subscribe ", i, long), "*3|subscribe|…")
 			}
 		}
-		fit := peerrpc.AnswerBytesMax / len(long)
+		fit := peerrpc.ResponseBytesMax / len(long)
 		subscribe(0, fit)
 		c.expectFlat("pubsub channels", fmt.Sprintf("*%d|…", fit+1))
-		long = strings.Repeat("y", peerrpc.BytesMax)
+		long = strings.Repeat("y", peerrpc.RequestBytesMax)
 		c.send(fmt.Sprintf("*4\r\n$6\r\npubsub\r\n$6\r\nnumsub\r\n$1\r\na\r\n$%d\r\n%s\r\n", len(long), long))
 		c.expectFlat("", "*4|a|:1|y…")
 		c.send(fmt.Sprintf("*3\r\n$6\r\npubsub\r\n$8\r\nchannels\r\n$%d\r\n%s\r\n", len(long), long))

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/private"
 )
 
 // shutdownTime is how long Close waits for commands in flight before it ends them.
@@ -59,7 +61,7 @@ func (s *Server) beginClose() <-chan struct{} {
 
 func (s *Server) close() error {
 	if s.backend.IsOpen() {
-		s.backend.Node.AnnounceShutdown()
+		private.Of(s.backend.Node).AnnounceShutdown()
 	}
 	s.balancer.Stop()
 	s.activator.Stop()

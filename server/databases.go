@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server/internal/port/redis/databases"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -113,7 +114,7 @@ func (n *numbered) Restore(r io.Reader) error {
 	return n.machine.Restore(r)
 }
 
-func (n *numbered) Freeze() func(io.Writer) error { return statemachine.FreezeOf(n.machine) }
+func (n *numbered) Freeze() func(io.Writer) error { return typed.FreezeOf(n.machine) }
 
 func (n *numbered) Hash() uint64 {
 	if h, ok := n.machine.(statemachine.Hasher); ok {

@@ -3,6 +3,8 @@ package server
 import (
 	"io"
 
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/server/internal/background/effects"
 	"github.com/connectraft/connect/server/internal/background/timers"
@@ -142,10 +144,10 @@ func (m *hookedMachine) restore(r io.Reader) error {
 // Freeze forwards the optional [statemachine.Freezer] interface.
 func (m *hookedMachine) Freeze() func(io.Writer) error {
 	// An on-disk state is snapshotted only for a follower, which the group may need for a quorum.
-	if m.outcomes != nil && m.outcomes.MayStop() && statemachine.DurableOf(m.Machine) == nil {
+	if m.outcomes != nil && m.outcomes.MayStop() && apply.DurableOf(m.Machine) == nil {
 		return postponeSnapshot
 	}
-	return statemachine.FreezeOf(m.Machine)
+	return typed.FreezeOf(m.Machine)
 }
 
 // Hash forwards the optional [statemachine.Hasher] interface.

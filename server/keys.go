@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/stored"
+	"github.com/connectraft/connect/internal/system/private"
 )
 
 // checkKeys returns an error if the cluster is sharded and a command of the service cannot be routed.
@@ -34,7 +35,7 @@ func (s *Server) checkNextKeys(next *stored.Program, check *admin.ProgramCheck) 
 	if next.Commands == nil {
 		refusals = append(refusals, "the program was built with a release that does not support shards")
 	}
-	recorded := s.backend.Node.ShardCatalog().Keys()
+	recorded := private.Of(s.backend.Node).ShardCatalog().Keys()
 	for _, name := range slices.Sorted(maps.Keys(next.Commands)) {
 		switch command, want := next.Commands[name], recorded[name]; {
 		case command.IsAllShards:

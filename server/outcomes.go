@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/connectraft/connect/internal/system/executable"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/startup/outcomes"
 )
@@ -42,7 +43,7 @@ func (p positions) Committed(group uint64) uint64 {
 }
 
 func (p positions) Logs() map[uint64]outcomes.Range {
-	log, _ := p.node.Storage()
+	log, _ := private.Of(p.node).Storage()
 	ranges := map[uint64]outcomes.Range{}
 	for _, id := range log.Groups() {
 		ranges[id] = outcomes.Range{First: log.Group(id).FirstIndex(), Last: log.Group(id).LastIndex()}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/replay"
 	"github.com/connectraft/connect/internal/operate/stored"
+	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
@@ -45,7 +46,7 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 		machine = &hookedMachine{Machine: machine, dropped: record.DroppedBy(types)}
 	}
 	scratch := ""
-	if onDisk := statemachine.DurableOf(machine); onDisk != nil {
+	if onDisk := apply.DurableOf(machine); onDisk != nil {
 		if scratch, err = os.MkdirTemp("", "connect-replay"); err != nil {
 			return err
 		}

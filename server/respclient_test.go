@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/seats/seats"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -129,7 +130,7 @@ func TestDocsOfTypedCommands(t *testing.T) {
 	t.Parallel()
 	s := openTyped(t, seatsService(), server.Options{})
 	c := dialAt(t, s.ClientAddr().String())
-	c.send("command docs " + seats.Reserve.Declaration().Name + "\r\nquit\r\n")
+	c.send("command docs " + typed.DeclarationOf(seats.Reserve).Name + "\r\nquit\r\n")
 	all, err := io.ReadAll(c.in)
 	if err != nil {
 		t.Fatal(err)

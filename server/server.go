@@ -13,6 +13,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/system/logqueue"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/background/activation"
@@ -234,9 +235,6 @@ func (s *Server) nodeOptions() node.Options {
 		Logger:              b.Logger,
 		Machines:            s.newMachine,
 		CheckStorage:        s.checkStoredTypes,
-		Questions:           &b.Questions, // node-to-node requests for PUBSUB counts
-		Rollout:             &b.Rollout,
-		Shards:              s.shardConfig(),
 		Owns:                b.Owns,
 		Memory:              b.Heap,
 		Responses:           b.Responses,
@@ -245,6 +243,9 @@ func (s *Server) nodeOptions() node.Options {
 		BeforeTransfer:      s.effects.Hold,
 		Frees:               s.acceptsWhenFull,
 	}
+	private.Of(&o).SetPeerRPC(&b.PeerRPC)
+	private.Of(&o).SetRollout(&b.Rollout)
+	private.Of(&o).SetShards(s.shardConfig())
 	for _, m := range c.Members {
 		member := backend.NodeMember(m)
 		if m.Join && m.ID != c.Node.ID {

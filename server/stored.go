@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/stored"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/snap"
@@ -92,7 +93,7 @@ func (s *Server) checkProgram(ctx context.Context, types []byte) (admin.ProgramC
 	if err != nil {
 		return admin.ProgramCheck{}, &admin.Error{Kind: admin.KindInvalid, Outcome: admin.NotDone, Message: err.Error()}
 	}
-	log, snapshots := s.backend.Node.Storage()
+	log, snapshots := private.Of(s.backend.Node).Storage()
 	data := stored.Data{Log: log, Snapshots: snapshots, ActiveVersions: map[uint64]int{}}
 	for _, g := range s.backend.Node.Groups() {
 		data.ActiveVersions[g.ID()] = g.Status().ServiceVersion

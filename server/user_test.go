@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -68,7 +69,7 @@ func TestUserArgument(t *testing.T) {
 		for want, caller := range map[string]statemachine.Caller{"web:a": remote, "ann:a": s, ":a": anonymous} {
 			for _, command := range []*statemachine.Command[*account, signed, string]{sign, whoami} {
 				if got, err := command.Call(t.Context(), caller, claimed); got != want || err != nil {
-					t.Errorf("%s: got %q, %v, want %q", command.Declaration().Name, got, err, want)
+					t.Errorf("%s: got %q, %v, want %q", typed.DeclarationOf(command).Name, got, err, want)
 				}
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/snap"
 )
 
@@ -163,7 +164,7 @@ func TestPartialFilesGoWhenTheyAreOfNoUse(t *testing.T) {
 			dir := t.TempDir()
 			s := open(t, dir)
 			partial(t, s, 5)
-			if got := s.PartialGroups(); len(got) != 1 || got[0] != 7 {
+			if got := private.Of(s).PartialGroups(); len(got) != 1 || got[0] != 7 {
 				t.Errorf("groups with a partial file: %v", got)
 			}
 			if err := c.after(dir, s); err != nil {

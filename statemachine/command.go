@@ -100,6 +100,8 @@ func (c *Command[S, A, R]) Frees() *Command[S, A, R] {
 
 // Request is an encoded command with its arguments, ready to be sent.
 type Request struct {
+	access[privateRequest] //lint:ignore U1000 used by private.Of
+
 	// Command is the encoding that is stored in the log.
 	Command []byte
 	// IsRead is set for a command that only reads.
@@ -110,9 +112,7 @@ type Request struct {
 }
 
 // Declaration returns the declaration of the request's command, or nil.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (r Request) Declaration() *typed.Declaration { return r.declaration }
+func (r privateRequest) Declaration() *typed.Declaration { return r.declaration }
 
 // Caller sends requests to a service. It is implemented by client.Client, client.Group and client.Session for remote
 // calls, and by server.Server for in-process calls.
@@ -225,11 +225,6 @@ func (c *Command[S, A, R]) decode(scratch *scratch[A, R], encoded []byte) (R, er
 	}
 	return answer, nil
 }
-
-// Declaration describes the command.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (c *Command[S, A, R]) Declaration() *typed.Declaration { return c.declaration }
 
 // On is a declaration that operates on a state of type S: a [Command], [Timer], [Effect], [Upgrade] or [Oldest].
 type On[S any] interface {

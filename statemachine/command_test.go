@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -366,7 +367,7 @@ func TestArgumentsThatCannotBeRead(t *testing.T) {
 
 // TestChecksThatPanic refuse what a client has sent, and do not end the process.
 func TestChecksThatPanic(t *testing.T) {
-	d := statemachine.Write("pick", func(*seats, statemachine.Meta, picky) (int, error) { return 0, nil }).Declaration()
+	d := typed.DeclarationOf(statemachine.Write("pick", func(*seats, statemachine.Meta, picky) (int, error) { return 0, nil }))
 	_, err := d.EncodeWords(nil, "")
 	for _, err := range []error{err, d.Check([]byte{0x80})} {
 		if err == nil || !strings.Contains(err.Error(), "panicked while decoding or validating the arguments of 'pick'") {

@@ -2,7 +2,12 @@ package statemachine
 
 import (
 	"context"
+	"io"
 	"iter"
+
+	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/value"
 )
 
 // Deprecated: Use [ErrHistoryReset].
@@ -42,3 +47,32 @@ func (c *Command[S, A, R]) Answer(encoded []byte) (R, error) { return c.DecodeRe
 func Typed[C, R any](machine StateMachine[C, R], codec Codec[C, R]) Machine {
 	return FromStateMachine(machine, codec)
 }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (r Request) Declaration() *typed.Declaration { return private.Of(r).Declaration() }
+
+// Deprecated: This is internal to Connect, and has no replacement. It implements [On].
+func (c *Command[S, A, R]) Declaration() *typed.Declaration { return c.declaration }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func DurableOf(machine Machine) Durable { return typed.As[Durable](machine) }
+
+// Deprecated: This is internal to Connect, and has no replacement. It implements [On].
+func (e *EffectOf[S, A, R]) Declaration() *typed.Declaration { return e.record.declaration }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func FreezeOf(state any) (write func(w io.Writer) error) { return typed.FreezeOf(state) }
+
+// Deprecated: This is internal to Connect, and has no replacement. It implements an interface of the snapshot encoder.
+func (m *Map[K, V]) Stored() value.Sorted { return stored[K, V]{m} }
+
+// Deprecated: This is internal to Connect, and has no replacement. It implements an interface of the snapshot encoder.
+func (o *Outbox[A]) Stored() value.Sorted {
+	return storedOutbox[A]{stored[int64, outboxEntry[A]]{&o.entries}}
+}
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (r Request) Shard() uint64 { return private.Of(r).Shard() }
+
+// Deprecated: This is internal to Connect, and has no replacement. It implements an interface of the snapshot encoder.
+func (t *Timers[K]) Stored() value.Sorted { return storedTimers[K]{stored[K, deadline]{&t.byKey}, t} }

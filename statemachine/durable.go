@@ -49,20 +49,3 @@ type Record struct{ Key, Value []byte }
 
 // ErrCorrupt means that the on-disk state is unusable. [Durable.Open] returns an error that wraps it.
 var ErrCorrupt = errors.New("statemachine: on-disk state is corrupt")
-
-// DurableOf returns machine as a [Durable], following any Unwrap() Machine methods. It returns nil if the state is in
-// memory.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func DurableOf(machine Machine) Durable {
-	for {
-		if d, ok := machine.(Durable); ok {
-			return d
-		}
-		outer, ok := machine.(interface{ Unwrap() Machine })
-		if !ok {
-			return nil
-		}
-		machine = outer.Unwrap()
-	}
-}

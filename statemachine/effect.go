@@ -57,7 +57,7 @@ func Effect[S, A, R any](name string, outbox func(state S) *Outbox[A],
 	e.list = Read(name, func(state S, s typed.Selection) ([]selectedItem, error) {
 		return outbox(state).selectItems(s, e.argsType), nil
 	})
-	d := e.Declaration()
+	d := e.record.declaration
 	d.Source, d.Func, d.IsInternal = e, done, true
 	d.Effect = &typed.Effect{
 		Concurrency: effectConcurrency,
@@ -79,7 +79,7 @@ func Effect[S, A, R any](name string, outbox func(state S) *Outbox[A],
 // Limit sets how many attempts run at once on a node (1 to 10,000; the default is 64), and the time after which the context of
 // an attempt expires (the default is 30 seconds). Call it before Bind. Limit returns e.
 func (e *EffectOf[S, A, R]) Limit(concurrency int, timeout time.Duration) *EffectOf[S, A, R] {
-	effect := e.Declaration().Effect
+	effect := e.record.declaration.Effect
 	effect.Concurrency, effect.Timeout = concurrency, timeout
 	return e
 }
@@ -95,12 +95,12 @@ func (e *EffectOf[S, A, R]) Limit(concurrency int, timeout time.Duration) *Effec
 // still running a second after the timeout is abandoned, and the item is retried. caller sends commands to the item's group, or
 // on a sharded cluster to the shard of each command's key.
 func (e *EffectOf[S, A, R]) Bind(run func(ctx context.Context, caller Caller, key string, args A) (R, error)) On[S] {
-	d := e.Declaration()
+	d := e.record.declaration
 	bound := Effect(d.Name, e.outbox, e.done).Limit(d.Effect.Concurrency, d.Effect.Timeout)
 	if run == nil {
 		return bound
 	}
-	bound.Declaration().Effect.Run = func(ctx context.Context, caller any, item typed.Item) ([]byte, error) {
+	bound.record.declaration.Effect.Run = func(ctx context.Context, caller any, item typed.Item) ([]byte, error) {
 		result, err := run(ctx, caller.(Caller), item.Key, item.Args.(A))
 		if err != nil && !isPermanent(err) {
 			return nil, err
@@ -110,11 +110,6 @@ func (e *EffectOf[S, A, R]) Bind(run func(ctx context.Context, caller Caller, ke
 	}
 	return bound
 }
-
-// Declaration describes the effect.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (e *EffectOf[S, A, R]) Declaration() *typed.Declaration { return e.record.declaration }
 
 // Permanent marks an error of an effect as its result, so that the effect is not retried. Use it only if the other system has
 // definitely rejected the call. An error that wraps context.Canceled or context.DeadlineExceeded is retried despite the mark,
@@ -196,7 +191,7 @@ func (e *EffectOf[S, A, R]) decodeArgs(item selectedItem) (args A, err error) {
 }
 
 func (e *EffectOf[S, A, R]) bind() (binding[S], error) {
-	d := e.Declaration()
+	d := e.record.declaration
 	if e.outbox == nil || e.done == nil {
 		return nil, fmt.Errorf("effect %s was declared with a nil function", d.Name)
 	}

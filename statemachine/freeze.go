@@ -4,6 +4,7 @@ import (
 	"io"
 	"reflect"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 )
 
@@ -18,21 +19,11 @@ type Freezer interface {
 	Freeze() (write func(w io.Writer) error)
 }
 
-// FreezeOf returns the result of Freeze if state is a [Freezer], and nil otherwise.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func FreezeOf(state any) (write func(w io.Writer) error) {
-	if f, ok := state.(Freezer); ok {
-		return f.Freeze()
-	}
-	return nil
-}
-
-func (t *wrapped[C, R]) Freeze() func(io.Writer) error { return FreezeOf(t.machine) }
+func (t *wrapped[C, R]) Freeze() func(io.Writer) error { return typed.FreezeOf(t.machine) }
 
 // Freeze freezes the state by its own method, or by reflection.
 func (m *machine[S]) Freeze() func(io.Writer) error {
-	if write := FreezeOf(m.state); write != nil || m.freezer == nil {
+	if write := typed.FreezeOf(m.state); write != nil || m.freezer == nil {
 		return write
 	}
 	if _, hasRefused := any(m.state).(Freezer); hasRefused && !m.stateType.IsFlat() { // a copy of a flat state is always exact

@@ -15,6 +15,7 @@ import (
 	"weak"
 
 	"github.com/connectraft/connect/internal/test/waittest"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -189,7 +190,7 @@ func TestStateWithReferencesIsFrozen(t *testing.T) {
 			must[[]byte](t)(unfrozen.Apply(meta, command))
 			switch n := r.IntN(400); {
 			case n < 4:
-				want, write := snapshotOf(t, m), statemachine.FreezeOf(m)
+				want, write := snapshotOf(t, m), typed.FreezeOf(m)
 				writers.Go(func() {
 					w := &pacedWriter{ticks: ticks}
 					if err := write(w); err != nil || !bytes.Equal(w.written.Bytes(), want) {
@@ -251,7 +252,7 @@ func (d *direct[S]) read(f func(*S)) {
 	must[[]byte](d.t)(d.Query(d.query))
 }
 
-func (d *direct[S]) freeze() func(io.Writer) error { return statemachine.FreezeOf(d.Machine) }
+func (d *direct[S]) freeze() func(io.Writer) error { return typed.FreezeOf(d.Machine) }
 
 // A command with a value receiver gets a copy of the Maps. If it only replaces elements, that works, so a freeze must not break it.
 func TestElementIsReplacedThroughACopyAfterAFreeze(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -131,7 +132,7 @@ func (*pausing) Freeze() func(io.Writer) error { return nil }
 func TestStateWithReferencesMayRefuseToFreeze(t *testing.T) {
 	m := must[statemachine.Machine](t)(statemachine.NewMachine(func() *pausing { return new(pausing) },
 		statemachine.Read("len", func(p *pausing, _ struct{}) (int, error) { return p.Lists.Len(), nil })))
-	if statemachine.FreezeOf(m) != nil {
+	if typed.FreezeOf(m) != nil {
 		t.Error("the state was frozen, although its method Freeze returns nil")
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/connectraft/connect/internal/typed/footprint"
-	"github.com/connectraft/connect/internal/value"
 )
 
 // Map is an ordered map for use in a replicated state. The zero value is empty and ready to use. It has three
@@ -213,11 +212,6 @@ func (m *Map[K, V]) clear() {
 	m.notes = nil
 	m.tree.Clear()
 }
-
-// Stored gives the snapshot encoder access to the map's content.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (m *Map[K, V]) Stored() value.Sorted { return stored[K, V]{m} }
 
 // stored adapts a Map to value.Sorted.
 type stored[K cmp.Ordered, V any] struct{ *Map[K, V] }

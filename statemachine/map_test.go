@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -84,7 +85,7 @@ func TestStateOfMapsIsFrozen(t *testing.T) {
 	if err := m.Snapshot(&before); err != nil {
 		t.Fatal(err)
 	}
-	write := statemachine.FreezeOf(m)
+	write := typed.FreezeOf(m)
 	if write == nil {
 		t.Fatal("the state cannot be frozen")
 	}
@@ -146,7 +147,7 @@ func TestStateThatEmbedsAMap(t *testing.T) {
 	m := must[statemachine.Machine](t)(statemachine.NewMachine(func() *state { return new(state) }, count))
 	must[[]byte](t)(m.Apply(statemachine.Meta{Index: 1}, must[statemachine.Request](t)(count.With("a")).Command))
 	var frozen, restored bytes.Buffer
-	if err := statemachine.FreezeOf(m)(&frozen); err != nil {
+	if err := typed.FreezeOf(m)(&frozen); err != nil {
 		t.Fatal(err)
 	}
 	again := must[statemachine.Machine](t)(statemachine.NewMachine(func() *state { return new(state) }, count))
@@ -323,7 +324,8 @@ func TestMapTakesThePlaceOfAGoMap(t *testing.T) {
 		m := must[statemachine.Machine](t)(statemachine.NewMachine(func() *none { return new(none) }, command))
 		answers[i] = must[[]byte](t)(m.Apply(statemachine.Meta{Index: 1}, request.Command))
 	}
-	if one, other := before.Declaration().Shape(), after.Declaration().Shape(); !bytes.Equal(answers[0], answers[1]) && one == other {
+	one, other := typed.DeclarationOf(before).Shape(), typed.DeclarationOf(after).Shape()
+	if !bytes.Equal(answers[0], answers[1]) && one == other {
 		t.Errorf("answers %x and %x, and both programs tell %s", answers[0], answers[1], one)
 	}
 }

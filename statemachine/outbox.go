@@ -149,13 +149,6 @@ func (o *Outbox[A]) backlog() typed.Backlog {
 	return b
 }
 
-// Stored gives the snapshot encoder access to the content of the outbox.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (o *Outbox[A]) Stored() value.Sorted {
-	return storedOutbox[A]{stored[int64, outboxEntry[A]]{&o.entries}}
-}
-
 // storedOutbox makes an Outbox encode, freeze and track reads like its Map.
 type storedOutbox[A any] struct{ stored[int64, outboxEntry[A]] }
 

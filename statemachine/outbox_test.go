@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -47,14 +48,14 @@ func TestOutboxAppliesEachResultOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	result := mailEffect.Declaration().Effect.Result
+	result := typed.DeclarationOf(mailEffect).Effect.Result
 	apply(mailAdd.With([]string{"ann"}))
 	apply(mailAdd.With([]string{"bob"}))
 	apply(result("e-mail-7-500-1", 0, statemachine.Permanent(errBounced)))
 
 	// The frozen state keeps the first item, and the counter of the completed one.
 	var snapshot bytes.Buffer
-	write := statemachine.FreezeOf(m)
+	write := typed.FreezeOf(m)
 	apply(result("e-mail-7-500-0", 100, nil))
 	if err := errors.Join(write(&snapshot), m.Restore(&snapshot)); err != nil {
 		t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"weak"
 
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -44,7 +45,7 @@ func TestRestoreKeepsNothingOfTheOldState(t *testing.T) {
 		t.Fatal(err)
 	}
 	var snapshot bytes.Buffer
-	if err := statemachine.FreezeOf(m)(&snapshot); err != nil {
+	if err := typed.FreezeOf(m)(&snapshot); err != nil {
 		t.Fatal(err)
 	}
 	err = m.Restore(collectingReader{&snapshot, func() {

@@ -116,6 +116,4 @@ func (m *machine[S]) PendingWork(visit func(kind, id string)) error {
 }
 
 // Shard returns the group to which [Command.Each] has addressed the request, or 0.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (r Request) Shard() uint64 { return r.shard }
+func (r privateRequest) Shard() uint64 { return r.shard }

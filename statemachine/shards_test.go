@@ -27,7 +27,7 @@ func keyedWrite() *statemachine.Command[*int, keyedArgs, int] {
 
 func TestKeysOfEncodedCommands(t *testing.T) {
 	command := keyedWrite().Key("Unsigned", "Text", "Bytes", "Signed", "Text")
-	d := command.Declaration()
+	d := typed.DeclarationOf(command)
 	if got := d.KeySignature(); got != "field 2, field 3, field 4, field 5" {
 		t.Errorf("signature %q", got)
 	}
@@ -38,7 +38,7 @@ func TestKeysOfEncodedCommands(t *testing.T) {
 		r, _ := command.With(args)
 		for i, key := range strings.Split(want, ",") {
 			field := []string{"Text", "Bytes", "Signed", "Unsigned"}[i]
-			if slot, err := keyedWrite().Key(field).Declaration().Slot(r.Command); err != nil || slot != shard.Slot(key) {
+			if slot, err := typed.DeclarationOf(keyedWrite().Key(field)).Slot(r.Command); err != nil || slot != shard.Slot(key) {
 				t.Errorf("%s has slot %d, %v; want the slot of %q", field, slot, err, key)
 			}
 		}

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/tidwall/btree"
-
-	"github.com/connectraft/connect/internal/value"
 )
 
 // Timers holds at most one pending timer per key. The zero value is empty and ready to use. Each Timers must be a field
@@ -91,11 +89,6 @@ func (t *Timers[K]) DeleteFunc(del func(key K, at time.Time) bool) {
 
 // Len returns the number of pending timers.
 func (t *Timers[K]) Len() int { return t.byKey.Len() }
-
-// Stored gives the snapshot encoder access to the timers.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (t *Timers[K]) Stored() value.Sorted { return storedTimers[K]{stored[K, deadline]{&t.byKey}, t} }
 
 func (t *Timers[K]) put(key K, d deadline) {
 	if t.queue == nil {

@@ -108,7 +108,7 @@ func TestTimersAgainstModel(t *testing.T) {
 				changes[i] = appointment{r.IntN(keys), r.Int64N(now + 3)}
 				model.change(changes[i])
 			}
-			write := statemachine.FreezeOf(replicas[0])
+			write := typed.FreezeOf(replicas[0])
 			var snapshots [2]bytes.Buffer
 			for i, m := range replicas {
 				if i == 1 {
@@ -232,7 +232,7 @@ func TestSuspensionOfTimersIsReplicated(t *testing.T) {
 	applyAt(t, source, 1, appointment{Key: 1, Second: 2})
 	tickAt(source, 2, typed.SuspendingTick())
 	var direct, frozen bytes.Buffer
-	write := statemachine.FreezeOf(source)
+	write := typed.FreezeOf(source)
 	if err := source.Snapshot(&direct); err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,28 @@
 package transport
 
-// Deprecated: Use [Transport.SetAddressHint].
-//
-//go:fix inline
-func (t *Transport) SetSearch(id uint64, address string) { t.SetAddressHint(id, address) }
+import (
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/system/private"
+)
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (t *Transport) SetSearch(id uint64, address string) { private.Of(t).SetAddressHint(id, address) }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func EncodeMessages(messages []*raftpb.Message) ([]byte, error) {
+	return privateTransport{}.EncodeMessages(messages)
+}
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func DecodeMessages(payload []byte, limit int64) ([]*raftpb.Message, error) {
+	return privateTransport{}.DecodeMessages(payload, limit)
+}
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (t *Transport) SetFallback(id uint64, address string) { private.Of(t).SetFallback(id, address) }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (t *Transport) SetAddressHint(id uint64, address string) {
+	private.Of(t).SetAddressHint(id, address)
+}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/private"
 )
 
 const (
@@ -93,7 +95,7 @@ func (l *lane) run() {
 			other, isTaken := reachedAnother(err)
 			isTaken = isTaken && !isOtherReplica
 			if isTaken {
-				l.transport.SetFallback(other, l.dialled)
+				private.Of(l.transport).SetFallback(other, l.dialled)
 			}
 			l.peer.dialFailed(l.dialled, isTaken)
 		}

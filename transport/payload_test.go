@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -20,11 +21,11 @@ func TestPayloadRoundTrip(t *testing.T) {
 				{Term: new(uint64(3)), Index: new(uint64(8)), Data: large},
 				{Term: new(uint64(3)), Index: new(uint64(9)), Data: []byte("small")}}},
 	}
-	payload, err := transport.EncodeMessages(messages)
+	payload, err := private.Static[transport.Transport]().EncodeMessages(messages)
 	if err != nil {
 		t.Fatal(err)
 	}
-	decoded, err := transport.DecodeMessages(bytes.Clone(payload), 1<<20)
+	decoded, err := private.Static[transport.Transport]().DecodeMessages(bytes.Clone(payload), 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,11 +37,11 @@ func TestPayloadRoundTrip(t *testing.T) {
 			t.Errorf("message %d came back as %v, want %v", i, decoded[i], messages[i])
 		}
 	}
-	if _, err := transport.DecodeMessages(payload[:len(payload)-1], 1<<20); err == nil {
+	if _, err := private.Static[transport.Transport]().DecodeMessages(payload[:len(payload)-1], 1<<20); err == nil {
 		t.Error("a payload without its last byte was decoded")
 	}
 	local := []*raftpb.Message{{Type: raftpb.MsgHup.Enum()}}
-	if _, err := transport.EncodeMessages(local); err == nil {
+	if _, err := private.Static[transport.Transport]().EncodeMessages(local); err == nil {
 		t.Error("a local message was encoded")
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -159,7 +160,7 @@ func TestWelcomeAcceptsSnapshotsOfFollowers(t *testing.T) {
 // openStream begins a snapshot of size bytes as node 1 would.
 func openStream(t *testing.T, n *testNode, kind byte, size int) net.Conn {
 	t.Helper()
-	messages, err := transport.EncodeMessages([]*raftpb.Message{snapshotMessage()})
+	messages, err := private.Static[transport.Transport]().EncodeMessages([]*raftpb.Message{snapshotMessage()})
 	if err != nil {
 		t.Fatal(err)
 	}

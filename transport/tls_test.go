@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -187,7 +188,7 @@ func TestFallbackWhenAnotherNodeHasTheAddress(t *testing.T) {
 		a, b := startNode(t, 1, ca.asNode(t, 1)), startNode(t, 2, ca.asNode(t, 2))
 		stranger := startNode(t, 3, newAuthority(t).asNode(t, 3))
 		a.SetPeer(2, stranger.address)
-		a.SetFallback(2, b.address)
+		private.Of(a.Transport).SetFallback(2, b.address)
 		time.Sleep(10 * time.Second) // many dials, on the virtual clock
 		if s := statsOf(a, 2); s.Connected || s.Address != stranger.address {
 			t.Errorf("a stranger's certificate sends the node to the fallback: %+v", s)

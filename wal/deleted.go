@@ -27,9 +27,7 @@ type Deletion struct {
 // Deleted normally compares only file names, because some file systems have no stable inode numbers. After it has found
 // a segment missing, it also compares inodes. A copy that was moved back from another file system is therefore still
 // reported: the log continues to write to the deleted original.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (l *Log) Deleted() (d Deletion, err error) {
+func (l privateLog) Deleted() (d Deletion, err error) {
 	before := l.chain()
 	names, err := l.o.FS.List(l.o.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

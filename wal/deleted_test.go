@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/crashfs"
 )
 
@@ -30,7 +31,7 @@ func TestDeletedSegmentAfterAMove(t *testing.T) {
 	if err := o.FS.Remove(filepath.Join(o.Dir, name)); err != nil {
 		t.Fatal(err)
 	}
-	if d, err := l.Deleted(); err != nil || d.Active || !slices.Contains(d.Groups, 9) {
+	if d, err := private.Of(l).Deleted(); err != nil || d.Active || !slices.Contains(d.Groups, 9) {
 		t.Errorf("Deleted returns %+v, %v, want group 9 in an older segment", d, err)
 	}
 }

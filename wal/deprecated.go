@@ -3,6 +3,7 @@ package wal
 import (
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -31,10 +32,8 @@ type BadPlace = CorruptRegion
 //go:fix inline
 type FloorReport = SuperblockReport
 
-// Deprecated: Use [DescribeStrayFiles].
-//
-//go:fix inline
-func Lookalikes(fs vfs.FS, dir string) string { return DescribeStrayFiles(fs, dir) }
+// Deprecated: This is internal to Connect, and has no replacement.
+func Lookalikes(fs vfs.FS, dir string) string { return privateLog{}.DescribeStrayFiles(fs, dir) }
 
 // Deprecated: Use [Log.Repair].
 //
@@ -46,10 +45,8 @@ func (l *Log) Mend(group uint64, entries []*raftpb.Entry) error { return l.Repai
 //go:fix inline
 func (g *Group) Damage() *CorruptionError { return g.Corruption() }
 
-// Deprecated: Use [Group.CoveredCorruption].
-//
-//go:fix inline
-func (g *Group) Covered() *CorruptionError { return g.CoveredCorruption() }
+// Deprecated: This is internal to Connect, and has no replacement.
+func (g *Group) Covered() *CorruptionError { return private.Of(g).CoveredCorruption() }
 
 // Deprecated: Use [Group.NextConfChange].
 //
@@ -65,3 +62,17 @@ func (r *Report) Whole() bool { return r.Intact() }
 //
 //go:fix inline
 func (g *Group) Applied(applied, minMatch uint64) { g.SetEvictionHint(applied, minMatch) }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (l *Log) Deleted() (d Deletion, err error) { return private.Of(l).Deleted() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (g *Group) CoveredCorruption() *CorruptionError { return private.Of(g).CoveredCorruption() }
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func DescribeStrayFiles(fs vfs.FS, dir string) string {
+	return privateLog{}.DescribeStrayFiles(fs, dir)
+}
+
+// Deprecated: This is internal to Connect, and has no replacement.
+func (l *Log) SaveSpace(on bool) { private.Of(l).SaveSpace(on) }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
@@ -40,7 +41,7 @@ func TestLogWithLostEndIsKeptAsItIs(t *testing.T) {
 	check(errors.Join(log.Append(vote, true), log.Close()))
 	segment := filepath.Join(o.Dir, "0000000000000001.wal")
 	check(errors.Join(os.Rename(segment, segment+".1"), os.WriteFile(segment, nil, 0o600)))
-	if text := wal.DescribeStrayFiles(o.FS, o.Dir); !strings.Contains(text, `("0000000000000001.wal.1")`) {
+	if text := private.Static[wal.Log]().DescribeStrayFiles(o.FS, o.Dir); !strings.Contains(text, `("0000000000000001.wal.1")`) {
 		t.Errorf("the lookalikes are %q", text)
 	}
 
@@ -59,7 +60,8 @@ func TestLogWithLostEndIsKeptAsItIs(t *testing.T) {
 	check(os.Rename(segment+".1", segment))
 	log, err = wal.Open(o)
 	check(err)
-	if g := log.Group(1); g.Corruption() != nil || g.State() != *vote[0].State || wal.DescribeStrayFiles(o.FS, o.Dir) != "" {
+	if g := log.Group(1); g.Corruption() != nil || g.State() != *vote[0].State ||
+		private.Static[wal.Log]().DescribeStrayFiles(o.FS, o.Dir) != "" {
 		t.Errorf("with its segment back, the log has %+v and the damage %v", g.State(), g.Corruption())
 	}
 	check(log.Close())

@@ -4,9 +4,7 @@ import "errors"
 
 // SaveSpace(true) limits the log to one preallocated spare segment; other spares are removed in the background.
 // SaveSpace(false) removes the limit.
-//
-// Experimental: This exists for Connect's own packages, and may be deprecated without a replacement.
-func (l *Log) SaveSpace(on bool) {
+func (l privateLog) SaveSpace(on bool) {
 	w := l.worker
 	w.mu.Lock()
 	changed := w.mu.saveSpace != on

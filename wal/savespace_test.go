@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/crashfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -21,7 +22,7 @@ func TestSaveSpaceRemovesSpareSegments(t *testing.T) {
 		}
 		wantPrepared("at first", 3)
 		before := fs.Used()
-		l.SaveSpace(true)
+		private.Of(l).SaveSpace(true)
 		wantPrepared("while it saves space", 1)
 		if freed := before - fs.Used(); freed != 2*o.SegmentBytes {
 			t.Errorf("%d bytes were freed, want two segments", freed)

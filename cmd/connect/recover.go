@@ -21,6 +21,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/recovery"
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -138,7 +139,7 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 		if err == nil && r.ID != "" && s.Cluster != "" && s.Cluster != r.ID { // the members of its cluster were not asked
 			err = fmt.Errorf("%s belongs to cluster %q, but the cluster file or --admin refers to %q", dir, s.Cluster, r.ID)
 		}
-		switch files := wal.DescribeStrayFiles(vfs.OS{}, filepath.Join(dir, "wal")); {
+		switch files := private.Static[wal.Log]().DescribeStrayFiles(vfs.OS{}, filepath.Join(dir, "wal")); {
 		case files != "" && !errors.Is(err, wal.ErrLocked) && (err != nil || !s.IsWhole()):
 			return cli.Failf("nothing was changed: the log is corrupted, and %s. If these files are not needed, "+
 				"move them out of that directory", files)

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -49,7 +50,7 @@ func (n *inspection) verify() error {
 	if r.Intact() {
 		n.printf("%s is intact\n", n.dir)
 	} else {
-		if files := wal.DescribeStrayFiles(vfs.OS{}, n.dir); files != "" {
+		if files := private.Static[wal.Log]().DescribeStrayFiles(vfs.OS{}, n.dir); files != "" {
 			n.printf("%s\n", files)
 		}
 		n.printf("%s is CORRUPTED\n", n.dir)

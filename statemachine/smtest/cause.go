@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vet"
 )
 
@@ -108,7 +109,7 @@ func (c *check) report(d *divergence, causes []vet.Cause) error {
 	}
 	var text string
 	functions := []any{c.method("Apply")}
-	if declared := c.requests[i].Declaration(); declared != nil {
+	if declared := private.Of(c.requests[i]).Declaration(); declared != nil {
 		functions[0] = declared.Func
 	}
 	if _, isExact := d.got.States[i]; d.state == "" {

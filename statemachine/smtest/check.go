@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/statemachine"
@@ -79,7 +80,7 @@ func Check[S any](t testing.TB, newState func() S, draw Draw) {
 func commandsOf[S any](declared []*typed.Declaration, requests []statemachine.Request) (commands []statemachine.On[S], err error) {
 	declared = slices.Clone(declared)
 	for _, r := range requests {
-		declared = append(declared, r.Declaration())
+		declared = append(declared, private.Of(r).Declaration())
 	}
 	known := map[string]bool{}
 	for _, d := range declared {

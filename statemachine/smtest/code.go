@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -17,7 +18,7 @@ func (c *check) judgeCode() {
 	}
 	var seen []*typed.Declaration
 	for _, r := range c.requests {
-		d := r.Declaration()
+		d := private.Of(r).Declaration()
 		if d == nil || d.IsInternal || slices.Contains(seen, d) || c.exempts(d.Name) {
 			continue
 		}

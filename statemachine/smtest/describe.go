@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -16,7 +17,7 @@ import (
 func (c *check) command(i int) string {
 	r := c.requests[i]
 	place := c.methodPlace("Apply")
-	if d := r.Declaration(); d != nil {
+	if d := private.Of(r).Declaration(); d != nil {
 		place = c.place(d.Func)
 	} else if c.isEvent(r) {
 		return fmt.Sprintf("command %d, %s", i+1, c.eventName(r))
@@ -66,14 +67,14 @@ func locate(function any) vet.Func {
 
 // describe shows a request as a person would write it.
 func describe(r statemachine.Request) string {
-	if d := r.Declaration(); d != nil {
+	if d := private.Of(r).Declaration(); d != nil {
 		return fmt.Sprintf("%.300s", d.Describe(r.Command))
 	}
 	return fmt.Sprintf("%.100q", r.Command)
 }
 
 func describeAnswer(r statemachine.Request, answer []byte) string {
-	if d := r.Declaration(); d != nil {
+	if d := private.Of(r).Declaration(); d != nil {
 		return fmt.Sprintf("%.300s", d.DescribeAnswer(answer))
 	}
 	return fmt.Sprintf("%.100q", answer)

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -29,7 +31,7 @@ func Earlier[S, A, R any](r *rand.Rand, command *statemachine.Command[S, A, R]) 
 	}
 	h := found.(*history)
 	h.isUsed = true
-	answers := h.answers[command.Declaration().Name]
+	answers := h.answers[typed.DeclarationOf(command).Name]
 	if len(answers) == 0 {
 		return answer, false
 	}
@@ -69,13 +71,13 @@ func (c *check) drawRequests(machine statemachine.Machine, answerTo func(i int) 
 	at, version := startTime, c.span.Oldest
 	add := func(r statemachine.Request) {
 		c.requests, c.times, c.versions = append(c.requests, r), append(c.times, at), append(c.versions, version)
-		if answer, d := answerTo(len(c.requests)-1), r.Declaration(); answer != nil && d != nil && refusalOf(r, answer) == nil {
+		if answer, d := answerTo(len(c.requests)-1), private.Of(r).Declaration(); answer != nil && d != nil && refusalOf(r, answer) == nil {
 			h.answers[d.Name] = append(h.answers[d.Name], answer)
 		}
 	}
 	// Events have their own generator, so that the Draw function gets the same numbers with and without them.
 	eventRandom := rand.New(rand.NewPCG(c.seed, 1))
-	isInMemory := machine != nil && statemachine.DurableOf(machine) == nil
+	isInMemory := machine != nil && apply.DurableOf(machine) == nil
 	for n := range checkCommands {
 		r, err := c.draw(c.random)
 		if err != nil {
@@ -136,7 +138,7 @@ func (c *check) drawWithAnswers(withCopy copies) error {
 }
 
 func declaredName(r statemachine.Request) string {
-	if d := r.Declaration(); d != nil {
+	if d := private.Of(r).Declaration(); d != nil {
 		return d.Name
 	}
 	return ""

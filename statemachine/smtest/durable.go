@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -212,7 +214,7 @@ func (c *check) open(name, dir string) (*durableReplica, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &durableReplica{replica: *r, durable: statemachine.DurableOf(r.machine)}
+	k := &durableReplica{replica: *r, durable: apply.DurableOf(r.machine)}
 	if k.durable == nil {
 		return nil, fmt.Errorf("smtest: %T stores its state in memory: want a statemachine.Durable", r.machine)
 	}
@@ -270,7 +272,7 @@ func (k *durableReplica) checkViews() (ended <-chan error, err error) {
 	if err := errors.Join(k.machine.Snapshot(&before), k.machine.Snapshot(&again)); err != nil {
 		return nil, err
 	}
-	write := statemachine.FreezeOf(k.machine)
+	write := typed.FreezeOf(k.machine)
 	result, at := make(chan error, 1), k.applied
 	go func() {
 		result <- func() error {

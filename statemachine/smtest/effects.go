@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/statemachine"
@@ -25,7 +27,7 @@ const (
 
 // watch returns a snapshot from before a request if its effect is still of interest, or else nil.
 func (r *replica) watch(i int) []byte {
-	d := r.requests[i].Declaration()
+	d := private.Of(r.requests[i]).Declaration()
 	if d == nil || d.IsRead || d.IsInternal || r.exempts(d.Name) {
 		return nil
 	}
@@ -34,7 +36,7 @@ func (r *replica) watch(i int) []byte {
 	if isKnown {
 		return nil
 	}
-	if r.isLarge || r.wakesAt(r.times[i]) || statemachine.DurableOf(r.machine) != nil {
+	if r.isLarge || r.wakesAt(r.times[i]) || apply.DurableOf(r.machine) != nil {
 		n.mayChange = true
 		return nil
 	}
@@ -92,7 +94,7 @@ func (s *subject) judgeWrite(n *count) error {
 func (c *check) judgeKeys() {
 	isTried := map[string]bool{}
 	for i, request := range c.requests {
-		d := request.Declaration()
+		d := private.Of(request).Declaration()
 		if d == nil || d.IsRead || isTried[d.Name] || c.exempts(d.Name) {
 			continue
 		}

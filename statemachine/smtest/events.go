@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -32,7 +33,7 @@ func Declare[S any](t testing.TB, declarations ...statemachine.On[S]) {
 func Results[S, A, R any](t testing.TB, effect *statemachine.EffectOf[S, A, R], result func(r *rand.Rand, args A) (R, error)) {
 	Declare(t, effect)
 	configure(t, func(o *options) {
-		o.results[effect.Declaration().Name] = func(r *rand.Rand, args any) (any, error) { return result(r, args.(A)) }
+		o.results[typed.DeclarationOf(effect).Name] = func(r *rand.Rand, args any) (any, error) { return result(r, args.(A)) }
 	})
 }
 
@@ -61,7 +62,7 @@ var errInjected = errors.New("permanent failure injected by smtest")
 
 // eventName returns the name of an event, or "" for a generated command.
 func (s *subject) eventName(r statemachine.Request) string {
-	switch d := r.Declaration(); {
+	switch d := private.Of(r).Declaration(); {
 	case !s.hasEvents: // for a custom codec, the bytes of an event may be an ordinary command
 	case d != nil && d.IsInternal:
 		return d.Name

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server"
-	"github.com/connectraft/connect/statemachine"
 )
 
 // History replays recorded commands with the current code, as a node replays its log after a deployment. It fails the test
@@ -48,7 +48,7 @@ func (h *historyTest) run() error {
 	if len(h.declared) == 0 {
 		return errors.New("smtest: History needs a typed service; for a store other than package bolt, pass its commands to Declare")
 	}
-	h.isOnDisk = statemachine.DurableOf(m) != nil
+	h.isOnDisk = apply.DurableOf(m) != nil
 	supported := typed.VersionsOf(h.declared)
 	if _, err := os.Stat(h.path(supported.Newest + 1)); err == nil {
 		return fmt.Errorf("%s records a version that the service no longer declares. If it was never activated, delete the file",

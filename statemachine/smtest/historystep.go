@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/statemachine"
@@ -44,7 +45,7 @@ func (c *check) step(i int) step {
 	request, meta := c.requests[i], c.meta(i)
 	s := step{Version: meta.Version, Index: meta.Index, Time: meta.Time, Encoded: request.Command}
 	name := c.eventName(request)
-	if d := request.Declaration(); d != nil {
+	if d := private.Of(request).Declaration(); d != nil {
 		name, s.Args = d.Name, json.RawMessage(strings.TrimPrefix(d.Describe(request.Command), d.Name))
 	}
 	if request.IsRead {

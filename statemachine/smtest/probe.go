@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 )
 
@@ -65,7 +66,7 @@ func (c *check) probe(running *atomic.Pointer[string]) error {
 	}
 	probes, places := map[string]int{}, map[string]string{}
 	for i, request := range c.requests {
-		d := request.Declaration()
+		d := private.Of(request).Declaration()
 		if c.isEvent(request) {
 			if _, err := r.carryOut(i); err != nil {
 				return fmt.Errorf("after commands with an omitted or negative field, which Validate accepts, %w", r.stopped(i, err))

@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vet"
 )
 
@@ -127,7 +128,7 @@ func (s *subject) canRunChild() bool {
 func (c *check) identity() string {
 	names := map[string]bool{}
 	for _, request := range c.requests {
-		if d := request.Declaration(); d != nil && !d.IsInternal {
+		if d := private.Of(request).Declaration(); d != nil && !d.IsInternal {
 			function := locate(d.Func).Name
 			names[d.Name+" "+function] = true
 		}

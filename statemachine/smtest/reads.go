@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -27,11 +29,11 @@ const (
 
 // mustBeStable reports whether only a write may change the answer to a request. Reads of server.RESP have no declaration.
 func mustBeStable(r statemachine.Request) bool {
-	return r.IsRead && r.Declaration() != nil && !isVolatile(r)
+	return r.IsRead && private.Of(r).Declaration() != nil && !isVolatile(r)
 }
 
 func isVolatile(r statemachine.Request) bool {
-	return r.Declaration() != nil && r.Declaration().IsVolatile
+	return private.Of(r).Declaration() != nil && private.Of(r).Declaration().IsVolatile
 }
 
 // copies calls use with a new copy of the state machine, and closes the copy afterwards.
@@ -39,7 +41,7 @@ type copies func(use func(*replica) error) error
 
 // checkReads applies the commands to a copy of its own, and asks typed reads several times.
 func (c *check) checkReads(t testing.TB, withCopy copies) error {
-	isTypedRead := func(r statemachine.Request) bool { return r.IsRead && r.Declaration() != nil }
+	isTypedRead := func(r statemachine.Request) bool { return r.IsRead && private.Of(r).Declaration() != nil }
 	if !slices.ContainsFunc(c.requests, isTypedRead) {
 		return nil
 	}
@@ -216,7 +218,7 @@ func (q question) explain(replies []reply) error {
 	} else if len(q.askAtOtherTimes()) == 0 {
 		cause += " It may also be time.Now, which this test cannot control."
 	}
-	for _, found := range q.suspects(q.request.Declaration().Func) {
+	for _, found := range q.suspects(private.Of(q.request).Declaration().Func) {
 		if (found.Cause == vet.ByClock) == (cause == clockCause) && found.Cause <= vet.ByVariable {
 			cause += fmt.Sprintf(" See %v.", found)
 			break
@@ -260,7 +262,7 @@ func isPermutation(a, b []byte) bool {
 // read names the read, its arguments and the place of its function.
 func (q question) read() string {
 	var place string
-	if d := q.request.Declaration(); d != nil {
+	if d := private.Of(q.request).Declaration(); d != nil {
 		place = q.place(d.Func)
 	}
 	return fmt.Sprintf("%s%s, command %d,", describe(q.request), place, q.applied+1)
@@ -268,7 +270,7 @@ func (q question) read() string {
 
 // changeSince says how the state differs from an earlier snapshot.
 func (r *replica) changeSince(before []byte) string {
-	if after, err := r.write(); err == nil && statemachine.DurableOf(r.machine) == nil {
+	if after, err := r.write(); err == nil && apply.DurableOf(r.machine) == nil {
 		if change, _ := r.compareSnapshots(after, before); change != "" && change != snapshotsDiffer {
 			return change + " before"
 		}

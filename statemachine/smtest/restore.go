@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -28,7 +30,7 @@ func (c *check) restore(first *replica) (at int, err error) {
 		return at, err
 	}
 	var snapshot bytes.Buffer
-	write := statemachine.FreezeOf(source.machine)
+	write := typed.FreezeOf(source.machine)
 	if write == nil {
 		write = source.machine.Snapshot
 	} else if err := source.apply(len(c.requests), first); err != nil { // while the state is frozen
@@ -76,7 +78,7 @@ func (c *check) explainRestore(at int, failure error) error {
 	if change := source.changeByRead(); lost != "" && change != "" {
 		return fmt.Errorf("%w\n%s. A read runs on only one node; make the change in a write", failure, change)
 	}
-	write := statemachine.FreezeOf(source.machine)
+	write := typed.FreezeOf(source.machine)
 	var frozen bytes.Buffer
 	if write != nil && source.apply(len(c.requests), nil) == nil && guarded(func() error { return write(&frozen) }) == nil {
 		if change, _ := c.compareSnapshots(frozen.Bytes(), snapshot); change != "" {
@@ -113,7 +115,7 @@ func (r *replica) changeByRead() string {
 		_, _ = r.carryOut(i) // the answer does not matter
 		if change := fieldsOf(r.state()).difference(before); change != "" {
 			return fmt.Sprintf("The read %s%s changes a field that is not in the snapshot (new vs. old value): %s", describe(request),
-				r.place(request.Declaration().Func), change)
+				r.place(private.Of(request).Declaration().Func), change)
 		}
 	}
 	return ""

@@ -126,7 +126,7 @@ func Pending[S, A, R any](s *Service, effect *statemachine.EffectOf[S, A, R]) (p
 	s.t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	items, err := effect.Declaration().Effect.Fetch(s.machine.Query, typed.Selection{Limit: math.MaxInt})
+	items, err := typed.DeclarationOf(effect).Effect.Fetch(s.machine.Query, typed.Selection{Limit: math.MaxInt})
 	s.must(err)
 	for _, item := range items {
 		pending = append(pending, PendingEffect[A]{item.Key, item.Args.(A)})
@@ -139,7 +139,7 @@ func Pending[S, A, R any](s *Service, effect *statemachine.EffectOf[S, A, R]) (p
 // calling Complete twice tests a duplicate.
 func Complete[S, A, R any](s *Service, effect *statemachine.EffectOf[S, A, R], key string, result R, failure error) {
 	s.t.Helper()
-	request, err := effect.Declaration().Effect.Result(key, result, failure)
+	request, err := typed.DeclarationOf(effect).Effect.Result(key, result, failure)
 	s.must(err)
 	_, err = s.Call(context.Background(), request.(statemachine.Request))
 	s.must(err)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -75,12 +76,14 @@ func (c *check) checkShards(withCopy copies) (err error) {
 	return nil
 }
 
-func hasKey(r statemachine.Request) bool { return r.Declaration() != nil && r.Declaration().HasKey() }
+func hasKey(r statemachine.Request) bool {
+	return private.Of(r).Declaration() != nil && private.Of(r).Declaration().HasKey()
+}
 
 func (s *shardCheck) findSlots() error {
 	for i, r := range s.requests {
 		slot := everySlot
-		if d := r.Declaration(); hasKey(r) {
+		if d := private.Of(r).Declaration(); hasKey(r) {
 			var err error
 			if slot, err = d.Slot(r.Command); err != nil {
 				slot = noSlot
@@ -214,7 +217,7 @@ func (r *replica) deliver(i int, receives bool) ([]byte, error) {
 			return nil, err
 		}
 	}
-	switch d := request.Declaration(); {
+	switch d := private.Of(request).Declaration(); {
 	case !receives:
 		return nil, nil
 	case d != nil && d.Effect != nil:

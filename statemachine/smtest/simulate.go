@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/test/sim"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -31,7 +32,7 @@ const (
 // [Check] finds most mistakes sooner, and reports the command that causes them.
 func Simulate(t *testing.T, service server.Service, draw Draw) {
 	t.Helper()
-	if m, err := service.NewMachine(); err == nil && statemachine.DurableOf(m) != nil {
+	if m, err := service.NewMachine(); err == nil && apply.DurableOf(m) != nil {
 		t.Fatal("smtest: Simulate does not support on-disk state; use CheckDurable and NewCluster")
 	}
 	s := newServiceSubject(t, simulateSeeds, service, draw)

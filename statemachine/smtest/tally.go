@@ -12,6 +12,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -100,13 +101,13 @@ func (n *count) why() string {
 
 // refusalOf returns the error in the answer to a typed command, or nil.
 func refusalOf(r statemachine.Request, answer []byte) *typed.Failure {
-	_, failure, _ := r.Declaration().Tree(answer)
+	_, failure, _ := private.Of(r).Declaration().Tree(answer)
 	return failure
 }
 
 // outcome returns the name of a command and the error in its answer, as far as the kind of machine tells them.
 func (s *subject) outcome(r statemachine.Request, answer []byte) (name string, refusal *typed.Failure) {
-	if d := r.Declaration(); d != nil {
+	if d := private.Of(r).Declaration(); d != nil {
 		return d.Name, refusalOf(r, answer)
 	}
 	apply := reflect.TypeOf(s.method("Apply"))
@@ -124,7 +125,7 @@ func (s *subject) outcome(r statemachine.Request, answer []byte) (name string, r
 // count applies the commands to a copy, and adds them to the tally.
 func (c *check) count(withCopy copies) error {
 	for _, one := range c.leftOut {
-		c.tally.of(declaredName(one.request), one.request.Declaration()).leftOut.add(one.err.Error(), one.err.Error())
+		c.tally.of(declaredName(one.request), private.Of(one.request).Declaration()).leftOut.add(one.err.Error(), one.err.Error())
 	}
 	if err := c.checkDrawn(); err != nil {
 		return err
@@ -141,9 +142,9 @@ func (c *check) count(withCopy copies) error {
 			}
 			name, refusal := c.outcome(request, r.answers[i])
 			if code := typed.ClusterCodeIn(r.answers[i]); code != "" && refusal != nil {
-				return c.blameCode(name, request.Declaration(), code)
+				return c.blameCode(name, private.Of(request).Declaration(), code)
 			}
-			n := c.tally.of(name, request.Declaration())
+			n := c.tally.of(name, private.Of(request).Declaration())
 			if refusal == nil {
 				n.applied++
 			} else if text := refusal.Code + " " + refusal.Text; refusal.Code == "ERR" {

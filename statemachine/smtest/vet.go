@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vet"
 )
 
@@ -88,7 +89,7 @@ func (c *check) checkBolt() error {
 	var report strings.Builder
 	seen := map[string]bool{}
 	for _, r := range c.requests {
-		d := r.Declaration()
+		d := private.Of(r).Declaration()
 		if d == nil || seen[d.Name] || reflect.TypeOf(d.Func).In(0).String() != "*bbolt.Tx" {
 			continue
 		}

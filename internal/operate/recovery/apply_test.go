@@ -23,6 +23,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/vfs"
@@ -342,7 +343,7 @@ func TestSessionAmongTheMissingWrites(t *testing.T) {
 		t.Fatalf("the new session is %d", s.ID())
 	}
 	forgotten := func(sequence uint64, command string) error {
-		_, err := g.GoSession(1, sequence, sequence-1, []byte(command)).Wait(t.Context())
+		_, err := private.Of(g).GoSession("", 1, sequence, sequence-1, []byte(command)).Wait(t.Context())
 		return err
 	}
 	one.must(forgotten(1, "a"))

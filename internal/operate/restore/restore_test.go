@@ -16,6 +16,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/restore"
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/disktest"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/node"
@@ -201,13 +202,13 @@ func TestSessionsWithIDsOfForgottenOnes(t *testing.T) {
 		if s.ID() != 1 {
 			t.Fatalf("the first new session of group %d is %d", group, s.ID())
 		}
-		if _, err := g.GoSession(1, 1, 0, []byte("theirs")).Wait(t.Context()); err != nil {
+		if _, err := private.Of(g).GoSession("", 1, 1, 0, []byte("theirs")).Wait(t.Context()); err != nil {
 			t.Error(err)
 		}
 		if r, err := s.Propose(t.Context(), []byte("own")); err != nil || string(r.Answer) != "own" {
 			t.Errorf("group %d answers a write of the new session with %q, %v", group, r.Answer, err)
 		}
-		if _, err := g.GoSession(1, 2, 1, []byte("theirs")).Wait(t.Context()); !errors.Is(err, node.ErrSequenceTooOld) {
+		if _, err := private.Of(g).GoSession("", 1, 2, 1, []byte("theirs")).Wait(t.Context()); !errors.Is(err, node.ErrSequenceTooOld) {
 			t.Errorf("the forgotten session of group %d goes on: %v", group, err)
 		}
 	}

@@ -150,7 +150,7 @@ func (s *splitter) writeGroup(id uint64, parent *backup.Group, r io.Reader, isFi
 	if err != nil {
 		return err
 	}
-	if onDisk := statemachine.DurableOf(machine); onDisk != nil {
+	if onDisk := apply.DurableOf(machine); onDisk != nil {
 		dir, err := os.MkdirTemp(s.scratch, "state")
 		if err != nil {
 			return err

@@ -110,7 +110,7 @@ func (g group) save(t *testing.T, shards int, n uint64) split.Options {
 		return err
 	}))
 	return split.Options{Source: file, Target: file + ".split", Count: 3, NewMachine: newMachine, Progress: io.Discard,
-		Internal: []*typed.Declaration{mail.Declaration(), upgrade.Declaration()}}
+		Internal: []*typed.Declaration{typed.DeclarationOf(mail), typed.DeclarationOf(upgrade)}}
 }
 
 func TestSplitKeepsVersionTimersEffectsAndIdempotencyKeys(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/internal/typed"
 )
 
 const (
@@ -35,7 +35,7 @@ func (s *State) Snapshot(w io.Writer) error {
 // Snapshot. The function can run concurrently with ApplyEntry. Freeze returns nil if the state machine does not
 // support concurrent snapshots.
 func (s *State) Freeze() (write func(w io.Writer) error) {
-	writeMachine := statemachine.FreezeOf(s.machine)
+	writeMachine := typed.FreezeOf(s.machine)
 	if writeMachine == nil {
 		return nil
 	}

@@ -64,7 +64,7 @@ func New(machine statemachine.Machine) *State {
 
 // NewForGroup creates a State for an empty state machine. The caller must call Init or Restore next.
 func NewForGroup(machine statemachine.Machine, group uint64, supported typed.Versions) *State {
-	s := &State{machine: machine, group: group, supported: supported, durable: statemachine.DurableOf(machine), sessions: newSessions()}
+	s := &State{machine: machine, group: group, supported: supported, durable: DurableOf(machine), sessions: newSessions()}
 	return s.emptyAt(Position{})
 }
 
@@ -292,3 +292,8 @@ func CloseSession(id uint64) []byte {
 
 // Query serves a read from the current state.
 func (s *State) Query(query []byte) ([]byte, error) { return s.machine.Query(query) }
+
+// DurableOf returns the on-disk state of machine or of a machine that it wraps, or nil if the state is in memory.
+func DurableOf(machine statemachine.Machine) statemachine.Durable {
+	return typed.As[statemachine.Durable](machine)
+}

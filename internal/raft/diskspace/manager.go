@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/wal"
 )
@@ -112,7 +113,7 @@ func (m *Manager) check(isPeriodic bool) {
 	n.Disk.Limit.Set(finished + m.plan.allowance(&u))
 	m.last.Store(&u)
 	m.measureAt.Store(m.written.Load() + u.measureAfter())
-	n.WAL().SaveSpace(level >= drive.Tight)
+	private.Of(n.WAL()).SaveSpace(level >= drive.Tight)
 	if before := n.Disk.Shortage(); level != before {
 		n.Disk.SetShortage(level)
 		if level > drive.Tight || before > drive.Tight {

@@ -234,7 +234,7 @@ func (m *Machine) Restore(r io.Reader) error {
 }
 
 // Freeze forwards to the wrapped state machine, if it supports freezing.
-func (m *Machine) Freeze() func(io.Writer) error { return statemachine.FreezeOf(m.Machine) }
+func (m *Machine) Freeze() func(io.Writer) error { return typed.FreezeOf(m.Machine) }
 
 // Unwrap returns the wrapped state machine.
 func (m *Machine) Unwrap() statemachine.Machine { return m.Machine }

@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )
@@ -76,7 +77,7 @@ func (d *Driver) startCore() error {
 	if !d.Node.claimLog() {
 		return errRetired
 	}
-	if covered := d.RaftLog().CoveredCorruption(); covered != nil { // harmless, but the disk may be failing
+	if covered := private.Of(d.RaftLog()).CoveredCorruption(); covered != nil { // harmless, but the disk may be failing
 		d.Observer.Emit(Notification{Kind: CorruptionFound, Index: covered.FirstIndex, Detail: "harmless, covered by a snapshot: " + covered.Error()})
 	}
 	isNewGroup := d.HasEmptyLog() && !d.awaitsLeaderSnapshot()

@@ -23,6 +23,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/split"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/placement"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/server"
@@ -168,7 +169,7 @@ func TestRecoverAfterEviction(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, counterService(), 4, 4)
 		c.incrementAll(1)
-		backupMust(t, c.Servers[0].Node().Decommission(t.Context(), 3, true))
+		backupMust(t, private.Of(c.Servers[0].Node()).Decommission(t.Context(), 3, true))
 		c.await("member 3 to evict its shards", func() bool { return len(c.Servers[2].Node().Groups()) == 1 })
 		file := c.recoverBackup(0, 2)
 		if evicted, err := recovery.Read(c.Dirs[2]); err != nil || len(evicted.Groups) != 1 {
@@ -176,7 +177,7 @@ func TestRecoverAfterEviction(t *testing.T) {
 		}
 		c = c.restoreBackup(5, 4, file)
 		c.incrementAll(2)
-		catalog := c.Servers[0].Node().ShardCatalog()
+		catalog := private.Of(c.Servers[0].Node()).ShardCatalog()
 		if g, _ := catalog.Group(3); catalog.IsDecommissioning(3) || g.InitialMembers[2].ID != 5 {
 			t.Errorf("the catalog describes the old cluster: %+v, %+v", catalog, g)
 		}
@@ -213,7 +214,7 @@ func TestIncrementalBackupContinuesAfterMove(t *testing.T) {
 	proctest.Long(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, counterService(), 4, 1, func(cfg *config.Config) { cfg.Raft.Balance = false })
-		c.await("a leader", func() bool { return c.Servers[0].Node().Route(2).Replica() != nil })
+		c.await("a leader", func() bool { return private.Of(private.Of(c.Servers[0].Node()).Route(2)).Replica() != nil })
 		// The leader compacts its log when it takes a snapshot for a move. Member 3 neither leads nor moves, so it keeps its log.
 		backupMust(t, c.Servers[0].Node().Group(2).TransferLeadership(t.Context(), 2))
 		_, next, err := c.takeBackup(admin.Backup{})

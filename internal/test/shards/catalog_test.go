@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/servertest"
@@ -131,7 +132,7 @@ func TestServingWithoutTheQuorumOfGroup1(t *testing.T) {
 		incrementWhenReady(t, c.Servers[0], "key", 1)
 		c.Kill(2) // nodes 0 and 1 are a quorum of the shard, but not of group 1
 		c.Kill(3)
-		c.await("the loss of the quorum", func() bool { return c.Servers[0].Node().Group(1).LeaderIsOverdue() })
+		c.await("the loss of the quorum", func() bool { return private.Of(c.Servers[0].Node().Group(1)).LeaderIsOverdue() })
 		incrementWhenReady(t, c.Servers[0], "key", 2)
 
 		c.Kill(1)
@@ -163,7 +164,7 @@ func TestRequestsThatAShardedClusterRefuses(t *testing.T) {
 		}
 		_, addErr := n.Group(1).ChangeMembership(ctx, tooMany, nil)
 		_, removeErr := n.Group(2).ChangeMembership(ctx, node.Change{Remove: []uint64{3}}, nil)
-		for i, err := range []error{addErr, removeErr, n.CreateGroup(ctx, 9), n.RemoveGroup(ctx, 2), n.Decommission(ctx, 3, true)} {
+		for i, err := range []error{addErr, removeErr, n.CreateGroup(ctx, 9), n.RemoveGroup(ctx, 2), private.Of(n).Decommission(ctx, 3, true)} {
 			if !errors.Is(err, node.ErrInvalidChange) {
 				t.Errorf("change %d: %v", i, err)
 			}
@@ -180,7 +181,7 @@ func TestRejoinAfterEviction(t *testing.T) {
 		})
 		joined := c.Servers[c.join(0)].Node()
 		c.await("an eviction", func() bool { return len(c.Servers[0].Node().Groups()) == 4 && len(joined.Groups()) == 4 })
-		if zones := joined.ShardCatalog(); zones.Zone(2) != "zone-2" || zones.Zone(4) != "zone-4" {
+		if zones := private.Of(joined).ShardCatalog(); zones.Zone(2) != "zone-2" || zones.Zone(4) != "zone-4" {
 			t.Errorf("catalog: %+v", zones)
 		}
 		incrementWhenReady(t, c.Servers[0], "key", 1)
@@ -190,7 +191,7 @@ func TestRejoinAfterEviction(t *testing.T) {
 		c.Dirs[0] = t.TempDir()
 		c.Restart(0)
 		incrementWhenReady(t, c.Servers[0], "key", 2)
-		for _, s := range c.Servers[0].Node().ShardMap().Shards {
+		for _, s := range private.Of(c.Servers[0].Node()).ShardMap().Shards {
 			if slices.Contains(s.Voters, 1) {
 				t.Errorf("the node is ready, but its lost replica still votes: %+v", s)
 			}

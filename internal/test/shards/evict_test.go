@@ -14,6 +14,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/replay"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
@@ -39,14 +40,14 @@ func evictAndReturn[S any](c *cluster, add *statemachine.Command[S, string, int]
 		}
 	}
 	evict := func(i int) {
-		must(c.Servers[i].Node().Decommission(t.Context(), uint64(i+1), true))
+		must(private.Of(c.Servers[i].Node()).Decommission(t.Context(), uint64(i+1), true))
 		c.await("the eviction", func() bool {
-			log, snapshots := c.Servers[i].Node().Storage()
+			log, snapshots := private.Of(c.Servers[i].Node()).Storage()
 			states, _ := filepath.Glob(filepath.Join(c.Dirs[i], "state", "2*"))
 			return c.Servers[i].Node().Group(2) == nil && len(snapshots.List(2)) == 0 && len(states) == 0 && log.Group(2).FirstIndex() > 2
 		})
 	}
-	c.await("the replica", func() bool { return c.Servers[0].Node().Route(2).Replica() != nil })
+	c.await("the replica", func() bool { return private.Of(private.Of(c.Servers[0].Node()).Route(2)).Replica() != nil })
 	write(0)
 	must(c.Servers[0].Node().Group(2).CatchUp(t.Context()))
 	_, err := c.Servers[0].Node().Group(2).Snapshot(t.Context())
@@ -55,7 +56,7 @@ func evictAndReturn[S any](c *cluster, add *statemachine.Command[S, string, int]
 	write(0)
 	whileEvicted(0)
 
-	must(c.Servers[1].Node().Decommission(t.Context(), 1, false))
+	must(private.Of(c.Servers[1].Node()).Decommission(t.Context(), 1, false))
 	evict(1)
 	must(c.Servers[0].Node().Group(2).TransferLeadership(t.Context(), 1))
 	write(0) // the response comes from the restored state
@@ -108,7 +109,7 @@ func TestReplicaThatMovesBackGetsOneSnapshot(t *testing.T) {
 		}
 		decommission := func(member uint64, on bool) {
 			t.Helper()
-			if err := c.Servers[2].Node().Decommission(t.Context(), member, on); err != nil {
+			if err := private.Of(c.Servers[2].Node()).Decommission(t.Context(), member, on); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -118,7 +119,7 @@ func TestReplicaThatMovesBackGetsOneSnapshot(t *testing.T) {
 		returning := c.Servers[0].Node()
 		decommission(1, true)
 		c.await("the eviction", func() bool {
-			_, snapshots := returning.Storage()
+			_, snapshots := private.Of(returning).Storage()
 			return returning.Group(2) == nil && len(snapshots.List(2)) == 0
 		})
 
@@ -127,7 +128,7 @@ func TestReplicaThatMovesBackGetsOneSnapshot(t *testing.T) {
 		decommission(2, true)
 		c.await("the move back", func() bool {
 			write("key")
-			return returning.Route(2).Replica() != nil
+			return private.Of(private.Of(returning).Route(2)).Replica() != nil
 		})
 		if got := countEvents(events, node.SnapshotReceived, 2); got != 1 {
 			t.Errorf("received %d snapshots, want 1", got)

@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
@@ -34,7 +35,7 @@ func killLeader(t *testing.T, service func() server.Service, prepare func(c fail
 	for _, phase := range []time.Duration{10 * time.Millisecond, 60 * time.Millisecond} {
 		nettest.Virtual(t, func(t *testing.T) {
 			c := failover{cluster: start(t, service(), 4, 1, driftTicks, func(cfg *config.Config) { cfg.Raft.Balance = false })}
-			c.await("a leader", func() bool { return c.Servers[0].Node().Route(shard.FirstGroup).Leader() != 0 })
+			c.await("a leader", func() bool { return private.Of(c.Servers[0].Node()).Route(shard.FirstGroup).Leader() != 0 })
 			time.Sleep(2*time.Second + phase) // A node that has just started does not vote.
 			for i, s := range c.Servers {
 				switch g := s.Node().Group(shard.FirstGroup); {

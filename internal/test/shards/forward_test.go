@@ -18,6 +18,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
@@ -39,7 +40,9 @@ func startForwarding(t *testing.T, configure ...func(*config.Config)) forwarding
 	return c
 }
 
-func (c forwarding) router() *node.Group { return c.Servers[c.outsider].Node().Route(shard.FirstGroup) }
+func (c forwarding) router() *node.Group {
+	return private.Of(c.Servers[c.outsider].Node()).Route(shard.FirstGroup)
+}
 
 // request sends an HTTP request for a key, with at most one header.
 func (c forwarding) request(ctx context.Context, i int, command, key string, header ...string) (*http.Response, error) {
@@ -226,14 +229,14 @@ func TestMovesCauseNoClientError(t *testing.T) {
 			})
 		}
 		query, _ := get.With("k")
-		waiting := c.Servers[nodes[0]].Node().Route(shard.FirstGroup).GoRead(query.Command, node.AtLeast(1<<40))
+		waiting := private.Of(c.Servers[nodes[0]].Node()).Route(shard.FirstGroup).GoRead(query.Command, node.AtLeast(1<<40))
 		for _, i := range nodes {
 			n := c.Servers[i].Node()
-			if err := n.Decommission(ctx, uint64(i+1), true); err != nil {
+			if err := private.Of(n).Decommission(ctx, uint64(i+1), true); err != nil {
 				t.Fatal(err)
 			}
 			c.await("the eviction", func() bool { return n.Group(shard.FirstGroup) == nil })
-			if err := n.Decommission(ctx, uint64(i+1), false); err != nil {
+			if err := private.Of(n).Decommission(ctx, uint64(i+1), false); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/node"
@@ -107,7 +108,7 @@ func TestOversizedArrayFailsAtOnce(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, server.Typed(newCounters, increment, largeReadOfAll), 3, 5)
 		for _, id := range shard.Groups(c.count) {
-			c.await("a leader", func() bool { return c.Servers[0].Node().Route(id).CatchUp(t.Context()) == nil })
+			c.await("a leader", func() bool { return private.Of(c.Servers[0].Node()).Route(id).CatchUp(t.Context()) == nil })
 		}
 		started := time.Now()
 		response, err := c.httpClient.Get("http://" + c.httpAddress[0] + "/all")

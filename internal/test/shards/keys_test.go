@@ -16,6 +16,7 @@ import (
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
@@ -69,8 +70,8 @@ func TestKeysRouteOnEveryPort(t *testing.T) {
 
 		// The leader checks a command that bypasses the routing of the ports.
 		misrouted, _ := increment.With("a")
-		follower := c.Servers[c.Servers[0].Node().Route(2).Leader()%4]
-		if _, err := follower.Node().Route(2).Propose(t.Context(), misrouted.Command); !errors.Is(err, shard.ErrNotOwner) {
+		follower := c.Servers[private.Of(c.Servers[0].Node()).Route(2).Leader()%4]
+		if _, err := private.Of(follower.Node()).Route(2).Propose(t.Context(), misrouted.Command); !errors.Is(err, shard.ErrNotOwner) {
 			t.Errorf("misrouted command: %v", err)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
 )
@@ -59,9 +60,9 @@ func TestMovePausesNoLongerThanLeaderTransfer(t *testing.T) {
 			for range 4 {
 				leader := c.router().Leader()
 				n := c.Servers[leader-1].Node()
-				backupMust(t, n.Decommission(t.Context(), leader, true))
+				backupMust(t, private.Of(n).Decommission(t.Context(), leader, true))
 				c.await("the eviction", func() bool { return n.Group(shard.FirstGroup) == nil })
-				backupMust(t, n.Decommission(t.Context(), leader, false))
+				backupMust(t, private.Of(n).Decommission(t.Context(), leader, false))
 			}
 		})
 		t.Logf("longest pause: %v during transfers, %v during moves", transfer, move)

@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -19,7 +20,7 @@ import (
 // countRoles returns how many voters and leaders each node has in the first node's shard map. It returns nil during a move.
 func (c *cluster) countRoles() (voters, leaders []int) {
 	voters, leaders = make([]int, len(c.Servers)), make([]int, len(c.Servers))
-	for _, s := range c.Servers[0].Node().ShardMap().Shards {
+	for _, s := range private.Of(c.Servers[0].Node()).ShardMap().Shards {
 		if s.Leader == 0 || len(s.Learners)+len(s.Outgoing) > 0 {
 			return nil, nil
 		}
@@ -105,7 +106,7 @@ func TestLostDiskIsReplacedWithoutSpareNode(t *testing.T) {
 		c.Dirs[2] = t.TempDir()
 		c.Restart(2)
 		c.await("the new replica ID in both shards", func() bool {
-			shards := c.Servers[0].Node().ShardMap().Shards
+			shards := private.Of(c.Servers[0].Node()).ShardMap().Shards
 			return c.hasVoterCounts(2, 2, 2) && !shards[2].Lists(3) && !shards[3].Lists(3)
 		})
 		c.Kill(1) // every quorum now needs the new replicas
@@ -133,7 +134,7 @@ func TestTwoDisksReturnAfterTheRejoin(t *testing.T) {
 		}
 		// countShards counts the shards that have the given number of voters on the new disks.
 		countShards := func(newVoters int) (count int) {
-			for _, s := range c.Servers[0].Node().ShardMap().Shards {
+			for _, s := range private.Of(c.Servers[0].Node()).ShardMap().Shards {
 				if len(slices.DeleteFunc(slices.Clone(s.Voters), func(id uint64) bool { return id <= 5 })) == newVoters {
 					count++
 				}
@@ -184,11 +185,11 @@ func TestRemovedLeaderFinishesItsEffects(t *testing.T) {
 		}
 		n := c.Servers[0].Node()
 		leader := n.Group(2).Leader()
-		if err := n.Decommission(t.Context(), leader, true); err != nil {
+		if err := private.Of(n).Decommission(t.Context(), leader, true); err != nil {
 			t.Fatal(err)
 		}
 		c.await("the leader's removal", func() bool {
-			s, ok := n.ShardMap().Shard(2)
+			s, ok := private.Of(n).ShardMap().Shard(2)
 			return ok && !s.Lists(leader)
 		})
 		before := runs.Load()

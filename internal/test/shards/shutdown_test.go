@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
@@ -53,11 +54,11 @@ func TestLeadershipAvoidsAStoppingNode(t *testing.T) {
 		c := start(t, counterService(), 3, 6, driftTicks)
 		c.incrementEachShard(1)
 		stopping := c.Servers[1].Node()
-		stopping.AnnounceShutdown()
+		private.Of(stopping).AnnounceShutdown()
 		if err := stopping.Drain(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		c.await("the announcement", func() bool { return c.Servers[0].Node().AvoidsLeading(2) })
+		c.await("the announcement", func() bool { return private.Of(c.Servers[0].Node()).AvoidsLeading(2) })
 		c.Kill(2)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

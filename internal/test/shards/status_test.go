@@ -15,6 +15,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/node"
@@ -97,7 +98,7 @@ func TestMemberRemoval(t *testing.T) {
 
 		c.Kill(3)
 		want("dead member", c.removeMembers(t.Context(), 0, nil, 4), nil)
-		for _, s := range c.Servers[0].Node().ShardMap().Shards {
+		for _, s := range private.Of(c.Servers[0].Node()).ShardMap().Shards {
 			if s.Lists(4) || s.Lists(5) {
 				t.Errorf("a removed member is listed in %+v", s)
 			}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/node"
@@ -86,7 +87,9 @@ func (w *watchTrial) run() {
 }
 
 func (w *watchTrial) decommission(i int, on bool) {
-	w.await("the catalog change", func() bool { return w.Servers[i].Node().Decommission(w.t.Context(), uint64(i+1), on) == nil })
+	w.await("the catalog change", func() bool {
+		return private.Of(w.Servers[i].Node()).Decommission(w.t.Context(), uint64(i+1), on) == nil
+	})
 }
 
 // write increments the counter a few times through random nodes. A new watch follows each write immediately.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/transport"
 )
 
@@ -187,7 +188,7 @@ func onLane(lane int, messages []*pb.Message) (some []*pb.Message) {
 }
 
 func (n *network) sendFrame(from *process, to, group uint64, lane int, messages []*pb.Message) {
-	payload, err := transport.EncodeMessages(messages)
+	payload, err := private.Static[transport.Transport]().EncodeMessages(messages)
 	if err != nil {
 		n.w.violated("gate", "node %d sends what cannot be sent: %v", from.h.id, err)
 	}
@@ -241,7 +242,7 @@ func (f *frame) arrive() {
 func (f *frame) deliver() {
 	n, p, sender, group := f.n, f.target, f.sender, f.group
 	n.w.trace.note("frame", p.h.id, group, sender, hashBytes(f.payload))
-	decoded, err := transport.DecodeMessages(f.payload, 64<<20)
+	decoded, err := private.Static[transport.Transport]().DecodeMessages(f.payload, 64<<20)
 	if err != nil {
 		n.w.violated("gate", "a frame of node %d is not decoded: %v", sender, err)
 	}
@@ -331,7 +332,7 @@ func (n *network) delay() time.Duration {
 // message.
 func (n *network) sendSnapshot(from *process, to, group uint64, m *pb.Message, body *snapshot,
 	done func(error)) {
-	payload, err := transport.EncodeMessages([]*pb.Message{m})
+	payload, err := private.Static[transport.Transport]().EncodeMessages([]*pb.Message{m})
 	if err != nil {
 		n.w.violated("gate", "node %d sends what cannot be sent: %v", from.h.id, err)
 	}
@@ -354,7 +355,7 @@ func (n *network) sendSnapshot(from *process, to, group uint64, m *pb.Message, b
 			n.w.at(until, arrive) // it may be dead by then, and the sender must learn of that
 			return
 		}
-		decoded, err := transport.DecodeMessages(payload, 64<<20)
+		decoded, err := private.Static[transport.Transport]().DecodeMessages(payload, 64<<20)
 		if err == nil {
 			err = target.group(group).receive(sender, decoded[0], &copied)
 		}

@@ -160,7 +160,7 @@ func (w *world[K]) freeze() {
 	var want bytes.Buffer
 	check(w.machine.Snapshot(&want))
 	w.snapshot = want.Bytes()
-	write, done := statemachine.FreezeOf(w.machine), make(chan struct{})
+	write, done := typed.FreezeOf(w.machine), make(chan struct{})
 	begin := func() {
 		w.others.Go(func() {
 			defer close(done)

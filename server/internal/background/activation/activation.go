@@ -19,6 +19,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/backend"
@@ -174,7 +175,7 @@ func (a *Activator) advanceShards(ctx context.Context, version int) error {
 		return nil
 	}
 	var proposals errgroup.Group
-	for _, shard := range a.backend.Node.ShardCatalog().Groups() {
+	for _, shard := range private.Of(a.backend.Node).ShardCatalog().Groups() {
 		proposals.Go(func() error { return a.advance(ctx, shard.ID, version) })
 	}
 	if err := proposals.Wait(); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
@@ -112,9 +113,9 @@ func (b *Balancer) groups() (groups []Group) {
 
 func (b *Balancer) members() Members {
 	n, self := b.backend.Node, b.backend.Config.Node.ID
-	up := map[uint64]bool{self: !n.AvoidsLeading(self)}
+	up := map[uint64]bool{self: !private.Of(n).AvoidsLeading(self)}
 	for _, p := range n.Peers() {
-		up[p.ID] = p.Connected && p.Heard && !n.AvoidsLeading(p.ID)
+		up[p.ID] = p.Connected && p.Heard && !private.Of(n).AvoidsLeading(p.ID)
 	}
 	ranks := map[uint64]Rank{}
 	for _, m := range b.backend.Config.Members {

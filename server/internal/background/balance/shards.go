@@ -6,6 +6,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 )
 
 // shardedPeriod replaces Period in a sharded cluster, where a new node does little work until it leads its share of the shards.
@@ -18,7 +19,7 @@ func (b *Balancer) plan() []Move {
 	// The local replicas would show only some of the leaders, so use the shard map.
 	var shards []Group
 	for _, id := range shard.Groups(count) {
-		s, _ := b.backend.Node.ShardMap().Shard(id)
+		s, _ := private.Of(b.backend.Node).ShardMap().Shard(id)
 		g := Group{ID: id, Leader: replicaid.Member(s.Leader)}
 		// A moving shard keeps its leader. Otherwise leadership could return to the voter that is being removed.
 		if len(s.Learners) == 0 && len(s.Outgoing) == 0 {

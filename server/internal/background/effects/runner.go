@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/backend"
@@ -126,7 +127,7 @@ type leadership struct {
 }
 
 func (r *Runner) leadershipOf(id uint64) leadership {
-	if g := r.backend.Node.Group(id); g != nil && r.backend.Node.CatalogError() == nil {
+	if g := r.backend.Node.Group(id); g != nil && private.Of(r.backend.Node).CatalogError() == nil {
 		if s := g.Status(); s.Role == "leader" {
 			return leadership{g, s.Term}
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
@@ -58,7 +59,7 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 	h := backup.Header{Cluster: a.backend.Config.Cluster.ID, Generation: a.backend.Node.Generation(),
 		Member: a.backend.Config.Node.ID, Taken: a.backend.Node.Now().UTC().Truncate(time.Millisecond), Program: a.backend.Version}
 	h.Lags, h.Only = !b.catchUp(r.Context()), wanted.Only
-	h.Shards, _ = a.backend.Node.ShardCatalog().Sharding()
+	h.Shards, _ = private.Of(a.backend.Node).ShardCatalog().Sharding()
 	a.addHistory(&h)
 	b.out, err = backup.NewWriter(backupWriter{s}, h)
 	if err != nil {
@@ -99,7 +100,7 @@ func (a *Port) addHistory(h *backup.Header) {
 		}
 	}
 	// Registration changes the membership too, but only a removal explains why an earlier data directory is gone.
-	if first.HasRemovedReplica() {
+	if private.Of(first).HasRemovedReplica() {
 		h.MembersChanged = m.Version
 	}
 }
@@ -184,7 +185,7 @@ func (b *backupStream) send(ctx context.Context) error {
 // the leader would wake the first group every time.
 func (b *backupStream) groups(ctx context.Context) ([]uint64, error) {
 	if b.isIncremental {
-		return b.backend.Node.KnownGroups(), nil
+		return private.Of(b.backend.Node).KnownGroups(), nil
 	}
 	return b.backend.Node.Catalog(ctx)
 }
@@ -210,7 +211,7 @@ func (b *backupStream) sendReplica(ctx context.Context, g *node.Group) error {
 	if err := g.Ready(); err != nil {
 		return err
 	}
-	log, err := g.OpenLog(have.Index, have.Term)
+	log, err := private.Of(g).OpenLog(have.Index, have.Term)
 	if err != nil && b.needsLog {
 		return err
 	}

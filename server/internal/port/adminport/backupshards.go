@@ -16,6 +16,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
@@ -103,7 +104,7 @@ func (b *backupStream) relayableFrom(member uint64, shards []uint64) []uint64 {
 	for _, peer := range b.backend.Node.Peers() {
 		if peer.ID == member && peer.Connected {
 			return slices.DeleteFunc(shards, func(id uint64) bool {
-				s, _ := b.backend.Node.ShardMap().Shard(id)
+				s, _ := private.Of(b.backend.Node).ShardMap().Shard(id)
 				return !slices.Contains(replicaid.Members(s.Voters), member)
 			})
 		}

@@ -4,15 +4,16 @@ import (
 	"path/filepath"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
 // files reports what is wrong with the files of this node. isFull says that its log has no room.
 func (a *Port) files(isFull bool) admin.Files {
 	n := a.backend.Node
-	f := admin.Files{LogDeleted: n.LogDeleted() != nil,
+	f := admin.Files{LogDeleted: private.Of(n).LogDeleted() != nil,
 		NoInodes: isFull && vfs.OutOfInodes(filepath.Join(a.backend.Config.Node.Data, "wal"))}
-	if err := n.SnapshotDirError(); err != nil {
+	if err := private.Of(n).SnapshotDirError(); err != nil {
 		f.SnapshotsDenied = err.Error()
 	}
 	return f

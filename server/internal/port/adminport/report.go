@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/metrics"
@@ -201,7 +202,7 @@ func groupReport(g *node.Group, s *node.Status, notReady error) admin.Group {
 		FirstIndex: s.FirstIndex, LastIndex: s.LastIndex, LastTerm: s.LastTerm, SnapshotIndex: s.SnapshotIndex,
 		SnapshotBytes: s.SnapshotBytes, SnapshotAge: s.SnapshotAge, SnapshotTook: s.SnapshotTook,
 		Standstill: s.Standstill, Inflight: s.Inflight, Failed: s.Failed, Differs: s.Differs,
-		ServiceVersion: s.ServiceVersion, StateBytes: g.StateBytes(), Membership: membershipOf(s.Group, g.Membership())}
+		ServiceVersion: s.ServiceVersion, StateBytes: private.Of(g).StateBytes(), Membership: membershipOf(s.Group, g.Membership())}
 	for _, d := range g.Divergences() {
 		report.Differences = append(report.Differences, admin.Difference(d))
 	}
@@ -219,7 +220,7 @@ func (a *Port) disk() admin.Disk {
 	d, n := metrics.DiskOf(a.backend.Config.Node.Data), a.backend.Node
 	if shortage := n.DiskShortage(); shortage != node.DiskOK {
 		d.Shortage = shortage.String()
-		d.Ended, d.EndedBytes = n.AbandonedFiles()
+		d.Ended, d.EndedBytes = private.Of(n).AbandonedFiles()
 	}
 	return d
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
@@ -16,13 +17,13 @@ import (
 // sharding returns the value of admin.Status.Sharding. logBytes has the size of each group's log.
 func (a *Port) sharding(logBytes map[uint64]int64) *admin.Sharding {
 	n := a.backend.Node
-	first, catalog, shardMap := n.Group(backend.FirstGroup), n.ShardCatalog(), n.ShardMap()
+	first, catalog, shardMap := n.Group(backend.FirstGroup), private.Of(n).ShardCatalog(), private.Of(n).ShardMap()
 	_, replicas := catalog.Sharding()
 	if replicas == 0 || first == nil {
 		return nil
 	}
 	view := &admin.Sharding{Replicas: replicas, Stored: a.storedShards(logBytes)}
-	voters, decision := n.ShardPlan()
+	voters, decision := private.Of(n).ShardPlan()
 	if decision != nil {
 		view.NoTarget = decision.NoTarget
 	}
@@ -60,7 +61,7 @@ func (a *Port) storedShards(logBytes map[uint64]int64) []admin.ShardReplica {
 		if g.ID() == backend.FirstGroup {
 			continue
 		}
-		stateBytes := cmp.Or(g.StateBytes(), g.Status().SnapshotBytes)
+		stateBytes := cmp.Or(private.Of(g).StateBytes(), g.Status().SnapshotBytes)
 		r := admin.ShardReplica{Group: g.ID(), Ready: g.Ready() == nil, Bytes: stateBytes + logBytes[g.ID()],
 			WriteRate: a.recorder.writeRate(g.ID()), Effects: a.options.Effects.Status(g.ID())}
 		for _, t := range g.SnapshotTransfers() {
@@ -81,7 +82,7 @@ func (a *Port) deleteDecommission(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := operationContext(r)
 	defer cancel()
 	a.backend.Logger.Info("cancellation of a removal requested", "member", id, "from", r.RemoteAddr)
-	err = a.backend.Node.Decommission(ctx, id, false)
+	err = private.Of(a.backend.Node).Decommission(ctx, id, false)
 	if _, isMember := a.backend.DefaultGroup.Member(id); err == nil && !isMember {
 		err = invalid("node %d is not a member", id)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 )
 
@@ -30,5 +31,5 @@ func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request) {
 		answerError(w, err)
 		return
 	}
-	answerJSON(w, admin.SnapshotCut{Index: index, OnDisk: g.StateBytes() > 0})
+	answerJSON(w, admin.SnapshotCut{Index: index, OnDisk: private.Of(g).StateBytes() > 0})
 }

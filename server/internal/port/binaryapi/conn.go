@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/system/rawio"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/port/clientport"
@@ -247,7 +248,7 @@ func (c *connection) startRequest(f wire.Frame) (wire.Status, string) {
 		}
 		return wire.NoGroup, backend.NoGroup(f.Group)
 	}
-	if needsLeader(f) && group.LeaderIsOverdue() {
+	if needsLeader(f) && private.Of(group).LeaderIsOverdue() {
 		// This node may be partitioned from the leader. Fail fast, so that the client has time to try another node.
 		return wire.NoLeader, "CLUSTERDOWN this node has no leader; not applied, try another node"
 	}
@@ -276,7 +277,7 @@ func (c *connection) admit(f *wire.Frame, a *commands.Validated) (wire.Status, s
 
 	// Shortly after startup, the peers may not have reported which commands they support. Reject a write instead of blocking
 	// the reader, which also responds to the client's liveness probes.
-	if kind == commands.Write && !c.backend.Node.PeerCommandsKnown() && c.backend.Commands.AreTyped() {
+	if kind == commands.Write && !private.Of(c.backend.Node).PeerCommandsKnown() && c.backend.Commands.AreTyped() {
 		return wire.NoLeader, "CLUSTERDOWN this node has just started and is waiting for other members; not applied, try again"
 	}
 
@@ -305,7 +306,7 @@ func (c *connection) startCommand(group *node.Group, f *wire.Frame, a commands.V
 	// Group.Go, GoSession and GoRead do not wait for the result. On a follower, the node forwards a write to the leader.
 	switch {
 	case kind == commands.Write && f.Session != 0: // the session deduplicates retries
-		call.call = group.GoSessionAs(c.login.grant.User(), f.Session, f.Sequence, f.Acked, call.Command)
+		call.call = private.Of(group).GoSession(c.login.grant.User(), f.Session, f.Sequence, f.Acked, call.Command)
 	case kind == commands.Write:
 		call.call = group.Go(call.Command)
 	default:
@@ -320,7 +321,7 @@ func (c *connection) startCommand(group *node.Group, f *wire.Frame, a commands.V
 func (c *connection) startRead(group *node.Group, f *wire.Frame, a commands.Validated) (wire.Status, string) {
 	queue := queueReads + int(f.Level)
 	if isLocalRead(*f) {
-		if group.BlockedBySnapshot() {
+		if private.Of(group).BlockedBySnapshot() {
 			return wire.Behind, "BEHIND this node is writing a snapshot; not applied, try another node"
 		}
 		if f.Bound <= group.Applied() {

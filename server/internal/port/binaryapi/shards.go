@@ -2,6 +2,7 @@ package binaryapi
 
 import (
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/commands"
@@ -22,7 +23,7 @@ func (c *connection) announceShards() {
 // It returns wire.OK, or the status and text of a rejection.
 func (c *connection) route(f *wire.Frame, a *commands.Validated) (wire.Status, string) {
 	// Clients trust the shard count and the owner in a rejection, so a node that may be misconfigured must not send one.
-	if err := c.backend.Node.CatalogError(); err != nil {
+	if err := private.Of(c.backend.Node).CatalogError(); err != nil {
 		return c.failure(err, commands.Write)
 	}
 	namesShard := f.Group > backend.FirstGroup

@@ -69,10 +69,10 @@ func (c *connection) appendCensus(dst []byte, census pubsub.Census, appendCounts
 	counts, err := c.countOnAllNodes(ctx, census)
 	switch c.isLate = ctx.Err() != nil; {
 	case errors.Is(err, node.ErrTooLarge):
-		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE the pattern exceeds %d KiB", peerrpc.BytesMax>>10))
+		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE the pattern exceeds %d KiB", peerrpc.RequestBytesMax>>10))
 	case errors.Is(err, pubsub.ErrTooManyNames):
 		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE %v: their names exceed %d MiB; narrow the query", err,
-			peerrpc.AnswerBytesMax>>20))
+			peerrpc.ResponseBytesMax>>20))
 	case err != nil:
 		c.mayProxy = c.mayProxy || errors.Is(err, node.ErrRefused)
 		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
@@ -88,7 +88,7 @@ func (c *connection) countOnAllNodes(ctx context.Context, census pubsub.Census) 
 	if err := g.CatchUp(ctx); err != nil { // a partitioned node would find all others silent
 		return nil, err
 	}
-	answers, err := c.backend.Questions.AskOthers(ctx, g.ID(), census.Question())
+	answers, err := c.backend.PeerRPC.Broadcast(ctx, g.ID(), census.EncodeRequest())
 	if err != nil {
 		return nil, err
 	}

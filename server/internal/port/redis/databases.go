@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/port/redis/databases"
 	"github.com/connectraft/connect/server/internal/request/backend"
@@ -44,7 +45,7 @@ func (c *connection) chooseNumber(number uint64) (group *node.Group, database ui
 		return b.DefaultGroup, number, ""
 	}
 	c.mayProxy = true
-	if problem = backend.NoGroup(number); !slices.Contains(b.Node.KnownGroups(), number) {
+	if problem = backend.NoGroup(number); !slices.Contains(private.Of(b.Node).KnownGroups(), number) {
 		problem += ". To use this number as a database, an operator must run PARTDB"
 	}
 	return nil, 0, problem
@@ -142,7 +143,7 @@ func (c *connection) admitPart(arg string) (keeper uint64, err error) {
 	if err = c.backend.CheckFeature(databases.Feature, "separate databases"); err != nil {
 		return 0, err
 	}
-	if silent := c.backend.Node.PeersWithoutCommand(databases.Feature); len(silent) > 0 { // this step cannot be undone
+	if silent := private.Of(c.backend.Node).PeersWithoutCommand(databases.Feature); len(silent) > 0 { // this step cannot be undone
 		return 0, fmt.Errorf("UPGRADING node %d has not reported its version; not applied, "+
 			"start that node with the new binary or remove it", silent[0])
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/transport"
@@ -58,5 +59,5 @@ const nodeIsDown = "CLUSTERDOWN this node is not ready, see /readyz; try another
 // canBeMaster reports whether clients should use this node. They should during a usual election, because commands wait for its end.
 func (c *connection) canBeMaster() bool {
 	err := c.backend.Ready(backend.FirstGroup)
-	return err == nil || errors.Is(err, node.ErrNoLeader) && !c.backend.DefaultGroup.LeaderIsOverdue()
+	return err == nil || errors.Is(err, node.ErrNoLeader) && !private.Of(c.backend.DefaultGroup).LeaderIsOverdue()
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/port/clientport"
@@ -335,7 +336,7 @@ func (c *connection) enclose(all *block.Block, parts []blockPart) (count int) {
 		}
 	}
 	for _, spec := range c.enclosing {
-		if !(*spec.Encloses)(names) || len(c.backend.Node.PeersWithoutCommand(spec.Name)) > 0 {
+		if !(*spec.Encloses)(names) || len(private.Of(c.backend.Node).PeersWithoutCommand(spec.Name)) > 0 {
 			continue
 		}
 		limit := fmt.Append(nil, c.backend.Heap.Limit())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/commands"
 	"github.com/connectraft/connect/server/internal/request/socket"
@@ -78,7 +79,7 @@ func (c *connection) firstAttempt(ctx context.Context, r *pendingReply, look <-c
 	if r.awaited != nil {
 		return r.awaited.result, r.awaited.err
 	}
-	return r.call.WaitWhile(ctx, look, c.isConnected)
+	return private.Of(r.call).WaitWhile(ctx, look, c.isConnected)
 }
 
 // retryKeepsOrder reports whether the i-th write can be retried without being applied after a later write to the same group. Shards

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/server/internal/request/commands"
@@ -64,7 +65,7 @@ func (b *Backend) checkTyped(payload []byte, user string) (a commands.Validated,
 
 // CheckFeature returns an error if a member does not support a feature. The error refers to the feature by description.
 func (b *Backend) CheckFeature(feature, description string) error {
-	for _, p := range b.Node.CommandMismatches(context.Background(), feature) {
+	for _, p := range private.Of(b.Node).CommandMismatches(context.Background(), feature) {
 		return fmt.Errorf("UPGRADING node %d does not support %s yet; not applied, upgrade that node first",
 			p.Member, description)
 	}
@@ -86,7 +87,7 @@ func (b *Backend) CheckSupported(spec *commands.Spec, command []byte) error {
 		}
 	}
 	// In a sharded cluster another node may run the read. A read never waits for the peers to report their commands.
-	checksReads := b.Config.Shards.Count > 0 && b.Node.PeerCommandsKnown()
+	checksReads := b.Config.Shards.Count > 0 && private.Of(b.Node).PeerCommandsKnown()
 	if spec.Kind == commands.Read && !checksReads {
 		return nil
 	}
@@ -100,7 +101,7 @@ func (b *Backend) CheckSupportedInLog(spec *commands.Spec, command []byte) error
 	if spec.Declaration == nil { // a member that has not reported its commands is assumed to support a RESP command, so do not wait
 		ctx = b.noWait
 	}
-	for _, p := range b.Node.CommandMismatches(ctx, spec.Name) {
+	for _, p := range private.Of(b.Node).CommandMismatches(ctx, spec.Name) {
 		why := "does not support '" + spec.Name + "'"
 		if p.IsKnown && spec.Declaration != nil {
 			_, args, err := typed.Split(command)
@@ -127,7 +128,7 @@ func (b *Backend) upgradingErrorOr(command []byte, err error) error {
 			return err // the rejection is unrelated to this node's version
 		}
 	}
-	for _, p := range b.Node.CommandMismatches(b.noWait, string(name)) {
+	for _, p := range private.Of(b.Node).CommandMismatches(b.noWait, string(name)) {
 		if p.IsKnown && value.FitsShape(args, p.Form) == nil {
 			return fmt.Errorf("UPGRADING node %d does not support '%s' with these arguments yet, but node %d does; not applied, "+
 				"finish the upgrade first", b.Config.Node.ID, name, p.Member)
@@ -139,5 +140,5 @@ func (b *Backend) upgradingErrorOr(command []byte, err error) error {
 // IsSupported reports whether all members support a feature. It does not wait for members that have not reported their
 // features yet.
 func (b *Backend) IsSupported(feature string) bool {
-	return len(b.Node.CommandMismatches(b.noWait, feature)) == 0
+	return len(private.Of(b.Node).CommandMismatches(b.noWait, feature)) == 0
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/inflight"
 	"github.com/connectraft/connect/internal/system/memory"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/port/redis/databases"
 	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
@@ -53,7 +54,7 @@ type Backend struct {
 	Responses *inflight.Responses // see HoldResponse
 	Follow    *watch.Hub          // the clients that watch reads
 	Announced *pubsub.Hub         // the clients that subscribe to channels or track keys
-	Questions peerrpc.Exchange    // queries peers for their Pub/Sub counts
+	PeerRPC   peerrpc.Exchange    // queries peers for their Pub/Sub counts
 	Rollout   rollout.Link        // see package activation
 
 	// These are set before any port starts.
@@ -108,12 +109,12 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 		IsVolatile:      table.IsVolatile,
 		Generation:      func() string { return b.Node.Generation() },
 		Router:          b.router,
-		Peers:           &b.Questions,
+		Peers:           &b.PeerRPC,
 		Owns:            b.Owns,
 	})
-	b.Questions.HandleWatchFrame = b.Follow.HandleFrame
+	b.PeerRPC.HandleWatchFrame = b.Follow.HandleFrame
 	b.Announced = pubsub.New(cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes))
-	b.Questions.Answer = b.Announced.Answer
+	b.PeerRPC.HandleRequest = b.Announced.HandleRequest
 	b.Metrics.AddSubscribers(b.Subscribers)
 	b.decoding.init(table)
 	b.Heap.Track(memory.Requests, func() int64 { return b.Memory.Used() + b.decoding.used.Load() })
@@ -128,25 +129,25 @@ func (b *Backend) ElectionTimeout() time.Duration {
 }
 
 // Group returns a group by the id that clients use, where 0 also means the first group. It returns nil for a group that
-// does not run on this node. For a shard it returns the router; see [node.Node.Route].
+// does not run on this node. For a shard it returns the router; see node/route.go.
 func (b *Backend) Group(id uint64) *node.Group {
 	if id == 0 || id == FirstGroup {
 		return b.DefaultGroup
 	}
-	return b.Node.Route(id)
+	return private.Of(b.Node).Route(id)
 }
 
 // router implements watch.Options.Router. A peer's frame may arrive before the node is set.
 func (b *Backend) router(id uint64) *node.Group {
 	if n := b.EarlyNode(); n != nil && shard.IsGroup(id, b.Config.Shards.Count) {
-		return n.Route(id)
+		return private.Of(n).Route(id)
 	}
 	return nil
 }
 
 // MayStart reports whether a group that does not run on this node may be about to: the catalog has it, or may be out of date.
 func (b *Backend) MayStart(id uint64) bool {
-	return b.DefaultGroup.Ready() != nil || slices.Contains(b.Node.KnownGroups(), id)
+	return b.DefaultGroup.Ready() != nil || slices.Contains(private.Of(b.Node).KnownGroups(), id)
 }
 
 // AwaitDatabaseLayout blocks a write to group 1 until the node has determined, at startup, whether the cluster uses

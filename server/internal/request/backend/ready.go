@@ -7,6 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/commands"
 )
@@ -53,7 +54,7 @@ func (b *Backend) checkReady(only uint64, tolerateFaults bool) error {
 	if b.phase.Load() == stopping {
 		return node.ErrClosed
 	}
-	if err := b.Node.LogDeleted(); err != nil {
+	if err := private.Of(b.Node).LogDeleted(); err != nil {
 		return err
 	}
 	if count := b.Config.Shards.Count; count > 0 && (only == 0 || shard.IsGroup(only, count)) {
@@ -62,7 +63,7 @@ func (b *Backend) checkReady(only uint64, tolerateFaults bool) error {
 	if only != 0 {
 		g := b.Node.Group(only)
 		if g == nil {
-			if slices.Contains(b.Node.KnownGroups(), only) {
+			if slices.Contains(private.Of(b.Node).KnownGroups(), only) {
 				return b.notStarted(only)
 			}
 			return fmt.Errorf("group %d does not run on this node", only)
@@ -78,7 +79,7 @@ func (b *Backend) checkReady(only uint64, tolerateFaults bool) error {
 // shardsReady implements Ready for a sharded cluster. The node can forward calls to any shard. It nevertheless waits for its voting
 // replicas, so that a rolling restart does not take two voters of a shard out of service.
 func (b *Backend) shardsReady(only uint64, tolerateFaults bool) error {
-	votesIn, err := b.Node.ShardsReady()
+	votesIn, err := private.Of(b.Node).ShardsReady()
 	if err != nil {
 		return err
 	}
@@ -90,7 +91,7 @@ func (b *Backend) shardsReady(only uint64, tolerateFaults bool) error {
 		if err == nil || isExternal(err) {
 			continue
 		}
-		if !tolerateFaults || b.isStarting(id, err) || b.Node.ShardMap().HasBetterNode(id, applied) {
+		if !tolerateFaults || b.isStarting(id, err) || private.Of(b.Node).ShardMap().HasBetterNode(id, applied) {
 			return err
 		}
 	}
@@ -112,7 +113,7 @@ func (b *Backend) replicaReady(id uint64) (applied uint64, err error) {
 // isStarting reports whether the local replica of a shard, which is unready with err, has neither failed nor caught up yet.
 func (b *Backend) isStarting(id uint64, err error) bool {
 	hasFailed := errors.Is(err, node.ErrGroupFailed) || b.Node.StartErrors()[id] != nil
-	return !hasFailed && b.Node.Route(id).Replica() == nil
+	return !hasFailed && private.Of(private.Of(b.Node).Route(id)).Replica() == nil
 }
 
 func (b *Backend) groupReady(g *node.Group) error {
@@ -151,7 +152,7 @@ func (b *Backend) checkOtherGroups() (first error) {
 	for _, g := range groups {
 		runs[g.ID()] = true
 	}
-	for _, id := range b.Node.KnownGroups() { // after Groups, so that a group that is removed meanwhile does not count
+	for _, id := range private.Of(b.Node).KnownGroups() { // after Groups, so that a group that is removed meanwhile does not count
 		if runs[id] {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/security/certs"
 	"github.com/connectraft/connect/internal/system/memory"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 )
 
@@ -74,7 +75,7 @@ func (c NodeCollector) collectCertificates(metrics chan<- prometheus.Metric) {
 // collectGroups gives each group a label of its own, or all together the label "all".
 func (c NodeCollector) collectGroups(metrics chan<- prometheus.Metric) {
 	groups := c.Node.Groups()
-	shards, _ := c.Node.ShardCatalog().Sharding()
+	shards, _ := private.Of(c.Node).ShardCatalog().Sharding()
 	stored := len(groups)
 	if shards > 0 { // a moving replica lags and is not ready, which must not trigger alerts
 		groups = slices.DeleteFunc(groups, func(g *node.Group) bool { return g.Status().Moving })

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/typed/footprint"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -19,7 +20,7 @@ type Hook struct {
 
 // NewHook returns the hook for the state machine of a group.
 func (h *Hub) NewHook(group uint64, m statemachine.Machine) *Hook {
-	h.isOnDisk.Store(statemachine.DurableOf(m) != nil)
+	h.isOnDisk.Store(apply.DurableOf(m) != nil)
 	hook := &Hook{hub: h, group: group}
 	// Do not unwrap m: a wrapper in the service may have state of its own, which the tracker does not cover.
 	if tracked, ok := m.(interface{ Tracker() *footprint.Tracker }); ok {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 )
 
@@ -65,7 +66,7 @@ func (h *Hub) NewOutbox() *Outbox {
 
 // Subscribe adds a subscriber, in the place of any with the same tag, and does not wait. The errors are those of [Message].
 func (o *Outbox) Subscribe(to Subscription) error {
-	h, isOverdue := o.hub, to.Group.LeaderIsOverdue()
+	h, isOverdue := o.hub, private.Of(to.Group).LeaderIsOverdue()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	o.cancelLocked(to.Tag)

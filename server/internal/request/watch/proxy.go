@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -20,7 +21,7 @@ const checksPerTimeout = 10
 
 // bindLocked chooses the origin of a shard's feed, before the feed is published.
 func (f *feed) bindLocked(router *node.Group) {
-	f.router, f.group = router, router.Replica()
+	f.router, f.group = router, private.Of(router).Replica()
 	f.leaderChanged = make(chan struct{}, 1)
 	signal(f.leaderChanged) // checkOrigin does not find the feed until it is published
 	if f.group != nil {
@@ -36,7 +37,7 @@ func (f *feed) hasMoved() bool {
 	if f.router == nil {
 		return false
 	}
-	local := f.router.Replica()
+	local := private.Of(f.router).Replica()
 	if f.upstream == nil {
 		return local != f.group
 	}

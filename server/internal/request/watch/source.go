@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -83,7 +84,7 @@ func (s *source) run(ctx context.Context) {
 // hasReplica reports whether the local replica is current, or may still report a fatal read.
 func (s *source) hasReplica() bool {
 	f := s.hub.feedOf(s.group)
-	return s.router.Replica() != nil || (f != nil && f.awaitsFatalRead())
+	return private.Of(s.router).Replica() != nil || (f != nil && f.awaitsFatalRead())
 }
 
 // handle executes the proxy's requests, and reports false if the proxy has closed the stream.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 )
 
@@ -83,7 +84,7 @@ func (k *Keeper) partIfNew(ctx context.Context) error {
 		return err
 	}
 	// A new cluster begins when all its members run, so their announcements are on their way. A silent member may run an older program.
-	for begun := time.Now(); len(k.node.PeersWithoutCommand(Feature)) > 0; time.Sleep(retryPeriod) {
+	for begun := time.Now(); len(private.Of(k.node).PeersWithoutCommand(Feature)) > 0; time.Sleep(retryPeriod) {
 		if ctx.Err() != nil || time.Since(begun) > 3*k.timeout {
 			return ctx.Err()
 		}

@@ -9,10 +9,10 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// Census asks how many subscriptions some channels or patterns have. A node sends it to the others, and adds their answers to its own:
+// Census asks how many subscriptions some channels or patterns have. A node sends it to the others, and adds their responses to its own:
 //
-//	question: u8 kind │ pattern │ name…
-//	answer:   u8 outcome │ (name │ uvarint count)…
+//	request:  u8 kind │ pattern │ name…
+//	response: u8 outcome │ (name │ uvarint count)…
 //
 // A pattern or name is its length as a uvarint, and its bytes.
 type Census struct {
@@ -21,7 +21,7 @@ type Census struct {
 	Names   []string // may repeat
 }
 
-// The outcomes of an answer.
+// The outcomes of a response.
 const (
 	isComplete = iota
 	isTooLarge
@@ -70,20 +70,20 @@ func (h *Hub) tally(s scope, names []string) (list []tally) {
 	return list
 }
 
-// Question encodes the census. If its names do not fit, it asks for all names instead.
-func (c Census) Question() []byte {
-	text := codec.AppendString([]byte{byte(c.Kind)}, c.Pattern)
+// EncodeRequest encodes the census. If its names do not fit, it asks for all names instead.
+func (c Census) EncodeRequest() []byte {
+	request := codec.AppendString([]byte{byte(c.Kind)}, c.Pattern)
 	for _, name := range c.Names {
-		if text = codec.AppendString(text, name); len(text) > peerrpc.BytesMax {
-			return Census{Kind: c.Kind, Pattern: "*"}.Question()
+		if request = codec.AppendString(request, name); len(request) > peerrpc.RequestBytesMax {
+			return Census{Kind: c.Kind, Pattern: "*"}.EncodeRequest()
 		}
 	}
-	return text
+	return request
 }
 
-// Answer answers the question of another node. It returns nil for a question that it cannot read.
-func (h *Hub) Answer(ctx context.Context, group uint64, text []byte) []byte {
-	r := codec.NewReader(text)
+// HandleRequest handles the request of another node. It returns nil for a request that it cannot read.
+func (h *Hub) HandleRequest(ctx context.Context, group uint64, request []byte) []byte {
+	r := codec.NewReader(request)
 	c := Census{Kind: Kind(r.U8()), Pattern: r.String()}
 	for len(r.Rest()) > 0 {
 		c.Names = append(c.Names, r.String())
@@ -91,21 +91,21 @@ func (h *Hub) Answer(ctx context.Context, group uint64, text []byte) []byte {
 	if r.Failed() {
 		return nil
 	}
-	answer := []byte{isComplete}
+	response := []byte{isComplete}
 	for name, count := range h.Count(ctx, group, c) {
-		if answer = binary.AppendUvarint(codec.AppendString(answer, name), uint64(count)); len(answer) > peerrpc.AnswerBytesMax {
+		if response = binary.AppendUvarint(codec.AppendString(response, name), uint64(count)); len(response) > peerrpc.ResponseBytesMax {
 			return []byte{isTooLarge}
 		}
 	}
-	return answer
+	return response
 }
 
-// ErrTooManyNames says that the answer of a node would have exceeded its limit.
+// ErrTooManyNames says that the response of a node would have exceeded its limit.
 var ErrTooManyNames = errors.New("another node has too many matching channels or patterns")
 
-// Add adds the answer of another node.
-func (c Counts) Add(answer []byte) error {
-	r := codec.NewReader(answer)
+// Add adds the response of another node.
+func (c Counts) Add(response []byte) error {
+	r := codec.NewReader(response)
 	outcome := r.U8()
 	if outcome == isTooLarge {
 		return ErrTooManyNames

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/peerrpc"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 )
 
@@ -26,10 +27,10 @@ func (p *fakePeer) request(t *testing.T, id uint64, ask string) {
 func TestSlowAnswersLeaveRoomForOtherRequests(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		n, p := besideFakeLeader(t, func(o *node.Options) {
-			o.Questions = &peerrpc.Exchange{Answer: func(ctx context.Context, _ uint64, _ []byte) []byte {
+			private.Of(o).SetPeerRPC(&peerrpc.Exchange{HandleRequest: func(ctx context.Context, _ uint64, _ []byte) []byte {
 				<-ctx.Done()
 				return nil
-			}}
+			}})
 		})
 		p.lead(t, startGroup(t, n))
 		for id := range uint64(100) {
@@ -52,11 +53,11 @@ func TestRepeatedQuestionIsWorkedOnOnce(t *testing.T) {
 		var calls atomic.Int64
 		counted := make(chan struct{})
 		_, p := besideFakeLeader(t, func(o *node.Options) {
-			o.Questions = &peerrpc.Exchange{Answer: func(context.Context, uint64, []byte) []byte {
+			private.Of(o).SetPeerRPC(&peerrpc.Exchange{HandleRequest: func(context.Context, uint64, []byte) []byte {
 				calls.Add(1)
 				<-counted
 				return []byte("counts")
-			}}
+			}})
 		})
 		for range 20 {
 			p.request(t, 1, "program")
@@ -83,9 +84,9 @@ func (c congested) Write(b []byte) (int, error) {
 
 func TestLargeAnswersLeaveRoomForAppends(t *testing.T) {
 	virtual(t, func(t *testing.T) {
-		answer := make([]byte, peerrpc.AnswerBytesMax)
+		answer := make([]byte, peerrpc.ResponseBytesMax)
 		n, p := besideFakeLeader(t, func(o *node.Options) {
-			o.Questions = &peerrpc.Exchange{Answer: func(context.Context, uint64, []byte) []byte { return answer }}
+			private.Of(o).SetPeerRPC(&peerrpc.Exchange{HandleRequest: func(context.Context, uint64, []byte) []byte { return answer }})
 			o.PeerDial = func(ctx context.Context, address string) (net.Conn, error) {
 				conn, err := network.Dial(ctx, address)
 				if err != nil {
@@ -97,7 +98,7 @@ func TestLargeAnswersLeaveRoomForAppends(t *testing.T) {
 		for id := range uint64(20) {
 			p.request(t, 1+id, "program")
 		}
-		if queued := n.Peers()[0].QueueBytes; queued < peerrpc.AnswerBytesMax || queued > 2*peerrpc.AnswerBytesMax {
+		if queued := n.Peers()[0].QueueBytes; queued < peerrpc.ResponseBytesMax || queued > 2*peerrpc.ResponseBytesMax {
 			t.Errorf("%d bytes wait for the peer, want one answer", queued)
 		}
 	})

@@ -16,28 +16,28 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// A question is a control request, which earlier releases refuse without a log line. Its answer may be large, and is read by the
+// A server request is a control request, which earlier releases reject without a log line. Its response may be large, and is read by the
 // goroutine that also delivers the peer's appends. So it has a frame of its own, which needs no decoding:
 //
-//	u64 id │ the answer
+//	u64 id │ the response
 //
-// An error is an ordinary control answer.
-const kindQuestionResponse transport.Kind = 15
+// An error is an ordinary control response.
+const kindServerResponse transport.Kind = 15
 
-// Any client can cause questions, so they have limits of their own, and leave controlRequestsMax to changes of members.
+// Any client can cause server requests, so they have limits of their own, and leave controlRequestsMax to changes of members.
 const (
 	outgoingServerRequestsMax = 4
 	incomingServerRequestsMax = 16
 )
 
-// queryPeers is [peerrpc.Exchange.AskOthers].
-func (c *control) queryPeers(ctx context.Context, group uint64, text []byte) ([][]byte, error) {
+// broadcast is [peerrpc.Exchange.Broadcast].
+func (c *control) broadcast(ctx context.Context, group uint64, request []byte) ([][]byte, error) {
 	g := c.node.Group(group)
 	if g == nil {
 		return nil, drive.ErrGroupNotRunning
 	}
-	if len(text) > peerrpc.BytesMax {
-		return nil, fmt.Errorf("%w: a peer query is limited to %d bytes", ErrTooLarge, peerrpc.BytesMax)
+	if len(request) > peerrpc.RequestBytesMax {
+		return nil, fmt.Errorf("%w: a peer query is limited to %d bytes", ErrTooLarge, peerrpc.RequestBytesMax)
 	}
 	select {
 	case c.outgoingServerRequests <- struct{}{}:
@@ -49,18 +49,18 @@ func (c *control) queryPeers(ctx context.Context, group uint64, text []byte) ([]
 	others := slices.DeleteFunc(idsOf(slices.Concat(m.Voters, m.Leaving, m.Learners)), func(id uint64) bool {
 		return replicaid.Same(id, g.node.id()) || c.isSilent(id)
 	})
-	answers := make([][]byte, len(others))
-	var asking errgroup.Group
+	responses := make([][]byte, len(others))
+	var calls errgroup.Group
 	for i, id := range others {
-		asking.Go(func() (err error) {
-			answers[i], err = c.askUntilSilent(ctx, group, id, text)
+		calls.Go(func() (err error) {
+			responses[i], err = c.callUntilSilent(ctx, group, id, request)
 			return err
 		})
 	}
-	if err := asking.Wait(); err != nil {
+	if err := calls.Wait(); err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(answers, func(a []byte) bool { return len(a) == 0 }), nil
+	return slices.DeleteFunc(responses, func(a []byte) bool { return len(a) == 0 }), nil
 }
 
 // isSilent reports whether this node has listened for an election timeout without hearing a peer.
@@ -69,10 +69,10 @@ func (c *control) isSilent(peer uint64) bool {
 	return !peers.Alive(peer) && peers.Ticks() >= int64(c.node.options.ElectionTicks)
 }
 
-// askUntilSilent returns the answer of a peer, or nil if the peer is to be left out. A broken connection does not show that the peer is
-// down, so the question is repeated. It is also repeated now and then without a sign of trouble: the answer comes over the peer's own
+// callUntilSilent returns the response of a peer, or nil if the peer is to be left out. A broken connection does not show that the peer is
+// down, so the request is repeated. It is also repeated now and then without a sign of trouble: the response comes over the peer's own
 // connection, and this node does not learn that it was dropped there.
-func (c *control) askUntilSilent(ctx context.Context, group, peer uint64, text []byte) ([]byte, error) {
+func (c *control) callUntilSilent(ctx context.Context, group, peer uint64, request []byte) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -83,7 +83,7 @@ func (c *control) askUntilSilent(ctx context.Context, group, peer uint64, text [
 	again := time.NewTicker(c.node.drive.ElectionTimeout() / 2)
 	defer again.Stop()
 	for {
-		a, err := c.callWithResend(ctx, group, peer, controlRequest{Op: opServerRequest, Question: text}, again.C)
+		a, err := c.callWithResend(ctx, group, peer, controlRequest{Op: opServerRequest, Payload: request}, again.C)
 		if err == nil || a.Code != "" && !errors.Is(err, drive.ErrBusy) {
 			return a.payload, nil
 		}
@@ -108,14 +108,14 @@ func (c *control) pause(ctx context.Context) bool {
 	return false
 }
 
-// serverRequestID is the same for a peer's question and its repetitions.
+// serverRequestID is the same for a peer's request and its repetitions.
 type serverRequestID struct{ from, id uint64 }
 
-// handleQuestion answers a question on a goroutine of its own. A peer that is told that this node is busy asks again.
-func (c *control) handleQuestion(from, group, id uint64, text []byte) error {
+// handleServerRequest handles a request on a goroutine of its own. A peer that is told that this node is busy retries.
+func (c *control) handleServerRequest(from, group, id uint64, request []byte) error {
 	key := serverRequestID{from, id}
 	if _, isRepeated := c.activeServerRequests.Load(key); isRepeated {
-		return nil // the answer is still being worked on
+		return nil // the response is still being worked on
 	}
 	busy := responseWithError(controlResponse{}, drive.ErrBusy)
 	select {
@@ -129,12 +129,12 @@ func (c *control) handleQuestion(from, group, id uint64, text []byte) error {
 		defer c.activeServerRequests.Delete(key)
 		ctx, cancel := context.WithTimeout(c.node.ctx, c.timeout())
 		defer cancel()
-		answer := c.node.options.Questions.Answer(ctx, group, text)
+		response := c.node.options.Questions.HandleRequest(ctx, group, request)
 		var err error
-		if ctx.Err() != nil || c.wouldDelayAppends(from, answer) { // the answer may be incomplete if ctx has ended
+		if ctx.Err() != nil || c.wouldDelayAppends(from, response) { // the response may be incomplete if ctx has ended
 			err = c.send(from, group, kindControlResponse, id, busy)
 		} else {
-			err = c.node.transport.Send(from, group, kindQuestionResponse, append(binary.LittleEndian.AppendUint64(nil, id), answer...))
+			err = c.node.transport.Send(from, group, kindServerResponse, append(binary.LittleEndian.AppendUint64(nil, id), response...))
 		}
 		if err != nil {
 			c.node.log.Debug("failed to respond to control request", "to", from, "error", err)
@@ -143,15 +143,15 @@ func (c *control) handleQuestion(from, group, id uint64, text []byte) error {
 	return nil
 }
 
-// wouldDelayAppends reports whether an answer is large and the link to a peer is congested. The peer asks again after a timeout, so on a
-// slow link the answers would otherwise fill the queue until it drops appends.
-func (c *control) wouldDelayAppends(peer uint64, answer []byte) bool {
-	return len(answer) > controlBytesMax && c.node.peer(peer).QueueBytes > peerrpc.AnswerBytesMax
+// wouldDelayAppends reports whether a response is large and the link to a peer is congested. The peer retries after a timeout, so on a
+// slow link the responses would otherwise fill the queue until it drops appends.
+func (c *control) wouldDelayAppends(peer uint64, response []byte) bool {
+	return len(response) > controlBytesMax && c.node.peer(peer).QueueBytes > peerrpc.ResponseBytesMax
 }
 
-// handleQuestionResponse passes an answer to its caller, if that still waits.
-func (c *control) handleQuestionResponse(from uint64, payload []byte) error {
-	if len(payload) < 8 || len(payload) > 8+peerrpc.AnswerBytesMax {
+// handleServerResponse passes a response to its caller, if that still waits.
+func (c *control) handleServerResponse(from uint64, payload []byte) error {
+	if len(payload) < 8 || len(payload) > 8+peerrpc.ResponseBytesMax {
 		return drive.ErrFrame
 	}
 	if a, ok := c.pending.Take(binary.LittleEndian.Uint64(payload), func(a pendingRequest) bool { return a.to == from }); ok {

@@ -1,0 +1,27 @@
+package node
+
+import (
+	"github.com/connectraft/connect/internal/raft/peerrpc"
+	"github.com/connectraft/connect/internal/raft/placement"
+	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/system/private"
+)
+
+// These types hold the methods that only Connect's own packages call, through [private.Of].
+type (
+	access[V any]  = private.Access[V]
+	privateNode    struct{ *Node }
+	privateGroup   struct{ *Group }
+	privateCall    struct{ Call }
+	privateOptions struct{ *Options }
+)
+
+func (privateNode) Wrap(n *Node) privateNode          { return privateNode{n} }
+func (privateGroup) Wrap(g *Group) privateGroup       { return privateGroup{g} }
+func (privateCall) Wrap(c Call) privateCall           { return privateCall{c} }
+func (privateOptions) Wrap(o *Options) privateOptions { return privateOptions{o} }
+
+// SetPeerRPC, SetRollout and SetShards set the options of package server.
+func (o privateOptions) SetPeerRPC(e *peerrpc.Exchange) { o.Questions = e }
+func (o privateOptions) SetRollout(l *rollout.Link)     { o.Rollout = l }
+func (o privateOptions) SetShards(c placement.Config)   { o.Shards = c }
