@@ -164,7 +164,7 @@ type pendingRequest struct {
 func newControl(n *Node) *control {
 	c := &control{node: n, requestSlots: make(chan struct{}, controlRequestsMax), outgoingServerRequests: make(chan struct{}, outgoingServerRequestsMax),
 		incomingServerRequests: make(chan struct{}, incomingServerRequestsMax), pending: newRequests[pendingRequest]()}
-	if exchange := n.options.Questions; exchange != nil {
+	if exchange := n.options.peerRPC; exchange != nil {
 		exchange.Broadcast, exchange.SendWatchFrame, exchange.ShardLeader = c.broadcast, n.sendWatchFrame, n.shardLeader
 	}
 	return c
@@ -263,7 +263,7 @@ func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte
 		c.handleNotification(g, r)
 		return nil
 	}
-	if r.Op == opServerRequest && c.node.options.Questions != nil {
+	if r.Op == opServerRequest && c.node.options.peerRPC != nil {
 		return c.handleServerRequest(from, group, id, r.Payload)
 	}
 	select {

@@ -15,6 +15,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/peerrpc"
 	"github.com/connectraft/connect/internal/raft/placement"
+	"github.com/connectraft/connect/internal/raft/question"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/system/inflight"
@@ -73,8 +74,9 @@ type Options struct {
 	// whenever the command changes incompatibly. Nodes exchange these maps to detect mixed versions.
 	Commands map[string]string
 
-	// Deprecated: Questions carries the node-to-node requests of package server. Its type is internal: leave it nil.
-	Questions *peerrpc.Exchange
+	peerRPC *peerrpc.Exchange
+	// Deprecated: Questions is ignored. Its type is internal: leave it nil.
+	Questions *question.Exchange
 	// Deprecated: Rollout lets package server activate service versions. Its type is internal: leave it nil.
 	Rollout *rollout.Link
 	// Deprecated: Shards lets package server run a sharded cluster. Its type is internal: leave it unset.

@@ -129,7 +129,7 @@ func (c *control) handleServerRequest(from, group, id uint64, request []byte) er
 		defer c.activeServerRequests.Delete(key)
 		ctx, cancel := context.WithTimeout(c.node.ctx, c.timeout())
 		defer cancel()
-		response := c.node.options.Questions.HandleRequest(ctx, group, request)
+		response := c.node.options.peerRPC.HandleRequest(ctx, group, request)
 		var err error
 		if ctx.Err() != nil || c.wouldDelayAppends(from, response) { // the response may be incomplete if ctx has ended
 			err = c.send(from, group, kindControlResponse, id, busy)

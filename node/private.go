@@ -22,6 +22,6 @@ func (privateCall) Wrap(c Call) privateCall           { return privateCall{c} }
 func (privateOptions) Wrap(o *Options) privateOptions { return privateOptions{o} }
 
 // SetPeerRPC, SetRollout and SetShards set the options of package server.
-func (o privateOptions) SetPeerRPC(e *peerrpc.Exchange) { o.Questions = e }
+func (o privateOptions) SetPeerRPC(e *peerrpc.Exchange) { o.peerRPC = e }
 func (o privateOptions) SetRollout(l *rollout.Link)     { o.Rollout = l }
 func (o privateOptions) SetShards(c placement.Config)   { o.Shards = c }

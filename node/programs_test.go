@@ -90,7 +90,7 @@ func TestMemberGoesBackToAnOldVersion(t *testing.T) {
 		if err := p.SendUrgent(1, 0, 7, append(make([]byte, 8), `{"ask":"knows","commands":{"pay":"int"}}`...)); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the member has told that it knows the command", n.PeerCommandsKnown)
+		eventually(t, "the member has told that it knows the command", private.Of(n).PeerCommandsKnown)
 		if lacking := private.Of(n).CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
 			t.Fatalf("the member does not know the command: %+v", lacking)
 		}

@@ -49,7 +49,7 @@ func newRouters(n *Node) (routers []*Group) {
 type routerObserver struct{ groupEnvironment }
 
 func (o routerObserver) Emit(e drive.Notification) {
-	exchange := o.node.options.Questions
+	exchange := o.node.options.peerRPC
 	if e.Kind == drive.LeaderChanged && exchange != nil && exchange.OnShardLeaderChange != nil {
 		exchange.OnShardLeaderChange(o.id)
 	}
@@ -72,7 +72,7 @@ func (n *Node) sendWatchFrame(to, group uint64, payload []byte) error {
 }
 
 func (n *Node) handleWatchFrame(from, group uint64, payload []byte) error {
-	if exchange := n.options.Questions; exchange != nil && n.drive.IsShard(group) {
+	if exchange := n.options.peerRPC; exchange != nil && n.drive.IsShard(group) {
 		if ok := exchange.HandleWatchFrame(from, group, payload); ok {
 			return nil
 		}
