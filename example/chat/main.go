@@ -1,4 +1,4 @@
-// Chat serves chat rooms to the page in the directory web.
+// Chat is the backend of the chat page in the web directory.
 package main
 
 import (

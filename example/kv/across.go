@@ -13,7 +13,7 @@ var (
 	errIsGroup    = errors.New("that number is a group or was one, and no command spans groups")
 )
 
-// acrossCommands have the commands that work on several databases. COPY is with the other commands for keys.
+// acrossCommands lists the commands that span databases, except COPY, which is in keyCommands.
 var acrossCommands = []command{
 	write("move key db", moveKey),
 	write("swapdb index1 index2", swapDatabases),
@@ -22,13 +22,14 @@ var acrossCommands = []command{
 
 var _ server.DatabaseMachine = (*store)(nil)
 
-// Databases returns which numbers are databases, a bit for each. It is 0 until they are parted.
+// Databases returns a bitmask of the SELECT indexes that refer to databases rather than Raft groups. It is 0 until multiple
+// databases are enabled, which in an upgraded cluster takes PARTDB.
 func (s *store) Databases() uint64 { return s.numbers }
 
-// SetDatabases stores which numbers are databases.
+// SetDatabases sets the bitmask that Databases returns.
 func (s *store) SetDatabases(set uint64) {
 	s.numbers = set
-	s.tracking.ChangedAll() // a number may mean another database now
+	s.tracking.ChangedAll() // an index may now refer to a different database
 }
 
 // IsEmpty reports whether a database has no keys.
@@ -41,7 +42,7 @@ func (s *store) Swap(a, b int) {
 	s.tracking.ChangedAll()
 }
 
-// databaseOf returns the database that an argument names. notNumber is the error for an argument that is no number.
+// databaseOf parses and validates a database index. It returns notNumber if arg is not an integer.
 func (r *request) databaseOf(arg string, notNumber error) (int, error) {
 	n, ok := parseInteger(arg)
 	switch {
@@ -82,7 +83,7 @@ func moveKey(r *request) (any, error) {
 func swapDatabases(r *request) (any, error) {
 	a, errA := r.databaseOf(r.Arg(0), errors.New("invalid first DB index"))
 	b, errB := r.databaseOf(r.Arg(1), errors.New("invalid second DB index"))
-	if errA != nil && (errA != errNoDatabase || errB == nil) { // Redis reads both numbers before it checks their range
+	if errA != nil && (errA != errNoDatabase || errB == nil) { // Redis parses both indexes before it checks their range
 		return nil, errA
 	}
 	if errB != nil {

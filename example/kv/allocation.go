@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// allocationOf returns the function for server.CommandSpec.Allocates, or nil if a write allocates about its own size.
+// allocationOf returns the estimator for server.CommandSpec.Allocates, or nil if the write allocates roughly the size of its arguments.
 func allocationOf(name string) func(server.Command) int64 {
 	switch name {
 	case "setrange", "setbit", "bitfield":
@@ -25,12 +25,12 @@ func allocationOf(name string) func(server.Command) int64 {
 	case "eval", "evalsha", "fcall":
 		return scriptAllocations.estimate
 	case "copy", "sort.store", "sdiffstore", "sinterstore", "sunionstore", "zdiffstore", "zinterstore", "zunionstore", "zrangestore":
-		return func(server.Command) int64 { return math.MaxInt64 } // it depends on the state
+		return func(server.Command) int64 { return math.MaxInt64 } // unknown: depends on the state
 	}
 	return nil
 }
 
-// highestOffset returns about the length to which a command extends a string. Invalid arguments are reported when it is applied.
+// highestOffset estimates the length to which a command extends a string. Invalid arguments are reported later, when it is applied.
 func highestOffset(c server.Command) (offset int64) {
 	if c.Name() == "bitfield" {
 		steps, _ := (&request{Command: c}).fieldSteps()
@@ -43,7 +43,7 @@ func highestOffset(c server.Command) (offset int64) {
 	return min(max(offset, 0), textBytesMax)
 }
 
-// pendingBytes bounds the pending entries that XREADGROUP adds.
+// pendingBytes returns an upper bound on the size of the pending entries that XREADGROUP adds.
 func pendingBytes(c server.Command) int64 {
 	x := streamRead{request: &request{Command: c}}
 	if x.options() != nil {
@@ -53,19 +53,19 @@ func pendingBytes(c server.Command) int64 {
 	return min(x.count, poppedItemsMax) * streams * storedWordBytes
 }
 
-// allocationCache remembers the most that each script has stored in one call. Assuming the worst of all scripts would allow only one
-// per log entry. It is local to the process, and affects only when a command is proposed.
+// allocationCache records the largest allocation seen for each script. Assuming the worst case for all scripts would allow only one
+// per log entry. The cache is local to the process, and affects only the timing of proposals.
 type allocationCache struct {
 	seed  maphash.Seed
 	slots [4096]atomic.Pointer[scriptAllocation]
 }
 
 type scriptAllocation struct {
-	hash  uint64 // of the source, the digest or the function name
+	hash  uint64 // hash of the source, digest or function name
 	bytes int64
 }
 
-// scriptEstimateMin limits a burst of a script that has stored little so far. The estimate is a heuristic, not an upper bound.
+// scriptEstimateMin limits bursts of a script that has allocated little so far. The estimate is a heuristic, not an upper bound.
 const scriptEstimateMin = 256 << 10
 
 var scriptAllocations = allocationCache{seed: maphash.MakeSeed()}
@@ -86,8 +86,8 @@ func (a *allocationCache) record(c server.Command, bytes int64) {
 	}
 }
 
-// deepCopy returns a collection that shares no memory with c. Keys must not share memory: they stop doing so when a snapshot is loaded,
-// so a state that is within the memory limit could exceed it after a restart.
+// deepCopy returns a collection that shares no memory with c. Sharing between keys is lost when a snapshot is loaded, so a state
+// within the memory limit could otherwise exceed it after a restart.
 func (r *request) deepCopy(c collection) collection {
 	encoded := bytes.NewBuffer(make([]byte, 0, encodedBytes(c)))
 	out := &writer{Writer: bufio.NewWriter(encoded)}

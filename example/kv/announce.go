@@ -7,21 +7,21 @@ var (
 	_ server.Invalidator = (*store)(nil)
 )
 
-// clients is the way to the clients of this node. It is no part of the state.
+// clients delivers pub/sub messages and cache invalidations to this node's clients. It is not replicated.
 type clients struct {
 	channels server.Channels
 	tracking server.Tracking
-	opened   []opened // by the present command, while clients track keys
+	opened   []opened // opened for writing by the current command; only recorded while tracking is active
 }
 
-// opened is a collection that a command may change in place, with its count of changes before.
+// opened is a collection that a command may modify in place, with its change count before the command.
 type opened struct {
 	key     string
 	past    *history
 	changes uint64
 }
 
-// reportOpened reports the collections that the command has changed in place.
+// reportOpened sends invalidations for the collections that the command modified in place.
 func (c *clients) reportOpened() {
 	for _, o := range c.opened {
 		if o.past.changes != o.changes {
@@ -31,13 +31,13 @@ func (c *clients) reportOpened() {
 	c.opened = nil
 }
 
-// SetChannels lets the store publish.
+// SetChannels implements server.Publisher.
 func (s *store) SetChannels(c server.Channels) { s.channels = c }
 
-// SetTracking lets the store tell caching clients of changes.
+// SetTracking implements server.Invalidator.
 func (s *store) SetTracking(t server.Tracking) { s.tracking = t }
 
-// Nodes have different subscribers, so these answer 0. The node of a Redis client puts its own count in that place.
+// Subscriber counts differ between nodes, so these commands return 0. The node that serves the client substitutes its local count.
 var publishCommands = []command{
 	write("publish channel message", func(r *request) (any, error) {
 		r.channels.Publish(r.Bytes(0), r.Bytes(1))

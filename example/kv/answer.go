@@ -16,13 +16,13 @@ func errArity(name string) error {
 	return fmt.Errorf("wrong number of arguments for '%s' command", name)
 }
 
-// Bounds of an answer: a short command may ask for a large value thousands of times.
+// Response size limits. A short command can request a large value thousands of times.
 const (
 	answerBytesMax = 64 << 20
 	answerItemsMax = 4 << 20
 )
 
-// Bounds of what one command removes and answers with. The answer has to fit into a message between nodes.
+// Limits on the elements that one command removes and returns. The response must fit in a peer message.
 const (
 	poppedBytesMax = 32 << 20
 	poppedItemsMax = 1 << 20
@@ -30,13 +30,13 @@ const (
 
 var errPopped = errors.New("the elements have more than 32 MiB or are more than 1048576, ask for fewer at a time")
 
-// answer collects the items of an array.
+// answer builds an array response and tracks its size.
 type answer struct {
 	items []any
 	bytes int
 }
 
-// add adds a text. It returns false if the answer has become too large, and the caller should stop.
+// add appends a string. It returns false once the response exceeds the size limits.
 func (a *answer) add(text string) bool {
 	a.bytes += len(text)
 	a.items = append(a.items, text)
@@ -54,7 +54,7 @@ func (a *answer) addNull() { a.items = append(a.items, nil) }
 
 func (a *answer) isFine() bool { return a.bytes <= answerBytesMax && len(a.items) <= answerItemsMax }
 
-// checkPopped returns an error if the items exceed what one command may remove.
+// checkPopped returns an error if the items exceed the limits for a single pop.
 func (a *answer) checkPopped() error {
 	if a.bytes > poppedBytesMax || len(a.items) > poppedItemsMax {
 		return errPopped
@@ -62,10 +62,9 @@ func (a *answer) checkPopped() error {
 	return nil
 }
 
-// result returns an array of the items.
 func (a *answer) result() (any, error) { return a.as(func(items []any) any { return items }) }
 
-// The other results are the forms that have a type of their own in version 3 of the protocol.
+// asMap, asSet and asPairs return the items in the corresponding RESP3 form.
 func (a *answer) asMap() (any, error) {
 	return a.as(func(items []any) any { return server.Map(items) })
 }

@@ -28,7 +28,6 @@ type fieldStep struct {
 	operand   int64
 }
 
-// runBitFields is BITFIELD and BITFIELD_RO.
 func runBitFields(mayWrite bool) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		steps, err := r.fieldSteps()
@@ -55,7 +54,7 @@ func runBitFields(mayWrite bool) func(*request) (any, error) {
 		for i, s := range steps {
 			answers[i], text = s.run(text)
 		}
-		if lastWritten >= 0 { // the value grows even if the steps have failed
+		if lastWritten >= 0 { // the value grows even if every operation failed
 			r.setValue(r.Arg(0), text.with(int(lastWritten/8)+1, nil))
 		}
 		return answers, nil
@@ -92,7 +91,7 @@ func (r *request) fieldSteps() (steps []fieldStep, err error) {
 	return steps, nil
 }
 
-// parseBitField reads an encoding such as i16, and an offset in bits or, after #, in fields.
+// parseBitField parses an encoding such as i16, and an offset in bits or, with a # prefix, in field widths.
 func parseBitField(encoding, offset string) (f bitField, err error) {
 	if !strings.HasPrefix(encoding, "i") && !strings.HasPrefix(encoding, "u") {
 		return f, errFieldType
@@ -110,7 +109,7 @@ func parseBitField(encoding, offset string) (f bitField, err error) {
 	return f, err
 }
 
-// bytes returns a copy of the bytes that have the bits of the field, and the offset of the first.
+// bytes returns a copy of the bytes that the field overlaps, and their offset.
 func (f bitField) bytes(text stringValue) (b []byte, start int) {
 	b, start = make([]byte, (f.offset%8+f.width+7)/8), int(f.offset/8)
 	copy(b, text.slice(start, start+len(b)))
@@ -126,7 +125,6 @@ func (f bitField) get(text stringValue) int64 {
 	return f.wrap(n)
 }
 
-// put returns the value with the field set to n.
 func (f bitField) put(text stringValue, n int64) stringValue {
 	b, start := f.bytes(text)
 	for i := range f.width {
@@ -135,7 +133,7 @@ func (f bitField) put(text stringValue, n int64) stringValue {
 	return text.with(start, b)
 }
 
-// wrap returns the value of the field whose bits are the lowest ones of n.
+// wrap truncates n to the field's width, sign-extending it if the field is signed.
 func (f bitField) wrap(n int64) int64 {
 	unused := 64 - f.width
 	if f.isSigned {
@@ -144,7 +142,7 @@ func (f bitField) wrap(n int64) int64 {
 	return int64(uint64(n) << unused >> unused)
 }
 
-// run executes a step, and returns its response and the new value.
+// run executes the operation and returns its response and the new value.
 func (s fieldStep) run(text stringValue) (any, stringValue) {
 	before := s.get(text)
 	if s.operation == "get" {
@@ -160,7 +158,7 @@ func (s fieldStep) run(text stringValue) (any, stringValue) {
 	return after, s.put(text, after)
 }
 
-// result returns the new value of the field. ok is false if it does not fit and the step has to fail.
+// result returns the new value of the field. ok is false if it overflows under OVERFLOW FAIL.
 func (s fieldStep) result(before int64) (after int64, ok bool) {
 	if s.operation == "set" {
 		before = 0

@@ -14,10 +14,10 @@ var (
 	errMuchWork  = errors.New("the command would read more than 256 MiB, give it less at a time")
 )
 
-// workBytesMax bounds what BITOP, PFMERGE, SORT and similar commands read: a short command may name a large value thousands of times.
+// workBytesMax limits the input of BITOP, PFMERGE, SORT and similar commands, which can reference a large value thousands of times.
 const workBytesMax = 256 << 20
 
-// bitOffsetMax is the last bit that a command may name. Only the bits of textBytesMax bytes can be set.
+// bitOffsetMax is the highest valid bit offset. Writes are further limited by textBytesMax.
 const bitOffsetMax = 1<<32 - 1
 
 var bitCommands = []command{
@@ -31,7 +31,7 @@ var bitCommands = []command{
 	read("bitpos key bit [start [end [BYTE|BIT]]]", findBit),
 }
 
-// parseBitOffset reads an offset that counts units of so many bits.
+// parseBitOffset parses an offset given in multiples of unit bits, and returns it in bits.
 func parseBitOffset(s string, unit int64) (int64, error) {
 	n, ok := parseInteger(s)
 	if !ok || n < 0 || n > bitOffsetMax/unit {
@@ -40,7 +40,7 @@ func parseBitOffset(s string, unit int64) (int64, error) {
 	return n * unit, nil
 }
 
-// bitAt returns a bit. Bit 0 is the highest bit of the first byte.
+// bitAt returns the bit at offset. Bit 0 is the most significant bit of the first byte.
 func bitAt[T string | []byte](text T, offset int64) byte {
 	return text[offset/8] >> (7 - offset%8) & 1
 }
@@ -83,8 +83,8 @@ func getBit(r *request) (any, error) {
 	return int(bitField{offset: offset, width: 1}.get(text)), err
 }
 
-// bitRange converts inclusive indexes into the bits [from, to) of a value. They count bytes, unless the argument unitArg is there and
-// says BIT. As in GETRANGE, an end before the beginning of the value stands for its first byte or bit.
+// bitRange converts inclusive indexes to the bit range [from, to). The indexes are in bytes unless argument unitArg is BIT. As in
+// GETRANGE, an end index before the start of the value is clamped to 0.
 func (r *request) bitRange(text stringValue, first, last int64, unitArg int) (from, to int64, err error) {
 	unit := 8
 	switch {
@@ -104,7 +104,7 @@ func (r *request) bitRange(text stringValue, first, last int64, unitArg int) (fr
 
 func countOnes(r *request) (any, error) {
 	text, exists, err := r.text(r.Arg(0))
-	if !exists { // Redis does not look at the other arguments then
+	if !exists { // Redis skips argument validation for a missing key
 		return 0, err
 	}
 	first, last := int64(0), int64(-1)
@@ -133,7 +133,7 @@ func countOnes(r *request) (any, error) {
 	return count, err
 }
 
-// findBit is BITPOS. Unless the command names an end, the value counts as followed by zeros.
+// findBit implements BITPOS. Without an end index, the value is treated as zero-padded on the right.
 func findBit(r *request) (any, error) {
 	wanted, ok := parseInteger(r.Arg(1))
 	if !ok {
@@ -150,7 +150,7 @@ func findBit(r *request) (any, error) {
 	if err != nil || from == to {
 		return -1, err
 	}
-	without := byte(wanted - 1) // the byte that lacks the wanted bit
+	without := byte(wanted - 1) // a byte in which no bit matches
 	for start, piece := range text.pieces(int(from/8), int((to+7)/8)) {
 		first := 8 * int64(start)
 		for at, end := max(from-first, 0), min(to-first, 8*int64(len(piece))); at < end; at++ {
@@ -167,7 +167,7 @@ func findBit(r *request) (any, error) {
 	return -1, nil
 }
 
-// searchedBits reads the range of BITPOS, and checks its arguments in the order of Redis.
+// searchedBits parses the range of BITPOS, validating the arguments in the same order as Redis.
 func (r *request) searchedBits(text stringValue) (from, to int64, err error) {
 	if r.Len() > 5 {
 		return 0, 0, errSyntax
@@ -186,7 +186,6 @@ func (r *request) searchedBits(text stringValue) (from, to int64, err error) {
 	return from, to, err
 }
 
-// combineBits is BITOP.
 func combineBits(r *request) (any, error) {
 	operation := keyword(r.Arg(0))
 	switch {
@@ -217,7 +216,7 @@ func combineBits(r *request) (any, error) {
 	return len(result), nil
 }
 
-// bitwise returns the result of BITOP. Shorter sources count as filled up with zeros.
+// bitwise computes the result of BITOP. Shorter sources are zero-padded.
 func bitwise(operation string, sources []stringValue) []byte {
 	shortest, longest := sources[0].size(), 0
 	for _, text := range sources {

@@ -5,18 +5,18 @@ import (
 	"strings"
 )
 
-// checkpoint is a state to which a script can be rolled back. Most scripts change a few keys, so it saves these one by one. For any
-// other command it copies the databases. That takes constant time, but the next writes copy all nodes of the trees that they change.
+// checkpoint holds the state needed to roll back a script. Most scripts modify a few keys, which are saved individually. Other
+// commands fall back to a copy-on-write clone of the databases, which takes constant time but makes later writes copy tree nodes.
 type checkpoint struct {
 	made      uint64
-	keys      []savedKey // as they were before their first change
-	databases []database // up to the highest, with the changes to keys; nil = not copied yet
+	keys      []savedKey // values before their first modification
+	databases []database // clone taken after the saved keys were modified; nil until needed
 }
 
 type savedKey struct {
 	database int
 	name     string
-	removed  removals // of the database
+	removed  removals // the database's removal counters
 
 	exists     bool
 	text       stringValue
@@ -25,15 +25,15 @@ type savedKey struct {
 	at         int64
 }
 
-// savedKeysMax bounds the keys of a checkpoint, which are searched one by one.
+// savedKeysMax is small because saved keys are searched linearly.
 const savedKeysMax = 16
 
 func (s *store) checkpoint() *checkpoint {
-	s.freezes++ // so that a collection is copied before it changes
+	s.freezes++ // forces collections to be copied before they are modified
 	return &checkpoint{made: s.made}
 }
 
-// save keeps what a command is about to change.
+// save records the state that command is about to modify.
 func (c *checkpoint) save(r *request, command *command) {
 	if c.databases != nil || command.changesOnlyItsKeys() && c.saveKeys(r, command) {
 		return
@@ -48,14 +48,14 @@ func (c *checkpoint) save(r *request, command *command) {
 	r.freezes++
 }
 
-// changesOnlyItsKeys reports whether a command reaches no keys but those of the method keys, and no other database. Even looking at a key
-// removes it if it has expired.
+// changesOnlyItsKeys reports whether a command accesses only the keys that c.keys declares, in the selected database. Lookups count
+// as modifications, because they delete expired keys.
 func (c *command) changesOnlyItsKeys() bool {
 	return (strings.HasPrefix(c.syntax, "key") || strings.HasPrefix(c.syntax, "source destination")) &&
 		c.name != "copy" && c.name != "move" && c.name != "sort.store"
 }
 
-// saveKeys reports false if the command has too many keys, or one that is too long to copy.
+// saveKeys returns false if the command has too many keys, or one that is too long to copy.
 func (c *checkpoint) saveKeys(r *request, command *command) bool {
 	first, last, step := command.keys()
 	if last < 0 {
@@ -80,7 +80,7 @@ func (c *checkpoint) saveKeys(r *request, command *command) bool {
 
 func (s *store) rollBack(c *checkpoint) {
 	if c.databases != nil {
-		for i := copy(s.databases[:], c.databases); i <= s.highest; i++ { // it was new, but for the period of its removals
+		for i := copy(s.databases[:], c.databases); i <= s.highest; i++ { // reset databases first used after the clone
 			s.databases[i] = database{removed: removals{period: s.databases[0].removed.period}}
 		}
 	}

@@ -9,8 +9,8 @@ var errWrongType = errors.New("WRONGTYPE Operation against a key holding the wro
 type collection interface {
 	kind() kind
 	size() int
-	empty() collection // a new one of the same type; the receiver may be nil
-	copy() collection  // takes constant time: what the two share is copied when one of them changes it
+	empty() collection // returns a new collection of the same type; the receiver may be nil
+	copy() collection  // returns a copy-on-write clone in constant time
 	past() *history
 	write(out *writer)
 	read(in *reader)
@@ -19,7 +19,7 @@ type collection interface {
 // kind is the type of a collection.
 type kind uint64
 
-// Snapshots have the kinds by their numbers.
+// These values are part of the snapshot format.
 const (
 	hashKind kind = 1 + iota
 	listKind
@@ -28,12 +28,11 @@ const (
 	streamKind
 )
 
-// name returns what TYPE calls it.
 func (k kind) name() string {
 	return [...]string{hashKind: "hash", listKind: "list", setKind: "set", sortedSetKind: "zset", streamKind: "stream"}[k]
 }
 
-// newCollection returns an empty collection, or nil if this program does not know the kind.
+// newCollection returns an empty collection, or nil if the kind is unknown.
 func newCollection(k kind) collection {
 	for _, c := range []collection{(*hash)(nil), (*list)(nil), (*memberSet)(nil), (*sortedSet)(nil), (*stream)(nil)} {
 		if c.kind() == k {
@@ -43,14 +42,14 @@ func newCollection(k kind) collection {
 	return nil
 }
 
-// held is a collection as the store keeps it. If the store was frozen since, a snapshot may still be reading the
-// collection, so a command copies it before the first change.
+// held is a collection with its copy-on-write generation. If the store has been frozen since, a snapshot may still be reading the
+// collection, so it must be copied before it is modified.
 type held struct {
 	collection
-	freezes uint64 // store.freezes when the collection was made or copied
+	freezes uint64 // store.freezes when the collection was created or copied
 }
 
-// find returns the collection of a key for reading: an empty one if there is no such key.
+// find returns the collection at key for reading, or an empty one if the key does not exist.
 func find[C collection](r *request, key string) (c C, err error) {
 	text, ok := r.lookup(key)
 	if !ok {
@@ -65,7 +64,7 @@ func find[C collection](r *request, key string) (c C, err error) {
 	return c, errWrongType
 }
 
-// change returns the collection of a key for writing. The command hands it to keep when it is done.
+// change returns the collection at key for writing. The caller must call save if it may have created or emptied the collection.
 func change[C collection](r *request, key string) (c C, err error) {
 	if c, err = find[C](r, key); err != nil || c.size() == 0 {
 		return c, err
@@ -80,8 +79,8 @@ func change[C collection](r *request, key string) (c C, err error) {
 	return c, nil
 }
 
-// firstOf is change for the first key that is there, among the arguments from first to before end. c is nil if there is none, and with
-// an error.
+// firstOf calls findForWrite on the keys in arguments [first, end) and returns the first that exists. c is nil if none does, or on
+// error.
 func firstOf[C collection](r *request, first, end int) (key string, c C, err error) {
 	for i := first; i < end; i++ {
 		found, err := change[C](r, r.Arg(i))
@@ -98,7 +97,7 @@ func firstOf[C collection](r *request, first, end int) (key string, c C, err err
 	return "", c, nil
 }
 
-// keep stores what change has returned, after the command has changed it.
+// keep completes a write started by findForWrite: it stores a new collection, and deletes the key of an empty one.
 func (r *request) keep(key string, c collection) {
 	if c.size() == 0 {
 		r.remove(key)
@@ -118,7 +117,7 @@ func (r *request) add(key string, c collection) {
 	r.others.Set(key, held{c, r.freezes})
 }
 
-// replace stores a new collection under a key, whatever the key held before. An empty one only removes the key.
+// replace overwrites key with a copy of c, or deletes the key if c is empty.
 func (r *request) replace(key string, c collection) {
 	r.remove(key)
 	if c.size() > 0 {
@@ -126,7 +125,6 @@ func (r *request) replace(key string, c collection) {
 	}
 }
 
-// sizeOf is HLEN and similar commands.
 func sizeOf[C collection](r *request) (any, error) {
 	c, err := find[C](r, r.Arg(0))
 	if err != nil {
@@ -135,7 +133,6 @@ func sizeOf[C collection](r *request) (any, error) {
 	return c.size(), nil
 }
 
-// removeMembers carries out SREM and ZREM.
 func removeMembers[C interface {
 	collection
 	remove(member string) bool

@@ -10,32 +10,30 @@ import (
 // command is a Redis command that the store implements.
 type command struct {
 	name      string
-	syntax    string // its arguments, as people read them
-	arity     int    // counts as in package server
+	syntax    string // argument synopsis, as in the Redis documentation
+	arity     int    // argument count including the name; negative means a minimum
 	isRead    bool
 	waits     bool
-	older     string                    // the command by whose name clients call this one; "" = none
-	takes     func(server.Command) bool // which calls of the older command this one takes; nil = all that fit its arity
-	extension *command                  // the command that extends this one; nil = none
+	older     string                    // the command that this one extends and whose name clients use, if any
+	takes     func(server.Command) bool // selects the calls of base to handle; nil selects all that match the arity
+	extension *command                  // the command that extends this one, if any
 	run       func(*request) (any, error)
 }
 
-// write declares a command that changes the state by its name and its arguments. Brackets are around those that may
-// be left out, and a bar is before a subcommand.
+// write declares a command that modifies the state. In usage, brackets mark optional arguments and "name|sub" denotes a subcommand.
 func write(usage string, run func(*request) (any, error)) command {
 	name, syntax, _ := strings.Cut(usage, " ")
 	name = strings.Replace(name, "|", " ", 1)
 	return command{name: name, syntax: syntax, arity: arityOf(name + " " + syntax), run: run}
 }
 
-// read declares a command that only reads.
 func read(usage string, run func(*request) (any, error)) command {
 	c := write(usage, run)
 	c.isRead = true
 	return c
 }
 
-// extends gives the command those calls of an older one that fit its arity, and for which takes, unless it is nil, returns true.
+// extends makes c handle the calls of base that match c's arity and satisfy handles, if set.
 func (c command) extends(older string, takes func(server.Command) bool) command {
 	c.older, c.takes = older, takes
 	return c
@@ -59,10 +57,9 @@ func arityOf(usage string) int {
 	return words
 }
 
-// commandTable has commands by their names.
 type commandTable map[string]*command
 
-// commands never changes. Commands that look into it, such as scripts, do so through their store: Go allows no cycle of initializers.
+// commands is immutable. Command handlers access it through the store, to avoid an initialization cycle.
 var commands = func() commandTable {
 	table := commandTable{}
 	for _, c := range slices.Concat(stringCommands, counterCommands, expiryCommands, keyCommands, acrossCommands, hashCommands,
@@ -89,10 +86,10 @@ func specs() []server.CommandSpec {
 	return append(list, budgetSpec())
 }
 
-// firstRelease has the writes of the first release. Any other is refused until all members are upgraded.
+// firstRelease lists the writes that the first release supports. All others are rejected until every member is upgraded.
 var firstRelease = []string{"set", "del", "incr"}
 
-// freeing has the writes that are accepted while memory is short. They remove data, let it expire, or only read.
+// freeing lists the writes that are accepted at the memory limit, because they delete or expire data, or store nothing.
 var freeing = strings.Fields(`del unlink getdel flushdb flushall expire pexpire expireat pexpireat getex time
 	hdel lpop rpop lmpop blpop brpop blmpop lrem ltrim srem spop
 	zrem zpopmin zpopmax zmpop bzpopmin bzpopmax bzmpop zremrangebyrank zremrangebyscore zremrangebylex
@@ -135,8 +132,7 @@ func (c *command) spec() server.CommandSpec {
 	return spec.RequiresUpgrade()
 }
 
-// keys returns which arguments are keys, as package server wants it. Like Redis, it names none for commands that begin
-// with a key count.
+// keys returns the key positions for server.CommandSpec.Keys. As in Redis, commands that start with a key count report none.
 func (c *command) keys() (first, last, step int) {
 	begins := func(with string) bool { return strings.HasPrefix(c.syntax, with) }
 	switch {

@@ -19,7 +19,6 @@ var counterCommands = []command{
 	write("incrbyfloat key increment", incrementFloat),
 }
 
-// count adds to the number that a key holds.
 func (r *request) count(by int64) (any, error) {
 	text, exists, err := r.shortText(r.Arg(0), integerBytesMax)
 	if err != nil {
@@ -33,7 +32,7 @@ func (r *request) count(by int64) (any, error) {
 	return n, nil
 }
 
-// add adds to the number in text, or to 0 if there is none yet.
+// add returns the integer in text plus by. A missing value counts as 0.
 func add(text string, exists bool, by int64, errNoNumber error) (int64, error) {
 	n := int64(0)
 	if exists {

@@ -2,13 +2,12 @@ package main
 
 import "github.com/tidwall/btree"
 
-// databaseCount is how many databases SELECT chooses from.
 const databaseCount = 16
 
 // database is a set of keys with their values. Its trees are copy-on-write, so snapshots can be written while commands are applied.
 type database struct {
-	values  btree.Map[string, stringValue] // of all keys; empty for a key whose value is in others
-	others  btree.Map[string, held]        // the values that are not strings
+	values  btree.Map[string, stringValue] // contains every key; the value is empty for a collection
+	others  btree.Map[string, held]        // non-string values
 	expires deadlines
 	removed removals
 }
@@ -30,13 +29,12 @@ func (d *database) clear() {
 	d.expires = deadlines{}
 }
 
-// frozen returns a copy for a snapshot.
 func (d *database) frozen() database {
 	return database{values: *d.values.Copy(), others: *d.others.Copy(), expires: d.expires.copy(), removed: d.removed}
 }
 
-// choose makes the request work on a database. A number from the arguments of a command has to pass databaseOf first: it may belong to
-// a group, or the databases may not be parted.
+// choose switches the request to a database. An index supplied by a client must be validated by parseDatabase first, because it may
+// refer to a Raft group, or multiple databases may not be enabled.
 func (r *request) choose(number int) {
 	r.selected, r.database = number, &r.databases[number]
 	if number > r.highest && !r.isRead {
@@ -44,7 +42,7 @@ func (r *request) choose(number int) {
 	}
 }
 
-// in returns the same request for another database.
+// in returns a copy of the request that operates on another database.
 func (r *request) in(number int) *request {
 	other := *r
 	other.choose(number)

@@ -6,11 +6,11 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// deadlines has the times at which keys expire, in milliseconds of replicated time since 1970. A key expires when its
-// millisecond is over, so never early.
+// deadlines indexes key expiry times, in Unix milliseconds of replicated time. A key expires at the end of its millisecond, never
+// early.
 type deadlines struct {
 	byKey  btree.Map[string, int64]
-	byTime *btree.BTreeG[deadline] // nil = none so far
+	byTime *btree.BTreeG[deadline] // allocated on first use
 }
 
 type deadline struct {
@@ -22,10 +22,8 @@ func isEarlier(a, b deadline) bool {
 	return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.key, b.key)) < 0
 }
 
-// any reports whether some key expires.
 func (d *deadlines) any() bool { return d.byKey.Len() > 0 }
 
-// of returns when a key expires, if it does.
 func (d *deadlines) of(key string) (at int64, ok bool) {
 	if !d.any() {
 		return 0, false
@@ -54,7 +52,6 @@ func (d *deadlines) clear(key string) bool {
 	return ok
 }
 
-// first returns the key that expires next.
 func (d *deadlines) first() (next deadline, ok bool) {
 	if !d.any() {
 		return next, false
@@ -62,7 +59,7 @@ func (d *deadlines) first() (next deadline, ok bool) {
 	return d.byTime.Min()
 }
 
-// copy returns a copy for a snapshot, which needs no order by time.
+// copy returns a copy for a snapshot, which does not need byTime.
 func (d *deadlines) copy() deadlines { return deadlines{byKey: *d.byKey.Copy()} }
 
 func (d *deadlines) write(out *writer) {

@@ -20,10 +20,10 @@ var expiryCommands = []command{
 	read("pexpiretime key", timeLeft(millisecondsAt)),
 }
 
-// timeUnit is how a command gives or gets the time at which a key expires.
+// timeUnit is the format of an expiry time in a command or response.
 type timeUnit struct {
-	millis   int64 // of one unit
-	fromZero bool  // it counts from 1970 and not from now
+	millis   int64 // milliseconds per unit
+	fromZero bool  // a Unix timestamp rather than a TTL
 }
 
 var (
@@ -32,11 +32,10 @@ var (
 	secondsAt      = timeUnit{1000, true}
 	millisecondsAt = timeUnit{1, true}
 
-	// timeUnits has the units by the names of their options.
 	timeUnits = map[string]timeUnit{"ex": seconds, "px": milliseconds, "exat": secondsAt, "pxat": millisecondsAt}
 )
 
-// deadline converts n units into milliseconds since 1970. ok is false if the result does not fit into 63 bits.
+// deadline converts n units to Unix milliseconds. ok is false on overflow.
 func (u timeUnit) deadline(n, now int64) (at int64, ok bool) {
 	if n > math.MaxInt64/u.millis || n < math.MinInt64/u.millis {
 		return 0, false
@@ -51,7 +50,7 @@ func (u timeUnit) deadline(n, now int64) (at int64, ok bool) {
 	return at + now, true
 }
 
-// expire sets when a key expires. If that time has passed, the key is removed at once.
+// expire sets a key's expiry time, or deletes the key if that time has passed.
 func (r *request) expire(key string, at int64) {
 	if at <= r.now {
 		r.remove(key)
@@ -61,7 +60,6 @@ func (r *request) expire(key string, at int64) {
 	r.tracking.Changed(key)
 }
 
-// persist removes the expiry of a key, and reports whether it had one.
 func (r *request) persist(key string) bool {
 	if !r.expires.clear(key) {
 		return false
@@ -70,7 +68,6 @@ func (r *request) persist(key string) bool {
 	return true
 }
 
-// expireIn is EXPIRE and similar commands.
 func expireIn(unit timeUnit) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		isWanted, err := r.expiryCondition()
@@ -99,7 +96,7 @@ var (
 	errExpiryOrder = errors.New("ERR GT and LT options at the same time are not compatible")
 )
 
-// expiryCondition reads the options of EXPIRE. isWanted tells whether they allow a new time.
+// expiryCondition parses the NX, XX, GT and LT options of EXPIRE into a predicate on the new expiry time.
 func (r *request) expiryCondition() (isWanted func(at int64) bool, err error) {
 	var ifNone, ifSome, ifLater, ifSooner bool
 	for i := 2; i < r.Len(); i++ {
@@ -143,7 +140,7 @@ func persist(r *request) (any, error) {
 	return oneIf(r.persist(r.Arg(0))), nil
 }
 
-// timeLeft is TTL and similar commands: -2 if there is no such key, -1 if it does not expire.
+// timeLeft implements TTL and its variants, which return -2 for a missing key and -1 for a key without expiry.
 func timeLeft(unit timeUnit) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		if _, exists := r.lookup(r.Arg(0)); !exists {
@@ -160,8 +157,8 @@ func timeLeft(unit timeUnit) func(*request) (any, error) {
 	}
 }
 
-// tellTime is TIME. It is a write because only a command of the log knows replicated time: the estimate for reads lags by the whole
-// downtime after a restart.
+// tellTime implements TIME. It is a write because only log entries carry exact replicated time: after a restart, the estimate used
+// for reads lags by the entire downtime.
 func tellTime(r *request) (any, error) {
 	return []any{strconv.FormatInt(r.clock.last/1e6, 10), strconv.FormatInt(r.clock.last%1e6, 10)}, nil
 }

@@ -32,17 +32,17 @@ var functionCommands = []command{
 	read("function|kill", notBusy),
 }
 
-// libraryBytesMax bounds all libraries together. They are never evicted.
+// libraryBytesMax limits the total size of all libraries, which are never evicted.
 const libraryBytesMax = 16 << 20
 
-// libraries are those that FUNCTION LOAD has loaded.
+// libraries holds the libraries loaded by FUNCTION LOAD.
 type libraries struct {
 	byName     btree.Map[string, *library]
-	byFunction btree.Map[string, function] // in lower case
+	byFunction btree.Map[string, function] // keyed by lowercase name
 	bytes      int
 }
 
-// library never changes.
+// library is an immutable function library.
 type library struct {
 	script.Library
 	source string
@@ -84,7 +84,7 @@ func (s *libraries) remove(name string) bool {
 	return true
 }
 
-// check returns why a library cannot be added, in place of one of the same name if replaces is set.
+// check returns an error if l cannot be added. If replaces is set, l may replace a library of the same name.
 func (s *libraries) check(l *library, replaces bool) error {
 	bytes := s.bytes + l.bytes()
 	before, exists := s.byName.Get(l.Name)
@@ -125,7 +125,6 @@ func loadLibrary(r *request) (any, error) {
 	return l.Name, nil
 }
 
-// callFunction is FCALL and FCALL_RO.
 func callFunction(isReadOnly bool) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		f, ok := r.libraries.byFunction.Get(strings.ToLower(r.Arg(0)))
@@ -184,12 +183,11 @@ func (l *library) describe(withCode bool) server.Map {
 	return described
 }
 
-// frozen returns a copy for a snapshot.
 func (s *libraries) frozen() libraries { return libraries{byName: *s.byName.Copy()} }
 
 func (s *store) usesLibraries() bool { return s.libraries.byName.Len() > 0 }
 
-// writeLibraries also writes what the libraries declare, so that reading a snapshot runs no Lua.
+// writeLibraries includes the function metadata, so that restoring a snapshot runs no Lua.
 func (s *store) writeLibraries(out *writer) {
 	out.number(uint64(s.libraries.byName.Len()))
 	s.libraries.byName.Scan(func(name string, l *library) bool {

@@ -7,7 +7,7 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// hash is a collection of fields with their values, in the order of the fields.
+// hash is a Redis hash, ordered by field name.
 type hash struct {
 	history
 	fields btree.Map[string, string]
@@ -189,7 +189,6 @@ func getFields(r *request) (any, error) {
 	return values.result()
 }
 
-// allFields returns the fields, their values or both.
 func allFields(names, values bool) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		h, err := find[*hash](r, r.Arg(0))

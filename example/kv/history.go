@@ -1,10 +1,10 @@
 package main
 
-// history counts what has happened to a collection.
+// history holds a collection's identity and modification counters.
 type history struct {
-	made    uint64 // the collection's serial number in the store
-	changes uint64 // how many elements were added, replaced or removed, for WATCH
-	removed uint64 // how many were removed, for the cursors of its scans
+	made    uint64 // unique within the store, assigned at creation
+	changes uint64 // number of elements added, replaced or removed; used by WATCH
+	removed uint64 // number of elements removed; used by scan cursors
 }
 
 func (h *history) past() *history { return h }

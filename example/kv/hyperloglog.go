@@ -20,10 +20,10 @@ var hyperLogLogCommands = []command{
 	read("pfcount key...", countSketches),
 }
 
-// sketch is a HyperLogLog. Its hash function and its form as a string are those of Redis, so GET and SET carry it between the two.
+// sketch is a HyperLogLog. It uses Redis's hash function and string encoding, so values can be exchanged with Redis by GET and SET.
 //
-// The string begins with sketchMagic, a byte for the form, 3 unused bytes, and 8 bytes in which Redis caches the count. In the dense
-// form the registers follow with 6 bits each, lowest bits first. The sparse form has runs of equal registers:
+// The header consists of sketchMagic, an encoding byte, 3 unused bytes and an 8-byte cached cardinality. The dense encoding stores
+// 6 bits per register, least significant bits first. The sparse encoding is run-length encoded:
 //
 //	00nnnnnn           n+1 zeros
 //	01nnnnnn nnnnnnnn  n+1 zeros
@@ -38,12 +38,12 @@ const (
 	sketchMagic       = "HYLL"
 	sketchHeaderBytes = 16
 	cacheOffset       = 8
-	staleCache        = 0x80 // in the last byte of the header
+	staleCache        = 0x80 // flag in the last byte of the header
 	denseForm         = 0
 	sparseForm        = 1
 	denseBytes        = sketchHeaderBytes + sketchRegisters*6/8
 	sparseBytesMax    = 3000
-	sketchBytesMax    = sketchHeaderBytes + 2*sketchRegisters // sparse, with a run of two bytes for each register
+	sketchBytesMax    = sketchHeaderBytes + 2*sketchRegisters // worst case: sparse, with a two-byte run per register
 )
 
 func addToSketch(r *request) (any, error) {
@@ -78,7 +78,8 @@ func countSketches(r *request) (any, error) {
 	return s.count(), nil
 }
 
-// countAndCache is PFCOUNT in a script. There it goes through the log, so it can keep the count of one key in the header, as Redis does.
+// countAndCache implements PFCOUNT for scripts. Scripts are replicated, so it can cache a single key's count in the header, as
+// Redis does.
 func countAndCache(r *request) (any, error) {
 	s, exists, err := r.union(r.Len())
 	if err != nil {
@@ -103,7 +104,7 @@ func (r *request) setSketch(s *sketch) {
 	r.set(r.Arg(0), string(b))
 }
 
-// union merges the sketches that the first arguments name, and reports whether any of them exists.
+// union merges the sketches at the command's leading keys, and reports whether any of them exists.
 func (r *request) union(keys int) (s *sketch, exists bool, err error) {
 	s = new(sketch)
 	for i, work := 0, 0; i < keys; i++ {
@@ -122,7 +123,6 @@ func (r *request) union(keys int) (s *sketch, exists bool, err error) {
 	return s, exists, nil
 }
 
-// add adds an element, and reports whether a register has changed.
 func (s *sketch) add(element []byte) bool {
 	h := murmur64(element, 0xadc83b19)
 	i, rank := h%sketchRegisters, uint8(min(bits.TrailingZeros64(h>>sketchIndexBits)+1, sketchRankMax))
@@ -131,7 +131,7 @@ func (s *sketch) add(element []byte) bool {
 	return rank > before
 }
 
-// merge raises the registers to those of an encoded sketch.
+// merge sets each register to the maximum of its value and the corresponding register of an encoded sketch.
 func (s *sketch) merge(text string) error {
 	switch {
 	case len(text) < sketchHeaderBytes || !strings.HasPrefix(text, sketchMagic):
@@ -176,7 +176,7 @@ func (s *sketch) mergeSparse(runs string) error {
 	return nil
 }
 
-// encode returns the sparse form if it is short and can hold all ranks, and else the dense one.
+// encode uses the sparse encoding if it is small enough and can represent all ranks, and the dense encoding otherwise.
 func (s *sketch) encode() []byte {
 	b := make([]byte, sketchHeaderBytes, denseBytes)
 	copy(b, sketchMagic)
@@ -212,10 +212,10 @@ func (s *sketch) appendSparse(b []byte) (_ []byte, ok bool) {
 	return b, true
 }
 
-// count estimates the number of elements, by the improved estimator of Otmar Ertl (arXiv:1702.01284).
+// count estimates the cardinality with Otmar Ertl's improved estimator (arXiv:1702.01284).
 //
-// Here and in its two series, a conversion rounds each product before it is added. Otherwise some processors would fuse the two
-// operations, and nodes could differ.
+// The explicit float64 conversions here and in sigma and tau prevent fused multiply-add, which would make replicas on different
+// architectures diverge.
 func (s *sketch) count() int64 {
 	const m = float64(sketchRegisters)
 	var withRank [64]float64
@@ -233,7 +233,7 @@ func (s *sketch) count() int64 {
 	return math.MaxInt64
 }
 
-// sigma corrects for the share x of registers that are empty.
+// sigma is the correction term for the fraction x of registers that are zero.
 func sigma(x float64) float64 {
 	if x == 1 {
 		return math.Inf(1)
@@ -246,7 +246,7 @@ func sigma(x float64) float64 {
 	return sum
 }
 
-// tau corrects for the share 1-x of registers that are full.
+// tau is the correction term for the fraction 1-x of registers that are saturated.
 func tau(x float64) float64 {
 	if x == 0 || x == 1 {
 		return 0

@@ -28,7 +28,6 @@ var keyCommands = []command{
 	read("scan cursor [MATCH pattern] [COUNT count] [TYPE type]", scanKeys),
 }
 
-// del returns how many keys it removed.
 func del(r *request) (any, error) {
 	n := 0
 	for key := range r.Args() {
@@ -40,7 +39,7 @@ func del(r *request) (any, error) {
 	return n, nil
 }
 
-// countKeys returns how many of the keys are there; one that is named twice counts twice.
+// countKeys returns how many of the keys exist. A repeated key is counted each time.
 func countKeys(r *request) (any, error) {
 	n := 0
 	for key := range r.Args() {
@@ -88,7 +87,6 @@ func renameNew(r *request) (any, error) {
 	return 1, nil
 }
 
-// move renames a key and replaces what the new name held before.
 func (r *request) move(from, to string) {
 	if from == to {
 		return
@@ -97,7 +95,7 @@ func (r *request) move(from, to string) {
 	r.remove(from)
 }
 
-// duplicate copies the value and the expiry of a key to a key in the database of target, and replaces what that held before.
+// duplicate copies a key's value and expiry to a key in target's database, overwriting any existing value.
 func (r *request) duplicate(from string, target *request, to string) {
 	text, _ := r.values.Get(from)
 	h, isCollection := r.others.Get(from)
@@ -124,7 +122,7 @@ func copyKey(r *request) (any, error) {
 		switch {
 		case strings.EqualFold(r.Arg(i), "replace"):
 			mayReplace = true
-		case strings.EqualFold(r.Arg(i), "db") && i+1 < r.Len() && r.numbers != 0: // else answer as the nodes of older releases do
+		case strings.EqualFold(r.Arg(i), "db") && i+1 < r.Len() && r.numbers != 0: // otherwise fail as older releases do
 			i++
 			number, err := r.databaseOf(r.Arg(i), errNotInteger)
 			if err != nil {
@@ -149,7 +147,6 @@ func copyKey(r *request) (any, error) {
 	return 1, nil
 }
 
-// flush empties the databases from first to last.
 func (r *request) flush(first, last int) (any, error) {
 	if r.Len() > 1 || r.Len() == 1 && !strings.EqualFold(r.Arg(0), "async") && !strings.EqualFold(r.Arg(0), "sync") {
 		return nil, errSyntax

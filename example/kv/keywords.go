@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// movableKeys returns the function that finds the keys of a call, or nil if they have fixed positions. Clients in cluster mode refuse
-// a command whose keys they cannot learn.
+// movableKeys returns a function that extracts a call's keys, or nil if they have fixed positions. Cluster-mode clients reject
+// commands whose keys they cannot determine.
 func (c *command) movableKeys() func(server.Command) []string {
 	if c.name == "sort" || c.older == "sort" {
 		return sortKeys
@@ -31,7 +31,7 @@ func (c *command) movableKeys() func(server.Command) []string {
 	if !slices.Contains(syntax, "STREAMS") {
 		return nil
 	}
-	options := slices.IndexFunc(syntax, func(word string) bool { return word[0] == '[' }) // a group before them may be named STREAMS
+	options := slices.IndexFunc(syntax, func(word string) bool { return word[0] == '[' }) // skip the group name, which may be "STREAMS"
 	return func(call server.Command) []string {
 		args := slices.Collect(call.Args())[options:]
 		at := slices.IndexFunc(args, func(word string) bool { return strings.EqualFold(word, "streams") })

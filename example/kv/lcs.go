@@ -16,7 +16,7 @@ var (
 	errManyPairs     = errors.New("the strings are too long for LCS: the product of their lengths is more than 67108864")
 )
 
-// lcsPairsMax bounds the pairs of bytes that LCS compares. The shorter string then has at most 8,192 bytes.
+// lcsPairsMax limits the product of the two string lengths. The shorter string therefore has at most 8,192 bytes.
 const lcsPairsMax = 1 << 26
 
 type lcsOptions struct {
@@ -24,7 +24,6 @@ type lcsOptions struct {
 	shortest                     int64
 }
 
-// commonSubsequence is LCS.
 func commonSubsequence(r *request) (any, error) {
 	first, _, errA := r.text(r.Arg(0))
 	second, _, errB := r.text(r.Arg(1))
@@ -39,7 +38,7 @@ func commonSubsequence(r *request) (any, error) {
 		return nil, errManyPairs
 	}
 	var a, b string
-	if first.size() > 0 && second.size() > 0 { // otherwise the bound allows any length
+	if first.size() > 0 && second.size() > 0 { // if one is empty, the other may be too large to copy
 		a, b = first.String(), second.String()
 	}
 	runs := commonRuns(a, b)
@@ -98,9 +97,9 @@ func (o lcsOptions) matches(runs []commonRun) []any {
 // commonRun is a part of the subsequence that is contiguous in both strings.
 type commonRun struct{ inA, inB, length int }
 
-// commonRuns returns a longest common subsequence, from its end to its beginning. Among several it finds the one that Redis finds.
+// commonRuns returns a longest common subsequence, last run first. It breaks ties as Redis does.
 func commonRuns(a, b string) (runs []commonRun) {
-	// One row of the usual table is enough, with a bit for each pair that tells the way back: whether to shorten a rather than b.
+	// Keep one row of the dynamic programming table, plus one bit per cell for backtracking: whether to shorten a rather than b.
 	row, shortensA := make([]uint16, len(b)), make([]byte, len(a)*len(b)/8+1)
 	for i := range len(a) {
 		var diagonal, previous uint16

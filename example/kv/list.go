@@ -16,8 +16,7 @@ func (*list) empty() collection { return new(list) }
 
 func (l *list) copy() collection { return &list{l.history, *l.items.Copy()} }
 
-// gap is the distance between the positions of elements that were pushed. At 100,000 pushes a second the positions last
-// for 40 years.
+// gap is the distance between the positions of pushed elements. At 100,000 pushes per second, positions overflow after 40 years.
 const gap = 1 << 16
 
 // end is one of the two ends of a list.
@@ -60,8 +59,8 @@ func (l *list) set(i int, text string) {
 	l.changes++
 }
 
-// insert puts an element before element i, between the positions of its neighbors. If these leave no room, the elements
-// from i on move up by one position, as far as the next gap.
+// insert adds an element before element i. If there is no free position between its neighbors, the following elements are shifted
+// by one position, up to the next gap.
 func (l *list) insert(i int, text string) {
 	if i == l.size() {
 		l.push(right, text)
@@ -82,14 +81,14 @@ func (l *list) insert(i int, text string) {
 		text, isTaken = l.items.Set(position, text)
 	}
 	if moved := int(position - first); moved > movedMax && moved > l.size()/16 {
-		l.rebuild(0, l.size()) // or each insert at this place would move as many
+		l.rebuild(0, l.size()) // otherwise every insert here would shift as many elements
 	}
 }
 
-// movedMax is how many elements an insert may move before new gaps are worth their time.
+// movedMax is the number of elements that an insert may shift before a rebuild pays off.
 const movedMax = 1000
 
-// rebuild keeps the elements [from, to), with gaps between all of them.
+// rebuild keeps the elements [from, to) and spaces their positions evenly.
 func (l *list) rebuild(from, to int) {
 	var kept list
 	l.each(from, to, func(_ int, text string) bool {

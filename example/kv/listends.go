@@ -64,7 +64,7 @@ func pop(at end) func(*request) (any, error) {
 	}
 }
 
-// popItems removes up to count elements from an end of a list, unless they are too much for an answer.
+// popItems removes up to count elements from one end of a list. It removes nothing if the response would be too large.
 func (r *request) popItems(key string, l *list, at end, count int64) (any, error) {
 	popped := int(min(count, int64(l.size())))
 	var all answer
@@ -86,7 +86,6 @@ func (r *request) popItems(key string, l *list, at end, count int64) (any, error
 	return all.result()
 }
 
-// endOf returns the end of a list that an argument names.
 func (r *request) endOf(arg int) (end, error) {
 	switch keyword(r.Arg(arg)) {
 	case "left":
@@ -97,7 +96,6 @@ func (r *request) endOf(arg int) (end, error) {
 	return left, errSyntax
 }
 
-// move has the ends of LMOVE.
 type move struct{ from, to end }
 
 func (r *request) ends() (m move, err error) {
@@ -117,7 +115,7 @@ func moveItem(r *request) (any, error) {
 
 func (r *request) moveItem(from, to end) (any, error) {
 	_, source, err := firstOf[*list](r, 0, 1)
-	if source == nil { // Redis does not look at the other key then
+	if source == nil { // Redis does not check the destination if the source is missing
 		return nil, err
 	}
 	target, err := change[*list](r, r.Arg(1))
@@ -133,10 +131,10 @@ func (r *request) moveItem(from, to end) (any, error) {
 	return text, nil
 }
 
-// multiPop is a call of LMPOP or ZMPOP whose arguments are checked.
+// multiPop is a parsed LMPOP or ZMPOP command.
 type multiPop struct {
-	first, end int                 // the arguments that are keys
-	take       func() (any, error) // answers with nil if none of the keys is there
+	first, end int                 // the keys are arguments [first, end)
+	take       func() (any, error) // performs the pop; returns nil if none of the keys exists
 }
 
 func takeAtOnce(parse func(r *request, from int) (multiPop, error)) func(*request) (any, error) {
@@ -152,7 +150,7 @@ func takeAtOnce(parse func(r *request, from int) (multiPop, error)) func(*reques
 	}
 }
 
-// popKeys reads the count of keys in an argument. Another argument has to follow the keys.
+// popKeys parses the numkeys argument at index from. At least one more argument must follow the keys.
 func (r *request) popKeys(from int) (multiPop, error) {
 	keys, err := r.keyCount(from)
 	if err == errFewKeys || err == nil && r.Len() < from+keys+2 {
@@ -161,7 +159,7 @@ func (r *request) popKeys(from int) (multiPop, error) {
 	return multiPop{first: from + 1, end: from + 1 + keys}, err
 }
 
-// popFirst is LMPOP, with its arguments from one on: it takes elements from the first list that is there.
+// popFirst parses LMPOP, whose numkeys argument is at index from. The pop uses the first list that exists.
 func popFirst(r *request, from int) (multiPop, error) {
 	p, err := r.popKeys(from)
 	if err != nil {
@@ -183,7 +181,7 @@ func popFirst(r *request, from int) (multiPop, error) {
 	return p, err
 }
 
-// popCount reads the option COUNT of LMPOP and ZMPOP from an argument on.
+// popCount parses the optional COUNT of LMPOP and ZMPOP at argument i.
 func (r *request) popCount(i int) (count int64, err error) {
 	if r.Len() == i {
 		return 1, nil

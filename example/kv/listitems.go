@@ -21,7 +21,7 @@ var listCommands = []command{
 	read("lpos key element [RANK rank] [COUNT count] [MAXLEN length]", findItem),
 }
 
-// item resolves an argument that is an index into a list of the given size. ok is false if it is out of range.
+// item parses an argument as an index into a list of the given size. ok is false if it is out of range.
 func (r *request) item(arg, size int) (i int, ok bool, err error) {
 	n, ok := parseInteger(r.Arg(arg))
 	if !ok {
@@ -95,7 +95,7 @@ func trimList(r *request) (any, error) {
 	return done, nil
 }
 
-// insertItem is LINSERT: it inserts an element before or after the first one that equals the pivot.
+// insertItem implements LINSERT. It returns -1 if the pivot is not found.
 func insertItem(r *request) (any, error) {
 	after := 0
 	switch keyword(r.Arg(1)) {
@@ -124,7 +124,7 @@ func insertItem(r *request) (any, error) {
 	return l.size(), nil
 }
 
-// removeItems is LREM: it removes the first, the last or all elements that equal a text.
+// removeItems implements LREM. A negative count removes matches from the tail, and 0 removes all matches.
 func removeItems(r *request) (any, error) {
 	count, ok := parseInteger(r.Arg(1))
 	if !ok {

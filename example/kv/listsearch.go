@@ -1,10 +1,10 @@
 package main
 
-// search has the options of LPOS.
+// search holds the options of LPOS.
 type search struct {
-	rank      int64 // 2 = begin with the second match; negative = from the end
-	count     int64 // of the matches to return; 0 = all, -1 = one, and not as an array
-	lengthMax int64 // elements to look at; 0 = all
+	rank      int64 // 1-based first match to return; negative searches from the tail
+	count     int64 // number of matches to return; 0 means all, -1 a single match as a scalar
+	lengthMax int64 // maximum number of elements to compare; 0 means all
 }
 
 func (r *request) search() (s search, err error) {
@@ -38,7 +38,6 @@ func (r *request) search() (s search, err error) {
 	return s, nil
 }
 
-// findItem is LPOS.
 func findItem(r *request) (any, error) {
 	s, err := r.search()
 	if err != nil {
@@ -61,7 +60,7 @@ func findItem(r *request) (any, error) {
 	return found[0], nil
 }
 
-// in returns the indexes of the elements that are equal to a text, and stops when they are too many for an answer.
+// in returns the indexes of the elements equal to text. It stops once they exceed the response limit.
 func (s search) in(l *list, text string) []any {
 	found := []any{}
 	skip, looked := magnitude(s.rank)-1, int64(0)

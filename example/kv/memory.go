@@ -7,13 +7,13 @@ var memoryCommands = []command{
 	read("memory|help", listSubcommands),
 }
 
-// Scripts can store the answer of MEMORY USAGE, so it must not depend on the machine, or on how a node has come to its state.
+// Scripts can store the result of MEMORY USAGE, so it must not depend on the architecture or on a replica's in-memory layout.
 const (
-	elementOverhead = 48 // about what the store keeps around a key or an element
+	elementOverhead = 48 // approximate bytes of overhead per key or element
 	usageSamples    = 8
 )
 
-// memoryUsage estimates the bytes of a key and its value. It checks SAMPLES and ignores it, so its work is bounded.
+// memoryUsage estimates the size of a key and its value. SAMPLES is validated but ignored, to bound the work.
 func memoryUsage(r *request) (any, error) {
 	for i := 1; i < r.Len(); i += 2 {
 		if !strings.EqualFold(r.Arg(i), "samples") || i+1 == r.Len() {
@@ -34,7 +34,7 @@ func memoryUsage(r *request) (any, error) {
 	return int64(elementOverhead+len(key)+text.size()) + usageOf(h.collection), nil
 }
 
-// usageOf estimates the bytes of the elements of a collection, which may be nil.
+// usageOf estimates the size in bytes of a collection's elements. c may be nil.
 func usageOf(c collection) int64 {
 	switch c := c.(type) {
 	case *hash:
@@ -66,7 +66,7 @@ func usageOf(c collection) int64 {
 	return 0
 }
 
-// extrapolate estimates the bytes of count elements from a few that are evenly spread.
+// extrapolate estimates the total size of count elements from evenly spaced samples.
 func extrapolate(count int, bytesAt func(i int) int) int64 {
 	if count == 0 {
 		return 0

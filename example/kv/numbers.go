@@ -14,22 +14,22 @@ var (
 	errInfinite   = errors.New("increment would produce NaN or Infinity")
 )
 
-// The longest texts that parseInteger and parseLong accept.
+// Maximum input lengths of parseInteger and parseLong.
 const (
 	integerBytesMax = len("-9223372036854775808")
 	longBytesMax    = 5 * 1024
 )
 
-// parseInteger accepts only the canonical form of an integer: like Redis it refuses "+1", "01" and " 1".
+// parseInteger accepts only the canonical form of an integer. Like Redis, it rejects "+1", "01" and " 1".
 func parseInteger(s string) (int64, bool) {
-	if len(s) > integerBytesMax { // the error would have a copy of it
+	if len(s) > integerBytesMax { // strconv would copy s into its error
 		return 0, false
 	}
 	n, err := strconv.ParseInt(s, 10, 64)
 	return n, err == nil && strconv.FormatInt(n, 10) == s
 }
 
-// magnitude returns a number without its sign.
+// magnitude returns the absolute value of n, saturating at math.MaxInt64.
 func magnitude(n int64) int64 {
 	if n == math.MinInt64 {
 		return math.MaxInt64
@@ -37,7 +37,7 @@ func magnitude(n int64) int64 {
 	return max(n, -n)
 }
 
-// indexes returns two arguments that name a part of a value.
+// indexes parses arguments i and i+1 as integers.
 func (r *request) indexes(i int) (first, last int64, err error) {
 	first, isFirst := parseInteger(r.Arg(i))
 	last, isLast := parseInteger(r.Arg(i + 1))
@@ -64,7 +64,7 @@ func between(first, last int64, size int) (from, to int) {
 	return int(first), int(last) + 1
 }
 
-// parseFloat takes finite and infinite numbers of 64 bits in decimal.
+// parseFloat parses a decimal float64. It accepts infinities, but rejects NaN and overflow.
 func parseFloat(s string) (float64, bool) {
 	f, err := strconv.ParseFloat(s, 64)
 	isDecimal := !strings.ContainsAny(s, "xX_")
@@ -74,8 +74,8 @@ func parseFloat(s string) (float64, bool) {
 	return f, err == nil && !math.IsNaN(f)
 }
 
-// decimal rewrites a hexadecimal number of a script, which Redis takes wherever it takes a float. It returns any other text as it is.
-// That of a client is refused, because the release 5b328008 refuses it in the same entry of the log.
+// decimal converts a script's hexadecimal float argument, which Redis accepts, to decimal. Other strings are returned unchanged.
+// Outside scripts, hexadecimal stays invalid because release 5b328008 rejects it when applying the same log entry.
 func (r *request) decimal(s string) string {
 	if !r.inScript || len(s) > 64 || !strings.ContainsAny(s, "xX") || strings.Contains(s, "_") {
 		return s
@@ -88,7 +88,7 @@ func (r *request) decimal(s string) string {
 	return s
 }
 
-// terminated cuts a number of a script at a zero byte, where Redis stops reading bounds of scores and weights of SORT.
+// terminated truncates a script's argument at the first NUL byte, as Redis does for score bounds and SORT weights.
 func (r *request) terminated(s string) string {
 	if r.inScript {
 		s, _, _ = strings.Cut(s, "\x00")
@@ -98,11 +98,10 @@ func (r *request) terminated(s string) string {
 
 const whiteSpace = " \t\n\v\f\r"
 
-// longBits is the precision in which INCRBYFLOAT and HINCRBYFLOAT add, like Redis on most machines: so 0.1 + 0.2 is
-// 0.3.
+// longBits is the mantissa size for INCRBYFLOAT and HINCRBYFLOAT. It matches the x86 long double that Redis uses, so 0.1 + 0.2 is 0.3.
 const longBits = 64
 
-// addFloats adds two numbers in decimal and prints the sum with at most 17 digits after the point.
+// addFloats adds two decimal strings and formats the sum with at most 17 fractional digits.
 func addFloats(a, b string) (string, error) {
 	x, isNumber := parseLong(a)
 	if !isNumber {
@@ -123,7 +122,7 @@ func addFloats(a, b string) (string, error) {
 	return sum, nil
 }
 
-// longExponentMax bounds what a sum costs: 1e4932 is the largest number that Redis takes.
+// longExponentMax bounds the cost of an addition. Redis accepts numbers up to about 1e4932.
 const longExponentMax = 4932
 
 func parseLong(s string) (*big.Float, bool) {

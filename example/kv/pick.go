@@ -11,15 +11,15 @@ var (
 	errLowestCount = errors.New("value is out of range, value must between -9223372036854775807 and 9223372036854775807")
 )
 
-// pick is what SRANDMEMBER and similar commands are to return: count different random elements, or, if count is
-// negative, as many that may repeat.
+// pick holds the arguments of SRANDMEMBER, HRANDFIELD or ZRANDMEMBER. A positive count selects distinct elements; a negative count
+// allows repeats.
 type pick struct {
 	count int64
 	isOne bool
-	with  bool // an option is there, such as WITHVALUES
+	with  bool // WITHVALUES or WITHSCORES was given
 }
 
-// newPick reads the arguments from 1 on. option is what may follow the number, "" = nothing.
+// newPick parses the arguments after the key. option is the keyword allowed after the count, if any.
 func (r *request) newPick(option string) (p pick, err error) {
 	if r.Len() == 1 {
 		return pick{count: 1, isOne: true}, nil
@@ -43,7 +43,7 @@ func (r *request) newPick(option string) (p pick, err error) {
 	return pick{count: count, with: r.Len() == 3}, nil
 }
 
-// from answers with elements of a collection of the given size. add appends element i.
+// from returns random elements of a collection of the given size. add appends element i to the response.
 func (p pick) from(r *request, size int, add func(all *answer, i int)) (any, error) {
 	if p.count < -answerItemsMax && size > 0 {
 		return nil, errTooMuch
@@ -71,7 +71,7 @@ func (p pick) from(r *request, size int, add func(all *answer, i int)) (any, err
 	return all.items[0], nil
 }
 
-// sample returns count different random numbers below size, or all of them.
+// sample returns min(count, size) distinct random integers in [0, size).
 func (r *request) sample(size int, count int64) []int {
 	all := make([]int, 0, min(int64(size), count))
 	if int64(size) <= count {
@@ -92,7 +92,7 @@ func (r *request) sample(size int, count int64) []int {
 	return all
 }
 
-// optionalCount returns how many elements SPOP, ZPOPMIN or ZPOPMAX is to remove: one, if the command does not say.
+// optionalCount parses the count of SPOP, ZPOPMIN or ZPOPMAX, which defaults to 1.
 func (r *request) optionalCount() (int64, error) {
 	switch r.Len() {
 	case 1:

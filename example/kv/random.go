@@ -2,8 +2,7 @@ package main
 
 import "math/bits"
 
-// below returns a random number from 0 to n-1. In a write it derives only from replicated data, so that all nodes draw
-// the same number.
+// below returns a pseudorandom integer in [0, n). For writes it depends only on replicated state, so all replicas get the same value.
 func (r *request) below(n int) int {
 	number := &r.drawn
 	if r.isRead {
@@ -17,8 +16,7 @@ func (r *request) below(n int) int {
 	return int(high)
 }
 
-// mix is the finalizer of SplitMix64. It is written out because nodes that run programs of different versions of Go
-// have to draw the same.
+// mix is the SplitMix64 finalizer. It is implemented here so that the sequence does not depend on the Go version.
 func mix(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

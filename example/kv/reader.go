@@ -7,13 +7,13 @@ import (
 	"strings"
 )
 
-// reader reads the parts of a snapshot. After an error it returns zeros.
+// reader decodes snapshot fields. Errors are sticky: after the first, reads return zero values.
 type reader struct {
 	*bufio.Reader
 	err error
 }
 
-// fail notes the first error. A snapshot that ends early is damaged.
+// fail records the first error. EOF means that the snapshot is truncated.
 func (r *reader) fail(err error) {
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF
@@ -35,7 +35,7 @@ func (r *reader) number() uint64 {
 	return n
 }
 
-// longNumber reads a number, and reports whether it has the shortest encoding.
+// longNumber reads a uvarint and reports whether its encoding is minimal.
 func (r *reader) longNumber() (n uint64, isShort bool) {
 	last := &lastByte{ByteReader: r}
 	n, err := binary.ReadUvarint(last)
@@ -57,7 +57,7 @@ func (l *lastByte) ReadByte() (b byte, err error) {
 	return l.b, err
 }
 
-// text reads a string. It trusts the length only up to textBytesMax, so that a value is allocated once.
+// text reads a length-prefixed string. It preallocates at most textBytesMax bytes, in case the length is corrupt.
 func (r *reader) text() string {
 	length := r.number()
 	var b strings.Builder

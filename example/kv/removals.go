@@ -1,24 +1,23 @@
 package main
 
-// removals counts the keys that were removed, for the cursors of SCAN. It counts per period of replicated time and
-// keeps the last two periods. So nodes agree soon after an upgrade from the first release, whose snapshots do not
-// have the count.
+// removals counts deleted keys for SCAN cursors. Only the current and previous period of replicated time are counted, so replicas
+// converge soon after an upgrade from the first release, whose snapshots lack the counts.
 type removals struct {
-	period          int64 // since 1970
+	period          int64 // number of periods since the Unix epoch
 	current, before uint64
 }
 
 const (
 	periodMicros = 10 * 60 * 1e6
-	countBits    = 26 // bits of a cursor for the count: enough for over 100,000 removals a second
+	countBits    = 26 // cursor bits for the count: enough for over 100,000 removals per second
 	countMax     = 1<<countBits - 1
-	periodBits   = stampBits - countBits // bits for the period: enough for more than a day
+	periodBits   = stampBits - countBits // cursor bits for the period: enough for more than a day
 )
 
-// isIn reports whether a time, in microseconds since 1970, is in the current period.
+// isIn reports whether a time, in Unix microseconds, is in the current period.
 func (r *removals) isIn(micros int64) bool { return micros/periodMicros == r.period }
 
-// advance moves to the period of a command's time, given in microseconds since 1970.
+// advance rotates the counters to the period that contains the given time.
 func (r *removals) advance(micros int64) {
 	switch passed := micros/periodMicros - r.period; {
 	case passed == 1:
@@ -29,12 +28,12 @@ func (r *removals) advance(micros int64) {
 	r.period = micros / periodMicros
 }
 
-// stamp returns the current period and count, which a cursor later passes to since.
+// stamp encodes the current period and count for a cursor.
 func (r *removals) stamp() uint64 {
 	return uint64(r.period)%(1<<periodBits)<<countBits | min(r.current, countMax)
 }
 
-// since returns how many keys were removed since a stamp, at least; ok is false if that is not known any more.
+// since returns the number of keys removed since stamp was taken. ok is false if the stamp is too old or its count overflowed.
 func (r *removals) since(stamp uint64) (removed uint64, ok bool) {
 	count := stamp % (countMax + 1)
 	switch passed := (uint64(r.period) - stamp>>countBits) % (1 << periodBits); {

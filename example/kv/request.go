@@ -8,29 +8,29 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// request is a command that is being carried out. A key changes only in its methods setValue, remove, keep, add, expire and persist,
-// and in the commands that replace a whole database.
+// request is the execution context of a command. Keys are modified only through setValue, remove, save, add, expire and persist,
+// and by commands that replace an entire database.
 type request struct {
 	server.Command
 	*store
-	*database     // of the command; see choose
-	selected  int // the number of that database
+	*database     // set by selectDatabase
+	selected  int // index of the selected database
 
-	now    int64  // replicated time, in milliseconds since 1970
-	seed   uint64 // of the random numbers of a read
+	now    int64  // replicated time, in Unix milliseconds
+	seed   uint64 // random number state for a read
 	isRead bool
 
-	skipsOtherTypes bool // in firstOf; see waitedTimeout
-	isScriptRead    bool // a script calls a read
+	skipsOtherTypes bool // makes firstExisting skip keys of the wrong type; see retryTimeout
+	isScriptRead    bool // the command is a read called by a script
 	inScript        bool
-	meter           script.Meter // of the script that runs the command; nil = none
-	scriptArgs      []string     // the arguments as the script has them
+	meter           script.Meter // nil outside scripts
+	scriptArgs      []string     // the script's own argument strings
 }
 
-// Arg returns an argument. A script may pass hundreds of MiB, so its long arguments are not copied. A write does copy those that the
-// script could afford to store twice: see deepCopy.
+// Arg returns argument i. A script may pass hundreds of MiB, so its long arguments are shared rather than copied. Writes still copy
+// any argument small enough for the script to store twice, because keys must not share memory; see deepCopy.
 func (r *request) Arg(i int) string {
-	shareAbove := 86 << 20 // a third of what a script may allocate
+	shareAbove := 86 << 20 // a third of a script's allocation limit
 	if r.isScriptRead {
 		shareAbove = pageBytes
 	}
@@ -40,7 +40,7 @@ func (r *request) Arg(i int) string {
 	return r.Command.Arg(i)
 }
 
-// keyword returns a word in lower case, unless it is too long to be the name of a command or an option.
+// keyword lowercases a command or option name. Strings too long to be one are returned unchanged, to avoid a copy.
 func keyword(word string) string {
 	if len(word) > pageBytes {
 		return word
@@ -48,8 +48,8 @@ func keyword(word string) string {
 	return strings.ToLower(word)
 }
 
-// lookup returns the value of a key, which is empty for a collection, and whether there is such a key. An expired key
-// counts as missing. A write also removes it, so that nothing of it carries over to a new value.
+// lookup returns the value of key, which is empty for a collection, and whether the key exists. An expired key counts as missing. A
+// write also deletes it, so that a new value does not inherit its expiry or contents.
 func (r *request) lookup(key string) (text stringValue, ok bool) {
 	if r.isRead || r.isScriptRead {
 		r.tracking.Read(key)
@@ -57,13 +57,13 @@ func (r *request) lookup(key string) (text stringValue, ok bool) {
 	return r.peek(key)
 }
 
-// peek is lookup for a key that the client has not named, and so does not cache.
+// peek is like lookup but skips client-side cache tracking. It is for keys that the client did not request by name.
 func (r *request) peek(key string) (text stringValue, ok bool) {
 	if text, ok = r.values.Get(key); !ok {
 		return stringValue{}, false
 	}
 	if at, expires := r.expires.of(key); expires && at < r.now {
-		if !r.isRead && !r.isScriptRead { // a read may be going through the keys
+		if !r.isRead && !r.isScriptRead { // a read may be iterating over the keys
 			r.tracking.Expired(key)
 			r.remove(key)
 		}
@@ -72,7 +72,7 @@ func (r *request) peek(key string) (text stringValue, ok bool) {
 	return text, true
 }
 
-// text returns the value of a key that has to be a string. ok is false if there is no such key.
+// text returns the string at key, or errWrongType for a collection. ok is false if the key does not exist.
 func (r *request) text(key string) (text stringValue, ok bool, err error) {
 	text, ok = r.lookup(key)
 	if ok && text.size() == 0 && r.isCollection(key) {
@@ -81,13 +81,13 @@ func (r *request) text(key string) (text stringValue, ok bool, err error) {
 	return text, ok, nil
 }
 
-// shortText is text for a command that rejects long values. It returns at most one byte more than bytesMax, to avoid a long copy.
+// shortText is like getString but returns at most bytesMax+1 bytes, so callers can reject long values without copying them.
 func (r *request) shortText(key string, bytesMax int) (text string, ok bool, err error) {
 	value, ok, err := r.text(key)
 	return value.slice(0, bytesMax+1), ok, err
 }
 
-// set stores a string under a key, whatever the key held before. The key keeps its expiry.
+// set overwrites key with a string, preserving its expiry.
 func (r *request) set(key, text string) { r.setValue(key, stringValue{flat: text}) }
 
 func (r *request) setValue(key string, text stringValue) {
@@ -102,7 +102,6 @@ func (r *request) setValue(key string, text stringValue) {
 	r.tracking.Changed(key)
 }
 
-// remove removes a key, and reports whether it was there.
 func (r *request) remove(key string) bool {
 	if _, ok := r.values.Delete(key); !ok {
 		return false

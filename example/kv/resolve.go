@@ -7,13 +7,12 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// The errors of resolve.
 var (
 	errNoSuchCommand = errors.New("unknown command")
 	errWordCount     = errors.New("wrong number of arguments")
 )
 
-// resolve finds the command that some words call, as the server does for a client. There is at least one word.
+// resolve looks up the command for argv by the same rules that the server applies to client requests. argv must not be empty.
 func (t commandTable) resolve(words []string) (*command, server.Command, error) {
 	name, args := keyword(words[0]), words[1:]
 	if strings.Contains(name, " ") {

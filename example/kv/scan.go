@@ -7,34 +7,32 @@ import (
 
 var errCursor = errors.New("invalid cursor")
 
-// A cursor tells how many elements were looked at, in their order, and has a stamp that tells how many were removed
-// since:
+// A cursor contains the number of elements visited, and a stamp of the removal counter:
 //
-//	| looked at, 29 bits | stamp, 34 bits |
+//	| visited, 29 bits | stamp, 34 bits |
 //
-// Each removal moves the elements after it up by one place. So the next page begins as many places earlier, and no
-// element that is there all the time is missed.
+// Each removal lowers the rank of later elements by one. The next page therefore starts earlier by the number of removals since the
+// stamp, so an element that exists throughout the scan is never missed.
 const stampBits = 34
 
-// Bounds of a page, whatever COUNT says.
+// Page size limits, which override COUNT.
 const (
 	pageItemsMax = 1 << 16
 	pageBytesMax = 4 << 20
 )
 
-// scan is one call of SCAN or a similar command.
 type scan struct {
 	request *request
 	cursor  uint64
 	count   int
 	pattern string
-	kind    string // "" = any
+	kind    string // TYPE filter; empty matches all types
 }
 
-// newScan reads the cursor, which is argument i.
+// newScan parses argument i as a cursor.
 func (r *request) newScan(i int) (*scan, error) {
 	digits := r.Arg(i)
-	if r.inScript && digits == "-0" { // which Lua makes of a 0 in a function that also has a -0
+	if r.inScript && digits == "-0" { // Lua turns the constant 0 into -0 in a function that contains both
 		digits = "0"
 	}
 	cursor, err := strconv.ParseUint(digits, 10, 64)
@@ -44,7 +42,6 @@ func (r *request) newScan(i int) (*scan, error) {
 	return &scan{request: r, cursor: cursor, count: 10, pattern: "*"}, nil
 }
 
-// options reads the arguments from i on.
 func (s *scan) options(r *request, i int) error {
 	for ; i < r.Len(); i += 2 {
 		if i+1 == r.Len() {
@@ -77,15 +74,15 @@ func (s *scan) wants(text string) bool {
 	return s.pattern == "*" || s.request.matches(s.pattern, text)
 }
 
-// scanned is what a scan goes through.
+// scanned is the key space or collection that a scan iterates over.
 type scanned struct {
 	size  int
-	stamp uint64                            // for the next cursor
-	since func(stamp uint64) (uint64, bool) // how many elements were removed; false = it is not known
-	add   func(page *answer, i int)         // appends element i, if it is wanted
+	stamp uint64                            // current removal stamp, stored in the next cursor
+	since func(stamp uint64) (uint64, bool) // returns the number of removals since stamp, if known
+	add   func(page *answer, i int)         // appends element i if it matches the filters
 }
 
-// page answers with the next elements. If it is not known how many were removed, the scan begins again.
+// page returns the next cursor and page of elements. If the number of removals is unknown, the scan restarts.
 func (s *scan) page(of scanned) any {
 	seen := s.cursor >> stampBits
 	removed, ok := of.since(s.cursor % (1 << stampBits))
@@ -105,7 +102,6 @@ func (s *scan) page(of scanned) any {
 	return []any{strconv.FormatUint(next, 10), page.items}
 }
 
-// scanCollection is HSCAN and similar commands.
 func scanCollection[C collection](r *request, scannedOf func(C, *scan) scanned) (any, error) {
 	s, err := r.newScan(1)
 	if err != nil {
@@ -115,7 +111,7 @@ func scanCollection[C collection](r *request, scannedOf func(C, *scan) scanned) 
 	if err != nil {
 		return nil, err
 	}
-	if c.size() == 0 { // Redis does not look at the options then
+	if c.size() == 0 { // Redis skips option validation for a missing key
 		return []any{"0", []any{}}, nil
 	}
 	if err := s.options(r, 2); err != nil {

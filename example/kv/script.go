@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// All commands that run Lua are writes, also those that may only read: they need the replicated time.
+// All commands that run Lua are writes, even the read-only variants, because they need replicated time.
 var scriptCommands = []command{
 	write("eval script numkeys [key...] [arg...]", evaluate(bySource, false)),
 	write("eval_ro script numkeys [key...] [arg...]", evaluate(bySource, true)),
@@ -44,7 +44,7 @@ var (
 	errNegativeKeys = server.ExactError("ERR Number of keys can't be negative")
 )
 
-// notBusy is SCRIPT KILL, which like any command runs between scripts.
+// notBusy implements SCRIPT KILL and FUNCTION KILL. Commands run between scripts, so there is never one to kill.
 func notBusy(*request) (any, error) {
 	return nil, server.ExactError("NOTBUSY No scripts in execution right now.")
 }
@@ -64,7 +64,7 @@ func byDigest(r *request) (source, digest string, ok bool) {
 	return source, digest, ok
 }
 
-// loadScript compiles a script and keeps it for EVALSHA.
+// loadScript compiles a script and caches it for EVALSHA.
 func (s *store) loadScript(source, digest string) (script.Script, error) {
 	compiled, err := s.engine.Compile(source, digest)
 	if err == nil {
@@ -73,7 +73,6 @@ func (s *store) loadScript(source, digest string) (script.Script, error) {
 	return compiled, err
 }
 
-// evaluate is EVAL and its variants.
 func evaluate(find func(*request) (source, digest string, ok bool), isReadOnly bool) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		call, err := r.scriptCall(errNotInteger)
@@ -95,7 +94,7 @@ func evaluate(find func(*request) (source, digest string, ok bool), isReadOnly b
 	}
 }
 
-// scriptCall reads the keys and the arguments that follow a script's name.
+// scriptCall parses numkeys and the keys and arguments that follow it.
 func (r *request) scriptCall(notNumber error) (call script.Call, err error) {
 	keys, ok := parseInteger(r.Arg(1))
 	switch {

@@ -8,23 +8,23 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/script"
 )
 
-// What the commands of a script cost, beside their words and answers. Like the prices in package script, these decide which scripts of
-// the log succeed.
+// Costs of commands called from scripts, in addition to the cost of their arguments and responses. Like the costs in package
+// script, they determine which logged scripts succeed, so they must not change.
 const (
 	writeSteps      = 40
-	storedWordBytes = 64 // what the store keeps around a word
-	elementSteps    = 40 // to visit an element, and to look it up in another collection or add it to one
+	storedWordBytes = 64 // memory overhead per stored argument
+	elementSteps    = 40 // visiting an element, and looking it up in or adding it to another collection
 	floatSteps      = 2000
-	sketchSteps     = 3000 // to go through a HyperLogLog
+	sketchSteps     = 3000 // scanning a HyperLogLog
 	bytesPerStep    = 32
 )
 
-// logEntry is the entry of the log that is being applied. Its scripts share a budget, because the group does nothing else until all of
-// them have ended. A transaction is always in one entry. Snapshots are taken between entries, so they need not have the budget.
+// logEntry holds the budgets of the log entry being applied. Its scripts share one budget, because they block the group until all
+// have finished. A transaction never spans entries. Snapshots are taken between entries, so they omit the budgets.
 type logEntry struct {
 	index       uint64
 	budget      script.Budget
-	stored      int64 // bytes that the commands of the latest script have paid for
+	stored      int64 // bytes charged for the commands of the latest script
 	transaction transactionBudget
 }
 
@@ -34,8 +34,7 @@ func (e *logEntry) enter(index uint64) {
 	}
 }
 
-// prices has the commands whose work does not follow from the lengths of their words and answers. For removing elements, see
-// countRemoved.
+// prices maps commands to functions that charge for work not proportional to argument and response size. See also countRemoved.
 var prices = func() map[string]func(*request) {
 	table := map[string]func(*request){}
 	for names, price := range map[string]func(*request){
@@ -56,7 +55,7 @@ var prices = func() map[string]func(*request) {
 	return table
 }()
 
-// spend charges the script that runs the command, if there is one.
+// spend charges the calling script, if any.
 func (r *request) spend(steps, bytes int64) {
 	if r.meter != nil {
 		r.meter.Spend(int(min(steps, math.MaxInt32)), int(min(bytes, math.MaxInt32)))
@@ -64,13 +63,13 @@ func (r *request) spend(steps, bytes int64) {
 	}
 }
 
-// matches is the function of that name for a command that tries many texts.
+// matches reports whether text matches a glob pattern, and charges the calling script for the comparison.
 func (r *request) matches(pattern, text string) bool {
 	r.spend(4+int64(len(pattern))*int64(len(text))/bytesPerStep, 0)
 	return matches(pattern, text)
 }
 
-// lengthOf returns the length of the string whose key is an argument, or 0.
+// lengthOf returns the length of the string stored at the key in argument arg, or 0.
 func (r *request) lengthOf(arg int) int64 {
 	if arg >= r.Len() {
 		return 0
@@ -86,7 +85,7 @@ func (r *request) wordBytes() (sum int64) {
 	return sum
 }
 
-// runPriced runs a command for a script.
+// runPriced runs a command and charges its cost to the calling script.
 func (r *request) runPriced(c *command) (any, error) {
 	if price := prices[c.name]; price != nil {
 		price(r)
@@ -103,13 +102,13 @@ func (r *request) runPriced(c *command) (any, error) {
 		grown := max(r.lengthOf(0)-before, 0)
 		r.spend(grown/bytesPerStep, grown)
 	}
-	if err == errTooMuch || err == errPopped { // the script does not get the answer that has made the work
+	if err == errTooMuch || err == errPopped { // the discarded response would otherwise not be charged
 		r.spend(answerItemsMax*elementSteps/4, 0)
 	}
 	return answer, err
 }
 
-// payForSearch pays for comparing an argument with all items of a list.
+// payForSearch charges for comparing an argument with every element of a list.
 func payForSearch(r *request) {
 	if h, ok := r.others.Get(r.Arg(0)); ok {
 		r.spend(int64(h.size())*(2+r.wordBytes()/256), 0)
@@ -122,10 +121,10 @@ func payForIdle(r *request) {
 	}
 }
 
-// payForKeys pays for going through the values of all arguments that are keys, and for a write also for a copy of them.
+// payForKeys charges for scanning the value of every key argument and, for a write, for copying it.
 func payForKeys(r *request) {
 	passes := int64(1)
-	if strings.HasPrefix(r.Name(), "sort") { // it sorts, and makes a key of each element and pattern
+	if strings.HasPrefix(r.Name(), "sort") { // SORT also sorts, and builds a key per element and pattern
 		passes = 2 + int64(r.Len())/2 + r.wordBytes()/(bytesPerStep*elementSteps)
 	}
 	for i := range r.Len() {

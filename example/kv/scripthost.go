@@ -11,22 +11,22 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// host runs the commands of one script.
+// host implements script.Host for one script execution.
 type host struct {
-	request    // of the script, with the database that the script has selected
+	request    // retains the selected database between the script's commands
 	isReadOnly bool
-	untracked  []string         // the keys that the script has declared, until its first read
+	untracked  []string         // declared keys, to be tracked at the script's first read
 	before     *checkpoint      // nil until the first write
-	messages   []server.Command // held until the script can no longer be undone
+	messages   []server.Command // pub/sub messages, buffered until the script can no longer be rolled back
 }
 
-// hosting runs a script or a function with these flags and keys. One that is ended at a bound changes nothing.
+// hosting calls run with a new host. If the script is aborted for exceeding a limit, its writes are rolled back.
 func (r *request) hosting(flags script.Flags, keys []string, isReadOnly bool, run func(script.Host) (any, error)) (any, error) {
 	if isReadOnly && flags&(script.Declared|script.NoWrites) == script.Declared {
 		return nil, errMayWrite
 	}
 	h := &host{request: *r, untracked: keys, isReadOnly: isReadOnly || flags&script.NoWrites != 0}
-	generator, drawn := r.generator, r.drawn // reads draw numbers too
+	generator, drawn := r.generator, r.drawn // reads also advance the random state
 	before := r.entry.budget.Total()
 	r.entry.stored = 0
 	answer, err := run(h)
@@ -46,12 +46,12 @@ func (r *request) hosting(flags script.Flags, keys []string, isReadOnly bool, ru
 	return answer, err
 }
 
-// notInScripts has the commands that Redis knows and denies to scripts.
+// notInScripts lists the commands that Redis forbids in scripts.
 var notInScripts = strings.Fields(`acl auth blmove blpop brpop brpoplpush bzpopmax bzpopmin client cluster config debug discard eval
 	eval_ro evalsha evalsha_ro exec fcall fcall_ro function hello monitor multi psubscribe punsubscribe quit reset script shutdown
 	ssubscribe subscribe sunsubscribe unsubscribe unwatch wait watch`)
 
-// onlyInScripts has commands that the server answers for a client, or that do something else in a script.
+// onlyInScripts lists the commands that the server normally handles itself, or that behave differently in a script.
 var onlyInScripts = []command{
 	read("echo message", func(r *request) (any, error) { return r.Arg(0), nil }),
 	write("pfcount key...", countAndCache),
@@ -65,7 +65,7 @@ var onlyInScripts = []command{
 		return nil, errArity("ping")
 	}),
 	read("select index", func(r *request) (any, error) {
-		if r.Arg(0) != strconv.Itoa(r.selected) { // which is also right before the databases are parted
+		if r.Arg(0) != strconv.Itoa(r.selected) { // reselecting is valid even with a single database
 			number, err := r.databaseOf(r.Arg(0), errNotInteger)
 			if err != nil {
 				return nil, err
@@ -76,8 +76,8 @@ var onlyInScripts = []command{
 	}),
 }
 
-// find returns the command that some words call, or why a script cannot call it. Its results must be the same in all releases: see
-// TestCommandsOfScriptsStay.
+// find resolves argv to a command, or returns an error if scripts may not call it. Its results must be the same in all releases;
+// see TestCommandsOfScriptsStay.
 func (h *host) find(words []string) (*command, server.Command, error) {
 	name := keyword(words[0])
 	c, call, err := h.commands.resolve(words)
@@ -100,7 +100,7 @@ func (h *host) find(words []string) (*command, server.Command, error) {
 	return c, call, err
 }
 
-// changes reports whether a command may change something. TIME is a write only to get the replicated time.
+// changes reports whether c may modify the state. TIME is a write only to get the replicated time.
 func changes(c *command) bool { return !c.isRead && c.name != "time" }
 
 func (h *host) Check(words []string) error {
@@ -137,7 +137,7 @@ func (h *host) Run(words []string, meter script.Meter) (any, error) {
 	return answer, err
 }
 
-// trackRead lets a caching client hear of the keys that its script reads. Redis 7.0 tracks the declared keys instead, so do both.
+// trackRead enables client-side cache tracking for the keys that a script reads. It also tracks the declared keys, as Redis 7.0 does.
 func (h *host) trackRead(c *command) {
 	if h.isScriptRead = c.isRead || c.name == "pfcount"; !h.isScriptRead || !strings.Contains(c.syntax, "key") {
 		return

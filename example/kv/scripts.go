@@ -6,17 +6,17 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/script"
 )
 
-// Bounds of the loaded scripts. They decide which EVALSHA of the log finds its script, so all nodes need the same.
+// Script cache limits. They determine whether a logged EVALSHA finds its script, so they must be equal on all replicas.
 const (
 	scriptsMax     = 10_000
 	scriptBytesMax = 32 << 20
 )
 
-// scripts are those that EVALSHA can call. When there are too many, the least recently used one is evicted.
+// scripts is the replicated LRU cache of scripts for EVALSHA.
 type scripts struct {
 	byDigest btree.Map[string, loadedScript]
-	byUse    btree.Map[uint64, string] // the digests
-	uses     uint64                    // only the order of uses is replicated, not their numbers
+	byUse    btree.Map[uint64, string] // digests in LRU order
+	uses     uint64                    // use counter; its value may differ between replicas, but the LRU order does not
 	bytes    int
 }
 
@@ -45,14 +45,13 @@ func (s *scripts) use(digest, source string) {
 	}
 }
 
-// frozen returns a copy for a snapshot.
 func (s *scripts) frozen() scripts {
 	return scripts{byDigest: *s.byDigest.Copy(), byUse: *s.byUse.Copy()}
 }
 
 func (s *store) usesScripts() bool { return s.scripts.byUse.Len() > 0 }
 
-// writeScripts writes the count and the sources, from the least recently used one.
+// writeScripts writes the number of scripts and their sources, least recently used first.
 func (s *store) writeScripts(out *writer) {
 	out.number(uint64(s.scripts.byUse.Len()))
 	s.scripts.byUse.Scan(func(_ uint64, digest string) bool {

@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// section is a part of the state that release 5b328008 does not have. A snapshot has only the sections that are in use, each after its
-// tag, and then a zero.
+// section is an optional part of a snapshot, which release 5b328008 cannot read. Only sections in use are written, each preceded by
+// its tag. endTag terminates the list.
 type section struct {
 	tag    uint64
 	isUsed func(*store) bool
 	write  func(*store, *writer)
-	read   func(*store, *reader) // into a new store
+	read   func(*store, *reader) // requires a new store
 }
 
-// The tags of the sections. Never use one again for something else.
+// Section tags are part of the snapshot format and must never be reused.
 const (
 	endTag       = 0
 	databasesTag = 1
@@ -23,7 +23,7 @@ const (
 	generatorTag = 4
 )
 
-// sections has all sections, in the order of their tags.
+// sections is ordered by tag.
 var sections = []section{
 	{databasesTag, (*store).usesDatabases, (*store).writeDatabases, (*store).readDatabases},
 	{scriptsTag, (*store).usesScripts, (*store).writeScripts, (*store).readScripts},
@@ -54,10 +54,10 @@ func (s *store) readSections(in *reader) {
 	}
 }
 
-// usesDatabases reports whether the databases are parted. Until then only the first has keys.
+// usesDatabases reports whether multiple databases are enabled. Until they are, only database 0 contains keys.
 func (s *store) usesDatabases() bool { return s.numbers != 0 }
 
-// writeDatabases writes which numbers are databases, the databases after the first that are in use, each after its number, and a zero.
+// writeDatabases writes the database bitmask, then the index and contents of each used database other than 0, then a zero terminator.
 func (s *store) writeDatabases(out *writer) {
 	out.number(s.numbers)
 	for i := 1; i <= s.highest; i++ {

@@ -6,7 +6,7 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// memberSet is a collection of members, in their order.
+// memberSet is a Redis set, in lexicographic order.
 type memberSet struct {
 	history
 	members btree.Set[string]
@@ -81,7 +81,7 @@ func addMembers(r *request) (any, error) {
 
 func moveMember(r *request) (any, error) {
 	from, err := change[*memberSet](r, r.Arg(0))
-	if err != nil || from.size() == 0 { // Redis does not look at the other key then
+	if err != nil || from.size() == 0 { // Redis does not check the destination if the source is missing
 		return 0, err
 	}
 	to, err := change[*memberSet](r, r.Arg(1))
@@ -99,7 +99,6 @@ func moveMember(r *request) (any, error) {
 	return 1, nil
 }
 
-// popMembers removes random members.
 func popMembers(r *request) (any, error) {
 	count, err := r.optionalCount()
 	if err != nil {

@@ -22,7 +22,6 @@ var setAlgebraCommands = []command{
 	write("sdiffstore destination key...", storeCombined(difference)),
 }
 
-// sets returns the sets that the arguments [from, to) name.
 func (r *request) sets(from, to int) (sets []*memberSet, err error) {
 	for i := from; i < to; i++ {
 		s, err := find[*memberSet](r, r.Arg(i))
@@ -57,7 +56,7 @@ func storeCombined(combine func([]*memberSet) *memberSet) func(*request) (any, e
 	}
 }
 
-// eachCommon calls f for the members that all sets have, until it returns false.
+// eachCommon calls f for each member of the intersection, until f returns false.
 func eachCommon(sets []*memberSet, f func(member string) bool) {
 	smallest := slices.MinFunc(sets, func(a, b *memberSet) int { return a.size() - b.size() })
 	smallest.members.Scan(func(member string) bool {
@@ -72,8 +71,7 @@ func intersection(sets []*memberSet) *memberSet {
 	return result
 }
 
-// union inserts all members instead of copying a set, because a copy writes to the original and reads may run at the
-// same time.
+// union inserts all members instead of cloning a set, because btree's Copy mutates the original and reads may run concurrently.
 func union(sets []*memberSet) *memberSet {
 	result := new(memberSet)
 	for _, s := range sets {
@@ -99,7 +97,6 @@ func operandsOf(sets []*memberSet) []operand {
 	return operands
 }
 
-// countCommon is SINTERCARD.
 func countCommon(r *request) (any, error) {
 	keys, err := r.keyCount(0)
 	if err != nil {
@@ -121,7 +118,7 @@ func countCommon(r *request) (any, error) {
 	return count, nil
 }
 
-// keyCount reads argument i, which tells how many keys follow.
+// keyCount parses argument i as numkeys.
 func (r *request) keyCount(i int) (int, error) {
 	keys, ok := parseInteger(r.Arg(i))
 	if !ok || keys <= 0 {
@@ -133,7 +130,7 @@ func (r *request) keyCount(i int) (int, error) {
 	return int(keys), nil
 }
 
-// limit reads the option LIMIT, which may follow from argument i on; 0 = none.
+// limit parses an optional LIMIT at argument i. 0 means unlimited.
 func (r *request) limit(i int) (limit int64, err error) {
 	for ; i < r.Len(); i += 2 {
 		if !strings.EqualFold(r.Arg(i), "limit") || i+1 == r.Len() {

@@ -2,20 +2,19 @@ package main
 
 import "fmt"
 
-// setWithOptions is the name that SET has in the log if it has options, see stringCommands.
+// setWithOptions is the name under which SET with options is logged; see setPlain.
 const setWithOptions = "set.options"
 
-// options are those of SET and GETEX.
+// options holds the options of SET and GETEX.
 type options struct {
 	ifNew, ifThere, get, keep, persist bool
 
-	unit timeUnit // unit of time; zero = no expiry is given
+	unit timeUnit // unit of the time field; zero if no expiry was given
 	time string
 }
 
 func (o *options) expires() bool { return o.unit != (timeUnit{}) }
 
-// setOptions is SET with options.
 func setOptions(r *request) (any, error) {
 	o, err := r.options(2)
 	if err != nil {
@@ -50,7 +49,7 @@ func setOptions(r *request) (any, error) {
 	return answer, nil
 }
 
-// getExpiring is GETEX: GET that can also change the expiry.
+// getExpiring implements GETEX.
 func getExpiring(r *request) (any, error) {
 	o, err := r.options(1)
 	if err != nil {
@@ -73,7 +72,7 @@ func getExpiring(r *request) (any, error) {
 	return text.String(), nil
 }
 
-// options reads the options of SET or GETEX from an argument on. They may be in any order.
+// options parses the options of SET or GETEX, starting at argument first.
 func (r *request) options(first int) (o options, err error) {
 	isSet := r.Name() == setWithOptions
 	for i := first; i < r.Len(); i++ {
@@ -100,7 +99,7 @@ func (r *request) options(first int) (o options, err error) {
 	return o, nil
 }
 
-// expiry returns the time that SET or a similar command gives a key to expire, or 0 if it gives none.
+// expiry converts an expiry argument to Unix milliseconds. It returns 0 if unit is zero.
 func (r *request) expiry(command, value string, unit timeUnit) (at int64, err error) {
 	if unit == (timeUnit{}) {
 		return 0, nil
@@ -120,7 +119,6 @@ func errExpiry(command string) error {
 	return fmt.Errorf("invalid expire time in '%s' command", command)
 }
 
-// setExpiring is SETEX or PSETEX.
 func setExpiring(unit timeUnit) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		at, err := r.expiry(r.Name(), r.Arg(1), unit)

@@ -25,7 +25,7 @@ var sortCommands = []command{
 }
 
 type sortOptions struct {
-	by            string // a pattern with a star, or #
+	by            string // a pattern containing *, or # for the element itself
 	keepsOrder    bool
 	isAlpha       bool
 	isDescending  bool
@@ -67,7 +67,7 @@ func parseSort(args int, arg func(int) string, mayStore bool) (sortOptions, erro
 	return o, nil
 }
 
-// sortKeys returns the key that a call of SORT sorts, and its destination if it has one.
+// sortKeys returns the source key of a SORT command, and its STORE destination if any.
 func sortKeys(c server.Command) []string {
 	if o, err := parseSort(c.Len(), c.Arg, true); err == nil && o.stores {
 		return []string{c.Arg(0), o.destination}
@@ -75,7 +75,7 @@ func sortKeys(c server.Command) []string {
 	return []string{c.Arg(0)}
 }
 
-// sorter is a call of SORT.
+// sorter holds the state of one SORT command.
 type sorter struct {
 	*request
 	sortOptions
@@ -88,7 +88,7 @@ func sortKey(mayStore bool) func(*request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if o.stores && r.isRead { // a client that encodes its commands itself has left out the name of the write
+		if o.stores && r.isRead { // a client that encodes commands itself sent "sort" instead of "sort.store"
 			return nil, errors.New("with STORE this command is the write sort.store")
 		}
 		s := sorter{request: r, sortOptions: o}
@@ -108,7 +108,7 @@ func sortKey(mayStore bool) func(*request) (any, error) {
 		r.countWork(all.bytes / grownBytesPerStep)
 		var stored list
 		for _, item := range all.items {
-			text, _ := item.(string) // what is missing becomes empty
+			text, _ := item.(string) // null is stored as an empty string
 			stored.push(right, text)
 		}
 		r.replace(o.destination, &stored)
@@ -116,7 +116,7 @@ func sortKey(mayStore bool) func(*request) (any, error) {
 	}
 }
 
-// elementsOf returns a range of a list, a set or a sorted set, in their order.
+// elementsOf returns the elements of a list, set or sorted set in a range of ranks.
 func elementsOf(c collection, part ranks) []string {
 	all := make([]string, 0, part.size())
 	add := func(element string) bool {
@@ -134,11 +134,11 @@ func elementsOf(c collection, part ranks) []string {
 	return all
 }
 
-// weighed is an element with what it is sorted by: the score and then the text.
+// weighed is an element's sort key, compared by score and then by text.
 type weighed struct {
 	score float64
 	text  string
-	index int // among the elements
+	index int // position in the unsorted input
 }
 
 // sorted returns the elements within LIMIT, in order.
@@ -188,7 +188,8 @@ func (s *sorter) sorted() (sorted []string, err error) {
 	return sorted, nil
 }
 
-// sortRange is a quicksort that orders only the ranks [from, to). After depth partitions it sorts all the rest, which bounds its worst case.
+// sortRange is a partial quicksort that orders only the ranks [from, to). After depth partitions it falls back to a full sort,
+// which bounds the worst case.
 func sortRange(all []weighed, from, to, depth int, compare func(a, b weighed) int) {
 	from, to = max(from, 0), min(to, len(all))
 	if from >= to {
@@ -216,7 +217,7 @@ func (s *sorter) weigh(element string) (weighed, error) {
 	}
 	s.spend(int64(len(text))/8, 0)
 	if s.isAlpha {
-		return weighed{score: float64(oneIf(ok)), text: text}, nil // what is missing comes before what is empty
+		return weighed{score: float64(oneIf(ok)), text: text}, nil // missing values sort before empty ones
 	}
 	text = s.terminated(text)
 	score, isNumber := parseFloat(s.decimal(strings.TrimLeft(text, whiteSpace)))
@@ -226,7 +227,7 @@ func (s *sorter) weigh(element string) (weighed, error) {
 	return weighed{score: score, text: element}, nil
 }
 
-// fetch returns what the patterns of GET name for each element.
+// fetch evaluates the GET patterns for each element.
 func (s *sorter) fetch(elements []string) (all answer, err error) {
 	for _, element := range elements {
 		s.countWork(len(s.gets) * elementSteps)
@@ -247,8 +248,8 @@ func (s *sorter) fetch(elements []string) (all answer, err error) {
 	return all, nil
 }
 
-// substitute returns the string or, after ->, the field of a hash that a pattern names when the element replaces its first star.
-// The pattern # stands for the element itself.
+// substitute replaces the first * in pattern with element, and returns the string at that key or, for key->field, the hash field.
+// The pattern # yields the element itself.
 func (s *sorter) substitute(pattern, element string) (text string, ok bool) {
 	if pattern == "#" {
 		return element, true
@@ -265,6 +266,6 @@ func (s *sorter) substitute(pattern, element string) (text string, ok bool) {
 		}
 		return h.fields.Get(field)
 	}
-	value, ok, _ := s.text(before + element + after) // another type counts as missing
+	value, ok, _ := s.text(before + element + after) // a key of the wrong type counts as missing
 	return value.String(), ok
 }

@@ -25,14 +25,14 @@ var sortedSetCommands = []command{
 	read("zscan key cursor [MATCH pattern] [COUNT count]", scanScored),
 }
 
-// addition has the options of ZADD.
+// addition holds the options of ZADD.
 type addition struct {
 	ifNew, ifThere, ifHigher, ifLower, countChanges, increment bool
 
-	keepsSign bool // of a score that is -0
+	keepsSign bool // preserve a score of -0
 }
 
-// addition reads the options of ZADD. They end at argument next.
+// addition parses the options of ZADD. next is the index of the first score.
 func (r *request) addition() (a addition, next int, err error) {
 	options := map[string]*bool{"nx": &a.ifNew, "xx": &a.ifThere, "gt": &a.ifHigher, "lt": &a.ifLower,
 		"ch": &a.countChanges, "incr": &a.increment}
@@ -97,7 +97,7 @@ func addScores(r *request) (any, error) {
 	return s.size() - before, nil
 }
 
-// to gives one member a score, if the options allow it, and returns the new score.
+// to sets or increments a member's score if the options allow it, and returns the new score.
 func (a *addition) to(s *sortedSet, member string, by float64) (score float64, isChanged, isWanted bool, err error) {
 	before, exists := s.scores.Get(member)
 	if score = by; a.increment && (exists || !a.keepsSign) {
@@ -195,7 +195,7 @@ func randomScored(r *request) (any, error) {
 	return p.from(r, s.size(), func(all *answer, i int) { all.addScored(s.at(i), p.with) })
 }
 
-// scanScored visits the members in the order of their names, so a new score does not move them.
+// scanScored iterates in member order, so score updates do not affect the cursor.
 func scanScored(r *request) (any, error) {
 	return scanCollection(r, func(all *sortedSet, s *scan) scanned {
 		isCompact := r.inScript && all.isCompact()

@@ -20,10 +20,10 @@ var sortedAlgebraCommands = []command{
 	write("zdiffstore destination numkeys key...", storeScores(differenceOf)),
 }
 
-// operand is a sorted set, or a set, whose members have the score 1, with its weight.
+// operand is a weighted input of a set operation: a sorted set, or a plain set whose members all have score 1.
 type operand struct {
 	sorted *sortedSet
-	set    *memberSet // nil = it is sorted
+	set    *memberSet // nil for a sorted set
 	weight float64
 }
 
@@ -45,7 +45,6 @@ func (o *operand) score(member string) (float64, bool) {
 	return float64(score * o.weight), exists // the conversion forces rounding: some CPUs would fuse this with a later addition
 }
 
-// each calls f for all members, until it returns false.
 func (o *operand) each(f func(member string) bool) {
 	if o.set != nil {
 		o.set.members.Scan(f)
@@ -62,15 +61,15 @@ func orZero(score float64) float64 {
 	return score
 }
 
-// combination is several operands and how their scores become one.
+// combination holds the arguments of ZUNION, ZINTER, ZDIFF and their variants.
 type combination struct {
 	operands   []operand
 	aggregate  func(a, b float64) float64
 	withScores bool
-	keepsSign  bool // of a score that is -0
+	keepsSign  bool // preserve a score of -0
 }
 
-// aggregates has the ways to combine two scores. NaN never replaces a minimum or maximum.
+// aggregates maps AGGREGATE modes to their functions. NaN never replaces a minimum or maximum.
 var aggregates = map[string]func(a, b float64) float64{
 	"sum": func(a, b float64) float64 { return orZero(a + b) },
 	"min": func(a, b float64) float64 {
@@ -87,7 +86,7 @@ var aggregates = map[string]func(a, b float64) float64{
 	},
 }
 
-// operands reads the number of keys, which is argument i, and the keys after it.
+// operands parses numkeys at argument i and looks up the keys that follow.
 func (r *request) operands(i int) (all []operand, next int, err error) {
 	keys, ok := parseInteger(r.Arg(i))
 	switch {
@@ -113,7 +112,7 @@ func (r *request) operands(i int) (all []operand, next int, err error) {
 	return all, next, nil
 }
 
-// combination reads the arguments of ZUNION and similar commands, from the number of keys on.
+// combination parses the arguments of ZUNION and similar commands, starting with numkeys at index i.
 func (r *request) combination(i int) (c combination, err error) {
 	c.aggregate = aggregates["sum"]
 	if c.operands, i, err = r.operands(i); err != nil {
@@ -142,7 +141,7 @@ func (r *request) combination(i int) (c combination, err error) {
 			return c, errSyntax
 		}
 	}
-	if r.inScript && !isDifference { // Redis adds in this order, which may change the last digit. A client keeps that of release 5b328008.
+	if r.inScript && !isDifference { // Redis's order, which affects rounding; direct calls must match release 5b328008
 		c.sortBySize()
 	}
 	return c, nil
@@ -177,7 +176,7 @@ func unionOf(c *combination) *sortedSet {
 	return result
 }
 
-// eachCommon calls f for the members that all operands have, until it returns false. It begins with the smallest one.
+// eachCommon calls f for each member of the intersection, until f returns false. It iterates over the smallest operand.
 func (c *combination) eachCommon(f func(member string, score float64) bool) {
 	c.sortBySize()
 	c.operands[0].each(func(member string) bool {
@@ -203,8 +202,8 @@ func commonOf(c *combination) *sortedSet {
 	return result
 }
 
-// eachRemaining calls f for the members that only the first operand has. It compares the first with each other one by scanning the
-// smaller of the two, so the number of lookups is at most the sum of the sizes.
+// eachRemaining calls f for each member that occurs only in the first operand. Each pairwise comparison scans the smaller operand,
+// so the number of lookups is at most the sum of the sizes.
 func eachRemaining(operands []operand, f func(member string)) {
 	first, excluded := &operands[0], map[string]bool{}
 	for i := 1; i < len(operands) && len(excluded) < first.size(); i++ {
@@ -266,7 +265,6 @@ func storeScores(combine func(*combination) *sortedSet) func(*request) (any, err
 	}
 }
 
-// countCommonScored is ZINTERCARD.
 func countCommonScored(r *request) (any, error) {
 	operands, next, err := r.operands(0)
 	if err != nil {

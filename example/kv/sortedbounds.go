@@ -12,19 +12,18 @@ var (
 	errTextBound  = errors.New("min or max not valid string range item")
 )
 
-// order tells what the bounds of a range compare.
+// order selects how range bounds are interpreted.
 type order int
 
 const (
 	byRank order = iota
 	byScore
-	byText // of the members; all have to have the same score
+	byText // lexicographic; requires all members to have the same score
 )
 
-// rangeFinder finds a range in a sorted set.
+// rangeFinder resolves parsed bounds to ranks in a sorted set.
 type rangeFinder func(*sortedSet) ranks
 
-// bounds reads two bounds.
 func (r *request) bounds(by order, low, high string) (rangeFinder, error) {
 	switch by {
 	case byScore:
@@ -43,7 +42,7 @@ func (r *request) bounds(by order, low, high string) (rangeFinder, error) {
 	}, nil
 }
 
-// scoreBounds parses bounds that are scores. A ( in front excludes the score itself.
+// scoreBounds parses a score range. A "(" prefix makes a bound exclusive.
 func (r *request) scoreBounds(low, high string) (rangeFinder, error) {
 	low, isLowOut := strings.CutPrefix(low, "(")
 	high, isHighOut := strings.CutPrefix(high, "(")
@@ -60,21 +59,21 @@ func (r *request) scoreBounds(low, high string) (rangeFinder, error) {
 	}, nil
 }
 
-// scoreBound parses one bound. An empty one is 0. That of a script may also begin with white space or overflow, as in Redis.
+// scoreBound parses one bound; an empty string means 0. In scripts, leading whitespace and overflow are also accepted, as in Redis.
 func (r *request) scoreBound(text string) (float64, bool) {
 	if r.inScript {
 		text = r.terminated(text)
 		text = r.decimal(cmp.Or(strings.TrimLeft(text, whiteSpace), text))
 		if f, err := strconv.ParseFloat(text, 64); errors.Is(err, strconv.ErrRange) && !strings.Contains(text, "_") {
 			return f, true
-		} else if err != nil && text != "" { // each error has a copy of the text
+		} else if err != nil && text != "" { // parsing again would copy text into a second error
 			return 0, false
 		}
 	}
 	return parseFloat(cmp.Or(text, "0"))
 }
 
-// textBounds parses bounds that are members: [ in front includes the member, ( excludes it, and - and + are the ends.
+// textBounds parses a lexicographic range. A "[" prefix is inclusive, "(" is exclusive, and "-" and "+" are unbounded.
 func textBounds(low, high string) (rangeFinder, error) {
 	isBeforeLow, isLow := textBound(low, false)
 	isBeforeHigh, isHigh := textBound(high, true)
@@ -84,7 +83,7 @@ func textBounds(low, high string) (rangeFinder, error) {
 	return func(s *sortedSet) ranks { return ranks{s.rankOf(isBeforeLow), s.rankOf(isBeforeHigh)} }, nil
 }
 
-// textBound returns which members are below a bound. An upper bound counts as below itself if it is included.
+// textBound returns a predicate that is true for members before the start of the range or, if isUpper is set, up to its end.
 func textBound(bound string, isUpper bool) (isBefore func(scored) bool, ok bool) {
 	switch {
 	case bound == "-" || bound == "+":

@@ -29,7 +29,7 @@ func popScored(isHighest bool) func(*request) (any, error) {
 	}
 }
 
-// popScored removes up to count members with the lowest or highest scores, unless they are too much for an answer.
+// popScored removes up to count members with the lowest or highest scores. It removes nothing if the response would be too large.
 func (r *request) popScored(key string, s *sortedSet, isHighest bool, count int64) (popped answer, err error) {
 	part := ranks{0, int(min(count, int64(s.size())))}
 	if isHighest {
@@ -46,7 +46,7 @@ func (r *request) popScored(key string, s *sortedSet, isHighest bool, count int6
 	return popped, nil
 }
 
-// popFirstScored is ZMPOP, with its arguments from one on: it takes members from the first sorted set that is there.
+// popFirstScored parses ZMPOP, whose numkeys argument is at index from. The pop uses the first sorted set that exists.
 func popFirstScored(r *request, from int) (multiPop, error) {
 	p, err := r.popKeys(from)
 	if err != nil {

@@ -26,19 +26,19 @@ var sortedRangeCommands = []command{
 	write("zremrangebylex key min max", removeRanked(byText)),
 }
 
-// selection is the members that a command selects from a sorted set, and their order.
+// selection is a parsed range query on a sorted set.
 type selection struct {
-	isFree        bool // the arguments may choose by and isReversed, as in ZRANGE
+	isFree        bool // BYSCORE, BYLEX and REV are allowed, as in ZRANGE
 	by            order
 	isReversed    bool
 	withScores    bool
-	offset, count int64 // of LIMIT; a negative count is all
+	offset, count int64 // LIMIT arguments; a negative count means unlimited
 	parts         rangeFinder
 }
 
 var anyOrder = selection{isFree: true}
 
-// selection reads the arguments from the first bound on. kind is what the command itself determines.
+// selection parses the bounds at argument first and the options that follow. kind holds the settings implied by the command name.
 func (r *request) selection(kind selection, first int) (s selection, err error) {
 	s = kind
 	s.count = -1
@@ -75,7 +75,6 @@ func (r *request) selection(kind selection, first int) (s selection, err error) 
 	return s, err
 }
 
-// each calls f for the members that are wanted, until it returns false.
 func (s *selection) each(of *sortedSet, f func(scored) bool) {
 	part := s.parts(of)
 	if s.isReversed && s.by == byRank {
@@ -99,7 +98,6 @@ func (s *selection) each(of *sortedSet, f func(scored) bool) {
 	of.each(part, s.isReversed, f)
 }
 
-// getRanked is ZRANGE and similar commands.
 func getRanked(kind selection) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		wanted, err := r.selection(kind, 1)

@@ -12,12 +12,11 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/script"
 )
 
-// sortedSet is a collection of members with scores. It is sorted by their scores, and by the members where those are
-// equal.
+// sortedSet is a Redis sorted set, ordered by score and then by member.
 type sortedSet struct {
 	history
 	scores btree.Map[string, float64]
-	order  *btree.BTreeG[scored] // nil = it never had a member
+	order  *btree.BTreeG[scored] // allocated on first use
 }
 
 type scored struct {
@@ -41,10 +40,10 @@ func (s *sortedSet) copy() collection {
 	return c
 }
 
-// set gives a member a score. -0 is stored as 0.
+// set stores a member's score, normalizing -0 to 0.
 func (s *sortedSet) set(member string, score float64) { s.setSigned(member, score+0) }
 
-// setSigned is set for scripts, which see a -0 where Redis has one.
+// setSigned is like set but preserves -0, which scripts can observe in Redis.
 func (s *sortedSet) setSigned(member string, score float64) {
 	if s.order == nil {
 		s.order = btree.NewBTreeGOptions(isLower, btree.Options{NoLocks: true})
@@ -56,8 +55,8 @@ func (s *sortedSet) setSigned(member string, score float64) {
 	s.changes++
 }
 
-// isCompact reports whether Redis at its defaults would keep these members in a list. There it loses the sign of a -0, and
-// writes whole numbers without an exponent.
+// isCompact reports whether Redis would by default use its listpack encoding for s. That encoding drops the sign of -0 and formats
+// integers without an exponent.
 func (s *sortedSet) isCompact() bool {
 	const membersMax, bytesMax = 128, 64
 	is := s.size() <= membersMax
@@ -77,13 +76,12 @@ func (s *sortedSet) remove(member string) bool {
 	return exists
 }
 
-// at returns the member with a rank, from the lowest score on.
 func (s *sortedSet) at(rank int) scored {
 	e, _ := s.order.GetAt(rank)
 	return e
 }
 
-// rankOf returns the number of members for which isBefore is true. They have to come before all others.
+// rankOf returns the number of members that satisfy isBefore. They must form a prefix of the set.
 func (s *sortedSet) rankOf(isBefore func(scored) bool) int {
 	return sort.Search(s.size(), func(i int) bool { return !isBefore(s.at(i)) })
 }
@@ -93,7 +91,7 @@ type ranks struct{ from, to int }
 
 func (r ranks) size() int { return max(0, r.to-r.from) }
 
-// each calls f for the members of a part, until it returns false.
+// each calls f for each member in r, until f returns false.
 func (s *sortedSet) each(r ranks, isReversed bool, f func(scored) bool) {
 	left := r.size()
 	if left == 0 {
@@ -126,7 +124,6 @@ func (s *sortedSet) read(in *reader) {
 	}
 }
 
-// addScored adds a member to an answer, and its score if that is wanted.
 func (a *answer) addScored(e scored, withScore bool) bool {
 	isFine := a.add(e.member)
 	if withScore {
@@ -135,7 +132,7 @@ func (a *answer) addScored(e scored, withScore bool) bool {
 	return isFine
 }
 
-// scoreText prints a score for an answer that has to be a text. A script gets the digits of Redis.
+// scoreText formats a score as a string. For scripts, the format matches Redis exactly.
 func (r *request) scoreText(score float64, isCompact bool) string {
 	if r.inScript {
 		if size := math.Abs(score); 1e17 <= size && size <= 1<<62 && isCompact {

@@ -7,25 +7,25 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// stream is a collection of entries in the order of their IDs, with the consumer groups that read them. It keeps its key when it has no
-// entries. As in Redis, only a change of its entries counts for WATCH.
+// stream is a Redis stream: entries ordered by ID, and their consumer groups. Unlike other collections, it can exist while empty.
+// As in Redis, only changes to its entries affect WATCH.
 type stream struct {
 	history
 	exists bool
-	blocks *btree.BTreeG[block] // nil = it never had an entry
+	blocks *btree.BTreeG[block] // allocated on first use
 	length int
 
-	lastID      streamID // new entries come after it
+	lastID      streamID // new entries must have a higher ID
 	lastDeleted streamID // the highest ID that XDEL has removed
-	added       int64    // how many entries it ever had
+	added       int64    // total number of entries ever added
 
 	groups btree.Map[string, *consumerGroup]
 }
 
-// entry is an entry of a stream. It never changes.
+// entry is an immutable stream entry.
 type entry struct {
 	id     streamID
-	fields []string // each followed by its value
+	fields []string // alternating names and values
 }
 
 func (e entry) bytes() int {
@@ -36,16 +36,16 @@ func (e entry) bytes() int {
 	return n
 }
 
-// block is a run of entries, and the unit that trimming with ~ removes. Copies of a stream share the arrays of their blocks, so the
-// only write to an array is an append, and at most one copy has the capacity for that.
+// block is a run of consecutive entries, and the unit of approximate (~) trimming. Copies of a stream share the entries' backing
+// arrays, so the arrays are append-only and at most one copy has spare capacity.
 type block struct {
-	ids     idRange // of the first and the last entry that it ever had
-	entries []entry // at least one
-	added   int     // how many entries it ever had
-	bytes   int     // of their fields and values
+	ids     idRange // first and last ID ever added
+	entries []entry // never empty
+	added   int     // number of entries ever added
+	bytes   int     // total size of the fields and values ever added
 }
 
-// A block is closed at about the size at which Redis closes one by default.
+// Block size limits, which approximate Redis's defaults.
 const (
 	blockEntriesMax = 100
 	blockBytesMax   = 4096
@@ -58,7 +58,7 @@ func (b block) search(id streamID) (int, bool) {
 func (*stream) kind() kind        { return streamKind }
 func (*stream) empty() collection { return new(stream) }
 
-// size is not the length: a collection of size 0 has no key.
+// size returns 1 for an existing stream, even an empty one, because collections of size 0 are deleted.
 func (s *stream) size() int { return oneIf(s.exists) }
 
 func (s *stream) copy() collection {
@@ -98,7 +98,7 @@ func (s *stream) add(e entry) {
 	if s.length > 0 {
 		if last, _ := s.blocks.Max(); last.added < blockEntriesMax && last.bytes+bytes < blockBytesMax {
 			b = last
-		} else { // it is the last one again if the later ones are removed
+		} else { // clip the full block: it becomes the tail again if later blocks are removed
 			last.entries = slices.Clip(last.entries)
 			s.setBlock(last)
 		}
@@ -110,7 +110,7 @@ func (s *stream) add(e entry) {
 	s.changes++
 }
 
-// blockOf returns the last block that begins at an ID or before it, or the zero block.
+// blockOf returns the last block that starts at or before id, or the zero block.
 func (s *stream) blockOf(id streamID) (found block) {
 	if s.length > 0 {
 		s.blocks.Descend(block{ids: idRange{first: id}}, func(b block) bool {
@@ -138,7 +138,7 @@ func (s *stream) remove(id streamID) bool {
 	return ok
 }
 
-// shrink leaves some of a block's entries.
+// shrink replaces b's entries with the subset left, and deletes the block if that is empty.
 func (s *stream) shrink(b block, left []entry) {
 	s.length -= len(b.entries) - len(left)
 	s.changes++
@@ -149,7 +149,7 @@ func (s *stream) shrink(b block, left []entry) {
 	}
 }
 
-// ends returns the first and the last entry, or zero entries if there is none.
+// ends returns the first and last entry, or zero values if the stream is empty.
 func (s *stream) ends() (first, last entry) {
 	if s.length == 0 {
 		return first, last
@@ -159,13 +159,12 @@ func (s *stream) ends() (first, last entry) {
 	return oldest.entries[0], newest.entries[len(newest.entries)-1]
 }
 
-// hasAfter reports whether an entry has a higher ID.
 func (s *stream) hasAfter(id streamID) bool {
 	_, last := s.ends()
 	return id.isBefore(last.id)
 }
 
-// each calls f for the entries of a range, until it returns false.
+// each calls f for each entry in ids, until f returns false.
 func (s *stream) each(ids idRange, isReversed bool, f func(entry) bool) {
 	if s.length == 0 {
 		return

@@ -10,21 +10,21 @@ import (
 
 var errClaimCount = errors.New("ERR COUNT must be > 0")
 
-// Bounds of XAUTOCLAIM, the first three as in Redis.
+// XAUTOCLAIM limits. The first three match Redis.
 const (
 	claimCountDefault = 100
 	claimCountMax     = math.MaxInt64 / 16
-	looksPerClaim     = 10      // it looks at so many deliveries for each that it may claim
-	claimLooksMax     = 1 << 18 // whatever COUNT says
+	looksPerClaim     = 10      // pending entries scanned per unit of COUNT
+	claimLooksMax     = 1 << 18 // applies regardless of COUNT
 )
 
-// claim is a call of XCLAIM or XAUTOCLAIM, which move deliveries to a consumer.
+// claim holds the state of an XCLAIM or XAUTOCLAIM command, which reassigns pending entries to a consumer.
 type claim struct {
 	consumer string
 	minIdle  int64
 	now      int64
-	at       int64 // the time that the deliveries get
-	count    int64 // the count that they get; negative = one more, unless justIDs
+	at       int64 // new delivery time
+	count    int64 // new delivery count; if negative, the count is incremented unless justIDs is set
 	justIDs  bool
 	isForced bool // entries that are not pending are claimed too
 
@@ -46,7 +46,6 @@ func (r *request) claimNumber(i int, what string) (int64, error) {
 	return n, nil
 }
 
-// claimedGroup returns the stream and the group of a claim.
 func (r *request) claimedGroup() (*stream, *consumerGroup, error) {
 	s, g, err := r.changeGroup(r.Arg(0), r.Arg(1))
 	if err == nil && g == nil {
@@ -57,7 +56,7 @@ func (r *request) claimedGroup() (*stream, *consumerGroup, error) {
 
 func (c *claim) wants(d delivery) bool { return c.minIdle <= 0 || c.now-d.at >= c.minIdle }
 
-// take claims an entry that was delivered so often. It returns false if the answer has no room for it.
+// take claims e, whose current delivery count is count. It returns false if e does not fit in the response.
 func (c *claim) take(g *consumerGroup, e entry, count int64) bool {
 	if c.justIDs {
 		e.fields = nil
@@ -79,7 +78,7 @@ func (c *claim) take(g *consumerGroup, e entry, count int64) bool {
 	return true
 }
 
-// options reads the options of XCLAIM from argument i on.
+// options parses the options of XCLAIM, starting at argument i.
 func (c *claim) options(r *request, i int) (lastID streamID, err error) {
 	for ; i < r.Len() && err == nil; i++ {
 		switch name := r.optionWithValue(i); {
@@ -110,7 +109,7 @@ func (c *claim) options(r *request, i int) (lastID streamID, err error) {
 	return lastID, err
 }
 
-// claimEntries is XCLAIM. Entries that do not fit into the answer are not claimed.
+// claimEntries implements XCLAIM. Entries that do not fit in the response are not claimed.
 func claimEntries(r *request) (any, error) {
 	s, g, err := r.claimedGroup()
 	if err != nil {
@@ -120,7 +119,7 @@ func claimEntries(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	ids, _ := r.ids(4) // the options begin at the first argument that is no ID
+	ids, _ := r.ids(4) // the options start at the first argument that is not an ID
 	lastID, err := c.options(r, 4+len(ids))
 	if err != nil {
 		return nil, err
@@ -145,7 +144,7 @@ func claimEntries(r *request) (any, error) {
 	return c.claimed, nil
 }
 
-// claimIdleEntries is XAUTOCLAIM. It answers with the ID at which to go on, the entries, and the IDs of those that were removed.
+// claimIdleEntries implements XAUTOCLAIM. It returns the next cursor, the claimed entries, and the IDs of deleted entries.
 func claimIdleEntries(r *request) (any, error) {
 	c, err := r.newClaim()
 	if err != nil {
@@ -177,7 +176,7 @@ func claimIdleEntries(r *request) (any, error) {
 	return []any{next.String(), c.claimed, removed}, nil
 }
 
-// sweep claims or drops at most count deliveries of a range. next is the first that it has not looked at, or lowestID.
+// sweep claims or drops up to count pending entries in ids. next is the ID to resume from, or lowestID if the scan is complete.
 func (c *claim) sweep(r *request, s *stream, g *consumerGroup, ids idRange, count int64) (next streamID, removed []any) {
 	removed = []any{}
 	for looks := min(count*looksPerClaim, claimLooksMax); ; looks-- {

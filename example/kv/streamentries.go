@@ -31,13 +31,13 @@ var streamCommands = []command{
 	waitingRead("xread [COUNT count] [BLOCK milliseconds] STREAMS key... id...", readStreams),
 }
 
-// newEntry is the arguments of XADD.
+// newEntry holds the arguments of XADD.
 type newEntry struct {
 	trimming
 	mustExist bool
 
 	id                   streamID
-	hasTime, hasSequence bool // else that part of the ID is *
+	hasTime, hasSequence bool // false if that part of the ID is *
 	firstField           int
 }
 
@@ -73,7 +73,7 @@ func (r *request) newEntry() (a newEntry, err error) {
 	return a, nil
 }
 
-// idAfter returns the ID of the new entry in a stream with this last ID.
+// idAfter returns the ID for the new entry, given the stream's last ID.
 func (a *newEntry) idAfter(last streamID, now int64) (streamID, error) {
 	id := a.id
 	switch {
@@ -84,7 +84,7 @@ func (a *newEntry) idAfter(last streamID, now int64) (streamID, error) {
 			id = last.next()
 		}
 	case !a.hasSequence && id.millis == last.millis:
-		id.sequence = last.sequence + 1 // after the highest it is 0, which is refused
+		id.sequence = last.sequence + 1 // an overflow wraps to 0 and is rejected below
 	}
 	if !last.isBefore(id) {
 		return id, errOldID
@@ -92,7 +92,6 @@ func (a *newEntry) idAfter(last streamID, now int64) (streamID, error) {
 	return id, nil
 }
 
-// addEntry is XADD.
 func addEntry(r *request) (any, error) {
 	a, err := r.newEntry()
 	if err != nil {
@@ -109,7 +108,7 @@ func addEntry(r *request) (any, error) {
 	for i := range e.fields {
 		e.fields[i] = r.Arg(a.firstField + i)
 	}
-	if room := writeRoom(); !room.takeEntry(e) { // consumers could not get past it
+	if room := writeRoom(); !room.takeEntry(e) { // an undeliverable entry would block consumers
 		return nil, errLargeEntry
 	}
 	s.exists = true
@@ -119,7 +118,6 @@ func addEntry(r *request) (any, error) {
 	return e.id.String(), nil
 }
 
-// removeEntries is XDEL.
 func removeEntries(r *request) (any, error) {
 	s, err := change[*stream](r, r.Arg(0))
 	if err != nil || !s.exists {
@@ -141,7 +139,6 @@ func removeEntries(r *request) (any, error) {
 	return before - s.length, nil
 }
 
-// setLastID is XSETID.
 func setLastID(r *request) (any, error) {
 	id, err := parseID(r.Arg(1), 0)
 	added, deleted := int64(-1), lowestID
@@ -180,7 +177,7 @@ func setLastID(r *request) (any, error) {
 	return done, nil
 }
 
-// optionWithValue returns argument i in lower case if another one follows it, or else "".
+// optionWithValue returns argument i in lowercase, or "" if no value follows it.
 func (r *request) optionWithValue(i int) string {
 	if i+1 >= r.Len() {
 		return ""
@@ -196,7 +193,6 @@ func streamLength(r *request) (any, error) {
 	return s.length, nil
 }
 
-// entriesBetween is XRANGE and XREVRANGE.
 func entriesBetween(isReversed bool) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		ids, err := parseRange(r.Arg(1+oneIf(isReversed)), r.Arg(2-oneIf(isReversed)))
@@ -222,7 +218,7 @@ func entriesBetween(isReversed bool) func(*request) (any, error) {
 	}
 }
 
-// list returns at most count entries of a range as an answer. It ends early if there is no room.
+// list returns up to count entries in ids, stopping early if the budget is exhausted.
 func (s *stream) list(ids idRange, isReversed bool, count int64, room *room) []any {
 	items := []any{}
 	s.each(ids, isReversed, func(e entry) bool {
@@ -235,7 +231,7 @@ func (s *stream) list(ids idRange, isReversed bool, count int64, room *room) []a
 	return items
 }
 
-// answer returns the ID and the fields, which are null for an entry that was removed.
+// answer returns the entry's ID and fields. The fields of a deleted entry are null.
 func (e entry) answer() any {
 	if e.fields == nil {
 		return []any{e.id.String(), server.NullArray}

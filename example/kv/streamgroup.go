@@ -7,13 +7,13 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// consumerGroup hands each entry of a stream to one of its consumers, and remembers the delivery until it is acknowledged.
+// consumerGroup delivers each stream entry to one of its consumers, and tracks the delivery until it is acknowledged.
 type consumerGroup struct {
-	lastID    streamID // of the last entry that was handed out
-	read      int64    // how many of the entries that the stream ever had are up to lastID, or unknownCount
+	lastID    streamID // ID of the last delivered entry
+	read      int64    // number of entries ever added up to lastID, or unknownCount
 	consumers btree.Map[string, consumer]
 
-	// The deliveries that are not acknowledged, in two orders.
+	// Unacknowledged deliveries, indexed by ID and by consumer.
 	pending    *btree.BTreeG[delivery]
 	byConsumer *btree.BTreeG[delivery]
 }
@@ -25,7 +25,7 @@ type consumer struct {
 	pending int
 }
 
-// delivery says which consumer has an entry, since when, and how often the entry was delivered.
+// delivery records a pending entry's consumer, last delivery time and delivery count.
 type delivery struct {
 	id        streamID
 	consumer  string
@@ -40,19 +40,19 @@ func newConsumerGroup(lastID streamID, read int64) *consumerGroup {
 		})}
 }
 
-// Copy takes constant time. The tree of a stream's groups calls it before it changes a node that it shares, so a group from GetMut
-// may be changed.
+// Copy returns a copy-on-write clone in constant time. btree calls it before modifying a shared node of stream.groups, so a group
+// returned by GetMut is safe to modify.
 func (g *consumerGroup) Copy() *consumerGroup {
 	return &consumerGroup{g.lastID, g.read, *g.consumers.Copy(), g.pending.Copy(), g.byConsumer.Copy()}
 }
 
-// see notes that a consumer is active, and adds it if it is new.
+// see updates a consumer's last activity time, creating the consumer if necessary.
 func (g *consumerGroup) see(name string, now int64) {
 	c, _ := g.consumers.Get(name)
 	g.consumers.Set(name, consumer{now, c.pending})
 }
 
-// assign records a delivery in place of an earlier one of the same entry.
+// assign records a delivery, replacing any earlier delivery of the same entry.
 func (g *consumerGroup) assign(d delivery) {
 	if before, ok := g.pending.Set(d); ok {
 		g.release(before)
@@ -61,7 +61,7 @@ func (g *consumerGroup) assign(d delivery) {
 	g.countPending(d.consumer, 1)
 }
 
-// acknowledge forgets the delivery of an entry, and reports whether there was one.
+// acknowledge removes id from the pending entries and reports whether it was pending.
 func (g *consumerGroup) acknowledge(id streamID) bool {
 	d, ok := g.pending.Delete(delivery{id: id})
 	if ok {
@@ -80,19 +80,16 @@ func (g *consumerGroup) countPending(name string, more int) {
 	g.consumers.Set(name, consumer{c.seenAt, c.pending + more})
 }
 
-// each calls f for the deliveries of a range, until it returns false.
 func (g *consumerGroup) each(ids idRange, f func(delivery) bool) {
 	g.pending.Ascend(delivery{id: ids.first}, func(d delivery) bool { return !ids.last.isBefore(d.id) && f(d) })
 }
 
-// eachOf is each for the deliveries to one consumer.
 func (g *consumerGroup) eachOf(name string, ids idRange, f func(delivery) bool) {
 	g.byConsumer.Ascend(delivery{id: ids.first, consumer: name}, func(d delivery) bool {
 		return d.consumer == name && !ids.last.isBefore(d.id) && f(d)
 	})
 }
 
-// advance moves a group on to the next entry of its stream.
 func (s *stream) advance(g *consumerGroup, id streamID) {
 	if g.read != unknownCount && !s.hasGapFrom(id) {
 		g.read++
@@ -113,13 +110,13 @@ func (s *stream) lag(g *consumerGroup) any {
 	return s.added - read
 }
 
-// hasGapFrom reports whether XDEL has removed an entry that came after the first one, and not before an ID.
+// hasGapFrom reports whether XDEL has removed an entry at or after both id and the stream's first entry.
 func (s *stream) hasGapFrom(id streamID) bool {
 	first, _ := s.ends()
 	return s.length > 0 && !s.lastDeleted.isBefore(first.id) && !s.lastDeleted.isBefore(id)
 }
 
-// addedUpTo returns how many entries the stream ever had up to an ID. That is known only at its two ends.
+// addedUpTo returns the number of entries ever added up to id. It returns unknownCount unless id is at either end of the stream.
 func (s *stream) addedUpTo(id streamID) int64 {
 	switch first, _ := s.ends(); {
 	case s.added == 0, id == s.lastID, s.length == 0 && id.isBefore(s.lastID):

@@ -22,7 +22,7 @@ var (
 		"MKSTREAM option to create an empty stream automatically.")
 )
 
-// nameBytesMax bounds the names of groups and consumers: one command may compare them millions of times.
+// nameBytesMax limits group and consumer names, because one command may compare them millions of times.
 const nameBytesMax = 1024
 
 func checkName(name string) error {
@@ -40,13 +40,13 @@ func errNoKeyOrGroup(key, group string) error {
 	return script.JoinedError("NOGROUP No such key '", key, "' or consumer group '", group, "'")
 }
 
-// errSubcommandSyntax is the error for options that a subcommand does not have.
+// errSubcommandSyntax returns the error for an unsupported subcommand option.
 func (r *request) errSubcommandSyntax() error {
 	command, subcommand, _ := strings.Cut(r.Name(), " ")
 	return fmt.Errorf("unknown subcommand or wrong number of arguments for '%s'. Try %s HELP.", subcommand, strings.ToUpper(command))
 }
 
-// listSubcommands is the subcommand HELP. It answers with a line for each subcommand of the same command.
+// listSubcommands implements the HELP subcommands. It returns one usage line per subcommand.
 func listSubcommands(r *request) (any, error) {
 	var lines []any
 	for _, name := range slices.Sorted(maps.Keys(r.commands)) {
@@ -75,18 +75,18 @@ var streamGroupCommands = []command{
 	read("xinfo|help", listSubcommands),
 }
 
-// changeGroup returns a stream and one of its groups for writing. The group is nil if there is none.
+// changeGroup returns a stream and one of its groups for writing. The group is nil if it does not exist.
 func (r *request) changeGroup(key, name string) (*stream, *consumerGroup, error) {
 	s, err := change[*stream](r, key)
 	if err != nil {
 		return nil, nil, err
 	}
-	r.clock.follow() // for idleClock
+	r.clock.follow() // keeps idleClock current
 	g, _ := s.groups.GetMut(name)
 	return s, g, nil
 }
 
-// namedGroup is changeGroup for the subcommands of XGROUP that need the stream and the group.
+// namedGroup is like groupForWrite but returns XGROUP's errors if the stream or group does not exist.
 func (r *request) namedGroup() (*stream, *consumerGroup, error) {
 	s, g, err := r.changeGroup(r.Arg(0), r.Arg(1))
 	switch {
@@ -99,7 +99,7 @@ func (r *request) namedGroup() (*stream, *consumerGroup, error) {
 	return s, g, err
 }
 
-// groupOptions reads the options of XGROUP CREATE, or those of XGROUP SETID.
+// groupOptions parses the options of XGROUP CREATE or XGROUP SETID.
 func (r *request) groupOptions(isCreate bool) (read int64, mayCreate bool, err error) {
 	read = unknownCount
 	for i := 3; i < r.Len() && err == nil; i++ {
@@ -188,7 +188,7 @@ func createConsumer(r *request) (any, error) {
 	return oneIf(!exists), nil
 }
 
-// removeConsumer is XGROUP DELCONSUMER. It returns how many deliveries were dropped with the consumer.
+// removeConsumer implements XGROUP DELCONSUMER. It returns the number of pending entries dropped.
 func removeConsumer(r *request) (any, error) {
 	_, g, err := r.namedGroup()
 	if err != nil {
@@ -207,7 +207,6 @@ func removeConsumer(r *request) (any, error) {
 	return len(ids), nil
 }
 
-// acknowledge is XACK.
 func acknowledge(r *request) (any, error) {
 	_, g, err := r.changeGroup(r.Arg(0), r.Arg(1))
 	if g == nil {

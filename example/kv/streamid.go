@@ -14,12 +14,12 @@ var (
 	errRangeEnd   = errors.New("invalid end ID for the interval")
 )
 
-// streamID names an entry of a stream: a time in milliseconds, and a number among the entries of that time. No entry has the zero ID.
+// streamID identifies a stream entry by a millisecond timestamp and a sequence number. No entry has the zero ID.
 type streamID struct{ millis, sequence uint64 }
 
 var lowestID, highestID = streamID{}, streamID{math.MaxUint64, math.MaxUint64}
 
-// idBytesMax is the length of the longest ID as a text.
+// idBytesMax is the maximum length of a formatted ID.
 const idBytesMax = 41
 
 func (id streamID) compare(other streamID) int {
@@ -28,7 +28,7 @@ func (id streamID) compare(other streamID) int {
 
 func (id streamID) isBefore(other streamID) bool { return id.compare(other) < 0 }
 
-// next returns the following ID. After the highest comes the lowest.
+// next returns the following ID, wrapping around after highestID.
 func (id streamID) next() streamID {
 	if id.sequence++; id.sequence == 0 {
 		id.millis++
@@ -55,7 +55,7 @@ func (w *writer) id(id streamID) {
 
 func (r *reader) id() streamID { return streamID{r.number(), r.number()} }
 
-// parseID reads an ID. If the text has only the time, the ID gets the given sequence number.
+// parseID parses an ID. sequence is the default if text has no sequence number.
 func parseID(text string, sequence uint64) (streamID, error) {
 	first, second, hasSequence := strings.Cut(text, "-")
 	millis, err := strconv.ParseUint(strings.TrimPrefix(first, "+"), 10, 64)
@@ -68,7 +68,7 @@ func parseID(text string, sequence uint64) (streamID, error) {
 	return streamID{millis, sequence}, nil
 }
 
-// parseBound is parseID that also takes - and + for the lowest and the highest ID.
+// parseBound is like parseID but also accepts - and + for the lowest and highest ID.
 func parseBound(text string, sequence uint64) (streamID, error) {
 	switch text {
 	case "-":
@@ -79,7 +79,7 @@ func parseBound(text string, sequence uint64) (streamID, error) {
 	return parseID(text, sequence)
 }
 
-// idRange is the IDs from first to last, both included.
+// idRange is an inclusive range of IDs.
 type idRange struct{ first, last streamID }
 
 var allIDs = idRange{lowestID, highestID}
@@ -92,7 +92,7 @@ func after(id streamID) idRange {
 	return idRange{id.next(), highestID}
 }
 
-// parseRange reads the two ends of a range. An ID after an opening parenthesis is left out.
+// parseRange parses the bounds of a range. A "(" prefix makes a bound exclusive.
 func parseRange(start, end string) (ids idRange, err error) {
 	if text, isOpen := strings.CutPrefix(start, "("); !isOpen {
 		ids.first, err = parseBound(text, 0)
@@ -114,7 +114,7 @@ func parseRange(start, end string) (ids idRange, err error) {
 	return ids, err
 }
 
-// ids reads the arguments from first on. With an error it returns the IDs before the argument that is none.
+// ids parses the arguments starting at first as IDs. On error it also returns the IDs parsed so far.
 func (r *request) ids(first int) ([]streamID, error) {
 	ids := make([]streamID, 0, r.Len()-first)
 	for i := first; i < r.Len(); i++ {

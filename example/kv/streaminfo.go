@@ -9,10 +9,9 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// fullCountDefault is how many entries and deliveries XINFO STREAM lists with FULL and without COUNT.
+// fullCountDefault is the default COUNT of XINFO STREAM FULL.
 const fullCountDefault = 10
 
-// describedStream returns the stream that XINFO asks about.
 func (r *request) describedStream() (*stream, error) {
 	s, err := find[*stream](r, r.Arg(0))
 	if err == nil && !s.exists {
@@ -21,7 +20,7 @@ func (r *request) describedStream() (*stream, error) {
 	return s, err
 }
 
-// describeStream is XINFO STREAM. The figures of Redis's radix tree count blocks.
+// describeStream implements XINFO STREAM. The radix tree statistics are derived from the block count.
 func describeStream(r *request) (any, error) {
 	s, err := r.describedStream()
 	if err != nil {
@@ -47,7 +46,6 @@ func describeStream(r *request) (any, error) {
 	return room.result(append(info, "entries", entries, "groups", groups))
 }
 
-// fullCount reads the options of XINFO STREAM with FULL.
 func (r *request) fullCount() (int64, error) {
 	switch {
 	case !strings.EqualFold(r.Arg(1), "full"), r.Len() != 2 && (r.Len() != 4 || r.optionWithValue(2) != "count"):
@@ -85,7 +83,6 @@ func (s *stream) describeFully(g *consumerGroup, count int64, room *room) server
 	return append(s.progress(g), "pel-count", g.pending.Len(), "pending", ofGroup, "consumers", consumers)
 }
 
-// progress says how far a group has read.
 func (s *stream) progress(g *consumerGroup) server.Map {
 	var read any
 	if g.read != unknownCount {
@@ -94,7 +91,7 @@ func (s *stream) progress(g *consumerGroup) server.Map {
 	return server.Map{"last-delivered-id", g.lastID.String(), "entries-read", read, "lag", s.lag(g)}
 }
 
-// describeEach returns a map for each group or consumer, which begins with its name.
+// describeEach returns one map per group or consumer, with the name as its first field.
 func describeEach[T any](all *btree.Map[string, T], room *room, describe func(name string, of T) server.Map) []any {
 	items := []any{}
 	all.Scan(func(name string, of T) bool {
@@ -105,7 +102,6 @@ func describeEach[T any](all *btree.Map[string, T], room *room, describe func(na
 	return items
 }
 
-// describeGroups is XINFO GROUPS.
 func describeGroups(r *request) (any, error) {
 	s, err := r.describedStream()
 	if err != nil {
@@ -117,7 +113,6 @@ func describeGroups(r *request) (any, error) {
 	}))
 }
 
-// describeConsumers is XINFO CONSUMERS.
 func describeConsumers(r *request) (any, error) {
 	s, err := r.describedStream()
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// idleClock returns the time up to which a delivery or a consumer has been idle. A read has no time of its own unless keys expire.
+// idleClock returns the current time for computing idle durations. Reads cannot use r.now, which is set only if some key has an expiry.
 func (r *request) idleClock() int64 {
 	if !r.isRead {
 		return r.now
@@ -15,11 +15,11 @@ func (r *request) idleClock() int64 {
 	return max(r.clock.now(), r.clock.last) / 1000
 }
 
-// pendingFilter is the arguments with which XPENDING lists deliveries.
+// pendingFilter holds the arguments of the extended form of XPENDING.
 type pendingFilter struct {
 	minIdle, count int64
 	ids            idRange
-	consumer       int // its argument, which may be missing
+	consumer       int // index of the optional consumer argument
 }
 
 func (r *request) pendingFilter() (f pendingFilter, err error) {
@@ -43,7 +43,6 @@ func (r *request) pendingFilter() (f pendingFilter, err error) {
 	return f, err
 }
 
-// pendingEntries is XPENDING.
 func pendingEntries(r *request) (any, error) {
 	f, err := r.pendingFilter()
 	isSummary := r.Len() == 2
@@ -77,7 +76,7 @@ func pendingEntries(r *request) (any, error) {
 	return room.result(items)
 }
 
-// summary returns the number of deliveries, their lowest and highest ID, and how many each consumer has.
+// summary returns the number of pending entries, their lowest and highest ID, and the count per consumer.
 func (g *consumerGroup) summary() (any, error) {
 	first, ok := g.pending.Min()
 	if !ok {

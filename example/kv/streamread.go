@@ -27,23 +27,23 @@ var (
 	errGroupGone       = errors.New("NOGROUP the consumer group this client was blocked on no longer exists")
 )
 
-// waitedOption is the first argument of all attempts of a command but the first.
+// waitedOption is prepended to the arguments when a blocked command is retried.
 const waitedOption = "waited"
 
-// waitedCount is how many entries of a stream a command without COUNT gets after it has waited, as in Redis.
+// waitedCount is the default COUNT for a command that has blocked, as in Redis.
 const waitedCount = 1000
 
-// streamRead is a call of XREAD or XREADGROUP.
+// streamRead holds the state of an XREAD or XREADGROUP command.
 type streamRead struct {
 	*request
 	count   int64
-	timeout time.Duration // negative = the command does not wait
+	timeout time.Duration // negative if the command does not block
 	waited  bool
 
 	hasGroup, noAck bool
 	group, consumer string
 
-	firstKey int // the argument after STREAMS
+	firstKey int // index of the argument after STREAMS
 	sources  []source
 	room     room
 }
@@ -51,18 +51,18 @@ type streamRead struct {
 // source is one of the streams that a command reads.
 type source struct {
 	key   string
-	after streamID // highestID = the entries that the group has not handed out
+	after streamID // highestID selects the entries not yet delivered to the group
 	*stream
 }
 
-// waitingRead declares a read that waits while it finds nothing.
+// waitingRead declares a read that blocks until data is available.
 func waitingRead(usage string, run func(*request) (any, error)) command {
 	c := waits(usage, run)
 	c.isRead = true
 	return c
 }
 
-// readStreams is XREAD and XREADGROUP. An answer that would be too large ends early, as with a smaller COUNT.
+// readStreams implements XREAD and XREADGROUP. An oversized response is truncated, as if COUNT were smaller.
 func readStreams(r *request) (any, error) {
 	x := streamRead{request: r, timeout: -1, room: writeRoom()}
 	if err := x.options(); err != nil {
@@ -149,7 +149,7 @@ func parseBlockTime(text string) (time.Duration, error) {
 	}
 }
 
-// source finds a stream, and reads the ID after which its entries are wanted.
+// source looks up a stream and parses the ID to read after.
 func (x *streamRead) source(key, id string) (from source, err error) {
 	from.key = key
 	if from.stream, err = x.open(key); err != nil {
@@ -170,7 +170,7 @@ func (x *streamRead) source(key, id string) (from source, err error) {
 	return from, err
 }
 
-// open returns the stream of a key. For XREADGROUP it has the group, and may be changed.
+// open returns the stream at key. For XREADGROUP, it opens the stream for writing and checks that the group exists.
 func (x *streamRead) open(key string) (*stream, error) {
 	if !x.hasGroup {
 		s, err := find[*stream](x.request, key)
@@ -191,7 +191,7 @@ func (x *streamRead) open(key string) (*stream, error) {
 	return nil, errGroupGone
 }
 
-// take returns the entries of one stream. ok is false if the answer leaves the stream out.
+// take reads the entries of one stream. ok is false if the stream is omitted from the response.
 func (x *streamRead) take(from source) (entries []any, ok bool) {
 	if x.room.isFull {
 		return nil, false
@@ -211,7 +211,7 @@ func (x *streamRead) take(from source) (entries []any, ok bool) {
 	return x.deliverAgain(from, g), true
 }
 
-// deliver hands the consumer the entries that the group has not handed out.
+// deliver assigns the group's undelivered entries to the consumer and returns them.
 func (x *streamRead) deliver(s *stream, g *consumerGroup) (entries []any) {
 	s.each(after(g.lastID), false, func(e entry) bool {
 		if !x.room.takeEntry(e) {
@@ -226,7 +226,7 @@ func (x *streamRead) deliver(s *stream, g *consumerGroup) (entries []any) {
 	return entries
 }
 
-// deliverAgain hands the consumer the entries that it has not acknowledged.
+// deliverAgain returns the consumer's unacknowledged entries and updates their delivery time and count.
 func (x *streamRead) deliverAgain(from source, g *consumerGroup) []any {
 	entries := []any{}
 	var repeated []delivery
@@ -247,8 +247,8 @@ func (x *streamRead) deliverAgain(from source, g *consumerGroup) []any {
 	return entries
 }
 
-// wait returns the error with which the command waits. Its next attempts have the IDs for which $ stands now, so they get every entry
-// that is added after this one.
+// wait returns the error that blocks the command. Retries have $ replaced by the current last ID, so they see every entry added
+// since the first attempt.
 func (x *streamRead) wait() error {
 	args := slices.Collect(x.Args())
 	keys := make([]string, len(x.sources))
@@ -258,7 +258,7 @@ func (x *streamRead) wait() error {
 		} else {
 			args[x.firstKey+len(keys)+i] = from.after.String()
 		}
-		if !x.room.take(0, len(keys[i])) { // the keys travel as the answer of this attempt
+		if !x.room.take(0, len(keys[i])) { // the keys are sent in this attempt's response
 			return errManyStreams
 		}
 	}
@@ -269,16 +269,16 @@ func (x *streamRead) wait() error {
 	return server.RetryWith(err, slices.Insert(args, 0, waitedOption)...)
 }
 
-// groupKeyPrefix begins the names that XREADGROUP waits for. The version of the stream's own key would not do: it stays the same when the
-// group is removed, and after each XADD it would make every consumer try, each with an entry in the log.
+// groupKeyPrefix marks the synthetic keys on which XREADGROUP blocks. The stream's own key is unsuitable: its version does not
+// change when the group is destroyed, and every XADD would make all consumers retry, at one log entry each.
 const groupKeyPrefix = "\x00group "
 
 func groupKey(key, group string) string {
 	return groupKeyPrefix + strconv.Itoa(len(key)) + " " + key + group
 }
 
-// groupVersion returns 1 for a name from groupKey if a consumer of that group need not wait, and otherwise 0. It is added to the version
-// of a key of that name, which is an ordinary key.
+// groupVersion returns 1 if name is a groupKey whose consumers should be unblocked, and 0 otherwise. An ordinary key may have the
+// same name, so the result is added to that key's version.
 func (d *database) groupVersion(name string) uint64 {
 	name, isGroup := strings.CutPrefix(name, groupKeyPrefix)
 	if !isGroup {

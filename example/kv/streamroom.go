@@ -1,6 +1,6 @@
 package main
 
-// room is what is left of the bounds of an answer with nested arrays.
+// room tracks the remaining capacity of a response with nested arrays.
 type room struct {
 	items, bytes int
 	isFull       bool
@@ -8,10 +8,10 @@ type room struct {
 
 func readRoom() room { return room{items: answerItemsMax, bytes: answerBytesMax} }
 
-// writeRoom is the room for an answer that has to fit into a message between nodes.
+// writeRoom returns the budget for a write's response, which must fit in a peer message.
 func writeRoom() room { return room{items: poppedItemsMax, bytes: poppedBytesMax} }
 
-// take reports whether a part of the answer fits. After one that does not, none does.
+// take reserves capacity and reports whether it was available. After one failure, all later calls fail.
 func (r *room) take(items, bytes int) bool {
 	if r.isFull = r.isFull || items > r.items || bytes > r.bytes; r.isFull {
 		return false
@@ -22,7 +22,7 @@ func (r *room) take(items, bytes int) bool {
 
 func (r *room) takeEntry(e entry) bool { return r.take(3+len(e.fields), e.bytes()) }
 
-// result returns an answer, or an error if a part of it did not fit.
+// result returns response, or an error if the budget was exceeded.
 func (r *room) result(answer any) (any, error) {
 	if r.isFull {
 		return nil, errTooMuch

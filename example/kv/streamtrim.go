@@ -13,21 +13,21 @@ var (
 	errLimitForExact = errors.New("syntax error, LIMIT cannot be used without the special ~ option")
 )
 
-// roughTrimMax is how many entries trimming with ~ removes at most, unless it has a LIMIT.
+// roughTrimMax is the default LIMIT for approximate (~) trimming.
 const roughTrimMax = 100 * blockEntriesMax
 
-// trimming is the options with which XADD and XTRIM remove the oldest entries.
+// trimming holds the trimming options of XADD and XTRIM.
 type trimming struct {
 	by        string // "maxlen", "minid", or "" for no trimming
 	maxLength int64
 	minID     streamID
-	isRough   bool // only whole blocks are removed
+	isRough   bool // only entire blocks are removed
 
-	limit    int64 // 0 = none
+	limit    int64 // 0 means unlimited
 	hasLimit bool
 }
 
-// option reads the option that begins at argument i, and returns how many arguments it has: 0 if it is not one of trimming.
+// option parses the trimming option at argument i and returns the number of arguments consumed, or 0 for any other option.
 func (t *trimming) option(r *request, i int) (words int, err error) {
 	if i+1 >= r.Len() {
 		return 0, nil
@@ -54,7 +54,7 @@ func (t *trimming) option(r *request, i int) (words int, err error) {
 	return words, err
 }
 
-// parseAtLeast reads an integer, and returns errLess if it is less than least.
+// parseAtLeast parses an integer. If it is below least, the result is 0 and errLess, which may be nil.
 func parseAtLeast(text string, least int64, errLess error) (int64, error) {
 	n, ok := parseInteger(text)
 	switch {
@@ -66,7 +66,6 @@ func parseAtLeast(text string, least int64, errLess error) (int64, error) {
 	return n, nil
 }
 
-// check returns an error if the options do not go together.
 func (t *trimming) check(isRequired bool) error {
 	switch {
 	case t.by == "" && t.limit > 0:
@@ -79,7 +78,7 @@ func (t *trimming) check(isRequired bool) error {
 	return nil
 }
 
-// trim removes the oldest entries, a block at a time, and returns how many.
+// trim removes the oldest entries, one block at a time, and returns the number removed.
 func (s *stream) trim(t trimming) (removed int) {
 	if t.isRough && !t.hasLimit {
 		t.limit = roughTrimMax
@@ -101,7 +100,6 @@ func (s *stream) trim(t trimming) (removed int) {
 	return removed
 }
 
-// trimStream is XTRIM.
 func trimStream(r *request) (any, error) {
 	var t trimming
 	for i := 1; i < r.Len(); {

@@ -12,7 +12,7 @@ var (
 	done       = server.Simple("OK")
 )
 
-// textBytesMax bounds the values that APPEND and SETRANGE make longer. No single command can carry a larger one.
+// textBytesMax limits the growth of strings through APPEND and SETRANGE. No single command can carry a larger value.
 const textBytesMax = 32 << 20
 
 var stringCommands = []command{
@@ -37,8 +37,7 @@ var stringCommands = []command{
 	read("lcs key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]", commonSubsequence),
 }
 
-// setPlain is SET without options. It refuses them because the log may have such calls from the first release, which
-// refused them.
+// setPlain implements SET without options. Options are an error, as in the first release, whose log entries must replay identically.
 func setPlain(r *request) (any, error) {
 	if r.Len() != 2 {
 		return nil, errSyntax
@@ -47,7 +46,7 @@ func setPlain(r *request) (any, error) {
 	return done, nil
 }
 
-// setAnew sets a string that does not expire.
+// setAnew stores a string and clears the key's expiry.
 func (r *request) setAnew(key, text string) {
 	r.set(key, text)
 	r.persist(key)
@@ -89,7 +88,7 @@ func getDelete(r *request) (any, error) {
 	return orNull(text.String(), ok), err
 }
 
-// getMany answers with null for each key that is missing or not a string.
+// getMany returns null for each key that is missing or not a string.
 func getMany(r *request) (any, error) {
 	var values answer
 	for key := range r.Args() {
@@ -146,7 +145,7 @@ func appendText(r *request) (any, error) {
 	return text.size(), nil
 }
 
-// setRange overwrites a part of a value, which grows with zero bytes if it is too short.
+// setRange overwrites part of a string, zero-padding it if it is too short.
 func setRange(r *request) (any, error) {
 	offset, ok := parseInteger(r.Arg(1))
 	if !ok {
@@ -168,8 +167,7 @@ func setRange(r *request) (any, error) {
 	return text.size(), nil
 }
 
-// getRange returns a part of a value. As in Redis, an end before the beginning of the value stands for its first
-// byte.
+// getRange returns a substring. As in Redis, an end index before the start of the string is clamped to 0.
 func getRange(r *request) (any, error) {
 	first, last, err := r.indexes(1)
 	if err != nil {

@@ -7,20 +7,20 @@ import (
 	"sync/atomic"
 )
 
-// pageBytes is how much of a string is copied to change one byte of it.
+// pageBytes is the copy-on-write granularity of strings.
 const pageBytes = 4096
 
-// stringValue is the value of a key that holds a string. It is immutable, so snapshots, checkpoints and copies of a key can share it.
+// stringValue is an immutable string value that snapshots and checkpoints can share.
 //
-// A value that was set as a whole is flat. Changing a part of a long one turns it into a binary tree of pages, and each later change
-// copies only the pages that it touches and the paths to them. No result of a command depends on the form.
+// A value starts as a flat string. A partial update converts a long one to a rope, a binary tree of pages, so that later updates
+// copy only the affected pages and their ancestors. The representation never affects a command's result.
 type stringValue struct {
 	flat string
-	tree *halves        // nil = the value is flat
-	sum  *atomic.Uint64 // caches the hash of a long value that is stored under a key; 0 = not computed yet
+	tree *halves        // nil if the value is flat
+	sum  *atomic.Uint64 // cached hash of a long stored value; 0 until computed
 }
 
-// halves is a node of the tree. The size of left is the largest power of two below size.
+// halves is an interior node of a rope. The size of left is the largest power of two below size.
 type halves struct {
 	left, right stringValue
 	size        int
@@ -33,12 +33,12 @@ func (v stringValue) size() int {
 	return len(v.flat)
 }
 
-// with returns the value with part at an offset. A value that is too short is first extended with zero bytes.
+// with returns a copy of v with part written at offset, zero-padded if necessary.
 func (v stringValue) with(offset int, part []byte) stringValue {
 	return v.rewritten(max(v.size(), offset+len(part)), offset, part)
 }
 
-// rewritten returns the value extended to size, with those bytes of part that fall into it. The offset may be negative.
+// rewritten returns v extended to size, with part written at offset. Bytes outside [0, size) are ignored; offset may be negative.
 func (v stringValue) rewritten(size, offset int, part []byte) stringValue {
 	if size <= pageBytes {
 		page := make([]byte, size, pageBytes)
@@ -67,7 +67,7 @@ func (v stringValue) rewritten(size, offset int, part []byte) stringValue {
 	return stringValue{tree: &halves{update(left, half, offset), update(right, size-half, offset-half), size}}
 }
 
-// pieces yields the bytes [from, to), as far as the value has them, in pieces with their offsets.
+// pieces yields the contiguous chunks of the range [from, to) with their offsets. The range is clamped to the value's size.
 func (v stringValue) pieces(from, to int) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		for at, end := from, min(to, v.size()); at < end; {
@@ -80,7 +80,7 @@ func (v stringValue) pieces(from, to int) iter.Seq2[int, string] {
 	}
 }
 
-// pieceAt returns the contiguous bytes that begin at an offset within the value.
+// pieceAt returns the bytes from offset to the end of its page.
 func (v stringValue) pieceAt(offset int) string {
 	for v.tree != nil {
 		if half := v.tree.left.size(); offset < half {
@@ -92,7 +92,7 @@ func (v stringValue) pieceAt(offset int) string {
 	return v.flat[offset:]
 }
 
-// slice returns the bytes [from, to), as far as the value has them.
+// slice returns the bytes [from, to), clamped to the value's size.
 func (v stringValue) slice(from, to int) string {
 	from, to = min(from, v.size()), min(to, v.size())
 	if v.tree == nil {
@@ -101,7 +101,6 @@ func (v stringValue) slice(from, to int) string {
 	return v.clone(from, to)
 }
 
-// clone returns a copy of the bytes [from, to).
 func (v stringValue) clone(from, to int) string {
 	var joined strings.Builder
 	joined.Grow(to - from)
@@ -111,5 +110,5 @@ func (v stringValue) clone(from, to int) string {
 	return joined.String()
 }
 
-// String returns the whole value. That copies it unless it is flat.
+// String returns the entire value, which requires a copy unless it is flat.
 func (v stringValue) String() string { return v.slice(0, v.size()) }

@@ -10,13 +10,14 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// budgetCommand begins and ends a transaction that has a budget. The transactions of earlier releases lack it, so they are replayed
-// without a bound, as they were applied. Like the prices of scripts, the numbers here decide which commands of the log succeed.
+// budgetCommand marks the start and end of a transaction that has a budget. Transactions logged by earlier releases lack it, so
+// they replay without a limit, as originally applied. The constants below determine which logged commands succeed, so they must not
+// change.
 const budgetCommand = "transaction.budget"
 
 const (
 	transactionSteps  = 100_000_000
-	grownBytesPerStep = 4 // of strings, which bounds their memory too
+	grownBytesPerStep = 4 // cost of string growth, which also bounds its memory
 	readBytesPerStep  = 8
 	memoryShare       = 10 // a transaction may allocate the memory limit divided by this
 )
@@ -26,8 +27,8 @@ var errTransactionSteps = fmt.Errorf("the transaction has used its %d steps; thi
 
 var errTransactionMemory = errors.New("the transaction has allocated a tenth of the memory limit; this command was not applied")
 
-// costlyWrites has the writes whose work is not bounded by their arguments and by the data that they remove. Each calls countWork. The
-// server bounds the reads of a transaction.
+// costlyWrites lists the writes whose work is not bounded by their arguments and the data they remove. Each calls countWork. Reads
+// in a transaction are limited by the server.
 var costlyWrites = strings.Fields(`bitfield bitop copy eval eval_ro evalsha evalsha_ro fcall fcall_ro linsert lrem pfmerge sdiffstore setbit
 	setrange sinterstore sort.store sunionstore xautoclaim xreadgroup zdiffstore zinterstore zrangestore zunionstore`)
 
@@ -37,16 +38,16 @@ func budgetSpec() server.CommandSpec {
 		for _, name := range names {
 			costly += oneIf(slices.Contains(costlyWrites, name))
 		}
-		return costly > 1 // the first always runs, and budgetCommand prevents a downgrade
+		return costly > 1 // the first costly write always runs, and logging budgetCommand prevents a downgrade
 	})
 }
 
-// transactionBudget counts the work of a transaction after it is done, and rejects costly commands once there has been too much.
+// transactionBudget accumulates the completed work of a transaction, and rejects further costly writes once a limit is reached.
 type transactionBudget struct {
 	isOpen      bool
 	steps       int64
 	bytes       int64 // allocated by costly writes
-	memoryLimit int64 // from the log, so the same on all replicas; 0 = none
+	memoryLimit int64 // read from the log, so equal on all replicas; 0 means unlimited
 }
 
 // check returns an error if the budget does not allow a command.
@@ -61,21 +62,20 @@ func (b *transactionBudget) check(name string) error {
 	return nil
 }
 
-// countAllocation is countWork for the bytes that a costly write stores.
+// countAllocation charges the current transaction for the bytes that a costly write stores.
 func (r *request) countAllocation(bytes int) {
 	if b := &r.entry.transaction; b.isOpen && !r.inScript {
 		b.bytes += int64(bytes)
 	}
 }
 
-// countWork charges the transaction of a write, if it has a budget. The commands of a script are paid by the steps of the script.
+// countWork charges a write to the current transaction, if it has a budget. Commands in a script are included in the script's steps.
 func (r *request) countWork(steps int) {
 	if b := &r.entry.transaction; !r.isRead && !r.inScript && b.isOpen {
 		b.steps += int64(steps)
 	}
 }
 
-// elementCount returns how many elements or entries a collection has.
 func elementCount(c collection) int {
 	if s, ok := c.(*stream); ok {
 		return s.length
@@ -85,9 +85,8 @@ func elementCount(c collection) int {
 
 func compareSteps(text string) int { return 2 + len(text)/256 }
 
-// countCombining charges for a union, an intersection or a difference.
 func (r *request) countCombining(operands []operand) {
-	visited := math.MaxInt // at most, of each operand
+	visited := math.MaxInt // upper bound on the elements visited per operand
 	switch r.Name() {
 	case "sinterstore", "zinterstore":
 		for _, o := range operands {
@@ -101,8 +100,8 @@ func (r *request) countCombining(operands []operand) {
 	}
 }
 
-// countRemoved charges the transaction for the elements that a script removes. Other removals are bounded by the data, but a script may
-// be rolled back, so that the next one removes them again. The script itself does not pay: that would change the replay of older logs.
+// countRemoved charges the transaction for elements that a script removes. Other removals are bounded by the data, but after a
+// rollback the next script can remove the same elements again. Charging the script itself would change how older logs replay.
 func (r *request) countRemoved(elements int) {
 	if b := &r.entry.transaction; b.isOpen && r.inScript {
 		b.steps += int64(elements) * elementSteps

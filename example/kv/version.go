@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// VersionIn returns a number that changes when a key's value or expiry does. A string that returns to an earlier value
-// gets its earlier number. Collections count their changes, so that they need not be hashed.
+// VersionIn returns a number that changes with a key's value or expiry. Strings are hashed, so restoring an earlier value restores
+// its version. Collections use their change counter instead, to avoid hashing.
 func (s *store) VersionIn(database int, key string) uint64 {
 	d := &s.databases[database]
 	text, exists := d.values.Get(key)
@@ -32,8 +32,8 @@ func (v stringValue) withHashCache() stringValue {
 	return v
 }
 
-// hash returns the FNV-1a hash of the value. Transactions in the log have versions that are derived from it, so it cannot be replaced
-// by one that can be updated incrementally.
+// hash returns the FNV-1a hash of the value. Logged transactions contain versions derived from it, so it cannot be replaced by an
+// incremental hash.
 func (v stringValue) hash() uint64 {
 	if v.sum != nil && v.sum.Load() != 0 {
 		return v.sum.Load()

@@ -34,17 +34,17 @@ var waitingCommands = []command{
 	waits("bzmpop timeout numkeys key... MIN|MAX [COUNT count]", awaitFirst(popFirstScored)),
 }
 
-// waits declares a write that waits while it finds nothing.
+// waits declares a write that blocks until data is available.
 func waits(usage string, run func(*request) (any, error)) command {
 	c := write(usage, run)
 	c.waits = true
 	return c
 }
 
-// waitedTimeout replaces the timeout in the attempts after the first. They pass over keys that have got a value of another type.
+// waitedTimeout replaces the timeout argument when a blocked command is retried. Retries skip keys that now hold another type.
 const waitedTimeout = "waited"
 
-// orWait answers with what take has found. If that is nil, the command waits for the keys in the arguments from first to before end.
+// orWait returns the result of take or, if that is nil, blocks the command on the keys in arguments [first, end).
 func (r *request) orWait(timeoutArg, first, end int, take func() (any, error)) (any, error) {
 	timeout, err := r.timeout(timeoutArg)
 	hasWaited := r.Arg(timeoutArg) == waitedTimeout
@@ -66,7 +66,7 @@ func (r *request) orWait(timeoutArg, first, end int, take func() (any, error)) (
 	return nil, server.RetryWith(err, args...)
 }
 
-// timeout reads an argument in seconds, and rounds it up to milliseconds.
+// timeout parses an argument in seconds, rounded up to milliseconds.
 func (r *request) timeout(arg int) (time.Duration, error) {
 	seconds, ok := parseFloat(r.Arg(arg))
 	millis := math.Ceil(seconds * 1000)
@@ -83,7 +83,6 @@ func (r *request) timeout(arg int) (time.Duration, error) {
 	return time.Duration(millis) * time.Millisecond, nil
 }
 
-// awaitItem is BLPOP and BRPOP.
 func awaitItem(at end) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		keys := r.Len() - 1
@@ -99,7 +98,6 @@ func awaitItem(at end) func(*request) (any, error) {
 	}
 }
 
-// awaitScored is BZPOPMIN and BZPOPMAX.
 func awaitScored(isHighest bool) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		keys := r.Len() - 1
@@ -114,7 +112,7 @@ func awaitScored(isHighest bool) func(*request) (any, error) {
 	}
 }
 
-// awaitFirst is BLMPOP and BZMPOP, which have a timeout before the arguments of LMPOP and ZMPOP.
+// awaitFirst implements BLMPOP and BZMPOP, which take a timeout followed by the arguments of LMPOP and ZMPOP.
 func awaitFirst(parse func(r *request, from int) (multiPop, error)) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		p, err := parse(r, 1)

@@ -6,11 +6,11 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// wakeKeysMax bounds how many keys are removed before one command, in case a million expire at midnight. The others
-// are removed before the next commands, and count as missing until then.
+// wakeKeysMax limits the keys deleted per call of Wake, so that a mass expiry does not stall writes. The rest are deleted before
+// later commands, and are treated as missing until then.
 const wakeKeysMax = 5000
 
-// NextWake returns when the next key expires. It stays the same while expired keys are left.
+// NextWake returns the time at which the next key expires. It does not advance while expired keys remain.
 func (s *store) NextWake() time.Time {
 	if !s.overdue.IsZero() {
 		return s.overdue
@@ -22,7 +22,7 @@ func (s *store) NextWake() time.Time {
 	return time.UnixMilli(next.at).Add(time.Millisecond)
 }
 
-// Wake removes the keys that have expired, without any client.
+// Wake deletes expired keys.
 func (s *store) Wake(meta statemachine.Meta) {
 	s.setTime(meta.Time)
 	s.clock.follow()
@@ -41,7 +41,7 @@ func (s *store) Wake(meta statemachine.Meta) {
 	s.overdue = due
 }
 
-// firstDeadline returns the key that expires next, and the number of its database.
+// firstDeadline returns the key that expires next, and the index of its database.
 func (s *store) firstDeadline() (first deadline, number int, found bool) {
 	for i := range s.highest + 1 {
 		if next, ok := s.databases[i].expires.first(); ok && (!found || next.at < first.at) {

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 )
 
-// writer writes the parts of a snapshot. After an error it does nothing more.
+// writer encodes snapshot fields. Errors are sticky: after the first, writes do nothing.
 type writer struct {
 	*bufio.Writer
 	buffer [binary.MaxVarintLen64 + 1]byte
@@ -20,7 +20,7 @@ func (w *writer) bytes(b []byte) {
 
 func (w *writer) number(n uint64) { w.bytes(binary.AppendUvarint(w.buffer[:0], n)) }
 
-// longNumber writes a number with one byte more than it needs.
+// longNumber writes a uvarint with a redundant trailing zero byte, which marks the snapshot format; see snapshot.go.
 func (w *writer) longNumber(n uint64) {
 	b := binary.AppendUvarint(w.buffer[:0], n)
 	b[len(b)-1] |= 0x80
@@ -32,7 +32,7 @@ func (w *writer) text(s string) {
 	w.piece(s)
 }
 
-// piece writes a string without its length.
+// piece writes a string without a length prefix.
 func (w *writer) piece(s string) {
 	if w.err == nil {
 		_, w.err = w.WriteString(s)

@@ -1,4 +1,4 @@
-// Lock is a service of expiring locks, with fencing tokens that keep out owners whose lease has ended.
+// Lock serves expiring locks with fencing tokens.
 package main
 
 import (

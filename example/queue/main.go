@@ -1,4 +1,4 @@
-// Queue is a queue of jobs whose workers wait without polling. The program in the directory worker is such a worker.
+// Queue serves a job queue whose workers wait without polling. The worker directory contains a sample worker.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Seats is a reservation service that survives.
+// Seats is a fault-tolerant seat reservation service.
 package main
 
 import (

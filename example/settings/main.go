@@ -1,4 +1,4 @@
-// Settings is a store of settings with versions. The program in the directory watch prints their changes.
+// Settings serves versioned settings. The watch directory contains a client that prints their changes.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Stock counts what a warehouse has, on disk.
+// Stock is a warehouse inventory service with on-disk state.
 package main
 
 import (

@@ -16,7 +16,7 @@ type State struct {
 	Credits statemachine.Outbox[Transfer]
 }
 
-// New returns a state without accounts.
+// New returns an empty state.
 func New() *State { return new(State) }
 
 // Retain deletes the accounts that belong to other shards. Connect calls it to split a shard.
@@ -69,7 +69,6 @@ func (s *State) deposit(_ statemachine.Meta, a DepositArgs) (int64, error) {
 	return s.add(a.Account, int64(a.Cents)), nil
 }
 
-// add changes a balance, and returns the new one.
 func (s *State) add(account string, cents int64) int64 {
 	balance := s.Balances.At(account) + cents
 	s.Balances.Set(account, balance)
@@ -94,7 +93,7 @@ func (s *State) send(m statemachine.Meta, t Transfer) (string, error) {
 	return "pending", nil
 }
 
-// CallCredit is the function of the Deliver effect. It runs at least once for each transfer.
+// CallCredit is the handler of the Deliver effect. It runs at least once for each transfer.
 func CallCredit(ctx context.Context, caller statemachine.Caller, _ string, t Transfer) (struct{}, error) {
 	return Credit.Call(ctx, caller, t)
 }

@@ -27,7 +27,7 @@ type State struct {
 	ByRoom, ByAuthor statemachine.Map[statemachine.Key, int]
 }
 
-// New returns a state without messages.
+// New returns an empty state.
 func New() *State { return new(State) }
 
 // Draft is a message to post.

@@ -1,5 +1,4 @@
-// Package lock has locks that expire, so an owner that dies does not keep its lock. The service and the programs that
-// call it share the package.
+// Package lock implements locks that expire, so a crashed owner cannot hold one forever. Both the server and its clients import it.
 package lock
 
 import (
@@ -9,32 +8,32 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// State is the locks that are held.
+// State holds the active leases by lock name.
 type State struct {
 	Held  statemachine.Map[string, Lease]
-	Token uint64    // of the lease that was given last
-	Next  time.Time // no lease ends before; zero = none is held
+	Token uint64    // most recently issued fencing token
+	Next  time.Time // lower bound of the next expiry; zero if no lock is held
 }
 
-// Lease is a lock that somebody holds for a while.
+// Lease is the time-limited ownership of a lock.
 type Lease struct {
 	Owner string
 	Until time.Time
-	// Token grows with each lease. Pass it to the resource that the lock protects, which should refuse a token smaller
-	// than one it has seen: an owner that was paused may not know that its lease has ended.
+	// Token is a fencing token that increases with each lease. The protected resource should reject tokens below the highest it has
+	// seen, because a paused owner may resume after its lease has expired.
 	Token uint64
 }
 
-// New returns the state without locks.
+// New returns an empty state.
 func New() *State { return new(State) }
 
-// AcquireArgs name the lock, its future owner, and how long to hold it.
+// AcquireArgs requests the lock Name for Owner, with a lease of duration For.
 type AcquireArgs struct {
 	Name, Owner string
 	For         time.Duration
 }
 
-// Validate refuses invalid arguments before they enter the log.
+// Validate rejects invalid arguments before they enter the log.
 func (a AcquireArgs) Validate() error {
 	if a.Name == "" || a.Owner == "" || a.For < 0 {
 		return errors.New("want a name, an owner and a non-negative duration")
@@ -42,10 +41,10 @@ func (a AcquireArgs) Validate() error {
 	return nil
 }
 
-// ErrHeld is the answer when somebody else holds the lock. The lease that comes with it tells who, and until when.
+// ErrHeld is returned, together with the current lease, if another owner holds the lock.
 var ErrHeld = statemachine.NewError("HELD", "somebody else holds the lock")
 
-// acquire takes a lock, or renews the lease of its owner.
+// acquire takes a free lock, or renews the lease if the caller already owns it.
 func (s *State) acquire(m statemachine.Meta, a AcquireArgs) (Lease, error) {
 	lease, isHeld := s.Held.Get(a.Name)
 	if isHeld && lease.Owner != a.Owner {
@@ -63,10 +62,10 @@ func (s *State) acquire(m statemachine.Meta, a AcquireArgs) (Lease, error) {
 	return lease, nil
 }
 
-// ReleaseArgs name the lock to release, and its owner.
+// ReleaseArgs identifies the lock to release and its owner.
 type ReleaseArgs struct{ Name, Owner string }
 
-// release gives a lock back, and answers whether its owner still held it.
+// release frees a lock and reports whether the caller still held it.
 func (s *State) release(_ statemachine.Meta, a ReleaseArgs) (bool, error) {
 	if s.Held.At(a.Name).Owner != a.Owner {
 		return false, nil
@@ -77,10 +76,10 @@ func (s *State) release(_ statemachine.Meta, a ReleaseArgs) (bool, error) {
 
 func (s *State) holder(name string) (Lease, error) { return s.Held.At(name), nil }
 
-// NextWake asks for a call when the first lease may end.
+// NextWake returns the earliest time at which a lease may expire. Connect calls Wake at that time.
 func (s *State) NextWake() time.Time { return s.Next }
 
-// Wake ends the leases whose time is over, without any client.
+// Wake deletes the expired leases.
 func (s *State) Wake(m statemachine.Meta) {
 	s.Next = time.Time{}
 	s.Held.DeleteFunc(func(_ string, lease Lease) bool { return !lease.Until.After(m.Time) })

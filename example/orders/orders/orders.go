@@ -15,15 +15,15 @@ type State struct {
 	Payments  statemachine.Outbox[payments.Payment]
 }
 
-// Order is one order. README.md has the transitions of Status.
+// Order is one order. README.md shows the transitions of Status.
 type Order struct {
 	Status   string
 	Cents    int64
-	Within   time.Duration // the time from payment to shipping
+	Within   time.Duration // time allowed between payment and shipping
 	Receipts []string
 }
 
-// New returns a state without orders.
+// New returns an empty state.
 func New() *State { return new(State) }
 
 // PlaceArgs describes a new order.

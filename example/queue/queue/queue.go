@@ -1,5 +1,6 @@
-// Package queue is a queue of jobs with leases. A worker claims a job, renews its lease while it works, and finishes the job. If the
-// lease ends first, the job is offered again. So a job may be begun more than once, and is finished once. [Work] is a whole worker.
+// Package queue implements a job queue with leases. A worker claims a job, renews the lease while it works, and finishes the job.
+// If the lease expires first, the job is requeued, so a job may start several times but finishes once. [Work] implements the worker
+// loop.
 package queue
 
 import (
@@ -10,25 +11,26 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// State is the jobs that are not finished. It has only Maps, so a write runs only the followed reads that it concerns.
+// State holds the unfinished jobs. All fields are Maps, so a write reruns only the watched reads that it affects.
 type State struct {
-	Ready    statemachine.Map[uint64, string] // the jobs without a lease, by id: the oldest comes first
+	Ready    statemachine.Map[uint64, string] // unclaimed jobs by ID, oldest first
 	Leases   statemachine.Map[uint64, Lease]  // by token
-	Ends     statemachine.Map[string, uint64] // the tokens, by endKey: the lease that ends next comes first
+	Ends     statemachine.Map[string, uint64] // lease tokens by expiryKey, earliest expiry first
 	Counters statemachine.Map[string, uint64]
 }
 
-// Lease is a job that a worker has for a while.
+// Lease is a worker's time-limited claim on a job.
 type Lease struct {
-	// Token grows with each claim. Pass it to the resource that the job changes, which should refuse a token smaller than one it has
-	// seen for that job: a worker that was paused may not know that its lease has ended. A restore from a backup sets it back.
+	// Token is a fencing token that increases with each claim. The resource that the job modifies should reject tokens below the
+	// highest it has seen for that job, because a paused worker may resume after its lease has expired. Restoring a backup rewinds
+	// the tokens.
 	Token uint64
 	ID    uint64
 	Job   string
 	Until time.Time
 }
 
-// endKey sorts leases by their end.
+// endKey returns a key that orders leases by expiry time.
 func (l Lease) endKey() string { return fmt.Sprintf("%019d %d", l.Until.UnixNano(), l.Token) }
 
 // New returns an empty queue.
@@ -37,7 +39,7 @@ func New() *State { return new(State) }
 // The commands of the service, and its errors.
 var (
 	Submit = statemachine.Write("submit", (*State).submit)
-	Claim  = statemachine.Write("claim", (*State).claim).Frees() // workers must be able to empty a queue that has filled the memory
+	Claim  = statemachine.Write("claim", (*State).claim).Frees() // workers must be able to drain the queue at the memory limit
 	Renew  = statemachine.Write("renew", (*State).renew).Frees()
 	Finish = statemachine.Write("finish", (*State).finish).Frees()
 	Offers = statemachine.Read("offers", (*State).offers)
@@ -47,10 +49,10 @@ var (
 	ErrLost  = statemachine.NewError("LOST", "the lease has ended")
 )
 
-// SubmitArgs have a new job.
+// SubmitArgs holds the job to enqueue.
 type SubmitArgs struct{ Job string }
 
-// Validate refuses invalid arguments before they enter the log.
+// Validate rejects invalid arguments before they enter the log.
 func (a SubmitArgs) Validate() error {
 	if a.Job == "" {
 		return errors.New("job must not be empty")
@@ -58,17 +60,16 @@ func (a SubmitArgs) Validate() error {
 	return nil
 }
 
-// submit adds a job, and returns its id.
 func (s *State) submit(_ statemachine.Meta, a SubmitArgs) (uint64, error) {
 	id := s.count("jobs")
 	s.offer(id, a.Job)
 	return id, nil
 }
 
-// ClaimArgs say how long the lease lasts.
+// ClaimArgs specifies the lease duration.
 type ClaimArgs struct{ For time.Duration }
 
-// Validate refuses invalid arguments before they enter the log.
+// Validate rejects invalid arguments before they enter the log.
 func (a ClaimArgs) Validate() error {
 	if a.For <= 0 || a.For > 24*time.Hour {
 		return fmt.Errorf("invalid lease duration %v: want more than 0, and at most 24h", a.For)
@@ -85,13 +86,13 @@ func (s *State) claim(m statemachine.Meta, a ClaimArgs) (Lease, error) {
 	return Lease{}, ErrEmpty
 }
 
-// RenewArgs name a lease, and say how long it lasts from now on.
+// RenewArgs identifies a lease and its new duration, measured from the renewal.
 type RenewArgs struct {
 	Token uint64
 	For   time.Duration
 }
 
-// Validate refuses invalid arguments before they enter the log.
+// Validate rejects invalid arguments before they enter the log.
 func (a RenewArgs) Validate() error { return ClaimArgs{a.For}.Validate() }
 
 func (s *State) renew(m statemachine.Meta, a RenewArgs) (Lease, error) {
@@ -103,25 +104,24 @@ func (s *State) renew(m statemachine.Meta, a RenewArgs) (Lease, error) {
 	return s.grant(lease), nil
 }
 
-// FinishArgs name the lease of a job that is done.
+// FinishArgs identifies the lease of a completed job.
 type FinishArgs struct{ Token uint64 }
 
-// finish removes a job for good, and returns its id.
+// finish deletes a job and returns its ID.
 func (s *State) finish(_ statemachine.Meta, a FinishArgs) (uint64, error) {
 	lease, err := s.revoke(a.Token)
 	return lease.ID, err
 }
 
-// offers returns how often a job has become ready. Workers follow this read, and claim until ErrEmpty after each answer.
+// offers returns the number of times a job has become ready. Workers watch it, and after each update claim jobs until ErrEmpty.
 //
-// The number only grows, so no worker can miss a change. The size would not do: if it goes from 1 to 0 and back at once, a subscriber
-// may be told nothing, and would sleep while a job is ready.
+// The counter is monotonic, so workers cannot miss a change. Watching the size would be unsafe: if it went from 1 to 0 and back
+// between two updates, the watcher would not be notified and would sleep while a job is ready.
 func (s *State) offers(struct{}) (uint64, error) { return s.Counters.At("offers"), nil }
 
-// size returns how many jobs are not finished.
 func (s *State) size(struct{}) (int, error) { return s.Ready.Len() + s.Leases.Len(), nil }
 
-// NextWake asks for a call when the next lease ends.
+// NextWake returns the time at which the next lease expires. Connect calls Wake at that time.
 func (s *State) NextWake() time.Time {
 	for _, token := range s.Ends.All() {
 		return s.Leases.At(token).Until
@@ -129,7 +129,7 @@ func (s *State) NextWake() time.Time {
 	return time.Time{}
 }
 
-// Wake offers the jobs again whose leases have ended. It runs before any later command, so a late renew or finish finds no lease.
+// Wake requeues the jobs whose leases have expired. It runs before any later command, so a late renew or finish fails with ErrLost.
 func (s *State) Wake(m statemachine.Meta) {
 	for _, token := range s.Ends.All() {
 		if s.Leases.At(token).Until.After(m.Time) {
@@ -161,7 +161,6 @@ func (s *State) revoke(token uint64) (Lease, error) {
 	return lease, nil
 }
 
-// count adds one to a counter, and returns the sum.
 func (s *State) count(name string) uint64 {
 	n := s.Counters.At(name) + 1
 	s.Counters.Set(name, n)

@@ -11,16 +11,16 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Work calls do for one job after the other, and waits while none is ready. It outlasts outages, and returns only when ctx ends or the
-// cluster refuses the worker.
+// Work calls do for one job at a time, and blocks while none is ready. It retries through outages, and returns only when ctx is
+// done or the cluster rejects the worker.
 //
-// Work renews the lease while do runs, and cancels the context of do when the lease may have ended. If do returns nil, Work finishes the
-// job. Otherwise the job is offered again when its lease ends. Choose a leaseTime that outlasts an election, such as 10 seconds.
+// Work renews the lease while do runs, and cancels do's context once the lease may have expired. If do returns nil, Work finishes
+// the job. Otherwise the job is requeued when its lease expires. Choose a leaseTime longer than an election, such as 10 seconds.
 func Work(ctx context.Context, c *client.Client, leaseTime time.Duration, do func(context.Context, Lease) error) error {
 	w := &worker{cluster: patient{c}, leaseTime: leaseTime, do: do}
 	for _, err := range Offers.Watch(ctx, c, struct{}{}) {
 		if errors.Is(err, statemachine.ErrUnconfirmed) || errors.Is(err, statemachine.ErrHistoryReset) {
-			continue // an answer comes when the cluster is back
+			continue // the watch resumes when the cluster recovers
 		}
 		for err == nil {
 			err = w.takeJob(ctx)
@@ -38,7 +38,7 @@ type worker struct {
 	do        func(context.Context, Lease) error
 }
 
-// takeJob claims a job and does it. It returns only the error of the claim.
+// takeJob claims a job and runs it. Errors after the claim are logged rather than returned.
 func (w *worker) takeJob(ctx context.Context) error {
 	asked := time.Now()
 	lease, err := Claim.Call(ctx, w.cluster, ClaimArgs{For: w.leaseTime})
@@ -52,7 +52,7 @@ func (w *worker) takeJob(ctx context.Context) error {
 	stop(nil)
 	renewing.Wait()
 	if err == nil {
-		leased, cancel := context.WithTimeout(ctx, w.leaseTime) // later the token is worthless, or after a restore another worker's
+		leased, cancel := context.WithTimeout(ctx, w.leaseTime) // an expired token is invalid, or reissued after a restore
 		defer cancel()
 		_, err = Finish.Call(leased, w.cluster, FinishArgs{Token: lease.Token})
 	}
@@ -62,8 +62,9 @@ func (w *worker) takeJob(ctx context.Context) error {
 	return nil
 }
 
-// keepLease renews a lease until ctx ends or the lease may have ended. It counts from when it asked for the lease, by its own clock:
-// Lease.Until is in the time of the cluster. So a claim that has waited out a long outage loses its job, which is offered again later.
+// keepLease renews a lease until ctx is done or the lease may have expired. Lease.Until is in cluster time, so expiry is measured
+// on the local clock from when the request was sent. A claim delayed by a long outage therefore loses its job, which is requeued
+// later.
 func (w *worker) keepLease(ctx context.Context, token uint64, asked time.Time) error {
 	for {
 		select {
@@ -81,11 +82,11 @@ func (w *worker) keepLease(ctx context.Context, token uint64, asked time.Time) e
 	}
 }
 
-// patient sends commands through outages of any length.
+// patient retries commands through outages of any length.
 type patient struct{ client *client.Client }
 
-// Call tries until it has an answer or ctx ends. After an outage longer than the client's Timeout it sends the command anew. If that
-// claims a second job, the first one is offered again when its lease ends.
+// Call retries until it gets a response or ctx is done. After an outage longer than the client's Timeout, the retry is a new
+// command. If it claims a second job, the first is requeued when its lease expires.
 func (p patient) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
 	for {
 		answer, err := p.client.Call(ctx, request)

@@ -1,4 +1,4 @@
-// Worker waits for the jobs of example/queue, and pretends to do them.
+// Worker claims jobs from example/queue and simulates processing them.
 package main
 
 import (
@@ -27,7 +27,7 @@ func main() {
 		select {
 		case <-time.After(*jobTime): // your work goes here
 			return nil
-		case <-ctx.Done(): // another worker may have the job now
+		case <-ctx.Done(): // the job may have been reassigned
 			return context.Cause(ctx)
 		}
 	}))

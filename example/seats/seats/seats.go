@@ -1,4 +1,4 @@
-// Package seats lets people hold seats for a while. The service and the programs that call it share it.
+// Package seats implements temporary seat reservations. Both the server and its clients import it.
 package seats
 
 import (
@@ -11,16 +11,16 @@ import (
 // State maps each seat to its hold.
 type State struct{ statemachine.Map[string, Hold] }
 
-// Hold is a seat that somebody holds.
+// Hold is a temporary reservation of a seat.
 type Hold struct {
 	Who   string
 	Until time.Time
 }
 
-// New returns the state in which all seats are free.
+// New returns a state in which all seats are free.
 func New() *State { return new(State) }
 
-// ReserveArgs ask for a seat.
+// ReserveArgs is a reservation request.
 type ReserveArgs struct {
 	Seat, Who string
 	For       time.Duration

@@ -8,20 +8,20 @@ import (
 )
 
 const (
-	// Kept is how many changes the state keeps.
+	// Kept is the number of changes retained in the history.
 	Kept = 1000
-	// pageSize is how many changes an answer has at most.
+	// pageSize is the maximum number of changes per response.
 	pageSize = 100
 )
 
-// Change says that a key was set or deleted.
+// Change records that a key was set or deleted.
 type Change struct {
 	Version    uint64
 	Key, Value string
 	IsDeleted  bool
 }
 
-// record gives a change the next version, which it returns, and forgets the oldest change.
+// record appends a change to the history, evicts the oldest if the history is full, and returns the new version.
 func (s *State) record(change Change) uint64 {
 	change.Version = s.Counters.At("version") + 1
 	s.Counters.Set("version", change.Version)
@@ -32,13 +32,12 @@ func (s *State) record(change Change) uint64 {
 	return change.Version
 }
 
-// latest returns the version of the last change.
 func (s *State) latest(struct{}) (uint64, error) { return s.Counters.At("version"), nil }
 
-// ChangesArgs have the version of the last change that the client knows, or 0.
+// ChangesArgs holds the last version that the client has seen, or 0.
 type ChangesArgs struct{ After uint64 }
 
-// changes returns the next changes, oldest first. A version beyond the latest one is from before a restore, and is refused too.
+// changes returns the next page of changes, oldest first. A version above the latest predates a restore, so it also gets ErrMissed.
 func (s *State) changes(a ChangesArgs) ([]Change, error) {
 	if latest := s.Counters.At("version"); a.After > latest || latest-a.After > Kept {
 		return nil, ErrMissed
@@ -52,10 +51,11 @@ func (s *State) changes(a ChangesArgs) ([]Change, error) {
 	return page, nil
 }
 
-// EachChange calls handle once for each change after a version, in order, until ctx ends.
+// EachChange calls handle once for each change after the given version, in order, until ctx is done.
 //
-// It returns [ErrMissed] if it falls more than [Kept] changes behind, and statemachine.ErrHistoryReset if the cluster is restored while
-// it waits. It may miss a restore while handle runs. To start over, call [Latest], then [List], and go on after that version.
+// It returns [ErrMissed] if it falls more than [Kept] changes behind, and statemachine.ErrHistoryReset if the cluster is restored
+// while it waits. It may miss a restore while handle runs. To resynchronize, call [Latest], then [List], and resume from that
+// version.
 func EachChange(ctx context.Context, c statemachine.Streamer, after uint64, handle func(Change)) error {
 	for {
 		for page, err := range Changes.Watch(ctx, c, ChangesArgs{After: after}) {
@@ -67,7 +67,7 @@ func EachChange(ctx context.Context, c statemachine.Streamer, after uint64, hand
 				after = change.Version
 			}
 			if len(page) > 0 {
-				break // to follow the changes after these
+				break // restart the watch from the new version
 			}
 		}
 	}

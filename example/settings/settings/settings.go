@@ -1,5 +1,5 @@
-// Package settings is a store of settings with versions. A client that wants the present settings follows [List]. A client that wants
-// every change calls [EachChange].
+// Package settings implements a versioned settings store. Watch [List] for the current settings, or call [EachChange] to receive
+// every change.
 package settings
 
 import (
@@ -9,22 +9,22 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// State is the settings and their last changes. It has only Maps, so a write runs only the followed reads that it concerns.
+// State holds the settings and their recent changes. All fields are Maps, so a write reruns only the watched reads that it affects.
 type State struct {
 	Settings statemachine.Map[string, Setting]
 	History  statemachine.Map[uint64, Change] // the last Kept changes, by version
-	Counters statemachine.Map[string, uint64] // as a plain field, the latest version would make each write run all followed reads
+	Counters statemachine.Map[string, uint64] // a plain version field would make each write rerun all watched reads
 }
 
 // Setting is a key and its value.
 type Setting struct {
 	Key, Value string
-	// Version is the number of the change that has set the value. The changes of all keys are numbered 1, 2, 3 and so on, so a key that
-	// is deleted and set again never repeats a version.
+	// Version identifies the change that set the value. All keys share one sequence, so a key that is deleted and set again never
+	// repeats a version.
 	Version uint64
 }
 
-// New returns a store without settings.
+// New returns an empty state.
 func New() *State { return new(State) }
 
 // The commands of the service, and its errors.
@@ -41,14 +41,14 @@ var (
 	ErrMissed   = statemachine.NewError("MISSED", "the changes after that version are not kept")
 )
 
-// SetArgs have a key and its new value.
+// SetArgs holds a key and its new value.
 type SetArgs struct {
 	Key, Value string
-	// IfVersion makes it a compare-and-set: the setting must have this version, or not exist if it is 0.
+	// IfVersion, if set, makes the write a compare-and-set: the setting must have this version, or not exist if it is 0.
 	IfVersion *uint64
 }
 
-// Validate refuses invalid arguments before they enter the log.
+// Validate rejects invalid arguments before they enter the log.
 func (a SetArgs) Validate() error {
 	if a.Key == "" || len(a.Key)+len(a.Value) > 4<<10 {
 		return errors.New("want a key, and at most 4 KiB for key and value")
@@ -56,7 +56,7 @@ func (a SetArgs) Validate() error {
 	return nil
 }
 
-// set returns the new setting, or the present one with ErrConflict.
+// set returns the new setting, or the current one with ErrConflict.
 func (s *State) set(_ statemachine.Meta, a SetArgs) (Setting, error) {
 	if present := s.Settings.At(a.Key); a.IfVersion != nil && *a.IfVersion != present.Version {
 		return present, ErrConflict
@@ -66,7 +66,7 @@ func (s *State) set(_ statemachine.Meta, a SetArgs) (Setting, error) {
 	return setting, nil
 }
 
-// KeyArgs name a setting.
+// KeyArgs identifies a setting.
 type KeyArgs struct{ Key string }
 
 // delete returns the version of the change.
@@ -86,10 +86,10 @@ func (s *State) get(a KeyArgs) (Setting, error) {
 	return setting, nil
 }
 
-// ListArgs select the settings whose keys begin with Prefix.
+// ListArgs selects the settings whose keys start with Prefix.
 type ListArgs struct{ Prefix string }
 
-// list looks at the keys from the prefix to the first one without it. A write of any other key does not run it for its subscribers.
+// list scans from the prefix to the first key that does not match. Writes outside that range do not rerun it for watchers.
 func (s *State) list(a ListArgs) ([]Setting, error) {
 	found := []Setting{}
 	for key, setting := range s.Settings.From(a.Prefix) {

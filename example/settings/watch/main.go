@@ -1,5 +1,5 @@
-// Watch prints the settings of example/settings that have a prefix, now and whenever they change. With -every it prints each change
-// instead, and leaves none out.
+// Watch prints the settings of example/settings that match a prefix, at startup and whenever they change. With -every it prints
+// each individual change instead.
 package main
 
 import (
@@ -36,7 +36,7 @@ func printSettings(ctx context.Context, c *client.Client, prefix string) error {
 		case err == nil:
 			fmt.Printf("%+v\n", list)
 		case errors.Is(err, statemachine.ErrUnconfirmed), errors.Is(err, statemachine.ErrHistoryReset):
-			log.Print(err) // keep the last settings: an answer comes when the cluster is back
+			log.Print(err) // keep the last settings; the watch resumes when the cluster recovers
 		default:
 			return err
 		}

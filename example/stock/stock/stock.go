@@ -1,5 +1,5 @@
-// Package stock counts what a warehouse has. The service and the programs that call it share it. The state is on disk, so there may
-// be more items than fit into memory.
+// Package stock tracks a warehouse's inventory. Both the server and its clients import it. The state is on disk, so it can be
+// larger than memory.
 package stock
 
 import (
@@ -11,10 +11,10 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Bucket has the count of each item.
+// Bucket is the bbolt bucket that maps items to their counts.
 const Bucket = "items"
 
-// Change is what comes in, or goes out where Count is negative.
+// Change adds Count units of an item, or removes units if Count is negative.
 type Change struct {
 	Item  string
 	Count int64
@@ -32,7 +32,7 @@ func move(tx *bbolt.Tx, _ statemachine.Meta, c Change) (left int64, err error) {
 	items, item := tx.Bucket([]byte(Bucket)), []byte(c.Item)
 	has, _ := binary.Varint(items.Get(item))
 	if has+c.Count < 0 {
-		return has, ErrShort // before anything is written: an error does not undo writes
+		return has, ErrShort // check before writing: an error does not roll back writes
 	}
 	return has + c.Count, items.Put(item, binary.AppendVarint(nil, has+c.Count))
 }
@@ -42,7 +42,7 @@ func count(tx *bbolt.Tx, item string) (int64, error) {
 	return n, nil
 }
 
-// total reads every item. Commands are applied meanwhile.
+// total scans all items. It does not block writes.
 func total(tx *bbolt.Tx, _ struct{}) (sum int64, err error) {
 	err = tx.Bucket([]byte(Bucket)).ForEach(func(_, value []byte) error {
 		n, _ := binary.Varint(value)

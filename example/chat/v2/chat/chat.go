@@ -39,7 +39,7 @@ type State struct {
 	Counts statemachine.Map[string, int]
 }
 
-// New returns a state without messages.
+// New returns an empty state.
 func New() *State { return new(State) }
 
 // Draft is a message to post.

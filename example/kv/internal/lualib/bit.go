@@ -25,7 +25,7 @@ func (l *Libraries) bitLibrary(L *lua.LState) *Table {
 	})
 }
 
-// word returns the low 32 bits of an argument. The sum rounds it to an integer at the low end of the mantissa.
+// word converts argument n to 32 bits. Adding 2^52+2^51 rounds it to an integer in the low bits of the mantissa.
 func (c call) word(n int) uint32 {
 	if x := c.number(n); isFinite(x) {
 		return uint32(math.Float64bits(x + (1<<52 + 1<<51)))

@@ -1,9 +1,9 @@
 package lualib
 
-// A byteSet has a bit for every byte.
+// A byteSet is a bitmap of byte values.
 type byteSet [4]uint64
 
-// The classes of patterns, as in the C locale.
+// Pattern character classes, as in the C locale.
 var (
 	digits    = spans("09")
 	hexDigits = spans("09afAF")
@@ -14,7 +14,7 @@ var (
 	}
 )
 
-// spans returns the set of the ranges whose first and last bytes are given.
+// spans builds a set from pairs of bytes, each an inclusive range.
 func spans(ends string) (s byteSet) {
 	for i := 0; i < len(ends); i += 2 {
 		for c := int(ends[i]); c <= int(ends[i+1]); c++ {
@@ -29,7 +29,7 @@ func only(c byte) (s byteSet) {
 	return s
 }
 
-// escaped returns what a pattern means by a byte after a percent sign.
+// escaped returns the set matched by c after a % in a pattern.
 func escaped(c byte) byteSet {
 	class, ok := classes[lower(c)]
 	switch {

@@ -9,10 +9,10 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// maxValues is how many arguments and results together a function of a library may have.
+// maxValues limits the combined number of arguments and results of a library function.
 const maxValues = 8000
 
-// A call is a running function of a library. Its methods read arguments with the coercions and the errors of Lua 5.1.
+// A call is an invocation of a library function. Its methods read arguments with Lua 5.1's coercions and error messages.
 type call struct {
 	L *lua.LState
 	*Libraries
@@ -20,7 +20,7 @@ type call struct {
 
 func (c call) spend(steps, bytes int64) { spend(c.meter, steps, bytes) }
 
-// fail raises an error. The caller of the library knows the line of the script, and adds it.
+// fail raises a Lua error. The interpreter adds the source position.
 func (c call) fail(format string, args ...any) { c.raise(fmt.Sprintf(format, args...)) }
 
 func (c call) raise(message string) {
@@ -28,7 +28,7 @@ func (c call) raise(message string) {
 	c.L.Error(lua.LString(message), 0)
 }
 
-// badArgument raises an error about an argument. The caller of the library fills in the name by which the script knows the function.
+// badArgument raises an error about argument n. The interpreter replaces '?' with the function name used at the call site.
 func (c call) badArgument(n int, why string) { c.fail("bad argument #%d to '?' (%s)", n, why) }
 
 func (c call) badType(n int, want string) {
@@ -66,7 +66,7 @@ func (c call) integerOr(n int, otherwise int64) int64 {
 	return c.integer(n)
 }
 
-// small returns an argument of which Lua takes only the low 32 bits.
+// small returns argument n truncated to 32 bits, like a C int.
 func (c call) small(n int) int64 { return int64(int32(c.integer(n))) }
 
 func (c call) smallOr(n int, otherwise int64) int64 { return int64(int32(c.integerOr(n, otherwise))) }
@@ -87,7 +87,7 @@ func (c call) callback(n int) *lua.LFunction {
 	return f
 }
 
-// needRoom raises an error unless there is room for so many more results.
+// needRoom raises a stack overflow error if pushing that many values would exceed maxValues.
 func (c call) needRoom(values int64, why string) {
 	if values > int64(maxValues-c.L.GetTop()) {
 		c.fail("stack overflow (%s)", why)
@@ -105,13 +105,13 @@ func (c call) giveNumber(x float64) int { return c.give(lua.LNumber(x)) }
 
 func (c call) giveText(s string) int { return c.give(c.value(s)) }
 
-// value makes a value of a string whose bytes are paid for.
+// value wraps s as a Lua value. It charges only for the header; the caller accounts for the contents.
 func (c call) value(s string) lua.LValue {
 	c.spend(1, valueBytes)
 	return lua.LString(s)
 }
 
-// terminated returns the part of a string before its first zero byte. Lua ignores the rest of patterns and some formats.
+// terminated truncates s at the first NUL byte, as Lua does for patterns and some formats.
 func (c call) terminated(s string) string {
 	c.spend(int64(len(s)/bytesPerStep), 0)
 	s, _, _ = strings.Cut(s, "\x00")
@@ -140,17 +140,17 @@ func asText(m Meter, v lua.LValue) (string, bool) {
 	return "", false
 }
 
-// A buffer builds a string and pays for it as it grows. It joins its pieces only at the end: a growing array would take several times the
-// memory that is paid for.
+// A buffer builds a string and charges the meter as it grows. It joins its pieces only at the end, because a growing slice would
+// allocate several times the memory charged.
 type buffer struct {
 	call
 	pieces []string
-	last   []byte // short additions that follow the pieces
+	last   []byte // short appends not yet moved to pieces
 	size   int
 }
 
 const (
-	sharedBytesMin = 256 // a buffer keeps an addition of this length without a copy
+	sharedBytesMin = 256 // strings at least this long are referenced rather than copied
 	pieceBytes     = 64 << 10
 )
 
@@ -206,7 +206,7 @@ func element(t *Table, i int64) lua.LValue {
 	return t.RawGetInt(int(i))
 }
 
-// set is rawset.
+// set implements rawset.
 func (c call) set(t *Table, key, v lua.LValue) {
 	if n, ok := key.(lua.LNumber); ok && math.IsNaN(float64(n)) {
 		c.raise("table index is NaN")

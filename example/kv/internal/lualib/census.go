@@ -2,7 +2,7 @@ package lualib
 
 import "math/bits"
 
-// A census counts the indexes of a table by their size: element n has those that need an array of 2^n elements.
+// An indexHistogram counts a table's integer keys. Bucket n counts the keys in (2^(n-1), 2^n].
 type census [27]int
 
 // add counts an index, unless it is 0 or too large for any array.

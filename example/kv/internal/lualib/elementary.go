@@ -5,7 +5,7 @@ import (
 	"math/big"
 )
 
-// The functions here leave to package math only the arguments for which it documents the result: zeros, infinities, NaN.
+// These functions delegate to package math only for special cases with documented results: zeros, infinities and NaN.
 
 // Power returns x^y.
 func Power(m Meter, x, y float64) float64 {
@@ -27,7 +27,7 @@ func Power(m Meter, x, y float64) float64 {
 	return power
 }
 
-// SmallPower returns x^y if that takes only a few multiplications: y is whole, and small or so large that the power vanishes.
+// SmallPower returns x^y if it is cheap to compute: y must be an integer that is either small, or so large that the result underflows.
 func SmallPower(x, y float64) (power float64, ok bool) {
 	const vanishing = 4096
 	switch {
@@ -43,7 +43,7 @@ func SmallPower(x, y float64) (power float64, ok bool) {
 	return 0, true
 }
 
-// wholePower multiplies, which is fast, and exact also where the result is halfway between two float64.
+// wholePower uses exponentiation by squaring, which is fast and rounds correctly even halfway between two float64 values.
 func wholePower(x float64, n int) float64 {
 	power, square := precise(1), precise(x)
 	for rest := max(n, -n); rest > 0; rest /= 2 {
@@ -124,13 +124,12 @@ func atan2(y, x float64) float64 {
 	return math.Copysign(angle(precise(math.Abs(y)), precise(x)), y)
 }
 
-// hyperbolic returns sinh and cosh.
 func hyperbolic(x float64) (sine, cosine *big.Float) {
 	p := precise(x)
 	up := preciseExp(p)
 	down := quo(precise(1), up)
 	sine, cosine = scaled(sub(up, down), -1), scaled(add(up, down), -1)
-	if math.Abs(x) < 0x1p-10 { // The difference has lost too many bits.
+	if math.Abs(x) < 0x1p-10 { // avoid cancellation in the subtraction
 		sine = factorialSeries(p, mul(p, p), 1, 2)
 	}
 	return sine, cosine

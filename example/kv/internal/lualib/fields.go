@@ -7,27 +7,27 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// fields has the keys of a table that are not in its array.
+// fields is the hash part of a table.
 //
-// A key gets the slot that it has in C Lua, because that decides when the fields are full, and the order of pairs. But it is found by
-// Go's maps and not by its hash, so keys that a script has made to collide cost no more than others.
+// Each key occupies the same slot as in C Lua, because that determines when the table is rehashed and the iteration order of pairs.
+// Lookups use Go maps instead of Lua's hash, so a script cannot slow them down with colliding keys.
 type fields struct {
-	slots  []slot // none, or a power of two
-	spare  int    // no slot from this one on is unused
+	slots  []slot // length is 0 or a power of two
+	spare  int    // all slots at or above this index are in use
 	names  map[string]int32
 	others map[lua.LValue]int32
 }
 
-// A slot keeps its key when the value is removed, so that next can go on from there. An unused slot has no key.
+// A slot keeps its key when the value is removed, so that next can continue from it. An unused slot has a nil key.
 type slot struct {
 	key, value lua.LValue
 	hash       uint32
 }
 
-// fewSlots are searched one by one, and have no maps.
+// fewSlots is the largest number of slots that is searched linearly, without maps.
 const fewSlots = 8
 
-// clear replaces the slots by enough unused ones for n keys. Only growth costs memory, since the old slots are dropped.
+// clear allocates empty slots for n keys. Only growth is charged as memory, since the old slots are dropped.
 func (f *fields) clear(m Meter, n int) {
 	if n > 0 {
 		n = 1 << bits.Len(uint(n-1))
@@ -73,8 +73,8 @@ func (f *fields) findName(name string) int {
 	return -1
 }
 
-// place adds a new key, or returns false if there is no room. The key gets its home, unless a key with a value is at home there.
-// Of two keys that want the same slot, the other one gets the last that is unused.
+// place inserts a new key, or returns false if no slot is free. The key takes its main position unless that holds a live key with
+// the same main position. On a collision, the losing key moves to the last free slot.
 func (f *fields) place(m Meter, s slot) bool {
 	if len(f.slots) == 0 {
 		return false
@@ -111,7 +111,7 @@ func (f *fields) homeOf(s slot) int {
 	return int(s.hash % (last | 1))
 }
 
-// put fills a slot. The maps count slots from 1, so that a missing key is 0.
+// put stores s in slot i. The maps hold i+1, so that 0 means missing.
 func (f *fields) put(i int, s slot) {
 	if f.slots[i] = s; len(f.slots) <= fewSlots {
 		return
@@ -137,7 +137,7 @@ func (f *fields) forget(key lua.LValue) {
 	}
 }
 
-// hashOf returns the hash of C Lua. Where that is an address, which differs between nodes, it returns 0.
+// hashOf returns C Lua's hash of key. It returns 0 for types hashed by address, since addresses differ between replicas.
 func hashOf(key lua.LValue) (hash uint32) {
 	switch key := key.(type) {
 	case lua.LString:

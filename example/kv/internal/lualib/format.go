@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// A directive is one conversion of string.format, with the meaning that it has in C.
+// A directive is one printf-style conversion in string.format.
 type directive struct {
 	flags     string
 	width     int
-	precision int // -1 if there is none
+	precision int // -1 if unspecified
 	verb      byte
 }
 
@@ -58,7 +58,7 @@ func (c call) parseDirective(s string) (d directive, rest string) {
 	return d, s[min(at+1, len(s)):]
 }
 
-// addFormatted adds an argument. Lua formats with C's strings, so a zero byte ends most results.
+// addFormatted formats argument n. Lua uses C strings here, so most results are truncated at a NUL byte.
 func (b *buffer) addFormatted(d directive, n int) {
 	b.spend(numberSteps, 0)
 	switch d.verb {
@@ -170,7 +170,7 @@ func (d directive) float(x float64) string {
 	if precision < 0 {
 		precision = 6
 	}
-	if verb == 'g' && d.flag('#') { // It keeps the zeros at the end.
+	if verb == 'g' && d.flag('#') { // %#g keeps trailing zeros
 		verb, precision = 'e', max(precision, 1)-1
 		_, after, _ := strings.Cut(strconv.FormatFloat(x, 'e', precision, 64), "e")
 		if exponent, _ := strconv.Atoi(after); -4 <= exponent && exponent <= precision {

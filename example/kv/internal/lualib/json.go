@@ -8,12 +8,12 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// jsonSettings are what a script can set in cjson. A switch is the index of its word in switchWords.
+// jsonSettings holds the cjson configuration. On/off settings are indexes into switchNames.
 type jsonSettings struct {
 	sparseAsObject, sparseRatio, sparseSafe int64
 	encodeDepth, decodeDepth                int64
 	precision                               int64
-	keepBuffer                              int64 // without effect
+	keepBuffer                              int64 // accepted but ignored
 	encodeInvalid, decodeInvalid            int64
 }
 
@@ -25,7 +25,7 @@ const (
 
 var switchWords = []string{off: "off", on: "on", asNull: "null"}
 
-// maxNesting bounds the recursion of encoders and decoders, whatever a script has set.
+// maxNesting limits encoder and decoder recursion regardless of a script's settings.
 const maxNesting = 4000
 
 func defaultJSON() jsonSettings {
@@ -76,7 +76,7 @@ func (c call) needOneArgument() {
 	}
 }
 
-// setNumber changes a setting to an argument, if that is there, and returns the setting.
+// setNumber updates a setting from optional argument n and returns its value.
 func (c call) setNumber(n int, setting *int64, least, most int64) lua.LValue {
 	value := c.smallOr(n, *setting)
 	if value < least || value > most {
@@ -86,7 +86,7 @@ func (c call) setNumber(n int, setting *int64, least, most int64) lua.LValue {
 	return lua.LNumber(value)
 }
 
-// setSwitch does the same with the first argument, a boolean or a word.
+// setSwitch updates a setting from the optional first argument, a boolean or an option name, and returns its value.
 func (c call) setSwitch(setting *int64, last int) lua.LValue {
 	switch c.L.Get(1) {
 	case lua.LNil:
@@ -98,7 +98,7 @@ func (c call) setSwitch(setting *int64, last int) lua.LValue {
 		word := c.terminated(c.text(1))
 		i := slices.Index(switchWords[:last+1], word)
 		if i < 0 {
-			c.raise("bad argument #1 to '?' (invalid option '" + word + "')") // badArgument would copy a long word three times
+			c.raise("bad argument #1 to '?' (invalid option '" + word + "')") // badArgument would copy a long string three times
 		}
 		*setting = int64(i)
 	}

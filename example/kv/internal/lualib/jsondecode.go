@@ -14,11 +14,11 @@ var (
 	jsonUnquoted = spans("\x01!#[]\xff")
 )
 
-// A token is a piece of JSON. Its kind is what errors call it, or says what is wrong with the piece.
+// A token is a JSON token. kind is its name in error messages or, for invalid input, a description of the problem.
 type token struct {
 	kind  string
 	at    int
-	value lua.LValue // of a string, a number, a boolean or null
+	value lua.LValue // set for strings, numbers, booleans and null
 }
 
 const (
@@ -59,7 +59,7 @@ func (d *jsonDecoder) expect(t token, kind, what string) {
 	}
 }
 
-// decode returns the value that begins with a token.
+// decode parses the value that starts with the token first.
 func (d *jsonDecoder) decode(first token, depth int64) lua.LValue {
 	if first.value != nil {
 		return first.value
@@ -120,7 +120,7 @@ func (d *jsonDecoder) take(kind string, size int, v lua.LValue) token {
 	return token{kind, d.at - size, v}
 }
 
-// isLaxNumber reports whether s begins like a number that JSON forbids and cjson can read.
+// isLaxNumber reports whether s starts with a number that is invalid JSON but that cjson can parse.
 func isLaxNumber(s string) bool {
 	if strings.HasPrefix(s, "+") {
 		return true
@@ -158,7 +158,7 @@ func (d *jsonDecoder) nextString() token {
 	}
 }
 
-// unicodeEscape reads one escape, or two for a pair of surrogates. The size is 0 if they are wrong.
+// unicodeEscape decodes a \u escape or a surrogate pair. size is 0 if the input is invalid.
 func unicodeEscape(s string) (r rune, size int) {
 	unit := func(s string) rune {
 		if len(s) >= 6 && strings.HasPrefix(s, `\u`) {

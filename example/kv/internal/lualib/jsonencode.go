@@ -7,7 +7,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// The bytes that JSON escapes with a letter, and their letters.
+// The bytes that have a two-character JSON escape, and the corresponding escape characters.
 const jsonEscaped, jsonLetters = "\"\\/\b\t\n\f\r", `"\/btnfr`
 
 var jsonPlain = spans(" !#.0[]~\x80\xff")
@@ -86,7 +86,7 @@ func (e *jsonEncoder) encodeNumber(n lua.LNumber) {
 	}
 }
 
-// arrayLength returns 0 for a table that is written as an object.
+// arrayLength returns 0 if t must be encoded as an object.
 func (e *jsonEncoder) arrayLength(t *Table) int64 {
 	var count, highest int64
 	for key := range e.pairs(t) {
@@ -94,7 +94,7 @@ func (e *jsonEncoder) arrayLength(t *Table) int64 {
 		switch count++; {
 		case n < 1 || math.Floor(float64(n)) != float64(n):
 			return 0
-		case n > math.MaxInt32: // It overflows in Redis, which then forgets the indexes before it.
+		case n > math.MaxInt32: // overflows in Redis, which resets the maximum
 			highest = 0
 		default:
 			highest = max(highest, int64(n))

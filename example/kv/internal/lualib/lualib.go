@@ -1,7 +1,7 @@
-// Package lualib has the libraries that Redis gives to scripts: string, table, math, cjson, cmsgpack, struct and bit.
+// Package lualib implements the Lua libraries available to Redis scripts: string, table, math, cjson, cmsgpack, struct and bit.
 //
-// They answer as those of Redis 7.0 on Linux and amd64 do, and the same on every architecture, because all replicas run
-// a script. Every function charges its work to a [Meter]. The libraries of gopher-lua have none of these properties.
+// Results match Redis 7.0 on linux/amd64, and are identical on every architecture because each replica runs the script. Every
+// function charges its work to a [Meter]. The gopher-lua libraries have none of these properties.
 package lualib
 
 import (
@@ -10,30 +10,30 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// A Meter bounds a script.
+// A Meter enforces a script's CPU and memory limits.
 type Meter interface {
-	// Spend is called before work is done or memory is taken, and raises a Lua error if that is over the bound. A step
-	// takes about as long as an instruction of the virtual machine. Both numbers are between 0 and math.MaxInt32.
+	// Spend is called before doing work or allocating memory, and raises a Lua error if a limit is exceeded. A step takes about as
+	// long as one VM instruction. Both arguments must be in [0, math.MaxInt32].
 	Spend(steps, bytes int)
 }
 
-// free is the meter of work that no script pays for.
+// free is a Meter for work that is not charged to any script.
 type free struct{}
 
 func (free) Spend(int, int) {}
 
-// What values cost. These are constants, and not the sizes on this architecture, so that all replicas agree.
+// Costs are fixed rather than derived from this architecture's type sizes, so that all replicas agree.
 const (
 	bytesPerStep = 32  // bytes that are copied or compared in one step
 	valueBytes   = 32  // a string's header, or an element of an array with its value
 	tableBytes   = 112 // an empty table
 	tableSteps   = 8
-	fieldBytes   = 128 // a slot outside the array, with its key, its value and its entry in a map
-	fieldSteps   = 4   // to add a key there
-	pairSteps    = 5   // for a library to go to the next key, which in a large table misses the processor's caches
+	fieldBytes   = 128 // a hash slot, including its key, value and map entry
+	fieldSteps   = 4   // inserting a key into the hash part
+	pairSteps    = 5   // one iteration step in a library function, usually a cache miss in a large table
 )
 
-// Libraries is what the libraries of one Lua state remember.
+// Libraries holds the library state of one Lua interpreter.
 type Libraries struct {
 	StringMeta *Table // the metatable of strings
 
@@ -44,8 +44,7 @@ type Libraries struct {
 	patterns map[string]*pattern
 }
 
-// Open adds the libraries to globals. They take their arguments on the stack of L.
-// random returns the generator of the script that is running.
+// Open registers the libraries in globals. Their functions take arguments on L's stack. random returns the running script's generator.
 func Open(L *lua.LState, globals *Table, meter Meter, random func() *Generator) *Libraries {
 	l := &Libraries{StringMeta: new(Table), meter: meter, random: random, null: L.NewUserData()}
 	l.Reset()
@@ -61,18 +60,17 @@ func Open(L *lua.LState, globals *Table, meter Meter, random func() *Generator) 
 	return l
 }
 
-// Reset forgets the settings and the patterns of a script. Call it before the state runs another one.
+// Reset restores the cjson defaults and clears the pattern cache. Call it between scripts.
 func (l *Libraries) Reset() {
 	l.json, l.patterns = defaultJSON(), nil
 }
 
-// A function pushes its results and returns their number.
+// A function is a named library function. run pushes the results and returns their count.
 type function struct {
 	name string
 	run  func(call) int
 }
 
-// library returns a table that has the functions in the given order.
 func (l *Libraries) library(L *lua.LState, functions []function) *Table {
 	t := new(Table)
 	for _, f := range functions {

@@ -6,7 +6,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// A matcher searches a subject for a pattern. It backtracks without recursion, and pays for every item that it tries.
+// A matcher searches a subject for a pattern. It backtracks without recursion, and charges for every item that it tries.
 type matcher struct {
 	call
 	*pattern
@@ -14,13 +14,13 @@ type matcher struct {
 	anchored bool
 	whole    span
 	spans    [maxCaptures]span
-	choices  []choice // at most one for each item
-	paid     int      // how many of them are paid for
+	choices  []choice // backtracking stack; at most one entry per item
+	paid     int      // number of choices already charged to the meter
 }
 
 type span struct{ from, to int }
 
-// A choice is an item that can match in another way. It matches the span now.
+// A choice is a backtracking point: an item with alternative matches, and the span that it currently matches.
 type choice struct {
 	item int
 	span
@@ -32,7 +32,7 @@ func (c call) newMatcher(subject, text string) *matcher {
 	return &matcher{call: c, pattern: c.compile(text), subject: subject, anchored: anchored}
 }
 
-// search finds the first match that begins at from or later.
+// search finds the first match that starts at or after from.
 func (m *matcher) search(from int) bool {
 	for ; from <= len(m.subject); from++ {
 		if found := m.matchAt(from); found || m.anchored {
@@ -58,7 +58,7 @@ func (m *matcher) matchAt(from int) bool {
 	return true
 }
 
-// advance matches one item in the way that it prefers, and returns where that ends.
+// advance tries the first alternative of item i at offset at, and returns the end of the match.
 func (m *matcher) advance(i, at int) (int, bool) {
 	it, s := &m.items[i], m.subject
 	switch it.kind {
@@ -99,7 +99,7 @@ func (m *matcher) advance(i, at int) (int, bool) {
 	return at, true
 }
 
-// choose pays only for the choices of long patterns: the others are few, and garbage when the call ends.
+// choose pushes a backtracking point. The first 64 are not charged, since they are small and freed when the call returns.
 func (m *matcher) choose(c choice) {
 	if m.choices = append(m.choices, c); len(m.choices) > 64+m.paid {
 		m.paid++
@@ -107,7 +107,7 @@ func (m *matcher) choose(c choice) {
 	}
 }
 
-// backtrack revises the latest choice that has another way, and returns its item and where that ends now.
+// backtrack tries the next alternative of the most recent choice that has one, and returns its item and new end offset.
 func (m *matcher) backtrack() (i, at int, ok bool) {
 	for ; len(m.choices) > 0; m.choices = m.choices[:len(m.choices)-1] {
 		c := &m.choices[len(m.choices)-1]
@@ -157,7 +157,7 @@ func (m *matcher) captured(i int) lua.LValue {
 	return m.value(m.part(m.spans[i]))
 }
 
-// results returns all captures, and at least so many.
+// results returns all captures. If least is 1, a pattern without captures yields the entire match.
 func (m *matcher) results(least int) []lua.LValue {
 	values := make([]lua.LValue, max(least, len(m.captures)))
 	for i := range values {
@@ -166,7 +166,7 @@ func (m *matcher) results(least int) []lua.LValue {
 	return values
 }
 
-// byteAt returns a byte of s, or 0 outside of it.
+// byteAt returns s[at], or 0 if at is out of range.
 func byteAt(s string, at int) byte {
 	if at < 0 || at >= len(s) {
 		return 0

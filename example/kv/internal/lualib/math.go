@@ -7,7 +7,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// Of package math, only functions with exact results are used: the others differ between architectures.
+// mathLibrary uses only those functions of package math that have exact results. The others differ between architectures.
 func (l *Libraries) mathLibrary(L *lua.LState) *Table {
 	const radiansPerDegree = float64(math.Pi) / 180
 	t := l.library(L, []function{
@@ -34,10 +34,10 @@ func (l *Libraries) mathLibrary(L *lua.LState) *Table {
 
 // Modulo returns a%b.
 func Modulo(a, b float64) float64 {
-	return a - float64(math.Floor(a/b)*b) // The conversion forbids a fused multiplication.
+	return a - float64(math.Floor(a/b)*b) // the conversion prevents fused multiply-add
 }
 
-// unary makes a function of the library from one that need not expect a NaN.
+// unary wraps f as a library function. A NaN argument is returned unchanged, without calling f.
 func unary(steps int64, f func(float64) float64) func(call) int {
 	return func(c call) int {
 		x := c.number(1)
@@ -48,7 +48,7 @@ func unary(steps int64, f func(float64) float64) func(call) int {
 	}
 }
 
-// settle returns a result. In place of a NaN it returns the first argument that is one, or else the NaN of amd64.
+// settle makes a NaN result deterministic by replacing it with the first NaN argument, or else with amd64's default NaN.
 func settle(result float64, arguments ...float64) float64 {
 	if !math.IsNaN(result) {
 		return result
@@ -59,7 +59,7 @@ func settle(result float64, arguments ...float64) float64 {
 	return notANumber(-1)
 }
 
-// two returns two numbers. If both are wrong, Redis complains about the second.
+// two returns the first two arguments as numbers. If both are invalid it reports the second, as Redis does.
 func (c call) two() (first, second float64) {
 	second = c.number(2)
 	return c.number(1), second
@@ -80,7 +80,7 @@ func mathFmod(c call) int {
 	x, y := c.two()
 	_, high := math.Frexp(x)
 	_, low := math.Frexp(y)
-	c.spend(int64(max(high-low, 0)), 0) // It subtracts once for each bit of the quotient.
+	c.spend(int64(max(high-low, 0)), 0) // math.Mod subtracts once per bit of the quotient
 	return c.giveNumber(settle(math.Mod(x, y), x, y))
 }
 

@@ -6,7 +6,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// The first bytes of MessagePack's formats. After each of the sized ones come those with 2, 4 and 8 times its size.
+// MessagePack format codes. The wider variants of a sized format use the codes that follow it.
 const (
 	packFixMap    = 0x80
 	packFixArray  = 0x90
@@ -76,7 +76,7 @@ func (p *packer) pack(v lua.LValue, depth int) {
 	}
 }
 
-// packSized writes a number in the first format that it fits, beginning with one of the given size.
+// packSized writes n in the narrowest format that fits, starting from the given format and size.
 func (p *packer) packSized(format byte, size int, n int64) {
 	for ; size < 8 && (n >= 1<<(8*size) || n < -1<<(8*size-1)); size *= 2 {
 		format++
@@ -142,7 +142,7 @@ type unpacker struct {
 
 const tooManyUnpacked = "too many return values at once; use unpack_one or unpack_limit instead."
 
-// msgpackUnpack returns all values if limit and offset are 0. Otherwise its first result is the offset to go on from, or -1.
+// msgpackUnpack returns all values if limit and offset are 0. Otherwise its first result is the next offset, or -1 at the end.
 func msgpackUnpack(c call, limit, offset int64) int {
 	s := c.text(1)
 	switch size := int64(len(s)); {
@@ -208,7 +208,7 @@ func (u *unpacker) unpack(depth int) lua.LValue {
 		size := 1 << (format - packInt8)
 		return lua.LNumber(signed(u.read(size), size))
 	case format >= packUint8 && format < packInt8:
-		return lua.LNumber(int64(u.read(1 << (format - packUint8)))) // In Redis too, those from 2⁶³ on become negative.
+		return lua.LNumber(int64(u.read(1 << (format - packUint8)))) // values of 2⁶³ and above wrap, as in Redis
 	}
 	u.fail("Bad data format in input.")
 	return nil

@@ -6,19 +6,19 @@ import (
 	"strings"
 )
 
-// numberSteps is the work of writing or reading a number.
+// numberSteps is the cost of formatting or parsing a number.
 const numberSteps = 8
 
-// notANumber returns the NaN with the sign of x. Scripts can see the bits of a NaN, and processors differ in them, so
-// no function returns one that the processor has made.
+// notANumber returns the canonical NaN with the sign of x. Scripts can observe NaN bit patterns, which differ between CPUs, so
+// library functions never return a hardware-generated NaN.
 func notANumber(x float64) float64 { return math.Copysign(math.Float64frombits(0x7FF8<<48), x) }
 
 const spaces = " \t\n\v\f\r"
 
-// NumberText writes a number as Lua does, with 14 digits.
+// NumberText formats a number as Lua does, with 14 significant digits.
 func NumberText(x float64) string { return Digits(x, 14) }
 
-// Digits writes a number as C's %g does with the given precision.
+// Digits formats a number like C's %g with the given precision.
 func Digits(x float64, precision int) string {
 	switch {
 	case math.IsNaN(x) && math.Signbit(x):
@@ -36,7 +36,7 @@ func Digits(x float64, precision int) string {
 	return strconv.FormatFloat(x, 'g', precision, 64)
 }
 
-// ParseNumber reads a number as Lua's tonumber does: decimal, hexadecimal, inf or nan, with spaces around it.
+// ParseNumber parses a number like Lua's tonumber: decimal, hexadecimal, inf or nan, with optional surrounding whitespace.
 func ParseNumber(s string) (float64, bool) {
 	s, _, _ = strings.Cut(s, "\x00")
 	s = strings.Trim(s, spaces)
@@ -44,7 +44,7 @@ func ParseNumber(s string) (float64, bool) {
 	return x, size > 0 && size == len(s)
 }
 
-// ParseSteps returns the work of ParseNumber. Long numbers and those with an exponent can take strconv's slow path.
+// ParseSteps returns the cost of ParseNumber. Long numbers and those with an exponent can take strconv's slow path.
 func ParseSteps(s string) int64 {
 	if len(s) > 19 || strings.ContainsAny(s, "eE") {
 		return 1000 + int64(len(s))
@@ -52,7 +52,7 @@ func ParseSteps(s string) int64 {
 	return numberSteps
 }
 
-// leadingNumber returns the longest number that s begins with, and its length, which is 0 if there is none.
+// leadingNumber parses the longest numeric prefix of s. size is its length, or 0 if there is none.
 func leadingNumber(s string) (x float64, size int) {
 	start := skipOne(s, 0, "+-")
 	rest := s[start:]
@@ -86,7 +86,7 @@ func leadingNumber(s string) (x float64, size int) {
 		}
 		size = skipExponent(s, end, "eE")
 	}
-	x, _ = strconv.ParseFloat(s[:size], 64) // A number out of range is infinite.
+	x, _ = strconv.ParseFloat(s[:size], 64) // overflow yields infinity
 	return x, size
 }
 
@@ -127,7 +127,7 @@ func skipExponent(s string, at int, marks string) int {
 	return at
 }
 
-// Truncate converts a number as amd64 does: what does not fit becomes the least integer. Go leaves that case open.
+// Truncate converts x as amd64 does: out-of-range values become math.MinInt64. In Go that case is implementation-defined.
 func Truncate(x float64) int64 {
 	if x >= -(1<<63) && x < 1<<63 {
 		return int64(x)
@@ -163,13 +163,13 @@ func singleBits(x float64) uint64 {
 	switch {
 	case math.IsNaN(x):
 		return math.Float64bits(x)>>63<<31 | 0x7FC<<20
-	case math.Abs(x) >= 0x1.ffffffp127: // Go leaves the conversion of what is too large open.
+	case math.Abs(x) >= 0x1.ffffffp127: // overflow in the conversion is implementation-defined in Go
 		x = math.Copysign(math.Inf(1), x)
 	}
 	return uint64(math.Float32bits(float32(x)))
 }
 
-// addInteger adds the low bytes of a number, and zeros if it has too few.
+// addInteger appends n as an integer of size bytes, truncated or zero-extended.
 func (b *buffer) addInteger(n uint64, size int, bigEndian bool) {
 	for i := range size {
 		if bigEndian {
@@ -179,7 +179,7 @@ func (b *buffer) addInteger(n uint64, size int, bigEndian bool) {
 	}
 }
 
-// readInteger returns the low 64 bits of the number that s holds.
+// readInteger decodes s as a binary integer and returns its low 64 bits.
 func readInteger(s string, bigEndian bool) (n uint64) {
 	for i := range len(s) {
 		if !bigEndian {
@@ -190,7 +190,7 @@ func readInteger(s string, bigEndian bool) (n uint64) {
 	return n
 }
 
-// signed extends the sign of an integer of so many bytes. Beyond 8 bytes the place of the sign wraps around, as in Redis.
+// signed sign-extends an integer of size bytes. Above 8 bytes the position of the sign bit wraps around, as in Redis.
 func signed(n uint64, size int) int64 {
 	if high := uint64(math.MaxUint64) << ((8*size - 1) & 63); n&high != 0 {
 		n |= high

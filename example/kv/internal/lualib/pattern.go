@@ -4,15 +4,14 @@ import "strings"
 
 const (
 	maxCaptures = 32
-	itemBytes   = 64 // an item of a pattern, or a choice of a matcher
+	itemBytes   = 64 // memory charged per pattern item or backtracking point
 )
 
-// A pattern is a sequence of items. Lua has no alternatives and repeats no groups, so the text of a pattern settles
-// which capture every parenthesis belongs to.
+// A pattern is a compiled Lua pattern. Lua has no alternation or repeated groups, so captures are resolved at compile time.
 type pattern struct {
 	items    []item
 	captures []captureKind
-	flaw     string // why the last item is malformed
+	flaw     string // error message if the last item is malformed
 }
 
 type captureKind uint8
@@ -26,7 +25,7 @@ const (
 type item struct {
 	kind        itemKind
 	capture     uint8
-	left, right byte // of balanced
+	left, right byte // delimiters of %b
 	set         byteSet
 }
 
@@ -35,7 +34,7 @@ type itemKind uint8
 const (
 	one       itemKind = iota // x
 	optional                  // x?
-	longest                   // x*, and x+ after a one
+	longest                   // x*; x+ is compiled as xx*
 	shortest                  // x-
 	opening                   // (
 	closing                   // )
@@ -43,10 +42,10 @@ const (
 	balanced                  // %b()
 	frontier                  // %f[x]
 	theEnd                    // $
-	malformed                 // an error only if a match gets this far
+	malformed                 // raises an error only if matching reaches it
 )
 
-// compile returns the pattern of a text. A script pays for each of its patterns once.
+// compile parses a pattern and caches it, so a script is charged once per distinct pattern.
 func (c call) compile(text string) *pattern {
 	text = c.terminated(text)
 	if p, ok := c.patterns[text]; ok {
@@ -64,7 +63,6 @@ func (c call) compile(text string) *pattern {
 	return p
 }
 
-// parseItem adds the first item of s, and returns the rest.
 func (p *pattern) parseItem(s string) string {
 	switch {
 	case s[0] == '(':
@@ -124,7 +122,7 @@ func (p *pattern) parseOpening(s string) string {
 	return p.add(item{kind: opening, capture: uint8(len(p.captures) - 1)}, s)
 }
 
-// parseSet returns the bytes that the beginning of s stands for, and the rest.
+// parseSet parses the character class at the start of s.
 func (p *pattern) parseSet(s string) (set byteSet, rest string) {
 	switch {
 	case s[0] == '.':

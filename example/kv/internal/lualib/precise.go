@@ -6,13 +6,12 @@ import (
 	"sync"
 )
 
-// Logarithms, powers and angles are summed as series in math/big, which computes with integers, and rounded once at the
-// end. So they are the same on every architecture, and the nearest float64, which is also what the C library nearly
-// always returns.
+// Logarithms, powers and trigonometric functions are evaluated as series with math/big, which uses integer arithmetic, and rounded
+// once. The result is the nearest float64 on every architecture, which almost always matches the C library.
 const (
 	precision   = 128
 	seriesSteps = 1000
-	// widePrecision leaves enough bits when the multiples of pi/2 are taken from the largest float64.
+	// widePrecision is sufficient to reduce the largest float64 modulo pi/2.
 	widePrecision = 1280
 )
 
@@ -55,8 +54,8 @@ func oddSeries(x *big.Float, sign float64) *big.Float {
 	return sum
 }
 
-// factorialSeries returns the sum of terms of which each is the previous one times factor, divided by the next stride
-// integers after n. With the right arguments that is exp, sin, cos or sinh.
+// factorialSeries sums a Taylor series in which each term is the previous one times factor, divided by the next stride integers
+// after n. It is used for exp, sin, cos and sinh.
 func factorialSeries(term, factor *big.Float, n, stride int64) *big.Float {
 	sum := term
 	for !isNegligible(term, sum) {
@@ -71,7 +70,7 @@ func factorialSeries(term, factor *big.Float, n, stride int64) *big.Float {
 	return sum
 }
 
-// preciseExp cuts x off where a float64 has long been 0 or infinite.
+// preciseExp returns e^x. It clamps x to ±1000, well beyond where a float64 overflows or underflows.
 func preciseExp(x *big.Float) *big.Float {
 	if f := rounded(x); math.Abs(f) > 1000 {
 		x = precise(math.Copysign(1000, f))
@@ -89,7 +88,7 @@ func preciseLog(x float64) *big.Float {
 	return add(scaled(oddSeries(quo(sub(f, unit), add(f, unit)), 1), 1), mul(precise(float64(twos)), ln2()))
 }
 
-// preciseSine returns the sine of x + quarters*pi/2, for an x that is not negative.
+// preciseSine returns sin(x + quarters*pi/2) for x >= 0.
 func preciseSine(x float64, quarters int64) *big.Float {
 	turns, _ := add(quo(precise(x), halfPi()), precise(0.5)).Int(nil)
 	rest := sub(precise(x), mul(new(big.Float).SetInt(turns), halfPi())).SetPrec(precision)
@@ -104,10 +103,10 @@ func preciseSine(x float64, quarters int64) *big.Float {
 	return factorialSeries(first, neg(mul(rest, rest)), n, 2)
 }
 
-// angle returns the angle of a point other than the origin, whose y is not negative.
+// angle returns atan2(y, x) for y >= 0. x and y must not both be zero.
 func angle(y, x *big.Float) float64 {
 	flat := new(big.Float).Abs(x)
-	for range 3 { // Each round halves the angle.
+	for range 3 { // each iteration halves the angle
 		flat = add(flat, root(add(mul(flat, flat), mul(y, y))))
 	}
 	a := scaled(oddSeries(quo(y, flat), -1), 3)

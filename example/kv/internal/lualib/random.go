@@ -2,8 +2,8 @@ package lualib
 
 import "math"
 
-// Generator is the state of math.random: that of POSIX's lrand48, as in Redis. It is kept as the bits in which it differs from
-// the first state, so that the zero value draws the numbers of a Redis that has just started.
+// Generator is the state of math.random, which uses POSIX lrand48 as Redis does. It is stored XORed with the initial state, so the
+// zero value yields the same sequence as a freshly started Redis.
 type Generator uint64
 
 const firstState = 0x1234ABCD330E

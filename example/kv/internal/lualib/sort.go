@@ -2,12 +2,12 @@ package lualib
 
 import lua "github.com/yuin/gopher-lua"
 
-// A sorter is a quicksort whose pivot is the median of three. The sort is not stable, and scripts see in which order it
-// leaves equal elements, so it makes the same comparisons as that of Lua 5.1.
+// A sorter implements median-of-three quicksort. The sort is unstable and scripts can observe the order of equal elements, so it
+// performs exactly the same comparisons as Lua 5.1.
 type sorter struct {
 	call
 	t     *Table
-	order *lua.LFunction // nil for <
+	order *lua.LFunction // comparator; nil means the < operator
 }
 
 func tableSort(c call) int {
@@ -19,7 +19,7 @@ func tableSort(c call) int {
 	return 0
 }
 
-// sort recurses only into the shorter part, which bounds its depth.
+// sort recurses only into the smaller partition, which bounds the stack depth.
 func (s sorter) sort(first, last int64) {
 	for first < last {
 		middle := (first + last) / 2
@@ -40,7 +40,7 @@ func (s sorter) sort(first, last int64) {
 	}
 }
 
-// partition returns the final place of the element in the middle.
+// partition uses the middle element as the pivot and returns its final index.
 func (s sorter) partition(first, middle, last int64) int64 {
 	pivot := element(s.t, middle)
 	s.swap(middle, last-1)

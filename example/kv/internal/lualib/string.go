@@ -20,7 +20,7 @@ func (l *Libraries) stringLibrary(L *lua.LState) *Table {
 	return t
 }
 
-// absolute turns a position that counts from the end of s into one that counts from its beginning.
+// absolute converts a negative position, which is relative to the end of s, to a 1-based position.
 func absolute(s string, at int64) int64 {
 	if at < 0 {
 		at += int64(len(s)) + 1
@@ -28,7 +28,7 @@ func absolute(s string, at int64) int64 {
 	return max(at, 0)
 }
 
-// between returns the bytes from one absolute position to another.
+// between returns the substring between two inclusive 1-based positions, clamped to s.
 func between(s string, first, last int64) string {
 	first, last = max(first, 1), min(last, int64(len(s)))
 	if first > last {
@@ -66,14 +66,14 @@ func stringChar(c call) int {
 	return b.finish()
 }
 
-// stringDump refuses every function, as Lua does with those of its libraries: the bytecode here is another one.
+// stringDump always fails, as Lua does for C functions, because this interpreter has no Lua bytecode.
 func stringDump(c call) int {
 	c.callback(1)
 	c.fail("unable to dump given function")
 	return 0
 }
 
-// giveMapped returns a string as long as the first argument, whose byte i is f(argument, i).
+// giveMapped pushes a string as long as the first argument, whose byte i is f(argument, i).
 func (c call) giveMapped(f func(s string, i int) byte) int {
 	s := c.text(1)
 	c.spend(int64(len(s)/8), int64(len(s)))
@@ -92,7 +92,7 @@ func stringRep(c call) int {
 	return c.giveText(strings.Repeat(s, int(times)))
 }
 
-// searchArguments returns the subject and the pattern of find and match, and the offset to begin at.
+// searchArguments returns the subject, pattern and start offset of string.find and string.match.
 func (c call) searchArguments() (subject, text string, from int) {
 	subject, text = c.text(1), c.text(2)
 	return subject, text, int(min(max(absolute(subject, c.integerOr(3, 1))-1, 0), int64(len(subject))))
@@ -111,7 +111,7 @@ func stringFind(c call) int {
 	return c.give(lua.LNil)
 }
 
-// index is strings.Index with a price. The worst case of that depends on the architecture.
+// index is a metered substring search. It avoids strings.Index, whose worst case depends on the architecture.
 func (c call) index(s, text string, from int) int {
 	if text == "" {
 		return from
@@ -142,7 +142,7 @@ func stringMatch(c call) int {
 }
 
 func stringGmatch(c call) int {
-	subject, p, from := c.text(1), c.compile(c.text(2)), 0 // A caret is no anchor here.
+	subject, p, from := c.text(1), c.compile(c.text(2)), 0 // ^ is not an anchor in gmatch
 	c.spend(8, 2*tableBytes)
 	return c.give(c.function(c.L, func(c call) int {
 		m := matcher{call: c, pattern: p, subject: subject}
@@ -179,7 +179,6 @@ func stringGsub(c call) int {
 	return b.finish() + c.give(lua.LNumber(count))
 }
 
-// replace adds what stands for the last match.
 func (m *matcher) replace(b *buffer, with lua.LValue) {
 	var v lua.LValue
 	switch with := with.(type) {
@@ -200,7 +199,7 @@ func (m *matcher) replace(b *buffer, with lua.LValue) {
 	b.add(s)
 }
 
-// lookUp returns t[key], by the metamethod if need be.
+// lookUp returns t[key], honoring __index metamethods.
 func (c call) lookUp(t, key lua.LValue) lua.LValue {
 	for range lua.MaxTableGetLoop {
 		method := c.metamethod(t, "__index")

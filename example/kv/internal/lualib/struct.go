@@ -17,10 +17,10 @@ const (
 	maxIntegerSize = 32
 )
 
-// optionSizes are the sizes of amd64, on every architecture.
+// optionSizes holds the amd64 type sizes, which are used on every architecture.
 var optionSizes = [256]int64{'b': 1, 'B': 1, 'h': 2, 'H': 2, 'l': 8, 'L': 8, 'T': 8, 'i': 4, 'I': 4, 'f': 4, 'd': 8, 'x': 1, 'c': 1}
 
-// A layout reads the format of a struct, one option at a time.
+// A layout parses a struct format string, one option at a time.
 type layout struct {
 	call
 	format    string
@@ -32,7 +32,7 @@ func (c call) newLayout() layout {
 	return layout{call: c, format: c.terminated(c.text(1)), alignment: 1}
 }
 
-// next returns an option, its size, and the padding before it if the previous one ended at the offset.
+// next returns the next option, its size, and the padding needed to align it at offset.
 func (l *layout) next(offset int64) (option byte, size, padding int64) {
 	l.spend(4, 0)
 	option, l.format = l.format[0], l.format[1:]
@@ -49,7 +49,7 @@ func (l *layout) next(offset int64) (option byte, size, padding int64) {
 	return option, size, (unit - offset&(unit-1)) & (unit - 1)
 }
 
-// count reads the number after an option.
+// count parses the optional number after an option.
 func (l *layout) count(otherwise int64) int64 {
 	end := skipAll(l.format, 0, &digits)
 	if end == 0 {
@@ -64,7 +64,7 @@ func (l *layout) count(otherwise int64) int64 {
 	return n
 }
 
-// control carries out an option that stands for no data.
+// control applies an endianness or alignment option.
 func (l *layout) control(option byte) {
 	switch option {
 	case ' ':
@@ -81,7 +81,7 @@ func (l *layout) control(option byte) {
 
 func structPack(c call) int {
 	l, b := c.newLayout(), buffer{call: c}
-	c.L.Push(lua.LNil) // Redis calls the first missing argument nil.
+	c.L.Push(lua.LNil) // Redis reports the first missing argument as nil
 	for n := 2; l.format != ""; n++ {
 		option, size, padding := l.next(int64(b.size))
 		b.addInteger(0, int(padding), false)
@@ -133,7 +133,7 @@ func structUnpack(c call) int {
 		field := take(uint64(size))
 		c.needRoom(2, "too many results")
 		switch {
-		case option == 'c' && size == 0: // The previous result is its size.
+		case option == 'c' && size == 0: // c0 takes its size from the previous result
 			previous, ok := c.asNumber(c.L.Get(-1))
 			if !ok || c.L.GetTop() == arguments {
 				c.fail("format 'c0' needs a previous size")

@@ -6,22 +6,21 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// Table is a table of Lua. The zero value is an empty one.
+// Table is a Lua table. The zero value is an empty table.
 //
-// Scripts can see how a table is laid out: if it has holes, #t, unpack and table.insert depend on the size of its array. So the
-// array and the fields have the sizes that they have in C Lua, and change them at the same moments. The tables of gopher-lua do not,
-// and their work cannot be priced.
+// Scripts can observe the layout: if a table has holes, #t, unpack and table.insert depend on the size of its array part. Both
+// parts are therefore sized and resized exactly as in C Lua. gopher-lua's tables are not, and they cannot be metered.
 type Table struct {
 	Metatable  *Table
 	IsReadOnly bool // see Seal
 
-	array  []lua.LValue // t[1] and so on; an empty element is Go's nil
-	filled int          // elements that are not empty
-	reach  int          // no element after this one is filled
-	fields fields       // all other keys
+	array  []lua.LValue // array part, starting at t[1]; empty elements are Go nil
+	filled int          // number of non-empty elements in array
+	reach  int          // all elements of array[extent:] are empty
+	fields fields       // hash part
 }
 
-// NewTable returns a table with room for some elements and some other keys.
+// NewTable returns a table with the given capacities for its array and hash parts.
 func NewTable(m Meter, elements, others int) *Table {
 	m.Spend(tableSteps, tableBytes)
 	t := new(Table)
@@ -34,7 +33,7 @@ func NewTable(m Meter, elements, others int) *Table {
 func (t *Table) Type() lua.LValueType { return lua.LTTable }
 func (t *Table) String() string       { return "table" }
 
-// Seal marks a table without an array as read-only, with all tables that it leads to. The interpreter checks the mark.
+// Seal marks t and all tables reachable from it as read-only. Array parts are not traversed. The interpreter enforces the flag.
 func (t *Table) Seal() {
 	if t == nil || t.IsReadOnly {
 		return
@@ -47,7 +46,7 @@ func (t *Table) Seal() {
 	}
 }
 
-// Get is rawget.
+// Get implements rawget.
 func (t *Table) Get(m Meter, key lua.LValue) lua.LValue {
 	m.Spend(keySteps(key), 0)
 	if i := asIndex(key); i > 0 {
@@ -56,7 +55,7 @@ func (t *Table) Get(m Meter, key lua.LValue) lua.LValue {
 	return t.fields.get(key)
 }
 
-// RawGetInt is Get without a price.
+// RawGetInt is an unmetered Get for an integer key.
 func (t *Table) RawGetInt(i int) lua.LValue {
 	if 0 < i && i <= len(t.array) {
 		return orNil(t.array[i-1])
@@ -67,10 +66,10 @@ func (t *Table) RawGetInt(i int) lua.LValue {
 	return t.fields.get(lua.LNumber(i))
 }
 
-// RawGetString is Get without a price.
+// RawGetString is an unmetered Get for a string key.
 func (t *Table) RawGetString(name string) lua.LValue { return t.fields.at(t.fields.findName(name)) }
 
-// Set is rawset. The key is neither nil nor NaN. A new key takes room even if the value is nil.
+// Set implements rawset. key must not be nil or NaN. A new key occupies a slot even if the value is nil.
 func (t *Table) Set(m Meter, key, v lua.LValue) {
 	m.Spend(2*keySteps(key), 0)
 	if i := asIndex(key); 0 < i && i <= len(t.array) {
@@ -82,7 +81,7 @@ func (t *Table) Set(m Meter, key, v lua.LValue) {
 	}
 }
 
-// Put is Set for an index. It has no price while the array has room.
+// Put is like Set for an integer key, but unmetered if i is within the array part.
 func (t *Table) Put(m Meter, i int, v lua.LValue) {
 	if 0 < i && i <= len(t.array) {
 		t.setElement(i, v)
@@ -91,7 +90,7 @@ func (t *Table) Put(m Meter, i int, v lua.LValue) {
 	}
 }
 
-// RawSetString is Set without a price, for the tables that outlive a script.
+// RawSetString is an unmetered Set, for tables that outlive a script.
 func (t *Table) RawSetString(name string, v lua.LValue) { t.Set(free{}, lua.LString(name), v) }
 
 func (t *Table) setElement(i int, v lua.LValue) {
@@ -107,10 +106,10 @@ func (t *Table) setElement(i int, v lua.LValue) {
 	}
 }
 
-// hasNoHoles reports whether the array is filled up to its reach.
+// hasNoHoles reports whether all of array[:extent] is filled.
 func (t *Table) hasNoHoles() bool { return t.filled == t.reach }
 
-// add sets a key that the table does not have. If the fields have no room, the table is laid out anew.
+// add inserts a new key, rehashing the table if the hash part is full.
 func (t *Table) add(m Meter, key, v lua.LValue) {
 	m.Spend(fieldSteps+4*keySteps(key), 0)
 	s := slot{key, orEmpty(v), hashOf(key)}
@@ -122,7 +121,6 @@ func (t *Table) add(m Meter, key, v lua.LValue) {
 	t.insert(m, s)
 }
 
-// insert adds a key for which there is room.
 func (t *Table) insert(m Meter, s slot) {
 	if i := asIndex(s.key); 0 < i && i <= len(t.array) {
 		t.setElement(i, orNil(s.value))
@@ -131,7 +129,8 @@ func (t *Table) insert(m Meter, s slot) {
 	}
 }
 
-// sizesWith returns the room for the keys in use and one more. The array gets the largest power of two of which more than half is used.
+// sizesWith returns the array and hash sizes needed for the live keys plus key. The array size is the largest power of two that
+// would be more than half full.
 func (t *Table) sizesWith(m Meter, key lua.LValue) (elements, others int) {
 	m.Spend(len(t.fields.slots)/2, 0)
 	var indexes census
@@ -157,14 +156,14 @@ func (t *Table) sizesWith(m Meter, key lua.LValue) (elements, others int) {
 	return elements, all - used
 }
 
-// Reserve lets the array have at least n elements.
+// Reserve grows the array part to at least n elements.
 func (t *Table) Reserve(m Meter, n int) {
 	if n > len(t.array) {
 		t.resize(m, n, len(t.fields.slots))
 	}
 }
 
-// resize moves all values into an array and fields of the given sizes. The order of the moves decides which slots the keys get.
+// resize rehashes the table into array and hash parts of the given sizes. The insertion order determines the keys' slots.
 func (t *Table) resize(m Meter, elements, others int) {
 	array, slots := t.array[:t.reach], t.fields.slots
 	t.fields.clear(m, others)
@@ -187,13 +186,13 @@ func (t *Table) resize(m Meter, elements, others int) {
 	}
 }
 
-// Length returns #t, which is an index with a value that is followed by none, or 0.
+// Length returns #t: an index n such that t[n] is non-nil and t[n+1] is nil, or 0.
 func (t *Table) Length(m Meter) int {
 	full, empty := 0, len(t.array)
 	switch {
 	case t.hasNoHoles() && (t.filled < empty || len(t.fields.slots) == 0):
 		return t.filled
-	case empty == 0 || t.array[empty-1] != nil: // The fields may continue the array.
+	case empty == 0 || t.array[empty-1] != nil: // the sequence may continue in the hash part
 		for full, empty = empty, empty+1; t.Get(m, lua.LNumber(empty)) != lua.LNil; full, empty = empty, 2*empty {
 			if empty > math.MaxInt32/2 {
 				return t.firstBorder(m)
@@ -218,7 +217,7 @@ func (t *Table) firstBorder(m Meter) (n int) {
 	return n
 }
 
-// Next is next: it goes through the array, and then through the fields. ok is false if the table does not know the key.
+// Next implements Lua's next, visiting the array part and then the hash part. ok is false if key is not in the table.
 func (t *Table) Next(m Meter, key lua.LValue) (next, v lua.LValue, ok bool) {
 	m.Spend(keySteps(key), 0)
 	from := 0
@@ -241,7 +240,7 @@ func (t *Table) Next(m Meter, key lua.LValue) (next, v lua.LValue, ok bool) {
 	return lua.LNil, lua.LNil, true
 }
 
-// asIndex returns a key that is a positive integer of 32 bits, and 0 for any other.
+// asIndex returns key as an int if it is a positive 32-bit integer, and 0 otherwise.
 func asIndex(key lua.LValue) int {
 	if n, ok := key.(lua.LNumber); ok && n >= 1 && n <= math.MaxInt32 && lua.LNumber(int(n)) == n {
 		return int(n)
@@ -249,7 +248,7 @@ func asIndex(key lua.LValue) int {
 	return 0
 }
 
-// keySteps is the work of looking a key up.
+// keySteps returns the cost of looking up key.
 func keySteps(key lua.LValue) int {
 	s, _ := key.(lua.LString)
 	return 2 + len(s)/bytesPerStep

@@ -11,7 +11,8 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// toAnswer converts what a script returns. A table may contain itself, or the same large string many times, so the answer has its own bounds.
+// toAnswer converts a script's return value to a RESP value. A table may be cyclic or reference a large string many times, so the
+// response has its own size and depth limits.
 func (m *machine) toAnswer(v value, depth int) any {
 	m.spendAnswer(answerItemBytes)
 	switch v := v.(type) {
@@ -52,7 +53,7 @@ func (m *machine) answerText(text lua.LString) string {
 	return string(text)
 }
 
-// toSpecial converts a table that stands for another type of the protocol than an array.
+// toSpecial converts a table that represents a non-array RESP type, such as {err=...} or {map=...}.
 func (m *machine) toSpecial(t *lualib.Table, depth int) (answer any, ok bool) {
 	m.step(tableSteps)
 	if text, ok := t.RawGetString("err").(lua.LString); ok {
@@ -93,7 +94,7 @@ func (m *machine) toSpecial(t *lualib.Table, depth int) (answer any, ok bool) {
 
 func exactError(text string) error { return server.ExactError(strings.TrimRight(text, "\r\n")) }
 
-// errorText returns the text of what a script has thrown, beginning with a code.
+// errorText formats a raised Lua value as a message that starts with an error code.
 func (m *machine) errorText(v value) string {
 	t, isTable := v.(*lualib.Table)
 	if !isTable {
@@ -106,7 +107,7 @@ func (m *machine) errorText(v value) string {
 	return "ERR unknown error"
 }
 
-// failure returns the error for what a script has thrown and not caught.
+// failure converts an uncaught Lua error to the error returned to the client.
 func (m *machine) failure(e *thrown, name string) error {
 	text := m.errorText(e.value)
 	if e.source != "" {

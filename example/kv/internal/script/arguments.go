@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
-// arguments are those of a native. Their methods count from 0, and throw the errors of C Lua.
+// arguments holds the arguments of a native function. Its methods take 0-based indexes and raise the same errors as C Lua.
 type arguments struct {
 	m      *machine
 	values []value
@@ -52,7 +52,7 @@ func (a arguments) textOr(i int, otherwise string) string {
 	return a.text(i)
 }
 
-// integer returns a number as an int of C.
+// integer returns argument i truncated to a C int.
 func (a arguments) integer(i int) int {
 	n, ok := a.m.number(a.at(i))
 	if !ok {

@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
-// unpackMax is how many values C Lua lets a function have on its stack.
+// unpackMax is C Lua's stack size limit for a C function.
 const unpackMax = 8000
 
 func (m *machine) openBase() {
@@ -62,7 +62,7 @@ func (m *machine) baseError(a arguments) []value {
 	return nil
 }
 
-// collectGarbage collects nothing, and counts what the script has paid for.
+// collectGarbage never triggers a collection. Its "count" option reports the memory charged to the script.
 func (m *machine) collectGarbage(a arguments) []value {
 	switch option := a.textOr(0, "collect"); option {
 	case "count":
@@ -76,7 +76,7 @@ func (m *machine) collectGarbage(a arguments) []value {
 	return results(lua.LNumber(0))
 }
 
-// pcall is that of Redis 7, which returns the text of an error that redis.call has thrown.
+// pcall follows Redis 7 in unwrapping an error table raised by redis.call to its message.
 func (m *machine) pcall(a arguments) []value {
 	values, e := m.protect(a.any(0), a.values[1:])
 	if e == nil {
@@ -191,7 +191,7 @@ func (m *machine) toNumber(a arguments) []value {
 	return results(parseUnsigned(cText(text), base))
 }
 
-// parseUnsigned reads a number as strtoul does on a 64-bit machine. It returns nil for any other text.
+// parseUnsigned parses text like 64-bit strtoul. It returns Lua nil for invalid input.
 func parseUnsigned(text string, base int) value {
 	text, isNegative := strings.CutPrefix(strings.Trim(text, " \t\n\v\f\r"), "-")
 	if !isNegative {

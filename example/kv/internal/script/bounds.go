@@ -5,67 +5,67 @@ import (
 	"fmt"
 )
 
-// The bounds and prices decide which scripts of the log succeed. Nodes that differ in one of them come to different states, and so
-// does a node that replays its log. A release that changes them needs new commands.
+// The limits and costs determine which logged scripts succeed. Changing any of them would make replicas diverge, including one that
+// replays its own log, so a release that changes them must introduce new commands.
 const (
 	stepsMax = 25_000_000
-	bytesMax = 256 << 20 // all that a script allocates, whether or not it still uses it
+	bytesMax = 256 << 20 // total allocations of a script, including garbage
 
-	sharedSteps = 100_000_000 // of a Budget
-	ownSteps    = 10_000      // of each script, which a Budget does not count
+	sharedSteps = 100_000_000 // capacity of a Budget
+	ownSteps    = 10_000      // per-script allowance that is not charged to the Budget
 
-	callsMax      = 20_000   // calls within each other, in one coroutine
-	stackBytesMax = 32 << 20 // what they take, by levelBytes and valueBytes
-	nativesMax    = 200      // how many of them may be of Go functions, in all coroutines that are active
+	callsMax      = 20_000   // call depth per coroutine
+	stackBytesMax = 32 << 20 // stack size, estimated from levelBytes and valueBytes
+	nativesMax    = 200      // nested Go function calls across all active coroutines
 	valuesMax     = 16_000   // arguments or results of a call
 	indirectsMax  = 100      // tables in a chain of __index or __newindex
 
-	answerBytesMax = 32 << 20 // it has to fit into a message between nodes
+	answerBytesMax = 32 << 20 // must fit in a peer message
 	answerDepth    = 1000
 
-	functionsMax      = 1000 // of a library
-	registeredTextMax = 1000 // the name or the description of a function
+	functionsMax      = 1000 // per library
+	registeredTextMax = 1000 // length of a function's name or description
 
 	sourceBytesMax = 1 << 20
 	tokensMax      = 200_000
 )
 
-// Prices in steps. A node of the syntax tree costs one.
+// Costs in steps. Each syntax tree node costs one step.
 const (
-	turnSteps        = 2 // of a loop that counts
+	turnSteps        = 2 // per iteration of a numeric for loop
 	lookupSteps      = 2
-	keySteps         = 20 // a new key of a table that is not an index
+	keySteps         = 20 // inserting a non-integer table key
 	callSteps        = 10
 	closureSteps     = 10
 	tableSteps       = 10
-	numberSteps      = 15 // from or to text
+	numberSteps      = 15 // parsing or formatting a number
 	commandSteps     = 30
-	wordSteps        = 5 // of a command
-	replySteps       = 3 // for each part of a command's answer
+	wordSteps        = 5 // per command argument
+	replySteps       = 3 // per element of a command's response
 	wordBytesPerStep = 16
 	hashBytesPerStep = 8
-	switchSteps      = 50 // between coroutines
+	switchSteps      = 50 // per coroutine switch
 	errorSteps       = 300
-	sourceSteps      = 20  // for each byte that is compiled
-	bytesPerStep     = 64  // that are copied or hashed
-	compareBytes     = 256 // that are compared in a step
-	unwindingSteps   = 8   // for each call that is under way at an error
+	sourceSteps      = 20  // per byte compiled
+	bytesPerStep     = 64  // bytes copied or hashed per step
+	compareBytes     = 256 // bytes compared per step
+	unwindingSteps   = 8   // per active call when an error is raised
 )
 
-// Prices in bytes: about what a 64-bit machine takes. They are the same on all machines.
+// Costs in bytes. They approximate sizes on a 64-bit machine, but are the same on all architectures.
 const (
 	valueBytes      = 16
 	stringBytes     = 16
-	levelBytes      = 128 // the frame of a Go function
+	levelBytes      = 128 // one Go stack frame
 	cellBytes       = 40
 	closureBytes    = 256
 	keyBytes        = 160
-	answerItemBytes = 24 // at least what the protocol puts around an item
+	answerItemBytes = 24 // upper bound of the RESP framing per item
 	coroutineBytes  = 16 << 10
-	sourceBytes     = 200 // for each byte that is compiled
+	sourceBytes     = 200 // per byte compiled
 )
 
-// ErrEnded is in the error of a script that was ended from outside, usually at a bound. The script cannot catch it.
+// ErrEnded is wrapped by the error of an aborted script, usually one that exceeded a limit. Scripts cannot catch it.
 var ErrEnded = errors.New("the script was ended")
 
 var (
@@ -76,14 +76,14 @@ var (
 	errBytes  = fmt.Errorf("%w after allocating %d MiB, do less in one script", ErrEnded, bytesMax>>20)
 )
 
-// Budget bounds the steps of several scripts together. The first steps of each script are its own, so short scripts run however many
-// there are, and also after others have used up the budget. The zero value is a full budget.
+// Budget limits the combined steps of several scripts. The first exemptSteps of each script are not charged, so short scripts
+// always run, even after the budget is exhausted. The zero value is a full budget.
 type Budget struct {
 	spent int
 	total int64
 }
 
-// Total returns the work of all scripts so far, in steps. It includes their own first steps, and the copying of their memory.
+// Total returns the steps used by all scripts so far, including exempt steps and the cost of copying their memory.
 func (b *Budget) Total() int64 { return b.total }
 
 // allowance returns how many steps the next script may take.
@@ -94,16 +94,16 @@ func (b *Budget) charge(steps, bytes int) {
 	b.total += int64(steps + bytes/bytesPerStep)
 }
 
-// meter counts what a script may still use.
+// meter tracks a script's remaining steps and bytes.
 type meter struct {
 	steps, bytes int
-	ended        error // why the script has to end; nil = it may go on
+	ended        error // non-nil once the script is aborted
 }
 
-// Spend ends the script if it cannot pay. Call it before the work is done.
+// Spend charges the script and aborts it if a limit is exceeded. Call it before doing the work.
 func (m *meter) Spend(steps, bytes int) {
 	m.step(steps)
-	if bytes < 0 || bytes > m.bytes { // a negative price has overflowed
+	if bytes < 0 || bytes > m.bytes { // a negative cost indicates overflow
 		m.end(errBytes)
 	}
 	m.bytes -= bytes
@@ -116,7 +116,6 @@ func (m *meter) step(steps int) {
 	m.steps -= steps
 }
 
-// spendText pays for a new string.
 func (m *meter) spendText(length int) { m.Spend(1+length/bytesPerStep, stringBytes+length) }
 
 func (m *meter) end(why error) {

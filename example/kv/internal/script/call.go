@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
-// function is a closure of a script, or a native. Scripts and lualib hold it as a *lua.LFunction: see expose.
+// function is a Lua closure or a native function. expose wraps it in a *lua.LFunction for scripts and lualib.
 type function struct {
 	value     // the *lua.LFunction
 	prototype *prototype
@@ -15,29 +15,29 @@ type function struct {
 	native    func(arguments) []value
 }
 
-// cell holds a local that closures share. Only the slots of a frame hold it in place of a value.
+// cell boxes a local that closures capture. It can be stored in a frame's slots, but is never visible as a Lua value.
 type cell struct{ value }
 
-// frame is a call of a closure.
+// frame is the activation record of a Lua closure.
 type frame struct {
 	*machine
 	function *function
 	slots    []value
 	varargs  []value
-	at       *site // the last operation that may call or fail
-	isTail   bool  // it has replaced the frame of its caller
+	at       *site // most recent operation that can call a function or fail
+	isTail   bool  // a tail call has reused this frame
 
 	second  value // see inOrder
 	results []value
-	next    *function // of a tail call, whose arguments are in results
+	next    *function // pending tail call, whose arguments are in results
 }
 
-// thread is the calls of the script itself, or of a coroutine.
+// thread is the call stack of the main script or of a coroutine.
 type thread struct {
 	calls        []*frame // nil for a Go function
-	natives      int      // how many are nil
-	outerNatives int      // in the threads that have resumed this one
-	stack, paid  int      // bytes that the calls take, and the most that they have taken
+	natives      int      // number of Go functions in calls
+	outerNatives int      // number of Go functions in the threads that resumed this one
+	stack, paid  int      // current and peak stack size, in bytes
 	coroutine    *coroutine
 }
 
@@ -46,7 +46,7 @@ func (m *machine) expose(fn *function) value {
 	return fn.value
 }
 
-// own returns the function that expose has made a value of, or nil.
+// own returns the function that expose wrapped in v, or nil.
 func own(v value) *function {
 	if exposed, ok := v.(*lua.LFunction); ok && len(exposed.Upvalues) == 1 {
 		fn, _ := exposed.Upvalues[0].Value().(*function)
@@ -55,7 +55,7 @@ func own(v value) *function {
 	return nil
 }
 
-// call calls any value. The callee may keep args.
+// call invokes a function or a value with a __call metamethod. The callee may retain args.
 func (m *machine) call(callee value, args []value) []value {
 	m.step(callSteps + len(args))
 	exposed, ok := callee.(*lua.LFunction)
@@ -92,7 +92,7 @@ func (m *machine) callClosure(fn *function, args []value) []value {
 	t.calls = append(t.calls, f)
 	for stack := t.stack; ; {
 		p := fn.prototype
-		f.function = fn // the error of growStack names its chunk
+		f.function = fn // set first, because an error in growStack reports the chunk name
 		m.growStack(t, (p.levels+4)*levelBytes+(p.slots+len(args))*valueBytes)
 		m.step(p.slots/4 + len(p.params))
 		f.slots, f.varargs = make([]value, p.slots), args[min(len(p.params), len(args)):]
@@ -140,7 +140,7 @@ func (m *machine) callLibrary(fn *lua.LFunction, args []value) []value {
 	return results
 }
 
-// enterFromLibrary is what lualib runs when it calls an exposed function.
+// enterFromLibrary is the trampoline through which lualib calls an exposed function.
 func (m *machine) enterFromLibrary(L *lua.LState) int {
 	args := make([]value, L.GetTop())
 	for i := range args {

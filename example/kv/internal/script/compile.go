@@ -10,14 +10,14 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/syntax"
 )
 
-// The compiler turns a syntax tree into Go functions of these types. They hold no state, so all machines share them.
+// The compiler turns a syntax tree into Go closures of these types. They are stateless, so all machines share them.
 type (
 	expression func(*frame) value
 	list       func(f *frame, to []value) []value // appends any number of values
 	statement  func(*frame) flow
 )
 
-// flow is how a statement has ended.
+// flow is the control flow outcome of a statement.
 type flow int
 
 const (
@@ -30,14 +30,14 @@ const (
 type prototype struct {
 	chunk    *chunk
 	params   []local
-	slots    int              // how many locals it has at a time
-	captures []syntax.Capture // where a closure gets its cells from
-	levels   int              // how deeply its Go functions call each other
-	zeros    []value          // its constants that are 0 or -0
+	slots    int              // maximum number of live locals
+	captures []syntax.Capture // source of each upvalue
+	levels   int              // maximum nesting depth of the compiled Go closures
+	zeros    []value          // the constants 0 and -0; see numeral
 	body     statement
 }
 
-// chunk names a source text: in messages of Lua, and in the suffix that Redis adds to them.
+// chunk holds the names of a Lua chunk: short for Lua's error messages, and source for the suffix that Redis appends.
 type chunk struct{ short, source string }
 
 // local is a variable in a slot of a frame.
@@ -46,13 +46,13 @@ type local struct {
 	isCaptured bool // its slot holds a cell
 }
 
-// site is an operation in the source, for error messages.
+// site is the source location of an operation, for error messages.
 type site struct {
 	line     int
 	operands []origin
 }
 
-// origin tells where a value came from, such as local 'x'. It is zero for a computed value.
+// origin describes where a value came from, such as local 'x'. It is zero for a computed value.
 type origin struct{ kind, name string }
 
 // compiler compiles one function.
@@ -60,11 +60,11 @@ type compiler struct {
 	*prototype
 	folded map[syntax.Expr]float64 // see fold
 	level  int
-	nodes  int // since the start of the statement, which costs as many steps
+	nodes  int // nodes compiled in the current statement; each costs one step
 }
 
-// compile returns the function that a source text is the body of, and how many tokens it has read, also if it fails. natives is how many
-// calls of Go functions are under way.
+// compile compiles text as a function body. It returns the number of tokens consumed even on error. natives is the number of active
+// Go function calls.
 func compile(text string, name *chunk, natives int) (p *prototype, tokens int, err error) {
 	if len(text) > sourceBytesMax {
 		return nil, 0, errTooLong(name)
@@ -91,7 +91,7 @@ func compileFunction(e *syntax.Function, name *chunk) *prototype {
 	return p
 }
 
-// enter and leave surround each node of the tree.
+// enter and leave are called around each tree node, to track cost and nesting depth.
 func (c *compiler) enter() {
 	c.nodes++
 	c.descend(1)
@@ -140,14 +140,14 @@ func (c *compiler) origin(e syntax.Expr) origin {
 
 func isLogical(e *syntax.Binary) bool { return e.Operator == "and" || e.Operator == "or" }
 
-// reachesRight reports whether C Lua names the right side of "and" or "or". To find a name it follows the byte code, and takes the jump
-// after every test.
+// reachesRight reports whether C Lua's error messages would name the right operand of "and" or "or". C Lua finds the name by
+// symbolically executing the bytecode, taking every conditional jump.
 func (c *compiler) reachesRight(e *syntax.Binary) bool {
 	decides := e.Operator == "or"
 	return c.outcome(e.Left, decides) != decides
 }
 
-// outcome returns whether a condition is true if all its jumps are taken. Its last test jumps on the given outcome.
+// outcome returns the value of a condition if all its jumps are taken. Its last test jumps when the result equals jumpsOn.
 func (c *compiler) outcome(e syntax.Expr, jumpsOn bool) bool {
 	switch e := e.(type) {
 	case *syntax.Constant:
@@ -167,7 +167,7 @@ func (c *compiler) outcome(e syntax.Expr, jumpsOn bool) bool {
 	return isNumeral || jumpsOn
 }
 
-// withArg begins the local arg of a vararg function before its body runs. It is a table of the arguments, or nil.
+// withArg wraps the body of a vararg function to initialize the implicit local "arg", to a table of the extra arguments or to nil.
 func withArg(arg local, needsTable bool, run statement) statement {
 	return func(f *frame) flow {
 		if arg.begin(f, lua.LNil); needsTable {
@@ -190,7 +190,7 @@ func localsOf(all []*syntax.Variable) []local {
 	return locals
 }
 
-// begin gives a local its first value. Closures that were made in an earlier turn of a loop keep their cell.
+// begin initializes a local. A captured local gets a new cell, so closures from earlier loop iterations keep their own.
 func (l local) begin(f *frame, v value) {
 	if l.isCaptured {
 		v = &cell{v}

@@ -7,13 +7,13 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/syntax"
 )
 
-// itemsAtOnce is how many items without a key C Lua collects before it stores them. They win over an earlier field with the same index.
+// itemsAtOnce is the number of positional items that C Lua buffers before storing them. They overwrite earlier fields with the same
+// index.
 const itemsAtOnce = 50
 
-// constructorLevels pays for the Go frame of a constructor, which is larger than those of other expressions.
+// constructorLevels accounts for the Go stack frame of a table constructor, which is larger than for other expressions.
 const constructorLevels = 2
 
-// table compiles a constructor.
 func (c *compiler) table(fields []syntax.Field) expression {
 	c.descend(constructorLevels)
 	defer c.descend(-constructorLevels)
@@ -56,7 +56,7 @@ func (c *compiler) table(fields []syntax.Field) expression {
 	}
 }
 
-// store puts items into the array of a table, after the given index.
+// store writes items to t's array part, starting at index after+1.
 func (m *machine) store(t *lualib.Table, after int, items []value) {
 	t.Reserve(&m.meter, after+len(items))
 	for i, v := range items {
@@ -64,7 +64,7 @@ func (m *machine) store(t *lualib.Table, after int, items []value) {
 	}
 }
 
-// roomFor rounds a count up to four significant bits, as the instruction of C Lua that makes a table does.
+// roomFor rounds count up to four significant bits, like the size hints of C Lua's NEWTABLE instruction.
 func roomFor(count int) int {
 	unit := 1 << max(bits.Len(uint(count))-4, 0)
 	return (count + unit - 1) / unit * unit

@@ -8,11 +8,11 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
-// coroutine is a value of the type thread. It runs on a goroutine of iter.Pull, so never beside the thread that has resumed it.
+// coroutine is a Lua value of type thread. It uses iter.Pull, so it never runs concurrently with the thread that resumed it.
 type coroutine struct {
 	thread thread
 	status string
-	passed []value // by the last resume, yield or return
+	passed []value // values passed by the last resume, yield or return
 	failed *thrown
 	resume func() (struct{}, bool)
 	yield  func(struct{}) bool
@@ -94,7 +94,7 @@ func (m *machine) yield(a arguments) []value {
 	}
 	c.passed = a.values
 	if !c.yield(struct{}{}) {
-		m.end(ErrEnded) // the script is over
+		m.end(ErrEnded) // the script has finished; unwind the coroutine
 	}
 	return c.passed
 }

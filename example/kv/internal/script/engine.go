@@ -1,10 +1,10 @@
-// Package script runs Lua 5.1 as Redis 7.0 does for EVAL and FCALL, so that all replicas come to the same result: a script pays
-// for its time and memory from a budget that does not depend on the machine, and sees nothing of the process or of earlier scripts.
-// The package knows no store. A [Host] runs the commands.
+// Package script is a deterministic Lua 5.1 interpreter, compatible with EVAL and FCALL in Redis 7.0. CPU time and memory are
+// metered in machine-independent units, and a script cannot observe the process or earlier scripts, so all replicas compute the
+// same result. Commands reach the store through a [Host].
 //
-// The values are those of gopher-lua. Its compiler and virtual machine are not used. They have no way to count memory, and in
-// v1.1.2 they get common code wrong: "a, b = b, a" does not swap locals, and after an error that pcall has caught, closures no
-// longer share their variables. Instead package syntax reads the source, and its tree is turned into Go closures.
+// The package uses gopher-lua's value types but not its compiler or VM. Those cannot meter memory, and v1.1.2 miscompiles common
+// code: "a, b = b, a" does not swap locals, and closures stop sharing variables after pcall catches an error. Instead, package
+// syntax parses the source, and the tree is compiled to Go closures.
 package script
 
 import (
@@ -19,36 +19,36 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
-// Meter counts what one script uses. Spend does not return if the script cannot pay.
+// Meter tracks a script's resource usage. Spend does not return if a limit is exceeded.
 type Meter = lualib.Meter
 
-// Generator is the state of math.random. The zero value is the first one.
+// Generator is the state of math.random. The zero value is the initial state.
 type Generator = lualib.Generator
 
-// Host is what a script sees of the store. It has to answer the same on all replicas, also if they run different releases.
+// Host is a script's interface to the store. It must return the same results on all replicas, even across releases.
 type Host interface {
-	// Run runs a command, and returns an answer as package server takes it. The words and the answer are paid for; Run charges
-	// the meter with any other work, and with the memory that the command keeps.
+	// Run executes a command and returns a response in package server's types. The engine charges for the arguments and response;
+	// Run must charge meter for any other work and for the memory that the command retains.
 	Run(words []string, meter Meter) (any, error)
-	// Check returns the error with which Run would refuse a command.
+	// Check returns the error with which Run would reject a command, without executing it.
 	Check(words []string) error
-	// Generator returns the state of math.random, which one script leaves to the next.
+	// Generator returns the state of math.random, which persists across scripts.
 	Generator() *Generator
 }
 
-// Call is what a script or a function is run with.
+// Call holds the inputs of a script or function invocation.
 type Call struct {
 	Keys, Args []string
 	Host       Host
-	Budget     *Budget // nil = the script shares none
+	Budget     *Budget // optional; shared with other scripts
 }
 
-// Engine compiles and runs scripts. It only keeps what saves time, so the answers do not depend on what it has done before. The zero
-// value is ready. It is not for concurrent use.
+// Engine compiles and runs scripts. It holds only caches, so results do not depend on earlier calls. The zero value is ready to
+// use. It is not safe for concurrent use.
 type Engine struct {
-	machines sync.Pool             // so that an idle group keeps none
-	compiled map[string]cacheEntry // by the digest of a script, or the name of a library
-	weight   int                   // of these
+	machines sync.Pool             // pooled, so that an idle group retains none
+	compiled map[string]cacheEntry // keyed by script digest or library name
+	weight   int                   // estimated size of compiled, in bytes
 }
 
 type cacheEntry struct {
@@ -56,10 +56,10 @@ type cacheEntry struct {
 	body   *prototype
 }
 
-// compiledMax bounds the weight of the compiled scripts, which is about their size in bytes.
+// compiledMax limits the estimated size of the compiled script cache, in bytes.
 const compiledMax = 64 << 20
 
-// Digest returns the name of a script.
+// Digest returns the hex SHA-1 that identifies a script.
 func Digest(source string) string {
 	sum := sha1.Sum([]byte(source))
 	return hex.EncodeToString(sum[:])
@@ -72,7 +72,7 @@ type Script struct {
 	body   *prototype
 }
 
-// Compile compiles the source of a script, or returns the error for the client.
+// Compile compiles a script. Errors are formatted for the client.
 func (e *Engine) Compile(source, digest string) (Script, error) {
 	flags, text, err := scriptHeader(source)
 	if err != nil {
@@ -86,7 +86,7 @@ func (e *Engine) Compile(source, digest string) (Script, error) {
 }
 
 func (e *Engine) compile(source, text, key string, name *chunk) (*prototype, error) {
-	// Keys are not unique, so the sources are compared too. That takes constant time for a stored one: both have the same address.
+	// Keys are not unique, so compare the sources too. For a stored script this takes constant time, because the pointers are equal.
 	if c, ok := e.compiled[key]; ok && c.source == source && *c.body.chunk == *name {
 		e.compiled[key] = cacheEntry{source, c.body} // the script may have been loaded again
 		return c.body, nil
@@ -103,7 +103,7 @@ func (e *Engine) compile(source, text, key string, name *chunk) (*prototype, err
 	return body, nil
 }
 
-// Run runs a script. If the error is [ErrEnded], the script has stopped anywhere, perhaps within Host.Run.
+// Run executes a script. After [ErrAborted], the script may have stopped at any point, including inside Host.Run.
 func (e *Engine) Run(s Script, c Call) (any, error) {
 	return e.use(c, func(m *machine) (any, error) {
 		m.globals.RawSetString("redis", m.scriptRedis)
@@ -113,7 +113,7 @@ func (e *Engine) Run(s Script, c Call) (any, error) {
 	})
 }
 
-// answer calls a function, and converts what it returns or throws.
+// answer calls fn and converts its result or error to a response.
 func (m *machine) answer(name string, fn value, args ...value) (any, error) {
 	values, e := m.protect(fn, args)
 	if e != nil {
@@ -126,7 +126,7 @@ func (m *machine) answer(name string, fn value, args ...value) (any, error) {
 	return answer, nil
 }
 
-// use lends a machine for a call. A script that is ended pays for all the steps that it was allowed.
+// use runs work on a pooled machine. An aborted script is charged its entire step allowance.
 func (e *Engine) use(c Call, work func(*machine) (any, error)) (answer any, err error) {
 	m, ok := e.machines.Get().(*machine)
 	if !ok {
@@ -135,7 +135,7 @@ func (e *Engine) use(c Call, work func(*machine) (any, error)) (answer any, err 
 	budget := cmp.Or(c.Budget, new(Budget))
 	allowed := budget.allowance()
 	m.run = run{meter: meter{steps: allowed, bytes: bytesMax}, thread: new(thread), host: c.Host}
-	if m.attempt(func() { answer, err = work(m) }) != nil { // by a __tostring of what the script has thrown
+	if m.attempt(func() { answer, err = work(m) }) != nil { // the error value's __tostring raised another error
 		answer, err = nil, exactError("ERR error in error handling")
 	}
 	ended := m.ended
@@ -145,7 +145,7 @@ func (e *Engine) use(c Call, work func(*machine) (any, error)) (answer any, err 
 		ended = errShared
 	}
 	if ended != nil {
-		return nil, ended // and the machine, which may be in any state, is dropped
+		return nil, ended // discard the machine, whose state is undefined
 	}
 	e.machines.Put(m)
 	return answer, err

@@ -9,17 +9,15 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// thrown is an error of Lua on its way to a pcall. It travels as a panic, in the Cause of a *lua.ApiError, which the stack of lualib
-// lets through unchanged.
+// thrown is a raised Lua error. It propagates as a panic, in the Cause of a *lua.ApiError, which gopher-lua passes through unchanged.
 type thrown struct {
 	value  value
-	source string // of the call in which it was raised; "" = none
+	source string // chunk that raised the error, if any
 	line   int
 }
 
 func (*thrown) Error() string { return "script: an error of Lua" }
 
-// raise throws any value.
 func (m *machine) raise(v value) {
 	m.step(errorSteps + unwindingSteps*len(m.calls))
 	e := &thrown{value: v}
@@ -30,10 +28,10 @@ func (m *machine) raise(v value) {
 	} else if len(m.calls) > 1 {
 		e.source, e.line = "=[C]", -1
 	}
-	panic(&lua.ApiError{Type: lua.ApiErrorRun, Object: v, Cause: e, StackTrace: "none"}) // without one, gopher-lua would make it
+	panic(&lua.ApiError{Type: lua.ApiErrorRun, Object: v, Cause: e, StackTrace: "none"}) // stops gopher-lua from building a trace
 }
 
-// fail throws a message about an operation of the running closure. If a Go function is running, the message has no position.
+// fail raises an error at an operation of the running closure. If a Go function is running, the message has no position.
 func (m *machine) fail(at *site, message string) {
 	if f := m.frameAt(0); f != nil && at != nil {
 		f.at = at
@@ -41,7 +39,7 @@ func (m *machine) fail(at *site, message string) {
 	m.failAt(0, message)
 }
 
-// failInNative throws a message with the position from which the running Go function was called.
+// failInNative raises an error at the call site of the running Go function.
 func (m *machine) failInNative(message string) { m.failAt(1, message) }
 
 func (m *machine) failAt(level int, message string) {
@@ -52,7 +50,7 @@ func (m *machine) failAt(level int, message string) {
 	m.raise(lua.LString(message))
 }
 
-// failOperand throws the message that an operand has the wrong type.
+// failOperand raises a type error for an operand.
 func (m *machine) failOperand(at *site, operand int, verb string, v value) {
 	if at == nil || operand >= len(at.operands) || at.operands[operand].kind == "" {
 		m.fail(at, fmt.Sprintf("attempt to %s a %s value", verb, v.Type()))
@@ -61,8 +59,8 @@ func (m *machine) failOperand(at *site, operand int, verb string, v value) {
 	m.fail(at, fmt.Sprintf("attempt to %s %s '%s' (a %s value)", verb, from.kind, cText(from.name), v.Type()))
 }
 
-// frameAt returns the call that is so many levels above the running one. It is nil for a Go function, and for a call that a tail call
-// has replaced.
+// frameAt returns the frame at a stack level, where 0 is the running call. It returns nil for a Go function or a frame replaced by
+// a tail call.
 func (m *machine) frameAt(level int) *frame {
 	i := len(m.calls) - 1
 	for ; level > 0 && i >= 0; i, level = i-1, level-1 {
@@ -76,7 +74,7 @@ func (m *machine) frameAt(level int) *frame {
 	return m.calls[i]
 }
 
-// site returns the operation at which a call stands, or nil.
+// site returns the current operation of the frame at a stack level, or nil.
 func (m *machine) site(level int) *site {
 	if f := m.frameAt(level); f != nil {
 		return f.at
@@ -84,7 +82,7 @@ func (m *machine) site(level int) *site {
 	return nil
 }
 
-// failArgument throws a message about an argument of the running Go function, which it names as the caller did.
+// failArgument raises an error about an argument of the running Go function, using the function's name at the call site.
 func (m *machine) failArgument(number int, problem ...string) {
 	callee := origin{name: "?"}
 	if at := m.site(1); at != nil && len(at.operands) > 0 && at.operands[0].name != "" {
@@ -100,17 +98,17 @@ func (m *machine) failArgument(number int, problem ...string) {
 	m.failInNative(strings.Join(slices.Concat([]string{start}, problem, []string{")"}), "")) // copies a long argument only once
 }
 
-// raiseFromLibrary passes on an error that has ended a function of lualib.
+// raiseFromLibrary re-raises an error from a lualib function.
 func (m *machine) raiseFromLibrary(err *lua.ApiError) {
-	if err.Type == lua.ApiErrorPanic { // this includes the end of the script, and then m.end keeps its reason
+	if err.Type == lua.ApiErrorPanic { // includes aborts, for which m.abort keeps the original reason
 		m.end(errFault(err.Object))
 	}
 	if _, isOurs := err.Cause.(*thrown); isOurs {
 		panic(err)
 	}
-	m.step(m.natives * m.natives) // gopher-lua has made a stack trace
+	m.step(m.natives * m.natives) // charge for the stack trace that gopher-lua built
 	message := err.Object.String()
-	if strings.HasPrefix(message, "attempt to ") || strings.HasPrefix(message, "table index ") { // of an operator, so without a position
+	if strings.HasPrefix(message, "attempt to ") || strings.HasPrefix(message, "table index ") { // operator errors have no position
 		m.fail(nil, message)
 	}
 	if rest, ok := strings.CutPrefix(message, "bad argument #"); ok {
@@ -123,10 +121,10 @@ func (m *machine) raiseFromLibrary(err *lua.ApiError) {
 	m.failInNative(message)
 }
 
-// errFault is the error for a panic of Go, which would be a fault of this program.
+// errFault converts an unexpected Go panic, which indicates a bug in the server, to an error.
 func errFault(what any) error { return fmt.Errorf("%w by a fault of the server: %v", ErrEnded, what) }
 
-// attempt runs a function and returns the error that it throws. If the script has to end, it notes the reason in m.ended.
+// attempt calls run and returns the Lua error that it raises, if any. An abort is recorded in m.abortErr instead.
 func (m *machine) attempt(run func()) (e *thrown) {
 	t := m.thread
 	calls, natives, stack := len(t.calls), t.natives, t.stack
@@ -144,7 +142,7 @@ func (m *machine) attempt(run func()) (e *thrown) {
 	return nil
 }
 
-// protect calls a value as pcall does. The end of the script passes through.
+// protect calls a value in protected mode, like pcall. Aborts are not caught.
 func (m *machine) protect(callee value, args []value) (results []value, e *thrown) {
 	e = m.attempt(func() { results = m.call(callee, args) })
 	if m.ended != nil {

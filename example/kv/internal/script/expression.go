@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/syntax"
 )
 
-// expression compiles an expression. It follows left operands in a loop, because the parser does not bound their depth.
+// expression compiles e. It walks left operands iteratively, because the parser does not limit their depth.
 func (c *compiler) expression(e syntax.Expr) expression {
 	links := 0
 	for left := leftOf(e); left != nil; left = leftOf(left) {
@@ -27,7 +27,7 @@ func (c *compiler) expression(e syntax.Expr) expression {
 	return compiled
 }
 
-// leftOf returns the operand that an operation begins with, or nil.
+// leftOf returns the left operand of an index, a call or a binary operation other than concatenation, and otherwise nil.
 func leftOf(e syntax.Expr) syntax.Expr {
 	switch e := e.(type) {
 	case *syntax.Index:
@@ -102,7 +102,7 @@ func (c *compiler) arithmetic(e *syntax.Binary, left expression) expression {
 	if folded := c.fold(e, operator, e.Left, e.Right); folded != nil {
 		return folded
 	}
-	if n, ok := c.numberOf(e.Left); ok && n == 0 && len(c.zeros) > earlier { // C Lua makes the constants of the right side first
+	if n, ok := c.numberOf(e.Left); ok && n == 0 && len(c.zeros) > earlier { // C Lua emits the right operand's constants first
 		c.zeros[earlier-1], c.zeros[earlier] = c.zeros[earlier], c.zeros[earlier-1]
 	}
 	left, right = inOrder(e.Left, left, right)
@@ -111,7 +111,7 @@ func (c *compiler) arithmetic(e *syntax.Binary, left expression) expression {
 
 func (c *compiler) unary(e *syntax.Unary) expression {
 	operand := c.expression(e.Operand)
-	if e.Operator == "not" { // without a site, which would walk a nested condition once for every level
+	if e.Operator == "not" { // needs no site; building one would be quadratic for nested conditions
 		return func(f *frame) value { return lua.LBool(!isTrue(operand(f))) }
 	}
 	at := c.site(e.Line, e.Operand, e.Operand)
@@ -158,7 +158,7 @@ func (c *compiler) comparison(e *syntax.Binary, left expression) expression {
 	}
 }
 
-// concatenation compiles a whole chain of .. at once, so that no string is made for a part of it.
+// concatenation compiles an entire chain of .. operators at once, to avoid intermediate strings.
 func (c *compiler) concatenation(e *syntax.Binary) expression {
 	operands := []syntax.Expr{e.Left}
 	for next, ok := e.Right.(*syntax.Binary); ok && next.Operator == ".."; next, ok = e.Right.(*syntax.Binary) {
@@ -175,7 +175,7 @@ func (c *compiler) concatenation(e *syntax.Binary) expression {
 	}
 }
 
-// expressions compiles operands whose values are all held at a time.
+// expressions compiles operands whose values are live at the same time.
 func (c *compiler) expressions(all []syntax.Expr) []expression {
 	levels := 1 + len(all)*valueBytes/levelBytes
 	c.descend(levels)
@@ -187,7 +187,7 @@ func (c *compiler) expressions(all []syntax.Expr) []expression {
 	return compiled
 }
 
-// list compiles expressions of which the last one may have any number of values.
+// list compiles an expression list whose last element may yield multiple values.
 func (c *compiler) list(all []syntax.Expr) list {
 	isOpen := len(all) > 0 && hasManyValues(all[len(all)-1])
 	if isOpen {
@@ -228,7 +228,7 @@ func hasManyValues(e syntax.Expr) bool {
 	return false
 }
 
-// manyValues compiles a call or the three dots. The caller of the result must not change the values.
+// manyValues compiles a call or a vararg expression. The slice that the compiled function returns must not be modified.
 func (c *compiler) manyValues(e syntax.Expr) func(*frame) []value {
 	c.enter()
 	defer c.leave()
@@ -239,7 +239,7 @@ func (c *compiler) manyValues(e syntax.Expr) func(*frame) []value {
 	return func(f *frame) []value { return f.varargs }
 }
 
-// call compiles all that precedes a call, whose callee has just been compiled: the result returns the function and its arguments.
+// call compiles the setup of a call whose callee is already compiled. The result evaluates the function and its arguments.
 func (c *compiler) call(e *syntax.Call, callee expression) func(*frame) (value, []value) {
 	args, room := c.list(e.Args), len(e.Args)+1
 	if e.Method == "" {

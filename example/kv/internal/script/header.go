@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// Flags are what a script or a function declares about itself. Snapshots have them as a number.
+// Flags is the set of flags that a script or function declares. The bit values are part of the snapshot format.
 type Flags uint8
 
-// The flags that have an effect. The bits between them are the other flagNames.
+// The flags that affect execution. The remaining bits correspond to the other flagNames.
 const (
 	NoWrites Flags = 1 << 0
-	Declared Flags = 1 << 7 // all but scripts without a first line of "#!lua"
+	Declared Flags = 1 << 7 // set for functions, and for scripts with a "#!lua" shebang
 )
 
 var flagNames = []string{"no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"}
@@ -37,11 +37,11 @@ func (f *Flags) add(name string) bool {
 	return i >= 0
 }
 
-// headerBytesMax bounds the first line, which is read at every call of a script, for no steps.
+// headerBytesMax limits the shebang line, which is parsed on every call without being metered.
 const headerBytesMax = 4 << 10
 
-// splitHeader returns the words of the first line, and the rest from the end of that line, so that lines keep their numbers. ok is false
-// if the line has no end before a zero byte or within headerBytesMax, and words is nil if its quotes are wrong.
+// splitHeader splits the shebang line into arguments. rest includes the newline, to preserve line numbers. ok is false if there is
+// no newline before a NUL byte or within headerBytesMax. argv is nil if the quoting is invalid.
 func splitHeader(source string) (words []string, rest string, ok bool) {
 	line, _, ok := strings.Cut(source[:min(len(source), headerBytesMax)], "\n")
 	if !ok || cText(line) != line {
@@ -65,7 +65,7 @@ func splitHeader(source string) (words []string, rest string, ok bool) {
 
 const blanks = " \t\r\v\f"
 
-// cutQuoted reads the quoted end of a word, with the escapes of Redis's inline commands.
+// cutQuoted parses the quoted string at the start of line, with the escapes of Redis's inline commands.
 func cutQuoted(line string) (text, rest string, ok bool) {
 	var b []byte
 	for i, quote := 1, line[0]; i < len(line); i++ {
@@ -89,7 +89,7 @@ func cutQuoted(line string) (text, rest string, ok bool) {
 	return "", "", false
 }
 
-// scriptHeader returns the flags of a script and its Lua text.
+// scriptHeader parses a script's optional shebang and returns its flags and Lua code.
 func scriptHeader(source string) (flags Flags, text string, err error) {
 	if !strings.HasPrefix(source, "#!") {
 		return flags, source, nil
@@ -119,7 +119,7 @@ func scriptHeader(source string) (flags Flags, text string, err error) {
 	return flags, text, nil
 }
 
-// libraryHeader returns the name of a library and its Lua text.
+// libraryHeader parses a library's shebang and returns its name and Lua code.
 func libraryHeader(source string) (name, text string, err error) {
 	if !strings.HasPrefix(source, "#!") {
 		return "", "", errors.New("ERR Missing library metadata")

@@ -10,13 +10,13 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
-// Library is what the source of a library declares.
+// Library is the metadata of a function library.
 type Library struct {
 	Name      string
-	Functions []Function // in the order of their registration
+	Functions []Function // in registration order
 }
 
-// Function is a function of a library.
+// Function is the metadata of a registered function.
 type Function struct {
 	Name        string
 	Description *string
@@ -26,10 +26,10 @@ type Function struct {
 // registry collects the functions while the body of a library runs.
 type registry struct {
 	functions []Function
-	callbacks map[string]value // by their names in lower case
+	callbacks map[string]value // keyed by lowercase name
 }
 
-// Inspect runs the body of a library, and returns what it declares or the error for the client.
+// Inspect runs the body of a library and returns its metadata. Errors are formatted for the client.
 func (e *Engine) Inspect(source string, budget *Budget) (library Library, err error) {
 	name, body, err := e.compileLibrary(source)
 	if err != nil {
@@ -46,8 +46,8 @@ func (e *Engine) Inspect(source string, budget *Budget) (library Library, err er
 	return library, err
 }
 
-// RunFunction calls a function that Inspect has found in the source. It runs the body of the library again first: what a function
-// leaves in the variables of the library would be a state that snapshots do not have. Errors are as for [Engine.Run].
+// RunFunction calls a function that Inspect found in source. It first reruns the library body, because values left in the library's
+// variables would be state that snapshots do not capture. Errors are as for [Engine.Run].
 func (e *Engine) RunFunction(source, name string, c Call) (any, error) {
 	_, body, err := e.compileLibrary(source)
 	if err != nil {
@@ -74,7 +74,8 @@ func (e *Engine) compileLibrary(source string) (name string, body *prototype, er
 	return name, body, nil
 }
 
-// openLoading makes the globals of libraries. They are empty, and lead to loading while the body runs and to the usual ones after it.
+// openLoading creates the global table for libraries. It is an empty proxy whose __index is m.loading while the library body runs,
+// and the regular globals afterwards.
 func (m *machine) openLoading() {
 	redis := m.register(m.sharedRedis(), native{"register_function", m.registerFunction})
 	loading := new(lualib.Table)
@@ -87,7 +88,7 @@ func (m *machine) openLoading() {
 	m.libraryGlobals.Seal()
 }
 
-// runLibrary runs the body of a library. The body can reach neither the store nor random numbers, so it registers the same every time.
+// runLibrary runs the body of a library. The body has no access to the store or math.random, so it always registers the same functions.
 func (m *machine) runLibrary(body *prototype) (*registry, error) {
 	r := &registry{callbacks: map[string]value{}}
 	m.registry = r

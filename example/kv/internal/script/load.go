@@ -6,7 +6,6 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// load compiles the pieces that a function returns.
 func (m *machine) load(a arguments) []value {
 	if a.at(0).Type() != lua.LTFunction {
 		a.failType(0, "function")
@@ -38,7 +37,7 @@ func (m *machine) readPieces(reader value) string {
 }
 
 func (m *machine) loadText(text, name string) []value {
-	size := 64 + min(len(text), sourceBytesMax) // an empty text has a price too
+	size := 64 + min(len(text), sourceBytesMax) // includes a fixed cost per call
 	m.Spend(size*sourceSteps+len(name)/bytesPerStep, size*sourceBytes)
 	p, tokens, err := compile(text, chunkNamed(cText(name)), m.outerNatives+m.natives)
 	m.step(max(tokens-size, 0) * sourceSteps) // some numerals count as more tokens than they have bytes
@@ -48,7 +47,7 @@ func (m *machine) loadText(text, name string) []value {
 	return results(m.expose(&function{prototype: p, globals: m.globals}))
 }
 
-// The longest names of a source text in the messages of Lua.
+// Maximum lengths of a chunk name in runtime and syntax errors.
 const (
 	runNameMax    = 59
 	syntaxNameMax = 79
@@ -56,7 +55,7 @@ const (
 
 func chunkNamed(name string) *chunk { return &chunk{shorten(name, runNameMax), name} }
 
-// shorten cuts a name as C Lua does: one after "=" keeps its start, a file name after "@" its end, and any other its first line.
+// shorten abbreviates a chunk name as C Lua does: "=name" keeps its start, "@file" its end, and any other name its first line.
 func shorten(name string, limit int) string {
 	if rest, ok := strings.CutPrefix(name, "="); ok {
 		return rest[:min(len(rest), limit)]
@@ -77,7 +76,8 @@ func shorten(name string, limit int) string {
 	return `[string "` + short + `"]`
 }
 
-// closureOf returns the closure that the first argument of getfenv or setfenv stands for, or nil if that is a Go function.
+// closureOf resolves the first argument of getfenv or setfenv, a function or stack level, to a closure. It returns nil for a Go
+// function.
 func (m *machine) closureOf(a arguments, level int) *function {
 	if fn := own(a.at(0)); fn != nil && fn.prototype != nil {
 		return fn

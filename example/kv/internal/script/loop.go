@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/syntax"
 )
 
-// afterLoop returns the flow of a loop whose body has ended with a break or a return.
+// afterLoop converts the outcome of a loop body to the outcome of the loop: a break is consumed, and a return propagates.
 func afterLoop(end flow) flow {
 	if end == broke {
 		return onward

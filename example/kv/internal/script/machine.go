@@ -27,38 +27,38 @@ func isTrue(v value) bool {
 	return true
 }
 
-// machine runs one script at a time. It is used again, because opening the libraries takes longer than most scripts. So all that a
-// script can change is in run, and all tables that outlive a script are read-only.
+// machine runs one script at a time. Machines are reused, because opening the libraries takes longer than most scripts. All mutable
+// state is therefore in run, and tables that outlive a script are read-only.
 type machine struct {
-	state      *lua.LState // the stack on which the functions of lualib take their arguments
+	state      *lua.LState // argument stack for lualib functions
 	globals    *lualib.Table
 	stringMeta *lualib.Table
 	libraries  *lualib.Libraries
 	enter      lua.LGFunction
 
 	libraryGlobals, libraryMeta, loading *lualib.Table // see openLoading
-	scriptRedis, functionRedis           *lualib.Table // the global redis of EVAL and of FCALL
+	scriptRedis, functionRedis           *lualib.Table // the "redis" global for EVAL and for FCALL
 
 	run
 }
 
-// run is the state of one script.
+// run is the state of one script execution.
 type run struct {
 	meter
-	*thread     // that is running
+	*thread     // the running thread
 	host        Host
 	coroutines  []*coroutine
 	addresses   map[value]int
 	longText    *strings.Builder // see join
-	longRoom    int              // the length that is paid for
+	longRoom    int              // capacity of longText that has been charged
 	isRESP3     bool             // see redis.setresp
 	answerBytes int
-	registry    *registry // while the body of a library runs
+	registry    *registry // non-nil while a library body runs
 }
 
 func newMachine() *machine {
 	m := new(machine)
-	// The bounds on calls and values keep a script far from these sizes.
+	// The limits on calls and values keep scripts well below these sizes.
 	m.state = lua.NewState(lua.Options{SkipOpenLibs: true, CallStackSize: 3 * nativesMax,
 		RegistrySize: 256, RegistryGrowStep: valuesMax, RegistryMaxSize: 4 * nativesMax * valuesMax})
 	m.globals, m.enter = new(lualib.Table), m.enterFromLibrary
@@ -68,7 +68,7 @@ func newMachine() *machine {
 	m.openRedis()
 	m.openLoading()
 	m.stringMeta = m.libraries.StringMeta
-	m.globals.RawSetString("KEYS", lua.LFalse) // so that their place in the order of pairs does not depend on earlier scripts
+	m.globals.RawSetString("KEYS", lua.LFalse) // reserve slots, so the iteration order does not depend on earlier scripts
 	m.globals.RawSetString("ARGV", lua.LFalse)
 	m.globals.Metatable = m.refuseMissing()
 	m.globals.Seal()
@@ -91,7 +91,7 @@ func (m *machine) openLibraries() {
 	}
 }
 
-// native is a function of the base library or the redis table.
+// native is a built-in function implemented in Go.
 type native struct {
 	name string
 	run  func(args arguments) []value
@@ -108,7 +108,7 @@ func (m *machine) native(run func(arguments) []value) value {
 	return m.expose(&function{native: run})
 }
 
-// refuseMissing returns a metatable with which reading a missing field is an error.
+// refuseMissing returns a metatable that raises an error when a missing field is read.
 func (m *machine) refuseMissing() *lualib.Table {
 	return m.register(new(lualib.Table), native{"__index", func(args arguments) []value {
 		name, ok := m.text(args.at(1))
@@ -126,7 +126,7 @@ func (m *machine) checkWritable(at *site, t *lualib.Table) {
 	}
 }
 
-// cText returns a text up to its first zero byte, as Redis reads the texts of errors.
+// cText truncates text at the first NUL byte, because Redis treats error messages as C strings.
 func cText(text string) string {
 	text, _, _ = strings.Cut(text, "\x00")
 	return text

@@ -9,8 +9,8 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/syntax"
 )
 
-// numeral compiles an expression whose value is known. C Lua keeps one constant for 0 and -0, so all such zeros of a function are
-// like its first.
+// numeral compiles a numeric constant. C Lua uses one constant for both 0 and -0, so all zeros in a function have the sign of the
+// first.
 func (c *compiler) numeral(n float64) expression {
 	if n != 0 {
 		return constant(lua.LNumber(n))
@@ -20,7 +20,7 @@ func (c *compiler) numeral(n float64) expression {
 	return func(*frame) value { return p.zeros[0] }
 }
 
-// numberOf returns the value of a compiled expression, if it is a numeral.
+// numberOf returns the value of a compiled expression if it is a numeric literal or was folded to one.
 func (c *compiler) numberOf(e syntax.Expr) (n float64, ok bool) {
 	if constant, isConstant := e.(*syntax.Constant); isConstant {
 		n, ok = constant.Value.(float64)
@@ -30,7 +30,7 @@ func (c *compiler) numberOf(e syntax.Expr) (n float64, ok bool) {
 	return n, ok
 }
 
-// fold computes an operation on numerals that have just been compiled, where C Lua does. Otherwise it returns nil.
+// fold constant-folds an operation whose operands were just compiled, in the cases where C Lua does. Otherwise it returns nil.
 func (c *compiler) fold(e syntax.Expr, operator byte, left, right syntax.Expr) expression {
 	x, isNumeral := c.numberOf(left)
 	y, ok := c.numberOf(right)
@@ -39,7 +39,7 @@ func (c *compiler) fold(e syntax.Expr, operator byte, left, right syntax.Expr) e
 	}
 	n := calculate(operator, x, y)
 	if operator == '^' {
-		n, ok = lualib.SmallPower(x, y) // Others take too long for a compiler, which does not pay for them.
+		n, ok = lualib.SmallPower(x, y) // other powers are too expensive, since folding is not metered
 	}
 	if !ok || math.IsNaN(n) {
 		return nil

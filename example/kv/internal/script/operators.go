@@ -9,10 +9,10 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
-// negation stands for the unary minus among the arithmetic operators.
+// negation is the operator code for unary minus.
 const negation = '~'
 
-// number returns a number, or a string that reads as one.
+// number coerces a number or numeric string to a float64.
 func (m *machine) number(v value) (float64, bool) {
 	switch v := v.(type) {
 	case lua.LNumber:
@@ -24,7 +24,7 @@ func (m *machine) number(v value) (float64, bool) {
 	return 0, false
 }
 
-// text returns a string, or a number as one.
+// text coerces a string or number to a string.
 func (m *machine) text(v value) (string, bool) {
 	switch v := v.(type) {
 	case lua.LString:
@@ -89,7 +89,7 @@ func (f *frame) arithmetic(at *site, operator byte, a, b value) value {
 	return result
 }
 
-// calculate has the same result on all processors, down to the bits of a NaN, which are those of amd64.
+// calculate applies an arithmetic operator. Results are bit-identical on all architectures; NaNs match amd64.
 func calculate(operator byte, x, y float64) (result float64) {
 	switch operator {
 	case '+':
@@ -137,7 +137,7 @@ func (f *frame) equal(at *site, a, b value) bool {
 	return is
 }
 
-// comparisonMetamethod calls a metamethod that both operands have. ok is false if there is none.
+// comparisonMetamethod calls a metamethod that both operands share. ok is false if there is none.
 func (f *frame) comparisonMetamethod(at *site, event string, a, b value) (is, ok bool) {
 	method := f.metamethod(a, event)
 	if method == lua.LNil || !f.rawEqual(method, f.metamethod(b, event)) {
@@ -186,7 +186,7 @@ func (f *frame) length(at *site, v value) value {
 	return nil
 }
 
-// concatenate works from the right. It changes values.
+// concatenate evaluates a chain of .. operators from right to left. It overwrites values.
 func (f *frame) concatenate(at *site, values []value) value {
 	for last := len(values) - 1; last > 0; {
 		first := last + 1
@@ -210,11 +210,11 @@ func (f *frame) concatenate(at *site, values []value) value {
 	return values[0]
 }
 
-// longTextMin is the length from which join expects that a script will append to a string.
+// longTextMin is the minimum length at which join optimizes for repeated appends.
 const longTextMin = 1024
 
-// join joins strings and numbers. It appends in place to the last long string that it has made: otherwise a loop with s = s .. item
-// would soon have allocated all that a script may.
+// join concatenates strings and numbers. It appends in place to its last long result; otherwise a loop of s = s .. item would
+// quickly reach the allocation limit.
 func (m *machine) join(values []value) value {
 	texts, length := make([]string, 0, 8), 0
 	for _, v := range values {

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
-// The errors with which a Host refuses a command.
+// The errors with which a Host rejects a command.
 var (
 	ErrUnknown  = errors.New("ERR Unknown Redis command called from script")
 	ErrArity    = errors.New("ERR Wrong number of args calling Redis command from script")
@@ -28,7 +28,7 @@ func (m *machine) openRedis() {
 	m.globals.RawSetString("redis", m.scriptRedis)
 }
 
-// runningRedis returns the part of the table redis that scripts and functions have.
+// runningRedis returns the redis table with the entries common to scripts and functions.
 func (m *machine) runningRedis() *lualib.Table {
 	redis := m.register(m.sharedRedis(),
 		native{"call", func(a arguments) []value { return m.command(a, true) }},
@@ -47,7 +47,7 @@ func (m *machine) runningRedis() *lualib.Table {
 	return redis
 }
 
-// sharedRedis returns the part of the table redis that the body of a library has too.
+// sharedRedis returns the redis table with the entries that are also available while a library loads.
 func (m *machine) sharedRedis() *lualib.Table {
 	t := m.register(new(lualib.Table), native{"log", m.log})
 	for level, name := range []string{"LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"} {
@@ -58,7 +58,7 @@ func (m *machine) sharedRedis() *lualib.Table {
 	return t
 }
 
-// errorTable returns the table for an error whose first word is its code. A single word gets the code ERR.
+// errorTable converts "CODE message" to an error table. Text without a space gets the code ERR.
 func (m *machine) errorTable(text string) *lualib.Table {
 	m.spendText(len(text))
 	code, message, ok := strings.Cut(cText(text), " ")
@@ -70,7 +70,7 @@ func (m *machine) errorTable(text string) *lualib.Table {
 
 func (m *machine) refuse(message string) { m.raise(m.errorTable("ERR " + message)) }
 
-// command is redis.call and redis.pcall.
+// command implements redis.call and redis.pcall.
 func (m *machine) command(a arguments, throws bool) []value {
 	words, problem := m.words(a)
 	var answer value
@@ -87,7 +87,7 @@ func (m *machine) command(a arguments, throws bool) []value {
 	return results(answer)
 }
 
-// words returns the arguments of a command, or what is wrong with them.
+// words converts Lua values to command arguments, or returns an error message.
 func (m *machine) words(a arguments) (words []string, problem string) {
 	if len(a.values) == 0 {
 		return nil, "Please specify at least one argument for this redis lib call"
@@ -109,7 +109,7 @@ func (m *machine) words(a arguments) (words []string, problem string) {
 	return words, ""
 }
 
-// mayCall is redis.acl_check_cmd. The caller's rights were checked for the script as a whole.
+// mayCall implements redis.acl_check_cmd. The user's permissions have already been checked for the entire script.
 func (m *machine) mayCall(a arguments) []value {
 	words, problem := m.words(a)
 	if problem != "" {
@@ -146,7 +146,7 @@ func (m *machine) sha1Hex(a arguments) []value {
 	return results(lua.LString(Digest(text)))
 }
 
-// log checks its arguments and writes nothing: every node would write the line, and again when it replays its log.
+// log only validates its arguments. Otherwise every replica would log the message, and again on each replay.
 func (m *machine) log(a arguments) []value {
 	switch level, ok := m.number(a.at(0)); {
 	case len(a.values) < 2:
@@ -159,7 +159,7 @@ func (m *machine) log(a arguments) []value {
 	return nil
 }
 
-// setReplication checks its argument and changes nothing: all nodes run the whole script.
+// setReplication only validates its argument, because every replica runs the entire script.
 func (m *machine) setReplication(a arguments) []value {
 	if len(a.values) != 1 {
 		m.refuse("redis.set_repl() requires two arguments.")

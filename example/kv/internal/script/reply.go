@@ -11,10 +11,10 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// Digits writes a double as Redis 7.0 does, with 17 digits.
+// Digits formats a double as Redis 7.0 does, with 17 significant digits.
 func Digits(x float64) string { return lualib.Digits(x, 17) }
 
-// fromReply converts the answer of a command, as a client would get it in the script's version of the protocol.
+// fromReply converts a command's response to a Lua value, according to the RESP version that the script selected.
 func (m *machine) fromReply(reply any) value {
 	m.step(replySteps)
 	switch r := reply.(type) {
@@ -35,7 +35,7 @@ func (m *machine) fromReply(reply any) value {
 		return m.record("ok", lua.LString(r))
 	case error:
 		if joined, ok := r.(*joinedError); ok && joined.length() > m.bytes {
-			m.spendText(joined.length()) // ends the script, as errorTable would
+			m.spendText(joined.length()) // aborts the script before the message is built
 		}
 		t := m.errorTable(withCode(r.Error()))
 		m.rawSet(nil, t, lua.LString("ignore_error_stats_update"), lua.LTrue)
@@ -113,7 +113,7 @@ func (m *machine) checkNull(reply any) {
 	}
 }
 
-// newArray returns a table whose array is as large as n items would make it, if they were added one by one.
+// newArray returns a table whose array part has the size that it would reach after n appends.
 func (m *machine) newArray(n int) *lualib.Table {
 	if n > 0 {
 		n = 1 << bits.Len(uint(n-1))
@@ -137,7 +137,7 @@ func (m *machine) arrayOfPairs(items []any) *lualib.Table {
 	return t
 }
 
-// withCode puts ERR before a text that does not begin with a word in capitals, as package server does.
+// withCode prefixes text with ERR unless it starts with an uppercase error code, as package server does.
 func withCode(text string) string {
 	if word, _, _ := strings.Cut(text, " "); word == "" || strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "" {
 		return "ERR " + text
@@ -145,8 +145,8 @@ func withCode(text string) string {
 	return text
 }
 
-// JoinedError returns an error that quotes arguments of any length. Its parts are joined only if the script can pay for the text. The
-// first part begins with the error code.
+// JoinedError returns an error for messages that quote arbitrarily long arguments. The parts are joined only if the result fits in
+// the script's memory budget. The first part must start with the error code.
 func JoinedError(parts ...string) error { return &joinedError{parts} }
 
 type joinedError struct{ parts []string }

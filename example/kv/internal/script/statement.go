@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/syntax"
 )
 
-// block compiles a sequence. Each statement costs a step for every node of it, without the blocks and functions that it contains.
+// block compiles a statement list. Each statement costs one step per node, excluding nested blocks and functions.
 func (c *compiler) block(all []syntax.Stmt) statement {
 	type priced struct {
 		run   statement
@@ -93,11 +93,10 @@ func (f *frame) begin(locals []local, values []value) {
 // target is the left side of an assignment. Its table and key, if it has them, are evaluated before the right side.
 type target struct {
 	table, key     expression
-	tableAt, keyAt int // among the values of an assignment with several targets
+	tableAt, keyAt int // indexes into the evaluated values of a multiple assignment
 	store          func(f *frame, table, key, v value)
 }
 
-// target compiles one of the targets of an assignment.
 func (c *compiler) target(s *syntax.Assign, i int) target {
 	c.enter()
 	defer c.leave()
@@ -189,7 +188,7 @@ func (c *compiler) choice(s *syntax.If) statement {
 	}
 }
 
-// returning compiles a return statement. It leaves a tail call to the machine, which makes it in place of this call.
+// returning compiles a return statement. A tail call is deferred to callClosure, which reuses the frame.
 func (c *compiler) returning(all []syntax.Expr) statement {
 	if len(all) == 1 && hasManyValues(all[0]) {
 		if call, ok := all[0].(*syntax.Call); ok {

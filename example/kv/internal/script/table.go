@@ -63,7 +63,7 @@ func (f *frame) index(at *site, object, key value) value {
 	return nil
 }
 
-// assign carries out object[key] = v.
+// assign performs object[key] = v.
 func (f *frame) assign(at *site, object, key, v value) {
 	for range indirectsMax {
 		t, isTable := object.(*lualib.Table)
@@ -75,7 +75,7 @@ func (f *frame) assign(at *site, object, key, v value) {
 		case method == lua.LNil:
 			f.failOperand(at, 0, "index", object)
 		case isTable:
-			f.rawSet(at, t, key, lua.LNil) // The key takes room, as in C Lua.
+			f.rawSet(at, t, key, lua.LNil) // the key occupies a slot, as in C Lua
 		}
 		if method.Type() == lua.LTFunction {
 			f.callMetamethod(at, method, object, key, v)

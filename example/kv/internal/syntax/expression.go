@@ -1,6 +1,6 @@
 package syntax
 
-// How tightly operators bind.
+// Operator precedence levels, lowest first.
 const (
 	noOperator = iota
 	disjunction
@@ -35,7 +35,7 @@ func precedence(operator string) int {
 
 func (p *parser) expression() Expr { return p.operation(disjunction) }
 
-// operation reads an expression whose operators bind at least as tightly as given.
+// operation parses an expression whose operators have precedence least or higher.
 func (p *parser) operation(least int) Expr {
 	p.enter()
 	e := p.operand()
@@ -62,7 +62,7 @@ func (p *parser) binary(left Expr) Expr {
 		p.hold(1)
 	default:
 		p.holdOperand(left)
-		right = p.operation(min(binds+1, power)) // like .., a power groups from the right
+		right = p.operation(min(binds+1, power)) // ^ is right-associative, like ..
 		p.holdOperand(right)
 	}
 	p.release(held)
@@ -122,15 +122,15 @@ func isDots(e Expr) bool {
 	return ok && !e.Info().InParens
 }
 
-// readNow gives a variable the line of the previous token. Lua reads a variable only when it sees what the value is for, so an error in
-// reading it reports the line of the operator, comma or bracket that follows.
+// readNow sets a variable's line to the previous token's line. Lua defers loading a variable until its use is known, so a failed
+// load reports the line of the following operator, comma or bracket.
 func (p *parser) readNow(e Expr) {
 	if isVariable(e) {
 		e.Info().Line = p.lastLine
 	}
 }
 
-// list reads expressions with commas between them, and holds all but the last.
+// list parses comma-separated expressions, and reserves a register for all but the last.
 func (p *parser) list() []Expr {
 	all := []Expr{p.expression()}
 	for p.accept(",") {
@@ -141,7 +141,7 @@ func (p *parser) list() []Expr {
 	return all
 }
 
-// chain reads a name or an expression in parentheses, with any indexes and calls after it.
+// chain parses a name or parenthesized expression, followed by any indexes and calls.
 func (p *parser) chain() Expr {
 	e := p.chainStart()
 	for {
@@ -173,7 +173,7 @@ func (p *parser) chainStart() Expr {
 	return e
 }
 
-// field reads a dot or a colon, and the name after it.
+// field parses ".name" or ":name".
 func (p *parser) field(object Expr) Expr {
 	held := p.scope.held
 	p.holdObject(object)
@@ -224,7 +224,7 @@ func (p *parser) arguments() (args []Expr) {
 	line := p.line
 	if p.next(); !p.at(")") {
 		args = p.list()
-		if isDots(args[len(args)-1]) { // they take their room before the closing parenthesis, other values after it
+		if isDots(args[len(args)-1]) { // varargs take their register before the closing parenthesis, other values after it
 			p.hold(1)
 			p.release(p.scope.held - 1)
 		}
@@ -233,7 +233,7 @@ func (p *parser) arguments() (args []Expr) {
 	return args
 }
 
-// itemsHeld is how many items of a constructor Lua holds before it stores them.
+// itemsHeld is the number of constructor items that Lua keeps in registers before storing them.
 const itemsHeld = 50
 
 func (p *parser) table() Expr {
@@ -259,7 +259,8 @@ func (p *parser) table() Expr {
 	return e
 }
 
-// separator reads what follows a field of a constructor that begins in the given line, and reports whether another field comes.
+// separator consumes the separator or closing brace after a field, and reports whether another field follows. line is where the
+// table opened.
 func (p *parser) separator(line int) bool {
 	if (p.accept(",") || p.accept(";")) && !p.at("}") {
 		return true

@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/lualib"
 )
 
-// The kind of a keyword or a symbol is its text. These are the other kinds, as messages name them.
+// Token kinds, spelled as in error messages. The kind of a keyword or symbol is its own text.
 const (
 	aName   = "<name>"
 	aNumber = "<number>"
@@ -23,11 +23,11 @@ const (
 
 type token struct {
 	kind  string
-	text  string // as a message quotes it: a string has its delimiters, but its escapes are replaced
-	value any    // of a number or a string
+	text  string // as quoted in errors: a string keeps its delimiters, but its escapes are decoded
+	value any    // set for numbers and strings
 }
 
-// weight returns how many tokens this one counts as. With an exponent of three digits, a numeral can take as long to convert as
+// weight returns the token's cost against the token limit. A numeral with a three-digit exponent can take as long to convert as
 // fifty tokens take to compile.
 func (t token) weight() int {
 	if t.kind != aNumber || strings.ContainsAny(t.text, "xX") {
@@ -39,7 +39,7 @@ func (t token) weight() int {
 	return 1
 }
 
-// near returns the end of a message about the token.
+// near returns the "near ..." suffix of an error message.
 func (t token) near() string {
 	text, _, _ := strings.Cut(t.text, "\x00")
 	switch {
@@ -51,13 +51,12 @@ func (t token) near() string {
 	return " near '" + text + "'"
 }
 
-// lexer splits a text into tokens.
 type lexer struct {
 	rest string
-	line int // in which rest begins
+	line int // line on which rest starts
 }
 
-// fail ends the parsing.
+// fail aborts parsing with a panic that Parse recovers.
 func (l *lexer) fail(message string) { panic(&Error{l.line, message}) }
 
 func (l *lexer) failNear(message, text string) { l.fail(message + token{text: text}.near()) }
@@ -79,12 +78,12 @@ func (l *lexer) scan() token {
 	return l.symbol()
 }
 
-// has reports whether the byte at an offset is one of a set.
+// has reports whether rest[at] exists and is in set.
 func (l *lexer) has(at int, set string) bool {
 	return at < len(l.rest) && strings.IndexByte(set, l.rest[at]) >= 0
 }
 
-// span returns the first offset from the given one whose byte is not in a set.
+// span returns the end offset of the run of bytes in set that starts at offset at.
 func (l *lexer) span(at int, set string) int {
 	for l.has(at, set) {
 		at++
@@ -97,7 +96,7 @@ func (l *lexer) take(size int) (text string) {
 	return text
 }
 
-// takeLineEnd takes \n, \r or a pair of both, if one comes next.
+// takeLineEnd consumes \n, \r, \r\n or \n\r, and reports whether it found one.
 func (l *lexer) takeLineEnd() bool {
 	if !l.has(0, lineEnds) {
 		return false
@@ -138,8 +137,8 @@ func (l *lexer) word() token {
 	return token{kind: aName, text: text}
 }
 
-// number takes all that looks like a number, so that 3x is one mistake and not two tokens. Redis lets a zero byte pass for the letter
-// or the sign of an exponent, and ignores it with the rest of the token.
+// number scans greedily, so that 3x is one malformed number rather than two tokens. Redis accepts a NUL byte as the exponent marker
+// or sign, and then ignores the rest of the token.
 func (l *lexer) number() token {
 	size := l.span(0, digits+".")
 	if l.has(size, "eE\x00") {
@@ -155,7 +154,7 @@ func (l *lexer) number() token {
 	return token{aNumber, text, n}
 }
 
-// symbol takes an operator, or any other byte. After a dot, Redis lets a zero byte pass for another dot.
+// symbol scans an operator or any other single byte. After a dot, Redis treats a NUL byte as another dot.
 func (l *lexer) symbol() token {
 	size := 1
 	if l.has(0, "=~<>") && l.has(1, "=") {
@@ -191,7 +190,7 @@ func (l *lexer) quoted() token {
 	return token{aString, whole, whole[1 : len(whole)-1]}
 }
 
-// appendEscape takes what follows a backslash, and appends the byte that it stands for.
+// appendEscape decodes the escape sequence after a backslash and appends it to text.
 func (l *lexer) appendEscape(text []byte) []byte {
 	const letters, controls = "abfnrtv", "\a\b\f\n\r\t\v"
 	switch {
@@ -223,8 +222,8 @@ func (l *lexer) longString() token {
 	return token{aString, whole, whole[size+1 : len(whole)-size-1]}
 }
 
-// bracketed takes a long string or comment, and returns it with its brackets. Every line end becomes \n, but one at the start is dropped.
-// Stock Lua 5.1 refuses [[ within [[...]]; Debian's Redis 7.0.15 takes it as text.
+// bracketed scans a long string or comment and returns it with its brackets. Line endings are normalized to \n, and a leading one
+// is dropped. Stock Lua 5.1 rejects [[ within [[...]]; Debian's Redis 7.0.15 treats it as text.
 func (l *lexer) bracketed(what string) string {
 	opening := l.take(l.span(1, "=") + 1)
 	text := []byte(opening)

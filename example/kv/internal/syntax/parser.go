@@ -1,8 +1,8 @@
-// Package syntax reads Lua 5.1 as Redis 7.0 does. It refuses the same texts, with the same message and line, and builds a tree in
-// which every name is resolved and every operation has the line that Redis reports if it fails.
+// Package syntax parses Lua 5.1 as Redis 7.0 does, rejecting the same input with the same message and line number. In the resulting
+// tree, every name is resolved and every operation carries the line that Redis reports if it fails.
 //
-// Redis finds mistakes in one pass, and a message quotes the token that it has reached. So the order in which the parser takes tokens
-// and checks limits is visible to clients. Time and memory are linear in the text, and the depth of recursion is bounded.
+// Redis compiles in one pass and its errors quote the current token, so the order in which the parser consumes tokens and checks
+// limits is visible to clients. Time and memory are linear in the input, and recursion depth is bounded.
 package syntax
 
 import (
@@ -10,15 +10,15 @@ import (
 	"fmt"
 )
 
-// The limits of Lua. Like the bounds of package script, they decide which commands of the log succeed.
+// Lua's compile-time limits. Like the limits in package script, they determine which logged commands succeed.
 const (
-	levelsMax   = 200 // blocks and expressions within each other
+	levelsMax   = 200 // nesting depth of blocks and expressions
 	localsMax   = 200
 	upvaluesMax = 60
-	heldMax     = 249 // see hold
+	heldMax     = 249 // see reserve
 )
 
-// Error is a mistake in a text.
+// Error is a syntax error.
 type Error struct {
 	Line    int
 	Message string
@@ -26,25 +26,25 @@ type Error struct {
 
 func (e *Error) Error() string { return fmt.Sprintf("%d: %s", e.Line, e.Message) }
 
-// ErrTooLong is the error for a text with too many tokens.
+// ErrTooLong is returned if the source has too many tokens.
 var ErrTooLong = errors.New("too many tokens")
 
 type parser struct {
 	lexer
-	token      token // the next one to take
-	ahead      token // the one after it, if peek has read it
-	lastLine   int   // that the lexer had reached when the previous token was taken
+	token      token // next token to consume
+	ahead      token // lookahead token, if peek has scanned it
+	lastLine   int   // the lexer's line when the previous token was consumed
 	tokensLeft int
 	levels     int
 	scope      *scope
 	visible    map[string]*Variable
 }
 
-// Parse returns the function that a text is the body of, and the number of tokens that it has taken, also if it fails. A numeral
-// that is slow to convert counts as many. The error is an [*Error] or [ErrTooLong].
+// Parse parses text as a function body. It returns the number of tokens consumed even on error; a numeral that is slow to convert
+// counts as several. The error is an [*Error] or [ErrTooLong].
 //
-// Lua counts the calls of library functions that are under way against its limit on nesting; levels is their number. That limit does
-// not bound the depth of the tree along left operands, as in a+b+c or a.b.c.
+// levels is the number of active library calls, which Lua counts against its nesting limit. That limit does not bound the depth of
+// the tree along left operands, as in a+b+c or a.b.c.
 func Parse(text string, tokensMax, levels int) (main *Function, tokens int, err error) {
 	p := &parser{lexer: lexer{text, 1}, tokensLeft: tokensMax, levels: levels, visible: map[string]*Variable{}}
 	defer func() {
@@ -67,7 +67,7 @@ func Parse(text string, tokensMax, levels int) (main *Function, tokens int, err 
 	return p.scope.Function, tokens, nil
 }
 
-// refuse ends the parsing with a message about the next token.
+// refuse aborts parsing with an error that quotes the next token.
 func (p *parser) refuse(message string) { p.fail(message + p.token.near()) }
 
 func (p *parser) at(kind string) bool { return p.token.kind == kind }
@@ -104,7 +104,7 @@ func (p *parser) expect(kind string) token {
 	return p.next()
 }
 
-// expectClosing takes the token that ends what was opened in the given line.
+// expectClosing consumes the token that closes a construct opened on the given line.
 func (p *parser) expectClosing(kind, opening string, line int) {
 	if !p.at(kind) && line != p.line {
 		p.refuse(fmt.Sprintf("'%s' expected (to close '%s' at line %d)", kind, opening, line))
@@ -112,7 +112,7 @@ func (p *parser) expectClosing(kind, opening string, line int) {
 	p.expect(kind)
 }
 
-// enter and leave surround all recursion.
+// enter and leave must wrap every recursive call, to enforce levelsMax.
 func (p *parser) enter() {
 	if p.levels++; p.levels > levelsMax {
 		p.fail("chunk has too many syntax levels")

@@ -5,21 +5,21 @@ import (
 	"slices"
 )
 
-// scope is a function that is being read.
+// scope is the state of the function being parsed.
 type scope struct {
 	*Function
 	outer    *scope
 	depth    int
-	line     int         // in which it begins; 0 for a whole text
-	locals   []*Variable // that are visible, by slot
-	hidden   int         // locals that Lua counts for the state of loops
-	held     int         // see hold
-	captured []*Variable // for each of Captures
+	line     int         // line of the definition; 0 for the main chunk
+	locals   []*Variable // visible locals, indexed by slot
+	hidden   int         // number of Lua's internal for loop variables
+	held     int         // number of registers that hold temporaries; see reserve
+	captured []*Variable // parallel to Captures
 	loops    int
 	usesDots bool
 }
 
-// checkLimit refuses a function that has too many of something.
+// checkLimit fails with Lua's error message if count exceeds limit.
 func (p *parser) checkLimit(s *scope, count, limit int, what string) {
 	if count <= limit {
 		return
@@ -31,7 +31,7 @@ func (p *parser) checkLimit(s *scope, count, limit int, what string) {
 	p.fail(fmt.Sprintf("%s has more than %d %s", function, limit, what))
 }
 
-// addLocal appends a local to those that a statement declares. It is not visible yet.
+// addLocal appends a new local to a declaration list. It is not in scope until activateLocals is called.
 func (p *parser) addLocal(to []*Variable, name string) []*Variable {
 	s := p.scope
 	slot := len(s.locals) + len(to)
@@ -39,7 +39,6 @@ func (p *parser) addLocal(to []*Variable, name string) []*Variable {
 	return append(to, &Variable{Slot: slot, name: name, depth: s.depth})
 }
 
-// show makes locals visible.
 func (p *parser) show(locals []*Variable) {
 	s := p.scope
 	for _, v := range locals {
@@ -49,7 +48,7 @@ func (p *parser) show(locals []*Variable) {
 	s.Slots = max(s.Slots, len(s.locals))
 }
 
-// forget ends all locals of the function but the first ones.
+// forget takes all but the first keep locals out of scope.
 func (p *parser) forget(keep int) {
 	s := p.scope
 	for _, v := range slices.Backward(s.locals[keep:]) {
@@ -58,7 +57,7 @@ func (p *parser) forget(keep int) {
 	s.locals = s.locals[:keep]
 }
 
-// variable takes a name and resolves it.
+// variable parses a name and resolves it to a local, upvalue or global.
 func (p *parser) variable() *Name {
 	text := p.expect(aName).text
 	e := &Name{Node: p.node(), Text: text, Local: p.visible[text], Upvalue: -1}
@@ -70,7 +69,7 @@ func (p *parser) variable() *Name {
 	return e
 }
 
-// capture returns the index of the upvalue through which a function reaches a local of a function around it.
+// capture returns the index of the upvalue through which s accesses v, a local of an enclosing function.
 func (p *parser) capture(s *scope, v *Variable) int {
 	if i := slices.Index(s.captured, v); i >= 0 {
 		return i
@@ -85,9 +84,9 @@ func (p *parser) capture(s *scope, v *Variable) int {
 	return len(s.captured) - 1
 }
 
-// hold counts values that a statement has to keep while it computes others, such as the arguments of a call. Lua has a fixed room for
-// them and the locals. Where Redis needs more room than is counted here, because a function has over 256 constants, the parser
-// accepts a value or two more.
+// hold accounts for registers that hold temporaries, such as call arguments, to enforce Lua's limit on temporaries plus locals. In
+// a function with over 256 constants, Redis needs extra registers that are not counted here, so this parser accepts one or two more
+// values.
 func (p *parser) hold(values int) {
 	s := p.scope
 	if s.held += values; len(s.locals)+s.hidden+s.held > heldMax {
@@ -95,17 +94,17 @@ func (p *parser) hold(values int) {
 	}
 }
 
-// release lets go of all held values but the first ones.
+// release frees all but the first keep temporary registers.
 func (p *parser) release(keep int) { p.scope.held = keep }
 
-// holdOperand holds an operand, unless it is a constant or a local, which an operator uses where it is.
+// holdOperand reserves a register for e unless it is a constant or a local, which operators use in place.
 func (p *parser) holdOperand(e Expr) {
 	if !isConstant(e) {
 		p.holdObject(e)
 	}
 }
 
-// isConstant reports whether Lua computes a value while it compiles.
+// isConstant reports whether Lua evaluates e at compile time.
 func isConstant(e Expr) bool {
 	for u, ok := e.(*Unary); ok && u.Operator == "not"; u, ok = e.(*Unary) {
 		e = u.Operand
@@ -114,7 +113,7 @@ func isConstant(e Expr) bool {
 	return ok || e.Info().isNumeric
 }
 
-// holdObject counts a value against the limit of hold. A local is already counted.
+// holdObject reserves a register for e unless it is a local, which already has one.
 func (p *parser) holdObject(e Expr) {
 	if name, ok := e.(*Name); !ok || name.Local == nil || name.Upvalue >= 0 {
 		p.hold(1)

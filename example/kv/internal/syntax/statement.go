@@ -1,6 +1,6 @@
 package syntax
 
-// block reads statements with a scope of their own.
+// block parses statements in a new lexical scope.
 func (p *parser) block() []Stmt {
 	keep := len(p.scope.locals)
 	body := p.statements()
@@ -131,7 +131,7 @@ func (p *parser) choice(line int) Stmt {
 	return s
 }
 
-// loopBody reads from after "do" to the end of a loop that has the given locals.
+// loopBody parses the statements after "do" and the closing "end", with the given loop variables in scope.
 func (p *parser) loopBody(locals []*Variable, opening string, line int) []Stmt {
 	keep := len(p.scope.locals)
 	p.show(locals)
@@ -143,7 +143,7 @@ func (p *parser) loopBody(locals []*Variable, opening string, line int) []Stmt {
 	return body
 }
 
-// repeatLoop reads a loop whose condition sees the locals of the body.
+// repeatLoop parses repeat ... until. The body's locals remain in scope in the condition.
 func (p *parser) repeatLoop(line int) Stmt {
 	keep := len(p.scope.locals)
 	p.scope.loops++
@@ -155,7 +155,8 @@ func (p *parser) repeatLoop(line int) Stmt {
 	return s
 }
 
-// loopState is how many hidden locals a for loop has. They count from its first name on, but take room only once they have values.
+// loopState is the number of hidden locals of a for loop. They count against localsMax from the first loop variable, but occupy
+// registers only once initialized.
 const loopState = 3
 
 func (p *parser) forLoop(line int) Stmt {
@@ -186,7 +187,7 @@ func (p *parser) forLoop(line int) Stmt {
 	return s
 }
 
-// countingRange reads the start, the limit and perhaps the step of a loop.
+// countingRange parses the start, limit and optional step of a numeric for loop.
 func (p *parser) countingRange() []Expr {
 	values := []Expr{p.expression()}
 	p.hold(1)
@@ -207,7 +208,7 @@ func (p *parser) returning() Stmt {
 	return s
 }
 
-// function reads parameters and a body. Messages say that the function begins in the given line.
+// function parses a parameter list and body. line is the definition line reported in errors.
 func (p *parser) function(line int, isMethod bool) *Function {
 	f := new(Function)
 	s := &scope{Function: f, outer: p.scope, depth: p.scope.depth + 1, line: line}

@@ -3,34 +3,34 @@ package syntax
 // Expr is an expression: a pointer to one of the types that embed [Node].
 type Expr interface{ Info() *Node }
 
-// Node is what all expressions have.
+// Node holds the fields common to all expressions.
 type Node struct {
-	// Line is the line that a run-time error of the operation reports. For most operations it is where their last operand ends.
+	// Line is the line reported for a runtime error. For most operations it is where the last operand ends.
 	Line int
-	// InParens limits a call or the three dots to one value.
+	// InParens is set for a parenthesized expression, which truncates a call or vararg expression to one value.
 	InParens bool
 
 	isNumeric bool // a number, or arithmetic on numbers
 }
 
-// Info returns the node.
+// Info implements Expr.
 func (n *Node) Info() *Node { return n }
 
-// The expressions.
+// Expression nodes.
 type (
 	// Constant is nil, a bool, a float64 or a string.
 	Constant struct {
 		Node
 		Value any
 	}
-	// Dots are the extra arguments of a function.
+	// Dots is the vararg expression "...".
 	Dots struct{ Node }
 	// Name is a variable.
 	Name struct {
 		Node
 		Text    string
 		Local   *Variable // nil for a global
-		Upvalue int       // the index among the function's Captures, or -1 if Local is the function's own
+		Upvalue int       // index into the function's Captures, or -1 if the variable is not an upvalue
 	}
 	// Index is Object[Key].
 	Index struct {
@@ -42,7 +42,7 @@ type (
 		Node
 		Callee     Expr
 		Method     string
-		MethodLine int // for errors in finding the method
+		MethodLine int // line reported if the method lookup fails
 		Args       []Expr
 	}
 	// Unary is "-", "not" or "#" with its operand.
@@ -57,42 +57,42 @@ type (
 		Operator    string
 		Left, Right Expr
 	}
-	// Table is a constructor.
+	// Table is a table constructor.
 	Table struct {
 		Node
 		Fields []Field
 	}
-	// Function is a function, or a whole source text.
+	// Function is a function literal or the main chunk.
 	Function struct {
 		Node
 		Params   []*Variable
 		IsVararg bool
-		Arg      *Variable // the hidden local "arg" of a vararg function; a whole text has none
-		FillsArg bool      // with a table of the extra arguments: the function names arg, and does not use the three dots
-		Slots    int       // the most locals that it has at a time
+		Arg      *Variable // implicit local "arg" of a vararg function; nil for the main chunk
+		FillsArg bool      // Arg needs a table of the extra arguments: the body uses arg but not "..."
+		Slots    int       // maximum number of live locals
 		Captures []Capture
 		Body     []Stmt
 	}
 )
 
-// Field is a part of a constructor.
+// Field is an entry in a table constructor.
 type Field struct {
-	Key, Value Expr // Key is nil for an item of the array
-	Line       int  // for errors in setting the key
+	Key, Value Expr // Key is nil for a positional item
+	Line       int  // line reported if the key is invalid
 }
 
 // Variable is a declared local.
 type Variable struct {
 	Slot       int
-	IsCaptured bool // by a function within its own
+	IsCaptured bool // referenced by a nested function
 
 	name    string
-	depth   int // of its function
+	depth   int // nesting depth of the declaring function
 	isNamed bool
-	shadows *Variable // of the same name
+	shadows *Variable // outer variable of the same name, if any
 }
 
-// Capture tells where a new closure finds an upvalue: in a slot of the function around it, or among the upvalues of that function.
+// Capture locates an upvalue for a new closure: either a slot or an upvalue of the enclosing function.
 type Capture struct {
 	IsSlot bool
 	Index  int
@@ -101,34 +101,34 @@ type Capture struct {
 // Stmt is a statement: a pointer to one of the types below, or a *[Call].
 type Stmt any
 
-// The statements.
+// Statement nodes.
 type (
-	// Declare begins locals. Those of "local function" are recursive: the value sees its own name.
+	// Declare is a local declaration. IsRecursive is set for "local function", whose name is in scope in its own body.
 	Declare struct {
 		Locals      []*Variable
 		Values      []Expr
 		IsRecursive bool
 	}
-	// Assign sets targets, each a *Name or an *Index. A function statement is one too.
+	// Assign is an assignment or a function statement. Each target is a *Name or an *Index.
 	Assign struct {
 		Targets, Values []Expr
 		Line            int
 	}
 	// Do is a block.
 	Do struct{ Body []Stmt }
-	// If runs the block of the first condition that holds, or Else.
+	// If runs the block of the first true condition, or Else.
 	If struct {
 		Conditions []Expr
 		Blocks     [][]Stmt
 		Else       []Stmt
 	}
-	// Loop is a while loop, or a repeat loop, which tests last.
+	// Loop is a while loop or, if TestsLast is set, a repeat loop.
 	Loop struct {
 		Condition Expr
 		Body      []Stmt
 		TestsLast bool
 	}
-	// For counts through the two or three Values, or else calls the iterator that they give.
+	// For is a numeric for loop if IsNumeric is set, and a generic for loop otherwise.
 	For struct {
 		Counts bool
 		Locals []*Variable
@@ -136,8 +136,8 @@ type (
 		Body   []Stmt
 		Line   int
 	}
-	// Return ends a function.
+	// Return is a return statement.
 	Return struct{ Values []Expr }
-	// Break ends a loop.
+	// Break is a break statement.
 	Break struct{}
 )

@@ -14,18 +14,18 @@ type State struct {
 	Orders    statemachine.Map[int64, Order]
 	Deadlines statemachine.Timers[int64]
 	Payments  statemachine.Outbox[payments.Payment]
-	Revenue   int64 // the cents of all shipped orders; 0 before version 2
+	Revenue   int64 // total of all shipped orders, in cents; 0 before version 2
 }
 
-// Order is one order. README.md has the transitions of Status.
+// Order is one order. README.md shows the transitions of Status.
 type Order struct {
 	Status   string
 	Cents    int64
-	Within   time.Duration // the time from payment to shipping
+	Within   time.Duration // time allowed between payment and shipping
 	Receipts []string
 }
 
-// New returns a state without orders.
+// New returns an empty state.
 func New() *State { return new(State) }
 
 // PlaceArgs describes a new order.
