@@ -11,13 +11,13 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// allocationOf returns the estimator for server.CommandSpec.Allocates, or nil if the write allocates roughly the size of its arguments.
-func allocationOf(name string) func(server.Command) int64 {
+// allocationEstimator returns the estimator for server.CommandSpec.Allocates, or nil if the write allocates roughly the size of its arguments.
+func allocationEstimator(name string) func(server.Command) int64 {
 	switch name {
 	case "setrange", "setbit", "bitfield":
 		return highestOffset
 	case "bitop":
-		return func(server.Command) int64 { return textBytesMax }
+		return func(server.Command) int64 { return stringBytesMax }
 	case "pfmerge":
 		return func(server.Command) int64 { return sketchBytesMax }
 	case "xreadgroup":
@@ -33,24 +33,24 @@ func allocationOf(name string) func(server.Command) int64 {
 // highestOffset estimates the length to which a command extends a string. Invalid arguments are reported later, when it is applied.
 func highestOffset(c server.Command) (offset int64) {
 	if c.Name() == "bitfield" {
-		steps, _ := (&request{Command: c}).fieldSteps()
-		for _, s := range steps {
+		ops, _ := (&request{Command: c}).parseBitFieldOps()
+		for _, s := range ops {
 			offset = max(offset, s.offset/8)
 		}
 	} else if offset, _ = parseInteger(c.Arg(1)); c.Name() == "setbit" {
 		offset /= 8
 	}
-	return min(max(offset, 0), textBytesMax)
+	return min(max(offset, 0), stringBytesMax)
 }
 
 // pendingBytes returns an upper bound on the size of the pending entries that XREADGROUP adds.
 func pendingBytes(c server.Command) int64 {
 	x := streamRead{request: &request{Command: c}}
-	if x.options() != nil {
+	if x.parseOptions() != nil {
 		return 0
 	}
 	streams := int64(c.Len()-x.firstKey) / 2
-	return min(x.count, poppedItemsMax) * streams * storedWordBytes
+	return min(x.count, poppedItemsMax) * streams * storedArgBytes
 }
 
 // allocationCache records the largest allocation seen for each script. Assuming the worst case for all scripts would allow only one
@@ -100,6 +100,6 @@ func (r *request) deepCopy(c collection) collection {
 	if in.err != nil {
 		panic(fmt.Sprintf("kv: a collection cannot be decoded from its own encoding: %v", in.err))
 	}
-	*clone.past() = *c.past()
+	*clone.meta() = *c.meta()
 	return clone
 }

@@ -100,7 +100,7 @@ func TestLongArgumentsOfScriptsAreNotCopied(t *testing.T) {
 		}
 		for i := range words {
 			h := &host{request: request{store: copyOf(base)}}
-			h.choose(0)
+			h.selectDatabase(0)
 			call := slices.Replace(slices.Clone(words), i, i+1, long)
 			if got := allocatedBy(func() { _, _ = h.Run(call, nil) }); got > size*3/2 {
 				t.Errorf("word %d of %s: allocated %d bytes", i, row, got)
@@ -128,11 +128,11 @@ func TestRemovalsOfScriptsAreCounted(t *testing.T) {
 func TestSortRangeIsLinear(t *testing.T) {
 	const n = 50_000
 	for _, from := range []int{0, n / 2, n - 10} {
-		all, compared := make([]weighed, n), 0
+		all, compared := make([]sortItem, n), 0
 		for i, index := range rand.New(rand.NewPCG(1, 2)).Perm(n) {
 			all[i].index = index
 		}
-		sortRange(all, from, from+10, 32, func(a, b weighed) int { compared++; return a.index - b.index })
+		sortRange(all, from, from+10, 32, func(a, b sortItem) int { compared++; return a.index - b.index })
 		for i := from; i < from+10; i++ {
 			if all[i].index != i || compared > 8*n {
 				t.Fatalf("rank %d has %d after %d comparisons", i, all[i].index, compared)

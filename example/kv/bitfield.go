@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-//lint:file-ignore ST1005 the texts of Redis
+//lint:file-ignore ST1005 the messages must match Redis
 
 var (
 	errFieldType    = errors.New("Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.")
@@ -20,8 +20,8 @@ type bitField struct {
 	isSigned      bool
 }
 
-// fieldStep is one operation of BITFIELD.
-type fieldStep struct {
+// bitFieldOp is one operation of BITFIELD.
+type bitFieldOp struct {
 	bitField
 	operation string // get, set or incrby
 	overflow  string // wrap, sat or fail
@@ -30,12 +30,12 @@ type fieldStep struct {
 
 func runBitFields(mayWrite bool) func(*request) (any, error) {
 	return func(r *request) (any, error) {
-		steps, err := r.fieldSteps()
+		ops, err := r.parseBitFieldOps()
 		if err != nil {
 			return nil, err
 		}
 		lastWritten := int64(-1)
-		for _, s := range steps {
+		for _, s := range ops {
 			if s.operation != "get" {
 				lastWritten = max(lastWritten, s.offset+s.width-1)
 			}
@@ -43,28 +43,28 @@ func runBitFields(mayWrite bool) func(*request) (any, error) {
 		if lastWritten >= 0 && !mayWrite {
 			return nil, errOnlyGet
 		}
-		text, _, err := r.text(r.Arg(0))
+		text, _, err := r.getString(r.Arg(0))
 		if err != nil {
 			return nil, err
 		}
-		if lastWritten/8 >= textBytesMax {
+		if lastWritten/8 >= stringBytesMax {
 			return nil, errTooLong
 		}
-		answers := make([]any, len(steps))
-		for i, s := range steps {
-			answers[i], text = s.run(text)
+		responses := make([]any, len(ops))
+		for i, s := range ops {
+			responses[i], text = s.run(text)
 		}
 		if lastWritten >= 0 { // the value grows even if every operation failed
-			r.setValue(r.Arg(0), text.with(int(lastWritten/8)+1, nil))
+			r.setValue(r.Arg(0), text.withBytes(int(lastWritten/8)+1, nil))
 		}
-		return answers, nil
+		return responses, nil
 	}
 }
 
-func (r *request) fieldSteps() (steps []fieldStep, err error) {
+func (r *request) parseBitFieldOps() (ops []bitFieldOp, err error) {
 	overflow := "wrap"
 	for i := 1; i < r.Len(); {
-		s, left := fieldStep{operation: keyword(r.Arg(i)), overflow: overflow}, r.Len()-i-1
+		s, left := bitFieldOp{operation: keyword(r.Arg(i)), overflow: overflow}, r.Len()-i-1
 		switch {
 		case s.operation == "overflow" && left >= 1:
 			if overflow = keyword(r.Arg(i + 1)); overflow != "wrap" && overflow != "sat" && overflow != "fail" {
@@ -86,9 +86,9 @@ func (r *request) fieldSteps() (steps []fieldStep, err error) {
 			}
 			i++
 		}
-		steps = append(steps, s)
+		ops = append(ops, s)
 	}
-	return steps, nil
+	return ops, nil
 }
 
 // parseBitField parses an encoding such as i16, and an offset in bits or, with a # prefix, in field widths.
@@ -130,7 +130,7 @@ func (f bitField) put(text stringValue, n int64) stringValue {
 	for i := range f.width {
 		putBit(b, f.offset%8+i, byte(n>>(f.width-1-i)&1))
 	}
-	return text.with(start, b)
+	return text.withBytes(start, b)
 }
 
 // wrap truncates n to the field's width, sign-extending it if the field is signed.
@@ -143,7 +143,7 @@ func (f bitField) wrap(n int64) int64 {
 }
 
 // run executes the operation and returns its response and the new value.
-func (s fieldStep) run(text stringValue) (any, stringValue) {
+func (s bitFieldOp) run(text stringValue) (any, stringValue) {
 	before := s.get(text)
 	if s.operation == "get" {
 		return before, text
@@ -159,7 +159,7 @@ func (s fieldStep) run(text stringValue) (any, stringValue) {
 }
 
 // result returns the new value of the field. ok is false if it overflows under OVERFLOW FAIL.
-func (s fieldStep) result(before int64) (after int64, ok bool) {
+func (s bitFieldOp) result(before int64) (after int64, ok bool) {
 	if s.operation == "set" {
 		before = 0
 	}

@@ -7,17 +7,17 @@ import (
 )
 
 var (
-	errBitOffset = errors.New("bit offset is not an integer or out of range")
-	errBit       = errors.New("bit is not an integer or out of range")
-	errWantedBit = errors.New("The bit argument must be 1 or 0.")                       //lint:ignore ST1005 the text of Redis
-	errOneSource = errors.New("ERR BITOP NOT must be called with a single source key.") //lint:ignore ST1005 the text of Redis
-	errMuchWork  = errors.New("the command would read more than 256 MiB, give it less at a time")
+	errBitOffset   = errors.New("bit offset is not an integer or out of range")
+	errBit         = errors.New("bit is not an integer or out of range")
+	errBitArgument = errors.New("The bit argument must be 1 or 0.")                       //lint:ignore ST1005 matches Redis
+	errOneSource   = errors.New("ERR BITOP NOT must be called with a single source key.") //lint:ignore ST1005 matches Redis
+	errWorkLimit   = errors.New("the command would read more than 256 MiB, give it less at a time")
 )
 
 // workBytesMax limits the input of BITOP, PFMERGE, SORT and similar commands, which can reference a large value thousands of times.
 const workBytesMax = 256 << 20
 
-// bitOffsetMax is the highest valid bit offset. Writes are further limited by textBytesMax.
+// bitOffsetMax is the highest valid bit offset. Writes are further limited by stringBytesMax.
 const bitOffsetMax = 1<<32 - 1
 
 var bitCommands = []command{
@@ -58,7 +58,7 @@ func setBit(r *request) (any, error) {
 	if r.Arg(2) != "0" && r.Arg(2) != "1" {
 		return nil, errBit
 	}
-	text, _, err := r.text(r.Arg(0))
+	text, _, err := r.getString(r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func setBit(r *request) (any, error) {
 	if before == bit && offset/8 < int64(text.size()) {
 		return int(before), nil
 	}
-	if offset/8 >= textBytesMax {
+	if offset/8 >= stringBytesMax {
 		return nil, errTooLong
 	}
 	r.setValue(r.Arg(0), field.put(text, bit))
@@ -79,7 +79,7 @@ func getBit(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, _, err := r.text(r.Arg(0))
+	text, _, err := r.getString(r.Arg(0))
 	return int(bitField{offset: offset, width: 1}.get(text)), err
 }
 
@@ -98,12 +98,12 @@ func (r *request) bitRange(text stringValue, first, last int64, unitArg int) (fr
 	if last < 0 {
 		last = max(0, last+int64(size))
 	}
-	begin, end := between(first, last, size)
+	begin, end := clampRange(first, last, size)
 	return int64(begin * unit), int64(end * unit), nil
 }
 
 func countOnes(r *request) (any, error) {
-	text, exists, err := r.text(r.Arg(0))
+	text, exists, err := r.getString(r.Arg(0))
 	if !exists { // Redis skips argument validation for a missing key
 		return 0, err
 	}
@@ -111,7 +111,7 @@ func countOnes(r *request) (any, error) {
 	switch r.Len() {
 	case 1:
 	case 3, 4:
-		if first, last, err = r.indexes(1); err != nil || last < first && first < 0 {
+		if first, last, err = r.parseIndexes(1); err != nil || last < first && first < 0 {
 			return 0, err
 		}
 	default:
@@ -140,21 +140,21 @@ func findBit(r *request) (any, error) {
 		return nil, errNotInteger
 	}
 	if wanted != 0 && wanted != 1 {
-		return nil, errWantedBit
+		return nil, errBitArgument
 	}
-	text, exists, err := r.text(r.Arg(0))
+	text, exists, err := r.getString(r.Arg(0))
 	if !exists {
 		return -wanted, err
 	}
-	from, to, err := r.searchedBits(text)
+	from, to, err := r.parseBitPosRange(text)
 	if err != nil || from == to {
 		return -1, err
 	}
-	without := byte(wanted - 1) // a byte in which no bit matches
+	skipByte := byte(wanted - 1) // a byte in which no bit matches
 	for start, piece := range text.pieces(int(from/8), int((to+7)/8)) {
 		first := 8 * int64(start)
 		for at, end := max(from-first, 0), min(to-first, 8*int64(len(piece))); at < end; at++ {
-			if piece[at/8] == without {
+			if piece[at/8] == skipByte {
 				at |= 7
 			} else if bitAt(piece, at) == byte(wanted) {
 				return first + at, nil
@@ -167,20 +167,20 @@ func findBit(r *request) (any, error) {
 	return -1, nil
 }
 
-// searchedBits parses the range of BITPOS, validating the arguments in the same order as Redis.
-func (r *request) searchedBits(text stringValue) (from, to int64, err error) {
+// parseBitPosRange parses the range of BITPOS, validating the arguments in the same order as Redis.
+func (r *request) parseBitPosRange(text stringValue) (from, to int64, err error) {
 	if r.Len() > 5 {
 		return 0, 0, errSyntax
 	}
-	first, last, isFirst, isLast := int64(0), int64(-1), true, true
+	first, last, firstOK, lastOK := int64(0), int64(-1), true, true
 	if r.Len() > 2 {
-		first, isFirst = parseInteger(r.Arg(2))
+		first, firstOK = parseInteger(r.Arg(2))
 	}
 	if r.Len() > 3 {
-		last, isLast = parseInteger(r.Arg(3))
+		last, lastOK = parseInteger(r.Arg(3))
 	}
 	from, to, err = r.bitRange(text, first, last, 4)
-	if !isFirst || !isLast && err == nil {
+	if !firstOK || !lastOK && err == nil {
 		err = errNotInteger
 	}
 	return from, to, err
@@ -197,12 +197,12 @@ func combineBits(r *request) (any, error) {
 	var sources []stringValue
 	work := 0
 	for i := 2; i < r.Len(); i++ {
-		text, _, err := r.text(r.Arg(i))
+		text, _, err := r.getString(r.Arg(i))
 		if err != nil {
 			return nil, err
 		}
 		if work += text.size(); work > workBytesMax {
-			return nil, errMuchWork
+			return nil, errWorkLimit
 		}
 		sources = append(sources, text)
 	}
@@ -211,7 +211,7 @@ func combineBits(r *request) (any, error) {
 	if len(result) == 0 {
 		r.remove(r.Arg(1))
 	} else {
-		r.setAnew(r.Arg(1), string(result))
+		r.setPersistent(r.Arg(1), string(result))
 	}
 	return len(result), nil
 }

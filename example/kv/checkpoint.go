@@ -20,7 +20,7 @@ type savedKey struct {
 
 	exists     bool
 	text       stringValue
-	collection held // zero for a string
+	collection storedCollection // zero for a string
 	expires    bool
 	at         int64
 }
@@ -70,8 +70,8 @@ func (c *checkpoint) saveKeys(r *request, command *command) bool {
 		}
 		k := savedKey{database: r.selected, name: r.Arg(i), removed: r.removed}
 		if k.text, k.exists = r.values.Get(k.name); k.exists {
-			k.collection, _ = r.others.Get(k.name)
-			k.at, k.expires = r.expires.of(k.name)
+			k.collection, _ = r.collections.Get(k.name)
+			k.at, k.expires = r.expires.get(k.name)
 		}
 		c.keys = append(c.keys, k)
 	}
@@ -93,13 +93,13 @@ func (s *store) rollBack(c *checkpoint) {
 func (k *savedKey) restore(d *database) {
 	d.removed = k.removed
 	d.values.Delete(k.name)
-	d.others.Delete(k.name)
+	d.collections.Delete(k.name)
 	d.expires.clear(k.name)
 	if k.exists {
 		d.values.Set(k.name, k.text)
 	}
-	if k.collection != (held{}) {
-		d.others.Set(k.name, k.collection)
+	if k.collection != (storedCollection{}) {
+		d.collections.Set(k.name, k.collection)
 	}
 	if k.expires {
 		d.expires.set(k.name, k.at)

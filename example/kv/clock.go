@@ -13,22 +13,22 @@ import (
 // Times are Unix microseconds.
 type clock struct {
 	elapsed func() time.Duration // monotonic time since the clock was created
-	begun   int64                // lower bound of the replicated time when elapsed was 0
+	base    int64                // lower bound of the replicated time when elapsed was 0
 	last    int64                // timestamp of the last write; replicated
 }
 
 func newClock() clock {
 	start := time.Now()
-	return clock{elapsed: func() time.Duration { return time.Since(start) }, begun: math.MinInt64} //connect:allow only reads use the estimate
+	return clock{elapsed: func() time.Duration { return time.Since(start) }, base: math.MinInt64} //connect:allow only reads use the estimate
 }
 
-// follow updates the estimate from the timestamp of the write being applied.
-func (c *clock) follow() { c.begun = max(c.begun, c.last-c.elapsed().Microseconds()) }
+// observe updates the estimate from the timestamp of the write being applied.
+func (c *clock) observe() { c.base = max(c.base, c.last-c.elapsed().Microseconds()) }
 
-// restart resets the estimate to the timestamp of a restored snapshot.
-func (c *clock) restart(last int64) {
+// reset resets the estimate to the timestamp of a restored snapshot.
+func (c *clock) reset(last int64) {
 	c.last = last
-	c.begun = last - c.elapsed().Microseconds()
+	c.base = last - c.elapsed().Microseconds()
 }
 
-func (c *clock) now() int64 { return c.begun + c.elapsed().Microseconds() }
+func (c *clock) now() int64 { return c.base + c.elapsed().Microseconds() }

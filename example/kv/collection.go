@@ -11,7 +11,7 @@ type collection interface {
 	size() int
 	empty() collection // returns a new collection of the same type; the receiver may be nil
 	copy() collection  // returns a copy-on-write clone in constant time
-	past() *history
+	meta() *collectionMeta
 	write(out *writer)
 	read(in *reader)
 }
@@ -42,9 +42,9 @@ func newCollection(k kind) collection {
 	return nil
 }
 
-// held is a collection with its copy-on-write generation. If the store has been frozen since, a snapshot may still be reading the
+// storedCollection is a collection with its copy-on-write generation. If the store has been frozen since, a snapshot may still be reading the
 // collection, so it must be copied before it is modified.
-type held struct {
+type storedCollection struct {
 	collection
 	freezes uint64 // store.freezes when the collection was created or copied
 }
@@ -56,7 +56,7 @@ func find[C collection](r *request, key string) (c C, err error) {
 		return c.empty().(C), nil
 	}
 	if text.size() == 0 {
-		h, _ := r.others.Get(key)
+		h, _ := r.collections.Get(key)
 		if c, ok := h.collection.(C); ok {
 			return c, nil
 		}
@@ -64,26 +64,26 @@ func find[C collection](r *request, key string) (c C, err error) {
 	return c, errWrongType
 }
 
-// change returns the collection at key for writing. The caller must call save if it may have created or emptied the collection.
-func change[C collection](r *request, key string) (c C, err error) {
+// findForWrite returns the collection at key for writing. The caller must call save if it may have created or emptied the collection.
+func findForWrite[C collection](r *request, key string) (c C, err error) {
 	if c, err = find[C](r, key); err != nil || c.size() == 0 {
 		return c, err
 	}
-	if h, _ := r.others.Get(key); h.freezes != r.freezes {
+	if h, _ := r.collections.Get(key); h.freezes != r.freezes {
 		c = c.copy().(C)
-		r.others.Set(key, held{c, r.freezes})
+		r.collections.Set(key, storedCollection{c, r.freezes})
 	}
 	if r.tracking.IsActive() {
-		r.opened = append(r.opened, opened{key, c.past(), c.past().changes})
+		r.opened = append(r.opened, openedCollection{key, c.meta(), c.meta().changes})
 	}
 	return c, nil
 }
 
-// firstOf calls findForWrite on the keys in arguments [first, end) and returns the first that exists. c is nil if none does, or on
+// firstExisting calls findForWrite on the keys in arguments [first, end) and returns the first that exists. c is nil if none does, or on
 // error.
-func firstOf[C collection](r *request, first, end int) (key string, c C, err error) {
+func firstExisting[C collection](r *request, first, end int) (key string, c C, err error) {
 	for i := first; i < end; i++ {
-		found, err := change[C](r, r.Arg(i))
+		found, err := findForWrite[C](r, r.Arg(i))
 		if err != nil && r.skipsOtherTypes {
 			continue
 		}
@@ -97,13 +97,13 @@ func firstOf[C collection](r *request, first, end int) (key string, c C, err err
 	return "", c, nil
 }
 
-// keep completes a write started by findForWrite: it stores a new collection, and deletes the key of an empty one.
-func (r *request) keep(key string, c collection) {
+// save completes a write started by findForWrite: it stores a new collection, and deletes the key of an empty one.
+func (r *request) save(key string, c collection) {
 	if c.size() == 0 {
 		r.remove(key)
 		return
 	}
-	if _, ok := r.others.Get(key); !ok {
+	if _, ok := r.collections.Get(key); !ok {
 		r.add(key, c)
 	}
 }
@@ -111,17 +111,17 @@ func (r *request) keep(key string, c collection) {
 // add stores a new collection under a new key.
 func (r *request) add(key string, c collection) {
 	r.made++
-	c.past().made = r.made
+	c.meta().serial = r.made
 	r.values.Set(key, stringValue{})
 	r.tracking.Changed(key)
-	r.others.Set(key, held{c, r.freezes})
+	r.collections.Set(key, storedCollection{c, r.freezes})
 }
 
 // replace overwrites key with a copy of c, or deletes the key if c is empty.
 func (r *request) replace(key string, c collection) {
 	r.remove(key)
 	if c.size() > 0 {
-		r.keep(key, r.deepCopy(c))
+		r.save(key, r.deepCopy(c))
 	}
 }
 
@@ -137,14 +137,14 @@ func removeMembers[C interface {
 	collection
 	remove(member string) bool
 }](r *request) (any, error) {
-	c, err := change[C](r, r.Arg(0))
+	c, err := findForWrite[C](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
 	removed := 0
 	for i := 1; i < r.Len(); i++ {
-		removed += oneIf(c.remove(r.Arg(i)))
+		removed += boolToInt(c.remove(r.Arg(i)))
 	}
-	r.keep(r.Arg(0), c)
+	r.save(r.Arg(0), c)
 	return removed, nil
 }

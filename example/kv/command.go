@@ -9,15 +9,15 @@ import (
 
 // command is a Redis command that the store implements.
 type command struct {
-	name      string
-	syntax    string // argument synopsis, as in the Redis documentation
-	arity     int    // argument count including the name; negative means a minimum
-	isRead    bool
-	waits     bool
-	older     string                    // the command that this one extends and whose name clients use, if any
-	takes     func(server.Command) bool // selects the calls of base to handle; nil selects all that match the arity
-	extension *command                  // the command that extends this one, if any
-	run       func(*request) (any, error)
+	name       string
+	syntax     string // argument synopsis, as in the Redis documentation
+	arity      int    // argument count including the name; negative means a minimum
+	isRead     bool
+	isBlocking bool
+	base       string                    // the command that this one extends and whose name clients use, if any
+	handles    func(server.Command) bool // selects the calls of base to handle; nil selects all that match the arity
+	extension  *command                  // the command that extends this one, if any
+	run        func(*request) (any, error)
 }
 
 // write declares a command that modifies the state. In usage, brackets mark optional arguments and "name|sub" denotes a subcommand.
@@ -34,27 +34,27 @@ func read(usage string, run func(*request) (any, error)) command {
 }
 
 // extends makes c handle the calls of base that match c's arity and satisfy handles, if set.
-func (c command) extends(older string, takes func(server.Command) bool) command {
-	c.older, c.takes = older, takes
+func (c command) extends(base string, handles func(server.Command) bool) command {
+	c.base, c.handles = base, handles
 	return c
 }
 
-func (c *command) accepts(words int) bool {
-	return words == c.arity || c.arity < 0 && words >= -c.arity
+func (c *command) accepts(argc int) bool {
+	return argc == c.arity || c.arity < 0 && argc >= -c.arity
 }
 
 func arityOf(usage string) int {
-	words, depth := 0, 0
-	for word := range strings.FieldsSeq(usage) {
-		if depth == 0 && word[0] != '[' {
-			words++
+	argc, depth := 0, 0
+	for arg := range strings.FieldsSeq(usage) {
+		if depth == 0 && arg[0] != '[' {
+			argc++
 		}
-		depth += strings.Count(word, "[") - strings.Count(word, "]")
+		depth += strings.Count(arg, "[") - strings.Count(arg, "]")
 	}
 	if strings.Contains(usage, "[") || strings.Contains(usage, "...") {
-		return -words
+		return -argc
 	}
-	return words
+	return argc
 }
 
 type commandTable map[string]*command
@@ -62,16 +62,16 @@ type commandTable map[string]*command
 // commands is immutable. Command handlers access it through the store, to avoid an initialization cycle.
 var commands = func() commandTable {
 	table := commandTable{}
-	for _, c := range slices.Concat(stringCommands, counterCommands, expiryCommands, keyCommands, acrossCommands, hashCommands,
+	for _, c := range slices.Concat(stringCommands, counterCommands, expiryCommands, keyCommands, crossDatabaseCommands, hashCommands,
 		bitCommands, hyperLogLogCommands, sortCommands, memoryCommands, scriptCommands, functionCommands,
 		streamCommands, streamGroupCommands,
 		listCommands, listEndCommands, setCommands, setAlgebraCommands, sortedSetCommands,
-		sortedRangeCommands, sortedPopCommands, sortedAlgebraCommands, waitingCommands, publishCommands) {
+		sortedRangeCommands, sortedPopCommands, sortedAlgebraCommands, blockingCommands, publishCommands) {
 		table[c.name] = &c
 	}
 	for _, c := range table {
-		if c.older != "" {
-			table[c.older].extension = c
+		if c.base != "" {
+			table[c.base].extension = c
 		}
 	}
 	return table
@@ -86,11 +86,11 @@ func specs() []server.CommandSpec {
 	return append(list, budgetSpec())
 }
 
-// firstRelease lists the writes that the first release supports. All others are rejected until every member is upgraded.
-var firstRelease = []string{"set", "del", "incr"}
+// firstReleaseWrites lists the writes that the first release supports. All others are rejected until every member is upgraded.
+var firstReleaseWrites = []string{"set", "del", "incr"}
 
-// freeing lists the writes that are accepted at the memory limit, because they delete or expire data, or store nothing.
-var freeing = strings.Fields(`del unlink getdel flushdb flushall expire pexpire expireat pexpireat getex time
+// freeingWrites lists the writes that are accepted at the memory limit, because they delete or expire data, or store nothing.
+var freeingWrites = strings.Fields(`del unlink getdel flushdb flushall expire pexpire expireat pexpireat getex time
 	hdel lpop rpop lmpop blpop brpop blmpop lrem ltrim srem spop
 	zrem zpopmin zpopmax zmpop bzpopmin bzpopmax bzmpop zremrangebyrank zremrangebyscore zremrangebylex
 	xdel xtrim xack publish spublish xgroup|destroy xgroup|delconsumer script|flush function|delete function|flush`)
@@ -111,22 +111,22 @@ func (c *command) spec() server.CommandSpec {
 	if keys := c.movableKeys(); keys != nil {
 		spec = spec.KeysBy(keys)
 	}
-	if slices.Contains(freeing, strings.Replace(c.name, " ", "|", 1)) {
+	if slices.Contains(freeingWrites, strings.Replace(c.name, " ", "|", 1)) {
 		spec = spec.Frees()
 	}
-	if estimate := allocationOf(c.name); estimate != nil {
+	if estimate := allocationEstimator(c.name); estimate != nil {
 		spec = spec.Allocates(estimate)
 	}
-	if c.takes != nil {
-		spec = spec.When(c.takes)
+	if c.handles != nil {
+		spec = spec.When(c.handles)
 	}
-	if c.older != "" {
-		spec = spec.Extends(c.older)
+	if c.base != "" {
+		spec = spec.Extends(c.base)
 	}
 	switch {
-	case c.waits:
+	case c.isBlocking:
 		return spec.Waits()
-	case c.isRead || slices.Contains(firstRelease, c.name):
+	case c.isRead || slices.Contains(firstReleaseWrites, c.name):
 		return spec
 	}
 	return spec.RequiresUpgrade()
@@ -134,19 +134,19 @@ func (c *command) spec() server.CommandSpec {
 
 // keys returns the key positions for server.CommandSpec.Keys. As in Redis, commands that start with a key count report none.
 func (c *command) keys() (first, last, step int) {
-	begins := func(with string) bool { return strings.HasPrefix(c.syntax, with) }
+	hasPrefix := func(prefix string) bool { return strings.HasPrefix(c.syntax, prefix) }
 	switch {
-	case begins("key... timeout"):
+	case hasPrefix("key... timeout"):
 		return 1, -2, 1
-	case begins("key..."), begins("key [key...]"), begins("destination key..."):
+	case hasPrefix("key..."), hasPrefix("key [key...]"), hasPrefix("destination key..."):
 		return 1, -1, 1
-	case begins("key value [key value...]"):
+	case hasPrefix("key value [key value...]"):
 		return 1, -1, 2
-	case begins("source destination"), begins("key1 key2"):
+	case hasPrefix("source destination"), hasPrefix("key1 key2"):
 		return 1, 2, 1
-	case begins("AND|OR|XOR|NOT destination key..."):
+	case hasPrefix("AND|OR|XOR|NOT destination key..."):
 		return 2, -1, 1
-	case begins("key"), begins("destination"):
+	case hasPrefix("key"), hasPrefix("destination"):
 		return 1, 1, 1
 	}
 	return 0, 0, 0

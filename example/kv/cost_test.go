@@ -24,7 +24,7 @@ func TestStringValueEqualsBytes(t *testing.T) {
 			part := bytes.Repeat([]byte{byte(r.Uint32())}, r.IntN(4)+r.IntN(3)*(pageBytes-1))
 			want = append(want, make([]byte, max(0, offset+len(part)-len(want)))...)
 			copy(want[offset:], part)
-			value = value.with(offset, part)
+			value = value.withBytes(offset, part)
 			from := r.IntN(len(want) + 1)
 			to := from + r.IntN(len(want)-from+1)
 			if value.String() != string(want) || value.slice(from, to) != string(want[from:to]) || before.String() != wantBefore {

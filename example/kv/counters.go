@@ -12,19 +12,19 @@ var (
 )
 
 var counterCommands = []command{
-	write("incr key", func(r *request) (any, error) { return r.count(1) }),
-	write("decr key", func(r *request) (any, error) { return r.count(-1) }),
+	write("incr key", func(r *request) (any, error) { return r.incrementBy(1) }),
+	write("decr key", func(r *request) (any, error) { return r.incrementBy(-1) }),
 	write("incrby key increment", increment),
 	write("decrby key decrement", decrement),
 	write("incrbyfloat key increment", incrementFloat),
 }
 
-func (r *request) count(by int64) (any, error) {
-	text, exists, err := r.shortText(r.Arg(0), integerBytesMax)
+func (r *request) incrementBy(by int64) (any, error) {
+	text, exists, err := r.getShortString(r.Arg(0), integerBytesMax)
 	if err != nil {
 		return nil, err
 	}
-	n, err := add(text, exists, by, errNotInteger)
+	n, err := addInteger(text, exists, by, errNotInteger)
 	if err != nil {
 		return nil, err
 	}
@@ -32,8 +32,8 @@ func (r *request) count(by int64) (any, error) {
 	return n, nil
 }
 
-// add returns the integer in text plus by. A missing value counts as 0.
-func add(text string, exists bool, by int64, errNoNumber error) (int64, error) {
+// addInteger returns the integer in text plus by. A missing value counts as 0.
+func addInteger(text string, exists bool, by int64, errNoNumber error) (int64, error) {
 	n := int64(0)
 	if exists {
 		var isInteger bool
@@ -52,7 +52,7 @@ func increment(r *request) (any, error) {
 	if !ok {
 		return nil, errNotInteger
 	}
-	return r.count(by)
+	return r.incrementBy(by)
 }
 
 func decrement(r *request) (any, error) {
@@ -63,18 +63,18 @@ func decrement(r *request) (any, error) {
 	if by == math.MinInt64 {
 		return nil, errDecrementOverflow
 	}
-	return r.count(-by)
+	return r.incrementBy(-by)
 }
 
 func incrementFloat(r *request) (any, error) {
-	text, exists, err := r.shortText(r.Arg(0), longBytesMax)
+	text, exists, err := r.getShortString(r.Arg(0), longDoubleBytesMax)
 	if err != nil {
 		return nil, err
 	}
 	if !exists {
 		text = "0"
 	}
-	sum, err := addFloats(r.decimal(text), r.decimal(r.Arg(1)))
+	sum, err := addFloats(r.hexToDecimal(text), r.hexToDecimal(r.Arg(1)))
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ func isEarlier(a, b deadline) bool {
 
 func (d *deadlines) any() bool { return d.byKey.Len() > 0 }
 
-func (d *deadlines) of(key string) (at int64, ok bool) {
+func (d *deadlines) get(key string) (at int64, ok bool) {
 	if !d.any() {
 		return 0, false
 	}
@@ -63,17 +63,17 @@ func (d *deadlines) first() (next deadline, ok bool) {
 func (d *deadlines) copy() deadlines { return deadlines{byKey: *d.byKey.Copy()} }
 
 func (d *deadlines) write(out *writer) {
-	out.number(uint64(d.byKey.Len()))
+	out.uvarint(uint64(d.byKey.Len()))
 	d.byKey.Scan(func(key string, at int64) bool {
 		out.text(key)
-		out.number(uint64(at))
+		out.uvarint(uint64(at))
 		return out.err == nil
 	})
 }
 
 func (d *deadlines) read(in *reader) {
-	for count := in.number(); count > 0 && in.err == nil; count-- {
+	for count := in.uvarint(); count > 0 && in.err == nil; count-- {
 		key := in.text()
-		d.set(key, int64(in.number()))
+		d.set(key, int64(in.uvarint()))
 	}
 }

@@ -13,7 +13,7 @@ var expiryCommands = []command{
 	write("expireat key seconds [NX|XX|GT|LT]", expireIn(secondsAt)),
 	write("pexpireat key milliseconds [NX|XX|GT|LT]", expireIn(millisecondsAt)),
 	write("persist key", persist),
-	write("time", tellTime),
+	write("time", currentTime),
 	read("ttl key", timeLeft(seconds)),
 	read("pttl key", timeLeft(milliseconds)),
 	read("expiretime key", timeLeft(secondsAt)),
@@ -22,8 +22,8 @@ var expiryCommands = []command{
 
 // timeUnit is the format of an expiry time in a command or response.
 type timeUnit struct {
-	millis   int64 // milliseconds per unit
-	fromZero bool  // a Unix timestamp rather than a TTL
+	millis     int64 // milliseconds per unit
+	isAbsolute bool  // a Unix timestamp rather than a TTL
 }
 
 var (
@@ -41,7 +41,7 @@ func (u timeUnit) deadline(n, now int64) (at int64, ok bool) {
 		return 0, false
 	}
 	at = n * u.millis
-	if u.fromZero {
+	if u.isAbsolute {
 		return at, true
 	}
 	if at > 0 && at > math.MaxInt64-now {
@@ -70,7 +70,7 @@ func (r *request) persist(key string) bool {
 
 func expireIn(unit timeUnit) func(*request) (any, error) {
 	return func(r *request) (any, error) {
-		isWanted, err := r.expiryCondition()
+		allows, err := r.expiryCondition()
 		if err != nil {
 			return nil, err
 		}
@@ -83,7 +83,7 @@ func expireIn(unit timeUnit) func(*request) (any, error) {
 			return nil, errExpiry(r.Name())
 		}
 		key := r.Arg(0)
-		if _, exists := r.lookup(key); !exists || !isWanted(at) {
+		if _, exists := r.lookup(key); !exists || !allows(at) {
 			return 0, nil
 		}
 		r.expire(key, at)
@@ -92,19 +92,19 @@ func expireIn(unit timeUnit) func(*request) (any, error) {
 }
 
 var (
-	errExpiryNew   = errors.New("ERR NX and XX, GT or LT options at the same time are not compatible")
-	errExpiryOrder = errors.New("ERR GT and LT options at the same time are not compatible")
+	errExpireNXConflict = errors.New("ERR NX and XX, GT or LT options at the same time are not compatible")
+	errExpireGTAndLT    = errors.New("ERR GT and LT options at the same time are not compatible")
 )
 
 // expiryCondition parses the NX, XX, GT and LT options of EXPIRE into a predicate on the new expiry time.
-func (r *request) expiryCondition() (isWanted func(at int64) bool, err error) {
-	var ifNone, ifSome, ifLater, ifSooner bool
+func (r *request) expiryCondition() (allows func(at int64) bool, err error) {
+	var ifNoExpiry, ifHasExpiry, ifLater, ifSooner bool
 	for i := 2; i < r.Len(); i++ {
 		switch keyword(r.Arg(i)) {
 		case "nx":
-			ifNone = true
+			ifNoExpiry = true
 		case "xx":
-			ifSome = true
+			ifHasExpiry = true
 		case "gt":
 			ifLater = true
 		case "lt":
@@ -113,16 +113,16 @@ func (r *request) expiryCondition() (isWanted func(at int64) bool, err error) {
 			return nil, fmt.Errorf("ERR Unsupported option %s", r.Arg(i))
 		}
 	}
-	if ifNone && (ifSome || ifLater || ifSooner) {
-		return nil, errExpiryNew
+	if ifNoExpiry && (ifHasExpiry || ifLater || ifSooner) {
+		return nil, errExpireNXConflict
 	}
 	if ifLater && ifSooner {
-		return nil, errExpiryOrder
+		return nil, errExpireGTAndLT
 	}
 	return func(at int64) bool {
-		before, expires := r.expires.of(r.Arg(0))
+		before, expires := r.expires.get(r.Arg(0))
 		switch {
-		case ifNone && expires, ifSome && !expires:
+		case ifNoExpiry && expires, ifHasExpiry && !expires:
 			return false
 		case ifLater:
 			return expires && at > before
@@ -137,7 +137,7 @@ func persist(r *request) (any, error) {
 	if _, exists := r.lookup(r.Arg(0)); !exists {
 		return 0, nil
 	}
-	return oneIf(r.persist(r.Arg(0))), nil
+	return boolToInt(r.persist(r.Arg(0))), nil
 }
 
 // timeLeft implements TTL and its variants, which return -2 for a missing key and -1 for a key without expiry.
@@ -146,19 +146,19 @@ func timeLeft(unit timeUnit) func(*request) (any, error) {
 		if _, exists := r.lookup(r.Arg(0)); !exists {
 			return -2, nil
 		}
-		at, expires := r.expires.of(r.Arg(0))
+		at, expires := r.expires.get(r.Arg(0))
 		if !expires {
 			return -1, nil
 		}
-		if !unit.fromZero {
+		if !unit.isAbsolute {
 			at -= r.now
 		}
 		return at/unit.millis + (at%unit.millis+unit.millis/2)/unit.millis, nil
 	}
 }
 
-// tellTime implements TIME. It is a write because only log entries carry exact replicated time: after a restart, the estimate used
+// currentTime implements TIME. It is a write because only log entries carry exact replicated time: after a restart, the estimate used
 // for reads lags by the entire downtime.
-func tellTime(r *request) (any, error) {
+func currentTime(r *request) (any, error) {
 	return []any{strconv.FormatInt(r.clock.last/1e6, 10), strconv.FormatInt(r.clock.last%1e6, 10)}, nil
 }

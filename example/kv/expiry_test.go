@@ -20,7 +20,7 @@ func TestExpiry(t *testing.T) {
 		line  string
 		want  any
 	}{
-		{0, "set a 1 EX 10", done},
+		{0, "set a 1 EX 10", okResponse},
 		{0, "ttl a", int64(10)},
 		{1499 * time.Millisecond, "ttl a", int64(9)}, // 8501 ms
 		{1501 * time.Millisecond, "ttl a", int64(8)},
@@ -34,19 +34,19 @@ func TestExpiry(t *testing.T) {
 		{10*time.Second + time.Millisecond, "type a", server.Simple("none")},
 		{10*time.Second + time.Millisecond, "incr a", int64(1)}, // and not 2
 		{10*time.Second + time.Millisecond, "ttl a", -1},
-		{10*time.Second + time.Millisecond, "setex b 2 x", done},
+		{10*time.Second + time.Millisecond, "setex b 2 x", okResponse},
 		{10*time.Second + time.Millisecond, "append b y", 2},
 		{12*time.Second + 2*time.Millisecond, "get b", nil},
 		{12*time.Second + 2*time.Millisecond, "setnx b new", 1},
-		{12*time.Second + 2*time.Millisecond, "psetex c 5 x", done},
-		{12*time.Second + 2*time.Millisecond, "rename c d", done},
+		{12*time.Second + 2*time.Millisecond, "psetex c 5 x", okResponse},
+		{12*time.Second + 2*time.Millisecond, "rename c d", okResponse},
 		{12*time.Second + 2*time.Millisecond, "pttl d", int64(5)},
 		{13 * time.Second, "copy d e", 0},
-		{13 * time.Second, "set f x px 100", done},
-		{13 * time.Second, "set f y keepttl", done},
+		{13 * time.Second, "set f x px 100", okResponse},
+		{13 * time.Second, "set f y keepttl", okResponse},
 		{13 * time.Second, "getset f z", "y"},
 		{14 * time.Second, "get f", "z"},
-		{14 * time.Second, "set g 1 exat 1", done},
+		{14 * time.Second, "set g 1 exat 1", okResponse},
 		{14 * time.Second, "get g", nil},
 		{14 * time.Second, "dbsize", 3},
 	} {
@@ -60,12 +60,12 @@ func TestExpiry(t *testing.T) {
 // TestManyKeysExpireAtOnce lets more keys expire than one command may wait for.
 func TestManyKeysExpireAtOnce(t *testing.T) {
 	s := standing()
-	const keys = 3*wakeKeysMax + 1
+	const keys = 3*expiryBatchMax + 1
 	for i := range keys {
 		runAt(s, recorded, fmt.Sprintf("set key:%d x px %d", i, 1+i%3))
 	}
 	later := recorded.Add(time.Second)
-	for left := keys; left > 0; left -= wakeKeysMax {
+	for left := keys; left > 0; left -= expiryBatchMax {
 		if got := s.databases[0].values.Len(); got != left {
 			t.Fatalf("%d keys are left, want %d", got, left)
 		}
@@ -74,7 +74,7 @@ func TestManyKeysExpireAtOnce(t *testing.T) {
 		}
 		due := s.NextWake()
 		s.Wake(statemachine.Meta{Time: later})
-		if next := s.NextWake(); left > wakeKeysMax && !next.Equal(due) {
+		if next := s.NextWake(); left > expiryBatchMax && !next.Equal(due) {
 			t.Fatalf("with keys left the next call is at %v, want %v", next, due)
 		}
 	}

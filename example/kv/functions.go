@@ -135,7 +135,7 @@ func callFunction(isReadOnly bool) func(*request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		return r.hosting(f.Flags, call.Keys, isReadOnly, func(h script.Host) (any, error) {
+		return r.runScript(f.Flags, call.Keys, isReadOnly, func(h script.Host) (any, error) {
 			call.Host = h
 			return r.engine.RunFunction(f.library.source, f.Name, call)
 		})
@@ -189,15 +189,15 @@ func (s *store) usesLibraries() bool { return s.libraries.byName.Len() > 0 }
 
 // writeLibraries includes the function metadata, so that restoring a snapshot runs no Lua.
 func (s *store) writeLibraries(out *writer) {
-	out.number(uint64(s.libraries.byName.Len()))
+	out.uvarint(uint64(s.libraries.byName.Len()))
 	s.libraries.byName.Scan(func(name string, l *library) bool {
 		out.text(name)
 		out.text(l.source)
-		out.number(uint64(len(l.Functions)))
+		out.uvarint(uint64(len(l.Functions)))
 		for _, f := range l.Functions {
 			out.text(f.Name)
-			out.number(uint64(f.Flags))
-			if out.number(uint64(oneIf(f.Description != nil))); f.Description != nil {
+			out.uvarint(uint64(f.Flags))
+			if out.uvarint(uint64(boolToInt(f.Description != nil))); f.Description != nil {
 				out.text(*f.Description)
 			}
 		}
@@ -206,11 +206,11 @@ func (s *store) writeLibraries(out *writer) {
 }
 
 func (s *store) readLibraries(in *reader) {
-	for count := in.number(); count > 0 && in.err == nil; count-- {
+	for count := in.uvarint(); count > 0 && in.err == nil; count-- {
 		l := &library{Library: script.Library{Name: in.text()}, source: in.text()}
-		for functions := in.number(); functions > 0 && in.err == nil; functions-- {
-			f := script.Function{Name: in.text(), Flags: script.Flags(in.number())}
-			if in.number() != 0 {
+		for functions := in.uvarint(); functions > 0 && in.err == nil; functions-- {
+			f := script.Function{Name: in.text(), Flags: script.Flags(in.uvarint())}
+			if in.uvarint() != 0 {
 				f.Description = new(in.text())
 			}
 			l.Functions = append(l.Functions, f)

@@ -187,7 +187,7 @@ func BenchmarkGrowth(b *testing.B) {
 	small, large := growthStore(b, n, 10*m), growthStore(b, 10*n, 10*m)
 	eachGrowthRow(func(complexity, row string) {
 		linear := strings.ReplaceAll(complexity, "log N", "")
-		byN, byM := 1+9*oneIf(strings.Contains(linear, "N")), 1+9*oneIf(strings.Contains(linear, "M"))
+		byN, byM := 1+9*boolToInt(strings.Contains(linear, "N")), 1+9*boolToInt(strings.Contains(linear, "M"))
 		inputs := []struct {
 			unit          string
 			base          *store

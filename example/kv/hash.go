@@ -9,7 +9,7 @@ import (
 
 // hash is a Redis hash, ordered by field name.
 type hash struct {
-	history
+	collectionMeta
 	fields btree.Map[string, string]
 }
 
@@ -17,7 +17,7 @@ func (*hash) kind() kind        { return hashKind }
 func (h *hash) size() int       { return h.fields.Len() }
 func (*hash) empty() collection { return new(hash) }
 
-func (h *hash) copy() collection { return &hash{h.history, *h.fields.Copy()} }
+func (h *hash) copy() collection { return &hash{h.collectionMeta, *h.fields.Copy()} }
 
 func (h *hash) set(field, text string) {
 	h.fields.Set(field, text)
@@ -31,7 +31,7 @@ func (h *hash) remove(field string) {
 }
 
 func (h *hash) write(out *writer) {
-	out.number(uint64(h.fields.Len()))
+	out.uvarint(uint64(h.fields.Len()))
 	h.fields.Scan(func(field, text string) bool {
 		out.text(field)
 		out.text(text)
@@ -40,7 +40,7 @@ func (h *hash) write(out *writer) {
 }
 
 func (h *hash) read(in *reader) {
-	for count := in.number(); count > 0 && in.err == nil; count-- {
+	for count := in.uvarint(); count > 0 && in.err == nil; count-- {
 		field := in.text()
 		h.fields.Set(field, in.text())
 	}
@@ -75,7 +75,7 @@ func setFields(r *request) (any, error) {
 	if r.Len()%2 == 0 {
 		return nil, errArity(r.Name())
 	}
-	h, err := change[*hash](r, r.Arg(0))
+	h, err := findForWrite[*hash](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
@@ -83,17 +83,17 @@ func setFields(r *request) (any, error) {
 	for i := 1; i < r.Len(); i += 2 {
 		h.set(r.Arg(i), r.Arg(i+1))
 	}
-	r.keep(r.Arg(0), h)
+	r.save(r.Arg(0), h)
 	return h.size() - before, nil
 }
 
 func setFieldsOK(r *request) (any, error) {
 	_, err := setFields(r)
-	return done, err
+	return okResponse, err
 }
 
 func setNewField(r *request) (any, error) {
-	h, err := change[*hash](r, r.Arg(0))
+	h, err := findForWrite[*hash](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
@@ -101,12 +101,12 @@ func setNewField(r *request) (any, error) {
 		return 0, nil
 	}
 	h.set(r.Arg(1), r.Arg(2))
-	r.keep(r.Arg(0), h)
+	r.save(r.Arg(0), h)
 	return 1, nil
 }
 
 func removeFields(r *request) (any, error) {
-	h, err := change[*hash](r, r.Arg(0))
+	h, err := findForWrite[*hash](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ func removeFields(r *request) (any, error) {
 	for i := 1; i < r.Len(); i++ {
 		h.remove(r.Arg(i))
 	}
-	r.keep(r.Arg(0), h)
+	r.save(r.Arg(0), h)
 	return before - h.size(), nil
 }
 
@@ -123,29 +123,29 @@ func incrementField(r *request) (any, error) {
 	if !ok {
 		return nil, errNotInteger
 	}
-	h, err := change[*hash](r, r.Arg(0))
+	h, err := findForWrite[*hash](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
 	text, exists := h.fields.Get(r.Arg(1))
-	n, err := add(text, exists, by, errHashInteger)
+	n, err := addInteger(text, exists, by, errHashInteger)
 	if err != nil {
 		return nil, err
 	}
 	h.set(r.Arg(1), strconv.FormatInt(n, 10))
-	r.keep(r.Arg(0), h)
+	r.save(r.Arg(0), h)
 	return n, nil
 }
 
 func incrementFieldFloat(r *request) (any, error) {
-	by, ok := parseLong(r.decimal(r.Arg(2)))
+	by, ok := parseLongDouble(r.hexToDecimal(r.Arg(2)))
 	if !ok {
 		return nil, errNotFloat
 	}
 	if by.IsInf() {
 		return nil, errNotFinite
 	}
-	h, err := change[*hash](r, r.Arg(0))
+	h, err := findForWrite[*hash](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +153,7 @@ func incrementFieldFloat(r *request) (any, error) {
 	if !exists {
 		text = "0"
 	}
-	sum, err := addFloats(r.decimal(text), r.decimal(r.Arg(2)))
+	sum, err := addFloats(r.hexToDecimal(text), r.hexToDecimal(r.Arg(2)))
 	if err == errNotFloat {
 		return nil, errHashFloat
 	}
@@ -161,7 +161,7 @@ func incrementFieldFloat(r *request) (any, error) {
 		return nil, err
 	}
 	h.set(r.Arg(1), sum)
-	r.keep(r.Arg(0), h)
+	r.save(r.Arg(0), h)
 	return sum, nil
 }
 
@@ -178,7 +178,7 @@ func getFields(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var values answer
+	var values arrayBuilder
 	for i := 1; i < r.Len(); i++ {
 		if text, exists := h.fields.Get(r.Arg(i)); exists {
 			values.add(text)
@@ -195,7 +195,7 @@ func allFields(names, values bool) func(*request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		var all answer
+		var all arrayBuilder
 		h.fields.Scan(func(field, text string) bool {
 			return (!names || all.add(field)) && (!values || all.add(text))
 		})
@@ -212,7 +212,7 @@ func hasField(r *request) (any, error) {
 		return nil, err
 	}
 	_, exists := h.fields.Get(r.Arg(1))
-	return oneIf(exists), nil
+	return boolToInt(exists), nil
 }
 
 func fieldLength(r *request) (any, error) {
@@ -225,7 +225,7 @@ func fieldLength(r *request) (any, error) {
 }
 
 func randomFields(r *request) (any, error) {
-	p, err := r.newPick("withvalues")
+	p, err := r.parseSampleArgs("withvalues")
 	if err != nil {
 		return nil, err
 	}
@@ -233,19 +233,19 @@ func randomFields(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.from(r, h.size(), func(all *answer, i int) {
+	return p.response(r, h.size(), func(all *arrayBuilder, i int) {
 		field, text, _ := h.fields.GetAt(i)
 		all.add(field)
-		if p.with {
+		if p.withValues {
 			all.add(text)
 		}
 	})
 }
 
 func scanFields(r *request) (any, error) {
-	return scanCollection(r, func(h *hash, s *scan) scanned {
-		return scanned{h.size(), h.stamp(), h.since, func(page *answer, i int) {
-			if field, text, _ := h.fields.GetAt(i); s.wants(field) {
+	return scanCollection(r, func(h *hash, s *scan) scanSource {
+		return scanSource{h.size(), h.stamp(), h.since, func(page *arrayBuilder, i int) {
+			if field, text, _ := h.fields.GetAt(i); s.matches(field) {
 				page.add(field)
 				page.add(text)
 			}

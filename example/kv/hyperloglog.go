@@ -10,8 +10,8 @@ import (
 )
 
 var (
-	errNotSketch     = errors.New("WRONGTYPE Key is not a valid HyperLogLog string value.") //lint:ignore ST1005 the text of Redis
-	errDamagedSketch = errors.New("INVALIDOBJ Corrupted HLL object detected")
+	errNotSketch     = errors.New("WRONGTYPE Key is not a valid HyperLogLog string value.") //lint:ignore ST1005 matches Redis
+	errCorruptSketch = errors.New("INVALIDOBJ Corrupted HLL object detected")
 )
 
 var hyperLogLogCommands = []command{
@@ -39,8 +39,8 @@ const (
 	sketchHeaderBytes = 16
 	cacheOffset       = 8
 	staleCache        = 0x80 // flag in the last byte of the header
-	denseForm         = 0
-	sparseForm        = 1
+	denseEncoding     = 0
+	sparseEncoding    = 1
 	denseBytes        = sketchHeaderBytes + sketchRegisters*6/8
 	sparseBytesMax    = 3000
 	sketchBytesMax    = sketchHeaderBytes + 2*sketchRegisters // worst case: sparse, with a two-byte run per register
@@ -58,7 +58,7 @@ func addToSketch(r *request) (any, error) {
 	if isChanged {
 		r.setSketch(s)
 	}
-	return oneIf(isChanged), nil
+	return boolToInt(isChanged), nil
 }
 
 func mergeSketches(r *request) (any, error) {
@@ -67,7 +67,7 @@ func mergeSketches(r *request) (any, error) {
 		return nil, err
 	}
 	r.setSketch(s)
-	return done, nil
+	return okResponse, nil
 }
 
 func countSketches(r *request) (any, error) {
@@ -86,7 +86,7 @@ func countAndCache(r *request) (any, error) {
 		return nil, err
 	}
 	count := s.count()
-	if text, _, _ := r.shortText(r.Arg(0), sketchBytesMax); exists && r.Len() == 1 && text[sketchHeaderBytes-1]&staleCache != 0 {
+	if text, _, _ := r.getShortString(r.Arg(0), sketchBytesMax); exists && r.Len() == 1 && text[sketchHeaderBytes-1]&staleCache != 0 {
 		b := []byte(text)
 		binary.LittleEndian.PutUint64(b[cacheOffset:], uint64(count))
 		r.set(r.Arg(0), string(b))
@@ -97,7 +97,7 @@ func countAndCache(r *request) (any, error) {
 // setSketch stores a sketch at the first key. As in Redis, a cached count stays in the header and is marked as stale.
 func (r *request) setSketch(s *sketch) {
 	b := s.encode()
-	if before, ok, _ := r.shortText(r.Arg(0), sketchHeaderBytes); ok {
+	if before, ok, _ := r.getShortString(r.Arg(0), sketchHeaderBytes); ok {
 		copy(b[cacheOffset:sketchHeaderBytes], before[cacheOffset:])
 		b[sketchHeaderBytes-1] |= staleCache
 	}
@@ -108,7 +108,7 @@ func (r *request) setSketch(s *sketch) {
 func (r *request) union(keys int) (s *sketch, exists bool, err error) {
 	s = new(sketch)
 	for i, work := 0, 0; i < keys; i++ {
-		text, ok, err := r.shortText(r.Arg(i), sketchBytesMax)
+		text, ok, err := r.getShortString(r.Arg(i), sketchBytesMax)
 		if ok {
 			r.countWork(sketchSteps)
 			exists, work, err = true, work+sketchRegisters, s.merge(text)
@@ -117,7 +117,7 @@ func (r *request) union(keys int) (s *sketch, exists bool, err error) {
 			return nil, false, err
 		}
 		if work > workBytesMax {
-			return nil, false, errMuchWork
+			return nil, false, errWorkLimit
 		}
 	}
 	return s, exists, nil
@@ -136,9 +136,9 @@ func (s *sketch) merge(text string) error {
 	switch {
 	case len(text) < sketchHeaderBytes || !strings.HasPrefix(text, sketchMagic):
 		return errNotSketch
-	case text[len(sketchMagic)] == sparseForm:
+	case text[len(sketchMagic)] == sparseEncoding:
 		return s.mergeSparse(text[sketchHeaderBytes:])
-	case text[len(sketchMagic)] != denseForm || len(text) != denseBytes:
+	case text[len(sketchMagic)] != denseEncoding || len(text) != denseBytes:
 		return errNotSketch
 	}
 	for i, rest := 0, text[sketchHeaderBytes:]; rest != ""; i, rest = i+4, rest[3:] {
@@ -158,12 +158,12 @@ func (s *sketch) mergeSparse(runs string) error {
 		case runs[0] >= 0x80:
 			length, rank = int(runs[0]&3)+1, runs[0]>>2&31+1
 		case runs[0] >= 0x40 && len(runs) == 1:
-			return errDamagedSketch
+			return errCorruptSketch
 		case runs[0] >= 0x40:
 			length, runs = int(runs[0]&63)<<8+int(runs[1])+1, runs[1:]
 		}
 		if length > len(rest) {
-			return errDamagedSketch
+			return errCorruptSketch
 		}
 		for i := 0; i < length && rank > 0; i++ {
 			rest[i] = max(rest[i], rank)
@@ -171,7 +171,7 @@ func (s *sketch) mergeSparse(runs string) error {
 		rest = rest[length:]
 	}
 	if len(rest) > 0 {
-		return errDamagedSketch
+		return errCorruptSketch
 	}
 	return nil
 }
@@ -182,7 +182,7 @@ func (s *sketch) encode() []byte {
 	copy(b, sketchMagic)
 	b[sketchHeaderBytes-1] = staleCache
 	if sparse, ok := s.appendSparse(b); ok {
-		sparse[len(sketchMagic)] = sparseForm
+		sparse[len(sketchMagic)] = sparseEncoding
 		return sparse
 	}
 	for r := range slices.Chunk(s[:], 4) {

@@ -36,7 +36,7 @@ func TestSketchesAreThoseOfRedis(t *testing.T) {
 // Clients can store any string with SET.
 func TestSketchesOfClients(t *testing.T) {
 	header := func(form string) string { return sketchMagic + form + strings.Repeat("\x00", 11) }
-	damaged, other := "error: "+errDamagedSketch.Error(), "error: "+errNotSketch.Error()
+	damaged, other := "error: "+errCorruptSketch.Error(), "error: "+errNotSketch.Error()
 	for text, want := range map[string]any{
 		header("\x01") + "\x7f\xff":                    int64(0),
 		header("\x01") + "\x7f\xfe":                    damaged,

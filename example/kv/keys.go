@@ -24,7 +24,7 @@ var keyCommands = []command{
 	read("type key", typeOf),
 	read("dbsize", func(r *request) (any, error) { return r.values.Len(), nil }),
 	read("randomkey", randomKey),
-	read("keys pattern", keysLike),
+	read("keys pattern", matchingKeys),
 	read("scan cursor [MATCH pattern] [COUNT count] [TYPE type]", scanKeys),
 }
 
@@ -61,7 +61,7 @@ func (r *request) typeOf(key string) string {
 		return "none"
 	}
 	if text.size() == 0 {
-		if h, ok := r.others.Get(key); ok {
+		if h, ok := r.collections.Get(key); ok {
 			return h.kind().name()
 		}
 	}
@@ -73,7 +73,7 @@ func rename(r *request) (any, error) {
 		return nil, errNoKey
 	}
 	r.move(r.Arg(0), r.Arg(1))
-	return done, nil
+	return okResponse, nil
 }
 
 func renameNew(r *request) (any, error) {
@@ -98,7 +98,7 @@ func (r *request) move(from, to string) {
 // duplicate copies a key's value and expiry to a key in target's database, overwriting any existing value.
 func (r *request) duplicate(from string, target *request, to string) {
 	text, _ := r.values.Get(from)
-	h, isCollection := r.others.Get(from)
+	h, isCollection := r.collections.Get(from)
 	target.remove(to)
 	switch isCopy := r.Name() == "copy"; { // the other commands remove the source
 	case isCollection && isCopy:
@@ -111,7 +111,7 @@ func (r *request) duplicate(from string, target *request, to string) {
 	default:
 		target.setValue(to, text)
 	}
-	if at, expires := r.expires.of(from); expires {
+	if at, expires := r.expires.get(from); expires {
 		target.expires.set(to, at)
 	}
 }
@@ -124,11 +124,11 @@ func copyKey(r *request) (any, error) {
 			mayReplace = true
 		case strings.EqualFold(r.Arg(i), "db") && i+1 < r.Len() && r.numbers != 0: // otherwise fail as older releases do
 			i++
-			number, err := r.databaseOf(r.Arg(i), errNotInteger)
+			number, err := r.parseDatabase(r.Arg(i), errNotInteger)
 			if err != nil {
 				return nil, err
 			}
-			target = r.in(number)
+			target = r.withDatabase(number)
 		default:
 			return nil, errSyntax
 		}
@@ -155,7 +155,7 @@ func (r *request) flush(first, last int) (any, error) {
 		r.databases[i].clear()
 	}
 	r.tracking.ChangedAll()
-	return done, nil
+	return okResponse, nil
 }
 
 // randomKey tries a few times to find a key that has not expired.
@@ -165,7 +165,7 @@ func randomKey(r *request) (any, error) {
 			break
 		}
 		r.spend(elementSteps/2, 0)
-		key, _, _ := r.values.GetAt(r.below(r.values.Len()))
+		key, _, _ := r.values.GetAt(r.randIntN(r.values.Len()))
 		if _, exists := r.peek(key); exists {
 			return key, nil
 		}
@@ -173,8 +173,8 @@ func randomKey(r *request) (any, error) {
 	return nil, nil
 }
 
-func keysLike(r *request) (any, error) {
-	var keys answer
+func matchingKeys(r *request) (any, error) {
+	var keys arrayBuilder
 	pattern := r.Arg(0)
 	r.values.Scan(func(key string, _ stringValue) bool {
 		if !r.matches(pattern, key) {
@@ -191,12 +191,12 @@ func scanKeys(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.options(r, 1); err != nil {
+	if err := s.parseOptions(r, 1); err != nil {
 		return nil, err
 	}
-	return s.page(scanned{r.values.Len(), r.removed.stamp(), r.removed.since, func(page *answer, i int) {
+	return s.page(scanSource{r.values.Len(), r.removed.stamp(), r.removed.since, func(page *arrayBuilder, i int) {
 		key, _, _ := r.values.GetAt(i)
-		if _, exists := r.peek(key); s.wants(key) && exists && (s.kind == "" || s.kind == r.typeOf(key)) {
+		if _, exists := r.peek(key); s.matches(key) && exists && (s.kind == "" || s.kind == r.typeOf(key)) {
 			page.add(key)
 		}
 	}}), nil

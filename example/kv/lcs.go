@@ -8,12 +8,12 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-//lint:file-ignore ST1005 the texts of Redis
+//lint:file-ignore ST1005 the messages must match Redis
 
 var (
 	errNotStrings    = errors.New("The specified keys must contain string values")
 	errLengthOrIndex = errors.New("If you want both the length and indexes, please just use IDX.")
-	errManyPairs     = errors.New("the strings are too long for LCS: the product of their lengths is more than 67108864")
+	errLCSTooLong    = errors.New("the strings are too long for LCS: the product of their lengths is more than 67108864")
 )
 
 // lcsPairsMax limits the product of the two string lengths. The shorter string therefore has at most 8,192 bytes.
@@ -21,12 +21,12 @@ const lcsPairsMax = 1 << 26
 
 type lcsOptions struct {
 	length, indexes, withLengths bool
-	shortest                     int64
+	minMatchLength               int64
 }
 
 func commonSubsequence(r *request) (any, error) {
-	first, _, errA := r.text(r.Arg(0))
-	second, _, errB := r.text(r.Arg(1))
+	first, _, errA := r.getString(r.Arg(0))
+	second, _, errB := r.getString(r.Arg(1))
 	if errA != nil || errB != nil {
 		return nil, errNotStrings
 	}
@@ -35,7 +35,7 @@ func commonSubsequence(r *request) (any, error) {
 		return nil, err
 	}
 	if int64(first.size())*int64(second.size()) > lcsPairsMax {
-		return nil, errManyPairs
+		return nil, errLCSTooLong
 	}
 	var a, b string
 	if first.size() > 0 && second.size() > 0 { // if one is empty, the other may be too large to copy
@@ -67,7 +67,7 @@ func (r *request) lcsOptions() (o lcsOptions, err error) {
 		case option == "minmatchlen" && i+1 < r.Len():
 			i++
 			var ok bool
-			if o.shortest, ok = parseInteger(r.Arg(i)); !ok {
+			if o.minMatchLength, ok = parseInteger(r.Arg(i)); !ok {
 				return o, errNotInteger
 			}
 		default:
@@ -87,7 +87,7 @@ func (o lcsOptions) matches(runs []commonRun) []any {
 		if o.withLengths {
 			match = append(match, m.length)
 		}
-		if int64(m.length) >= o.shortest {
+		if int64(m.length) >= o.minMatchLength {
 			matches = append(matches, match)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 
 // list keeps its elements in a tree, sorted by position. Positions may have gaps; an element is found by its rank.
 type list struct {
-	history
+	collectionMeta
 	items btree.Map[int64, string]
 }
 
@@ -14,7 +14,7 @@ func (*list) kind() kind        { return listKind }
 func (l *list) size() int       { return l.items.Len() }
 func (*list) empty() collection { return new(list) }
 
-func (l *list) copy() collection { return &list{l.history, *l.items.Copy()} }
+func (l *list) copy() collection { return &list{l.collectionMeta, *l.items.Copy()} }
 
 // gap is the distance between the positions of pushed elements. At 100,000 pushes per second, positions overflow after 40 years.
 const gap = 1 << 16
@@ -54,8 +54,8 @@ func (l *list) at(i int) string {
 }
 
 func (l *list) set(i int, text string) {
-	place, _, _ := l.items.GetAt(i)
-	l.items.Set(place, text)
+	position, _, _ := l.items.GetAt(i)
+	l.items.Set(position, text)
 	l.changes++
 }
 
@@ -127,7 +127,7 @@ func (l *list) trim(from, to int) {
 }
 
 func (l *list) write(out *writer) {
-	out.number(uint64(l.size()))
+	out.uvarint(uint64(l.size()))
 	l.items.Scan(func(_ int64, text string) bool {
 		out.text(text)
 		return out.err == nil
@@ -135,7 +135,7 @@ func (l *list) write(out *writer) {
 }
 
 func (l *list) read(in *reader) {
-	for count := in.number(); count > 0 && in.err == nil; count-- {
+	for count := in.uvarint(); count > 0 && in.err == nil; count-- {
 		l.push(right, in.text())
 	}
 }

@@ -46,7 +46,7 @@ func TestInsertsKeepRoom(t *testing.T) {
 	if got := run(s, "lindex l -1"); got != "last" || run(s, "llen l") != gap+3 {
 		t.Errorf("the list ends with %v and has %v elements", got, run(s, "llen l"))
 	}
-	h, _ := s.databases[0].others.Get("l")
+	h, _ := s.databases[0].collections.Get("l")
 	items := &h.collection.(*list).items
 	before, _, _ := items.GetAt(0)
 	if after, _, _ := items.GetAt(1); after-before < 2 {

@@ -21,8 +21,8 @@ var listCommands = []command{
 	read("lpos key element [RANK rank] [COUNT count] [MAXLEN length]", findItem),
 }
 
-// item parses an argument as an index into a list of the given size. ok is false if it is out of range.
-func (r *request) item(arg, size int) (i int, ok bool, err error) {
+// parseIndex parses an argument as an index into a list of the given size. ok is false if it is out of range.
+func (r *request) parseIndex(arg, size int) (i int, ok bool, err error) {
 	n, ok := parseInteger(r.Arg(arg))
 	if !ok {
 		return 0, false, errNotInteger
@@ -34,14 +34,14 @@ func (r *request) item(arg, size int) (i int, ok bool, err error) {
 }
 
 func setItem(r *request) (any, error) {
-	l, err := change[*list](r, r.Arg(0))
+	l, err := findForWrite[*list](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
 	if l.size() == 0 {
 		return nil, errNoKey
 	}
-	i, ok, err := r.item(1, l.size())
+	i, ok, err := r.parseIndex(1, l.size())
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func setItem(r *request) (any, error) {
 		return nil, errIndex
 	}
 	l.set(i, r.Arg(2))
-	return done, nil
+	return okResponse, nil
 }
 
 func getItem(r *request) (any, error) {
@@ -57,7 +57,7 @@ func getItem(r *request) (any, error) {
 	if err != nil || l.size() == 0 {
 		return nil, err
 	}
-	i, ok, err := r.item(1, l.size())
+	i, ok, err := r.parseIndex(1, l.size())
 	if err != nil || !ok {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func getItem(r *request) (any, error) {
 }
 
 func getItems(r *request) (any, error) {
-	first, last, err := r.indexes(1)
+	first, last, err := r.parseIndexes(1)
 	if err != nil {
 		return nil, err
 	}
@@ -73,26 +73,26 @@ func getItems(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	from, to := between(first, last, l.size())
-	var all answer
+	from, to := clampRange(first, last, l.size())
+	var all arrayBuilder
 	l.each(from, to, func(_ int, text string) bool { return all.add(text) })
 	return all.result()
 }
 
 func trimList(r *request) (any, error) {
-	first, last, err := r.indexes(1)
+	first, last, err := r.parseIndexes(1)
 	if err != nil {
 		return nil, err
 	}
-	l, err := change[*list](r, r.Arg(0))
+	l, err := findForWrite[*list](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
 	before := l.size()
-	l.trim(between(first, last, before))
+	l.trim(clampRange(first, last, before))
 	r.countRemoved(before - l.size())
-	r.keep(r.Arg(0), l)
-	return done, nil
+	r.save(r.Arg(0), l)
+	return okResponse, nil
 }
 
 // insertItem implements LINSERT. It returns -1 if the pivot is not found.
@@ -105,7 +105,7 @@ func insertItem(r *request) (any, error) {
 	default:
 		return nil, errSyntax
 	}
-	l, err := change[*list](r, r.Arg(0))
+	l, err := findForWrite[*list](r, r.Arg(0))
 	if err != nil || l.size() == 0 {
 		return 0, err
 	}
@@ -130,29 +130,29 @@ func removeItems(r *request) (any, error) {
 	if !ok {
 		return nil, errNotInteger
 	}
-	l, err := change[*list](r, r.Arg(0))
+	l, err := findForWrite[*list](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
-	most := magnitude(count)
-	var places []int64
+	limit := magnitude(count)
+	var positions []int64
 	text := r.Arg(2)
-	collect := func(place int64, item string) bool {
+	collect := func(position int64, item string) bool {
 		r.countWork(compareSteps(text))
 		if item == text {
-			places = append(places, place)
+			positions = append(positions, position)
 		}
-		return count == 0 || int64(len(places)) < most
+		return count == 0 || int64(len(positions)) < limit
 	}
 	if count < 0 {
 		l.items.Reverse(collect)
 	} else {
 		l.items.Scan(collect)
 	}
-	for _, place := range places {
-		l.items.Delete(place)
+	for _, position := range positions {
+		l.items.Delete(position)
 		l.countRemoval()
 	}
-	r.keep(r.Arg(0), l)
-	return len(places), nil
+	r.save(r.Arg(0), l)
+	return len(positions), nil
 }

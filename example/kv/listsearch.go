@@ -1,14 +1,14 @@
 package main
 
-// search holds the options of LPOS.
-type search struct {
+// lposOptions holds the options of LPOS.
+type lposOptions struct {
 	rank      int64 // 1-based first match to return; negative searches from the tail
 	count     int64 // number of matches to return; 0 means all, -1 a single match as a scalar
 	lengthMax int64 // maximum number of elements to compare; 0 means all
 }
 
-func (r *request) search() (s search, err error) {
-	s = search{rank: 1, count: -1}
+func (r *request) parseLPosOptions() (s lposOptions, err error) {
+	s = lposOptions{rank: 1, count: -1}
 	for i := 2; i < r.Len(); i += 2 {
 		if i+1 == r.Len() {
 			return s, errSyntax
@@ -39,7 +39,7 @@ func (r *request) search() (s search, err error) {
 }
 
 func findItem(r *request) (any, error) {
-	s, err := r.search()
+	s, err := r.parseLPosOptions()
 	if err != nil {
 		return nil, err
 	}
@@ -47,9 +47,9 @@ func findItem(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := s.in(l, r.Arg(1))
-	if len(found) > answerItemsMax {
-		return nil, errTooMuch
+	found := s.find(l, r.Arg(1))
+	if len(found) > responseItemsMax {
+		return nil, errResponseTooLarge
 	}
 	if s.count >= 0 {
 		return found, nil
@@ -60,28 +60,28 @@ func findItem(r *request) (any, error) {
 	return found[0], nil
 }
 
-// in returns the indexes of the elements equal to text. It stops once they exceed the response limit.
-func (s search) in(l *list, text string) []any {
+// find returns the indexes of the elements equal to text. It stops once they exceed the response limit.
+func (s lposOptions) find(l *list, text string) []any {
 	found := []any{}
-	skip, looked := magnitude(s.rank)-1, int64(0)
-	look := func(_ int64, item string) bool {
-		i := looked
-		looked++
+	skip, visited := magnitude(s.rank)-1, int64(0)
+	visit := func(_ int64, item string) bool {
+		i := visited
+		visited++
 		if item == text {
 			if s.rank < 0 {
-				i = int64(l.size()) - looked
+				i = int64(l.size()) - visited
 			}
 			if skip--; skip < 0 {
 				found = append(found, i)
 			}
 		}
-		isEnough := s.count != 0 && int64(len(found)) >= max(s.count, 1) || len(found) > answerItemsMax
-		return !isEnough && looked != s.lengthMax
+		isDone := s.count != 0 && int64(len(found)) >= max(s.count, 1) || len(found) > responseItemsMax
+		return !isDone && visited != s.lengthMax
 	}
 	if s.rank < 0 {
-		l.items.Reverse(look)
+		l.items.Reverse(visit)
 	} else {
-		l.items.Scan(look)
+		l.items.Scan(visit)
 	}
 	return found
 }

@@ -30,7 +30,7 @@ func memoryUsage(r *request) (any, error) {
 	if !exists {
 		return nil, nil
 	}
-	h, _ := r.others.Get(key)
+	h, _ := r.collections.Get(key)
 	return int64(elementOverhead+len(key)+text.size()) + usageOf(h.collection), nil
 }
 

@@ -60,7 +60,7 @@ func TestFullNodeRestartsAndFreesMemory(t *testing.T) {
 }
 
 func TestFreeingCommandsAreWrites(t *testing.T) {
-	for _, name := range freeing {
+	for _, name := range freeingWrites {
 		if c := commands[strings.Replace(name, "|", " ", 1)]; c == nil || c.isRead {
 			t.Errorf("%s is not a write", name)
 		}

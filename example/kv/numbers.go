@@ -14,10 +14,10 @@ var (
 	errInfinite   = errors.New("increment would produce NaN or Infinity")
 )
 
-// Maximum input lengths of parseInteger and parseLong.
+// Maximum input lengths of parseInteger and parseLongDouble.
 const (
-	integerBytesMax = len("-9223372036854775808")
-	longBytesMax    = 5 * 1024
+	integerBytesMax    = len("-9223372036854775808")
+	longDoubleBytesMax = 5 * 1024
 )
 
 // parseInteger accepts only the canonical form of an integer. Like Redis, it rejects "+1", "01" and " 1".
@@ -37,19 +37,19 @@ func magnitude(n int64) int64 {
 	return max(n, -n)
 }
 
-// indexes parses arguments i and i+1 as integers.
-func (r *request) indexes(i int) (first, last int64, err error) {
-	first, isFirst := parseInteger(r.Arg(i))
-	last, isLast := parseInteger(r.Arg(i + 1))
-	if !isFirst || !isLast {
+// parseIndexes parses arguments i and i+1 as integers.
+func (r *request) parseIndexes(i int) (first, last int64, err error) {
+	first, firstOK := parseInteger(r.Arg(i))
+	last, lastOK := parseInteger(r.Arg(i + 1))
+	if !firstOK || !lastOK {
 		return 0, 0, errNotInteger
 	}
 	return first, last, nil
 }
 
-// between converts inclusive indexes, where negative ones count from the end, into the range [from, to) of size
+// clampRange converts inclusive indexes, where negative ones count from the end, into the range [from, to) of size
 // elements.
-func between(first, last int64, size int) (from, to int) {
+func clampRange(first, last int64, size int) (from, to int) {
 	n := int64(size)
 	if first < 0 {
 		first = max(0, first+n)
@@ -74,9 +74,9 @@ func parseFloat(s string) (float64, bool) {
 	return f, err == nil && !math.IsNaN(f)
 }
 
-// decimal converts a script's hexadecimal float argument, which Redis accepts, to decimal. Other strings are returned unchanged.
+// hexToDecimal converts a script's hexadecimal float argument, which Redis accepts, to decimal. Other strings are returned unchanged.
 // Outside scripts, hexadecimal stays invalid because release 5b328008 rejects it when applying the same log entry.
-func (r *request) decimal(s string) string {
+func (r *request) hexToDecimal(s string) string {
 	if !r.inScript || len(s) > 64 || !strings.ContainsAny(s, "xX") || strings.Contains(s, "_") {
 		return s
 	}
@@ -88,8 +88,8 @@ func (r *request) decimal(s string) string {
 	return s
 }
 
-// terminated truncates a script's argument at the first NUL byte, as Redis does for score bounds and SORT weights.
-func (r *request) terminated(s string) string {
+// cutAtNUL truncates a script's argument at the first NUL byte, as Redis does for score bounds and SORT weights.
+func (r *request) cutAtNUL(s string) string {
 	if r.inScript {
 		s, _, _ = strings.Cut(s, "\x00")
 	}
@@ -98,16 +98,16 @@ func (r *request) terminated(s string) string {
 
 const whiteSpace = " \t\n\v\f\r"
 
-// longBits is the mantissa size for INCRBYFLOAT and HINCRBYFLOAT. It matches the x86 long double that Redis uses, so 0.1 + 0.2 is 0.3.
-const longBits = 64
+// longDoubleBits is the mantissa size for INCRBYFLOAT and HINCRBYFLOAT. It matches the x86 long double that Redis uses, so 0.1 + 0.2 is 0.3.
+const longDoubleBits = 64
 
 // addFloats adds two decimal strings and formats the sum with at most 17 fractional digits.
 func addFloats(a, b string) (string, error) {
-	x, isNumber := parseLong(a)
+	x, isNumber := parseLongDouble(a)
 	if !isNumber {
 		return "", errNotFloat
 	}
-	y, isNumber := parseLong(b)
+	y, isNumber := parseLongDouble(b)
 	if !isNumber {
 		return "", errNotFloat
 	}
@@ -122,18 +122,18 @@ func addFloats(a, b string) (string, error) {
 	return sum, nil
 }
 
-// longExponentMax bounds the cost of an addition. Redis accepts numbers up to about 1e4932.
-const longExponentMax = 4932
+// longDoubleExponentMax bounds the cost of an addition. Redis accepts numbers up to about 1e4932.
+const longDoubleExponentMax = 4932
 
-func parseLong(s string) (*big.Float, bool) {
-	if len(s) > longBytesMax || strings.ContainsAny(s, "xXpP_") {
+func parseLongDouble(s string) (*big.Float, bool) {
+	if len(s) > longDoubleBytesMax || strings.ContainsAny(s, "xXpP_") {
 		return nil, false
 	}
 	if _, exponent, ok := strings.Cut(strings.ToLower(s), "e"); ok {
-		if n, err := strconv.Atoi(exponent); err != nil || n > longExponentMax || n < -longExponentMax {
+		if n, err := strconv.Atoi(exponent); err != nil || n > longDoubleExponentMax || n < -longDoubleExponentMax {
 			return nil, false
 		}
 	}
-	f, _, err := big.ParseFloat(s, 10, longBits, big.ToNearestEven)
+	f, _, err := big.ParseFloat(s, 10, longDoubleBits, big.ToNearestEven)
 	return f, err == nil
 }

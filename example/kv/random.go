@@ -2,8 +2,8 @@ package main
 
 import "math/bits"
 
-// below returns a pseudorandom integer in [0, n). For writes it depends only on replicated state, so all replicas get the same value.
-func (r *request) below(n int) int {
+// randIntN returns a pseudorandom integer in [0, n). For writes it depends only on replicated state, so all replicas get the same value.
+func (r *request) randIntN(n int) int {
 	number := &r.drawn
 	if r.isRead {
 		number = &r.seed

@@ -23,7 +23,7 @@ func (r *reader) fail(err error) {
 	}
 }
 
-func (r *reader) number() uint64 {
+func (r *reader) uvarint() uint64 {
 	if r.err != nil {
 		return 0
 	}
@@ -35,8 +35,8 @@ func (r *reader) number() uint64 {
 	return n
 }
 
-// longNumber reads a uvarint and reports whether its encoding is minimal.
-func (r *reader) longNumber() (n uint64, isShort bool) {
+// paddedUvarint reads a uvarint and reports whether its encoding is minimal.
+func (r *reader) paddedUvarint() (n uint64, isMinimal bool) {
 	last := &lastByte{ByteReader: r}
 	n, err := binary.ReadUvarint(last)
 	if err != nil {
@@ -57,11 +57,11 @@ func (l *lastByte) ReadByte() (b byte, err error) {
 	return l.b, err
 }
 
-// text reads a length-prefixed string. It preallocates at most textBytesMax bytes, in case the length is corrupt.
+// text reads a length-prefixed string. It preallocates at most stringBytesMax bytes, in case the length is corrupt.
 func (r *reader) text() string {
-	length := r.number()
+	length := r.uvarint()
 	var b strings.Builder
-	b.Grow(int(min(length, textBytesMax)))
+	b.Grow(int(min(length, stringBytesMax)))
 	for length > 0 {
 		piece, err := r.Peek(int(min(length, uint64(r.Size()))))
 		if err != nil {

@@ -3,8 +3,8 @@ package main
 // removals counts deleted keys for SCAN cursors. Only the current and previous period of replicated time are counted, so replicas
 // converge soon after an upgrade from the first release, whose snapshots lack the counts.
 type removals struct {
-	period          int64 // number of periods since the Unix epoch
-	current, before uint64
+	period            int64 // number of periods since the Unix epoch
+	current, previous uint64
 }
 
 const (
@@ -14,16 +14,16 @@ const (
 	periodBits   = stampBits - countBits // cursor bits for the period: enough for more than a day
 )
 
-// isIn reports whether a time, in Unix microseconds, is in the current period.
-func (r *removals) isIn(micros int64) bool { return micros/periodMicros == r.period }
+// inCurrentPeriod reports whether a time, in Unix microseconds, is in the current period.
+func (r *removals) inCurrentPeriod(micros int64) bool { return micros/periodMicros == r.period }
 
 // advance rotates the counters to the period that contains the given time.
 func (r *removals) advance(micros int64) {
 	switch passed := micros/periodMicros - r.period; {
 	case passed == 1:
-		r.before, r.current = r.current, 0
+		r.previous, r.current = r.current, 0
 	case passed != 0:
-		r.before, r.current = 0, 0
+		r.previous, r.current = 0, 0
 	}
 	r.period = micros / periodMicros
 }
@@ -40,14 +40,14 @@ func (r *removals) since(stamp uint64) (removed uint64, ok bool) {
 	case count == countMax || passed > 1:
 		return 0, false
 	case passed == 1:
-		return r.before - min(count, r.before) + r.current, true
+		return r.previous - min(count, r.previous) + r.current, true
 	}
 	return r.current - min(count, r.current), true
 }
 
 func (r *removals) write(out *writer) {
-	out.number(r.current)
-	out.number(r.before)
+	out.uvarint(r.current)
+	out.uvarint(r.previous)
 }
 
-func (r *removals) read(in *reader) { r.current, r.before = in.number(), in.number() }
+func (r *removals) read(in *reader) { r.current, r.previous = in.uvarint(), in.uvarint() }

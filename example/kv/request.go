@@ -41,11 +41,11 @@ func (r *request) Arg(i int) string {
 }
 
 // keyword lowercases a command or option name. Strings too long to be one are returned unchanged, to avoid a copy.
-func keyword(word string) string {
-	if len(word) > pageBytes {
-		return word
+func keyword(arg string) string {
+	if len(arg) > pageBytes {
+		return arg
 	}
-	return strings.ToLower(word)
+	return strings.ToLower(arg)
 }
 
 // lookup returns the value of key, which is empty for a collection, and whether the key exists. An expired key counts as missing. A
@@ -62,7 +62,7 @@ func (r *request) peek(key string) (text stringValue, ok bool) {
 	if text, ok = r.values.Get(key); !ok {
 		return stringValue{}, false
 	}
-	if at, expires := r.expires.of(key); expires && at < r.now {
+	if at, expires := r.expires.get(key); expires && at < r.now {
 		if !r.isRead && !r.isScriptRead { // a read may be iterating over the keys
 			r.tracking.Expired(key)
 			r.remove(key)
@@ -72,8 +72,8 @@ func (r *request) peek(key string) (text stringValue, ok bool) {
 	return text, true
 }
 
-// text returns the string at key, or errWrongType for a collection. ok is false if the key does not exist.
-func (r *request) text(key string) (text stringValue, ok bool, err error) {
+// getString returns the string at key, or errWrongType for a collection. ok is false if the key does not exist.
+func (r *request) getString(key string) (text stringValue, ok bool, err error) {
 	text, ok = r.lookup(key)
 	if ok && text.size() == 0 && r.isCollection(key) {
 		return stringValue{}, false, errWrongType
@@ -81,9 +81,9 @@ func (r *request) text(key string) (text stringValue, ok bool, err error) {
 	return text, ok, nil
 }
 
-// shortText is like getString but returns at most bytesMax+1 bytes, so callers can reject long values without copying them.
-func (r *request) shortText(key string, bytesMax int) (text string, ok bool, err error) {
-	value, ok, err := r.text(key)
+// getShortString is like getString but returns at most bytesMax+1 bytes, so callers can reject long values without copying them.
+func (r *request) getShortString(key string, bytesMax int) (text string, ok bool, err error) {
+	value, ok, err := r.getString(key)
 	return value.slice(0, bytesMax+1), ok, err
 }
 
@@ -91,8 +91,8 @@ func (r *request) shortText(key string, bytesMax int) (text string, ok bool, err
 func (r *request) set(key, text string) { r.setValue(key, stringValue{flat: text}) }
 
 func (r *request) setValue(key string, text stringValue) {
-	if r.others.Len() > 0 {
-		r.others.Delete(key)
+	if r.collections.Len() > 0 {
+		r.collections.Delete(key)
 	}
 	before, _ := r.values.Set(key, text.withHashCache())
 	if grown := text.size() - before.size(); grown > 0 && r.entry.transaction.isOpen && slices.Contains(costlyWrites, r.Name()) {
@@ -106,8 +106,8 @@ func (r *request) remove(key string) bool {
 	if _, ok := r.values.Delete(key); !ok {
 		return false
 	}
-	if r.others.Len() > 0 {
-		r.others.Delete(key)
+	if r.collections.Len() > 0 {
+		r.collections.Delete(key)
 	}
 	r.expires.clear(key)
 	r.removed.current++

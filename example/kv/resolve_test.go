@@ -9,8 +9,8 @@ func TestResolve(t *testing.T) {
 	for line, want := range map[string]string{
 		"SET k v":              "set",
 		"set k v NX":           setWithOptions,
-		"set k":                errWordCount.Error(),
-		"XINFO":                errWordCount.Error(),
+		"set k":                errArgCount.Error(),
+		"XINFO":                errArgCount.Error(),
 		"xinf":                 errNoSuchCommand.Error(),
 		"set.options k v NX":   errNoSuchCommand.Error(),
 		"nothing of this name": errNoSuchCommand.Error(),

@@ -42,7 +42,7 @@ func (r *request) newScan(i int) (*scan, error) {
 	return &scan{request: r, cursor: cursor, count: 10, pattern: "*"}, nil
 }
 
-func (s *scan) options(r *request, i int) error {
+func (s *scan) parseOptions(r *request, i int) error {
 	for ; i < r.Len(); i += 2 {
 		if i+1 == r.Len() {
 			return errSyntax
@@ -69,40 +69,40 @@ func (s *scan) options(r *request, i int) error {
 	return nil
 }
 
-func (s *scan) wants(text string) bool {
+func (s *scan) matches(text string) bool {
 	s.request.spend(4, 0)
 	return s.pattern == "*" || s.request.matches(s.pattern, text)
 }
 
-// scanned is the key space or collection that a scan iterates over.
-type scanned struct {
+// scanSource is the key space or collection that a scan iterates over.
+type scanSource struct {
 	size  int
 	stamp uint64                            // current removal stamp, stored in the next cursor
 	since func(stamp uint64) (uint64, bool) // returns the number of removals since stamp, if known
-	add   func(page *answer, i int)         // appends element i if it matches the filters
+	add   func(page *arrayBuilder, i int)   // appends element i if it matches the filters
 }
 
 // page returns the next cursor and page of elements. If the number of removals is unknown, the scan restarts.
-func (s *scan) page(of scanned) any {
+func (s *scan) page(src scanSource) any {
 	seen := s.cursor >> stampBits
-	removed, ok := of.since(s.cursor % (1 << stampBits))
+	removed, ok := src.since(s.cursor % (1 << stampBits))
 	if !ok {
 		removed = seen
 	}
 	i := int(seen - min(seen, removed))
-	end := min(int(min(seen, uint64(of.size)))+s.count, i+pageItemsMax, of.size)
-	page := answer{items: []any{}}
+	end := min(int(min(seen, uint64(src.size)))+s.count, i+pageItemsMax, src.size)
+	page := arrayBuilder{items: []any{}}
 	for ; i < end && page.bytes < pageBytesMax; i++ {
-		of.add(&page, i)
+		src.add(&page, i)
 	}
 	next := uint64(0)
-	if i < of.size {
-		next = uint64(i)<<stampBits | of.stamp
+	if i < src.size {
+		next = uint64(i)<<stampBits | src.stamp
 	}
 	return []any{strconv.FormatUint(next, 10), page.items}
 }
 
-func scanCollection[C collection](r *request, scannedOf func(C, *scan) scanned) (any, error) {
+func scanCollection[C collection](r *request, newSource func(C, *scan) scanSource) (any, error) {
 	s, err := r.newScan(1)
 	if err != nil {
 		return nil, err
@@ -114,8 +114,8 @@ func scanCollection[C collection](r *request, scannedOf func(C, *scan) scanned) 
 	if c.size() == 0 { // Redis skips option validation for a missing key
 		return []any{"0", []any{}}, nil
 	}
-	if err := s.options(r, 2); err != nil {
+	if err := s.parseOptions(r, 2); err != nil {
 		return nil, err
 	}
-	return s.page(scannedOf(c, s)), nil
+	return s.page(newSource(c, s)), nil
 }

@@ -20,10 +20,10 @@ var scriptCommands = []command{
 		return digest, err
 	}),
 	read("script|exists sha1...", func(r *request) (any, error) {
-		var found answer
+		var found arrayBuilder
 		for digest := range r.Args() {
 			_, ok := r.scripts.source(strings.ToLower(digest))
-			found.items = append(found.items, oneIf(ok))
+			found.items = append(found.items, boolToInt(ok))
 		}
 		return found.result()
 	}),
@@ -87,7 +87,7 @@ func evaluate(find func(*request) (source, digest string, ok bool), isReadOnly b
 		if err != nil {
 			return nil, err
 		}
-		return r.hosting(compiled.Flags, call.Keys, isReadOnly, func(h script.Host) (any, error) {
+		return r.runScript(compiled.Flags, call.Keys, isReadOnly, func(h script.Host) (any, error) {
 			call.Host = h
 			return r.engine.Run(compiled, call)
 		})
@@ -105,9 +105,9 @@ func (r *request) scriptCall(notNumber error) (call script.Call, err error) {
 	case keys < 0:
 		return call, errNegativeKeys
 	}
-	words := make([]string, r.Len()-2)
-	for i := range words {
-		words[i] = r.Arg(2 + i)
+	argv := make([]string, r.Len()-2)
+	for i := range argv {
+		argv[i] = r.Arg(2 + i)
 	}
-	return script.Call{Keys: words[:keys], Args: words[keys:], Budget: &r.entry.budget}, nil
+	return script.Call{Keys: argv[:keys], Args: argv[keys:], Budget: &r.entry.budget}, nil
 }

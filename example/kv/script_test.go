@@ -143,11 +143,11 @@ func TestCommandsOfScriptsArePriced(t *testing.T) {
 		"redis.call('sadd', 's', ('a'):rep(1e6)) redis.call('sscan', 's', 0, 'match', '*' .. ('a'):rep(5e5) .. 'b')",
 		"for i = 1, 5000 do redis.call('sadd', 's', i) end for i = 1, 1e5 do redis.call('sintercard', 2, 's', 's', 'limit', 1) end",
 	} {
-		if got := perform(t, newStore(), "eval", source, "0"); !strings.HasPrefix(got, script.ErrEnded.Error()) {
+		if got := perform(t, newStore(), "eval", source, "0"); !strings.HasPrefix(got, script.ErrAborted.Error()) {
 			t.Errorf("%s: %s", source, got)
 		}
 	}
-	for name := range prices {
+	for name := range extraCosts {
 		if commands[name] == nil {
 			t.Errorf("%s has a price and is no command", name)
 		}

@@ -11,12 +11,12 @@ import (
 // Costs of commands called from scripts, in addition to the cost of their arguments and responses. Like the costs in package
 // script, they determine which logged scripts succeed, so they must not change.
 const (
-	writeSteps      = 40
-	storedWordBytes = 64 // memory overhead per stored argument
-	elementSteps    = 40 // visiting an element, and looking it up in or adding it to another collection
-	floatSteps      = 2000
-	sketchSteps     = 3000 // scanning a HyperLogLog
-	bytesPerStep    = 32
+	writeSteps     = 40
+	storedArgBytes = 64 // memory overhead per stored argument
+	elementSteps   = 40 // visiting an element, and looking it up in or adding it to another collection
+	floatSteps     = 2000
+	sketchSteps    = 3000 // scanning a HyperLogLog
+	bytesPerStep   = 32
 )
 
 // logEntry holds the budgets of the log entry being applied. Its scripts share one budget, because they block the group until all
@@ -34,22 +34,22 @@ func (e *logEntry) enter(index uint64) {
 	}
 }
 
-// prices maps commands to functions that charge for work not proportional to argument and response size. See also countRemoved.
-var prices = func() map[string]func(*request) {
+// extraCosts maps commands to functions that charge for work not proportional to argument and response size. See also countRemoved.
+var extraCosts = func() map[string]func(*request) {
 	table := map[string]func(*request){}
-	for names, price := range map[string]func(*request){
+	for names, charge := range map[string]func(*request){
 		"append setrange setbit bitfield bitcount bitpos": func(r *request) { r.spend(r.lengthOf(0)/128, 0) },
 		"incrbyfloat hincrbyfloat":                        func(r *request) { r.spend(floatSteps, 0) },
 		"lcs":                                             func(r *request) { r.spend(r.lengthOf(0)*r.lengthOf(1)/2, 0) },
 		"pfadd":                                           func(r *request) { r.spend(sketchSteps/10, 0) },
 		"pfcount pfmerge":                                 func(r *request) { r.spend(int64(r.Len())*sketchSteps, 0) },
-		"linsert lpos lrem":                               payForSearch,
-		"xpending":                                        payForIdle,
+		"linsert lpos lrem":                               chargeListSearch,
+		"xpending":                                        chargeIdleScan,
 		"sdiff sinter sintercard sunion zdiff zinter zintercard zunion sort sort_ro sort.store " +
-			"sdiffstore sinterstore sunionstore zdiffstore zinterstore zunionstore zrangestore bitop copy": payForKeys,
+			"sdiffstore sinterstore sunionstore zdiffstore zinterstore zunionstore zrangestore bitop copy": chargeKeys,
 	} {
 		for name := range strings.FieldsSeq(names) {
-			table[name] = price
+			table[name] = charge
 		}
 	}
 	return table
@@ -78,64 +78,64 @@ func (r *request) lengthOf(arg int) int64 {
 	return int64(text.size())
 }
 
-func (r *request) wordBytes() (sum int64) {
+func (r *request) argBytes() (sum int64) {
 	for i := range r.Len() {
 		sum += int64(len(r.Bytes(i)))
 	}
 	return sum
 }
 
-// runPriced runs a command and charges its cost to the calling script.
-func (r *request) runPriced(c *command) (any, error) {
-	if price := prices[c.name]; price != nil {
-		price(r)
+// runMetered runs a command and charges its cost to the calling script.
+func (r *request) runMetered(c *command) (any, error) {
+	if charge := extraCosts[c.name]; charge != nil {
+		charge(r)
 	}
 	if !c.isRead {
-		r.spend(writeSteps+int64(r.Len())*elementSteps/4, r.wordBytes()+int64(r.Len())*storedWordBytes)
+		r.spend(writeSteps+int64(r.Len())*elementSteps/4, r.argBytes()+int64(r.Len())*storedArgBytes)
 	}
 	mayGrow, before := c.name == "setrange" || c.name == "setbit" || c.name == "bitfield" || strings.HasPrefix(c.name, "pf"), int64(0)
 	if mayGrow {
 		before = r.lengthOf(0)
 	}
-	answer, err := c.run(r)
+	response, err := c.run(r)
 	if mayGrow {
 		grown := max(r.lengthOf(0)-before, 0)
 		r.spend(grown/bytesPerStep, grown)
 	}
-	if err == errTooMuch || err == errPopped { // the discarded response would otherwise not be charged
-		r.spend(answerItemsMax*elementSteps/4, 0)
+	if err == errResponseTooLarge || err == errPopTooLarge { // the discarded response would otherwise not be charged
+		r.spend(responseItemsMax*elementSteps/4, 0)
 	}
-	return answer, err
+	return response, err
 }
 
-// payForSearch charges for comparing an argument with every element of a list.
-func payForSearch(r *request) {
-	if h, ok := r.others.Get(r.Arg(0)); ok {
-		r.spend(int64(h.size())*(2+r.wordBytes()/256), 0)
+// chargeListSearch charges for comparing an argument with every element of a list.
+func chargeListSearch(r *request) {
+	if h, ok := r.collections.Get(r.Arg(0)); ok {
+		r.spend(int64(h.size())*(2+r.argBytes()/256), 0)
 	}
 }
 
-func payForIdle(r *request) {
+func chargeIdleScan(r *request) {
 	if r.Len() > 2 && strings.EqualFold(r.Arg(2), "idle") {
-		payForKeys(r)
+		chargeKeys(r)
 	}
 }
 
-// payForKeys charges for scanning the value of every key argument and, for a write, for copying it.
-func payForKeys(r *request) {
+// chargeKeys charges for scanning the value of every key argument and, for a write, for copying it.
+func chargeKeys(r *request) {
 	passes := int64(1)
 	if strings.HasPrefix(r.Name(), "sort") { // SORT also sorts, and builds a key per element and pattern
-		passes = 2 + int64(r.Len())/2 + r.wordBytes()/(bytesPerStep*elementSteps)
+		passes = 2 + int64(r.Len())/2 + r.argBytes()/(bytesPerStep*elementSteps)
 	}
 	for i := range r.Len() {
 		elements, bytes := int64(0), r.lengthOf(i)
-		if h, ok := r.others.Get(r.Arg(i)); ok {
+		if h, ok := r.collections.Get(r.Arg(i)); ok {
 			elements = int64(h.size())
 			r.spend(passes*elements*elementSteps, 0)
 			bytes = encodedBytes(h)
 		}
 		if r.spend(passes*bytes/8, 0); !r.commands[r.Name()].isRead {
-			r.spend(0, bytes+elements*storedWordBytes)
+			r.spend(0, bytes+elements*storedArgBytes)
 		}
 	}
 }

@@ -20,8 +20,8 @@ type host struct {
 	messages   []server.Command // pub/sub messages, buffered until the script can no longer be rolled back
 }
 
-// hosting calls run with a new host. If the script is aborted for exceeding a limit, its writes are rolled back.
-func (r *request) hosting(flags script.Flags, keys []string, isReadOnly bool, run func(script.Host) (any, error)) (any, error) {
+// runScript calls run with a new host. If the script is aborted for exceeding a limit, its writes are rolled back.
+func (r *request) runScript(flags script.Flags, keys []string, isReadOnly bool, run func(script.Host) (any, error)) (any, error) {
 	if isReadOnly && flags&(script.Declared|script.NoWrites) == script.Declared {
 		return nil, errMayWrite
 	}
@@ -29,11 +29,11 @@ func (r *request) hosting(flags script.Flags, keys []string, isReadOnly bool, ru
 	generator, drawn := r.generator, r.drawn // reads also advance the random state
 	before := r.entry.budget.Total()
 	r.entry.stored = 0
-	answer, err := run(h)
+	response, err := run(h)
 	scriptAllocations.record(r.Command, r.entry.stored)
 	r.countAllocation(int(r.entry.stored))
 	r.countWork(int(r.entry.budget.Total() - before))
-	if errors.Is(err, script.ErrEnded) {
+	if errors.Is(err, script.ErrAborted) {
 		if r.generator, r.drawn = generator, drawn; h.before != nil {
 			r.rollBack(h.before)
 		}
@@ -43,16 +43,16 @@ func (r *request) hosting(flags script.Flags, keys []string, isReadOnly bool, ru
 	for _, h.Command = range h.messages {
 		_, _ = h.commands[h.Name()].run(&h.request) // cannot fail
 	}
-	return answer, err
+	return response, err
 }
 
-// notInScripts lists the commands that Redis forbids in scripts.
-var notInScripts = strings.Fields(`acl auth blmove blpop brpop brpoplpush bzpopmax bzpopmin client cluster config debug discard eval
+// deniedInScripts lists the commands that Redis forbids in scripts.
+var deniedInScripts = strings.Fields(`acl auth blmove blpop brpop brpoplpush bzpopmax bzpopmin client cluster config debug discard eval
 	eval_ro evalsha evalsha_ro exec fcall fcall_ro function hello monitor multi psubscribe punsubscribe quit reset script shutdown
 	ssubscribe subscribe sunsubscribe unsubscribe unwatch wait watch`)
 
-// onlyInScripts lists the commands that the server normally handles itself, or that behave differently in a script.
-var onlyInScripts = []command{
+// scriptOverrides lists the commands that the server normally handles itself, or that behave differently in a script.
+var scriptOverrides = []command{
 	read("echo message", func(r *request) (any, error) { return r.Arg(0), nil }),
 	write("pfcount key...", countAndCache),
 	read("ping [message]", func(r *request) (any, error) {
@@ -66,11 +66,11 @@ var onlyInScripts = []command{
 	}),
 	read("select index", func(r *request) (any, error) {
 		if r.Arg(0) != strconv.Itoa(r.selected) { // reselecting is valid even with a single database
-			number, err := r.databaseOf(r.Arg(0), errNotInteger)
+			number, err := r.parseDatabase(r.Arg(0), errNotInteger)
 			if err != nil {
 				return nil, err
 			}
-			r.choose(number)
+			r.selectDatabase(number)
 		}
 		return server.Simple("OK"), nil
 	}),
@@ -78,63 +78,63 @@ var onlyInScripts = []command{
 
 // find resolves argv to a command, or returns an error if scripts may not call it. Its results must be the same in all releases;
 // see TestCommandsOfScriptsStay.
-func (h *host) find(words []string) (*command, server.Command, error) {
-	name := keyword(words[0])
-	c, call, err := h.commands.resolve(words)
-	if slices.Contains(notInScripts, name) && !errors.Is(err, errWordCount) {
+func (h *host) find(argv []string) (*command, server.Command, error) {
+	name := keyword(argv[0])
+	c, call, err := h.commands.resolve(argv)
+	if slices.Contains(deniedInScripts, name) && !errors.Is(err, errArgCount) {
 		return nil, server.Command{}, script.ErrDenied
 	}
-	if i := slices.IndexFunc(onlyInScripts, func(c command) bool { return c.name == name }); i >= 0 {
-		if c, call, err = &onlyInScripts[i], server.NewCommand(name, words[1:]...), nil; !c.accepts(len(words)) {
-			err = errWordCount
+	if i := slices.IndexFunc(scriptOverrides, func(c command) bool { return c.name == name }); i >= 0 {
+		if c, call, err = &scriptOverrides[i], server.NewCommand(name, argv[1:]...), nil; !c.accepts(len(argv)) {
+			err = errArgCount
 		}
 	}
 	switch {
-	case errors.Is(err, errWordCount):
+	case errors.Is(err, errArgCount):
 		err = script.ErrArity
 	case err != nil:
 		err = script.ErrUnknown
-	case h.isReadOnly && changes(c):
+	case h.isReadOnly && mayModify(c):
 		err = script.ErrReadOnly
 	}
 	return c, call, err
 }
 
-// changes reports whether c may modify the state. TIME is a write only to get the replicated time.
-func changes(c *command) bool { return !c.isRead && c.name != "time" }
+// mayModify reports whether c may modify the state. TIME is a write only to get the replicated time.
+func mayModify(c *command) bool { return !c.isRead && c.name != "time" }
 
-func (h *host) Check(words []string) error {
-	_, _, err := h.find(words)
+func (h *host) Check(argv []string) error {
+	_, _, err := h.find(argv)
 	return err
 }
 
-func (h *host) Run(words []string, meter script.Meter) (any, error) {
-	c, call, err := h.find(words)
+func (h *host) Run(argv []string, meter script.Meter) (any, error) {
+	c, call, err := h.find(argv)
 	if err != nil {
 		return nil, err
 	}
 	h.request = request{Command: call, store: h.store, database: h.database, selected: h.selected, now: h.now, meter: meter, inScript: true}
-	h.scriptArgs = words[len(words)-call.Len():]
+	h.scriptArgs = argv[len(argv)-call.Len():]
 	h.trackRead(c)
 	if c.name == "publish" || c.name == "spublish" {
-		h.spend(writeSteps, h.wordBytes()+3*storedWordBytes)
+		h.spend(writeSteps, h.argBytes()+3*storedArgBytes)
 		h.messages = append(h.messages, call)
 		return 0, nil
 	}
-	if changes(c) {
+	if mayModify(c) {
 		if h.before == nil {
 			h.before = h.checkpoint()
 		}
 		h.before.save(&h.request, c)
 	}
-	answer, err := h.runPriced(c)
+	response, err := h.runMetered(c)
 	if final, ok := server.TimeoutResponse(err); ok {
 		if err, ok := final.(error); ok {
 			return nil, err
 		}
 		return final, nil
 	}
-	return answer, err
+	return response, err
 }
 
 // trackRead enables client-side cache tracking for the keys that a script reads. It also tracks the declared keys, as Redis 7.0 does.

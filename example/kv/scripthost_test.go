@@ -26,16 +26,16 @@ func TestCommandsOfScriptsStay(t *testing.T) {
 		}
 	}
 	for _, c := range commands {
-		if c.older != "" {
-			add(c.older, c.syntax, c.arity)
+		if c.base != "" {
+			add(c.base, c.syntax, c.arity)
 		} else {
 			add(c.name, c.syntax, c.arity)
 		}
 	}
-	for _, c := range onlyInScripts {
+	for _, c := range scriptOverrides {
 		add(c.name, c.syntax, c.arity)
 	}
-	for _, name := range notInScripts {
+	for _, name := range deniedInScripts {
 		add(name, "", 1)
 	}
 	slices.Sort(lines)

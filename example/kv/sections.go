@@ -37,14 +37,14 @@ func (s *store) usedSections() []section {
 
 func (s *store) writeSections(out *writer, used []section) {
 	for _, c := range used {
-		out.number(c.tag)
+		out.uvarint(c.tag)
 		c.write(s, out)
 	}
-	out.number(endTag)
+	out.uvarint(endTag)
 }
 
 func (s *store) readSections(in *reader) {
-	for tag := in.number(); tag != endTag; tag = in.number() {
+	for tag := in.uvarint(); tag != endTag; tag = in.uvarint() {
 		i := slices.IndexFunc(sections, func(c section) bool { return c.tag == tag })
 		if i < 0 {
 			in.fail(fmt.Errorf("unknown section %d, written by a newer version", tag))
@@ -59,30 +59,30 @@ func (s *store) usesDatabases() bool { return s.numbers != 0 }
 
 // writeDatabases writes the database bitmask, then the index and contents of each used database other than 0, then a zero terminator.
 func (s *store) writeDatabases(out *writer) {
-	out.number(s.numbers)
+	out.uvarint(s.numbers)
 	for i := 1; i <= s.highest; i++ {
 		if d := &s.databases[i]; d.isUsed() {
-			out.number(uint64(i))
-			out.number(uint64(d.values.Len()))
+			out.uvarint(uint64(i))
+			out.uvarint(uint64(d.values.Len()))
 			d.writeValues(out)
 			d.removed.write(out)
 			d.expires.write(out)
 			d.writeCollections(out)
 		}
 	}
-	out.number(0)
+	out.uvarint(0)
 }
 
 func (s *store) readDatabases(in *reader) {
-	s.numbers = in.number()
-	for i := in.number(); i != 0; i = in.number() {
+	s.numbers = in.uvarint()
+	for i := in.uvarint(); i != 0; i = in.uvarint() {
 		if i >= databaseCount {
 			in.fail(fmt.Errorf("database %d is out of range: this binary supports %d databases", i, databaseCount))
 			return
 		}
 		d := &s.databases[i]
 		s.highest = max(s.highest, int(i))
-		d.readValues(in, in.number())
+		d.readValues(in, in.uvarint())
 		d.removed.read(in)
 		d.expires.read(in)
 		d.readCollections(in, s.freezes)

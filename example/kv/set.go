@@ -8,7 +8,7 @@ import (
 
 // memberSet is a Redis set, in lexicographic order.
 type memberSet struct {
-	history
+	collectionMeta
 	members btree.Set[string]
 }
 
@@ -16,7 +16,7 @@ func (*memberSet) kind() kind        { return setKind }
 func (s *memberSet) size() int       { return s.members.Len() }
 func (*memberSet) empty() collection { return new(memberSet) }
 
-func (s *memberSet) copy() collection { return &memberSet{s.history, *s.members.Copy()} }
+func (s *memberSet) copy() collection { return &memberSet{s.collectionMeta, *s.members.Copy()} }
 
 // add reports whether the member is new.
 func (s *memberSet) add(member string) bool {
@@ -38,7 +38,7 @@ func (s *memberSet) remove(member string) bool {
 }
 
 func (s *memberSet) write(out *writer) {
-	out.number(uint64(s.size()))
+	out.uvarint(uint64(s.size()))
 	s.members.Scan(func(member string) bool {
 		out.text(member)
 		return out.err == nil
@@ -46,7 +46,7 @@ func (s *memberSet) write(out *writer) {
 }
 
 func (s *memberSet) read(in *reader) {
-	for count := in.number(); count > 0 && in.err == nil; count-- {
+	for count := in.uvarint(); count > 0 && in.err == nil; count-- {
 		s.members.Insert(in.text())
 	}
 }
@@ -67,35 +67,35 @@ var setCommands = []command{
 }
 
 func addMembers(r *request) (any, error) {
-	s, err := change[*memberSet](r, r.Arg(0))
+	s, err := findForWrite[*memberSet](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
 	added := 0
 	for i := 1; i < r.Len(); i++ {
-		added += oneIf(s.add(r.Arg(i)))
+		added += boolToInt(s.add(r.Arg(i)))
 	}
-	r.keep(r.Arg(0), s)
+	r.save(r.Arg(0), s)
 	return added, nil
 }
 
 func moveMember(r *request) (any, error) {
-	from, err := change[*memberSet](r, r.Arg(0))
+	from, err := findForWrite[*memberSet](r, r.Arg(0))
 	if err != nil || from.size() == 0 { // Redis does not check the destination if the source is missing
 		return 0, err
 	}
-	to, err := change[*memberSet](r, r.Arg(1))
+	to, err := findForWrite[*memberSet](r, r.Arg(1))
 	if err != nil {
 		return nil, err
 	}
 	member := r.Arg(2)
 	if from == to || !from.members.Contains(member) {
-		return oneIf(from.members.Contains(member)), nil
+		return boolToInt(from.members.Contains(member)), nil
 	}
 	from.remove(member)
 	to.add(member)
-	r.keep(r.Arg(0), from)
-	r.keep(r.Arg(1), to)
+	r.save(r.Arg(0), from)
+	r.save(r.Arg(1), to)
 	return 1, nil
 }
 
@@ -104,11 +104,11 @@ func popMembers(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := change[*memberSet](r, r.Arg(0))
+	s, err := findForWrite[*memberSet](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
-	var popped answer
+	var popped arrayBuilder
 	for _, i := range r.sample(s.size(), min(count, poppedItemsMax+1)) {
 		member, _ := s.members.GetAt(i)
 		popped.add(member)
@@ -119,7 +119,7 @@ func popMembers(r *request) (any, error) {
 	for _, member := range popped.items {
 		s.remove(member.(string))
 	}
-	r.keep(r.Arg(0), s)
+	r.save(r.Arg(0), s)
 	if r.Len() == 2 {
 		return popped.asSet()
 	}
@@ -134,7 +134,7 @@ func isMember(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return oneIf(s.members.Contains(r.Arg(1))), nil
+	return boolToInt(s.members.Contains(r.Arg(1))), nil
 }
 
 func areMembers(r *request) (any, error) {
@@ -144,7 +144,7 @@ func areMembers(r *request) (any, error) {
 	}
 	are := make([]any, r.Len()-1)
 	for i := range are {
-		are[i] = oneIf(s.members.Contains(r.Arg(i + 1)))
+		are[i] = boolToInt(s.members.Contains(r.Arg(i + 1)))
 	}
 	return are, nil
 }
@@ -154,17 +154,17 @@ func allMembers(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.answer()
+	return s.response()
 }
 
-func (s *memberSet) answer() (any, error) {
-	var all answer
+func (s *memberSet) response() (any, error) {
+	var all arrayBuilder
 	s.members.Scan(all.add)
 	return all.asSet()
 }
 
 func randomMembers(r *request) (any, error) {
-	p, err := r.newPick("")
+	p, err := r.parseSampleArgs("")
 	if err != nil {
 		return nil, err
 	}
@@ -172,16 +172,16 @@ func randomMembers(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.from(r, s.size(), func(all *answer, i int) {
+	return p.response(r, s.size(), func(all *arrayBuilder, i int) {
 		member, _ := s.members.GetAt(i)
 		all.add(member)
 	})
 }
 
 func scanMembers(r *request) (any, error) {
-	return scanCollection(r, func(all *memberSet, s *scan) scanned {
-		return scanned{all.size(), all.stamp(), all.since, func(page *answer, i int) {
-			if member, _ := all.members.GetAt(i); s.wants(member) {
+	return scanCollection(r, func(all *memberSet, s *scan) scanSource {
+		return scanSource{all.size(), all.stamp(), all.since, func(page *arrayBuilder, i int) {
+			if member, _ := all.members.GetAt(i); s.matches(member) {
 				page.add(member)
 			}
 		}}

@@ -8,7 +8,7 @@ import (
 
 var (
 	errNoKeys        = errors.New("numkeys should be greater than 0")
-	errFewKeys       = errors.New("ERR Number of keys can't be greater than number of args")
+	errKeyCount      = errors.New("ERR Number of keys can't be greater than number of args")
 	errNegativeLimit = errors.New("ERR LIMIT can't be negative")
 )
 
@@ -39,7 +39,7 @@ func combined(combine func([]*memberSet) *memberSet) func(*request) (any, error)
 		if err != nil {
 			return nil, err
 		}
-		return combine(sets).answer()
+		return combine(sets).response()
 	}
 }
 
@@ -125,7 +125,7 @@ func (r *request) keyCount(i int) (int, error) {
 		return 0, errNoKeys
 	}
 	if keys > int64(r.Len()-i-1) {
-		return 0, errFewKeys
+		return 0, errKeyCount
 	}
 	return int(keys), nil
 }

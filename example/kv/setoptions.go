@@ -5,18 +5,18 @@ import "fmt"
 // setWithOptions is the name under which SET with options is logged; see setPlain.
 const setWithOptions = "set.options"
 
-// options holds the options of SET and GETEX.
-type options struct {
-	ifNew, ifThere, get, keep, persist bool
+// stringOptions holds the options of SET and GETEX.
+type stringOptions struct {
+	ifNew, ifExists, get, keepTTL, persist bool
 
 	unit timeUnit // unit of the time field; zero if no expiry was given
 	time string
 }
 
-func (o *options) expires() bool { return o.unit != (timeUnit{}) }
+func (o *stringOptions) expires() bool { return o.unit != (timeUnit{}) }
 
 func setOptions(r *request) (any, error) {
-	o, err := r.options(2)
+	o, err := r.parseOptions(2)
 	if err != nil {
 		return nil, err
 	}
@@ -26,16 +26,16 @@ func setOptions(r *request) (any, error) {
 	}
 	key := r.Arg(0)
 	before, exists := r.lookup(key)
-	var answer any = done
+	var response any = okResponse
 	if o.get {
 		if exists && r.isCollection(key) {
 			return nil, errWrongType
 		}
-		answer = orNull(before.String(), exists)
+		response = orNull(before.String(), exists)
 	}
-	if o.ifNew && exists || o.ifThere && !exists {
+	if o.ifNew && exists || o.ifExists && !exists {
 		if o.get {
-			return answer, nil
+			return response, nil
 		}
 		return nil, nil
 	}
@@ -43,19 +43,19 @@ func setOptions(r *request) (any, error) {
 	switch {
 	case o.expires():
 		r.expire(key, at)
-	case !o.keep:
+	case !o.keepTTL:
 		r.persist(key)
 	}
-	return answer, nil
+	return response, nil
 }
 
 // getExpiring implements GETEX.
 func getExpiring(r *request) (any, error) {
-	o, err := r.options(1)
+	o, err := r.parseOptions(1)
 	if err != nil {
 		return nil, err
 	}
-	text, exists, err := r.text(r.Arg(0))
+	text, exists, err := r.getString(r.Arg(0))
 	if !exists {
 		return nil, err
 	}
@@ -72,24 +72,24 @@ func getExpiring(r *request) (any, error) {
 	return text.String(), nil
 }
 
-// options parses the options of SET or GETEX, starting at argument first.
-func (r *request) options(first int) (o options, err error) {
+// parseOptions parses the options of SET or GETEX, starting at argument first.
+func (r *request) parseOptions(first int) (o stringOptions, err error) {
 	isSet := r.Name() == setWithOptions
 	for i := first; i < r.Len(); i++ {
 		name := keyword(r.Arg(i))
 		unit, isTime := timeUnits[name]
 		switch {
-		case isSet && name == "nx" && !o.ifThere:
+		case isSet && name == "nx" && !o.ifExists:
 			o.ifNew = true
 		case isSet && name == "xx" && !o.ifNew:
-			o.ifThere = true
+			o.ifExists = true
 		case isSet && name == "get":
 			o.get = true
 		case isSet && name == "keepttl" && !o.expires():
-			o.keep = true
+			o.keepTTL = true
 		case !isSet && name == "persist" && !o.expires():
 			o.persist = true
-		case isTime && !o.expires() && !o.keep && !o.persist && i+1 < r.Len():
+		case isTime && !o.expires() && !o.keepTTL && !o.persist && i+1 < r.Len():
 			i++
 			o.unit, o.time = unit, r.Arg(i)
 		default:
@@ -127,6 +127,6 @@ func setExpiring(unit timeUnit) func(*request) (any, error) {
 		}
 		r.set(r.Arg(0), r.Arg(2))
 		r.expire(r.Arg(0), at)
-		return done, nil
+		return okResponse, nil
 	}
 }

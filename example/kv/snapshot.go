@@ -42,16 +42,16 @@ func (s *store) Snapshot(w io.Writer) error {
 	if len(used) > 0 {
 		format = sectionsFormat
 	}
-	if first.others.Len() > 0 || first.expires.any() || format == sectionsFormat {
-		out.number(moreFollows)
+	if first.collections.Len() > 0 || first.expires.any() || format == sectionsFormat {
+		out.uvarint(moreFollows)
 	}
-	out.longNumber(uint64(first.values.Len()))
+	out.paddedUvarint(uint64(first.values.Len()))
 	first.writeValues(out)
-	out.number(format)
-	out.number(uint64(s.clock.last))
+	out.uvarint(format)
+	out.uvarint(uint64(s.clock.last))
 	first.removed.write(out)
-	out.number(s.drawn)
-	out.number(s.made)
+	out.uvarint(s.drawn)
+	out.uvarint(s.made)
 	first.expires.write(out)
 	first.writeCollections(out)
 	if format == sectionsFormat {
@@ -61,12 +61,12 @@ func (s *store) Snapshot(w io.Writer) error {
 }
 
 func (d *database) writeCollections(out *writer) {
-	out.number(uint64(d.others.Len()))
-	d.others.Scan(func(key string, h held) bool {
+	out.uvarint(uint64(d.collections.Len()))
+	d.collections.Scan(func(key string, h storedCollection) bool {
 		out.text(key)
-		out.number(uint64(h.kind()))
+		out.uvarint(uint64(h.kind()))
 		h.write(out)
-		h.past().write(out)
+		h.meta().write(out)
 		return out.err == nil
 	})
 }
@@ -74,9 +74,9 @@ func (d *database) writeCollections(out *writer) {
 func (d *database) writeValues(out *writer) {
 	d.values.Scan(func(key string, text stringValue) bool {
 		out.text(key)
-		out.number(uint64(text.size()))
+		out.uvarint(uint64(text.size()))
 		for _, piece := range text.pieces(0, text.size()) {
-			out.piece(piece)
+			out.raw(piece)
 		}
 		return out.err == nil
 	})
@@ -85,11 +85,11 @@ func (d *database) writeValues(out *writer) {
 // Restore replaces the state by what Snapshot wrote; on an error the store is empty.
 func (s *store) Restore(r io.Reader) error {
 	in := &reader{Reader: bufio.NewReader(r)}
-	count, isOld := in.longNumber()
+	count, isOld := in.paddedUvarint()
 	if count == moreFollows {
-		count, isOld = in.longNumber()
+		count, isOld = in.paddedUvarint()
 	}
-	restored := &store{clients: s.clients, commands: s.commands, engine: s.engine, clock: s.clock, freezes: s.freezes, requests: s.requests}
+	restored := &store{notifier: s.notifier, commands: s.commands, engine: s.engine, clock: s.clock, freezes: s.freezes, requests: s.requests}
 	*s = *restored // drops the old state: a follower that installs a snapshot may have no memory for both
 	restored.databases[0].readValues(in, count)
 	if !isOld {
@@ -110,15 +110,15 @@ func (d *database) readValues(in *reader, count uint64) {
 }
 
 func (s *store) readRest(in *reader) {
-	format := in.number()
+	format := in.uvarint()
 	if format != plainFormat && format != sectionsFormat {
 		in.fail(fmt.Errorf("unsupported format %d: this binary supports formats %d and %d", format, plainFormat, sectionsFormat))
 	}
-	s.clock.restart(int64(in.number()))
+	s.clock.reset(int64(in.uvarint()))
 	s.setTime(time.UnixMicro(s.clock.last))
 	first := &s.databases[0]
 	first.removed.read(in)
-	s.drawn, s.made = in.number(), in.number()
+	s.drawn, s.made = in.uvarint(), in.uvarint()
 	first.expires.read(in)
 	first.readCollections(in, s.freezes)
 	if format == sectionsFormat {
@@ -127,15 +127,15 @@ func (s *store) readRest(in *reader) {
 }
 
 func (d *database) readCollections(in *reader, freezes uint64) {
-	for count := in.number(); count > 0 && in.err == nil; count-- {
+	for count := in.uvarint(); count > 0 && in.err == nil; count-- {
 		key := in.text()
-		c := newCollection(kind(in.number()))
+		c := newCollection(kind(in.uvarint()))
 		if c == nil {
 			in.fail(errors.New("unknown key type"))
 			return
 		}
 		c.read(in)
-		c.past().read(in) // reading the content has changed it
-		d.others.Set(key, held{c, freezes})
+		c.meta().read(in) // reading the content has changed it
+		d.collections.Set(key, storedCollection{c, freezes})
 	}
 }

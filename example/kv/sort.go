@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-var errNotScore = errors.New("One or more scores can't be converted into double") //lint:ignore ST1005 the text of Redis
+var errNotScore = errors.New("One or more scores can't be converted into double") //lint:ignore ST1005 matches Redis
 
 const sortSyntax = " key [BY pattern] [LIMIT offset count] [GET pattern...] [ASC|DESC] [ALPHA]"
 
@@ -44,9 +44,9 @@ func parseSort(args int, arg func(int) string, mayStore bool) (sortOptions, erro
 		case option == "alpha":
 			o.isAlpha = true
 		case option == "limit" && left >= 2:
-			offset, isOffset := parseInteger(arg(i + 1))
-			count, isCount := parseInteger(arg(i + 2))
-			if !isOffset || !isCount {
+			offset, offsetOK := parseInteger(arg(i + 1))
+			count, countOK := parseInteger(arg(i + 2))
+			if !offsetOK || !countOK {
 				return o, errNotInteger
 			}
 			o.offset, o.count, i = offset, count, i+2
@@ -104,7 +104,7 @@ func sortKey(mayStore bool) func(*request) (any, error) {
 		if !o.stores {
 			return all.result()
 		}
-		r.spend(0, int64(all.bytes)+int64(len(all.items))*storedWordBytes)
+		r.spend(0, int64(all.bytes)+int64(len(all.items))*storedArgBytes)
 		r.countWork(all.bytes / grownBytesPerStep)
 		var stored list
 		for _, item := range all.items {
@@ -134,8 +134,8 @@ func elementsOf(c collection, part ranks) []string {
 	return all
 }
 
-// weighed is an element's sort key, compared by score and then by text.
-type weighed struct {
+// sortItem is an element's sort key, compared by score and then by text.
+type sortItem struct {
 	score float64
 	text  string
 	index int // position in the unsorted input
@@ -146,7 +146,7 @@ func (s *sorter) sorted() (sorted []string, err error) {
 	if _, exists := s.lookup(s.Arg(0)); !exists {
 		return nil, nil
 	}
-	h, isCollection := s.others.Get(s.Arg(0))
+	h, isCollection := s.collections.Get(s.Arg(0))
 	if !isCollection || h.kind() == hashKind || h.kind() == streamKind {
 		return nil, errWrongType
 	}
@@ -165,14 +165,14 @@ func (s *sorter) sorted() (sorted []string, err error) {
 		return elementsOf(h.collection, ranks{from, to}), nil
 	}
 	elements := elementsOf(h.collection, ranks{0, size})
-	weights := make([]weighed, size)
+	items := make([]sortItem, size)
 	for i, element := range elements {
-		if weights[i], err = s.weigh(element); err != nil {
+		if items[i], err = s.itemFor(element); err != nil {
 			return nil, err
 		}
-		weights[i].index = i
+		items[i].index = i
 	}
-	sortRange(weights, from, to, 2*bits.Len(uint(size)), func(a, b weighed) int {
+	sortRange(items, from, to, 2*bits.Len(uint(size)), func(a, b sortItem) int {
 		order := cmp.Compare(a.score, b.score)
 		if order == 0 {
 			order = strings.Compare(a.text, b.text)
@@ -182,7 +182,7 @@ func (s *sorter) sorted() (sorted []string, err error) {
 		}
 		return cmp.Or(order, a.index-b.index)
 	})
-	for _, w := range weights[from:to] {
+	for _, w := range items[from:to] {
 		sorted = append(sorted, elements[w.index])
 	}
 	return sorted, nil
@@ -190,7 +190,7 @@ func (s *sorter) sorted() (sorted []string, err error) {
 
 // sortRange is a partial quicksort that orders only the ranks [from, to). After depth partitions it falls back to a full sort,
 // which bounds the worst case.
-func sortRange(all []weighed, from, to, depth int, compare func(a, b weighed) int) {
+func sortRange(all []sortItem, from, to, depth int, compare func(a, b sortItem) int) {
 	from, to = max(from, 0), min(to, len(all))
 	if from >= to {
 		return
@@ -210,25 +210,25 @@ func sortRange(all []weighed, from, to, depth int, compare func(a, b weighed) in
 	sortRange(all[less:], from-less, to-less, depth-1, compare)
 }
 
-func (s *sorter) weigh(element string) (weighed, error) {
+func (s *sorter) itemFor(element string) (sortItem, error) {
 	text, ok := s.substitute(s.by, element)
 	if s.work += len(text); s.work > workBytesMax {
-		return weighed{}, errMuchWork
+		return sortItem{}, errWorkLimit
 	}
 	s.spend(int64(len(text))/8, 0)
 	if s.isAlpha {
-		return weighed{score: float64(oneIf(ok)), text: text}, nil // missing values sort before empty ones
+		return sortItem{score: float64(boolToInt(ok)), text: text}, nil // missing values sort before empty ones
 	}
-	text = s.terminated(text)
-	score, isNumber := parseFloat(s.decimal(strings.TrimLeft(text, whiteSpace)))
+	text = s.cutAtNUL(text)
+	score, isNumber := parseFloat(s.hexToDecimal(strings.TrimLeft(text, whiteSpace)))
 	if !isNumber && text != "" {
-		return weighed{}, errNotScore
+		return sortItem{}, errNotScore
 	}
-	return weighed{score: score, text: element}, nil
+	return sortItem{score: score, text: element}, nil
 }
 
 // fetch evaluates the GET patterns for each element.
-func (s *sorter) fetch(elements []string) (all answer, err error) {
+func (s *sorter) fetch(elements []string) (all arrayBuilder, err error) {
 	for _, element := range elements {
 		s.countWork(len(s.gets) * elementSteps)
 		for _, pattern := range s.gets {
@@ -238,10 +238,10 @@ func (s *sorter) fetch(elements []string) (all answer, err error) {
 				all.addNull()
 			}
 			if s.work > workBytesMax {
-				return all, errMuchWork
+				return all, errWorkLimit
 			}
-			if !all.isFine() {
-				return all, errTooMuch
+			if !all.fits() {
+				return all, errResponseTooLarge
 			}
 		}
 	}
@@ -266,6 +266,6 @@ func (s *sorter) substitute(pattern, element string) (text string, ok bool) {
 		}
 		return h.fields.Get(field)
 	}
-	value, ok, _ := s.text(before + element + after) // a key of the wrong type counts as missing
+	value, ok, _ := s.getString(before + element + after) // a key of the wrong type counts as missing
 	return value.String(), ok
 }

@@ -6,10 +6,10 @@ import (
 )
 
 var (
-	errNewOrThere = errors.New("ERR XX and NX options at the same time are not compatible")
-	errAddOrder   = errors.New("ERR GT, LT, and/or NX options at the same time are not compatible")
-	errOnePair    = errors.New("ERR INCR option supports a single increment-element pair")
-	errScore      = errors.New("resulting score is not a number (NaN)")
+	errNXAndXX  = errors.New("ERR XX and NX options at the same time are not compatible")
+	errAddOrder = errors.New("ERR GT, LT, and/or NX options at the same time are not compatible")
+	errOnePair  = errors.New("ERR INCR option supports a single increment-element pair")
+	errScore    = errors.New("resulting score is not a number (NaN)")
 )
 
 var sortedSetCommands = []command{
@@ -25,16 +25,16 @@ var sortedSetCommands = []command{
 	read("zscan key cursor [MATCH pattern] [COUNT count]", scanScored),
 }
 
-// addition holds the options of ZADD.
-type addition struct {
-	ifNew, ifThere, ifHigher, ifLower, countChanges, increment bool
+// zaddOptions holds the options of ZADD.
+type zaddOptions struct {
+	ifNew, ifExists, ifHigher, ifLower, countChanges, increment bool
 
 	keepsSign bool // preserve a score of -0
 }
 
-// addition parses the options of ZADD. next is the index of the first score.
-func (r *request) addition() (a addition, next int, err error) {
-	options := map[string]*bool{"nx": &a.ifNew, "xx": &a.ifThere, "gt": &a.ifHigher, "lt": &a.ifLower,
+// parseZAddOptions parses the options of ZADD. next is the index of the first score.
+func (r *request) parseZAddOptions() (a zaddOptions, next int, err error) {
+	options := map[string]*bool{"nx": &a.ifNew, "xx": &a.ifExists, "gt": &a.ifHigher, "lt": &a.ifLower,
 		"ch": &a.countChanges, "incr": &a.increment}
 	for next = 1; next < r.Len(); next++ {
 		option := options[keyword(r.Arg(next))]
@@ -47,8 +47,8 @@ func (r *request) addition() (a addition, next int, err error) {
 	switch {
 	case pairs == 0 || pairs%2 != 0:
 		err = errSyntax
-	case a.ifNew && a.ifThere:
-		err = errNewOrThere
+	case a.ifNew && a.ifExists:
+		err = errNXAndXX
 	case a.ifNew && (a.ifHigher || a.ifLower) || a.ifHigher && a.ifLower:
 		err = errAddOrder
 	case a.increment && pairs > 2:
@@ -58,36 +58,36 @@ func (r *request) addition() (a addition, next int, err error) {
 }
 
 func addScores(r *request) (any, error) {
-	a, next, err := r.addition()
+	a, next, err := r.parseZAddOptions()
 	if err != nil {
 		return nil, err
 	}
 	a.keepsSign = r.inScript
 	scores := make([]float64, 0, (r.Len()-next)/2)
 	for i := next; i < r.Len(); i += 2 {
-		score, ok := parseFloat(r.decimal(r.Arg(i)))
+		score, ok := parseFloat(r.hexToDecimal(r.Arg(i)))
 		if !ok {
 			return nil, errNotFloat
 		}
 		scores = append(scores, score)
 	}
-	s, err := change[*sortedSet](r, r.Arg(0))
+	s, err := findForWrite[*sortedSet](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
 	before, changed := s.size(), 0
 	var last any // the score of the last member, null if it was not set
 	for i, score := range scores {
-		isChanged, isWanted := false, false
-		if score, isChanged, isWanted, err = a.to(s, r.Arg(next+2*i+1), score); err != nil {
+		isChanged, isAllowed := false, false
+		if score, isChanged, isAllowed, err = a.apply(s, r.Arg(next+2*i+1), score); err != nil {
 			return nil, err
 		}
-		changed += oneIf(isChanged)
-		if last = nil; isWanted {
+		changed += boolToInt(isChanged)
+		if last = nil; isAllowed {
 			last = score
 		}
 	}
-	r.keep(r.Arg(0), s)
+	r.save(r.Arg(0), s)
 	switch {
 	case a.increment:
 		return last, nil
@@ -97,14 +97,14 @@ func addScores(r *request) (any, error) {
 	return s.size() - before, nil
 }
 
-// to sets or increments a member's score if the options allow it, and returns the new score.
-func (a *addition) to(s *sortedSet, member string, by float64) (score float64, isChanged, isWanted bool, err error) {
+// apply sets or increments a member's score if the options allow it, and returns the new score.
+func (a *zaddOptions) apply(s *sortedSet, member string, by float64) (score float64, isChanged, isAllowed bool, err error) {
 	before, exists := s.scores.Get(member)
 	if score = by; a.increment && (exists || !a.keepsSign) {
 		score += before
 	}
 	switch {
-	case exists && a.ifNew, !exists && a.ifThere:
+	case exists && a.ifNew, !exists && a.ifExists:
 		return score, false, false, nil
 	case math.IsNaN(score):
 		return score, false, false, errScore
@@ -120,20 +120,20 @@ func (a *addition) to(s *sortedSet, member string, by float64) (score float64, i
 }
 
 func incrementScore(r *request) (any, error) {
-	by, ok := parseFloat(r.decimal(r.Arg(1)))
+	by, ok := parseFloat(r.hexToDecimal(r.Arg(1)))
 	if !ok {
 		return nil, errNotFloat
 	}
-	s, err := change[*sortedSet](r, r.Arg(0))
+	s, err := findForWrite[*sortedSet](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
-	a := addition{increment: true, keepsSign: r.inScript}
-	score, _, _, err := a.to(s, r.Arg(2), by)
+	a := zaddOptions{increment: true, keepsSign: r.inScript}
+	score, _, _, err := a.apply(s, r.Arg(2), by)
 	if err != nil {
 		return nil, err
 	}
-	r.keep(r.Arg(0), s)
+	r.save(r.Arg(0), s)
 	return score, nil
 }
 
@@ -184,7 +184,7 @@ func rankOf(isReversed bool) func(*request) (any, error) {
 }
 
 func randomScored(r *request) (any, error) {
-	p, err := r.newPick("withscores")
+	p, err := r.parseSampleArgs("withscores")
 	if err != nil {
 		return nil, err
 	}
@@ -192,15 +192,15 @@ func randomScored(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.from(r, s.size(), func(all *answer, i int) { all.addScored(s.at(i), p.with) })
+	return p.response(r, s.size(), func(all *arrayBuilder, i int) { all.addScored(s.at(i), p.withValues) })
 }
 
 // scanScored iterates in member order, so score updates do not affect the cursor.
 func scanScored(r *request) (any, error) {
-	return scanCollection(r, func(all *sortedSet, s *scan) scanned {
+	return scanCollection(r, func(all *sortedSet, s *scan) scanSource {
 		isCompact := r.inScript && all.isCompact()
-		return scanned{all.size(), all.stamp(), all.since, func(page *answer, i int) {
-			if member, score, _ := all.scores.GetAt(i); s.wants(member) {
+		return scanSource{all.size(), all.stamp(), all.since, func(page *arrayBuilder, i int) {
+			if member, score, _ := all.scores.GetAt(i); s.matches(member) {
 				page.add(member)
 				page.add(r.scoreText(score, isCompact))
 			}

@@ -12,11 +12,11 @@ var errWeight = errors.New("weight value is not a float")
 
 var sortedAlgebraCommands = []command{
 	read("zunion numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]", combinedScores(unionOf)),
-	read("zinter numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]", combinedScores(commonOf)),
+	read("zinter numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]", combinedScores(intersectionOf)),
 	read("zdiff numkeys key... [WITHSCORES]", combinedScores(differenceOf)),
 	read("zintercard numkeys key... [LIMIT limit]", countCommonScored),
 	write("zunionstore destination numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX]", storeScores(unionOf)),
-	write("zinterstore destination numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX]", storeScores(commonOf)),
+	write("zinterstore destination numkeys key... [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX]", storeScores(intersectionOf)),
 	write("zdiffstore destination numkeys key...", storeScores(differenceOf)),
 }
 
@@ -112,8 +112,8 @@ func (r *request) operands(i int) (all []operand, next int, err error) {
 	return all, next, nil
 }
 
-// combination parses the arguments of ZUNION and similar commands, starting with numkeys at index i.
-func (r *request) combination(i int) (c combination, err error) {
+// parseCombination parses the arguments of ZUNION and similar commands, starting with numkeys at index i.
+func (r *request) parseCombination(i int) (c combination, err error) {
 	c.aggregate = aggregates["sum"]
 	if c.operands, i, err = r.operands(i); err != nil {
 		return c, err
@@ -124,7 +124,7 @@ func (r *request) combination(i int) (c combination, err error) {
 		case option == "weights" && !isDifference && i+len(c.operands) < r.Len():
 			for j := range c.operands {
 				i++
-				weight, ok := parseFloat(r.decimal(r.Arg(i)))
+				weight, ok := parseFloat(r.hexToDecimal(r.Arg(i)))
 				if !ok {
 					return c, errWeight
 				}
@@ -193,7 +193,7 @@ func (c *combination) eachCommon(f func(member string, score float64) bool) {
 	})
 }
 
-func commonOf(c *combination) *sortedSet {
+func intersectionOf(c *combination) *sortedSet {
 	result := new(sortedSet)
 	c.eachCommon(func(member string, score float64) bool {
 		c.set(result, member, score)
@@ -237,13 +237,13 @@ func differenceOf(c *combination) *sortedSet {
 
 func combinedScores(combine func(*combination) *sortedSet) func(*request) (any, error) {
 	return func(r *request) (any, error) {
-		c, err := r.combination(0)
+		c, err := r.parseCombination(0)
 		if err != nil {
 			return nil, err
 		}
 		c.keepsSign = r.inScript
 		result := combine(&c)
-		var all answer
+		var all arrayBuilder
 		result.each(ranks{0, result.size()}, false, func(e scored) bool { return all.addScored(e, c.withScores) })
 		if c.withScores {
 			return all.asPairs()
@@ -254,7 +254,7 @@ func combinedScores(combine func(*combination) *sortedSet) func(*request) (any, 
 
 func storeScores(combine func(*combination) *sortedSet) func(*request) (any, error) {
 	return func(r *request) (any, error) {
-		c, err := r.combination(1)
+		c, err := r.parseCombination(1)
 		if err != nil {
 			return nil, err
 		}

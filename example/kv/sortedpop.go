@@ -5,7 +5,7 @@ import "strings"
 var sortedPopCommands = []command{
 	write("zpopmin key [count]", popScored(false)),
 	write("zpopmax key [count]", popScored(true)),
-	write("zmpop numkeys key... MIN|MAX [COUNT count]", takeAtOnce(popFirstScored)),
+	write("zmpop numkeys key... MIN|MAX [COUNT count]", nonBlockingPop(parseZMPop)),
 }
 
 func popScored(isHighest bool) func(*request) (any, error) {
@@ -14,7 +14,7 @@ func popScored(isHighest bool) func(*request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		s, err := change[*sortedSet](r, r.Arg(0))
+		s, err := findForWrite[*sortedSet](r, r.Arg(0))
 		if err != nil {
 			return nil, err
 		}
@@ -30,7 +30,7 @@ func popScored(isHighest bool) func(*request) (any, error) {
 }
 
 // popScored removes up to count members with the lowest or highest scores. It removes nothing if the response would be too large.
-func (r *request) popScored(key string, s *sortedSet, isHighest bool, count int64) (popped answer, err error) {
+func (r *request) popScored(key string, s *sortedSet, isHighest bool, count int64) (popped arrayBuilder, err error) {
 	part := ranks{0, int(min(count, int64(s.size())))}
 	if isHighest {
 		part = ranks{s.size() - part.to, s.size()}
@@ -42,13 +42,13 @@ func (r *request) popScored(key string, s *sortedSet, isHighest bool, count int6
 	for i := 0; i < len(popped.items); i += 2 {
 		s.remove(popped.items[i].(string))
 	}
-	r.keep(key, s)
+	r.save(key, s)
 	return popped, nil
 }
 
-// popFirstScored parses ZMPOP, whose numkeys argument is at index from. The pop uses the first sorted set that exists.
-func popFirstScored(r *request, from int) (multiPop, error) {
-	p, err := r.popKeys(from)
+// parseZMPop parses ZMPOP, whose numkeys argument is at index from. The pop uses the first sorted set that exists.
+func parseZMPop(r *request, from int) (multiPop, error) {
+	p, err := r.parsePopKeys(from)
 	if err != nil {
 		return p, err
 	}
@@ -56,9 +56,9 @@ func popFirstScored(r *request, from int) (multiPop, error) {
 	if !isHighest && !strings.EqualFold(r.Arg(p.end), "min") {
 		return p, errSyntax
 	}
-	count, err := r.popCount(p.end + 1)
+	count, err := r.parsePopCount(p.end + 1)
 	p.take = func() (any, error) {
-		key, s, err := firstOf[*sortedSet](r, p.first, p.end)
+		key, s, err := firstExisting[*sortedSet](r, p.first, p.end)
 		if s == nil {
 			return nil, err
 		}

@@ -7,39 +7,39 @@ import (
 
 var (
 	errLimitByRank = errors.New("syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX")
-	errScoreByText = errors.New("syntax error, WITHSCORES not supported in combination with BYLEX")
+	errScoresByLex = errors.New("syntax error, WITHSCORES not supported in combination with BYLEX")
 )
 
 var sortedRangeCommands = []command{
-	read("zrange key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]", getRanked(anyOrder)),
+	read("zrange key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]", getRanked(genericRange)),
 	read("zrevrange key start stop [WITHSCORES]", getRanked(selection{by: byRank, isReversed: true})),
 	read("zrangebyscore key min max [WITHSCORES] [LIMIT offset count]", getRanked(selection{by: byScore})),
 	read("zrevrangebyscore key max min [WITHSCORES] [LIMIT offset count]",
 		getRanked(selection{by: byScore, isReversed: true})),
-	read("zrangebylex key min max [LIMIT offset count]", getRanked(selection{by: byText})),
-	read("zrevrangebylex key max min [LIMIT offset count]", getRanked(selection{by: byText, isReversed: true})),
+	read("zrangebylex key min max [LIMIT offset count]", getRanked(selection{by: byLex})),
+	read("zrevrangebylex key max min [LIMIT offset count]", getRanked(selection{by: byLex, isReversed: true})),
 	read("zcount key min max", countRanked(byScore)),
-	read("zlexcount key min max", countRanked(byText)),
+	read("zlexcount key min max", countRanked(byLex)),
 	write("zrangestore destination source min max [BYSCORE|BYLEX] [REV] [LIMIT offset count]", storeRange),
 	write("zremrangebyrank key start stop", removeRanked(byRank)),
 	write("zremrangebyscore key min max", removeRanked(byScore)),
-	write("zremrangebylex key min max", removeRanked(byText)),
+	write("zremrangebylex key min max", removeRanked(byLex)),
 }
 
 // selection is a parsed range query on a sorted set.
 type selection struct {
-	isFree        bool // BYSCORE, BYLEX and REV are allowed, as in ZRANGE
+	isGeneric     bool // BYSCORE, BYLEX and REV are allowed, as in ZRANGE
 	by            order
 	isReversed    bool
 	withScores    bool
 	offset, count int64 // LIMIT arguments; a negative count means unlimited
-	parts         rangeFinder
+	findRanks     rangeFinder
 }
 
-var anyOrder = selection{isFree: true}
+var genericRange = selection{isGeneric: true}
 
-// selection parses the bounds at argument first and the options that follow. kind holds the settings implied by the command name.
-func (r *request) selection(kind selection, first int) (s selection, err error) {
+// parseSelection parses the bounds at argument first and the options that follow. kind holds the settings implied by the command name.
+func (r *request) parseSelection(kind selection, first int) (s selection, err error) {
 	s = kind
 	s.count = -1
 	for i := first + 2; i < r.Len(); i++ {
@@ -47,16 +47,16 @@ func (r *request) selection(kind selection, first int) (s selection, err error) 
 		case option == "withscores" && !strings.HasSuffix(r.Name(), "store"):
 			s.withScores = true
 		case option == "limit" && i+2 < r.Len():
-			if s.offset, s.count, err = r.indexes(i + 1); err != nil {
+			if s.offset, s.count, err = r.parseIndexes(i + 1); err != nil {
 				return s, err
 			}
 			i += 2
-		case option == "rev" && kind.isFree:
+		case option == "rev" && kind.isGeneric:
 			s.isReversed = true
-		case option == "byscore" && kind.isFree:
+		case option == "byscore" && kind.isGeneric:
 			s.by = byScore
-		case option == "bylex" && kind.isFree:
-			s.by = byText
+		case option == "bylex" && kind.isGeneric:
+			s.by = byLex
 		default:
 			return s, errSyntax
 		}
@@ -64,21 +64,21 @@ func (r *request) selection(kind selection, first int) (s selection, err error) 
 	switch {
 	case s.by == byRank && s.count != -1:
 		return s, errLimitByRank
-	case s.by == byText && s.withScores:
-		return s, errScoreByText
+	case s.by == byLex && s.withScores:
+		return s, errScoresByLex
 	}
 	low, high := r.Arg(first), r.Arg(first+1)
 	if s.isReversed && s.by != byRank {
 		low, high = high, low
 	}
-	s.parts, err = r.bounds(s.by, low, high)
+	s.findRanks, err = r.parseBounds(s.by, low, high)
 	return s, err
 }
 
-func (s *selection) each(of *sortedSet, f func(scored) bool) {
-	part := s.parts(of)
+func (s *selection) each(set *sortedSet, f func(scored) bool) {
+	part := s.findRanks(set)
 	if s.isReversed && s.by == byRank {
-		part = ranks{of.size() - part.to, of.size() - part.from}
+		part = ranks{set.size() - part.to, set.size() - part.from}
 	}
 	size := int64(part.size())
 	if s.offset < 0 || s.offset >= size {
@@ -95,12 +95,12 @@ func (s *selection) each(of *sortedSet, f func(scored) bool) {
 		part.from += int(s.offset)
 		part.to = part.from + int(count)
 	}
-	of.each(part, s.isReversed, f)
+	set.each(part, s.isReversed, f)
 }
 
 func getRanked(kind selection) func(*request) (any, error) {
 	return func(r *request) (any, error) {
-		wanted, err := r.selection(kind, 1)
+		query, err := r.parseSelection(kind, 1)
 		if err != nil {
 			return nil, err
 		}
@@ -108,9 +108,9 @@ func getRanked(kind selection) func(*request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		var all answer
-		wanted.each(s, func(e scored) bool { return all.addScored(e, wanted.withScores) })
-		if wanted.withScores {
+		var all arrayBuilder
+		query.each(s, func(e scored) bool { return all.addScored(e, query.withScores) })
+		if query.withScores {
 			return all.asPairs()
 		}
 		return all.result()
@@ -118,7 +118,7 @@ func getRanked(kind selection) func(*request) (any, error) {
 }
 
 func storeRange(r *request) (any, error) {
-	wanted, err := r.selection(anyOrder, 2)
+	query, err := r.parseSelection(genericRange, 2)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func storeRange(r *request) (any, error) {
 		return nil, err
 	}
 	result := new(sortedSet)
-	wanted.each(s, func(e scored) bool {
+	query.each(s, func(e scored) bool {
 		result.set(e.member, e.score)
 		return true
 	})
@@ -138,7 +138,7 @@ func storeRange(r *request) (any, error) {
 
 func countRanked(by order) func(*request) (any, error) {
 	return func(r *request) (any, error) {
-		parts, err := r.bounds(by, r.Arg(1), r.Arg(2))
+		findRanks, err := r.parseBounds(by, r.Arg(1), r.Arg(2))
 		if err != nil {
 			return nil, err
 		}
@@ -146,26 +146,26 @@ func countRanked(by order) func(*request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		return parts(s).size(), nil
+		return findRanks(s).size(), nil
 	}
 }
 
 func removeRanked(by order) func(*request) (any, error) {
 	return func(r *request) (any, error) {
-		parts, err := r.bounds(by, r.Arg(1), r.Arg(2))
+		findRanks, err := r.parseBounds(by, r.Arg(1), r.Arg(2))
 		if err != nil {
 			return nil, err
 		}
-		s, err := change[*sortedSet](r, r.Arg(0))
+		s, err := findForWrite[*sortedSet](r, r.Arg(0))
 		if err != nil {
 			return nil, err
 		}
-		part := parts(s)
+		part := findRanks(s)
 		r.countRemoved(part.size())
 		for range part.size() {
 			s.remove(s.at(part.from).member)
 		}
-		r.keep(r.Arg(0), s)
+		r.save(r.Arg(0), s)
 		return part.size(), nil
 	}
 }

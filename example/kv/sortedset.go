@@ -14,7 +14,7 @@ import (
 
 // sortedSet is a Redis sorted set, ordered by score and then by member.
 type sortedSet struct {
-	history
+	collectionMeta
 	scores btree.Map[string, float64]
 	order  *btree.BTreeG[scored] // allocated on first use
 }
@@ -33,7 +33,7 @@ func (s *sortedSet) size() int       { return s.scores.Len() }
 func (*sortedSet) empty() collection { return new(sortedSet) }
 
 func (s *sortedSet) copy() collection {
-	c := &sortedSet{history: s.history, scores: *s.scores.Copy()}
+	c := &sortedSet{collectionMeta: s.collectionMeta, scores: *s.scores.Copy()}
 	if s.order != nil {
 		c.order = s.order.Copy()
 	}
@@ -59,12 +59,12 @@ func (s *sortedSet) setSigned(member string, score float64) {
 // integers without an exponent.
 func (s *sortedSet) isCompact() bool {
 	const membersMax, bytesMax = 128, 64
-	is := s.size() <= membersMax
+	compact := s.size() <= membersMax
 	s.scores.Scan(func(member string, _ float64) bool {
-		is = is && len(member) <= bytesMax
-		return is
+		compact = compact && len(member) <= bytesMax
+		return compact
 	})
-	return is
+	return compact
 }
 
 func (s *sortedSet) remove(member string) bool {
@@ -109,27 +109,27 @@ func (s *sortedSet) each(r ranks, isReversed bool, f func(scored) bool) {
 }
 
 func (s *sortedSet) write(out *writer) {
-	out.number(uint64(s.size()))
+	out.uvarint(uint64(s.size()))
 	s.scores.Scan(func(member string, score float64) bool {
 		out.text(member)
-		out.number(math.Float64bits(score))
+		out.uvarint(math.Float64bits(score))
 		return out.err == nil
 	})
 }
 
 func (s *sortedSet) read(in *reader) {
-	for count := in.number(); count > 0 && in.err == nil; count-- {
+	for count := in.uvarint(); count > 0 && in.err == nil; count-- {
 		member := in.text()
-		s.setSigned(member, math.Float64frombits(in.number()))
+		s.setSigned(member, math.Float64frombits(in.uvarint()))
 	}
 }
 
-func (a *answer) addScored(e scored, withScore bool) bool {
-	isFine := a.add(e.member)
+func (a *arrayBuilder) addScored(e scored, withScore bool) bool {
+	fits := a.add(e.member)
 	if withScore {
 		a.items = append(a.items, e.score)
 	}
-	return isFine
+	return fits
 }
 
 // scoreText formats a score as a string. For scripts, the format matches Redis exactly.
@@ -138,7 +138,7 @@ func (r *request) scoreText(score float64, isCompact bool) string {
 		if size := math.Abs(score); 1e17 <= size && size <= 1<<62 && isCompact {
 			return strconv.FormatInt(int64(score), 10)
 		}
-		return script.Digits(score)
+		return script.FormatDouble(score)
 	}
 	text := strconv.FormatFloat(score, 'f', -1, 64)
 	if math.IsInf(score, 0) {

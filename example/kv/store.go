@@ -27,7 +27,7 @@ type store struct {
 	freezes uint64    // how often this replica has frozen the state
 	overdue time.Time // the due time, while Wake has left expired keys; else zero
 
-	clients
+	notifier
 	commands commandTable
 	engine   *script.Engine
 	clock    clock
@@ -51,7 +51,7 @@ func (s *store) Apply(meta statemachine.Meta, c server.Command) (any, error) {
 	if c.Name() == budgetCommand {
 		limit, _ := parseInteger(c.Arg(c.Len() - 1))
 		s.entry.transaction = transactionBudget{isOpen: c.Arg(0) == "begin", memoryLimit: limit}
-		return done, nil
+		return okResponse, nil
 	}
 	command := s.commands[c.Name()]
 	if command == nil || command.isRead {
@@ -62,10 +62,10 @@ func (s *store) Apply(meta statemachine.Meta, c server.Command) (any, error) {
 	}
 	answer, err := s.run(command, request{Command: c, store: s, now: meta.Time.UnixMilli()})
 	if s.opened != nil {
-		s.reportOpened()
+		s.invalidateModified()
 	}
 	if s.anyExpires() {
-		s.clock.follow()
+		s.clock.observe()
 	}
 	return answer, err
 }
@@ -73,7 +73,7 @@ func (s *store) Apply(meta statemachine.Meta, c server.Command) (any, error) {
 // setTime records the time of a command.
 func (s *store) setTime(t time.Time) {
 	s.clock.last = t.UnixMicro()
-	if s.databases[0].removed.isIn(s.clock.last) {
+	if s.databases[0].removed.inCurrentPeriod(s.clock.last) {
 		return
 	}
 	for i := range s.databases {
@@ -107,7 +107,7 @@ func (s *store) Query(c server.Command) (any, error) {
 func (s *store) run(c *command, what request) (any, error) {
 	r := s.requests.Get().(*request)
 	*r = what
-	r.choose(r.Database())
+	r.selectDatabase(r.Database())
 	answer, err := c.run(r)
 	*r = request{}
 	s.requests.Put(r)

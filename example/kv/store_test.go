@@ -152,11 +152,11 @@ func TestTruncatedSnapshotLeavesAnEmptyStore(t *testing.T) {
 
 func TestMgetIsBounded(t *testing.T) {
 	s := newStore()
-	s.databases[0].values.Set("large", stringValue{flat: strings.Repeat("x", answerBytesMax/4)})
+	s.databases[0].values.Set("large", stringValue{flat: strings.Repeat("x", responseBytesMax/4)})
 	if got := run(s, "mget"+strings.Repeat(" large", 4)); len(got.([]any)) != 4 {
 		t.Fatalf("four times a quarter of the limit: %.80v", got)
 	}
-	if got := run(s, "mget"+strings.Repeat(" large", 5)); got != "error: "+errTooMuch.Error() {
+	if got := run(s, "mget"+strings.Repeat(" large", 5)); got != "error: "+errResponseTooLarge.Error() {
 		t.Fatalf("five times a quarter of the limit: %.80v", got)
 	}
 }
@@ -164,11 +164,11 @@ func TestMgetIsBounded(t *testing.T) {
 func TestLposIsBounded(t *testing.T) {
 	t.Parallel()
 	s, l := newStore(), new(list)
-	for i := range int64(answerItemsMax + 1) {
+	for i := range int64(responseItemsMax + 1) {
 		l.items.Load(i, "x")
 	}
-	(&request{store: s}).in(0).add("l", l)
-	if got := run(s, "lpos l x count 0"); got != "error: "+errTooMuch.Error() {
+	(&request{store: s}).withDatabase(0).add("l", l)
+	if got := run(s, "lpos l x count 0"); got != "error: "+errResponseTooLarge.Error() {
 		t.Errorf("one more than the limit: %.80v", got)
 	}
 	if got := run(s, "lpos l x count 2"); !reflect.DeepEqual(got, []any{int64(0), int64(1)}) {
@@ -192,14 +192,14 @@ func TestPoppedIsBounded(t *testing.T) {
 		}
 	}
 	for _, pop := range []string{"lpop l", "spop s", "zpopmin z"} {
-		if got := run(s, pop+" 100"); got != "error: "+errPopped.Error() {
+		if got := run(s, pop+" 100"); got != "error: "+errPopTooLarge.Error() {
 			t.Errorf("%s of three times half of the limit: %.80v", pop, got)
 		}
 		if got := run(s, pop+" 1"); strings.HasPrefix(fmt.Sprintf("%.80v", got), "error") {
 			t.Errorf("%s 1: %.80v", pop, got)
 		}
 	}
-	if got := run(s, "setrange large "+fmt.Sprint(textBytesMax)+" x"); got != "error: "+errTooLong.Error() {
+	if got := run(s, "setrange large "+fmt.Sprint(stringBytesMax)+" x"); got != "error: "+errTooLong.Error() {
 		t.Errorf("a value beyond the limit: %.80v", got)
 	}
 }

@@ -10,7 +10,7 @@ import (
 // stream is a Redis stream: entries ordered by ID, and their consumer groups. Unlike other collections, it can exist while empty.
 // As in Redis, only changes to its entries affect WATCH.
 type stream struct {
-	history
+	collectionMeta
 	exists bool
 	blocks *btree.BTreeG[block] // allocated on first use
 	length int
@@ -59,7 +59,7 @@ func (*stream) kind() kind        { return streamKind }
 func (*stream) empty() collection { return new(stream) }
 
 // size returns 1 for an existing stream, even an empty one, because collections of size 0 are deleted.
-func (s *stream) size() int { return oneIf(s.exists) }
+func (s *stream) size() int { return boolToInt(s.exists) }
 
 func (s *stream) copy() collection {
 	c := *s
@@ -190,15 +190,15 @@ func (s *stream) each(ids idRange, isReversed bool, f func(entry) bool) {
 func (s *stream) write(out *writer) {
 	out.id(s.lastID)
 	out.id(s.lastDeleted)
-	out.number(uint64(s.added))
-	out.number(uint64(s.blockCount()))
+	out.uvarint(uint64(s.added))
+	out.uvarint(uint64(s.blockCount()))
 	if s.blocks != nil {
 		s.blocks.Scan(func(b block) bool {
 			b.write(out)
 			return out.err == nil
 		})
 	}
-	out.number(uint64(s.groups.Len()))
+	out.uvarint(uint64(s.groups.Len()))
 	s.groups.Scan(func(name string, g *consumerGroup) bool {
 		out.text(name)
 		g.write(out)
@@ -207,13 +207,13 @@ func (s *stream) write(out *writer) {
 }
 
 func (s *stream) read(in *reader) {
-	s.exists, s.lastID, s.lastDeleted, s.added = true, in.id(), in.id(), int64(in.number())
-	for count := in.number(); count > 0 && in.err == nil; count-- {
+	s.exists, s.lastID, s.lastDeleted, s.added = true, in.id(), in.id(), int64(in.uvarint())
+	for count := in.uvarint(); count > 0 && in.err == nil; count-- {
 		b := readBlock(in)
 		s.setBlock(b)
 		s.length += len(b.entries)
 	}
-	for count := in.number(); count > 0 && in.err == nil; count-- {
+	for count := in.uvarint(); count > 0 && in.err == nil; count-- {
 		name := in.text()
 		s.groups.Set(name, readGroup(in))
 	}
@@ -222,12 +222,12 @@ func (s *stream) read(in *reader) {
 func (b block) write(out *writer) {
 	out.id(b.ids.first)
 	out.id(b.ids.last)
-	out.number(uint64(b.added))
-	out.number(uint64(b.bytes))
-	out.number(uint64(len(b.entries)))
+	out.uvarint(uint64(b.added))
+	out.uvarint(uint64(b.bytes))
+	out.uvarint(uint64(len(b.entries)))
 	for _, e := range b.entries {
 		out.id(e.id)
-		out.number(uint64(len(e.fields)))
+		out.uvarint(uint64(len(e.fields)))
 		for _, text := range e.fields {
 			out.text(text)
 		}
@@ -235,10 +235,10 @@ func (b block) write(out *writer) {
 }
 
 func readBlock(in *reader) block {
-	b := block{ids: idRange{in.id(), in.id()}, added: int(in.number()), bytes: int(in.number())}
-	for count := in.number(); count > 0 && in.err == nil; count-- {
+	b := block{ids: idRange{in.id(), in.id()}, added: int(in.uvarint()), bytes: int(in.uvarint())}
+	for count := in.uvarint(); count > 0 && in.err == nil; count-- {
 		e := entry{id: in.id()}
-		for fields := in.number(); fields > 0 && in.err == nil; fields-- {
+		for fields := in.uvarint(); fields > 0 && in.err == nil; fields-- {
 			e.fields = append(e.fields, in.text())
 		}
 		b.entries = append(b.entries, e)

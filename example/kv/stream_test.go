@@ -103,7 +103,7 @@ func TestStreamAnswersAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	expectAt(t, s, 0, "xrange s - +", "error: "+errTooMuch.Error(), "xinfo stream s full", "error: "+errTooMuch.Error())
+	expectAt(t, s, 0, "xrange s - +", "error: "+errResponseTooLarge.Error(), "xinfo stream s full", "error: "+errResponseTooLarge.Error())
 	for _, line := range []string{"xread streams s s 0 0", "xreadgroup group g ann streams s s > >", "xreadgroup group g ann streams s >",
 		"xreadgroup group g ann streams s s 0 0"} {
 		if found := run(s, line).(server.PairedMap); len(found) != 2 || len(found[1].([]any)) != 2 {

@@ -19,7 +19,7 @@ func TestNamesDoNotMultiplyWork(t *testing.T) {
 		"xgroup create s "+longest+" $", "OK", "xgroup createconsumer s g "+longest, "1")
 	const streams = poppedBytesMax / nameBytesMax
 	got := run(s, "xreadgroup group "+longest+" ann block 0 streams"+strings.Repeat(" s", streams)+strings.Repeat(" >", streams))
-	if got != "error: "+errManyStreams.Error() {
+	if got != "error: "+errTooManyStreams.Error() {
 		t.Errorf("waiting for %d streams: got %v", streams, got)
 	}
 }
@@ -55,8 +55,8 @@ func TestScriptsPayForHiddenWork(t *testing.T) {
 		}
 		var paid spent
 		r := request{Command: call, store: s, meter: &paid, inScript: true}
-		r.choose(0)
-		if _, err := r.runPriced(c); err != nil || paid.steps < least.steps || paid.bytes < least.bytes {
+		r.selectDatabase(0)
+		if _, err := r.runMetered(c); err != nil || paid.steps < least.steps || paid.bytes < least.bytes {
 			t.Errorf("%s: got %v and a price of %+v, want at least %+v", line, err, paid, least)
 		}
 	}

@@ -14,8 +14,8 @@ var errClaimCount = errors.New("ERR COUNT must be > 0")
 const (
 	claimCountDefault = 100
 	claimCountMax     = math.MaxInt64 / 16
-	looksPerClaim     = 10      // pending entries scanned per unit of COUNT
-	claimLooksMax     = 1 << 18 // applies regardless of COUNT
+	scansPerClaim     = 10      // pending entries scanned per unit of COUNT
+	claimScansMax     = 1 << 18 // applies regardless of COUNT
 )
 
 // claim holds the state of an XCLAIM or XAUTOCLAIM command, which reassigns pending entries to a consumer.
@@ -28,14 +28,14 @@ type claim struct {
 	justIDs  bool
 	isForced bool // entries that are not pending are claimed too
 
-	room    room
+	budget  responseBudget
 	claimed []any
 }
 
 func (r *request) newClaim() (*claim, error) {
 	minIdle, err := r.claimNumber(3, "min-idle-time")
 	err = cmp.Or(err, checkName(r.Arg(2)))
-	return &claim{consumer: r.Arg(2), minIdle: minIdle, now: r.now, at: r.now, count: -1, room: writeRoom(), claimed: []any{}}, err
+	return &claim{consumer: r.Arg(2), minIdle: minIdle, now: r.now, at: r.now, count: -1, budget: newWriteBudget(), claimed: []any{}}, err
 }
 
 func (r *request) claimNumber(i int, what string) (int64, error) {
@@ -47,39 +47,39 @@ func (r *request) claimNumber(i int, what string) (int64, error) {
 }
 
 func (r *request) claimedGroup() (*stream, *consumerGroup, error) {
-	s, g, err := r.changeGroup(r.Arg(0), r.Arg(1))
+	s, g, err := r.groupForWrite(r.Arg(0), r.Arg(1))
 	if err == nil && g == nil {
 		err = errNoKeyOrGroup(r.Arg(0), r.Arg(1))
 	}
 	return s, g, err
 }
 
-func (c *claim) wants(d delivery) bool { return c.minIdle <= 0 || c.now-d.at >= c.minIdle }
+func (c *claim) isIdle(d delivery) bool { return c.minIdle <= 0 || c.now-d.at >= c.minIdle }
 
 // take claims e, whose current delivery count is count. It returns false if e does not fit in the response.
 func (c *claim) take(g *consumerGroup, e entry, count int64) bool {
 	if c.justIDs {
 		e.fields = nil
 	}
-	if !c.room.takeEntry(e) {
+	if !c.budget.takeEntry(e) {
 		return false
 	}
 	if c.justIDs {
 		c.claimed = append(c.claimed, e.id.String())
 	} else {
-		c.claimed = append(c.claimed, e.answer())
+		c.claimed = append(c.claimed, e.response())
 		count++
 	}
 	if c.count >= 0 {
 		count = c.count
 	}
-	g.see(c.consumer, c.now)
+	g.touch(c.consumer, c.now)
 	g.assign(delivery{e.id, c.consumer, c.at, count})
 	return true
 }
 
-// options parses the options of XCLAIM, starting at argument i.
-func (c *claim) options(r *request, i int) (lastID streamID, err error) {
+// parseOptions parses the options of XCLAIM, starting at argument i.
+func (c *claim) parseOptions(r *request, i int) (lastID streamID, err error) {
 	for ; i < r.Len() && err == nil; i++ {
 		switch name := r.optionWithValue(i); {
 		case strings.EqualFold(r.Arg(i), "force"):
@@ -119,8 +119,8 @@ func claimEntries(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	ids, _ := r.ids(4) // the options start at the first argument that is not an ID
-	lastID, err := c.options(r, 4+len(ids))
+	ids, _ := r.parseIDs(4) // the options start at the first argument that is not an ID
+	lastID, err := c.parseOptions(r, 4+len(ids))
 	if err != nil {
 		return nil, err
 	}
@@ -132,12 +132,12 @@ func claimEntries(r *request) (any, error) {
 		switch d, isPending := g.pending.Get(delivery{id: id}); {
 		case !exists:
 			g.acknowledge(id)
-		case isPending && c.wants(d):
+		case isPending && c.isIdle(d):
 			c.take(g, e, d.count)
 		case !isPending && c.isForced:
 			c.take(g, e, 1)
 		}
-		if c.room.isFull {
+		if c.budget.exhausted {
 			break
 		}
 	}
@@ -179,25 +179,25 @@ func claimIdleEntries(r *request) (any, error) {
 // sweep claims or drops up to count pending entries in ids. next is the ID to resume from, or lowestID if the scan is complete.
 func (c *claim) sweep(r *request, s *stream, g *consumerGroup, ids idRange, count int64) (next streamID, removed []any) {
 	removed = []any{}
-	for looks := min(count*looksPerClaim, claimLooksMax); ; looks-- {
+	for scansLeft := min(count*scansPerClaim, claimScansMax); ; scansLeft-- {
 		var d delivery
 		g.each(ids, func(first delivery) bool {
 			d = first
 			return false
 		})
-		if d.id == lowestID || looks == 0 || int64(len(c.claimed)+len(removed)) == count {
+		if d.id == lowestID || scansLeft == 0 || int64(len(c.claimed)+len(removed)) == count {
 			return d.id, removed
 		}
 		r.spend(elementSteps/2, 0)
 		r.countWork(elementSteps)
 		switch e, exists := s.get(d.id); {
-		case exists && c.wants(d):
+		case exists && c.isIdle(d):
 			c.take(g, e, d.count)
-		case !exists && c.room.take(1, idBytesMax):
+		case !exists && c.budget.take(1, idBytesMax):
 			g.acknowledge(d.id)
 			removed = append(removed, d.id.String())
 		}
-		if c.room.isFull {
+		if c.budget.exhausted {
 			return d.id, removed
 		}
 		ids = after(d.id)

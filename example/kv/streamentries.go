@@ -27,13 +27,13 @@ var streamCommands = []command{
 	read("xlen key", streamLength),
 	read("xrange key start end [COUNT count]", entriesBetween(false)),
 	read("xrevrange key end start [COUNT count]", entriesBetween(true)),
-	waits("xreadgroup GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key... id...", readStreams),
-	waitingRead("xread [COUNT count] [BLOCK milliseconds] STREAMS key... id...", readStreams),
+	blockingWrite("xreadgroup GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key... id...", readStreams),
+	blockingRead("xread [COUNT count] [BLOCK milliseconds] STREAMS key... id...", readStreams),
 }
 
-// newEntry holds the arguments of XADD.
-type newEntry struct {
-	trimming
+// xaddArgs holds the arguments of XADD.
+type xaddArgs struct {
+	trimOptions
 	mustExist bool
 
 	id                   streamID
@@ -41,14 +41,14 @@ type newEntry struct {
 	firstField           int
 }
 
-func (r *request) newEntry() (a newEntry, err error) {
+func (r *request) parseXAddArgs() (a xaddArgs, err error) {
 	i := 1
-	for words := 1; words > 0 && i < r.Len(); i += words {
-		if words, err = a.option(r, i); err != nil {
+	for consumed := 1; consumed > 0 && i < r.Len(); i += consumed {
+		if consumed, err = a.parseOption(r, i); err != nil {
 			return a, err
 		}
-		if words == 0 && strings.EqualFold(r.Arg(i), "nomkstream") {
-			a.mustExist, words = true, 1
+		if consumed == 0 && strings.EqualFold(r.Arg(i), "nomkstream") {
+			a.mustExist, consumed = true, 1
 		}
 	}
 	if a.firstField = i + 1; i < r.Len() && r.Arg(i) != "*" {
@@ -74,7 +74,7 @@ func (r *request) newEntry() (a newEntry, err error) {
 }
 
 // idAfter returns the ID for the new entry, given the stream's last ID.
-func (a *newEntry) idAfter(last streamID, now int64) (streamID, error) {
+func (a *xaddArgs) idAfter(last streamID, now int64) (streamID, error) {
 	id := a.id
 	switch {
 	case last == highestID:
@@ -93,11 +93,11 @@ func (a *newEntry) idAfter(last streamID, now int64) (streamID, error) {
 }
 
 func addEntry(r *request) (any, error) {
-	a, err := r.newEntry()
+	a, err := r.parseXAddArgs()
 	if err != nil {
 		return nil, err
 	}
-	s, err := change[*stream](r, r.Arg(0))
+	s, err := findForWrite[*stream](r, r.Arg(0))
 	if err != nil || a.mustExist && !s.exists {
 		return nil, err
 	}
@@ -108,22 +108,22 @@ func addEntry(r *request) (any, error) {
 	for i := range e.fields {
 		e.fields[i] = r.Arg(a.firstField + i)
 	}
-	if room := writeRoom(); !room.takeEntry(e) { // an undeliverable entry would block consumers
+	if budget := newWriteBudget(); !budget.takeEntry(e) { // an undeliverable entry would block consumers
 		return nil, errLargeEntry
 	}
 	s.exists = true
 	s.add(e)
-	r.countRemoved(s.trim(a.trimming))
-	r.keep(r.Arg(0), s)
+	r.countRemoved(s.trim(a.trimOptions))
+	r.save(r.Arg(0), s)
 	return e.id.String(), nil
 }
 
 func removeEntries(r *request) (any, error) {
-	s, err := change[*stream](r, r.Arg(0))
+	s, err := findForWrite[*stream](r, r.Arg(0))
 	if err != nil || !s.exists {
 		return 0, err
 	}
-	ids, err := r.ids(1)
+	ids, err := r.parseIDs(1)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func removeEntries(r *request) (any, error) {
 		}
 	}
 	if s.length < before {
-		r.keep(r.Arg(0), s)
+		r.save(r.Arg(0), s)
 	}
 	return before - s.length, nil
 }
@@ -157,7 +157,7 @@ func setLastID(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := change[*stream](r, r.Arg(0))
+	s, err := findForWrite[*stream](r, r.Arg(0))
 	switch {
 	case err != nil:
 		return nil, err
@@ -174,7 +174,7 @@ func setLastID(r *request) (any, error) {
 	if deleted != lowestID {
 		s.lastDeleted = deleted
 	}
-	return done, nil
+	return okResponse, nil
 }
 
 // optionWithValue returns argument i in lowercase, or "" if no value follows it.
@@ -195,7 +195,7 @@ func streamLength(r *request) (any, error) {
 
 func entriesBetween(isReversed bool) func(*request) (any, error) {
 	return func(r *request) (any, error) {
-		ids, err := parseRange(r.Arg(1+oneIf(isReversed)), r.Arg(2-oneIf(isReversed)))
+		ids, err := parseRange(r.Arg(1+boolToInt(isReversed)), r.Arg(2-boolToInt(isReversed)))
 		count := int64(math.MaxInt64)
 		for i := 3; i < r.Len() && err == nil; i += 2 {
 			if r.optionWithValue(i) != "count" {
@@ -213,26 +213,26 @@ func entriesBetween(isReversed bool) func(*request) (any, error) {
 		if s.exists && count == 0 {
 			return server.NullArray, nil
 		}
-		room := readRoom()
-		return room.result(s.list(ids, isReversed, count, &room))
+		budget := newReadBudget()
+		return budget.result(s.list(ids, isReversed, count, &budget))
 	}
 }
 
 // list returns up to count entries in ids, stopping early if the budget is exhausted.
-func (s *stream) list(ids idRange, isReversed bool, count int64, room *room) []any {
+func (s *stream) list(ids idRange, isReversed bool, count int64, budget *responseBudget) []any {
 	items := []any{}
 	s.each(ids, isReversed, func(e entry) bool {
-		if !room.takeEntry(e) {
+		if !budget.takeEntry(e) {
 			return false
 		}
-		items = append(items, e.answer())
+		items = append(items, e.response())
 		return int64(len(items)) < count
 	})
 	return items
 }
 
-// answer returns the entry's ID and fields. The fields of a deleted entry are null.
-func (e entry) answer() any {
+// response returns the entry's ID and fields. The fields of a deleted entry are null.
+func (e entry) response() any {
 	if e.fields == nil {
 		return []any{e.id.String(), server.NullArray}
 	}

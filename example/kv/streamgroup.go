@@ -46,8 +46,8 @@ func (g *consumerGroup) Copy() *consumerGroup {
 	return &consumerGroup{g.lastID, g.read, *g.consumers.Copy(), g.pending.Copy(), g.byConsumer.Copy()}
 }
 
-// see updates a consumer's last activity time, creating the consumer if necessary.
-func (g *consumerGroup) see(name string, now int64) {
+// touch updates a consumer's last activity time, creating the consumer if necessary.
+func (g *consumerGroup) touch(name string, now int64) {
 	c, _ := g.consumers.Get(name)
 	g.consumers.Set(name, consumer{now, c.pending})
 }
@@ -124,22 +124,22 @@ func (s *stream) addedUpTo(id streamID) int64 {
 	case s.length == 0, first.id.isBefore(id), s.hasGapFrom(lowestID):
 		return unknownCount
 	default:
-		return s.added - int64(s.length) + int64(oneIf(id == first.id))
+		return s.added - int64(s.length) + int64(boolToInt(id == first.id))
 	}
 }
 
 func (g *consumerGroup) write(out *writer) {
 	out.id(g.lastID)
-	out.number(uint64(g.read))
-	out.number(uint64(g.consumers.Len()))
+	out.uvarint(uint64(g.read))
+	out.uvarint(uint64(g.consumers.Len()))
 	g.consumers.Scan(func(name string, c consumer) bool {
 		out.text(name)
-		out.number(uint64(c.seenAt))
-		out.number(uint64(c.pending))
+		out.uvarint(uint64(c.seenAt))
+		out.uvarint(uint64(c.pending))
 		g.eachOf(name, allIDs, func(d delivery) bool {
 			out.id(d.id)
-			out.number(uint64(d.at))
-			out.number(uint64(d.count))
+			out.uvarint(uint64(d.at))
+			out.uvarint(uint64(d.count))
 			return out.err == nil
 		})
 		return out.err == nil
@@ -147,12 +147,12 @@ func (g *consumerGroup) write(out *writer) {
 }
 
 func readGroup(in *reader) *consumerGroup {
-	g := newConsumerGroup(in.id(), int64(in.number()))
-	for consumers := in.number(); consumers > 0 && in.err == nil; consumers-- {
+	g := newConsumerGroup(in.id(), int64(in.uvarint()))
+	for consumers := in.uvarint(); consumers > 0 && in.err == nil; consumers-- {
 		name := in.text()
-		g.see(name, int64(in.number()))
-		for pending := in.number(); pending > 0 && in.err == nil; pending-- {
-			g.assign(delivery{in.id(), name, int64(in.number()), int64(in.number())})
+		g.touch(name, int64(in.uvarint()))
+		for pending := in.uvarint(); pending > 0 && in.err == nil; pending-- {
+			g.assign(delivery{in.id(), name, int64(in.uvarint()), int64(in.uvarint())})
 		}
 	}
 	return g

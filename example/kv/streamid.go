@@ -49,11 +49,11 @@ func (id streamID) String() string {
 }
 
 func (w *writer) id(id streamID) {
-	w.number(id.millis)
-	w.number(id.sequence)
+	w.uvarint(id.millis)
+	w.uvarint(id.sequence)
 }
 
-func (r *reader) id() streamID { return streamID{r.number(), r.number()} }
+func (r *reader) id() streamID { return streamID{r.uvarint(), r.uvarint()} }
 
 // parseID parses an ID. sequence is the default if text has no sequence number.
 func parseID(text string, sequence uint64) (streamID, error) {
@@ -114,8 +114,8 @@ func parseRange(start, end string) (ids idRange, err error) {
 	return ids, err
 }
 
-// ids parses the arguments starting at first as IDs. On error it also returns the IDs parsed so far.
-func (r *request) ids(first int) ([]streamID, error) {
+// parseIDs parses the arguments starting at first as IDs. On error it also returns the IDs parsed so far.
+func (r *request) parseIDs(first int) ([]streamID, error) {
 	ids := make([]streamID, 0, r.Len()-first)
 	for i := first; i < r.Len(); i++ {
 		id, err := parseID(r.Arg(i), 0)

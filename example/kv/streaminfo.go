@@ -12,7 +12,7 @@ import (
 // fullCountDefault is the default COUNT of XINFO STREAM FULL.
 const fullCountDefault = 10
 
-func (r *request) describedStream() (*stream, error) {
+func (r *request) requireStream() (*stream, error) {
 	s, err := find[*stream](r, r.Arg(0))
 	if err == nil && !s.exists {
 		err = errNoKey
@@ -22,7 +22,7 @@ func (r *request) describedStream() (*stream, error) {
 
 // describeStream implements XINFO STREAM. The radix tree statistics are derived from the block count.
 func describeStream(r *request) (any, error) {
-	s, err := r.describedStream()
+	s, err := r.requireStream()
 	if err != nil {
 		return nil, err
 	}
@@ -34,16 +34,16 @@ func describeStream(r *request) (any, error) {
 	case r.Len() == 1 && s.length == 0:
 		return append(info, "groups", s.groups.Len(), "first-entry", nil, "last-entry", nil), nil
 	case r.Len() == 1:
-		return append(info, "groups", s.groups.Len(), "first-entry", first.answer(), "last-entry", last.answer()), nil
+		return append(info, "groups", s.groups.Len(), "first-entry", first.response(), "last-entry", last.response()), nil
 	}
 	count, err := r.fullCount()
 	if err != nil {
 		return nil, err
 	}
-	room := readRoom()
-	entries := s.list(allIDs, false, count, &room)
-	groups := describeEach(&s.groups, &room, func(_ string, g *consumerGroup) server.Map { return s.describeFully(g, count, &room) })
-	return room.result(append(info, "entries", entries, "groups", groups))
+	budget := newReadBudget()
+	entries := s.list(allIDs, false, count, &budget)
+	groups := describeEach(&s.groups, &budget, func(_ string, g *consumerGroup) server.Map { return s.describeFully(g, count, &budget) })
+	return budget.result(append(info, "entries", entries, "groups", groups))
 }
 
 func (r *request) fullCount() (int64, error) {
@@ -66,21 +66,21 @@ func (r *request) fullCount() (int64, error) {
 }
 
 // describeFully describes a group with its consumers, and lists at most count deliveries for each.
-func (s *stream) describeFully(g *consumerGroup, count int64, room *room) server.Map {
-	ofGroup := []any{}
+func (s *stream) describeFully(g *consumerGroup, count int64, budget *responseBudget) server.Map {
+	groupPending := []any{}
 	g.each(allIDs, func(d delivery) bool {
-		ofGroup = append(ofGroup, []any{d.id.String(), d.consumer, d.at, d.count})
-		return room.take(5, idBytesMax+len(d.consumer)) && int64(len(ofGroup)) < count
+		groupPending = append(groupPending, []any{d.id.String(), d.consumer, d.at, d.count})
+		return budget.take(5, idBytesMax+len(d.consumer)) && int64(len(groupPending)) < count
 	})
-	consumers := describeEach(&g.consumers, room, func(name string, c consumer) server.Map {
-		own := []any{}
+	consumers := describeEach(&g.consumers, budget, func(name string, c consumer) server.Map {
+		consumerPending := []any{}
 		g.eachOf(name, allIDs, func(d delivery) bool {
-			own = append(own, []any{d.id.String(), d.at, d.count})
-			return room.take(4, idBytesMax) && int64(len(own)) < count
+			consumerPending = append(consumerPending, []any{d.id.String(), d.at, d.count})
+			return budget.take(4, idBytesMax) && int64(len(consumerPending)) < count
 		})
-		return server.Map{"seen-time", c.seenAt, "pel-count", c.pending, "pending", own}
+		return server.Map{"seen-time", c.seenAt, "pel-count", c.pending, "pending", consumerPending}
 	})
-	return append(s.progress(g), "pel-count", g.pending.Len(), "pending", ofGroup, "consumers", consumers)
+	return append(s.progress(g), "pel-count", g.pending.Len(), "pending", groupPending, "consumers", consumers)
 }
 
 func (s *stream) progress(g *consumerGroup) server.Map {
@@ -92,29 +92,29 @@ func (s *stream) progress(g *consumerGroup) server.Map {
 }
 
 // describeEach returns one map per group or consumer, with the name as its first field.
-func describeEach[T any](all *btree.Map[string, T], room *room, describe func(name string, of T) server.Map) []any {
+func describeEach[T any](all *btree.Map[string, T], budget *responseBudget, describe func(name string, item T) server.Map) []any {
 	items := []any{}
-	all.Scan(func(name string, of T) bool {
-		info := append(server.Map{"name", name}, describe(name, of)...)
+	all.Scan(func(name string, item T) bool {
+		info := append(server.Map{"name", name}, describe(name, item)...)
 		items = append(items, info)
-		return room.take(1+len(info), idBytesMax+len(name))
+		return budget.take(1+len(info), idBytesMax+len(name))
 	})
 	return items
 }
 
 func describeGroups(r *request) (any, error) {
-	s, err := r.describedStream()
+	s, err := r.requireStream()
 	if err != nil {
 		return nil, err
 	}
-	room := readRoom()
-	return room.result(describeEach(&s.groups, &room, func(_ string, g *consumerGroup) server.Map {
+	budget := newReadBudget()
+	return budget.result(describeEach(&s.groups, &budget, func(_ string, g *consumerGroup) server.Map {
 		return append(server.Map{"consumers", g.consumers.Len(), "pending", g.pending.Len()}, s.progress(g)...)
 	}))
 }
 
 func describeConsumers(r *request) (any, error) {
-	s, err := r.describedStream()
+	s, err := r.requireStream()
 	if err != nil {
 		return nil, err
 	}
@@ -122,8 +122,8 @@ func describeConsumers(r *request) (any, error) {
 	if !ok {
 		return nil, errNoGroup(r.Arg(0), r.Arg(1))
 	}
-	room, now := readRoom(), r.idleClock()
-	return room.result(describeEach(&g.consumers, &room, func(_ string, c consumer) server.Map {
+	budget, now := newReadBudget(), r.idleClock()
+	return budget.result(describeEach(&g.consumers, &budget, func(_ string, c consumer) server.Map {
 		return server.Map{"pending", c.pending, "idle", max(0, now-c.seenAt)}
 	}))
 }

@@ -61,19 +61,19 @@ func pendingEntries(r *request) (any, error) {
 		r.spend(int64(g.consumers.Len()), 0)
 		return g.summary()
 	}
-	items, room, now := []any{}, readRoom(), r.idleClock()
+	items, budget, now := []any{}, newReadBudget(), r.idleClock()
 	add := func(d delivery) bool {
-		if idle := max(0, now-d.at); f.count > 0 && idle >= f.minIdle && room.take(5, idBytesMax+len(d.consumer)) {
+		if idle := max(0, now-d.at); f.count > 0 && idle >= f.minIdle && budget.take(5, idBytesMax+len(d.consumer)) {
 			items = append(items, []any{d.id.String(), d.consumer, idle, d.count})
 		}
-		return int64(len(items)) < f.count && !room.isFull
+		return int64(len(items)) < f.count && !budget.exhausted
 	}
 	if f.consumer < r.Len() {
 		g.eachOf(r.Arg(f.consumer), f.ids, add)
 	} else {
 		g.each(f.ids, add)
 	}
-	return room.result(items)
+	return budget.result(items)
 }
 
 // summary returns the number of pending entries, their lowest and highest ID, and the count per consumer.
@@ -84,12 +84,12 @@ func (g *consumerGroup) summary() (any, error) {
 	}
 	last, _ := g.pending.Max()
 	var counts []any
-	room := readRoom()
+	budget := newReadBudget()
 	g.consumers.Scan(func(name string, c consumer) bool {
-		if c.pending > 0 && room.take(3, len(name)) {
+		if c.pending > 0 && budget.take(3, len(name)) {
 			counts = append(counts, []any{name, strconv.Itoa(c.pending)})
 		}
-		return !room.isFull
+		return !budget.exhausted
 	})
-	return room.result([]any{g.pending.Len(), first.id.String(), last.id.String(), counts})
+	return budget.result([]any{g.pending.Len(), first.id.String(), last.id.String(), counts})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-//lint:file-ignore ST1005 the texts of Redis
+//lint:file-ignore ST1005 the messages must match Redis
 
 var (
 	errBlockTime  = errors.New("timeout is not an integer or out of range")
@@ -22,30 +22,30 @@ var (
 	errLastInRead = errors.New("ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this " +
 		"consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.")
 	errNewWithoutGroup = errors.New("ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.")
-	errManyStreams     = errors.New("the names of the streams, each with that of the group, have more than 32 MiB, wait for fewer")
+	errTooManyStreams  = errors.New("the names of the streams, each with that of the group, have more than 32 MiB, wait for fewer")
 	errStreamGone      = errors.New("UNBLOCKED the stream key no longer exists")
 	errGroupGone       = errors.New("NOGROUP the consumer group this client was blocked on no longer exists")
 )
 
-// waitedOption is prepended to the arguments when a blocked command is retried.
-const waitedOption = "waited"
+// retryOption is prepended to the arguments when a blocked command is retried.
+const retryOption = "waited"
 
-// waitedCount is the default COUNT for a command that has blocked, as in Redis.
-const waitedCount = 1000
+// retryCountDefault is the default COUNT for a command that has blocked, as in Redis.
+const retryCountDefault = 1000
 
 // streamRead holds the state of an XREAD or XREADGROUP command.
 type streamRead struct {
 	*request
 	count   int64
 	timeout time.Duration // negative if the command does not block
-	waited  bool
+	isRetry bool
 
 	hasGroup, noAck bool
 	group, consumer string
 
 	firstKey int // index of the argument after STREAMS
 	sources  []source
-	room     room
+	budget   responseBudget
 }
 
 // source is one of the streams that a command reads.
@@ -55,17 +55,17 @@ type source struct {
 	*stream
 }
 
-// waitingRead declares a read that blocks until data is available.
-func waitingRead(usage string, run func(*request) (any, error)) command {
-	c := waits(usage, run)
+// blockingRead declares a read that blocks until data is available.
+func blockingRead(usage string, run func(*request) (any, error)) command {
+	c := blockingWrite(usage, run)
 	c.isRead = true
 	return c
 }
 
 // readStreams implements XREAD and XREADGROUP. An oversized response is truncated, as if COUNT were smaller.
 func readStreams(r *request) (any, error) {
-	x := streamRead{request: r, timeout: -1, room: writeRoom()}
-	if err := x.options(); err != nil {
+	x := streamRead{request: r, timeout: -1, budget: newWriteBudget()}
+	if err := x.parseOptions(); err != nil {
 		return nil, err
 	}
 	streams := (r.Len() - x.firstKey) / 2
@@ -78,7 +78,7 @@ func readStreams(r *request) (any, error) {
 	}
 	var found server.PairedMap
 	for _, from := range x.sources {
-		if entries, ok := x.take(from); ok && (len(entries) > 0 || !x.room.isFull) {
+		if entries, ok := x.take(from); ok && (len(entries) > 0 || !x.budget.exhausted) {
 			r.countWork(len(entries) * elementSteps)
 			found = append(found, from.key, entries)
 		}
@@ -92,7 +92,7 @@ func readStreams(r *request) (any, error) {
 	return nil, x.wait()
 }
 
-func (x *streamRead) options() (err error) {
+func (x *streamRead) parseOptions() (err error) {
 	takesGroup := x.Name() == "xreadgroup"
 	for i := 0; x.firstKey == 0 && err == nil; i++ {
 		if i == x.Len() {
@@ -119,8 +119,8 @@ func (x *streamRead) options() (err error) {
 			i, err = i+2, checkName(x.consumer)
 		case name == "noack":
 			x.noAck = true
-		case name == waitedOption && i == 0:
-			x.waited = true
+		case name == retryOption && i == 0:
+			x.isRetry = true
 		default:
 			err = errSyntax
 		}
@@ -129,8 +129,8 @@ func (x *streamRead) options() (err error) {
 		return errNoGroupArg
 	}
 	if x.count == 0 {
-		if x.count = math.MaxInt64; x.waited {
-			x.count = waitedCount
+		if x.count = math.MaxInt64; x.isRetry {
+			x.count = retryCountDefault
 		}
 	}
 	return err
@@ -174,16 +174,16 @@ func (x *streamRead) source(key, id string) (from source, err error) {
 func (x *streamRead) open(key string) (*stream, error) {
 	if !x.hasGroup {
 		s, err := find[*stream](x.request, key)
-		if err != nil && x.waited { // the key may become a stream again
+		if err != nil && x.isRetry { // the key may become a stream again
 			return new(stream), nil
 		}
 		return s, err
 	}
-	s, g, err := x.changeGroup(key, x.group)
+	s, g, err := x.groupForWrite(key, x.group)
 	switch {
-	case g != nil, err != nil && !x.waited:
+	case g != nil, err != nil && !x.isRetry:
 		return s, err
-	case !x.waited:
+	case !x.isRetry:
 		return nil, script.JoinedError("NOGROUP No such key '", key, "' or consumer group '", x.group, "' in XREADGROUP with GROUP option")
 	case err != nil || !s.exists:
 		return nil, errStreamGone
@@ -193,52 +193,52 @@ func (x *streamRead) open(key string) (*stream, error) {
 
 // take reads the entries of one stream. ok is false if the stream is omitted from the response.
 func (x *streamRead) take(from source) (entries []any, ok bool) {
-	if x.room.isFull {
+	if x.budget.exhausted {
 		return nil, false
 	}
 	if !x.hasGroup {
-		entries = from.list(after(from.after), false, x.count, &x.room)
+		entries = from.list(after(from.after), false, x.count, &x.budget)
 		return entries, len(entries) > 0
 	}
 	g, _ := from.groups.GetMut(x.group)
 	if from.after == highestID && !from.hasAfter(g.lastID) {
 		return nil, false
 	}
-	g.see(x.consumer, x.now)
+	g.touch(x.consumer, x.now)
 	if from.after == highestID {
 		return x.deliver(from.stream, g), true
 	}
-	return x.deliverAgain(from, g), true
+	return x.redeliver(from, g), true
 }
 
 // deliver assigns the group's undelivered entries to the consumer and returns them.
 func (x *streamRead) deliver(s *stream, g *consumerGroup) (entries []any) {
 	s.each(after(g.lastID), false, func(e entry) bool {
-		if !x.room.takeEntry(e) {
+		if !x.budget.takeEntry(e) {
 			return false
 		}
 		if s.advance(g, e.id); !x.noAck {
 			g.assign(delivery{e.id, x.consumer, x.now, 1})
 		}
-		entries = append(entries, e.answer())
+		entries = append(entries, e.response())
 		return int64(len(entries)) < x.count
 	})
 	return entries
 }
 
-// deliverAgain returns the consumer's unacknowledged entries and updates their delivery time and count.
-func (x *streamRead) deliverAgain(from source, g *consumerGroup) []any {
+// redeliver returns the consumer's unacknowledged entries and updates their delivery time and count.
+func (x *streamRead) redeliver(from source, g *consumerGroup) []any {
 	entries := []any{}
 	var repeated []delivery
 	g.eachOf(x.consumer, after(from.after), func(d delivery) bool {
 		e, exists := from.get(d.id)
-		if e.id = d.id; !x.room.takeEntry(e) {
+		if e.id = d.id; !x.budget.takeEntry(e) {
 			return false
 		}
 		if exists {
 			repeated = append(repeated, delivery{d.id, d.consumer, x.now, d.count + 1})
 		}
-		entries = append(entries, e.answer())
+		entries = append(entries, e.response())
 		return int64(len(entries)) < x.count
 	})
 	for _, d := range repeated {
@@ -258,15 +258,15 @@ func (x *streamRead) wait() error {
 		} else {
 			args[x.firstKey+len(keys)+i] = from.after.String()
 		}
-		if !x.room.take(0, len(keys[i])) { // the keys are sent in this attempt's response
-			return errManyStreams
+		if !x.budget.take(0, len(keys[i])) { // the keys are sent in this attempt's response
+			return errTooManyStreams
 		}
 	}
 	err := server.WouldBlock(x.timeout, server.NullArray, keys...)
-	if x.waited {
+	if x.isRetry {
 		return err
 	}
-	return server.RetryWith(err, slices.Insert(args, 0, waitedOption)...)
+	return server.RetryWith(err, slices.Insert(args, 0, retryOption)...)
 }
 
 // groupKeyPrefix marks the synthetic keys on which XREADGROUP blocks. The stream's own key is unsuitable: its version does not
@@ -289,11 +289,11 @@ func (d *database) groupVersion(name string) uint64 {
 	if err != nil || n > uint64(len(name)) {
 		return 0
 	}
-	h, _ := d.others.Get(name[:n])
+	h, _ := d.collections.Get(name[:n])
 	s, ok := h.collection.(*stream)
 	if !ok {
 		return 1
 	}
 	g, ok := s.groups.Get(name[n:])
-	return uint64(oneIf(!ok || s.hasAfter(g.lastID)))
+	return uint64(boolToInt(!ok || s.hasAfter(g.lastID)))
 }

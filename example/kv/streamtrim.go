@@ -2,7 +2,7 @@ package main
 
 import "errors"
 
-//lint:file-ignore ST1005 the texts of Redis
+//lint:file-ignore ST1005 the messages must match Redis
 
 var (
 	errTwoTrims      = errors.New("syntax error, MAXLEN and MINID options at the same time are not compatible")
@@ -13,22 +13,22 @@ var (
 	errLimitForExact = errors.New("syntax error, LIMIT cannot be used without the special ~ option")
 )
 
-// roughTrimMax is the default LIMIT for approximate (~) trimming.
-const roughTrimMax = 100 * blockEntriesMax
+// approximateTrimMax is the default LIMIT for approximate (~) trimming.
+const approximateTrimMax = 100 * blockEntriesMax
 
-// trimming holds the trimming options of XADD and XTRIM.
-type trimming struct {
-	by        string // "maxlen", "minid", or "" for no trimming
-	maxLength int64
-	minID     streamID
-	isRough   bool // only entire blocks are removed
+// trimOptions holds the trimming options of XADD and XTRIM.
+type trimOptions struct {
+	by            string // "maxlen", "minid", or "" for no trimming
+	maxLength     int64
+	minID         streamID
+	isApproximate bool // only entire blocks are removed
 
 	limit    int64 // 0 means unlimited
 	hasLimit bool
 }
 
-// option parses the trimming option at argument i and returns the number of arguments consumed, or 0 for any other option.
-func (t *trimming) option(r *request, i int) (words int, err error) {
+// parseOption parses the trimming option at argument i and returns the number of arguments consumed, or 0 for any other option.
+func (t *trimOptions) parseOption(r *request, i int) (consumed int, err error) {
 	if i+1 >= r.Len() {
 		return 0, nil
 	}
@@ -41,9 +41,9 @@ func (t *trimming) option(r *request, i int) (words int, err error) {
 		if t.by != "" {
 			return 0, errTwoTrims
 		}
-		t.by, words = name, 2
+		t.by, consumed = name, 2
 		if (value == "~" || value == "=") && i+2 < r.Len() {
-			t.isRough, value, words = value == "~", r.Arg(i+2), 3
+			t.isApproximate, value, consumed = value == "~", r.Arg(i+2), 3
 		}
 		if name == "maxlen" {
 			t.maxLength, err = parseAtLeast(value, 0, errTrimLength)
@@ -51,7 +51,7 @@ func (t *trimming) option(r *request, i int) (words int, err error) {
 			t.minID, err = parseID(value, 0)
 		}
 	}
-	return words, err
+	return consumed, err
 }
 
 // parseAtLeast parses an integer. If it is below least, the result is 0 and errLess, which may be nil.
@@ -66,32 +66,32 @@ func parseAtLeast(text string, least int64, errLess error) (int64, error) {
 	return n, nil
 }
 
-func (t *trimming) check(isRequired bool) error {
+func (t *trimOptions) check(isRequired bool) error {
 	switch {
 	case t.by == "" && t.limit > 0:
 		return errLimitAlone
 	case t.by == "" && isRequired:
 		return errNoTrim
-	case t.hasLimit && !t.isRough:
+	case t.hasLimit && !t.isApproximate:
 		return errLimitForExact
 	}
 	return nil
 }
 
 // trim removes the oldest entries, one block at a time, and returns the number removed.
-func (s *stream) trim(t trimming) (removed int) {
-	if t.isRough && !t.hasLimit {
-		t.limit = roughTrimMax
+func (s *stream) trim(t trimOptions) (removed int) {
+	if t.isApproximate && !t.hasLimit {
+		t.limit = approximateTrimMax
 	}
 	for t.by != "" && s.length > 0 {
 		b, _ := s.blocks.Min()
 		n, _ := b.search(t.minID)
-		isWhole := b.ids.last.isBefore(t.minID)
+		isEntireBlock := b.ids.last.isBefore(t.minID)
 		if t.by == "maxlen" {
 			n = int(max(0, min(int64(len(b.entries)), int64(s.length)-t.maxLength)))
-			isWhole = n == len(b.entries)
+			isEntireBlock = n == len(b.entries)
 		}
-		if n == 0 || t.isRough && !isWhole || t.limit > 0 && int64(removed+n) > t.limit {
+		if n == 0 || t.isApproximate && !isEntireBlock || t.limit > 0 && int64(removed+n) > t.limit {
 			break
 		}
 		s.shrink(b, b.entries[n:])
@@ -101,28 +101,28 @@ func (s *stream) trim(t trimming) (removed int) {
 }
 
 func trimStream(r *request) (any, error) {
-	var t trimming
+	var t trimOptions
 	for i := 1; i < r.Len(); {
-		words, err := t.option(r, i)
+		consumed, err := t.parseOption(r, i)
 		if err != nil {
 			return nil, err
 		}
-		if words == 0 {
+		if consumed == 0 {
 			return nil, errSyntax
 		}
-		i += words
+		i += consumed
 	}
 	if err := t.check(true); err != nil {
 		return nil, err
 	}
-	s, err := change[*stream](r, r.Arg(0))
+	s, err := findForWrite[*stream](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
 	removed := s.trim(t)
 	r.countRemoved(removed)
 	if removed > 0 {
-		r.keep(r.Arg(0), s)
+		r.save(r.Arg(0), s)
 	}
 	return removed, nil
 }

@@ -9,15 +9,15 @@ import (
 var (
 	errOffset  = errors.New("offset is out of range")
 	errTooLong = errors.New("string exceeds maximum allowed size (proto-max-bulk-len)")
-	done       = server.Simple("OK")
+	okResponse = server.Simple("OK")
 )
 
-// textBytesMax limits the growth of strings through APPEND and SETRANGE. No single command can carry a larger value.
-const textBytesMax = 32 << 20
+// stringBytesMax limits the growth of strings through APPEND and SETRANGE. No single command can carry a larger value.
+const stringBytesMax = 32 << 20
 
 var stringCommands = []command{
 	write("set key value [option...]", setPlain),
-	{name: setWithOptions, older: "set", arity: -4, run: setOptions,
+	{name: setWithOptions, base: "set", arity: -4, run: setOptions,
 		syntax: "key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|KEEPTTL]"},
 	write("setnx key value", setNew),
 	write("setex key seconds value", setExpiring(seconds)),
@@ -42,12 +42,12 @@ func setPlain(r *request) (any, error) {
 	if r.Len() != 2 {
 		return nil, errSyntax
 	}
-	r.setAnew(r.Arg(0), r.Arg(1))
-	return done, nil
+	r.setPersistent(r.Arg(0), r.Arg(1))
+	return okResponse, nil
 }
 
-// setAnew stores a string and clears the key's expiry.
-func (r *request) setAnew(key, text string) {
+// setPersistent stores a string and clears the key's expiry.
+func (r *request) setPersistent(key, text string) {
 	r.set(key, text)
 	r.persist(key)
 }
@@ -61,7 +61,7 @@ func setNew(r *request) (any, error) {
 }
 
 func get(r *request) (any, error) {
-	text, ok, err := r.text(r.Arg(0))
+	text, ok, err := r.getString(r.Arg(0))
 	return orNull(text.String(), ok), err
 }
 
@@ -73,15 +73,15 @@ func orNull(text string, ok bool) any {
 }
 
 func getSet(r *request) (any, error) {
-	text, ok, err := r.text(r.Arg(0))
+	text, ok, err := r.getString(r.Arg(0))
 	if err == nil {
-		r.setAnew(r.Arg(0), r.Arg(1))
+		r.setPersistent(r.Arg(0), r.Arg(1))
 	}
 	return orNull(text.String(), ok), err
 }
 
 func getDelete(r *request) (any, error) {
-	text, ok, err := r.text(r.Arg(0))
+	text, ok, err := r.getString(r.Arg(0))
 	if ok {
 		r.remove(r.Arg(0))
 	}
@@ -90,14 +90,14 @@ func getDelete(r *request) (any, error) {
 
 // getMany returns null for each key that is missing or not a string.
 func getMany(r *request) (any, error) {
-	var values answer
+	var values arrayBuilder
 	for key := range r.Args() {
-		if text, ok, err := r.text(key); ok && err == nil {
+		if text, ok, err := r.getString(key); ok && err == nil {
 			values.add(text.String())
 		} else {
 			values.addNull()
 		}
-		if !values.isFine() {
+		if !values.fits() {
 			break
 		}
 	}
@@ -109,9 +109,9 @@ func setMany(r *request) (any, error) {
 		return nil, errArity("mset")
 	}
 	for i := 0; i < r.Len(); i += 2 {
-		r.setAnew(r.Arg(i), r.Arg(i+1))
+		r.setPersistent(r.Arg(i), r.Arg(i+1))
 	}
-	return done, nil
+	return okResponse, nil
 }
 
 func setManyNew(r *request) (any, error) {
@@ -128,19 +128,19 @@ func setManyNew(r *request) (any, error) {
 }
 
 func length(r *request) (any, error) {
-	text, _, err := r.text(r.Arg(0))
+	text, _, err := r.getString(r.Arg(0))
 	return text.size(), err
 }
 
 func appendText(r *request) (any, error) {
-	text, _, err := r.text(r.Arg(0))
+	text, _, err := r.getString(r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
-	if text.size()+len(r.Bytes(1)) > textBytesMax {
+	if text.size()+len(r.Bytes(1)) > stringBytesMax {
 		return nil, errTooLong
 	}
-	text = text.with(text.size(), r.Bytes(1))
+	text = text.withBytes(text.size(), r.Bytes(1))
 	r.setValue(r.Arg(0), text)
 	return text.size(), nil
 }
@@ -154,29 +154,29 @@ func setRange(r *request) (any, error) {
 	if offset < 0 {
 		return nil, errOffset
 	}
-	text, _, err := r.text(r.Arg(0))
+	text, _, err := r.getString(r.Arg(0))
 	part := r.Bytes(2)
 	if err != nil || len(part) == 0 {
 		return text.size(), err
 	}
-	if offset > int64(textBytesMax-len(part)) {
+	if offset > int64(stringBytesMax-len(part)) {
 		return nil, errTooLong
 	}
-	text = text.with(int(offset), part)
+	text = text.withBytes(int(offset), part)
 	r.setValue(r.Arg(0), text)
 	return text.size(), nil
 }
 
 // getRange returns a substring. As in Redis, an end index before the start of the string is clamped to 0.
 func getRange(r *request) (any, error) {
-	first, last, err := r.indexes(1)
+	first, last, err := r.parseIndexes(1)
 	if err != nil {
 		return nil, err
 	}
-	text, _, err := r.text(r.Arg(0))
+	text, _, err := r.getString(r.Arg(0))
 	if isBackward := first < 0 && last < 0 && first > last; !isBackward && last < 0 {
 		last = max(0, last+int64(text.size()))
 	}
-	from, to := between(first, last, text.size())
+	from, to := clampRange(first, last, text.size())
 	return text.slice(from, to), err
 }

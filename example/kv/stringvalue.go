@@ -16,12 +16,12 @@ const pageBytes = 4096
 // copy only the affected pages and their ancestors. The representation never affects a command's result.
 type stringValue struct {
 	flat string
-	tree *halves        // nil if the value is flat
+	tree *ropeNode      // nil if the value is flat
 	sum  *atomic.Uint64 // cached hash of a long stored value; 0 until computed
 }
 
-// halves is an interior node of a rope. The size of left is the largest power of two below size.
-type halves struct {
+// ropeNode is an interior node of a rope. The size of left is the largest power of two below size.
+type ropeNode struct {
 	left, right stringValue
 	size        int
 }
@@ -33,8 +33,8 @@ func (v stringValue) size() int {
 	return len(v.flat)
 }
 
-// with returns a copy of v with part written at offset, zero-padded if necessary.
-func (v stringValue) with(offset int, part []byte) stringValue {
+// withBytes returns a copy of v with part written at offset, zero-padded if necessary.
+func (v stringValue) withBytes(offset int, part []byte) stringValue {
 	return v.rewritten(max(v.size(), offset+len(part)), offset, part)
 }
 
@@ -64,7 +64,7 @@ func (v stringValue) rewritten(size, offset int, part []byte) stringValue {
 		}
 		return side
 	}
-	return stringValue{tree: &halves{update(left, half, offset), update(right, size-half, offset-half), size}}
+	return stringValue{tree: &ropeNode{update(left, half, offset), update(right, size-half, offset-half), size}}
 }
 
 // pieces yields the contiguous chunks of the range [from, to) with their offsets. The range is clamped to the value's size.

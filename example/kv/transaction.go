@@ -36,7 +36,7 @@ func budgetSpec() server.CommandSpec {
 	return server.AroundTransaction(budgetCommand, func(names []string) bool {
 		costly := 0
 		for _, name := range names {
-			costly += oneIf(slices.Contains(costlyWrites, name))
+			costly += boolToInt(slices.Contains(costlyWrites, name))
 		}
 		return costly > 1 // the first costly write always runs, and logging budgetCommand prevents a downgrade
 	})

@@ -15,11 +15,11 @@ func (s *store) VersionIn(database int, key string) uint64 {
 		return d.groupVersion(key)
 	}
 	version := mix(text.hash())
-	if h, ok := d.others.Get(key); ok {
-		version = mix(version + h.past().made)
-		version = mix(version + h.past().changes)
+	if h, ok := d.collections.Get(key); ok {
+		version = mix(version + h.meta().serial)
+		version = mix(version + h.meta().changes)
 	}
-	if at, expires := d.expires.of(key); expires {
+	if at, expires := d.expires.get(key); expires {
 		version = mix(version + uint64(at))
 	}
 	return version | 1 + d.groupVersion(key)

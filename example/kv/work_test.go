@@ -17,14 +17,14 @@ func TestWorkIsBounded(t *testing.T) {
 		line string
 		want error
 	}{
-		{fmt.Sprint("setbit target ", 8*textBytesMax, " 1"), errTooLong},
-		{fmt.Sprint("bitfield target set u1 0 1 set u2 ", 8*textBytesMax-1, " 1"), errTooLong},
-		{"bitop or target" + strings.Repeat(" large", 257), errMuchWork},
-		{"lcs long long", errManyPairs},
-		{"pfcount" + strings.Repeat(" sketch", 16385), errMuchWork},
-		{"sort names by * alpha store target", errMuchWork},
-		{"sort names by nosort get " + strings.Repeat("x", 1<<20) + " store target", errMuchWork},
-		{"sort names by nosort get * store target", errTooMuch},
+		{fmt.Sprint("setbit target ", 8*stringBytesMax, " 1"), errTooLong},
+		{fmt.Sprint("bitfield target set u1 0 1 set u2 ", 8*stringBytesMax-1, " 1"), errTooLong},
+		{"bitop or target" + strings.Repeat(" large", 257), errWorkLimit},
+		{"lcs long long", errLCSTooLong},
+		{"pfcount" + strings.Repeat(" sketch", 16385), errWorkLimit},
+		{"sort names by * alpha store target", errWorkLimit},
+		{"sort names by nosort get " + strings.Repeat("x", 1<<20) + " store target", errWorkLimit},
+		{"sort names by nosort get * store target", errResponseTooLarge},
 	} {
 		if got := run(s, step.line); got != "error: "+step.want.Error() || run(s, "get target") != "stays" {
 			t.Errorf("%.50s: got %.80v, and target has %.20q", step.line, got, run(s, "get target"))

@@ -18,22 +18,22 @@ func (w *writer) bytes(b []byte) {
 	}
 }
 
-func (w *writer) number(n uint64) { w.bytes(binary.AppendUvarint(w.buffer[:0], n)) }
+func (w *writer) uvarint(n uint64) { w.bytes(binary.AppendUvarint(w.buffer[:0], n)) }
 
-// longNumber writes a uvarint with a redundant trailing zero byte, which marks the snapshot format; see snapshot.go.
-func (w *writer) longNumber(n uint64) {
+// paddedUvarint writes a uvarint with a redundant trailing zero byte, which marks the snapshot format; see snapshot.go.
+func (w *writer) paddedUvarint(n uint64) {
 	b := binary.AppendUvarint(w.buffer[:0], n)
 	b[len(b)-1] |= 0x80
 	w.bytes(append(b, 0))
 }
 
 func (w *writer) text(s string) {
-	w.number(uint64(len(s)))
-	w.piece(s)
+	w.uvarint(uint64(len(s)))
+	w.raw(s)
 }
 
-// piece writes a string without a length prefix.
-func (w *writer) piece(s string) {
+// raw writes a string without a length prefix.
+func (w *writer) raw(s string) {
 	if w.err == nil {
 		_, w.err = w.WriteString(s)
 	}

@@ -30,8 +30,8 @@ type Lease struct {
 	Until time.Time
 }
 
-// endKey returns a key that orders leases by expiry time.
-func (l Lease) endKey() string { return fmt.Sprintf("%019d %d", l.Until.UnixNano(), l.Token) }
+// expiryKey returns a key that orders leases by expiry time.
+func (l Lease) expiryKey() string { return fmt.Sprintf("%019d %d", l.Until.UnixNano(), l.Token) }
 
 // New returns an empty queue.
 func New() *State { return new(State) }
@@ -61,7 +61,7 @@ func (a SubmitArgs) Validate() error {
 }
 
 func (s *State) submit(_ statemachine.Meta, a SubmitArgs) (uint64, error) {
-	id := s.count("jobs")
+	id := s.increment("jobs")
 	s.offer(id, a.Job)
 	return id, nil
 }
@@ -81,7 +81,7 @@ func (a ClaimArgs) Validate() error {
 func (s *State) claim(m statemachine.Meta, a ClaimArgs) (Lease, error) {
 	for id, job := range s.Ready.All() {
 		s.Ready.Delete(id)
-		return s.grant(Lease{Token: s.count("claims"), ID: id, Job: job, Until: m.Time.Add(a.For)}), nil
+		return s.grant(Lease{Token: s.increment("claims"), ID: id, Job: job, Until: m.Time.Add(a.For)}), nil
 	}
 	return Lease{}, ErrEmpty
 }
@@ -142,12 +142,12 @@ func (s *State) Wake(m statemachine.Meta) {
 
 func (s *State) offer(id uint64, job string) {
 	s.Ready.Set(id, job)
-	s.count("offers")
+	s.increment("offers")
 }
 
 func (s *State) grant(lease Lease) Lease {
 	s.Leases.Set(lease.Token, lease)
-	s.Ends.Set(lease.endKey(), lease.Token)
+	s.Ends.Set(lease.expiryKey(), lease.Token)
 	return lease
 }
 
@@ -157,11 +157,11 @@ func (s *State) revoke(token uint64) (Lease, error) {
 		return Lease{}, ErrLost
 	}
 	s.Leases.Delete(token)
-	s.Ends.Delete(lease.endKey())
+	s.Ends.Delete(lease.expiryKey())
 	return lease, nil
 }
 
-func (s *State) count(name string) uint64 {
+func (s *State) increment(name string) uint64 {
 	n := s.Counters.At(name) + 1
 	s.Counters.Set(name, n)
 	return n

@@ -17,13 +17,13 @@ import (
 // Work renews the lease while do runs, and cancels do's context once the lease may have expired. If do returns nil, Work finishes
 // the job. Otherwise the job is requeued when its lease expires. Choose a leaseTime longer than an election, such as 10 seconds.
 func Work(ctx context.Context, c *client.Client, leaseTime time.Duration, do func(context.Context, Lease) error) error {
-	w := &worker{cluster: patient{c}, leaseTime: leaseTime, do: do}
+	w := &worker{cluster: retryingClient{c}, leaseTime: leaseTime, do: do}
 	for _, err := range Offers.Watch(ctx, c, struct{}{}) {
 		if errors.Is(err, statemachine.ErrUnconfirmed) || errors.Is(err, statemachine.ErrHistoryReset) {
 			continue // the watch resumes when the cluster recovers
 		}
 		for err == nil {
-			err = w.takeJob(ctx)
+			err = w.runNextJob(ctx)
 		}
 		if !errors.Is(err, ErrEmpty) {
 			return err
@@ -33,28 +33,28 @@ func Work(ctx context.Context, c *client.Client, leaseTime time.Duration, do fun
 }
 
 type worker struct {
-	cluster   patient
+	cluster   retryingClient
 	leaseTime time.Duration
 	do        func(context.Context, Lease) error
 }
 
-// takeJob claims a job and runs it. Errors after the claim are logged rather than returned.
-func (w *worker) takeJob(ctx context.Context) error {
-	asked := time.Now()
+// runNextJob claims a job and runs it. Errors after the claim are logged rather than returned.
+func (w *worker) runNextJob(ctx context.Context) error {
+	sentAt := time.Now()
 	lease, err := Claim.Call(ctx, w.cluster, ClaimArgs{For: w.leaseTime})
 	if err != nil {
 		return err
 	}
-	working, stop := context.WithCancelCause(ctx)
+	jobCtx, stop := context.WithCancelCause(ctx)
 	var renewing sync.WaitGroup
-	renewing.Go(func() { stop(w.keepLease(working, lease.Token, asked)) })
-	err = w.do(working, lease)
+	renewing.Go(func() { stop(w.renewLease(jobCtx, lease.Token, sentAt)) })
+	err = w.do(jobCtx, lease)
 	stop(nil)
 	renewing.Wait()
 	if err == nil {
-		leased, cancel := context.WithTimeout(ctx, w.leaseTime) // an expired token is invalid, or reissued after a restore
+		leaseCtx, cancel := context.WithTimeout(ctx, w.leaseTime) // an expired token is invalid, or reissued after a restore
 		defer cancel()
-		_, err = Finish.Call(leased, w.cluster, FinishArgs{Token: lease.Token})
+		_, err = Finish.Call(leaseCtx, w.cluster, FinishArgs{Token: lease.Token})
 	}
 	if err != nil {
 		log.Printf("failed to finish job %d: %v", lease.ID, err)
@@ -62,19 +62,19 @@ func (w *worker) takeJob(ctx context.Context) error {
 	return nil
 }
 
-// keepLease renews a lease until ctx is done or the lease may have expired. Lease.Until is in cluster time, so expiry is measured
+// renewLease renews a lease until ctx is done or the lease may have expired. Lease.Until is in cluster time, so expiry is measured
 // on the local clock from when the request was sent. A claim delayed by a long outage therefore loses its job, which is requeued
 // later.
-func (w *worker) keepLease(ctx context.Context, token uint64, asked time.Time) error {
+func (w *worker) renewLease(ctx context.Context, token uint64, sentAt time.Time) error {
 	for {
 		select {
-		case <-time.After(w.leaseTime/3 - time.Since(asked)):
+		case <-time.After(w.leaseTime/3 - time.Since(sentAt)):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		leased, cancel := context.WithDeadline(ctx, asked.Add(w.leaseTime))
-		asked = time.Now()
-		_, err := Renew.Call(leased, w.cluster, RenewArgs{Token: token, For: w.leaseTime})
+		leaseCtx, cancel := context.WithDeadline(ctx, sentAt.Add(w.leaseTime))
+		sentAt = time.Now()
+		_, err := Renew.Call(leaseCtx, w.cluster, RenewArgs{Token: token, For: w.leaseTime})
 		cancel()
 		if err != nil {
 			return err
@@ -82,17 +82,17 @@ func (w *worker) keepLease(ctx context.Context, token uint64, asked time.Time) e
 	}
 }
 
-// patient retries commands through outages of any length.
-type patient struct{ client *client.Client }
+// retryingClient retries commands through outages of any length.
+type retryingClient struct{ client *client.Client }
 
 // Call retries until it gets a response or ctx is done. After an outage longer than the client's Timeout, the retry is a new
 // command. If it claims a second job, the first is requeued when its lease expires.
-func (p patient) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
+func (p retryingClient) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
 	for {
-		answer, err := p.client.Call(ctx, request)
+		response, err := p.client.Call(ctx, request)
 		isOutage := errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrUnknown)
 		if !isOutage || ctx.Err() != nil {
-			return answer, err
+			return response, err
 		}
 	}
 }

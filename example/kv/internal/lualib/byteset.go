@@ -5,17 +5,17 @@ type byteSet [4]uint64
 
 // Pattern character classes, as in the C locale.
 var (
-	digits    = spans("09")
-	hexDigits = spans("09afAF")
-	wordBytes = spans("09azAZ__")
+	digits    = byteRanges("09")
+	hexDigits = byteRanges("09afAF")
+	wordBytes = byteRanges("09azAZ__")
 	classes   = map[byte]byteSet{
-		'a': spans("azAZ"), 'c': spans("\x00\x1f\x7f\x7f"), 'd': digits, 'l': spans("az"), 'p': spans("!/:@[`{~"),
-		's': spans("\t\r  "), 'u': spans("AZ"), 'w': spans("09azAZ"), 'x': hexDigits, 'z': spans("\x00\x00"),
+		'a': byteRanges("azAZ"), 'c': byteRanges("\x00\x1f\x7f\x7f"), 'd': digits, 'l': byteRanges("az"), 'p': byteRanges("!/:@[`{~"),
+		's': byteRanges("\t\r  "), 'u': byteRanges("AZ"), 'w': byteRanges("09azAZ"), 'x': hexDigits, 'z': byteRanges("\x00\x00"),
 	}
 )
 
-// spans builds a set from pairs of bytes, each an inclusive range.
-func spans(ends string) (s byteSet) {
+// byteRanges builds a set from pairs of bytes, each an inclusive range.
+func byteRanges(ends string) (s byteSet) {
 	for i := 0; i < len(ends); i += 2 {
 		for c := int(ends[i]); c <= int(ends[i+1]); c++ {
 			s[c/64] |= 1 << (c % 64)
@@ -24,7 +24,7 @@ func spans(ends string) (s byteSet) {
 	return s
 }
 
-func only(c byte) (s byteSet) {
+func singleByte(c byte) (s byteSet) {
 	s[c/64] = 1 << (c % 64)
 	return s
 }
@@ -34,7 +34,7 @@ func escaped(c byte) byteSet {
 	class, ok := classes[lower(c)]
 	switch {
 	case !ok:
-		return only(c)
+		return singleByte(c)
 	case c != lower(c):
 		return class.inverse()
 	}

@@ -29,7 +29,7 @@ func (c call) raise(message string) {
 }
 
 // badArgument raises an error about argument n. The interpreter replaces '?' with the function name used at the call site.
-func (c call) badArgument(n int, why string) { c.fail("bad argument #%d to '?' (%s)", n, why) }
+func (c call) badArgument(n int, reason string) { c.fail("bad argument #%d to '?' (%s)", n, reason) }
 
 func (c call) badType(n int, want string) {
 	got := "no value"
@@ -59,17 +59,17 @@ func (c call) number(n int) float64 {
 
 func (c call) integer(n int) int64 { return Truncate(c.number(n)) }
 
-func (c call) integerOr(n int, otherwise int64) int64 {
+func (c call) integerOr(n int, fallback int64) int64 {
 	if !c.has(n) {
-		return otherwise
+		return fallback
 	}
 	return c.integer(n)
 }
 
-// small returns argument n truncated to 32 bits, like a C int.
-func (c call) small(n int) int64 { return int64(int32(c.integer(n))) }
+// cInt returns argument n truncated to 32 bits, like a C int.
+func (c call) cInt(n int) int64 { return int64(int32(c.integer(n))) }
 
-func (c call) smallOr(n int, otherwise int64) int64 { return int64(int32(c.integerOr(n, otherwise))) }
+func (c call) cIntOr(n int, fallback int64) int64 { return int64(int32(c.integerOr(n, fallback))) }
 
 func (c call) table(n int) *Table {
 	t, ok := c.L.Get(n).(*Table)
@@ -87,23 +87,23 @@ func (c call) callback(n int) *lua.LFunction {
 	return f
 }
 
-// needRoom raises a stack overflow error if pushing that many values would exceed maxValues.
-func (c call) needRoom(values int64, why string) {
+// checkStack raises a stack overflow error if pushing that many values would exceed maxValues.
+func (c call) checkStack(values int64, reason string) {
 	if values > int64(maxValues-c.L.GetTop()) {
-		c.fail("stack overflow (%s)", why)
+		c.fail("stack overflow (%s)", reason)
 	}
 }
 
-func (c call) give(values ...lua.LValue) int {
+func (c call) push(values ...lua.LValue) int {
 	for _, v := range values {
 		c.L.Push(v)
 	}
 	return len(values)
 }
 
-func (c call) giveNumber(x float64) int { return c.give(lua.LNumber(x)) }
+func (c call) pushNumber(x float64) int { return c.push(lua.LNumber(x)) }
 
-func (c call) giveText(s string) int { return c.give(c.value(s)) }
+func (c call) pushString(s string) int { return c.push(c.value(s)) }
 
 // value wraps s as a Lua value. It charges only for the header; the caller accounts for the contents.
 func (c call) value(s string) lua.LValue {
@@ -111,8 +111,8 @@ func (c call) value(s string) lua.LValue {
 	return lua.LString(s)
 }
 
-// terminated truncates s at the first NUL byte, as Lua does for patterns and some formats.
-func (c call) terminated(s string) string {
+// cutAtNUL truncates s at the first NUL byte, as Lua does for patterns and some formats.
+func (c call) cutAtNUL(s string) string {
 	c.spend(int64(len(s)/bytesPerStep), 0)
 	s, _, _ = strings.Cut(s, "\x00")
 	return s
@@ -135,7 +135,7 @@ func asText(m Meter, v lua.LValue) (string, bool) {
 		return string(v), true
 	case lua.LNumber:
 		m.Spend(numberSteps, 0)
-		return NumberText(float64(v)), true
+		return FormatNumber(float64(v)), true
 	}
 	return "", false
 }
@@ -193,7 +193,7 @@ func (b *buffer) String() string {
 	return strings.Join(b.pieces, "")
 }
 
-func (b *buffer) finish() int { return b.giveText(b.String()) }
+func (b *buffer) finish() int { return b.pushString(b.String()) }
 
 func (c call) newTable() *Table { return NewTable(c.meter, 0, 0) }
 
@@ -201,7 +201,7 @@ func (c call) length(t *Table) int64 { return int64(t.Length(c.meter)) }
 
 func element(t *Table, i int64) lua.LValue {
 	if int64(int32(i)) != i {
-		return t.fields.get(lua.LNumber(i))
+		return t.hash.get(lua.LNumber(i))
 	}
 	return t.RawGetInt(int(i))
 }

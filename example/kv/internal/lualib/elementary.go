@@ -9,15 +9,15 @@ import (
 
 // Power returns x^y.
 func Power(m Meter, x, y float64) float64 {
-	isWhole := y == math.Trunc(y)
+	isInteger := y == math.Trunc(y)
 	switch {
-	case math.IsNaN(x) && isWhole && y/2 != math.Trunc(y/2):
+	case math.IsNaN(x) && isInteger && y/2 != math.Trunc(y/2):
 		return notANumber(1)
-	case x == 0 || y == 0 || !isFinite(x) || !isFinite(y) || x < 0 && !isWhole:
-		return settle(math.Pow(x, y), x, y)
-	case isWhole && math.Abs(y) <= 1024:
+	case x == 0 || y == 0 || !isFinite(x) || !isFinite(y) || x < 0 && !isInteger:
+		return canonicalNaN(math.Pow(x, y), x, y)
+	case isInteger && math.Abs(y) <= 1024:
 		m.Spend(8*numberSteps, 0)
-		return wholePower(x, int(y))
+		return integerPower(x, int(y))
 	}
 	m.Spend(2*seriesSteps, 0)
 	power := rounded(preciseExp(mul(preciseLog(math.Abs(x)), precise(y))))
@@ -29,13 +29,13 @@ func Power(m Meter, x, y float64) float64 {
 
 // SmallPower returns x^y if it is cheap to compute: y must be an integer that is either small, or so large that the result underflows.
 func SmallPower(x, y float64) (power float64, ok bool) {
-	const vanishing = 4096
+	const underflowExponent = 4096
 	switch {
 	case y != math.Trunc(y) || !isFinite(x) || !isFinite(y):
 		return 0, false
 	case x == 0 || math.Abs(y) <= 1024:
-		return Power(free{}, x, y), true
-	case math.Abs(y) < vanishing || wholePower(x, int(math.Copysign(vanishing, y))) != 0:
+		return Power(noMeter{}, x, y), true
+	case math.Abs(y) < underflowExponent || integerPower(x, int(math.Copysign(underflowExponent, y))) != 0:
 		return 0, false
 	case y/2 != math.Trunc(y/2):
 		return math.Copysign(0, x), true
@@ -43,8 +43,8 @@ func SmallPower(x, y float64) (power float64, ok bool) {
 	return 0, true
 }
 
-// wholePower uses exponentiation by squaring, which is fast and rounds correctly even halfway between two float64 values.
-func wholePower(x float64, n int) float64 {
+// integerPower uses exponentiation by squaring, which is fast and rounds correctly even halfway between two float64 values.
+func integerPower(x float64, n int) float64 {
 	power, square := precise(1), precise(x)
 	for rest := max(n, -n); rest > 0; rest /= 2 {
 		if rest%2 == 1 {
@@ -64,7 +64,7 @@ func exp(x float64) float64 {
 
 func log(x float64) float64 {
 	if x <= 0 || !isFinite(x) {
-		return settle(math.Log(x))
+		return canonicalNaN(math.Log(x))
 	}
 	return rounded(preciseLog(x))
 }
@@ -81,7 +81,7 @@ func log10(x float64) float64 {
 
 func sin(x float64) float64 {
 	if x == 0 || !isFinite(x) {
-		return settle(math.Sin(x))
+		return canonicalNaN(math.Sin(x))
 	}
 	return math.Copysign(1, x) * rounded(preciseSine(math.Abs(x), 0))
 }
@@ -95,26 +95,28 @@ func cos(x float64) float64 {
 
 func tan(x float64) float64 {
 	if x == 0 || !isFinite(x) {
-		return settle(math.Tan(x))
+		return canonicalNaN(math.Tan(x))
 	}
 	return math.Copysign(1, x) * rounded(quo(preciseSine(math.Abs(x), 0), preciseSine(math.Abs(x), 1)))
 }
 
-// otherLeg returns the square root of 1-x².
-func otherLeg(x float64) *big.Float { return root(sub(precise(1), mul(precise(x), precise(x)))) }
+// sqrtOneMinusSquare returns the square root of 1-x².
+func sqrtOneMinusSquare(x float64) *big.Float {
+	return root(sub(precise(1), mul(precise(x), precise(x))))
+}
 
 func asin(x float64) float64 {
 	if math.Abs(x) > 1 {
 		return notANumber(1)
 	}
-	return math.Copysign(angle(precise(math.Abs(x)), otherLeg(x)), x)
+	return math.Copysign(angle(precise(math.Abs(x)), sqrtOneMinusSquare(x)), x)
 }
 
 func acos(x float64) float64 {
 	if math.Abs(x) > 1 {
 		return notANumber(1)
 	}
-	return angle(otherLeg(x), precise(x))
+	return angle(sqrtOneMinusSquare(x), precise(x))
 }
 
 func atan2(y, x float64) float64 {

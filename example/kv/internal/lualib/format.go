@@ -14,7 +14,7 @@ type directive struct {
 	verb      byte
 }
 
-var flagBytes = spans("--++  ##00")
+var flagBytes = byteRanges("--++  ##00")
 
 func stringFormat(c call) int {
 	format, b := c.text(1), buffer{call: c}
@@ -67,7 +67,7 @@ func (b *buffer) addFormatted(d directive, n int) {
 		if code != int64(int32(code)) {
 			code = 0
 		}
-		b.add(b.terminated(d.pad("", string([]byte{byte(code)}), false)))
+		b.add(b.cutAtNUL(d.pad("", string([]byte{byte(code)}), false)))
 	case 'd', 'i', 'o', 'u', 'x', 'X':
 		b.add(d.integer(b.number(n)))
 	case 'e', 'E', 'f', 'g', 'G':
@@ -83,11 +83,11 @@ func (b *buffer) addFormatted(d directive, n int) {
 			s = s[:min(len(s), d.precision)]
 		}
 		if len(s) < 100 {
-			s = d.pad("", b.terminated(s), false)
+			s = d.pad("", b.cutAtNUL(s), false)
 		}
 		b.add(s)
 	default:
-		b.fail("invalid option '%%%s' to 'format'", b.terminated(string([]byte{d.verb})))
+		b.fail("invalid option '%%%s' to 'format'", b.cutAtNUL(string([]byte{d.verb})))
 	}
 }
 
@@ -141,8 +141,8 @@ func (d directive) integer(x float64) string {
 	n, base, prefix := unsigned(x), 10, ""
 	switch d.verb {
 	case 'd', 'i':
-		whole := Truncate(x)
-		n, prefix = uint64(max(whole, -whole)), d.sign(whole < 0)
+		integer := Truncate(x)
+		n, prefix = uint64(max(integer, -integer)), d.sign(integer < 0)
 	case 'o':
 		base = 8
 	case 'x', 'X':
@@ -164,7 +164,7 @@ func (d directive) integer(x float64) string {
 func (d directive) float(x float64) string {
 	sign := d.sign(math.Signbit(x))
 	if x = math.Abs(x); math.IsNaN(x) || math.IsInf(x, 0) {
-		return d.pad(sign, NumberText(x), false)
+		return d.pad(sign, FormatNumber(x), false)
 	}
 	verb, precision := lower(d.verb), d.precision
 	if precision < 0 {

@@ -23,7 +23,7 @@ const (
 	asNull
 )
 
-var switchWords = []string{off: "off", on: "on", asNull: "null"}
+var switchNames = []string{off: "off", on: "on", asNull: "null"}
 
 // maxNesting limits encoder and decoder recursion regardless of a script's settings.
 const maxNesting = 4000
@@ -33,17 +33,17 @@ func defaultJSON() jsonSettings {
 }
 
 func (l *Libraries) jsonLibrary(L *lua.LState, s *jsonSettings) *Table {
-	number := func(setting *int64, most int64) func(call) int {
-		return func(c call) int { return c.atMost(1).give(c.setNumber(1, setting, 1, most)) }
+	number := func(setting *int64, high int64) func(call) int {
+		return func(c call) int { return c.atMost(1).push(c.setNumber(1, setting, 1, high)) }
 	}
 	choice := func(setting *int64, last int) func(call) int {
-		return func(c call) int { return c.atMost(1).give(c.setSwitch(setting, last)) }
+		return func(c call) int { return c.atMost(1).push(c.setSwitch(setting, last)) }
 	}
 	t := l.library(L, []function{
 		{"encode", func(c call) int { return jsonEncode(c, s) }},
 		{"decode", func(c call) int { return jsonDecode(c, s) }},
 		{"encode_sparse_array", func(c call) int {
-			return c.atMost(3).give(c.setSwitch(&s.sparseAsObject, on),
+			return c.atMost(3).push(c.setSwitch(&s.sparseAsObject, on),
 				c.setNumber(2, &s.sparseRatio, 0, math.MaxInt32), c.setNumber(3, &s.sparseSafe, 0, math.MaxInt32))
 		}},
 		{"encode_max_depth", number(&s.encodeDepth, math.MaxInt32)},
@@ -54,7 +54,7 @@ func (l *Libraries) jsonLibrary(L *lua.LState, s *jsonSettings) *Table {
 		{"decode_invalid_numbers", choice(&s.decodeInvalid, on)},
 		{"new", func(c call) int {
 			c.spend(300, 4<<10)
-			return c.give(l.jsonLibrary(c.L, new(defaultJSON())))
+			return c.push(l.jsonLibrary(c.L, new(defaultJSON())))
 		}},
 	})
 	t.RawSetString("null", l.null)
@@ -77,10 +77,10 @@ func (c call) needOneArgument() {
 }
 
 // setNumber updates a setting from optional argument n and returns its value.
-func (c call) setNumber(n int, setting *int64, least, most int64) lua.LValue {
-	value := c.smallOr(n, *setting)
-	if value < least || value > most {
-		c.badArgument(1, fmt.Sprintf("expected integer between %d and %d", least, most))
+func (c call) setNumber(n int, setting *int64, low, high int64) lua.LValue {
+	value := c.cIntOr(n, *setting)
+	if value < low || value > high {
+		c.badArgument(1, fmt.Sprintf("expected integer between %d and %d", low, high))
 	}
 	*setting = value
 	return lua.LNumber(value)
@@ -95,15 +95,15 @@ func (c call) setSwitch(setting *int64, last int) lua.LValue {
 	case lua.LTrue:
 		*setting = on
 	default:
-		word := c.terminated(c.text(1))
-		i := slices.Index(switchWords[:last+1], word)
+		name := c.cutAtNUL(c.text(1))
+		i := slices.Index(switchNames[:last+1], name)
 		if i < 0 {
-			c.raise("bad argument #1 to '?' (invalid option '" + word + "')") // badArgument would copy a long string three times
+			c.raise("bad argument #1 to '?' (invalid option '" + name + "')") // badArgument would copy a long string three times
 		}
 		*setting = int64(i)
 	}
 	if *setting == asNull {
-		return lua.LString(switchWords[asNull])
+		return lua.LString(switchNames[asNull])
 	}
 	return lua.LBool(*setting == on)
 }

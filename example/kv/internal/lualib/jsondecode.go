@@ -10,8 +10,8 @@ import (
 )
 
 var (
-	jsonSpaces   = spans("\t\n\r\r  ")
-	jsonUnquoted = spans("\x01!#[]\xff")
+	jsonSpaces   = byteRanges("\t\n\r\r  ")
+	jsonUnquoted = byteRanges("\x01!#[]\xff")
 )
 
 // A token is a JSON token. kind is its name in error messages or, for invalid input, a description of the problem.
@@ -50,7 +50,7 @@ func jsonDecode(c call, s *jsonSettings) int {
 	c.spend(int64(len(d.source)/8), 0)
 	v := d.decode(d.next(), 1)
 	d.expect(d.next(), endOfText, "the end")
-	return c.give(v)
+	return c.push(v)
 }
 
 func (d *jsonDecoder) expect(t token, kind, what string) {
@@ -126,7 +126,7 @@ func isLaxNumber(s string) bool {
 		return true
 	}
 	s = strings.TrimPrefix(s, "-")
-	return hasFolded(s, "0x") || hasFolded(s, "inf") || hasFolded(s, "nan") || byteAt(s, 0) == '0' && digits.has(byteAt(s, 1))
+	return hasPrefixFold(s, "0x") || hasPrefixFold(s, "inf") || hasPrefixFold(s, "nan") || byteAt(s, 0) == '0' && digits.has(byteAt(s, 1))
 }
 
 func (d *jsonDecoder) nextString() token {

@@ -10,7 +10,7 @@ import (
 // The bytes that have a two-character JSON escape, and the corresponding escape characters.
 const jsonEscaped, jsonLetters = "\"\\/\b\t\n\f\r", `"\/btnfr`
 
-var jsonPlain = spans(" !#.0[]~\x80\xff")
+var jsonPlain = byteRanges(" !#.0[]~\x80\xff")
 
 type jsonEncoder struct {
 	buffer
@@ -24,8 +24,8 @@ func jsonEncode(c call, s *jsonSettings) int {
 	return e.finish()
 }
 
-func (e *jsonEncoder) refuse(v lua.LValue, why string) {
-	e.fail("Cannot serialise %s: %s", v.Type(), why)
+func (e *jsonEncoder) reject(v lua.LValue, reason string) {
+	e.fail("Cannot serialise %s: %s", v.Type(), reason)
 }
 
 func (e *jsonEncoder) encode(v lua.LValue, depth int64) {
@@ -47,7 +47,7 @@ func (e *jsonEncoder) encode(v lua.LValue, depth int64) {
 		}
 	default:
 		if v != lua.LNil && v != e.null {
-			e.refuse(v, "type not supported")
+			e.reject(v, "type not supported")
 		}
 		e.add("null")
 	}
@@ -76,13 +76,13 @@ func (e *jsonEncoder) encodeNumber(n lua.LNumber) {
 	e.spend(numberSteps, 0)
 	switch x := float64(n); {
 	case !isFinite(x) && e.encodeInvalid == off:
-		e.refuse(n, "must not be NaN or Inf")
+		e.reject(n, "must not be NaN or Inf")
 	case !isFinite(x) && e.encodeInvalid == asNull:
 		e.add("null")
 	case math.IsNaN(x):
 		e.add("nan")
 	default:
-		e.add(Digits(x, int(e.precision)))
+		e.add(FormatFloat(x, int(e.precision)))
 	}
 }
 
@@ -102,7 +102,7 @@ func (e *jsonEncoder) arrayLength(t *Table) int64 {
 	}
 	if e.sparseRatio > 0 && highest > count*e.sparseRatio && highest > e.sparseSafe {
 		if e.sparseAsObject == off {
-			e.refuse(t, "excessively sparse array")
+			e.reject(t, "excessively sparse array")
 		}
 		return 0
 	}
@@ -133,7 +133,7 @@ func (e *jsonEncoder) encodeObject(t *Table, depth int64) {
 			e.encodeNumber(key)
 			e.addByte('"')
 		default:
-			e.refuse(key, "table key must be a number or string")
+			e.reject(key, "table key must be a number or string")
 		}
 		e.addByte(':')
 		e.encode(v, depth+1)

@@ -17,10 +17,10 @@ type Meter interface {
 	Spend(steps, bytes int)
 }
 
-// free is a Meter for work that is not charged to any script.
-type free struct{}
+// noMeter is a Meter for work that is not charged to any script.
+type noMeter struct{}
 
-func (free) Spend(int, int) {}
+func (noMeter) Spend(int, int) {}
 
 // Costs are fixed rather than derived from this architecture's type sizes, so that all replicas agree.
 const (

@@ -14,9 +14,9 @@ import (
 func TestMathIsTheSameEverywhere(t *testing.T) {
 	functions := []func(float64) float64{exp, log, log10, sin, cos, tan, asin, acos, sinh, cosh, tanh,
 		func(x float64) float64 { return atan2(x, -0.3) },
-		func(x float64) float64 { return Power(free{}, 1.1, x) },
-		func(x float64) float64 { return Power(free{}, x, -7) },
-		func(x float64) float64 { return settle(Modulo(x, 0.7)) },
+		func(x float64) float64 { return Power(noMeter{}, 1.1, x) },
+		func(x float64) float64 { return Power(noMeter{}, x, -7) },
+		func(x float64) float64 { return canonicalNaN(Modulo(x, 0.7)) },
 	}
 	arguments := []float64{0, 1, 5e-324, 1e-300, 709.7, 745, 1e22, math.MaxFloat64, math.Inf(1)}
 	for i := range 60 {

@@ -12,10 +12,10 @@ type matcher struct {
 	*pattern
 	subject  string
 	anchored bool
-	whole    span
+	match    span
 	spans    [maxCaptures]span
 	choices  []choice // backtracking stack; at most one entry per item
-	paid     int      // number of choices already charged to the meter
+	charged  int      // number of choices already charged to the meter
 }
 
 type span struct{ from, to int }
@@ -54,7 +54,7 @@ func (m *matcher) matchAt(from int) bool {
 			}
 		}
 	}
-	m.whole = span{from, at}
+	m.match = span{from, at}
 	return true
 }
 
@@ -62,9 +62,9 @@ func (m *matcher) matchAt(from int) bool {
 func (m *matcher) advance(i, at int) (int, bool) {
 	it, s := &m.items[i], m.subject
 	switch it.kind {
-	case one:
+	case single:
 		return at + 1, at < len(s) && it.set.has(s[at])
-	case optional, longest:
+	case optional, greedy:
 		if it.kind == optional {
 			s = s[:min(at+1, len(s))]
 		}
@@ -74,13 +74,13 @@ func (m *matcher) advance(i, at int) (int, bool) {
 			m.choose(choice{i, span{at, end}})
 		}
 		return end, true
-	case shortest:
+	case lazy:
 		m.choose(choice{i, span{at, at}})
-	case opening:
+	case captureStart:
 		m.spans[it.capture].from = at
-	case closing:
+	case captureEnd:
 		m.spans[it.capture].to = at
-	case repeated:
+	case backReference:
 		if m.captures[it.capture] == position {
 			return at, false
 		}
@@ -91,18 +91,18 @@ func (m *matcher) advance(i, at int) (int, bool) {
 		return m.balance(it, at)
 	case frontier:
 		return at, !it.set.has(byteAt(s, at-1)) && it.set.has(byteAt(s, at))
-	case theEnd:
+	case endAnchor:
 		return at, at == len(s)
 	case malformed:
-		m.fail("%s", m.flaw)
+		m.fail("%s", m.syntaxError)
 	}
 	return at, true
 }
 
 // choose pushes a backtracking point. The first 64 are not charged, since they are small and freed when the call returns.
 func (m *matcher) choose(c choice) {
-	if m.choices = append(m.choices, c); len(m.choices) > 64+m.paid {
-		m.paid++
+	if m.choices = append(m.choices, c); len(m.choices) > 64+m.charged {
+		m.charged++
 		m.meter.Spend(0, itemBytes)
 	}
 }
@@ -112,10 +112,10 @@ func (m *matcher) backtrack() (i, at int, ok bool) {
 	for ; len(m.choices) > 0; m.choices = m.choices[:len(m.choices)-1] {
 		c := &m.choices[len(m.choices)-1]
 		switch it := &m.items[c.item]; {
-		case it.kind != shortest && c.to > c.from:
+		case it.kind != lazy && c.to > c.from:
 			c.to--
 			return c.item, c.to, true
-		case it.kind == shortest && c.to < len(m.subject) && it.set.has(m.subject[c.to]):
+		case it.kind == lazy && c.to < len(m.subject) && it.set.has(m.subject[c.to]):
 			c.to++
 			return c.item, c.to, true
 		}
@@ -146,7 +146,7 @@ func (m *matcher) part(s span) string { return m.subject[s.from:s.to] }
 func (m *matcher) captured(i int) lua.LValue {
 	switch {
 	case i == 0 && len(m.captures) == 0:
-		return m.value(m.part(m.whole))
+		return m.value(m.part(m.match))
 	case i >= len(m.captures):
 		m.fail("invalid capture index")
 	case m.captures[i] == unfinished:

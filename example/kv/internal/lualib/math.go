@@ -11,9 +11,9 @@ import (
 func (l *Libraries) mathLibrary(L *lua.LState) *Table {
 	const radiansPerDegree = float64(math.Pi) / 180
 	t := l.library(L, []function{
-		{"abs", func(c call) int { return c.giveNumber(math.Abs(c.number(1))) }},
+		{"abs", func(c call) int { return c.pushNumber(math.Abs(c.number(1))) }},
 		{"ceil", unary(0, math.Ceil)}, {"floor", unary(0, math.Floor)},
-		{"sqrt", unary(0, func(x float64) float64 { return settle(math.Sqrt(x)) })},
+		{"sqrt", unary(0, func(x float64) float64 { return canonicalNaN(math.Sqrt(x)) })},
 		{"deg", unary(0, func(x float64) float64 { return x / radiansPerDegree })},
 		{"rad", unary(0, func(x float64) float64 { return x * radiansPerDegree })},
 		{"exp", unary(seriesSteps, exp)}, {"log", unary(seriesSteps, log)}, {"log10", unary(seriesSteps, log10)},
@@ -44,12 +44,12 @@ func unary(steps int64, f func(float64) float64) func(call) int {
 		if c.spend(steps, 0); !math.IsNaN(x) {
 			x = f(x)
 		}
-		return c.giveNumber(x)
+		return c.pushNumber(x)
 	}
 }
 
-// settle makes a NaN result deterministic by replacing it with the first NaN argument, or else with amd64's default NaN.
-func settle(result float64, arguments ...float64) float64 {
+// canonicalNaN makes a NaN result deterministic by replacing it with the first NaN argument, or else with amd64's default NaN.
+func canonicalNaN(result float64, arguments ...float64) float64 {
 	if !math.IsNaN(result) {
 		return result
 	}
@@ -59,55 +59,55 @@ func settle(result float64, arguments ...float64) float64 {
 	return notANumber(-1)
 }
 
-// two returns the first two arguments as numbers. If both are invalid it reports the second, as Redis does.
-func (c call) two() (first, second float64) {
+// twoNumbers returns the first two arguments as numbers. If both are invalid it reports the second, as Redis does.
+func (c call) twoNumbers() (first, second float64) {
 	second = c.number(2)
 	return c.number(1), second
 }
 
 func mathAtan2(c call) int {
 	c.spend(seriesSteps, 0)
-	y, x := c.two()
-	return c.giveNumber(settle(atan2(y, x), x, y))
+	y, x := c.twoNumbers()
+	return c.pushNumber(canonicalNaN(atan2(y, x), x, y))
 }
 
 func mathPow(c call) int {
-	x, y := c.two()
-	return c.giveNumber(Power(c.meter, x, y))
+	x, y := c.twoNumbers()
+	return c.pushNumber(Power(c.meter, x, y))
 }
 
 func mathFmod(c call) int {
-	x, y := c.two()
+	x, y := c.twoNumbers()
 	_, high := math.Frexp(x)
 	_, low := math.Frexp(y)
 	c.spend(int64(max(high-low, 0)), 0) // math.Mod subtracts once per bit of the quotient
-	return c.giveNumber(settle(math.Mod(x, y), x, y))
+	return c.pushNumber(canonicalNaN(math.Mod(x, y), x, y))
 }
 
 func mathFrexp(c call) int {
 	fraction, exponent := math.Frexp(c.number(1))
-	return c.give(lua.LNumber(fraction), lua.LNumber(exponent))
+	return c.push(lua.LNumber(fraction), lua.LNumber(exponent))
 }
 
 func mathLdexp(c call) int {
-	exponent := min(max(c.small(2), -4096), 4096)
+	exponent := min(max(c.cInt(2), -4096), 4096)
 	x := c.number(1)
 	if !isFinite(x) {
-		return c.giveNumber(x)
+		return c.pushNumber(x)
 	}
 	c.spend(numberSteps, 0)
-	return c.giveNumber(rounded(scaled(precise(x), int(exponent))))
+	return c.pushNumber(rounded(scaled(precise(x), int(exponent))))
 }
 
 func mathModf(c call) int {
 	x := c.number(1)
-	whole, fraction := x, x
+	integer, fraction := x, x
 	if math.IsInf(x, 0) {
 		fraction = 0
 	} else if !math.IsNaN(x) {
-		whole, fraction = math.Trunc(x), x-math.Trunc(x)
+		integer, fraction = math.Trunc(x), x-math.Trunc(x)
 	}
-	return c.give(lua.LNumber(whole), lua.LNumber(math.Copysign(fraction, x)))
+	return c.push(lua.LNumber(integer), lua.LNumber(math.Copysign(fraction, x)))
 }
 
 func extreme(better func(x, best float64) bool) func(call) int {
@@ -118,6 +118,6 @@ func extreme(better func(x, best float64) bool) func(call) int {
 				best = x
 			}
 		}
-		return c.giveNumber(best)
+		return c.pushNumber(best)
 	}
 }

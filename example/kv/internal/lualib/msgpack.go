@@ -154,17 +154,17 @@ func msgpackUnpack(c call, limit, offset int64) int {
 	u, all := unpacker{c, s[offset:]}, limit == 0 && offset == 0
 	var values []lua.LValue
 	for u.rest != "" && (all || int64(len(values)) < limit) {
-		c.needRoom(int64(len(values))+1, tooManyUnpacked)
+		c.checkStack(int64(len(values))+1, tooManyUnpacked)
 		values = append(values, u.unpack(0))
 	}
 	if all {
-		return c.give(values...)
+		return c.push(values...)
 	}
 	next := len(s) - len(u.rest)
 	if u.rest == "" {
 		next = -1
 	}
-	return c.giveNumber(float64(next)) + c.give(values...)
+	return c.pushNumber(float64(next)) + c.push(values...)
 }
 
 func (u *unpacker) take(size uint64) (s string) {

@@ -15,11 +15,11 @@ func notANumber(x float64) float64 { return math.Copysign(math.Float64frombits(0
 
 const spaces = " \t\n\v\f\r"
 
-// NumberText formats a number as Lua does, with 14 significant digits.
-func NumberText(x float64) string { return Digits(x, 14) }
+// FormatNumber formats a number as Lua does, with 14 significant digits.
+func FormatNumber(x float64) string { return FormatFloat(x, 14) }
 
-// Digits formats a number like C's %g with the given precision.
-func Digits(x float64, precision int) string {
+// FormatFloat formats a number like C's %g with the given precision.
+func FormatFloat(x float64, precision int) string {
 	switch {
 	case math.IsNaN(x) && math.Signbit(x):
 		return "-nan"
@@ -57,11 +57,11 @@ func leadingNumber(s string) (x float64, size int) {
 	start := skipOne(s, 0, "+-")
 	rest := s[start:]
 	switch {
-	case hasFolded(rest, "infinity"):
+	case hasPrefixFold(rest, "infinity"):
 		size = start + len("infinity")
-	case hasFolded(rest, "inf"):
+	case hasPrefixFold(rest, "inf"):
 		size = start + len("inf")
-	case hasFolded(rest, "nan"):
+	case hasPrefixFold(rest, "nan"):
 		size = start + len("nan")
 		if open := skipOne(s, size, "("); open > size {
 			if end := skipAll(s, open, &wordBytes); skipOne(s, end, ")") > end {
@@ -72,7 +72,7 @@ func leadingNumber(s string) (x float64, size int) {
 			return notANumber(-1), size
 		}
 		return notANumber(1), size
-	case hasFolded(rest, "0x") && skipMantissa(s, start+2, &hexDigits) > start+2:
+	case hasPrefixFold(rest, "0x") && skipMantissa(s, start+2, &hexDigits) > start+2:
 		end := skipMantissa(s, start+2, &hexDigits)
 		if size = skipExponent(s, end, "pP"); size == end {
 			s = s[:end] + "p0"
@@ -90,28 +90,28 @@ func leadingNumber(s string) (x float64, size int) {
 	return x, size
 }
 
-func hasFolded(s, prefix string) bool {
+func hasPrefixFold(s, prefix string) bool {
 	return len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix)
 }
 
-func skipOne(s string, at int, of string) int {
-	if at < len(s) && strings.IndexByte(of, s[at]) >= 0 {
+func skipOne(s string, at int, set string) int {
+	if at < len(s) && strings.IndexByte(set, s[at]) >= 0 {
 		return at + 1
 	}
 	return at
 }
 
-func skipAll(s string, at int, of *byteSet) int {
-	for at < len(s) && of.has(s[at]) {
+func skipAll(s string, at int, set *byteSet) int {
+	for at < len(s) && set.has(s[at]) {
 		at++
 	}
 	return at
 }
 
-func skipMantissa(s string, at int, of *byteSet) int {
-	point := skipAll(s, at, of)
+func skipMantissa(s string, at int, set *byteSet) int {
+	point := skipAll(s, at, set)
 	fraction := skipOne(s, point, ".")
-	if end := skipAll(s, fraction, of); point > at || end > fraction {
+	if end := skipAll(s, fraction, set); point > at || end > fraction {
 		return end
 	}
 	return at

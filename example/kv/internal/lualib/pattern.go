@@ -9,9 +9,9 @@ const (
 
 // A pattern is a compiled Lua pattern. Lua has no alternation or repeated groups, so captures are resolved at compile time.
 type pattern struct {
-	items    []item
-	captures []captureKind
-	flaw     string // error message if the last item is malformed
+	items       []item
+	captures    []captureKind
+	syntaxError string // error message if the last item is malformed
 }
 
 type captureKind uint8
@@ -32,28 +32,28 @@ type item struct {
 type itemKind uint8
 
 const (
-	one       itemKind = iota // x
-	optional                  // x?
-	longest                   // x*; x+ is compiled as xx*
-	shortest                  // x-
-	opening                   // (
-	closing                   // )
-	repeated                  // %1
-	balanced                  // %b()
-	frontier                  // %f[x]
-	theEnd                    // $
-	malformed                 // raises an error only if matching reaches it
+	single        itemKind = iota // x
+	optional                      // x?
+	greedy                        // x*; x+ is compiled as xx*
+	lazy                          // x-
+	captureStart                  // (
+	captureEnd                    // )
+	backReference                 // %1
+	balanced                      // %b()
+	frontier                      // %f[x]
+	endAnchor                     // $
+	malformed                     // raises an error only if matching reaches it
 )
 
 // compile parses a pattern and caches it, so a script is charged once per distinct pattern.
 func (c call) compile(text string) *pattern {
-	text = c.terminated(text)
+	text = c.cutAtNUL(text)
 	if p, ok := c.patterns[text]; ok {
 		return p
 	}
 	c.spend(16*int64(len(text)), fieldBytes+itemBytes*int64(len(text)))
 	p := &pattern{items: make([]item, 0, len(text))}
-	for rest := text; rest != "" && p.flaw == ""; {
+	for rest := text; rest != "" && p.syntaxError == ""; {
 		rest = p.parseItem(rest)
 	}
 	if c.patterns == nil {
@@ -71,55 +71,55 @@ func (p *pattern) parseItem(s string) string {
 		for i := len(p.captures) - 1; i >= 0; i-- {
 			if p.captures[i] == unfinished {
 				p.captures[i] = substring
-				return p.add(item{kind: closing, capture: uint8(i)}, s[1:])
+				return p.add(item{kind: captureEnd, capture: uint8(i)}, s[1:])
 			}
 		}
-		return p.refuse("invalid pattern capture")
+		return p.reject("invalid pattern capture")
 	case s == "$":
-		return p.add(item{kind: theEnd}, "")
+		return p.add(item{kind: endAnchor}, "")
 	case strings.HasPrefix(s, "%b"):
 		if len(s) < 4 {
-			return p.refuse("unbalanced pattern")
+			return p.reject("unbalanced pattern")
 		}
 		return p.add(item{kind: balanced, left: s[2], right: s[3]}, s[4:])
 	case strings.HasPrefix(s, "%f"):
 		if !strings.HasPrefix(s, "%f[") {
-			return p.refuse("missing '[' after '%f' in pattern")
+			return p.reject("missing '[' after '%f' in pattern")
 		}
 		set, rest := p.parseSet(s[2:])
 		return p.add(item{kind: frontier, set: set}, rest)
 	case len(s) > 1 && s[0] == '%' && digits.has(s[1]):
 		i := s[1] - '1'
 		if int(i) >= len(p.captures) || p.captures[i] == unfinished {
-			return p.refuse("invalid capture index")
+			return p.reject("invalid capture index")
 		}
-		return p.add(item{kind: repeated, capture: i}, s[2:])
+		return p.add(item{kind: backReference, capture: i}, s[2:])
 	}
 	set, rest := p.parseSet(s)
 	switch rest[:min(1, len(rest))] {
 	case "?":
 		return p.add(item{kind: optional, set: set}, rest[1:])
 	case "-":
-		return p.add(item{kind: shortest, set: set}, rest[1:])
+		return p.add(item{kind: lazy, set: set}, rest[1:])
 	case "+":
-		p.add(item{kind: one, set: set}, "")
+		p.add(item{kind: single, set: set}, "")
 		fallthrough
 	case "*":
-		return p.add(item{kind: longest, set: set}, rest[1:])
+		return p.add(item{kind: greedy, set: set}, rest[1:])
 	}
-	return p.add(item{kind: one, set: set}, rest)
+	return p.add(item{kind: single, set: set}, rest)
 }
 
 func (p *pattern) parseOpening(s string) string {
 	if len(p.captures) == maxCaptures {
-		return p.refuse("too many captures")
+		return p.reject("too many captures")
 	}
 	kind := unfinished
 	if rest, ok := strings.CutPrefix(s, ")"); ok {
 		kind, s = position, rest
 	}
 	p.captures = append(p.captures, kind)
-	return p.add(item{kind: opening, capture: uint8(len(p.captures) - 1)}, s)
+	return p.add(item{kind: captureStart, capture: uint8(len(p.captures) - 1)}, s)
 }
 
 // parseSet parses the character class at the start of s.
@@ -128,11 +128,11 @@ func (p *pattern) parseSet(s string) (set byteSet, rest string) {
 	case s[0] == '.':
 		return set.inverse(), s[1:]
 	case s == "%":
-		return set, p.refuse("malformed pattern (ends with '%')")
+		return set, p.reject("malformed pattern (ends with '%')")
 	case s[0] == '%':
 		return escaped(s[1]), s[2:]
 	case s[0] != '[':
-		return only(s[0]), s[1:]
+		return singleByte(s[0]), s[1:]
 	}
 	s, negated := strings.CutPrefix(s[1:], "^")
 	end := 0
@@ -142,7 +142,7 @@ func (p *pattern) parseSet(s string) (set byteSet, rest string) {
 		}
 	}
 	if end >= len(s) {
-		return set, p.refuse("malformed pattern (missing ']')")
+		return set, p.reject("malformed pattern (missing ']')")
 	}
 	for i := 0; i < end; i++ {
 		switch {
@@ -150,10 +150,10 @@ func (p *pattern) parseSet(s string) (set byteSet, rest string) {
 			i++
 			set.add(escaped(s[i]))
 		case i+2 < end && s[i+1] == '-':
-			set.add(spans(string([]byte{s[i], s[i+2]})))
+			set.add(byteRanges(string([]byte{s[i], s[i+2]})))
 			i += 2
 		default:
-			set.add(only(s[i]))
+			set.add(singleByte(s[i]))
 		}
 	}
 	if negated {
@@ -167,7 +167,7 @@ func (p *pattern) add(it item, rest string) string {
 	return rest
 }
 
-func (p *pattern) refuse(flaw string) string {
-	p.flaw = flaw
+func (p *pattern) reject(syntaxError string) string {
+	p.syntaxError = syntaxError
 	return p.add(item{kind: malformed}, "")
 }

@@ -75,17 +75,17 @@ func preciseExp(x *big.Float) *big.Float {
 	if f := rounded(x); math.Abs(f) > 1000 {
 		x = precise(math.Copysign(1000, f))
 	}
-	twos := math.Round(rounded(quo(x, ln2())))
-	return scaled(factorialSeries(precise(1), sub(x, mul(precise(twos), ln2())), 0, 1), int(twos))
+	exponent := math.Round(rounded(quo(x, ln2())))
+	return scaled(factorialSeries(precise(1), sub(x, mul(precise(exponent), ln2())), 0, 1), int(exponent))
 }
 
 func preciseLog(x float64) *big.Float {
-	fraction, twos := math.Frexp(x)
+	fraction, exponent := math.Frexp(x)
 	if fraction < math.Sqrt2/2 {
-		fraction, twos = 2*fraction, twos-1
+		fraction, exponent = 2*fraction, exponent-1
 	}
 	f, unit := precise(fraction), precise(1)
-	return add(scaled(oddSeries(quo(sub(f, unit), add(f, unit)), 1), 1), mul(precise(float64(twos)), ln2()))
+	return add(scaled(oddSeries(quo(sub(f, unit), add(f, unit)), 1), 1), mul(precise(float64(exponent)), ln2()))
 }
 
 // preciseSine returns sin(x + quarters*pi/2) for x >= 0.

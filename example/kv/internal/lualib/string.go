@@ -11,10 +11,10 @@ func (l *Libraries) stringLibrary(L *lua.LState) *Table {
 	t := l.library(L, []function{
 		{"byte", stringByte}, {"char", stringChar}, {"dump", stringDump}, {"find", stringFind}, {"format", stringFormat},
 		{"gmatch", stringGmatch}, {"gsub", stringGsub}, {"match", stringMatch}, {"rep", stringRep}, {"sub", stringSub},
-		{"len", func(c call) int { return c.giveNumber(float64(len(c.text(1)))) }},
-		{"lower", func(c call) int { return c.giveMapped(func(s string, i int) byte { return lower(s[i]) }) }},
-		{"upper", func(c call) int { return c.giveMapped(func(s string, i int) byte { return upper(s[i]) }) }},
-		{"reverse", func(c call) int { return c.giveMapped(func(s string, i int) byte { return s[len(s)-1-i] }) }},
+		{"len", func(c call) int { return c.pushNumber(float64(len(c.text(1)))) }},
+		{"lower", func(c call) int { return c.pushMapped(func(s string, i int) byte { return lower(s[i]) }) }},
+		{"upper", func(c call) int { return c.pushMapped(func(s string, i int) byte { return upper(s[i]) }) }},
+		{"reverse", func(c call) int { return c.pushMapped(func(s string, i int) byte { return s[len(s)-1-i] }) }},
 	})
 	t.RawSetString("gfind", t.RawGetString("gmatch"))
 	return t
@@ -39,14 +39,14 @@ func between(s string, first, last int64) string {
 
 func stringSub(c call) int {
 	s := c.text(1)
-	return c.giveText(between(s, absolute(s, c.integer(2)), absolute(s, c.integerOr(3, -1))))
+	return c.pushString(between(s, absolute(s, c.integer(2)), absolute(s, c.integerOr(3, -1))))
 }
 
 func stringByte(c call) int {
 	s := c.text(1)
 	first := absolute(s, c.integerOr(2, 1))
 	s = between(s, first, absolute(s, c.integerOr(3, first)))
-	c.needRoom(int64(len(s)), "string slice too long")
+	c.checkStack(int64(len(s)), "string slice too long")
 	c.spend(int64(len(s)), 0)
 	for i := range len(s) {
 		c.L.Push(lua.LNumber(s[i]))
@@ -57,7 +57,7 @@ func stringByte(c call) int {
 func stringChar(c call) int {
 	b := buffer{call: c}
 	for i := range c.L.GetTop() {
-		code := c.small(i + 1)
+		code := c.cInt(i + 1)
 		if code < 0 || code > math.MaxUint8 {
 			c.badArgument(i+1, "invalid value")
 		}
@@ -73,8 +73,8 @@ func stringDump(c call) int {
 	return 0
 }
 
-// giveMapped pushes a string as long as the first argument, whose byte i is f(argument, i).
-func (c call) giveMapped(f func(s string, i int) byte) int {
+// pushMapped pushes a string as long as the first argument, whose byte i is f(argument, i).
+func (c call) pushMapped(f func(s string, i int) byte) int {
 	s := c.text(1)
 	c.spend(int64(len(s)/8), int64(len(s)))
 	var b strings.Builder
@@ -82,14 +82,14 @@ func (c call) giveMapped(f func(s string, i int) byte) int {
 	for i := range len(s) {
 		b.WriteByte(f(s, i))
 	}
-	return c.giveText(b.String())
+	return c.pushString(b.String())
 }
 
 func stringRep(c call) int {
-	s, times := c.text(1), max(c.small(2), 0)
+	s, times := c.text(1), max(c.cInt(2), 0)
 	size := int64(len(s)) * times
 	c.spend(size/bytesPerStep, size)
-	return c.giveText(strings.Repeat(s, int(times)))
+	return c.pushString(strings.Repeat(s, int(times)))
 }
 
 // searchArguments returns the subject, pattern and start offset of string.find and string.match.
@@ -101,14 +101,14 @@ func (c call) searchArguments() (subject, text string, from int) {
 func stringFind(c call) int {
 	subject, text, from := c.searchArguments()
 	c.spend(int64(len(text)/8), 0)
-	if lua.LVAsBool(c.L.Get(4)) || !strings.ContainsAny(c.terminated(text), "^$*+?.([%-") {
+	if lua.LVAsBool(c.L.Get(4)) || !strings.ContainsAny(c.cutAtNUL(text), "^$*+?.([%-") {
 		if at := c.index(subject, text, from); at >= 0 {
-			return c.give(lua.LNumber(at+1), lua.LNumber(at+len(text)))
+			return c.push(lua.LNumber(at+1), lua.LNumber(at+len(text)))
 		}
 	} else if m := c.newMatcher(subject, text); m.search(from) {
-		return c.give(lua.LNumber(m.whole.from+1), lua.LNumber(m.whole.to)) + c.give(m.results(0)...)
+		return c.push(lua.LNumber(m.match.from+1), lua.LNumber(m.match.to)) + c.push(m.results(0)...)
 	}
-	return c.give(lua.LNil)
+	return c.push(lua.LNil)
 }
 
 // index is a metered substring search. It avoids strings.Index, whose worst case depends on the architecture.
@@ -136,63 +136,63 @@ func (c call) index(s, text string, from int) int {
 func stringMatch(c call) int {
 	subject, text, from := c.searchArguments()
 	if m := c.newMatcher(subject, text); m.search(from) {
-		return c.give(m.results(1)...)
+		return c.push(m.results(1)...)
 	}
-	return c.give(lua.LNil)
+	return c.push(lua.LNil)
 }
 
 func stringGmatch(c call) int {
 	subject, p, from := c.text(1), c.compile(c.text(2)), 0 // ^ is not an anchor in gmatch
 	c.spend(8, 2*tableBytes)
-	return c.give(c.function(c.L, func(c call) int {
+	return c.push(c.function(c.L, func(c call) int {
 		m := matcher{call: c, pattern: p, subject: subject}
 		if !m.search(from) {
 			return 0
 		}
-		from = max(m.whole.to, m.whole.from+1)
-		return c.give(m.results(1)...)
+		from = max(m.match.to, m.match.from+1)
+		return c.push(m.results(1)...)
 	}))
 }
 
 func stringGsub(c call) int {
 	subject, text := c.text(1), c.text(2)
-	limit, with := c.smallOr(4, int64(len(subject))+1), c.L.Get(3)
-	if template, ok := asText(c.meter, with); ok {
-		with = lua.LString(template)
-	} else if with.Type() != lua.LTFunction && with.Type() != lua.LTTable {
+	limit, replacement := c.cIntOr(4, int64(len(subject))+1), c.L.Get(3)
+	if template, ok := asText(c.meter, replacement); ok {
+		replacement = lua.LString(template)
+	} else if replacement.Type() != lua.LTFunction && replacement.Type() != lua.LTTable {
 		c.badArgument(3, "string/function/table expected")
 	}
 	m, b := c.newMatcher(subject, text), buffer{call: c}
 	count, copied := int64(0), 0
-	for from := 0; count < limit && m.search(from); from = max(m.whole.to, m.whole.from+1) {
-		b.add(subject[copied:m.whole.from])
-		m.replace(&b, with)
-		count, copied = count+1, m.whole.to
+	for from := 0; count < limit && m.search(from); from = max(m.match.to, m.match.from+1) {
+		b.add(subject[copied:m.match.from])
+		m.replace(&b, replacement)
+		count, copied = count+1, m.match.to
 		if m.anchored {
 			break
 		}
 	}
 	if count == 0 {
-		return c.give(c.value(subject), lua.LNumber(0))
+		return c.push(c.value(subject), lua.LNumber(0))
 	}
 	b.add(subject[copied:])
-	return b.finish() + c.give(lua.LNumber(count))
+	return b.finish() + c.push(lua.LNumber(count))
 }
 
-func (m *matcher) replace(b *buffer, with lua.LValue) {
+func (m *matcher) replace(b *buffer, replacement lua.LValue) {
 	var v lua.LValue
-	switch with := with.(type) {
+	switch replacement := replacement.(type) {
 	case lua.LString:
-		m.expand(b, string(with))
+		m.expand(b, string(replacement))
 		return
 	case *Table:
-		v = m.lookUp(with, m.captured(0))
+		v = m.lookUp(replacement, m.captured(0))
 	default:
-		v = invoke(m.L, with, m.results(1)...)
+		v = invoke(m.L, replacement, m.results(1)...)
 	}
 	s, ok := asText(m.meter, v)
 	if lua.LVIsFalse(v) {
-		s = m.part(m.whole)
+		s = m.part(m.match)
 	} else if !ok {
 		m.fail("invalid replacement value (a %s)", v.Type())
 	}
@@ -227,7 +227,7 @@ func (m *matcher) expand(b *buffer, template string) {
 		}
 		switch c := byteAt(rest, 0); {
 		case c == '0':
-			b.add(m.part(m.whole))
+			b.add(m.part(m.match))
 		case digits.has(c):
 			s, _ := asText(m.meter, m.captured(int(c-'1')))
 			b.add(s)

@@ -29,7 +29,7 @@ type layout struct {
 }
 
 func (c call) newLayout() layout {
-	return layout{call: c, format: c.terminated(c.text(1)), alignment: 1}
+	return layout{call: c, format: c.cutAtNUL(c.text(1)), alignment: 1}
 }
 
 // next returns the next option, its size, and the padding needed to align it at offset.
@@ -50,10 +50,10 @@ func (l *layout) next(offset int64) (option byte, size, padding int64) {
 }
 
 // count parses the optional number after an option.
-func (l *layout) count(otherwise int64) int64 {
+func (l *layout) count(fallback int64) int64 {
 	end := skipAll(l.format, 0, &digits)
 	if end == 0 {
-		return otherwise
+		return fallback
 	}
 	l.spend(int64(end), 0)
 	n, err := strconv.ParseInt(l.format[:end], 10, 32)
@@ -131,7 +131,7 @@ func structUnpack(c call) int {
 		option, size, padding := l.next(offset)
 		offset += padding
 		field := take(uint64(size))
-		c.needRoom(2, "too many results")
+		c.checkStack(2, "too many results")
 		switch {
 		case option == 'c' && size == 0: // c0 takes its size from the previous result
 			previous, ok := c.asNumber(c.L.Get(-1))
@@ -139,23 +139,23 @@ func structUnpack(c call) int {
 				c.fail("format 'c0' needs a previous size")
 			}
 			c.L.Pop(1)
-			c.giveText(take(unsigned(previous)))
+			c.pushString(take(unsigned(previous)))
 		case option == 'c':
-			c.giveText(field)
+			c.pushString(field)
 		case option == 's':
 			s, _, found := strings.Cut(data[offset:], "\x00")
 			if c.spend(int64(len(s)/bytesPerStep), 0); !found {
 				c.fail("unfinished string in data")
 			}
 			offset += int64(len(s)) + 1
-			c.giveText(s)
+			c.pushString(s)
 		case option == 'f' || option == 'd' || strings.IndexByte(integerOptions, option) >= 0:
-			c.giveNumber(l.decodeNumber(option, field))
+			c.pushNumber(l.decodeNumber(option, field))
 		case option != 'x':
 			l.control(option)
 		}
 	}
-	c.giveNumber(float64(offset + 1))
+	c.pushNumber(float64(offset + 1))
 	return c.L.GetTop() - arguments
 }
 
@@ -186,5 +186,5 @@ func structSize(c call) int {
 		}
 		total += padding + size
 	}
-	return c.giveNumber(float64(total))
+	return c.pushNumber(float64(total))
 }

@@ -16,16 +16,16 @@ type Table struct {
 
 	array  []lua.LValue // array part, starting at t[1]; empty elements are Go nil
 	filled int          // number of non-empty elements in array
-	reach  int          // all elements of array[extent:] are empty
-	fields fields       // hash part
+	extent int          // all elements of array[extent:] are empty
+	hash   hashPart     // hash part
 }
 
 // NewTable returns a table with the given capacities for its array and hash parts.
-func NewTable(m Meter, elements, others int) *Table {
+func NewTable(m Meter, arraySize, hashSize int) *Table {
 	m.Spend(tableSteps, tableBytes)
 	t := new(Table)
-	if elements > 0 || others > 0 {
-		t.resize(m, elements, others)
+	if arraySize > 0 || hashSize > 0 {
+		t.resize(m, arraySize, hashSize)
 	}
 	return t
 }
@@ -40,7 +40,7 @@ func (t *Table) Seal() {
 	}
 	t.IsReadOnly = true
 	t.Metatable.Seal()
-	for _, s := range t.fields.slots {
+	for _, s := range t.hash.slots {
 		inner, _ := s.value.(*Table)
 		inner.Seal()
 	}
@@ -52,7 +52,7 @@ func (t *Table) Get(m Meter, key lua.LValue) lua.LValue {
 	if i := asIndex(key); i > 0 {
 		return t.RawGetInt(i)
 	}
-	return t.fields.get(key)
+	return t.hash.get(key)
 }
 
 // RawGetInt is an unmetered Get for an integer key.
@@ -60,22 +60,22 @@ func (t *Table) RawGetInt(i int) lua.LValue {
 	if 0 < i && i <= len(t.array) {
 		return orNil(t.array[i-1])
 	}
-	if len(t.fields.slots) == 0 {
+	if len(t.hash.slots) == 0 {
 		return lua.LNil
 	}
-	return t.fields.get(lua.LNumber(i))
+	return t.hash.get(lua.LNumber(i))
 }
 
 // RawGetString is an unmetered Get for a string key.
-func (t *Table) RawGetString(name string) lua.LValue { return t.fields.at(t.fields.findName(name)) }
+func (t *Table) RawGetString(name string) lua.LValue { return t.hash.at(t.hash.findName(name)) }
 
 // Set implements rawset. key must not be nil or NaN. A new key occupies a slot even if the value is nil.
 func (t *Table) Set(m Meter, key, v lua.LValue) {
 	m.Spend(2*keySteps(key), 0)
 	if i := asIndex(key); 0 < i && i <= len(t.array) {
 		t.setElement(i, v)
-	} else if at := t.fields.find(key); at >= 0 {
-		t.fields.slots[at].value = orEmpty(v)
+	} else if at := t.hash.find(key); at >= 0 {
+		t.hash.slots[at].value = orEmpty(v)
 	} else {
 		t.add(m, key, v)
 	}
@@ -91,33 +91,33 @@ func (t *Table) Put(m Meter, i int, v lua.LValue) {
 }
 
 // RawSetString is an unmetered Set, for tables that outlive a script.
-func (t *Table) RawSetString(name string, v lua.LValue) { t.Set(free{}, lua.LString(name), v) }
+func (t *Table) RawSetString(name string, v lua.LValue) { t.Set(noMeter{}, lua.LString(name), v) }
 
 func (t *Table) setElement(i int, v lua.LValue) {
 	if t.array[i-1] != nil {
 		t.filled--
 	}
 	if t.array[i-1] = orEmpty(v); t.array[i-1] != nil {
-		t.filled, t.reach = t.filled+1, max(t.reach, i)
+		t.filled, t.extent = t.filled+1, max(t.extent, i)
 	} else if t.filled == 0 {
-		t.reach = 0
-	} else if i == t.reach {
-		t.reach--
+		t.extent = 0
+	} else if i == t.extent {
+		t.extent--
 	}
 }
 
 // hasNoHoles reports whether all of array[:extent] is filled.
-func (t *Table) hasNoHoles() bool { return t.filled == t.reach }
+func (t *Table) hasNoHoles() bool { return t.filled == t.extent }
 
 // add inserts a new key, rehashing the table if the hash part is full.
 func (t *Table) add(m Meter, key, v lua.LValue) {
 	m.Spend(fieldSteps+4*keySteps(key), 0)
 	s := slot{key, orEmpty(v), hashOf(key)}
-	if t.fields.place(m, s) {
+	if t.hash.insert(m, s) {
 		return
 	}
-	elements, others := t.sizesWith(m, key)
-	t.resize(m, elements, others)
+	arraySize, hashSize := t.sizesWith(m, key)
+	t.resize(m, arraySize, hashSize)
 	t.insert(m, s)
 }
 
@@ -125,20 +125,20 @@ func (t *Table) insert(m Meter, s slot) {
 	if i := asIndex(s.key); 0 < i && i <= len(t.array) {
 		t.setElement(i, orNil(s.value))
 	} else {
-		t.fields.place(m, s)
+		t.hash.insert(m, s)
 	}
 }
 
 // sizesWith returns the array and hash sizes needed for the live keys plus key. The array size is the largest power of two that
 // would be more than half full.
-func (t *Table) sizesWith(m Meter, key lua.LValue) (elements, others int) {
-	m.Spend(len(t.fields.slots)/2, 0)
-	var indexes census
+func (t *Table) sizesWith(m Meter, key lua.LValue) (arraySize, hashSize int) {
+	m.Spend(len(t.hash.slots)/2, 0)
+	var indexes indexHistogram
 	if t.hasNoHoles() {
 		indexes.addUpTo(t.filled)
 	} else {
-		m.Spend(t.reach/8, 0)
-		for i, v := range t.array[:t.reach] {
+		m.Spend(t.extent/8, 0)
+		for i, v := range t.array[:t.extent] {
 			if v != nil {
 				indexes.add(i + 1)
 			}
@@ -146,35 +146,35 @@ func (t *Table) sizesWith(m Meter, key lua.LValue) (elements, others int) {
 	}
 	all := t.filled + 1
 	indexes.add(asIndex(key))
-	for _, s := range t.fields.slots {
+	for _, s := range t.hash.slots {
 		if s.value != nil {
 			all++
 			indexes.add(asIndex(s.key))
 		}
 	}
-	elements, used := indexes.bestArray()
-	return elements, all - used
+	arraySize, used := indexes.bestArray()
+	return arraySize, all - used
 }
 
 // Reserve grows the array part to at least n elements.
 func (t *Table) Reserve(m Meter, n int) {
 	if n > len(t.array) {
-		t.resize(m, n, len(t.fields.slots))
+		t.resize(m, n, len(t.hash.slots))
 	}
 }
 
 // resize rehashes the table into array and hash parts of the given sizes. The insertion order determines the keys' slots.
-func (t *Table) resize(m Meter, elements, others int) {
-	array, slots := t.array[:t.reach], t.fields.slots
-	t.fields.clear(m, others)
-	if elements != len(t.array) {
-		spend(m, int64(elements+len(array))/8, int64(max(elements-len(t.array), 0))*valueBytes)
-		t.array, t.reach = make([]lua.LValue, elements), min(t.reach, elements)
+func (t *Table) resize(m Meter, arraySize, hashSize int) {
+	array, slots := t.array[:t.extent], t.hash.slots
+	t.hash.clear(m, hashSize)
+	if arraySize != len(t.array) {
+		spend(m, int64(arraySize+len(array))/8, int64(max(arraySize-len(t.array), 0))*valueBytes)
+		t.array, t.extent = make([]lua.LValue, arraySize), min(t.extent, arraySize)
 		for i := copy(t.array, array); i < len(array); i++ {
 			if v := array[i]; v != nil {
 				key := lua.LNumber(i + 1)
 				t.filled--
-				t.fields.place(m, slot{key, v, hashOf(key)})
+				t.hash.insert(m, slot{key, v, hashOf(key)})
 			}
 		}
 	}
@@ -190,7 +190,7 @@ func (t *Table) resize(m Meter, elements, others int) {
 func (t *Table) Length(m Meter) int {
 	full, empty := 0, len(t.array)
 	switch {
-	case t.hasNoHoles() && (t.filled < empty || len(t.fields.slots) == 0):
+	case t.hasNoHoles() && (t.filled < empty || len(t.hash.slots) == 0):
 		return t.filled
 	case empty == 0 || t.array[empty-1] != nil: // the sequence may continue in the hash part
 		for full, empty = empty, empty+1; t.Get(m, lua.LNumber(empty)) != lua.LNil; full, empty = empty, 2*empty {
@@ -222,16 +222,16 @@ func (t *Table) Next(m Meter, key lua.LValue) (next, v lua.LValue, ok bool) {
 	m.Spend(keySteps(key), 0)
 	from := 0
 	if i := asIndex(key); key == lua.LNil || 0 < i && i <= len(t.array) {
-		for ; i < t.reach; i++ {
+		for ; i < t.extent; i++ {
 			if t.array[i] != nil {
 				return lua.LNumber(i + 1), t.array[i], true
 			}
 			m.Spend(i&1, 0)
 		}
-	} else if from = t.fields.find(key) + 1; from == 0 {
+	} else if from = t.hash.find(key) + 1; from == 0 {
 		return lua.LNil, lua.LNil, false
 	}
-	for i, s := range t.fields.slots[from:] {
+	for i, s := range t.hash.slots[from:] {
 		if s.value != nil {
 			return s.key, s.value, true
 		}

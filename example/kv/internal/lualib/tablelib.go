@@ -6,7 +6,7 @@ func (l *Libraries) tableLibrary(L *lua.LState) *Table {
 	return l.library(L, []function{
 		{"concat", tableConcat}, {"foreach", tableForeach}, {"foreachi", tableForeachi}, {"insert", tableInsert},
 		{"maxn", tableMaxn}, {"remove", tableRemove}, {"setn", tableSetn}, {"sort", tableSort},
-		{"getn", func(c call) int { return c.giveNumber(float64(c.length(c.table(1)))) }},
+		{"getn", func(c call) int { return c.pushNumber(float64(c.length(c.table(1)))) }},
 	})
 }
 
@@ -16,7 +16,7 @@ func tableConcat(c call) int {
 		separator = c.text(2)
 	}
 	t, b := c.table(1), buffer{call: c}
-	first, last := c.smallOr(3, 1), c.smallOr(4, c.length(t))
+	first, last := c.cIntOr(3, 1), c.cIntOr(4, c.length(t))
 	for i := first; i <= last; i++ {
 		v := element(t, i)
 		s, ok := asText(c.meter, v)
@@ -34,7 +34,7 @@ func tableForeach(c call) int {
 	t, f := c.table(1), c.callback(2)
 	for key, v := range c.pairs(t) {
 		if result := invoke(c.L, f, key, v); result != lua.LNil {
-			return c.give(result)
+			return c.push(result)
 		}
 	}
 	return 0
@@ -45,7 +45,7 @@ func tableForeachi(c call) int {
 	for i := range c.length(t) {
 		c.spend(4, 0)
 		if result := invoke(c.L, f, lua.LNumber(i+1), element(t, i+1)); result != lua.LNil {
-			return c.give(result)
+			return c.push(result)
 		}
 	}
 	return 0
@@ -56,7 +56,7 @@ func tableInsert(c call) int {
 	end := c.length(t) + 1
 	at := end
 	if n := c.L.GetTop(); n == 3 {
-		at = c.small(2)
+		at = c.cInt(2)
 	} else if n != 2 {
 		c.fail("wrong number of arguments to 'insert'")
 	}
@@ -75,7 +75,7 @@ func tableInsert(c call) int {
 func tableRemove(c call) int {
 	t := c.table(1)
 	last := c.length(t)
-	at := c.smallOr(2, last)
+	at := c.cIntOr(2, last)
 	if at < 1 || at > last {
 		return 0
 	}
@@ -89,7 +89,7 @@ func tableRemove(c call) int {
 		}
 	}
 	c.set(t, lua.LNumber(last), lua.LNil)
-	return c.give(removed)
+	return c.push(removed)
 }
 
 func tableMaxn(c call) int {
@@ -99,7 +99,7 @@ func tableMaxn(c call) int {
 			highest = n
 		}
 	}
-	return c.give(highest)
+	return c.push(highest)
 }
 
 func tableSetn(c call) int {

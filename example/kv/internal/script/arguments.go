@@ -45,9 +45,9 @@ func (a arguments) text(i int) string {
 	return text
 }
 
-func (a arguments) textOr(i int, otherwise string) string {
+func (a arguments) textOr(i int, fallback string) string {
 	if a.at(i) == lua.LNil {
-		return otherwise
+		return fallback
 	}
 	return a.text(i)
 }
@@ -61,9 +61,9 @@ func (a arguments) integer(i int) int {
 	return int(int32(lualib.Truncate(n)))
 }
 
-func (a arguments) integerOr(i, otherwise int) int {
+func (a arguments) integerOr(i, fallback int) int {
 	if a.at(i) == lua.LNil {
-		return otherwise
+		return fallback
 	}
 	return a.integer(i)
 }

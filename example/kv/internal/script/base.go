@@ -47,7 +47,7 @@ func (m *machine) openBase() {
 
 func (m *machine) baseAssert(a arguments) []value {
 	if !isTrue(a.any(0)) {
-		m.failInNative(cText(a.textOr(1, "assertion failed!")))
+		m.failInNative(cutAtNUL(a.textOr(1, "assertion failed!")))
 	}
 	return a.values
 }
@@ -188,7 +188,7 @@ func (m *machine) toNumber(a arguments) []value {
 		m.failArgument(2, "base out of range")
 	}
 	m.step(numberSteps + len(text))
-	return results(parseUnsigned(cText(text), base))
+	return results(parseUnsigned(cutAtNUL(text), base))
 }
 
 // parseUnsigned parses text like 64-bit strtoul. It returns Lua nil for invalid input.

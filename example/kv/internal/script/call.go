@@ -34,11 +34,11 @@ type frame struct {
 
 // thread is the call stack of the main script or of a coroutine.
 type thread struct {
-	calls        []*frame // nil for a Go function
-	natives      int      // number of Go functions in calls
-	outerNatives int      // number of Go functions in the threads that resumed this one
-	stack, paid  int      // current and peak stack size, in bytes
-	coroutine    *coroutine
+	calls            []*frame // nil for a Go function
+	natives          int      // number of Go functions in calls
+	outerNatives     int      // number of Go functions in the threads that resumed this one
+	stack, peakStack int      // current and peak stack size, in bytes
+	coroutine        *coroutine
 }
 
 func (m *machine) expose(fn *function) value {
@@ -46,8 +46,8 @@ func (m *machine) expose(fn *function) value {
 	return fn.value
 }
 
-// own returns the function that expose wrapped in v, or nil.
-func own(v value) *function {
+// unwrapFunction returns the function that expose wrapped in v, or nil.
+func unwrapFunction(v value) *function {
 	if exposed, ok := v.(*lua.LFunction); ok && len(exposed.Upvalues) == 1 {
 		fn, _ := exposed.Upvalues[0].Value().(*function)
 		return fn
@@ -68,7 +68,7 @@ func (m *machine) call(callee value, args []value) []value {
 	if len(args) > valuesMax || len(m.calls) >= callsMax {
 		m.fail(m.site(0), "stack overflow")
 	}
-	fn := own(exposed)
+	fn := unwrapFunction(exposed)
 	if fn != nil && fn.prototype != nil {
 		return m.callClosure(fn, args)
 	}
@@ -96,7 +96,7 @@ func (m *machine) callClosure(fn *function, args []value) []value {
 		m.growStack(t, (p.levels+4)*levelBytes+(p.slots+len(args))*valueBytes)
 		m.step(p.slots/4 + len(p.params))
 		f.slots, f.varargs = make([]value, p.slots), args[min(len(p.params), len(args)):]
-		f.begin(p.params, args)
+		f.declare(p.params, args)
 		p.body(f)
 		t.stack = stack
 		if f.next == nil {
@@ -110,14 +110,14 @@ func (m *machine) callClosure(fn *function, args []value) []value {
 }
 
 func (m *machine) growStack(t *thread, bytes int) {
-	if t.stack += bytes; t.stack <= t.paid {
+	if t.stack += bytes; t.stack <= t.peakStack {
 		return
 	}
 	if t.stack > stackBytesMax {
 		m.fail(m.site(1), "stack overflow")
 	}
-	m.Spend(0, 2*(t.stack-t.paid)) // Go doubles a stack that is full
-	t.paid = t.stack
+	m.Spend(0, 2*(t.stack-t.peakStack)) // Go doubles a stack that is full
+	t.peakStack = t.stack
 }
 
 // callLibrary calls a function of lualib.

@@ -21,9 +21,9 @@ type (
 type flow int
 
 const (
-	onward flow = iota
-	broke
-	returned
+	flowNext flow = iota
+	flowBreak
+	flowReturn
 )
 
 // prototype is a compiled function.
@@ -143,8 +143,8 @@ func isLogical(e *syntax.Binary) bool { return e.Operator == "and" || e.Operator
 // reachesRight reports whether C Lua's error messages would name the right operand of "and" or "or". C Lua finds the name by
 // symbolically executing the bytecode, taking every conditional jump.
 func (c *compiler) reachesRight(e *syntax.Binary) bool {
-	decides := e.Operator == "or"
-	return c.outcome(e.Left, decides) != decides
+	shortCircuitOn := e.Operator == "or"
+	return c.outcome(e.Left, shortCircuitOn) != shortCircuitOn
 }
 
 // outcome returns the value of a condition if all its jumps are taken. Its last test jumps when the result equals jumpsOn.
@@ -170,7 +170,7 @@ func (c *compiler) outcome(e syntax.Expr, jumpsOn bool) bool {
 // withArg wraps the body of a vararg function to initialize the implicit local "arg", to a table of the extra arguments or to nil.
 func withArg(arg local, needsTable bool, run statement) statement {
 	return func(f *frame) flow {
-		if arg.begin(f, lua.LNil); needsTable {
+		if arg.declare(f, lua.LNil); needsTable {
 			t := lualib.NewTable(&f.meter, len(f.varargs), 1)
 			f.store(t, 0, f.varargs)
 			f.rawSet(nil, t, lua.LString("n"), lua.LNumber(len(f.varargs)))
@@ -190,8 +190,8 @@ func localsOf(all []*syntax.Variable) []local {
 	return locals
 }
 
-// begin initializes a local. A captured local gets a new cell, so closures from earlier loop iterations keep their own.
-func (l local) begin(f *frame, v value) {
+// declare initializes a local. A captured local gets a new cell, so closures from earlier loop iterations keep their own.
+func (l local) declare(f *frame, v value) {
 	if l.isCaptured {
 		v = &cell{v}
 	}

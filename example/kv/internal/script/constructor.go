@@ -7,9 +7,9 @@ import (
 	"github.com/connectraft/connect/example/kv/internal/syntax"
 )
 
-// itemsAtOnce is the number of positional items that C Lua buffers before storing them. They overwrite earlier fields with the same
+// itemsPerFlush is the number of positional items that C Lua buffers before storing them. They overwrite earlier fields with the same
 // index.
-const itemsAtOnce = 50
+const itemsPerFlush = 50
 
 // constructorLevels accounts for the Go stack frame of a table constructor, which is larger than for other expressions.
 const constructorLevels = 2
@@ -26,31 +26,31 @@ func (c *compiler) table(fields []syntax.Field) expression {
 			sites[i] = c.site(field.Line)
 			key, item := inOrder(field.Key, c.expression(field.Key), c.expression(field.Value))
 			keys, values = append(keys, key), append(values, item)
-		case i == len(fields)-1 && hasManyValues(field.Value):
-			rest = c.manyValues(field.Value)
+		case i == len(fields)-1 && isMultiValue(field.Value):
+			rest = c.multiValue(field.Value)
 		default:
 			keys, values = append(keys, nil), append(values, c.expression(field.Value))
 			items++
 		}
 	}
-	elements, others := roomFor(items), roomFor(len(keys)-items)
+	arraySize, hashSize := sizeHint(items), sizeHint(len(keys)-items)
 	return func(f *frame) value {
-		t, held, stored := lualib.NewTable(&f.meter, elements, others), make([]value, 0, min(items, itemsAtOnce)), 0
+		t, pending, stored := lualib.NewTable(&f.meter, arraySize, hashSize), make([]value, 0, min(items, itemsPerFlush)), 0
 		for i, key := range keys {
 			if key != nil {
 				f.rawSet(sites[i], t, key(f), values[i](f))
-			} else if held = append(held, values[i](f)); len(held) == itemsAtOnce {
-				f.store(t, stored, held)
-				held, stored = held[:0], stored+itemsAtOnce
+			} else if pending = append(pending, values[i](f)); len(pending) == itemsPerFlush {
+				f.store(t, stored, pending)
+				pending, stored = pending[:0], stored+itemsPerFlush
 			}
 		}
 		if rest != nil {
 			more := rest(f)
 			f.step(len(more))
-			held = append(held, more...)
+			pending = append(pending, more...)
 		}
-		if len(held) > 0 || rest != nil {
-			f.store(t, stored, held)
+		if len(pending) > 0 || rest != nil {
+			f.store(t, stored, pending)
 		}
 		return t
 	}
@@ -64,8 +64,8 @@ func (m *machine) store(t *lualib.Table, after int, items []value) {
 	}
 }
 
-// roomFor rounds count up to four significant bits, like the size hints of C Lua's NEWTABLE instruction.
-func roomFor(count int) int {
+// sizeHint rounds count up to four significant bits, like the size hints of C Lua's NEWTABLE instruction.
+func sizeHint(count int) int {
 	unit := 1 << max(bits.Len(uint(count))-4, 0)
 	return (count + unit - 1) / unit * unit
 }

@@ -13,7 +13,7 @@ type coroutine struct {
 	thread thread
 	status string
 	passed []value // values passed by the last resume, yield or return
-	failed *thrown
+	failed *luaError
 	resume func() (struct{}, bool)
 	yield  func(struct{}) bool
 	stop   func()
@@ -42,7 +42,7 @@ func (a arguments) coroutine() *coroutine {
 }
 
 func (m *machine) newCoroutine(a arguments) *coroutine {
-	body := own(a.at(0))
+	body := unwrapFunction(a.at(0))
 	if body == nil || body.prototype == nil {
 		m.failArgument(1, "Lua function expected")
 	}
@@ -51,7 +51,7 @@ func (m *machine) newCoroutine(a arguments) *coroutine {
 	c.thread.coroutine = c
 	c.resume, c.stop = iter.Pull(func(yield func(struct{}) bool) {
 		c.yield = yield
-		c.failed = m.attempt(func() { c.passed = m.call(body.value, c.passed) })
+		c.failed = m.try(func() { c.passed = m.call(body.value, c.passed) })
 	})
 	m.coroutines = append(m.coroutines, c)
 	return c
@@ -70,8 +70,8 @@ func (m *machine) resume(c *coroutine, args []value) []value {
 	outer.setStatus("running")
 	passed := c.passed
 	switch c.passed = nil; {
-	case m.ended != nil:
-		m.end(m.ended)
+	case m.abortErr != nil:
+		m.abort(m.abortErr)
 	case c.failed != nil:
 		return results(lua.LFalse, c.failed.value)
 	case isAlive:
@@ -94,7 +94,7 @@ func (m *machine) yield(a arguments) []value {
 	}
 	c.passed = a.values
 	if !c.yield(struct{}{}) {
-		m.end(ErrEnded) // the script has finished; unwind the coroutine
+		m.abort(ErrAborted) // the script has finished; unwind the coroutine
 	}
 	return c.passed
 }

@@ -29,9 +29,9 @@ type Generator = lualib.Generator
 type Host interface {
 	// Run executes a command and returns a response in package server's types. The engine charges for the arguments and response;
 	// Run must charge meter for any other work and for the memory that the command retains.
-	Run(words []string, meter Meter) (any, error)
+	Run(argv []string, meter Meter) (any, error)
 	// Check returns the error with which Run would reject a command, without executing it.
-	Check(words []string) error
+	Check(argv []string) error
 	// Generator returns the state of math.random, which persists across scripts.
 	Generator() *Generator
 }
@@ -48,7 +48,7 @@ type Call struct {
 type Engine struct {
 	machines sync.Pool             // pooled, so that an idle group retains none
 	compiled map[string]cacheEntry // keyed by script digest or library name
-	weight   int                   // estimated size of compiled, in bytes
+	size     int                   // estimated size of compiled, in bytes
 }
 
 type cacheEntry struct {
@@ -95,9 +95,9 @@ func (e *Engine) compile(source, text, key string, name *chunk) (*prototype, err
 	if err != nil {
 		return nil, err
 	}
-	weight := 512 + len(source) + len(text) + 128*tokens
-	if e.weight += weight; e.compiled == nil || e.weight > compiledMax {
-		e.compiled, e.weight = map[string]cacheEntry{}, weight
+	size := 512 + len(source) + len(text) + 128*tokens
+	if e.size += size; e.compiled == nil || e.size > compiledMax {
+		e.compiled, e.size = map[string]cacheEntry{}, size
 	}
 	e.compiled[key] = cacheEntry{source, body}
 	return body, nil
@@ -105,29 +105,29 @@ func (e *Engine) compile(source, text, key string, name *chunk) (*prototype, err
 
 // Run executes a script. After [ErrAborted], the script may have stopped at any point, including inside Host.Run.
 func (e *Engine) Run(s Script, c Call) (any, error) {
-	return e.use(c, func(m *machine) (any, error) {
+	return e.withMachine(c, func(m *machine) (any, error) {
 		m.globals.RawSetString("redis", m.scriptRedis)
 		m.globals.RawSetString("KEYS", arrayOf(m, c.Keys))
 		m.globals.RawSetString("ARGV", arrayOf(m, c.Args))
-		return m.answer(s.digest, m.expose(&function{prototype: s.body, globals: m.globals}))
+		return m.callForResponse(s.digest, m.expose(&function{prototype: s.body, globals: m.globals}))
 	})
 }
 
-// answer calls fn and converts its result or error to a response.
-func (m *machine) answer(name string, fn value, args ...value) (any, error) {
+// callForResponse calls fn and converts its result or error to a response.
+func (m *machine) callForResponse(name string, fn value, args ...value) (any, error) {
 	values, e := m.protect(fn, args)
 	if e != nil {
 		return nil, m.failure(e, name)
 	}
-	answer := m.toAnswer(nth(values, 0), 0)
-	if err, ok := answer.(error); ok {
+	response := m.toResponse(nth(values, 0), 0)
+	if err, ok := response.(error); ok {
 		return nil, err
 	}
-	return answer, nil
+	return response, nil
 }
 
-// use runs work on a pooled machine. An aborted script is charged its entire step allowance.
-func (e *Engine) use(c Call, work func(*machine) (any, error)) (answer any, err error) {
+// withMachine runs work on a pooled machine. An aborted script is charged its entire step allowance.
+func (e *Engine) withMachine(c Call, work func(*machine) (any, error)) (response any, err error) {
 	m, ok := e.machines.Get().(*machine)
 	if !ok {
 		m = newMachine()
@@ -135,20 +135,20 @@ func (e *Engine) use(c Call, work func(*machine) (any, error)) (answer any, err 
 	budget := cmp.Or(c.Budget, new(Budget))
 	allowed := budget.allowance()
 	m.run = run{meter: meter{steps: allowed, bytes: bytesMax}, thread: new(thread), host: c.Host}
-	if m.attempt(func() { answer, err = work(m) }) != nil { // the error value's __tostring raised another error
-		answer, err = nil, exactError("ERR error in error handling")
+	if m.try(func() { response, err = work(m) }) != nil { // the error value's __tostring raised another error
+		response, err = nil, exactError("ERR error in error handling")
 	}
-	ended := m.ended
+	abortErr := m.abortErr
 	budget.charge(allowed-m.steps, bytesMax-m.bytes)
 	m.reset()
-	if ended == errSteps && allowed < stepsMax {
-		ended = errShared
+	if abortErr == errSteps && allowed < stepsMax {
+		abortErr = errShared
 	}
-	if ended != nil {
-		return nil, ended // discard the machine, whose state is undefined
+	if abortErr != nil {
+		return nil, abortErr // discard the machine, whose state is undefined
 	}
 	e.machines.Put(m)
-	return answer, err
+	return response, err
 }
 
 func (m *machine) reset() {

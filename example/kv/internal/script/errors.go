@@ -9,18 +9,18 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// thrown is a raised Lua error. It propagates as a panic, in the Cause of a *lua.ApiError, which gopher-lua passes through unchanged.
-type thrown struct {
+// luaError is a raised Lua error. It propagates as a panic, in the Cause of a *lua.ApiError, which gopher-lua passes through unchanged.
+type luaError struct {
 	value  value
 	source string // chunk that raised the error, if any
 	line   int
 }
 
-func (*thrown) Error() string { return "script: an error of Lua" }
+func (*luaError) Error() string { return "script: an error of Lua" }
 
 func (m *machine) raise(v value) {
 	m.step(errorSteps + unwindingSteps*len(m.calls))
-	e := &thrown{value: v}
+	e := &luaError{value: v}
 	if f := m.frameAt(0); f != nil && f.at != nil {
 		e.source, e.line = f.function.prototype.chunk.source, f.at.line
 	} else if f := m.frameAt(1); f != nil && f.at != nil {
@@ -56,7 +56,7 @@ func (m *machine) failOperand(at *site, operand int, verb string, v value) {
 		m.fail(at, fmt.Sprintf("attempt to %s a %s value", verb, v.Type()))
 	}
 	from := at.operands[operand]
-	m.fail(at, fmt.Sprintf("attempt to %s %s '%s' (a %s value)", verb, from.kind, cText(from.name), v.Type()))
+	m.fail(at, fmt.Sprintf("attempt to %s %s '%s' (a %s value)", verb, from.kind, cutAtNUL(from.name), v.Type()))
 }
 
 // frameAt returns the frame at a stack level, where 0 is the running call. It returns nil for a Go function or a frame replaced by
@@ -101,9 +101,9 @@ func (m *machine) failArgument(number int, problem ...string) {
 // raiseFromLibrary re-raises an error from a lualib function.
 func (m *machine) raiseFromLibrary(err *lua.ApiError) {
 	if err.Type == lua.ApiErrorPanic { // includes aborts, for which m.abort keeps the original reason
-		m.end(errFault(err.Object))
+		m.abort(errInternal(err.Object))
 	}
-	if _, isOurs := err.Cause.(*thrown); isOurs {
+	if _, isLuaError := err.Cause.(*luaError); isLuaError {
 		panic(err)
 	}
 	m.step(m.natives * m.natives) // charge for the stack trace that gopher-lua built
@@ -121,20 +121,22 @@ func (m *machine) raiseFromLibrary(err *lua.ApiError) {
 	m.failInNative(message)
 }
 
-// errFault converts an unexpected Go panic, which indicates a bug in the server, to an error.
-func errFault(what any) error { return fmt.Errorf("%w by a fault of the server: %v", ErrEnded, what) }
+// errInternal converts an unexpected Go panic, which indicates a bug in the server, to an error.
+func errInternal(what any) error {
+	return fmt.Errorf("%w by a fault of the server: %v", ErrAborted, what)
+}
 
-// attempt calls run and returns the Lua error that it raises, if any. An abort is recorded in m.abortErr instead.
-func (m *machine) attempt(run func()) (e *thrown) {
+// try calls run and returns the Lua error that it raises, if any. An abort is recorded in m.abortErr instead.
+func (m *machine) try(run func()) (e *luaError) {
 	t := m.thread
 	calls, natives, stack := len(t.calls), t.natives, t.stack
 	defer func() {
 		r := recover()
 		if err, ok := r.(*lua.ApiError); ok {
-			e, _ = err.Cause.(*thrown)
+			e, _ = err.Cause.(*luaError)
 		}
-		if r != nil && e == nil && m.ended == nil {
-			m.ended = errFault(r)
+		if r != nil && e == nil && m.abortErr == nil {
+			m.abortErr = errInternal(r)
 		}
 		t.calls, t.natives, t.stack = t.calls[:calls], natives, stack
 	}()
@@ -143,10 +145,10 @@ func (m *machine) attempt(run func()) (e *thrown) {
 }
 
 // protect calls a value in protected mode, like pcall. Aborts are not caught.
-func (m *machine) protect(callee value, args []value) (results []value, e *thrown) {
-	e = m.attempt(func() { results = m.call(callee, args) })
-	if m.ended != nil {
-		m.end(m.ended)
+func (m *machine) protect(callee value, args []value) (results []value, e *luaError) {
+	e = m.try(func() { results = m.call(callee, args) })
+	if m.abortErr != nil {
+		m.abort(m.abortErr)
 	}
 	return results, e
 }

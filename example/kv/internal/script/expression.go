@@ -82,9 +82,9 @@ func (c *compiler) operation(e syntax.Expr, left expression) expression {
 	}
 	switch e := e.(*syntax.Binary); e.Operator {
 	case "and", "or":
-		right, decides := c.expression(e.Right), e.Operator == "or"
+		right, shortCircuitOn := c.expression(e.Right), e.Operator == "or"
 		return func(f *frame) value {
-			if v := left(f); isTrue(v) == decides {
+			if v := left(f); isTrue(v) == shortCircuitOn {
 				return v
 			}
 			return right(f)
@@ -189,14 +189,14 @@ func (c *compiler) expressions(all []syntax.Expr) []expression {
 
 // list compiles an expression list whose last element may yield multiple values.
 func (c *compiler) list(all []syntax.Expr) list {
-	isOpen := len(all) > 0 && hasManyValues(all[len(all)-1])
+	isOpen := len(all) > 0 && isMultiValue(all[len(all)-1])
 	if isOpen {
 		all, last := all[:len(all)-1], all[len(all)-1]
 		head := c.list1(all)
 		levels := 1 + len(all)*valueBytes/levelBytes
 		c.descend(levels)
 		defer c.descend(-levels)
-		rest := c.manyValues(last)
+		rest := c.multiValue(last)
 		return func(f *frame, to []value) []value {
 			to = head(f, to)
 			more := rest(f)
@@ -220,16 +220,16 @@ func (c *compiler) list1(all []syntax.Expr) list {
 	}
 }
 
-func hasManyValues(e syntax.Expr) bool {
+func isMultiValue(e syntax.Expr) bool {
 	switch e.(type) {
-	case *syntax.Call, *syntax.Dots:
+	case *syntax.Call, *syntax.Vararg:
 		return !e.Info().InParens
 	}
 	return false
 }
 
-// manyValues compiles a call or a vararg expression. The slice that the compiled function returns must not be modified.
-func (c *compiler) manyValues(e syntax.Expr) func(*frame) []value {
+// multiValue compiles a call or a vararg expression. The slice that the compiled function returns must not be modified.
+func (c *compiler) multiValue(e syntax.Expr) func(*frame) []value {
 	c.enter()
 	defer c.leave()
 	if call, ok := e.(*syntax.Call); ok {
@@ -241,11 +241,11 @@ func (c *compiler) manyValues(e syntax.Expr) func(*frame) []value {
 
 // call compiles the setup of a call whose callee is already compiled. The result evaluates the function and its arguments.
 func (c *compiler) call(e *syntax.Call, callee expression) func(*frame) (value, []value) {
-	args, room := c.list(e.Args), len(e.Args)+1
+	args, capacity := c.list(e.Args), len(e.Args)+1
 	if e.Method == "" {
 		at := c.site(e.Line, e.Callee)
 		return func(f *frame) (value, []value) {
-			fn, values := callee(f), args(f, make([]value, 0, room))
+			fn, values := callee(f), args(f, make([]value, 0, capacity))
 			f.at = at
 			return fn, values
 		}
@@ -254,7 +254,7 @@ func (c *compiler) call(e *syntax.Call, callee expression) func(*frame) (value, 
 	at := &site{e.Line, []origin{{"method", e.Method}}}
 	return func(f *frame) (value, []value) {
 		self := callee(f)
-		fn, values := f.index(lookup, self, name), args(f, append(make([]value, 0, room), self))
+		fn, values := f.index(lookup, self, name), args(f, append(make([]value, 0, capacity), self))
 		f.at = at
 		return fn, values
 	}

@@ -42,28 +42,28 @@ const headerBytesMax = 4 << 10
 
 // splitHeader splits the shebang line into arguments. rest includes the newline, to preserve line numbers. ok is false if there is
 // no newline before a NUL byte or within headerBytesMax. argv is nil if the quoting is invalid.
-func splitHeader(source string) (words []string, rest string, ok bool) {
+func splitHeader(source string) (argv []string, rest string, ok bool) {
 	line, _, ok := strings.Cut(source[:min(len(source), headerBytesMax)], "\n")
-	if !ok || cText(line) != line {
+	if !ok || cutAtNUL(line) != line {
 		return nil, "", false
 	}
-	for rest = source[len(line):]; line != ""; line = strings.TrimLeft(line, blanks) {
+	for rest = source[len(line):]; line != ""; line = strings.TrimLeft(line, whitespace) {
 		end := strings.IndexAny(line, " \t\r\"'")
 		if end < 0 {
-			return append(words, line), rest, true
+			return append(argv, line), rest, true
 		}
-		word, quoted := line[:end], ""
+		arg, quoted := line[:end], ""
 		if line = line[end:]; line[0] == '"' || line[0] == '\'' {
 			if quoted, line, ok = cutQuoted(line); !ok {
 				return nil, rest, true
 			}
 		}
-		words = append(words, word+quoted)
+		argv = append(argv, arg+quoted)
 	}
-	return words, rest, true
+	return argv, rest, true
 }
 
-const blanks = " \t\r\v\f"
+const whitespace = " \t\r\v\f"
 
 // cutQuoted parses the quoted string at the start of line, with the escapes of Redis's inline commands.
 func cutQuoted(line string) (text, rest string, ok bool) {
@@ -72,7 +72,7 @@ func cutQuoted(line string) (text, rest string, ok bool) {
 		c := line[i]
 		if c == quote {
 			rest = line[i+1:]
-			return string(b), rest, rest == "" || strings.Contains(blanks, rest[:1])
+			return string(b), rest, rest == "" || strings.Contains(whitespace, rest[:1])
 		}
 		if c == '\\' && i+1 < len(line) && (quote == '"' || line[i+1] == quote) {
 			i++
@@ -94,21 +94,21 @@ func scriptHeader(source string) (flags Flags, text string, err error) {
 	if !strings.HasPrefix(source, "#!") {
 		return flags, source, nil
 	}
-	words, text, ok := splitHeader(source)
+	argv, text, ok := splitHeader(source)
 	if !ok {
 		return flags, "", errors.New("ERR Invalid script shebang")
 	}
-	if words == nil {
+	if argv == nil {
 		return flags, "", errors.New("ERR Invalid engine in script shebang")
 	}
-	if words[0] != "#!lua" {
-		return flags, "", fmt.Errorf("ERR Unexpected engine in script shebang: %s", words[0])
+	if argv[0] != "#!lua" {
+		return flags, "", fmt.Errorf("ERR Unexpected engine in script shebang: %s", argv[0])
 	}
 	flags = Declared
-	for _, word := range words[1:] {
-		names, ok := strings.CutPrefix(word, "flags=")
+	for _, arg := range argv[1:] {
+		names, ok := strings.CutPrefix(arg, "flags=")
 		if !ok {
-			return flags, "", fmt.Errorf("ERR Unknown lua shebang option: %s", word)
+			return flags, "", fmt.Errorf("ERR Unknown lua shebang option: %s", arg)
 		}
 		for name := range strings.SplitSeq(names, ",") {
 			if names != "" && !flags.add(name) {
@@ -124,28 +124,28 @@ func libraryHeader(source string) (name, text string, err error) {
 	if !strings.HasPrefix(source, "#!") {
 		return "", "", errors.New("ERR Missing library metadata")
 	}
-	words, text, _ := splitHeader(source)
-	if words == nil {
+	argv, text, _ := splitHeader(source)
+	if argv == nil {
 		return "", "", errors.New("ERR Invalid library metadata")
 	}
 	const option = "name="
 	isNamed := false
-	for _, word := range words[1:] {
-		if !strings.EqualFold(word[:min(len(word), len(option))], option) {
-			return "", "", fmt.Errorf("ERR Invalid metadata value given: %s", word)
+	for _, arg := range argv[1:] {
+		if !strings.EqualFold(arg[:min(len(arg), len(option))], option) {
+			return "", "", fmt.Errorf("ERR Invalid metadata value given: %s", arg)
 		}
 		if isNamed {
 			return "", "", errors.New("ERR Invalid metadata value, name argument was given multiple times")
 		}
-		name, isNamed = word[len(option):], true
+		name, isNamed = arg[len(option):], true
 	}
 	switch {
 	case !isNamed:
 		return "", "", errors.New("ERR Library name was not given")
 	case !isName(name):
 		return "", "", errors.New("ERR " + badName)
-	case !strings.EqualFold(words[0], "#!lua"):
-		return "", "", fmt.Errorf("ERR Engine '%s' not found", words[0][2:])
+	case !strings.EqualFold(argv[0], "#!lua"):
+		return "", "", fmt.Errorf("ERR Engine '%s' not found", argv[0][2:])
 	}
 	return name, text, nil
 }

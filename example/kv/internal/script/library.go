@@ -35,7 +35,7 @@ func (e *Engine) Inspect(source string, budget *Budget) (library Library, err er
 	if err != nil {
 		return library, err
 	}
-	_, err = e.use(Call{Budget: budget}, func(m *machine) (any, error) {
+	_, err = e.withMachine(Call{Budget: budget}, func(m *machine) (any, error) {
 		r, err := m.runLibrary(body)
 		library = Library{name, r.functions}
 		return nil, err
@@ -53,13 +53,13 @@ func (e *Engine) RunFunction(source, name string, c Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.use(c, func(m *machine) (any, error) {
+	return e.withMachine(c, func(m *machine) (any, error) {
 		r, err := m.runLibrary(body)
 		if err != nil {
 			return nil, err
 		}
 		m.globals.RawSetString("redis", m.functionRedis)
-		return m.answer(name, r.callbacks[strings.ToLower(name)], arrayOf(m, c.Keys), arrayOf(m, c.Args))
+		return m.callForResponse(name, r.callbacks[strings.ToLower(name)], arrayOf(m, c.Keys), arrayOf(m, c.Args))
 	})
 }
 
@@ -77,10 +77,10 @@ func (e *Engine) compileLibrary(source string) (name string, body *prototype, er
 // openLoading creates the global table for libraries. It is an empty proxy whose __index is m.loading while the library body runs,
 // and the regular globals afterwards.
 func (m *machine) openLoading() {
-	redis := m.register(m.sharedRedis(), native{"register_function", m.registerFunction})
+	redis := m.register(m.newBaseRedisTable(), native{"register_function", m.registerFunction})
 	loading := new(lualib.Table)
 	loading.RawSetString("redis", redis)
-	redis.Metatable, loading.Metatable = m.refuseMissing(), m.refuseMissing()
+	redis.Metatable, loading.Metatable = m.strictMetatable(), m.strictMetatable()
 	m.libraryGlobals = new(lualib.Table)
 	m.libraryMeta = new(lualib.Table)
 	m.libraryMeta.RawSetString("__index", loading)
@@ -103,7 +103,7 @@ func (m *machine) runLibrary(body *prototype) (*registry, error) {
 
 func (m *machine) registerFunction(a arguments) []value {
 	if m.registry == nil {
-		m.refuse("redis.register_function can only be called on FUNCTION LOAD command")
+		m.reject("redis.register_function can only be called on FUNCTION LOAD command")
 	}
 	var fn Function
 	var callback value
@@ -113,19 +113,19 @@ func (m *machine) registerFunction(a arguments) []value {
 	case 2:
 		fn.Name = m.registeredText(a.at(0), "first argument to")
 		if callback = a.at(1); callback.Type() != lua.LTFunction {
-			m.refuse("second argument to redis.register_function must be a function")
+			m.reject("second argument to redis.register_function must be a function")
 		}
 	default:
-		m.refuse("wrong number of arguments to redis.register_function")
+		m.reject("wrong number of arguments to redis.register_function")
 	}
 	key := strings.ToLower(fn.Name)
 	switch {
 	case !isName(fn.Name):
-		m.refuse(badName)
+		m.reject(badName)
 	case m.registry.callbacks[key] != nil:
-		m.refuse("Function already exists in the library")
+		m.reject("Function already exists in the library")
 	case len(m.registry.functions) == functionsMax:
-		m.refuse(fmt.Sprintf("a library has at most %d functions", functionsMax))
+		m.reject(fmt.Sprintf("a library has at most %d functions", functionsMax))
 	}
 	fn.Flags |= Declared
 	m.registry.functions, m.registry.callbacks[key] = append(m.registry.functions, fn), callback
@@ -135,10 +135,10 @@ func (m *machine) registerFunction(a arguments) []value {
 func (m *machine) registeredText(v value, what string) string {
 	text, ok := m.text(v)
 	if !ok {
-		m.refuse(what + " redis.register_function must be a string")
+		m.reject(what + " redis.register_function must be a string")
 	}
 	if m.Spend(keySteps+len(text), keyBytes+len(text)); len(text) > registeredTextMax {
-		m.refuse(fmt.Sprintf("%s redis.register_function has more than %d bytes", what, registeredTextMax))
+		m.reject(fmt.Sprintf("%s redis.register_function has more than %d bytes", what, registeredTextMax))
 	}
 	return strings.Clone(text)
 }
@@ -146,13 +146,13 @@ func (m *machine) registeredText(v value, what string) string {
 func (m *machine) namedArguments(v value) (fn Function, callback value) {
 	t, ok := v.(*lualib.Table)
 	if !ok {
-		m.refuse("calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).")
+		m.reject("calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).")
 	}
 	isNamed := false
 	for key, v := m.next(t, lua.LNil); key != lua.LNil; key, v = m.next(t, key) {
 		name, ok := m.text(key)
 		if !ok {
-			m.refuse("named argument key given to redis.register_function is not a string")
+			m.reject("named argument key given to redis.register_function is not a string")
 		}
 		switch m.step(len(name)); strings.ToLower(name) {
 		case "function_name":
@@ -161,18 +161,18 @@ func (m *machine) namedArguments(v value) (fn Function, callback value) {
 			fn.Description = new(m.registeredText(v, "description argument given to"))
 		case "callback":
 			if callback = v; v.Type() != lua.LTFunction {
-				m.refuse("callback argument given to redis.register_function must be a function")
+				m.reject("callback argument given to redis.register_function must be a function")
 			}
 		case "flags":
 			fn.Flags = m.functionFlags(v)
 		default:
-			m.refuse("unknown argument given to redis.register_function")
+			m.reject("unknown argument given to redis.register_function")
 		}
 	}
 	if !isNamed {
-		m.refuse("redis.register_function must get a function name argument")
+		m.reject("redis.register_function must get a function name argument")
 	} else if callback == nil {
-		m.refuse("redis.register_function must get a callback argument")
+		m.reject("redis.register_function must get a callback argument")
 	}
 	return fn, callback
 }
@@ -180,12 +180,12 @@ func (m *machine) namedArguments(v value) (fn Function, callback value) {
 func (m *machine) functionFlags(v value) (flags Flags) {
 	t, ok := v.(*lualib.Table)
 	if !ok {
-		m.refuse("flags argument to redis.register_function must be a table representing function flags")
+		m.reject("flags argument to redis.register_function must be a table representing function flags")
 	}
 	for i := 1; t.RawGetInt(i) != lua.LNil; i++ {
 		name, _ := m.text(t.RawGetInt(i))
 		if m.step(keySteps + len(name)); !flags.add(strings.ToLower(name)) {
-			m.refuse("unknown flag given")
+			m.reject("unknown flag given")
 		}
 	}
 	return flags

@@ -11,8 +11,8 @@ func (m *machine) load(a arguments) []value {
 		a.failType(0, "function")
 	}
 	var source string
-	if e := m.attempt(func() { source = m.readPieces(a.at(0)) }); m.ended != nil {
-		m.end(m.ended)
+	if e := m.try(func() { source = m.readPieces(a.at(0)) }); m.abortErr != nil {
+		m.abort(m.abortErr)
 	} else if e != nil {
 		return results(lua.LNil, e.value)
 	}
@@ -39,7 +39,7 @@ func (m *machine) readPieces(reader value) string {
 func (m *machine) loadText(text, name string) []value {
 	size := 64 + min(len(text), sourceBytesMax) // includes a fixed cost per call
 	m.Spend(size*sourceSteps+len(name)/bytesPerStep, size*sourceBytes)
-	p, tokens, err := compile(text, chunkNamed(cText(name)), m.outerNatives+m.natives)
+	p, tokens, err := compile(text, chunkNamed(cutAtNUL(name)), m.outerNatives+m.natives)
 	m.step(max(tokens-size, 0) * sourceSteps) // some numerals count as more tokens than they have bytes
 	if err != nil {
 		return results(lua.LNil, lua.LString(err.Error()))
@@ -79,7 +79,7 @@ func shorten(name string, limit int) string {
 // closureOf resolves the first argument of getfenv or setfenv, a function or stack level, to a closure. It returns nil for a Go
 // function.
 func (m *machine) closureOf(a arguments, level int) *function {
-	if fn := own(a.at(0)); fn != nil && fn.prototype != nil {
+	if fn := unwrapFunction(a.at(0)); fn != nil && fn.prototype != nil {
 		return fn
 	}
 	if a.at(0).Type() == lua.LTFunction {

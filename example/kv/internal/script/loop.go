@@ -7,11 +7,11 @@ import (
 )
 
 // afterLoop converts the outcome of a loop body to the outcome of the loop: a break is consumed, and a return propagates.
-func afterLoop(end flow) flow {
-	if end == broke {
-		return onward
+func afterLoop(outcome flow) flow {
+	if outcome == flowBreak {
+		return flowNext
 	}
-	return end
+	return outcome
 }
 
 func (c *compiler) whileLoop(s *syntax.Loop) statement {
@@ -19,12 +19,12 @@ func (c *compiler) whileLoop(s *syntax.Loop) statement {
 	steps := c.nodes
 	return func(f *frame) flow {
 		for isTrue(condition(f)) {
-			if end := body(f); end != onward {
-				return afterLoop(end)
+			if outcome := body(f); outcome != flowNext {
+				return afterLoop(outcome)
 			}
 			f.step(steps)
 		}
-		return onward
+		return flowNext
 	}
 }
 
@@ -33,18 +33,18 @@ func (c *compiler) repeatLoop(s *syntax.Loop) statement {
 	steps := c.nodes
 	return func(f *frame) flow {
 		for {
-			if end := body(f); end != onward {
-				return afterLoop(end)
+			if outcome := body(f); outcome != flowNext {
+				return afterLoop(outcome)
 			}
 			if isTrue(condition(f)) {
-				return onward
+				return flowNext
 			}
 			f.step(steps)
 		}
 	}
 }
 
-func (c *compiler) countingLoop(s *syntax.For) statement {
+func (c *compiler) numericFor(s *syntax.For) statement {
 	first, last, by := c.expression(s.Values[0]), c.expression(s.Values[1]), constant(lua.LNumber(1))
 	if len(s.Values) > 2 {
 		by = c.expression(s.Values[2])
@@ -54,13 +54,13 @@ func (c *compiler) countingLoop(s *syntax.For) statement {
 		a, b, c := first(f), last(f), by(f)
 		n, limit, step := f.loopNumber(at, a, "initial value"), f.loopNumber(at, b, "limit"), f.loopNumber(at, c, "step")
 		for n = n - step + step; step > 0 && n <= limit || !(step > 0) && limit <= n; n += step {
-			f.step(turnSteps)
-			counter.begin(f, lua.LNumber(n))
-			if end := body(f); end != onward {
-				return afterLoop(end)
+			f.step(iterationSteps)
+			counter.declare(f, lua.LNumber(n))
+			if outcome := body(f); outcome != flowNext {
+				return afterLoop(outcome)
 			}
 		}
-		return onward
+		return flowNext
 	}
 }
 
@@ -72,7 +72,7 @@ func (f *frame) loopNumber(at *site, v value, what string) float64 {
 	return n
 }
 
-func (c *compiler) iteratorLoop(s *syntax.For) statement {
+func (c *compiler) genericFor(s *syntax.For) statement {
 	at := &site{s.Line, []origin{{name: "(for generator)"}}}
 	values, declared, body := c.list(s.Values), localsOf(s.Locals), c.block(s.Body)
 	return func(f *frame) flow {
@@ -81,12 +81,12 @@ func (c *compiler) iteratorLoop(s *syntax.For) statement {
 			f.at = at
 			results := f.call(next, []value{state, control})
 			if control = nth(results, 0); control == lua.LNil {
-				return onward
+				return flowNext
 			}
 			f.step(len(declared))
-			f.begin(declared, results)
-			if end := body(f); end != onward {
-				return afterLoop(end)
+			f.declare(declared, results)
+			if outcome := body(f); outcome != flowNext {
+				return afterLoop(outcome)
 			}
 		}
 	}

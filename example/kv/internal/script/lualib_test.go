@@ -17,10 +17,10 @@ func runPoor(t *testing.T, e *Engine, source string) (answer any, left meter, er
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer, err = e.use(Call{Host: echo{}}, func(m *machine) (any, error) {
+	answer, err = e.withMachine(Call{Host: echo{}}, func(m *machine) (any, error) {
 		m.steps, m.bytes = testSteps, testBytes
 		defer func() { left = m.meter }()
-		return m.answer("s", m.expose(&function{prototype: s.body, globals: m.globals}))
+		return m.callForResponse("s", m.expose(&function{prototype: s.body, globals: m.globals}))
 	})
 	return answer, left, err
 }

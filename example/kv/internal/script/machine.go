@@ -45,15 +45,15 @@ type machine struct {
 // run is the state of one script execution.
 type run struct {
 	meter
-	*thread     // the running thread
-	host        Host
-	coroutines  []*coroutine
-	addresses   map[value]int
-	longText    *strings.Builder // see join
-	longRoom    int              // capacity of longText that has been charged
-	isRESP3     bool             // see redis.setresp
-	answerBytes int
-	registry    *registry // non-nil while a library body runs
+	*thread       // the running thread
+	host          Host
+	coroutines    []*coroutine
+	addresses     map[value]int
+	longText      *strings.Builder // see join
+	longTextCap   int              // capacity of longText that has been charged
+	isRESP3       bool             // see redis.setresp
+	responseBytes int
+	registry      *registry // non-nil while a library body runs
 }
 
 func newMachine() *machine {
@@ -70,7 +70,7 @@ func newMachine() *machine {
 	m.stringMeta = m.libraries.StringMeta
 	m.globals.RawSetString("KEYS", lua.LFalse) // reserve slots, so the iteration order does not depend on earlier scripts
 	m.globals.RawSetString("ARGV", lua.LFalse)
-	m.globals.Metatable = m.refuseMissing()
+	m.globals.Metatable = m.strictMetatable()
 	m.globals.Seal()
 	m.stringMeta.Seal()
 	m.reset()
@@ -108,14 +108,14 @@ func (m *machine) native(run func(arguments) []value) value {
 	return m.expose(&function{native: run})
 }
 
-// refuseMissing returns a metatable that raises an error when a missing field is read.
-func (m *machine) refuseMissing() *lualib.Table {
+// strictMetatable returns a metatable that raises an error when a missing field is read.
+func (m *machine) strictMetatable() *lualib.Table {
 	return m.register(new(lualib.Table), native{"__index", func(args arguments) []value {
 		name, ok := m.text(args.at(1))
 		if !ok {
 			m.failInNative("Second argument to luaProtectedTableError must be a string or number")
 		}
-		m.failInNative("Script attempted to access nonexistent global variable '" + cText(name) + "'")
+		m.failInNative("Script attempted to access nonexistent global variable '" + cutAtNUL(name) + "'")
 		return nil
 	}})
 }
@@ -126,8 +126,8 @@ func (m *machine) checkWritable(at *site, t *lualib.Table) {
 	}
 }
 
-// cText truncates text at the first NUL byte, because Redis treats error messages as C strings.
-func cText(text string) string {
+// cutAtNUL truncates text at the first NUL byte, because Redis treats error messages as C strings.
+func cutAtNUL(text string) string {
 	text, _, _ = strings.Cut(text, "\x00")
 	return text
 }

@@ -31,7 +31,7 @@ func (m *machine) text(v value) (string, bool) {
 		return string(v), true
 	case lua.LNumber:
 		m.step(numberSteps)
-		return lualib.NumberText(float64(v)), true
+		return lualib.FormatNumber(float64(v)), true
 	}
 	return "", false
 }
@@ -133,12 +133,12 @@ func (f *frame) equal(at *site, a, b value) bool {
 	if !isTable || b.Type() != lua.LTTable {
 		return false
 	}
-	is, _ := f.comparisonMetamethod(at, "__eq", a, b)
-	return is
+	result, _ := f.comparisonMetamethod(at, "__eq", a, b)
+	return result
 }
 
 // comparisonMetamethod calls a metamethod that both operands share. ok is false if there is none.
-func (f *frame) comparisonMetamethod(at *site, event string, a, b value) (is, ok bool) {
+func (f *frame) comparisonMetamethod(at *site, event string, a, b value) (result, ok bool) {
 	method := f.metamethod(a, event)
 	if method == lua.LNil || !f.rawEqual(method, f.metamethod(b, event)) {
 		return false, false
@@ -163,16 +163,16 @@ func (f *frame) less(at *site, a, b value, orEqual bool) bool {
 		f.fail(at, "attempt to compare "+a.Type().String()+" with "+b.Type().String())
 	}
 	if orEqual {
-		if is, ok := f.comparisonMetamethod(at, "__le", a, b); ok {
-			return is
+		if result, ok := f.comparisonMetamethod(at, "__le", a, b); ok {
+			return result
 		}
 		a, b = b, a
 	}
-	is, ok := f.comparisonMetamethod(at, "__lt", a, b)
+	result, ok := f.comparisonMetamethod(at, "__lt", a, b)
 	if !ok {
 		f.fail(at, "attempt to compare two "+a.Type().String()+" values")
 	}
-	return is != orEqual
+	return result != orEqual
 }
 
 func (f *frame) length(at *site, v value) value {
@@ -220,7 +220,7 @@ func (m *machine) join(values []value) value {
 	for _, v := range values {
 		text, _ := m.text(v)
 		if texts, length = append(texts, text), length+len(text); length > bytesMax {
-			m.end(errBytes)
+			m.abort(errBytes)
 		}
 	}
 	if length < longTextMin {
@@ -229,16 +229,16 @@ func (m *machine) join(values []value) value {
 	}
 	m.Spend(len(texts[0])/compareBytes, stringBytes)
 	if m.longText == nil || m.longText.String() != texts[0] {
-		m.longText, m.longRoom = new(strings.Builder), 0
+		m.longText, m.longTextCap = new(strings.Builder), 0
 	} else {
 		texts = texts[1:]
 	}
-	if length > m.longRoom {
-		m.longRoom = length + min(m.longRoom, bytesMax/16)
-		m.spendText(m.longRoom)
+	if length > m.longTextCap {
+		m.longTextCap = length + min(m.longTextCap, bytesMax/16)
+		m.spendText(m.longTextCap)
 		before := m.longText.String()
 		m.longText = new(strings.Builder)
-		m.longText.Grow(m.longRoom)
+		m.longText.Grow(m.longTextCap)
 		m.longText.WriteString(before)
 	}
 	for _, text := range texts {

@@ -14,12 +14,12 @@ var (
 	ErrUnknown  = errors.New("ERR Unknown Redis command called from script")
 	ErrArity    = errors.New("ERR Wrong number of args calling Redis command from script")
 	ErrDenied   = errors.New("ERR This Redis command is not allowed from script")
-	ErrReadOnly = errors.New("ERR Write commands are not allowed from read-only scripts.") //lint:ignore ST1005 the text of Redis
+	ErrReadOnly = errors.New("ERR Write commands are not allowed from read-only scripts.") //lint:ignore ST1005 matches Redis
 )
 
 func (m *machine) openRedis() {
-	m.functionRedis = m.runningRedis()
-	m.scriptRedis = m.register(m.runningRedis(),
+	m.functionRedis = m.newRuntimeRedisTable()
+	m.scriptRedis = m.register(m.newRuntimeRedisTable(),
 		native{"breakpoint", func(arguments) []value { return results(lua.LFalse) }},
 		native{"debug", func(arguments) []value { return nil }},
 		native{"replicate_commands", func(arguments) []value { return results(lua.LTrue) }},
@@ -28,12 +28,12 @@ func (m *machine) openRedis() {
 	m.globals.RawSetString("redis", m.scriptRedis)
 }
 
-// runningRedis returns the redis table with the entries common to scripts and functions.
-func (m *machine) runningRedis() *lualib.Table {
-	redis := m.register(m.sharedRedis(),
+// newRuntimeRedisTable returns the redis table with the entries common to scripts and functions.
+func (m *machine) newRuntimeRedisTable() *lualib.Table {
+	redis := m.register(m.newBaseRedisTable(),
 		native{"call", func(a arguments) []value { return m.command(a, true) }},
 		native{"pcall", func(a arguments) []value { return m.command(a, false) }},
-		native{"acl_check_cmd", m.mayCall},
+		native{"acl_check_cmd", m.aclCheckCommand},
 		native{"error_reply", m.errorReply},
 		native{"set_repl", m.setReplication},
 		native{"setresp", m.setProtocol},
@@ -47,8 +47,8 @@ func (m *machine) runningRedis() *lualib.Table {
 	return redis
 }
 
-// sharedRedis returns the redis table with the entries that are also available while a library loads.
-func (m *machine) sharedRedis() *lualib.Table {
+// newBaseRedisTable returns the redis table with the entries that are also available while a library loads.
+func (m *machine) newBaseRedisTable() *lualib.Table {
 	t := m.register(new(lualib.Table), native{"log", m.log})
 	for level, name := range []string{"LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"} {
 		t.RawSetString(name, lua.LNumber(level))
@@ -61,63 +61,63 @@ func (m *machine) sharedRedis() *lualib.Table {
 // errorTable converts "CODE message" to an error table. Text without a space gets the code ERR.
 func (m *machine) errorTable(text string) *lualib.Table {
 	m.spendText(len(text))
-	code, message, ok := strings.Cut(cText(text), " ")
+	code, message, ok := strings.Cut(cutAtNUL(text), " ")
 	if !ok {
 		code, message = "ERR", code
 	}
 	return m.record("err", lua.LString(code+" "+strings.Trim(message, "\r\n")))
 }
 
-func (m *machine) refuse(message string) { m.raise(m.errorTable("ERR " + message)) }
+func (m *machine) reject(message string) { m.raise(m.errorTable("ERR " + message)) }
 
 // command implements redis.call and redis.pcall.
 func (m *machine) command(a arguments, throws bool) []value {
-	words, problem := m.words(a)
-	var answer value
+	argv, problem := m.commandArgs(a)
+	var response value
 	if problem != "" {
-		answer = m.errorTable("ERR " + problem)
-	} else if reply, err := m.host.Run(words, &m.meter); err != nil {
-		answer = m.fromReply(err)
+		response = m.errorTable("ERR " + problem)
+	} else if reply, err := m.host.Run(argv, &m.meter); err != nil {
+		response = m.fromReply(err)
 	} else {
 		return results(m.fromReply(reply))
 	}
 	if throws {
-		m.raise(answer)
+		m.raise(response)
 	}
-	return results(answer)
+	return results(response)
 }
 
-// words converts Lua values to command arguments, or returns an error message.
-func (m *machine) words(a arguments) (words []string, problem string) {
+// commandArgs converts Lua values to command arguments, or returns an error message.
+func (m *machine) commandArgs(a arguments) (argv []string, problem string) {
 	if len(a.values) == 0 {
 		return nil, "Please specify at least one argument for this redis lib call"
 	}
 	m.step(commandSteps)
-	words = make([]string, len(a.values))
+	argv = make([]string, len(a.values))
 	for i, v := range a.values {
 		switch v := v.(type) {
 		case lua.LString:
-			words[i] = string(v)
+			argv[i] = string(v)
 		case lua.LNumber:
 			m.step(numberSteps)
-			words[i] = Digits(float64(v))
+			argv[i] = FormatDouble(float64(v))
 		default:
 			return nil, "Lua redis lib command arguments must be strings or integers"
 		}
-		m.Spend(wordSteps+len(words[i])/wordBytesPerStep, 0)
+		m.Spend(argSteps+len(argv[i])/argBytesPerStep, 0)
 	}
-	return words, ""
+	return argv, ""
 }
 
-// mayCall implements redis.acl_check_cmd. The user's permissions have already been checked for the entire script.
-func (m *machine) mayCall(a arguments) []value {
-	words, problem := m.words(a)
+// aclCheckCommand implements redis.acl_check_cmd. The user's permissions have already been checked for the entire script.
+func (m *machine) aclCheckCommand(a arguments) []value {
+	argv, problem := m.commandArgs(a)
 	if problem != "" {
-		m.refuse(problem)
+		m.reject(problem)
 	}
-	err := m.host.Check(words)
+	err := m.host.Check(argv)
 	if errors.Is(err, ErrUnknown) {
-		m.refuse("Invalid command passed to redis.acl_check_cmd()")
+		m.reject("Invalid command passed to redis.acl_check_cmd()")
 	}
 	return results(lua.LBool(!errors.Is(err, ErrReadOnly)))
 }
@@ -139,7 +139,7 @@ func (m *machine) statusReply(a arguments) []value {
 
 func (m *machine) sha1Hex(a arguments) []value {
 	if len(a.values) != 1 {
-		m.refuse("wrong number of arguments")
+		m.reject("wrong number of arguments")
 	}
 	text, _ := m.text(a.at(0))
 	m.Spend(numberSteps+len(text)/hashBytesPerStep, stringBytes+48)
@@ -150,11 +150,11 @@ func (m *machine) sha1Hex(a arguments) []value {
 func (m *machine) log(a arguments) []value {
 	switch level, ok := m.number(a.at(0)); {
 	case len(a.values) < 2:
-		m.refuse("redis.log() requires two arguments or more.")
+		m.reject("redis.log() requires two arguments or more.")
 	case !ok:
-		m.refuse("First argument must be a number (log level).")
+		m.reject("First argument must be a number (log level).")
 	case !(level > -1 && level < 4):
-		m.refuse("Invalid debug level.")
+		m.reject("Invalid debug level.")
 	}
 	return nil
 }
@@ -162,22 +162,22 @@ func (m *machine) log(a arguments) []value {
 // setReplication only validates its argument, because every replica runs the entire script.
 func (m *machine) setReplication(a arguments) []value {
 	if len(a.values) != 1 {
-		m.refuse("redis.set_repl() requires two arguments.")
+		m.reject("redis.set_repl() requires two arguments.")
 	}
 	if flags, _ := m.number(a.at(0)); lualib.Truncate(flags)&^3 != 0 {
-		m.refuse("Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.")
+		m.reject("Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.")
 	}
 	return nil
 }
 
 func (m *machine) setProtocol(a arguments) []value {
 	if len(a.values) != 1 {
-		m.refuse("redis.setresp() requires one argument.")
+		m.reject("redis.setresp() requires one argument.")
 	}
 	n, _ := m.number(a.at(0))
 	version := lualib.Truncate(n)
 	if version != 2 && version != 3 {
-		m.refuse("RESP version must be 2 or 3.")
+		m.reject("RESP version must be 2 or 3.")
 	}
 	m.isRESP3 = version == 3
 	return nil

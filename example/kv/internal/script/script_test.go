@@ -76,7 +76,7 @@ func TestLanguage(t *testing.T) {
 func TestCacheCountsHeader(t *testing.T) {
 	e, source := new(Engine), "#!lua"+strings.Repeat(" ", 4000)+"\nreturn 1"
 	evaluate(e, source)
-	if e.weight < len(source) || len(e.compiled) != 1 {
+	if e.size < len(source) || len(e.compiled) != 1 {
 		t.Error("the cache keeps more than it counts")
 	}
 }
@@ -114,7 +114,7 @@ func TestNothingOutlastsTheBounds(t *testing.T) {
 		if err == nil {
 			_, err = e.Run(s, Call{Host: spender{leave: 200_000}})
 		}
-		if !errors.Is(err, ErrEnded) || strings.Contains(err.Error(), "fault") {
+		if !errors.Is(err, ErrAborted) || strings.Contains(err.Error(), "fault") {
 			t.Errorf("%s: %v", source, err)
 		}
 	}
@@ -133,7 +133,7 @@ func TestPricesStay(t *testing.T) {
 	}
 	e := new(Engine)
 	for range 2 { // with a new machine, and with a used one
-		left, err := e.use(Call{Host: echo{}}, func(m *machine) (any, error) {
+		left, err := e.withMachine(Call{Host: echo{}}, func(m *machine) (any, error) {
 			m.call(m.expose(&function{prototype: body, globals: m.globals}), nil)
 			return [2]int{m.steps, m.bytes}, nil
 		})

@@ -8,27 +8,27 @@ import (
 
 // block compiles a statement list. Each statement costs one step per node, excluding nested blocks and functions.
 func (c *compiler) block(all []syntax.Stmt) statement {
-	type priced struct {
+	type metered struct {
 		run   statement
 		steps int
 	}
 	c.descend(1)
-	outerNodes, compiled := c.nodes, make([]priced, len(all))
+	outerNodes, compiled := c.nodes, make([]metered, len(all))
 	for i, s := range all {
 		c.nodes = 0
 		run := c.statement(s)
-		compiled[i] = priced{run, c.nodes}
+		compiled[i] = metered{run, c.nodes}
 	}
 	c.nodes = outerNodes
 	c.descend(-1)
 	return func(f *frame) flow {
 		for _, s := range compiled {
 			f.step(s.steps)
-			if end := s.run(f); end != onward {
-				return end
+			if outcome := s.run(f); outcome != flowNext {
+				return outcome
 			}
 		}
-		return onward
+		return flowNext
 	}
 }
 
@@ -42,51 +42,51 @@ func (c *compiler) statement(s syntax.Stmt) statement {
 		return c.assignment(s)
 	case *syntax.Call:
 		call := c.expression(s)
-		return func(f *frame) flow { call(f); return onward }
+		return func(f *frame) flow { call(f); return flowNext }
 	case *syntax.Do:
 		return c.block(s.Body)
 	case *syntax.If:
-		return c.choice(s)
+		return c.ifStatement(s)
 	case *syntax.Loop:
 		if s.TestsLast {
 			return c.repeatLoop(s)
 		}
 		return c.whileLoop(s)
 	case *syntax.For:
-		if s.Counts {
-			return c.countingLoop(s)
+		if s.IsNumeric {
+			return c.numericFor(s)
 		}
-		return c.iteratorLoop(s)
+		return c.genericFor(s)
 	case *syntax.Return:
-		return c.returning(s.Values)
+		return c.returnStatement(s.Values)
 	}
-	return func(*frame) flow { return broke }
+	return func(*frame) flow { return flowBreak }
 }
 
 func (c *compiler) locals(s *syntax.Declare) statement {
 	if s.IsRecursive {
 		l, closure := localOf(s.Locals[0]), c.expression(s.Values[0])
 		return func(f *frame) flow {
-			l.begin(f, lua.LNil)
+			l.declare(f, lua.LNil)
 			l.set(f, closure(f))
-			return onward
+			return flowNext
 		}
 	}
 	if len(s.Locals) == 1 && len(s.Values) == 1 {
 		e, l := c.expression(s.Values[0]), localOf(s.Locals[0])
-		return func(f *frame) flow { l.begin(f, e(f)); return onward }
+		return func(f *frame) flow { l.declare(f, e(f)); return flowNext }
 	}
 	values, declared := c.list(s.Values), localsOf(s.Locals)
 	c.nodes += len(declared)
 	return func(f *frame) flow {
-		f.begin(declared, values(f, make([]value, 0, len(declared))))
-		return onward
+		f.declare(declared, values(f, make([]value, 0, len(declared))))
+		return flowNext
 	}
 }
 
-func (f *frame) begin(locals []local, values []value) {
+func (f *frame) declare(locals []local, values []value) {
 	for i, l := range locals {
-		l.begin(f, nth(values, i))
+		l.declare(f, nth(values, i))
 	}
 }
 
@@ -142,7 +142,7 @@ func (c *compiler) fieldTarget(s *syntax.Assign, i int) target {
 func (t target) assign(e expression) statement {
 	return func(f *frame) flow {
 		t.store(f, t.table(f), t.key(f), e(f))
-		return onward
+		return flowNext
 	}
 }
 
@@ -168,11 +168,11 @@ func (c *compiler) assignment(s *syntax.Assign) statement {
 			t := &targets[i]
 			t.store(f, values[t.tableAt], values[t.keyAt], nth(values, 2*len(targets)+i))
 		}
-		return onward
+		return flowNext
 	}
 }
 
-func (c *compiler) choice(s *syntax.If) statement {
+func (c *compiler) ifStatement(s *syntax.If) statement {
 	conditions, blocks := make([]expression, len(s.Blocks)), make([]statement, len(s.Blocks))
 	for i, block := range s.Blocks {
 		conditions[i], blocks[i] = c.expression(s.Conditions[i]), c.block(block)
@@ -188,25 +188,25 @@ func (c *compiler) choice(s *syntax.If) statement {
 	}
 }
 
-// returning compiles a return statement. A tail call is deferred to callClosure, which reuses the frame.
-func (c *compiler) returning(all []syntax.Expr) statement {
-	if len(all) == 1 && hasManyValues(all[0]) {
+// returnStatement compiles a return statement. A tail call is deferred to callClosure, which reuses the frame.
+func (c *compiler) returnStatement(all []syntax.Expr) statement {
+	if len(all) == 1 && isMultiValue(all[0]) {
 		if call, ok := all[0].(*syntax.Call); ok {
 			prepare := c.call(call, c.expression(call.Callee))
 			return func(f *frame) flow {
 				callee, args := prepare(f)
-				if fn := own(callee); fn != nil && fn.prototype != nil {
+				if fn := unwrapFunction(callee); fn != nil && fn.prototype != nil {
 					f.next, f.results = fn, args
 				} else {
 					f.results = f.call(callee, args)
 				}
-				return returned
+				return flowReturn
 			}
 		}
 	}
-	values, room := c.list(all), len(all)
+	values, capacity := c.list(all), len(all)
 	return func(f *frame) flow {
-		f.results = values(f, make([]value, 0, room))
-		return returned
+		f.results = values(f, make([]value, 0, capacity))
+		return flowReturn
 	}
 }

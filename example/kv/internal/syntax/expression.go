@@ -47,41 +47,41 @@ func (p *parser) operation(least int) Expr {
 }
 
 func (p *parser) binary(left Expr) Expr {
-	held, operator := p.scope.held, p.next().kind
-	p.readNow(left)
+	temps, operator := p.scope.temps, p.next().kind
+	p.markLoad(left)
 	var right Expr
-	binds := precedence(operator)
-	switch binds {
+	prec := precedence(operator)
+	switch prec {
 	case disjunction, conjunction: // the left value is only tested
-		p.holdOperand(left)
-		p.release(held)
-		right = p.operation(binds + 1)
+		p.reserveOperand(left)
+		p.release(temps)
+		right = p.operation(prec + 1)
 	case concatenation:
-		p.hold(1)
-		right = p.operation(binds)
-		p.hold(1)
+		p.reserve(1)
+		right = p.operation(prec)
+		p.reserve(1)
 	default:
-		p.holdOperand(left)
-		right = p.operation(min(binds+1, power)) // ^ is right-associative, like ..
-		p.holdOperand(right)
+		p.reserveOperand(left)
+		right = p.operation(min(prec+1, power)) // ^ is right-associative, like ..
+		p.reserveOperand(right)
 	}
-	p.release(held)
+	p.release(temps)
 	e := &Binary{p.node(), operator, left, right}
-	e.isNumeric = binds >= sum && left.Info().isNumeric && right.Info().isNumeric
+	e.isNumeric = prec >= sum && left.Info().isNumeric && right.Info().isNumeric
 	return e
 }
 
 func (p *parser) unary() Expr {
-	held, operator := p.scope.held, p.next().kind
+	temps, operator := p.scope.temps, p.next().kind
 	operand := p.operation(prefix)
 	e := &Unary{Node{Line: p.lastLine, isNumeric: operator == "-" && operand.Info().isNumeric}, operator, operand}
 	switch {
 	case operator == "not":
-		p.holdOperand(operand)
+		p.reserveOperand(operand)
 	case !e.isNumeric:
-		p.holdObject(operand)
+		p.reserveUnlessLocal(operand)
 	}
-	p.release(held)
+	p.release(temps)
 	return e
 }
 
@@ -89,23 +89,23 @@ func (p *parser) operand() Expr {
 	switch kind := p.token.kind; kind {
 	case "-", "not", "#":
 		return p.unary()
-	case "nil", aNumber, aString:
-		return &Constant{Node{isNumeric: kind == aNumber}, p.next().value}
+	case "nil", tokenNumber, tokenString:
+		return &Constant{Node{isNumeric: kind == tokenNumber}, p.next().value}
 	case "true", "false":
 		return &Constant{Value: p.next().kind == "true"}
 	case "...":
-		if p.scope.usesDots = true; !p.scope.IsVararg {
-			p.refuse("cannot use '...' outside a vararg function")
+		if p.scope.usesVararg = true; !p.scope.IsVararg {
+			p.syntaxError("cannot use '...' outside a vararg function")
 		}
 		p.next()
-		return &Dots{}
+		return &Vararg{}
 	case "{":
 		return p.table()
 	case "function":
 		p.next()
 		return p.function(p.line, false)
 	}
-	return p.chain()
+	return p.suffixedExpr()
 }
 
 // isVariable reports whether an expression can be assigned to.
@@ -117,14 +117,14 @@ func isVariable(e Expr) bool {
 	return false
 }
 
-func isDots(e Expr) bool {
-	_, ok := e.(*Dots)
+func isVararg(e Expr) bool {
+	_, ok := e.(*Vararg)
 	return ok && !e.Info().InParens
 }
 
-// readNow sets a variable's line to the previous token's line. Lua defers loading a variable until its use is known, so a failed
+// markLoad sets a variable's line to the previous token's line. Lua defers loading a variable until its use is known, so a failed
 // load reports the line of the following operator, comma or bracket.
-func (p *parser) readNow(e Expr) {
+func (p *parser) markLoad(e Expr) {
 	if isVariable(e) {
 		e.Info().Line = p.lastLine
 	}
@@ -134,23 +134,23 @@ func (p *parser) readNow(e Expr) {
 func (p *parser) list() []Expr {
 	all := []Expr{p.expression()}
 	for p.accept(",") {
-		p.readNow(all[len(all)-1])
-		p.hold(1)
+		p.markLoad(all[len(all)-1])
+		p.reserve(1)
 		all = append(all, p.expression())
 	}
 	return all
 }
 
-// chain parses a name or parenthesized expression, followed by any indexes and calls.
-func (p *parser) chain() Expr {
-	e := p.chainStart()
+// suffixedExpr parses a name or parenthesized expression, followed by any indexes and calls.
+func (p *parser) suffixedExpr() Expr {
+	e := p.primaryExpr()
 	for {
 		switch p.token.kind {
 		case ".":
 			e = p.field(e)
 		case "[":
 			e = p.index(e)
-		case ":", "(", "{", aString:
+		case ":", "(", "{", tokenString:
 			e = p.call(e)
 		default:
 			return e
@@ -158,90 +158,90 @@ func (p *parser) chain() Expr {
 	}
 }
 
-func (p *parser) chainStart() Expr {
-	if p.at(aName) {
+func (p *parser) primaryExpr() Expr {
+	if p.at(tokenName) {
 		return p.variable()
 	}
 	line := p.line
 	if !p.accept("(") {
-		p.refuse("unexpected symbol")
+		p.syntaxError("unexpected symbol")
 	}
 	e := p.expression()
 	p.expectClosing(")", "(", line)
-	p.readNow(e)
+	p.markLoad(e)
 	e.Info().InParens = true
 	return e
 }
 
 // field parses ".name" or ":name".
 func (p *parser) field(object Expr) Expr {
-	held := p.scope.held
-	p.holdObject(object)
+	temps := p.scope.temps
+	p.reserveUnlessLocal(object)
 	p.next()
-	key := &Constant{Value: p.expect(aName).text}
-	p.release(held)
+	key := &Constant{Value: p.expect(tokenName).text}
+	p.release(temps)
 	return &Index{p.node(), object, key}
 }
 
 func (p *parser) index(object Expr) Expr {
-	held := p.scope.held
-	p.holdObject(object)
+	temps := p.scope.temps
+	p.reserveUnlessLocal(object)
 	p.next()
 	key := p.expression()
 	p.expect("]")
-	p.holdOperand(key)
-	p.release(held)
+	p.reserveOperand(key)
+	p.release(temps)
 	return &Index{p.node(), object, key}
 }
 
 func (p *parser) call(callee Expr) Expr {
-	held, e := p.scope.held, &Call{Callee: callee}
+	temps, e := p.scope.temps, &Call{Callee: callee}
 	if p.accept(":") {
-		e.Method = p.expect(aName).text
+		e.Method = p.expect(tokenName).text
 		e.MethodLine = p.lastLine
-		p.readNow(callee)
-		p.hold(1)
+		p.markLoad(callee)
+		p.reserve(1)
 	}
-	p.hold(1)
+	p.reserve(1)
 	e.Line = p.line
 	if e.Args = p.arguments(); len(e.Args) > 0 {
-		p.readNow(e.Args[len(e.Args)-1])
-		p.hold(1)
+		p.markLoad(e.Args[len(e.Args)-1])
+		p.reserve(1)
 	}
-	p.release(held)
+	p.release(temps)
 	return e
 }
 
 func (p *parser) arguments() (args []Expr) {
 	switch {
-	case p.at("{") || p.at(aString):
+	case p.at("{") || p.at(tokenString):
 		return []Expr{p.operand()}
 	case !p.at("("):
-		p.refuse("function arguments expected")
+		p.syntaxError("function arguments expected")
 	case p.line != p.lastLine:
-		p.refuse("ambiguous syntax (function call x new statement)")
+		p.syntaxError("ambiguous syntax (function call x new statement)")
 	}
 	line := p.line
 	if p.next(); !p.at(")") {
 		args = p.list()
-		if isDots(args[len(args)-1]) { // varargs take their register before the closing parenthesis, other values after it
-			p.hold(1)
-			p.release(p.scope.held - 1)
+		if isVararg(args[len(args)-1]) { // varargs take their register before the closing parenthesis, other values after it
+			p.reserve(1)
+			p.release(p.scope.temps - 1)
 		}
 	}
 	p.expectClosing(")", "(", line)
 	return args
 }
 
-// itemsHeld is the number of constructor items that Lua keeps in registers before storing them.
-const itemsHeld = 50
+// itemsPerFlush is the number of constructor items that Lua keeps in registers before storing them.
+const itemsPerFlush = 50
 
 func (p *parser) table() Expr {
-	held, line, e := p.scope.held, p.line, new(Table)
-	p.hold(1)
+	temps, line, e := p.scope.temps, p.line, new(Table)
+	p.reserve(1)
 	p.next()
 	for items, more := 0, !p.accept("}"); more; {
-		if p.at("[") || p.at(aName) && p.peek().kind == "=" {
+		if p.at("[") || p.at(tokenName) && p.peek().kind == "=" {
 			e.Fields = append(e.Fields, p.keyedField())
 			more = p.separator(line)
 			continue
@@ -249,13 +249,13 @@ func (p *parser) table() Expr {
 		item := p.expression()
 		e.Fields = append(e.Fields, Field{Value: item})
 		more = p.separator(line)
-		p.readNow(item)
-		p.hold(1)
-		if items++; items%itemsHeld == 0 {
-			p.release(held + 1)
+		p.markLoad(item)
+		p.reserve(1)
+		if items++; items%itemsPerFlush == 0 {
+			p.release(temps + 1)
 		}
 	}
-	p.release(held)
+	p.release(temps)
 	return e
 }
 
@@ -270,7 +270,7 @@ func (p *parser) separator(line int) bool {
 }
 
 func (p *parser) keyedField() (f Field) {
-	held := p.scope.held
+	temps := p.scope.temps
 	if p.accept("[") {
 		f.Key = p.expression()
 		p.expect("]")
@@ -278,10 +278,10 @@ func (p *parser) keyedField() (f Field) {
 		f.Key = &Constant{Value: p.next().text}
 	}
 	p.expect("=")
-	p.holdOperand(f.Key)
+	p.reserveOperand(f.Key)
 	f.Value = p.expression()
-	p.holdOperand(f.Value)
-	p.release(held)
+	p.reserveOperand(f.Value)
+	p.release(temps)
 	f.Line = p.lastLine
 	return f
 }

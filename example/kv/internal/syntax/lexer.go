@@ -9,10 +9,10 @@ import (
 
 // Token kinds, spelled as in error messages. The kind of a keyword or symbol is its own text.
 const (
-	aName   = "<name>"
-	aNumber = "<number>"
-	aString = "<string>"
-	theEnd  = "<eof>"
+	tokenName   = "<name>"
+	tokenNumber = "<number>"
+	tokenString = "<string>"
+	tokenEOF    = "<eof>"
 )
 
 const (
@@ -30,7 +30,7 @@ type token struct {
 // weight returns the token's cost against the token limit. A numeral with a three-digit exponent can take as long to convert as
 // fifty tokens take to compile.
 func (t token) weight() int {
-	if t.kind != aNumber || strings.ContainsAny(t.text, "xX") {
+	if t.kind != tokenNumber || strings.ContainsAny(t.text, "xX") {
 		return 1
 	}
 	if at := strings.LastIndexAny(t.text, "eE+-"); at >= 0 && len(t.text[at+1:]) >= 3 {
@@ -62,10 +62,10 @@ func (l *lexer) fail(message string) { panic(&Error{l.line, message}) }
 func (l *lexer) failNear(message, text string) { l.fail(message + token{text: text}.near()) }
 
 func (l *lexer) scan() token {
-	l.skipBlanks()
+	l.skipSpace()
 	switch {
 	case l.rest == "":
-		return token{kind: theEnd, text: theEnd}
+		return token{kind: tokenEOF, text: tokenEOF}
 	case l.has(0, digits) || l.has(0, ".") && l.has(1, digits):
 		return l.number()
 	case l.has(0, wordBytes):
@@ -108,8 +108,8 @@ func (l *lexer) takeLineEnd() bool {
 	return true
 }
 
-// skipBlanks skips white space and comments.
-func (l *lexer) skipBlanks() {
+// skipSpace skips white space and comments.
+func (l *lexer) skipSpace() {
 	for {
 		if l.take(l.span(0, " \t\v\f")); l.takeLineEnd() {
 			continue
@@ -134,7 +134,7 @@ func (l *lexer) word() token {
 		"local", "nil", "not", "or", "repeat", "return", "then", "true", "until", "while":
 		return token{kind: text, text: text}
 	}
-	return token{kind: aName, text: text}
+	return token{kind: tokenName, text: text}
 }
 
 // number scans greedily, so that 3x is one malformed number rather than two tokens. Redis accepts a NUL byte as the exponent marker
@@ -151,7 +151,7 @@ func (l *lexer) number() token {
 	if !ok {
 		l.failNear("malformed number", text)
 	}
-	return token{aNumber, text, n}
+	return token{tokenNumber, text, n}
 }
 
 // symbol scans an operator or any other single byte. After a dot, Redis treats a NUL byte as another dot.
@@ -175,7 +175,7 @@ func (l *lexer) quoted() token {
 	for isClosed := false; !isClosed; {
 		switch {
 		case l.rest == "":
-			l.failNear("unfinished string", theEnd)
+			l.failNear("unfinished string", tokenEOF)
 		case l.has(0, lineEnds):
 			l.failNear("unfinished string", string(text))
 		case l.rest[0] == '\\':
@@ -186,8 +186,8 @@ func (l *lexer) quoted() token {
 			text = append(text, l.take(1)...)
 		}
 	}
-	whole := string(text)
-	return token{aString, whole, whole[1 : len(whole)-1]}
+	literal := string(text)
+	return token{tokenString, literal, literal[1 : len(literal)-1]}
 }
 
 // appendEscape decodes the escape sequence after a backslash and appends it to text.
@@ -218,8 +218,8 @@ func (l *lexer) longString() token {
 	if !l.has(size, "[") {
 		l.failNear("invalid long string delimiter", l.rest[:size])
 	}
-	whole := l.bracketed("string")
-	return token{aString, whole, whole[size+1 : len(whole)-size-1]}
+	literal := l.bracketed("string")
+	return token{tokenString, literal, literal[size+1 : len(literal)-size-1]}
 }
 
 // bracketed scans a long string or comment and returns it with its brackets. Line endings are normalized to \n, and a leading one
@@ -231,7 +231,7 @@ func (l *lexer) bracketed(what string) string {
 	for {
 		switch {
 		case l.rest == "":
-			l.failNear("unfinished long "+what, theEnd)
+			l.failNear("unfinished long "+what, tokenEOF)
 		case l.rest[0] == ']':
 			size := l.span(1, "=")
 			if size+1 == len(opening) && l.has(size, "]") {

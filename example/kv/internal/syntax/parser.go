@@ -12,10 +12,10 @@ import (
 
 // Lua's compile-time limits. Like the limits in package script, they determine which logged commands succeed.
 const (
-	levelsMax   = 200 // nesting depth of blocks and expressions
-	localsMax   = 200
-	upvaluesMax = 60
-	heldMax     = 249 // see reserve
+	levelsMax    = 200 // nesting depth of blocks and expressions
+	localsMax    = 200
+	upvaluesMax  = 60
+	registersMax = 249 // see reserve
 )
 
 // Error is a syntax error.
@@ -61,14 +61,14 @@ func Parse(text string, tokensMax, levels int) (main *Function, tokens int, err 
 	p.scope = &scope{Function: &Function{IsVararg: true}}
 	p.token = p.scan()
 	p.scope.Body = p.block()
-	if !p.at(theEnd) {
-		p.refuse("'" + theEnd + "' expected")
+	if !p.at(tokenEOF) {
+		p.syntaxError("'" + tokenEOF + "' expected")
 	}
 	return p.scope.Function, tokens, nil
 }
 
-// refuse aborts parsing with an error that quotes the next token.
-func (p *parser) refuse(message string) { p.fail(message + p.token.near()) }
+// syntaxError aborts parsing with an error that quotes the next token.
+func (p *parser) syntaxError(message string) { p.fail(message + p.token.near()) }
 
 func (p *parser) at(kind string) bool { return p.token.kind == kind }
 
@@ -99,7 +99,7 @@ func (p *parser) accept(kind string) bool {
 
 func (p *parser) expect(kind string) token {
 	if !p.at(kind) {
-		p.refuse("'" + kind + "' expected")
+		p.syntaxError("'" + kind + "' expected")
 	}
 	return p.next()
 }
@@ -107,7 +107,7 @@ func (p *parser) expect(kind string) token {
 // expectClosing consumes the token that closes a construct opened on the given line.
 func (p *parser) expectClosing(kind, opening string, line int) {
 	if !p.at(kind) && line != p.line {
-		p.refuse(fmt.Sprintf("'%s' expected (to close '%s' at line %d)", kind, opening, line))
+		p.syntaxError(fmt.Sprintf("'%s' expected (to close '%s' at line %d)", kind, opening, line))
 	}
 	p.expect(kind)
 }

@@ -8,15 +8,15 @@ import (
 // scope is the state of the function being parsed.
 type scope struct {
 	*Function
-	outer    *scope
-	depth    int
-	line     int         // line of the definition; 0 for the main chunk
-	locals   []*Variable // visible locals, indexed by slot
-	hidden   int         // number of Lua's internal for loop variables
-	held     int         // number of registers that hold temporaries; see reserve
-	captured []*Variable // parallel to Captures
-	loops    int
-	usesDots bool
+	outer      *scope
+	depth      int
+	line       int         // line of the definition; 0 for the main chunk
+	locals     []*Variable // visible locals, indexed by slot
+	hidden     int         // number of Lua's internal for loop variables
+	temps      int         // number of registers that hold temporaries; see reserve
+	captured   []*Variable // parallel to Captures
+	loops      int
+	usesVararg bool
 }
 
 // checkLimit fails with Lua's error message if count exceeds limit.
@@ -39,7 +39,7 @@ func (p *parser) addLocal(to []*Variable, name string) []*Variable {
 	return append(to, &Variable{Slot: slot, name: name, depth: s.depth})
 }
 
-func (p *parser) show(locals []*Variable) {
+func (p *parser) activateLocals(locals []*Variable) {
 	s := p.scope
 	for _, v := range locals {
 		v.shadows, p.visible[v.name] = p.visible[v.name], v
@@ -48,8 +48,8 @@ func (p *parser) show(locals []*Variable) {
 	s.Slots = max(s.Slots, len(s.locals))
 }
 
-// forget takes all but the first keep locals out of scope.
-func (p *parser) forget(keep int) {
+// dropLocals takes all but the first keep locals out of scope.
+func (p *parser) dropLocals(keep int) {
 	s := p.scope
 	for _, v := range slices.Backward(s.locals[keep:]) {
 		p.visible[v.name] = v.shadows
@@ -59,10 +59,10 @@ func (p *parser) forget(keep int) {
 
 // variable parses a name and resolves it to a local, upvalue or global.
 func (p *parser) variable() *Name {
-	text := p.expect(aName).text
+	text := p.expect(tokenName).text
 	e := &Name{Node: p.node(), Text: text, Local: p.visible[text], Upvalue: -1}
 	if v := e.Local; v != nil {
-		if v.isNamed = true; v.depth < p.scope.depth {
+		if v.isReferenced = true; v.depth < p.scope.depth {
 			e.Upvalue = p.capture(p.scope, v)
 		}
 	}
@@ -84,23 +84,23 @@ func (p *parser) capture(s *scope, v *Variable) int {
 	return len(s.captured) - 1
 }
 
-// hold accounts for registers that hold temporaries, such as call arguments, to enforce Lua's limit on temporaries plus locals. In
+// reserve accounts for registers that hold temporaries, such as call arguments, to enforce Lua's limit on temporaries plus locals. In
 // a function with over 256 constants, Redis needs extra registers that are not counted here, so this parser accepts one or two more
 // values.
-func (p *parser) hold(values int) {
+func (p *parser) reserve(values int) {
 	s := p.scope
-	if s.held += values; len(s.locals)+s.hidden+s.held > heldMax {
-		p.refuse("function or expression too complex")
+	if s.temps += values; len(s.locals)+s.hidden+s.temps > registersMax {
+		p.syntaxError("function or expression too complex")
 	}
 }
 
 // release frees all but the first keep temporary registers.
-func (p *parser) release(keep int) { p.scope.held = keep }
+func (p *parser) release(keep int) { p.scope.temps = keep }
 
-// holdOperand reserves a register for e unless it is a constant or a local, which operators use in place.
-func (p *parser) holdOperand(e Expr) {
+// reserveOperand reserves a register for e unless it is a constant or a local, which operators use in place.
+func (p *parser) reserveOperand(e Expr) {
 	if !isConstant(e) {
-		p.holdObject(e)
+		p.reserveUnlessLocal(e)
 	}
 }
 
@@ -113,9 +113,9 @@ func isConstant(e Expr) bool {
 	return ok || e.Info().isNumeric
 }
 
-// holdObject reserves a register for e unless it is a local, which already has one.
-func (p *parser) holdObject(e Expr) {
+// reserveUnlessLocal reserves a register for e unless it is a local, which already has one.
+func (p *parser) reserveUnlessLocal(e Expr) {
 	if name, ok := e.(*Name); !ok || name.Local == nil || name.Upvalue >= 0 {
-		p.hold(1)
+		p.reserve(1)
 	}
 }

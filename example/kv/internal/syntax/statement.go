@@ -4,7 +4,7 @@ package syntax
 func (p *parser) block() []Stmt {
 	keep := len(p.scope.locals)
 	body := p.statements()
-	p.forget(keep)
+	p.dropLocals(keep)
 	return body
 }
 
@@ -21,7 +21,7 @@ func (p *parser) statements() (all []Stmt) {
 }
 
 func (p *parser) atBlockEnd() bool {
-	return p.at("end") || p.at("else") || p.at("elseif") || p.at("until") || p.at(theEnd)
+	return p.at("end") || p.at("else") || p.at("elseif") || p.at("until") || p.at(tokenEOF)
 }
 
 func (p *parser) statement() Stmt {
@@ -32,7 +32,7 @@ func (p *parser) statement() Stmt {
 	case p.accept("function"):
 		return p.definition(line)
 	case p.accept("if"):
-		return p.choice(line)
+		return p.ifStatement(line)
 	case p.accept("for"):
 		return p.forLoop(line)
 	case p.accept("while"):
@@ -47,14 +47,14 @@ func (p *parser) statement() Stmt {
 		p.expectClosing("end", "do", line)
 		return s
 	case p.accept("return"):
-		return p.returning()
+		return p.returnStatement()
 	case p.accept("break"):
 		if p.scope.loops == 0 {
-			p.refuse("no loop to break")
+			p.syntaxError("no loop to break")
 		}
 		return &Break{}
 	}
-	first := p.chain()
+	first := p.suffixedExpr()
 	if call, ok := first.(*Call); ok && !call.InParens {
 		return call
 	}
@@ -63,20 +63,20 @@ func (p *parser) statement() Stmt {
 
 func (p *parser) declaration() Stmt {
 	s := &Declare{IsRecursive: p.accept("function")}
-	s.Locals = p.addLocal(nil, p.expect(aName).text)
+	s.Locals = p.addLocal(nil, p.expect(tokenName).text)
 	if s.IsRecursive {
-		p.show(s.Locals)
+		p.activateLocals(s.Locals)
 		s.Values = []Expr{p.function(p.line, false)}
 		return s
 	}
 	for p.accept(",") {
-		s.Locals = p.addLocal(s.Locals, p.expect(aName).text)
+		s.Locals = p.addLocal(s.Locals, p.expect(tokenName).text)
 	}
 	if p.accept("=") {
 		s.Values = p.list()
-		p.hold(1)
+		p.reserve(1)
 	}
-	p.show(s.Locals)
+	p.activateLocals(s.Locals)
 	return s
 }
 
@@ -96,28 +96,28 @@ func (p *parser) assignment(target Expr) Stmt {
 	s := new(Assign)
 	for {
 		if !isVariable(target) {
-			p.refuse("syntax error")
+			p.syntaxError("syntax error")
 		}
 		if index, ok := target.(*Index); ok {
-			p.holdObject(index.Object)
-			p.holdOperand(index.Key)
+			p.reserveUnlessLocal(index.Object)
+			p.reserveOperand(index.Key)
 		}
 		if s.Targets = append(s.Targets, target); !p.accept(",") {
 			break
 		}
-		target = p.chain()
+		target = p.suffixedExpr()
 		p.checkLimit(p.scope, len(s.Targets), levelsMax-p.levels, "variables in assignment")
 	}
 	p.expect("=")
 	s.Values = p.list()
 	if missing := len(s.Targets) - len(s.Values); missing != 0 {
-		p.hold(1 + max(missing, 0))
+		p.reserve(1 + max(missing, 0))
 	}
 	s.Line = p.lastLine
 	return s
 }
 
-func (p *parser) choice(line int) Stmt {
+func (p *parser) ifStatement(line int) Stmt {
 	s := new(If)
 	for more := true; more; more = p.accept("elseif") {
 		s.Conditions = append(s.Conditions, p.expression())
@@ -134,11 +134,11 @@ func (p *parser) choice(line int) Stmt {
 // loopBody parses the statements after "do" and the closing "end", with the given loop variables in scope.
 func (p *parser) loopBody(locals []*Variable, opening string, line int) []Stmt {
 	keep := len(p.scope.locals)
-	p.show(locals)
+	p.activateLocals(locals)
 	p.scope.loops++
 	body := p.statements()
 	p.scope.loops--
-	p.forget(keep)
+	p.dropLocals(keep)
 	p.expectClosing("end", opening, line)
 	return body
 }
@@ -151,7 +151,7 @@ func (p *parser) repeatLoop(line int) Stmt {
 	p.scope.loops--
 	p.expectClosing("until", "repeat", line)
 	s.Condition = p.expression()
-	p.forget(keep)
+	p.dropLocals(keep)
 	return s
 }
 
@@ -160,25 +160,25 @@ func (p *parser) repeatLoop(line int) Stmt {
 const loopState = 3
 
 func (p *parser) forLoop(line int) Stmt {
-	first := p.expect(aName).text
+	first := p.expect(tokenName).text
 	if !p.at("=") && !p.at(",") && !p.at("in") {
-		p.refuse("'=' or 'in' expected")
+		p.syntaxError("'=' or 'in' expected")
 	}
 	p.scope.hidden += loopState
-	s := &For{Locals: p.addLocal(nil, first), Counts: p.accept("=")}
-	for !s.Counts && p.accept(",") {
-		s.Locals = p.addLocal(s.Locals, p.expect(aName).text)
+	s := &For{Locals: p.addLocal(nil, first), IsNumeric: p.accept("=")}
+	for !s.IsNumeric && p.accept(",") {
+		s.Locals = p.addLocal(s.Locals, p.expect(tokenName).text)
 	}
 	p.release(-loopState)
-	if s.Counts {
-		s.Values = p.countingRange()
+	if s.IsNumeric {
+		s.Values = p.numericRange()
 		p.expect("do")
 		s.Line = p.lastLine
 	} else {
 		p.expect("in")
 		s.Line = p.line
 		s.Values = p.list()
-		p.hold(1 + loopState) // the last value, and a call of the iterator
+		p.reserve(1 + loopState) // the last value, and a call of the iterator
 		p.expect("do")
 	}
 	p.release(0)
@@ -187,24 +187,24 @@ func (p *parser) forLoop(line int) Stmt {
 	return s
 }
 
-// countingRange parses the start, limit and optional step of a numeric for loop.
-func (p *parser) countingRange() []Expr {
+// numericRange parses the start, limit and optional step of a numeric for loop.
+func (p *parser) numericRange() []Expr {
 	values := []Expr{p.expression()}
-	p.hold(1)
+	p.reserve(1)
 	p.expect(",")
 	values = append(values, p.expression())
-	if p.hold(1); p.accept(",") {
+	if p.reserve(1); p.accept(",") {
 		values = append(values, p.expression())
 	}
 	return values
 }
 
-func (p *parser) returning() Stmt {
+func (p *parser) returnStatement() Stmt {
 	if p.atBlockEnd() || p.at(";") {
 		return &Return{}
 	}
 	s := &Return{p.list()}
-	p.hold(1)
+	p.reserve(1)
 	return s
 }
 
@@ -220,21 +220,21 @@ func (p *parser) function(line int, isMethod bool) *Function {
 	for more := !p.at(")"); more; more = !f.IsVararg && p.accept(",") {
 		if f.IsVararg = p.accept("..."); f.IsVararg {
 			f.Params = p.addLocal(f.Params, "arg")
-		} else if p.at(aName) {
+		} else if p.at(tokenName) {
 			f.Params = p.addLocal(f.Params, p.next().text)
 		} else {
-			p.refuse("<name> or '...' expected")
+			p.syntaxError("<name> or '...' expected")
 		}
 	}
-	p.show(f.Params)
+	p.activateLocals(f.Params)
 	p.expect(")")
 	f.Body = p.statements()
 	p.expectClosing("end", "function", line)
 	if last := len(f.Params) - 1; f.IsVararg {
 		f.Params, f.Arg = f.Params[:last], f.Params[last]
-		f.FillsArg = f.Arg.isNamed && !s.usesDots
+		f.FillsArg = f.Arg.isReferenced && !s.usesVararg
 	}
-	p.forget(0)
+	p.dropLocals(0)
 	p.scope = s.outer
 	return f
 }

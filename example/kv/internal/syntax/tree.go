@@ -23,8 +23,8 @@ type (
 		Node
 		Value any
 	}
-	// Dots is the vararg expression "...".
-	Dots struct{ Node }
+	// Vararg is the vararg expression "...".
+	Vararg struct{ Node }
 	// Name is a variable.
 	Name struct {
 		Node
@@ -86,10 +86,10 @@ type Variable struct {
 	Slot       int
 	IsCaptured bool // referenced by a nested function
 
-	name    string
-	depth   int // nesting depth of the declaring function
-	isNamed bool
-	shadows *Variable // outer variable of the same name, if any
+	name         string
+	depth        int // nesting depth of the declaring function
+	isReferenced bool
+	shadows      *Variable // outer variable of the same name, if any
 }
 
 // Capture locates an upvalue for a new closure: either a slot or an upvalue of the enclosing function.
@@ -130,11 +130,11 @@ type (
 	}
 	// For is a numeric for loop if IsNumeric is set, and a generic for loop otherwise.
 	For struct {
-		Counts bool
-		Locals []*Variable
-		Values []Expr
-		Body   []Stmt
-		Line   int
+		IsNumeric bool
+		Locals    []*Variable
+		Values    []Expr
+		Body      []Stmt
+		Line      int
 	}
 	// Return is a return statement.
 	Return struct{ Values []Expr }

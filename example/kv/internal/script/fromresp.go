@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// Digits formats a double as Redis 7.0 does, with 17 significant digits.
-func Digits(x float64) string { return lualib.Digits(x, 17) }
+// FormatDouble formats a double as Redis 7.0 does, with 17 significant digits.
+func FormatDouble(x float64) string { return lualib.FormatFloat(x, 17) }
 
 // fromReply converts a command's response to a Lua value, according to the RESP version that the script selected.
 func (m *machine) fromReply(reply any) value {
@@ -60,7 +60,7 @@ func (m *machine) fromRESP2(reply any) value {
 		return lua.LNumber(0)
 	case float64:
 		m.step(numberSteps)
-		return m.fromReply(Digits(r))
+		return m.fromReply(FormatDouble(r))
 	case server.Verbatim:
 		return m.fromReply(string(r))
 	case server.Map:
@@ -109,7 +109,7 @@ func (m *machine) fromRESP3(reply any) value {
 
 func (m *machine) checkNull(reply any) {
 	if _, isBytes := reply.([]byte); reply != nil && reply != server.NullArray && !isBytes {
-		m.end(errFault(fmt.Sprintf("an answer of the type %T", reply)))
+		m.abort(errInternal(fmt.Sprintf("an answer of the type %T", reply)))
 	}
 }
 
@@ -139,7 +139,7 @@ func (m *machine) arrayOfPairs(items []any) *lualib.Table {
 
 // withCode prefixes text with ERR unless it starts with an uppercase error code, as package server does.
 func withCode(text string) string {
-	if word, _, _ := strings.Cut(text, " "); word == "" || strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "" {
+	if code, _, _ := strings.Cut(text, " "); code == "" || strings.Trim(code, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "" {
 		return "ERR " + text
 	}
 	return text

@@ -11,13 +11,13 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// toAnswer converts a script's return value to a RESP value. A table may be cyclic or reference a large string many times, so the
+// toResponse converts a script's return value to a RESP value. A table may be cyclic or reference a large string many times, so the
 // response has its own size and depth limits.
-func (m *machine) toAnswer(v value, depth int) any {
-	m.spendAnswer(answerItemBytes)
+func (m *machine) toResponse(v value, depth int) any {
+	m.spendResponse(responseItemBytes)
 	switch v := v.(type) {
 	case lua.LString:
-		return m.answerText(v)
+		return m.responseText(v)
 	case lua.LNumber:
 		return lualib.Truncate(float64(v))
 	case lua.LBool:
@@ -27,67 +27,67 @@ func (m *machine) toAnswer(v value, depth int) any {
 			return 1
 		}
 	case *lualib.Table:
-		if depth == answerDepth {
+		if depth == responseDepthMax {
 			return errors.New("reached lua stack limit")
 		}
-		if answer, ok := m.toSpecial(v, depth+1); ok {
-			return answer
+		if response, ok := m.toSpecial(v, depth+1); ok {
+			return response
 		}
 		items := []any{}
 		for item := v.RawGetInt(1); item != lua.LNil; item = v.RawGetInt(len(items) + 1) {
-			items = append(items, m.toAnswer(item, depth+1))
+			items = append(items, m.toResponse(item, depth+1))
 		}
 		return items
 	}
 	return nil
 }
 
-func (m *machine) spendAnswer(bytes int) {
-	if m.answerBytes += bytes; m.answerBytes > answerBytesMax {
-		m.end(errAnswer)
+func (m *machine) spendResponse(bytes int) {
+	if m.responseBytes += bytes; m.responseBytes > responseBytesMax {
+		m.abort(errResponseSize)
 	}
 }
 
-func (m *machine) answerText(text lua.LString) string {
-	m.spendAnswer(len(text))
+func (m *machine) responseText(text lua.LString) string {
+	m.spendResponse(len(text))
 	return string(text)
 }
 
 // toSpecial converts a table that represents a non-array RESP type, such as {err=...} or {map=...}.
-func (m *machine) toSpecial(t *lualib.Table, depth int) (answer any, ok bool) {
+func (m *machine) toSpecial(t *lualib.Table, depth int) (response any, ok bool) {
 	m.step(tableSteps)
 	if text, ok := t.RawGetString("err").(lua.LString); ok {
-		return exactError(cText(m.answerText(text))), true
+		return exactError(cutAtNUL(m.responseText(text))), true
 	}
 	if text, ok := t.RawGetString("ok").(lua.LString); ok {
-		return server.Simple(cText(m.answerText(text))), true
+		return server.Simple(cutAtNUL(m.responseText(text))), true
 	}
 	if n, ok := t.RawGetString("double").(lua.LNumber); ok {
 		m.Spend(numberSteps, 0)
-		return server.Double(m.answerText(lua.LString(Digits(float64(n))))), true
+		return server.Double(m.responseText(lua.LString(FormatDouble(float64(n))))), true
 	}
 	if text, ok := t.RawGetString("big_number").(lua.LString); ok {
-		return server.BigNumber(strings.ReplaceAll(strings.ReplaceAll(m.answerText(text), "\r", " "), "\n", " ")), true
+		return server.BigNumber(strings.ReplaceAll(strings.ReplaceAll(m.responseText(text), "\r", " "), "\n", " ")), true
 	}
 	if parts, ok := t.RawGetString("verbatim_string").(*lualib.Table); ok {
 		format, hasFormat := parts.RawGetString("format").(lua.LString)
 		if text, ok := parts.RawGetString("string").(lua.LString); ok && hasFormat {
-			return server.Formatted{Format: string(format), Text: m.answerText(text)}, true
+			return server.Formatted{Format: string(format), Text: m.responseText(text)}, true
 		}
 	}
 	if entries, ok := t.RawGetString("map").(*lualib.Table); ok {
-		answer := server.Map{}
+		response := server.Map{}
 		for key, v := m.next(entries, lua.LNil); key != lua.LNil; key, v = m.next(entries, key) {
-			answer = append(answer, m.toAnswer(key, depth), m.toAnswer(v, depth))
+			response = append(response, m.toResponse(key, depth), m.toResponse(v, depth))
 		}
-		return answer, true
+		return response, true
 	}
 	if members, ok := t.RawGetString("set").(*lualib.Table); ok {
-		answer := server.Set{}
+		response := server.Set{}
 		for key, _ := m.next(members, lua.LNil); key != lua.LNil; key, _ = m.next(members, key) {
-			answer = append(answer, m.toAnswer(key, depth))
+			response = append(response, m.toResponse(key, depth))
 		}
-		return answer, true
+		return response, true
 	}
 	return nil, false
 }
@@ -99,16 +99,16 @@ func (m *machine) errorText(v value) string {
 	t, isTable := v.(*lualib.Table)
 	if !isTable {
 		text, _ := m.text(m.toString(v))
-		return "ERR " + cText(m.answerText(lua.LString(text)))
+		return "ERR " + cutAtNUL(m.responseText(lua.LString(text)))
 	}
 	if text, ok := m.text(t.RawGetString("err")); ok {
-		return cText(m.answerText(lua.LString(text)))
+		return cutAtNUL(m.responseText(lua.LString(text)))
 	}
 	return "ERR unknown error"
 }
 
 // failure converts an uncaught Lua error to the error returned to the client.
-func (m *machine) failure(e *thrown, name string) error {
+func (m *machine) failure(e *luaError, name string) error {
 	text := m.errorText(e.value)
 	if e.source != "" {
 		text += fmt.Sprintf(" script: %s, on %.256s:%d.", name, e.source, e.line)

@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-//lint:file-ignore ST1005 the texts of Redis
+//lint:file-ignore ST1005 the messages must match Redis
 
 var (
 	errGroupExists   = errors.New("BUSYGROUP Consumer Group name already exists")
@@ -75,20 +75,20 @@ var streamGroupCommands = []command{
 	read("xinfo|help", listSubcommands),
 }
 
-// changeGroup returns a stream and one of its groups for writing. The group is nil if it does not exist.
-func (r *request) changeGroup(key, name string) (*stream, *consumerGroup, error) {
-	s, err := change[*stream](r, key)
+// groupForWrite returns a stream and one of its groups for writing. The group is nil if it does not exist.
+func (r *request) groupForWrite(key, name string) (*stream, *consumerGroup, error) {
+	s, err := findForWrite[*stream](r, key)
 	if err != nil {
 		return nil, nil, err
 	}
-	r.clock.follow() // keeps idleClock current
+	r.clock.observe() // keeps idleClock current
 	g, _ := s.groups.GetMut(name)
 	return s, g, nil
 }
 
-// namedGroup is like groupForWrite but returns XGROUP's errors if the stream or group does not exist.
-func (r *request) namedGroup() (*stream, *consumerGroup, error) {
-	s, g, err := r.changeGroup(r.Arg(0), r.Arg(1))
+// requireGroup is like groupForWrite but returns XGROUP's errors if the stream or group does not exist.
+func (r *request) requireGroup() (*stream, *consumerGroup, error) {
+	s, g, err := r.groupForWrite(r.Arg(0), r.Arg(1))
 	switch {
 	case err != nil:
 	case !s.exists:
@@ -121,7 +121,7 @@ func createGroup(r *request) (any, error) {
 	if err = cmp.Or(err, checkName(r.Arg(1))); err != nil {
 		return nil, err
 	}
-	s, g, err := r.changeGroup(r.Arg(0), r.Arg(1))
+	s, g, err := r.groupForWrite(r.Arg(0), r.Arg(1))
 	if err != nil {
 		return nil, err
 	}
@@ -140,9 +140,9 @@ func createGroup(r *request) (any, error) {
 	s.groups.Set(r.Arg(1), newConsumerGroup(id, read))
 	if !s.exists {
 		s.exists = true
-		r.keep(r.Arg(0), s)
+		r.save(r.Arg(0), s)
 	}
-	return done, nil
+	return okResponse, nil
 }
 
 func setGroupID(r *request) (any, error) {
@@ -150,7 +150,7 @@ func setGroupID(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, g, err := r.namedGroup()
+	s, g, err := r.requireGroup()
 	if err != nil {
 		return nil, err
 	}
@@ -161,11 +161,11 @@ func setGroupID(r *request) (any, error) {
 		}
 	}
 	g.lastID, g.read = id, read
-	return done, nil
+	return okResponse, nil
 }
 
 func destroyGroup(r *request) (any, error) {
-	s, err := change[*stream](r, r.Arg(0))
+	s, err := findForWrite[*stream](r, r.Arg(0))
 	if err != nil {
 		return nil, err
 	}
@@ -173,24 +173,24 @@ func destroyGroup(r *request) (any, error) {
 		return nil, errGroupNeedsKey
 	}
 	_, existed := s.groups.Delete(r.Arg(1))
-	return oneIf(existed), nil
+	return boolToInt(existed), nil
 }
 
 func createConsumer(r *request) (any, error) {
-	_, g, err := r.namedGroup()
+	_, g, err := r.requireGroup()
 	if err = cmp.Or(err, checkName(r.Arg(2))); err != nil {
 		return nil, err
 	}
 	_, exists := g.consumers.Get(r.Arg(2))
 	if !exists {
-		g.see(r.Arg(2), r.now)
+		g.touch(r.Arg(2), r.now)
 	}
-	return oneIf(!exists), nil
+	return boolToInt(!exists), nil
 }
 
 // removeConsumer implements XGROUP DELCONSUMER. It returns the number of pending entries dropped.
 func removeConsumer(r *request) (any, error) {
-	_, g, err := r.namedGroup()
+	_, g, err := r.requireGroup()
 	if err != nil {
 		return nil, err
 	}
@@ -208,17 +208,17 @@ func removeConsumer(r *request) (any, error) {
 }
 
 func acknowledge(r *request) (any, error) {
-	_, g, err := r.changeGroup(r.Arg(0), r.Arg(1))
+	_, g, err := r.groupForWrite(r.Arg(0), r.Arg(1))
 	if g == nil {
 		return 0, err
 	}
-	ids, err := r.ids(2)
+	ids, err := r.parseIDs(2)
 	if err != nil {
 		return nil, err
 	}
 	n := 0
 	for _, id := range ids {
-		n += oneIf(g.acknowledge(id))
+		n += boolToInt(g.acknowledge(id))
 	}
 	return n, nil
 }

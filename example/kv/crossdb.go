@@ -8,13 +8,13 @@ import (
 )
 
 var (
-	errNoDatabase = errors.New("ERR DB index is out of range")
-	errNotParted  = errors.New("there is only one database here: this is a group, or the cluster is an older one and needs PARTDB")
-	errIsGroup    = errors.New("that number is a group or was one, and no command spans groups")
+	errNoDatabase     = errors.New("ERR DB index is out of range")
+	errSingleDatabase = errors.New("there is only one database here: this is a group, or the cluster is an older one and needs PARTDB")
+	errIsGroup        = errors.New("that number is a group or was one, and no command spans groups")
 )
 
-// acrossCommands lists the commands that span databases, except COPY, which is in keyCommands.
-var acrossCommands = []command{
+// crossDatabaseCommands lists the commands that span databases, except COPY, which is in keyCommands.
+var crossDatabaseCommands = []command{
 	write("move key db", moveKey),
 	write("swapdb index1 index2", swapDatabases),
 	write("flushall [ASYNC|SYNC]", func(r *request) (any, error) { return r.flush(0, r.highest) }),
@@ -42,8 +42,8 @@ func (s *store) Swap(a, b int) {
 	s.tracking.ChangedAll()
 }
 
-// databaseOf parses and validates a database index. It returns notNumber if arg is not an integer.
-func (r *request) databaseOf(arg string, notNumber error) (int, error) {
+// parseDatabase parses and validates a database index. It returns notNumber if arg is not an integer.
+func (r *request) parseDatabase(arg string, notNumber error) (int, error) {
 	n, ok := parseInteger(arg)
 	switch {
 	case !ok, n != int64(int32(n)) && notNumber != errNotInteger:
@@ -53,7 +53,7 @@ func (r *request) databaseOf(arg string, notNumber error) (int, error) {
 	case n < 0 || n >= databaseCount:
 		return 0, errNoDatabase
 	case r.numbers == 0:
-		return 0, errNotParted
+		return 0, errSingleDatabase
 	case r.numbers&(1<<n) == 0:
 		return 0, errIsGroup
 	}
@@ -61,14 +61,14 @@ func (r *request) databaseOf(arg string, notNumber error) (int, error) {
 }
 
 func moveKey(r *request) (any, error) {
-	number, err := r.databaseOf(r.Arg(1), errNotInteger)
+	number, err := r.parseDatabase(r.Arg(1), errNotInteger)
 	if err != nil {
 		return nil, err
 	}
 	if number == r.selected {
 		return nil, errSameKey
 	}
-	key, target := r.Arg(0), r.in(number)
+	key, target := r.Arg(0), r.withDatabase(number)
 	if _, exists := r.lookup(key); !exists {
 		return 0, nil
 	}
@@ -81,8 +81,8 @@ func moveKey(r *request) (any, error) {
 }
 
 func swapDatabases(r *request) (any, error) {
-	a, errA := r.databaseOf(r.Arg(0), errors.New("invalid first DB index"))
-	b, errB := r.databaseOf(r.Arg(1), errors.New("invalid second DB index"))
+	a, errA := r.parseDatabase(r.Arg(0), errors.New("invalid first DB index"))
+	b, errB := r.parseDatabase(r.Arg(1), errors.New("invalid second DB index"))
 	if errA != nil && (errA != errNoDatabase || errB == nil) { // Redis parses both indexes before it checks their range
 		return nil, errA
 	}
@@ -90,5 +90,5 @@ func swapDatabases(r *request) (any, error) {
 		return nil, errB
 	}
 	r.Swap(a, b)
-	return done, nil
+	return okResponse, nil
 }

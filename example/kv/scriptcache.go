@@ -53,7 +53,7 @@ func (s *store) usesScripts() bool { return s.scripts.byUse.Len() > 0 }
 
 // writeScripts writes the number of scripts and their sources, least recently used first.
 func (s *store) writeScripts(out *writer) {
-	out.number(uint64(s.scripts.byUse.Len()))
+	out.uvarint(uint64(s.scripts.byUse.Len()))
 	s.scripts.byUse.Scan(func(_ uint64, digest string) bool {
 		source, _ := s.scripts.source(digest)
 		out.text(source)
@@ -62,7 +62,7 @@ func (s *store) writeScripts(out *writer) {
 }
 
 func (s *store) readScripts(in *reader) {
-	for count := in.number(); count > 0 && in.err == nil; count-- {
+	for count := in.uvarint(); count > 0 && in.err == nil; count-- {
 		source := in.text()
 		s.scripts.use(script.Digest(source), source)
 	}
@@ -70,6 +70,6 @@ func (s *store) readScripts(in *reader) {
 
 func (s *store) usesGenerator() bool { return s.generator != 0 }
 
-func (s *store) writeGenerator(out *writer) { out.number(uint64(s.generator)) }
+func (s *store) writeGenerator(out *writer) { out.uvarint(uint64(s.generator)) }
 
-func (s *store) readGenerator(in *reader) { s.generator = script.Generator(in.number()) }
+func (s *store) readGenerator(in *reader) { s.generator = script.Generator(in.uvarint()) }

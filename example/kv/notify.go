@@ -7,24 +7,24 @@ var (
 	_ server.Invalidator = (*store)(nil)
 )
 
-// clients delivers pub/sub messages and cache invalidations to this node's clients. It is not replicated.
-type clients struct {
+// notifier delivers pub/sub messages and cache invalidations to this node's clients. It is not replicated.
+type notifier struct {
 	channels server.Channels
 	tracking server.Tracking
-	opened   []opened // opened for writing by the current command; only recorded while tracking is active
+	opened   []openedCollection // opened for writing by the current command; only recorded while tracking is active
 }
 
-// opened is a collection that a command may modify in place, with its change count before the command.
-type opened struct {
+// openedCollection is a collection that a command may modify in place, with its change count before the command.
+type openedCollection struct {
 	key     string
-	past    *history
+	meta    *collectionMeta
 	changes uint64
 }
 
-// reportOpened sends invalidations for the collections that the command modified in place.
-func (c *clients) reportOpened() {
+// invalidateModified sends invalidations for the collections that the command modified in place.
+func (c *notifier) invalidateModified() {
 	for _, o := range c.opened {
-		if o.past.changes != o.changes {
+		if o.meta.changes != o.changes {
 			c.tracking.Changed(o.key)
 		}
 	}

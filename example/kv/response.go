@@ -8,8 +8,8 @@ import (
 )
 
 var (
-	errSyntax  = errors.New("syntax error")
-	errTooMuch = errors.New("the answer has more than 64 MiB or 4194304 elements, ask for less at a time")
+	errSyntax           = errors.New("syntax error")
+	errResponseTooLarge = errors.New("the answer has more than 64 MiB or 4194304 elements, ask for less at a time")
 )
 
 func errArity(name string) error {
@@ -18,8 +18,8 @@ func errArity(name string) error {
 
 // Response size limits. A short command can request a large value thousands of times.
 const (
-	answerBytesMax = 64 << 20
-	answerItemsMax = 4 << 20
+	responseBytesMax = 64 << 20
+	responseItemsMax = 4 << 20
 )
 
 // Limits on the elements that one command removes and returns. The response must fit in a peer message.
@@ -28,56 +28,58 @@ const (
 	poppedItemsMax = 1 << 20
 )
 
-var errPopped = errors.New("the elements have more than 32 MiB or are more than 1048576, ask for fewer at a time")
+var errPopTooLarge = errors.New("the elements have more than 32 MiB or are more than 1048576, ask for fewer at a time")
 
-// answer builds an array response and tracks its size.
-type answer struct {
+// arrayBuilder builds an array response and tracks its size.
+type arrayBuilder struct {
 	items []any
 	bytes int
 }
 
 // add appends a string. It returns false once the response exceeds the size limits.
-func (a *answer) add(text string) bool {
+func (a *arrayBuilder) add(text string) bool {
 	a.bytes += len(text)
 	a.items = append(a.items, text)
-	return a.isFine()
+	return a.fits()
 }
 
-func oneIf(is bool) int {
-	if is {
+func boolToInt(b bool) int {
+	if b {
 		return 1
 	}
 	return 0
 }
 
-func (a *answer) addNull() { a.items = append(a.items, nil) }
+func (a *arrayBuilder) addNull() { a.items = append(a.items, nil) }
 
-func (a *answer) isFine() bool { return a.bytes <= answerBytesMax && len(a.items) <= answerItemsMax }
+func (a *arrayBuilder) fits() bool {
+	return a.bytes <= responseBytesMax && len(a.items) <= responseItemsMax
+}
 
 // checkPopped returns an error if the items exceed the limits for a single pop.
-func (a *answer) checkPopped() error {
+func (a *arrayBuilder) checkPopped() error {
 	if a.bytes > poppedBytesMax || len(a.items) > poppedItemsMax {
-		return errPopped
+		return errPopTooLarge
 	}
 	return nil
 }
 
-func (a *answer) result() (any, error) { return a.as(func(items []any) any { return items }) }
+func (a *arrayBuilder) result() (any, error) { return a.as(func(items []any) any { return items }) }
 
 // asMap, asSet and asPairs return the items in the corresponding RESP3 form.
-func (a *answer) asMap() (any, error) {
+func (a *arrayBuilder) asMap() (any, error) {
 	return a.as(func(items []any) any { return server.Map(items) })
 }
-func (a *answer) asSet() (any, error) {
+func (a *arrayBuilder) asSet() (any, error) {
 	return a.as(func(items []any) any { return server.Set(items) })
 }
-func (a *answer) asPairs() (any, error) {
+func (a *arrayBuilder) asPairs() (any, error) {
 	return a.as(func(items []any) any { return server.Pairs(items) })
 }
 
-func (a *answer) as(form func([]any) any) (any, error) {
-	if !a.isFine() {
-		return nil, errTooMuch
+func (a *arrayBuilder) as(form func([]any) any) (any, error) {
+	if !a.fits() {
+		return nil, errResponseTooLarge
 	}
 	if a.items == nil {
 		a.items = []any{}

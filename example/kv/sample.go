@@ -11,18 +11,18 @@ var (
 	errLowestCount = errors.New("value is out of range, value must between -9223372036854775807 and 9223372036854775807")
 )
 
-// pick holds the arguments of SRANDMEMBER, HRANDFIELD or ZRANDMEMBER. A positive count selects distinct elements; a negative count
+// sampleArgs holds the arguments of SRANDMEMBER, HRANDFIELD or ZRANDMEMBER. A positive count selects distinct elements; a negative count
 // allows repeats.
-type pick struct {
-	count int64
-	isOne bool
-	with  bool // WITHVALUES or WITHSCORES was given
+type sampleArgs struct {
+	count      int64
+	isScalar   bool
+	withValues bool // WITHVALUES or WITHSCORES was given
 }
 
-// newPick parses the arguments after the key. option is the keyword allowed after the count, if any.
-func (r *request) newPick(option string) (p pick, err error) {
+// parseSampleArgs parses the arguments after the key. option is the keyword allowed after the count, if any.
+func (r *request) parseSampleArgs(option string) (p sampleArgs, err error) {
 	if r.Len() == 1 {
-		return pick{count: 1, isOne: true}, nil
+		return sampleArgs{count: 1, isScalar: true}, nil
 	}
 	if option == "" && r.Len() > 2 {
 		return p, errSyntax
@@ -40,29 +40,29 @@ func (r *request) newPick(option string) (p pick, err error) {
 	if r.Len() == 3 && magnitude(count) > math.MaxInt64/2 {
 		return p, errCountRange
 	}
-	return pick{count: count, with: r.Len() == 3}, nil
+	return sampleArgs{count: count, withValues: r.Len() == 3}, nil
 }
 
-// from returns random elements of a collection of the given size. add appends element i to the response.
-func (p pick) from(r *request, size int, add func(all *answer, i int)) (any, error) {
-	if p.count < -answerItemsMax && size > 0 {
-		return nil, errTooMuch
+// response returns random elements of a collection of the given size. add appends element i to the response.
+func (p sampleArgs) response(r *request, size int, add func(all *arrayBuilder, i int)) (any, error) {
+	if p.count < -responseItemsMax && size > 0 {
+		return nil, errResponseTooLarge
 	}
-	var all answer
+	var all arrayBuilder
 	if p.count >= 0 {
 		for _, i := range r.sample(size, p.count) {
-			if add(&all, i); !all.isFine() {
+			if add(&all, i); !all.fits() {
 				break
 			}
 		}
 	}
-	for ; p.count < 0 && size > 0 && all.isFine(); p.count++ {
-		add(&all, r.below(size))
+	for ; p.count < 0 && size > 0 && all.fits(); p.count++ {
+		add(&all, r.randIntN(size))
 	}
-	if p.with {
+	if p.withValues {
 		return all.asPairs()
 	}
-	if !p.isOne {
+	if !p.isScalar {
 		return all.result()
 	}
 	if len(all.items) == 0 {
@@ -82,7 +82,7 @@ func (r *request) sample(size int, count int64) []int {
 	}
 	taken := map[int]bool{}
 	for last := size - int(count); last < size; last++ { // Floyd's algorithm
-		i := r.below(last + 1)
+		i := r.randIntN(last + 1)
 		if taken[i] {
 			i = last
 		}

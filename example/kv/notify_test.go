@@ -61,7 +61,7 @@ func TestRandomCommandsLeaveNoCachedAnswerStale(t *testing.T) {
 			for r, left := rand.New(rand.NewPCG(1, 1)), *trackedN; left > 0 && of != "waits"; left-- {
 				words := drawOf(r, forms[of])
 				command, _, err := commands.resolve(words)
-				if err != nil || command.waits || slices.Contains(uncached, words[0]) {
+				if err != nil || command.isBlocking || slices.Contains(uncached, words[0]) {
 					continue
 				}
 				if command.isRead {

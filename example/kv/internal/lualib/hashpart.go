@@ -7,15 +7,15 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// fields is the hash part of a table.
+// hashPart is the hash part of a table.
 //
 // Each key occupies the same slot as in C Lua, because that determines when the table is rehashed and the iteration order of pairs.
 // Lookups use Go maps instead of Lua's hash, so a script cannot slow them down with colliding keys.
-type fields struct {
-	slots  []slot // length is 0 or a power of two
-	spare  int    // all slots at or above this index are in use
-	names  map[string]int32
-	others map[lua.LValue]int32
+type hashPart struct {
+	slots    []slot // length is 0 or a power of two
+	lastFree int    // all slots at or above this index are in use
+	names    map[string]int32
+	others   map[lua.LValue]int32
 }
 
 // A slot keeps its key when the value is removed, so that next can continue from it. An unused slot has a nil key.
@@ -24,21 +24,21 @@ type slot struct {
 	hash       uint32
 }
 
-// fewSlots is the largest number of slots that is searched linearly, without maps.
-const fewSlots = 8
+// linearSlotsMax is the largest number of slots that is searched linearly, without maps.
+const linearSlotsMax = 8
 
 // clear allocates empty slots for n keys. Only growth is charged as memory, since the old slots are dropped.
-func (f *fields) clear(m Meter, n int) {
+func (f *hashPart) clear(m Meter, n int) {
 	if n > 0 {
 		n = 1 << bits.Len(uint(n-1))
 	}
 	spend(m, int64(n), int64(max(n-len(f.slots), 0))*fieldBytes)
-	*f = fields{slots: make([]slot, n), spare: n}
+	*f = hashPart{slots: make([]slot, n), lastFree: n}
 }
 
-func (f *fields) get(key lua.LValue) lua.LValue { return f.at(f.find(key)) }
+func (f *hashPart) get(key lua.LValue) lua.LValue { return f.at(f.find(key)) }
 
-func (f *fields) at(i int) lua.LValue {
+func (f *hashPart) at(i int) lua.LValue {
 	if i < 0 {
 		return lua.LNil
 	}
@@ -46,11 +46,11 @@ func (f *fields) at(i int) lua.LValue {
 }
 
 // find returns the slot of a key, or -1.
-func (f *fields) find(key lua.LValue) int {
+func (f *hashPart) find(key lua.LValue) int {
 	if name, ok := key.(lua.LString); ok {
 		return f.findName(string(name))
 	}
-	if len(f.slots) > fewSlots {
+	if len(f.slots) > linearSlotsMax {
 		return int(f.others[key]) - 1
 	}
 	for i := range f.slots {
@@ -61,8 +61,8 @@ func (f *fields) find(key lua.LValue) int {
 	return -1
 }
 
-func (f *fields) findName(name string) int {
-	if len(f.slots) > fewSlots {
+func (f *hashPart) findName(name string) int {
+	if len(f.slots) > linearSlotsMax {
 		return int(f.names[name]) - 1
 	}
 	for i := range f.slots {
@@ -73,36 +73,36 @@ func (f *fields) findName(name string) int {
 	return -1
 }
 
-// place inserts a new key, or returns false if no slot is free. The key takes its main position unless that holds a live key with
+// insert inserts a new key, or returns false if no slot is free. The key takes its main position unless that holds a live key with
 // the same main position. On a collision, the losing key moves to the last free slot.
-func (f *fields) place(m Meter, s slot) bool {
+func (f *hashPart) insert(m Meter, s slot) bool {
 	if len(f.slots) == 0 {
 		return false
 	}
-	home := f.homeOf(s)
-	there := f.slots[home]
-	m.Spend(keySteps(there.key), 0)
-	if there.value == nil {
-		f.forget(there.key)
-		f.put(home, s)
+	main := f.mainPosition(s)
+	occupant := f.slots[main]
+	m.Spend(keySteps(occupant.key), 0)
+	if occupant.value == nil {
+		f.unindex(occupant.key)
+		f.put(main, s)
 		return true
 	}
-	for f.spare > 0 && f.slots[f.spare-1].key != nil {
-		f.spare--
+	for f.lastFree > 0 && f.slots[f.lastFree-1].key != nil {
+		f.lastFree--
 	}
 	switch {
-	case f.spare == 0:
+	case f.lastFree == 0:
 		return false
-	case f.homeOf(there) == home:
-		f.put(f.spare-1, s)
+	case f.mainPosition(occupant) == main:
+		f.put(f.lastFree-1, s)
 	default:
-		f.put(f.spare-1, there)
-		f.put(home, s)
+		f.put(f.lastFree-1, occupant)
+		f.put(main, s)
 	}
 	return true
 }
 
-func (f *fields) homeOf(s slot) int {
+func (f *hashPart) mainPosition(s slot) int {
 	last := uint32(len(f.slots) - 1)
 	switch s.key.(type) {
 	case lua.LString, lua.LBool:
@@ -112,8 +112,8 @@ func (f *fields) homeOf(s slot) int {
 }
 
 // put stores s in slot i. The maps hold i+1, so that 0 means missing.
-func (f *fields) put(i int, s slot) {
-	if f.slots[i] = s; len(f.slots) <= fewSlots {
+func (f *hashPart) put(i int, s slot) {
+	if f.slots[i] = s; len(f.slots) <= linearSlotsMax {
 		return
 	}
 	if name, ok := s.key.(lua.LString); ok {
@@ -129,7 +129,7 @@ func (f *fields) put(i int, s slot) {
 	f.others[s.key] = int32(i + 1)
 }
 
-func (f *fields) forget(key lua.LValue) {
+func (f *hashPart) unindex(key lua.LValue) {
 	if name, ok := key.(lua.LString); ok {
 		delete(f.names, string(name))
 	} else if key != nil {

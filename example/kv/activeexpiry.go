@@ -6,9 +6,9 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// wakeKeysMax limits the keys deleted per call of Wake, so that a mass expiry does not stall writes. The rest are deleted before
+// expiryBatchMax limits the keys deleted per call of Wake, so that a mass expiry does not stall writes. The rest are deleted before
 // later commands, and are treated as missing until then.
-const wakeKeysMax = 5000
+const expiryBatchMax = 5000
 
 // NextWake returns the time at which the next key expires. It does not advance while expired keys remain.
 func (s *store) NextWake() time.Time {
@@ -25,16 +25,16 @@ func (s *store) NextWake() time.Time {
 // Wake deletes expired keys.
 func (s *store) Wake(meta statemachine.Meta) {
 	s.setTime(meta.Time)
-	s.clock.follow()
+	s.clock.observe()
 	due := s.NextWake()
 	s.overdue = time.Time{}
 	r := request{store: s, now: meta.Time.UnixMilli()}
-	for range wakeKeysMax {
+	for range expiryBatchMax {
 		next, number, ok := s.firstDeadline()
 		if !ok || next.at >= r.now {
 			return
 		}
-		r.choose(number)
+		r.selectDatabase(number)
 		s.tracking.Expired(next.key)
 		r.remove(next.key)
 	}

@@ -11,7 +11,7 @@ import (
 // movableKeys returns a function that extracts a call's keys, or nil if they have fixed positions. Cluster-mode clients reject
 // commands whose keys they cannot determine.
 func (c *command) movableKeys() func(server.Command) []string {
-	if c.name == "sort" || c.older == "sort" {
+	if c.name == "sort" || c.base == "sort" {
 		return sortKeys
 	}
 	syntax := strings.Fields(c.syntax)
@@ -31,10 +31,10 @@ func (c *command) movableKeys() func(server.Command) []string {
 	if !slices.Contains(syntax, "STREAMS") {
 		return nil
 	}
-	options := slices.IndexFunc(syntax, func(word string) bool { return word[0] == '[' }) // skip the group name, which may be "STREAMS"
+	options := slices.IndexFunc(syntax, func(arg string) bool { return arg[0] == '[' }) // skip the group name, which may be "STREAMS"
 	return func(call server.Command) []string {
 		args := slices.Collect(call.Args())[options:]
-		at := slices.IndexFunc(args, func(word string) bool { return strings.EqualFold(word, "streams") })
+		at := slices.IndexFunc(args, func(arg string) bool { return strings.EqualFold(arg, "streams") })
 		if at < 0 {
 			return nil
 		}

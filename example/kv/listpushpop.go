@@ -18,19 +18,19 @@ var listEndCommands = []command{
 	write("rpop key [count]", pop(right)),
 	write("lmove source destination LEFT|RIGHT LEFT|RIGHT", moveItem),
 	write("rpoplpush source destination", func(r *request) (any, error) { return r.moveItem(right, left) }),
-	write("lmpop numkeys key... LEFT|RIGHT [COUNT count]", takeAtOnce(popFirst)),
+	write("lmpop numkeys key... LEFT|RIGHT [COUNT count]", nonBlockingPop(parseLMPop)),
 }
 
-func push(at end, onlyIfThere bool) func(*request) (any, error) {
+func push(at end, mustExist bool) func(*request) (any, error) {
 	return func(r *request) (any, error) {
-		l, err := change[*list](r, r.Arg(0))
-		if err != nil || onlyIfThere && l.size() == 0 {
+		l, err := findForWrite[*list](r, r.Arg(0))
+		if err != nil || mustExist && l.size() == 0 {
 			return 0, err
 		}
 		for i := 1; i < r.Len(); i++ {
 			l.push(at, r.Arg(i))
 		}
-		r.keep(r.Arg(0), l)
+		r.save(r.Arg(0), l)
 		return l.size(), nil
 	}
 }
@@ -47,7 +47,7 @@ func pop(at end) func(*request) (any, error) {
 				return nil, errNotPositive
 			}
 		}
-		l, err := change[*list](r, r.Arg(0))
+		l, err := findForWrite[*list](r, r.Arg(0))
 		switch {
 		case err != nil:
 			return nil, err
@@ -57,7 +57,7 @@ func pop(at end) func(*request) (any, error) {
 			return server.NullArray, nil
 		case r.Len() == 1:
 			text, _ := l.pop(at)
-			r.keep(r.Arg(0), l)
+			r.save(r.Arg(0), l)
 			return text, nil
 		}
 		return r.popItems(r.Arg(0), l, at, count)
@@ -67,7 +67,7 @@ func pop(at end) func(*request) (any, error) {
 // popItems removes up to count elements from one end of a list. It removes nothing if the response would be too large.
 func (r *request) popItems(key string, l *list, at end, count int64) (any, error) {
 	popped := int(min(count, int64(l.size())))
-	var all answer
+	var all arrayBuilder
 	for i := range popped {
 		if at == right {
 			i = l.size() - 1 - i
@@ -82,11 +82,11 @@ func (r *request) popItems(key string, l *list, at end, count int64) (any, error
 	for range popped {
 		l.pop(at)
 	}
-	r.keep(key, l)
+	r.save(key, l)
 	return all.result()
 }
 
-func (r *request) endOf(arg int) (end, error) {
+func (r *request) parseEnd(arg int) (end, error) {
 	switch keyword(r.Arg(arg)) {
 	case "left":
 		return left, nil
@@ -96,17 +96,17 @@ func (r *request) endOf(arg int) (end, error) {
 	return left, errSyntax
 }
 
-type move struct{ from, to end }
+type moveEnds struct{ from, to end }
 
-func (r *request) ends() (m move, err error) {
-	if m.from, err = r.endOf(2); err == nil {
-		m.to, err = r.endOf(3)
+func (r *request) parseMoveEnds() (m moveEnds, err error) {
+	if m.from, err = r.parseEnd(2); err == nil {
+		m.to, err = r.parseEnd(3)
 	}
 	return m, err
 }
 
 func moveItem(r *request) (any, error) {
-	m, err := r.ends()
+	m, err := r.parseMoveEnds()
 	if err != nil {
 		return nil, err
 	}
@@ -114,19 +114,19 @@ func moveItem(r *request) (any, error) {
 }
 
 func (r *request) moveItem(from, to end) (any, error) {
-	_, source, err := firstOf[*list](r, 0, 1)
+	_, source, err := firstExisting[*list](r, 0, 1)
 	if source == nil { // Redis does not check the destination if the source is missing
 		return nil, err
 	}
-	target, err := change[*list](r, r.Arg(1))
+	target, err := findForWrite[*list](r, r.Arg(1))
 	if err != nil {
 		return nil, err
 	}
 	text, _ := source.pop(from)
 	target.push(to, text)
-	r.keep(r.Arg(1), target)
+	r.save(r.Arg(1), target)
 	if source != target {
-		r.keep(r.Arg(0), source)
+		r.save(r.Arg(0), source)
 	}
 	return text, nil
 }
@@ -137,7 +137,7 @@ type multiPop struct {
 	take       func() (any, error) // performs the pop; returns nil if none of the keys exists
 }
 
-func takeAtOnce(parse func(r *request, from int) (multiPop, error)) func(*request) (any, error) {
+func nonBlockingPop(parse func(r *request, from int) (multiPop, error)) func(*request) (any, error) {
 	return func(r *request) (any, error) {
 		p, err := parse(r, 0)
 		if err != nil {
@@ -150,28 +150,28 @@ func takeAtOnce(parse func(r *request, from int) (multiPop, error)) func(*reques
 	}
 }
 
-// popKeys parses the numkeys argument at index from. At least one more argument must follow the keys.
-func (r *request) popKeys(from int) (multiPop, error) {
+// parsePopKeys parses the numkeys argument at index from. At least one more argument must follow the keys.
+func (r *request) parsePopKeys(from int) (multiPop, error) {
 	keys, err := r.keyCount(from)
-	if err == errFewKeys || err == nil && r.Len() < from+keys+2 {
+	if err == errKeyCount || err == nil && r.Len() < from+keys+2 {
 		err = errSyntax
 	}
 	return multiPop{first: from + 1, end: from + 1 + keys}, err
 }
 
-// popFirst parses LMPOP, whose numkeys argument is at index from. The pop uses the first list that exists.
-func popFirst(r *request, from int) (multiPop, error) {
-	p, err := r.popKeys(from)
+// parseLMPop parses LMPOP, whose numkeys argument is at index from. The pop uses the first list that exists.
+func parseLMPop(r *request, from int) (multiPop, error) {
+	p, err := r.parsePopKeys(from)
 	if err != nil {
 		return p, err
 	}
-	at, err := r.endOf(p.end)
+	at, err := r.parseEnd(p.end)
 	if err != nil {
 		return p, err
 	}
-	count, err := r.popCount(p.end + 1)
+	count, err := r.parsePopCount(p.end + 1)
 	p.take = func() (any, error) {
-		key, l, err := firstOf[*list](r, p.first, p.end)
+		key, l, err := firstExisting[*list](r, p.first, p.end)
 		if l == nil {
 			return nil, err
 		}
@@ -181,8 +181,8 @@ func popFirst(r *request, from int) (multiPop, error) {
 	return p, err
 }
 
-// popCount parses the optional COUNT of LMPOP and ZMPOP at argument i.
-func (r *request) popCount(i int) (count int64, err error) {
+// parsePopCount parses the optional COUNT of LMPOP and ZMPOP at argument i.
+func (r *request) parsePopCount(i int) (count int64, err error) {
 	if r.Len() == i {
 		return 1, nil
 	}
