@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // ClusterInfo identifies the cluster that a node's data belongs to.
@@ -53,25 +54,24 @@ func (n *Node) BeganApart() map[uint64]uint64 {
 	return found
 }
 
-// whyNoLeader explains why this node may have no leader while other nodes have one. The text begins with a semicolon, to be appended
-// to an error, and is "" if no reason is known.
-func (n *Node) whyNoLeader() string {
+// noLeaderError returns ErrNoLeader, wrapped with any known reason why this node has no leader while other nodes may have one.
+func (n *Node) noLeaderError() error {
 	if ids := n.registry.refusing(); len(ids) > 0 {
-		return fmt.Sprintf("; this node refuses others (%s) because their data directories do not match the registered "+
-			"ones", formatMembers(ids))
+		return errcode.RejectsPeers.Errorf("%w; this node refuses others (%s) because their data directories do not match the "+
+			"registered ones", ErrNoLeader, formatMembers(ids))
 	}
 	own := n.drive.AdvertisedIdentity().Cluster.Generation
 	for _, s := range n.drive.Condition().Foreign {
 		switch member, other := replicaid.Member(s.ID), s.Cluster.Generation; {
 		case other > own:
-			return fmt.Sprintf("; the cluster was restored or recovered without this node: this node has generation %s, but "+
-				"node %d has generation %s", own, member, other)
+			return fmt.Errorf("%w; the cluster was restored or recovered without this node: this node has generation %s, but "+
+				"node %d has generation %s", ErrNoLeader, own, member, other)
 		case other < own:
-			return fmt.Sprintf("; node %d has data from before a restore or recovery: its generation is %s, but this node "+
-				"has generation %s", member, other, own)
+			return fmt.Errorf("%w; node %d has data from before a restore or recovery: its generation is %s, but this node "+
+				"has generation %s", ErrNoLeader, member, other, own)
 		default:
-			return fmt.Sprintf("; %v", n.drive.CheckCluster(&s.Identity))
+			return fmt.Errorf("%w; %v", ErrNoLeader, n.drive.CheckCluster(&s.Identity))
 		}
 	}
-	return ""
+	return ErrNoLeader
 }

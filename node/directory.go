@@ -15,6 +15,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/diskspace"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
@@ -233,7 +234,7 @@ func (n *Node) explainOpenError(err error) error {
 // withStrayFiles extends a WAL error with the names of unexpected files that may contain the missing data. err may be nil.
 func (n *Node) withStrayFiles(err error) error {
 	if files := private.Static[wal.Log]().DescribeStrayFiles(n.options.logFS, n.path(walDir)); err != nil && files != "" {
-		return fmt.Errorf("%w; %s", err, files)
+		return errcode.SegmentsRenamed.Errorf("%w; %s", err, files)
 	}
 	return err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
@@ -327,8 +328,7 @@ func (g *Group) runDeferredStart(r *drive.DeferredStart) error {
 	}
 }
 
-// startupError explains why the group has not started yet. The CLI, including earlier releases, matches parts of these
-// messages.
+// startupError explains why the group has not started yet.
 func (g *Group) startupError() error {
 	if n := g.node.drive; n.AdvertisedIdentity().Cluster.UUID == "" {
 		return fmt.Errorf("the data directory is empty, waiting for the bootstrap (%s)", cmp.Or(n.Condition().WaitReason, "probing the other nodes"))
@@ -338,7 +338,7 @@ func (g *Group) startupError() error {
 	}
 	r := g.drive.DeferredStart.Load()
 	if r != nil && r.WantedIndex() != 0 {
-		return fmt.Errorf("the log starts at index %d and its snapshots are lost, asking the other "+
+		return errcode.SnapshotsLost.Errorf("the log starts at index %d and its snapshots are lost, asking the other "+
 			"members for a snapshot", r.WantedIndex()+1)
 	}
 	members := ""
@@ -346,7 +346,7 @@ func (g *Group) startupError() error {
 		members = g.describeAwaited(r.Awaited())
 	}
 	if corruption := g.drive.RaftLog().Corruption(); corruption != nil {
-		return fmt.Errorf("the log is damaged, asking the other members%s: %w", members, corruption)
+		return errcode.LogCorrupted.Errorf("the log is damaged, asking the other members%s: %w", members, corruption)
 	}
 	return fmt.Errorf("the group is new to this node, querying the other members for their state%s", members)
 }

@@ -144,7 +144,7 @@ func (g *Group) Ready() error {
 		return fmt.Errorf("group %d: %w", g.id, errBlockedBySnapshot)
 	}
 	if d.Leaderless() {
-		return fmt.Errorf("group %d: %w%s", g.id, ErrNoLeader, g.node.whyNoLeader())
+		return fmt.Errorf("group %d: %w", g.id, g.node.noLeaderError())
 	}
 	if !d.CaughtUp.Load() {
 		return fmt.Errorf("group %d: %w: applied %d of at least %d", g.id, errCatchingUp, d.Applier.Applied(), d.Commit.Load())

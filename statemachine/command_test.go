@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -216,7 +217,7 @@ func TestStateWithAnUnknownColor(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = m.Restore(strings.NewReader("\x01\x81\x67color 2"))
-	if err == nil || !strings.Contains(err.Error(), "run the version that wrote it") ||
+	if errcode.Of(err) != errcode.IncompatibleBinary || !strings.Contains(err.Error(), "run the version that wrote it") ||
 		!strings.Contains(err.Error(), "unknown color") {
 		t.Errorf("%v, want one that tells", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/block"
 )
@@ -103,11 +104,10 @@ func (c *Commands[S]) apply(state S, meta Meta, command []byte) (answer []byte, 
 // called concurrently with Apply.
 func (c *Commands[S]) Running() string { return string(c.running) }
 
-// unknownCommand returns the error for a committed command that this binary cannot apply. The connect status command
-// matches the prefix "statemachine: this program ".
+// unknownCommand returns the error for a committed command that this binary cannot apply.
 func unknownCommand(meta Meta, name string, err error) error {
-	return fmt.Errorf("statemachine: this program does not support command %q at index %d; run a version that supports it: %w",
-		name, meta.Index, err)
+	return errcode.IncompatibleBinary.Errorf("statemachine: this program does not support command %q at index %d; "+
+		"run a version that supports it: %w", name, meta.Index, err)
 }
 
 // Query implements [Machine.Query] on the given state. It may be called concurrently with itself and with Apply. An

@@ -6,6 +6,7 @@ import (
 	"io"
 	"reflect"
 
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/footprint"
 	"github.com/connectraft/connect/internal/value"
@@ -182,7 +183,8 @@ func (m *machine[S]) read(r io.Reader) error {
 	}
 	err := m.stateType.Read(r, reflect.ValueOf(m.state).Elem())
 	if errors.Is(err, value.ErrMalformed) {
-		return fmt.Errorf("statemachine: this program cannot decode the snapshot; run the version that wrote it: %w", err)
+		return errcode.IncompatibleBinary.Errorf("statemachine: this program cannot decode the snapshot; "+
+			"run the version that wrote it: %w", err)
 	}
 	return err
 }

@@ -2,10 +2,10 @@ package statemachine
 
 import (
 	"errors"
-	"fmt"
 	"io"
 
 	"github.com/connectraft/connect/internal/applyerror"
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/block"
 )
@@ -100,8 +100,8 @@ func (t *wrapped[C, R]) apply(meta Meta, command []byte) ([]byte, error) {
 	if err != nil {
 		// The same codec checks commands before they enter the log, so this entry is damaged or comes from a newer
 		// version. Continuing would let the replicas diverge.
-		return nil, fmt.Errorf("statemachine: this program does not support the command at index %d; run a version that supports it: "+
-			"%w", meta.Index, err)
+		return nil, errcode.IncompatibleBinary.Errorf("statemachine: this program does not support the command at index %d; "+
+			"run a version that supports it: %w", meta.Index, err)
 	}
 	t.running = command
 	answer, err := t.machine.Apply(meta, c)

@@ -1,5 +1,7 @@
 package admin
 
+import "github.com/connectraft/connect/internal/system/errcode"
+
 // The values of Error.Outcome.
 const (
 	// NotDone: the request was not done. If it has several steps, the message says which of them took effect.
@@ -33,12 +35,11 @@ type Error struct {
 	Message string `json:"message"`
 	Kind    string `json:"kind"`
 	Outcome string `json:"outcome"`
+	// Code refines Kind for authentication and startup errors. Older releases omit it.
+	Code errcode.Code `json:"code,omitempty"`
 }
 
 func (e *Error) Error() string { return e.Message }
-
-// CannotStartYet begins the message of a node that waits at its start for a port, an address or its data directory.
-const CannotStartYet = "cannot start yet: "
 
 // Failure is the object around an Error.
 type Failure struct {

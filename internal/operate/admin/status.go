@@ -1,6 +1,10 @@
 package admin
 
-import "time"
+import (
+	"time"
+
+	"github.com/connectraft/connect/internal/system/errcode"
+)
 
 // States of a node, in Status.State.
 const (
@@ -28,6 +32,8 @@ type Status struct {
 	Self     Member `json:"self"`
 	State    string `json:"state"`
 	NotReady string `json:"not_ready,omitempty"` // why clients are not served here
+	// NotReadyCode classifies NotReady. Older releases omit it.
+	NotReadyCode errcode.Code `json:"not_ready_code,omitempty"`
 	// UUID, Created and Conflict are as in node.ClusterInfo. Releases up to 0.3 leave them out.
 	UUID     string    `json:"uuid,omitempty"`
 	Created  time.Time `json:"created,omitzero"`
@@ -90,6 +96,8 @@ func (s *Status) History() string { return s.Generation + s.BootstrapUUID() }
 type Stop struct {
 	Group  uint64 `json:"group,omitempty"`
 	Reason string `json:"reason"` // as Group.Failed
+	// Code classifies Reason if Cause is empty. Older releases omit it.
+	Code errcode.Code `json:"code,omitempty"`
 	// The parts of Reason, if the code of the service is the cause. The arguments of the command are never shown.
 	Cause    string `json:"cause,omitempty"`    // "panic", "fatal error" or "undeclared change"
 	Command  string `json:"command,omitempty"`  // its name
@@ -145,6 +153,8 @@ type Group struct {
 	Differences   []Difference       `json:"differences,omitempty"`
 	Membership    Membership         `json:"membership"`
 	Transfers     []SnapshotTransfer `json:"transfers,omitempty"` // of snapshots, to this node and from it
+	// NotReadyCode classifies NotReady. Older releases omit it.
+	NotReadyCode errcode.Code `json:"not_ready_code,omitempty"`
 	// ServiceVersion is the active version of the service. Releases up to 0.3 leave it out.
 	ServiceVersion int      `json:"service_version,omitempty"`
 	Effects        []Effect `json:"effects,omitempty"`

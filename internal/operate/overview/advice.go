@@ -173,7 +173,7 @@ func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 			"data directory aside. To add it again, start it with an empty directory; connect status then shows the command to run.", r.ID)}
 	case !r.member: // removed from this group only
 		return nil
-	case r.full, r.Error == memoryProblem: // see diskAdvice and memoryAdvice
+	case r.full, r.onlyMemoryFull: // see diskAdvice and memoryAdvice
 		return nil
 	case r.Role == RoleNone, r.Stop != nil: // see stopAdvice
 		return nil

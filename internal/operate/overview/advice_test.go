@@ -8,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // three are the answers of a cluster of three members that serve; member 1 leads.
@@ -47,7 +48,7 @@ func start(answers []overview.Answer, ids ...int) {
 func expire(answers []overview.Answer, ids ...int) {
 	for _, id := range ids {
 		answers[id-1].Status = nil
-		answers[id-1].Err = fmt.Errorf("dial tcp: %w", &overview.TLSError{Err: errors.New("the certificate expired")})
+		answers[id-1].Err = fmt.Errorf("dial tcp: %w", &overview.TLSError{Err: errcode.CertExpired.Errorf("the certificate expired")})
 	}
 }
 

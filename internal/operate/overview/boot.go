@@ -2,16 +2,15 @@ package overview
 
 import (
 	"fmt"
-	"strings"
 
-	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // CannotStart means that a starting member is waiting for a port, an address or its data directory.
 const CannotStart Situation = "cannot-start"
 
 func (r *Row) cannotStart() bool {
-	return r.cause == causeStarting && strings.Contains(r.Error, admin.CannotStartYet)
+	return r.cause == causeStarting && r.hasCode(errcode.StartupBlocked)
 }
 
 func (r *Row) cannotStartAdvice(adminArg string) *Advice {

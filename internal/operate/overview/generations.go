@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // Situations caused by a restore or recovery that did not include all members.
@@ -72,7 +72,7 @@ func (r *Row) generationAdvice(current string) *Advice {
 		return &Advice{Situation: LaterGeneration, Text: fmt.Sprintf("Member %d was restored or recovered, but the other members were "+
 			"not, or were restored from a different backup. Either stop the other members, move their data directories aside and restore "+
 			"them from the same backup, or stop member %d, move its data directory aside, and start it with an empty directory.", r.ID, r.ID)}
-	case r.isPartitioned && r.newDir && strings.Contains(r.Error, "this node refuses others"):
+	case r.isPartitioned && r.newDir && r.hasCode(errcode.RejectsPeers):
 		return &Advice{Situation: RestoredAgain, Text: fmt.Sprintf("Member %d rejects the serving members because their data directories "+
 			"have changed. If they were restored again without it, it may hold the only copy of some writes: stop it, "+
 			"move its data directory aside, and start it with an empty directory. Keep the old directory.", r.ID)}

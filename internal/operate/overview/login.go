@@ -4,17 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
+
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // loginAdvice returns the advice for a member that denies access to its status.
 func (r *Row) loginAdvice() *Advice {
 	switch {
-	case strings.Contains(r.Error, "WRONGPASS"):
+	case r.hasCode(errcode.WrongPassword):
 		return &Advice{Situation: LoginNeeded, Text: fmt.Sprintf("Member %d is running but rejects the token or password, "+
 			"which is not in its users file. Use other credentials, or correct that file. Editing the file requires no login or restart; "+
 			"changing a secret in an environment variable requires a restart. See \"Locked out\" in docs/security.md.", r.ID)}
-	case strings.Contains(r.Error, saysOtherCA):
+	case r.hasCode(errcode.UntrustedCA):
 		return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d is running but does not trust the CA of the "+
 			"client certificate. %s", r.ID, alignCAs)}
 	}

@@ -1,7 +1,6 @@
 package overview_test
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 func TestWordsAboutAccess(t *testing.T) {
@@ -36,7 +36,7 @@ func TestWordsAboutAccess(t *testing.T) {
 			silence(a, 3)
 		}, []string{"availability is unknown", "Locked out"}, "recover"},
 		{"one has another CA, and one is down", func(a []overview.Answer) {
-			fail(a, &overview.TLSError{Err: errors.New(otherCA)}, 1)
+			fail(a, &overview.TLSError{Err: errcode.UntrustedCA.Errorf(otherCA)}, 1)
 			silence(a, 2)
 			leaderless(a)
 		}, []string{"[ca-differs] Member 1", "[member-down] Member 2"}, "recover"},
@@ -48,7 +48,7 @@ func TestWordsAboutAccess(t *testing.T) {
 			a[2].Status.Peers = []admin.Peer{{ID: 1, LastError: otherCA}}
 		}, []string{"[ca-differs] Member 3 cannot connect to member 1"}, "network"},
 		{"the CA has expired", func(a []overview.Answer) {
-			fail(a, &overview.TLSError{Err: errors.New("a CA of the certificate has expired")}, 3)
+			fail(a, &overview.TLSError{Err: errcode.CAExpired.Errorf("a CA of the certificate has expired")}, 3)
 		}, []string{"Replace the CA"}, "--renew"},
 	} {
 		answers := three()

@@ -9,8 +9,6 @@ import (
 // MemoryFull means that a member's live heap is close to its memory limit.
 const MemoryFull Situation = "memory-full"
 
-const memoryProblem = "memory is nearly full: writes that may grow the state are rejected"
-
 // memoryAdvice returns one entry for all members that are low on memory, because equal limits are reached at the same time.
 func memoryAdvice(rows []Row, adminArg string) []Advice {
 	var full []uint64

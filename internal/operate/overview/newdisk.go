@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // Situations in which members have lost their logs.
@@ -85,7 +86,7 @@ func formatFraction(done, all int64) string {
 
 // needsRepair reports whether a group is waiting for a peer to supply log entries or a snapshot, with no transfer in progress.
 func needsRepair(g *admin.Group) bool {
-	isCorrupted := strings.Contains(g.NotReady, "the log is damaged, asking") || strings.Contains(g.NotReady, "its snapshots are lost, asking")
+	isCorrupted := errcode.LogCorrupted.Matches(g.NotReadyCode, g.NotReady) || errcode.SnapshotsLost.Matches(g.NotReadyCode, g.NotReady)
 	return isCorrupted && len(g.Transfers) == 0
 }
 
@@ -143,7 +144,7 @@ func lostLogsAdvice(responses []Answer, rows []Row, m *admin.Membership, adminAr
 			"See \"A lost majority\" in docs/incidents.md.", len(unavailable), voters, IDs(unavailable), membersText(corrupted)),
 			Command: "connect recover " + directories(rows)}}
 	}
-	if slices.ContainsFunc(rows, func(r Row) bool { return strings.Contains(r.Error, "files that look like segments") }) {
+	if slices.ContainsFunc(rows, func(r Row) bool { return r.hasCode(errcode.SegmentsRenamed) }) {
 		return []Advice{{Situation: LogsLost, Text: fmt.Sprintf("No quorum: %d of the %d voters have lost all or part of their log (%s), "+
 			"and another program seems to have renamed or compressed the log files. Do not recover yet. Stop these nodes, "+
 			"copy their data directories, decompress the segment files and restore their original names, and start the nodes: "+

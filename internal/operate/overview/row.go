@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // Row is the status of one member, and of one group on it.
@@ -55,10 +56,13 @@ type Row struct {
 	// Effects describes the outboxes of the group.
 	Effects []admin.Effect `json:"effects,omitempty"`
 
-	divergedGroup uint64 // group that Differs refers to
-	inRollout     bool   // the diverged members of that group run different binaries
-	onlyDiverged  bool   // divergence is the member's only problem
-	onlySlow      bool   // slowness is the member's only problem
+	code errcode.Code // classifies Error; empty for older releases
+
+	divergedGroup  uint64 // group that Differs refers to
+	inRollout      bool   // the diverged members of that group run different binaries
+	onlyDiverged   bool   // divergence is the member's only problem
+	onlyMemoryFull bool   // memory is the only problem that the member reports
+	onlySlow       bool   // slowness is the member's only problem
 
 	member  bool // counts toward the cluster's health
 	serves  bool // is this group's serving leader, regardless of other groups
@@ -99,6 +103,8 @@ type Row struct {
 	// placement is shared by all rows. It is set only for group 1 of a sharded cluster.
 	placement *Placement
 }
+
+func (r *Row) hasCode(code errcode.Code) bool { return code.Matches(r.code, r.Error) }
 
 // cause classifies a failed status request.
 type cause uint8
@@ -219,14 +225,17 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	r := Row{ID: a.Member.ID, Admin: a.Member.Admin}
 	if a.Err != nil {
 		r.Role, r.Error, r.cause = RoleUnreachable, a.Err.Error(), causeOf(a)
-		r.timedOut = errors.Is(a.Err, ErrNoAnswer)
+		r.timedOut, r.code = errors.Is(a.Err, ErrNoAnswer), errcode.Of(a.Err)
+		if e, ok := errors.AsType[*admin.Error](a.Err); ok {
+			r.code = e.Code
+		}
 		return r
 	}
 	s := a.Status
 	r.incarnation, r.UUID, r.created = s.Self.Incarnation, s.UUID, s.Created
 	r.Groups, r.Role, r.Error, r.Generation = s.Summary, s.State, s.NotReady, s.Generation
 	r.hasConflict, r.needsReplace, r.dir = s.Conflict != "" || s.Namesake, s.Manual, s.Disk.Directory
-	r.Slow, r.logFull = s.Slow, s.Log.Full
+	r.code, r.Slow, r.logFull = s.NotReadyCode, s.Slow, s.Log.Full
 	r.otherCA, r.certificateLacks = untrustedPeer(s), s.CertificateLacks
 	r.usersRejected, r.portFull = s.UsersRejected, s.ClientsRefused
 	if g := a.Group(firstGroup); g != nil {
@@ -246,7 +255,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 		if s.State == admin.StateServing || s.State == admin.StateNotReady {
 			r.Role = g.Role
 		}
-		r.Error = cmp.Or(g.Failed, g.NotReady, s.NotReady)
+		r.Error, r.code = cmp.Or(g.Failed, g.NotReady, s.NotReady), cmp.Or(g.NotReadyCode, s.NotReadyCode)
 		if r.full = DiskProblem(s) != ""; r.Error == "" {
 			r.Error = DiskProblem(s)
 		}
@@ -259,8 +268,8 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 	}
 	r.files, r.Error = s.Files, cmp.Or(r.Error, s.Files.SnapshotsDenied)
 	r.memory = s.Memory
-	if r.memory.Full {
-		r.Error = cmp.Or(r.Error, memoryProblem)
+	if r.memory.Full && r.Error == "" {
+		r.Error, r.onlyMemoryFull = "memory is nearly full: writes that may grow the state are rejected", true
 	}
 	r.Healthy = r.Error == "" && s.State == admin.StateServing
 	return r

@@ -7,6 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // Situations in which a group has stopped on a member.
@@ -29,10 +30,10 @@ func stopOf(a *Answer, r *Row, group uint64) *Stop {
 	case s == nil || !r.member:
 		return nil
 	case r.Role == "failed" && (s.Stop == nil || s.Stop.Group != group):
-		return &Stop{Stop: admin.Stop{Group: group, Reason: g.Failed}}
+		return &Stop{Stop: admin.Stop{Group: group, Reason: g.Failed, Code: g.NotReadyCode}}
 	case s.Stop != nil:
 		return &Stop{Stop: *s.Stop}
-	case s.Summary.Failed > 0 && strings.Contains(s.NotReady, "group failed: "):
+	case s.Summary.Failed > 0 && errcode.GroupFailed.Matches(s.NotReadyCode, s.NotReady):
 		return &Stop{Stop: admin.Stop{Reason: s.NotReady}}
 	}
 	return nil
@@ -45,7 +46,7 @@ func addHelp(rows []Row, m *admin.Membership) {
 		if r.Stop == nil {
 			continue
 		}
-		if r.Stop.isAhead() {
+		if r.Stop.hasCode(errcode.AheadOfLeader) {
 			r.Stop.Help = "A restart does not help. Stop the node, move its data directory aside, and start it with an empty directory. " +
 				"Keep the old directory: to recover writes that exist only there, see \"A node that has more than its leader\" in " +
 				"docs/incidents.md."
@@ -79,21 +80,21 @@ func votersOf(group uint64, rows []Row, m *admin.Membership) []Row {
 	return slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !slices.Contains(voters, r.ID) })
 }
 
-// isAhead reports whether the member has stopped because it has committed entries that its leader lacks.
-func (s *Stop) isAhead() bool {
-	return s.Cause == "" && strings.Contains(s.Reason, "replica: the leader lacks entries")
+// hasCode is false for a failure caused by the service, whose message may contain arbitrary text.
+func (s *Stop) hasCode(code errcode.Code) bool {
+	return s.Cause == "" && code.Matches(s.Code, s.Reason)
 }
 
 func (s *Stop) help(onQuorum bool) string {
 	const fix = "fix the program so that it no longer fails here (a command may return an error instead), and deploy it to every " +
 		"node. No acknowledged write is lost."
 	switch {
-	case s.Cause == "" && strings.Contains(s.Reason, "statemachine: this program "):
+	case s.hasCode(errcode.IncompatibleBinary):
 		return "The data was written by another version of the program: run that version on this node. No data is lost."
 	case !onQuorum:
 		return "Restart the node. If it stops again while the other members are serving, look for a local cause, such as its disk or " +
 			"binary. If the other members are not serving either, fix the program."
-	case strings.Contains(s.Reason, "panic in the state machine"):
+	case s.Cause == applyerror.Panic, s.hasCode(errcode.Panic):
 		return "A restart would replay the log and panic again: " + fix
 	}
 	return "If the cause is external to the program, resolve it and restart the nodes. Otherwise " + fix
@@ -103,21 +104,25 @@ func (s *Stop) help(onQuorum bool) string {
 func stopAdvice(rows []Row) (list []Advice) {
 	var stops []Stop
 	members := map[Stop][]uint64{}
+	key := func(s Stop) Stop {
+		s.Code = "" // older releases report the same failure without a code
+		return s
+	}
 	for _, r := range rows {
 		if r.Stop == nil {
 			continue
 		}
-		if members[*r.Stop] == nil {
+		if members[key(*r.Stop)] == nil {
 			stops = append(stops, *r.Stop)
 		}
-		members[*r.Stop] = append(members[*r.Stop], r.ID)
+		members[key(*r.Stop)] = append(members[key(*r.Stop)], r.ID)
 	}
 	for _, s := range stops {
-		a, subject, ids := Advice{Situation: ServiceStopped}, "The service", members[s]
+		a, subject, ids := Advice{Situation: ServiceStopped}, "The service", members[key(s)]
 		if s.Group > firstGroup {
 			subject = fmt.Sprintf("The service of group %d", s.Group)
 		}
-		if s.isAhead() {
+		if s.hasCode(errcode.AheadOfLeader) {
 			a.Situation = AheadOfLeader
 		}
 		if len(ids) == 1 {

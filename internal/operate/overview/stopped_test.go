@@ -6,6 +6,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 const popPanics = `panic in the state machine: command "pop", index 9, main.go:11: no jobs`
@@ -54,6 +55,14 @@ func TestAStoppedService(t *testing.T) {
 		{"for an old program", func(a []overview.Answer) {
 			halt(a, 1, `statemachine: this program does not know the command "pop" at index 9`, 3)
 		}, "the cluster is available", [][]string{{"member 3", "another version of the program"}}},
+		{"by its code, whatever the message", func(a []overview.Answer) {
+			halt(a, 1, "replica: the leader lacks entries", 3)
+			a[2].Status.Stop = &admin.Stop{Group: 1, Reason: a[2].Status.Groups[0].Failed, Code: errcode.IncompatibleBinary}
+		}, "the cluster is available", [][]string{{"member 3", "another version of the program"}}},
+		{"on releases with and without codes", func(a []overview.Answer) {
+			halt(a, 1, "no room", 1, 2, 3)
+			a[2].Status.Stop = &admin.Stop{Group: 1, Reason: "no room", Code: errcode.Other}
+		}, "the service has stopped", [][]string{{"members 1 2 3: no room"}}},
 		{"with a text for terminals", func(a []overview.Answer) { halt(a, 1, "a\n\x1b[2J", 3) },
 			"the cluster is available", [][]string{{`a\n\x1b[2J`}}},
 	} {

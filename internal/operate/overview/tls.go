@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/system/dial"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // Situations that concern TLS and certificates.
@@ -19,20 +19,6 @@ const (
 	CertificateLacksAddress Situation = "certificate-lacks-address"
 	CADiffers               Situation = "ca-differs"
 	TLSFails                Situation = "tls-fails"
-)
-
-// The words in which package certs refuses a certificate. They also arrive as text from other nodes.
-const (
-	saysExpired   = "the certificate expired"
-	saysCAExpired = "a CA of the certificate has expired"
-	saysTooEarly  = "the certificate is not valid before"
-	saysOtherCA   = "not signed by a CA that is trusted here"
-)
-
-// The words in which package tls and a node report that only one side speaks TLS.
-const (
-	saysPlain   = "first record does not look like a TLS handshake"
-	saysTLSOnly = "the admin port requires TLS"
 )
 
 const (
@@ -46,23 +32,23 @@ const (
 
 // tlsAdvice returns the advice for a failed TLS handshake with the member.
 func (r *Row) tlsAdvice() *Advice {
-	switch {
-	case strings.Contains(r.Error, saysExpired):
+	switch r.code {
+	case errcode.CertExpired:
 		return &Advice{Situation: CertificateExpired, Text: fmt.Sprintf("Member %d is running, but its certificate has expired. "+
 			"Do not restart it. %s", r.ID, renewAdvice), Command: renewCommand}
-	case strings.Contains(r.Error, saysCAExpired):
+	case errcode.CAExpired:
 		return &Advice{Situation: CertificateExpired, Text: fmt.Sprintf("Member %d is running, but its CA certificate has expired. "+
 			"Do not restart it: see %s.", r.ID, replaceCA)}
-	case strings.Contains(r.Error, saysOtherCA):
+	case errcode.UntrustedCA:
 		return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d is running, but its certificate is signed by a CA that this "+
 			"machine does not trust. %s", r.ID, alignCAs)}
-	case strings.Contains(r.Error, saysPlain):
+	case errcode.TLSDisabled:
 		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d runs without TLS on its admin port, but the request used TLS. "+
 			"To enable TLS, install its certificates, copy the [tls] table from the other members, and restart it (docs/security.md).", r.ID)}
-	case strings.Contains(r.Error, saysTLSOnly):
+	case errcode.TLSRequired:
 		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d requires TLS on its admin port, but this node connected without "+
 			"TLS: check [tls] in this node's cluster file (docs/security.md).", r.ID)}
-	case strings.Contains(r.Error, saysTooEarly):
+	case errcode.CertNotYetValid:
 		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d is running, but its certificate is not valid yet: "+
 			"check the clock of this machine.", r.ID)}
 	}
@@ -70,10 +56,11 @@ func (r *Row) tlsAdvice() *Advice {
 		"file and the certificates of both sides (docs/security.md).", r.ID)}
 }
 
-// untrustedPeer returns a peer that the node cannot connect to because of a CA mismatch, or 0.
+// untrustedPeer returns a peer that the node cannot connect to because of a CA mismatch, or 0. Peer errors have no code,
+// because the peer handshake transmits the reason for rejecting a certificate only as text.
 func untrustedPeer(s *admin.Status) uint64 {
 	for _, p := range s.Peers {
-		if !p.Connected && strings.Contains(p.LastError, saysOtherCA) {
+		if !p.Connected && errcode.UntrustedCA.Matches("", p.LastError) {
 			return p.ID
 		}
 	}
@@ -121,6 +108,9 @@ func (e *TLSError) Unwrap() error { return e.Err }
 func DialTLS(dialer dial.Dialer, config *tls.Config) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial.TLS(ctx, dialer, address, config)
+		if e, ok := errors.AsType[tls.RecordHeaderError](err); ok && e.Conn != nil { // the first record was not TLS
+			err = errcode.TLSDisabled.Errorf("%w", err)
+		}
 		if _, ok := errors.AsType[*net.OpError](err); err != nil && !ok {
 			err = &net.OpError{Op: "dial", Net: network, Err: &TLSError{Err: err}} // nothing was sent
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -100,7 +101,8 @@ type versionError struct {
 
 func (e *versionError) Unwrap() error { return ErrOtherVersion }
 
-// Error starts with the prefix by which connect status recognizes a wrong binary.
+func (e *versionError) ErrorCode() errcode.Code { return errcode.IncompatibleBinary }
+
 func (e *versionError) Error() string {
 	return fmt.Sprintf("statemachine: this program supports service %v, but the data requires version %d; the data is intact",
 		e.supported, e.needed)

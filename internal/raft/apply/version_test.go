@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
@@ -94,7 +95,7 @@ func TestUnknownTagIsAnotherVersion(t *testing.T) {
 	must(t, s.Snapshot(&snapshot))
 	snapshot.Bytes()[0] = 2
 	snapshot.Write([]byte{1, 0, 0, 0, 99})
-	if err := s.Restore(s.Position(), &snapshot); !errors.Is(err, apply.ErrOtherVersion) {
+	if err := s.Restore(s.Position(), &snapshot); !errors.Is(err, apply.ErrOtherVersion) || errcode.Of(err) != errcode.IncompatibleBinary {
 		t.Fatal(err)
 	}
 }

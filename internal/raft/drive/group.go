@@ -14,6 +14,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/wal"
 )
@@ -116,7 +117,10 @@ type Lifecycle struct {
 type failure struct {
 	text   string
 	reason *applyerror.Reason // nil unless the state machine caused the failure
+	code   errcode.Code
 }
+
+func (f *failure) ErrorCode() errcode.Code { return f.code }
 
 func (f *failure) Error() string { return ErrGroupFailed.Error() + ": " + f.text }
 
@@ -226,7 +230,7 @@ func (g *Group) StopError() error {
 // leadership. The other groups keep running.
 func (g *Group) Fail(err error) {
 	reason, _ := errors.AsType[*applyerror.Reason](err)
-	f, leads := &failure{err.Error(), reason}, g.IsLeader()
+	f, leads := &failure{text: err.Error(), reason: reason, code: errcode.Of(err)}, g.IsLeader()
 	if !g.stop(f) {
 		return
 	}
@@ -245,7 +249,7 @@ func (g *Group) Halt() {
 
 func (g *Group) halt(reason string) {
 	g.Halted.Store(true)
-	g.stop(&failure{text: reason})
+	g.stop(&failure{text: reason, code: errcode.Other})
 	g.Events.Post(Event{Kind: EventStep})
 }
 

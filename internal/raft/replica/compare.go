@@ -1,12 +1,12 @@
 package replica
 
 import (
-	"errors"
 	"fmt"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // Raft relies on a leader having every committed entry (Leader Completeness, thesis section 3.6.3), and its followers
@@ -33,8 +33,8 @@ import (
 // earlier. So the messages of an established leader need no comparison.
 
 // ErrLeaderMissingEntries: the leader does not have entries that this replica knows to be committed.
-var ErrLeaderMissingEntries = errors.New("replica: the leader lacks entries that this node has committed: a disk " +
-	"has lost data, and this node may have the only copy; keep its data directory")
+var ErrLeaderMissingEntries = errcode.AheadOfLeader.Errorf("replica: the leader lacks entries that this node has committed: " +
+	"a disk has lost data, and this node may have the only copy; keep its data directory")
 
 // compareWithLeader checks an append or a snapshot against the entries that are committed here. It reports true if it
 // has handled the message, and false if raft should get it.

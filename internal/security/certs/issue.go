@@ -70,8 +70,8 @@ func ReadAuthority(pair Pair) (*Authority, error) {
 			if !c.IsCA {
 				return nil, errors.New("the CA certificate is not permitted to sign certificates")
 			}
-			if reason := timeProblem(c, time.Now()); reason != "" {
-				return nil, fmt.Errorf("invalid CA: %s", reason)
+			if err := checkValidity(c, time.Now()); err != nil {
+				return nil, fmt.Errorf("invalid CA: %w", err)
 			}
 			return &Authority{cert: c, key: key, validity: holderValidity}, nil
 		}
@@ -127,7 +127,10 @@ func Misfit(file []byte, name string, hosts []string) string {
 	if len(lacking) > 0 {
 		return "the certificate is not valid for " + strings.Join(lacking, " and ") + ", so clients will fail host name verification"
 	}
-	return timeProblem(chain[i], time.Now())
+	if err := checkValidity(chain[i], time.Now()); err != nil {
+		return err.Error()
+	}
+	return ""
 }
 
 func template(subject pkix.Name, validity time.Duration) (*x509.Certificate, error) {

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // A URI among the subject alternative names identifies the holder of a certificate:
@@ -114,10 +116,10 @@ func pathsToRoots(chain []*x509.Certificate, roots Roots) ([][]*x509.Certificate
 func verify(chain []*x509.Certificate, roots Roots) error {
 	_, err := pathsToRoots(chain, roots)
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
-		return errors.New("the certificate is not signed by a CA that is trusted here")
+		return errcode.UntrustedCA.Errorf("the certificate is not signed by a CA that is trusted here")
 	}
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
-		return errors.New(cmp.Or(timeProblem(chain[0], time.Now()), "a CA of the certificate has expired"))
+		return cmp.Or(checkValidity(chain[0], time.Now()), errcode.CAExpired.Errorf("a CA of the certificate has expired"))
 	}
 	if err != nil {
 		return fmt.Errorf("the certificate is not valid: %w", err)
@@ -125,13 +127,13 @@ func verify(chain []*x509.Certificate, roots Roots) error {
 	return nil
 }
 
-// timeProblem says why a certificate is not valid now, or "" if it is.
-func timeProblem(c *x509.Certificate, now time.Time) string {
+// checkValidity returns an error if now is outside the certificate's validity period.
+func checkValidity(c *x509.Certificate, now time.Time) error {
 	switch {
 	case now.After(c.NotAfter):
-		return "the certificate expired on " + c.NotAfter.UTC().Format(time.RFC3339)
+		return errcode.CertExpired.Errorf("the certificate expired on %s", c.NotAfter.UTC().Format(time.RFC3339))
 	case now.Before(c.NotBefore):
-		return "the certificate is not valid before " + c.NotBefore.UTC().Format(time.RFC3339)
+		return errcode.CertNotYetValid.Errorf("the certificate is not valid before %s", c.NotBefore.UTC().Format(time.RFC3339))
 	}
-	return ""
+	return nil
 }

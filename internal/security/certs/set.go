@@ -138,8 +138,8 @@ func (f Files) parse(c content, name string) (*Set, error) {
 	if s.own, err = withKey(chain, []byte(c.key)); err != nil {
 		return nil, &Problem{Key: "key", File: f.Key, Reason: err.Error(), Want: wantKey}
 	}
-	if reason := timeProblem(chain[0], time.Now()); reason != "" {
-		return nil, &Problem{Key: "cert", File: f.Cert, Reason: reason,
+	if err := checkValidity(chain[0], time.Now()); err != nil {
+		return nil, &Problem{Key: "cert", File: f.Cert, Reason: err.Error(),
 			Want: "a currently valid certificate; run `connect cert --renew`"}
 	}
 	if err := check(chain, s.roots, name, func(names []string) bool {

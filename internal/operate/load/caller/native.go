@@ -42,7 +42,7 @@ func (c *nativeConn) Receive(ctx context.Context) error {
 		return &load.Failure{Kind: kindOf(err), Err: err}
 	}
 	if len(response) > 0 && response[0] == '-' {
-		return refusal(strings.TrimSpace(string(response[1:])))
+		return replyFailure(strings.TrimSpace(string(response[1:])))
 	}
 	return nil
 }
@@ -59,8 +59,8 @@ func kindOf(err error) string {
 	return "other"
 }
 
-// refusal converts a RESP error reply to a failure, using its error code as the kind.
-func refusal(text string) error {
+// replyFailure converts a RESP error reply to a failure, using its error code as the kind.
+func replyFailure(text string) error {
 	code, _, _ := strings.Cut(text, " ")
 	return &load.Failure{Kind: code, Err: errors.New(text)}
 }

@@ -130,7 +130,7 @@ func (c *redisConn) receive() error {
 			return err
 		}
 	}
-	return readAnswer(c.in)
+	return readReply(c.in)
 }
 
 func (c *redisConn) Close() error {
@@ -140,11 +140,11 @@ func (c *redisConn) Close() error {
 	return c.conn.Close()
 }
 
-// readAnswer discards one reply. An error reply in it is returned as a [*load.Failure].
-func readAnswer(in *bufio.Reader) error {
+// readReply discards one reply. An error reply in it is returned as a [*load.Failure].
+func readReply(in *bufio.Reader) error {
 	err := resp.SkipReply(in)
 	if text, ok := errors.AsType[resp.ErrorReply](err); ok {
-		return refusal(string(text))
+		return replyFailure(string(text))
 	}
 	return err
 }

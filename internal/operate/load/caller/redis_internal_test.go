@@ -35,14 +35,14 @@ func TestReadAnswer(t *testing.T) {
 		if want == "EOF" {
 			in = bufio.NewReader(strings.NewReader(answer))
 		}
-		err := readAnswer(in)
+		err := readReply(in)
 		if got := fmt.Sprint(err); got != want && (err != nil || want != "") {
 			t.Errorf("%q gives %v, want %q", answer, err, want)
 		}
 		if _, isAnswer := err.(*load.Failure); err != nil && !isAnswer { //nolint:errorlint // returned as it is
 			continue
 		}
-		if next := readAnswer(in); fmt.Sprint(next) != "NEXT: NEXT" {
+		if next := readReply(in); fmt.Sprint(next) != "NEXT: NEXT" {
 			t.Errorf("%q: the next answer gives %v", answer, next)
 		}
 	}
@@ -58,7 +58,7 @@ func TestIdleClient(t *testing.T) {
 		defer server.Wait()
 		defer ours.Close()
 		server.Go(func() {
-			for in := bufio.NewReader(theirs); readAnswer(in) == nil; { // a command is a value like any other
+			for in := bufio.NewReader(theirs); readReply(in) == nil; { // a command is a value like any other
 				_, _ = io.WriteString(theirs, "+OK\r\n")
 			}
 		})

@@ -1,11 +1,13 @@
 package adminport
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
@@ -25,12 +27,16 @@ func adminRules() auth.Rules {
 		}
 		return access.Admin
 	}
-	refuse := func(w http.ResponseWriter, r *http.Request, status int, text string) {
+	refuse := func(w http.ResponseWriter, r *http.Request, status int, err error) {
 		if !strings.HasPrefix(r.URL.Path, "/v1/") {
-			http.Error(w, text, status)
+			http.Error(w, err.Error(), status)
 			return
 		}
-		answerErrorStatus(w, status, &admin.Error{Kind: admin.KindDenied, Outcome: admin.NotDone, Message: text})
+		code := errcode.Other
+		if errors.Is(err, auth.ErrWrongPassword) {
+			code = errcode.WrongPassword
+		}
+		answerErrorStatus(w, status, &admin.Error{Kind: admin.KindDenied, Outcome: admin.NotDone, Code: code, Message: err.Error()})
 	}
 	return auth.Rules{Port: metrics.PortAdmin, Needs: needs, Refuse: refuse,
 		Waiting: make(chan struct{}, waitingPasswordsMax), Unlogged: backupLogPath, Revokes: true}
@@ -41,7 +47,7 @@ func requireCertificate(security *auth.TLS, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := security.CheckOperator(r); err != nil && !isProbe(r) {
 			answerErrorStatus(w, http.StatusForbidden, &admin.Error{Kind: admin.KindForbidden, Outcome: admin.NotDone,
-				Message: err.Error()})
+				Code: errcode.Of(err), Message: err.Error()})
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
@@ -168,8 +169,8 @@ func (a *Port) askMember(ctx context.Context, m admin.Member, path string, r *ht
 		case json.Unmarshal(text, &f) == nil && f.Error != nil:
 			return nil, f.Error
 		case overview.WantsTLS(text):
-			// Package overview matches the start of this text.
-			return nil, &overview.TLSError{Err: errors.New("the admin port requires TLS: tls.operators differs between that member and this node")}
+			err := errcode.TLSRequired.Errorf("the admin port requires TLS: tls.operators differs between that member and this node")
+			return nil, &overview.TLSError{Err: err}
 		}
 		return nil, fmt.Errorf("unexpected HTTP status %s", response.Status)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/page"
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/server/internal/port/adminport/profiles"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/metrics"
@@ -99,8 +100,8 @@ func (a *Port) Close() {
 func (a *Port) whenOpened(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !a.backend.IsOpen() {
-			answerError(w, &admin.Error{Kind: admin.KindOverloaded, Outcome: admin.NotDone,
-				Message: a.backend.Recovery().Error()})
+			err := a.backend.Recovery()
+			answerError(w, &admin.Error{Kind: admin.KindOverloaded, Outcome: admin.NotDone, Code: errcode.Of(err), Message: err.Error()})
 			return
 		}
 		next(w, r)

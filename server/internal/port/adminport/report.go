@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/backend"
@@ -94,7 +95,7 @@ func (a *Port) report(only uint64) *admin.Status {
 		st.State = admin.StateNotReady
 	}
 	if ready != nil {
-		st.NotReady = ready.Error()
+		st.NotReady, st.NotReadyCode = ready.Error(), errcode.Of(ready)
 	}
 	for _, g := range a.backend.Node.Groups() {
 		status, notReady := g.Status(), g.Ready()
@@ -210,7 +211,8 @@ func groupReport(g *node.Group, s *node.Status, notReady error) admin.Group {
 		report.Transfers = append(report.Transfers, admin.SnapshotTransfer(t))
 	}
 	if notReady != nil {
-		report.NotReady, report.NewDisk = notReady.Error(), errors.Is(notReady, node.ErrRejoining)
+		report.NotReady, report.NotReadyCode = notReady.Error(), errcode.Of(notReady)
+		report.NewDisk = errors.Is(notReady, node.ErrRejoining)
 	}
 	return report
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/node"
 )
 
@@ -17,6 +18,8 @@ func stopOf(group *node.Status, notReady error) *admin.Stop {
 	s := &admin.Stop{Group: group.Group, Reason: group.Failed}
 	if r, ok := errors.AsType[*applyerror.Reason](notReady); ok {
 		s.Cause, s.Command, s.Function, s.Index, s.Place, s.Message = r.Cause, r.Command, r.Function, r.Index, r.Place, r.Message
+	} else {
+		s.Code = errcode.Of(notReady)
 	}
 	return s
 }

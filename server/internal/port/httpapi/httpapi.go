@@ -270,8 +270,8 @@ func (a *api) commandRules(kind commands.Kind) auth.Rules {
 	if kind == commands.Write {
 		needed = access.Write
 	}
-	refuse := func(w http.ResponseWriter, _ *http.Request, status int, text string) {
-		code, text, _ := strings.Cut(text, " ")
+	refuse := func(w http.ResponseWriter, _ *http.Request, status int, err error) {
+		code, text, _ := strings.Cut(err.Error(), " ")
 		answerFailure(w, status, code, text)
 	}
 	return auth.Rules{Port: metrics.PortHTTP, Needs: func(*http.Request) access.Role { return needed }, Refuse: refuse,

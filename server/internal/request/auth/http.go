@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"time"
@@ -22,8 +23,8 @@ type Rules struct {
 	Port string
 	// Needs returns the role that a request needs; None = it needs no password.
 	Needs func(r *http.Request) access.Role
-	// Refuse answers a request in the format of the port. text begins with a code.
-	Refuse func(w http.ResponseWriter, r *http.Request, status int, text string)
+	// Refuse answers a request in the format of the port. The message of err begins with a code.
+	Refuse func(w http.ResponseWriter, r *http.Request, status int, err error)
 	// Waiting has a token for each request that waits for its password check; nil = no limit.
 	Waiting chan struct{}
 	// Unlogged is a path whose requests need the role admin and are too frequent to log; "" = none.
@@ -60,12 +61,12 @@ func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 				Challenge(w)
 			}
 			w.Header().Set("Connection", "close") // each guess costs a new connection
-			a.Refuse(w, r, status, err.Error())
+			a.Refuse(w, r, status, err)
 			return
 		}
 		if g.Role(&grant) < needed {
 			g.Deny(a.Port, httpAddr(r.RemoteAddr), grant.User(), metrics.DeniedRole)
-			a.Refuse(w, r, http.StatusForbidden, "NOPERM User "+grant.User()+" needs the role "+needed.String()+" for this request")
+			a.Refuse(w, r, http.StatusForbidden, fmt.Errorf("NOPERM User %s needs the role %s for this request", grant.User(), needed))
 			return
 		}
 		if needed == access.Admin && r.URL.Path != a.Unlogged {

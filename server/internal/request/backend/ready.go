@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/shard"
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/commands"
@@ -129,7 +129,7 @@ func (b *Backend) groupReady(g *node.Group) error {
 // Recovery describes the progress of a server that has not finished opening.
 func (b *Backend) Recovery() error {
 	if err := b.WaitsFor(); err != nil {
-		return fmt.Errorf("%s%w", admin.CannotStartYet, err)
+		return errcode.StartupBlocked.Errorf("cannot start yet: %w", err)
 	}
 	n := b.EarlyNode()
 	if n == nil {
