@@ -1,19 +1,19 @@
 "use strict";
 
-// Everything that a node says becomes text nodes and attributes, never markup.
+// Data from nodes is inserted only as text nodes and attributes, never as markup.
 
-const period = 2000; // milliseconds between two questions
-const patience = 5000; // after which what is shown is old
+const period = 2000; // polling interval in milliseconds
+const staleAfter = 5000; // age in milliseconds at which the data is marked as stale
 const eventsFirst = 12;
-const lagging = 1000; // entries that a member lacks before they are marked
+const lagging = 1000; // entries behind at which a member is highlighted
 
 const at = (id) => document.getElementById(id);
-let seen = null; // the last answer
-let heard = Date.now(); // when it came
-let refusal = null; // why there was none since; "" = the node does not say
+let seen = null; // last successful response
+let updatedAt = Date.now(); // time of that response
+let pollError = null; // error of the last poll; "" for a network error
 let allEvents = false;
 let allGroups = false;
-const remembered = new Map(); // the figures of members that may fall silent
+const lastMetrics = new Map(); // last metrics of each member, shown if it becomes unreachable
 
 // Elements
 
@@ -28,7 +28,7 @@ function h(name, attributes, ...children) {
   return e;
 }
 
-// show changes only what differs, so that focus and selection stay.
+// show patches only the changed elements, to preserve focus and selection.
 function show(place, ...children) {
   const fresh = place.cloneNode(false);
   fresh.append(...children.flat(9).filter(Boolean));
@@ -51,7 +51,7 @@ function morph(old, fresh) {
   before.slice(after.length).forEach((c) => c.remove());
 }
 
-// Words
+// Formatting
 
 const none = "–";
 const count = (n) => Math.round(n).toLocaleString("en");
@@ -91,12 +91,12 @@ function moment(text) {
 
 const sentence = (s) => s && s[0].toUpperCase() + s.slice(1) + (/[.!?]$/.test(s) ? "" : ".");
 
-// A mark has a shape of its own for each level; the words beside it say the same.
+// Each severity has a distinct shape, and the adjacent text repeats its meaning.
 const marks = { good: "●", warn: "▲", bad: "■" };
 const shapes = { good: "M6 2a4 4 0 1 0 .01 0z", warn: "M6 1l5.5 10H.5z", bad: "M1.5 1.5h9v9h-9z" };
 const mark = (level) => h("svg", { class: "mark " + level, viewBox: "0 0 12 12", "aria-hidden": "true" }, h("path", { d: shapes[level] }));
 
-// link leads to the page of another node, if that is an address.
+// link returns a link to another node's status page if the address is valid.
 function link(address) {
   if (!/^(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+):[0-9]{1,5}$/.test(address)) return address;
   return h("a", { href: `${location.protocol}//${address}/` }, address);
@@ -113,23 +113,23 @@ function verdict(c) {
     const risk = c.placement ? "a shard may lose" : "the cluster loses";
     spare = c.spare === 0 ? `If another voter fails, ${risk} quorum.` : `The cluster can tolerate the loss of ${lost}.`;
   }
-  const healthy = c.members.filter((m) => m.healthy).length; // the others are nodes that are no members
+  const healthy = c.members.filter((m) => m.healthy).length; // the remaining rows are non-members
   const all = healthy === 1 ? "The only member is healthy." : `All ${healthy} members are healthy.`;
   return { level, text: sentence(c.verdict) || all, spare };
 }
 
 function head() {
-  const silent = Date.now() - heard;
-  const gone = refusal !== null || silent > patience;
+  const silent = Date.now() - updatedAt;
+  const gone = pollError !== null || silent > staleAfter;
   document.body.classList.toggle("old", Boolean(gone && seen));
   let state;
   if (gone) {
     const others = seen ? seen.members.filter((m) => m.id !== seen.self && m.term) : [];
     state = {
       level: "bad",
-      text: refusal || `No response from ${seen ? "node " + seen.self : "this node"} for ${span(silent / 1000)}.`,
+      text: pollError || `No response from ${seen ? "node " + seen.self : "this node"} for ${span(silent / 1000)}.`,
       spare: [
-        seen && `Last updated at ${clock(new Date(heard))}.`,
+        seen && `Last updated at ${clock(new Date(updatedAt))}.`,
         others.length > 0 && [" Try another member: ", others.map((m, i) => [i > 0 && ", ", link(m.admin)])],
       ],
     };
@@ -138,11 +138,11 @@ function head() {
   show(
     at("head"),
     h("div", {}, h("h1", {}, seen ? seen.cluster : "Connect"), seen && h("p", { class: "from" }, `as seen by node ${seen.self}`,
-      h("span", { class: "time" }, clock(new Date(heard))))),
+      h("span", { class: "time" }, clock(new Date(updatedAt))))),
     h("p", { class: "state " + state.level }, mark(state.level), h("span", {}, h("b", {}, state.text), " ", state.spare)),
   );
   const said = state.text.replace(/ for [0-9].*/, ".");
-  if (at("said").textContent !== said) at("said").textContent = said; // a screen reader tells changes alone
+  if (at("said").textContent !== said) at("said").textContent = said; // screen readers announce every update
   document.title = `${marks[state.level]} ${seen ? seen.cluster : "Connect"}: ${state.text}`;
   const colour = { good: "1a7f4b", warn: "c77700", bad: "c5221f" }[state.level];
   const icon = `data:image/svg+xml,<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 12 12'><path fill='%23${colour}' d='${shapes[state.level]}'/></svg>`;
@@ -158,7 +158,7 @@ function next(c) {
   ];
 }
 
-// A table that is a list of cards on a phone: the roles keep it a table for those who hear it.
+// On a phone the table is shown as cards. The ARIA roles keep it a table for screen readers.
 
 function table(columns, rows) {
   return h("table", { role: "table" },
@@ -185,7 +185,7 @@ function members(c) {
     const level = m.healthy ? "good" : m.term ? "warn" : "bad";
     const name = [mark(level), h("b", {}, m.id || "?"), " ", h("span", { class: "address" }, m.id === c.self ? m.admin : link(m.admin))];
     const gone = m.role === "unreachable";
-    const reason = gone && m.silent_seconds ? `No response for ${span(m.silent_seconds)}: ${m.error}` : m.error; // some are never asked
+    const reason = gone && m.silent_seconds ? `No response for ${span(m.silent_seconds)}: ${m.error}` : m.error; // some members are never queried
     const why = m.new_disk ? [h("b", {}, `Member ${m.id} (${m.new_disk}).`), " ", reason] : reason;
     const role = many && m.term ? `leads ${m.groups.leading || "none"} of ${m.groups.groups}` : m.role;
     const f = m.figures || {};
@@ -260,7 +260,7 @@ function shards(c) {
   ];
 }
 
-// subscribers is one line for the cluster. A service that has never had a subscriber does not get it.
+// subscribers summarizes the cluster's watchers. It is omitted if there has never been one.
 function subscribers(c) {
   const s = c.subscribers;
   if (!s || s.count + s.answers + s.refused === 0) return [];
@@ -286,18 +286,18 @@ function changes(c) {
 
 // Charts
 
-const most = 120; // periods that a node remembers
+const samplesMax = 120; // samples that a node retains
 
-// history is the figures of a member; those of one that has fallen silent end when it did.
+// history returns a member's time series, padded with -1 since it became unreachable.
 function history(m, name) {
-  if (m.figures) remembered.set(m.id, { figures: m.figures, at: heard });
-  const r = remembered.get(m.id);
+  if (m.figures) lastMetrics.set(m.id, { figures: m.figures, at: updatedAt });
+  const r = lastMetrics.get(m.id);
   if (!r) return [];
-  const missed = Math.round((heard - r.at) / 1000 / r.figures.period_seconds);
-  return r.figures[name].concat(Array(Math.min(missed, most)).fill(-1)).slice(-most);
+  const missed = Math.round((updatedAt - r.at) / 1000 / r.figures.period_seconds);
+  return r.figures[name].concat(Array(Math.min(missed, samplesMax)).fill(-1)).slice(-samplesMax);
 }
 
-// chart draws a line for each member. Of latencies the worst is what counts, of rates the sum.
+// chart draws a line for each member. It aggregates latencies by maximum, and rates by sum.
 function chart(c, width, title, name, text, isLatency) {
   const lines = c.members.filter((m) => m.id).map((m, i) => ({ id: m.id, i: i % 6, values: history(m, name).slice(-width) }));
   const top = Math.max(...lines.flatMap((l) => l.values), 0) * 1.1 || 1;
@@ -308,7 +308,7 @@ function chart(c, width, title, name, text, isLatency) {
     let open = false;
     values.forEach((v, k) => {
       const here = `${width - values.length + k} ${(100 - (100 * v) / top).toFixed(1)}`;
-      if (v >= 0) d += open ? "L" + here : `M${here}L${here}`; // the second makes a dot of one that is alone
+      if (v >= 0) d += open ? "L" + here : `M${here}L${here}`; // a zero-length segment draws an isolated sample as a dot
       open = v >= 0;
     });
     return d;
@@ -327,9 +327,9 @@ function chart(c, width, title, name, text, isLatency) {
 
 function figures(c) {
   const known = Math.max(...c.members.map((m) => history(m, "writes").length));
-  const width = [24, 60, most].find((n) => n >= known);
+  const width = [24, 60, samplesMax].find((n) => n >= known);
   const stages = c.members.filter((m) => m.stages);
-  const longest = [...stages].sort((a, b) => b.stages.length - a.stages.length); // has them in their order
+  const longest = [...stages].sort((a, b) => b.stages.length - a.stages.length); // the longest list defines the order
   const names = [...new Set(longest.flatMap((m) => m.stages.map((s) => s.name)))];
   return [
     h("h2", {}, `Last ${width / 12} minutes `, h("small", {}, "by the member that received the request")),
@@ -353,7 +353,7 @@ function groups(c) {
   const looking = at("find").value.trim() !== "";
   at("counts").textContent = g.troubled ? `${count(g.troubled)} of ${count(g.all)} unhealthy` : `${count(g.all)}, all healthy`;
   at("search").hidden = g.all <= 10;
-  at("groups").hidden = g.all === 1 && !g.troubled; // the members have told it all
+  at("groups").hidden = g.all === 1 && !g.troubled; // the member table already covers a single group
   const shown = looking || allGroups ? g.shown : g.shown.filter((x) => x.trouble);
   const rows = shown.map((x) => ({
     level: x.trouble ? "warn" : "good",
@@ -399,39 +399,39 @@ function draw() {
     ". This page is read-only; use the CLI to make changes.");
 }
 
-// Asking
+// Polling
 
-let asking = null;
+let pendingPoll = null;
 
-async function ask() {
-  if (asking) asking.abort();
-  const mine = (asking = new AbortController());
-  const tooLate = setTimeout(() => mine.abort(), 2 * patience);
-  // With its origin, because an address that was opened with a password in it is none to fetch from.
+async function poll() {
+  if (pendingPoll) pendingPoll.abort();
+  const controller = (pendingPoll = new AbortController());
+  const timeout = setTimeout(() => controller.abort(), 2 * staleAfter);
+  // Use an absolute URL: fetch rejects a relative one if the page URL contains credentials.
   const url = `${location.origin}/v1/cluster?find=${encodeURIComponent(at("find").value.trim())}`;
-  const answer = await fetch(url, { signal: mine.signal, cache: "no-store" })
+  const response = await fetch(url, { signal: controller.signal, cache: "no-store" })
     .then(async (r) => ({ ok: r.ok, status: r.status, body: await r.json() }))
     .catch((e) => ({ ok: false, broken: e.name !== "SyntaxError" }));
-  clearTimeout(tooLate);
-  if (mine !== asking) return; // a newer question has taken its place
+  clearTimeout(timeout);
+  if (controller !== pendingPoll) return; // superseded by a newer request
   clearTimeout(again);
-  if (!document.hidden) again = setTimeout(ask, period);
-  if (answer.ok) {
-    seen = answer.body;
-    heard = Date.now();
-    refusal = null;
+  if (!document.hidden) again = setTimeout(poll, period);
+  if (response.ok) {
+    seen = response.body;
+    updatedAt = Date.now();
+    pollError = null;
     draw();
   } else {
-    const error = answer.body && answer.body.error;
-    refusal = answer.broken ? "" : sentence((error && error.message) || "This node rejected the request");
+    const error = response.body && response.body.error;
+    pollError = response.broken ? "" : sentence((error && error.message) || "This node rejected the request");
   }
   head();
 }
 
 let again = 0;
 
-document.addEventListener("visibilitychange", () => document.hidden || ask());
-at("find").addEventListener("input", ask);
+document.addEventListener("visibilitychange", () => document.hidden || poll());
+at("find").addEventListener("input", poll);
 document.addEventListener("click", (event) => {
   const button = event.target.closest("button");
   if (!button) return;
@@ -448,7 +448,7 @@ document.addEventListener("click", (event) => {
 
 async function copy(button) {
   const code = button.previousElementSibling;
-  getSelection().selectAllChildren(code); // for those whose browser does not let a page copy
+  getSelection().selectAllChildren(code); // allows manual copying if clipboard access is denied
   try {
     await navigator.clipboard.writeText(code.textContent);
   } catch {
@@ -460,4 +460,4 @@ async function copy(button) {
 }
 
 setInterval(head, 1000);
-ask();
+poll();

@@ -1,5 +1,5 @@
-// Package split converts a backup into one with more shards. It runs offline in the service's program, because only the service
-// knows which data belongs to a key.
+// Package split converts a backup into one with more shards. It runs offline in the service's binary, because only the service
+// defines which data belongs to a key.
 //
 // The new count is a multiple of the old one, so each new shard has exactly one parent: a shard of the source, or group 1 of an
 // unsharded source. A new shard is its parent's state after Retain, at the same log index. Group 1 of an unsharded source gets the
@@ -21,7 +21,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Options describe a split.
+// Options configures a split.
 type Options struct {
 	// Source is a full backup, and Target is the file to create.
 	Source, Target string
@@ -29,7 +29,7 @@ type Options struct {
 	Count int
 	// NewMachine creates the service's state machine.
 	NewMachine func() (statemachine.Machine, error)
-	// Internal holds the service's declarations of versions.
+	// Internal holds the service's version declarations.
 	Internal []*typed.Declaration
 	// Progress receives a line for each finished shard.
 	Progress io.Writer
@@ -155,7 +155,7 @@ func (s *splitter) writeGroup(id uint64, parent *backup.Group, r io.Reader, isFi
 		if err != nil {
 			return err
 		}
-		defer func() { _ = errors.Join(onDisk.Close(), os.RemoveAll(dir)) }() // it is a copy
+		defer func() { _ = errors.Join(onDisk.Close(), os.RemoveAll(dir)) }() // temporary copy
 		if _, err := onDisk.Open(dir); err != nil {
 			return err
 		}

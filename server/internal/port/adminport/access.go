@@ -15,9 +15,9 @@ import (
 // waitingPasswordsMax bounds the requests that wait for a password check, so that probes still get through.
 const waitingPasswordsMax = 16
 
-// adminRules says which role a request needs. Probes need no password.
+// adminRules defines the role required for each request. Health probes are unauthenticated.
 func adminRules() auth.Rules {
-	needs := func(r *http.Request) access.Role {
+	requiredRole := func(r *http.Request) access.Role {
 		isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
 		switch {
 		case isRead && isProbe(r):
@@ -27,7 +27,7 @@ func adminRules() auth.Rules {
 		}
 		return access.Admin
 	}
-	refuse := func(w http.ResponseWriter, r *http.Request, status int, err error) {
+	reject := func(w http.ResponseWriter, r *http.Request, status int, err error) {
 		if !strings.HasPrefix(r.URL.Path, "/v1/") {
 			http.Error(w, err.Error(), status)
 			return
@@ -38,11 +38,11 @@ func adminRules() auth.Rules {
 		}
 		answerErrorStatus(w, status, &admin.Error{Kind: admin.KindDenied, Outcome: admin.NotDone, Code: code, Message: err.Error()})
 	}
-	return auth.Rules{Port: metrics.PortAdmin, Needs: needs, Refuse: refuse,
+	return auth.Rules{Port: metrics.PortAdmin, Needs: requiredRole, Refuse: reject,
 		Waiting: make(chan struct{}, waitingPasswordsMax), Unlogged: backupLogPath, Revokes: true}
 }
 
-// requireCertificate refuses operators without the certificate that the port demands. Probes need none.
+// requireCertificate enforces mutual TLS, if configured, on all requests except health probes.
 func requireCertificate(security *auth.TLS, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := security.CheckOperator(r); err != nil && !isProbe(r) {

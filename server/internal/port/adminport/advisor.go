@@ -15,22 +15,22 @@ import (
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
-// advisor finds the next step for a node that does not serve, for its log and its /readyz. It asks the members as the page
-// does, and package overview decides. A node that serves asks nothing, and a probe only reads the last result.
+// advisor computes advice for the log and /readyz while the node is not ready. It polls the members and passes their status to
+// package overview. A ready node does not poll, and probes only read the cached result.
 type advisor struct {
 	port    *Port
-	stop    context.CancelFunc // nil until it is started
+	stop    context.CancelFunc // nil until started
 	running sync.WaitGroup
-	// current is what /readyz adds to the node's reason; nil = nothing.
+	// current is the text that /readyz appends to the readiness error, or nil.
 	current atomic.Pointer[string]
 }
 
 const (
-	// adviceEvery is the number of checks in a row, one in each viewPeriod, that a node must fail before it asks the members.
-	// So an ordinary start or election goes without advice.
-	adviceEvery = 2
-	adviceShown = 4
-	askStatus   = "run connect status for the next steps"
+	// adviceEvery is the number of consecutive failed readiness checks, one per viewPeriod, before the members are polled. It
+	// suppresses advice during a normal startup or election.
+	adviceEvery    = 2
+	adviceShown    = 4
+	fallbackAdvice = "run connect status for the next steps"
 )
 
 func (v *advisor) start() {
@@ -60,8 +60,8 @@ func (v *advisor) run(ctx context.Context) {
 			failed, logged = 0, nil
 			v.current.Store(nil)
 		} else if failed++; failed%adviceEvery == 0 {
-			list := v.look(ctx)
-			if ctx.Err() != nil { // the members had no time to answer
+			list := v.collect(ctx)
+			if ctx.Err() != nil { // the requests were canceled
 				return
 			}
 			v.publish(list, logged)
@@ -70,20 +70,20 @@ func (v *advisor) run(ctx context.Context) {
 	}
 }
 
-// look returns the most urgent advice. A node that has no token for the members asks none: they would log each refusal.
-func (v *advisor) look(ctx context.Context) []overview.Advice {
+// collect returns the most urgent advice. A node without a token does not poll the members, which would log every rejection.
+func (v *advisor) collect(ctx context.Context) []overview.Advice {
 	if !v.port.backend.Guard.CanSign() {
-		return []overview.Advice{{Text: askStatus}}
+		return []overview.Advice{{Text: fallbackAdvice}}
 	}
-	answers := v.port.view.gather(ctx, v.port.report(backend.FirstGroup), "/v1/status?group=1", nil)
-	answers = append(answers, unknownMembers(answers)...)
-	list := overview.Next(answers, overview.Rows(answers, backend.FirstGroup), backend.FirstGroup)
+	responses := v.port.view.gather(ctx, v.port.report(backend.FirstGroup), "/v1/status?group=1", nil)
+	responses = append(responses, unknownMembers(responses)...)
+	list := overview.Next(responses, overview.Rows(responses, backend.FirstGroup), backend.FirstGroup)
 	v.port.completeCommands(list)
 	return list[:min(len(list), adviceShown)]
 }
 
-// publish logs the advice that is new, and keeps the text for /readyz. Probes need no login, so where the status needs one
-// they learn nothing about other members.
+// publish logs new advice and stores the text for /readyz. Probes are unauthenticated, so if the status requires a login, the
+// text reveals nothing about other members.
 func (v *advisor) publish(list, logged []overview.Advice) {
 	lines := []string{"advice based on this node's view of the cluster:"}
 	for _, a := range list {
@@ -93,12 +93,12 @@ func (v *advisor) publish(list, logged []overview.Advice) {
 		lines = append(lines, a.Lines("  "))
 	}
 	if v.port.needsLogin() || len(list) == 0 {
-		lines = []string{askStatus}
+		lines = []string{fallbackAdvice}
 	}
 	v.current.Store(new(strings.Join(lines, "\n")))
 }
 
-// explain adds the next step to the reason why the node does not serve.
+// explain appends the current advice to a readiness error.
 func (v *advisor) explain(notReady error) error {
 	if next := v.current.Load(); notReady != nil && next != nil {
 		return fmt.Errorf("%w\n%s", notReady, *next)
@@ -106,13 +106,13 @@ func (v *advisor) explain(notReady error) error {
 	return notReady
 }
 
-// needsLogin reports whether the status is only for callers with a password, a token or a certificate.
+// needsLogin reports whether the status requires a password, a token or a certificate.
 func (a *Port) needsLogin() bool {
 	return a.backend.Guard != nil || a.backend.TLS.Operators == auth.TLSMutual
 }
 
-// completeCommands adds --certs where the admin ports take TLS only. Like the command line, it expects the operator's
-// certificate beside that of the CA.
+// completeCommands adds --certs if the admin ports require TLS. Like the CLI, it expects the operator's certificate in the same
+// directory as the CA certificate.
 func (a *Port) completeCommands(list []overview.Advice) {
 	var reach overview.Reach
 	if a.backend.TLS.OperatorsNeedTLS() {

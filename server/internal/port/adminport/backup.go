@@ -20,28 +20,27 @@ import (
 )
 
 const (
-	backupBytesMax  = 1 << 20         // of the request, which lists the caller's position in each group
-	backupWriteTime = time.Minute     // for the caller to take a frame, at whatever rate it reads
-	backupAlive     = 5 * time.Second // between two keep-alive frames while a snapshot is written
-	backupLogBytes  = 256 << 10       // of the log, read at once
-	backupReadsMax  = 256             // groups that catch up at the same time
-	backupGroupWait = 10 * time.Second
-	backupGroupPoll = 100 * time.Millisecond
+	backupBytesMax     = 1 << 20         // request size limit; the request lists a position per group
+	backupWriteTimeout = time.Minute     // per frame, so that a rate-limited caller does not time out
+	backupKeepAlive    = 5 * time.Second // keep-alive interval while a snapshot is written
+	backupLogBytes     = 256 << 10       // log read batch size
+	backupReadsMax     = 256             // maximum concurrent linearizable reads
+	backupGroupWait    = 10 * time.Second
+	backupGroupPoll    = 100 * time.Millisecond
 )
 
-// backupLogPath is polled every second by a caller that follows the log after its backup. These requests are not
-// logged.
+// backupLogPath is polled every second by a continuous backup, so its requests are not logged.
 const backupLogPath = "/v1/backup/log"
 
-// postBackup streams the groups of the cluster as this node has them. It is a POST because the node writes snapshots
-// for it, which a web page must not be able to trigger.
+// postBackup streams a backup of all groups. It uses POST because it writes snapshots, which a web page must not be able to
+// trigger.
 func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
-	var wanted admin.Backup
-	if err := decodeUpTo(w, r, backupBytesMax, &wanted); err != nil {
+	var req admin.Backup
+	if err := decodeUpTo(w, r, backupBytesMax, &req); err != nil {
 		answerError(w, err)
 		return
 	}
-	if len(wanted.Shards) > shard.CountMax {
+	if len(req.Shards) > shard.CountMax {
 		answerError(w, invalid("shards: want at most %d", shard.CountMax))
 		return
 	}
@@ -51,23 +50,23 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer release()
-	b := &backupStream{backend: a.backend, isIncremental: len(wanted.Have) > 0 || wanted.Only, only: wanted.Only,
-		isRelayed: len(wanted.Shards) > 0, have: make(map[uint64]admin.Have), done: make(map[uint64]bool)}
-	for _, h := range wanted.Have {
+	b := &backupStream{backend: a.backend, isIncremental: len(req.Have) > 0 || req.Only, only: req.Only,
+		isRelayed: len(req.Shards) > 0, have: make(map[uint64]admin.Have), done: make(map[uint64]bool)}
+	for _, h := range req.Have {
 		b.have[h.Group] = h
 	}
 	h := backup.Header{Cluster: a.backend.Config.Cluster.ID, Generation: a.backend.Node.Generation(),
 		Member: a.backend.Config.Node.ID, Taken: a.backend.Node.Now().UTC().Truncate(time.Millisecond), Program: a.backend.Version}
-	h.Lags, h.Only = !b.catchUp(r.Context()), wanted.Only
+	h.Lags, h.Only = !b.catchUp(r.Context()), req.Only
 	h.Shards, _ = private.Of(a.backend.Node).ShardCatalog().Sharding()
 	a.addHistory(&h)
 	b.out, err = backup.NewWriter(backupWriter{s}, h)
 	if err != nil {
-		return // the caller has left
+		return // the caller disconnected
 	}
 	switch {
 	case b.isRelayed:
-		err = b.sendLocalShards(r.Context(), wanted.Shards)
+		err = b.sendLocalShards(r.Context(), req.Shards)
 	case h.Shards > 0 || a.backend.Config.Shards.Count > 0:
 		err = b.sendSharded(r, &h)
 	default:
@@ -75,14 +74,14 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil {
 		a.backend.Logger.Warn("failed to send backup", "to", r.RemoteAddr, "error", err)
-		_ = b.out.Fail(err) // the caller may be gone
+		_ = b.out.Fail(err) // the caller may have disconnected
 		return
 	}
 	_ = b.out.Close()
 }
 
-// addHistory fills in the fields by which backup.History tells this cluster from another one with the same name. The cluster
-// registers the incarnations of its initial members after the bootstrap; this node always knows its own.
+// addHistory sets the fields that backup.History uses to distinguish clusters with the same name. The initial members'
+// incarnations are registered only after the bootstrap, but this node's own is always available.
 func (a *Port) addHistory(h *backup.Header) {
 	if cluster := a.backend.Node.Cluster(); !cluster.Created.IsZero() {
 		h.UUID = cluster.UUID
@@ -109,7 +108,7 @@ func (a *Port) addHistory(h *backup.Header) {
 type backupWriter struct{ *stream }
 
 func (w backupWriter) Write(p []byte) (int, error) {
-	if err := w.beginWrite(backupWriteTime); err != nil {
+	if err := w.beginWrite(backupWriteTimeout); err != nil {
 		return 0, err
 	}
 	n, err := w.w.Write(p)
@@ -123,7 +122,7 @@ func (w backupWriter) Write(p []byte) (int, error) {
 type backupStream struct {
 	backend       *backend.Backend
 	out           *backup.Writer
-	isIncremental bool // the caller has a backup, and wants the log after it
+	isIncremental bool // the caller requests the entries since its last backup
 	only          bool
 	have          map[uint64]admin.Have
 	done          map[uint64]bool
@@ -131,16 +130,16 @@ type backupStream struct {
 	isRelayed bool
 	// isPartial is set once a part of the current shard has been written. Another replica can no longer supply that shard.
 	isPartial bool
-	// needsLog is set while a replica whose log does not reach the caller's position is skipped, because another one's may.
+	// needsLog skips replicas whose log no longer covers the caller's position, because another replica's log may.
 	needsLog bool
 }
 
-// catchUp waits a moment until this node has applied what the leaders have acknowledged, and reports whether it has. It
-// covers the groups whose log is requested; a state is always up to date. A group without a sign of news is skipped,
-// because a read every second could keep it from quiescing. The first group stands in for those.
+// catchUp waits briefly for this node to apply all acknowledged writes, and reports whether it did. It covers only the groups
+// whose log is requested, because snapshots are always current. Idle groups are skipped, since a read every second could keep
+// them from quiescing; the read on group 1 serves as a proxy for them.
 func (b *backupStream) catchUp(ctx context.Context) bool {
 	timing := b.backend.Config.Raft
-	ctx, cancel := context.WithTimeout(ctx, min(timing.Tick*time.Duration(timing.ElectionTicks)/2, backupAlive))
+	ctx, cancel := context.WithTimeout(ctx, min(timing.Tick*time.Duration(timing.ElectionTicks)/2, backupKeepAlive))
 	defer cancel()
 	var reads errgroup.Group
 	reads.SetLimit(backupReadsMax)
@@ -181,8 +180,8 @@ func (b *backupStream) send(ctx context.Context) error {
 	return nil
 }
 
-// groups returns the ids of all groups, in order. An incremental backup uses those that this node knows, because asking
-// the leader would wake the first group every time.
+// groups returns the sorted IDs of all groups. An incremental backup uses the local catalog, because querying the leader would
+// wake group 1 on every poll.
 func (b *backupStream) groups(ctx context.Context) ([]uint64, error) {
 	if b.isIncremental {
 		return private.Of(b.backend.Node).KnownGroups(), nil
@@ -221,8 +220,8 @@ func (b *backupStream) sendReplica(ctx context.Context, g *node.Group) error {
 	return b.sendLog(id, have, log)
 }
 
-// awaitGroup waits until a group serves here: a new group starts a moment after it enters the catalog. It returns nil
-// for a group that was removed meanwhile.
+// awaitGroup waits until the local replica is ready, because a new group starts shortly after it enters the catalog. It returns
+// nil for a group that was removed meanwhile.
 func (b *backupStream) awaitGroup(ctx context.Context, id uint64) (*node.Group, error) {
 	ctx, cancel := context.WithTimeout(ctx, backupGroupWait)
 	defer cancel()
@@ -242,7 +241,7 @@ func (b *backupStream) awaitGroup(ctx context.Context, id uint64) (*node.Group, 
 		if g == nil {
 			return nil, errors.New("the group is not running on this member")
 		}
-		return g, nil // using it returns the reason
+		return g, nil // not ready; the next operation on it returns the error
 	}
 }
 
@@ -268,7 +267,7 @@ func (b *backupStream) sendLog(id uint64, have admin.Have, sendLog *node.LogRead
 	return err
 }
 
-// sendState sends the whole state of a group, and keep-alive frames while the node writes the snapshot.
+// sendState sends a snapshot of a group, and keep-alive frames while the node writes the snapshot.
 func (b *backupStream) sendState(ctx context.Context, g *node.Group) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -281,20 +280,20 @@ func (b *backupStream) sendState(ctx context.Context, g *node.Group) error {
 		r, err := g.OpenSnapshot(ctx)
 		opening <- opened{r, err}
 	}()
-	alive := time.NewTicker(backupAlive)
-	defer alive.Stop()
-	var unheard error
+	keepAlive := time.NewTicker(backupKeepAlive)
+	defer keepAlive.Stop()
+	var keepAliveErr error
 	for {
 		select {
-		case <-alive.C:
-			if unheard = b.out.Alive(); unheard != nil {
+		case <-keepAlive.C:
+			if keepAliveErr = b.out.Alive(); keepAliveErr != nil {
 				cancel()
 			}
 		case o := <-opening:
 			if o.err != nil {
-				return errors.Join(unheard, o.err)
+				return errors.Join(keepAliveErr, o.err)
 			}
-			return errors.Join(unheard, b.copySnapshot(g.ID(), o.SnapshotReader), o.Close())
+			return errors.Join(keepAliveErr, b.copySnapshot(g.ID(), o.SnapshotReader), o.Close())
 		}
 	}
 }

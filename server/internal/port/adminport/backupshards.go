@@ -23,10 +23,10 @@ import (
 
 // A node of a sharded cluster sends the shards that it stores, and relays the rest from the admin ports of other members.
 //
-// Every shard is sent after a linearizable read on the replica that supplies it. The shard map only selects the members to ask,
-// so a stale map can fail a backup, but cannot make it incomplete or outdated.
+// Every shard is sent after a linearizable read on the replica that supplies it. The shard map only selects the members to
+// contact, so a stale map can fail a backup, but cannot make it incomplete or outdated.
 
-// backupShardRounds is how often each member is tried, because a shard can move during a long backup.
+// backupShardRounds is how many times each member is tried, because a shard can move during a long backup.
 const backupShardRounds = 2
 
 // sendSharded sends all shards, or fails. Group 1 comes last, so that it has the key declarations of all commands in the shards.
@@ -36,8 +36,8 @@ func (b *backupStream) sendSharded(r *http.Request, h *backup.Header) error {
 	}
 	missing := func() []uint64 {
 		return slices.DeleteFunc(shard.Groups(h.Shards), func(id uint64) bool {
-			_, isFollowed := b.have[id]
-			isWanted := isFollowed || !b.only
+			_, hasBackup := b.have[id]
+			isWanted := hasBackup || !b.only
 			return b.done[id] || !isWanted
 		})
 	}
@@ -67,7 +67,7 @@ func (b *backupStream) sendSharded(r *http.Request, h *backup.Header) error {
 	return b.sendGroup(r.Context(), backend.FirstGroup)
 }
 
-// sendLocalShards sends those of the given shards whose local replicas are current, and skips the others.
+// sendLocalShards sends each given shard that has a current local replica, and skips the others.
 func (b *backupStream) sendLocalShards(ctx context.Context, shards []uint64) error {
 	for _, g := range b.currentReplicas(ctx, shards) {
 		err := b.sendReplica(ctx, g)
@@ -84,7 +84,7 @@ func (b *backupStream) sendLocalShards(ctx context.Context, shards []uint64) err
 
 // currentReplicas returns the local replicas of the given shards that complete a linearizable read in time.
 func (b *backupStream) currentReplicas(ctx context.Context, shards []uint64) []*node.Group {
-	ctx, cancel := context.WithTimeout(ctx, backupAlive)
+	ctx, cancel := context.WithTimeout(ctx, backupKeepAlive)
 	defer cancel()
 	replicas := make([]*node.Group, len(shards))
 	var reads sync.WaitGroup
@@ -99,7 +99,7 @@ func (b *backupStream) currentReplicas(ctx context.Context, shards []uint64) []*
 	return slices.DeleteFunc(replicas, func(g *node.Group) bool { return g == nil })
 }
 
-// relayableFrom returns those of the given shards that a member votes in. It returns none unless the member is a connected peer.
+// relayableFrom filters shards to those in which member is a voter. It returns none unless the member is a connected peer.
 func (b *backupStream) relayableFrom(member uint64, shards []uint64) []uint64 {
 	for _, peer := range b.backend.Node.Peers() {
 		if peer.ID == member && peer.Connected {
@@ -120,7 +120,7 @@ func (b *backupStream) relay(r *http.Request, h *backup.Header, m node.Member, s
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
-	headerTimeout := time.AfterFunc(backupAlive, func() { cancel(overview.ErrNoAnswer) })
+	headerTimeout := time.AfterFunc(backupKeepAlive, func() { cancel(overview.ErrNoAnswer) })
 	defer headerTimeout.Stop()
 	response, err := b.requestShards(r.WithContext(ctx), m, shards)
 	if err != nil {
@@ -151,16 +151,16 @@ func (b *backupStream) relay(r *http.Request, h *backup.Header, m node.Member, s
 	})
 }
 
-// requestShards repeats the request r to another member, for some shards only. It passes the caller's credentials on, because the
-// token of a node has only the role read.
+// requestShards forwards r to another member, restricted to the given shards. It uses the caller's credentials, because a node's
+// token has only the read role.
 func (b *backupStream) requestShards(r *http.Request, m node.Member, shards []uint64) (*http.Response, error) {
-	wanted := admin.Backup{Shards: shards}
+	req := admin.Backup{Shards: shards}
 	for _, id := range shards {
 		if have, ok := b.have[id]; ok {
-			wanted.Have = append(wanted.Have, have)
+			req.Have = append(req.Have, have)
 		}
 	}
-	body, err := json.Marshal(wanted)
+	body, err := json.Marshal(req)
 	if err != nil {
 		return nil, err
 	}

@@ -19,106 +19,105 @@ import (
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
-// clusterView collects the status of all members for the page, because a browser may reach only this node. The
-// addresses come from the membership, or from the cluster file if the node has none. However many pages are open, it
-// asks the members at most once in a viewPeriod.
+// clusterView collects all members' status for the status page, because a browser may be able to reach only this node. Addresses
+// come from the membership, or from the cluster file if there is none. Results are cached for viewPeriod.
 type clusterView struct {
 	port   *Port
 	flight singleflight.Group
 	// flight guards the following fields.
-	answers []overview.Answer
-	at      time.Time
-	silent  map[uint64]silence
+	responses []overview.Answer
+	polledAt  time.Time
+	outages   map[uint64]outage
 }
 
-// silence has the first and the last of a series of unanswered requests to a member.
-type silence struct{ first, last time.Time }
+// outage holds the times of the first and last in a series of failed requests to a member.
+type outage struct{ first, last time.Time }
 
 const (
-	viewPeriod   = time.Second
-	viewTime     = time.Second // for a member to answer
-	viewBytesMax = 16 << 20    // of an answer; 10,000 groups have 1 MiB
-	viewMembers  = 64
-	// silenceGap is the pause between two requests after which a series starts anew.
-	silenceGap = 10 * time.Second
+	viewPeriod     = time.Second
+	viewTimeout    = time.Second
+	viewBytesMax   = 16 << 20 // response size limit; 10,000 groups take 1 MiB
+	viewMembersMax = 64
+	// outageGap is the longest interval between two failed requests that count as one outage.
+	outageGap = 10 * time.Second
 )
 
 func newClusterView(a *Port) *clusterView {
-	return &clusterView{port: a, silent: make(map[uint64]silence)}
+	return &clusterView{port: a, outages: make(map[uint64]outage)}
 }
 
-// getCluster answers with the whole cluster; ?find=N chooses the groups whose id begins so.
+// getCluster serves the cluster overview. ?find=N filters the groups by ID prefix.
 func (a *Port) getCluster(w http.ResponseWriter, r *http.Request) {
 	v := a.view
 	type view struct {
-		answers []overview.Answer
-		silent  map[uint64]time.Duration
+		responses []overview.Answer
+		downtime  map[uint64]time.Duration
 	}
 	got, _, _ := v.flight.Do("", func() (any, error) {
-		if time.Since(v.at) > viewPeriod {
-			v.answers, v.at = v.ask(r), time.Now()
+		if time.Since(v.polledAt) > viewPeriod {
+			v.responses, v.polledAt = v.poll(r), time.Now()
 		}
-		return view{v.answers, v.silences()}, nil
+		return view{v.responses, v.downtimes()}, nil
 	})
-	seen := got.(view)
-	c := overview.Of(seen.answers, seen.silent, r.URL.Query().Get("find"))
+	cached := got.(view)
+	c := overview.Of(cached.responses, cached.downtime, r.URL.Query().Get("find"))
 	c.Cluster, c.Self, c.Time = a.backend.Config.Cluster.ID, a.backend.Config.Node.ID, time.Now()
 	a.completeCommands(c.Advice)
 	answerJSON(w, c)
 }
 
-// gather asks all other members at once for the status at path, on behalf of the sender of r, which may be nil. The first answer
-// is self. Any goroutine may call it.
+// gather fetches path from all other members concurrently, on behalf of the sender of r, which may be nil. The first result is
+// self. It is safe for concurrent use.
 func (v *clusterView) gather(ctx context.Context, self *admin.Status, path string, r *http.Request) []overview.Answer {
 	members := []admin.Member{self.Self}
 	for _, m := range v.members(self) {
-		if m.ID != self.Self.ID && len(members) < viewMembers {
+		if m.ID != self.Self.ID && len(members) < viewMembersMax {
 			m.Admin = admin.Dialable(m.Admin, m.Peer)
 			members = append(members, m)
 		}
 	}
-	answers := make([]overview.Answer, len(members))
-	answers[0] = overview.Answer{Member: self.Self, Status: self}
-	answers[0].Member.Admin = admin.Dialable(self.Self.Admin, self.Self.Peer)
-	ctx, cancel := context.WithTimeout(ctx, viewTime)
+	responses := make([]overview.Answer, len(members))
+	responses[0] = overview.Answer{Member: self.Self, Status: self}
+	responses[0].Member.Admin = admin.Dialable(self.Self.Admin, self.Self.Peer)
+	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
-	var asked sync.WaitGroup
+	var requests sync.WaitGroup
 	for i, m := range members[1:] {
-		a := &answers[i+1]
+		a := &responses[i+1]
 		a.Member = m
-		asked.Go(func() { a.Status, a.Err = v.port.askMember(ctx, m, path, r) })
+		requests.Go(func() { a.Status, a.Err = v.port.fetchStatus(ctx, m, path, r) })
 	}
-	asked.Wait()
-	return answers
+	requests.Wait()
+	return responses
 }
 
-// ask gathers the answers for the page, and notes which members are silent.
-func (v *clusterView) ask(r *http.Request) []overview.Answer {
-	answers := v.gather(context.Background(), v.port.reportWithHistory(backend.FirstGroup), "/v1/status?group=1&recent=true", r)
+// poll gathers the status for the status page, and updates outages.
+func (v *clusterView) poll(r *http.Request) []overview.Answer {
+	responses := v.gather(context.Background(), v.port.reportWithHistory(backend.FirstGroup), "/v1/status?group=1&recent=true", r)
 	now := time.Now()
-	for _, a := range answers {
-		id, was := a.Member.ID, v.silent[a.Member.ID]
+	for _, a := range responses {
+		id, previous := a.Member.ID, v.outages[a.Member.ID]
 		switch {
 		case a.Err == nil:
-			delete(v.silent, id)
-		case now.Sub(was.last) > silenceGap:
-			v.silent[id] = silence{now, now}
+			delete(v.outages, id)
+		case now.Sub(previous.last) > outageGap:
+			v.outages[id] = outage{now, now}
 		default:
-			v.silent[id] = silence{was.first, now}
+			v.outages[id] = outage{previous.first, now}
 		}
 	}
-	return append(answers, unknownMembers(answers)...)
+	return append(responses, unknownMembers(responses)...)
 }
 
-// unknownMembers returns a failed answer for each member that other nodes name and this node does not know yet. Such a
-// member is not asked: only this node's own membership is trusted for addresses.
-func unknownMembers(answers []overview.Answer) (missing []overview.Answer) {
-	newest := overview.Newest(answers, backend.FirstGroup)
+// unknownMembers returns an error result for each member that appears only in other nodes' memberships. Such members are not
+// queried, because only addresses from the local membership are trusted.
+func unknownMembers(responses []overview.Answer) (missing []overview.Answer) {
+	newest := overview.Newest(responses, backend.FirstGroup)
 	if newest == nil {
 		return nil
 	}
 	for _, m := range slices.Concat(newest.Voters, newest.Learners) {
-		if !slices.ContainsFunc(answers, func(a overview.Answer) bool { return a.Member.ID == m.ID }) {
+		if !slices.ContainsFunc(responses, func(a overview.Answer) bool { return a.Member.ID == m.ID }) {
 			m.Admin = admin.Dialable(m.Admin, m.Peer)
 			missing = append(missing, overview.Answer{Member: m, Err: overview.ErrNotAsked})
 		}
@@ -126,7 +125,7 @@ func unknownMembers(answers []overview.Answer) (missing []overview.Answer) {
 	return missing
 }
 
-// members returns the members whose addresses this node knows.
+// members returns the local membership, or the configured members if there is none.
 func (v *clusterView) members(self *admin.Status) []admin.Member {
 	if len(self.Groups) > 0 && len(self.Groups[0].Membership.Voters) > 0 {
 		m := &self.Groups[0].Membership
@@ -135,22 +134,22 @@ func (v *clusterView) members(self *admin.Status) []admin.Member {
 	return self.Configured
 }
 
-// silences returns how long each unresponsive member has been silent. The time counts from when its connections broke,
-// if that was before the first unanswered request.
-func (v *clusterView) silences() map[uint64]time.Duration {
-	silent := make(map[uint64]time.Duration)
-	for id, s := range v.silent {
+// downtimes returns how long each unreachable member has been down, measured from the first failed request or the loss of its
+// peer connection, whichever came first.
+func (v *clusterView) downtimes() map[uint64]time.Duration {
+	downtime := make(map[uint64]time.Duration)
+	for id, s := range v.outages {
 		since := s.first
 		if lost := v.port.recorder.lostSince(id); !lost.IsZero() && lost.Before(since) {
 			since = lost
 		}
-		silent[id] = time.Since(since)
+		downtime[id] = time.Since(since)
 	}
-	return silent
+	return downtime
 }
 
-// askMember asks another node for its status, on behalf of the sender of r.
-func (a *Port) askMember(ctx context.Context, m admin.Member, path string, r *http.Request) (*admin.Status, error) {
+// fetchStatus requests another node's status on behalf of the sender of r.
+func (a *Port) fetchStatus(ctx context.Context, m admin.Member, path string, r *http.Request) (*admin.Status, error) {
 	response, err := a.backend.AskAdmin(ctx, m.ID, m.Admin, path, r)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):

@@ -13,7 +13,7 @@ type Effects interface {
 	Resume(ctx context.Context) error
 }
 
-// postResumeEffects ends the pause of effects that follows a restore or recovery.
+// postResumeEffects resumes the effects that were paused by a restore or recovery.
 func (a *Port) postResumeEffects(w http.ResponseWriter, r *http.Request) {
 	if err := decode(w, r, new(struct{})); err != nil {
 		answerError(w, err)

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// files reports what is wrong with the files of this node. isFull says that its log has no room.
+// files reports problems with the data directory. isFull is set if the WAL is out of space.
 func (a *Port) files(isFull bool) admin.Files {
 	n := a.backend.Node
 	f := admin.Files{LogDeleted: private.Of(n).LogDeleted() != nil,

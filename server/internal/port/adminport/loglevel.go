@@ -8,7 +8,6 @@ import (
 	"github.com/connectraft/connect/server/internal/startup/process"
 )
 
-// getLog answers with the level of the log.
 func (a *Port) getLog(w http.ResponseWriter, _ *http.Request) {
 	if a.options.Level == nil {
 		answerError(w, errNoLevel())
@@ -17,25 +16,25 @@ func (a *Port) getLog(w http.ResponseWriter, _ *http.Request) {
 	answerJSON(w, admin.LogLevel{Level: process.LevelWord(a.options.Level.Level())})
 }
 
-// postLog changes the level of the log until the process ends.
+// postLog sets the log level until the process exits.
 func (a *Port) postLog(w http.ResponseWriter, r *http.Request) {
-	var wanted admin.LogLevel
-	if err := decode(w, r, &wanted); err != nil {
+	var req admin.LogLevel
+	if err := decode(w, r, &req); err != nil {
 		answerError(w, err)
 		return
 	}
-	level, ok := process.ParseLevel(wanted.Level)
+	level, ok := process.ParseLevel(req.Level)
 	switch {
 	case !ok:
-		answerError(w, invalid("level = %q: want debug, info, warn or error", wanted.Level))
+		answerError(w, invalid("level = %q: want debug, info, warn or error", req.Level))
 		return
 	case a.options.Level == nil:
 		answerError(w, errNoLevel())
 		return
 	}
 	a.options.Level.Set(level)
-	a.backend.Logger.Info("log level changed", "level", wanted.Level)
-	answerJSON(w, wanted)
+	a.backend.Logger.Info("log level changed", "level", req.Level)
+	answerJSON(w, req)
 }
 
 func errNoLevel() error {

@@ -1,5 +1,5 @@
-// Package adminport is the admin port of a server: probes, metrics, profiles, the page, and under /v1/ the JSON API
-// that the command connect uses. Package admin has the types of that API, and docs/admin-api.md describes it.
+// Package adminport implements a server's admin port: health probes, metrics, profiles, the status page, and the JSON API under
+// /v1/ that the CLI uses. Package admin defines the API's types, and docs/admin-api.md documents it.
 package adminport
 
 import (
@@ -20,7 +20,7 @@ import (
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
-// Port serves operators and their tools over HTTP.
+// Port is the admin HTTP server.
 type Port struct {
 	*socket.HTTPServer
 	backend  *backend.Backend
@@ -29,39 +29,39 @@ type Port struct {
 	view     *clusterView
 	advisor  advisor
 
-	// These have a token for each long request, so that such requests cannot take all connections. Any user may stream events,
-	// which must not block the backups and membership changes of an admin.
+	// These semaphores keep streaming requests from using all connections. They are separate because any user may stream events,
+	// which must not block an admin's backups and membership changes.
 	eventStreams, operationStreams chan struct{}
 }
 
 const (
-	connectionsMax = 128             // they must not use up the files the log needs
-	streamsMax     = 48              // of each kind
-	writeTime      = 2 * time.Minute // a profile of a minute has to fit
+	connectionsMax = 128             // leaves file descriptors for the WAL
+	streamsMax     = 48              // per semaphore
+	writeTimeout   = 2 * time.Minute // long enough for a one-minute profile
 )
 
-// Options are what the port needs of the server besides its backend.
+// Options holds the port's dependencies other than the backend.
 type Options struct {
 	// CheckGroup returns an error if the service cannot run a group with that id.
 	CheckGroup func(id uint64) error
-	// CheckProgram compares the types of another program with the data of the node.
+	// CheckProgram checks another binary's types against the node's data.
 	CheckProgram func(ctx context.Context, types []byte) (admin.ProgramCheck, error)
 	// FinalizeUpgrade activates the newest service version despite a hold.
 	FinalizeUpgrade func(ctx context.Context) (version int, err error)
-	// Clients returns the client port. It is called only once the server is open; nil = there is none.
+	// Clients, if set, returns the client port. It is called only after the server has opened.
 	Clients func() ClientPort
-	// OnDrain is called before the node hands its leaderships over for an operator.
+	// OnDrain is called before a drain request transfers the node's leaderships.
 	OnDrain func()
 	// Effects reports and resumes the effects of the service.
 	Effects Effects
-	// Level is the level of the log; nil = operators cannot change it.
+	// Level controls the log level. If it is nil, operators cannot change the level.
 	Level *slog.LevelVar
 }
 
-// ClientPort is what the status shows of the port for clients.
+// ClientPort reports whether the client port has reached its connection limit.
 type ClientPort interface{ Full() *admin.PortFull }
 
-// New makes the port. It may be started before the node is open.
+// New creates the port. It may be started before the node is open.
 func New(b *backend.Backend, l net.Listener, options Options) *Port {
 	a := &Port{backend: b, options: options,
 		eventStreams: make(chan struct{}, streamsMax), operationStreams: make(chan struct{}, streamsMax)}
@@ -76,18 +76,18 @@ func New(b *backend.Backend, l net.Listener, options Options) *Port {
 	mux.HandleFunc("/v1/", a.whenOpened(a.operations().ServeHTTP))
 	handler := requireCertificate(b.TLS, b.Guard.HTTP(adminRules(), mux))
 	a.HTTPServer = socket.NewHTTPServer("admin", b.TLS.Listener(l, b.TLS.Operators), handler, b.Logger,
-		connectionsMax, socket.HTTPReadTime, writeTime)
+		connectionsMax, socket.HTTPReadTime, writeTimeout)
 	return a
 }
 
-// StartRecording begins to record the recent history of the node, which is open, and to advise when it does not serve.
+// StartRecording starts the history recorder and the advisor. The node must be open.
 func (a *Port) StartRecording() {
 	a.recorder = newRecorder(a.backend)
 	a.recorder.start()
 	a.advisor.start()
 }
 
-// Close ends the recording and the port, and waits for both.
+// Close stops the background goroutines and the HTTP server, and waits for them.
 func (a *Port) Close() {
 	a.advisor.close()
 	if a.recorder != nil {
@@ -96,7 +96,7 @@ func (a *Port) Close() {
 	a.HTTPServer.Close()
 }
 
-// whenOpened refuses requests, with the progress of the recovery, until the server is open.
+// whenOpened rejects requests until the server is open. The error describes the startup progress.
 func (a *Port) whenOpened(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !a.backend.IsOpen() {
@@ -108,27 +108,27 @@ func (a *Port) whenOpened(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// healthz says that the process runs and its node has not failed. It answers from the first moment: a supervisor that
-// kills unresponsive processes would otherwise kill every long recovery.
+// healthz is the liveness probe, and fails only if the node has failed. It responds during startup too, so that a supervisor does
+// not kill a long recovery.
 func (a *Port) healthz(w http.ResponseWriter, _ *http.Request) {
 	var err error
 	if n := a.backend.EarlyNode(); n != nil {
 		err = n.Err()
 	}
-	answerReady(w, err)
+	writeProbeResult(w, err)
 }
 
-// readyz says whether this node serves clients, or why not. ?group=N asks about one group alone.
+// readyz is the readiness probe. ?group=N restricts it to one group.
 func (a *Port) readyz(w http.ResponseWriter, r *http.Request) {
 	only, err := groupQuery(r)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	answerReady(w, a.advisor.explain(a.hideStop(a.backend.ReadyForClients(only))))
+	writeProbeResult(w, a.advisor.explain(a.redactStop(a.backend.ReadyForClients(only))))
 }
 
-func answerReady(w http.ResponseWriter, err error) {
+func writeProbeResult(w http.ResponseWriter, err error) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	if err != nil {
 		w.WriteHeader(http.StatusServiceUnavailable)
@@ -138,7 +138,7 @@ func answerReady(w http.ResponseWriter, err error) {
 	_, _ = fmt.Fprintln(w, "ok")
 }
 
-// getPlainStatus shows the state of the node as JSON, a field to a line.
+// getPlainStatus serves the node's status as JSON with one field per line.
 func (a *Port) getPlainStatus(w http.ResponseWriter, _ *http.Request) {
 	body, err := json.MarshalIndent(a.plainStatus(), "", "  ")
 	if err != nil {
@@ -149,12 +149,12 @@ func (a *Port) getPlainStatus(w http.ResponseWriter, _ *http.Request) {
 	_, _ = w.Write(append(body, '\n'))
 }
 
-// getMetrics answers a scrape. ?group=N, which may be repeated, asks for the series of these groups, however many
-// groups there are.
+// getMetrics serves Prometheus metrics. ?group=N, which may be repeated, selects per-group series regardless of the number of
+// groups.
 func (a *Port) getMetrics(w http.ResponseWriter, r *http.Request) {
 	var groups []uint64
-	for _, given := range r.URL.Query()["group"] {
-		id, err := parseGroup(given)
+	for _, param := range r.URL.Query()["group"] {
+		id, err := parseGroup(param)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
@@ -162,12 +162,12 @@ func (a *Port) getMetrics(w http.ResponseWriter, r *http.Request) {
 		groups = append(groups, id)
 	}
 	// A node that is recovering, or cannot recover, has metrics too: alerts use connect_groups and connect_raft_ready.
-	var ofNode *metrics.NodeCollector
+	var collector *metrics.NodeCollector
 	if a.backend.EarlyNode() != nil {
-		ofNode = a.backend.NodeCollector(groups)
+		collector = a.backend.NodeCollector(groups)
 		if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
-			ofNode.OperatorExpires = r.TLS.PeerCertificates[0].NotAfter
+			collector.OperatorExpires = r.TLS.PeerCertificates[0].NotAfter
 		}
 	}
-	a.backend.Metrics.Handler(ofNode).ServeHTTP(w, r)
+	a.backend.Metrics.Handler(collector).ServeHTTP(w, r)
 }

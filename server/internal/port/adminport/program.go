@@ -7,19 +7,19 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// typesBytesMax bounds the description of a program's types.
+// typesBytesMax limits the size of a binary's type description.
 const typesBytesMax = 16 << 20
 
-// postUpgradeCheck compares another program with the data of this node. It may read all snapshots, so there is no timeout.
+// postUpgradeCheck checks another binary against this node's data. It may read all snapshots, so there is no timeout.
 func (a *Port) postUpgradeCheck(w http.ResponseWriter, r *http.Request) {
-	var asked admin.CheckProgram
-	err := decodeUpTo(w, r, typesBytesMax, &asked)
+	var req admin.CheckProgram
+	err := decodeUpTo(w, r, typesBytesMax, &req)
 	if err == nil {
 		err = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 	}
 	var check admin.ProgramCheck
 	if err == nil {
-		check, err = a.options.CheckProgram(r.Context(), asked.Types)
+		check, err = a.options.CheckProgram(r.Context(), req.Types)
 	}
 	if err != nil {
 		answerError(w, err)

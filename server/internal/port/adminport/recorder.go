@@ -13,15 +13,15 @@ import (
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
-// recorder keeps the events and rates of the last minutes, for operators who look only after something has gone wrong.
+// recorder keeps the last few minutes of events and metrics, so that operators can investigate a problem after the fact.
 type recorder struct {
 	backend *backend.Backend
 	stop    chan struct{}
-	ended   sync.WaitGroup
+	running sync.WaitGroup
 	mu      struct {
 		sync.Mutex
-		figures *metrics.History
-		events  []admin.RecentEvent // the oldest first
+		history *metrics.History
+		events  []admin.RecentEvent // oldest first
 		lost    map[uint64]time.Time
 		loads   map[uint64]shardLoad // by group; only in a sharded cluster
 		changes map[*admin.ActiveChange]struct{}
@@ -29,36 +29,35 @@ type recorder struct {
 }
 
 const (
-	eventsKept  = 100
-	alikeWithin = 5 * time.Second // similar events within this time are merged
-	slowWithin  = time.Minute     // the same for slow stages, which are frequent on a busy machine
-	alikeAmong  = 16              // the newest events that are compared
+	eventsKept      = 100
+	mergeWindow     = 5 * time.Second // similar events within this time are merged
+	slowMergeWindow = time.Minute     // longer for slow stages, which are frequent on a busy machine
+	mergeDepth      = 16              // number of recent events considered for merging
 )
 
 func newRecorder(b *backend.Backend) *recorder {
 	r := &recorder{backend: b, stop: make(chan struct{})}
 	r.mu.lost = make(map[uint64]time.Time)
 	r.mu.changes = make(map[*admin.ActiveChange]struct{})
-	r.mu.figures = b.Metrics.NewHistory(func() (uint64, time.Duration) {
+	r.mu.history = b.Metrics.NewHistory(func() (uint64, time.Duration) {
 		log := b.Node.LogStats()
 		return log.Syncs, log.SyncTime
 	})
 	return r
 }
 
-// start subscribes to the events of the node, which is open.
+// start subscribes to the node's events. The node must be open.
 func (r *recorder) start() {
 	subscription := r.backend.Node.Subscribe(eventsBuffered)
-	r.ended.Go(func() {
+	r.running.Go(func() {
 		defer subscription.Close()
 		r.run(subscription.C)
 	})
 }
 
-// close ends the recorder and waits for it.
 func (r *recorder) close() {
 	close(r.stop)
-	r.ended.Wait()
+	r.running.Wait()
 }
 
 func (r *recorder) run(events <-chan node.Event) {
@@ -84,7 +83,7 @@ func (r *recorder) run(events <-chan node.Event) {
 func (r *recorder) sample(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.figures.Sample(now)
+	r.mu.history.Sample(now)
 	if r.backend.Config.Shards.Count > 0 {
 		r.sampleShardsLocked()
 	}
@@ -101,17 +100,17 @@ func (r *recorder) record(e *node.Event) {
 		delete(r.mu.lost, e.Peer)
 	}
 	list, latest := r.mu.events, admin.RecentEvent{Event: *eventOf(r.backend.Config.Node.ID, e)}
-	for i := len(list) - 1; i >= max(0, len(list)-alikeAmong); i-- {
+	for i := len(list) - 1; i >= max(0, len(list)-mergeDepth); i-- {
 		k := &list[i]
 		if k.Kind != latest.Kind || k.Peer != e.Peer || k.Detail != e.Detail {
 			continue
 		}
-		if e.Kind == node.SlowStage && e.Time.Sub(k.Time) < slowWithin { // keep the latest time and the longest duration
+		if e.Kind == node.SlowStage && e.Time.Sub(k.Time) < slowMergeWindow { // keep the latest time and the longest duration
 			latest.More, latest.Took = k.More+1, max(k.Took, e.Took)
 			list = slices.Delete(list, i, i+1)
 			break
 		}
-		if e.Time.Sub(k.Time) < alikeWithin {
+		if e.Time.Sub(k.Time) < mergeWindow {
 			k.More++
 			return
 		}
@@ -120,24 +119,23 @@ func (r *recorder) record(e *node.Event) {
 	r.mu.events = list[max(0, len(list)-eventsKept):]
 }
 
-// trackChange records a membership change that this node carries out. Call tell with its progress, and end when it has
-// ended.
-func (r *recorder) trackChange(group uint64) (tell func(*admin.Progress), end func()) {
+// trackChange registers a membership change driven by this node. Call update to report progress, and finish when it is over.
+func (r *recorder) trackChange(group uint64) (update func(*admin.Progress), finish func()) {
 	change := &admin.ActiveChange{Group: group, Begun: time.Now(), Progress: admin.Progress{Step: "beginning"}}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.changes[change] = struct{}{}
-	tell = func(p *admin.Progress) {
+	update = func(p *admin.Progress) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		change.Progress = *p
 	}
-	end = func() {
+	finish = func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		delete(r.mu.changes, change)
 	}
-	return tell, end
+	return update, finish
 }
 
 // lostSince returns when the connections to a peer broke; zero if it is connected or never was.
@@ -151,7 +149,7 @@ func (r *recorder) lostSince(peer uint64) time.Time {
 func (r *recorder) report() *admin.Recent {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	recent := &admin.Recent{Figures: r.mu.figures.Figures(), Stages: r.mu.figures.Stages(),
+	recent := &admin.Recent{Figures: r.mu.history.Figures(), Stages: r.mu.history.Stages(),
 		Events: slices.Clone(r.mu.events)}
 	for c := range maps.Keys(r.mu.changes) {
 		recent.Changes = append(recent.Changes, *c)

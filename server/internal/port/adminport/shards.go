@@ -14,7 +14,7 @@ import (
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
-// sharding returns the value of admin.Status.Sharding. logBytes has the size of each group's log.
+// sharding returns the value of admin.Status.Sharding. logBytes holds the size of each group's log.
 func (a *Port) sharding(logBytes map[uint64]int64) *admin.Sharding {
 	n := a.backend.Node
 	first, catalog, shardMap := n.Group(backend.FirstGroup), private.Of(n).ShardCatalog(), private.Of(n).ShardMap()

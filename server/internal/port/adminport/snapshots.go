@@ -9,14 +9,14 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// postSnapshot writes a snapshot of a group on this node, and answers when it is on disk. A large state takes long, so
-// there is no timeout. It is also the operator's step when the node rejects commands for lack of space or memory.
+// postSnapshot takes a local snapshot of a group, and responds once it is on disk. There is no timeout, because a large state
+// takes long. Operators also use it to unblock writes on a node that is short of disk space or memory.
 func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request) {
-	var wanted admin.CutSnapshot
-	err := decode(w, r, &wanted)
+	var req admin.CutSnapshot
+	err := decode(w, r, &req)
 	var g *node.Group
 	if err == nil {
-		g, err = a.findGroup(wanted.Group)
+		g, err = a.findGroup(req.Group)
 	}
 	if err == nil {
 		err = http.NewResponseController(w).SetWriteDeadline(time.Time{})
@@ -24,7 +24,7 @@ func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request) {
 	var index uint64
 	if err == nil {
 		index, err = g.Snapshot(r.Context())
-		a.backend.Node.ReleaseDiskReserve() // also if the snapshot does not fit: clients have to delete data then
+		a.backend.Node.ReleaseDiskReserve() // even if the snapshot failed, so that clients can delete data
 		a.backend.Heap.Release()
 	}
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// stopOf returns why a group has stopped on this node, nil if it has not. notReady is the result of its Ready.
+// stopOf describes a group's failure on this node, or returns nil. notReady is the result of Group.Ready.
 func stopOf(group *node.Status, notReady error) *admin.Stop {
-	if group.Failed == "" || !errors.Is(notReady, node.ErrGroupFailed) { // a group also ends when it is removed
+	if group.Failed == "" || !errors.Is(notReady, node.ErrGroupFailed) { // Failed is also set for a removed group
 		return nil
 	}
 	s := &admin.Stop{Group: group.Group, Reason: group.Failed}
@@ -24,9 +24,9 @@ func stopOf(group *node.Status, notReady error) *admin.Stop {
 	return s
 }
 
-// hideStop leaves the message of a service that has stopped out of the answer of /readyz, where the status needs a login. Probes
-// need none, and the message may quote data.
-func (a *Port) hideStop(notReady error) error {
+// redactStop removes the service's failure message from a /readyz response if the status requires a login. Probes are
+// unauthenticated, and the message may contain user data.
+func (a *Port) redactStop(notReady error) error {
 	r, ok := errors.AsType[*applyerror.Reason](notReady)
 	if !ok || !a.needsLogin() {
 		return notReady

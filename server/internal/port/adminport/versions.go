@@ -24,9 +24,9 @@ func (a *Port) postUpgradeFinalize(w http.ResponseWriter, r *http.Request) {
 
 // service returns the value of admin.Status.Service.
 func (a *Port) service() *admin.Service {
-	link := &a.backend.Rollout
-	if link.Supported.Newest <= 1 {
+	rollout := &a.backend.Rollout
+	if rollout.Supported.Newest <= 1 {
 		return nil
 	}
-	return &admin.Service{Oldest: link.Supported.Oldest, Newest: link.Supported.Newest, Hold: link.Hold}
+	return &admin.Service{Oldest: rollout.Supported.Oldest, Newest: rollout.Supported.Newest, Hold: rollout.Hold}
 }

@@ -50,12 +50,12 @@ func commandLine(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprint(w, strings.Join(os.Args, "\x00"))
 }
 
-// symbols names the functions at the addresses in the query, which are separated by plus signs.
+// symbols resolves the addresses in the query, separated by plus signs, to function names.
 func symbols(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	fmt.Fprintln(w, "num_symbols: 1") // pprof only checks that the number is not zero
 	for text := range strings.SplitSeq(r.URL.RawQuery, "+") {
-		address, _ := strconv.ParseUint(text, 0, 64) // zero is in no function
+		address, _ := strconv.ParseUint(text, 0, 64) // an invalid address becomes 0, which matches no function
 		if function := runtime.FuncForPC(uintptr(address)); function != nil {
 			fmt.Fprintf(w, "%#x %s\n", address, function.Name())
 		}
@@ -85,7 +85,7 @@ func (p recording) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // named serves a profile of runtime/pprof, such as heap. debug=1 or 2 selects a text format, gc=1 collects garbage
-// first, and seconds=N selects the change during that time.
+// first, and seconds=N returns a delta profile.
 func named(w http.ResponseWriter, r *http.Request) {
 	p := pprof.Lookup(r.PathValue("name"))
 	if p == nil {
