@@ -4,67 +4,65 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/connectraft/connect/bench/trial"
+	"github.com/connectraft/connect/internal/test/harness"
 )
 
-// Node has the member ID and the addresses of a node of Connect.
+// Node holds the member ID and the addresses of a Connect node.
 type Node struct {
 	ID                  int
 	Client, Admin, HTTP string
 }
 
-// StartCluster starts three nodes of a program with the default configuration, and waits until they serve. The leader comes first.
-// Only a typed service can have an HTTP port.
-func (g *Group) StartCluster(ctx context.Context, program string, hasHTTP bool) ([]Node, error) {
-	return g.StartNodes(ctx, program, 3, hasHTTP, "")
+// StartCluster starts three nodes with the default configuration, waits until they are ready, and returns them with the leader
+// first. Only a typed service can have an HTTP port.
+func (g *Group) StartCluster(ctx context.Context, binary string, hasHTTP bool) ([]Node, error) {
+	return g.StartNodes(ctx, binary, 3, hasHTTP, "")
 }
 
-// StartNodes is like StartCluster, with any number of nodes and additional TOML tables. Node N stores its data in the directory N.
-func (g *Group) StartNodes(ctx context.Context, program string, count int, hasHTTP bool, tables string) (nodes []Node, _ error) {
+// StartNodes is like StartCluster, with any number of nodes and additional TOML tables. args precede the flags of each node.
+// A node's data directory is named after its ID.
+func (g *Group) StartNodes(ctx context.Context, binary string, count int, hasHTTP bool, tables string,
+	args ...string) (nodes []Node, _ error) {
 	addresses, err := Addresses(4 * count)
 	if err != nil {
 		return nil, err
 	}
-	config := "[cluster]\nid = \"bench\"\n" + tables
+	var members []harness.Member
 	for a := range slices.Chunk(addresses, 4) {
-		nodes = append(nodes, Node{ID: len(nodes) + 1, Client: a[1], Admin: a[2], HTTP: a[3]})
-		config += fmt.Sprintf("[[member]]\nid = %d\npeer = %q\nclient = %q\nadmin = %q\n", len(nodes), a[0], a[1], a[2])
+		m := harness.Member{ID: uint64(len(members) + 1), Peer: a[0], Client: a[1], Admin: a[2]}
 		if hasHTTP {
-			config += fmt.Sprintf("http = %q\n", a[3])
+			m.HTTP = a[3]
 		}
+		members = append(members, m)
+		nodes = append(nodes, Node{ID: int(m.ID), Client: m.Client, Admin: m.Admin, HTTP: m.HTTP})
 	}
 	file := filepath.Join(g.directory, "cluster.toml")
-	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+	if err := harness.WriteConfig(file, "bench", members, tables); err != nil {
 		return nil, err
 	}
-	for i := range count {
-		id := strconv.Itoa(i + 1)
-		if err := g.Start(id, program, "-config", file, "-id", id, "-data", id); err != nil {
+	for _, m := range members {
+		name := fmt.Sprint(m.ID)
+		if err := g.Start(name, binary, slices.Concat(args, harness.NodeArgs(file, m.ID, name))...); err != nil {
 			return nil, err
 		}
 	}
 	return nodes, trial.Await(ctx, "the nodes do not serve", func(ctx context.Context) error { return findLeader(ctx, nodes) })
 }
 
-var leaderRole = regexp.MustCompile(`"role": ?"leader"`)
-
 // findLeader moves the leader to the front. It fails unless all nodes are ready.
 func findLeader(ctx context.Context, nodes []Node) error {
 	leader := -1
 	for i, n := range nodes {
-		if _, err := n.Get(ctx, "/readyz"); err != nil {
+		if err := n.AdminClient().Ready(ctx); err != nil {
 			return err
 		}
-		if status, err := n.Get(ctx, "/status"); err == nil && leaderRole.MatchString(status) {
+		var status struct{ Role string }
+		if err := n.AdminClient().GetJSON(ctx, "/status", &status); err == nil && status.Role == "leader" {
 			leader = i
 		}
 	}
@@ -75,20 +73,13 @@ func findLeader(ctx context.Context, nodes []Node) error {
 	return nil
 }
 
-// Get returns a page of the admin port.
+// AdminClient returns a client for the node's admin port. It reuses connections, so that polling costs the node little.
+func (n Node) AdminClient() harness.AdminClient {
+	return harness.AdminClient{Address: n.Admin, Transport: http.DefaultTransport}
+}
+
+// Get returns the response body of an admin endpoint as text.
 func (n Node) Get(ctx context.Context, path string) (string, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Admin+path, nil)
-	if err != nil {
-		return "", err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = response.Body.Close() }()
-	body, err := io.ReadAll(response.Body)
-	if err == nil && response.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s: %s", path, response.Status, strings.TrimSpace(string(body)))
-	}
+	body, err := n.AdminClient().Get(ctx, path)
 	return string(body), err
 }

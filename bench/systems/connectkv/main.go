@@ -1,5 +1,5 @@
-// Connectkv is three servers of example/kv, the key-value store that comes with Connect, or of an equivalent typed service.
-// The program also runs as the nodes of the typed services.
+// Connectkv benchmarks a three-node cluster of example/kv or of an equivalent typed service. With the argument "serve", it runs
+// as a node of the typed service.
 package main
 
 import (
@@ -10,13 +10,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/connectraft/connect/bench/servers"
 	"github.com/connectraft/connect/bench/trial"
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/load"
 	"github.com/connectraft/connect/internal/operate/load/caller"
 	"github.com/connectraft/connect/server"
@@ -39,86 +38,39 @@ func main() {
 	trial.Main(open)
 }
 
-const header = `[cluster]
-id = "bench"
-`
-
 type cluster struct {
-	servers *servers.Group
-	members []member
-	dial    load.Dial
-	client  *client.Client // nil with the Redis protocol
+	*servers.Group
+	nodes  []servers.Node // leader first
+	dial   load.Dial
+	client *client.Client // nil with the Redis protocol
 }
 
 func open(ctx context.Context, directory string) (trial.System, error) {
 	if _, ok := typedServices()[*typed]; !ok && *typed != "" {
 		return nil, fmt.Errorf("-typed %s: want memory or disk", *typed)
 	}
-	addresses, err := servers.Addresses(9)
-	if err != nil {
-		return nil, err
-	}
-	c := &cluster{servers: servers.New(directory)}
-	file := new(strings.Builder)
-	file.WriteString(header)
-	for i := range 3 {
-		m := member{id: i + 1, peer: addresses[3*i], client: addresses[3*i+1], admin: addresses[3*i+2]}
-		c.members = append(c.members, m)
-		fmt.Fprintf(file, "\n[[member]]\nid = %d\npeer = %q\nclient = %q\nadmin = %q\n", m.id, m.peer, m.client, m.admin)
-	}
-	if err := c.start(ctx, directory, file.String()); err != nil {
+	c := &cluster{Group: servers.New(directory)}
+	if err := c.start(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-func (c *cluster) start(ctx context.Context, directory, config string) error {
-	file := filepath.Join(directory, "cluster.toml")
-	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
-		return err
-	}
+// start starts the nodes and prepares the clients, which connect to the leader first.
+func (c *cluster) start(ctx context.Context) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	for _, m := range c.members {
-		id := strconv.Itoa(m.id)
-		program, args := filepath.Join(filepath.Dir(self), "kv"), []string{"-config", file, "-id", id, "-data", id}
-		if *typed != "" {
-			program, args = self, append([]string{"serve", *typed}, args...)
-		}
-		if err := c.servers.Start(id, program, args...); err != nil {
-			return err
-		}
+	if *typed == "" {
+		c.nodes, err = c.StartCluster(ctx, filepath.Join(filepath.Dir(self), "kv"), false)
+	} else {
+		c.nodes, err = c.StartNodes(ctx, self, 3, false, "", "serve", *typed)
 	}
-	return trial.Await(ctx, "no leader serves", c.connect)
-}
-
-// findLeader moves the leader to the front of the members. It fails unless all of them serve.
-func (c *cluster) findLeader(ctx context.Context) error {
-	leader := -1
-	for i, m := range c.members {
-		group, err := m.group(ctx)
-		if err != nil {
-			return err
-		}
-		if group.Role == "leader" {
-			leader = i
-		}
-	}
-	if leader < 0 {
-		return errors.New("no member leads")
-	}
-	c.members[0], c.members[leader] = c.members[leader], c.members[0]
-	return nil
-}
-
-// connect prepares the clients, which call the leader first.
-func (c *cluster) connect(ctx context.Context) (err error) {
-	if err := c.findLeader(ctx); err != nil {
+	if err != nil {
 		return err
 	}
-	addresses := []string{c.members[0].client, c.members[1].client, c.members[2].client}
+	addresses := []string{c.nodes[0].Client, c.nodes[1].Client, c.nodes[2].Client}
 	if !*isNative && *typed == "" {
 		c.dial = (&caller.Redis{Addresses: addresses[:1], Timeout: time.Minute, Commands: caller.SetAndGet()}).Dial
 		return nil
@@ -136,27 +88,28 @@ func (c *cluster) connect(ctx context.Context) (err error) {
 
 var _ trial.Servers = (*cluster)(nil)
 
-// Processes returns the ids of the servers.
-func (c *cluster) Processes() []int { return c.servers.Processes() }
-
 func (c *cluster) Dial(ctx context.Context, number int) (load.Conn, error) {
 	return c.dial(ctx, number)
 }
 
-// Check waits until all members have applied the same part of the log. They compare their states themselves.
+// Check waits until all members have the same applied index and none reports a diverged state.
 func (c *cluster) Check(ctx context.Context, _ uint64) error {
 	return trial.Await(ctx, "the members differ", func(ctx context.Context) error {
 		var first uint64
-		for i, m := range c.members {
-			group, err := m.group(ctx)
-			if err != nil {
+		for i, n := range c.nodes {
+			var status admin.Status
+			if err := n.AdminClient().GetJSON(ctx, "/v1/status?group=1", &status); err != nil {
 				return err
 			}
+			if status.State != admin.StateServing || len(status.Groups) != 1 {
+				return errors.New("a member does not serve: " + status.NotReady)
+			}
+			group := status.Groups[0]
 			if i == 0 {
 				first = group.Applied
 			}
 			if group.Applied != first || group.Differs != "" {
-				return fmt.Errorf("member %d has applied %d, and member %d %d %s", c.members[0].id, first, m.id, group.Applied, group.Differs)
+				return fmt.Errorf("member %d has applied %d, and member %d %d %s", c.nodes[0].ID, first, n.ID, group.Applied, group.Differs)
 			}
 		}
 		return nil
@@ -165,7 +118,7 @@ func (c *cluster) Check(ctx context.Context, _ uint64) error {
 
 func (c *cluster) Close() error {
 	if c.client != nil {
-		_ = c.client.Close() // nothing is under way
+		_ = c.client.Close() // No requests are in flight.
 	}
-	return c.servers.Close()
+	return c.Group.Close()
 }

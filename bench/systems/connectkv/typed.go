@@ -45,7 +45,7 @@ var (
 	})
 )
 
-// typedServices returns the services that the flag -typed can name.
+// typedServices returns the services keyed by the value of the -typed flag.
 func typedServices() map[string]server.Service {
 	return map[string]server.Service{
 		"memory": server.Typed(func() *store { return new(store) }, put, get),

@@ -139,15 +139,6 @@ func AppendBulk[T string | []byte](dst []byte, s T) []byte {
 	return append(append(appendHead(dst, '$', len(s)), s...), "\r\n"...)
 }
 
-// AppendCommand appends a command as an array of bulk strings.
-func AppendCommand[T string | []byte](dst []byte, args []T) []byte {
-	dst = AppendArray(dst, len(args))
-	for _, arg := range args {
-		dst = AppendBulk(dst, arg)
-	}
-	return dst
-}
-
 // AppendSimple appends a short text, such as OK. Ends of lines in it become spaces.
 func AppendSimple(dst []byte, text string) []byte { return appendLine(dst, '+', text) }
 

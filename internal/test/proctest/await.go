@@ -94,11 +94,12 @@ func (c *Cluster) AwaitLeader() (leader *Node) {
 func (c *Cluster) Wait(n *Node) int {
 	c.t.Helper()
 	c.Await(fmt.Sprintf("node %d ends", n.ID), n.hasEnded)
-	n.cmd = nil
-	return ExitCode(<-n.ended)
+	code := n.process.Wait()
+	n.process = nil
+	return code
 }
 
-func (n *Node) hasEnded() bool { return len(n.ended) > 0 }
+func (n *Node) hasEnded() bool { return n.process != nil && !n.process.Running() }
 
 // Within is for tests without a Cluster. It fails the test when condition does not come true in the given time.
 func Within(t testing.TB, limit time.Duration, what string, condition func() bool) {

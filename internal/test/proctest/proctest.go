@@ -4,15 +4,14 @@ package proctest
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -21,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/system/children"
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/porttest"
 	"github.com/connectraft/connect/internal/test/waittest"
 )
@@ -32,7 +31,6 @@ type Cluster struct {
 	t         testing.TB
 	binary    string
 	id, extra string
-	starter   *children.Starter
 	Config    string // the cluster file
 	Dir       string
 	Args      []string // further arguments of every node
@@ -54,9 +52,8 @@ type Node struct {
 	AdminTransport http.RoundTripper
 
 	cluster *Cluster
-	cmd     *exec.Cmd
+	process *harness.Process
 	stopped bool // by SIGSTOP
-	ended   chan error
 }
 
 // New writes the configuration of a cluster of size nodes; extra is appended to it. Nothing is
@@ -75,8 +72,7 @@ func New(t testing.TB, binary string, size int, extra string) *Cluster {
 // NewWith is New for a cluster of the given id with the addresses of the given nodes.
 func NewWith(t testing.TB, binary, id string, members []*Node, extra string) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, binary: binary, id: id, extra: extra, Dir: t.TempDir(),
-		starter: children.New()}
+	c := &Cluster{t: t, binary: binary, id: id, extra: extra, Dir: t.TempDir()}
 	c.Config = filepath.Join(c.Dir, "cluster.toml")
 	for _, m := range members {
 		c.append(&Node{Client: m.Client, Peer: m.Peer, Admin: m.Admin, HTTP: m.HTTP, ListenPeer: m.ListenPeer, Join: m.Join})
@@ -86,7 +82,6 @@ func NewWith(t testing.TB, binary, id string, members []*Node, extra string) *Cl
 		for _, n := range c.Nodes {
 			c.Kill(n)
 		}
-		c.starter.Close()
 		if t.Failed() {
 			c.ShowLogs()
 		}
@@ -147,56 +142,41 @@ const patient = "[limits]\nrequest_timeout = \"50s\"\n"
 // write writes the configuration.
 func (c *Cluster) write() {
 	c.t.Helper()
-	var b strings.Builder
-	fmt.Fprintf(&b, "[cluster]\nid = %q\n", c.id)
+	var members []harness.Member
 	for _, n := range c.Nodes {
-		fmt.Fprintf(&b, "[[member]]\nid = %d\npeer = %q\nclient = %q\nadmin = %q\njoin = %t\n", n.ID,
-			n.Peer, n.Client, n.Admin, n.Join)
-		if n.HTTP != "" {
-			fmt.Fprintf(&b, "http = %q\n", n.HTTP)
-		}
-		if n.ListenPeer != "" {
-			fmt.Fprintf(&b, "listen_peer = %q\n", n.ListenPeer)
-		}
+		members = append(members, harness.Member{ID: n.ID, Peer: n.Peer, Client: n.Client, Admin: n.Admin, HTTP: n.HTTP,
+			ListenPeer: n.ListenPeer, Join: n.Join})
 	}
+	tables := c.extra
 	switch {
-	case strings.Contains(c.extra, "request_timeout"):
-		b.WriteString(c.extra)
-	case strings.Contains(c.extra, "[limits]\n"):
-		b.WriteString(strings.Replace(c.extra, "[limits]\n", patient, 1))
+	case strings.Contains(tables, "request_timeout"):
+	case strings.Contains(tables, "[limits]\n"):
+		tables = strings.Replace(tables, "[limits]\n", patient, 1)
 	default:
-		b.WriteString(patient + c.extra)
+		tables = patient + tables
 	}
-	if !strings.Contains(c.extra, "[log]") {
-		b.WriteString(smallLog)
+	if !strings.Contains(tables, "[log]") {
+		tables += smallLog
 	}
-	if err := os.WriteFile(c.Config, []byte(b.String()), 0o644); err != nil {
+	if err := harness.WriteConfig(c.Config, c.id, members, tables); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
 // Command returns the command that runs a node, not started.
 func (c *Cluster) Command(n *Node) *exec.Cmd {
-	args := []string{"-config", cmp.Or(n.Config, c.Config), "-id", fmt.Sprint(n.ID), "-data", n.Dir}
+	args := harness.NodeArgs(cmp.Or(n.Config, c.Config), n.ID, n.Dir)
 	return exec.Command(cmp.Or(n.Program, c.binary), append(args, c.Args...)...)
 }
 
 // Start starts a node's process.
 func (c *Cluster) Start(n *Node) {
 	c.t.Helper()
-	log, err := os.OpenFile(n.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	process, err := harness.Start(c.Command(n), n.Log, nil)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	defer log.Close()
-	cmd := c.Command(n)
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := c.starter.Start(cmd); err != nil {
-		c.t.Fatal(err)
-	}
-	ended := make(chan error, 1)
-	n.cmd, n.ended, n.stopped = cmd, ended, false
-	go func() { ended <- cmd.Wait() }()
+	n.process, n.stopped = process, false
 }
 
 // StartAll starts every node that does not run.
@@ -209,27 +189,23 @@ func (c *Cluster) StartAll() {
 }
 
 // Running reports whether the node was started and not ended by this package.
-func (n *Node) Running() bool { return n.cmd != nil }
+func (n *Node) Running() bool { return n.process != nil }
 
 // PID returns the id of the running process.
-func (n *Node) PID() int { return n.cmd.Process.Pid }
+func (n *Node) PID() int { return n.process.PID() }
 
 // Signal sends a signal to the process. After SIGSTOP it waits until no thread of it runs.
 func (n *Node) Signal(s syscall.Signal) error {
-	if err := n.cmd.Process.Signal(s); err != nil {
-		return err
+	if s == harness.SIGSTOP || s == harness.SIGCONT {
+		n.stopped = s == harness.SIGSTOP
 	}
-	return n.signaled(s)
+	return n.process.Signal(s)
 }
 
 // Kill ends a node with SIGKILL and waits until it is gone.
 func (c *Cluster) Kill(n *Node) {
-	if n.cmd == nil {
-		return
-	}
-	_ = n.cmd.Process.Kill() // it may have ended by itself
-	<-n.ended
-	n.cmd = nil
+	n.process.Kill()
+	n.process = nil
 }
 
 // ExitCode returns the exit code in the error of a finished command; -1 for any other error.
@@ -252,23 +228,14 @@ func Lines(r io.Reader) func() (string, error) {
 	}
 }
 
-var plainTransport http.RoundTripper = &http.Transport{DisableKeepAlives: true}
-
 // Get asks the admin listener; the code is 0 when there is no answer. A node that the test has stopped is not waited for.
 func (n *Node) Get(path string) (code int, body []byte) {
 	if n.stopped {
 		return 0, nil
 	}
-	client := http.Client{Timeout: waittest.Patience, Transport: cmp.Or(n.AdminTransport, plainTransport)}
-	r, err := client.Get("http://" + n.Admin + path)
-	if err != nil {
-		return 0, nil
-	}
-	defer r.Body.Close()
-	if body, err = io.ReadAll(r.Body); err != nil {
-		return 0, nil
-	}
-	return r.StatusCode, body
+	client := harness.AdminClient{Address: n.Admin, Timeout: waittest.Patience, Transport: n.AdminTransport}
+	code, body, _ = client.Do(context.Background(), path)
+	return code, body
 }
 
 // Status is the part of /status that tests look at.
@@ -305,13 +272,7 @@ func (c *Cluster) Leader() *Node {
 // ShowLogs writes the last lines of every node's log into the test's log.
 func (c *Cluster) ShowLogs() {
 	for _, n := range c.Nodes {
-		b, err := os.ReadFile(n.Log)
-		if err != nil {
-			continue
-		}
-		lines := bytes.Split(bytes.TrimSpace(b), []byte("\n"))
-		lines = lines[max(0, len(lines)-40):]
-		c.t.Logf("node %d, last lines:\n%s", n.ID, bytes.Join(lines, []byte("\n")))
+		c.t.Logf("node %d, last lines:\n%s", n.ID, harness.Tail(n.Log, 40))
 	}
 }
 

@@ -35,19 +35,19 @@ func TestStructuresOutliveLeaders(t *testing.T) {
 	defer clients.Wait()
 	defer stop()
 	s.start(ctx, &clients, c.nodes, clock{time.Now()})
-	for kill := 0; ; kill++ {
+	for killed := 0; ; killed++ {
 		must(c.awaitReady(ctx, waittest.Patience))
 		before := s.changes()
 		proctest.Within(t, waittest.Patience, "each kind of operation succeeds", func() bool {
 			now := s.changes()
 			return !slices.ContainsFunc(changing, func(k kind) bool { return now[k] < before[k]+3 })
 		})
-		if kill == *kills {
+		if killed == *kills {
 			break
 		}
 		leader, _, err := c.awaitLeader(ctx)
 		must(err)
-		leader.kill()
+		kill(leader)
 		must(leader.start())
 	}
 	stop()

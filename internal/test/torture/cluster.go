@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/internal/system/children"
+	"github.com/connectraft/connect/internal/test/harness"
 )
 
 // electionTimeout is the election timeout of the nodes: a node campaigns after one to two times this
@@ -30,7 +30,6 @@ type cluster struct {
 	nodes   []*process // those that should run; only the run's goroutine changes them
 	network *network
 	disks   *disks
-	starter *children.Starter
 	sizes   string // of segments, snapshots and so on, as the configuration has them
 	newest  uint64 // the newest id; none is used twice
 }
@@ -42,12 +41,11 @@ func newCluster(dir, binary string, size int, random *rand.Rand, f *findings) (*
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{disks: newDisks(), sizes: drawSizes(random), starter: children.New()}
+	c := &cluster{disks: newDisks(), sizes: drawSizes(random)}
 	var peers []string
 	for i := range slots {
 		p := &process{number: i, client: addresses[3*i], peer: addresses[3*i+1],
-			admin: addresses[3*i+2], binary: binary, findings: f,
-			starter: c.starter}
+			admin: harness.AdminClient{Address: addresses[3*i+2], Timeout: time.Second}, binary: binary, findings: f}
 		name := filepath.Join(dir, fmt.Sprintf("slot%d", i+1))
 		p.log, p.config, p.dir = name+".log", name+".toml", filepath.Join(name, "data")
 		if err := os.Mkdir(name, 0o755); err != nil {
@@ -93,17 +91,27 @@ func drawSizes(random *rand.Rand) string {
 // configure writes a node's cluster file, which lists all nodes under the addresses of their gateways: a node
 // tells its peers where its file says that it is. The file is not rewritten when members come and go.
 func (c *cluster) configure(p *process, join bool) error {
-	var b strings.Builder
-	fmt.Fprintf(&b, "[cluster]\nid = \"torture\"\n")
-	for _, m := range c.nodes {
-		fmt.Fprintf(&b, "[[member]]\nid = %d\npeer = %q\nclient = %q\nadmin = %q\njoin = %t\n",
-			m.id(), c.network.gateways[m.number].address(), m.client, m.admin, join && m == p)
-		if m == p {
-			fmt.Fprintf(&b, "listen_peer = %q\n", p.peer)
+	var members []harness.Member
+	for _, n := range c.nodes {
+		m := harness.Member{ID: n.id(), Peer: c.network.gateways[n.number].address(), Client: n.client, Admin: n.admin.Address}
+		if n == p {
+			m.Join, m.ListenPeer = join, p.peer
 		}
+		members = append(members, m)
 	}
-	b.WriteString(c.sizes)
-	return os.WriteFile(p.config, []byte(b.String()), 0o644)
+	return harness.WriteConfig(p.config, "torture", members, c.sizes)
+}
+
+// commandMax is the timeout of a CLI command.
+const commandMax = 45 * time.Second
+
+// cliArgs appends the flags that direct a CLI command at the current members.
+func (c *cluster) cliArgs(args ...string) []string {
+	var addresses []string
+	for _, p := range c.nodes {
+		addresses = append(addresses, p.admin.Address)
+	}
+	return append(args, "--admin", strings.Join(addresses, ","), "--timeout", commandMax.String())
 }
 
 // freeAddresses returns loopback addresses on which nothing listens. They are below the ports that
@@ -126,17 +134,10 @@ func freeAddresses(count int, random *rand.Rand) (addresses []string, _ error) {
 
 // close ends all nodes at once and takes the network down.
 func (c *cluster) close() error {
-	for _, p := range c.slots {
-		p.signal(os.Kill)
-	}
-	for _, p := range c.slots {
-		p.kill()
-		p.waiters.Wait()
-	}
+	kill(c.slots...)
 	if c.network != nil {
 		c.network.close()
 	}
-	c.starter.Close()
 	return c.disks.close()
 }
 
@@ -156,9 +157,7 @@ func (c *cluster) heal() error {
 	c.network.heal()
 	err := c.disks.empty()
 	for _, p := range c.nodes {
-		if running := p.running(); running != nil {
-			_ = resume(running)
-		}
+		_ = p.Resume() // fails if the node is down
 	}
 	return errors.Join(err, c.startAll())
 }
@@ -179,7 +178,7 @@ func (c *cluster) checkBypass() error {
 // leader returns the node that leads in the highest term, nil when there is none.
 func (c *cluster) leader(ctx context.Context) (leader *process, term uint64) {
 	for _, p := range c.nodes {
-		if p.running() == nil {
+		if !p.Running() {
 			continue
 		}
 		if s, err := p.status(ctx); err == nil && s.Role == "leader" && s.Term > term {
@@ -192,7 +191,7 @@ func (c *cluster) leader(ctx context.Context) (leader *process, term uint64) {
 // awaitLeader waits for a leader. A timeout only means that there is nothing to break yet; the later
 // wait for service reports the cause.
 func (c *cluster) awaitLeader(ctx context.Context) (leader *process, term uint64, _ error) {
-	err := within(ctx, 20*time.Second, func() error {
+	err := harness.Poll(ctx, 20*time.Second, func() error {
 		if leader, term = c.leader(ctx); leader == nil {
 			return notHappened("no leader")
 		}
@@ -203,33 +202,16 @@ func (c *cluster) awaitLeader(ctx context.Context) (leader *process, term uint64
 
 // awaitReady waits until every node says that it serves. A node that has ended is started again.
 func (c *cluster) awaitReady(ctx context.Context, limit time.Duration) error {
-	return within(ctx, limit, func() error {
+	return harness.Poll(ctx, limit, func() error {
 		if err := c.startAll(); err != nil {
 			return err
 		}
 		for _, p := range c.nodes {
-			if err := p.ready(ctx); err != nil {
+			if err := p.admin.Ready(ctx); err != nil {
 				return fmt.Errorf("node %d is not ready: %w", p.id(), err)
 			}
 			p.filled.Store(false)
 		}
 		return nil
 	})
-}
-
-// within polls until condition returns nil. After limit it returns the last error.
-func within(ctx context.Context, limit time.Duration, condition func() error) error {
-	deadline := time.Now().Add(limit)
-	for {
-		err := condition()
-		if err == nil {
-			return nil
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("not within %v: %w", limit, err)
-		}
-		if !Sleep(ctx, 20*time.Millisecond) {
-			return context.Cause(ctx)
-		}
-	}
 }

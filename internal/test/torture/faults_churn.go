@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/harness"
 )
 
 // churn adds a node to the members and then removes one of the others. While the commands run, nodes are
@@ -18,9 +20,7 @@ func (r *run) churn(ctx context.Context) (string, error) {
 	if err := r.newcomer(joins); err != nil {
 		return "", err
 	}
-	added, err := r.amidKills(ctx, func() *order {
-		return r.operator.start(ctx, "member", "add", joins.admin)
-	})
+	added, err := r.amidKills(ctx, "member", "add", joins.admin.Address)
 	if err == nil {
 		err = r.votes(ctx, joins, true)
 	}
@@ -31,9 +31,7 @@ func (r *run) churn(ctx context.Context) (string, error) {
 	if leader, _ := r.cluster.leader(ctx); leader != nil && leader != joins && r.random.IntN(2) == 0 {
 		leaves = leader
 	}
-	removed, err := r.amidKills(ctx, func() *order {
-		return r.operator.start(ctx, "member", "remove", fmt.Sprint(leaves.id()))
-	})
+	removed, err := r.amidKills(ctx, "member", "remove", fmt.Sprint(leaves.id()))
 	if err == nil {
 		err = r.dismiss(ctx, leaves)
 	}
@@ -47,7 +45,7 @@ func (r *run) churn(ctx context.Context) (string, error) {
 		added, removed), nil
 }
 
-// stuck notes that a change of the members was not finished.
+// stuck records a liveness violation, unless the run was canceled.
 func (r *run) stuck(ctx context.Context, what string, err error) error {
 	if ctx.Err() == nil {
 		r.findings.violation("%s: %v", what, err)
@@ -68,19 +66,22 @@ const killsMax = 3
 
 // amidKills repeats a command until it succeeds, and kills nodes while it runs. It returns how many
 // kills hit a running command.
-func (r *run) amidKills(ctx context.Context, give func() *order) (met int, _ error) {
+func (r *run) amidKills(ctx context.Context, args ...string) (met int, _ error) {
 	deadline := time.Now().Add(2 * commandMax)
-	for attempt := 0; ; attempt++ {
-		c := give()
-		for met < killsMax && c.running() {
-			n, err := r.killAmid(ctx, c.running)
+	for {
+		c, err := r.cli.Start(ctx, r.cluster.cliArgs(args...), 0)
+		if err != nil {
+			return met, err
+		}
+		for met < killsMax && c.Running() {
+			n, err := r.killAmid(ctx, c.Running)
 			met += n
 			if err != nil {
-				<-c.ended
+				c.Wait()
 				return met, err
 			}
 		}
-		err := c.err()
+		err = c.Err()
 		if err == nil || time.Now().After(deadline) || ctx.Err() != nil {
 			return met, errors.Join(err, ctx.Err())
 		}
@@ -100,7 +101,7 @@ func (r *run) killAmid(ctx context.Context, goesOn func() bool) (met int, _ erro
 		return 0, nil
 	}
 	r.kills = append(r.kills, r.clock.now())
-	p.kill()
+	kill(p)
 	if goesOn() {
 		met = 1
 	}
@@ -114,7 +115,7 @@ func (r *run) killAmid(ctx context.Context, goesOn func() bool) (met int, _ erro
 
 // votes requires that a node is among the voters, or is not.
 func (r *run) votes(ctx context.Context, p *process, want bool) error {
-	return within(ctx, unavailableMax, func() error {
+	return harness.Poll(ctx, unavailableMax, func() error {
 		m, err := r.members(ctx)
 		if err != nil {
 			return err
@@ -134,8 +135,8 @@ func (r *run) dismiss(ctx context.Context, p *process) error {
 	if err := r.votes(ctx, p, false); err != nil {
 		return err
 	}
-	err := within(ctx, unavailableMax, func() error {
-		body, err := p.get(ctx, "/readyz")
+	err := harness.Poll(ctx, unavailableMax, func() error {
+		body, err := p.admin.Get(ctx, "/readyz")
 		if err == nil {
 			return fmt.Errorf("it is ready: %s", body)
 		}
@@ -147,7 +148,7 @@ func (r *run) dismiss(ctx context.Context, p *process) error {
 	if err != nil {
 		return err
 	}
-	r.awaitEnd(p, p.terminate())
+	r.terminate(p)
 	return os.RemoveAll(p.dir)
 }
 

@@ -35,7 +35,7 @@ func (r *run) fillDisk(ctx context.Context) (string, error) {
 			return "", notHappened("node %d ceased to lead", leader.id())
 		default:
 			if _, err := r.awaitWrite(ctx, r.clock.now()); err != nil {
-				return "", r.unserved(ctx, "with one disk full", err)
+				return "", r.stuck(ctx, "with one disk full", err)
 			}
 			return fmt.Sprintf("node %d, %d MiB taken, leads no more", leader.id(), filled>>20), nil
 		}

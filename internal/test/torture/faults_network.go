@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/harness"
 )
 
 // draw returns the slots of all members in random order.
@@ -55,7 +57,7 @@ func (r *run) isolateLeader(ctx context.Context) (string, error) {
 	before, began := held(flows), r.clock.now()
 	cut(flows)
 	var next *process
-	err = within(ctx, unavailableMax, func() error {
+	err = harness.Poll(ctx, unavailableMax, func() error {
 		p, nextTerm := r.cluster.leader(ctx)
 		if p == nil || nextTerm <= term || slices.Contains(side, p.number) {
 			return fmt.Errorf("nobody leads the majority")
@@ -64,10 +66,10 @@ func (r *run) isolateLeader(ctx context.Context) (string, error) {
 		return nil
 	})
 	if err != nil {
-		return "", r.unserved(ctx, "with the leader cut off", err)
+		return "", r.stuck(ctx, "with the leader cut off", err)
 	}
 	if _, err = r.awaitWrite(ctx, r.clock.now()); err != nil {
-		return "", r.unserved(ctx, "with the leader cut off", err)
+		return "", r.stuck(ctx, "with the leader cut off", err)
 	}
 	took := time.Duration(r.clock.now() - began)
 	Sleep(ctx, r.long(10*time.Millisecond))
@@ -99,7 +101,7 @@ func (r *run) isolateFollowers(ctx context.Context) (string, error) {
 	d := r.long(2 * electionTimeout)
 	Sleep(ctx, d)
 	if _, err := r.awaitWrite(ctx, r.clock.now()); err != nil {
-		return "", r.unserved(ctx, "with followers cut off", err)
+		return "", r.stuck(ctx, "with followers cut off", err)
 	}
 	still, nextTerm := r.cluster.leader(ctx)
 	switch {

@@ -3,7 +3,6 @@ package torture
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"time"
 )
 
@@ -38,7 +37,7 @@ func (r *run) transferOnce(ctx context.Context, delay time.Duration) (string, er
 		f.setDelay(delay, 0)
 	}
 	began := time.Now()
-	err = r.operator.start(ctx, "transfer", strconv.FormatUint(to.id(), 10)).err()
+	_, err = r.cli.Run(ctx, r.cluster.cliArgs("transfer", fmt.Sprint(to.id())))
 	took := time.Since(began)
 	for _, f := range late {
 		f.setDelay(0, 0)
@@ -63,8 +62,7 @@ func (r *run) drainLeader(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	c := r.operator.start(ctx, "drain", strconv.FormatUint(leader.id(), 10))
-	if err := c.err(); err != nil {
+	if _, err := r.cli.Run(ctx, r.cluster.cliArgs("drain", fmt.Sprint(leader.id()))); err != nil {
 		return "", notHappened("%v", err)
 	}
 	if s, err := leader.status(ctx); err == nil && s.Role == "leader" && s.Term == term {
@@ -75,9 +73,9 @@ func (r *run) drainLeader(ctx context.Context) (string, error) {
 		return "", notHappened("node %d leads again", leader.id())
 	}
 	began := r.clock.now()
-	r.awaitEnd(leader, leader.terminate())
+	r.terminate(leader)
 	if _, err := r.awaitWrite(ctx, began); err != nil {
-		return "", r.unserved(ctx, "with a drained node down", err)
+		return "", r.stuck(ctx, "with a drained node down", err)
 	}
 	d := r.long(10 * time.Millisecond)
 	Sleep(ctx, d)

@@ -42,12 +42,9 @@ func (r *run) killAll(ctx context.Context) (string, error) { return r.kill(ctx, 
 // kill ends nodes with SIGKILL at the same moment, and restarts them one after the other.
 func (r *run) kill(ctx context.Context, nodes []*process) (string, error) {
 	r.kills = append(r.kills, r.clock.now())
+	kill(nodes...)
 	for _, p := range nodes {
-		p.signal(os.Kill)
-	}
-	for _, p := range nodes {
-		p.kill()
-		if p.exitCode() != -1 {
+		if p.Wait() != -1 {
 			return "", notHappened("node %d ended before it was killed", p.id())
 		}
 	}
@@ -67,26 +64,18 @@ func (r *run) killLeader(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	gone := leader.signal(os.Kill)
+	leader.stop(os.Kill)
 	killed := r.clock.now()
 	r.kills = append(r.kills, killed)
-	<-gone
+	leader.Wait()
 	failover, err := r.awaitWrite(ctx, killed)
 	if err != nil {
-		return "", r.unserved(ctx, "with the leader killed", err)
+		return "", r.stuck(ctx, "with the leader killed", err)
 	}
 	r.failovers = append(r.failovers, failover)
 	down := r.long(10 * time.Millisecond)
 	Sleep(ctx, down)
 	return fmt.Sprintf("node %d of term %d, failover %v", leader.id(), term, round(failover)), nil
-}
-
-// unserved records that the cluster did not serve although a majority was healthy.
-func (r *run) unserved(ctx context.Context, when string, err error) error {
-	if ctx.Err() == nil {
-		r.findings.violation("%s: %v", when, err)
-	}
-	return notHappened("%s: %v", when, err)
 }
 
 func (r *run) pauseSome(ctx context.Context) (string, error) {
@@ -108,24 +97,16 @@ func (r *run) pauseLeader(ctx context.Context) (string, error) {
 // pause stops nodes with SIGSTOP for d, and then resumes them.
 func (r *run) pause(ctx context.Context, nodes []*process, d time.Duration) (string, error) {
 	for _, p := range nodes {
-		running := p.running()
-		if running == nil {
-			return "", notHappened("node %d does not run", p.id())
-		}
-		if err := pause(running); err != nil {
+		if err := p.Pause(); err != nil {
 			return "", notHappened("node %d: %v", p.id(), err)
 		}
 	}
 	Sleep(ctx, d)
 	for _, p := range nodes {
-		running := p.running()
-		if running == nil {
-			return "", notHappened("node %d ended", p.id())
-		}
-		if is, known := stopped(running.Pid); known && !is {
+		if is, known := stopped(p.PID()); known && !is {
 			return "", notHappened("node %d went on", p.id())
 		}
-		if err := resume(running); err != nil {
+		if err := p.Resume(); err != nil {
 			return "", notHappened("node %d: %v", p.id(), err)
 		}
 	}
@@ -143,7 +124,7 @@ func (r *run) terminateOne(ctx context.Context) (string, error) {
 		p = leader
 	}
 	began := time.Now()
-	r.awaitEnd(p, p.terminate())
+	r.terminate(p)
 	took := time.Since(began)
 	Sleep(ctx, r.long(10*time.Millisecond))
 	return fmt.Sprintf("node %d, ended after %v", p.id(), round(took)), nil

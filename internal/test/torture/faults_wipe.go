@@ -2,26 +2,26 @@ package torture
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/harness"
 )
 
 // wipeOne kills a member, deletes its data and restarts it with the same configuration. It has to become
 // a voter again by itself. Half of the time nodes are killed meanwhile.
 func (r *run) wipeOne(ctx context.Context) (string, error) {
 	p := r.some(1)[0]
-	if err := within(ctx, 10*time.Second, func() error { return r.registered(ctx) }); err != nil {
+	if err := harness.Poll(ctx, 10*time.Second, func() error { return r.registered(ctx) }); err != nil {
 		return "", notHappened("%v", err)
 	}
 	if err := mark(p); err != nil {
 		return "", notHappened("%v", err)
 	}
-	p.kill()
+	kill(p)
 	if err := os.RemoveAll(p.dir); err != nil {
 		return "", err
 	}
@@ -43,7 +43,7 @@ func (r *run) wipeOne(ctx context.Context) (string, error) {
 
 // killUntilReady kills and restarts nodes until it has made `most` kills or the wiped node is ready.
 func (r *run) killUntilReady(ctx context.Context, wiped *process, most int) (kills int, _ error) {
-	goesOn := func() bool { return ctx.Err() == nil && wiped.ready(ctx) != nil }
+	goesOn := func() bool { return ctx.Err() == nil && wiped.admin.Ready(ctx) != nil }
 	if most > 0 {
 		Sleep(ctx, r.between(electionTimeout, 4*electionTimeout)) // nothing changes before replace_after is over
 	}
@@ -67,10 +67,7 @@ func (r *run) members(ctx context.Context) (m admin.Membership, _ error) {
 
 // members asks a node for the members of the first group.
 func (p *process) members(ctx context.Context) (m admin.Membership, _ error) {
-	body, err := p.get(ctx, "/v1/members?group=1")
-	if err == nil {
-		err = json.Unmarshal(body, &m)
-	}
+	err := p.admin.GetJSON(ctx, "/v1/members?group=1", &m)
 	return m, err
 }
 
@@ -103,17 +100,17 @@ func (r *run) registered(ctx context.Context) error {
 // never answer a read from its empty state.
 func (r *run) rejoins(ctx context.Context, p *process, old uint64) error {
 	var wrong error
-	err := within(ctx, unavailableMax, func() error {
+	err := harness.Poll(ctx, unavailableMax, func() error {
 		if wrong = answersAsMember(p); wrong != nil {
 			return nil
 		}
-		return p.ready(ctx)
+		return p.admin.Ready(ctx)
 	})
 	if err = errors.Join(wrong, err); err != nil {
 		return err
 	}
 	var own admin.Membership
-	err = within(ctx, unavailableMax, func() (err error) {
+	err = harness.Poll(ctx, unavailableMax, func() (err error) {
 		own, err = p.members(ctx)
 		return err
 	})
@@ -124,7 +121,7 @@ func (r *run) rejoins(ctx context.Context, p *process, old uint64) error {
 		return fmt.Errorf("it is ready, and its new directory has no vote: %+v", own)
 	}
 	// The next fault assumes that the change has finished.
-	return within(ctx, unavailableMax, func() error {
+	return harness.Poll(ctx, unavailableMax, func() error {
 		m, err := r.members(ctx)
 		if err == nil && (m.Joint || len(m.NewDisks) > 0 || m.Version < own.Version) {
 			err = fmt.Errorf("the leader's members are %+v", m)

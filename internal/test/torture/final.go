@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/harness"
 )
 
 // settleTime is how long the nodes may take to agree when nothing disturbs them any more.
@@ -13,7 +15,7 @@ const settleTime = time.Minute
 // moment later.
 func (c *cluster) settle(ctx context.Context) error {
 	same, since := uint64(0), time.Now()
-	return within(ctx, settleTime, func() error {
+	return harness.Poll(ctx, settleTime, func() error {
 		var index uint64
 		for i, p := range c.nodes {
 			s, err := p.status(ctx)

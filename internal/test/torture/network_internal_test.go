@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/connectraft/connect/internal/test/harness"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -103,7 +105,7 @@ func TestACutHoldsOneDirection(t *testing.T) {
 	if !arrives(t, p.dialler, "back", long) {
 		t.Error("the direction that is not cut is dead")
 	}
-	if err := within(t.Context(), long, func() error {
+	if err := harness.Poll(t.Context(), long, func() error {
 		if f.held.Load() == 0 {
 			return errors.New("the cut does not say that it held something")
 		}
@@ -151,7 +153,7 @@ func TestNoConnectionIsMadeThroughACut(t *testing.T) {
 		t.Errorf("%d connections are open, want the one from before", got)
 	}
 	p.network.heal()
-	if err := within(t.Context(), long, func() error {
+	if err := harness.Poll(t.Context(), long, func() error {
 		if len(l.open()) != 2 {
 			return io.ErrNoProgress
 		}
@@ -219,7 +221,7 @@ func TestABypassIsNoticed(t *testing.T) {
 	defer through.Close()
 	members := []int{0, 1}
 	check := func() error { return n.checkBypass(peers, members) }
-	if err := within(t.Context(), long, check); err != nil {
+	if err := harness.Poll(t.Context(), long, check); err != nil {
 		t.Errorf("a connection through a link: %v", err)
 	}
 	direct, err := net.Dial("tcp", peers[0])

@@ -7,8 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/harness"
 )
 
 // rateMin is how many operations a second must have succeeded, on average, for a run to count.
@@ -17,7 +18,7 @@ const rateMin = 20
 // judge looks at everything that the run has left.
 func (r *run) judge() {
 	for _, p := range r.cluster.slots {
-		p.kill()
+		kill(p)
 		r.scan(p)
 	}
 	checkHistories(r.keys.all(), r.compared, r.options.Dir, r.findings)
@@ -49,27 +50,12 @@ func outlived(keys []*key, times []int64) (count int) {
 // scan looks for panics, data races and reports of damage in a node's log. The faults of a run damage no
 // disk.
 func (r *run) scan(p *process) {
-	f, err := os.Open(p.log)
-	if errors.Is(err, os.ErrNotExist) {
-		return // no node ever had the slot
+	lines, err := harness.ScanLog(p.log, "WAL corruption detected", "affected by WAL corruption", "snapshot is corrupt",
+		"WAL I/O failed")
+	for _, line := range lines {
+		r.findings.violation("node %d says: %s", p.id(), line)
 	}
 	if err != nil {
-		r.findings.inconclusive("%v", err)
-		return
-	}
-	defer f.Close()
-	marks := []string{"panic: ", "fatal error: ", "DATA RACE", "panicked", "WAL corruption detected",
-		"affected by WAL corruption", "snapshot is corrupt", "WAL I/O failed"}
-	lines := bufio.NewScanner(f)
-	lines.Buffer(nil, 1<<20)
-	for lines.Scan() {
-		for _, mark := range marks {
-			if strings.Contains(lines.Text(), mark) {
-				r.findings.violation("node %d says: %s", p.id(), lines.Text())
-			}
-		}
-	}
-	if err := lines.Err(); err != nil {
 		r.findings.inconclusive("log of node %d: %v", p.id(), err)
 	}
 }

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
+	"syscall"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/harness"
 )
 
 // Options say what to run. All fields are required.
@@ -39,7 +41,7 @@ type run struct {
 	random    *rand.Rand
 	clock     clock
 	cluster   *cluster
-	operator  *operator
+	cli       harness.CLI
 	keys      *keyspace
 	instances instances
 	findings  *findings
@@ -72,16 +74,14 @@ func Run(ctx context.Context, o Options) (Verdict, error) {
 	if err != nil {
 		return Inconclusive, err
 	}
-	r.operator = &operator{r.cluster, o.Command, filepath.Join(o.Dir, "operator.log")}
+	r.cli = harness.CLI{Binary: o.Command, LogPath: filepath.Join(o.Dir, "operator.log"), Epoch: time.Now()}
 	if err := r.torture(ctx); err != nil {
 		r.findings.inconclusive("%v", err)
 	}
 	if ctx.Err() != nil {
 		r.findings.inconclusive("%v", context.Cause(ctx))
 	}
-	for _, p := range r.cluster.slots {
-		p.signal(os.Kill)
-	}
+	kill(r.cluster.slots...)
 	r.judge()
 	err = errors.Join(r.keep(), r.cluster.close())
 	r.summary()
@@ -98,7 +98,7 @@ func (r *run) torture(ctx context.Context) error {
 	if err := c.awaitReady(ctx, settleTime); err != nil {
 		return err
 	}
-	if err := within(ctx, 10*time.Second, c.checkBypass); err != nil {
+	if err := harness.Poll(ctx, 10*time.Second, c.checkBypass); err != nil {
 		return err
 	}
 	w, err := startWorkload(ctx, c, r.clock, r.keys, &r.instances, r.findings)
@@ -113,22 +113,18 @@ func (r *run) torture(ctx context.Context) error {
 	if err := r.compare(ctx, "after the faults"); err != nil {
 		return r.unsettled(ctx, err)
 	}
-	if err := within(ctx, 10*time.Second, c.checkBypass); err != nil {
+	if err := harness.Poll(ctx, 10*time.Second, c.checkBypass); err != nil {
 		return err
 	}
-	for _, p := range c.nodes {
-		p.signal(os.Kill)
-	}
-	for _, p := range c.nodes {
-		p.kill()
-	}
+	kill(c.nodes...)
 	if err := c.startAll(); err != nil {
 		return err
 	}
 	if err := r.compare(ctx, "after a kill of all"); err != nil {
 		return r.unsettled(ctx, err)
 	}
-	return r.terminateAll()
+	r.terminate(c.nodes...)
+	return nil
 }
 
 // unsettled records that the cluster did not settle although nothing disturbed it.
@@ -139,30 +135,21 @@ func (r *run) unsettled(ctx context.Context, err error) error {
 	return nil
 }
 
-// terminateAll sends SIGTERM to all nodes at once. Each must shut down cleanly.
-func (r *run) terminateAll() error {
-	var gone []<-chan struct{}
-	for _, p := range r.cluster.nodes {
-		gone = append(gone, p.terminate())
-	}
-	for i, p := range r.cluster.nodes {
-		r.awaitEnd(p, gone[i])
-	}
-	return nil
-}
-
-// awaitEnd waits for a node that was sent SIGTERM.
-func (r *run) awaitEnd(p *process, gone <-chan struct{}) {
+// terminate sends SIGTERM to the nodes at once and waits for them. Each must shut down cleanly.
+func (r *run) terminate(nodes ...*process) {
 	const limit = 30 * time.Second
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
-	select {
-	case <-gone:
-		if code := p.exitCode(); code != 0 {
-			r.findings.violation("node %d ended with exit code %d after SIGTERM", p.id(), code)
+	for _, p := range nodes {
+		p.stop(syscall.SIGTERM)
+	}
+	for _, p := range nodes {
+		select {
+		case <-p.Exited():
+			if code := p.Wait(); code != 0 {
+				r.findings.violation("node %d ended with exit code %d after SIGTERM", p.id(), code)
+			}
+		case <-time.After(limit):
+			r.findings.violation("node %d has not ended %v after SIGTERM", p.id(), limit)
+			kill(p)
 		}
-	case <-timer.C:
-		r.findings.violation("node %d has not ended %v after SIGTERM", p.id(), limit)
-		p.kill()
 	}
 }

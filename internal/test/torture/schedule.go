@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/harness"
 )
 
 // nemesis is a kind of fault.
@@ -154,7 +156,7 @@ func (r *run) recovered(ctx context.Context, healed int64) (time.Duration, error
 // awaitWrite waits for the acknowledgement of a write that was called at or after since, and returns how
 // long after since that came.
 func (r *run) awaitWrite(ctx context.Context, since int64) (took time.Duration, _ error) {
-	err := within(ctx, unavailableMax, func() error {
+	err := harness.Poll(ctx, unavailableMax, func() error {
 		at, ok := r.keys.firstWrite(since)
 		if !ok {
 			return errors.New("no write is acknowledged")

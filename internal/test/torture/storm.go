@@ -29,17 +29,13 @@ func (r *run) stormStep(p *process) error {
 	switch r.random.IntN(9) {
 	case 0, 1:
 		r.kills = append(r.kills, r.clock.now())
-		p.kill()
+		kill(p)
 		return p.start()
 	case 2:
-		if running := p.running(); running != nil {
-			_ = pause(running) // where that is possible
-		}
+		_ = p.Pause() // fails if the node is down
 	case 3:
 		for _, q := range r.cluster.nodes {
-			if running := q.running(); running != nil {
-				_ = resume(running)
-			}
+			_ = q.Resume()
 		}
 	case 4:
 		cut(network.between(one, others))

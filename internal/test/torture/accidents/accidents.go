@@ -132,12 +132,12 @@ func (r *round) play(ctx context.Context) (outcome, error) {
 	defer cancel()
 	if err := r.prepare(ctx); err != nil {
 		if ctx.Err() != nil {
-			err = harness(err)
+			err = harnessFailure(err)
 		}
 		return outcome{}, err
 	}
 	if err := r.runAccidents(ctx); err != nil {
-		return outcome{}, harness(err)
+		return outcome{}, harnessFailure(err)
 	}
 	end, err := r.recover(ctx)
 	if err != nil || end.refuses != "" {

@@ -35,7 +35,7 @@ func (r *round) recover(ctx context.Context) (outcome, error) {
 	since := begin
 	for {
 		if err := errors.Join(r.reap(), r.startEnded()); err != nil {
-			return outcome{}, harness(err)
+			return outcome{}, harnessFailure(err)
 		}
 		says := r.words(ctx)
 		if now := strings.Join(says, "\n"); now != said {
@@ -55,10 +55,10 @@ func (r *round) recover(ctx context.Context) (outcome, error) {
 				"everything: %w\n%s", err, strings.Join(append(says, r.undone()...), "\n"))
 		}
 		if err := r.operate(ctx); err != nil {
-			return outcome{}, harness(err)
+			return outcome{}, harnessFailure(err)
 		}
 		if !torture.Sleep(ctx, 50*time.Millisecond) {
-			return outcome{}, harness(context.Cause(ctx))
+			return outcome{}, harnessFailure(context.Cause(ctx))
 		}
 	}
 }
@@ -66,8 +66,8 @@ func (r *round) recover(ctx context.Context) (outcome, error) {
 // harnessError is a failure of this program, not of the cluster.
 type harnessError struct{ error }
 
-// harness wraps an error in a harnessError.
-func harness(err error) error {
+// harnessFailure wraps an error in a harnessError.
+func harnessFailure(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -115,7 +115,7 @@ func (r *round) refusal(ctx context.Context, says []string, why error) (outcome,
 // startEnded starts the nodes that have ended by themselves again, as a service manager does.
 func (r *round) startEnded() error {
 	for _, m := range r.cluster.members {
-		if !m.running() && time.Since(m.started) > time.Second {
+		if !m.process.Running() && time.Since(m.started) > time.Second {
 			if err := r.cluster.start(m); err != nil {
 				return err
 			}

@@ -100,7 +100,7 @@ func (r *round) awaitStage(ctx context.Context, a *accident, m *machine, old str
 // stageOf asks another member which stage m has reached, and who leads the group in which m is least
 // advanced.
 func (r *round) stageOf(ctx context.Context, m *machine) (reached stage, leader *machine) {
-	i := slices.IndexFunc(r.cluster.members, func(other *machine) bool { return other != m && other.running() && !other.paused })
+	i := slices.IndexFunc(r.cluster.members, func(other *machine) bool { return other != m && other.process.Running() && !other.paused })
 	if i < 0 {
 		return outside, nil
 	}

@@ -3,7 +3,6 @@ package accidents
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,8 +13,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
-	"github.com/connectraft/connect/internal/system/children"
 	"github.com/connectraft/connect/internal/test/disktest"
+	"github.com/connectraft/connect/internal/test/harness"
 	"github.com/connectraft/connect/internal/test/torture"
 )
 
@@ -44,12 +43,13 @@ type step struct {
 
 func newRound(p plan, o Options, s *store, dir, host string) (*round, error) {
 	r := &round{plan: p, began: time.Now(), groups: []uint64{1}}
-	r.cluster = &cluster{program: o.Program, dir: dir, host: host, store: s, starter: children.New(),
+	r.cluster = &cluster{program: o.Program, dir: dir, host: host, store: s,
 		settings: fmt.Sprintf("[raft]\ntick = \"%v\"\nelection_ticks = 10\nreplace_after = \"%v\"\n"+
 			"[log]\nsegment = \"64KiB\"\ncache = \"1MiB\"\n[snapshot]\nentries = %d\n"+
 			"[limits]\ncommand = \"8KiB\"\nentry = \"16KiB\"\nrequest_timeout = \"2s\"\n",
 			disktest.Tick(30*time.Millisecond), replaceAfter, p.entries)}
-	r.operator = newOperator(o.Command, r.cluster, r.began)
+	cli := harness.CLI{Binary: o.Command, LogPath: filepath.Join(dir, "operator.log"), Epoch: r.began}
+	r.operator = &operator{cli, r.cluster.file()}
 	for range p.size {
 		if _, err := r.cluster.newMachine(false); err != nil {
 			return r, err
@@ -119,19 +119,10 @@ func (r *round) startAll() error {
 // awaitHealth waits until all members serve and the cluster knows their directories: before that no node could
 // tell that one was lost.
 func (r *round) awaitHealth(ctx context.Context) error {
-	deadline := time.Now().Add(calmMax)
-	for {
-		err := r.healthy(ctx)
-		if err == nil {
-			return nil
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("not healthy within %v, with nothing broken: %w", calmMax, err)
-		}
-		if !torture.Sleep(ctx, 50*time.Millisecond) {
-			return context.Cause(ctx)
-		}
+	if err := harness.Poll(ctx, calmMax, func() error { return r.healthy(ctx) }); err != nil {
+		return fmt.Errorf("not healthy, with nothing broken: %w", err)
 	}
+	return nil
 }
 
 // healthy returns nil when every member is ready, and every group has just these members as its voters, with the logs that they
@@ -168,11 +159,8 @@ func (r *round) healthy(ctx context.Context) error {
 // membership asks one member after the other for the members of a group, and takes the newest answer.
 func (r *round) membership(ctx context.Context, group uint64) (newest admin.Membership, err error) {
 	for _, m := range r.cluster.members {
-		body, problem := m.get(ctx, fmt.Sprintf("/v1/members?group=%d", group))
 		var answer admin.Membership
-		if problem == nil {
-			problem = json.Unmarshal(body, &answer)
-		}
+		problem := m.admin.GetJSON(ctx, fmt.Sprintf("/v1/members?group=%d", group), &answer)
 		if err = errors.Join(err, problem); problem == nil && answer.Version >= newest.Version {
 			newest = answer
 		}
@@ -281,7 +269,7 @@ func (r *round) damage(a *accident, m *machine) []step {
 
 // damageDisk damages the disk of a machine that is off.
 func (r *round) damageDisk(m *machine, kind damageKind, where float64) error {
-	s := &damager{r.operator.binary, m.disk.data(), where}
+	s := &damager{r.operator.Binary, m.disk.data(), where}
 	what, err := s.inflict(kind)
 	if errors.Is(err, errNothing) {
 		what, err = "nothing: "+err.Error(), nil
@@ -302,10 +290,10 @@ func (r *round) restore(a *accident, m *machine) []step {
 	return []step{{a.begin, func(context.Context) error {
 		r.note("backup of the disk of %s", m.name)
 		// The node is paused during the copy, so the copy is what a snapshot of the disk could hold.
-		if err := pauseProcess(m.command); err != nil {
+		if err := m.process.Pause(); err != nil {
 			return err
 		}
-		return errors.Join(os.CopyFS(backup, os.DirFS(m.disk.data())), resumeProcess(m.command))
+		return errors.Join(os.CopyFS(backup, os.DirFS(m.disk.data())), m.process.Resume())
 	}}, {a.begin + restoreAfter, func(context.Context) error {
 		r.note("disk of %s set back to its backup", m.name)
 		if err := switchOff(m); err != nil {
@@ -320,7 +308,7 @@ func (r *round) pause(a *accident, victims []*machine) []step {
 	var paused []*machine
 	return []step{{a.begin, func(context.Context) error {
 		for _, m := range victims {
-			if m.running() && pauseProcess(m.command) == nil {
+			if m.process.Pause() == nil {
 				paused, m.paused = append(paused, m), true
 			}
 		}
@@ -328,9 +316,7 @@ func (r *round) pause(a *accident, victims []*machine) []step {
 		return nil
 	}}, {a.end, func(context.Context) error {
 		for _, m := range paused {
-			if m.running() {
-				_ = resumeProcess(m.command) // it may have ended just now
-			}
+			_ = m.process.Resume() // fails if the node is down
 			m.paused = false
 		}
 		r.note("resumed: %s", names(paused))
@@ -374,7 +360,7 @@ func (r *round) order(a *accident, victims []*machine) (*order, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &order{words: []string{"member", "add", m.admin}}, nil
+	return &order{words: []string{"member", "add", m.admin.Address}}, nil
 }
 
 // newMember starts a node that waits to be added.
@@ -395,7 +381,7 @@ func (r *round) replacement(old []*machine) (*order, error) {
 		if err != nil {
 			return nil, err
 		}
-		o.words = append(o.words, fmt.Sprintf("%d=%s", m.id, fresh.admin))
+		o.words = append(o.words, fmt.Sprintf("%d=%s", m.id, fresh.admin.Address))
 	}
 	return o, nil
 }
@@ -415,9 +401,9 @@ func (r *round) dismiss(machines []*machine) error {
 
 // give starts a command in the background.
 func (r *round) give(ctx context.Context, o *order, lines int) error {
-	a, err := r.operator.start(ctx, o, lines)
+	invocation, err := r.operator.Start(ctx, r.operator.withFlags(o.words), lines)
 	if err == nil {
-		r.attempts = append(r.attempts, a)
+		r.attempts = append(r.attempts, &attempt{invocation, o})
 	}
 	return err
 }
@@ -441,10 +427,10 @@ func (r *round) again(ctx context.Context, o *order) error {
 func (r *round) reap() error {
 	var errs []error
 	r.attempts = slices.DeleteFunc(r.attempts, func(a *attempt) bool {
-		if a.running() {
+		if a.Running() {
 			return false
 		}
-		if err := a.err(); err != nil {
+		if err := a.Err(); err != nil {
 			a.order.last, a.order.next = err.Error(), time.Now().Add(300*time.Millisecond)
 			return true
 		}
@@ -463,8 +449,7 @@ func (r *round) reap() error {
 // close ends everything that the round has started.
 func (r *round) close() error {
 	for _, a := range r.attempts {
-		a.kill()
-		<-a.ended
+		a.Kill()
 	}
 	if r.traffic != nil {
 		r.traffic.end()

@@ -1,14 +1,14 @@
 package accidents
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/harness"
 )
 
 // verify reads every key of every group from every member, and writes one last key to each group. It
@@ -128,20 +128,11 @@ func (r *round) renewed(ctx context.Context) (count int, _ error) {
 func (r *round) scan() error {
 	var errs []error
 	for _, m := range r.cluster.machines {
-		f, err := os.Open(m.log)
-		if err != nil {
-			continue // it never ran
+		lines, err := harness.ScanLog(m.log)
+		errs = append(errs, err)
+		for _, line := range lines {
+			errs = append(errs, fmt.Errorf("%s says: %s", m.name, line))
 		}
-		lines := bufio.NewScanner(f)
-		lines.Buffer(nil, 1<<20)
-		for lines.Scan() {
-			for _, mark := range []string{"panic: ", "fatal error: ", "DATA RACE", "panicked"} {
-				if strings.Contains(lines.Text(), mark) {
-					errs = append(errs, fmt.Errorf("%s says: %s", m.name, lines.Text()))
-				}
-			}
-		}
-		errs = append(errs, lines.Err(), f.Close())
 	}
 	return errors.Join(errs...)
 }

@@ -8,6 +8,15 @@ import (
 	"strings"
 )
 
+// AppendCommand appends a command as an array of bulk strings.
+func AppendCommand[T string | []byte](dst []byte, args []T) []byte {
+	dst = AppendArray(dst, len(args))
+	for _, arg := range args {
+		dst = AppendBulk(dst, arg)
+	}
+	return dst
+}
+
 // ErrorReply is the text of an error reply, starting with its code.
 type ErrorReply string
 
