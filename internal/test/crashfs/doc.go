@@ -1,4 +1,4 @@
-// Package crashfs is an in-memory [vfs.FS] for testing storage code against everything a disk may do.
+// Package crashfs is an in-memory [vfs.FS] for testing storage code against crashes and disk faults.
 //
 // [Mem] tracks operations that were not fsynced, builds the images that a crash can leave, and injects faults.
 package crashfs

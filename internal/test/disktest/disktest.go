@@ -8,26 +8,23 @@ import (
 	"time"
 )
 
-// syncsPerElection is how many syncs must fit into an election timeout of ten ticks. An election takes
-// two syncs in sequence: the candidate syncs its term and vote before it asks for votes, and each voter
-// syncs before it answers. Raft's timer does not wait for them. If it fires first, the candidate
-// campaigns again in a new term, and no leader is ever elected.
+// syncsPerElection is the number of fsyncs that must fit into an election timeout of ten ticks. An election takes two sequential
+// fsyncs: the candidate persists its term and vote before requesting votes, and each voter persists its vote before responding.
+// If the election timer fires first, the candidate campaigns again in a new term, and no leader is ever elected.
 const syncsPerElection = 5
 
-// Tick returns the tick for a cluster whose election timeout is ten ticks. That is least, or more if the
-// disk of the temporary directory is too slow to elect a leader in time. The disk is measured once for
-// each process.
-func Tick(least time.Duration) time.Duration {
-	return max(least, syncsPerElection*syncTime()/10)
+// Tick returns the tick interval for a cluster whose election timeout is ten ticks. It exceeds minimum only if the temporary
+// directory's disk is too slow to elect a leader in time. The disk is measured once per process.
+func Tick(minimum time.Duration) time.Duration {
+	return max(minimum, syncsPerElection*syncTime()/10)
 }
 
-// Limit returns the time limit for an operation that is promised within some time and does the given
-// number of syncs in sequence. The promise excludes the time of the syncs.
-func Limit(promised time.Duration, syncs int) time.Duration {
-	return promised + time.Duration(syncs)*syncTime()
+// Limit returns base plus the time that the given number of sequential fsyncs takes.
+func Limit(base time.Duration, syncs int) time.Duration {
+	return base + time.Duration(syncs)*syncTime()
 }
 
-// syncTime is the longest of several syncs. They run concurrently, like those of the nodes of a cluster.
+// syncTime returns the worst fsync latency of three concurrent writers, which stand in for the nodes of a cluster.
 var syncTime = sync.OnceValue(func() time.Duration {
 	times := make([]time.Duration, 3)
 	var files sync.WaitGroup
@@ -38,7 +35,7 @@ var syncTime = sync.OnceValue(func() time.Duration {
 	return max(times[0], times[1], times[2])
 })
 
-// slowestSync returns the longest of a few syncs of a growing file. It returns 0 if the file cannot be
+// slowestSync returns the worst latency of a few fsyncs of a growing file. It returns 0 if the file cannot be
 // written; the test itself will then report the problem with the directory.
 func slowestSync() (slowest time.Duration) {
 	f, err := os.CreateTemp("", "disktest")
@@ -48,12 +45,12 @@ func slowestSync() (slowest time.Duration) {
 	defer os.Remove(f.Name())
 	defer f.Close()
 	for range 3 {
-		begun := time.Now()
+		start := time.Now()
 		_, err := f.Write(make([]byte, 4096))
 		if err = errors.Join(err, f.Sync()); err != nil {
 			return 0
 		}
-		slowest = max(slowest, time.Since(begun))
+		slowest = max(slowest, time.Since(start))
 	}
 	return slowest
 }

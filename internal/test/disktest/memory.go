@@ -2,9 +2,9 @@ package disktest
 
 import "os"
 
-// PreferMemory makes testing.T.TempDir use a file system in memory, if the machine has a suitable one, and reports
-// whether it does. It is for TestMain of packages whose tests cannot observe an fsync, which costs them more CPU time
-// than anything else. If GOTMPDIR is set, the tests use that directory.
+// PreferMemory makes testing.T.TempDir use an in-memory file system if one is available, and reports whether it did. Call it
+// from TestMain in packages whose tests do not depend on fsync, which would otherwise dominate their CPU time. It does not
+// override GOTMPDIR.
 func PreferMemory() bool {
 	if os.Getenv("GOTMPDIR") != "" {
 		return false

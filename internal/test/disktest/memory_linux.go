@@ -2,7 +2,7 @@ package disktest
 
 import "golang.org/x/sys/unix"
 
-// memoryDir returns /dev/shm, unless it is too small for the tests or cannot hold their binaries, as in many containers.
+// memoryDir returns /dev/shm, unless it is too small for the tests or mounted noexec, as in many containers.
 func memoryDir() (dir string, ok bool) {
 	const shm, minFreeBytes = "/dev/shm", 2 << 30
 	var stat unix.Statfs_t

@@ -17,8 +17,8 @@ type conn struct {
 }
 
 func newConns(a, b *net.TCPAddr, latency func() time.Duration) (*conn, *conn) {
-	there, back := newStream(latency), newStream(latency)
-	return &conn{local: a, remote: b, in: back, out: there}, &conn{local: b, remote: a, in: there, out: back}
+	aToB, bToA := newStream(latency), newStream(latency)
+	return &conn{local: a, remote: b, in: bToA, out: aToB}, &conn{local: b, remote: a, in: aToB, out: bToA}
 }
 
 func (c *conn) Read(p []byte) (int, error) {
@@ -31,19 +31,19 @@ func (c *conn) Write(p []byte) (int, error) {
 	return n, c.wrap("write", err)
 }
 
-// CloseWrite ends what this side sends. It can still read.
+// CloseWrite shuts down the sending side of the connection.
 func (c *conn) CloseWrite() error {
-	c.out.change(func() { c.out.writer.close() })
+	c.out.update(func() { c.out.writer.close() })
 	return nil
 }
 
 func (c *conn) Close() (err error) {
-	c.in.change(func() {
+	c.in.update(func() {
 		if !c.in.reader.close() {
 			err = net.ErrClosed
 		}
 	})
-	c.out.change(func() { c.out.writer.close() })
+	c.out.update(func() { c.out.writer.close() })
 	return c.wrap("close", err)
 }
 
@@ -53,12 +53,12 @@ func (c *conn) SetDeadline(t time.Time) error {
 }
 
 func (c *conn) SetReadDeadline(t time.Time) error {
-	c.in.change(func() { c.in.reader.deadline = t })
+	c.in.update(func() { c.in.reader.deadline = t })
 	return nil
 }
 
 func (c *conn) SetWriteDeadline(t time.Time) error {
-	c.out.change(func() { c.out.writer.deadline = t })
+	c.out.update(func() { c.out.writer.deadline = t })
 	return nil
 }
 
@@ -72,14 +72,14 @@ func (c *conn) wrap(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.local, Addr: c.remote, Err: err}
 }
 
-// stream is one direction of a connection. The mutex guards all of it.
+// stream is one direction of a connection. mu guards all fields.
 type stream struct {
 	latency        func() time.Duration
 	mu             sync.Mutex
 	changed        sync.Cond
 	packets        []packet
 	buffered       int  // bytes in packets
-	writing        bool // a write is under way: the bytes of two writes never mix
+	writing        bool // a write is in progress; concurrent writes must not interleave
 	reader, writer side
 }
 
@@ -91,11 +91,11 @@ type packet struct {
 // side is the reader or the writer of a stream.
 type side struct {
 	deadline time.Time
-	// closeArrives is when the other side learns that this one has closed; zero while it is open.
+	// closeArrives is the time at which the peer observes that this side has closed. It is zero while the side is open.
 	closeArrives time.Time
 }
 
-// close reports whether the side was open.
+// close marks the side as closed, and reports whether it was open.
 func (s *side) close() bool {
 	open := s.closeArrives.IsZero()
 	if open {
@@ -104,7 +104,7 @@ func (s *side) close() bool {
 	return open
 }
 
-// err says why this side can neither read nor write now.
+// err returns an error if the side is closed or its deadline has passed.
 func (s *side) err() error {
 	switch {
 	case !s.closeArrives.IsZero():
@@ -190,19 +190,18 @@ func (s *stream) write(p []byte) (n int, err error) {
 	}
 }
 
-// waitLocked waits until the stream changes or the earliest of the times has come. Zero times are
-// ignored.
+// waitLocked blocks until the stream changes or the earliest nonzero time is reached.
 func (s *stream) waitLocked(times ...time.Time) {
 	for _, t := range times {
 		if !t.IsZero() {
-			defer time.AfterFunc(time.Until(t), func() { s.change(func() {}) }).Stop()
+			defer time.AfterFunc(time.Until(t), func() { s.update(func() {}) }).Stop()
 		}
 	}
 	s.changed.Wait()
 }
 
-// change runs f with the mutex held, and wakes the reads and writes that wait.
-func (s *stream) change(f func()) {
+// update runs f with the mutex held, and wakes blocked readers and writers.
+func (s *stream) update(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f()

@@ -1,8 +1,8 @@
-// Package memnet is a network inside one process, for tests that run on the virtual clock of testing/synctest. That clock
-// stands still while a goroutine waits for a real socket.
+// Package memnet is an in-process network for tests that use the virtual clock of testing/synctest, which does not advance while
+// a goroutine is blocked on a real socket.
 //
-// Connections behave as those of TCP do: they buffer a bounded number of bytes, have deadlines, and can be closed in one
-// direction. Bytes take some time to arrive. Without that, clients that write in a loop would never let the clock advance.
+// Like TCP connections, its connections have bounded buffers and support deadlines and half-close. Delivery has a latency;
+// otherwise a client that writes in a loop would keep the clock from advancing.
 package memnet
 
 import (
@@ -16,29 +16,29 @@ import (
 )
 
 const (
-	// Latency is how long bytes, and the end of a connection, take to arrive.
+	// Latency is the one-way delay of data and of close notifications.
 	Latency = 500 * time.Microsecond
-	// BufferBytes is how much one direction of a connection holds before a write has to wait.
+	// BufferBytes is the buffer size of each direction of a connection. Writes block when the buffer is full.
 	BufferBytes = 1 << 20
 
-	backlog = 1024 // connections that wait to be accepted
+	backlog = 1024 // capacity of the accept queue
 )
 
-// Network connects dialers and listeners by their addresses. The zero value is ready to use, by any number of goroutines.
+// Network connects dialers and listeners by their addresses. The zero value is ready to use. It is safe for concurrent use.
 type Network struct {
 	// Jitter gives each write a random latency: none for half of them, up to four times Latency for the others. Without latency
 	// a message can overtake a goroutine that is still running, as on a busy machine. Set it before the first Dial.
 	Jitter bool
 
 	mu        sync.Mutex
-	ports     uint32 // how many were given out
+	ports     uint32 // number of ports allocated
 	listeners map[string]*listener
 }
 
-// Address returns an address that this network has not given out before.
+// Address allocates an unused address.
 func (n *Network) Address() string { return n.nextAddress().String() }
 
-// nextAddress counts through the ports above 1023, and then goes on with the next host of 127.0.0.0/8.
+// nextAddress allocates ports above 1023 in order, and moves to the next host in 127.0.0.0/8 when they run out.
 func (n *Network) nextAddress() *net.TCPAddr {
 	const first, perHost = 1024, 1<<16 - 1024
 	n.mu.Lock()
@@ -47,13 +47,13 @@ func (n *Network) nextAddress() *net.TCPAddr {
 	return &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(1+n.ports/perHost)), Port: int(first + n.ports%perHost)}
 }
 
-// Listen listens at an address, which is an IP address with a port. After Close another listener may have the address.
+// Listen listens on an ip:port address. The address can be reused after the listener is closed.
 func (n *Network) Listen(address string) (net.Listener, error) {
-	at, err := netip.ParseAddrPort(address)
+	parsed, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return nil, &net.OpError{Op: "listen", Net: "tcp", Err: err}
 	}
-	l := &listener{network: n, address: net.TCPAddrFromAddrPort(at), waiting: make(chan *conn, backlog)}
+	l := &listener{network: n, address: net.TCPAddrFromAddrPort(parsed), pending: make(chan *conn, backlog)}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.listeners[l.address.String()] != nil {
@@ -66,7 +66,8 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial connects to a listener. As with TCP, it succeeds before the listener accepts, and is refused where there is none.
+// Dial connects to a listener. As with TCP, it returns before Accept is called, and fails with ECONNREFUSED if there is no
+// listener.
 func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	select {
 	case <-time.After(Latency):
@@ -77,18 +78,17 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if l := n.listeners[address]; l != nil {
-		near, far := newConns(local, l.address, n.latency)
+		client, server := newConns(local, l.address, n.latency)
 		select {
-		case l.waiting <- far:
-			return near, nil
+		case l.pending <- server:
+			return client, nil
 		default:
 		}
 	}
-	at, _ := netip.ParseAddrPort(address) // only for the text of the error
-	return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: net.TCPAddrFromAddrPort(at), Err: syscall.ECONNREFUSED}
+	parsed, _ := netip.ParseAddrPort(address) // used only in the error message
+	return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: net.TCPAddrFromAddrPort(parsed), Err: syscall.ECONNREFUSED}
 }
 
-// latency returns how long the next write takes to arrive.
 func (n *Network) latency() time.Duration {
 	if n.Jitter {
 		return max(0, rand.N(8*Latency)-4*Latency)
@@ -104,18 +104,18 @@ func (n *Network) DialContext(ctx context.Context, _, address string) (net.Conn,
 type listener struct {
 	network *Network
 	address *net.TCPAddr
-	waiting chan *conn // sent to and closed with the mutex of the network held
+	pending chan *conn // network.mu must be held to send or close
 }
 
 func (l *listener) Accept() (net.Conn, error) {
-	c, open := <-l.waiting
+	c, open := <-l.pending
 	if !open {
 		return nil, &net.OpError{Op: "accept", Net: "tcp", Addr: l.address, Err: net.ErrClosed}
 	}
 	return c, nil
 }
 
-// Close also ends the connections that were not accepted.
+// Close also closes the connections in the accept queue.
 func (l *listener) Close() error {
 	n := l.network
 	n.mu.Lock()
@@ -124,8 +124,8 @@ func (l *listener) Close() error {
 		return &net.OpError{Op: "close", Net: "tcp", Addr: l.address, Err: net.ErrClosed}
 	}
 	delete(n.listeners, l.address.String())
-	close(l.waiting)
-	for c := range l.waiting {
+	close(l.pending)
+	for c := range l.pending {
 		_ = c.Close() // the first Close never fails
 	}
 	return nil

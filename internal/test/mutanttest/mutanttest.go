@@ -1,4 +1,4 @@
-// Package mutanttest builds tests of this module with faults put into its source, to show that the tests find them.
+// Package mutanttest supports mutation testing: it builds tests against deliberately broken source to check that they fail.
 package mutanttest
 
 import (
@@ -18,13 +18,13 @@ type Edit [3]string
 // Source holds the mutated contents of the files that a mutant changes, by path.
 type Source map[string]string
 
-// Of applies edits to files below a folder, without writing them.
-func Of(t testing.TB, folder string, edits []Edit) Source {
+// Of applies edits in memory. Their paths are relative to dir.
+func Of(t testing.TB, dir string, edits []Edit) Source {
 	t.Helper()
 	s := Source{}
 	for _, e := range edits {
 		name, from, to := e[0], e[1], e[2]
-		path, err := filepath.Abs(filepath.Join(folder, filepath.FromSlash(name)))
+		path, err := filepath.Abs(filepath.Join(dir, filepath.FromSlash(name)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,14 +37,14 @@ func Of(t testing.TB, folder string, edits []Edit) Source {
 			text = string(read)
 		}
 		if n := strings.Count(text, from); n != 1 {
-			t.Fatalf("%s has %d places like %q, want 1", name, n, from)
+			t.Fatalf("%s contains %d occurrences of %q, want 1", name, n, from)
 		}
 		s[path] = strings.Replace(text, from, to, 1)
 	}
 	return s
 }
 
-// Build compiles the tests of the package in the working directory, and returns the binary.
+// Build compiles the tests of the package in the working directory against s, and returns the binary's path.
 func (s Source) Build(t testing.TB) (binary string) {
 	t.Helper()
 	dir, replaced := t.TempDir(), map[string]string{}
@@ -61,7 +61,7 @@ func (s Source) Build(t testing.TB) (binary string) {
 	binary = filepath.Join(dir, "mutant.test")
 	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", overlay, "-o", binary, ".").CombinedOutput()
 	if err != nil {
-		t.Fatalf("the mutant is not built: %v\n%s", err, out)
+		t.Fatalf("building the mutant: %v\n%s", err, out)
 	}
 	return binary
 }

@@ -1,5 +1,5 @@
-// Package nettest gives a test its network: the one in memory inside of [Virtual], and loopback elsewhere. So one set of
-// helpers serves the tests on the virtual clock and the tests of real sockets.
+// Package nettest selects a test's network: an in-memory network inside [Virtual], and loopback otherwise. This lets tests in
+// virtual time and tests on real sockets share their helpers.
 package nettest
 
 import (
@@ -14,18 +14,18 @@ import (
 	"github.com/connectraft/connect/internal/test/porttest"
 )
 
-// networks has the *memnet.Network of each test that runs inside of Virtual.
+// networks maps each test that runs inside Virtual to its *memnet.Network.
 var networks sync.Map
 
-// Virtual runs a test on the virtual clock of testing/synctest, with a network of its own in memory. The clock advances only
-// when every goroutine of the test waits, so the speed of the machine and of its disk decides nothing.
+// Virtual runs a test on the virtual clock of testing/synctest, with its own in-memory network. The clock advances only when all
+// goroutines of the test are blocked, so the result does not depend on CPU or disk speed.
 func Virtual(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		networks.Store(t, new(memnet.Network))
 		t.Cleanup(func() {
-			// The clock stops when the test ends, and a goroutine that still waits then is a leak. First the ends of
-			// connections have to arrive.
+			// The clock stops when the test returns, and goroutines that are still blocked count as leaks. Let pending close
+			// notifications arrive first.
 			time.Sleep(time.Second)
 			networks.Delete(t)
 		})
@@ -39,10 +39,10 @@ func networkOf(t testing.TB) *memnet.Network {
 	return network
 }
 
-// IsVirtual reports whether a test runs inside of [Virtual].
+// IsVirtual reports whether a test runs inside [Virtual].
 func IsVirtual(t testing.TB) bool { return networkOf(t) != nil }
 
-// Address returns an address that belongs to the test. Connections to it are refused until the test listens there.
+// Address reserves an address for the test. Dialing it fails until the test listens on it.
 func Address(t testing.TB) string {
 	t.Helper()
 	if n := networkOf(t); n != nil {
@@ -51,13 +51,13 @@ func Address(t testing.TB) string {
 	return porttest.Address(t)
 }
 
-// Listen listens at a new address. The caller closes the listener.
+// Listen listens on a new address. The caller closes the listener.
 func Listen(t testing.TB) net.Listener {
 	t.Helper()
 	return ListenAt(t, Address(t))
 }
 
-// ListenAt listens at an address that [Address] has returned. The caller closes the listener.
+// ListenAt listens on an address returned by [Address]. The caller closes the listener.
 func ListenAt(t testing.TB, address string) net.Listener {
 	t.Helper()
 	listen := func(address string) (net.Listener, error) { return net.Listen("tcp", address) }
@@ -71,7 +71,7 @@ func ListenAt(t testing.TB, address string) net.Listener {
 	return l
 }
 
-// Dialer returns the dialer of the network of a test. It is nil for loopback, which is the default of clients and servers.
+// Dialer returns the dialer for the test's network. For loopback it returns nil, which selects the default dialer.
 func Dialer(t testing.TB) dial.Dialer {
 	if n := networkOf(t); n != nil {
 		return n

@@ -22,17 +22,17 @@ func Long(t testing.TB) {
 	}
 }
 
-// programs are the binaries that the tests of a package share.
-type programs struct {
-	dir  string
-	mu   sync.Mutex
-	made map[string]func() (string, error) // by package
+// binaryCache holds the binaries that the tests of a package share.
+type binaryCache struct {
+	dir    string
+	mu     sync.Mutex
+	builds map[string]func() (string, error) // by package
 }
 
 // shared is set by Main before any test runs.
-var shared *programs
+var shared *binaryCache
 
-// Main is for TestMain: it runs the tests, which then share the binaries that Build makes.
+// Main runs the tests with a shared cache for [Build]. Call it from TestMain.
 func Main(m *testing.M) {
 	Overlap()
 	dir, err := os.MkdirTemp("", "connect-programs")
@@ -40,7 +40,7 @@ func Main(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	shared = &programs{dir: dir, made: map[string]func() (string, error){}}
+	shared = &binaryCache{dir: dir, builds: map[string]func() (string, error){}}
 	code := m.Run()
 	if err := os.RemoveAll(dir); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -48,13 +48,13 @@ func Main(m *testing.M) {
 	os.Exit(code)
 }
 
-// Overlap lets four times as many parallel tests run at a time as there are processors, unless -parallel says
-// otherwise. It is for TestMain of packages whose tests mostly wait for elections, disks and timeouts.
+// Overlap raises the default of -parallel to four times GOMAXPROCS. Call it from TestMain in packages whose tests mostly wait
+// for elections, disks and timeouts.
 func Overlap() {
 	flag.Parse()
-	chosen := false
-	flag.Visit(func(f *flag.Flag) { chosen = chosen || f.Name == "test.parallel" })
-	if chosen {
+	explicit := false
+	flag.Visit(func(f *flag.Flag) { explicit = explicit || f.Name == "test.parallel" })
+	if explicit {
 		return
 	}
 	if err := flag.Set("test.parallel", strconv.Itoa(4*runtime.GOMAXPROCS(0))); err != nil {
@@ -76,15 +76,15 @@ func Build(t testing.TB, pkg string) string {
 	return binary
 }
 
-// once returns a function that builds a package on its first call and then repeats the result.
-func (p *programs) once(pkg string) func() (string, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.made[pkg] == nil {
-		binary := filepath.Join(p.dir, "program"+strconv.Itoa(len(p.made)))
-		p.made[pkg] = sync.OnceValues(func() (string, error) { return build(binary, pkg) })
+// once returns a function that builds a package on its first call and caches the result.
+func (c *binaryCache) once(pkg string) func() (string, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.builds[pkg] == nil {
+		binary := filepath.Join(c.dir, "program"+strconv.Itoa(len(c.builds)))
+		c.builds[pkg] = sync.OnceValues(func() (string, error) { return build(binary, pkg) })
 	}
-	return p.made[pkg]
+	return c.builds[pkg]
 }
 
 // build copies the binary out of the build cache. Only go run keeps binaries there; go build would link it again each time.

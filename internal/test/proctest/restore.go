@@ -2,7 +2,7 @@ package proctest
 
 import "fmt"
 
-// Restore kills every node, removes their data directories, and starts them on what is restored from a backup.
+// Restore kills every node, replaces its data directory with one restored from backup, and restarts the cluster.
 func (c *Cluster) Restore(o *Operator, backup string) {
 	c.t.Helper()
 	for _, n := range c.Nodes {

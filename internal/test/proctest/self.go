@@ -5,17 +5,17 @@ import (
 	"testing"
 )
 
-// asProgram is set in the environment of the processes that tests start.
-const asProgram = "CONNECT_TEST_SELF"
+// runMainEnv is an environment variable that is set for child processes of the test binary.
+const runMainEnv = "CONNECT_TEST_SELF"
 
-// AsProgram is for the beginning of TestMain in a main package. If a test has started this binary,
-// AsProgram runs main and exits. So the tests need no binary but their own, which saves a link.
+// AsProgram runs main and exits if this process was started by a test. Call it first in the TestMain of a main package. Tests
+// can then re-execute their own binary instead of linking a second one.
 func AsProgram(main func()) {
-	if os.Getenv(asProgram) != "" {
+	if os.Getenv(runMainEnv) != "" {
 		main()
 		os.Exit(0)
 	}
-	if err := os.Setenv(asProgram, "1"); err != nil {
+	if err := os.Setenv(runMainEnv, "1"); err != nil {
 		panic(err)
 	}
 	// Under the race detector each of these processes would sleep for a second before it exits.
@@ -24,8 +24,7 @@ func AsProgram(main func()) {
 	}
 }
 
-// Self returns the path of the test binary, which acts as its package's program when a test starts it;
-// see AsProgram.
+// Self returns the path of the test binary, which runs the package's main function when a test executes it. See [AsProgram].
 func Self(t testing.TB) string {
 	t.Helper()
 	path, err := os.Executable()

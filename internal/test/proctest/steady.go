@@ -5,16 +5,16 @@ import (
 	"syscall"
 )
 
-// steadyRaft has an election timeout of 20 s, which is also how long a sync may take before a leader hands over.
+// steadyRaft sets an election timeout of 20 s. That is also how long an fsync may stall before the leader transfers leadership.
 const steadyRaft = "[raft]\nelection_ticks = 200\nbalance = false\n"
 
-// StartSteady starts a new cluster of three or more nodes that keeps its leader on a starved machine, and waits until it
-// serves. It is for tests that expect exact answers without a session, and that never end the leader. The configuration must
-// have no table [raft].
+// StartSteady starts a new cluster of three or more nodes whose leader is stable even on an overloaded machine, and waits until
+// it is ready. Use it in tests that expect exact responses without a session and never stop the leader. The configuration must
+// not contain a [raft] table.
 //
-// With such an election timeout the first election would take as long. So the first node begins with the default one and is
-// elected. Then it is restarted with the file of the others, and hands its leadership over when it ends.
-// If its first read is lost while it still connects, it is ready only after the retry, an election timeout later.
+// The long election timeout would delay the first election, so the first node starts with the default timeout and wins. It is
+// then restarted with the long timeout, and transfers leadership as it shuts down. If its first read request is lost while it
+// reconnects, it becomes ready only after the retry, one election timeout later.
 func (c *Cluster) StartSteady() {
 	c.t.Helper()
 	first, steady, quick := c.Nodes[0], c.Config, filepath.Join(c.Dir, "quick.toml")
@@ -29,7 +29,7 @@ func (c *Cluster) StartSteady() {
 		c.t.Fatal(err)
 	}
 	if code := c.Wait(first); code != 0 {
-		c.t.Fatalf("node %d ended with exit code %d", first.ID, code)
+		c.t.Fatalf("node %d exited with code %d", first.ID, code)
 	}
 	c.Start(first)
 	c.Ready()

@@ -1,4 +1,4 @@
-// Package servertest runs a cluster of a service inside of nettest.Virtual. Tests on real sockets use smtest.NewCluster.
+// Package servertest runs an in-process cluster inside nettest.Virtual. Tests on real sockets use smtest.NewCluster.
 package servertest
 
 import (
@@ -19,10 +19,10 @@ var printLogs = flag.Bool("servertest.log", false, "print the logs of all nodes"
 
 // Cluster is a cluster that runs until the test ends. Call its methods only from the test's goroutine.
 type Cluster struct {
-	// Servers has the nodes, by id minus one. A node that is down is nil.
+	// Servers holds the nodes, indexed by ID minus one. The entry of a stopped node is nil.
 	Servers []*server.Server
 
-	// Members and Dirs have the addresses and the data directory of each node, in the same order.
+	// Members and Dirs hold the addresses and the data directory of each node, in the same order.
 	Members []config.Member
 	Dirs    []string
 
@@ -30,7 +30,7 @@ type Cluster struct {
 	service server.Service
 }
 
-// Start starts a cluster, and waits until all its nodes serve.
+// Start starts a cluster, and waits until all its nodes are ready.
 func Start(t *testing.T, service server.Service, nodes int, configure ...func(*config.Config)) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, service: service}
@@ -62,7 +62,7 @@ func (c *Cluster) Add(join bool) int {
 	return i
 }
 
-// Restart starts the node at an index of Servers, which is down.
+// Restart starts node i, which must be stopped.
 func (c *Cluster) Restart(i int) { c.RestartWith(i, c.service) }
 
 // RestartWith is like Restart, with another service and changes to the configuration.
@@ -73,7 +73,7 @@ func (c *Cluster) RestartWith(i int, service server.Service, configure ...func(*
 	}
 }
 
-// TryRestart is like RestartWith, but returns the error of a node that does not start.
+// TryRestart is like RestartWith, but returns a startup error instead of failing the test.
 func (c *Cluster) TryRestart(i int, service server.Service, configure ...func(*config.Config)) error {
 	t, self, cfg := c.t, c.Members[i], config.Default()
 	t.Helper()
@@ -95,7 +95,7 @@ func (c *Cluster) TryRestart(i int, service server.Service, configure ...func(*c
 	return err
 }
 
-// Kill ends the node at an index of Servers, if it runs. The node hands over no leadership.
+// Kill stops node i, if it is running, without transferring leadership.
 func (c *Cluster) Kill(i int) {
 	if s := c.Servers[i]; s != nil {
 		c.Servers[i] = nil
@@ -105,7 +105,7 @@ func (c *Cluster) Kill(i int) {
 	}
 }
 
-// Client opens a client until the test ends. Its dialer is nettest.Dialer, or wraps it.
+// Client returns a client that is closed when the test finishes. dialer must be nettest.Dialer or a wrapper around it.
 func (c *Cluster) Client(dialer client.Dialer) *client.Client {
 	c.t.Helper()
 	options := client.Options{Dialer: dialer}

@@ -1,2 +1,2 @@
-// Package shards tests sharded clusters of in-process servers, in virtual time. It has no code besides its tests.
+// Package shards tests sharded clusters of in-process servers, in virtual time. It contains only tests.
 package shards

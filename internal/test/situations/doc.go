@@ -1,3 +1,3 @@
-// Package situations tests that the next step which Connect names can be taken, and helps. It has only tests: a table with
-// a row for each situation of package overview, which runs real processes and pastes the printed command into a shell.
+// Package situations tests that Connect's troubleshooting advice works. For each problem that package overview diagnoses, a test
+// reproduces it with real processes and runs the suggested command in a shell. The package contains only tests.
 package situations

@@ -28,7 +28,7 @@ type key struct {
 	exact   bool // a counter that only sessions use
 	beacon  bool // a counter that only beacons increment; any number of its writes may be unknown
 
-	structure *structure // nil unless this is the history of all keys of an instance; see builder.go
+	structure *structure // nil unless this is the history of all keys of an instance; see structures.go
 
 	// The keyspace's mutex guards the rest.
 	history  []operation

@@ -1,4 +1,4 @@
-// Package waittest lets tests wait for an event however slow the machine is. A wait fails when nothing moves any more.
+// Package waittest waits for conditions in tests. A wait times out when progress stalls, so slow machines do not cause failures.
 package waittest
 
 import (
@@ -7,39 +7,39 @@ import (
 )
 
 const (
-	// Patience is how long nothing may move before a wait fails. It also suits the timeout of one request.
+	// Patience is how long a wait may go without progress. It is also a suitable timeout for a single request.
 	Patience = time.Minute
-	// Max ends a wait during which things move but lead nowhere. It is less than the 10 minutes after which go test
-	// ends a package, so that the test still shows its logs.
+	// Max bounds a wait even if there is progress. It is below the 10-minute timeout of go test, so that a failing test can
+	// stalled print its logs.
 	Max = 8 * time.Minute
 
-	pollPeriod = 10 * time.Millisecond // between two calls of the condition
-	lookPeriod = 5 * time.Second       // between two looks at the progress, so a short wait takes no look
-	// looksMin is how many looks in a row must find no progress. If the whole machine stalls, the clock
-	// advances but no look is taken, so a stall alone does not fail a wait.
-	looksMin = 4
+	pollPeriod   = 10 * time.Millisecond // interval between calls of done
+	samplePeriod = 5 * time.Second       // interval between calls of progress
+	// minStalledSamples is the number of consecutive samples without progress that a timeout requires. No samples are taken
+	// while the entire machine is frozen, so a freeze alone does not fail a wait.
+	minStalledSamples = 4
 )
 
-// Until calls done until it reports true. progress describes the state of what the caller waits for, such as the terms and
-// indexes of the nodes. Until returns an error if that text has not changed for [Patience], or after [Max].
+// Until polls done until it returns true. progress returns a description of the relevant state, such as the nodes' terms and
+// indexes. Until fails if the description does not change for [Patience], or after [Max].
 func Until(progress func() string, done func() bool) error {
-	begun := time.Now()
-	looked, moved := begun, begun
-	state, looks := "", 0
+	start := time.Now()
+	lastSample, lastProgress := start, start
+	state, stalledSamples := "", 0
 	for ; !done(); time.Sleep(pollPeriod) {
-		if time.Since(looked) < lookPeriod {
+		if time.Since(lastSample) < samplePeriod {
 			continue
 		}
 		if now := progress(); now != state {
-			state, moved, looks = now, time.Now(), 0
+			state, lastProgress, stalledSamples = now, time.Now(), 0
 		} else {
-			looks++
+			stalledSamples++
 		}
-		looked = time.Now()
-		switch still := looked.Sub(moved); {
-		case still >= Patience && looks >= looksMin:
-			return fmt.Errorf("nothing has moved for %v:\n%s", still.Round(time.Second), state)
-		case looked.Sub(begun) >= Max:
+		lastSample = time.Now()
+		switch stalled := lastSample.Sub(lastProgress); {
+		case stalled >= Patience && stalledSamples >= minStalledSamples:
+			return fmt.Errorf("nothing has moved for %v:\n%s", stalled.Round(time.Second), state)
+		case lastSample.Sub(start) >= Max:
 			return fmt.Errorf("not after %v, although something still moves:\n%s", Max, state)
 		}
 	}

@@ -34,7 +34,7 @@ func TestUntil(t *testing.T) {
 				if (err == nil) != (test.says == "") || err != nil && !strings.Contains(err.Error(), test.says) {
 					t.Errorf("got the error %v, want %q", err, test.says)
 				}
-				if took := time.Since(begun); took < test.ends || took > test.ends+lookPeriod {
+				if took := time.Since(begun); took < test.ends || took > test.ends+samplePeriod {
 					t.Errorf("the wait took %v, want %v", took, test.ends)
 				}
 			})

@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Item has a field of each kind, and each tag option.
+// Item covers every supported field type and JSON tag option.
 type Item struct {
 	ID       uint64    `json:"id,string"`
 	Done     *bool     `json:"done,string"`
@@ -33,13 +33,13 @@ type Item struct {
 	Tree     Tree
 }
 
-// Tree is recursive without a struct.
+// Tree is a recursive type that is not a struct.
 type Tree map[string]Tree
 
 // Error has the same name as the schema of Connect's errors.
 type Error struct{ Line int }
 
-// Page is generic, and has a cursor of bytes.
+// Page is a generic type with a binary cursor.
 type Page[T any] struct {
 	Items []T
 	Next  []byte

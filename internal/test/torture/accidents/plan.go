@@ -239,7 +239,7 @@ func (d *drawer) change() {
 // rejoin destroys the log of a member, which then suffers a setback while it rejoins. In half of the
 // rounds another accident happens meanwhile, one that the cluster must survive.
 func (d *drawer) rejoin() {
-	a := accident{kind: rejoin, victims: d.victims(1), damage: losses[d.IntN(len(losses))], where: d.Float64(),
+	a := accident{kind: rejoin, victims: d.victims(1), damage: walLosses[d.IntN(len(walLosses))], where: d.Float64(),
 		end: d.between(1, 300), setback: setbacks[d.IntN(len(setbacks))], stage: stage(d.IntN(int(stages))),
 		delay: d.between(0, 1000), off: d.between(1, 900)}
 	d.plan.accidents = []accident{a}

@@ -12,18 +12,17 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// A member that has lost its log rejoins by itself. The accident rejoin destroys a log, watches the
-// member come back, and causes a setback at one stage of the return. Some stages last only moments, so
-// the round polls for the stage and does not go by the clock.
+// A member that has lost its WAL rejoins automatically. The rejoin scenario destroys a WAL, and injects a second fault at a
+// chosen stage of the rejoin. Some stages are very short, so the round polls for the stage instead of using a fixed delay.
 
-// stage is how far a member with a new log has come.
+// stage is the progress of a rejoining member.
 type stage int
 
 const (
-	outside  stage = iota // no group has its new log
-	learning              // it catches up in a group, and votes in none
-	changing              // it has got a vote, but not in all groups, or a change is still joint
-	inside                // it votes in all groups
+	stageAbsent    stage = iota // no group contains the new replica
+	stageLearner                // a learner in some group, and a voter in none
+	stagePromoting              // a voter in only some groups, or in a joint configuration
+	stageVoter                  // a voter in all groups
 	stages
 )
 
@@ -31,29 +30,27 @@ func (s stage) String() string {
 	return [stages]string{"outside", "as a learner", "during the changes", "as a voter again"}[s]
 }
 
-// setback is what happens to a member that rejoins.
+// setback is a fault that is injected while a member rejoins.
 type setback string
 
 const (
-	oldDiskBack    setback = "old directory put back"
-	newcomerKilled setback = "power cut"
-	newcomerWiped  setback = "directory lost again"
-	leaderKilled   setback = "power cut of a leader"
+	oldDiskRestored setback = "old directory put back"
+	memberKilled    setback = "power cut"
+	memberWiped     setback = "directory lost again"
+	leaderKilled    setback = "power cut of a leader"
 )
 
-var setbacks = []setback{oldDiskBack, oldDiskBack, newcomerKilled, newcomerWiped, leaderKilled}
+var setbacks = []setback{oldDiskRestored, oldDiskRestored, memberKilled, memberWiped, leaderKilled}
 
-// losses are the kinds of damage after which a member needs a new log.
-var losses = []damageKind{directoryLost, directoryLost, logLost, newestCut, endLost}
+// walLosses are the kinds of disk corruption that force a WAL reset.
+var walLosses = []damageKind{directoryLost, directoryLost, logLost, newestCut, endLost}
 
 const (
-	// replaceAfter is the least that a cluster file allows.
+	// replaceAfter is the minimum allowed value of raft.replace_after.
 	replaceAfter = time.Second
-	// stageMax is how long a round waits for a stage. Another accident may keep the member from reaching
-	// it, or remove the member.
-	stageMax = 6 * time.Second
-	// lookEvery is the interval at which the stage is polled.
-	lookEvery = 5 * time.Millisecond
+	// stageTimeout bounds the wait for a stage. A concurrent fault may keep the member from reaching it, or remove the member.
+	stageTimeout      = 6 * time.Second
+	stagePollInterval = 5 * time.Millisecond
 )
 
 func (r *round) rejoin(a *accident, m *machine) []step {
@@ -67,16 +64,16 @@ func (r *round) rejoin(a *accident, m *machine) []step {
 		}
 		return r.damageDisk(m, a.damage, a.where)
 	}}, r.back(a.end, m), {a.end + a.delay, func(ctx context.Context) error {
-		return r.awaitStage(ctx, a, m, old, time.Now().Add(stageMax))
+		return r.awaitStage(ctx, a, m, old, time.Now().Add(stageTimeout))
 	}}}
 }
 
-// awaitStage causes the setback if the member has reached the planned stage, and otherwise schedules
-// another look.
+// awaitStage injects the fault if the member has reached the planned stage or the deadline has passed. Otherwise it reschedules
+// itself.
 func (r *round) awaitStage(ctx context.Context, a *accident, m *machine, old string, deadline time.Time) error {
 	reached, leader := r.stageOf(ctx, m)
 	if reached < a.stage && time.Now().Before(deadline) {
-		r.later(lookEvery, func(ctx context.Context) error { return r.awaitStage(ctx, a, m, old, deadline) })
+		r.later(stagePollInterval, func(ctx context.Context) error { return r.awaitStage(ctx, a, m, old, deadline) })
 		return r.startEnded()
 	}
 	victim := m
@@ -87,9 +84,9 @@ func (r *round) awaitStage(ctx context.Context, a *accident, m *machine, old str
 	r.note("%s is %v: %s: %s", m.name, reached, a.setback, victim.name)
 	err := switchOff(victim)
 	switch a.setback {
-	case oldDiskBack:
+	case oldDiskRestored:
 		err = errors.Join(err, m.restoreCopy(old))
-	case newcomerWiped:
+	case memberWiped:
 		m.harmed = true
 		err = errors.Join(err, os.RemoveAll(m.disk.data()), m.disk.sync())
 	}
@@ -97,21 +94,20 @@ func (r *round) awaitStage(ctx context.Context, a *accident, m *machine, old str
 	return err
 }
 
-// stageOf asks another member which stage m has reached, and who leads the group in which m is least
-// advanced.
+// stageOf derives m's stage from another member's status. It also returns the leader of the group in which m is furthest behind.
 func (r *round) stageOf(ctx context.Context, m *machine) (reached stage, leader *machine) {
 	i := slices.IndexFunc(r.cluster.members, func(other *machine) bool { return other != m && other.process.Running() && !other.paused })
 	if i < 0 {
-		return outside, nil
+		return stageAbsent, nil
 	}
 	s, err := r.cluster.members[i].status(ctx)
 	if err != nil || len(s.Groups) == 0 {
-		return outside, nil
+		return stageAbsent, nil
 	}
 	byStage := func(a, b admin.Group) int { return int(m.stageIn(&a.Membership) - m.stageIn(&b.Membership)) }
 	last, first := slices.MinFunc(s.Groups, byStage), slices.MaxFunc(s.Groups, byStage)
-	if reached = m.stageIn(&last.Membership); reached != inside {
-		reached = min(m.stageIn(&first.Membership), changing)
+	if reached = m.stageIn(&last.Membership); reached != stageVoter {
+		reached = min(m.stageIn(&first.Membership), stagePromoting)
 	}
 	if i := slices.IndexFunc(r.cluster.members, func(other *machine) bool { return other.id == last.Leader }); i >= 0 {
 		leader = r.cluster.members[i]
@@ -119,23 +115,24 @@ func (r *round) stageOf(ctx context.Context, m *machine) (reached stage, leader 
 	return reached, leader
 }
 
-// stageIn derives from a group's membership which stage a machine with a new log has reached there.
+// stageIn returns m's stage in one group.
 func (m *machine) stageIn(members *admin.Membership) stage {
-	found, votes := members.Find(m.id)
+	found, isVoter := members.Find(m.id)
 	switch {
 	case slices.Contains(members.NewDisks, m.id):
-		return learning
-	case !votes || found.Incarnation == m.incarnation:
-		return outside
+		return stageLearner
+	case !isVoter || found.Incarnation == m.incarnation:
+		return stageAbsent
 	case members.Joint:
-		return changing
+		return stagePromoting
 	}
-	return inside
+	return stageVoter
 }
 
-// stageCounts counts setbacks by the stage at which they happened.
+// stageCounts counts the injected faults by stage.
 type stageCounts [stages]int
 
 func (c stageCounts) String() string {
-	return fmt.Sprintf("%d times %v, %d %v, %d %v, %d %v", c[outside], outside, c[learning], learning, c[changing], changing, c[inside], inside)
+	return fmt.Sprintf("%d times %v, %d %v, %d %v, %d %v", c[stageAbsent], stageAbsent, c[stageLearner], stageLearner,
+		c[stagePromoting], stagePromoting, c[stageVoter], stageVoter)
 }

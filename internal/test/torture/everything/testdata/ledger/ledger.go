@@ -1,4 +1,4 @@
-// Package ledger is the service of TestEverything. A write sets a timer, the timer starts an effect, and the effect has a result.
+// Package ledger is the service for TestEverything. A write sets a timer, the timer starts an effect, and the effect has a result.
 // The service counts each of these steps and deduplicates nothing, so a step that Connect repeats or loses shows in the state.
 //
 // This package and v1 are also built against the latest release. Code that needs a newer Connect belongs in v2.
@@ -105,7 +105,7 @@ func (s *State) free(_ statemachine.Meta, key int) (struct{}, error) {
 	return struct{}{}, nil
 }
 
-// Sizes has the number of elements in parts of a shard's state.
+// Sizes holds the number of elements in parts of a shard's state.
 type Sizes struct{ Deadlines, Notices, Ballast int }
 
 func (s *State) sizes(struct{}) (Sizes, error) {
@@ -118,7 +118,7 @@ func (s *State) entries(struct{}) (map[string]Entry, error) {
 	return maps.Collect(s.Entries.All()), nil
 }
 
-// The commands.
+// Commands of the ledger service.
 var (
 	Append  = statemachine.Write("append", (*State).append).Key("Account")
 	Fill    = statemachine.Write("fill", (*State).fill).Key()

@@ -12,8 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// QuickReturn is a piece of configuration with which a member that has lost its log rejoins after a
-// second.
+// QuickReturn is a configuration snippet that lets a member rejoin one second after losing its WAL.
 const QuickReturn = "[raft]\nreplace_after = \"1s\"\n"
 
 // WithQuickReturn writes a copy of the cluster file with QuickReturn, which releases before 0.3 reject, and returns its path.
@@ -30,7 +29,8 @@ func (c *Cluster) WithQuickReturn() string {
 	return path
 }
 
-// LoseDirectory kills a node and removes its data directory. It first waits until the cluster knows the directories of all nodes.
+// LoseDirectory is like Wipe, but first waits until the incarnations of all nodes are registered, so that the loss is
+// detectable.
 func (c *Cluster) LoseDirectory(lost *Node) {
 	c.t.Helper()
 	c.AwaitVoters()
@@ -46,8 +46,8 @@ func (c *Cluster) Wipe(n *Node) {
 	}
 }
 
-// AwaitVoters waits until every node is ready and sees exactly the cluster's nodes as the members of
-// each group: all of them voters, with their current directories.
+// AwaitVoters waits until every node is ready and reports that each group consists of exactly the cluster's nodes, as voters
+// with their current incarnations.
 func (c *Cluster) AwaitVoters() {
 	c.t.Helper()
 	c.Ready()
@@ -69,8 +69,7 @@ func (c *Cluster) AwaitVoters() {
 	})
 }
 
-// AwaitReturn waits until a node that has lost its log is ready. At that moment it must be a voter in
-// the given number of groups.
+// AwaitReturn waits until a node that lost its WAL is ready again, and checks that it is a voter in the given number of groups.
 func (c *Cluster) AwaitReturn(n *Node, groups int) {
 	c.t.Helper()
 	c.ready(n)
@@ -80,36 +79,36 @@ func (c *Cluster) AwaitReturn(n *Node, groups int) {
 	}
 	for _, g := range s.Groups {
 		if !hasVoter(&g.Membership, s.Self) {
-			c.t.Fatalf("node %d is ready, and its directory %d has no vote: %+v", n.ID, s.Self.Incarnation, g.Membership)
+			c.t.Fatalf("node %d is ready, but its incarnation %d is not a voter: %+v", n.ID, s.Self.Incarnation, g.Membership)
 		}
 	}
 }
 
 func hasVoter(m *admin.Membership, node admin.Member) bool {
-	found, votes := m.Find(node.ID)
-	return votes && found.Incarnation == node.Incarnation
+	found, isVoter := m.Find(node.ID)
+	return isVoter && found.Incarnation == node.Incarnation
 }
 
-// Report returns a node's full status, or the zero value if the node does not answer.
+// Report returns a node's full status, or the zero value if the node does not respond.
 func (n *Node) Report() (s admin.Status) {
 	if code, body := n.Get("/v1/status"); code != http.StatusOK || json.Unmarshal(body, &s) != nil {
 		return admin.Status{}
 	}
-	s.ToMembers() // it may run an earlier release
+	s.ToMembers() // The node may run an earlier release.
 	return s
 }
 
-// AwaitNotReady waits until a node's /readyz contains words, and returns the whole text. The test fails
-// if the node becomes ready first.
-func (n *Node) AwaitNotReady(words string) (says string) {
+// AwaitNotReady waits until the node's /readyz response contains substring, and returns the response. The test fails if the node
+// becomes ready first.
+func (n *Node) AwaitNotReady(substring string) (response string) {
 	n.cluster.t.Helper()
-	n.Await(fmt.Sprintf("/readyz of node %d says %q", n.ID, words), func() bool {
+	n.Await(fmt.Sprintf("/readyz of node %d contains %q", n.ID, substring), func() bool {
 		code, body := n.Get("/readyz")
 		if code == http.StatusOK {
-			n.cluster.t.Fatalf("node %d is ready, and was to say %q; before it said: %s", n.ID, words, says)
+			n.cluster.t.Fatalf("node %d is ready, want %q; previous response: %s", n.ID, substring, response)
 		}
-		says = string(body)
-		return strings.Contains(says, words)
+		response = string(body)
+		return strings.Contains(response, substring)
 	})
-	return says
+	return response
 }

@@ -40,7 +40,7 @@ func TestStructuresOutliveLeaders(t *testing.T) {
 		before := s.changes()
 		proctest.Within(t, waittest.Patience, "each kind of operation succeeds", func() bool {
 			now := s.changes()
-			return !slices.ContainsFunc(changing, func(k kind) bool { return now[k] < before[k]+3 })
+			return !slices.ContainsFunc(mutatingKinds, func(k kind) bool { return now[k] < before[k]+3 })
 		})
 		if killed == *kills {
 			break
