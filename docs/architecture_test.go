@@ -1,0 +1,86 @@
+package docs_test
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// goPaths returns the paths of the repository's Go files, relative to its root. It omits test data and hidden directories.
+func goPaths(t *testing.T) (paths []string) {
+	t.Helper()
+	err := fs.WalkDir(os.DirFS(".."), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil || name == "." {
+			return err
+		}
+		if d.IsDir() && (d.Name() == "testdata" || strings.HasPrefix(d.Name(), ".")) {
+			return fs.SkipDir
+		}
+		if path.Ext(name) == ".go" {
+			paths = append(paths, name)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return paths
+}
+
+// treeDirectories returns the paths in a directory tree. Names end with a slash, and each level is indented by two spaces.
+func treeDirectories(tree string) (dirs []string) {
+	parents := map[int]string{} // by indentation
+	for line := range strings.Lines(tree) {
+		indent := len(line) - len(strings.TrimLeft(line, " "))
+		for _, name := range strings.Fields(line) {
+			if strings.HasSuffix(name, "/") {
+				parents[indent] = path.Join(parents[indent-2], name)
+				dirs = append(dirs, parents[indent])
+			}
+		}
+	}
+	return dirs
+}
+
+func TestArchitectureListsEveryPackage(t *testing.T) {
+	text, err := os.ReadFile("internals/architecture.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(text), "## Packages")
+	listed := treeDirectories(fenced.FindString(section))
+	for _, dir := range listed {
+		if _, err := os.Stat(filepath.Join("..", dir)); err != nil {
+			t.Errorf("architecture.md lists %s, which does not exist", dir)
+		}
+	}
+	for _, file := range goPaths(t) {
+		if dir := path.Dir(file); !slices.Contains(listed, dir) {
+			t.Errorf("architecture.md does not list the package %s", dir)
+			listed = append(listed, dir) // report it only once
+		}
+	}
+}
+
+// Unlike TestLinksLeadSomewhere, this also covers code blocks, and file names without a directory.
+func TestGoFilesNamedInInternalsExist(t *testing.T) {
+	files := goPaths(t)
+	for _, page := range pages(t) {
+		if filepath.Dir(page) != "internals" {
+			continue
+		}
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range captured(`\b([a-z][\w/]*\.go)\b`, string(text)) {
+			if !slices.ContainsFunc(files, func(file string) bool { return strings.HasSuffix("/"+file, "/"+name) }) {
+				t.Errorf("%s names %s, which does not exist", page, name)
+			}
+		}
+	}
+}
