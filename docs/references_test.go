@@ -21,14 +21,13 @@ func mustExist(t *testing.T, page, section string) {
 	}
 }
 
-// Programs of all releases still run, and links to their pages are still around.
+// Released binaries print the paths of pages, so those pages must remain.
 func TestWhatEarlierReleasesNameExists(t *testing.T) {
 	for _, page := range []string{
-		"architecture", "backup", "benchmarks", "clients", "configuration", "deploy", "durability", "embedding", "glossary", "kv",
-		"monitoring", "operations", "peer-protocol", "protocol", "redis", "security", "services", "testing", "testing-a-service",
-		"tutorial", "wal-format",
+		"backup", "benchmarks", "clients", "configuration", "deploy", "embedding", "glossary", "kv",
+		"monitoring", "operations", "redis", "security", "services", "testing-a-service", "tutorial",
 		// Release 0.4 also names these.
-		"admin-api", "changing-a-service", "command-line", "errors", "follow", "incidents", "members", "undeclared-changes", "upgrades",
+		"admin-api", "changing-a-service", "command-line", "errors", "incidents", "members", "undeclared-changes", "upgrades",
 	} {
 		mustExist(t, page+".md", "")
 	}
@@ -78,19 +77,18 @@ func TestWhatTheCodeNamesExists(t *testing.T) {
 	}
 }
 
-// A page that has moved leaves only a pointer behind. Every other page is in the index.
+// Every page is in the index, except for a redirect whose path releases 0.1 and 0.2 print.
 func TestEveryPageIsInTheIndex(t *testing.T) {
 	index, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	pointers := []string{"architecture.md", "durability.md", "operations.md", "peer-protocol.md", "protocol.md", "testing.md", "wal-format.md"}
 	for _, page := range pages(t) {
 		text, err := os.ReadFile(page)
 		switch page = filepath.ToSlash(page); {
 		case err != nil:
 			t.Error(err)
-		case slices.Contains(pointers, page):
+		case page == "operations.md":
 			if n := bytes.Count(text, []byte("\n")); n > 30 {
 				t.Errorf("%s has %d lines, but should only point to where its text has moved", page, n)
 			}
