@@ -29,8 +29,12 @@ func TestThePageHasEveryClientError(t *testing.T) {
 	page := string(text)
 
 	// The server writes an error as a string that begins with its code. Routes of HTTP look the same.
-	sent := captured(`"([A-Z]{3,}) [A-Za-z%']`, slices.Concat(productSources(t, "../server"), productSources(t, "../internal/shard"),
-		productSources(t, "../internal/typed"))...)
+	code := slices.Concat(productSources(t, "../server"), productSources(t, "../internal/shard"), productSources(t, "../internal/typed"))
+	sent := captured(`"([A-Z]{3,}) [A-Za-z%']`, code...)
+	// The HTTP port also passes a code as a separate argument, after the status.
+	sent = append(sent, captured(`http\.Status\w+, "([A-Z]{3,})"`, code...)...)
+	slices.Sort(sent)
+	sent = slices.Compact(sent)
 	sent = slices.DeleteFunc(sent, func(word string) bool { return slices.Contains([]string{"GET", "POST", "DELETE"}, word) })
 	listed := captured("`([A-Z]{3,})`", page)
 	listed = slices.DeleteFunc(listed, func(word string) bool { return slices.Contains([]string{"EXEC", "HELLO", "WRONGTYPE"}, word) })
