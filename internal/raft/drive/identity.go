@@ -15,7 +15,8 @@ import (
 // nodeLog is this node's WAL and its identity. All groups share the WAL, and therefore its replica ID.
 //
 // Invariant: a replica that may have lost a vote or an acknowledged entry is retired, and its ID is never used again. Its successor
-// has a new ID, so Raft sees an ordinary new node.
+// has a new ID, so Raft sees an ordinary new node. Reusing the ID would require a response from every quorum that the replica was
+// ever part of. The cost of a new ID is that the member cannot vote during ReplaceAfter, and needs a quorum of other members to rejoin.
 type nodeLog struct {
 	id  uint64
 	wal *wal.Log

@@ -28,7 +28,7 @@ type ResponseMemory struct {
 }
 
 // reserveResponseMemory charges a response to the memory limit until ReleaseResponse. It returns an error if the response must be
-// dropped.
+// dropped. It never waits for memory, because a slow client would then block the apply stage.
 func (c *Call) reserveResponseMemory(bytes int) error {
 	budgets, r := c.Group.Node.Responses, &c.ResponseMemory
 	if bytes <= inflight.SmallBytes || budgets == nil || r.IsReserved {

@@ -40,7 +40,8 @@ func (a *Applier) sessionCounts() sessionCounts {
 // apply.OpenExtraSession, so a leader proposes it only if an active session would be evicted, or if the table has grown already.
 // Only the leader can tell, because thousands of sessions may be on their way from several nodes.
 //
-// Safety does not depend on the choice: all replicas apply the command that is in the log.
+// Safety does not depend on the choice: all replicas apply the command that is in the log. Every release can load a table of any
+// size, so the higher limit needs no new format for snapshots or on-disk states.
 type sessionLimit struct {
 	group    *Group
 	proposed []uint64 // the index of each open that may not be applied yet, in order

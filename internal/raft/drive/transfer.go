@@ -38,6 +38,9 @@ func (s *transferBackoff) start(now, timeout int64) {
 
 // transferIfUnhealthy transfers the leadership when this node's disk hangs or is full, or its state machine hangs. Only the leader
 // accepts and answers commands, so another member may be able to keep the group serving.
+//
+// Package slow does not make the check for a stalled disk redundant: it needs several seconds of samples, and reports from peers
+// that releases 0.1 and 0.2 do not send.
 func (d *Driver) transferIfUnhealthy(diskHangs bool) {
 	now, why, again := d.Node.Peers.Ticks(), "disk stalled", (*transferBackoff)(nil)
 	handOver := func() uint64 { return d.transferToAvailable(d.core.RankAvoiding(d.Node.Peers.AvoidsLeading)) }
