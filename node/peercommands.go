@@ -96,25 +96,39 @@ func (p *peerCommands) isObsolete(peer uint64, t announcement) bool {
 	return t.run != run && ticks >= timeout && peers.Ticks()-ticks-t.tick > timeout/4+1
 }
 
+// announcementTimeouts is the number of election timeouts for which a peer's announcement may lag behind its first heartbeat.
+const announcementTimeouts = 10
+
+// mayStillAnnounce reports whether the lack of an announcement from a peer is inconclusive. A peer sends frames as soon as one of
+// its lanes is connected, but announces only once all are. Release 0.1 and nodes without Options.Commands never announce.
+func (p *peerCommands) mayStillAnnounce(peer uint64) bool {
+	peers := p.node.drive.Peers
+	if peers.RunsFirstRelease(peer) {
+		return false
+	}
+	_, ticks := peers.Run(peer)
+	return ticks < int64(announcementTimeouts*p.node.options.ElectionTicks)
+}
+
 // update recomputes which commands the members know in different forms. The membership loop calls it
 // too, because members come and go.
 func (p *peerCommands) update() {
-	members, speaks := p.node.registry.members(), map[uint64]bool{}
+	members, isDue := p.node.registry.members(), map[uint64]bool{}
 	for _, s := range p.node.transport.Stats() {
-		speaks[s.ID] = s.Connected && s.ReceivedFrames > 0 // a member that does not reach this node yet cannot announce
+		isDue[s.ID] = s.Connected && !p.mayStillAnnounce(s.ID)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.mu.announced, p.isObsolete)
 	lackEnvelopes := p.peersWithoutLocked(members, func(f features) bool { return f.Envelopes })
 	p.node.drive.Tables.EnvelopesSupported.Store(len(lackEnvelopes) == 0)
-	p.node.drive.ExtraSessions.Store(int32(p.extraSessionsLocked(members, speaks)))
+	p.node.drive.ExtraSessions.Store(int32(p.extraSessionsLocked(members, isDue)))
 	elsewhere := map[string][]commandMismatch{}
 	for name, own := range p.node.options.Commands {
 		for _, id := range members {
 			t, hasTold := p.mu.announced[id]
-			if !hasTold && (own == "" || !speaks[id]) {
-				continue // an old version that knows the command, or not heard since this node started
+			if !hasTold && (own == "" || !isDue[id]) {
+				continue // an old version that knows the command, or a member that may still announce it
 			}
 			if form, ok := t.commands[name]; !ok || form != own {
 				elsewhere[name] = append(elsewhere[name], commandMismatch{replicaid.Member(id), ok, form})
@@ -161,7 +175,7 @@ func (p *peerCommands) peersWithoutLocked(members []uint64, has func(features) b
 // waits briefly (or until ctx is done) for peers to announce their commands.
 //
 // A peer whose release does not announce commands is assumed to support exactly the commands with an empty
-// signature. A peer that has sent no message since this node started is assumed to support every command.
+// signature. A peer that is down or still connecting, and has not announced yet, is assumed to support every command.
 func (n privateNode) CommandMismatches(ctx context.Context, command string) []commandMismatch {
 	if !n.PeerCommandsKnown() {
 		n.peerCommands.wait(ctx)

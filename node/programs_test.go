@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"log/slog"
 	"net"
@@ -67,7 +68,7 @@ func TestMemberThatCannotTellItsCommands(t *testing.T) {
 		}
 		reaches.Store(true)
 		eventually(t, "the member that tells nothing counts as old", func() bool {
-			p.heartbeat()
+			_ = p.SendUrgent(1, 0, 11, []byte{1, 0, 0, 0, 0, 0, 0, 0}) // a node heartbeat of 0.1; fails until it is connected
 			return len(private.Of(n).CommandMismatches(t.Context(), "pay")) == 1
 		})
 	})
@@ -122,6 +123,34 @@ func TestAnnouncementOvertakesTheFirstBeat(t *testing.T) {
 		}
 		if lacking := private.Of(n).CommandMismatches(t.Context(), "pay"); len(lacking) != 0 {
 			t.Errorf("the member does not know the command: %+v", lacking)
+		}
+	})
+}
+
+// A member sends heartbeats as soon as one lane is connected, but announces its commands only when all lanes are.
+func TestMemberIsNotOldWhileItsAnnouncementIsPending(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		n, p := besideFakeLeader(t, func(o *node.Options) {
+			o.Commands, o.ElectionTicks = map[string]string{"pay": "int"}, 10
+		})
+		if _, err := n.StartGroup(1, &scripted{}); err != nil {
+			t.Fatal(err)
+		}
+		mismatchesAfter := func(ticks int) int {
+			for range ticks {
+				heartbeat := binary.LittleEndian.AppendUint64([]byte{1, 0, 0, 0, 0, 0, 0, 0}, uint64(time.Now().UnixNano()))
+				if err := p.SendUrgent(1, 0, 11, heartbeat); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(tick) // virtual time
+			}
+			return len(private.Of(n).CommandMismatches(t.Context(), "pay"))
+		}
+		if mismatchesAfter(30) != 0 {
+			t.Error("a member that is still connecting counts as lacking the command")
+		}
+		if mismatchesAfter(100) != 1 {
+			t.Error("a member that never announces counts as supporting the command")
 		}
 	})
 }

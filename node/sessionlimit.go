@@ -3,8 +3,8 @@ package node
 import "github.com/connectraft/connect/internal/raft/drive"
 
 // extraSessionsLocked returns whether the other members have announced that they can keep more than 4,096 sessions of a group.
-// speaks has the members that this node hears.
-func (p *peerCommands) extraSessionsLocked(members []uint64, speaks map[uint64]bool) drive.Support {
+// isDue marks the connected members whose announcement, if they send one, should have arrived.
+func (p *peerCommands) extraSessionsLocked(members []uint64, isDue map[uint64]bool) drive.Support {
 	if len(p.node.options.Commands) == 0 { // such nodes announce nothing
 		return drive.Unsupported
 	}
@@ -12,7 +12,7 @@ func (p *peerCommands) extraSessionsLocked(members []uint64, speaks map[uint64]b
 	for _, id := range members {
 		switch a, hasAnnounced := p.mu.announced[id]; {
 		case a.extraSessions:
-		case hasAnnounced || speaks[id]:
+		case hasAnnounced || isDue[id]:
 			return drive.Unsupported
 		default:
 			support = drive.Unannounced

@@ -25,6 +25,8 @@ type peer struct {
 	firstSeen atomic.Int64 // when this run of the peer was first heard, as Peers.now
 	lastSeen  atomic.Int64 // when the peer was last heard, as Peers.now
 	alive     atomic.Bool
+	// isFirstRelease is set if its last node heartbeat had the format of release 0.1, which lacks the clock.
+	isFirstRelease atomic.Bool
 	// suspectedRun is the last run for which PeerDown was called.
 	suspectedRun atomic.Uint64
 	// slowest is Disk.slowest of the peer; 0 if its release does not send it.
@@ -61,6 +63,12 @@ func (p *Peers) Run(id uint64) (run uint64, ticks int64) {
 		return 0, 0
 	}
 	return known.run.Load(), p.now.Load() - known.firstSeen.Load()
+}
+
+// RunsFirstRelease reports whether a peer's last node heartbeat came from release 0.1.
+func (p *Peers) RunsFirstRelease(id uint64) bool {
+	known := (*p.known.Load())[id]
+	return known != nil && known.isFirstRelease.Load()
 }
 
 // Reports returns what the live peers have last reported of their speed.
@@ -187,7 +195,8 @@ func (n *Node) handleHeartbeat(from uint64, payload []byte) error {
 	if d.Failed() {
 		return ErrFrame
 	}
-	if len(d.Rest()) >= 8 {
+	hasClock := len(d.Rest()) >= 8
+	if hasClock {
 		clock = int64(d.U64())
 	}
 	if len(d.Rest()) >= 8 {
@@ -200,6 +209,7 @@ func (n *Node) handleHeartbeat(from uint64, payload []byte) error {
 	n.Clock.Hear(from, clock)
 	news := n.Peers.recordHeartbeat(from, run)
 	known := (*n.Peers.known.Load())[from]
+	known.isFirstRelease.Store(!hasClock)
 	known.slowest.Store(slowest)
 	known.rejectionLevel.Store(uint32(refusal & heartbeatDiskMask))
 	known.memoryPressure.Store(uint32(decodePressure(refusal)))
