@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // Simple is a RESP simple string, such as OK.

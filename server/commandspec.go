@@ -3,7 +3,7 @@ package server
 import (
 	"strings"
 
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // CommandSpec declares a command of a RESP service. Create one with [Write] or [Read]. CommandSpec values are comparable.

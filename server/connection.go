@@ -2,7 +2,7 @@ package server
 
 import (
 	"github.com/connectraft/connect/internal/protocol/resp"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // Connection declares a command that sets per-connection state, such as a tenant or a user. The command is not replicated.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/server/internal/background/balance"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // CreateGroup creates a group, as the admin listener does.

@@ -12,9 +12,9 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/redis/databases"
 	"github.com/connectraft/connect/server/internal/request/backend"
-	"github.com/connectraft/connect/server/internal/request/commands"
 	"github.com/connectraft/connect/statemachine"
 )
 

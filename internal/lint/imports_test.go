@@ -19,7 +19,7 @@ var layers = [][]string{
 	{"node"},
 	{"client", "config", "internal/protocol", "internal/security"},
 	{"internal/operate", "internal/vet"},
-	{"server/internal/request"},
+	{"server/internal/commands", "server/internal/request"},
 	{"server/internal"},
 	{"server"},
 	{"cmd", "example"},

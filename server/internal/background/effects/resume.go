@@ -6,8 +6,8 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
-	"github.com/connectraft/connect/server/internal/request/commands"
 )
 
 // isPaused reports whether the cluster was restored or recovered, and no operator has resumed effects since.

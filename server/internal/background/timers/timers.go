@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
-	"github.com/connectraft/connect/server/internal/request/commands"
 	"github.com/connectraft/connect/statemachine"
 )
 

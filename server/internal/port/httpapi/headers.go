@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // The headers of a request that follows a read, in their canonical form.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
 

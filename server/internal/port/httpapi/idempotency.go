@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/auth"
-	"github.com/connectraft/connect/server/internal/request/commands"
 )
 
 const idempotencyHeader = "Idempotency-Key"

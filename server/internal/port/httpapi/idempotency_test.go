@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/raft/idempotency"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 func TestSpellingsOfAKey(t *testing.T) {

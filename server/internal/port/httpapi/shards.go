@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/system/inflight"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // returnsArray reports whether a plain request without groupHeader returns one result per shard.

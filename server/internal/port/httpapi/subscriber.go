@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/auth"
-	"github.com/connectraft/connect/server/internal/request/commands"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 	"github.com/connectraft/connect/server/internal/request/watch"
 	"github.com/connectraft/connect/statemachine"

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // builtin is a command that every server answers itself. A command of the service with the same name overrides it.

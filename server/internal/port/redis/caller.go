@@ -9,7 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // presence is what state machines know of a connection: see server.Caller and server.OnDisconnect. RESET does not change it.

@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/raft/peerrpc"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
-	"github.com/connectraft/connect/server/internal/request/commands"
 )
 
 // answerPubSub answers PUBSUB, with the subscriptions of all nodes in the selected group.

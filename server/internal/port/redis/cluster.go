@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/auth"
-	"github.com/connectraft/connect/server/internal/request/commands"
 )
 
 // CLUSTER describes one shard that has all slots, with this node as its master and the other members as replicas; see members.go. No

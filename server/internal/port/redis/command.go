@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // answerCommand answers COMMAND, with which redis-cli and client libraries list the commands of the service and the

@@ -11,9 +11,9 @@ import (
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/redis/databases"
 	"github.com/connectraft/connect/server/internal/request/backend"
-	"github.com/connectraft/connect/server/internal/request/commands"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 

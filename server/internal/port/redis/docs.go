@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // appendDocs appends the documentation of commands, from which redis-cli shows hints. Without names it is that of all.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // A client may pipeline reads and writes in turn. A read has to see the writes that were sent before it and none that

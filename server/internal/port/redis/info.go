@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
-	"github.com/connectraft/connect/server/internal/request/commands"
 )
 
 // infoSection is a part of the answer to INFO. Client libraries and exporters know the names of Redis.

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/clientport"
 	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
-	"github.com/connectraft/connect/server/internal/request/commands"
 	"github.com/connectraft/connect/statemachine"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/auth"
-	"github.com/connectraft/connect/server/internal/request/commands"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 	"github.com/connectraft/connect/server/internal/request/socket"
 	"github.com/connectraft/connect/server/internal/request/watch"

@@ -13,10 +13,10 @@ import (
 	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/system/deadline"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/clientport"
 	"github.com/connectraft/connect/server/internal/port/redis/blocking"
 	"github.com/connectraft/connect/server/internal/request/backend"
-	"github.com/connectraft/connect/server/internal/request/commands"
 )
 
 // Protocol serves the Redis clients of one server.

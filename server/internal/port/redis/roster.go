@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
-	"github.com/connectraft/connect/server/internal/request/commands"
 )
 
 // roster has the Redis clients of this node, so that one client can see and end the connections of others.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/value"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // Every member is a sentinel that names itself as the master; see members.go. There are no replicas, so libraries read from the master.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // errShardedTransaction rejects WATCH and the commands inside MULTI. MULTI itself succeeds, because the commands that a client has

@@ -3,7 +3,7 @@ package redis
 import (
 	"fmt"
 
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // stateBytesMax bounds the state of a connection, which goes into the log with each of its commands.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
-	"github.com/connectraft/connect/server/internal/request/commands"
 )
 
 // tracking is the state of CLIENT TRACKING ON, for a service that reports its changes; see server.Invalidator. This file ties the

@@ -8,9 +8,9 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/clientport"
 	"github.com/connectraft/connect/server/internal/request/auth"
-	"github.com/connectraft/connect/server/internal/request/commands"
 )
 
 // A command that is declared with Waits is not pipelined. It runs after the commands before it have been answered, and the connection

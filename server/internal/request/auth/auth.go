@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/security/access"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 

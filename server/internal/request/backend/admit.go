@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // Validate validates an encoded command before it is proposed. It accepts only commands that every member can apply, so that a

@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // ShardCount returns the number of shards, or 0 if the cluster is not sharded.

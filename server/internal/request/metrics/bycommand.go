@@ -8,7 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // commandMetrics measures each command of the service. Only declared commands that were sent at least once have a series,

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 func BenchmarkObserve(b *testing.B) {

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // Answer is one answer of a read. All its subscribers share it and its other forms, which must not be changed.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
 

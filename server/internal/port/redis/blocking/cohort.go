@@ -3,7 +3,7 @@ package blocking
 import (
 	"github.com/tidwall/btree"
 
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // cohort has the waiters with an equal command. When one of them fails, all would have failed, so only the first gets turns.

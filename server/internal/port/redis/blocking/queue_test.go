@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/connectraft/connect/server/internal/request/commands"
+	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // model drives a queue without a hub.
