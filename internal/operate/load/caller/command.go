@@ -51,7 +51,9 @@ func (c *Commands) fill(r load.Request) [][]byte {
 	key := strconv.AppendInt([]byte(c.Prefix), int64(r.Key), 10)
 	filled := make([][]byte, len(command.args))
 	for i, arg := range command.args {
-		if bytes.IndexByte(arg, '{') >= 0 {
+		if bytes.Equal(arg, valuePlaceholder) {
+			arg = r.Value
+		} else if bytes.IndexByte(arg, '{') >= 0 {
 			arg = bytes.ReplaceAll(arg, keyPlaceholder, key)
 			arg = bytes.ReplaceAll(arg, valuePlaceholder, r.Value)
 		}
