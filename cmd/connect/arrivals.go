@@ -168,7 +168,7 @@ func (c *cluster) awaitNode(ctx context.Context, address, start string,
 		if remote.IsOtherPort(err) {
 			err, step = fmt.Errorf("%w; this may be a client or peer port: specify the node's admin address", err), ""
 		}
-		c.Say("waiting for the node at %s: %v", address, err)
+		c.Logf("waiting for the node at %s: %v", address, err)
 		if !remote.Pause(ctx) {
 			return nil, fmt.Errorf("%w%s", err, step)
 		}

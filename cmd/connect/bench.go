@@ -24,29 +24,28 @@ import (
 	"github.com/connectraft/connect/internal/system/input"
 )
 
-// Variables of the environment that say who a client is.
+// Environment variables that hold the client's credentials.
 const (
 	userVariable     = "CONNECT_USER"
 	passwordVariable = "CONNECT_PASSWORD"
 )
 
-// benchmark is what the flags of connect bench say. It is printed with the result.
+// benchmark holds the flags of connect bench. It is included in the JSON result.
 type benchmark struct {
-	Protocol string `json:"protocol"`
-	Group    uint64 `json:"group"`
-	Write    string `json:"write"`
-	Read     string `json:"read"`
-	Prefix   string `json:"prefix"`
-	// AtMostOnce is client.Options.AtMostOnce.
-	AtMostOnce bool `json:"at_most_once,omitempty"`
+	Protocol   string `json:"protocol"`
+	Group      uint64 `json:"group"`
+	Write      string `json:"write"`
+	Read       string `json:"read"`
+	Prefix     string `json:"prefix"`
+	AtMostOnce bool   `json:"at_most_once,omitempty"`
 	load.Plan
 	timeout time.Duration
 }
 
 const (
-	clientsClosed = 64
-	clientsOpen   = 1024 // so many may wait for a stall at the same time
-	benchMax      = 1 << 20
+	closedLoopClients = 64
+	openLoopClients   = 1024 // an open loop needs enough clients to keep sending during a stall
+	benchMax          = 1 << 20
 )
 
 func newBench() *cobra.Command {
@@ -72,7 +71,7 @@ Exit codes: 0 success; 1 no request succeeded; 2 usage error or invalid cluster 
 	f.BoolVar(&b.AtMostOnce, "at-most-once", false, "disable sessions and write retries in the Go client")
 	f.Float64Var(&b.Rate, "rate", 0, "target requests per second (default unlimited)")
 	f.IntVar(&b.Clients, "clients", 0,
-		fmt.Sprintf("number of concurrent clients (default %d, or %d with --rate)", clientsClosed, clientsOpen))
+		fmt.Sprintf("number of concurrent clients (default %d, or %d with --rate)", closedLoopClients, openLoopClients))
 	f.IntVar(&b.Depth, "depth", 1, "maximum number of pipelined requests per client")
 	f.IntVar(&b.Reads, "reads", 50, "percentage of requests that are reads")
 	f.IntVar(&b.Keys, "keys", 10_000, "number of keys")
@@ -96,21 +95,21 @@ func (b *benchmark) run(ctx context.Context, c *cluster) error {
 	if err != nil {
 		return err
 	}
-	secure, err := c.ClientTLS()
+	tlsConfig, err := c.ClientTLS()
 	if err != nil {
 		return err
 	}
-	dial, end, err := b.dial(addresses, secure, commands)
+	dial, cleanup, err := b.dial(addresses, tlsConfig, commands)
 	if err != nil {
 		return err
 	}
-	defer end()
+	defer cleanup()
 	if b.Write != "" {
 		if err := b.prepare(ctx, c, dial); err != nil {
 			return err
 		}
 	}
-	result := load.Run(ctx, b.Plan, dial, c.tellSecond)
+	result := load.Run(ctx, b.Plan, dial, c.printSecond)
 	if err := c.printLoad(b, result); err != nil {
 		return err
 	}
@@ -120,30 +119,30 @@ func (b *benchmark) run(ctx context.Context, c *cluster) error {
 	return nil
 }
 
-// accessRefused matches the errors of a user who may not send commands, commandRefused those of a wrong command.
+// These patterns match authentication or permission errors, and invalid commands.
 var (
-	accessRefused  = regexp.MustCompile(`\b(NOAUTH|NOPERM|WRONGPASS) `)
-	commandRefused = regexp.MustCompile(`\bERR `)
+	accessErrorPattern  = regexp.MustCompile(`\b(NOAUTH|NOPERM|WRONGPASS) `)
+	commandErrorPattern = regexp.MustCompile(`\bERR `)
 )
 
-// prepare writes the keys, and finds out whether the service knows the commands.
+// prepare populates the keys, and fails early if the service does not support the commands.
 func (b *benchmark) prepare(ctx context.Context, c *cluster, dial load.Dial) error {
-	c.Say("writing %d keys with prefix %s", b.Keys, b.Prefix)
+	c.Logf("writing %d keys with prefix %s", b.Keys, b.Prefix)
 	err := load.Prepare(ctx, b.Plan, dial)
 	if err != nil && ctx.Err() != nil {
 		return cli.Failf("interrupted before the benchmark started")
 	}
-	if failure, refused := errors.AsType[*load.Failure](err); refused {
+	if failure, ok := errors.AsType[*load.Failure](err); ok {
 		help := ""
 		switch {
-		case accessRefused.MatchString(err.Error()):
+		case accessErrorPattern.MatchString(err.Error()):
 			help = "; $" + userVariable + " and $" + passwordVariable + " set the credentials"
 			for _, name := range []string{userVariable, passwordVariable} {
 				if flaw := input.SecretFlaw(os.Getenv(name)); flaw != "" {
 					help += ", and $" + name + " " + flaw
 				}
 			}
-		case commandRefused.MatchString(err.Error()):
+		case commandErrorPattern.MatchString(err.Error()):
 			help = "; if the service has no such command, specify its commands with --write and --read"
 		}
 		return cli.Failf("%w\nnothing was measured%s", failure.Err, help)
@@ -154,12 +153,12 @@ func (b *benchmark) prepare(ctx context.Context, c *cluster, dial load.Dial) err
 	return nil
 }
 
-// check completes the flags and reads the commands.
+// check applies defaults, validates the flags and parses the command templates.
 func (b *benchmark) check() (*caller.Commands, error) {
 	if b.Clients == 0 {
-		b.Clients = clientsClosed
+		b.Clients = closedLoopClients
 		if b.Rate > 0 {
-			b.Clients = clientsOpen
+			b.Clients = openLoopClients
 		}
 	}
 	for _, flag := range []struct {
@@ -176,7 +175,7 @@ func (b *benchmark) check() (*caller.Commands, error) {
 	switch {
 	case b.Protocol != "native" && b.Protocol != "resp":
 		return nil, fmt.Errorf("--protocol %q: want native or resp", b.Protocol)
-	case !(b.Rate >= 0 && b.Rate <= 1e9): // also refuses NaN
+	case !(b.Rate >= 0 && b.Rate <= 1e9): // also rejects NaN
 		return nil, fmt.Errorf("--rate %v: want 0 to 1e9", b.Rate)
 	case b.Duration <= 0 || b.WarmUp < 0 || b.timeout <= 0:
 		return nil, errors.New("--duration and --timeout must be positive, and --warmup must not be negative")
@@ -193,14 +192,14 @@ func (b *benchmark) check() (*caller.Commands, error) {
 }
 
 // dial returns a function that connects one client, and a function that cleans up after the run.
-func (b *benchmark) dial(addresses []string, secure *tls.Config, commands *caller.Commands) (load.Dial, func(), error) {
+func (b *benchmark) dial(addresses []string, tlsConfig *tls.Config, commands *caller.Commands) (load.Dial, func(), error) {
 	if b.Protocol == "resp" {
-		r := &caller.Redis{Addresses: addresses, TLS: secure, Group: b.Group, Timeout: b.timeout, Commands: commands,
+		r := &caller.Redis{Addresses: addresses, TLS: tlsConfig, Group: b.Group, Timeout: b.timeout, Commands: commands,
 			User: os.Getenv(userVariable), Password: os.Getenv(passwordVariable)}
 		return r.Dial, func() {}, nil
 	}
-	const inflight = 1024 // the least, for the keys that are written before
-	c, err := client.Open(client.Options{Addresses: addresses, TLS: secure, Timeout: b.timeout, CommandBytes: 64 << 20,
+	const inflight = 1024 // the minimum, needed to populate the keys
+	c, err := client.Open(client.Options{Addresses: addresses, TLS: tlsConfig, Timeout: b.timeout, CommandBytes: 64 << 20,
 		Inflight: max(inflight, b.Clients*b.Depth), AtMostOnce: b.AtMostOnce,
 		User: os.Getenv(userVariable), Password: os.Getenv(passwordVariable)})
 	if err != nil {
@@ -209,14 +208,14 @@ func (b *benchmark) dial(addresses []string, secure *tls.Config, commands *calle
 	return caller.Native(c.Group(b.Group), commands), func() { _ = c.Close() }, nil
 }
 
-// clientAddresses returns where the members of a group serve clients, that of the leader first.
+// clientAddresses returns the client addresses of a group's members, leader first.
 func (c *cluster) clientAddresses(ctx context.Context, group uint64) ([]string, error) {
-	answers := c.Survey(ctx, group)
-	m := overview.Newest(answers, group)
+	responses := c.Survey(ctx, group)
+	m := overview.Newest(responses, group)
 	if m == nil {
-		return nil, noMembership(answers, group)
+		return nil, noMembership(responses, group)
 	}
-	leader, _ := remote.LeaderOf(answers, group)
+	leader, _ := remote.LeaderOf(responses, group)
 	members := slices.Concat(m.Voters, m.Learners)
 	slices.SortStableFunc(members, func(a, b admin.Member) int {
 		return cmp.Compare(rank(a, leader), rank(b, leader))

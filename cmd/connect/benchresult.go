@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// tellSecond prints the figures of one second on stderr.
-func (c *cluster) tellSecond(s load.Second) {
+// printSecond prints one second's statistics to stderr.
+func (c *cluster) printSecond(s load.Second) {
 	at, failed := fmt.Sprintf("%5.0f s", s.Elapsed.Seconds()), ""
 	if s.Elapsed <= 0 {
 		at = "warm-up"
@@ -21,7 +21,6 @@ func (c *cluster) tellSecond(s load.Second) {
 		load.Milliseconds(s.P50), load.Milliseconds(s.P99), failed)
 }
 
-// printLoad prints the result of a load.
 func (c *cluster) printLoad(b *benchmark, r *load.Result) error {
 	if c.JSON {
 		return c.PrintJSON(struct {

@@ -21,19 +21,19 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// certMaker is one call of connect cert.
-type certMaker struct {
-	dir     string
-	renews  bool
-	cluster string
-	ca      *certs.Authority
-	made    int // files with certificates
-	unfit   int // those that were there and cannot be used
-	tell    io.Writer
+// certGenerator holds the state of one invocation of connect cert.
+type certGenerator struct {
+	dir      string
+	renew    bool
+	cluster  string
+	ca       *certs.Authority
+	written  int // number of certificates written
+	unusable int // number of existing certificates that are unusable
+	stderr   io.Writer
 }
 
 func newCert() *cobra.Command {
-	m := &certMaker{}
+	m := &certGenerator{}
 	var file string
 	command := &cobra.Command{Use: "cert", Short: "Generate TLS certificates for a cluster",
 		Long: `Generate a CA, a certificate for each member in the cluster file, an operator certificate and a client certificate.
@@ -54,15 +54,15 @@ Exit codes: 0 success; 1 a file cannot be written or an existing file is unusabl
 			if m.dir == "" && cfg.TLS.Enabled() {
 				m.dir = filepath.Dir(cfg.TLS.CA)
 			}
-			m.dir, m.cluster, m.tell = cmp.Or(m.dir, "certs"), cfg.Cluster.ID, c.ErrOrStderr()
+			m.dir, m.cluster, m.stderr = cmp.Or(m.dir, "certs"), cfg.Cluster.ID, c.ErrOrStderr()
 			if err := cli.CheckPath("the directory", m.dir); err != nil {
 				return err
 			}
-			if err := m.make(cfg); err != nil {
+			if err := m.generate(cfg); err != nil {
 				return cli.Failf("%w", err)
 			}
-			if m.made+m.unfit == 0 {
-				_, _ = fmt.Fprintf(m.tell, "all certificates already exist in %s\n", m.dir)
+			if m.written+m.unusable == 0 {
+				_, _ = fmt.Fprintf(m.stderr, "all certificates already exist in %s\n", m.dir)
 			}
 			if cfg.TLS.Enabled() {
 				return nil
@@ -74,11 +74,11 @@ Exit codes: 0 success; 1 a file cannot be written or an existing file is unusabl
 	f := command.Flags()
 	f.StringVar(&file, "config", "", "cluster `file` (default $CONNECT_CONFIG or cluster.toml)")
 	f.StringVar(&m.dir, "dir", "", "output `directory` (default the directory of tls.ca, or certs)")
-	f.BoolVar(&m.renews, "renew", false, "replace all certificates except the CA's; running nodes reload them")
+	f.BoolVar(&m.renew, "renew", false, "replace all certificates except the CA's; running nodes reload them")
 	return command
 }
 
-func (m *certMaker) make(cfg *config.Config) error {
+func (m *certGenerator) generate(cfg *config.Config) error {
 	if err := makeDir(m.dir); err != nil {
 		return err
 	}
@@ -95,8 +95,8 @@ func (m *certMaker) make(cfg *config.Config) error {
 		m.issue(remote.ClientFile, certs.ClientName(m.cluster), nil))
 }
 
-// openAuthority takes the CA that is there, or makes one if there is none.
-func (m *certMaker) openAuthority() error {
+// openAuthority loads the CA, or creates one if none exists.
+func (m *certGenerator) openAuthority() error {
 	cert, certErr := os.ReadFile(remote.CertFile(m.dir, remote.CAFile))
 	key, keyErr := os.ReadFile(remote.KeyFile(m.dir, remote.CAFile))
 	if errors.Is(certErr, fs.ErrNotExist) && errors.Is(keyErr, fs.ErrNotExist) {
@@ -118,16 +118,15 @@ func (m *certMaker) openAuthority() error {
 	return nil
 }
 
-// newCAAdvice is the way out when the CA can sign nothing more.
 const newCAAdvice = `create a new CA (no data is lost): follow "Replace the CA" in docs/security.md`
 
-// issue makes the certificate for a name unless it is there.
-func (m *certMaker) issue(file, name string, hosts []string) error {
-	if _, err := os.Stat(remote.CertFile(m.dir, file)); err == nil && !m.renews {
-		if lack := m.lackOf(file, name, hosts); lack != "" {
-			m.unfit++
-			_, _ = fmt.Fprintf(m.tell, "%s was not replaced, but %s; to regenerate it with a new "+
-				"key, remove it first\n", remote.CertFile(m.dir, file), lack)
+// issue creates a certificate for name. Without --renew, an existing certificate is only checked.
+func (m *certGenerator) issue(file, name string, hosts []string) error {
+	if _, err := os.Stat(remote.CertFile(m.dir, file)); err == nil && !m.renew {
+		if problem := m.checkExisting(file, name, hosts); problem != "" {
+			m.unusable++
+			_, _ = fmt.Fprintf(m.stderr, "%s was not replaced, but %s; to regenerate it with a new "+
+				"key, remove it first\n", remote.CertFile(m.dir, file), problem)
 		}
 		return nil
 	}
@@ -138,8 +137,8 @@ func (m *certMaker) issue(file, name string, hosts []string) error {
 	return m.write(file, pair)
 }
 
-// lackOf says what is wrong with a certificate that is there, or "" if nothing is.
-func (m *certMaker) lackOf(file, name string, hosts []string) string {
+// checkExisting returns the reason why an existing certificate is unusable, or "".
+func (m *certGenerator) checkExisting(file, name string, hosts []string) string {
 	if _, err := os.Stat(remote.KeyFile(m.dir, file)); errors.Is(err, fs.ErrNotExist) {
 		return "its key is missing"
 	}
@@ -151,19 +150,19 @@ func (m *certMaker) lackOf(file, name string, hosts []string) string {
 }
 
 // write writes the key before the certificate, so that a crash leaves no certificate without its key.
-func (m *certMaker) write(file string, pair certs.Pair) error {
+func (m *certGenerator) write(file string, pair certs.Pair) error {
 	if err := cli.ReplaceFile(remote.KeyFile(m.dir, file), pair.Key, 0o600); err != nil {
 		return err
 	}
 	if err := cli.ReplaceFile(remote.CertFile(m.dir, file), pair.Cert, 0o644); err != nil {
 		return err
 	}
-	m.made++
-	_, _ = fmt.Fprintf(m.tell, "wrote %s and its key\n", remote.CertFile(m.dir, file))
+	m.written++
+	_, _ = fmt.Fprintf(m.stderr, "wrote %s and its key\n", remote.CertFile(m.dir, file))
 	return nil
 }
 
-// makeDir durably makes a directory that others may read, with its parents.
+// makeDir creates a world-readable directory and its parents, and fsyncs each new entry.
 func makeDir(dir string) error {
 	dir = filepath.Clean(dir)
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
@@ -178,7 +177,7 @@ func makeDir(dir string) error {
 	return vfs.OS{}.SyncName(dir)
 }
 
-// hostsOf returns where clients may look for a node: at its addresses, and on its own machine.
+// hostsOf returns the subject alternative names for a node: its configured hosts and loopback.
 func hostsOf(m *config.Member) []string {
 	hosts := []string{"localhost", "127.0.0.1", "::1"}
 	for _, address := range []string{m.Client, m.HTTP, m.Admin, m.Peer} {

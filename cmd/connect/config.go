@@ -49,13 +49,13 @@ Exit codes: 0 success; 1 the file exists or cannot be written; 2 usage error.`,
 	return command
 }
 
-// uniqueID returns a cluster id that begins with a name and that no other cluster has.
+// uniqueID returns a cluster ID consisting of name and a random suffix.
 func uniqueID(name string) string {
 	const nameMax = 63 - len("-12345678")
 	return fmt.Sprintf("%.*s-%08x", nameMax, name, rand.Uint32())
 }
 
-// writeNew durably writes a file that does not exist yet.
+// writeNew creates and fsyncs a file. It fails if the file exists.
 func writeNew(path, text string, mode os.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, os.ErrExist) {

@@ -199,7 +199,7 @@ func TestValuesAsToolsDeliverThem(t *testing.T) {
 			return err == nil && targets[0].Dir == filepath.Join("data", "1"), fmt.Sprint(err)
 		})},
 		{"CONNECT_CERTS", "certs", ofValues, func(_ *testing.T, v string) (bool, string) {
-			_, err := remote.SecureRoute(v, "")
+			_, err := remote.TLSTransport(v, "")
 			return err == nil, fmt.Sprint(err)
 		}},
 		{"CONNECT_TOKEN", secret, ofSecrets, variable("CONNECT_TOKEN", asks)},

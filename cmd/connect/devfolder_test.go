@@ -118,7 +118,7 @@ func (f *devFolder) connect(code int, want string, args ...string) string {
 // call sends a command of the service to a node, and fails the test if the answer lacks a text.
 func (f *devFolder) call(m config.Member, command, want string) {
 	f.Helper()
-	response, err := remote.PlainRoute().HTTP.Post("http://"+m.HTTP+"/"+command, "application/json", http.NoBody)
+	response, err := remote.PlainTransport().HTTP.Post("http://"+m.HTTP+"/"+command, "application/json", http.NoBody)
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -39,9 +39,9 @@ Exit codes: 0 success; 1 the member still leads a group; 2 usage error; 3 outcom
 			return cli.Failf("member %d is the only voter of group %d: cannot transfer leadership", id, remote.FirstGroup)
 		}
 		if overview.IsNeededForQuorum(answers, id) {
-			c.Say("warning: do not stop member %d now, because a group would lose its quorum; see connect status", id)
+			c.Logf("warning: do not stop member %d now, because a group would lose its quorum; see connect status", id)
 		}
-		c.Say("member %d is transferring leadership of %d of %d groups", id, answers[i].Status.Summary.Leading,
+		c.Logf("member %d is transferring leadership of %d of %d groups", id, answers[i].Status.Summary.Leading,
 			answers[i].Status.Summary.Groups)
 		err = c.Call(ctx, http.MethodPost, answers[i].Member.Admin, "/v1/drain", &admin.Drain{},
 			new(admin.Done))

@@ -27,10 +27,10 @@ production systems. The command does nothing if effects are not paused.
 
 Exit codes: 0 effects are not paused anymore; 1 failure; 2 usage error; 3 outcome unknown.`}
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, _ []string) error {
-		answers := c.Survey(ctx, remote.FirstGroup)
-		address, _ := remote.LeaderOf(answers, remote.FirstGroup)
+		responses := c.Survey(ctx, remote.FirstGroup)
+		address, _ := remote.LeaderOf(responses, remote.FirstGroup)
 		if address == "" {
-			return noMembership(answers, remote.FirstGroup)
+			return noMembership(responses, remote.FirstGroup)
 		}
 		err := c.Call(ctx, http.MethodPost, address, "/v1/effects/resume", struct{}{}, new(admin.Done))
 		switch {

@@ -93,7 +93,7 @@ func (f *follower) follow(ctx context.Context, answers []overview.Answer) (begun
 		f.running.Go(func() {
 			err := f.Stream(ctx, http.MethodGet, address, "/v1/events", nil, f.print)
 			if ctx.Err() == nil {
-				f.Say("member %d: event stream closed: %v", id, cmp.Or(err, errEnded))
+				f.Logf("member %d: event stream closed: %v", id, cmp.Or(err, errEnded))
 			}
 			f.mu.Lock()
 			defer f.mu.Unlock()

@@ -21,15 +21,15 @@ func newUpgradeFinalize() *cobra.Command {
 and support that version. Afterwards, the service cannot be rolled back. The command returns when group 1 and
 all shards have activated the version. Any other groups follow. It is safe to repeat.`}
 	return newAsk(command, changeLimit, func(ctx context.Context, c *cluster, _ []string) error {
-		answers := c.Survey(ctx, remote.FirstGroup)
-		i := slices.IndexFunc(answers, func(a overview.Answer) bool {
+		responses := c.Survey(ctx, remote.FirstGroup)
+		i := slices.IndexFunc(responses, func(a overview.Answer) bool {
 			return a.Status != nil && a.Status.State == admin.StateServing && a.Status.Service != nil
 		})
 		if i < 0 {
 			return cli.Failf("no serving member declares a service version; see connect status")
 		}
 		var done admin.Finalized
-		if err := c.Call(ctx, http.MethodPost, answers[i].Member.Admin, "/v1/upgrade/finalize", struct{}{}, &done); err != nil {
+		if err := c.Call(ctx, http.MethodPost, responses[i].Member.Admin, "/v1/upgrade/finalize", struct{}{}, &done); err != nil {
 			return err
 		}
 		if c.JSON {

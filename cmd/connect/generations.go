@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// printGenerations prints which members are of which generation of the cluster, unless it is zero everywhere.
+// printGenerations lists the members by cluster generation, unless all are in generation 0.
 func (c *cluster) printGenerations(rows []overview.Row) {
 	members := map[string][]uint64{}
 	for _, r := range rows {

@@ -216,15 +216,15 @@ func (c *cluster) oneGroup(ctx context.Context, id uint64,
 		case err == nil:
 			return nil
 		case answered && e.Kind == admin.KindExists:
-			c.Say("group %d: nothing to do: already in the requested state", id)
+			c.Logf("group %d: nothing to do: already in the requested state", id)
 			return nil
 		case answered && e.Kind == admin.KindNotFound:
 			return cli.Failf("group %d: %w; see connect group list", id, err)
-		case !r.Again(err):
-			return r.Refused(err)
+		case !r.ShouldRetry(err):
+			return r.Rejected(err)
 		}
 		r.Unknown = r.Unknown || remote.UnknownOutcome(err)
-		c.SayAgain(id, err)
+		c.LogRetry(id, err)
 		if !remote.Pause(ctx) {
 			return r.End(ctx, err)
 		}

@@ -105,9 +105,9 @@ func (c *cluster) changeGroups(ctx context.Context, group uint64, order groupOrd
 		}
 	}
 	if !c.Changed.Load() {
-		c.Say("nothing to do: already in the requested state")
+		c.Logf("nothing to do: already in the requested state")
 	} else if c.isSharded && len(results[0].Voters) > len(c.members.Voters) { // learners store no shards
-		c.Say("shards are rebalanced in the background; to wait for that, run: %s", c.Reach().Complete("connect status --settled --timeout 1h"))
+		c.Logf("shards are rebalanced in the background; to wait for that, run: %s", c.Reach().Complete("connect status --settled --timeout 1h"))
 	}
 	return c.printMemberships(results)
 }
@@ -172,7 +172,7 @@ func (c *cluster) changeOthers(ctx context.Context, request remote.GroupRequest,
 				continue
 			}
 			// The group was just created, or has been removed meanwhile: the next list shows which.
-			c.Say("waiting for group %d: not running on any reachable member", groups[i])
+			c.Logf("waiting for group %d: not running on any reachable member", groups[i])
 			if !remote.Pause(ctx) {
 				return cli.Failf("group %d: not done: %s; the group is not running on any reachable member", groups[i], remote.EndReason(ctx))
 			}

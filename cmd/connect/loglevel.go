@@ -42,14 +42,14 @@ Exit codes: 0 success; 1 the request failed on a member; 2 usage error; 3 outcom
 				return err
 			}
 		}
-		answers := c.Survey(ctx, remote.FirstGroup)
-		if err := checkKnown(answers, only); err != nil {
+		responses := c.Survey(ctx, remote.FirstGroup)
+		if err := checkKnown(responses, only); err != nil {
 			return err
 		}
-		members := overview.Newest(answers, remote.FirstGroup)
+		members := overview.Newest(responses, remote.FirstGroup)
 		var errs []error
-		for i := range answers {
-			a := &answers[i]
+		for i := range responses {
+			a := &responses[i]
 			wasRemoved := a.Err != nil && members != nil && a.Member.ID != 0 && !remote.IsMember(members, a.Member.ID)
 			if slices.Contains(only, a.Member.ID) || len(only) == 0 && !wasRemoved {
 				errs = append(errs, c.logLevel(ctx, a, wanted))
@@ -59,17 +59,17 @@ Exit codes: 0 success; 1 the request failed on a member; 2 usage error; 3 outcom
 	})
 }
 
-// logLevel asks a member for its level, or changes it if one is wanted.
+// logLevel prints a member's log level, after setting it if wanted is not nil.
 func (c *cluster) logLevel(ctx context.Context, a *overview.Answer, wanted *admin.LogLevel) error {
 	if a.Err != nil {
 		return cli.Failf("member %d at %s: %w", a.Member.ID, a.Member.Admin, a.Err)
 	}
-	var is admin.LogLevel
+	var current admin.LogLevel
 	var err error
 	if wanted == nil {
-		err = c.Call(ctx, http.MethodGet, a.Member.Admin, "/v1/log", nil, &is)
+		err = c.Call(ctx, http.MethodGet, a.Member.Admin, "/v1/log", nil, &current)
 	} else {
-		err = c.Call(ctx, http.MethodPost, a.Member.Admin, "/v1/log", wanted, &is)
+		err = c.Call(ctx, http.MethodPost, a.Member.Admin, "/v1/log", wanted, &current)
 	}
 	switch {
 	case wanted != nil && remote.UnknownOutcome(err):
@@ -77,9 +77,9 @@ func (c *cluster) logLevel(ctx context.Context, a *overview.Answer, wanted *admi
 	case err != nil:
 		return cli.Failf("member %d: %w", a.Member.ID, err)
 	case c.JSON:
-		is.Member = a.Member.ID
-		return c.PrintJSON(is)
+		current.Member = a.Member.ID
+		return c.PrintJSON(current)
 	}
-	c.Printf("member %d: %s\n", a.Member.ID, is.Level)
+	c.Printf("member %d: %s\n", a.Member.ID, current.Level)
 	return nil
 }

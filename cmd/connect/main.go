@@ -84,7 +84,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case errors.Is(err, cli.ErrFailed):
 		return cli.ExitFailed
 	}
-	_, _ = fmt.Fprintf(stderr, "%s: %v%s\n", command.CommandPath(), err, whyMissing(err))
+	_, _ = fmt.Fprintf(stderr, "%s: %v%s\n", command.CommandPath(), err, missingFileHint(err))
 	if e, ok := errors.AsType[*cli.ExitError](err); ok {
 		return e.Code
 	}

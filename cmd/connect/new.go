@@ -42,25 +42,24 @@ Exit codes: 0 success; 1 the directory exists, or dependencies cannot be downloa
 	return command
 }
 
-// ignored is what a new service keeps out of its repository: data, programs, and the keys and tokens that connect cert and
-// connect user make in its directory.
-const ignored = "/" + clusterfile.DevDir + "/\n/data/\n/bin/\n/certs/\n*.token\n/dev.log\n"
+// gitignore excludes data, binaries, and the keys and tokens that connect cert and connect user create.
+const gitignore = "/" + clusterfile.DevDir + "/\n/data/\n/bin/\n/certs/\n*.token\n/dev.log\n"
 
-// service is what the templates are about.
+// service holds the template parameters.
 type service struct {
 	Module, Package, Title string
 }
 
 var (
 	packagePattern = regexp.MustCompile(`^[a-z][a-z0-9]*$`)
-	// modulePattern fits the path of a module, and not that of a directory elsewhere.
+	// modulePattern matches module paths, but not file paths such as ../x or /x.
 	modulePattern = regexp.MustCompile(`^\w[\w.~-]*(/\w[\w.~-]*)*$`)
 )
 
-// takenNames are names that the files of a new service use for something else than its package.
-var takenNames = []string{"init", "main", "rand", "server", "smtest", "statemachine", "strconv", "testing"}
+// reservedNames are identifiers in the generated code that would conflict with the package name.
+var reservedNames = []string{"init", "main", "rand", "server", "smtest", "statemachine", "strconv", "testing"}
 
-// isStandard reports whether a module would have the path of a package of the standard library.
+// isStandard reports whether the module path conflicts with a standard library package.
 func isStandard(ctx context.Context, module string) bool {
 	out, err := exec.CommandContext(ctx, "go", "list", "-f", "{{.Standard}}", "--", module).Output()
 	return err == nil && strings.TrimSpace(string(out)) == "true"
@@ -75,7 +74,7 @@ func writeService(c *cobra.Command, module, source string) error {
 	if !modulePattern.MatchString(module) {
 		return fmt.Errorf("name %q: want a simple name, such as queue, or a module path, such as example.com/queue", module)
 	}
-	if token.IsKeyword(s.Package) || slices.Contains(takenNames, s.Package) || isStandard(c.Context(), module) {
+	if token.IsKeyword(s.Package) || slices.Contains(reservedNames, s.Package) || isStandard(c.Context(), module) {
 		return fmt.Errorf("name %q: reserved by Go or by the generated code; choose another name, such as queue", module)
 	}
 	s.Title = strings.ToUpper(s.Package[:1]) + s.Package[1:]
@@ -96,7 +95,7 @@ func writeService(c *cobra.Command, module, source string) error {
 			return cli.Failf("%w", err)
 		}
 	}
-	files := map[string]string{"cluster.toml": cluster, "go.mod": connect.goMod(module), ".gitignore": ignored}
+	files := map[string]string{"cluster.toml": cluster, "go.mod": connect.goMod(module), ".gitignore": gitignore}
 	for name, from := range map[string]string{
 		"main.go":                                "main.go.tmpl",
 		"cmd/worker/main.go":                     "worker.go.tmpl",
@@ -105,7 +104,7 @@ func writeService(c *cobra.Command, module, source string) error {
 		s.Package + "/" + s.Package + "_test.go": "service_test.go.tmpl",
 		historyDir + "/v1.jsonl":                 "history.jsonl", // recorded by TestHistory in a generated service
 	} {
-		if files[name], err = s.fill(from); err != nil {
+		if files[name], err = s.render(from); err != nil {
 			return err
 		}
 	}
@@ -119,7 +118,7 @@ func writeService(c *cobra.Command, module, source string) error {
 			"To build the service on another machine, run 'go mod vendor' in its directory, or change the directive.\n",
 			filepath.Join(dir, "go.mod"), connect.checkout)
 	}
-	if err := getModules(c.Context(), dir); err != nil {
+	if err := tidyModule(c.Context(), dir); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(c.OutOrStdout(), "Created service %s. Next:\n  cd %s && go test ./... && connect dev\n"+
@@ -127,7 +126,7 @@ func writeService(c *cobra.Command, module, source string) error {
 	return err
 }
 
-func (s service) fill(name string) (string, error) {
+func (s service) render(name string) (string, error) {
 	t, err := template.ParseFS(templates, "template/"+name)
 	if err != nil {
 		return "", err
@@ -137,8 +136,7 @@ func (s service) fill(name string) (string, error) {
 	return b.String(), err
 }
 
-// getModules has the go command find what the service needs.
-func getModules(ctx context.Context, dir string) error {
+func tidyModule(ctx context.Context, dir string) error {
 	tidy := exec.CommandContext(ctx, "go", "mod", "tidy")
 	tidy.Dir = dir
 	out, err := tidy.CombinedOutput()

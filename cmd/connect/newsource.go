@@ -11,7 +11,6 @@ import (
 	"strings"
 )
 
-// modulePath is the module that a new service needs.
 const modulePath = "github.com/connectraft/connect"
 
 // dependency is the copy of Connect that a new service uses: a checkout, or else a published version.
@@ -40,7 +39,7 @@ func findDependency(source string) (dependency, error) {
 	return dependencyOfBuild(built, file)
 }
 
-// dependencyOfBuild derives the dependency from the binary's main module, and from the path that this file had in the build.
+// dependencyOfBuild derives the dependency from the binary's main module and this file's path at build time.
 func dependencyOfBuild(built debug.Module, file string) (dependency, error) {
 	dir := filepath.Dir(filepath.Dir(filepath.Dir(file)))
 	switch {
@@ -61,7 +60,6 @@ func isCheckout(dir string) bool {
 	return strings.TrimSpace(firstLine) == "module "+modulePath
 }
 
-// goMod returns the go.mod of a module with this dependency.
 func (d dependency) goMod(module string) string {
 	text := fmt.Sprintf("module %s\n\ngo %s\n\n", module, goVersionPattern.FindString(runtime.Version()))
 	if d.checkout == "" {

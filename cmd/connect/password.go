@@ -18,11 +18,10 @@ import (
 	"github.com/connectraft/connect/internal/system/input"
 )
 
-// passwordBytesMax bounds the line that is read for a password.
 const passwordBytesMax = 4 << 10
 
-// askPassword asks for a password twice on a terminal, without showing it. Without a terminal it reads one line.
-func askPassword(c *cobra.Command, user string) (string, error) {
+// readPassword prompts for a password twice, without echo. If stdin is not a terminal, it reads one line instead.
+func readPassword(c *cobra.Command, user string) (string, error) {
 	in, ok := c.InOrStdin().(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
 		if err := cli.ResetSignals(c.Context()); err != nil {
@@ -34,34 +33,33 @@ func askPassword(c *cobra.Command, user string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	type answer struct {
+	type result struct {
 		password string
 		err      error
 	}
-	answered := make(chan answer, 1)
-	go func() { // ends with the process at the latest
-		password, err := typeTwice(term.NewTerminal(conversation{in, escape.Raw(c.ErrOrStderr())}, ""), user)
-		answered <- answer{password, err}
+	done := make(chan result, 1)
+	go func() { // the read cannot be canceled, so this may run until the process exits
+		password, err := promptTwice(term.NewTerminal(readWriter{in, escape.Raw(c.ErrOrStderr())}, ""), user)
+		done <- result{password, err}
 	}()
-	var a answer
+	var a result
 	select {
-	case a = <-answered:
+	case a = <-done:
 	case <-c.Context().Done():
 		a.err = context.Cause(c.Context())
 	}
 	return a.password, errors.Join(a.err, term.Restore(int(in.Fd()), before))
 }
 
-// conversation is what a terminal reads from and writes to.
-type conversation struct {
+type readWriter struct {
 	io.Reader
 	io.Writer
 }
 
-func typeTwice(t *term.Terminal, user string) (string, error) {
+func promptTwice(t *term.Terminal, user string) (string, error) {
 	first, err := t.ReadPassword("Password for " + user + ": ")
 	if err != nil {
-		return "", fmt.Errorf("cannot read password: %w", err) // Ctrl-C is the end of the input
+		return "", fmt.Errorf("cannot read password: %w", err) // Ctrl-C is reported as EOF
 	}
 	if _, err := checkPassword(first); err != nil {
 		return "", err
@@ -76,7 +74,7 @@ func typeTwice(t *term.Terminal, user string) (string, error) {
 	return first, nil
 }
 
-// firstLine reads a password that another program has piped in.
+// firstLine reads a piped password.
 func firstLine(r io.Reader) (string, error) {
 	line, err := bufio.NewReader(io.LimitReader(r, passwordBytesMax)).ReadBytes('\n')
 	if err != nil && err != io.EOF {

@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/system/input"
 )
 
-// checkPathFlags refuses the paths that a command would create under a name that was not meant.
+// checkPathFlags rejects paths that were probably not meant literally, before a command creates them.
 func checkPathFlags(c *cobra.Command, _ []string) error {
 	for _, name := range []string{"data", "dir", "follow", "output", "token-file", "users"} {
 		if f := c.Flags().Lookup(name); f != nil && f.Changed {
@@ -23,8 +23,8 @@ func checkPathFlags(c *cobra.Command, _ []string) error {
 	return nil
 }
 
-// whyMissing returns what to add to the error of a command that has not found a file.
-func whyMissing(err error) string {
+// missingFileHint returns a hint to append to a file-not-found error, or "".
+func missingFileHint(err error) string {
 	e, ok := errors.AsType[*fs.PathError](err)
 	if !ok || !errors.Is(e, fs.ErrNotExist) || !strings.HasSuffix(err.Error(), e.Error()) {
 		return ""

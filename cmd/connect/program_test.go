@@ -14,7 +14,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	remote.AskTimeout, twiceTime = waittest.Patience, waittest.Max // a starved machine exceeds the real ones
+	remote.RequestTimeout, twiceTime = waittest.Patience, waittest.Max // a starved machine exceeds the real ones
 	dev.StartTimeout, dev.MinUptime = waittest.Patience, waittest.Patience
 	proctest.AsProgram(main)
 	for _, variable := range []string{"CONNECT_CONFIG", "CONNECT_CERTS"} {

@@ -51,8 +51,8 @@ interrupted, run it again.`}
 	f.StringVar(&saved, "backup", "", "backup `file` or directory to compare with the surviving members")
 	f.StringVar(&output, "output", "", "backup `file` to write for a sharded cluster")
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, dirs []string) error {
-		r := &rescue{cluster: c}
-		if err := r.look(ctx, dirs); err != nil {
+		r := &recoverRun{cluster: c}
+		if err := r.findSurvivors(ctx, dirs); err != nil {
 			return err
 		}
 		v, err := recovery.Judge(r.survivors())
@@ -85,26 +85,25 @@ interrupted, run it again.`}
 	})
 }
 
-// rescue is one call of connect recover.
-type rescue struct {
+// recoverRun holds the state of one invocation of connect recover.
+type recoverRun struct {
 	*cluster
 	running []*recovery.Survivor
 	stopped []*recovery.Survivor
-	unclear []string // members that answer, and do not say how they are
+	unknown []string // messages about running nodes whose state is unknown
 	saved   comparison
 }
 
-func (r *rescue) survivors() []*recovery.Survivor { return slices.Concat(r.running, r.stopped) }
+func (r *recoverRun) survivors() []*recovery.Survivor { return slices.Concat(r.running, r.stopped) }
 
-// look finds the survivors.
-func (r *rescue) look(ctx context.Context, dirs []string) error {
-	answered := map[uint64]bool{} // by incarnation
-	// Ask the members before reading directories. A large directory may use up the timeout, and then every member would seem
-	// to be down.
+// findSurvivors queries the running members and reads the data directories of the stopped ones.
+func (r *recoverRun) findSurvivors(ctx context.Context, dirs []string) error {
+	responded := map[uint64]bool{} // by incarnation
+	// Query the members first. Reading a large directory may use up the timeout, and every member would then appear to be down.
 	for _, a := range r.Survey(ctx, remote.FirstGroup) {
 		if a.Status == nil {
 			if !isGone(a.Err) {
-				r.unclear = append(r.unclear, fmt.Sprintf("a node at %s is running but did not report its status: %v",
+				r.unknown = append(r.unknown, fmt.Sprintf("a node at %s is running but did not report its status: %v",
 					a.Member.Admin, a.Err))
 			}
 			continue
@@ -113,11 +112,11 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 		if err != nil {
 			return cli.Failf("member %d at %s: %w", a.Member.ID, a.Member.Admin, err)
 		}
-		answered[s.Self.Incarnation] = true
+		responded[s.Self.Incarnation] = true
 		survivor := survivorOf(s, a.Member.Admin)
 		switch {
-		case s.NewDisk && len(survivor.Groups) == 0 && s.Log.LiveBytes > 0: // it does not tell what is left of its log, which may be more than the others have
-			r.unclear = append(r.unclear, fmt.Sprintf("member %d, running at %s, has a corrupted log: stop it and pass its "+
+		case s.NewDisk && len(survivor.Groups) == 0 && s.Log.LiveBytes > 0: // its unreported entries may be the newest
+			r.unknown = append(r.unknown, fmt.Sprintf("member %d, running at %s, has a corrupted log: stop it and pass its "+
 				"data directory too", s.Self.ID, a.Member.Admin))
 		case s.State == admin.StateServing || s.State == admin.StateNotReady:
 			r.running = append(r.running, survivor)
@@ -131,12 +130,12 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 		dirs = r.dataDirs()
 	}
 	for _, dir := range dirs {
-		if to := recovery.AsideOf(dir); to != "" { // by this command, when it was given before
-			r.Say("skipped: %s was renamed to %s", dir, to)
+		if to := recovery.AsideOf(dir); to != "" { // renamed by an earlier run
+			r.Logf("skipped: %s was renamed to %s", dir, to)
 			continue
 		}
 		s, err := recovery.Read(dir)
-		if err == nil && r.ID != "" && s.Cluster != "" && s.Cluster != r.ID { // the members of its cluster were not asked
+		if err == nil && r.ID != "" && s.Cluster != "" && s.Cluster != r.ID { // that cluster's members were not queried
 			err = fmt.Errorf("%s belongs to cluster %q, but the cluster file or --admin refers to %q", dir, s.Cluster, r.ID)
 		}
 		switch files := private.Static[wal.Log]().DescribeStrayFiles(vfs.OS{}, filepath.Join(dir, "wal")); {
@@ -144,15 +143,15 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 			return cli.Failf("nothing was changed: the log is corrupted, and %s. If these files are not needed, "+
 				"move them out of that directory", files)
 		case errors.Is(err, wal.ErrLocked):
-			r.Say("%s is in use by a running node", dir)
+			r.Logf("%s is in use by a running node", dir)
 			log, err := wal.Inspect(wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(dir, "wal")})
-			if err != nil || !answered[log.Incarnation] {
-				r.unclear = append(r.unclear, fmt.Sprintf("the node using %s did not report its status: stop it and run the command again", dir))
+			if err != nil || !responded[log.Incarnation] {
+				r.unknown = append(r.unknown, fmt.Sprintf("the node using %s did not report its status: stop it and run the command again", dir))
 			}
 		case err != nil && named && !errors.Is(err, recovery.ErrNoLog):
 			return cli.Failf("%w", err)
 		case err != nil:
-			r.Say("skipped: %v", err)
+			r.Logf("skipped: %v", err)
 		default:
 			r.stopped = append(r.stopped, s)
 		}
@@ -160,7 +159,7 @@ func (r *rescue) look(ctx context.Context, dirs []string) error {
 	return nil
 }
 
-// isGone reports whether an error says that the member itself does not answer.
+// isGone reports whether err indicates that the member is not running at its address.
 func isGone(err error) bool {
 	if _, runs := errors.AsType[*overview.TLSError](err); runs {
 		return false
@@ -173,7 +172,7 @@ func isGone(err error) bool {
 }
 
 // clusterFile returns the cluster file, or nil if it cannot be loaded.
-func (r *rescue) clusterFile() *config.Config {
+func (r *recoverRun) clusterFile() *config.Config {
 	cfg, err := config.Load(cmp.Or(r.File, os.Getenv("CONNECT_CONFIG"), "cluster.toml"),
 		config.Overrides{NoNode: true, Environ: os.Getenv})
 	if err != nil {
@@ -182,8 +181,8 @@ func (r *rescue) clusterFile() *config.Config {
 	return cfg
 }
 
-// dataDirs are the data directories of nodes that the cluster file leads to: that of its node, or those in it.
-func (r *rescue) dataDirs() (dirs []string) {
+// dataDirs returns the directories that contain a WAL, among the cluster file's node.data and its subdirectories.
+func (r *recoverRun) dataDirs() (dirs []string) {
 	cfg := r.clusterFile()
 	if cfg == nil || cfg.Node.Data == "" {
 		return nil
@@ -200,7 +199,7 @@ func (r *rescue) dataDirs() (dirs []string) {
 	return dirs
 }
 
-// survivorOf is what a running node says of itself.
+// survivorOf converts the status of a running node.
 func survivorOf(s *admin.Status, address string) *recovery.Survivor {
 	survivor := &recovery.Survivor{ID: s.Self.ID, Incarnation: s.Self.Incarnation, Cluster: s.Cluster,
 		Generation: generation.ID(s.Generation), Admin: address, Groups: map[uint64]*recovery.Group{}}
@@ -209,7 +208,7 @@ func survivorOf(s *admin.Status, address string) *recovery.Survivor {
 			continue
 		}
 		survivor.UUID = cmp.Or(s.UUID, clusterid.Derive(s.Cluster, survivor.Generation).UUID)
-		// A node of an earlier release does not tell the term of its last entry: it may be the newest.
+		// Earlier releases do not report the last entry's term. Use the current term as an upper bound.
 		last := recovery.Position{Term: cmp.Or(g.LastTerm, g.Term), Index: max(g.LastIndex, g.Commit)}
 		survivor.Groups[g.Group] = &recovery.Group{
 			Last: last, Term: g.Term, Commit: g.Commit, Leader: g.Leader,
@@ -223,25 +222,25 @@ func survivorOf(s *admin.Status, address string) *recovery.Survivor {
 	return survivor
 }
 
-// decide refuses, or says what to type, or acts.
-func (r *rescue) decide(v *recovery.Verdict, apply, abandon bool) error {
-	if living := slices.Concat(r.unclear, v.Objections); len(living) > 0 && !abandon {
-		return cli.Failf("nothing was changed: %s", strings.Join(living, "\n  "))
+// decide checks that recovery is safe. It then performs the recovery, or only prints the command in a dry run.
+func (r *recoverRun) decide(v *recovery.Verdict, apply, abandon bool) error {
+	if blockers := slices.Concat(r.unknown, v.Objections); len(blockers) > 0 && !abandon {
+		return cli.Failf("nothing was changed: %s", strings.Join(blockers, "\n  "))
 	}
-	// The survivor that is recovered must be a directory that no node runs on.
+	// Only a stopped node's directory can be recovered.
 	v, err := recovery.Judge(r.stopped)
 	if err == nil {
 		err = v.Refuse()
 	}
 	if err != nil {
-		r.proposeRestore()
+		r.suggestRestore()
 		return cli.Failf("nothing was changed: %w", err)
 	}
-	if !apply && r.saved.hasMore {
-		return r.proposeWithBackup(v, abandon)
+	if !apply && r.saved.isAhead {
+		return r.suggestWithBackup(v, abandon)
 	}
 	if !apply {
-		return r.propose(v, abandon)
+		return r.suggestRecovery(v, abandon)
 	}
 	result, err := v.Apply()
 	cli.KeepOwner(r.ErrOrStderr(), v.Target.Dir)

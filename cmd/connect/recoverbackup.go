@@ -13,87 +13,86 @@ import (
 	"github.com/connectraft/connect/internal/raft/generation"
 )
 
-// comparison is how a backup relates to the survivors.
+// comparison is the result of comparing a backup with the surviving members.
 type comparison struct {
-	path    string // "" = no backup was named
-	hasMore bool   // it has writes that no survivor has
-	hasLess bool   // a survivor may have writes that it lacks
+	path     string // empty without --backup
+	isAhead  bool   // the backup contains writes that all survivors lack
+	isBehind bool   // a survivor may hold writes that the backup lacks
 }
 
-// compareBackup reports the groups of which a backup has more than any survivor. Everything in a backup was committed.
-func (r *rescue) compareBackup(v *recovery.Verdict, path string) error {
-	given, err := backupcmd.Verify(path)
+// compareBackup reports the groups in which the backup is ahead of every survivor. A backup contains only committed entries.
+func (r *recoverRun) compareBackup(v *recovery.Verdict, path string) error {
+	verified, err := backupcmd.Verify(path)
 	if err != nil {
 		return err
 	}
 	r.saved.path = path
-	if v.Cluster != "" && given.Full.Cluster != v.Cluster {
-		r.Say("the backup is from cluster %q and cannot be compared with the survivors of %q", given.Full.Cluster, v.Cluster)
+	if v.Cluster != "" && verified.Full.Cluster != v.Cluster {
+		r.Logf("the backup is from cluster %q and cannot be compared with the survivors of %q", verified.Full.Cluster, v.Cluster)
 		return nil
 	}
-	if len(v.Groups) > 0 && given.Full.Generation != string(v.Groups[0].Best.Generation) {
-		r.Say("the backup is from generation %s and cannot be compared with the survivors", cmp.Or(given.Full.Generation, "0"))
-		r.saved.hasMore, r.saved.hasLess = given.Full.Generation > string(v.Groups[0].Best.Generation), true
+	if len(v.Groups) > 0 && verified.Full.Generation != string(v.Groups[0].Best.Generation) {
+		r.Logf("the backup is from generation %s and cannot be compared with the survivors", cmp.Or(verified.Full.Generation, "0"))
+		r.saved.isAhead, r.saved.isBehind = verified.Full.Generation > string(v.Groups[0].Best.Generation), true
 		return nil
 	}
-	uuid := cmp.Or(given.Full.UUID, clusterid.Derive(v.Cluster, generation.ID(given.Full.Generation)).UUID)
+	uuid := cmp.Or(verified.Full.UUID, clusterid.Derive(v.Cluster, generation.ID(verified.Full.Generation)).UUID)
 	if len(v.Groups) > 0 && cmp.Or(v.Groups[0].Best.UUID, uuid) != uuid {
-		r.Say("the backup is from another cluster with the same name (UUID %s) and cannot be compared with the survivors", uuid)
-		r.saved.hasMore, r.saved.hasLess = true, true
+		r.Logf("the backup is from another cluster with the same name (UUID %s) and cannot be compared with the survivors", uuid)
+		r.saved.isAhead, r.saved.isBehind = true, true
 		return nil
 	}
-	var less []uint64
+	var behind []uint64
 	for _, c := range v.Groups {
-		end := given.Ends[c.Group].Position
-		at, left := recovery.Position{Term: end.Term, Index: end.Index}, c.Best.Groups[c.Group].Last
-		if at.Compare(left) > 0 {
-			r.Say("the backup is ahead of all survivors in group %d: it ends at index %d, the survivors at %d", c.Group, at.Index,
-				left.Index)
-			r.saved.hasMore = true
-		} else if at.Compare(left) < 0 {
-			less = append(less, c.Group)
+		end := verified.Ends[c.Group].Position
+		at, surviving := recovery.Position{Term: end.Term, Index: end.Index}, c.Best.Groups[c.Group].Last
+		if at.Compare(surviving) > 0 {
+			r.Logf("the backup is ahead of all survivors in group %d: it ends at index %d, the survivors at %d", c.Group, at.Index,
+				surviving.Index)
+			r.saved.isAhead = true
+		} else if at.Compare(surviving) < 0 {
+			behind = append(behind, c.Group)
 		}
 	}
-	for _, group := range slices.Sorted(maps.Keys(given.Ends)) {
-		isLeft := slices.ContainsFunc(r.survivors(), func(s *recovery.Survivor) bool { return s.Groups[group] != nil })
-		if isLeft && !slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return c.Group == group }) {
-			r.Say("the backup contains group %d, which cannot be recovered from any survivor", group)
-			r.saved.hasMore = true
+	for _, group := range slices.Sorted(maps.Keys(verified.Ends)) {
+		hasSurvivor := slices.ContainsFunc(r.survivors(), func(s *recovery.Survivor) bool { return s.Groups[group] != nil })
+		if hasSurvivor && !slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return c.Group == group }) {
+			r.Logf("the backup contains group %d, which cannot be recovered from any survivor", group)
+			r.saved.isAhead = true
 		}
 	}
-	switch r.saved.hasLess = len(less) > 0; {
-	case !r.saved.hasMore:
-		r.Say("the survivors have everything that is in the backup")
-	case r.saved.hasLess:
-		r.Say("groups in which a survivor is ahead of the backup: %s", overview.IDs(less))
+	switch r.saved.isBehind = len(behind) > 0; {
+	case !r.saved.isAhead:
+		r.Logf("the survivors have everything that is in the backup")
+	case r.saved.isBehind:
+		r.Logf("groups in which a survivor is ahead of the backup: %s", overview.IDs(behind))
 	}
 	return nil
 }
 
-// proposeWithBackup ends a dry run in which the backup has more than the survivors. It offers the recovery only if they have
-// something that the backup lacks.
-func (r *rescue) proposeWithBackup(v *recovery.Verdict, abandon bool) error {
-	if r.saved.hasLess {
-		r.Say("neither the backup nor the survivors have all writes: choose one source, then see \"Copy lost data back\" in docs/incidents.md")
-		if err := r.propose(v, abandon); err != nil {
+// suggestWithBackup prints the options after a dry run in which the backup is ahead of the survivors. It suggests recovery only
+// if the survivors also hold writes that the backup lacks.
+func (r *recoverRun) suggestWithBackup(v *recovery.Verdict, abandon bool) error {
+	if r.saved.isBehind {
+		r.Logf("neither the backup nor the survivors have all writes: choose one source, then see \"Copy lost data back\" in docs/incidents.md")
+		if err := r.suggestRecovery(v, abandon); err != nil {
 			return err
 		}
 	} else {
-		r.Say("nothing was changed; recovery would lose writes that are in the backup")
+		r.Logf("nothing was changed; recovery would lose writes that are in the backup")
 	}
-	r.proposeRestore()
+	r.suggestRestore()
 	return nil
 }
 
-// proposeRestore says how to begin a new cluster from the backup, if that has more than the survivors.
-func (r *rescue) proposeRestore() {
-	if r.saved.hasMore {
-		r.explainRestore(r.saved.path)
+// suggestRestore prints the restore steps if the backup is ahead of the survivors.
+func (r *recoverRun) suggestRestore() {
+	if r.saved.isAhead {
+		r.printRestoreSteps(r.saved.path)
 	}
 }
 
-// explainRestore prints the steps that restore a backup.
-func (r *rescue) explainRestore(path string) {
+func (r *recoverRun) printRestoreSteps(path string) {
 	command := "connect restore " + overview.Word(path)
 	if r.File != "" {
 		command += " --config " + overview.Word(r.File)
@@ -102,7 +101,7 @@ func (r *rescue) explainRestore(path string) {
 	if len(r.stopped) > 0 {
 		member = fmt.Sprintf("--id %d --data %s", r.stopped[0].ID, overview.Word(r.stopped[0].Dir))
 	}
-	r.Say(`to restore the backup into a new cluster:
+	r.Logf(`to restore the backup into a new cluster:
   1. in the cluster file, replace or remove the members whose machines are lost; copy the file to all machines
   2. stop all nodes, and move their data directories away
   3. on each member's machine, as the user that runs the node, run this command with that member's --id and --data:

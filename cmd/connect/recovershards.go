@@ -19,9 +19,9 @@ import (
 	"github.com/connectraft/connect/internal/shard"
 )
 
-// shardRecovery is connect recover for a sharded cluster. It writes a backup, and modifies no data directory.
+// shardRecovery implements connect recover for a sharded cluster. It writes a backup and does not modify any data directory.
 type shardRecovery struct {
-	*rescue
+	*recoverRun
 	header backup.Header
 	// older is the argument of --backup, or nil. Its log positions can be compared with the survivors' only if isComparable is set.
 	older        *backupcmd.Verified
@@ -29,10 +29,10 @@ type shardRecovery struct {
 	sources      []groupSource
 }
 
-// groupSource says where a group is recovered from. It is one line of the output.
+// groupSource is an output row that describes where a group is recovered from.
 type groupSource struct {
 	Group uint64 `json:"group"`
-	// Place is a data directory or a backup. It is empty if neither has the group.
+	// Place is the path of a data directory or a backup. It is empty if neither contains the group.
 	Place     string `json:"place"`
 	LastIndex uint64 `json:"last_index"`
 	// HasQuorum is set if a quorum has survived. Otherwise, writes that were acknowledged after Until may be lost.
@@ -42,8 +42,8 @@ type groupSource struct {
 	Uncertain uint64 `json:"uncertain,omitempty"`
 }
 
-// shardCount returns the number of shards according to the newest data directories. If none has group 1, the cluster file decides.
-func (r *rescue) shardCount(v *recovery.Verdict) int {
+// shardCount returns the shard count recorded in the newest data directories, or in the cluster file if none contains group 1.
+func (r *recoverRun) shardCount(v *recovery.Verdict) int {
 	hasFirst, count := false, 0
 	for _, s := range r.stopped {
 		if g := s.Groups[remote.FirstGroup]; g != nil && !g.Until.IsZero() && g.Unusable == "" && !slices.Contains(v.Behind, s) {
@@ -57,13 +57,13 @@ func (r *rescue) shardCount(v *recovery.Verdict) int {
 }
 
 // recoverShards reports the source of each group, and writes the backup unless output is empty.
-func (r *rescue) recoverShards(count int, saved, output string, abandon bool) error {
-	living := r.unclear
+func (r *recoverRun) recoverShards(count int, saved, output string, abandon bool) error {
+	blockers := r.unknown
 	for _, s := range r.running {
-		living = append(living, fmt.Sprintf("member %d is running at %s: stop it and pass its data directory", s.ID, s.Admin))
+		blockers = append(blockers, fmt.Sprintf("member %d is running at %s: stop it and pass its data directory", s.ID, s.Admin))
 	}
-	if len(living) > 0 && !abandon {
-		return errors.New(strings.Join(living, "\n  "))
+	if len(blockers) > 0 && !abandon {
+		return errors.New(strings.Join(blockers, "\n  "))
 	}
 	v, err := recovery.Judge(r.stopped)
 	if err == nil {
@@ -72,8 +72,8 @@ func (r *rescue) recoverShards(count int, saved, output string, abandon bool) er
 	if err != nil {
 		return err
 	}
-	s := &shardRecovery{rescue: r, header: backup.Header{Cluster: v.Cluster, Generation: string(v.Target.Generation), UUID: v.Target.UUID,
-		Member: v.Target.ID, Taken: time.Now().UTC().Truncate(time.Millisecond), Shards: count, IsRecovered: true}}
+	s := &shardRecovery{recoverRun: r, header: backup.Header{Cluster: v.Cluster, Generation: string(v.Target.Generation),
+		UUID: v.Target.UUID, Member: v.Target.ID, Taken: time.Now().UTC().Truncate(time.Millisecond), Shards: count, IsRecovered: true}}
 	if saved != "" {
 		if err := s.loadOlder(saved); err != nil {
 			return err
@@ -82,13 +82,13 @@ func (r *rescue) recoverShards(count int, saved, output string, abandon bool) er
 	for _, id := range append([]uint64{remote.FirstGroup}, shard.Groups(count)...) {
 		g := s.sourceOf(id, v)
 		s.sources = append(s.sources, g)
-		// Readers assume that a backup has all writes from before Taken.
+		// Readers assume that a backup contains all writes acknowledged before Taken.
 		if id != remote.FirstGroup && !g.HasQuorum && !g.Until.IsZero() && g.Until.Before(s.header.Taken) {
 			s.header.Taken = g.Until
 		}
 	}
-	for _, why := range v.Hopeless {
-		r.Say("%s", why)
+	for _, reason := range v.Hopeless {
+		r.Logf("%s", reason)
 	}
 	if err := s.printSources(); err != nil {
 		return err
@@ -100,14 +100,14 @@ func (r *rescue) recoverShards(count int, saved, output string, abandon bool) er
 	case !abandon && !slices.ContainsFunc(s.sources, func(g groupSource) bool { return !g.HasQuorum }):
 		return errors.New("a quorum of every group has survived: start these members with their data directories, and no data is lost")
 	case output == "":
-		r.Say("nothing was changed; to write the recovered data as a backup, repeat the command with --output FILE")
+		r.Logf("nothing was changed; to write the recovered data as a backup, repeat the command with --output FILE")
 		return nil
 	}
 	if err := backup.CreateFile(output, s.header, s.write); err != nil {
 		return err
 	}
-	r.Say("wrote %s; keep the lost machines off, and stop all clients until the new cluster is running", output)
-	r.explainRestore(output)
+	r.Logf("wrote %s; keep the lost machines off, and stop all clients until the new cluster is running", output)
+	r.printRestoreSteps(output)
 	return nil
 }
 
@@ -127,7 +127,7 @@ func (s *shardRecovery) loadOlder(path string) (err error) {
 	return nil
 }
 
-// sourceOf chooses the most advanced replica of a group, or the older backup if that has more.
+// sourceOf chooses the most up-to-date replica of a group, or the backup if it is ahead of that replica.
 func (s *shardRecovery) sourceOf(id uint64, v *recovery.Verdict) groupSource {
 	source := groupSource{Group: id}
 	var last recovery.Position
@@ -173,19 +173,18 @@ func (s *shardRecovery) printSources() error {
 	return errors.Join(t.Flush(), cli.Flush(s.OutOrStdout()))
 }
 
-// write copies each group from its source.
 func (s *shardRecovery) write(w *backup.Writer, scratch string) error {
 	for _, survivor := range s.stopped {
 		groups := s.groupsFrom(survivor.Dir)
 		if len(groups) == 0 {
 			continue
 		}
-		if err := survivor.Export(w, groups, scratch, func(id uint64) { s.Say("copied group %d from %s", id, survivor.Dir) }); err != nil {
+		if err := survivor.Export(w, groups, scratch, func(id uint64) { s.Logf("copied group %d from %s", id, survivor.Dir) }); err != nil {
 			return fmt.Errorf("%s: %w", survivor.Dir, err)
 		}
 	}
 	if groups := s.groupsFrom(s.saved.path); len(groups) > 0 {
-		s.Say("copying groups %s from %s", overview.IDs(groups), s.saved.path)
+		s.Logf("copying groups %s from %s", overview.IDs(groups), s.saved.path)
 		return s.older.CopyGroups(w, groups)
 	}
 	return nil

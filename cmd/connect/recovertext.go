@@ -13,23 +13,23 @@ import (
 	"github.com/connectraft/connect/internal/operate/recovery"
 )
 
-// survivorRow is what a survivor has of a group, one line of the output.
+// survivorRow is an output row that describes one surviving replica.
 type survivorRow struct {
 	Group     uint64 `json:"group"`
 	Member    uint64 `json:"member"`
-	Place     string `json:"place"` // its data directory, or the admin address of the running node
+	Place     string `json:"place"` // the data directory, or the admin address of a running node
 	LastTerm  uint64 `json:"last_term"`
 	LastIndex uint64 `json:"last_index"`
 	Commit    uint64 `json:"commit"`
-	// Until is the replicated time of the last entry that it knows to be committed.
+	// Until is the timestamp of the last entry known to be committed.
 	Until time.Time `json:"until,omitzero"`
 	Best  bool      `json:"best"`
-	// Uncertain is how many of the last entries no survivor knows to be committed; of the best one only.
+	// Uncertain is the number of trailing entries that are not known to be committed. It is set only if Best is.
 	Uncertain uint64 `json:"uncertain,omitempty"`
 	Problem   string `json:"problem,omitempty"`
 }
 
-func (r *rescue) rows(v *recovery.Verdict) (rows []survivorRow) {
+func (r *recoverRun) rows(v *recovery.Verdict) (rows []survivorRow) {
 	for _, c := range v.Groups {
 		for _, s := range r.survivors() {
 			g := s.Groups[c.Group]
@@ -47,8 +47,8 @@ func (r *rescue) rows(v *recovery.Verdict) (rows []survivorRow) {
 	return rows
 }
 
-// print shows the survivors and what each knows.
-func (r *rescue) print(v *recovery.Verdict) error {
+// print prints the log position of each surviving replica, and the replica chosen for each group.
+func (r *recoverRun) print(v *recovery.Verdict) error {
 	rows := r.rows(v)
 	if r.JSON {
 		return remote.PrintLines(r.Cluster, rows)
@@ -65,8 +65,8 @@ func (r *rescue) print(v *recovery.Verdict) error {
 	for _, c := range v.Groups {
 		r.printChoice(&c)
 	}
-	for _, why := range v.Hopeless {
-		r.Printf("%s\n", why)
+	for _, reason := range v.Hopeless {
+		r.Printf("%s\n", reason)
 	}
 	for _, s := range r.stopped {
 		if s.Ended != "" && slices.ContainsFunc(v.Groups, func(c recovery.Choice) bool { return !slices.Contains(c.Present, s.ID) }) {
@@ -81,7 +81,7 @@ func (r *rescue) print(v *recovery.Verdict) error {
 	return nil
 }
 
-func (r *rescue) printChoice(c *recovery.Choice) {
+func (r *recoverRun) printChoice(c *recovery.Choice) {
 	g := c.Best.Groups[c.Group]
 	r.Printf("group %d: member %d has the newest log; voters: %s; surviving: %s\n", c.Group, c.Best.ID, overview.IDs(c.Voters),
 		cmp.Or(overview.IDs(c.Present), "none"))
@@ -100,8 +100,8 @@ func timeText(t time.Time) string {
 	return t.UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
-// propose ends a dry run.
-func (r *rescue) propose(v *recovery.Verdict, abandon bool) error {
+// suggestRecovery prints the command to run after a dry run.
+func (r *recoverRun) suggestRecovery(v *recovery.Verdict, abandon bool) error {
 	if r.JSON {
 		return nil
 	}
@@ -109,28 +109,28 @@ func (r *rescue) propose(v *recovery.Verdict, abandon bool) error {
 	if abandon {
 		command += " --abandon-living"
 	}
-	words := []string{r.Reach().Complete(command)}
+	args := []string{r.Reach().Complete(command)}
 	for _, s := range r.stopped {
-		words = append(words, overview.Word(s.Dir))
+		args = append(args, overview.Word(s.Dir))
 	}
 	if v.Done {
 		r.Printf("member %d is already recovered as the only member: start it\n", v.Target.ID)
 		if len(v.Behind)+len(v.Sources) == 0 {
 			return nil
 		}
-		r.Printf("to rename the data directories of the other members:\n  %s\n", strings.Join(words, " "))
+		r.Printf("to rename the data directories of the other members:\n  %s\n", strings.Join(args, " "))
 		return nil
 	}
 	if r.saved.path == "" {
 		r.Printf("a backup may be newer: to compare first, pass its file or directory with --backup\n")
 	}
 	r.Printf("nothing was changed; to recover the cluster with member %d as its only member:\n  %s\n", v.Target.ID,
-		strings.Join(words, " "))
+		strings.Join(args, " "))
 	return nil
 }
 
-// report says what was done, and what is left to do.
-func (r *rescue) report(v *recovery.Verdict, result *recovery.Result) error {
+// report prints the result of a recovery and the operator's next steps.
+func (r *recoverRun) report(v *recovery.Verdict, result *recovery.Result) error {
 	if r.JSON {
 		return r.PrintJSON(map[string]any{"member": v.Target.ID, "directory": v.Target.Dir, "generation": result.Generation,
 			"renamed": result.Aside})
@@ -145,16 +145,17 @@ func (r *rescue) report(v *recovery.Verdict, result *recovery.Result) error {
 	return nil
 }
 
-// addCommand adds the other nodes to the member that goes on alone. Only the cluster file still names them.
-func (r *rescue) addCommand(alone uint64) string {
+// addCommand returns the command that adds the other nodes back to the recovered member. Their addresses come from the cluster
+// file, because recovery has removed them from the membership.
+func (r *recoverRun) addCommand(recovered uint64) string {
 	address, others := "HOST:PORT", []string{}
-	for _, m := range r.Asked {
-		if m.ID == alone {
+	for _, m := range r.Endpoints {
+		if m.ID == recovered {
 			address = overview.Word(m.Admin)
 		}
 	}
-	for _, m := range remote.ToAsk(r.Configured) {
-		if m.ID != alone {
+	for _, m := range remote.EndpointsOf(r.Configured) {
+		if m.ID != recovered {
 			others = append(others, overview.Word(m.Admin))
 		}
 	}

@@ -112,7 +112,7 @@ func (c *cluster) yes(ctx context.Context, warning error) bool {
 	if !cli.IsTerminal(in) || !cli.IsTerminal(escape.Raw(c.ErrOrStderr())) {
 		return false
 	}
-	c.Say("%v\ncontinue? [y/N]", warning)
+	c.Logf("%v\ncontinue? [y/N]", warning)
 	said := make(chan string, 1)
 	go func() { // ends with the process at the latest
 		line, _ := bufio.NewReader(in).ReadString('\n') // a read error counts as no

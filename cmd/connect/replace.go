@@ -32,7 +32,7 @@ With multiple groups, group 1 keeps both the old and the new voter until all oth
 		}
 		nodes, err := c.arrivals(ctx, addresses, startJoining, func(s *admin.Status) error {
 			if slices.Contains(old, s.Self.ID) {
-				return fitToReplaceItself(s)
+				return checkSelfReplacement(s)
 			}
 			return c.fitToJoin(s)
 		})
@@ -51,8 +51,8 @@ With multiple groups, group 1 keeps both the old and the new voter until all oth
 	})
 }
 
-// replaceRequest asks to remove each old member, and to give its role to the node at the same index. It leaves out the
-// pairs whose old member is not in the group.
+// replaceRequest builds a change that removes old[i] and gives its role to nodes[i]. It skips pairs whose old member is not in
+// the group.
 func (c *cluster) replaceRequest(old []uint64, nodes []admin.Member) remote.GroupRequest {
 	return func(m *admin.Membership) (r admin.ChangeRequest, err error) {
 		for i, id := range old {
@@ -65,20 +65,20 @@ func (c *cluster) replaceRequest(old []uint64, nodes []admin.Member) remote.Grou
 				}
 				r.Remove = append(r.Remove, id)
 			case found.Incarnation == n.Incarnation && !slices.Contains(m.NewDisks, id):
-				// The member replaces itself, and the group has taken its new log in already.
+				// The member is replacing itself, and the group has already admitted its new incarnation.
 			case votes:
 				r.Add, r.Remove = append(r.Add, n), append(r.Remove, id)
 			default:
-				r.Learn = append(r.Learn, n) // the node removes the learner's lost log by itself
+				r.Learn = append(r.Learn, n) // the server removes the learner's old replica automatically
 			}
 		}
 		return r, nil
 	}
 }
 
-// keepingOld is the first half of a replacement in the first group: the new nodes join, and the old members stay until the
-// other groups no longer need them. An old member whose id or peer address a new node has taken is removed at once,
-// because two members can share neither.
+// keepingOld builds the first phase of a replacement in group 1: the new nodes join, and the old members stay until the other
+// groups no longer need them. An old member whose ID or peer address is reused by a new node is removed immediately, because both
+// must be unique.
 func keepingOld(replace remote.GroupRequest, nodes []admin.Member) remote.GroupRequest {
 	return func(m *admin.Membership) (admin.ChangeRequest, error) {
 		r, err := replace(m)
@@ -90,9 +90,9 @@ func keepingOld(replace remote.GroupRequest, nodes []admin.Member) remote.GroupR
 	}
 }
 
-// checkReplace refuses a node that already votes in every group of the old member: the command would only remove a
-// voter. It accepts the states that an interrupted replacement leaves: the node votes in only some of these groups, or
-// votes in a group that no longer has the old member, or no other voter remains, or the old member is decommissioning.
+// checkReplace rejects a node that is already a voter in every group of the old member, since the command would then only remove
+// a voter. It accepts the states that an interrupted replacement can leave: the node votes in only some of these groups, it votes
+// in a group that the old member has left, no other voter remains, or the old member is being decommissioned.
 func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.Member) error {
 	stays := func(v admin.Member) bool {
 		return !slices.Contains(old, v.ID) && !slices.Contains(remote.IDsOf(nodes), v.ID)
@@ -126,9 +126,9 @@ func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.
 	return err
 }
 
-// fitToReplaceItself accepts a member that has a new log. A node that has only just started may be about to begin one,
-// so it is waited for.
-func fitToReplaceItself(s *admin.Status) error {
+// checkSelfReplacement returns nil if the member has reset its WAL. A node that has just started may be about to do so, and gets
+// a retryable error.
+func checkSelfReplacement(s *admin.Status) error {
 	switch {
 	case hasNewLog(s):
 		return nil

@@ -34,11 +34,11 @@ Exit codes: 0 success; 1 the log cannot be replayed up to the index; 2 usage err
 		if err != nil {
 			return err
 		}
-		given := []string{"-data", args[1], "-replay", strconv.FormatUint(to, 10), "-group", strconv.FormatUint(group, 10)}
-		if user != "" { // programs of earlier releases lack the flag
-			given = append(given, "-replay-user", user)
+		flags := []string{"-data", args[1], "-replay", strconv.FormatUint(to, 10), "-group", strconv.FormatUint(group, 10)}
+		if user != "" { // binaries of earlier releases lack the flag
+			flags = append(flags, "-replay-user", user)
 		}
-		run := exec.CommandContext(c.Context(), binary, slices.Concat(given, []string{"--"}, args[2:])...)
+		run := exec.CommandContext(c.Context(), binary, slices.Concat(flags, []string{"--"}, args[2:])...)
 		run.Stdout, run.Stderr = c.OutOrStdout(), c.ErrOrStderr()
 		if len(args) > 2 && !cli.IsTerminal(os.Stdout) {
 			run.Stdout = escape.Raw(run.Stdout) // the response to a read may be in RESP, which has no escapes
@@ -48,7 +48,7 @@ Exit codes: 0 success; 1 the log cannot be replayed up to the index; 2 usage err
 			return cli.Failf("interrupted")
 		}
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == cli.ExitFailed {
-			return cli.ErrFailed // the program has said why
+			return cli.ErrFailed // the child process has printed the error
 		}
 		return err
 	}

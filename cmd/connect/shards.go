@@ -72,15 +72,14 @@ func sumEffects(shards []overview.PlacedShard) (sums []admin.Effect) {
 	return sums
 }
 
-// checkSettled returns an error if the cluster is sharded and its placement is not settled.
-func checkSettled(answers []overview.Answer) error {
-	if p := overview.PlacementOf(answers); p != nil && !p.Settled {
+func checkSettled(responses []overview.Answer) error {
+	if p := overview.PlacementOf(responses); p != nil && !p.Settled {
 		return fmt.Errorf("placement is not settled; %s", sharesText(p))
 	}
 	return nil
 }
 
-// cancelRemoval ends the decommissioning of members.
+// cancelRemoval cancels the decommissioning of members.
 func (c *cluster) cancelRemoval(ctx context.Context, members []uint64) error {
 	if !c.isSharded {
 		return cli.Failf("--cancel applies only to a sharded cluster")

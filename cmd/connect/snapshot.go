@@ -35,46 +35,46 @@ Exit codes: 0 success; 1 a snapshot failed; 2 usage error; 3 outcome unknown.`}
 		if err != nil {
 			return err
 		}
-		answers := c.Survey(ctx, group)
-		if err := checkKnown(answers, list); err != nil {
+		responses := c.Survey(ctx, group)
+		if err := checkKnown(responses, list); err != nil {
 			return err
 		}
-		if !command.Flags().Changed("group") && overview.PlacementOf(answers) != nil {
+		if !command.Flags().Changed("group") && overview.PlacementOf(responses) != nil {
 			all = true // group 1 holds no service data
 		}
 		if all {
-			return c.cutSnapshots(ctx, answers, list, 0)
+			return c.takeSnapshots(ctx, responses, list, 0)
 		}
-		return c.cutSnapshots(ctx, answers, list, cmp.Or(group, remote.FirstGroup))
+		return c.takeSnapshots(ctx, responses, list, cmp.Or(group, remote.FirstGroup))
 	})
 }
 
-// cutSnapshots has members write a snapshot of a group; 0 = of all their groups. It continues after a refusal, because on a full
-// disk the next snapshot may be the one that makes room. It returns the last failure, and prints the earlier ones.
-func (c *cluster) cutSnapshots(ctx context.Context, answers []overview.Answer, members []uint64, group uint64) (failed error) {
-	note := func(err error) {
+// takeSnapshots snapshots a group on each member, or all groups if group is 0. It continues after a failure, because on a full
+// disk a later snapshot may free space. It returns the last error and prints the earlier ones.
+func (c *cluster) takeSnapshots(ctx context.Context, responses []overview.Answer, members []uint64, group uint64) (failed error) {
+	recordError := func(err error) {
 		if failed != nil {
-			c.Say("%v", failed)
+			c.Logf("%v", failed)
 		}
 		failed = err
 	}
 	for _, id := range members {
-		m := answerOf(answers, id)
+		m := responseOf(responses, id)
 		groups, err := []uint64{group}, m.Err
 		if err == nil && group == 0 {
 			groups, err = c.groupsBySize(ctx, m.Member)
 		}
 		if err != nil {
-			note(cli.Failf("member %d at %s: %w", id, m.Member.Admin, err))
+			recordError(cli.Failf("member %d at %s: %w", id, m.Member.Admin, err))
 			continue
 		}
 		for _, g := range groups {
-			switch err := c.cutSnapshot(ctx, m.Member, g, group == 0); {
+			switch err := c.takeSnapshot(ctx, m.Member, g, group == 0); {
 			case remote.UnknownOutcome(err):
-				note(&cli.ExitError{Code: cli.ExitUnknown, Err: err})
+				recordError(&cli.ExitError{Code: cli.ExitUnknown, Err: err})
 				return failed
 			case err != nil:
-				note(cli.Failf("member %d, group %d: %w", id, g, err))
+				recordError(cli.Failf("member %d, group %d: %w", id, g, err))
 			}
 			if ctx.Err() != nil && failed != nil {
 				return failed
@@ -84,7 +84,7 @@ func (c *cluster) cutSnapshots(ctx context.Context, answers []overview.Answer, m
 	return failed
 }
 
-// groupsBySize returns the groups that a member runs. The one that takes most of its disk comes first: it can free most.
+// groupsBySize returns a member's groups in descending order of disk usage, since the largest can free the most space.
 func (c *cluster) groupsBySize(ctx context.Context, m admin.Member) (groups []uint64, err error) {
 	s, err := c.Ask(ctx, m, 0)
 	if err != nil {
@@ -105,23 +105,22 @@ func (c *cluster) groupsBySize(ctx context.Context, m admin.Member) (groups []ui
 	return groups, nil
 }
 
-// answerOf returns what the survey has of a member, nil if there is none with the id.
-func answerOf(answers []overview.Answer, id uint64) *overview.Answer {
-	for i := range answers {
-		if answers[i].Member.ID == id {
-			return &answers[i]
+func responseOf(responses []overview.Answer, id uint64) *overview.Answer {
+	for i := range responses {
+		if responses[i].Member.ID == id {
+			return &responses[i]
 		}
 	}
 	return nil
 }
 
-// checkKnown returns an error for an id that no member has. If no member answers, the ids are not known, and the error says so.
-func checkKnown(answers []overview.Answer, list []uint64) error {
+// checkKnown returns an error if an ID in list is not a member, or cannot be checked because no member responded.
+func checkKnown(responses []overview.Answer, list []uint64) error {
 	for _, id := range list {
 		switch {
-		case answerOf(answers, id) != nil:
-		case !slices.ContainsFunc(answers, func(a overview.Answer) bool { return a.Err == nil }):
-			return remote.NoAnswer(answers)
+		case responseOf(responses, id) != nil:
+		case !slices.ContainsFunc(responses, func(a overview.Answer) bool { return a.Err == nil }):
+			return remote.NoAnswer(responses)
 		default:
 			return cli.Failf("there is no member %d; see connect member list", id)
 		}
@@ -129,22 +128,22 @@ func checkKnown(answers []overview.Answer, list []uint64) error {
 	return nil
 }
 
-// cutSnapshot has a member write one snapshot. namesGroup adds the group to the output in JSON.
-func (c *cluster) cutSnapshot(ctx context.Context, m admin.Member, group uint64, namesGroup bool) error {
-	var cut admin.SnapshotCut
-	if err := c.Call(ctx, http.MethodPost, m.Admin, "/v1/snapshots", &admin.CutSnapshot{Group: group}, &cut); err != nil {
+// takeSnapshot requests one snapshot and prints the result. includeGroup adds the group ID to the JSON output.
+func (c *cluster) takeSnapshot(ctx context.Context, m admin.Member, group uint64, includeGroup bool) error {
+	var snapshot admin.SnapshotCut
+	if err := c.Call(ctx, http.MethodPost, m.Admin, "/v1/snapshots", &admin.CutSnapshot{Group: group}, &snapshot); err != nil {
 		return err
 	}
-	if cut.Member = m.ID; namesGroup {
-		cut.Group = group
+	if snapshot.Member = m.ID; includeGroup {
+		snapshot.Group = group
 	}
 	if c.JSON {
-		return c.PrintJSON(cut)
+		return c.PrintJSON(snapshot)
 	}
 	result := "a snapshot"
-	if cut.OnDisk {
+	if snapshot.OnDisk {
 		result = "committed its on-disk state"
 	}
-	c.Printf("member %d: group %d has %s up to index %d\n", m.ID, group, result, cut.Index)
+	c.Printf("member %d: group %d has %s up to index %d\n", m.ID, group, result, snapshot.Index)
 	return nil
 }

@@ -59,9 +59,9 @@ Exit codes: 0 all members are healthy and a leader is serving; 1 the cluster is 
 			}
 			return nil
 		}
-		for wait && (c.FollowDev() || pending() != nil) {
+		for wait && (c.RefreshDevPorts() || pending() != nil) {
 			if err := pending(); err != nil {
-				c.Say("waiting: %v", err)
+				c.Logf("waiting: %v", err)
 			}
 			if !remote.Pause(ctx) {
 				break
@@ -85,9 +85,9 @@ Exit codes: 0 all members are healthy and a leader is serving; 1 the cluster is 
 				return err
 			}
 			if overview.Verdict(rows) != nil {
-				c.Say("all members are serving%s", advice)
+				c.Logf("all members are serving%s", advice)
 			} else {
-				c.Say("all members are healthy%s", advice)
+				c.Logf("all members are healthy%s", advice)
 			}
 		}
 		return nil

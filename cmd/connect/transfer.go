@@ -63,11 +63,11 @@ func (c *cluster) transfer(ctx context.Context, group, to uint64) error {
 		switch {
 		case err == nil:
 			return c.done("group %d: member %d is the leader", group, to)
-		case !r.Again(err):
-			return r.Refused(err)
+		case !r.ShouldRetry(err):
+			return r.Rejected(err)
 		}
 		r.Unknown = r.Unknown || remote.UnknownOutcome(err)
-		c.SayAgain(group, err)
+		c.LogRetry(group, err)
 		if !remote.Pause(ctx) {
 			return r.End(ctx, err)
 		}

@@ -43,7 +43,7 @@ Exit codes: 0 compatible with all members; 1 incompatible with a member's data o
 	return upgrade
 }
 
-// typesOfProgram asks a program for its stored types.
+// typesOfProgram builds the program and runs it with -types, which prints its stored types.
 func typesOfProgram(ctx context.Context, program string) (json.RawMessage, error) {
 	binary, err := dev.BuildProgram(ctx, program)
 	if err != nil {
@@ -51,11 +51,11 @@ func typesOfProgram(ctx context.Context, program string) (json.RawMessage, error
 	}
 	out, err := exec.CommandContext(ctx, binary, "-types").Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		said, _, _ := strings.Cut(string(exit.Stderr), "\n")
-		if strings.Contains(said, "not defined: -types") {
-			said = "the program was built with an older Connect, or does not call server.Main"
+		message, _, _ := strings.Cut(string(exit.Stderr), "\n")
+		if strings.Contains(message, "not defined: -types") {
+			message = "the program was built with an older Connect, or does not call server.Main"
 		}
-		err = fmt.Errorf("%w: %s", err, overview.Line(said))
+		err = fmt.Errorf("%w: %s", err, overview.Line(message))
 	}
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n") // the program may print something before it calls server.Main
 	types := json.RawMessage(lines[len(lines)-1])
@@ -68,7 +68,7 @@ func typesOfProgram(ctx context.Context, program string) (json.RawMessage, error
 	return types, nil
 }
 
-// checkProgram asks every member, because each has other snapshots and another part of the log.
+// checkProgram runs the compatibility check on every member, because members retain different snapshots and log ranges.
 func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage, allowBreaking bool) error {
 	var checks []admin.ProgramCheck
 	var unknown []error
@@ -93,19 +93,19 @@ func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage, allow
 	if len(checks)+len(unknown) == 0 {
 		unknown = append(unknown, errors.New("nothing to check: none of the contacted nodes is a member of the cluster"))
 	}
-	refused := slices.IndexFunc(checks, func(check admin.ProgramCheck) bool { return len(check.Refusals)+len(check.Misreadings) > 0 })
+	rejected := slices.IndexFunc(checks, func(check admin.ProgramCheck) bool { return len(check.Refusals)+len(check.Misreadings) > 0 })
 	breaksClients := slices.ContainsFunc(checks, func(check admin.ProgramCheck) bool {
 		return check.Clients != nil && len(check.Clients.Breaking) > 0
 	})
 	if !c.JSON {
-		c.printChecks(checks, refused < 0 && len(unknown) == 0)
+		c.printChecks(checks, rejected < 0 && len(unknown) == 0)
 		c.printClientChecks(checks)
 	} else if err := remote.PrintLines(c.Cluster, checks); err != nil {
 		return err
 	}
 	switch {
-	case refused >= 0:
-		return &cli.ExitError{Code: cli.ExitFailed, Err: errors.Join(append(unknown, errors.New(overview.Line(checks[refused].Advice)))...)}
+	case rejected >= 0:
+		return &cli.ExitError{Code: cli.ExitFailed, Err: errors.Join(append(unknown, errors.New(overview.Line(checks[rejected].Advice)))...)}
 	case breaksClients && !allowBreaking:
 		advice := errors.New("the program breaks running clients: add fields only at the end and keep their JSON names, or declare " +
 			"a new command; if no client is affected, use --allow-breaking")
@@ -117,7 +117,7 @@ func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage, allow
 }
 
 func (c *cluster) printChecks(checks []admin.ProgramCheck, startsOnAll bool) {
-	var unusable, closedBy []string
+	var unusable, rollbackBlockers []string
 	for _, check := range checks {
 		switch member := fmt.Sprintf("member %d: the program will ", check.Member); {
 		case len(check.Refusals) > 0:
@@ -127,7 +127,7 @@ func (c *cluster) printChecks(checks []admin.ProgramCheck, startsOnAll bool) {
 		default:
 			c.Printf("%sstart\n", member)
 		}
-		unusable, closedBy = append(unusable, check.MustNotBeUsed...), append(closedBy, check.WayBackClosedBy...)
+		unusable, rollbackBlockers = append(unusable, check.MustNotBeUsed...), append(rollbackBlockers, check.WayBackClosedBy...)
 	}
 	if !startsOnAll {
 		return
@@ -135,8 +135,8 @@ func (c *cluster) printChecks(checks []admin.ProgramCheck, startsOnAll bool) {
 	if len(unusable) > 0 {
 		c.printList("until all members are upgraded, do not use", unusable)
 	}
-	if len(closedBy) > 0 {
-		c.printList("rollback remains possible until", closedBy)
+	if len(rollbackBlockers) > 0 {
+		c.printList("rollback remains possible until", rollbackBlockers)
 	} else {
 		c.Printf("rollback remains possible\n")
 	}
@@ -159,7 +159,7 @@ func (c *cluster) printClientChecks(checks []admin.ProgramCheck) {
 	}
 }
 
-// printList prints each item once.
+// printList prints a bulleted list without duplicates.
 func (c *cluster) printList(title string, items []string) {
 	c.Printf("%s:\n", title)
 	for i, item := range items {

@@ -13,7 +13,6 @@ import (
 	"github.com/connectraft/connect/internal/system/input"
 )
 
-// defaultUsers is the file of users when no flag names one.
 const defaultUsers = "users.toml"
 
 func newUser() *cobra.Command {
@@ -51,7 +50,7 @@ func newUserAdd(file *string) *cobra.Command {
 		if _, err := users.Find(args[0]); err == nil {
 			return cli.Failf("%s already contains user %s; use connect user set to change the user", *file, args[0])
 		}
-		return change(c, users, access.Entry{Name: args[0], Role: parsed}, tokenFile == "", tokenFile)
+		return updateUser(c, users, access.Entry{Name: args[0], Role: parsed}, tokenFile == "", tokenFile)
 	}
 	return command
 }
@@ -84,18 +83,18 @@ Clients that authenticated with the old password or token must authenticate agai
 		if ok {
 			entry.Role = parsed
 		}
-		return change(c, users, entry, password, tokenFile)
+		return updateUser(c, users, entry, password, tokenFile)
 	}
 	return command
 }
 
-// change gives a user the secrets that are asked for, and saves the file.
-func change(c *cobra.Command, users *access.File, entry access.Entry, password bool, tokenFile string) error {
+// updateUser sets the user's password or token, and saves the file.
+func updateUser(c *cobra.Command, users *access.File, entry access.Entry, password bool, tokenFile string) error {
 	if tokenFile == "" && c.Flags().Changed("token-file") {
 		return errors.New("--token-file is empty: want the name of a new file")
 	}
 	if password {
-		text, err := askPassword(c, entry.Name)
+		text, err := readPassword(c, entry.Name)
 		if err != nil {
 			return cli.Failf("%w", err)
 		}
@@ -117,7 +116,7 @@ func change(c *cobra.Command, users *access.File, entry access.Entry, password b
 	}
 	if err != nil {
 		if tokenFile != "" && !errors.Is(err, access.ErrNotDurable) {
-			err = errors.Join(err, os.Remove(tokenFile)) // the user was not saved, so the token would be of no use
+			err = errors.Join(err, os.Remove(tokenFile)) // the user was not saved, so the token is useless
 		}
 		return cli.Failf("%w", err)
 	}
@@ -142,7 +141,7 @@ func newUserRemove(file *string) *cobra.Command {
 		}}
 }
 
-// userLine is a user in the output; secrets are not in it.
+// userLine is one row of connect user list. It contains no secrets.
 type userLine struct {
 	Name     string `json:"name"`
 	Role     string `json:"role"`
@@ -169,7 +168,7 @@ func newUserList(file *string) *cobra.Command {
 		for _, e := range users.Users() {
 			line := userLine{e.Name, e.Role.String(), e.Password != "", e.Token != ""}
 			if !asJSON {
-				rows.Line(line.Name, line.Role, mark(line.Password), mark(line.Token))
+				rows.Line(line.Name, line.Role, yesOrDash(line.Password), yesOrDash(line.Token))
 			} else if err := json.NewEncoder(c.OutOrStdout()).Encode(line); err != nil {
 				return err
 			}
@@ -179,7 +178,7 @@ func newUserList(file *string) *cobra.Command {
 	return command
 }
 
-func mark(has bool) string {
+func yesOrDash(has bool) string {
 	if has {
 		return "yes"
 	}

@@ -123,9 +123,9 @@ func (d *dump) visit(f *wal.Frame) error {
 // if the leader has packed them together.
 func (d *dump) printWrites(index, term uint64, data []byte) (printed bool) {
 	err := timeline.Writes(data, func(w timeline.Write) error {
-		words := append(backupcmd.DatabaseWords(w), cli.QuotedWord(w.Name))
+		words := append(backupcmd.DatabaseLabel(w), cli.QuoteArg(w.Name))
 		for _, arg := range w.Args {
-			words = append(words, cli.QuotedWord(string(arg)))
+			words = append(words, cli.QuoteArg(string(arg)))
 		}
 		d.printf("    %d term %d %s\n", index, term, strings.Join(words, " "))
 		printed = true

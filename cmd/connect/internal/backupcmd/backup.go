@@ -24,10 +24,10 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// NewBackup returns connect backup with its subcommands.
+// NewBackup returns the backup command and its subcommands.
 func NewBackup() *cobra.Command {
 	var output, rate, dir, keep string
-	var every time.Duration
+	var interval time.Duration
 	command := &cobra.Command{Use: "backup", Short: "Back up a running cluster, or inspect a backup",
 		Args: cobra.NoArgs,
 		Long: `Take an online backup of all groups, and write it to a file or to standard output.
@@ -42,7 +42,7 @@ Exit codes: 0 success; 1 the backup failed; 2 usage error.`}
 	command.Flags().StringVarP(&output, "output", "o", "-", "output `file`, or - for standard output")
 	command.Flags().StringVar(&rate, "rate", "64MiB", "rate limit in `bytes` per second; 0B = no limit")
 	command.Flags().StringVar(&dir, "follow", "", "back up continuously to this `directory` until interrupted")
-	command.Flags().DurationVar(&every, "whole", time.Hour, "with --follow: interval between full backups")
+	command.Flags().DurationVar(&interval, "whole", time.Hour, "with --follow: interval between full backups")
 	command.Flags().StringVar(&keep, "keep", "", "with --follow: retention `period` for point-in-time restore, such as 36h or 7d (default "+
 		"the previous setting, or back to the latest full backup)")
 	command.MarkFlagsMutuallyExclusive("output", "follow")
@@ -51,8 +51,8 @@ Exit codes: 0 success; 1 the backup failed; 2 usage error.`}
 		if err != nil {
 			return fmt.Errorf("--rate %w", err)
 		}
-		if every <= 0 {
-			return fmt.Errorf("--whole %v: want a positive duration, such as 1h", every)
+		if interval <= 0 {
+			return fmt.Errorf("--whole %v: want a positive duration, such as 1h", interval)
 		}
 		var kept *time.Duration
 		if command.Flags().Changed("keep") {
@@ -69,9 +69,9 @@ Exit codes: 0 success; 1 the backup failed; 2 usage error.`}
 		defer stop()
 		t := &backupClient{Cluster: c, rate: bytes}
 		if dir != "" {
-			return follow(ctx, t, dir, every, kept)
+			return follow(ctx, t, dir, interval, kept)
 		}
-		t.begins = t.progress()
+		t.onGroupStart = t.progress()
 		if isStdout(output) {
 			return untilInterrupted(ctx, func() error { return t.toOutput(ctx) })
 		}
@@ -84,12 +84,12 @@ Exit codes: 0 success; 1 the backup failed; 2 usage error.`}
 // progressPeriod is the minimum time before each progress line, so a quick backup prints none.
 const progressPeriod = 5 * time.Second
 
-// progress returns a function for backupClient.begins that reports the current group.
+// progress returns an onGroupStart callback that prints the current group.
 func (t *backupClient) progress() func(*backup.Group) {
 	last, seen := time.Now(), map[uint64]bool{}
 	return func(g *backup.Group) {
 		if time.Since(last) >= progressPeriod && len(seen) > 0 && !t.JSON {
-			t.Say("receiving group %d; groups received so far: %d", g.ID, len(seen))
+			t.Logf("receiving group %d; groups received so far: %d", g.ID, len(seen))
 			last = time.Now()
 		}
 		seen[g.ID] = true
@@ -110,12 +110,12 @@ func (t *backupClient) toOutput(ctx context.Context) error {
 	if cli.IsTerminal(os.Stdout) {
 		return errors.New("refusing to write a backup to the terminal: specify --output FILE")
 	}
-	begun := false
+	started := false
 	s, err := t.take(ctx, &admin.Backup{}, func() (io.Writer, error) {
-		if begun {
+		if started {
 			return nil, errors.New("cannot retry: an incomplete backup was already written to standard output and is unusable")
 		}
-		begun = true
+		started = true
 		return os.Stdout, nil
 	})
 	if err != nil {
@@ -124,17 +124,17 @@ func (t *backupClient) toOutput(ctx context.Context) error {
 	return printBackup(t.ErrOrStderr(), s, t.JSON, "standard output")
 }
 
-// toFile writes a backup to a temporary file beside path, and renames it when it is complete.
+// toFile writes a backup to path atomically.
 func (t *backupClient) toFile(ctx context.Context, path string) error {
-	if err := checkReplaces(path); err != nil {
+	if err := checkOverwrite(path); err != nil {
 		return cli.Failf("%w", err)
 	}
 	target, err := filepath.EvalSymlinks(path)
-	if err != nil { // there is nothing yet
+	if err != nil { // the file does not exist yet
 		target = path
 	}
 	removeAbandoned(filepath.Dir(target))
-	t.accepts = func(h *backup.Header) error { return checkAnew(target, h) }
+	t.validate = func(h *backup.Header) error { return checkHistoryReset(target, h) }
 	s, err := t.save(ctx, &admin.Backup{}, target)
 	if err != nil {
 		return err
@@ -142,8 +142,8 @@ func (t *backupClient) toFile(ctx context.Context, path string) error {
 	return printBackup(t.OutOrStdout(), s, t.JSON, path)
 }
 
-// checkReplaces refuses to overwrite a file that is not a backup.
-func checkReplaces(path string) error {
+// checkOverwrite returns an error if path exists and is not a backup.
+func checkOverwrite(path string) error {
 	info, err := os.Stat(path) // opening a pipe would block
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -166,12 +166,12 @@ func checkReplaces(path string) error {
 	return nil
 }
 
-// checkAnew refuses to overwrite a backup with one of the same cluster after that has lost everything and begun anew:
-// the old file may be all that is left. A backup of another cluster, or of a restored one, may overwrite it.
-func checkAnew(path string, h *backup.Header) error {
+// checkHistoryReset prevents overwriting a backup after its cluster has lost all data and bootstrapped again, because the old
+// file may be the only copy. A backup of a different or restored cluster may overwrite it.
+func checkHistoryReset(path string, h *backup.Header) error {
 	before, err := backup.ReadHeader(path)
 	if err != nil {
-		return nil // there is none, or it is damaged
+		return nil // the file is missing or corrupted
 	}
 	var history backup.History
 	if err := errors.Join(history.Add(before), history.Add(h)); errors.Is(err, backup.ErrBegunAnew) {
@@ -181,18 +181,18 @@ func checkAnew(path string, h *backup.Header) error {
 	return nil
 }
 
-// save takes a backup and makes it durable under its name, unless there is no group in it.
-func (t *backupClient) save(ctx context.Context, wanted *admin.Backup, path string) (*backup.Summary, error) {
+// save takes a backup and stores it durably at path. A backup without groups is discarded.
+func (t *backupClient) save(ctx context.Context, request *admin.Backup, path string) (*backup.Summary, error) {
 	f, err := createTemp(path)
 	if err != nil {
 		return nil, cli.Failf("%w", err)
 	}
-	s, err := t.take(ctx, wanted, func() (io.Writer, error) {
+	s, err := t.take(ctx, request, func() (io.Writer, error) {
 		_, err := f.Seek(0, io.SeekStart)
 		return f, errors.Join(err, f.Truncate(0))
 	})
-	if err == nil && t.accepts != nil {
-		err = t.accepts(&s.Header)
+	if err == nil && t.validate != nil {
+		err = t.validate(&s.Header)
 	}
 	if err == nil && len(s.Groups) > 0 {
 		err = publish(f, path, s)
@@ -203,7 +203,7 @@ func (t *backupClient) save(ctx context.Context, wanted *admin.Backup, path stri
 	return s, err
 }
 
-// publish verifies a file by reading it back, and gives it its final name.
+// publish fsyncs a temporary file, verifies it by reading it back, and renames it to path.
 func publish(f *os.File, path string, s *backup.Summary) error {
 	err := f.Sync()
 	if err == nil {
@@ -228,8 +228,8 @@ func publish(f *os.File, path string, s *backup.Summary) error {
 	return nil
 }
 
-// backupShown is what --json prints of a backup.
-type backupShown struct {
+// fileReport is the --json output for a backup file.
+type fileReport struct {
 	File   string    `json:"file"`
 	Whole  bool      `json:"whole"`
 	Damage string    `json:"damage,omitempty"`
@@ -244,25 +244,24 @@ type content struct {
 	Bytes int64 `json:"bytes"`
 }
 
-func show(s *backup.Summary, path string) backupShown {
-	shown := backupShown{File: path, Whole: true, Bytes: s.Bytes, SHA256: hex.EncodeToString(s.Digest[:]),
+func newFileReport(s *backup.Summary, path string) fileReport {
+	report := fileReport{File: path, Whole: true, Bytes: s.Bytes, SHA256: hex.EncodeToString(s.Digest[:]),
 		Header: s.Header, Groups: []content{}}
 	for _, g := range s.Groups {
-		shown.Groups = append(shown.Groups, content(g))
+		report.Groups = append(report.Groups, content(g))
 	}
-	slices.SortStableFunc(shown.Groups, func(a, b content) int { return cmp.Compare(a.ID, b.ID) })
-	return shown
+	slices.SortStableFunc(report.Groups, func(a, b content) int { return cmp.Compare(a.ID, b.ID) })
+	return report
 }
 
-// printBackup prints the summary of a whole backup.
 func printBackup(w io.Writer, s *backup.Summary, json bool, path string) error {
-	shown := show(s, path)
+	report := newFileReport(s, path)
 	if json {
-		return writeJSON(w, shown)
+		return writeJSON(w, report)
 	}
 	t := cli.NewTable(w)
 	t.Line("GROUP", "INDEX", "TERM", "SIZE", "")
-	for _, g := range shown.Groups {
+	for _, g := range report.Groups {
 		what := "state"
 		if g.IsLost() {
 			what = "no data: log lost"
@@ -277,7 +276,7 @@ func printBackup(w io.Writer, s *backup.Summary, json bool, path string) error {
 	if s.Shards > 0 {
 		_, _ = fmt.Fprintf(w, "a restore needs [shards] count = %d\n", s.Shards)
 	}
-	if len(shown.Groups) > 1 {
+	if len(report.Groups) > 1 {
 		_, _ = fmt.Fprintln(w, "each group is consistent at its own index; the groups were not captured at the same time")
 	}
 	_, err := fmt.Fprintf(w, "%s is an intact backup of %s: cluster %q, from member %d, started %s\n", path,

@@ -19,65 +19,65 @@ import (
 
 const (
 	followPeriod = time.Second
-	// followBytes is how much log may follow a whole backup before the next whole backup is taken, because a restored
-	// cluster has to apply that log. If the whole backup is larger, its size is the limit.
+	// followBytes is the amount of log that triggers a new full backup, which bounds replay time after a restore. If the last
+	// full backup is larger, its size is the threshold.
 	followBytes = 256 << 20
-	// wholePause is the wait after a whole backup has failed. Each attempt makes a member write snapshots.
-	wholePause = 10 * time.Second
-	// lockName is the file that the process which follows a directory keeps locked.
+	// fullRetryDelay is the delay after a failed full backup. Each attempt makes a member write snapshots.
+	fullRetryDelay = 10 * time.Second
+	// lockName is the lock file that excludes other writers from the directory.
 	lockName = "lock"
 )
 
-// chain is a directory that is kept up to date with a cluster: see chain.go of package backup for its files. The log is
-// still followed while a whole backup is taken, so the directory always restores the newest state that it can.
+// chain maintains a continuous backup in a directory; package backup describes its files. Log entries are still fetched during a
+// full backup, so the directory stays current.
 type chain struct {
 	*backupClient
-	dir    string
-	every  time.Duration
-	keep   time.Duration // for how long every moment can be restored; 0 = since the last whole backup
-	number uint64        // of the last file that was begun
-	newest uint64        // the highest number of a complete file
+	dir      string
+	interval time.Duration
+	keep     time.Duration // retention period; 0 retains history since the last full backup
+	number   uint64        // the last file number allocated
+	newest   uint64        // the highest number of a complete file
 
-	lock      os.FileInfo // of the lock file that this process holds
-	needed    []string    // the files of the newest state: a whole backup, and the log after it
-	lastCheck int         // the index in needed of the file that was checked last
+	lock      os.FileInfo // identifies the lock file that this process holds
+	needed    []string    // the latest full backup and the log files after it
+	lastCheck int         // index in needed of the last file checked
 
-	asOf time.Time // when a member that did not lag has last answered
-	lags int       // answers since then, from the present source
+	asOf time.Time // time of the last response from an up-to-date member
+	lags int       // consecutive lagging responses from the current source
 
-	whole *backup.Summary // the last whole backup in the directory, nil = there is none
-	at    time.Time       // when that was begun
-	since int64           // bytes of the log after it
-	wants bool            // a new whole backup is needed, whatever the age of the last
-	rests time.Time       // no whole backup begins before this time, because the last one has failed
-	taken chan wholeTaken // receives the whole backup under way; nil = there is none
+	full      *backup.Summary // the latest full backup, or nil
+	fullAt    time.Time       // when the latest full backup started
+	logBytes  int64           // size of the log files since then
+	needsFull bool            // forces a full backup regardless of the interval
+	retryAt   time.Time       // earliest time to retry a failed full backup
+	fullDone  chan fullResult // receives the result of the running full backup; nil if none is running
 
 	mu struct {
 		sync.Mutex
-		have map[uint64]backup.Position // where the log of each group is to be followed from
-		lost map[uint64]bool            // groups whose log was lost: the next whole backup has their state
-		// history is the history that the directory belongs to, known even if some files are damaged.
+		positions map[uint64]backup.Position // the last position backed up, per group
+		lost      map[uint64]bool            // groups with a gap in their log, which need a full backup
+		// history identifies the cluster history in the directory. It is set even if some files are corrupted.
 		history backup.History
 	}
 }
 
-type wholeTaken struct {
+type fullResult struct {
 	number uint64
 	*backup.Summary
 	err      error
-	unpruned error // why older files were not removed
+	pruneErr error
 }
 
-// follow keeps a directory up to date until ctx ends. keep is nil if --keep is not given.
-func follow(ctx context.Context, t *backupClient, dir string, every time.Duration, keep *time.Duration) error {
-	var number uint64 // never reused, because a copy of the directory may still have the deleted files
+// follow runs a continuous backup until ctx is done. keep is nil without --keep.
+func follow(ctx context.Context, t *backupClient, dir string, interval time.Duration, keep *time.Duration) error {
+	var number uint64 // never reused, because a copy of the directory may still contain the deleted files
 	for {
-		c := &chain{backupClient: t, dir: dir, every: every, number: number}
+		c := &chain{backupClient: t, dir: dir, interval: interval, number: number}
 		err := c.run(ctx, keep)
 		if !errors.Is(err, errLockLost) {
 			return err
 		}
-		t.Say("%s: %v; restarting", dir, err)
+		t.Logf("%s: %v; restarting", dir, err)
 		number = c.number
 		if c.keep > 0 {
 			keep = &c.keep
@@ -85,7 +85,7 @@ func follow(ctx context.Context, t *backupClient, dir string, every time.Duratio
 	}
 }
 
-// run locks the directory and follows the cluster, until ctx ends or the lock is lost.
+// run locks the directory and keeps it up to date, until ctx is done or the lock is lost.
 func (c *chain) run(ctx context.Context, keep *time.Duration) error {
 	if err := (vfs.OS{}).MkdirAll(c.dir); err != nil {
 		return cli.Failf("%w", err)
@@ -102,19 +102,19 @@ func (c *chain) run(ctx context.Context, keep *time.Duration) error {
 	if c.lock, err = os.Stat(lockPath); err != nil {
 		return cli.Failf("%w", err)
 	}
-	c.accepts, c.lagged = c.check, make(map[uint64]time.Time)
-	c.mu.have, c.mu.lost = make(map[uint64]backup.Position), make(map[uint64]bool)
+	c.validate, c.lagged = c.check, make(map[uint64]time.Time)
+	c.mu.positions, c.mu.lost = make(map[uint64]backup.Position), make(map[uint64]bool)
 	if err := c.resume(); err != nil {
 		return err
 	}
-	if err := c.settleKeep(keep); err != nil {
+	if err := c.initRetention(keep); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
 		cancel()
-		if c.taken != nil {
-			<-c.taken
+		if c.fullDone != nil {
+			<-c.fullDone
 		}
 	}()
 	ticker := time.NewTicker(followPeriod)
@@ -131,7 +131,7 @@ func (c *chain) run(ctx context.Context, keep *time.Duration) error {
 	}
 }
 
-// resume continues where the directory ends. A damaged directory keeps its files until a new whole backup is complete.
+// resume loads the positions from the existing files. Corrupted files are kept until a new full backup completes.
 func (c *chain) resume() error {
 	removeAbandoned(c.dir)
 	files, err := backup.ListAll(c.dir)
@@ -143,32 +143,32 @@ func (c *chain) resume() error {
 	}
 	c.newest = files[len(files)-1].Number
 	c.number = max(c.number, c.newest)
-	c.recall()
+	c.loadHistory()
 	v, err := Verify(c.dir)
 	if err != nil {
-		c.Say("cannot resume from the existing files; taking a full backup: %v", err)
+		c.Logf("cannot resume from the existing files; taking a full backup: %v", err)
 		return nil
 	}
-	c.whole, c.at, c.since, c.asOf = v.Full, v.Full.Taken, v.logBytes, v.AsOf()
+	c.full, c.fullAt, c.logBytes, c.asOf = v.Full, v.Full.Taken, v.logBytes, v.AsOf()
 	c.needed = v.files
 	for group, end := range v.Ends {
 		if end.IsLost {
-			c.mu.lost[group], c.wants = true, true
+			c.mu.lost[group], c.needsFull = true, true
 		} else {
-			c.mu.have[group] = end.Position
+			c.mu.positions[group] = end.Position
 		}
 	}
 	return nil
 }
 
-// recall reads the history of the directory from the headers of its files. It skips damaged files, because the intact
-// ones may be all that is left of the cluster and must not be overwritten by another history.
-func (c *chain) recall() {
+// loadHistory reads the cluster history from the file headers. It skips corrupted files instead of failing, because the intact
+// ones may be the only copy of the data and must not be overwritten by another cluster's backup.
+func (c *chain) loadHistory() {
 	files, err := backup.List(c.dir)
 	if err != nil {
 		return // resume reports the error
 	}
-	last := 0 // the newest whole backup; before it the whole backups are enough
+	last := 0 // the latest full backup; earlier log files need not be read
 	for i, f := range files {
 		if f.IsWhole {
 			last = i
@@ -179,83 +179,82 @@ func (c *chain) recall() {
 			continue
 		}
 		if h, err := backup.ReadHeader(f.Path); err == nil {
-			_ = c.mu.history.Add(h) // a file of another history was about to be removed
+			_ = c.mu.history.Add(h) // a mismatched file was about to be removed
 		}
 	}
 }
 
-// step does the work that is due. It returns only errors that a retry cannot mend.
+// step runs one iteration of the backup loop. It returns only fatal errors.
 func (c *chain) step(ctx context.Context) error {
 	if err := c.checkFiles(); err != nil {
 		return err
 	}
 	select {
-	case w := <-c.taken:
-		c.taken = nil
-		if err := c.endWhole(&w); err != nil {
+	case w := <-c.fullDone:
+		c.fullDone = nil
+		if err := c.finishFull(&w); err != nil {
 			return err
 		}
 	default:
 	}
-	// The log comes first: after an interruption, the snapshots for a whole backup would let the member truncate it.
-	if err := c.followLog(ctx); err != nil {
+	// Fetch the log first: a full backup triggers snapshots, after which the member may compact entries that are still needed.
+	if err := c.fetchLog(ctx); err != nil {
 		return err
 	}
-	if c.taken == nil && c.isDue() {
-		c.beginWhole(ctx)
+	if c.fullDone == nil && c.isDue() {
+		c.startFull(ctx)
 	}
 	return nil
 }
 
 func (c *chain) isDue() bool {
-	if time.Now().Before(c.rests) {
+	if time.Now().Before(c.retryAt) {
 		return false
 	}
-	return c.whole == nil || c.wants || time.Since(c.at) >= c.every || c.since > max(c.whole.Bytes, followBytes)
+	return c.full == nil || c.needsFull || time.Since(c.fullAt) >= c.interval || c.logBytes > max(c.full.Bytes, followBytes)
 }
 
-// beginWhole starts a whole backup while the log is still followed. Log files that are written meanwhile get higher numbers.
-func (c *chain) beginWhole(ctx context.Context) {
+// startFull starts a full backup in the background. Log files written meanwhile get higher numbers.
+func (c *chain) startFull(ctx context.Context) {
 	c.number++
-	number, taken := c.number, make(chan wholeTaken, 1)
-	c.taken, c.wants, c.at, c.since = taken, false, time.Now(), 0
-	isFirst := c.whole == nil
-	t := &backupClient{Cluster: c.Clone(), rate: c.rate, accepts: c.check, begins: func(g *backup.Group) { c.beginGroup(g, isFirst) }}
+	number, fullDone := c.number, make(chan fullResult, 1)
+	c.fullDone, c.needsFull, c.fullAt, c.logBytes = fullDone, false, time.Now(), 0
+	isFirst := c.full == nil
+	t := &backupClient{Cluster: c.Clone(), rate: c.rate, validate: c.check, onGroupStart: func(g *backup.Group) { c.startGroup(g, isFirst) }}
 	go func() {
 		s, err := t.save(ctx, &admin.Backup{}, filepath.Join(c.dir, backup.FileName(number, true)))
-		w := wholeTaken{number: number, Summary: s, err: err}
-		w.unpruned = c.prune(&w) // here, because it reads a whole backup
-		taken <- w
+		w := fullResult{number: number, Summary: s, err: err}
+		w.pruneErr = c.prune(&w) // in the background, because pruning reads a full backup
+		fullDone <- w
 	}()
 }
 
-// beginGroup is called when a whole backup reaches a group. For the first whole backup, and for a group whose log was
-// lost, it starts to follow the log from the position of that state. A group that was created since the last whole
-// backup gets its state with the log instead, because the backup under way counts only once it is complete.
-func (c *chain) beginGroup(g *backup.Group, isFirst bool) {
+// startGroup is called when a full backup reaches a group. For the first full backup, or a group with a gap in its log, log
+// fetching starts at the snapshot's position. A newly created group instead gets its snapshot in a log file, because the running
+// full backup is unusable until it completes.
+func (c *chain) startGroup(g *backup.Group, isFirst bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if _, follows := c.mu.have[g.ID]; !follows && (isFirst || c.mu.lost[g.ID]) {
-		c.mu.have[g.ID] = g.Position
+	if _, follows := c.mu.positions[g.ID]; !follows && (isFirst || c.mu.lost[g.ID]) {
+		c.mu.positions[g.ID] = g.Position
 		delete(c.mu.lost, g.ID)
 	}
 }
 
-// endWhole handles the result of a whole backup.
-func (c *chain) endWhole(w *wholeTaken) error {
+func (c *chain) finishFull(w *fullResult) error {
 	if errors.Is(w.err, errOtherHistory) {
 		return w.err
 	}
-	if w.unpruned != nil && !errors.Is(w.unpruned, os.ErrNotExist) { // checkFiles handles a deleted directory
-		return cli.Failf("%w", w.unpruned)
+	if w.pruneErr != nil && !errors.Is(w.pruneErr, os.ErrNotExist) { // checkFiles handles a deleted directory
+		return cli.Failf("%w", w.pruneErr)
 	}
 	if w.err != nil {
-		c.wants, c.rests = true, time.Now().Add(wholePause)
-		c.Say("full backup failed, will retry: %v", w.err)
+		c.needsFull, c.retryAt = true, time.Now().Add(fullRetryDelay)
+		c.Logf("full backup failed, will retry: %v", w.err)
 		c.ReloadMembers()
 		return nil
 	}
-	c.whole, c.newest = w.Summary, max(c.newest, w.number)
+	c.full, c.newest = w.Summary, max(c.newest, w.number)
 	name := backup.FileName(w.number, true)
 	c.needed = slices.DeleteFunc(c.needed, func(path string) bool {
 		number, _, _ := backup.ParseFileName(filepath.Base(path))
@@ -263,12 +262,12 @@ func (c *chain) endWhole(w *wholeTaken) error {
 	})
 	c.needed = slices.Insert(c.needed, 0, filepath.Join(c.dir, name))
 	if err := c.report(name, w.Summary); err != nil {
-		c.Say("failed to print the backup summary; backups continue: %v", err)
+		c.Logf("failed to print the backup summary; backups continue: %v", err)
 	}
 	return nil
 }
 
-// check refuses a backup of another history, in which the same index and term may mean another entry.
+// check rejects a backup from a different history, in which the same index and term may identify a different entry.
 func (c *chain) check(h *backup.Header) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -281,60 +280,60 @@ func (c *chain) check(h *backup.Header) error {
 
 var errOtherHistory = errors.New("contains backups of a different cluster")
 
-// followLog adds what was written since the last time.
-func (c *chain) followLog(ctx context.Context) error {
+// fetchLog saves the entries committed since the previous call.
+func (c *chain) fetchLog(ctx context.Context) error {
 	c.mu.Lock()
-	// The states that are lacking come with the whole backup that is under way, or about to begin.
-	wanted := &admin.Backup{Only: c.whole == nil || (c.taken != nil || c.isDue()) && len(c.mu.lost) > 0}
-	for group, at := range c.mu.have {
-		wanted.Have = append(wanted.Have, admin.Have{Group: group, Index: at.Index, Term: at.Term})
+	// Do not request missing snapshots if a running or imminent full backup will provide them.
+	request := &admin.Backup{Only: c.full == nil || (c.fullDone != nil || c.isDue()) && len(c.mu.lost) > 0}
+	for group, at := range c.mu.positions {
+		request.Have = append(request.Have, admin.Have{Group: group, Index: at.Index, Term: at.Term})
 	}
 	c.mu.Unlock()
-	if len(wanted.Have) == 0 {
+	if len(request.Have) == 0 {
 		return nil
 	}
 	name := backup.FileName(c.number+1, false)
-	s, err := c.save(ctx, wanted, filepath.Join(c.dir, name))
+	s, err := c.save(ctx, request, filepath.Join(c.dir, name))
 	if errors.Is(err, errOtherHistory) {
 		return err
 	}
 	if err != nil {
-		c.Say("log backup failed%s: %v", c.asOfText(), err)
-		c.wants = c.wants || c.keep > 0 && errors.Is(err, syscall.ENOSPC) // the attempt removes what has expired
+		c.Logf("log backup failed%s: %v", c.asOfText(), err)
+		c.needsFull = c.needsFull || c.keep > 0 && errors.Is(err, syscall.ENOSPC) // a full backup attempt prunes expired files
 		c.ReloadMembers()
 		return nil
 	}
 	if !s.Lags { // a lagging member may have a stale membership
 		c.Track(ctx, c.source.Admin)
 	}
-	c.noteAnswer(s)
+	c.recordResponse(s)
 	if len(s.Groups) == 0 {
 		return nil
 	}
 	c.number++
 	c.newest = c.number
-	c.since += s.Bytes
+	c.logBytes += s.Bytes
 	c.needed = append(c.needed, filepath.Join(c.dir, name))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, g := range s.Groups {
 		if !g.IsLost() {
-			c.mu.have[g.ID] = g.Position
+			c.mu.positions[g.ID] = g.Position
 			delete(c.mu.lost, g.ID)
 			continue
 		}
-		c.Say("the log of group %d after index %d is no longer available: taking a full backup", g.ID,
-			c.mu.have[g.ID].Index)
-		delete(c.mu.have, g.ID)
-		c.mu.lost[g.ID], c.wants = true, true
+		c.Logf("the log of group %d after index %d is no longer available: taking a full backup", g.ID,
+			c.mu.positions[g.ID].Index)
+		delete(c.mu.positions, g.ID)
+		c.mu.lost[g.ID], c.needsFull = true, true
 	}
 	return nil
 }
 
-// report prints that there is a whole backup.
+// report prints the summary of a completed full backup.
 func (c *chain) report(name string, s *backup.Summary) error {
 	if c.JSON {
-		if err := c.PrintJSON(show(s, name)); err != nil {
+		if err := c.PrintJSON(newFileReport(s, name)); err != nil {
 			return err
 		}
 	} else {

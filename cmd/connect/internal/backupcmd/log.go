@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	shownArgs     = 4  // of a command
-	shownArgBytes = 40 // of each
+	shownArgs     = 4  // arguments printed per command
+	shownArgBytes = 40 // bytes printed per argument
 	// logTimeLayout keeps all digits, so that the time can be given to --until.
 	logTimeLayout = "2006-01-02T15:04:05.000000000Z07:00"
 )
@@ -34,8 +34,8 @@ Exit codes: 0 success; 1 a file is corrupted; 2 usage error or no backup found.`
 	f.StringVar(&until, "until", "", "list only writes before this `time`")
 	f.StringVar(&name, "command", "", "list only commands with this `name` (case-insensitive)")
 	command.RunE = func(c *cobra.Command, args []string) error {
-		first, errFrom := momentFlag(c, "from", from)
-		end, errUntil := momentFlag(c, "until", until)
+		first, errFrom := timeFlag(c, "from", from)
+		end, errUntil := timeFlag(c, "until", until)
 		if err := errors.Join(errFrom, errUntil, cli.ResetSignals(c.Context())); err != nil {
 			return err
 		}
@@ -43,27 +43,27 @@ Exit codes: 0 success; 1 a file is corrupted; 2 usage error or no backup found.`
 		if first.IsZero() {
 			zone = end.Location()
 		}
-		damage, err := timeline.Commands(args[0], func(w *timeline.Command) error {
+		corruption, err := timeline.Commands(args[0], func(w *timeline.Command) error {
 			if w.Time.Before(first) || !end.IsZero() && !w.Time.Before(end) || name != "" && !strings.EqualFold(name, w.Name) {
 				return nil
 			}
 			return printCommand(c.OutOrStdout(), w, zone)
 		})
-		if err == nil && len(damage) > 0 {
-			return cli.Failf("some writes are not listed: %w", errors.Join(damage...))
+		if err == nil && len(corruption) > 0 {
+			return cli.Failf("some writes are not listed: %w", errors.Join(corruption...))
 		}
 		return err
 	}
 	return command
 }
 
-// momentFlag returns the time in a flag, or the zero time if the flag is not given. An empty value is an error: it may
-// come from a variable that is not set.
-func momentFlag(c *cobra.Command, name, value string) (time.Time, error) {
+// timeFlag parses a time flag, or returns the zero time if the flag is absent. An empty value is an error, since it may come from
+// an unset shell variable.
+func timeFlag(c *cobra.Command, name, value string) (time.Time, error) {
 	if !c.Flags().Changed(name) {
 		return time.Time{}, nil
 	}
-	at, err := parseMoment(value, time.Now())
+	at, err := parseTime(value, time.Now())
 	if err != nil {
 		return at, fmt.Errorf("--%s %q: %w", name, value, err)
 	}
@@ -71,30 +71,29 @@ func momentFlag(c *cobra.Command, name, value string) (time.Time, error) {
 }
 
 func printCommand(w io.Writer, c *timeline.Command, zone *time.Location) error {
-	words := append(DatabaseWords(c.Write), shownWord([]byte(c.Name)))
+	fields := append(DatabaseLabel(c.Write), formatArg([]byte(c.Name)))
 	for _, arg := range c.Args[:min(len(c.Args), shownArgs)] {
-		words = append(words, shownWord(arg))
+		fields = append(fields, formatArg(arg))
 	}
 	if len(c.Args) > shownArgs {
-		words = append(words, "...")
+		fields = append(fields, "...")
 	}
 	_, err := fmt.Fprintf(w, "%s group %d index %d %s\n", c.Time.In(zone).Format(logTimeLayout), c.Group, c.Index,
-		strings.Join(words, " "))
+		strings.Join(fields, " "))
 	return err
 }
 
-// DatabaseWords names the database of a write, unless it is the first.
-func DatabaseWords(w timeline.Write) []string {
+// DatabaseLabel returns the output field for a write's Redis database, or nil for database 0.
+func DatabaseLabel(w timeline.Write) []string {
 	if w.Database == 0 {
 		return nil
 	}
 	return []string{fmt.Sprintf("[database %d]", w.Database)}
 }
 
-// shownWord shortens a word of a client, and quotes it unless it is plain.
-func shownWord(word []byte) string {
-	text := cli.QuotedWord(string(word[:min(len(word), shownArgBytes)]))
-	if len(word) > shownArgBytes {
+func formatArg(arg []byte) string {
+	text := cli.QuoteArg(string(arg[:min(len(arg), shownArgBytes)]))
+	if len(arg) > shownArgBytes {
 		text += "..."
 	}
 	return text

@@ -22,7 +22,7 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// NewRestore returns connect restore.
+// NewRestore returns the restore command.
 func NewRestore() *cobra.Command {
 	var file, id, data, after, until string
 	var attempt uint
@@ -54,7 +54,7 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted or does 
 	command.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := withCleanExit(c.Context())
 		defer stop()
-		moment, err := momentFlag(c, "until", until)
+		restorePoint, err := timeFlag(c, "until", until)
 		if err != nil {
 			return err
 		}
@@ -76,7 +76,7 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted or does 
 			}()
 			lock, err := os.Open(m.Dir)
 			if err != nil {
-				continue // restore.Write reports why
+				continue // restore.Write reports the error
 			}
 			defer func() { _ = lock.Close() }()
 			if errors.Is(vfs.TryLock(lock), vfs.ErrLocked) {
@@ -84,7 +84,7 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted or does 
 			}
 		}
 		path := args[0]
-		if isPipe(path) && moment.IsZero() {
+		if isPipe(path) && restorePoint.IsZero() {
 			spooled, err := spool(ctx, path)
 			if err != nil {
 				return explainInterrupt(ctx, err)
@@ -94,7 +94,7 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted or does 
 		}
 		var source *restoreSource
 		err = untilInterrupted(ctx, func() (err error) {
-			source, err = sourceOf(path, moment)
+			source, err = sourceOf(path, restorePoint)
 			return err
 		})
 		if err != nil {
@@ -103,13 +103,13 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted or does 
 		if err := members[0].CheckShards(source.shards); err != nil {
 			return cli.Failf("nothing was written: %w", err)
 		}
-		// Only members of the same generation accept each other. So it must be the same on every machine, and differ for
-		// another attempt, another backup, another moment or another placement.
+		// Members accept only peers of their own generation, so the generation must be identical on every machine. It must differ
+		// for a different attempt, backup, point in time or placement.
 		content := fmt.Appendf(nil, "attempt %d of %s with %v: %x%x", attempt, members[0].Cluster, members[0].Voters,
 			source.identity, members[0].Placement())
 		g := generation.Of(max(earlier, generation.ID(source.before)),
 			source.at.Add(time.Duration(max(attempt, 1)-1)*time.Second), content)
-		for i := range members { // before any of them is written
+		for i := range members { // check all directories before writing any
 			m := &members[i]
 			m.Generation, m.Cuts = g, source.cuts
 			if restore.IsWritten(*m) {
@@ -130,7 +130,7 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted or does 
 	return command
 }
 
-// explainInterrupt replaces the error of a restore that a signal has ended.
+// explainInterrupt replaces err with instructions for resuming if the restore was interrupted.
 func explainInterrupt(ctx context.Context, err error) error {
 	if ctx.Err() == nil {
 		return err
@@ -169,15 +169,15 @@ func spool(ctx context.Context, pipe string) (*os.File, error) {
 // restoreSource is the state that a restore writes.
 type restoreSource struct {
 	files    []string
-	cuts     map[uint64]backup.Cut // nil = everything in the files
-	before   string                // the generation of the cluster that it comes from
-	at       time.Time             // the time for the new generation
-	identity []byte                // tells it from every other state
-	report   string                // for people
-	shards   int                   // 0 = the backup is not sharded
+	cuts     map[uint64]backup.Cut // where to truncate each group's log; nil to restore everything
+	before   string                // generation of the backed-up cluster
+	at       time.Time             // timestamp of the new generation
+	identity []byte                // uniquely identifies the restored state
+	report   string                // summary to print
+	shards   int                   // 0 for an unsharded backup
 }
 
-// sourceOf verifies a backup. It returns the state just before a moment, or the newest state if until is zero.
+// sourceOf verifies a backup and returns the state just before until, or the latest state if until is zero.
 func sourceOf(path string, until time.Time) (*restoreSource, error) {
 	if !until.IsZero() {
 		return sourceUntil(path, until)
@@ -191,7 +191,7 @@ func sourceOf(path string, until time.Time) (*restoreSource, error) {
 		report: restoredState(v) + v.ageText(path, now), shards: v.Full.Shards}, nil
 }
 
-// restoredState says how old the state in a backup is, and which groups lack more than the others.
+// restoredState describes the time of the restored state, and any groups that end earlier.
 func restoredState(v *Verified) string {
 	text, lost := fmt.Sprintf("restored the state as of %s\n", v.AsOf().Format(time.RFC3339)), v.lost()
 	for _, group := range lost {
@@ -204,7 +204,7 @@ func restoredState(v *Verified) string {
 	return text
 }
 
-// writeMembers writes the data directories that an interrupted command has not written already.
+// writeMembers writes the data directories, skipping those that an interrupted run has completed.
 func writeMembers(ctx context.Context, out, warnings io.Writer, members []restore.Target, backups []string) error {
 	for _, m := range members {
 		what := "is ready to start"
@@ -229,7 +229,7 @@ func writeMembers(ctx context.Context, out, warnings io.Writer, members []restor
 	return nil
 }
 
-// RestoreTargets returns the members that are to be written, and where.
+// RestoreTargets returns the members to restore and their data directories.
 func RestoreTargets(file, id, data string) ([]restore.Target, error) {
 	cfg, err := config.Load(file, config.Overrides{ID: id, Data: data, NoNode: id == "", Environ: os.Getenv})
 	if err != nil {

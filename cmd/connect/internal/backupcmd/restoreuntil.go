@@ -13,23 +13,23 @@ import (
 	"github.com/connectraft/connect/internal/operate/timeline"
 )
 
-// aheadMax is how far one clock may be ahead of another before a command mentions it.
-const aheadMax = 5 * time.Second
+// maxClockSkew is the clock skew above which a warning is printed.
+const maxClockSkew = 5 * time.Second
 
-// sourceUntil returns the state of a directory just before a moment.
+// sourceUntil plans a point-in-time restore of the state just before until.
 func sourceUntil(dir string, until time.Time) (*restoreSource, error) {
 	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
 		return nil, fmt.Errorf("--until needs a directory written by connect backup --follow: %s is a single backup", dir)
 	}
 	plan, err := timeline.PlanFor(dir, until)
 	if errors.Is(err, timeline.ErrNotKept) {
-		return nil, notKept(dir, until)
+		return nil, outOfRangeError(dir, until)
 	}
 	if err != nil {
 		return nil, err
 	}
 	text := fmt.Sprintf("restored the state as of just before %s\n", until.Format(time.RFC3339Nano))
-	if plan.Ahead > aheadMax {
+	if plan.Ahead > maxClockSkew {
 		text += fmt.Sprintf("log timestamps were up to %s ahead of a member's clock, so the state may be that much older than requested: "+
 			"use a timestamp from connect backup log %s\n", ageText(plan.Ahead), overview.Word(dir))
 	}
@@ -38,16 +38,16 @@ func sourceUntil(dir string, until time.Time) (*restoreSource, error) {
 		report: text, shards: plan.Base.Shards}, nil
 }
 
-// notKept says which moments a directory has instead of the wanted one, in the zone of the wanted one.
-func notKept(dir string, until time.Time) error {
+// outOfRangeError returns an error that lists the restorable time ranges, in the time zone of until.
+func outOfRangeError(dir string, until time.Time) error {
 	kept, err := timeline.Survey(dir)
 	if err != nil {
 		return err
 	}
 	text := fmt.Sprintf("nothing was written: %s does not cover %s\n%s", dir, until.Format(time.RFC3339Nano),
 		rangesText(kept.Ranges, until.Location()))
-	for _, damage := range kept.Damage {
-		text += fmt.Sprintf("%v\n", damage)
+	for _, corruption := range kept.Damage {
+		text += fmt.Sprintf("%v\n", corruption)
 	}
 	for _, r := range slices.Backward(kept.Ranges) {
 		if r.To.Before(until) {
@@ -58,7 +58,6 @@ func notKept(dir string, until time.Time) error {
 	return cli.Failf("%s", strings.TrimSpace(text))
 }
 
-// rangesText lists the moments that a directory restores.
 func rangesText(ranges []timeline.Range, zone *time.Location) string {
 	if len(ranges) == 0 {
 		return "no restore points are available for --until\n"

@@ -9,8 +9,8 @@ import (
 	"github.com/connectraft/connect/cmd/connect/internal/remote"
 )
 
-// withCleanExit is for commands that have files to clean up, and so must not be killed by SIGHUP or SIGPIPE. SIGHUP ends the
-// returned context, unless nohup has disabled it. A write to a closed pipe returns an error.
+// withCleanExit prevents SIGHUP and SIGPIPE from killing a command that has files to clean up. SIGHUP cancels the returned
+// context, except under nohup. A write to a closed pipe returns an error.
 func withCleanExit(ctx context.Context) (context.Context, context.CancelFunc) {
 	signal.Ignore(syscall.SIGPIPE)
 	if signal.Ignored(syscall.SIGHUP) {
@@ -19,8 +19,8 @@ func withCleanExit(ctx context.Context) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(ctx, syscall.SIGHUP)
 }
 
-// untilInterrupted runs work that may block on a pipe. If ctx ends first, it returns ErrInterrupted and leaves the work
-// running, so the command must then exit without reading its results.
+// untilInterrupted runs work, which may block on a pipe. If ctx is done first, it returns ErrInterrupted and leaves work running,
+// so the command must exit without reading its results.
 func untilInterrupted(ctx context.Context, work func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- work() }()

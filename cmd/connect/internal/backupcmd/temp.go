@@ -13,7 +13,7 @@ import (
 // A backup is written to a temporary file, which its process keeps locked. A temporary file without a lock was therefore
 // left by a killed process, and any later run may remove it.
 
-// tempName matches the names that createTemp chooses. In a followed directory it also matches those of earlier releases.
+// tempName matches the names that createTemp generates, and the temporary files of backup --follow in earlier releases.
 var tempName = regexp.MustCompile(`\.connect-\d+\.part$|^\d{10}\.(whole|log)\.\d+\.part$`)
 
 // createTemp creates and locks a temporary file in the directory of path.
@@ -28,7 +28,7 @@ func createTemp(path string) (*os.File, error) {
 		if !isTaken && !isMissing(f.Name()) {
 			return f, nil
 		}
-		_ = f.Close() // another process has found the file before it was locked, and removes it
+		_ = f.Close() // another process found the file before it was locked, and is removing it
 	}
 }
 
@@ -59,13 +59,12 @@ func removeTemp(f *os.File) {
 
 // releaseTemp calls move to rename or remove a temporary file while it is still locked, and closes the file.
 func releaseTemp(f *os.File, move func(name string) error) error {
-	if runtime.GOOS == "windows" { // it cannot rename or remove an open file
+	if runtime.GOOS == "windows" { // Windows cannot rename or remove an open file
 		return errors.Join(f.Close(), move(f.Name()))
 	}
 	return errors.Join(move(f.Name()), f.Close())
 }
 
-// isMissing reports whether a file certainly does not exist.
 func isMissing(path string) bool {
 	_, err := os.Stat(path)
 	return errors.Is(err, os.ErrNotExist)

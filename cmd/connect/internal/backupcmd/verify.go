@@ -65,19 +65,19 @@ Exit codes: 0 the backup is intact; 1 it is corrupted or too old; 2 the input is
 	return command
 }
 
-// verifyDirectory reads the files of the newest state, and the history before them.
+// verifyDirectory verifies both the latest state and the retained history.
 func verifyDirectory(dir string) (*Verified, error) {
 	v, err := Verify(dir)
-	kept, unread := timeline.Survey(dir)
+	kept, surveyErr := timeline.Survey(dir)
 	switch {
-	case unread != nil:
-		return nil, cmp.Or(err, unread)
+	case surveyErr != nil:
+		return nil, cmp.Or(err, surveyErr)
 	case err != nil:
 		return nil, fmt.Errorf("%w\n%s", err, strings.TrimSpace(rangesText(kept.Ranges, time.UTC)))
 	}
 	// connect backup --follow may have removed expired files meanwhile.
-	if damage := slices.DeleteFunc(kept.Damage, func(err error) bool { return errors.Is(err, os.ErrNotExist) }); len(damage) > 0 {
-		return nil, cli.Failf("the history in %s is CORRUPTED, but the latest state is intact: %w\n%s", dir, errors.Join(damage...),
+	if corruption := slices.DeleteFunc(kept.Damage, func(err error) bool { return errors.Is(err, os.ErrNotExist) }); len(corruption) > 0 {
+		return nil, cli.Failf("the history in %s is CORRUPTED, but the latest state is intact: %w\n%s", dir, errors.Join(corruption...),
 			strings.TrimSpace(rangesText(kept.Ranges, time.UTC)))
 	}
 	v.ranges = kept.Ranges
@@ -93,11 +93,11 @@ func verifyFile(name string) (*backup.Summary, error) {
 	return verifyStream(name, f)
 }
 
-// verifyStream reads a backup to its end. name is for errors.
+// verifyStream verifies the backup in r. name is used in error messages.
 func verifyStream(name string, r io.Reader) (*backup.Summary, error) {
 	s, err := backup.Verify(r, nil)
-	if damage, ok := errors.AsType[*backup.DamageError](err); ok {
-		return nil, cli.Failf("%s is CORRUPTED: %w", name, damage)
+	if corruption, ok := errors.AsType[*backup.DamageError](err); ok {
+		return nil, cli.Failf("%s is CORRUPTED: %w", name, corruption)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
@@ -105,30 +105,29 @@ func verifyStream(name string, r io.Reader) (*backup.Summary, error) {
 	return s, nil
 }
 
-// Verified is a whole backup, and the parts of the log that follow it in a directory.
+// Verified describes a verified full backup and, for a directory, the log files that follow it.
 type Verified struct {
 	files       []string
 	Full, last  *backup.Summary
 	history     backup.History
 	logBytes    int64
 	Ends        backup.Ends
-	taken       map[uint64]time.Time // by group: when the last file was started that leads to its end
-	digests     []byte               // of all files
+	taken       map[uint64]time.Time // per group, the start time of the last file that brought it up to date
+	digests     []byte               // concatenated digests of all files
 	isDirectory bool
-	checked     time.Time        // when a member that did not lag has last said that there is nothing more
-	ranges      []timeline.Range // only from verifyDirectory
+	checked     time.Time        // when an up-to-date member last confirmed that the backup was current
+	ranges      []timeline.Range // set only by verifyDirectory
 }
 
-// Verify reads the files that have the newest state.
+// Verify verifies the files needed to restore the latest state.
 func Verify(path string) (*Verified, error) {
 	v, err := verifyChain(path)
-	if errors.Is(err, os.ErrNotExist) { // connect backup --follow may have replaced the files with a new whole backup
+	if errors.Is(err, os.ErrNotExist) { // connect backup --follow may have replaced the files with a new full backup
 		return verifyChain(path)
 	}
 	return v, err
 }
 
-// verifyChain makes one attempt for Verify.
 func verifyChain(path string) (*Verified, error) {
 	checked := backup.ReadChecked(path)
 	files, err := backup.Chain(path)
@@ -139,8 +138,8 @@ func verifyChain(path string) (*Verified, error) {
 	for i, name := range files {
 		s, err := verifyFile(name)
 		if err == nil {
-			if wrong := v.add(s); wrong != nil {
-				err = cli.Failf("%s: %w", name, wrong)
+			if addErr := v.add(s); addErr != nil {
+				err = cli.Failf("%s: %w", name, addErr)
 			}
 		}
 		if err != nil && i > 0 {
@@ -201,17 +200,17 @@ func (v *Verified) CopyGroups(w *backup.Writer, groups []uint64) error {
 	return nil
 }
 
-// lost returns the groups whose log was lost, in order. The files after that have nothing of them.
+// lost returns the sorted IDs of the groups with a gap in their log. Later files contain no data for them.
 func (v *Verified) lost() []uint64 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.Ends)), func(group uint64) bool { return !v.Ends[group].IsLost })
 }
 
-// lostSince returns the time up to which the files have all writes of a group whose log was lost.
+// lostSince returns the time up to which the backup is complete for a group with a gap.
 func (v *Verified) lostSince(group uint64) time.Time {
 	return cmp.Or(v.taken[group], v.Full.Taken)
 }
 
-// AsOf returns the time up to which the files have all writes of all groups.
+// AsOf returns the time up to which the backup contains all writes of all groups.
 func (v *Verified) AsOf() time.Time {
 	at := v.checked
 	for _, group := range v.lost() {
@@ -222,38 +221,38 @@ func (v *Verified) AsOf() time.Time {
 	return at
 }
 
-// followedShown is what --json prints of a directory.
-type followedShown struct {
+// directoryReport is the --json output for a backup directory.
+type directoryReport struct {
 	Directory string           `json:"directory"`
 	Whole     bool             `json:"whole"`
 	Files     int              `json:"files"`
 	Bytes     int64            `json:"bytes"`
 	Last      time.Time        `json:"last"`  // when the last file was started
-	AsOf      time.Time        `json:"as_of"` // up to when no group lacks a write
-	Groups    []endOf          `json:"groups"`
-	Ranges    []timeline.Range `json:"ranges"` // of the moments for restore --until
+	AsOf      time.Time        `json:"as_of"` // see Verified.AsOf
+	Groups    []groupEnd       `json:"groups"`
+	Ranges    []timeline.Range `json:"ranges"` // valid times for restore --until
 	backup.Header
 }
 
-type endOf struct {
+type groupEnd struct {
 	Group uint64 `json:"group"`
 	backup.Position
-	Lost bool `json:"lost,omitempty"` // what came after it
+	Lost bool `json:"lost,omitempty"` // the entries after Position were lost
 }
 
-// print says up to which point a directory restores each group.
+// print prints the position up to which each group can be restored.
 func (v *Verified) print(w io.Writer, asJSON bool, dir string, now time.Time) error {
-	shown := followedShown{Directory: dir, Whole: true, Files: len(v.files), Bytes: v.Full.Bytes + v.logBytes,
+	report := directoryReport{Directory: dir, Whole: true, Files: len(v.files), Bytes: v.Full.Bytes + v.logBytes,
 		Last: v.last.Taken, AsOf: v.AsOf(), Ranges: v.ranges, Header: v.Full.Header}
 	for _, id := range slices.Sorted(maps.Keys(v.Ends)) {
-		shown.Groups = append(shown.Groups, endOf{id, v.Ends[id].Position, v.Ends[id].IsLost})
+		report.Groups = append(report.Groups, groupEnd{id, v.Ends[id].Position, v.Ends[id].IsLost})
 	}
 	if asJSON {
-		return writeJSON(w, shown)
+		return writeJSON(w, report)
 	}
 	t := cli.NewTable(w)
 	t.Line("GROUP", "INDEX", "TERM", "")
-	for _, g := range shown.Groups {
+	for _, g := range report.Groups {
 		note := ""
 		if g.Lost {
 			note = "later log entries were lost before the next full backup"
@@ -264,10 +263,9 @@ func (v *Verified) print(w io.Writer, asJSON bool, dir string, now time.Time) er
 		return err
 	}
 	_, err := fmt.Fprintf(w, "%s is intact: cluster %q as of %s, in a full backup of %s and %d log files totaling %s\n%s%s",
-		dir, v.Full.Cluster, shown.AsOf.Format(time.RFC3339), overview.Bytes(v.Full.Bytes), len(v.files)-1,
+		dir, v.Full.Cluster, report.AsOf.Format(time.RFC3339), overview.Bytes(v.Full.Bytes), len(v.files)-1,
 		overview.Bytes(v.logBytes), rangesText(v.ranges, time.UTC), v.ageText(dir, now))
 	return err
 }
 
-// writeJSON writes a value in one line.
 func writeJSON(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }

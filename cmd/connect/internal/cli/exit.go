@@ -1,4 +1,4 @@
-// Package cli is how every command deals with its host: exit codes, interrupts, output and local files.
+// Package cli provides the exit codes, signal handling, output formatting and file helpers shared by all commands.
 package cli
 
 import (
@@ -13,16 +13,16 @@ import (
 
 // Exit codes of every command.
 const (
-	ExitOK      = 0 // done; the cluster is healthy; the log is whole
-	ExitFailed  = 1 // not done; the cluster is not healthy; the log is damaged
-	ExitUsage   = 2 // the command line is wrong, or what it names cannot be read
-	ExitUnknown = 3 // it is not known whether, or how far, it was done; or the output is not whole
+	ExitOK      = 0 // success, a healthy cluster, or an intact log
+	ExitFailed  = 1 // failure, an unhealthy cluster, or a corrupted log
+	ExitUsage   = 2 // invalid arguments or unreadable input
+	ExitUnknown = 3 // unknown outcome or incomplete output
 )
 
-// ErrFailed ends a command with ExitFailed, after the command has printed the reason.
+// ErrFailed makes a command exit with ExitFailed when it has already printed the reason.
 var ErrFailed = errors.New("command failed")
 
-// ExitError ends a command with a code of its own.
+// ExitError is an error with a specific exit code.
 type ExitError struct {
 	Code int
 	Err  error
@@ -31,13 +31,13 @@ type ExitError struct {
 func (e *ExitError) Error() string { return e.Err.Error() }
 func (e *ExitError) Unwrap() error { return e.Err }
 
-// Failf returns an error that ends a command with ExitFailed.
+// Failf formats an error with the exit code ExitFailed.
 func Failf(format string, args ...any) error {
 	return &ExitError{Code: ExitFailed, Err: fmt.Errorf(format, args...)}
 }
 
-// ResetSignals restores the default handling of signals, so that the first one ends the process. Call it before work that ignores
-// the context and is safe to kill.
+// ResetSignals restores default signal handling, so that the first signal terminates the process. Call it before work that
+// ignores the context and is safe to kill.
 func ResetSignals(ctx context.Context) error {
 	signal.Reset(os.Interrupt, syscall.SIGTERM)
 	if ctx.Err() != nil {
@@ -46,7 +46,7 @@ func ResetSignals(ctx context.Context) error {
 	return nil
 }
 
-// Sleep reports whether it slept to the end.
+// Sleep waits for pause. It returns false if ctx is done first.
 func Sleep(ctx context.Context, pause time.Duration) bool {
 	timer := time.NewTimer(pause)
 	defer timer.Stop()

@@ -11,8 +11,8 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// KeepOwner lets a node read what root has written to its data directory. A failure is only a warning: the data is whole, and
-// the node may run as root.
+// KeepOwner transfers files that root has written in a data directory to the directory's owner. A failure is only a warning,
+// because the data is intact and the node may run as root.
 func KeepOwner(warnings io.Writer, dir string) {
 	if err := vfs.KeepOwner(dir, generation.FileName, "wal", "snap", "state"); err != nil {
 		_, _ = fmt.Fprintf(warnings, "warning: %q; unless the node runs as root, use chown -R to make its user the owner of the files "+
@@ -36,10 +36,10 @@ func ReplaceFile(path string, text []byte, mode os.FileMode) error {
 	return vfs.OS{}.SyncName(path)
 }
 
-// CheckPath rejects a path that was probably not meant literally. what names it in the error.
-func CheckPath(what, path string) error {
+// CheckPath rejects a path that was probably not meant literally. label describes the path in the error.
+func CheckPath(label, path string) error {
 	if flaw := input.PathFlaw(path); flaw != "" {
-		return fmt.Errorf("%s %q: the path %s; want a literal path", what, path, flaw)
+		return fmt.Errorf("%s %q: the path %s; want a literal path", label, path, flaw)
 	}
 	return nil
 }

@@ -14,23 +14,23 @@ import (
 	"github.com/connectraft/connect/internal/system/escape"
 )
 
-// Table aligns columns to the left.
+// Table prints rows in left-aligned columns.
 type Table struct{ w *tabwriter.Writer }
 
 func NewTable(w io.Writer) Table { return Table{tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)} }
 
 // Line adds a row.
 func (t Table) Line(cells ...any) {
-	words := make([]string, len(cells))
+	texts := make([]string, len(cells))
 	for i, cell := range cells {
-		words[i] = overview.Line(fmt.Sprint(cell))
+		texts[i] = overview.Line(fmt.Sprint(cell))
 	}
-	_, _ = fmt.Fprintln(t.w, strings.Join(words, "\t")) // errors show at Flush
+	_, _ = fmt.Fprintln(t.w, strings.Join(texts, "\t")) // Flush reports write errors
 }
 
 func (t Table) Flush() error { return t.w.Flush() }
 
-// Flush writes out what the output of a command has buffered.
+// Flush flushes a command's output if it is buffered.
 func Flush(w io.Writer) error {
 	if b, ok := escape.Raw(w).(interface{ Flush() error }); ok {
 		return b.Flush()
@@ -38,7 +38,7 @@ func Flush(w io.Writer) error {
 	return nil
 }
 
-// Printable escapes what a terminal would interpret, except for the ends of lines.
+// Printable escapes terminal control characters other than newlines.
 func Printable(text string) string {
 	lines := strings.Split(strings.NewReplacer("\t", "    ", "\r\n", "\n").Replace(text), "\n")
 	for i := range lines {
@@ -47,8 +47,8 @@ func Printable(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-// QuotedWord quotes a word of a client unless it is plain.
-func QuotedWord(text string) string {
+// QuoteArg quotes a command argument if it is empty or contains spaces or special characters.
+func QuoteArg(text string) string {
 	if quoted := strconv.Quote(text); text == "" || len(quoted) != len(text)+2 || strings.Contains(text, " ") {
 		return quoted
 	}

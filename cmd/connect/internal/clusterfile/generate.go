@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/system/input"
 )
 
-// ports of the first member on a machine. Each further one on the same machine has the next ones.
+// Ports of the first member on a host. Additional members on the same host use consecutive ports.
 const (
 	portClient = 7001
 	portPeer   = 7101
@@ -21,7 +21,7 @@ const (
 )
 
 const (
-	// DevDir has the program, the logs and the data of connect dev.
+	// DevDir holds the binaries, logs and data of connect dev.
 	DevDir = ".connect"
 	// DevFile is the cluster file that connect dev writes if the user has none.
 	DevFile = DevDir + "/cluster.toml"
@@ -61,7 +61,7 @@ func Generate(cluster string, hosts []string, http bool) (string, error) {
 	return b.String(), err
 }
 
-// parseHost returns the host that an argument names. An IPv6 address may have brackets, as in the cluster file.
+// parseHost validates a host argument. An IPv6 address may be in brackets, as in the cluster file.
 func parseHost(arg string) (string, error) {
 	for _, address := range []string{arg + ":0", net.JoinHostPort(arg, "0")} {
 		if host, _, ok := input.SplitAddress(address); ok && host != "" {

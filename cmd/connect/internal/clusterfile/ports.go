@@ -18,16 +18,16 @@ import (
 )
 
 const (
-	// MovedFile is a copy of the cluster file with other ports. It exists if the last connect dev found a port in use.
+	// MovedFile is a copy of the cluster file with shifted ports. It exists if the last connect dev found a port in use.
 	MovedFile = DevDir + "/moved.toml"
 	// movedHeader is its first line.
 	movedHeader = "# connect dev, as process %d, has added %d to the ports of %q.\n"
 )
 
-// ClaimPorts returns an address of the members that is in use, or else a claim on all of them.
+// ClaimPorts reserves the members' ports until claim is closed. If an address is in use, it returns that address instead.
 //
-// The TCP ports are unused during a build and a restart, when another connect dev would find them free. So the claim is a UDP
-// socket at the first peer address: it disturbs no node, and ends with this process.
+// The TCP ports are unbound during builds and restarts, when another connect dev could take them. The reservation is therefore a
+// UDP socket on the first peer address, which does not conflict with the node and is released when this process exits.
 func ClaimPorts(members []config.Member, running []uint64) (claim io.Closer, taken string) {
 	first := cmp.Or(members[0].ListenPeer, members[0].Peer)
 	claim, err := net.ListenPacket("udp", first)
@@ -65,7 +65,7 @@ func addressesOf(m *config.Member) []*string {
 	return []*string{&m.Client, &m.Peer, &m.Admin, &m.HTTP, &m.ListenClient, &m.ListenPeer, &m.ListenAdmin}
 }
 
-// Shifted returns the members with shift added to each port. Port 0, which means any, stays.
+// Shifted returns a copy of members with shift added to each nonzero port.
 func Shifted(members []config.Member, shift int) []config.Member {
 	members = slices.Clone(members)
 	for i := range members {
@@ -79,8 +79,8 @@ func Shifted(members []config.Member, shift int) []config.Member {
 	return members
 }
 
-// WriteMove writes MovedFile. It replaces the addresses in the text of the file, because Config.String prints keys that a
-// program built with an earlier release would refuse.
+// WriteMove writes MovedFile. It substitutes the addresses textually, because Config.String prints keys that binaries of earlier
+// releases reject.
 func WriteMove(file string, members []config.Member, shift int) (*config.Config, error) {
 	original, err := os.ReadFile(file)
 	if err != nil {
@@ -106,32 +106,32 @@ func WriteMove(file string, members []config.Member, shift int) (*config.Config,
 	return cfg, cli.ReplaceFile(MovedFile, []byte(text), 0o644)
 }
 
-// Move is what the first line of a MovedFile says.
+// Move is the parsed header of MovedFile.
 type Move struct {
-	process, Shift int
-	file           string
+	pid, Shift int
+	file       string
 }
 
-// ReadMove returns the zero move if there is none.
+// ReadMove parses the header of the file at path. It returns the zero Move if the file is missing or invalid.
 func ReadMove(path string) (m Move) {
 	text, _ := os.ReadFile(path)
-	if _, err := fmt.Sscanf(string(text), movedHeader, &m.process, &m.Shift, &m.file); err != nil {
+	if _, err := fmt.Sscanf(string(text), movedHeader, &m.pid, &m.Shift, &m.file); err != nil {
 		return Move{}
 	}
 	return m
 }
 
-// counts reports whether other commands are to follow the move. Once connect dev has ended, a cluster file of the user means
-// what it says: it may be that of the real cluster which had the ports. Every DevFile has the same ports and the same
-// cluster id, so there the ports as written would lead to another service.
-func (m Move) counts() bool {
+// isActive reports whether other commands should use the shifted ports. For a user's cluster file, they do so only while connect
+// dev runs, because the file may describe the real cluster that occupied the ports. For DevFile they always do: all such files
+// share their ports and cluster ID, so the original ports would reach a different service.
+func (m Move) isActive() bool {
 	if m.Shift == 0 {
 		return false
 	}
 	if m.file == filepath.Clean(DevFile) {
 		return true
 	}
-	p, err := os.FindProcess(m.process) // fails on Windows if it has ended
+	p, err := os.FindProcess(m.pid) // fails on Windows if the process has exited
 	if err != nil {
 		return false
 	}
@@ -139,20 +139,20 @@ func (m Move) counts() bool {
 	return !errors.Is(p.Signal(syscall.Signal(0)), os.ErrProcessDone)
 }
 
-// FollowMove returns the members of a cluster file at the ports to which connect dev has moved them, and the file that says so.
-// If no move counts, or the cluster file has other addresses by now, it returns them as they are, and "".
-func FollowMove(file string, cfg *config.Config) (members []config.Member, by string) {
+// ApplyMove returns the cluster file's members with the ports that connect dev has assigned, and the path of the MovedFile. If no
+// move is active, or the addresses have been edited since, it returns the members unchanged and an empty path.
+func ApplyMove(file string, cfg *config.Config) (members []config.Member, movedFile string) {
 	for _, dir := range []string{".", filepath.Dir(file), filepath.Dir(filepath.Dir(file))} { // the last for DevFile
-		by = filepath.Join(dir, MovedFile)
-		last := ReadMove(by)
+		movedFile = filepath.Join(dir, MovedFile)
+		last := ReadMove(movedFile)
 		original := last.file
 		if !filepath.IsAbs(original) {
 			original = filepath.Join(dir, original)
 		}
-		if !last.counts() || !isSameFile(file, original) {
+		if !last.isActive() || !isSameFile(file, original) {
 			continue
 		}
-		moved, err := config.Load(by, config.Overrides{NoNode: true})
+		moved, err := config.Load(movedFile, config.Overrides{NoNode: true})
 		if err != nil {
 			continue
 		}
@@ -161,7 +161,7 @@ func FollowMove(file string, cfg *config.Config) (members []config.Member, by st
 			return at.Admin == m.Admin
 		}
 		if members = Shifted(cfg.Members, last.Shift); slices.ContainsFunc(members, runs) {
-			return members, by
+			return members, movedFile
 		}
 	}
 	return cfg.Members, ""

@@ -20,7 +20,7 @@ import (
 func dataOf(id uint64) string { return filepath.Join(clusterfile.DevDir, strconv.FormatUint(id, 10)) }
 func logOf(id uint64) string  { return dataOf(id) + ".log" }
 
-// lockDev makes DevDir, and keeps every other connect dev out of it until the result is closed.
+// lockDev creates DevDir and locks it against other instances of connect dev.
 func lockDev() (io.Closer, error) {
 	if err := os.MkdirAll(clusterfile.DevDir, 0o755); err != nil {
 		return nil, cli.Failf("%w", err)
@@ -35,7 +35,7 @@ func lockDev() (io.Closer, error) {
 	return lock, nil
 }
 
-// devNodeIDs returns the members of the cluster file, and the former members that have left a log and data in DevDir.
+// devNodeIDs returns the IDs in the cluster file, plus those of former members whose log and data remain in DevDir.
 func devNodeIDs(cfg *config.Config) (list []uint64) {
 	for _, m := range cfg.Members {
 		list = append(list, m.ID)
@@ -50,8 +50,7 @@ func devNodeIDs(cfg *config.Config) (list []uint64) {
 	return list
 }
 
-// nodesInUse returns the nodes whose data a process has open: one that was started by hand, or that has outlived its
-// connect dev.
+// nodesInUse returns the nodes whose WAL is locked, by a manually started process or an orphan of an earlier run.
 func nodesInUse(cfg *config.Config) (list []uint64) {
 	for _, id := range devNodeIDs(cfg) {
 		lock, err := wal.Lock(vfs.OS{}, filepath.Join(dataOf(id), "wal"))
@@ -65,7 +64,7 @@ func nodesInUse(cfg *config.Config) (list []uint64) {
 	return list
 }
 
-// removeData removes the data and the logs of the nodes, and nothing else that is in DevDir.
+// removeData deletes the nodes' data and logs. Other files in DevDir are preserved.
 func removeData(cfg *config.Config) error {
 	foreign := func(path string) error {
 		return fmt.Errorf("%s was not created by connect dev, so nothing was removed: move it away", path)
@@ -78,7 +77,7 @@ func removeData(cfg *config.Config) error {
 		}
 		dirs, files = append(dirs, dataOf(id)), append(files, logOf(id))
 	}
-	files = append(files, filepath.Join(clusterfile.DevDir, "owner")) // last, in case some data stays
+	files = append(files, filepath.Join(clusterfile.DevDir, "owner")) // last, in case deleting the data fails
 	for _, path := range files {
 		if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
 			return foreign(path)
@@ -92,10 +91,10 @@ func removeData(cfg *config.Config) error {
 	return nil
 }
 
-// ownsData refuses to run a program on data that another program has left: its nodes would stop at the first command in
-// the log that they do not know. Programs are the same if they are built from the same package. A program whose package
-// is not known is accepted, and so is data of an earlier release, which does not record its program.
-func ownsData(binary string) error {
+// checkDataOwner rejects data written by a different program, because the nodes would stop at the first unknown command in the
+// log. A program is identified by its main package. The check is skipped if that package is unknown, or if the data comes from an
+// earlier release that did not record it.
+func checkDataOwner(binary string) error {
 	info, err := buildinfo.ReadFile(binary)
 	if err != nil || info.Path == "" || info.Path == "command-line-arguments" {
 		return nil

@@ -27,17 +27,16 @@ import (
 )
 
 const (
-	devPeriod = 200 * time.Millisecond // between two looks at the files
-	devPoll   = 50 * time.Millisecond  // between two requests to a node that is starting
+	watchPeriod     = 200 * time.Millisecond // polling interval for file changes
+	readyPollPeriod = 50 * time.Millisecond  // polling interval for a starting node
 )
 
 // Only tests change these.
 var (
-	StartTimeout = 10 * time.Second // for a node to serve, before connect dev goes on without it or says what it waits for
-	MinUptime    = 3 * time.Second  // a process that ends sooner has failed to start
+	StartTimeout = 10 * time.Second // how long to wait for a node to become ready before skipping or reporting it
+	MinUptime    = 3 * time.Second  // an earlier exit counts as a failed start
 )
 
-// devFlags are the flags of connect dev.
 type devFlags struct {
 	file               string
 	http, watch, fresh bool
@@ -45,7 +44,7 @@ type devFlags struct {
 	service []string
 }
 
-// NewCommand returns connect dev.
+// NewCommand returns the dev command.
 func NewCommand() *cobra.Command {
 	var flags devFlags
 	command := &cobra.Command{Use: "dev [PROGRAM] [-- FLAG...]", Short: "Run a local development cluster",
@@ -100,28 +99,28 @@ func splitArgs(args []string) (program string, flags []string, err error) {
 	return program, flags, nil
 }
 
-// dev is a cluster whose nodes are processes of this one. Each node has a goroutine that keeps it running. Those call say,
-// and read file, serviceFlags and starter; everything else belongs to the goroutine of the command.
+// dev is a cluster of child processes, each supervised by a goroutine. Supervisors may call logf and read file, serviceFlags and
+// starter. All other fields are owned by the command's goroutine.
 type dev struct {
-	out    io.Writer  // of the terminal
-	saying sync.Mutex // held to write to out
+	out   io.Writer
+	outMu sync.Mutex // serializes writes to out
 
-	file    string          // the cluster file that the nodes get
-	cfg     *config.Config  // its content
-	members *remote.Cluster // asks the admin ports
+	file    string         // path of the cluster file passed to the nodes
+	cfg     *config.Config // parsed contents of file
+	members *remote.Cluster
 	starter *children.Starter
 	nodes   []*devNode
 
-	serviceFlags []string // follow the flags that connect dev sets
+	serviceFlags []string // appended to each node's command line
 
 	program *devProgram
 	watcher *watcher      // nil with --watch=false
-	built   chan struct{} // wakes warn
-	// isUpgraded says that a new program was tried since the start, and isMixed that the last one has not reached all nodes.
+	built   chan struct{} // triggers vetLoop
+	// isUpgraded is set once an upgrade has been attempted. isMixed is set while the latest binary has not reached all nodes.
 	isUpgraded, isMixed bool
 
-	greeting greeting
-	health   health
+	banner banner
+	health health
 }
 
 func runDev(ctx context.Context, out io.Writer, source string, flags devFlags) error {
@@ -142,7 +141,7 @@ func runDev(ctx context.Context, out io.Writer, source string, flags devFlags) e
 	if len(running) > 0 && (flags.fresh || len(running) > len(d.cfg.Members)/2) {
 		return cli.Failf("other processes are using the data of nodes %s in %s: stop them first", overview.IDs(running), clusterfile.DevDir)
 	}
-	claim, err := d.place(running) // before the build, so that a command that follows at once finds the nodes
+	claim, err := d.assignPorts(running) // before the build, so that concurrent commands use the right ports
 	if err != nil {
 		return err
 	}
@@ -156,7 +155,7 @@ func runDev(ctx context.Context, out io.Writer, source string, flags devFlags) e
 	return d.serve(ctx)
 }
 
-// devConfig returns the path and the content of the cluster file to use. It writes a file if there is none.
+// devConfig returns the path and contents of the cluster file, generating one if none exists.
 func devConfig(file string, http bool) (string, *config.Config, error) {
 	if file == "" {
 		file = "cluster.toml"
@@ -181,7 +180,7 @@ func devConfig(file string, http bool) (string, *config.Config, error) {
 	return filepath.Clean(file), c, nil
 }
 
-// prepare does everything that comes before the first start of the nodes. It removes data last, so that an error costs none.
+// prepare builds the program and checks the data directory. --fresh is applied after the build, so a build error deletes nothing.
 func (d *dev) prepare(ctx context.Context, flags devFlags) (err error) {
 	if d.members, err = remote.NewQuiet(d.cfg); err != nil {
 		return err
@@ -194,7 +193,7 @@ func (d *dev) prepare(ctx context.Context, flags devFlags) (err error) {
 		return err
 	}
 	if flags.watch {
-		if err := d.program.keep(); err != nil {
+		if err := d.program.saveCopy(); err != nil {
 			return cli.Failf("%w", err)
 		}
 	}
@@ -203,10 +202,10 @@ func (d *dev) prepare(ctx context.Context, flags devFlags) (err error) {
 			return cli.Failf("--fresh: %w", err)
 		}
 	}
-	return ownsData(d.program.path)
+	return checkDataOwner(d.program.path)
 }
 
-// serve runs the nodes until ctx ends, or until none of them starts and no new program is to be expected.
+// serve runs the nodes until ctx is done. It fails if no node starts with the initial binary.
 func (d *dev) serve(ctx context.Context) error {
 	d.starter = children.New()
 	defer d.starter.Close()
@@ -217,15 +216,15 @@ func (d *dev) serve(ctx context.Context) error {
 	for _, m := range d.cfg.Members {
 		n := newDevNode(d, m)
 		d.nodes = append(d.nodes, n)
-		running.Go(func() { n.keep(ctx) })
+		running.Go(func() { n.supervise(ctx) })
 	}
-	running.Go(func() { d.warn(ctx) })
-	for cli.Sleep(ctx, devPeriod) {
+	running.Go(func() { d.vetLoop(ctx) })
+	for cli.Sleep(ctx, watchPeriod) {
 		if err := d.totalFailure(); err != nil && !d.isUpgraded {
 			return cli.Failf("%w", err)
 		}
-		d.greet(ctx)
-		d.tellHealth(ctx)
+		d.printAddresses(ctx)
+		d.reportHealth(ctx)
 		if d.watcher != nil && d.watcher.hasSettled() {
 			d.rebuild(ctx)
 		}
@@ -233,7 +232,7 @@ func (d *dev) serve(ctx context.Context) error {
 	return nil
 }
 
-// totalFailure returns why the first node does not start if none does, else nil. Members with join = true cannot serve alone.
+// totalFailure returns the first startup error if all initial members are down. Members with join = true cannot serve alone.
 func (d *dev) totalFailure() (first error) {
 	for _, n := range d.nodes {
 		if n.Join {
@@ -248,21 +247,20 @@ func (d *dev) totalFailure() (first error) {
 	return first
 }
 
-// say prints a message, which may have several lines and text of the user's program.
-func (d *dev) say(format string, args ...any) {
-	d.saying.Lock()
-	defer d.saying.Unlock()
+// logf prints a message. It escapes control characters, since the message may include output from the user's program.
+func (d *dev) logf(format string, args ...any) {
+	d.outMu.Lock()
+	defer d.outMu.Unlock()
 	_, _ = fmt.Fprintln(d.out, cli.Printable(fmt.Sprintf(format, args...)))
-	_ = cli.Flush(d.out) // the next line may come much later
+	_ = cli.Flush(d.out) // do not hold the line in the buffer
 }
 
-// warn prints the findings in the program's source, at first and after each build, until ctx ends. It has its own goroutine, so
-// that nodes do not wait for it.
-func (d *dev) warn(ctx context.Context) {
+// vetLoop prints vet findings at startup and after each build. It runs in its own goroutine so that it does not delay the nodes.
+func (d *dev) vetLoop(ctx context.Context) {
 	for d.program.dir != "" {
-		// An error is left to the build, which explains it better.
+		// Ignore errors: the build reports them more clearly.
 		if findings, _ := vet.Check(ctx, d.program.dir, "."); len(findings) > 0 {
-			d.say("%s", vet.Format("warning: ", findings))
+			d.logf("%s", vet.Format("warning: ", findings))
 		}
 		select {
 		case <-d.built:
@@ -272,8 +270,7 @@ func (d *dev) warn(ctx context.Context) {
 	}
 }
 
-// warnAgain has warn read the source once more.
-func (d *dev) warnAgain() {
+func (d *dev) triggerVet() {
 	select {
 	case d.built <- struct{}{}:
 	default:

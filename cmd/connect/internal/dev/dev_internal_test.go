@@ -27,8 +27,8 @@ func TestDevWritesAClusterFile(t *testing.T) {
 		t.Fatalf("%v, %v", cfg, err)
 	}
 	c := &remote.Cluster{Command: new(cobra.Command)}
-	if err := c.Locate(); err != nil || len(c.Asked) != 3 || c.Asked[0].Admin != "127.0.0.1:7201" {
-		t.Errorf("%v, %v", c.Asked, err)
+	if err := c.Locate(); err != nil || len(c.Endpoints) != 3 || c.Endpoints[0].Admin != "127.0.0.1:7201" {
+		t.Errorf("%v, %v", c.Endpoints, err)
 	}
 }
 
@@ -48,7 +48,7 @@ func TestFollowMove(t *testing.T) {
 	}
 	check := func(file, want string) {
 		t.Helper()
-		if members, _ := clusterfile.FollowMove(file, load(file)); members[0].Admin != want {
+		if members, _ := clusterfile.ApplyMove(file, load(file)); members[0].Admin != want {
 			t.Errorf("%s leads to %s, want %s", file, members[0].Admin, want)
 		}
 	}
@@ -81,7 +81,7 @@ func TestFollowMoveOfTheFileThatDevWrote(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeIn(t, dir, clusterfile.MovedFile, strings.Replace(string(moved), strconv.Itoa(os.Getpid()), strconv.Itoa(math.MaxInt32), 1))
-	if members, _ := clusterfile.FollowMove(file, cfg); members[0].Admin != "127.0.0.1:7211" {
+	if members, _ := clusterfile.ApplyMove(file, cfg); members[0].Admin != "127.0.0.1:7211" {
 		t.Errorf("the file leads to %s", members[0].Admin)
 	}
 }
@@ -136,7 +136,7 @@ func TestLastWords(t *testing.T) {
 		`time=1 level=ERROR msg=stopped error="node 1: a\n\"b\""`: "node 1: a\n\"b\"",
 		`{"level":"ERROR","msg":"stopped","error":"node 1: a"}`:   "node 1: a",
 	} {
-		if got := lastWords(output); got != want {
+		if got := exitReason(output); got != want {
 			t.Errorf("%q: got %q, want %q", output, got, want)
 		}
 	}

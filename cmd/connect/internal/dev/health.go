@@ -14,62 +14,62 @@ import (
 )
 
 const (
-	healthPeriod = 500 * time.Millisecond // between two surveys of the nodes
-	healthGrace  = 5 * time.Second        // a problem that passes sooner is not told
+	healthPeriod = 500 * time.Millisecond // interval between health checks
+	healthGrace  = 5 * time.Second        // shorter problems are not reported
 )
 
-// greeting is what connect dev has told about how to reach the nodes.
-type greeting struct {
-	since      time.Time // the first node serves; zero = none does yet
-	introduced []uint64
+// banner tracks the nodes whose addresses have been printed.
+type banner struct {
+	since   time.Time // when the first node became ready; zero until then
+	printed []uint64
 }
 
-// greet says how to reach the nodes once they serve. It does not wait for a node that does not start, nor for a member with
-// join = true, which the cluster may not have. Those are introduced when they serve.
-func (d *dev) greet(ctx context.Context) {
-	g := &d.greeting
-	var news []*devNode
-	isWhole := true
+// printAddresses prints the nodes' addresses once they are ready. It does not wait for nodes that are down, or for members with
+// join = true, which may not have been added yet. Those are printed when they become ready.
+func (d *dev) printAddresses(ctx context.Context) {
+	g := &d.banner
+	var newlyReady []*devNode
+	allReady := true
 	for _, n := range d.nodes {
 		switch {
-		case slices.Contains(g.introduced, n.ID):
+		case slices.Contains(g.printed, n.ID):
 		case n.ready(ctx) == nil:
-			news = append(news, n)
+			newlyReady = append(newlyReady, n)
 		case !n.Join && n.failure() == nil:
-			isWhole = false
+			allReady = false
 		}
 	}
-	if len(news) == 0 {
+	if len(newlyReady) == 0 {
 		return
 	}
 	if g.since.IsZero() {
 		g.since = time.Now()
 	}
-	isFirst := len(g.introduced) == 0
-	if isFirst && !isWhole && time.Since(g.since) < StartTimeout {
+	isFirst := len(g.printed) == 0
+	if isFirst && !allReady && time.Since(g.since) < StartTimeout {
 		return
 	}
 	if isFirst {
-		d.readdress(ctx, news[0])
-		d.say("the cluster is ready; every node accepts reads and writes:")
-		defer d.say("kill -9 a node to test failover; press Ctrl-C to stop the cluster")
+		d.readdress(ctx, newlyReady[0])
+		d.logf("the cluster is ready; every node accepts reads and writes:")
+		defer d.logf("kill -9 a node to test failover; press Ctrl-C to stop the cluster")
 	}
-	flags, scheme := remote.ClientRoute(d.cfg)
-	for _, n := range news {
+	flags, scheme := remote.ClientSettings(d.cfg)
+	for _, n := range newlyReady {
 		line := fmt.Sprintf("  node %d: redis-cli%s -p %s", n.ID, flags, portOf(n.Client))
 		if n.HTTP != "" {
 			line += ", or " + scheme + "://" + n.HTTP
 		}
-		d.say("%s; status: %s://%s/status", line, d.members.Route.Scheme, n.Admin)
-		g.introduced = append(g.introduced, n.ID)
+		d.logf("%s; status: %s://%s/status", line, d.members.Transport.Scheme, n.Admin)
+		g.printed = append(g.printed, n.ID)
 	}
 }
 
-// health is what connect dev has seen and told of the health of the cluster.
+// health tracks the observed and the reported cluster health, to debounce reports.
 type health struct {
-	seen, reported string // keys of findings
-	since, asked   time.Time
-	down           map[uint64]int // for how many looks each node has not started
+	seen, reported   string // values of finding.key
+	since, checkedAt time.Time
+	down             map[uint64]int // consecutive checks for which each node has been down
 }
 
 // reset causes the next persistent problem to be reported, even if it equals the last one.
@@ -80,57 +80,57 @@ func (h *health) reset() {
 	}
 }
 
-// finding is the health of the cluster at one moment.
+// finding is the result of one health check.
 type finding struct {
 	text string
-	// key leaves out what changes while the problem stays the same, such as times and indexes; "" = all is well.
+	// key identifies the problem without volatile details such as times and indexes. It is empty if the cluster is healthy.
 	key string
-	// lasts says that the problem is in the program, and does not pass like an election or a restart.
-	lasts bool
+	// isPermanent is set if the user's code causes the problem, as opposed to an election or a restart.
+	isPermanent bool
 }
 
-// tellHealth prints when a node does not start, and when the health of the cluster has changed.
-func (d *dev) tellHealth(ctx context.Context) {
+// reportHealth prints startup failures and changes in cluster health.
+func (d *dev) reportHealth(ctx context.Context) {
 	h := &d.health
-	if time.Since(h.asked) < healthPeriod {
+	if time.Since(h.checkedAt) < healthPeriod {
 		return
 	}
-	d.tellDown()
-	f := d.examine(ctx)
-	if h.asked = time.Now(); f.key != h.seen {
-		h.seen, h.since = f.key, h.asked
+	d.reportDown()
+	f := d.checkHealth(ctx)
+	if h.checkedAt = time.Now(); f.key != h.seen {
+		h.seen, h.since = f.key, h.checkedAt
 	}
 	wait := healthGrace
-	if f.lasts || f.key == "" {
+	if f.isPermanent || f.key == "" {
 		wait = healthPeriod // a command that panics reaches the nodes at slightly different times
 	}
-	if f.key != h.reported && h.asked.Sub(h.since) >= wait && ctx.Err() == nil {
+	if f.key != h.reported && h.checkedAt.Sub(h.since) >= wait && ctx.Err() == nil {
 		h.reported = f.key
-		d.say("%s", f.text)
+		d.logf("%s", f.text)
 	}
 }
 
-// tellDown prints why a node does not start, once. It does so at the second look, because by the first one the other nodes may
-// be about to fail too, which ends the command.
-func (d *dev) tellDown() {
+// reportDown prints each node's startup error once. It waits for the second check, because the other nodes may be about to fail
+// too, in which case the command exits with that error.
+func (d *dev) reportDown() {
 	down := map[uint64]int{}
 	for _, n := range d.nodes {
 		if err := n.failure(); err != nil {
 			if down[n.ID] = d.health.down[n.ID] + 1; down[n.ID] == 2 {
-				d.say("%v\nconnect dev keeps trying to start node %d", err, n.ID)
+				d.logf("%v\nconnect dev keeps trying to start node %d", err, n.ID)
 			}
 		}
 	}
 	d.health.down = down
 }
 
-// examine surveys the nodes as connect status does.
-func (d *dev) examine(ctx context.Context) finding {
-	answers := d.members.Clone().Survey(ctx, remote.FirstGroup)
-	rows := overview.Rows(answers, remote.FirstGroup)
+// checkHealth runs the same checks as connect status.
+func (d *dev) checkHealth(ctx context.Context) finding {
+	responses := d.members.Clone().Survey(ctx, remote.FirstGroup)
+	rows := overview.Rows(responses, remote.FirstGroup)
 	verdict := overview.Verdict(rows)
-	if slices.ContainsFunc(answers, isDenied) {
-		return d.examineWithoutToken(ctx)
+	if slices.ContainsFunc(responses, isDenied) {
+		return d.checkReadiness(ctx)
 	}
 	if verdict == nil {
 		return finding{text: "the cluster is healthy again"}
@@ -138,14 +138,14 @@ func (d *dev) examine(ctx context.Context) finding {
 	f := finding{text: verdict.Error(), key: "unhealthy"}
 	for _, r := range rows {
 		f.key += fmt.Sprint(" ", r.ID, r.Healthy, r.Role == overview.RoleUnreachable, r.Groups.Failed)
-		f.lasts = f.lasts || r.Groups.Failed > 0
+		f.isPermanent = f.isPermanent || r.Groups.Failed > 0
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		if g := a.Group(remote.FirstGroup); g != nil && g.Differs != "" {
-			f.key, f.lasts = f.key+" differs", true
+			f.key, f.isPermanent = f.key+" differs", true
 		}
 	}
-	advice := d.advise(answers, rows, f.lasts)
+	advice := d.advise(responses, rows, f.isPermanent)
 	for _, r := range rows {
 		if reason := overview.Line(r.Error); d.health.down[r.ID] == 0 && !strings.Contains(advice, reason) {
 			f.text += fmt.Sprintf("\n  node %d: %s", r.ID, reason)
@@ -155,31 +155,30 @@ func (d *dev) examine(ctx context.Context) finding {
 	return f
 }
 
-// advise returns the advice of connect status as far as it applies here, and what connect dev can do. Each line of it
-// follows a line break.
-func (d *dev) advise(answers []overview.Answer, rows []overview.Row, lasts bool) string {
-	if m := overview.Newest(answers, remote.FirstGroup); m != nil && !lasts && len(d.misplaced(m)) > 0 {
+// advise returns the applicable advice from connect status, plus hints specific to connect dev. Each line starts with a newline.
+func (d *dev) advise(responses []overview.Answer, rows []overview.Row, isPermanent bool) string {
+	if m := overview.Newest(responses, remote.FirstGroup); m != nil && !isPermanent && len(d.movedMembers(m)) > 0 {
 		return fmt.Sprintf("\nmembers %s run on ports other than those in the membership, and updating the membership requires a quorum of the other members: "+
-			"use the ports that connect member list shows; or %s", overview.IDs(remote.IDsOf(d.misplaced(m))), freshAdvice)
+			"use the ports that connect member list shows; or %s", overview.IDs(remote.IDsOf(d.movedMembers(m))), freshAdvice)
 	}
-	advice := overview.Next(answers, rows, remote.FirstGroup)
-	if len(d.health.down) > 0 { // it would be to start or to replace them, and tellDown has said why that does not help
+	advice := overview.Next(responses, rows, remote.FirstGroup)
+	if len(d.health.down) > 0 { // drop the advice to start or replace these nodes; reportDown has printed the real cause
 		advice = slices.DeleteFunc(advice, func(a overview.Advice) bool {
-			return a.Member == 0 && !lasts || d.health.down[a.Member] > 0
+			return a.Member == 0 && !isPermanent || d.health.down[a.Member] > 0
 		})
 	}
 	text := d.members.AdviceText(advice)
 	switch {
-	case lasts && d.watcher != nil:
+	case isPermanent && d.watcher != nil:
 		text += "\nfix the program and save it to restart the nodes; " + freshAdvice
-	case lasts:
+	case isPermanent:
 		text += "\nfix the program and restart connect dev; " + freshAdvice
 	}
 	return text
 }
 
-// examineWithoutToken is examine for a cluster with users whose nodes answer only /readyz.
-func (d *dev) examineWithoutToken(ctx context.Context) (f finding) {
+// checkReadiness is the fallback health check without a valid token, when only /readyz is accessible.
+func (d *dev) checkReadiness(ctx context.Context) (f finding) {
 	for _, n := range d.nodes {
 		if err := n.ready(ctx); err != nil && !n.Join {
 			f.key += fmt.Sprint(" ", n.ID)

@@ -22,31 +22,30 @@ import (
 )
 
 const (
-	devPause     = time.Second      // before a process that has ended is started again
-	devTries     = 3                // how often a process may fail to start in a row, before the node counts as down
-	devLongPause = 5 * time.Second  // between the further attempts, which are not printed
-	devStopTime  = 15 * time.Second // for a process that was asked to end
+	restartDelay     = time.Second      // delay before restarting a process that exited
+	maxFailedStarts  = 3                // consecutive failed starts after which the node is considered down
+	downRestartDelay = 5 * time.Second  // delay between further attempts, which are not logged
+	stopTimeout      = 15 * time.Second // grace period between SIGTERM and SIGKILL
 )
 
-// devNode keeps the process of one member running.
+// devNode supervises one member's process.
 type devNode struct {
 	config.Member
 	dev      *dev
-	binary   atomic.Pointer[string] // for the next start
-	down     atomic.Pointer[error]  // why the node does not start; nil = it does, or may
-	restarts chan chan<- *process   // requests, each with a place for the new process
+	binary   atomic.Pointer[string] // path of the binary for the next start
+	down     atomic.Pointer[error]  // the startup error while the node is down; otherwise nil
+	restarts chan chan<- *process   // restart requests; each channel receives the new process
 }
 
 func newDevNode(d *dev, m config.Member) *devNode {
 	n := &devNode{Member: m, dev: d, restarts: make(chan chan<- *process)}
-	n.use(d.program.path)
+	n.setBinary(d.program.path)
 	return n
 }
 
-// use sets the executable for the next start.
-func (n *devNode) use(binary string) { n.binary.Store(&binary) }
+func (n *devNode) setBinary(binary string) { n.binary.Store(&binary) }
 
-// failure returns why the node does not start, or nil.
+// failure returns the startup error if the node is down.
 func (n *devNode) failure() error {
 	if err := n.down.Load(); err != nil {
 		return *err
@@ -54,9 +53,9 @@ func (n *devNode) failure() error {
 	return nil
 }
 
-// restart ends the process, and returns a new one of binary. It returns nil if ctx ends.
+// restart stops the current process and starts binary. It returns the new process, or nil if ctx is done.
 func (n *devNode) restart(ctx context.Context, binary string) *process {
-	n.use(binary)
+	n.setBinary(binary)
 	started := make(chan *process, 1)
 	select {
 	case n.restarts <- started:
@@ -71,141 +70,140 @@ func (n *devNode) restart(ctx context.Context, binary string) *process {
 	}
 }
 
-// keep runs the node until ctx ends, and starts it again when it ends by itself.
-func (n *devNode) keep(ctx context.Context) {
-	var asked chan<- *process
-	for short := 0; ctx.Err() == nil; { // short counts the processes in a row that have failed to start
-		wasAsked := asked != nil
-		if wasAsked {
-			short = 0
+// supervise runs the node until ctx is done, restarting it on request and whenever it exits.
+func (n *devNode) supervise(ctx context.Context) {
+	var restart chan<- *process
+	for failedStarts := 0; ctx.Err() == nil; {
+		wasRequested := restart != nil
+		if wasRequested {
+			failedStarts = 0
 			n.down.Store(nil)
 		}
 		p := n.start()
-		if short < devTries {
-			n.announce(p)
+		if failedStarts < maxFailedStarts {
+			n.logStart(p)
 		}
-		if wasAsked {
-			asked <- p
+		if wasRequested {
+			restart <- p
 		}
-		short++
-		if asked = n.wait(ctx, p.ended, time.After(MinUptime)); asked == nil && ctx.Err() == nil && !p.hasEnded() {
-			if short = 0; n.down.Swap(nil) != nil {
-				n.announce(p)
+		failedStarts++
+		if restart = n.wait(ctx, p.exited, time.After(MinUptime)); restart == nil && ctx.Err() == nil && !p.hasExited() {
+			if failedStarts = 0; n.down.Swap(nil) != nil {
+				n.logStart(p)
 			}
-			asked = n.wait(ctx, p.ended, nil)
+			restart = n.wait(ctx, p.exited, nil)
 		}
-		if asked != nil || ctx.Err() != nil {
+		if restart != nil || ctx.Err() != nil {
 			p.stop()
 			continue
 		}
-		pause := devPause
+		pause := restartDelay
 		switch {
-		case short >= devTries:
-			pause = devLongPause
+		case failedStarts >= maxFailedStarts:
+			pause = downRestartDelay
 			err := fmt.Errorf("node %d failed to start: %w", n.ID, p.explain())
 			n.down.Store(&err)
-		case !wasAsked || short == 0: // else the caller of restart tells
-			n.dev.say("node %d exited (%v); restarting", n.ID, p.err)
+		case !wasRequested || failedStarts == 0: // otherwise the caller of restart reports the failure
+			n.dev.logf("node %d exited (%v); restarting", n.ID, p.err)
 		}
-		asked = n.wait(ctx, nil, time.After(pause))
+		restart = n.wait(ctx, nil, time.After(pause))
 	}
 }
 
-// wait returns a request for a restart, or nil after any other event.
-func (n *devNode) wait(ctx context.Context, ended <-chan struct{}, timeout <-chan time.Time) chan<- *process {
+// wait returns a restart request, or nil after any other event.
+func (n *devNode) wait(ctx context.Context, exited <-chan struct{}, timeout <-chan time.Time) chan<- *process {
 	select {
-	case asked := <-n.restarts:
-		return asked
-	case <-ended:
+	case restart := <-n.restarts:
+		return restart
+	case <-exited:
 	case <-timeout:
 	case <-ctx.Done():
 	}
 	return nil
 }
 
-func (n *devNode) announce(p *process) {
+func (n *devNode) logStart(p *process) {
 	if p.command.Process != nil {
-		n.dev.say("node %d started as process %d", n.ID, p.command.Process.Pid)
+		n.dev.logf("node %d started as process %d", n.ID, p.command.Process.Pid)
 	}
 }
 
 // process is one run of a node.
 type process struct {
 	command *exec.Cmd
-	log     string // the file with its output,
-	from    int64  // which begins at this offset
-	ended   chan struct{}
-	err     error // why it has ended; not nil once ended is closed
+	log     string // path of the log file
+	from    int64  // offset at which this run's output starts
+	exited  chan struct{}
+	err     error // exit status; non-nil once exited is closed
 }
 
-// start returns a new process of the node. It has ended already if it could not be started.
+// start launches the node. On failure, the returned process is already marked as exited.
 func (n *devNode) start() *process {
 	args := append([]string{"-config", n.dev.file, "-id", strconv.FormatUint(n.ID, 10), "-data", dataOf(n.ID)}, n.dev.serviceFlags...)
-	p := &process{log: logOf(n.ID), ended: make(chan struct{}), command: exec.Command(*n.binary.Load(), args...)}
-	// keep repeats a start that fails, and tells why. Programs of earlier releases would refuse the flag -wait.
+	p := &process{log: logOf(n.ID), exited: make(chan struct{}), command: exec.Command(*n.binary.Load(), args...)}
+	// Make the node fail fast, since supervise retries and reports failed starts. Earlier releases would reject the -wait flag.
 	p.command.Env = append(os.Environ(), "CONNECT_START_WAIT=0")
 	log, err := os.OpenFile(p.log, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err == nil {
 		defer log.Close()
-		p.from, _ = log.Seek(0, io.SeekEnd) // after an error explain reads too much
+		p.from, _ = log.Seek(0, io.SeekEnd) // on error, explain merely includes older output
 		p.command.Stdout, p.command.Stderr = log, log
 		err = n.dev.starter.Start(p.command)
 	}
 	if err != nil {
 		p.err = err
-		close(p.ended)
+		close(p.exited)
 		return p
 	}
 	go func() {
 		p.err = cmp.Or(p.command.Wait(), errors.New("exit status 0"))
-		close(p.ended)
+		close(p.exited)
 	}()
 	return p
 }
 
-func (p *process) hasEnded() bool {
+func (p *process) hasExited() bool {
 	select {
-	case <-p.ended:
+	case <-p.exited:
 		return true
 	default:
 		return false
 	}
 }
 
-// stop ends the process, and waits for that.
+// stop terminates the process and waits for it to exit.
 func (p *process) stop() {
-	if !p.hasEnded() && p.command.Process.Signal(syscall.SIGTERM) == nil { // Windows has no such signal
+	if !p.hasExited() && p.command.Process.Signal(syscall.SIGTERM) == nil { // Windows has no such signal
 		select {
-		case <-p.ended:
-		case <-time.After(devStopTime):
+		case <-p.exited:
+		case <-time.After(stopTimeout):
 		}
 	}
-	if !p.hasEnded() {
-		_ = p.command.Process.Kill() // it may have ended meanwhile
+	if !p.hasExited() {
+		_ = p.command.Process.Kill() // it may have exited meanwhile
 	}
-	<-p.ended
+	<-p.exited
 }
 
 func (n *devNode) adminAddress() string { return admin.Dialable(n.Admin, n.Peer) }
 
-// status asks the node about all its groups.
 func (n *devNode) status(ctx context.Context) (*admin.Status, error) {
 	return n.dev.members.Ask(ctx, admin.Member{ID: n.ID, Admin: n.adminAddress()}, 0)
 }
 
-// ready returns nil if the node serves, or else why it does not. It needs no token.
+// ready probes /readyz, which needs no token, and returns nil if the node is ready.
 func (n *devNode) ready(ctx context.Context) error {
-	if n.failure() != nil { // what answers at its address is not this node
+	if n.failure() != nil { // any response would come from another process
 		return errors.New("failed to start")
 	}
-	ctx, cancel := context.WithTimeout(ctx, remote.AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, remote.RequestTimeout)
 	defer cancel()
-	way := n.dev.members.Route
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, dial.URL(way.Scheme, n.adminAddress())+"/readyz", nil)
+	transport := n.dev.members.Transport
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, dial.URL(transport.Scheme, n.adminAddress())+"/readyz", nil)
 	if err != nil {
 		return err
 	}
-	response, err := way.HTTP.Do(request)
+	response, err := transport.HTTP.Do(request)
 	if err != nil {
 		return remote.PlainError(err)
 	}
@@ -213,6 +211,6 @@ func (n *devNode) ready(ctx context.Context) error {
 	if response.StatusCode == http.StatusOK {
 		return nil
 	}
-	reason, _ := io.ReadAll(io.LimitReader(response.Body, lastWordsMax)) // a part of it will do
+	reason, _ := io.ReadAll(io.LimitReader(response.Body, logTailBytes)) // a partial message is enough
 	return errors.New(strings.TrimSpace(string(reason)))
 }

@@ -19,10 +19,10 @@ const (
 	shiftMax  = 2000
 )
 
-// place finds free ports for the nodes, and points d.file and d.cfg to them. It takes those of the cluster file if it can, else
-// those of the last time, else the next free ones. The ports of the running nodes do not count. No other connect dev takes
-// the ports until the result is closed.
-func (d *dev) place(running []uint64) (io.Closer, error) {
+// assignPorts finds free ports and updates d.file and d.cfg. It tries the cluster file's ports, then the previous run's, then
+// increasing offsets. The ports of running nodes are not checked. The result reserves the ports against other instances of
+// connect dev until it is closed.
+func (d *dev) assignPorts(running []uint64) (io.Closer, error) {
 	claim, taken := clusterfile.ClaimPorts(d.cfg.Members, running)
 	if taken == "" {
 		if err := os.Remove(clusterfile.MovedFile); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -44,7 +44,7 @@ func (d *dev) place(running []uint64) (io.Closer, error) {
 		if err != nil {
 			return nil, errors.Join(cli.Failf("%s is in use, and the nodes cannot switch to other ports: %w", taken, err), claim.Close())
 		}
-		d.say("%s is in use; adding %d to each port of %s: see %s\n"+
+		d.logf("%s is in use; adding %d to each port of %s: see %s\n"+
 			"the CLI uses the new ports automatically while connect dev runs; point your own "+
 			"clients to the new ports", taken, shift, d.file, clusterfile.MovedFile)
 		d.file, d.cfg = clusterfile.MovedFile, cfg
@@ -53,9 +53,9 @@ func (d *dev) place(running []uint64) (io.Closer, error) {
 	return nil, cli.Failf("%s is in use, and no free ports were found above it: change the addresses in %s", taken, d.file)
 }
 
-// misplaced returns the members that a group knows at other ports than they have now. A group remembers the address of a member
-// that was added to it. For the first members the nodes use their cluster file.
-func (d *dev) misplaced(in *admin.Membership) (list []admin.Member) {
+// movedMembers returns the members whose peer port in the membership is out of date. This affects only members added after
+// bootstrap, since the addresses of initial members are read from the cluster file.
+func (d *dev) movedMembers(in *admin.Membership) (list []admin.Member) {
 	for _, m := range d.cfg.Members {
 		if known, _ := in.Find(m.ID); known != nil && portOf(known.Peer) != portOf(m.Peer) && portOf(m.Peer) != "0" {
 			list = append(list, admin.Member{ID: m.ID, Peer: m.Peer, Client: m.Client, Admin: m.Admin})
@@ -64,31 +64,31 @@ func (d *dev) misplaced(in *admin.Membership) (list []admin.Member) {
 	return list
 }
 
-// readdress tells the groups of a node where their misplaced members are.
+// readdress updates the addresses of moved members in all groups of the given node.
 func (d *dev) readdress(ctx context.Context, at *devNode) {
 	ctx, cancel := context.WithTimeout(ctx, 3*StartTimeout)
 	defer cancel()
 	status, err := at.status(ctx)
 	if err != nil {
-		return // tellHealth reports the members that do not serve
+		return // reportHealth reports unavailable members
 	}
 	isStale := func(m admin.Member) bool {
 		now, _ := d.cfg.Member(m.ID)
 		return m.Peer == now.Peer && m.Client != now.Client
 	}
 	if len(status.Groups) > 0 && slices.ContainsFunc(status.Groups[0].Membership.Voters, isStale) {
-		d.say("the nodes still redirect clients to their previous ports: build the program with this release of Connect; or %s", freshAdvice)
+		d.logf("the nodes still redirect clients to their previous ports: build the program with this release of Connect; or %s", freshAdvice)
 	}
 	request := func(m *admin.Membership) (admin.ChangeRequest, error) {
-		return admin.ChangeRequest{Readdress: d.misplaced(m)}, nil
+		return admin.ChangeRequest{Readdress: d.movedMembers(m)}, nil
 	}
 	for _, g := range status.Groups {
-		if len(d.misplaced(&g.Membership)) == 0 {
+		if len(d.movedMembers(&g.Membership)) == 0 {
 			continue
 		}
 		if _, err := d.members.ChangeGroup(ctx, g.Group, request); err != nil {
 			if !errors.Is(ctx.Err(), context.Canceled) {
-				d.say("some members are still registered with their previous ports; see connect member readdress: %v", err)
+				d.logf("some members are still registered with their previous ports; see connect member readdress: %v", err)
 			}
 			return
 		}

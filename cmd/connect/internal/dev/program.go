@@ -20,15 +20,15 @@ import (
 
 // devProgram is the program that connect dev runs.
 type devProgram struct {
-	dir  string // of its main package; "" = the user has named an executable
-	path string // of the executable
-	// previous is the path of a copy of the executable that the cluster has last accepted, and sum its hash. Nodes start from
-	// it while path has a program that they are not to run.
+	dir  string // directory of the main package; empty for a prebuilt binary
+	path string // path of the binary
+	// previous is the path of a copy of the last accepted binary, and sum is its hash. Nodes start from this copy while the
+	// binary at path is untested or has failed.
 	previous string
 	sum      [sha256.Size]byte
 }
 
-// findProgram takes an executable, or a directory with a Go program, which is to be built as name in DevDir.
+// findProgram resolves source, which is either a binary or the directory of a main package to build as DevDir/name.
 func findProgram(source, name string) (*devProgram, error) {
 	info, err := os.Stat(source)
 	if err != nil {
@@ -52,17 +52,17 @@ func findProgram(source, name string) (*devProgram, error) {
 	return p, nil
 }
 
-// BuildProgram returns the path of an executable, which it builds if source is a directory. It leaves the executable of a
-// running connect dev alone.
+// BuildProgram returns the path of the binary for source, building it if source is a directory. It does not overwrite the binary
+// of a running connect dev.
 func BuildProgram(ctx context.Context, source string) (string, error) {
 	p, err := findProgram(source, "tool")
 	if err != nil {
 		return "", err
 	}
-	return p.path, p.build(ctx) // the go command makes DevDir
+	return p.path, p.build(ctx) // go build creates DevDir
 }
 
-// build makes the executable, unless the user does. After an error the former one is still there.
+// build compiles the program, unless it is prebuilt. A failed build leaves the existing binary in place.
 func (p *devProgram) build(ctx context.Context) error {
 	if p.dir == "" {
 		return nil
@@ -80,8 +80,8 @@ func (p *devProgram) goCommand(ctx context.Context, args ...string) *exec.Cmd {
 	return command
 }
 
-// keep makes the executable the previous one.
-func (p *devProgram) keep() error {
+// saveCopy saves the current binary for rollbacks.
+func (p *devProgram) saveCopy() error {
 	binary, err := os.ReadFile(p.path)
 	if err != nil {
 		return err
@@ -90,13 +90,13 @@ func (p *devProgram) keep() error {
 	return cli.ReplaceFile(p.previous, binary, 0o755)
 }
 
-// isNew reports whether the executable differs from the previous one.
+// isNew reports whether the binary differs from the saved copy.
 func (p *devProgram) isNew() (bool, error) {
 	binary, err := os.ReadFile(p.path)
 	return sha256.Sum256(binary) != p.sum, err
 }
 
-// goPackage is a package as go list describes it.
+// goPackage is a package in the output of go list -json.
 type goPackage struct {
 	ImportPath, Dir           string
 	Standard                  bool
@@ -109,12 +109,12 @@ type goModule struct {
 	Replace            *goModule
 }
 
-// isEditable reports whether the module is in a directory of the user, and not in the module cache.
+// isEditable reports whether the module is a local directory outside the module cache.
 func (m *goModule) isEditable() bool {
 	return m != nil && (m.Version == "" || m.Replace != nil && m.Replace.Version == "")
 }
 
-// sources returns the files that the program is made of. It is nil if the go command cannot tell, as with a broken go.mod.
+// sources returns the files to watch, or nil if go list fails, for example on an invalid go.mod.
 func (p *devProgram) sources(ctx context.Context) fileSet {
 	if p.dir == "" {
 		return fileSet{filepath.Dir(p.path): {literal(filepath.Base(p.path))}}
@@ -125,7 +125,7 @@ func (p *devProgram) sources(ctx context.Context) fileSet {
 	}
 	files := fileSet{}
 	files.add(p.dir, sourcePatterns...)
-	modules := map[string]string{} // directories by the path of the module
+	modules := map[string]string{} // module path to directory
 	var missing []string
 	for list := json.NewDecoder(bytes.NewReader(out)); ; {
 		var pkg goPackage
@@ -143,7 +143,7 @@ func (p *devProgram) sources(ctx context.Context) fileSet {
 	}
 	for module, dir := range modules {
 		files.add(dir, "go.mod", "go.sum", "go.work")
-		for _, pkg := range missing { // it may be imported before it is written
+		for _, pkg := range missing { // a package may be imported before it is created
 			if rest, ok := strings.CutPrefix(pkg, module+"/"); ok {
 				files.add(filepath.Join(dir, filepath.FromSlash(rest)), sourcePatterns...)
 			}
@@ -152,7 +152,7 @@ func (p *devProgram) sources(ctx context.Context) fileSet {
 	return files
 }
 
-// sourcePatterns match the files of a package that the go command does not ignore, and its tests.
+// sourcePatterns match a package's source files, except those that the go command ignores.
 var sourcePatterns = []string{"[^._]*.go", "[^._]*.[chs]"}
 
 // embedded returns patterns for the files that a package embeds, and for new files in the directories that it embeds.

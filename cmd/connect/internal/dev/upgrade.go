@@ -12,18 +12,18 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-// rebuild builds the program after its files have changed, and gives it to the nodes.
+// rebuild builds the program after a file change, and upgrades the nodes if the binary changed.
 func (d *dev) rebuild(ctx context.Context) {
 	for _, n := range d.nodes {
-		n.use(d.program.previous) // a node that ends meanwhile must not be the first to try the new program
+		n.setBinary(d.program.previous) // a node that exits meanwhile must not restart with the untested binary
 	}
-	d.say("file change detected")
+	d.logf("file change detected")
 	d.watcher.watch(d.program.sources(ctx))
 	isNew := false
 	err := d.program.build(ctx)
 	if err == nil {
-		d.warnAgain()
-		err = ownsData(d.program.path)
+		d.triggerVet()
+		err = checkDataOwner(d.program.path)
 	}
 	if err == nil {
 		isNew, err = d.program.isNew()
@@ -31,108 +31,108 @@ func (d *dev) rebuild(ctx context.Context) {
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		d.say("%v\nthe nodes keep running their current binary", err)
+		d.logf("%v\nthe nodes keep running their current binary", err)
 	case isNew || d.isMixed:
 		d.upgrade(ctx)
 	default:
 		for _, n := range d.nodes {
-			n.use(d.program.path)
+			n.setBinary(d.program.path)
 		}
-		d.say("the binary is unchanged; not restarting")
+		d.logf("the binary is unchanged; not restarting")
 	}
 }
 
-// upgrade restarts the nodes with the new program.
+// upgrade restarts the nodes with the new binary.
 //
-// Nodes that do not serve come first, all at once: the new program may mend them, and none of them can serve before a majority
-// runs. The others follow one at a time. If one of those fails, it goes back to the previous program and the upgrade ends, so
-// the cluster serves as it did before.
+// Nodes that are not ready are restarted first, together: the new binary may fix them, and none can serve without a quorum. The
+// others are restarted one at a time. If one of those fails, it is rolled back and the upgrade stops, so the cluster remains
+// available.
 func (d *dev) upgrade(ctx context.Context) {
 	d.isUpgraded, d.isMixed = true, true
 	defer d.health.reset()
-	serving, idle := d.byService(ctx)
-	failed := d.restartIdle(ctx, idle)
+	serving, unready := d.splitByReadiness(ctx)
+	failed := d.restartUnready(ctx, unready)
 	for i, n := range serving {
 		err := d.awaitService(ctx, n, n.restart(ctx, d.program.path))
 		if ctx.Err() != nil {
 			return
 		}
 		if err != nil {
-			d.say("node %d failed with the new binary: %v", n.ID, err)
-			d.goBack(ctx, append(idle, n), serving[:i])
+			d.logf("node %d failed with the new binary: %v", n.ID, err)
+			d.rollBack(ctx, append(unready, n), serving[:i])
 			return
 		}
 	}
 	if ctx.Err() != nil {
 		return
 	}
-	if err := d.program.keep(); err != nil {
-		d.say("failed to save a copy of the new binary for rollback: %v", err)
+	if err := d.program.saveCopy(); err != nil {
+		d.logf("failed to save a copy of the new binary for rollback: %v", err)
 	}
 	d.isMixed = false
 	if len(failed) > 0 {
-		d.say("the new binary failed on nodes %s", overview.IDs(failed))
+		d.logf("the new binary failed on nodes %s", overview.IDs(failed))
 		return
 	}
-	d.say("all nodes are running the new binary")
+	d.logf("all nodes are running the new binary")
 }
 
-// byService divides the nodes into those that serve and those that do not. It waits through an election.
-func (d *dev) byService(ctx context.Context) (serving, idle []*devNode) {
+// splitByReadiness separates the ready nodes from the others, allowing time for an election.
+func (d *dev) splitByReadiness(ctx context.Context) (serving, unready []*devNode) {
 	deadline := time.Now().Add(StartTimeout)
 	for _, n := range d.nodes {
-		if n.settle(ctx, nil, deadline) == nil {
+		if n.waitReady(ctx, nil, deadline) == nil {
 			serving = append(serving, n)
 		} else {
-			idle = append(idle, n)
+			unready = append(unready, n)
 		}
 	}
-	return serving, idle
+	return serving, unready
 }
 
-// restartIdle gives the new program to nodes that do not serve, and returns those on which it fails.
-func (d *dev) restartIdle(ctx context.Context, nodes []*devNode) (failed []uint64) {
+// restartUnready restarts unready nodes with the new binary, and returns the IDs of those on which it fails.
+func (d *dev) restartUnready(ctx context.Context, nodes []*devNode) (failed []uint64) {
 	var processes []*process
 	for _, n := range nodes {
 		processes = append(processes, n.restart(ctx, d.program.path))
 	}
 	deadline := time.Now().Add(StartTimeout)
 	for i, n := range nodes {
-		if err, ok := errors.AsType[*programError](n.settle(ctx, processes[i], deadline)); ok && ctx.Err() == nil {
-			if failed = append(failed, n.ID); len(failed) == 1 { // the others most likely say the same
-				d.say("node %d failed with the new binary: %v", n.ID, err)
+		if err, ok := errors.AsType[*binaryError](n.waitReady(ctx, processes[i], deadline)); ok && ctx.Err() == nil {
+			if failed = append(failed, n.ID); len(failed) == 1 { // the other errors are probably identical
+				d.logf("node %d failed with the new binary: %v", n.ID, err)
 			}
 		}
 	}
 	return failed
 }
 
-// awaitService waits until a new process of a node serves or has failed. No time is too long for a large state, so it gives up
-// only when the user has changed the program again.
+// awaitService waits until a restarted node is ready or has failed. There is no timeout, because a large state may take
+// arbitrarily long to load, but another file change aborts the wait.
 func (d *dev) awaitService(ctx context.Context, n *devNode, p *process) error {
-	err := n.settle(ctx, p, time.Now().Add(StartTimeout))
-	for isTold := false; ; isTold = true {
-		if _, failed := errors.AsType[*programError](err); err == nil || failed || d.watcher.hasSettled() {
+	err := n.waitReady(ctx, p, time.Now().Add(StartTimeout))
+	for isLogged := false; ; isLogged = true {
+		if _, failed := errors.AsType[*binaryError](err); err == nil || failed || d.watcher.hasSettled() {
 			return err
 		}
-		if !cli.Sleep(ctx, devPeriod) {
+		if !cli.Sleep(ctx, watchPeriod) {
 			return ctx.Err()
 		}
-		if !isTold {
-			d.say("the upgrade is waiting for node %d to become ready: %v", n.ID, err)
+		if !isLogged {
+			d.logf("the upgrade is waiting for node %d to become ready: %v", n.ID, err)
 		}
-		d.tellHealth(ctx)
-		err = n.settle(ctx, p, time.Now())
+		d.reportHealth(ctx)
+		err = n.waitReady(ctx, p, time.Now())
 	}
 }
 
-// goBack restarts nodes with the previous program. The nodes that serve with the new one keep it.
-func (d *dev) goBack(ctx context.Context, nodes, upgraded []*devNode) {
+// rollBack restarts nodes with the previous binary. The nodes in upgraded keep the new one.
+func (d *dev) rollBack(ctx context.Context, nodes, upgraded []*devNode) {
 	var last *process
 	for _, n := range nodes {
 		last = n.restart(ctx, d.program.previous)
 	}
-	_ = nodes[len(nodes)-1].settle(ctx, last, time.Now().Add(StartTimeout)) // tellHealth reports a failure
+	_ = nodes[len(nodes)-1].waitReady(ctx, last, time.Now().Add(StartTimeout)) // reportHealth reports a failure
 	var keep []uint64
 	for _, n := range upgraded {
 		keep = append(keep, n.ID)
@@ -140,21 +140,21 @@ func (d *dev) goBack(ctx context.Context, nodes, upgraded []*devNode) {
 	switch {
 	case ctx.Err() != nil:
 	case len(keep) > 0:
-		d.say("nodes %s are running the new binary; the others are running the previous binary", overview.IDs(keep))
+		d.logf("nodes %s are running the new binary; the others are running the previous binary", overview.IDs(keep))
 	default:
-		d.say("rolled back to the previous binary")
+		d.logf("rolled back to the previous binary")
 	}
 }
 
-// programError says that a node will not serve with the program that it has.
-type programError struct{ error }
+// binaryError indicates that a node cannot become ready with its current binary.
+type binaryError struct{ error }
 
-// settle waits until it is clear whether the node serves, at most until deadline. It returns nil if it does, a *programError, or
-// another reason. p is the process to watch, nil for any.
-func (n *devNode) settle(ctx context.Context, p *process, deadline time.Time) error {
+// waitReady polls until the node is ready, it fails, or the deadline passes. It returns nil if the node is ready, and a
+// *binaryError if a group has failed or the optional process p has exited.
+func (n *devNode) waitReady(ctx context.Context, p *process, deadline time.Time) error {
 	for {
-		if p != nil && p.hasEnded() {
-			return &programError{p.explain()}
+		if p != nil && p.hasExited() {
+			return &binaryError{p.explain()}
 		}
 		reason := n.ready(ctx)
 		if reason == nil || n.failure() != nil {
@@ -165,13 +165,13 @@ func (n *devNode) settle(ctx context.Context, p *process, deadline time.Time) er
 				if i >= 0 {
 					reason = errors.New(s.Groups[i].Failed)
 				}
-				return &programError{fmt.Errorf("%w\nsee the log in %s; %s", reason, logOf(n.ID), freshAdvice)}
+				return &binaryError{fmt.Errorf("%w\nsee the log in %s; %s", reason, logOf(n.ID), freshAdvice)}
 			}
 			if s.State == admin.StateRemoved || s.State == admin.StateWaiting && n.Join {
 				return reason
 			}
 		}
-		if time.Now().After(deadline) || !cli.Sleep(ctx, devPoll) {
+		if time.Now().After(deadline) || !cli.Sleep(ctx, readyPollPeriod) {
 			return reason
 		}
 	}

@@ -9,25 +9,25 @@ import (
 	"strings"
 )
 
-// fileSet has patterns of path.Match by directory. Tests of Go are never part of it.
+// fileSet maps directories to path.Match patterns. Go test files are always excluded.
 type fileSet map[string][]string
 
 func (s fileSet) add(dir string, patterns ...string) {
 	s[dir] = slices.Compact(slices.Sorted(slices.Values(append(s[dir], patterns...))))
 }
 
-// literal returns the pattern that matches only name.
+// literal escapes the pattern metacharacters in name.
 func literal(name string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(name)
 }
 
-// stamp changes when a file is written.
+// stamp is the file metadata used to detect modifications.
 type stamp struct {
 	size, modified int64
 	mode           fs.FileMode
 }
 
-// stamps returns a stamp for each file of the set that exists, by path.
+// stamps returns the stamps of all matching files, keyed by path.
 func (s fileSet) stamps() map[string]stamp {
 	stamps := map[string]stamp{}
 	for dir, patterns := range s {
@@ -47,14 +47,14 @@ func (s fileSet) stamps() map[string]stamp {
 	return stamps
 }
 
-// watcher notices that files have changed. It polls, which works on every system and file system.
+// watcher detects file changes by polling, which works on every OS and file system.
 type watcher struct {
 	files       fileSet
-	built, seen map[string]stamp // at the last call of watch, and at the last look
+	built, seen map[string]stamp // stamps at the last watch call and at the last poll
 }
 
-// watch takes the files as they are now for unchanged. Call it before they are read, so that no change is missed. With nil
-// it keeps the set that it has.
+// watch records the files' current state as the baseline. Call it before the build, so that no change is missed. If files is nil,
+// the previous set is kept.
 func (w *watcher) watch(files fileSet) {
 	if files != nil {
 		w.files = files
@@ -63,8 +63,8 @@ func (w *watcher) watch(files fileSet) {
 	w.seen = w.built
 }
 
-// hasSettled reports whether the files have changed, but not since the previous call. An editor or git may still be writing
-// until then.
+// hasSettled reports whether the files differ from the baseline and are unchanged since the previous call. The delay lets an
+// editor or git finish writing.
 func (w *watcher) hasSettled() bool {
 	before := w.seen
 	w.seen = w.files.stamps()

@@ -31,11 +31,11 @@ func (c *Cluster) ChangeGroup(ctx context.Context, group uint64, request GroupRe
 			}
 			return after, nil
 		}
-		if !g.Again(err) {
-			return nil, g.Refused(err)
+		if !g.ShouldRetry(err) {
+			return nil, g.Rejected(err)
 		}
 		if !errors.Is(err, errOutdated) {
-			c.SayAgain(group, err)
+			c.LogRetry(group, err)
 		}
 		if !Pause(ctx) {
 			return nil, g.End(ctx, err)
@@ -110,7 +110,7 @@ func (g *groupChange) confirmUnconcerned(ctx context.Context, address string) (*
 
 // current asks a member for the membership as the leader of the group knows it.
 func (g *groupChange) current(ctx context.Context, address string) (*admin.Membership, error) {
-	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	m := new(admin.Membership)
 	path := fmt.Sprintf("/v1/members?group=%d&current=true", g.Group)
@@ -144,12 +144,12 @@ func (g *groupChange) choose(holders []string, m *admin.Membership, leave []uint
 // nodes that run the group.
 func (c *Cluster) membership(ctx context.Context, group uint64) (*admin.Membership, []string,
 	error) {
-	answers := make([]*admin.Membership, len(c.Asked))
-	errs := make([]error, len(c.Asked))
+	answers := make([]*admin.Membership, len(c.Endpoints))
+	errs := make([]error, len(c.Endpoints))
 	var asking sync.WaitGroup
-	for i, m := range c.Asked {
+	for i, m := range c.Endpoints {
 		asking.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+			ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 			defer cancel()
 			answer := new(admin.Membership)
 			path := fmt.Sprintf("/v1/members?group=%d", group)
@@ -169,7 +169,7 @@ func (c *Cluster) membership(ctx context.Context, group uint64) (*admin.Membersh
 		if m == nil || len(m.Voters) == 0 {
 			continue
 		}
-		holders = append(holders, c.Asked[i].Admin)
+		holders = append(holders, c.Endpoints[i].Admin)
 		if best == nil || m.Version > best.Version {
 			best = m
 		}
@@ -205,7 +205,7 @@ func (c *Cluster) postChange(ctx context.Context, address string, change admin.C
 				sent: true}
 		}
 		if last.Progress != nil {
-			c.tell(change.Group, last.Progress)
+			c.logProgress(change.Group, last.Progress)
 			if last.Progress.Step == admin.StepNoLeader { // perhaps the majority is lost
 				if m, _, err := c.membership(ctx, change.Group); err == nil {
 					err = c.AskVoters(ctx, m)

@@ -13,8 +13,7 @@ import (
 	"github.com/connectraft/connect/internal/security/certs"
 )
 
-// clientCerts returns the directory with the certificates for the client ports of a cluster: the one that is named, or
-// where the cluster file says that the CA is. It is empty when they speak no TLS.
+// clientCerts returns the certificate directory for the client ports, or "" if they do not require TLS.
 func clientCerts(cfg *config.Config, named string) string {
 	t := cfg.TLS.ForNode(0)
 	if !t.Enabled() || t.Clients == "off" || t.Clients == "optional" {
@@ -23,8 +22,8 @@ func clientCerts(cfg *config.Config, named string) string {
 	return cmp.Or(named, os.Getenv("CONNECT_CERTS"), filepath.Dir(t.CA))
 }
 
-// ClientTLS returns the TLS configuration for the client ports, nil for no TLS. It includes the client certificate if
-// the directory has one: only some clusters require it.
+// ClientTLS returns the TLS configuration for the client ports, or nil without TLS. The client certificate is optional, because
+// only clusters with mutual TLS require it.
 func (c *Cluster) ClientTLS() (*tls.Config, error) {
 	dir := c.clientCerts
 	if dir == "" {

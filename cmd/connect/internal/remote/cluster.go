@@ -1,4 +1,4 @@
-// Package remote is the client of the admin ports of a cluster: it finds the members, queries them and retries changes.
+// Package remote is the CLI's admin API client. It discovers a cluster's members, queries them and retries changes.
 package remote
 
 import (
@@ -26,50 +26,50 @@ import (
 	"github.com/connectraft/connect/internal/system/input"
 )
 
-// Cluster is one run of a command that talks to the members of a cluster. Any goroutine may call Say and send requests;
-// everything else belongs to the goroutine that runs the command.
+// Cluster is the admin client of one CLI invocation. Logf and the request methods are safe for concurrent use. Everything else
+// must be used only by the command's goroutine.
 type Cluster struct {
 	*cobra.Command
-	admin   []string // flags
+	admin   []string // --admin
 	File    string
 	JSON    bool
 	Timeout time.Duration
-	self    identity
+	auth    credentials
 
-	ID    string         // of the cluster, from the cluster file or the first answer
-	Asked []admin.Member // members to ask, at Admin; ID is 0 where only the address is known
-	certs string         // directory; a flag
-	Route Route
-	// loaded is the cluster file, nil with --admin. Configured are its members, where FollowDev has last found them.
+	ID        string         // cluster ID, from the cluster file or the first response
+	Endpoints []admin.Member // members to contact; a member's ID is 0 if only its address is known
+	certs     string         // --certs
+	Transport Transport
+	// loaded is the cluster file, or nil with --admin. Configured lists its members, with the ports set by RefreshDevPorts.
 	loaded     *config.Config
 	loadedFrom string
 	Configured []config.Member
-	// clientCerts is the directory with the certificates for the client ports, "" = they speak no TLS.
+	// clientCerts is the certificate directory for the client ports. It is empty if they do not use TLS.
 	clientCerts string
-	// Changed says that the members of some group have changed since the command asked for it. Any goroutine may set it.
+	// Changed is set once a requested membership change has taken effect in any group.
 	Changed atomic.Bool
-	// CatalogAt is the address of the node that last listed the groups, "" = none.
+	// CatalogAt is the address of the node that last listed the groups, if any.
 	CatalogAt string
 
-	saying sync.Mutex           // held while a line of progress is written
-	last   string               // that line
-	said   map[string]time.Time // when each reason to wait was told last
-	told   map[uint64]told
+	logMu    sync.Mutex           // guards the fields below and serializes progress output
+	last     string               // the last line printed
+	loggedAt map[string]time.Time // when Logf last printed each line
+	progress map[uint64]progressMark
 }
 
-// AskTimeout is how long a member has to answer one request. Only tests change it.
-var AskTimeout = 3 * time.Second
+// RequestTimeout limits one request to a member. Only tests change it.
+var RequestTimeout = 3 * time.Second
 
 const (
-	pollPeriod = 250 * time.Millisecond // between two attempts
-	tellPeriod = time.Second            // between two lines about a step that lasts
-	sayPeriod  = 30 * time.Second       // until the same reason to wait is told again
-	saidMax    = 1000                   // reasons that are remembered
-	askedMax   = 256                    // addresses that are asked, however many the members list
-	FirstGroup = 1
+	pollPeriod     = 250 * time.Millisecond // delay between attempts
+	progressPeriod = time.Second            // minimum interval between progress lines for the same step
+	repeatPeriod   = 30 * time.Second       // minimum interval between identical log lines
+	maxLoggedLines = 1000                   // maximum size of Cluster.loggedAt
+	maxEndpoints   = 256                    // maximum size of Cluster.Endpoints
+	FirstGroup     = 1
 )
 
-// NewCommand makes a command that asks a cluster; do runs with a context that ends with --timeout.
+// NewCommand adds the connection flags to command and makes it run do, with a context that expires after --timeout.
 func NewCommand(command *cobra.Command, timeout time.Duration,
 	do func(ctx context.Context, c *Cluster, args []string) error) *cobra.Command {
 	c := &Cluster{Command: command}
@@ -79,7 +79,7 @@ func NewCommand(command *cobra.Command, timeout time.Duration,
 	f.StringVar(&c.File, "config", "",
 		"cluster `file` that lists the admin addresses (default $CONNECT_CONFIG or cluster.toml)")
 	command.MarkFlagsMutuallyExclusive("admin", "config")
-	f.StringVar(&c.self.file, "token-file", "",
+	f.StringVar(&c.auth.file, "token-file", "",
 		"`file` containing the authentication token (default $CONNECT_TOKEN or $CONNECT_TOKEN_FILE)")
 	f.StringVar(&c.certs, "certs", "",
 		"`directory` containing the operator certificate (default $CONNECT_CERTS, or the directory of tls.ca in the cluster file)")
@@ -91,7 +91,7 @@ func NewCommand(command *cobra.Command, timeout time.Duration,
 		if timeout > 0 && c.Timeout <= 0 {
 			return fmt.Errorf("--timeout %v: want a positive duration, such as 30s or 5m", c.Timeout)
 		}
-		if err := errors.Join(c.self.load(), c.Locate()); err != nil {
+		if err := errors.Join(c.auth.load(), c.Locate()); err != nil {
 			return err
 		}
 		ctx := command.Context()
@@ -107,29 +107,29 @@ func NewCommand(command *cobra.Command, timeout time.Duration,
 
 // NewQuiet returns a client for the members of a cluster file that prints no progress.
 func NewQuiet(cfg *config.Config) (c *Cluster, err error) {
-	c = &Cluster{Command: new(cobra.Command), ID: cfg.Cluster.ID, Asked: ToAsk(cfg.Members)}
+	c = &Cluster{Command: new(cobra.Command), ID: cfg.Cluster.ID, Endpoints: EndpointsOf(cfg.Members)}
 	c.SetErr(io.Discard)
-	_ = c.self.load() // without a token the nodes still answer /readyz
-	c.Route, err = routeTo(cfg, "")
+	_ = c.auth.load() // /readyz needs no token
+	c.Transport, err = transportFor(cfg, "")
 	return c, err
 }
 
-// Locate takes the addresses to ask from the command line or from a cluster file.
+// Locate initializes the endpoints and the transport from --admin or the cluster file.
 func (c *Cluster) Locate() error {
-	if c.Flags().Changed("admin") && len(c.admin) == 0 { // do not fall back to the cluster file: it may be of another cluster
+	if c.Flags().Changed("admin") && len(c.admin) == 0 { // do not fall back to the cluster file, which may describe another cluster
 		return errors.New("--admin is empty: want host:port")
 	}
 	for _, address := range c.admin {
 		if err := CheckAddress(address); err != nil {
 			return fmt.Errorf("--admin %w", err)
 		}
-		c.Asked = append(c.Asked, admin.Member{Admin: address})
+		c.Endpoints = append(c.Endpoints, admin.Member{Admin: address})
 	}
 	if len(c.admin) > 0 {
-		c.Route = PlainRoute()
+		c.Transport = PlainTransport()
 		if dir := cmp.Or(c.certs, os.Getenv("CONNECT_CERTS")); dir != "" {
 			var err error
-			c.Route, err = SecureRoute(dir, "")
+			c.Transport, err = TLSTransport(dir, "")
 			c.clientCerts = dir
 			return err
 		}
@@ -147,46 +147,46 @@ func (c *Cluster) Locate() error {
 		return err
 	}
 	c.ID, c.loaded, c.loadedFrom = cfg.Cluster.ID, cfg, file
-	c.FollowDev()
-	c.Route, err = routeTo(cfg, c.certs)
+	c.RefreshDevPorts()
+	c.Transport, err = transportFor(cfg, c.certs)
 	c.clientCerts = clientCerts(cfg, c.certs)
 	return err
 }
 
-// FollowDev sets the members to ask to those of the cluster file, at the ports that connect dev has given them. It reports
-// whether they differ from those of the previous call: connect dev may have started at the same time as this command.
-func (c *Cluster) FollowDev() bool {
+// RefreshDevPorts resets Endpoints to the cluster file's members, at the ports that connect dev has assigned. It reports whether
+// they changed, which happens if connect dev started concurrently with this command.
+func (c *Cluster) RefreshDevPorts() bool {
 	if c.loaded == nil {
 		return false
 	}
-	members, by := clusterfile.FollowMove(c.loadedFrom, c.loaded)
+	members, by := clusterfile.ApplyMove(c.loadedFrom, c.loaded)
 	if slices.Equal(members, c.Configured) {
 		return false
 	}
 	if by != "" {
-		c.Say("connect dev has moved the nodes of %s to the ports in %s", c.loadedFrom, by)
+		c.Logf("connect dev has moved the nodes of %s to the ports in %s", c.loadedFrom, by)
 	}
-	c.Configured, c.Asked = members, ToAsk(members)
+	c.Configured, c.Endpoints = members, EndpointsOf(members)
 	return true
 }
 
-// ToAsk returns the members of a cluster file with admin addresses that can be dialed.
-func ToAsk(members []config.Member) (list []admin.Member) {
+// EndpointsOf returns the IDs and dialable admin addresses of a cluster file's members.
+func EndpointsOf(members []config.Member) (list []admin.Member) {
 	for _, m := range members {
 		list = append(list, admin.Member{ID: m.ID, Admin: admin.Dialable(m.Admin, m.Peer)})
 	}
 	return list
 }
 
-// Reach returns how this command reaches the cluster, for the commands that it suggests.
+// Reach returns this invocation's connection flags, for use in suggested commands.
 func (c *Cluster) Reach() overview.Reach {
-	return overview.Reach{Admin: strings.Join(c.admin, ","), Config: c.File, TokenFile: c.self.file, Certs: c.certs,
-		CertsInUse: c.Route.certs}
+	return overview.Reach{Admin: strings.Join(c.admin, ","), Config: c.File, TokenFile: c.auth.file, Certs: c.certs,
+		CertsInUse: c.Transport.certs}
 }
 
-// Clone returns a cluster for another goroutine, which asks the same members.
+// Clone returns a copy with the same endpoints, for use by another goroutine.
 func (c *Cluster) Clone() *Cluster {
-	return &Cluster{Command: c.Command, JSON: c.JSON, self: c.self, ID: c.ID, Asked: slices.Clone(c.Asked), Route: c.Route}
+	return &Cluster{Command: c.Command, JSON: c.JSON, auth: c.auth, ID: c.ID, Endpoints: slices.Clone(c.Endpoints), Transport: c.Transport}
 }
 
 func CheckAddress(address string) error {
@@ -199,15 +199,15 @@ func CheckAddress(address string) error {
 	return nil
 }
 
-// learn adds members to those that are asked. An address is added again if the cluster file has it under another id.
-func (c *Cluster) learn(membership *admin.Membership) {
+// addEndpoints adds unknown members to Endpoints. A known address is added again if its member ID differs.
+func (c *Cluster) addEndpoints(membership *admin.Membership) {
 	for _, m := range slices.Concat(membership.Voters, membership.Learners) {
 		m.Admin = admin.Dialable(m.Admin, m.Peer)
-		known := slices.ContainsFunc(c.Asked, func(k admin.Member) bool {
+		known := slices.ContainsFunc(c.Endpoints, func(k admin.Member) bool {
 			return k.Admin == m.Admin && (k.ID == 0 || k.ID == m.ID)
 		})
-		if !known && m.Admin != "" && len(c.Asked) < askedMax {
-			c.Asked = append(c.Asked, m)
+		if !known && m.Admin != "" && len(c.Endpoints) < maxEndpoints {
+			c.Endpoints = append(c.Endpoints, m)
 		}
 	}
 }
@@ -217,10 +217,10 @@ func (c *Cluster) Printf(format string, args ...any) {
 	_, _ = fmt.Fprintf(c.OutOrStdout(), format, args...)
 }
 
-// PrintJSON writes a value in one line.
+// PrintJSON prints v as one line of JSON.
 func (c *Cluster) PrintJSON(v any) error { return json.NewEncoder(c.OutOrStdout()).Encode(v) }
 
-// PrintLines writes values as JSON, a line for each.
+// PrintLines prints each value as one line of JSON.
 func PrintLines[T any](c *Cluster, values []T) error {
 	for _, v := range values {
 		if err := c.PrintJSON(v); err != nil {
@@ -230,18 +230,18 @@ func PrintLines[T any](c *Cluster, values []T) error {
 	return nil
 }
 
-// Say prints on stderr what the command waits for. It prints the same line at most once in sayPeriod.
-func (c *Cluster) Say(format string, args ...any) {
-	c.saying.Lock()
-	defer c.saying.Unlock()
+// Logf prints a status line to stderr. It suppresses repeats within repeatPeriod.
+func (c *Cluster) Logf(format string, args ...any) {
+	c.logMu.Lock()
+	defer c.logMu.Unlock()
 	line := fmt.Sprintf(format, args...)
-	if at, before := c.said[line]; before && time.Since(at) < sayPeriod {
+	if at, before := c.loggedAt[line]; before && time.Since(at) < repeatPeriod {
 		return
 	}
-	if len(c.said) >= saidMax || c.said == nil {
-		c.said = make(map[string]time.Time)
+	if len(c.loggedAt) >= maxLoggedLines || c.loggedAt == nil {
+		c.loggedAt = make(map[string]time.Time)
 	}
-	c.said[line] = time.Now()
+	c.loggedAt[line] = time.Now()
 	c.writeLocked(line)
 }
 
@@ -250,33 +250,32 @@ func (c *Cluster) writeLocked(line string) {
 	_, _ = fmt.Fprintln(c.ErrOrStderr(), line)
 }
 
-// told is the last line about a group's change.
-type told struct {
+// progressMark records the last progress line printed for a group.
+type progressMark struct {
 	step string
 	at   time.Time
 }
 
-// tell prints the progress of a group's change on stderr: at once when a step begins, and at most once in tellPeriod
-// while it lasts.
-func (c *Cluster) tell(group uint64, p *admin.Progress) {
-	c.saying.Lock()
-	defer c.saying.Unlock()
-	if last := c.told[group]; p.Step == last.step && time.Since(last.at) < tellPeriod {
+// logProgress prints the progress of a membership change to stderr: immediately for a new step, then once per progressPeriod.
+func (c *Cluster) logProgress(group uint64, p *admin.Progress) {
+	c.logMu.Lock()
+	defer c.logMu.Unlock()
+	if last := c.progress[group]; p.Step == last.step && time.Since(last.at) < progressPeriod {
 		return
 	}
-	if c.told == nil {
-		c.told = make(map[uint64]told)
+	if c.progress == nil {
+		c.progress = make(map[uint64]progressMark)
 	}
-	c.told[group] = told{p.Step, time.Now()}
+	c.progress[group] = progressMark{p.Step, time.Now()}
 	if line := fmt.Sprintf("group %d: %s", group, progressText(p)); line != c.last {
 		c.writeLocked(line)
 	}
 }
 
-// Pause waits for pollPeriod, and returns false if ctx ends first.
+// Pause waits for pollPeriod. It returns false if ctx is done first.
 func Pause(ctx context.Context) bool { return cli.Sleep(ctx, pollPeriod) }
 
-// EndReason says how a context ended.
+// EndReason describes why ctx is done.
 func EndReason(ctx context.Context) string {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return "--timeout expired"
@@ -284,11 +283,11 @@ func EndReason(ctx context.Context) string {
 	return "interrupted"
 }
 
-// AdviceText has what to do next, each on lines of its own.
+// AdviceText formats the suggested next steps, each starting on a new line.
 func (c *Cluster) AdviceText(list []overview.Advice) string {
 	var b strings.Builder
 	for _, a := range list {
-		if dir := c.Route.certs; dir != "" {
+		if dir := c.Transport.certs; dir != "" {
 			if _, err := os.Stat(KeyFile(dir, CAFile)); errors.Is(err, fs.ErrNotExist) {
 				a.WithoutCAKey(dir)
 			}

@@ -53,15 +53,15 @@ func (c *Cluster) Request(ctx context.Context, method, address, path string, in 
 		}
 		body = bytes.NewReader(data)
 	}
-	request, err := http.NewRequestWithContext(ctx, method, dial.URL(c.Route.Scheme, address)+path, body)
+	request, err := http.NewRequestWithContext(ctx, method, dial.URL(c.Transport.Scheme, address)+path, body)
 	if err != nil {
 		return nil, &wayError{address: address, err: err}
 	}
 	if method != http.MethodGet {
 		request.Header.Set("Content-Type", "application/json")
 	}
-	c.self.sign(request)
-	response, err := c.Route.HTTP.Do(request)
+	c.auth.authorize(request)
+	response, err := c.Transport.HTTP.Do(request)
 	if err != nil {
 		return nil, &wayError{address: address, err: PlainError(err), sent: wasSent(err)}
 	}
@@ -72,7 +72,7 @@ func (c *Cluster) Request(ctx context.Context, method, address, path string, in 
 	var f admin.Failure
 	data, _ := io.ReadAll(io.LimitReader(response.Body, lineBytesMax)) // a partial body fails to parse below
 	if json.Unmarshal(data, &f) == nil && f.Error != nil {
-		c.self.explain(f.Error)
+		c.auth.explain(f.Error)
 		return nil, f.Error
 	}
 	if overview.WantsTLS(data) {

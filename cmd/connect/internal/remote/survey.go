@@ -18,11 +18,11 @@ import (
 // Survey asks every known member for its status in one group, and then the members that the answers name.
 func (c *Cluster) Survey(ctx context.Context, group uint64) []overview.Answer {
 	var answers []overview.Answer
-	for len(answers) < len(c.Asked) {
-		news := make([]overview.Answer, len(c.Asked)-len(answers))
+	for len(answers) < len(c.Endpoints) {
+		news := make([]overview.Answer, len(c.Endpoints)-len(answers))
 		var asking sync.WaitGroup
 		for i := range news {
-			news[i].Member = c.Asked[len(answers)+i]
+			news[i].Member = c.Endpoints[len(answers)+i]
 			asking.Go(func() { news[i].Status, news[i].Err = c.Ask(ctx, news[i].Member, group) })
 		}
 		asking.Wait()
@@ -30,21 +30,21 @@ func (c *Cluster) Survey(ctx context.Context, group uint64) []overview.Answer {
 		for i := range news {
 			s, g := news[i].Status, news[i].Group(group)
 			if g != nil {
-				c.learn(&g.Membership)
+				c.addEndpoints(&g.Membership)
 			}
 			if e, ok := errors.AsType[*overview.StrangerError](news[i].Err); ok && e.ID != 0 { // the file may have a wrong id
-				c.learn(&admin.Membership{Voters: []admin.Member{{ID: e.ID, Admin: news[i].Member.Admin}}})
+				c.addEndpoints(&admin.Membership{Voters: []admin.Member{{ID: e.ID, Admin: news[i].Member.Admin}}})
 			}
 			if s != nil && c.ID == "" {
 				c.ID = s.Cluster
 			}
 			if s != nil && s.Sharding != nil { // this node may not store the group
 				for _, n := range s.Sharding.Nodes {
-					c.learn(&admin.Membership{Voters: []admin.Member{n.Member}})
+					c.addEndpoints(&admin.Membership{Voters: []admin.Member{n.Member}})
 				}
 			}
 			if s != nil && !knowsMembers(s, g) {
-				c.learn(&admin.Membership{Voters: s.Configured})
+				c.addEndpoints(&admin.Membership{Voters: s.Configured})
 			}
 		}
 	}
@@ -71,7 +71,7 @@ func (c *Cluster) GroupIDs(ctx context.Context) ([]uint64, error) {
 		if _, final := errors.AsType[*cli.ExitError](err); final {
 			return nil, err
 		}
-		c.Say("waiting for the list of groups: %v", err)
+		c.Logf("waiting for the list of groups: %v", err)
 		if !Pause(ctx) {
 			return nil, cli.Failf("not done: %s; cannot list the groups: %w", EndReason(ctx), err)
 		}
@@ -123,7 +123,7 @@ var errNoLeader = errors.New("group 1 has no leader")
 
 // GroupsAt asks a member for the groups that it runs, and for the ids of all.
 func (c *Cluster) GroupsAt(ctx context.Context, address string) (list admin.Groups, err error) {
-	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	err = c.Call(ctx, http.MethodGet, address, "/v1/groups?catalog=true", nil, &list)
 	return list, err
@@ -138,7 +138,7 @@ func (c *Cluster) EveryGroup(ctx context.Context, do func(on *admin.Status, g *a
 		if _, isFinal := errors.AsType[*cli.ExitError](err); isFinal || err == nil {
 			return err
 		}
-		c.Say("cannot list the groups: %v; retrying", err)
+		c.Logf("cannot list the groups: %v; retrying", err)
 		if !Pause(ctx) {
 			return cli.Failf("not done: %s; cannot list the groups: %w", EndReason(ctx), err)
 		}
@@ -194,7 +194,7 @@ func (c *Cluster) everyGroupOnce(ctx context.Context, do func(on *admin.Status, 
 
 // Ask asks one member for its status, with one group, or with all if group is 0.
 func (c *Cluster) Ask(ctx context.Context, m admin.Member, group uint64) (*admin.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	s := new(admin.Status)
 	path := "/v1/status"

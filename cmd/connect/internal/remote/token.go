@@ -9,14 +9,14 @@ import (
 	"github.com/connectraft/connect/internal/system/input"
 )
 
-// identity is the token that the command shows to members.
-type identity struct {
-	file  string // flag
-	token string // "" = there is none
+// credentials holds the bearer token that authenticates admin requests.
+type credentials struct {
+	file  string // --token-file
+	token string // empty if none is configured
 }
 
-// load takes the token from where the command line or the environment says.
-func (i *identity) load() (err error) {
+// load reads the token from --token-file or the environment.
+func (i *credentials) load() (err error) {
 	if i.file != "" {
 		i.token, err = access.ReadToken(i.file)
 		return err
@@ -25,14 +25,14 @@ func (i *identity) load() (err error) {
 	return err
 }
 
-func (i *identity) sign(request *http.Request) {
+func (i *credentials) authorize(request *http.Request) {
 	if i.token != "" {
 		request.Header.Set("Authorization", "Bearer "+i.token)
 	}
 }
 
-// explain adds advice to a member's refusal of the token.
-func (i *identity) explain(e *admin.Error) {
+// explain appends a hint to an authentication error.
+func (i *credentials) explain(e *admin.Error) {
 	if e.Kind == admin.KindDenied && i.token == "" {
 		e.Message += " Specify a token with --token-file, $" + access.TokenFileVariable + " or $" + access.TokenVariable
 	}

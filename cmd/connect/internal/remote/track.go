@@ -9,11 +9,10 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// Track updates the members to ask from the membership on the node at address, for a command that may outlive all members that
-// it started with. It forgets former members, except those named by --admin or the cluster file. If the node does not respond,
-// nothing changes.
+// Track refreshes Endpoints from the membership reported by the node at address, so that a long-running command survives the
+// replacement of all members. Former members are dropped, unless --admin or the cluster file lists them. Errors are ignored.
 func (c *Cluster) Track(ctx context.Context, address string) {
-	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	var m admin.Membership
 	err := c.Call(ctx, http.MethodGet, address, fmt.Sprintf("/v1/members?group=%d", FirstGroup), nil, &m)
@@ -21,17 +20,17 @@ func (c *Cluster) Track(ctx context.Context, address string) {
 		return
 	}
 	m.ToMembers()
-	c.Asked = c.Asked[:len(c.admin)+len(c.Configured)]
-	c.learn(&m)
+	c.Endpoints = c.Endpoints[:len(c.admin)+len(c.Configured)]
+	c.addEndpoints(&m)
 }
 
-// ReloadMembers reads the cluster file again, if the command uses one, and adds its members to those that are asked. It finds a
-// cluster whose members were all replaced while none was reachable. It ignores an invalid file, which may be half written.
+// ReloadMembers rereads the cluster file, if any, and adds its members to Endpoints. This handles a cluster whose members were
+// all replaced while it was unreachable. An invalid file is ignored, since it may be partially written.
 func (c *Cluster) ReloadMembers() {
 	if c.loaded == nil {
 		return
 	}
 	if cfg, err := config.Load(c.loadedFrom, config.Overrides{NoNode: true}); err == nil && cfg.Cluster.ID == c.ID {
-		c.learn(&admin.Membership{Voters: ToAsk(cfg.Members)})
+		c.addEndpoints(&admin.Membership{Voters: EndpointsOf(cfg.Members)})
 	}
 }

@@ -1,4 +1,4 @@
-// The service that the tests of connect dev run, and edit.
+// Command devservice is the service that the tests of connect dev run and edit.
 package main
 
 import (
@@ -13,7 +13,7 @@ func (s *State) push(statemachine.Meta, struct{}) (int, error) {
 	return len(s.Jobs), nil
 }
 
-// take panics unless there are many jobs.
+// take panics if there are fewer than 100 jobs.
 func (s *State) take(statemachine.Meta, struct{}) (string, error) {
 	return s.Jobs[99], nil
 }

@@ -15,43 +15,43 @@ import (
 )
 
 const (
-	lastWordsMax = 64 << 10 // bytes at the end of a log that are searched
-	panicLines   = 12       // of a panic and its stack that are shown
+	logTailBytes = 64 << 10 // how much of the end of a log is searched
+	panicLines   = 12       // lines shown of a panic and its stack trace
 	freshAdvice  = "run connect dev --fresh to discard the nodes' data"
 )
 
-// aboutData matches the errors with which a node refuses its data directory. Those of the server, such as a port in use or a
-// bad declaration, do not name the node.
-var aboutData = regexp.MustCompile(`(?m)^node \d+: `)
+// dataErrorPattern matches startup errors caused by the data directory. Other startup errors, such as a port in use or an invalid
+// declaration, lack the node prefix.
+var dataErrorPattern = regexp.MustCompile(`(?m)^node \d+: `)
 
-// explain says why a process has ended, and what helps.
+// explain returns the reason for the process's exit, with a hint for the user.
 func (p *process) explain() error {
 	if p.command.Process == nil {
 		return p.err
 	}
-	words := lastWords(readEnd(p.log, p.from))
-	text := cli.Printable(words) + "\nsee the log in " + p.log
-	if aboutData.MatchString(words) && !strings.Contains(words, wal.ErrLocked.Error()) {
+	reason := exitReason(readTail(p.log, p.from))
+	text := cli.Printable(reason) + "\nsee the log in " + p.log
+	if dataErrorPattern.MatchString(reason) && !strings.Contains(reason, wal.ErrLocked.Error()) {
 		text += "; " + freshAdvice
 	}
 	return fmt.Errorf("%w: %s", p.err, text)
 }
 
-// readEnd returns the end of a file, but nothing before an offset.
-func readEnd(path string, from int64) string {
+// readTail returns up to logTailBytes from the end of a file, starting no earlier than from.
+func readTail(path string, from int64) string {
 	f, err := os.Open(path)
 	if err != nil {
-		return "" // the caller names the file
+		return "" // the caller prints the log's path anyway
 	}
 	defer f.Close()
 	size, _ := f.Seek(0, io.SeekEnd)
-	text, _ := io.ReadAll(io.NewSectionReader(f, max(from, size-lastWordsMax), lastWordsMax))
+	text, _ := io.ReadAll(io.NewSectionReader(f, max(from, size-logTailBytes), logTailBytes))
 	return string(text)
 }
 
-// lastWords returns the part of a program's output that says why it has ended: a panic with the top of its stack, the error
-// that the server has logged last, or else the last line.
-func lastWords(output string) string {
+// exitReason extracts the cause of an exit from a process's output: a panic with the top of its stack, the server's final error,
+// or else the last line.
+func exitReason(output string) string {
 	lines := strings.Split(strings.TrimSpace(output), "\n")
 	isPanic := func(line string) bool {
 		return strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ")

@@ -28,54 +28,54 @@ func NodeFile(id any) string { return fmt.Sprintf("node-%v", id) }
 func CertFile(dir, name string) string { return filepath.Join(dir, name+".crt") }
 func KeyFile(dir, name string) string  { return filepath.Join(dir, name+".key") }
 
-// Route is how the admin ports of a cluster are reached.
-type Route struct {
+// Transport holds the HTTP client and URL scheme for a cluster's admin ports.
+type Transport struct {
 	Scheme string // http or https
 	HTTP   *http.Client
-	certs  string // directory with the certificate that is shown; "" = none is
+	certs  string // directory of the client certificate; empty without TLS
 }
 
-// PlainRoute returns a route without TLS.
-func PlainRoute() Route {
-	return Route{Scheme: "http", HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, Proxy: nil}}}
+// PlainTransport returns a Transport without TLS.
+func PlainTransport() Transport {
+	return Transport{Scheme: "http", HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, Proxy: nil}}}
 }
 
-// routeTo returns the route that a cluster file requires. dir has the operator's certificate; if it is empty,
-// $CONNECT_CERTS or else the directory of the CA is used.
-func routeTo(cfg *config.Config, dir string) (Route, error) {
+// transportFor returns the Transport that cfg requires. dir contains the operator certificate, and defaults to $CONNECT_CERTS or
+// the CA's directory.
+func transportFor(cfg *config.Config, dir string) (Transport, error) {
 	t := cfg.TLS.ForNode(0)
 	if !t.Enabled() || isPlain(t.Operators) {
-		return PlainRoute(), nil
+		return PlainTransport(), nil
 	}
-	return SecureRoute(cmp.Or(dir, os.Getenv("CONNECT_CERTS"), filepath.Dir(t.CA)), cfg.Cluster.ID)
+	return TLSTransport(cmp.Or(dir, os.Getenv("CONNECT_CERTS"), filepath.Dir(t.CA)), cfg.Cluster.ID)
 }
 
-// isPlain reports whether ports with a value of [tls] take connections without TLS.
-func isPlain(demand string) bool { return demand == "off" || demand == "optional" }
+// isPlain reports whether a TLS mode accepts plaintext connections.
+func isPlain(mode string) bool { return mode == "off" || mode == "optional" }
 
-// SecureRoute returns a route with the certificates in dir. If cluster is empty, the id in the certificates is used.
-func SecureRoute(dir, cluster string) (Route, error) {
+// TLSTransport returns a Transport that uses the certificates in dir. If cluster is empty, their cluster ID is used.
+func TLSTransport(dir, cluster string) (Transport, error) {
 	files := certs.Files{Cert: CertFile(dir, OperatorFile), Key: KeyFile(dir, OperatorFile), CA: CertFile(dir, CAFile)}
 	set, err := certs.Load(files, "")
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w\nset --certs or $CONNECT_CERTS to the directory created by `connect cert`", err)
 	}
 	if err != nil {
-		return Route{}, fmt.Errorf("the admin ports require a client certificate: %w", err)
+		return Transport{}, fmt.Errorf("the admin ports require a client certificate: %w", err)
 	}
 	config := set.Config().Clone()
-	config.InsecureSkipVerify = true // a node is known by its name in the certificate, wherever it is
+	config.InsecureSkipVerify = true // VerifyConnection checks the node's identity instead of its host name
 	config.VerifyConnection = func(s tls.ConnectionState) error {
 		return certs.CheckAnyNode(s.PeerCertificates, set.Roots(), cmp.Or(cluster, set.Cluster()))
 	}
-	a := PlainRoute()
+	a := PlainTransport()
 	a.Scheme, a.certs = "https", dir
 	a.HTTP.Transport.(*http.Transport).DialTLSContext = overview.DialTLS(new(net.Dialer), config)
 	return a, nil
 }
 
-// ClientRoute returns what redis-cli needs to reach the client ports of a cluster, and the scheme of its HTTP ports.
-func ClientRoute(cfg *config.Config) (flags, scheme string) {
+// ClientSettings returns the redis-cli flags for a cluster's client ports, and the URL scheme of its HTTP ports.
+func ClientSettings(cfg *config.Config) (flags, scheme string) {
 	if cfg.Access.Users != "" {
 		flags = " --user NAME --askpass"
 	}

@@ -20,7 +20,7 @@ func TestClientRoute(t *testing.T) {
 		{config.Config{TLS: secure, Access: config.Access{Users: "users.toml"}},
 			" --user NAME --askpass --tls --cacert " + secure.CA, "https"},
 	} {
-		if flags, scheme := ClientRoute(&test.config); flags != test.flags || scheme != test.scheme {
+		if flags, scheme := ClientSettings(&test.config); flags != test.flags || scheme != test.scheme {
 			t.Errorf("%+v: %q and %s, want %q and %s", test.config, flags, scheme, test.flags, test.scheme)
 		}
 	}

@@ -12,12 +12,12 @@ func TestFormsOfAMoment(t *testing.T) {
 	want := time.Date(2026, 12, 22, 13, 3, 0, 0, time.UTC)
 	for _, text := range []string{"2026-12-22T13:03:00Z", "2026-12-22t13:03z", "2026-12-22T14:03+01:00", "2026-12-22 14:03:00+01",
 		"2026-12-22 08:03:00.000 -0500", "2026-12-22 13:03 UTC", "2026-12-22 14:03:00 +0100 CET", " 1797944580\n", "@1797944580.0"} {
-		if got, err := parseMoment(text, now); err != nil || !got.Equal(want) {
+		if got, err := parseTime(text, now); err != nil || !got.Equal(want) {
 			t.Errorf("%q is %v, %v: want %v", text, got, err, want)
 		}
 	}
 	for _, text := range []string{"2026-12-22T13:03:00.000000250Z", "1797944580.00000025"} {
-		if got, err := parseMoment(text, now); err != nil || got.Sub(want) != 250 {
+		if got, err := parseTime(text, now); err != nil || got.Sub(want) != 250 {
 			t.Errorf("%q is %v, %v", text, got, err)
 		}
 	}
@@ -26,7 +26,7 @@ func TestFormsOfAMoment(t *testing.T) {
 		"2026-12-22 14:03 CET": "such as", "10m": "such as", "": "such as", "2026-12-22": "such as", "1797944580000": "such as",
 		"9999-01-01T00:00Z": "a year", "0001-01-01T00:00Z": "a year",
 	} {
-		if got, err := parseMoment(text, now); err == nil || !strings.Contains(err.Error(), advice) {
+		if got, err := parseTime(text, now); err == nil || !strings.Contains(err.Error(), advice) {
 			t.Errorf("%q is %v, %v: want an error with %q", text, got, err, advice)
 		}
 	}

@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// Parsing accepts a fraction after the seconds, although the layouts have none.
+// time.Parse accepts fractional seconds even though the layouts omit them.
 var (
 	clockLayouts = []string{"15:04:05", "15:04"}
 	zoneLayouts  = []string{"Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " Z07", " UTC", " GMT", " -0700 MST"}
 	unixTime     = regexp.MustCompile(`^@?([0-9]{10})(?:\.([0-9]{1,9}))?$`)
 )
 
-// parseMoment reads a time that means the same on every machine and on every day, because each member is restored by a
-// command of its own. For a time without a date or a zone, the error suggests how to complete it.
-func parseMoment(text string, now time.Time) (time.Time, error) {
+// parseTime parses an absolute time. A date and a time zone are required, because members are restored by separate invocations
+// that must agree. If either is missing, the error suggests a complete value.
+func parseTime(text string, now time.Time) (time.Time, error) {
 	text = strings.ToUpper(strings.TrimSpace(text))
 	if m := unixTime.FindStringSubmatch(text); m != nil {
 		seconds, _ := strconv.ParseInt(m[1], 10, 64)
@@ -37,8 +37,8 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 					return time.Time{}, fmt.Errorf("missing date: for today, use %s", at.Format(time.RFC3339Nano))
 				}
 			}
-			for _, whole := range []string{text, today + " " + text} {
-				if at, err := time.ParseInLocation(date+clock, whole, now.Location()); err == nil {
+			for _, full := range []string{text, today + " " + text} {
+				if at, err := time.ParseInLocation(date+clock, full, now.Location()); err == nil {
 					return time.Time{}, fmt.Errorf("want a date and a time zone, so that all machines use the same time: "+
 						"for the local time zone, use %s", at.Format(time.RFC3339Nano))
 				}
@@ -48,7 +48,7 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("want a date, time and time zone, such as %s, or a Unix timestamp in seconds", now.Format(time.RFC3339))
 }
 
-// checkYear refuses a time that does not fit the times in a log.
+// checkYear rejects a time outside the range of log timestamps.
 func checkYear(at time.Time) (time.Time, error) {
 	if at.Year() < 1971 || at.Year() > 2261 {
 		return time.Time{}, errors.New("want a year from 1971 to 2261")
@@ -56,7 +56,7 @@ func checkYear(at time.Time) (time.Time, error) {
 	return at, nil
 }
 
-// parsePeriod reads a duration that is not negative. It also accepts whole days, as in 7d.
+// parsePeriod parses a non-negative duration, or a number of days such as 7d.
 func parsePeriod(text string) (time.Duration, error) {
 	const day = 24 * time.Hour
 	if number, isDays := strings.CutSuffix(text, "d"); isDays {
@@ -70,7 +70,6 @@ func parsePeriod(text string) (time.Duration, error) {
 	return 0, errors.New("want a duration, such as 90m, 36h or 7d")
 }
 
-// ageText is a long duration for people.
 func ageText(age time.Duration) string {
 	if age >= 48*time.Hour {
 		return fmt.Sprintf("%d days", age/(24*time.Hour))
