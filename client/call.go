@@ -14,7 +14,6 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// These types can send typed commands to a service.
 var (
 	_ statemachine.Starter = (*Client)(nil)
 	_ statemachine.Starter = (*Group)(nil)
@@ -51,8 +50,8 @@ func (g *Group) attemptsOf(r statemachine.Request) attempts {
 }
 
 const (
-	pauseFirst = 5 * time.Millisecond
-	pauseMax   = 250 * time.Millisecond
+	backoffMin = 5 * time.Millisecond
+	backoffMax = 250 * time.Millisecond
 )
 
 // attempts is the state of a request across its retries.
@@ -60,14 +59,14 @@ type attempts struct {
 	request wire.Frame
 	session *Session // nil unless the request is a write in a session
 	once    onceWrite
-	route   *route
+	picker  *picker
 	routing routing
 	// maybeApplied is set when an earlier attempt may have been applied.
 	maybeApplied bool
 	lastErr      error // why the last attempt failed
 }
 
-// do sends a request until its outcome is known, cannot be known, or ctx ends.
+// do sends a request and retries until it completes, cannot be retried safely, or ctx is done.
 func (g *Group) do(ctx context.Context, a attempts) (Result, error) {
 	if err := g.prepare(&a); err != nil {
 		return Result{}, err
@@ -77,15 +76,15 @@ func (g *Group) do(ctx context.Context, a attempts) (Result, error) {
 	return g.retry(ctx, a, g.attempt)
 }
 
-// prepare checks the size of a request, and sets its group and its route.
+// prepare checks the request's size, and sets its group and picker.
 func (g *Group) prepare(a *attempts) error {
 	if err := g.client.options.checkSize(a.request.Payload); err != nil {
 		return err
 	}
 	a.request.Group = g.id
-	a.route = &g.leader
+	a.picker = &g.leader
 	if a.request.Kind == wire.Read && a.request.Level >= wire.AtLeast {
-		a.route = &g.near
+		a.picker = &g.near
 		if g.near.isDue() {
 			g.tryNearest(a.request)
 		}
@@ -100,7 +99,7 @@ func (o *Options) checkSize(command []byte) error {
 	return nil
 }
 
-// withDeadline gives a context a deadline if it has none.
+// withDeadline applies Options.Timeout if ctx has no deadline.
 func (g *Group) withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
@@ -112,10 +111,10 @@ func (g *Group) withDeadline(ctx context.Context) (context.Context, context.Canc
 // retried.
 type attempt func(ctx context.Context, a *attempts) (_ Result, done bool, _ error)
 
-// retry makes attempts, with growing pauses, until the request is done or ctx ends. first makes the first attempt.
+// retry calls first, and then retries with exponential backoff until the request completes or ctx is done.
 func (g *Group) retry(ctx context.Context, a attempts, first attempt) (Result, error) {
 	try := first
-	for pause := pauseFirst; ; pause = min(2*pause, pauseMax) {
+	for pause := backoffMin; ; pause = min(2*pause, backoffMax) {
 		result, done, err := try(ctx, &a)
 		if done || !a.maybeApplied {
 			a.leaveSession()
@@ -131,15 +130,15 @@ func (g *Group) retry(ctx context.Context, a attempts, first attempt) (Result, e
 	}
 }
 
-// attempt sends the request once, to the node that its route prefers. done is false if the request should be retried.
+// attempt sends the request once, to the picker's preferred node. done is false if the request should be retried.
 func (g *Group) attempt(ctx context.Context, a *attempts) (_ Result, done bool, _ error) {
-	if ctx.Err() != nil { // this is not the node's fault, so the route stays
+	if ctx.Err() != nil { // not a node failure, so do not fail over
 		return a.failed(errNotSent, false)
 	}
 	if ok, err := g.beginAttempt(ctx, a); !ok {
 		return Result{}, err != nil, err
 	}
-	address := a.route.next()
+	address := a.picker.next()
 	p, err := g.client.peerAt(address)
 	if err != nil {
 		return Result{}, true, a.finalError(ErrClosed, nil)
@@ -147,46 +146,45 @@ func (g *Group) attempt(ctx context.Context, a *attempts) (_ Result, done bool, 
 	if a.session != nil { // a full session may have more to acknowledge by now
 		a.request.Acked = a.session.acknowledged()
 	}
-	if p == nil { // too many hints
-		a.route.leave(address)
+	if p == nil { // the peer limit was reached
+		a.picker.failOver(address)
 		return Result{}, false, nil
 	}
 	reply, err := a.roundTrip(ctx, g, p)
 	return g.handleResult(a, address, reply, err)
 }
 
-// handleResult updates the route from the reply or error of an attempt, and returns the outcome of the request if it is
-// known.
+// handleResult updates the picker from the result of an attempt, and returns the request's outcome if it is final.
 func (g *Group) handleResult(a *attempts, address string, reply wire.Frame, err error) (_ Result, done bool, _ error) {
-	route := a.route
+	picker := a.picker
 	if err != nil {
-		// A canceled request says nothing about the node, and neither does a retired connection: the next request opens a new one.
+		// Neither a canceled request nor a retired connection indicates a node failure.
 		if !errors.Is(err, context.Canceled) && !errors.Is(err, errRetired) {
-			route.leave(address)
+			picker.failOver(address)
 		}
-		if refused, ok := errors.AsType[*refusedError](err); ok { // by the login
-			return Result{}, true, a.finalError(ErrRefused, refused)
+		if rejected, ok := errors.AsType[*refusedError](err); ok { // authentication failed
+			return Result{}, true, a.finalError(ErrRefused, rejected)
 		}
 		unsent := errors.Is(err, errNotSent)
 		return a.failed(err, !unsent)
 	}
-	g.client.shards.learn(&reply)
-	a.once.ticket.note(&reply)
+	g.client.shards.update(&reply)
+	a.once.ticket.observe(&reply)
 	if reply.Kind == skipped {
 		return Result{}, true, a.oversizedError(address)
 	}
-	if reply.Leader != "" && route != &g.near {
+	if reply.Leader != "" && picker != &g.near {
 		// Follow the leader hint, unless this client cannot reach the leader and this node has forwarded the request
 		// successfully.
 		if reply.Status != wire.OK || !g.client.avoids(reply.Leader) {
-			route.prefer(reply.Leader)
+			picker.prefer(reply.Leader)
 		}
 	}
-	return a.handleStatus(route, address, reply)
+	return a.handleStatus(picker, address, reply)
 }
 
-// roundTrip sends the request to a node. A repeatable request waits at most Options.Timeout for that node: a stopped or
-// partitioned node breaks no connection for many minutes.
+// roundTrip sends the request to a node. A repeatable request waits at most Options.Timeout, because TCP can take many minutes to
+// detect a frozen or partitioned node.
 func (a *attempts) roundTrip(ctx context.Context, g *Group, p *peer) (wire.Frame, error) {
 	if !a.isRepeatable() {
 		return p.roundTrip(ctx, a.request)
@@ -218,15 +216,14 @@ func (a *attempts) failed(err error, mayBeApplied bool) (_ Result, done bool, _ 
 	}
 	// Keep the more informative error. A dial that the context's deadline interrupts returns either of the two deadline
 	// errors.
-	saysLittle := err == errNotSent || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
-	if a.lastErr == nil || !saysLittle {
+	isGeneric := err == errNotSent || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
+	if a.lastErr == nil || !isGeneric {
 		a.lastErr = err
 	}
 	return Result{}, false, nil
 }
 
-// finalError returns the error with which a request is given up. It matches ErrUnknown if an attempt may have been
-// applied.
+// finalError returns the error for an abandoned request. It matches ErrUnknown if an attempt may have been applied.
 func (a *attempts) finalError(kind, detail error) error {
 	err := kind
 	if detail != nil {
@@ -240,11 +237,11 @@ func (a *attempts) finalError(kind, detail error) error {
 	case kind == ErrUnavailable && !errors.Is(detail, ErrClosed):
 		return &requestError{ErrUnknown, detail}
 	}
-	// A caller without a Session may take any other error of this package for "not applied", so only the text is kept.
+	// Callers without a Session may interpret this package's other errors as "not applied", so do not wrap err.
 	return &requestError{ErrUnknown, errors.New(err.Error())}
 }
 
-// oversizedError returns the error of a request whose answer exceeded Options.ReplyBytes. A retry would not help.
+// oversizedError returns the error for a response that exceeded Options.ReplyBytes. A retry would not help.
 func (a *attempts) oversizedError(address string) error {
 	detail := errOversized(address)
 	if a.request.Kind != wire.Read {
@@ -257,7 +254,7 @@ func errOversized(address string) error {
 	return fmt.Errorf("%s: response exceeds Options.ReplyBytes", address)
 }
 
-func (a *attempts) handleStatus(route *route, address string, reply wire.Frame) (
+func (a *attempts) handleStatus(picker *picker, address string, reply wire.Frame) (
 	_ Result, done bool, _ error,
 ) {
 	if reply.Status == wire.OK {
@@ -266,14 +263,14 @@ func (a *attempts) handleStatus(route *route, address string, reply wire.Frame) 
 	detail := fmt.Errorf("%s: %s", address, reply.Payload)
 	switch reply.Status {
 	case wire.Refused:
-		refusal := &refusedError{address, string(reply.Payload)}
-		if isNamed := a.routing.redirect(refusal); isNamed && !a.maybeApplied {
+		rejection := &refusedError{address, string(reply.Payload)}
+		if isRedirect := a.routing.redirect(rejection); isRedirect && !a.maybeApplied {
 			return a.failed(detail, false)
 		}
-		return Result{}, true, a.finalError(ErrRefused, refusal)
+		return Result{}, true, a.finalError(ErrRefused, rejection)
 	case wire.TooLarge:
 		return Result{}, true, a.finalError(ErrTooLarge, detail)
-	case wire.SessionExpired, wire.SequenceTooOld: // too old: the id now belongs to another session, see initialSequence
+	case wire.SessionExpired, wire.SequenceTooOld: // SequenceTooOld means that the session ID was reused; see initialSequence
 		if a.once.ticket != nil && !a.maybeApplied {
 			a.once.loseSession()
 			return a.failed(detail, false)
@@ -283,22 +280,22 @@ func (a *attempts) handleStatus(route *route, address string, reply wire.Frame) 
 		}
 		return Result{}, true, a.finalError(ErrSessionExpired, detail)
 	case wire.SessionFull:
-		a.once.goesFirst = true
+		a.once.needsIdle = true
 		return a.failed(detail, false)
 	case wire.Overloaded, wire.DiskFull:
-		return a.failed(detail, false) // another node would answer the same, so wait
+		return a.failed(detail, false) // every node would respond the same way, so back off
 	case wire.NotLeader:
 		if reply.Leader == "" {
-			route.leave(address)
+			picker.failOver(address)
 		}
 		return a.failed(detail, false)
-	case wire.NoLeader, wire.Closed, wire.Failed, wire.NoGroup, wire.Behind: // another node may do better
-		route.leave(address)
+	case wire.NoLeader, wire.Closed, wire.Failed, wire.NoGroup, wire.Behind: // another node may succeed
+		picker.failOver(address)
 		return a.failed(detail, false)
 	}
 	// The status is Unknown, or comes from a newer server: the write may have been applied.
 	if reply.Leader == "" { // the node may be partitioned, and the next request would wait there just as long
-		route.leave(address)
+		picker.failOver(address)
 	}
 	return a.failed(detail, true)
 }

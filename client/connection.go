@@ -41,9 +41,9 @@ type connection struct {
 		err     error                 // why the connection broke
 		retired error                 // why the connection takes no new requests; it closes once waiting is empty
 
-		// Both are nil until a read is followed; see subscriber.go.
-		subscribers map[uint64]*subscriber // by the id of their request
-		question    *question
+		// Both are nil until a read is followed; see watcher.go.
+		watchers   map[uint64]*watcher // by the id of their request
+		watchProbe *watchProbe
 
 		waitingBytes int  // total size of the requests that the node has not answered
 		silence      int  // steps without a byte from the node; see silence.go
@@ -72,7 +72,7 @@ func newConnection(socket net.Conn, o Options, latency time.Duration) *connectio
 		down: make(chan struct{}), latency: latency}
 	c.watcher = time.AfterFunc(time.Hour, c.checkSilence)
 	c.watcher.Stop()
-	if !o.greets() { // otherwise logIn has sent the preamble
+	if !o.needsHandshake() { // otherwise logIn has sent the preamble
 		c.mu.out = wire.AppendPreamble(nil)
 	}
 	c.mu.waiting = make(map[uint64]unanswered)
@@ -104,10 +104,10 @@ func (c *connection) fail(err error) {
 			}
 		}
 		clear(c.mu.waiting)
-		for _, s := range c.mu.subscribers {
+		for _, s := range c.mu.watchers {
 			s.finish(wire.Frame{Kind: lost})
 		}
-		c.mu.subscribers = nil
+		c.mu.watchers = nil
 	}
 	c.mu.Unlock()
 	if isFirst {
@@ -398,7 +398,7 @@ func (c *connection) read() {
 		retired, isDone := c.mu.retired, len(c.mu.waiting) == 0
 		c.mu.Unlock()
 		if request.reply != nil {
-			request.ticket.noteEarly(&f)
+			request.ticket.observeEarly(&f)
 			request.reply <- f
 		}
 		if err == nil && isDone {

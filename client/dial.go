@@ -18,10 +18,10 @@ type secureSocket struct{ *tls.Conn }
 
 func (s secureSocket) Close() error { return s.NetConn().Close() }
 
-// trimAddresses replaces the addresses by a copy without the quotes and white space that splitting a variable leaves, and checks
-// them. An address that has a port but looks spoiled is an error only if all do: to the client it is a node that is down.
+// trimAddresses strips stray quotes and white space from a copy of the addresses, and validates them. A suspicious address that
+// still parses as host:port is treated like an unreachable node, and is an error only if all addresses are suspicious.
 func (o *Options) trimAddresses() error {
-	var malformed, spoiled []error
+	var malformed, suspicious []error
 	o.Addresses = slices.Clone(o.Addresses)
 	for i, a := range o.Addresses {
 		a = input.Trim(a)
@@ -32,17 +32,16 @@ func (o *Options) trimAddresses() error {
 		}
 		if _, _, err := net.SplitHostPort(a); err != nil {
 			malformed = append(malformed, problem)
-		} else if flaw != "" && o.Dialer == nil { // another Dialer may have its own kind of addresses
-			spoiled = append(spoiled, problem)
+		} else if flaw != "" && o.Dialer == nil { // a custom Dialer may use its own address format
+			suspicious = append(suspicious, problem)
 		}
 	}
-	if len(spoiled) == len(o.Addresses) {
-		return errors.Join(spoiled...)
+	if len(suspicious) == len(o.Addresses) {
+		return errors.Join(suspicious...)
 	}
 	return errors.Join(malformed...)
 }
 
-// dial connects to a node, with TLS if the options say so.
 func (o *Options) dial(ctx context.Context, address string, limit time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

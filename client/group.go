@@ -10,17 +10,17 @@ import (
 type Group struct {
 	client *Client
 	id     uint64
-	leader route // for requests that the leader must answer
-	near   route // for reads that any node can answer
+	leader picker // for requests that the leader must answer
+	near   picker // for reads that any node can answer
 	// followed is only told which node has served a stream last. A stream tries that node first.
-	followed route
+	followed picker
 }
 
 func newGroup(c *Client, id uint64) *Group {
 	g := &Group{client: c, id: id}
 	g.leader.addresses, g.near.addresses = c.options.Addresses, c.options.Addresses
 	g.leader.mu.preferred, g.near.mu.preferred = c.options.Addresses[0], c.options.Addresses[0]
-	g.near.returns = true
+	g.near.failsBack = true
 	return g
 }
 

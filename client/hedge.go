@@ -22,8 +22,8 @@ var errOvertaken = errors.New("another node responded first")
 // hedged sends a repeatable request to p and, if p is slow, to a second node as well. When p refuses a write, the
 // second node may still have applied it: hedged then sets a.maybeApplied.
 func (g *Group) hedged(ctx context.Context, a *attempts, p *peer) (wire.Frame, error) {
-	route, request := a.route, a.request
-	second := route.other(p.address)
+	picker, request := a.picker, a.request
+	second := picker.other(p.address)
 	if second == "" {
 		return p.roundTrip(ctx, request)
 	}
@@ -64,8 +64,8 @@ func (g *Group) hedged(ctx context.Context, a *attempts, p *peer) (wire.Frame, e
 	ended.Wait()
 	a.maybeApplied = a.maybeApplied || secondMayBeApplied && a.changesState()
 	if (err != nil || reply.Status != wire.OK) && backup.Kind == wire.Reply {
-		route.leave(p.address)
-		route.prefer(second)
+		picker.failOver(p.address)
+		picker.prefer(second)
 		return backup, nil
 	}
 	return reply, err

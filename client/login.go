@@ -16,15 +16,15 @@ import (
 // defaultUser is the user when Options has a password but no user name.
 const defaultUser = "default"
 
-// loginBytesMax bounds the answer to a login.
+// loginBytesMax limits the size of a login response.
 const loginBytesMax = 64 << 10
 
 func (o *Options) hasLogin() bool { return o.User != "" || o.Password != "" }
 
 func (o *Options) login() wire.Frame { return wire.Login(0, cmp.Or(o.User, defaultUser), o.Password) }
 
-// loginFlaw returns what to add to a refusal if the user or the password looks spoiled. They are sent as they are.
-func (o *Options) loginFlaw() string {
+// credentialsHint returns a hint for an authentication error if the user or password looks malformed. Both are sent unmodified.
+func (o *Options) credentialsHint() string {
 	if flaw := input.Flaw(o.User); flaw != "" {
 		return " Options.User " + flaw + "."
 	}
@@ -34,19 +34,19 @@ func (o *Options) loginFlaw() string {
 	return ""
 }
 
-// needsLogin reports whether a node wants a new login. It may do so after its users have changed.
+// needsLogin reports whether the node requires reauthentication, which can happen after its users file changes.
 func needsLogin(reply *wire.Frame) bool {
 	return reply.Status == wire.Refused && string(reply.Payload) == "NOAUTH Authentication required."
 }
 
-// greets reports whether a new connection first asks the node if it accepts this client. TLS needs that too: a node
-// rejects a client certificate only after the client has finished its handshake.
-func (o *Options) greets() bool { return o.hasLogin() || o.TLS != nil }
+// needsHandshake reports whether a new connection must first verify that the node accepts the client. This includes TLS without a
+// login, because a client certificate is rejected only after the client has completed the TLS handshake.
+func (o *Options) needsHandshake() bool { return o.hasLogin() || o.TLS != nil }
 
 // logIn authenticates a new connection before anything else is sent, so that no request is sent to a node that rejects
 // the client. A rejected password or certificate is a *refusedError.
 func (o *Options) logIn(ctx context.Context, socket net.Conn) error {
-	if !o.greets() {
+	if !o.needsHandshake() {
 		return nil
 	}
 	stop := context.AfterFunc(ctx, func() { _ = socket.SetDeadline(time.Now()) })
@@ -54,14 +54,14 @@ func (o *Options) logIn(ctx context.Context, socket net.Conn) error {
 	if err := socket.SetDeadline(time.Now().Add(dialTime(o.Timeout))); err != nil {
 		return err
 	}
-	greeting := wire.Probe(0)
+	request := wire.Probe(0)
 	if o.hasLogin() {
-		greeting = o.login()
+		request = o.login()
 	}
-	if _, err := socket.Write(wire.AppendFrame(wire.AppendPreamble(nil), greeting)); err != nil {
+	if _, err := socket.Write(wire.AppendFrame(wire.AppendPreamble(nil), request)); err != nil {
 		return err
 	}
-	in := bufio.NewReader(socket) // loses no frame: the node sends nothing after the answer
+	in := bufio.NewReader(socket) // cannot read too far: the node sends nothing after the response
 	header, err := in.Peek(wire.LengthBytes)
 	if err == nil {
 		err = turnedAwayBy(header, in)
@@ -70,7 +70,7 @@ func (o *Options) logIn(ctx context.Context, socket net.Conn) error {
 	if err == nil {
 		reply, err = wire.ReadFrame(in, loginBytesMax)
 	}
-	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" { // in the words of crypto/tls
+	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" { // how crypto/tls reports an alert
 		return &refusedError{socket.RemoteAddr().String(), "ERR the node rejected the client certificate: " +
 			alert.Err.Error()}
 	}
@@ -78,9 +78,9 @@ func (o *Options) logIn(ctx context.Context, socket net.Conn) error {
 		return fmt.Errorf("%s: login: %w", socket.RemoteAddr(), err)
 	}
 	switch reply.Status {
-	case wire.OK, wire.NoGroup: // a node without users answers NoGroup
+	case wire.OK, wire.NoGroup: // a node without authentication responds with NoGroup
 	case wire.Refused:
-		return &refusedError{socket.RemoteAddr().String(), string(reply.Payload) + o.loginFlaw()}
+		return &refusedError{socket.RemoteAddr().String(), string(reply.Payload) + o.credentialsHint()}
 	default:
 		return fmt.Errorf("%s: %s", socket.RemoteAddr(), reply.Payload)
 	}

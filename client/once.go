@@ -8,36 +8,35 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// The writes of Call and Start go through sessions that the client opens by itself (pool.go). One rule makes them apply
-// once: a write keeps its session and sequence for as long as an attempt is in flight or may have been applied. After an
-// attempt that was certainly not applied it gives them up, and the next attempt takes new ones. So a session that has
-// expired or is full needs no handling beyond a retry.
+// Call and Start send writes through implicit sessions (pool.go). Exactly-once semantics rest on one invariant: a write keeps its
+// session and sequence number while an attempt is in flight or may have been applied. After an attempt that was definitely not
+// applied, it releases them and the next attempt acquires new ones. An expired or full session therefore only requires a retry.
 
-// onceWrite is the state of a write of Call or Start. For other requests it is zero.
+// onceWrite is the session state of a write sent by Call or Start. It is zero for other requests.
 type onceWrite struct {
 	wantsSession bool
-	goesFirst    bool    // a session was full, so the write needs one without earlier writes, which the cluster never refuses
-	lost         int     // how many sessions have expired under the write
+	needsIdle    bool    // set after SessionFull; a session without pending writes is never full
+	lost         int     // number of sessions that expired during this write
 	ticket       *ticket // nil between attempts that were not applied
 }
 
-// lostMax is how many sessions a write loses before it is sent without one. A group with too many clients may evict
-// each session before its first write.
-const lostMax = 3
+// maxLostSessions is the number of expired sessions after which a write is sent without one. A group with too many clients may
+// evict every session before its first write.
+const maxLostSessions = 3
 
 func (w *onceWrite) loseSession() {
 	w.lost++
-	w.wantsSession = w.lost < lostMax
+	w.wantsSession = w.lost < maxLostSessions
 }
 
-// joinSession gives a write a session and a sequence if it needs them. ok is false if no session could be opened; the write
-// is then retried unless there is an error.
+// joinSession assigns a session and a sequence number to a write that needs them. ok is false if no session could be opened; the
+// write is then retried unless an error is returned.
 func (g *Group) joinSession(ctx context.Context, a *attempts) (ok bool, _ error) {
 	if !a.once.wantsSession || a.once.ticket != nil {
 		return true, nil
 	}
 	for {
-		t, o, err := g.client.pools.acquire(g, a.once.goesFirst)
+		t, o, err := g.client.pools.acquire(g, a.once.needsIdle)
 		if err != nil {
 			return false, err
 		}
@@ -52,8 +51,8 @@ func (g *Group) joinSession(ctx context.Context, a *attempts) (ok bool, _ error)
 			_, _, _ = a.failed(errNotSent, false)
 			return false, nil
 		}
-		if refusal, ok := errors.AsType[*statemachine.Error](o.err); ok && refusal.Code() == "NOPERM" {
-			a.once.wantsSession = false // the node refuses the write too, and names the user's command
+		if rejection, ok := errors.AsType[*statemachine.Error](o.err); ok && rejection.Code() == "NOPERM" {
+			a.once.wantsSession = false // the write is rejected too, with an error that names the actual command
 			return true, nil
 		}
 		if o.isFinal {
@@ -66,7 +65,7 @@ func (g *Group) joinSession(ctx context.Context, a *attempts) (ok bool, _ error)
 	}
 }
 
-// leaveSession gives up the sequence that joinSession has taken, if any.
+// leaveSession releases the sequence number acquired by joinSession, if any.
 func (a *attempts) leaveSession() {
 	if t := a.once.ticket; t != nil {
 		t.release()
@@ -75,11 +74,11 @@ func (a *attempts) leaveSession() {
 	}
 }
 
-// noteEarly takes the reply to the first attempt of Start, and releases the sequence unless a retry needs it. So the
-// session goes on when Wait is called late or never. t may be nil.
-func (t *ticket) noteEarly(reply *wire.Frame) {
+// observeEarly handles the reply to Start's first attempt, and releases the sequence number unless a retry needs it. This lets
+// the session's window advance even if Wait is called late or never. t may be nil.
+func (t *ticket) observeEarly(reply *wire.Frame) {
 	if t != nil && (reply.Status == wire.OK || !mayBeApplied(*reply, nil)) {
-		t.note(reply)
+		t.observe(reply)
 		t.release()
 	}
 }

@@ -11,20 +11,19 @@ import (
 )
 
 const (
-	// poolMax bounds the sessions of a group that take new writes. Most clients need one. More are opened while the windows of
-	// all are full: of many writes, of large answers, or because an old write has not ended.
+	// poolMax limits the active sessions per group. Most clients need one. Another is opened when all windows are full, because
+	// of many concurrent writes, large responses, or an old write that is still pending.
 	poolMax = 8
-	// reliableTime is for how long after its last use a session takes new writes. The cluster may have evicted an older one,
-	// and if the reply that says so is lost, the outcome of the write stays unknown. Nodes avoid evicting a session for twice as
-	// long.
-	reliableTime = time.Minute
-	// windowBytes is the size of the answers that fill a session's window: half of what the cluster keeps for a session.
+	// maxIdle is how long a session may be idle before the pool stops using it. The cluster may evict an idle session, and if the
+	// expiry reply is then lost, the write's outcome is unknown. Nodes avoid evicting a session for twice this time.
+	maxIdle = time.Minute
+	// windowBytes limits the total response size in a session's window, to half of what the cluster retains per session.
 	windowBytes = 512 << 10
-	// closeTime bounds the wait for sessions to be closed. A session that stays open expires.
-	closeTime = 500 * time.Millisecond
+	// closeTimeout limits the wait for sessions to close. A session that stays open eventually expires.
+	closeTimeout = 500 * time.Millisecond
 )
 
-// sessionPools holds the sessions that a client has opened by itself.
+// sessionPools holds the sessions that the client opens implicitly.
 type sessionPools struct {
 	mu      sync.Mutex // also guards the pools, their sessions and their tickets
 	byGroup map[uint64]*sessionPool
@@ -34,29 +33,29 @@ type sessionPools struct {
 
 // sessionPool holds the sessions of one group.
 type sessionPool struct {
-	group       *Group           // opens the sessions
-	sessions    []*pooledSession // that take new writes, the oldest first
-	opening     *opening         // nil = none is being opened
-	answerBytes int              // a moving average
+	group         *Group
+	sessions      []*pooledSession // active sessions, oldest first
+	opening       *opening         // the open request in progress, or nil
+	responseBytes int              // moving average of the response size
 }
 
 type pooledSession struct {
 	*Session
 	pool      *sessionPool
-	used      time.Time // when it was opened, or when its latest applied write began
-	writes    int       // tickets that are not released
-	isRetired bool      // has left the pool, and is closed after its last write
-	isGone    bool      // the cluster does not know it, and its id may belong to another session
+	used      time.Time // when the session was opened, or its latest applied write started
+	writes    int       // number of unreleased tickets
+	isRetired bool      // removed from the pool; closed after its last write
+	isExpired bool      // expired in the cluster, so its ID may have been reused
 }
 
 // opening is one attempt to open a session. All writes that need the session wait for it.
 type opening struct {
 	done    chan struct{}
 	err     error
-	isFinal bool // there is an error, and another attempt would not help
+	isFinal bool // err is not retryable
 }
 
-// ticket is the sequence that a write holds in a session of a pool.
+// ticket is a write's reservation of a sequence number in a pooled session.
 type ticket struct {
 	session    *pooledSession
 	sequence   uint64
@@ -64,18 +63,18 @@ type ticket struct {
 	isReleased bool
 }
 
-// acquire returns a ticket for a write, or else the opening to wait for. With goesFirst, the session has no other write.
-func (ps *sessionPools) acquire(g *Group, goesFirst bool) (*ticket, *opening, error) {
+// acquire returns a ticket, or an opening to wait for. If needsIdle is set, it selects a session without pending writes.
+func (ps *sessionPools) acquire(g *Group, needsIdle bool) (*ticket, *opening, error) {
 	now := time.Now()
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ps.closed {
 		return nil, nil, ErrClosed
 	}
-	if now.Sub(ps.swept) > reliableTime {
+	if now.Sub(ps.swept) > maxIdle {
 		ps.sweepLocked(now)
 	}
-	id := max(g.id, 1) // 0 names the first group too
+	id := max(g.id, 1) // 0 is an alias for group 1
 	p := ps.byGroup[id]
 	if p == nil {
 		p = &sessionPool{group: g}
@@ -83,8 +82,8 @@ func (ps *sessionPools) acquire(g *Group, goesFirst bool) (*ticket, *opening, er
 	}
 	p.retireUnusedLocked(now)
 	window := uint64(1)
-	if !goesFirst {
-		window = uint64(min(sessionWindow, 1+windowBytes/(1+p.answerBytes)))
+	if !needsIdle {
+		window = uint64(min(sessionWindow, 1+windowBytes/(1+p.responseBytes)))
 	}
 	for _, s := range p.sessions {
 		if sequence, ok := s.tryAcquireSequence(window); ok {
@@ -120,12 +119,12 @@ func (ps *sessionPools) close() (sessions []*pooledSession) {
 	return sessions
 }
 
-// open makes one attempt to open a session. It does not use the context of a write, whose caller may leave while others wait.
+// open makes one attempt to open a session. It uses its own context, because one write may be canceled while others still wait.
 func (p *sessionPool) open() {
 	g := p.group
 	ctx, cancel := context.WithTimeout(g.client.closing, g.client.options.Timeout)
 	defer cancel()
-	a := attempts{request: wire.Frame{Kind: wire.OpenSession, Request: wire.Request{Group: g.id}}, route: &g.leader}
+	a := attempts{request: wire.Frame{Kind: wire.OpenSession, Request: wire.Request{Group: g.id}}, picker: &g.leader}
 	var s *Session
 	r, done, err := g.attempt(ctx, &a)
 	if done && err == nil {
@@ -147,13 +146,13 @@ func (p *sessionPool) open() {
 
 func (p *sessionPool) retireUnusedLocked(now time.Time) {
 	for i := len(p.sessions) - 1; i >= 0; i-- {
-		if s := p.sessions[i]; now.Sub(s.used) > reliableTime {
+		if s := p.sessions[i]; now.Sub(s.used) > maxIdle {
 			s.retireLocked()
 		}
 	}
 }
 
-// retireLocked takes the session out of its pool. Its writes go on.
+// retireLocked removes the session from its pool. Pending writes continue.
 func (s *pooledSession) retireLocked() {
 	if i := slices.Index(s.pool.sessions, s); i >= 0 {
 		s.pool.sessions, s.isRetired = slices.Delete(s.pool.sessions, i, i+1), true
@@ -162,14 +161,14 @@ func (s *pooledSession) retireLocked() {
 }
 
 func (s *pooledSession) closeIfDoneLocked() {
-	if c := s.group.client; s.isRetired && s.writes == 0 && !s.isGone && !c.pools.closed {
+	if c := s.group.client; s.isRetired && s.writes == 0 && !s.isExpired && !c.pools.closed {
 		c.goroutines.Go(func() { c.closeSessions(s) })
 	}
 }
 
-// closeSessions asks the cluster once to close the sessions, over connections that exist.
+// closeSessions makes one best-effort attempt to close the sessions, using only existing connections.
 func (c *Client) closeSessions(sessions ...*pooledSession) {
-	ctx, cancel := context.WithTimeout(c.closing, closeTime)
+	ctx, cancel := context.WithTimeout(c.closing, closeTimeout)
 	defer cancel()
 	var flights []flight
 	for _, s := range sessions {
@@ -185,30 +184,30 @@ func (c *Client) closeSessions(sessions ...*pooledSession) {
 	}
 }
 
-// note records what a reply to the write says about the session. t may be nil.
-func (t *ticket) note(reply *wire.Frame) {
+// observe updates the session's state from a reply to the write. t may be nil.
+func (t *ticket) observe(reply *wire.Frame) {
 	if t == nil {
 		return
 	}
 	s := t.session
 	s.group.client.pools.mu.Lock()
 	defer s.group.client.pools.mu.Unlock()
-	if t.isReleased { // noteEarly has seen this reply
+	if t.isReleased { // observeEarly has handled this reply
 		return
 	}
 	switch reply.Status {
 	case wire.OK:
-		s.pool.answerBytes += (len(reply.Payload) - s.pool.answerBytes) / 16
+		s.pool.responseBytes += (len(reply.Payload) - s.pool.responseBytes) / 16
 		if t.acquired.After(s.used) {
 			s.used = t.acquired
 		}
 	case wire.SessionExpired, wire.SequenceTooOld:
-		s.isGone = true
+		s.isExpired = true
 		s.retireLocked()
 	}
 }
 
-// release lets the session acknowledge the sequence, which must not be sent again. Further calls do nothing.
+// release lets the session acknowledge the sequence number, which must not be sent again. It is idempotent.
 func (t *ticket) release() {
 	s := t.session
 	s.group.client.pools.mu.Lock()

@@ -15,21 +15,21 @@ import (
 )
 
 const (
-	// switchPeriod is the least time between two switches to another address of a name. During an election every node rejects
-	// requests, and each new connection costs a handshake and a login.
+	// switchPeriod is the minimum interval between switches to another address of a host name. During an election every node
+	// rejects requests, and each new connection costs a handshake and a login.
 	switchPeriod = time.Second
-	// addressTimeMin is the least time that one address of a name gets to accept a connection.
-	addressTimeMin = 500 * time.Millisecond
+	// minDialTimeout is the minimum dial timeout for each resolved address.
+	minDialTimeout = 500 * time.Millisecond
 )
 
-// nameDialer dials one host name, which may stand for several nodes. Each dial resolves the name again, and begins with the address
-// that was tried least recently. A net.Dialer would return to the first address that accepts connections, even if that node is
+// nameDialer dials a host name that may resolve to several nodes. Each dial resolves the name again and starts with the least
+// recently tried address. A net.Dialer would always pick the first address that accepts connections, even if that node is
 // partitioned from the others.
 type nameDialer struct {
 	dialer *net.Dialer
 	mu     struct {
 		sync.Mutex
-		addresses []string // of the last lookup, the least recently tried first
+		addresses []string // result of the last lookup, least recently tried first
 		switched  time.Time
 	}
 }
@@ -54,7 +54,7 @@ func (d *nameDialer) DialContext(ctx context.Context, network, address string) (
 	}
 	d.update(addresses)
 	end, _ := ctx.Deadline()
-	share := max(time.Until(end)/time.Duration(len(addresses)), addressTimeMin)
+	share := max(time.Until(end)/time.Duration(len(addresses)), minDialTimeout)
 	for range addresses {
 		one, cancel := context.WithTimeout(ctx, share)
 		conn, failure := d.dialer.DialContext(one, network, net.JoinHostPort(d.next(), port))
@@ -70,7 +70,7 @@ func (d *nameDialer) DialContext(ctx context.Context, network, address string) (
 	return nil, err
 }
 
-// update takes the result of a lookup. New addresses come first, and known ones keep their order.
+// update stores the result of a lookup. New addresses come first, and known ones keep their order.
 func (d *nameDialer) update(addresses []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -89,8 +89,8 @@ func (d *nameDialer) next() string {
 	return address
 }
 
-// claimSwitch reports whether the caller should give up the connection after a reply or an error, so that the next request may
-// reach another node. d may be nil.
+// claimSwitch reports whether the caller should drop the connection after a reply or an error, so that the next request can reach
+// another node. d may be nil.
 func (d *nameDialer) claimSwitch(reply *wire.Frame, err error) bool {
 	if d == nil || (err == nil && reply.Status == wire.OK) {
 		return false

@@ -15,13 +15,13 @@ import (
 // On a sharded cluster, Call and Start of group 1 send each command to the shard that owns its key, using that shard's leader hint
 // and sessions. Write, Read and Stream need no session, and leave the routing to the node.
 //
-// The client assumes an unsharded cluster until a reply says otherwise. A wrong assumption is safe, because nodes check the owner
-// of every command.
+// The client assumes an unsharded cluster until a reply carries a shard count. A wrong assumption is safe, because nodes check
+// the owner of every command.
 
 // errWrongShard matches the rejection of a command or a session that was sent to the wrong group.
 var errWrongShard = statemachine.NewError("WRONGSHARD", "")
 
-// shardTable is what a client knows about the shards.
+// shardTable caches the cluster's shard layout.
 type shardTable struct {
 	// count is the number of shards according to the latest reply, or 0 for an unsharded cluster.
 	count atomic.Uint32
@@ -29,14 +29,13 @@ type shardTable struct {
 	groups [shard.CountMax]atomic.Pointer[Group]
 }
 
-// learn records the number of shards. It avoids a store if possible, because all requests share the variable.
-func (t *shardTable) learn(reply *wire.Frame) {
+// update records the shard count. It skips redundant stores to avoid contention, since all requests share the variable.
+func (t *shardTable) update(reply *wire.Frame) {
 	if count := uint32(reply.Shards); t.count.Load() != count {
 		t.count.Store(count)
 	}
 }
 
-// shard returns the handle of a shard.
 func (c *Client) shard(id uint64) *Group {
 	handle := &c.shards.groups[id-shard.FirstGroup]
 	if handle.Load() == nil {
@@ -53,24 +52,24 @@ type routing struct {
 	isByKey bool
 	// declaration locates the key. It is nil for a command that the caller has encoded.
 	declaration *typed.Declaration
-	// owner is the shard that a node or Command.Each has named, or 0.
+	// owner is the shard specified by a redirect or by Command.Each, or 0.
 	owner uint64
 }
 
-// redirect records the owner if err is a rejection that names one, and reports whether it did.
+// redirect reports whether err is a WRONGSHARD redirect, and if so records the owner.
 func (r *routing) redirect(err error) bool {
-	refusal, ok := errors.AsType[*refusedError](err)
+	rejection, ok := errors.AsType[*refusedError](err)
 	if !ok || !r.isByKey {
 		return false
 	}
-	owner, ok := shard.ParseWrongShard(refusal.text)
+	owner, ok := shard.ParseWrongShard(rejection.text)
 	if ok {
 		r.owner = owner
 	}
 	return ok
 }
 
-// beginAttempt selects the group and the session for the next attempt. Its results are those of joinSession.
+// beginAttempt selects the group and the session for the next attempt. See joinSession for the results.
 func (g *Group) beginAttempt(ctx context.Context, a *attempts) (ok bool, _ error) {
 	// A write that may have been applied must stay in its session, and therefore in its group.
 	if !a.routing.isByKey || a.maybeApplied {
@@ -81,8 +80,8 @@ func (g *Group) beginAttempt(ctx context.Context, a *attempts) (ok bool, _ error
 		return false, err
 	}
 	a.request.Group = target.id
-	if a.route != &g.near {
-		a.route = &target.leader
+	if a.picker != &g.near {
+		a.picker = &target.leader
 	}
 	ok, err = target.joinSession(ctx, a)
 	if errors.Is(err, errWrongShard) && target == g && g.client.shards.count.Load() > 0 {
@@ -102,7 +101,7 @@ func (g *Group) selectShard(ctx context.Context, a *attempts) (*Group, error) {
 		return g, nil
 	}
 	if d := a.routing.declaration; d != nil {
-		// After an error, the node decides: its declaration may differ.
+		// On error, leave the routing to the node, whose declaration may differ.
 		if slot, err := d.SlotAs(a.request.Payload, c.options.expectedUser()); err == nil {
 			return c.shard(shard.Group(slot, count)), nil
 		}
@@ -113,12 +112,12 @@ func (g *Group) selectShard(ctx context.Context, a *attempts) (*Group, error) {
 	return g.lookUpShard(ctx, a)
 }
 
-// lookUpShard asks a node for the shard of a write whose key the client cannot find. Its results are those of selectShard.
+// lookUpShard queries a node for the shard of a write whose key the client cannot extract. See selectShard for the results.
 func (g *Group) lookUpShard(ctx context.Context, a *attempts) (*Group, error) {
-	lookup := attempts{route: &g.leader,
+	lookup := attempts{picker: &g.leader,
 		request: wire.Frame{Kind: wire.Write, Request: wire.Request{Group: wire.LookupGroup}, Payload: a.request.Payload}}
 	_, done, err := g.attempt(ctx, &lookup)
-	if isNamed := a.routing.redirect(err); isNamed {
+	if isRedirect := a.routing.redirect(err); isRedirect {
 		return g.client.shard(a.routing.owner), nil
 	}
 	if !done {

@@ -35,7 +35,7 @@ var errSilent = errors.New("node is not responding")
 // or reads are followed.
 func (c *connection) checkSilence() {
 	c.mu.Lock()
-	if c.mu.err != nil || len(c.mu.waiting)+len(c.mu.subscribers) == 0 {
+	if c.mu.err != nil || len(c.mu.waiting)+len(c.mu.watchers) == 0 {
 		c.mu.watched = false
 		c.mu.Unlock()
 		return

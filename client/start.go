@@ -36,7 +36,7 @@ func (s *Session) Start(ctx context.Context, request statemachine.Request) state
 	return p
 }
 
-// pending is a started request: its first attempt was sent, or has failed to be sent.
+// pending is a request whose first attempt has been started.
 type pending struct {
 	group    *Group
 	attempts attempts
@@ -44,7 +44,7 @@ type pending struct {
 	flight   flight
 	unsent   error  // why the first attempt was not sent
 	err      error  // why the request failed before any attempt
-	release  func() // releases the sequence of a write in a session; otherwise nil
+	release  func() // releases the sequence number of a session write; otherwise nil
 	waited   atomic.Bool
 }
 
@@ -59,7 +59,7 @@ func (g *Group) start(ctx context.Context, a attempts) *pending {
 	if ok, p.err = g.beginAttempt(ctx, &p.attempts); !ok {
 		return p
 	}
-	p.peer, p.err = g.client.peerAt(p.attempts.route.next())
+	p.peer, p.err = g.client.peerAt(p.attempts.picker.next())
 	if p.peer != nil {
 		p.flight, p.unsent = p.peer.send(ctx, p.attempts.request, p.attempts.once.ticket)
 	}
@@ -69,7 +69,7 @@ func (g *Group) start(ctx context.Context, a attempts) *pending {
 	return p
 }
 
-// Wait returns the answer of the request. It must be called once.
+// Wait returns the response. It must be called exactly once.
 func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	if p.waited.Swap(true) {
 		return nil, &requestError{ErrUnknown, errWaited}
@@ -83,14 +83,13 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	ctx, cancel := p.group.withDeadline(ctx)
 	defer cancel()
 	first := p.finishFirstAttempt
-	if p.peer == nil { // no session yet, or too many hints
+	if p.peer == nil { // no session yet, or the peer limit was reached
 		first = p.group.attempt
 	}
 	r, err := p.group.retry(ctx, p.attempts, first)
 	return r.Answer, err
 }
 
-// errWaited: only the first call of Wait returns the outcome.
 var errWaited = errors.New("Wait was already called")
 
 // finishFirstAttempt waits for the reply to the attempt that start has sent.

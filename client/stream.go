@@ -13,7 +13,6 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// These types can follow the reads of a service.
 var (
 	_ statemachine.Streamer = (*Client)(nil)
 	_ statemachine.Streamer = (*Group)(nil)
@@ -52,51 +51,50 @@ func (g *Group) Stream(ctx context.Context, request statemachine.Request, progre
 		if err == nil {
 			err = s.run(ctx)
 		}
-		if err != errLoopLeft {
+		if err != errStopped {
 			yield(statemachine.StreamEvent{}, err)
 		}
 	}
 }
 
-// errLoopLeft ends a stream whose caller wants no more items.
-var errLoopLeft = errors.New("watch stopped by the caller")
+var errStopped = errors.New("watch stopped by the caller")
 
-// stream is one loop over Stream. It runs on the goroutine of that loop, and has a subscriber on at most one node at a time.
+// stream holds the state of one Stream iteration. It runs on the caller's goroutine and watches at most one node at a time.
 type stream struct {
-	group   *Group
-	request wire.Frame
-	yield   func(statemachine.StreamEvent, error) bool
-	hint    string // the leader that a node has named last; "" = none
-	search  search
+	group    *Group
+	request  wire.Frame
+	yield    func(statemachine.StreamEvent, error) bool
+	hint     string // the latest leader hint, if any
+	failover failover
 }
 
-// The pauses of a stream are random around these times, so that the subscribers of a node do not move all at once.
+// Bounds of the reconnect backoff. Jitter is added so that a failed node's watchers do not all reconnect at once.
 const (
-	movePauseFirst = 20 * time.Millisecond // after the stream has lost its node
-	movePauseMax   = time.Second           // between two passes over the nodes
+	watchBackoffMin = 20 * time.Millisecond
+	watchBackoffMax = time.Second
 )
 
-// run returns the error that ends the stream.
+// run serves the stream, reconnecting as needed, and returns the error that terminates it.
 func (s *stream) run(ctx context.Context) error {
 	client := s.group.client
-	s.search = search{since: time.Now()}
-	for pause := movePauseFirst; ; pause = min(2*pause, movePauseMax) {
+	s.failover = failover{since: time.Now()}
+	for pause := watchBackoffMin; ; pause = min(2*pause, watchBackoffMax) {
 		wasServed, err := s.pass(ctx)
 		if wasServed {
-			pause = movePauseFirst
+			pause = watchBackoffMin
 		} else if err == nil {
-			err = s.judge()
+			err = s.finishPass()
 		}
 		if err != nil {
 			return err
 		}
 		if !client.sleep(ctx, pause/2+rand.N(pause)) {
-			return s.search.ended(ctx)
+			return s.failover.contextError(ctx)
 		}
 	}
 }
 
-// pass tries the nodes in turn, until one has served the stream and then failed, or none is left. An error ends the stream.
+// pass tries each node in turn. It returns when an established watch fails or all nodes have been tried. Errors are fatal.
 func (s *stream) pass(ctx context.Context) (wasServed bool, _ error) {
 	for {
 		address := s.nextNode()
@@ -107,31 +105,31 @@ func (s *stream) pass(ctx context.Context) (wasServed bool, _ error) {
 		if err != nil {
 			return false, err
 		}
-		v := visit{address: address, err: errNotSent}
-		if p != nil { // else the client has too many peers
-			v = s.visit(ctx, p)
+		v := watchAttempt{address: address, err: errNotSent}
+		if p != nil { // nil if the client has reached its peer limit
+			v = s.watchOn(ctx, p)
 		}
 		switch {
 		case v.isFinal:
 			return false, v.err
 		case ctx.Err() != nil:
-			return false, s.search.ended(ctx)
+			return false, s.failover.contextError(ctx)
 		case s.group.client.closing.Err() != nil:
 			return false, ErrClosed
 		}
-		s.search.add(v)
+		s.failover.add(v)
 		if v.wasServed {
 			return true, nil
 		}
 	}
 }
 
-// nextNode returns a node that this pass has not tried, or "". It prefers the node that has served a stream of the group last, and
-// then goes by Options.Addresses. Leaders that are known only from hints follow, and then the nodes that were silent recently.
+// nextNode returns a node that this pass has not tried, or "". The order is: the node that last served a watch for the group,
+// Options.Addresses, leader hints, and finally nodes that were recently unresponsive.
 func (s *stream) nextNode() (address string) {
 	g := s.group
 	for _, a := range slices.Concat([]string{g.followed.next()}, g.client.options.Addresses, []string{g.leader.next(), s.hint}) {
-		if a == "" || s.search.hasTried(a) {
+		if a == "" || s.failover.hasTried(a) {
 			continue
 		}
 		if !g.client.avoids(a) {
@@ -144,58 +142,58 @@ func (s *stream) nextNode() (address string) {
 	return address
 }
 
-// judge ends a pass in which no node has served the stream. It tells the caller if that is due. An error ends the stream.
-func (s *stream) judge() error {
-	doubt, final := s.search.endPass(&s.group.client.options)
-	if doubt != nil && !s.yield(statemachine.StreamEvent{}, doubt) {
-		return errLoopLeft
+// finishPass handles a pass in which all nodes failed, and yields ErrUnconfirmed when it is due. Errors are fatal.
+func (s *stream) finishPass() error {
+	warning, final := s.failover.endPass(&s.group.client.options)
+	if warning != nil && !s.yield(statemachine.StreamEvent{}, warning) {
+		return errStopped
 	}
 	return final
 }
 
-// visit follows the read on one node, for as long as that works.
-func (s *stream) visit(ctx context.Context, p *peer) visit {
-	v := visit{address: p.address}
-	// Like a read, the first answer has Options.Timeout on any one node.
+// watchOn runs the watch on one node until it fails or the caller stops.
+func (s *stream) watchOn(ctx context.Context, p *peer) watchAttempt {
+	v := watchAttempt{address: p.address}
+	// As for a read, each node must send its first response within Options.Timeout.
 	first, cancel := context.WithTimeout(ctx, p.options.Timeout)
 	defer cancel()
-	sub, err := s.subscribe(first, p)
+	w, err := s.watch(first, p)
 	if err != nil {
 		p.noteSilence(err)
 		return v.failed(err)
 	}
-	defer sub.cancel()
-	notice, end, err := sub.next(first)
+	defer w.cancel()
+	notice, end, err := w.next(first)
 	cancel()
 	if end == nil && err == nil {
 		p.noteSilence(nil)
 		s.group.followed.prefer(p.address)
-		v.wasServed, s.search = true, search{}
+		v.wasServed, s.failover = true, failover{}
 	}
-	for ; end == nil && err == nil; notice, end, err = sub.next(ctx) {
+	for ; end == nil && err == nil; notice, end, err = w.next(ctx) {
 		if !s.yield(statemachine.StreamEvent(notice), nil) {
-			return v.final(errLoopLeft)
+			return v.final(errStopped)
 		}
 	}
 	if err != nil {
-		v.cause = notNow // the node is not silent, or its connection would have ended
+		v.cause = unavailable // the node is reachable, or the connection would have been closed
 		return v.failed(err)
 	}
-	v.isStale = time.Since(end.at) > movePauseMax
+	v.isStale = time.Since(end.at) > watchBackoffMax
 	if end.reply.Kind == lost {
-		err = sub.conn.reason()
+		err = w.conn.reason()
 	}
 	if !v.isStale || err == nil {
-		err = p.noteResult(sub.conn, &end.reply, err)
+		err = p.noteResult(w.conn, &end.reply, err)
 	}
 	if err != nil {
 		return v.failed(err)
 	}
-	return v.answered(&end.reply)
+	return v.rejected(&end.reply)
 }
 
-// subscribe sends the request to a node, if that node can follow reads.
-func (s *stream) subscribe(ctx context.Context, p *peer) (*subscriber, error) {
+// watch sends the request to a node, after checking that the node supports watches.
+func (s *stream) watch(ctx context.Context, p *peer) (*watcher, error) {
 	if err := p.recentDialFailure(); err != nil {
 		return nil, err
 	}
@@ -203,80 +201,80 @@ func (s *stream) subscribe(ctx context.Context, p *peer) (*subscriber, error) {
 	if err != nil {
 		return nil, err
 	}
-	reply, err := conn.askToFollow(ctx)
+	reply, err := conn.probeWatchSupport(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if reply.Status != wire.OK {
-		return nil, errCannotFollow
+		return nil, errWatchUnsupported
 	}
 	if reply.Leader != "" {
 		s.hint = reply.Leader
 	}
-	return conn.subscribe(ctx, s.request)
+	return conn.watch(ctx, s.request)
 }
 
-// visit is the outcome of following a read on one node.
-type visit struct {
+// watchAttempt is the outcome of a watch on one node.
+type watchAttempt struct {
 	address   string
-	err       error // why it has ended
+	err       error
 	cause     cause
-	isFinal   bool // err ends the stream
-	wasServed bool // the node has sent an answer
-	isStale   bool // the caller's loop was busy for long after the end, so err says nothing about the node now
+	isFinal   bool // err terminates the stream
+	wasServed bool // the node sent at least one result
+	isStale   bool // the caller was slow to consume err, so the node may have recovered since
 }
 
-// cause is the kind of reason for which a node does not serve a stream.
+// cause classifies why a node cannot serve a watch.
 type cause uint8
 
 const (
 	unreachable cause = iota
-	notNow            // the node stops, has failed, or is overloaded or slow
+	unavailable       // the node is stopping, failed, overloaded or slow
 	noLeader
-	// Waiting does not help against the causes below. A stream that has met several of them ends with the one listed last.
-	tooOld
+	// The remaining causes are permanent. If several occur, the stream fails with the one listed last.
+	unsupported
 	noGroup
-	noRoom
+	limitReached
 )
 
-func (v visit) final(err error) visit {
+func (v watchAttempt) final(err error) watchAttempt {
 	v.err, v.isFinal = err, true
 	return v
 }
 
-// failed completes a visit that has ended without a reply.
-func (v visit) failed(err error) visit {
-	if refused, ok := errors.AsType[*refusedError](err); ok { // by the login
-		return v.final(&requestError{ErrRefused, refused})
+// failed classifies an attempt that ended without a reply.
+func (v watchAttempt) failed(err error) watchAttempt {
+	if rejected, ok := errors.AsType[*refusedError](err); ok { // authentication failed
+		return v.final(&requestError{ErrRefused, rejected})
 	}
 	v.err = fmt.Errorf("%s: %w", v.address, err)
-	if errors.Is(err, errCannotFollow) {
-		v.cause, v.err = tooOld, &requestError{ErrRefused, v.err}
+	if errors.Is(err, errWatchUnsupported) {
+		v.cause, v.err = unsupported, &requestError{ErrRefused, v.err}
 	} else if errors.Is(err, errRetired) {
-		v.cause = notNow
+		v.cause = unavailable
 	}
 	return v
 }
 
-// answered completes a visit that the node has ended with a reply.
-func (v visit) answered(reply *wire.Frame) visit {
+// rejected classifies an attempt that the node terminated with a reply.
+func (v watchAttempt) rejected(reply *wire.Frame) watchAttempt {
 	if reply.Kind == skipped {
 		return v.final(&requestError{ErrTooLarge, errOversized(v.address)})
 	}
-	refusal := &refusedError{v.address, string(reply.Payload)}
-	v.cause, v.err = notNow, refusal
+	rejection := &refusedError{v.address, string(reply.Payload)}
+	v.cause, v.err = unavailable, rejection
 	switch reply.Status {
 	case wire.Refused:
-		v.cause, v.err = tooOld, &requestError{ErrRefused, refusal}
-		v.isFinal = statemachine.ParseError(refusal.text).Code() != "UPGRADING" // then another node knows the read
+		v.cause, v.err = unsupported, &requestError{ErrRefused, rejection}
+		v.isFinal = statemachine.ParseError(rejection.text).Code() != "UPGRADING" // during an upgrade, another node supports the read
 	case wire.TooLarge:
-		return v.final(&requestError{ErrTooLarge, refusal})
+		return v.final(&requestError{ErrTooLarge, rejection})
 	case wire.NoLeader:
 		v.cause = noLeader
 	case wire.NoGroup:
-		v.cause, v.err = noGroup, &requestError{ErrUnavailable, refusal}
+		v.cause, v.err = noGroup, &requestError{ErrUnavailable, rejection}
 	case wire.FollowLimit:
-		v.cause = noRoom // the code in its text matches statemachine.ErrWatchLimit
+		v.cause = limitReached // the error code matches statemachine.ErrWatchLimit
 	}
 	return v
 }

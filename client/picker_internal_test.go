@@ -22,12 +22,12 @@ func TestRouteReturnsToTheNearestNode(t *testing.T) {
 		first, second := answerOne(t, answer), answerOne(t, answer)
 		c := open(t, Options{Addresses: []string{first, second, nettest.Address(t)}})
 		near, leader := &c.first.near, &c.first.leader
-		for _, r := range []*route{near, leader} {
-			r.leave(first)
+		for _, r := range []*picker{near, leader} {
+			r.failOver(first)
 			if got := r.next(); got != second {
 				t.Errorf("the next request goes to %s, which is not the next address", got)
 			}
-			r.mu.left = r.mu.left.Add(-returnAfter - time.Second)
+			r.mu.switchedAt = r.mu.switchedAt.Add(-failbackDelay - time.Second)
 		}
 		for _, level := range []ReadLevel{Stale(0), Linearizable} {
 			if _, err := c.first.Read(t.Context(), nil, level); err != nil {
@@ -54,8 +54,8 @@ func TestReturnCostsNoRead(t *testing.T) {
 		})
 		c := open(t, Options{Addresses: []string{silent.Addr().String(), other}})
 		near := &c.first.near
-		near.leave(silent.Addr().String())
-		near.mu.left = near.mu.left.Add(-returnAfter)
+		near.failOver(silent.Addr().String())
+		near.mu.switchedAt = near.mu.switchedAt.Add(-failbackDelay)
 		ctx, cancel := context.WithTimeout(t.Context(), silenceStep/10) // a few round trips
 		defer cancel()
 		if _, err := c.first.Read(ctx, nil, Stale(0)); err != nil {
@@ -71,7 +71,7 @@ func TestEndedContextHidesNoReason(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	reason := errors.New("unknown authority")
-	a := attempts{route: &c.first.leader, lastErr: reason}
+	a := attempts{picker: &c.first.leader, lastErr: reason}
 	if _, done, err := c.first.attempt(ctx, &a); done || a.lastErr != reason {
 		t.Errorf("the reason is now %v, after %v", a.lastErr, err)
 	}
@@ -86,12 +86,12 @@ func TestRouteLeavesANodeThatKnowsNeitherOutcomeNorLeader(t *testing.T) {
 	const cutOff, second, leader = "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"
 	for _, test := range []struct{ named, next string }{{"", second}, {leader, leader}} {
 		c := open(t, Options{Addresses: []string{cutOff, second, leader}})
-		a := attempts{route: &c.first.leader, request: wire.Frame{Kind: wire.Write}}
+		a := attempts{picker: &c.first.leader, request: wire.Frame{Kind: wire.Write}}
 		reply := wire.Frame{Kind: wire.Reply, Status: wire.Unknown, Leader: test.named}
 		if _, done, err := c.first.handleResult(&a, cutOff, reply, nil); !done || !errors.Is(err, ErrUnknown) {
 			t.Fatalf("the write ended: %v, with %v", done, err)
 		}
-		if got := a.route.next(); got != test.next {
+		if got := a.picker.next(); got != test.next {
 			t.Errorf("after a node that names %q as the leader the next write goes to %s, want %s", test.named, got, test.next)
 		}
 	}
