@@ -7,46 +7,46 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// clusterCodes are the codes with which the cluster tells a client what became of its command: those in the table of
-// docs/errors.md. ERR is not among them, because services use it too. Neither are the codes of the binary protocol alone,
-// whose clients go by a status, nor MEMORYFULL and QUEUETIMEOUT: programs written for 0.3 may use these, and must keep working.
+// clusterCodes are the error codes reserved for reporting a command's outcome; see docs/errors.md. The list excludes ERR, which
+// services also use, and codes specific to the binary protocol, whose clients check the status instead. It also excludes
+// MEMORYFULL and QUEUETIMEOUT, because services written for release 0.3 may use them.
 var clusterCodes = [...]string{"CLOSED", "CLUSTERDOWN", "DISKFULL", "EXECABORT", "FAILED", "FOLLOWLIMIT", "NOAUTH", "NOGROUP",
 	"NOPERM", "NOPROTO", "NOTLEADER", "OVERLOADED", "TOOLARGE", "UNKNOWN", "UPGRADING", "WRONGPASS"}
 
-// redisRefusals are those of clusterCodes that a RESP service may answer with, as Redis does: the first release had left them
-// to services, and no client sends a write again because of them.
-var redisRefusals = [...]string{"EXECABORT", "NOAUTH", "NOPERM", "NOPROTO", "WRONGPASS"}
+// redisCodes are reserved codes that a RESP service may still return, as Redis does. The first release allowed them, and they
+// never cause a client to retry a write.
+var redisCodes = [...]string{"EXECABORT", "NOAUTH", "NOPERM", "NOPROTO", "WRONGPASS"}
 
-// isAboutConsumers reports whether an error in RESP is one of those with which Redis says that a stream has no such consumer group.
-// They share their code with the cluster, and client libraries look for it, so a RESP service may answer with them too.
-func isAboutConsumers(answer []byte) bool {
-	return bytes.HasPrefix(answer, []byte("-NOGROUP No such ")) || bytes.HasPrefix(answer, []byte("-NOGROUP the consumer group "))
+// isConsumerGroupError reports whether response is the Redis error for a missing stream consumer group. Its code is reserved, but
+// client libraries depend on it, so RESP services may return it.
+func isConsumerGroupError(response []byte) bool {
+	return bytes.HasPrefix(response, []byte("-NOGROUP No such ")) || bytes.HasPrefix(response, []byte("-NOGROUP the consumer group "))
 }
 
-// ClusterCodes returns the codes that are not for errors of a service, sorted.
+// ClusterCodes returns the sorted error codes that services must not use.
 func ClusterCodes() []string { return slices.Clone(clusterCodes[:]) }
 
 // IsClusterCode reports whether a code is one of ClusterCodes.
 func IsClusterCode(code string) bool { return slices.Contains(clusterCodes[:], code) }
 
-// IsError reports whether a response, typed or in RESP, is an error of the service.
+// IsError reports whether a typed or RESP response is an application error.
 func IsError(response []byte) bool {
-	return len(response) > 0 && (response[0] == answerError || response[0] == '-')
+	return len(response) > 0 && (response[0] == responseError || response[0] == '-')
 }
 
-// ClusterCodeIn returns the code of an answer, typed or in RESP, if it is an error with one of ClusterCodes, and otherwise "".
-// In RESP, redisRefusals and errors about consumer groups do not count.
-func ClusterCodeIn(answer []byte) string {
+// ClusterCodeIn returns the reserved error code in a typed or RESP response, or "" if there is none. RESP responses are exempt
+// for redisCodes and consumer group errors.
+func ClusterCodeIn(response []byte) string {
 	var code []byte
 	switch {
-	case len(answer) == 0:
+	case len(response) == 0:
 		return ""
-	case answer[0] == answerError:
-		r := codec.NewReader(answer[1:])
+	case response[0] == responseError:
+		r := codec.NewReader(response[1:])
 		code = r.Bytes()
-	case answer[0] == '-':
-		code = answer[1:max(1, bytes.IndexAny(answer, " \r"))]
-		if slices.Contains(redisRefusals[:], string(code)) || isAboutConsumers(answer) {
+	case response[0] == '-':
+		code = response[1:max(1, bytes.IndexAny(response, " \r"))]
+		if slices.Contains(redisCodes[:], string(code)) || isConsumerGroupError(response) {
 			return ""
 		}
 	default:
@@ -58,8 +58,8 @@ func ClusterCodeIn(answer []byte) string {
 	return string(code)
 }
 
-// ForClient returns the failure as a client gets it: a code of the cluster moves into the text. This happens after the state
-// machine has answered, because nodes compare their answers, and those of older releases keep the code.
+// ForClient replaces a reserved code with ERR and moves it into the message. This is done outside the state machine, because
+// replicas compare their responses and older releases keep the code.
 func (f *Failure) ForClient() *Failure {
 	if f == nil || !IsClusterCode(f.Code) {
 		return f

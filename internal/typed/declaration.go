@@ -1,5 +1,5 @@
-// Package typed handles typed commands for every protocol: it encodes a command from Go values, words or JSON, checks
-// it before it enters the log, and converts its answer to the caller's form.
+// Package typed implements typed commands for all protocols. It encodes a command from Go values, RESP arguments or JSON,
+// validates it before it is proposed, and converts the response to the caller's format.
 package typed
 
 import (
@@ -13,20 +13,19 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// Declaration is a declared command without its types. It does not change once it is served, and its methods may be called from many
-// goroutines.
+// Declaration is a command with its type parameters erased. It is immutable once served, and safe for concurrent use.
 type Declaration struct {
 	Name    string
 	IsRead  bool
-	Summary string // for people
-	Err     error  // why it cannot be served
-	Source  any    // the command with its types
-	Func    any    // the function of the service that runs it
+	Summary string // human-readable description
+	Err     error  // non-nil if the declaration is invalid
+	Source  any    // the original generic command
+	Func    any    // the service's handler
 
-	IsVolatile bool // a read whose answer may change without a write
-	Frees      bool // a write that is accepted while memory is short
+	IsVolatile bool // a read whose result may change without a write
+	Frees      bool // a write that is accepted even at the memory limit
 
-	// IsAllShards marks a read that each shard answers separately. Such a read has no keys.
+	// IsAllShards marks a read that runs on each shard separately. Such a read has no keys.
 	IsAllShards bool
 	keys        []key
 
@@ -37,21 +36,21 @@ type Declaration struct {
 	// Effect is set if the declaration is an effect. The declared write records its results.
 	Effect *Effect
 
-	args, answer *value.Type
-	clientArgs   *value.Type  // args without the user field
-	userField    []int        // index of the field tagged connect:"user", or nil
-	isForeign    bool         // args have their own marshalers, which may not round-trip
-	validates    bool         // args are a Validator
-	scratch      sync.Pool    // of pointers to arguments, all of them zero
-	header       []byte       // what each of its commands begins with
-	sizeHint     atomic.Int64 // size of the largest command so far, used as the capacity for the next
+	args, response *value.Type
+	clientArgs     *value.Type  // args without the user field
+	userField      []int        // index of the field tagged connect:"user", or nil
+	hasCustom      bool         // args have their own marshalers, which may not round-trip
+	validates      bool         // args implements Validator
+	scratch        sync.Pool    // pointers to zeroed argument values
+	header         []byte       // prefix of every encoded command
+	sizeHint       atomic.Int64 // size of the largest command so far, used as the capacity for the next
 }
 
-// Validator is an optional capability of the arguments of a command.
+// Validator may be implemented by a command's argument type.
 type Validator interface{ Validate() error }
 
-// Declare declares a command by the types of its arguments and its answer.
-func Declare(name string, isRead bool, args, answer reflect.Type) *Declaration {
+// Declare creates a declaration from a command's argument and response types.
+func Declare(name string, isRead bool, args, response reflect.Type) *Declaration {
 	d := &Declaration{Name: name, IsRead: isRead}
 	var errs [4]error
 	if name == "" || len(name) > NameBytes || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-_.:") != "" {
@@ -60,7 +59,7 @@ func Declare(name string, isRead bool, args, answer reflect.Type) *Declaration {
 	if d.args, errs[1] = value.Of(args); errs[1] == nil {
 		errs[1] = d.findUserField()
 	}
-	d.answer, errs[2] = value.Of(answer)
+	d.response, errs[2] = value.Of(response)
 	if args.Kind() == reflect.Pointer {
 		errs[3] = fmt.Errorf("%v: arguments cannot be a pointer, because a caller could pass nil: want %v", args, args.Elem())
 	}
@@ -69,7 +68,7 @@ func Declare(name string, isRead bool, args, answer reflect.Type) *Declaration {
 	}
 	d.scratch.New = func() any { return reflect.New(args).Interface() }
 	d.validates = reflect.PointerTo(args).Implements(reflect.TypeFor[Validator]())
-	d.isForeign = d.Err == nil && d.args.HasForeign()
+	d.hasCustom = d.Err == nil && d.args.HasCustom()
 	d.header = appendHeader(nil, name)
 	return d
 }
@@ -84,12 +83,12 @@ func (d *Declaration) Encode(args reflect.Value) ([]byte, error) {
 			return nil, err
 		}
 	}
-	room := d.sizeHint.Load()
-	command, err := d.args.Append(append(make([]byte, 0, room), d.header...), args)
-	if size := int64(len(command)); size > room && size <= sizeHintMax {
+	capacity := d.sizeHint.Load()
+	command, err := d.args.Append(append(make([]byte, 0, capacity), d.header...), args)
+	if size := int64(len(command)); size > capacity && size <= sizeHintMax {
 		d.sizeHint.Store(size)
 	}
-	if err == nil && d.isForeign {
+	if err == nil && d.hasCustom {
 		err = d.args.Parse(command[len(d.header):], reflect.New(d.args.Go()).Elem())
 	}
 	return command, err
@@ -98,19 +97,19 @@ func (d *Declaration) Encode(args reflect.Value) ([]byte, error) {
 // sizeHintMax bounds the capacity that is allocated for a command in advance.
 const sizeHintMax = 256
 
-// EncodeWords returns the command with arguments from the words of a command line. The user field takes no word.
-func (d *Declaration) EncodeWords(words [][]byte, user string) ([]byte, error) {
-	return d.encodeFrom(user, func(args reflect.Value) error { return d.clientArgs.ParseWords(words, args) })
+// EncodeWords encodes a command from positional RESP arguments, which exclude the user field.
+func (d *Declaration) EncodeWords(texts [][]byte, user string) ([]byte, error) {
+	return d.encodeFrom(user, func(args reflect.Value) error { return d.clientArgs.ParseArgs(texts, args) })
 }
 
-// EncodeJSON returns the command with arguments from JSON.
+// EncodeJSON encodes a command from JSON arguments.
 func (d *Declaration) EncodeJSON(src []byte, user string) ([]byte, error) {
 	return d.encodeFrom(user, func(args reflect.Value) error { return d.args.ParseJSON(src, args) })
 }
 
-// EncodeQuery returns the command with arguments from the fields of a URL's query.
+// EncodeQuery encodes a command from URL query parameters.
 func (d *Declaration) EncodeQuery(fields map[string][]string, user string) ([]byte, error) {
-	return d.encodeFrom(user, func(args reflect.Value) error { return d.args.ParseFields(fields, d.answer, args) })
+	return d.encodeFrom(user, func(args reflect.Value) error { return d.args.ParseFields(fields, d.response, args) })
 }
 
 // encodeFrom parses a client's arguments, overwrites the user field if there is one, and returns the encoded command.
@@ -131,8 +130,8 @@ func (d *Declaration) encodeFrom(user string, parse func(args reflect.Value) err
 	return d.Encode(args)
 }
 
-// recoverPanic turns a panic into an error. Code of the service, such as Validate, runs on arguments before they are
-// admitted, and one client's arguments must not crash a node.
+// recoverPanic converts a panic into an error. Service code such as Validate runs on untrusted arguments, which must not be able
+// to crash a node.
 func (d *Declaration) recoverPanic(err *error) {
 	if v := recover(); v != nil {
 		*err = fmt.Errorf("the service panicked while decoding or validating the arguments of '%s': %v", d.Name, v)
@@ -162,25 +161,25 @@ func (d *Declaration) Check(args []byte) (err error) {
 // ParseArgs decodes arguments into args, which must be addressable and zero.
 func (d *Declaration) ParseArgs(src []byte, args reflect.Value) error { return d.args.Parse(src, args) }
 
-// Words says how many words of a command line the command takes, its name not counted.
-func (d *Declaration) Words() (least, most int) {
+// Words returns the minimum and maximum number of RESP arguments, excluding the command name.
+func (d *Declaration) Words() (minArgs, maxArgs int) {
 	if d.Err != nil {
 		return 0, 0
 	}
-	return d.clientArgs.Words()
+	return d.clientArgs.Arity()
 }
 
-// Shape describes the arguments and, after a space, the answer of the command to other programs: see value.Type.Shape. Members
-// compare the bytes of their answers only while all of them report the same shape.
+// Shape returns the shapes of the argument and response types, separated by a space; see value.Type.Shape. Members compare
+// response checksums only while they all report the same shape.
 func (d *Declaration) Shape() string {
 	if d.Err != nil {
 		return ""
 	}
-	return d.args.Shape() + " " + d.answer.ExactShape()
+	return d.args.Shape() + " " + d.response.ExactShape()
 }
 
 // Layout describes how the arguments are stored.
 func (d *Declaration) Layout() value.Layout { return d.args.Layout() }
 
-// Usage shows how the command is written on a command line.
+// Usage returns the command's syntax for help texts.
 func (d *Declaration) Usage() string { return strings.TrimSpace(d.Name + " " + d.clientArgs.Usage()) }

@@ -8,9 +8,9 @@ import (
 )
 
 // Response describes the type of the command's response.
-func (d *Declaration) Response() *value.Type { return d.answer }
+func (d *Declaration) Response() *value.Type { return d.response }
 
-// Describe shows an encoded command to people: its name and its arguments as JSON.
+// Describe formats an encoded command as its name followed by its arguments in JSON.
 func (d *Declaration) Describe(command []byte) string {
 	_, args, err := Split(command)
 	v := reflect.New(d.args.Go()).Elem()
@@ -23,12 +23,12 @@ func (d *Declaration) Describe(command []byte) string {
 	return d.Name + " " + string(value.AppendJSON(nil, d.args.Tree(v)))
 }
 
-// DescribeAnswer shows an encoded answer to people.
-func (d *Declaration) DescribeAnswer(answer []byte) string {
-	tree, failure, err := d.Tree(answer)
+// DescribeAnswer formats an encoded response for display.
+func (d *Declaration) DescribeAnswer(response []byte) string {
+	tree, failure, err := d.Tree(response)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("%x", answer)
+		return fmt.Sprintf("%x", response)
 	case failure != nil:
 		return failure.Code + " " + failure.Text
 	}

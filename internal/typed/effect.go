@@ -26,7 +26,7 @@ type Effect struct {
 
 // Item is a pending effect.
 type Item struct {
-	// ID is positive, and greater than that of every earlier item of the outbox.
+	// ID is positive and increases monotonically within an outbox.
 	ID   int64
 	Key  string
 	Args any

@@ -8,23 +8,23 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// A typed command, as it stands in the log and in the payload of a frame:
+// The encoding of a typed command, in the log and on the wire:
 //
 //	 0        1      2
 //	+--------+------+-- - --+-- - - --+
 //	| format | size |  name |  args   |
 //	+--------+------+-- - --+-- - - --+
 //
-// format is 2, name is size bytes, and args extends to the end: a value of package value.
+// size is the length of name. args is encoded by package value and extends to the end.
 const commandFormat = 2
 
-// StateFormat is the first byte of a state that is encoded by reflection. A value of package value follows.
+// StateFormat is the first byte of a snapshot whose remainder is encoded by package value.
 const StateFormat = 1
 
 // SuspendedStateFormat replaces StateFormat while timers are suspended; see [SuspendingTick].
 const SuspendedStateFormat = 2
 
-// NameBytes is the size of the longest name of a command.
+// NameBytes is the maximum length of a command name.
 const NameBytes = 255
 
 func appendHeader(dst []byte, name string) []byte {
@@ -32,13 +32,13 @@ func appendHeader(dst []byte, name string) []byte {
 	return append(append(dst, commandFormat, byte(len(name))), name...)
 }
 
-// Is reports whether a command is a typed one.
+// Is reports whether command is a typed command.
 func Is(command []byte) bool { return len(command) > 0 && command[0] == commandFormat }
 
-// ErrCommand says that bytes are no typed command.
+// ErrCommand is returned for an invalid command encoding.
 var ErrCommand = errors.New("malformed command")
 
-// Split returns the parts of a typed command. They alias it.
+// Split returns the name and the encoded arguments of a typed command. Both alias command.
 func Split(command []byte) (name, args []byte, err error) {
 	r := codec.NewReader(command)
 	format := r.U8()
@@ -49,48 +49,48 @@ func Split(command []byte) (name, args []byte, err error) {
 	return name, r.Rest(), nil
 }
 
-// The answer to a typed command begins with a byte that says which of two forms follows:
+// The first byte of a typed response selects one of two forms:
 //
 //	0    value
 //	1    code │ text │ value
 //
-// The second is an error of the service: code is for programs and text is for people, each a varint length followed by
-// that many bytes. value is encoded by package value; after an error a zero value is omitted.
+// The second form is an application error, with a machine-readable code and a message, each prefixed by a varint length. value is
+// encoded by package value. After an error, a zero value is omitted.
 const (
-	answerValue = 0
-	answerError = 1
+	responseValue = 0
+	responseError = 1
 )
 
-// Failure is an error of the service on its way to the caller.
+// Failure is the wire form of an application error.
 type Failure struct {
 	Code, Text string
 }
 
-// AppendAnswer appends an answer, which must be addressable, and the service's error if failure is not nil.
-func (d *Declaration) AppendAnswer(dst []byte, answer reflect.Value, failure *Failure) ([]byte, error) {
+// AppendAnswer encodes a response, which must be addressable, and an optional application error.
+func (d *Declaration) AppendAnswer(dst []byte, response reflect.Value, failure *Failure) ([]byte, error) {
 	if failure == nil {
-		return d.answer.Append(append(dst, answerValue), answer)
+		return d.response.Append(append(dst, responseValue), response)
 	}
 	dst = AppendFailure(dst, failure)
-	if d.answer.IsZero(answer) {
+	if d.response.IsZero(response) {
 		return dst, nil
 	}
-	return d.answer.Append(dst, answer)
+	return d.response.Append(dst, response)
 }
 
-// AppendFailure appends an error without an answer.
+// AppendFailure encodes an error without a value.
 func AppendFailure(dst []byte, failure *Failure) []byte {
-	return codec.AppendString(codec.AppendString(append(dst, answerError), failure.Code), failure.Text)
+	return codec.AppendString(codec.AppendString(append(dst, responseError), failure.Code), failure.Text)
 }
 
-// ParseAnswer decodes into answer, which must be addressable and zero. Fields of a newer service are ignored.
-func (d *Declaration) ParseAnswer(src []byte, answer reflect.Value) (*Failure, error) {
+// ParseAnswer decodes src into response, which must be addressable and zero. Fields added by a newer service are ignored.
+func (d *Declaration) ParseAnswer(src []byte, response reflect.Value) (*Failure, error) {
 	r := codec.NewReader(src)
 	var failure *Failure
 	switch form := r.U8(); {
-	case r.Failed() || form > answerError:
+	case r.Failed() || form > responseError:
 		return nil, errors.New("malformed response")
-	case form == answerError:
+	case form == responseError:
 		failure = &Failure{Code: r.String(), Text: r.String()}
 		if r.Failed() {
 			return nil, errors.New("malformed response")
@@ -99,24 +99,24 @@ func (d *Declaration) ParseAnswer(src []byte, answer reflect.Value) (*Failure, e
 			return failure, nil
 		}
 	}
-	if err := d.answer.ParseKnown(r.Rest(), answer); err != nil {
+	if err := d.response.ParseKnown(r.Rest(), response); err != nil {
 		return nil, fmt.Errorf("decode response to %s: %w", d.Name, err)
 	}
 	return failure, nil
 }
 
-// Tree returns an answer as value.Type.Tree does, and its failure as a client gets it. A panic in a method of the service becomes
-// an error, because showing an answer must not crash a node.
+// Tree decodes a response into the form of value.Type.Tree, and applies ForClient to its error. Panics in the service's methods
+// are returned as errors, because formatting a response must not crash a node.
 func (d *Declaration) Tree(src []byte) (_ any, _ *Failure, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("the service panicked while formatting the response to '%s': %v", d.Name, v)
 		}
 	}()
-	answer := reflect.New(d.answer.Go()).Elem()
-	failure, err := d.ParseAnswer(src, answer)
-	if err != nil || failure != nil && answer.IsZero() {
+	response := reflect.New(d.response.Go()).Elem()
+	failure, err := d.ParseAnswer(src, response)
+	if err != nil || failure != nil && response.IsZero() {
 		return nil, failure.ForClient(), err
 	}
-	return d.answer.Tree(answer), failure.ForClient(), nil
+	return d.response.Tree(response), failure.ForClient(), nil
 }

@@ -16,7 +16,6 @@ var ErrCrossSlot = errors.New("CROSSSLOT the keys of the command hash to differe
 
 var errNoKey = errors.New("the command declares no key")
 
-// key is one key of a command.
 type key struct {
 	value.Key
 	// isUser is set for the field that is tagged connect:"user".
@@ -67,7 +66,7 @@ func (d *Declaration) KeySignature() string {
 	return strings.Join(fields, ", ")
 }
 
-// Slot returns the hash slot of an encoded command, or ErrCrossSlot if its keys have several. It does not allocate.
+// Slot returns the hash slot of an encoded command, or ErrCrossSlot if its keys hash to different slots. It does not allocate.
 func (d *Declaration) Slot(command []byte) (int, error) { return d.slot(command, nil) }
 
 // SlotAs returns the slot that a command will have after a node has set its user field to user.

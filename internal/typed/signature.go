@@ -17,7 +17,7 @@ type Signature struct {
 
 // Signature returns the signature of a valid command.
 func (d *Declaration) Signature() Signature {
-	s := Signature{IsRead: d.IsRead, Args: d.args.ClientLayout(), Response: d.answer.ClientLayout()}
+	s := Signature{IsRead: d.IsRead, Args: d.args.ClientLayout(), Response: d.response.ClientLayout()}
 	s.MinWords, s.MaxWords = d.Words()
 	s.Key, s.IsAllShards = d.KeySignature(), d.IsAllShards
 	return s

@@ -1,7 +1,7 @@
 package typed
 
-// A tick is a command that only tells a state machine what time it is. No other command begins with its first byte.
-// An ordinary tick has no other bytes.
+// A tick is a command that only advances the state machine's time. Its first byte is unique among commands, and an ordinary tick
+// consists of only that byte.
 const (
 	tickFormat   = 3
 	tickSuspends = 1

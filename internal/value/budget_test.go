@@ -43,7 +43,7 @@ func TestAllItemsShareOneRoom(t *testing.T) {
 			"a map":      json(`{"named":{%s}}`, strings.Join(named, ",")),
 			"two fields": json(`{"pointers":%[1]s,"rest":%[1]s}`, half),
 			"words": func(v reflect.Value) error {
-				return of.ParseWords(bytes.Fields([]byte("{} "+half+" {}"+strings.Repeat(" {}", count/2))), v)
+				return of.ParseArgs(bytes.Fields([]byte("{} "+half+" {}"+strings.Repeat(" {}", count/2))), v)
 			},
 			"a query": func(v reflect.Value) error {
 				items := slices.Repeat([]string{"{}"}, count/2)

@@ -75,8 +75,8 @@ func (c *clientComparer) visit(p *pair, path string) {
 		return
 	}
 	c.seen[p] = true
-	old, next := &c.stored[p.stored], &c.now[p.now]
-	retyped := fmt.Sprintf("%s was %s and is now %s", cmp.Or(path, "the type"), c.stored.name(p.stored), c.now.name(p.now))
+	old, next := &c.stored[p.stored], &c.current[p.current]
+	retyped := fmt.Sprintf("%s was %s and is now %s", cmp.Or(path, "the type"), c.stored.name(p.stored), c.current.name(p.current))
 	if old.JSONForm != next.JSONForm {
 		c.Breaking = append(c.Breaking, retyped+", which has a different JSON encoding")
 	} else if c.isResponse && isNarrower(old, next) {

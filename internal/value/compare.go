@@ -6,60 +6,60 @@ import (
 	"strings"
 )
 
-// Comparison says where a program's type would read stored values differently than they were meant, or not at all. Whether that
-// matters depends on the values: see [Comparison.Find].
+// Comparison lists the places where the current version of a type would misread or reject stored values. Use [Comparison.Find] to
+// check whether a particular value is affected.
 //
-// Fields are stored by position. So a field that has another name counts as renamed, unless one of the two names is at another
-// position in the other version: then the field has moved. fieldNames has an exception.
+// Fields are stored by position. A field with a different name is therefore considered renamed, unless either name appears at
+// another position in the other version, in which case the field has moved. See fieldNames for an exception.
 type Comparison struct {
-	// Differences is empty if the program reads every value of the stored type.
+	// Differences is empty if the current type can decode every value of the stored type.
 	Differences []*Difference
 
-	stored, now Layout
-	root        edge
+	stored, current Layout
+	root            edge
 }
 
 // Difference is one place where the two types differ.
 type Difference struct {
 	What        string // such as "main.Item.Counts[] was int and is now string"
-	Path        string // such as "main.Item.Counts[]"; "" = the whole value
-	Stored, Now string // the two versions of the innermost struct around it
+	Path        string // such as "main.Item.Counts[]"; empty for the root
+	Stored, Now string // both versions of the innermost enclosing struct
 	Kind        DifferenceKind
 }
 
-// DifferenceKind says which values a difference affects.
+// DifferenceKind classifies a difference by the values that it affects.
 type DifferenceKind uint8
 
 const (
-	Changed  DifferenceKind = iota // every value: a field has moved or has another type
-	Narrowed                       // numbers and lists that do not fit the program's type
-	Missing                        // values in a field that the program lacks, after its last one
+	Changed  DifferenceKind = iota // all values: a field has moved or changed its type
+	Narrowed                       // numbers and lists that do not fit the current type
+	Missing                        // values that set a trailing field that the current type lacks
 )
 
-// pair is a stored type together with the type that the program has in its place.
+// pair matches a stored type with its current counterpart.
 type pair struct {
-	stored, now int
-	edges       []edge // one for each of the stored type's Part.Of
+	stored, current int
+	edges           []edge // one for each of the stored type's Part.Of
 }
 
-// edge leads from a pair to one of its parts.
+// edge links a pair to one of its component types.
 type edge struct {
-	to         *pair // nil = the program has no counterpart, or one that cannot be compared further
+	to         *pair // nil if there is no comparable counterpart
 	difference *Difference
 	readsNull  bool // the difference does not affect a zero value that is stored as null
 }
 
-// Compare compares the layout that values were stored with to that of a program.
-func Compare(stored, now Layout) *Comparison {
-	c := comparer{Comparison: &Comparison{stored: stored, now: now}, pairs: map[[2]int]*pair{}}
+// Compare compares a stored layout with the current one.
+func Compare(stored, current Layout) *Comparison {
+	c := comparer{Comparison: &Comparison{stored: stored, current: current}, pairs: map[[2]int]*pair{}}
 	c.root = c.compare(0, 0, "", &pair{})
 	return c.Comparison
 }
 
-// differ reports whether a type of one layout and a type of another are not stored alike.
+// differ reports whether the types a[i] and b[j] have different encodings.
 func differ(a Layout, i int, b Layout, j int) bool {
-	misreads := func(stored Layout, i int, now Layout, j int) bool {
-		c := comparer{Comparison: &Comparison{stored: stored, now: now}, pairs: map[[2]int]*pair{}, isNested: true}
+	misreads := func(stored Layout, i int, current Layout, j int) bool {
+		c := comparer{Comparison: &Comparison{stored: stored, current: current}, pairs: map[[2]int]*pair{}, isNested: true}
 		c.compare(i, j, "", &pair{})
 		return len(c.Differences) > 0
 	}
@@ -68,30 +68,30 @@ func differ(a Layout, i int, b Layout, j int) bool {
 
 type comparer struct {
 	*Comparison
-	pairs    map[[2]int]*pair // of structs, and of other types while they are being compared: types may be recursive
-	isNested bool             // it runs for differ, and must not call that again
+	pairs    map[[2]int]*pair // all structs seen, and other types on the stack; terminates recursion
+	isNested bool             // set within differ, which must not be reentered
 }
 
-// compare compares two types at a path. around is the innermost struct that contains them.
-func (c comparer) compare(stored, now int, path string, around *pair) edge {
-	s, n := &c.stored[stored], &c.now[now]
+// compare compares two types at path. parent is the innermost enclosing struct.
+func (c comparer) compare(stored, current int, path string, parent *pair) edge {
+	s, n := &c.stored[stored], &c.current[current]
 	e := edge{readsNull: n.isNullable()}
-	isAlike := s.Form == n.Form || s.isInteger() && n.isInteger() || s.isList() && n.isList()
-	if !isAlike || isNarrower(n, s) {
+	isCompatible := s.Form == n.Form || s.isInteger() && n.isInteger() || s.isList() && n.isList()
+	if !isCompatible || isNarrower(n, s) {
 		kind, subject := Narrowed, path
-		if !isAlike {
+		if !isCompatible {
 			kind = Changed
 		}
 		if path == "" {
 			subject = "the type"
 		}
-		e.difference = c.note(kind, path, around, "%s was %s and is now %s", subject, c.stored.name(stored), c.now.name(now))
+		e.difference = c.record(kind, path, parent, "%s was %s and is now %s", subject, c.stored.name(stored), c.current.name(current))
 	}
-	key := [2]int{stored, now}
-	if e.to = c.pairs[key]; e.to != nil || !isAlike {
+	key := [2]int{stored, current}
+	if e.to = c.pairs[key]; e.to != nil || !isCompatible {
 		return e
 	}
-	e.to = &pair{stored: stored, now: now}
+	e.to = &pair{stored: stored, current: current}
 	c.pairs[key] = e.to
 	if s.Form == formStruct {
 		c.compareFields(e.to, path)
@@ -105,39 +105,39 @@ func (c comparer) compare(stored, now int, path string, around *pair) edge {
 		} else if s.Form == formMap && i == 0 {
 			step = "[key]"
 		}
-		e.to.edges = append(e.to.edges, c.compare(s.Of[i], n.Of[i], path+step, around))
+		e.to.edges = append(e.to.edges, c.compare(s.Of[i], n.Of[i], path+step, parent))
 	}
 	return e
 }
 
-// isNarrower reports whether a type is encoded like another one, but lacks some of its values.
-func isNarrower(p, than *Part) bool {
+// isNarrower reports whether p cannot represent all values of a type with the same encoding.
+func isNarrower(p, other *Part) bool {
 	if p.isInteger() {
 		largest, negatives := p.bounds()
-		otherLargest, otherNegatives := than.bounds()
+		otherLargest, otherNegatives := other.bounds()
 		return largest < otherLargest || negatives < otherNegatives
 	}
-	return p.isList() && p.Form != formSlice && (p.Form != than.Form || p.Size != than.Size)
+	return p.isList() && p.Form != formSlice && (p.Form != other.Form || p.Size != other.Size)
 }
 
 func (c comparer) compareFields(p *pair, path string) {
-	s, n := &c.stored[p.stored], &c.now[p.now]
+	s, n := &c.stored[p.stored], &c.current[p.current]
 	if path != "" && !strings.HasPrefix(s.Name, "struct {") {
 		path = s.Name // there may be many paths to this type, and it is compared only once
 	}
 	if path != "" {
 		path += "."
 	}
-	stored, now := c.fieldNames(s, n)
+	stored, current := c.fieldNames(s, n)
 	for i, name := range stored {
 		var e edge
-		switch at, to := path+s.Fields[i], slices.Index(now, name); {
+		switch at, to := path+s.Fields[i], slices.Index(current, name); {
 		case to >= 0 && to != i:
-			e.difference = c.note(Changed, at, p, "%s was field %d and is now field %d", at, i+1, to+1)
+			e.difference = c.record(Changed, at, p, "%s was field %d and is now field %d", at, i+1, to+1)
 		case i >= len(n.Fields):
-			e.difference = c.note(Missing, at, p, "%s is missing", at)
-		case to < 0 && slices.Contains(stored, now[i]):
-			e.difference = c.note(Changed, at, p, "%s was removed and %s is now in its position", at, n.Fields[i])
+			e.difference = c.record(Missing, at, p, "%s is missing", at)
+		case to < 0 && slices.Contains(stored, current[i]):
+			e.difference = c.record(Changed, at, p, "%s was removed and %s is now in its position", at, n.Fields[i])
 		default:
 			e = c.compare(s.Of[i], n.Of[i], at, p)
 		}
@@ -145,24 +145,24 @@ func (c comparer) compareFields(p *pair, path string) {
 	}
 }
 
-// reusedPrefix marks a missing field in a merged layout whose name the program has at an earlier position.
+// reusedPrefix marks a missing field in a merged layout whose name the current type uses at an earlier position.
 const reusedPrefix = "new "
 
 // fieldNames returns the names by which the fields of two versions of a struct are matched.
 //
-// A field may be renamed while an added field gets its name: {Price int} becomes {OldPrice int; Price Money}. By the names alone
-// that looks like an insertion. It is none if the last old field is in its place, or if the name is on another type now. Such a
-// field goes by its later name in both versions, so that the way back is open too.
-func (c comparer) fieldNames(s, n *Part) (stored, now []string) {
-	stored, now = slices.Clone(s.Fields), slices.Clone(n.Fields)
+// A field may be renamed while a new field takes its name: {Price int} becomes {OldPrice int; Price Money}. By name alone, this
+// looks like an insertion. It is treated as a rename if the last old field has not moved, or if the name now has a different
+// type. The field is then matched by its new name in both versions, so that a rollback is also accepted.
+func (c comparer) fieldNames(s, n *Part) (stored, current []string) {
+	stored, current = slices.Clone(s.Fields), slices.Clone(n.Fields)
 	for i, name := range s.Fields {
-		if to := slices.Index(now, name); i < to && to < len(stored) && stored[to] == reusedPrefix+name {
-			stored[i], stored[to] = now[i], name // the upgrade is made again
+		if to := slices.Index(current, name); i < to && to < len(stored) && stored[to] == reusedPrefix+name {
+			stored[i], stored[to] = current[i], name // the upgrade is being repeated after a rollback
 		}
 	}
-	names, short, shortLayout, long, longLayout := stored, s, c.stored, n, c.now
-	if len(now) < len(stored) {
-		names, short, shortLayout, long, longLayout = now, n, c.now, s, c.stored
+	names, short, shortLayout, long, longLayout := stored, s, c.stored, n, c.current
+	if len(current) < len(stored) {
+		names, short, shortLayout, long, longLayout = current, n, c.current, s, c.stored
 	}
 	last := len(names) - 1
 	for i, name := range short.Fields {
@@ -175,17 +175,17 @@ func (c comparer) fieldNames(s, n *Part) (stored, now []string) {
 			names[i] = long.Fields[i]
 		}
 	}
-	return stored, now
+	return stored, current
 }
 
-func (c comparer) note(kind DifferenceKind, path string, around *pair, format string, args ...any) *Difference {
+func (c comparer) record(kind DifferenceKind, path string, parent *pair, format string, args ...any) *Difference {
 	d := &Difference{What: fmt.Sprintf(format, args...), Path: path, Kind: kind,
-		Stored: c.stored.show(around.stored), Now: c.now.show(around.now)}
+		Stored: c.stored.format(parent.stored), Now: c.current.format(parent.current)}
 	c.Differences = append(c.Differences, d)
 	return d
 }
 
-// Merged returns the program's layout, with the missing fields added. Older values may still have these.
+// Merged returns the current layout plus the missing fields, which older values may still contain.
 func (c *Comparison) Merged() Layout {
 	m := merger{Comparison: c, added: map[[2]int]int{}}
 	m.add(c.root.to, -1, 0)
@@ -195,29 +195,29 @@ func (c *Comparison) Merged() Layout {
 type merger struct {
 	*Comparison
 	merged Layout
-	added  map[[2]int]int // by the index in the stored layout and in the program's; -1 = none
+	added  map[[2]int]int // keyed by the stored and the current index, with -1 for none
 }
 
-// add adds a pair of types. If p is nil it adds the stored type or the program's, whichever is not -1.
-func (m *merger) add(p *pair, stored, now int) int {
+// add merges a pair of types and returns the result's index. If p is nil, it copies whichever of stored and current is not -1.
+func (m *merger) add(p *pair, stored, current int) int {
 	if p != nil {
-		stored, now = p.stored, p.now
+		stored, current = p.stored, p.current
 	}
-	if at, ok := m.added[[2]int{stored, now}]; ok {
+	if at, ok := m.added[[2]int{stored, current}]; ok {
 		return at
 	}
 	at := len(m.merged)
-	m.added[[2]int{stored, now}], m.merged = at, append(m.merged, Part{})
+	m.added[[2]int{stored, current}], m.merged = at, append(m.merged, Part{})
 	var part Part
-	if now >= 0 {
-		part = m.now[now]
+	if current >= 0 {
+		part = m.current[current]
 	} else {
 		part = m.stored[stored]
 	}
 	part.Fields, part.Of = slices.Clone(part.Fields), slices.Clone(part.Of)
 	for i, of := range part.Of {
 		switch {
-		case now < 0:
+		case current < 0:
 			part.Of[i] = m.add(nil, of, -1)
 		case p != nil && i < len(p.edges):
 			part.Of[i] = m.add(p.edges[i].to, -1, of)
@@ -228,7 +228,7 @@ func (m *merger) add(p *pair, stored, now int) int {
 	for i := len(part.Of); p != nil && i < len(p.edges); i++ {
 		s := &m.stored[stored]
 		if p.edges[i].difference.Kind != Missing {
-			break // it has moved, so nothing stored has it or a later field at its old position
+			break // the field has moved, so no stored value uses this position or a later one
 		}
 		name := s.Fields[i]
 		if slices.Contains(part.Fields, name) {

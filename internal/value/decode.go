@@ -11,16 +11,15 @@ import (
 // ErrMalformed is wrapped by the errors for bytes that do not encode a value of the requested type.
 var ErrMalformed = errors.New("invalid encoding for this type")
 
-// Parse reads a value that is the whole of src into v, which must be addressable and zero: omitted fields stay zero. It
-// refuses fields that the type does not have. Nothing of src is kept.
+// Parse decodes all of src into v, which must be addressable and zero. Omitted fields stay zero, and unknown fields are rejected.
+// It does not retain src.
 func (t *Type) Parse(src []byte, v reflect.Value) error {
-	return t.parseAll(&decoder{buffer: src, isShort: true, budget: noBudgetLimit}, v)
+	return t.parseAll(&decoder{buffer: src, omitsZeros: true, budget: noBudgetLimit}, v)
 }
 
-// ParseKnown is Parse that ignores fields that the type does not have, and that takes over the memory of src: strings in v may
-// share it, so nothing may write to it any more.
+// ParseKnown is like Parse, but ignores unknown fields. Strings in v may alias src, so the caller must not modify src afterwards.
 func (t *Type) ParseKnown(src []byte, v reflect.Value) error {
-	d := decoder{buffer: src, isLenient: true, isShort: true, fromService: true, budget: noBudgetLimit}
+	d := decoder{buffer: src, isLenient: true, omitsZeros: true, fromService: true, budget: noBudgetLimit}
 	if len(src) <= sharedBytes {
 		d.text = unsafe.String(unsafe.SliceData(src), len(src))
 	}
@@ -31,7 +30,7 @@ func (t *Type) ParseKnown(src []byte, v reflect.Value) error {
 // input, but much more memory. Parse itself has no budget, because a command that was accepted once must decode on
 // every machine.
 func (t *Type) ParseUntrusted(src []byte, v reflect.Value) error {
-	return t.parseAll(&decoder{buffer: src, isShort: true, budget: budgetFor(len(src))}, v)
+	return t.parseAll(&decoder{buffer: src, omitsZeros: true, budget: budgetFor(len(src))}, v)
 }
 
 func (t *Type) parseAll(d *decoder, v reflect.Value) error {
@@ -42,21 +41,20 @@ func (t *Type) parseAll(d *decoder, v reflect.Value) error {
 	return d.err
 }
 
-// Read reads what Write has written into v, which must be addressable. Fields that were added to a struct since
-// keep what v has. Fields that the type lacks are refused, unless r is from [Skipping].
+// Read decodes the output of Write into v, which must be addressable. Fields absent from the input keep their values. Unknown
+// fields are rejected, unless r was returned by [Skipping].
 func (t *Type) Read(r io.Reader, v reflect.Value) error {
-	d := decoder{r: r, fromService: true, isState: true, unset: unsetOf(r), budget: noBudgetLimit}
+	d := decoder{r: r, fromService: true, isState: true, skipper: skipperOf(r), budget: noBudgetLimit}
 	t.decode(&d, address(v))
 	if d.err == nil && (d.at < len(d.buffer) || d.fill(1)) {
 		d.fail("trailing bytes after the value")
 	}
-	if len(d.unset.changed()) > 0 {
+	if len(d.skipper.changed()) > 0 {
 		d.fail("the data sets a field that %v does not have in this binary", t.goType)
 	}
 	return d.err
 }
 
-// decode reads the variable at an address.
 func (t *Type) decode(d *decoder, at unsafe.Pointer) {
 	switch t.kind {
 	case kindBool:
@@ -80,7 +78,7 @@ func (t *Type) decode(d *decoder, at unsafe.Pointer) {
 	case kindTime:
 		*(*time.Time)(at) = d.time(t)
 	case kindBinary, kindText:
-		t.decodeForeign(d, at)
+		t.decodeCustom(d, at)
 	default:
 		if d.depth >= depthMax && d.err == nil {
 			d.err = depthError(d.depth, d.isState)
@@ -89,23 +87,23 @@ func (t *Type) decode(d *decoder, at unsafe.Pointer) {
 			return
 		}
 		d.depth++
-		isShort := d.isShort
-		d.isShort = isShort || t.kind != kindStruct && t.kind != kindArray
+		omitsZeros := d.omitsZeros
+		d.omitsZeros = omitsZeros || t.kind != kindStruct && t.kind != kindArray
 		switch t.kind {
 		case kindStruct:
 			t.decodeStruct(d, at)
 		case kindSorted:
 			t.decodeSorted(d, at)
 		default:
-			t.decodeParts(d, t.variable(at))
+			t.decodeContainer(d, t.variable(at))
 		}
-		d.isShort = isShort
+		d.omitsZeros = omitsZeros
 		d.depth--
 	}
 }
 
-// decodeParts reads a pointer, slice, array or Go map.
-func (t *Type) decodeParts(d *decoder, v reflect.Value) {
+// decodeContainer decodes a pointer, slice, array or Go map.
+func (t *Type) decodeContainer(d *decoder, v reflect.Value) {
 	if t.kind != kindArray && d.isNull() {
 		v.SetZero()
 		return
@@ -139,7 +137,7 @@ func (t *Type) decodeParts(d *decoder, v reflect.Value) {
 	}
 }
 
-// preallocMax bounds how many items are allocated in advance, on the word of an encoded length.
+// preallocMax limits preallocation, because an encoded length cannot be trusted.
 const preallocMax = 256
 
 func (t *Type) decodeSlice(d *decoder, v reflect.Value) {
@@ -171,7 +169,7 @@ func (t *Type) decodeMap(d *decoder, v reflect.Value) {
 	t.decodeEntries(d, count, key, elem, func() { v.SetMapIndex(key, elem) })
 }
 
-// decodeEntries decodes the entries of a map, and calls put when one is in key and elem.
+// decodeEntries decodes each map entry into key and elem, and then calls put.
 func (t *Type) decodeEntries(d *decoder, count uint64, key, elem reflect.Value, put func()) {
 	for i := uint64(0); i < count && d.err == nil; i++ {
 		key.SetZero()
@@ -185,7 +183,7 @@ func (t *Type) decodeEntries(d *decoder, count uint64, key, elem reflect.Value, 
 }
 
 func (t *Type) decodeStruct(d *decoder, at unsafe.Pointer) {
-	if d.unset != nil && !d.isShort {
+	if d.skipper != nil && !d.omitsZeros {
 		t.decodeInPlace(d, at)
 		return
 	}
@@ -202,9 +200,9 @@ func (t *Type) decodeStruct(d *decoder, at unsafe.Pointer) {
 		f := &t.fields[i]
 		f.decode(d, unsafe.Add(at, f.offset))
 	}
-	if d.isShort && t.hasBlank && d.err == nil {
+	if d.omitsZeros && t.hasInlineCustom && d.err == nil {
 		for _, omitted := range t.fields[min(count, uint64(len(t.fields))):] {
-			omitted.decodeBlank(unsafe.Add(at, omitted.offset))
+			omitted.decodeOmitted(unsafe.Add(at, omitted.offset))
 		}
 	}
 }

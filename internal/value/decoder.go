@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// sharedBytes is the size up to which the strings of a value share one piece of memory.
+// sharedBytes is the maximum input size for which decoded strings share one allocation.
 const sharedBytes = 256
 
 type decoder struct {
 	buffer      []byte
 	at          int       // read position in buffer
-	r           io.Reader // the rest of the input; nil = buffer has all of it
-	text        string    // buffer, when strings may share it
+	r           io.Reader // remaining input; nil if buffer holds all of it
+	text        string    // buffer as a string, which decoded strings may alias
 	isLenient   bool
-	isShort     bool // zero fields at the end of structs were omitted: see encoder
-	fromService bool // decoding a state or an answer, not arguments
+	omitsZeros  bool // trailing zero fields of structs were omitted
+	fromService bool // decoding a state or a response, not arguments
 	isState     bool
-	unset       *unset // nil = a state may not have unknown fields
+	skipper     *skipper // nil if unknown state fields are rejected
 	budget      budget
 	depth       int
 	err         error
@@ -31,7 +31,7 @@ func (d *decoder) fail(format string, args ...any) {
 	}
 }
 
-// fill reports whether n more bytes are there, and reads them if they are not yet.
+// fill reads until at least n bytes are buffered, and reports whether it succeeded.
 func (d *decoder) fill(n int) bool {
 	if d.r == nil || d.err != nil {
 		return false
@@ -40,7 +40,7 @@ func (d *decoder) fill(n int) bool {
 	d.buffer, d.at = d.buffer[:rest], 0
 	for len(d.buffer) < n {
 		if len(d.buffer) == cap(d.buffer) {
-			// Memory grows with what arrives, not with what a length promises.
+			// Grow with the data received, because the declared length may be corrupt.
 			d.buffer = append(make([]byte, 0, max(flushBytes, 2*cap(d.buffer))), d.buffer...)
 		}
 		got, err := d.r.Read(d.buffer[len(d.buffer):cap(d.buffer)])
@@ -68,7 +68,7 @@ func (d *decoder) next(n uint64) []byte {
 	return b
 }
 
-// head reads the first bytes of an item. An item without a number has its first byte.
+// head decodes a CBOR item's major type and argument. For simple values and floats, n is the low five bits of the first byte.
 func (d *decoder) head() (major byte, n uint64) {
 	if d.at == len(d.buffer) && !d.fill(1) {
 		d.fail("unexpected end of data")
@@ -90,7 +90,7 @@ func (d *decoder) head() (major byte, n uint64) {
 	return major, n
 }
 
-// expect reads the head of an item that must have a major type.
+// expect decodes a head of the major type want, and returns its argument.
 func (d *decoder) expect(want byte, t *Type) uint64 {
 	major, n := d.head()
 	if major != want {
@@ -100,7 +100,7 @@ func (d *decoder) expect(want byte, t *Type) uint64 {
 	return n
 }
 
-// reserve charges count items of a size to the memory budget, before they are allocated.
+// reserve charges an allocation to the memory budget before it is made.
 func (d *decoder) reserve(count uint64, size uintptr) {
 	if !d.budget.spend(count, size) {
 		d.fail("too many items for the size of the input")
@@ -118,7 +118,6 @@ func (d *decoder) isNull() bool {
 	return true
 }
 
-// isNext reports whether the next item has a major type.
 func (d *decoder) isNext(major byte) bool {
 	return (d.at < len(d.buffer) || d.fill(1)) && d.buffer[d.at]&0xe0 == major
 }
@@ -135,7 +134,7 @@ func (d *decoder) int(t *Type) int64 {
 	return int64(n)
 }
 
-// string reads text or bytes. The strings of a small value share one copy of it.
+// string decodes a text or byte string; see also sharedBytes.
 func (d *decoder) string(t *Type) string {
 	major, n := d.head()
 	if major != majorText && major != majorBytes {
@@ -188,7 +187,7 @@ func (d *decoder) time(t *Type) time.Time {
 	return time.Unix(seconds, int64(nanoseconds)).UTC()
 }
 
-// skip reads one item of any kind.
+// skip discards one item of any type.
 func (d *decoder) skip() {
 	if d.depth == depthMax {
 		d.fail("nested too deeply")

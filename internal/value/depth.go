@@ -7,10 +7,10 @@ import (
 )
 
 const (
-	// depthMax bounds how deep arguments and answers may be nested. All nodes have to agree on it.
+	// depthMax limits the nesting of arguments and responses. It must be the same on all nodes.
 	depthMax = 1000
-	// stateDepthMax is the bound for a state, which commands may make deeper step by step. A level takes less than a KiB of the
-	// stack, and Go allows a goroutine 250 MB on 32-bit systems.
+	// stateDepthMax limits the nesting of a state, which commands can deepen incrementally. Each level uses less than 1 KiB of
+	// stack, and Go allows 250 MB per goroutine on 32-bit systems.
 	stateDepthMax = 100_000
 )
 
@@ -20,7 +20,7 @@ var (
 	errCycle      = errors.New("value: the state has a cycle of pointers")
 )
 
-// depthError returns the error for a value with parts at a depth of depthMax or more, or nil.
+// depthError returns the error, if any, for a composite value at a depth of at least depthMax.
 func depthError(depth int, isState bool) error {
 	switch {
 	case !isState:
@@ -35,24 +35,24 @@ func depthError(depth int, isState bool) error {
 type ancestor struct {
 	of     *Type
 	at     unsafe.Pointer
-	length int // of a slice
+	length int // slices only
 }
 
-// checkDepth fails if the value is too deep, or a part of itself. Without the latter check, everything in a cycle would
-// be written thousands of times.
+// checkDepth fails if the value is nested too deeply or is cyclic. Without cycle detection, a cycle would be encoded thousands of
+// times before reaching the limit.
 func (t *Type) checkDepth(e *encoder, at unsafe.Pointer) {
 	if err := depthError(e.depth, e.isState); err != nil {
 		e.fail(err)
 		return
 	}
 	this := ancestor{of: t, at: at}
-	switch v := t.variable(at); t.kind { // the variable itself may be a copy, as the elements of maps are
+	switch v := t.variable(at); t.kind { // identify the target, since the variable may be a copy of a map element
 	case kindSlice:
 		this.at, this.length = v.UnsafePointer(), v.Len()
 	case kindPointer, kindMap:
 		this.at = v.UnsafePointer()
 	}
-	// Floyd's method: in a cycle, the values at some depth and at twice that depth are the same.
+	// Floyd's cycle detection: in a cycle, the values at some depths i and 2i are identical.
 	i := e.depth - depthMax
 	e.path = append(e.path[:i], this)
 	if i > 0 && e.path[i/2] == this {

@@ -7,25 +7,25 @@ import (
 	"unsafe"
 )
 
-// Replicas compare their states by digests. A digest is computed from memory and not from the encoding, and ignores what a
-// snapshot need not preserve: nil or empty, the zone of a time, the sign of zero, the bits of a NaN, and whatever only a type's
-// own marshal methods can read. Change digestVersion with any change that gives other sums.
+// Replicas compare digests to detect divergence. A digest is computed from memory rather than from the encoding. It ignores
+// details that a snapshot need not preserve: nil versus empty, time zones, the sign of zero, NaN payloads, and data accessible
+// only through custom marshalers. Increment digestVersion whenever the computed sums change.
 
 const (
 	digestVersion = 1
-	digestValues  = 1 << 15 // how many values one digest reads, roughly
-	sampleCost    = 16      // an element of a sample costs as much as this many adjacent ones, because it misses the cache
-	digestDepth   = 256     // deeper values are left out
+	digestValues  = 1 << 15 // approximate number of values read per digest
+	sampleCost    = 16      // cost of a sampled element relative to a sequential one, due to cache misses
+	digestDepth   = 256     // deeper values are skipped
 	valueBytes    = 64      // this many bytes of a string count as one value
-	stringValues  = 4       // a string may always use this many values
+	stringValues  = 4       // minimum budget for a string
 )
 
 // Digest is a checksum of a state. Two digests can be compared if their types have the same [Form].
 type Digest struct {
-	Sums    []uint64 // one for each field of a struct, or one for the whole
-	Fields  []string // the names of the fields, if there is a sum for each
+	Sums    []uint64 // one per struct field, or a single sum for other types
+	Fields  []string // field names; structs only
 	Work    int      // how many values were read
-	Partial bool     // some values were left out
+	Partial bool     // some values were skipped
 }
 
 // Indexed is a [Sorted] that can be sampled.
@@ -35,11 +35,11 @@ type Indexed interface {
 	Entries() (count int, at func(i int) (key, elem reflect.Value))
 }
 
-// Digest returns the checksum of v, which must be addressable. The work is bounded: of a large slice or Sorted it reads the length
-// and evenly spaced elements, of a large Go map the length, and of a long string the length and the beginning.
+// Digest returns the checksum of v, which must be addressable. To bound the work, it reads only the length of a large Go map, the
+// length and evenly spaced elements of a large slice or Sorted, and the length and a prefix of a long string.
 func (t *Type) Digest(v reflect.Value) (result Digest) {
 	defer func() {
-		if recover() != nil { // a Sorted that was changed through a copy; writing a snapshot reports that
+		if recover() != nil { // a Sorted was modified through a copy; the next snapshot reports it
 			result = Digest{}
 		}
 	}()
@@ -48,7 +48,7 @@ func (t *Type) Digest(v reflect.Value) (result Digest) {
 		sum := d.value(t, address(v), digestValues)
 		return Digest{Sums: []uint64{sum}, Work: d.work, Partial: d.partial}
 	}
-	share := digestValues / max(1, d.sizeOf(t).growing)
+	share := digestValues / max(1, d.sizeOf(t).dynamic)
 	for _, f := range t.fields {
 		result.Sums = append(result.Sums, d.value(f.Type, unsafe.Add(address(v), f.offset), share))
 		result.Fields = append(result.Fields, f.name)
@@ -57,8 +57,8 @@ func (t *Type) Digest(v reflect.Value) (result Digest) {
 	return result
 }
 
-// digester computes one digest. Each value divides its budget evenly among its parts, so what is read of a part depends neither
-// on its siblings nor on the order of a Go map.
+// digester computes one digest. Each value divides its budget evenly among its children, so a child's coverage depends neither on
+// its siblings' contents nor on map iteration order.
 type digester struct {
 	sizes   map[*Type]digestSize
 	work    int
@@ -66,10 +66,10 @@ type digester struct {
 	partial bool
 }
 
-// digestSize is what a type needs of a budget.
+// digestSize is a type's budget requirement.
 type digestSize struct {
-	least   int // values that are read whatever the budget
-	growing int // fields that hold collections or pointers; 1 if the type is one itself
+	fixed   int // number of values read regardless of the budget
+	dynamic int // fields that hold collections or pointers; 1 if the type is one itself
 }
 
 func (d *digester) sizeOf(t *Type) digestSize {
@@ -78,14 +78,14 @@ func (d *digester) sizeOf(t *Type) digestSize {
 		return digestSize{1, 1}
 	case kindStruct:
 	default:
-		return digestSize{least: 1}
+		return digestSize{fixed: 1}
 	}
 	size, isKnown := d.sizes[t]
 	if !isKnown {
-		size.least = 1
+		size.fixed = 1
 		for _, f := range t.fields {
 			of := d.sizeOf(f.Type)
-			size.least, size.growing = size.least+of.least, size.growing+min(of.growing, 1)
+			size.fixed, size.dynamic = size.fixed+of.fixed, size.dynamic+min(of.dynamic, 1)
 		}
 		d.sizes[t] = size
 	}
@@ -113,40 +113,40 @@ func (d *digester) value(t *Type, at unsafe.Pointer, budget int) uint64 {
 	case kindTime:
 		return Mix(uint64((*time.Time)(at).Unix()), uint64((*time.Time)(at).Nanosecond()))
 	case kindBinary, kindText:
-		return d.foreign(t, at, budget)
+		return d.custom(t, at, budget)
 	}
 	if d.depth == digestDepth {
 		return d.omit()
 	}
 	d.depth++
-	sum := d.parts(t, at, budget)
+	sum := d.composite(t, at, budget)
 	d.depth--
 	return sum
 }
 
-// omit returns the sum of a value that is left out.
+// omit marks the digest as partial and returns a placeholder sum.
 func (d *digester) omit() uint64 {
 	d.partial = true
 	return 0
 }
 
-// foreign reads a type with marshal methods if it is a boolean, a number, a string or an array of bytes, such as a UUID. It never
-// calls the methods: their bytes need not be the same for equal values.
-func (d *digester) foreign(t *Type, at unsafe.Pointer, budget int) uint64 {
+// custom hashes a type with a custom marshaler if it is a boolean, number, string or byte array, such as a UUID. It never calls
+// the marshaler, whose output may differ for equal values.
+func (d *digester) custom(t *Type, at unsafe.Pointer, budget int) uint64 {
 	if of := t.goType; of.Kind() == reflect.Array && of.Elem().Kind() == reflect.Uint8 {
 		return d.bytes(unsafe.Slice((*byte)(at), of.Len()), budget)
 	}
-	if t.core == nil || t.core.goType != t.goType || t.core.kind == kindBinary || t.core.kind == kindBytes {
+	if t.underlying == nil || t.underlying.goType != t.goType || t.underlying.kind == kindBinary || t.underlying.kind == kindBytes {
 		return d.omit()
 	}
-	return d.value(t.core, at, budget)
+	return d.value(t.underlying, at, budget)
 }
 
-func (d *digester) parts(t *Type, at unsafe.Pointer, budget int) (sum uint64) {
+func (d *digester) composite(t *Type, at unsafe.Pointer, budget int) (sum uint64) {
 	switch t.kind {
 	case kindStruct:
 		size := d.sizeOf(t)
-		share := max(0, budget-size.least) / max(1, size.growing)
+		share := max(0, budget-size.fixed) / max(1, size.dynamic)
 		for i := range t.fields {
 			sum = Mix(sum, d.value(t.fields[i].Type, unsafe.Add(at, t.fields[i].offset), share))
 		}
@@ -173,14 +173,14 @@ func (d *digester) parts(t *Type, at unsafe.Pointer, budget int) (sum uint64) {
 	return d.sampled(v.Len(), d.entrySize(t), budget, func(i, share int) uint64 { return d.value(t.elem, address(v.Index(i)), share) })
 }
 
-// entrySize returns the least budget for one entry of a collection. An entry that holds collections or pointers gets room for a
-// few of their values, or a sample of a map of pointers would read nothing but keys.
+// entrySize returns the minimum budget for one collection entry. Entries that contain collections or pointers get extra budget;
+// otherwise, sampling a map of pointers would read only keys.
 func (d *digester) entrySize(t *Type) int {
 	size := d.sizeOf(t.elem)
 	if t.key != nil {
-		size.least += d.sizeOf(t.key).least
+		size.fixed += d.sizeOf(t.key).fixed
 	}
-	return size.least + 8*size.growing
+	return size.fixed + 8*size.dynamic
 }
 
 // sampled combines the number of elements with the sums of as many as the budget allows, evenly spaced and including the last.
@@ -232,15 +232,14 @@ func floatSum(f float64) uint64 {
 	return math.Float64bits(f)
 }
 
-// Mix adds a number to a checksum. The order of the numbers matters, and the result is the same in every process.
+// Mix folds n into a checksum. It is order-dependent, and deterministic across processes.
 func Mix(sum, n uint64) uint64 {
 	sum = (sum ^ sum>>31 + 1) * 0x9e3779b97f4a7c15
 	sum = (sum ^ sum>>29 ^ n) * 0xbf58476d1ce4e5b9
 	return sum ^ sum>>32
 }
 
-// Form returns a checksum of the structure of any Go type, without its names. Programs whose states have different forms cannot
-// compare their digests.
+// Form returns a checksum of a Go type's structure, ignoring names. Digests are comparable only between types of the same form.
 func Form(t reflect.Type) uint64 { return Mix(digestVersion, formOf(t, map[reflect.Type]uint64{})) }
 
 func formOf(t reflect.Type, seen map[reflect.Type]uint64) uint64 {

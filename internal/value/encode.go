@@ -28,20 +28,20 @@ const (
 	itemFloat64 = majorSimple | 27
 )
 
-// flushBytes is how much of a value is kept before it is written.
+// flushBytes is the buffer size at which a streaming encoder flushes.
 const flushBytes = 64 << 10
 
-// Append appends the encoding of v, which must be addressable. Fields at the end of a struct that are zero are
-// left out, so a program that does not know them yet reads the value too.
+// Append appends the encoding of v, which must be addressable. Trailing zero fields of structs are omitted, so older binaries
+// that lack those fields can still decode the value.
 func (t *Type) Append(dst []byte, v reflect.Value) ([]byte, error) {
-	e := encoder{out: dst, isShort: true}
+	e := encoder{out: dst, omitsZeros: true}
 	t.encode(&e, address(v))
 	return e.out, e.err
 }
 
-// Write writes the encoding of v, which must be addressable, for Read. Read leaves fields that are not in the encoding as they
-// are, so Write includes every field of v itself. Structs inside lists, maps and pointers are read into new memory, so Write
-// omits zero fields at their end, as Append does: a program that does not know these fields yet can still read the value.
+// Write streams the encoding of the state v, which must be addressable. It includes all of v's own fields, because Read leaves
+// absent fields unchanged. Structs inside slices, maps and pointers are decoded into zeroed memory, so their trailing zero fields
+// are omitted as in Append.
 func (t *Type) Write(w io.Writer, v reflect.Value) error {
 	e := encoder{w: w, isState: true}
 	t.encode(&e, address(v))
@@ -52,16 +52,16 @@ func (t *Type) Write(w io.Writer, v reflect.Value) error {
 }
 
 type encoder struct {
-	out     []byte
-	w       io.Writer // receives a large value in pieces; nil = all of it stays in out
-	isShort bool      // omit zero fields at the end of structs
-	isState bool      // encoding a state: refuse values that could not be read back
-	isKey   bool      // encoding a key of a Go map
-	limit   int       // in bytes: see isTooLong; 0 = none
-	recall  *recall   // nil unless elements of a frozen state are encoded
-	depth   int
-	path    []ancestor // of the present value, from depthMax on
-	err     error      // the first one
+	out        []byte
+	w          io.Writer // destination of flushes; if nil, the output accumulates in out
+	omitsZeros bool      // omit trailing zero fields of structs
+	isState    bool      // encoding a state: reject values that could not be decoded
+	isKey      bool      // encoding a key of a Go map
+	limit      int       // size limit in bytes, or 0; see isTooLong
+	cowState   *cowState // set only while encoding elements of a frozen state
+	depth      int
+	path       []ancestor // ancestors of the current value, starting at depthMax
+	err        error      // the first error
 }
 
 func (e *encoder) fail(err error) {
@@ -81,7 +81,7 @@ func (e *encoder) flush() {
 	e.out = e.out[:0]
 }
 
-// head appends the first bytes of an item: its major type and a number.
+// head appends a CBOR item's major type and argument.
 func (e *encoder) head(major byte, n uint64) { e.out = appendHead(e.out, major, n) }
 
 func appendHead(dst []byte, major byte, n uint64) []byte {
@@ -117,7 +117,7 @@ func (e *encoder) text(s string) {
 
 func (e *encoder) bytes(b []byte) { appendBytes(e, majorBytes, b) }
 
-// appendBytes appends a string of text or bytes. A large one in a state passes through the buffer in pieces.
+// appendBytes appends a text or byte string. A streaming encoder flushes large strings in chunks.
 func appendBytes[B string | []byte](e *encoder, major byte, b B) {
 	e.head(major, uint64(len(b)))
 	for ; len(b) > flushBytes && e.w != nil; b = b[flushBytes:] {
@@ -127,7 +127,6 @@ func appendBytes[B string | []byte](e *encoder, major byte, b B) {
 	e.out = append(e.out, b...)
 }
 
-// encode appends the variable at an address.
 func (t *Type) encode(e *encoder, at unsafe.Pointer) {
 	switch t.kind {
 	case kindBool:
@@ -149,10 +148,10 @@ func (t *Type) encode(e *encoder, at unsafe.Pointer) {
 	case kindTime:
 		e.time((*time.Time)(at))
 	case kindBinary, kindText:
-		if e.recall != nil {
-			e.recall.encode(e, t, at)
+		if e.cowState != nil {
+			e.cowState.encode(e, t, at)
 		} else {
-			t.encodeForeign(e, at)
+			t.encodeCustom(e, at)
 		}
 	default:
 		if e.depth >= depthMax {
@@ -162,20 +161,20 @@ func (t *Type) encode(e *encoder, at unsafe.Pointer) {
 			return
 		}
 		e.depth++
-		isShort := e.isShort
-		e.isShort = isShort || t.kind != kindStruct && t.kind != kindArray
-		if e.recall != nil {
-			e.recall.deepest = max(e.recall.deepest, e.depth)
+		omitsZeros := e.omitsZeros
+		e.omitsZeros = omitsZeros || t.kind != kindStruct && t.kind != kindArray
+		if e.cowState != nil {
+			e.cowState.deepest = max(e.cowState.deepest, e.depth)
 		}
 		switch {
 		case t.kind == kindStruct:
 			t.encodeStruct(e, at)
-		case e.recall != nil:
-			e.recall.encode(e, t, at)
+		case e.cowState != nil:
+			e.cowState.encode(e, t, at)
 		default:
 			t.encodeReferent(e, at)
 		}
-		e.isShort = isShort
+		e.omitsZeros = omitsZeros
 		e.depth--
 	}
 	if e.w != nil {
@@ -187,16 +186,16 @@ func (t *Type) encode(e *encoder, at unsafe.Pointer) {
 func (t *Type) encodeReferent(e *encoder, at unsafe.Pointer) {
 	switch t.kind {
 	case kindBinary, kindText:
-		t.encodeForeign(e, at)
+		t.encodeCustom(e, at)
 	case kindSorted:
 		t.encodeSorted(e, t.sorted(at))
 	default:
-		t.encodeParts(e, t.variable(at))
+		t.encodeContainer(e, t.variable(at))
 	}
 }
 
-// encodeParts encodes a pointer, slice, array or Go map.
-func (t *Type) encodeParts(e *encoder, v reflect.Value) {
+// encodeContainer encodes a pointer, slice, array or Go map.
+func (t *Type) encodeContainer(e *encoder, v reflect.Value) {
 	if t.kind != kindArray && v.IsNil() {
 		e.out = append(e.out, itemNull)
 		return
@@ -225,8 +224,8 @@ func (t *Type) encodeParts(e *encoder, v reflect.Value) {
 
 func (t *Type) encodeStruct(e *encoder, at unsafe.Pointer) {
 	fields := t.fields
-	for last := len(fields) - 1; e.isShort && last >= 0; last-- {
-		if !fields[last].isZero(unsafe.Add(at, fields[last].offset), e.isState, e.recall) {
+	for last := len(fields) - 1; e.omitsZeros && last >= 0; last-- {
+		if !fields[last].isZero(unsafe.Add(at, fields[last].offset), e.isState, e.cowState) {
 			break
 		}
 		fields = fields[:last]
@@ -237,7 +236,7 @@ func (t *Type) encodeStruct(e *encoder, at unsafe.Pointer) {
 	}
 }
 
-// time appends a time as a moment: its zone and a monotonic reading are not kept.
+// time appends an instant, without its time zone or monotonic clock reading.
 func (e *encoder) time(at *time.Time) {
 	if at.IsZero() {
 		e.out = append(e.out, itemNull)

@@ -18,7 +18,7 @@ func EncodedSum(encoded []byte) uint64 {
 	return BytesSum(encoded)
 }
 
-// BytesSum returns a checksum of bytes, which is 0 for none.
+// BytesSum returns a checksum of b, or 0 if b is empty.
 func BytesSum(b []byte) uint64 { return uint64(len(b))<<32 | uint64(crc32.Checksum(b, castagnoli)) }
 
 // sum reads an item and returns its checksum, which is 0 for a zero or empty value.

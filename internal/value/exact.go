@@ -10,57 +10,56 @@ import (
 	"unsafe"
 )
 
-// A type's marshal methods may not round-trip: a net.IP of 4 bytes comes back with 16, a big.Float with a precision of
-// 64 bits, an enum without a name as its default. A node that has read a snapshot would then differ from the others. So
-// where Write can compare the two values, and they differ, it uses one of two other forms:
+// Custom marshalers may not round-trip: a 4-byte net.IP is decoded with 16 bytes, a big.Float with 64 bits of precision, and an
+// unnamed enum value as the default. A replica restored from a snapshot would then diverge. When Write detects such a mismatch,
+// it uses one of two alternative encodings:
 //
 //   - The text as a byte string, if narrow restores the value. This is unambiguous: a text is otherwise written as a
-//     byte string only if it is invalid UTF-8. Older programs read it as the text.
-//   - Otherwise tagExact and the value without its methods. Older programs refuse that.
+//     byte string only if it is invalid UTF-8. Older binaries decode it as text.
+//   - Otherwise tagExact and the value encoded without its marshaler. Older binaries reject this.
 //
-// Arguments and answers need neither: every node reads the same bytes into the same value.
+// Arguments and responses need neither, because every node decodes the same bytes.
 
 // tagExact is the only CBOR tag in a state. It has no meaning outside of this package.
 const tagExact = 6
 
 var floatType = reflect.TypeFor[big.Float]()
 
-// coreOf returns the type without methods that a type is or wraps, if its values can be compared: a boolean, a number,
-// a string, bytes or a big.Float. Otherwise it returns nil. Structs are not compared, because they may have parts such
-// as caches that need not round-trip.
-func (b *builder) coreOf(t reflect.Type, path string) *Type {
+// underlyingOf returns t, or the type that it wraps, without its marshalers. It returns nil unless that type is a boolean,
+// number, string, byte slice or big.Float. Other structs are not compared, because fields such as caches need not round-trip.
+func (b *builder) underlyingOf(t reflect.Type, path string) *Type {
 	if t = wrapped(t); t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	core := &Type{goType: t, size: t.Size()}
+	underlying := &Type{goType: t, size: t.Size()}
 	switch k := t.Kind(); {
 	case t == floatType:
-		core.kind = kindBinary
+		underlying.kind = kindBinary
 	case k >= reflect.Bool && k <= reflect.Float64 && k != reflect.Uintptr, k == reflect.String,
 		k == reflect.Slice && t.Elem() == reflect.TypeFor[byte]():
-		b.compose(core, t, path)
+		b.compose(underlying, t, path)
 	default:
 		return nil
 	}
-	return core
+	return underlying
 }
 
-// coreAt returns the address of the core of a variable, or nil if it wraps a nil pointer.
-func (t *Type) coreAt(at unsafe.Pointer) unsafe.Pointer {
-	if wrapped(t.goType).Kind() == reflect.Pointer { // the only field begins where its struct does
+// underlyingAt returns the address of a variable's underlying value, or nil if it wraps a nil pointer.
+func (t *Type) underlyingAt(at unsafe.Pointer) unsafe.Pointer {
+	if wrapped(t.goType).Kind() == reflect.Pointer { // a wrapper's only field is at offset 0
 		return *(*unsafe.Pointer)(at)
 	}
 	return at
 }
 
-// isSame reports whether two variables of a type with a core have the same value.
+// isSame reports whether two variables have equal underlying values.
 func (t *Type) isSame(a, b unsafe.Pointer) bool {
-	a, b = t.coreAt(a), t.coreAt(b)
+	a, b = t.underlyingAt(a), t.underlyingAt(b)
 	if a == nil || b == nil {
 		return a == b
 	}
-	x, y := t.core.variable(a), t.core.variable(b)
-	switch t.core.kind {
+	x, y := t.underlying.variable(a), t.underlying.variable(b)
+	switch t.underlying.kind {
 	case kindBinary:
 		x, y := (*big.Float)(a), (*big.Float)(b)
 		return x.Prec() == y.Prec() && x.Mode() == y.Mode() && x.Signbit() == y.Signbit() && x.Cmp(y) == 0
@@ -72,33 +71,32 @@ func (t *Type) isSame(a, b unsafe.Pointer) bool {
 	return x.Equal(y)
 }
 
-// narrow changes a value that was read from a text: an address gets 4 bytes, and anything else becomes zero.
+// narrow adjusts a value decoded from text: it shortens an IP address to 4 bytes, and zeroes any other value.
 func (t *Type) narrow(at unsafe.Pointer) {
-	if core := t.coreAt(at); core != nil && t.core.kind == kindBytes {
-		*(*[]byte)(core) = (*net.IP)(core).To4()
+	if underlying := t.underlyingAt(at); underlying != nil && t.underlying.kind == kindBytes {
+		*(*[]byte)(underlying) = (*net.IP)(underlying).To4()
 		return
 	}
 	t.variable(at).SetZero()
 }
 
-// encodeExact appends a value that did not round-trip: its methods wrote encoded, and read that as the different value
-// at back.
+// encodeExact appends a value that did not round-trip. encoded is its marshaled form, and back points to the unmarshaled result.
 func (t *Type) encodeExact(e *encoder, at, back unsafe.Pointer, encoded []byte) {
 	if t.narrow(back); t.kind == kindText && utf8.Valid(encoded) && t.isSame(at, back) {
 		e.bytes(encoded)
 		return
 	}
-	core := t.coreAt(at)
-	if core == nil {
+	underlying := t.underlyingAt(at)
+	if underlying == nil {
 		e.out = append(e.out, itemNull)
 		return
 	}
 	e.head(majorTag, tagExact)
-	if t.core.kind != kindBinary {
-		t.core.encode(e, core)
+	if t.underlying.kind != kindBinary {
+		t.underlying.encode(e, underlying)
 		return
 	}
-	exact, err := (*big.Float)(core).GobEncode()
+	exact, err := (*big.Float)(underlying).GobEncode()
 	if err != nil {
 		e.fail(err)
 	}
@@ -112,10 +110,10 @@ func (t *Type) decodeExact(d *decoder, at unsafe.Pointer) {
 		return
 	}
 	t.variable(at).SetZero()
-	core := address(unwrap(t.variable(at)))
-	if t.core.kind != kindBinary {
-		t.core.decode(d, core)
-	} else if err := (*big.Float)(core).GobDecode(d.next(d.expect(majorBytes, t))); err != nil {
+	underlying := address(unwrap(t.variable(at)))
+	if t.underlying.kind != kindBinary {
+		t.underlying.decode(d, underlying)
+	} else if err := (*big.Float)(underlying).GobDecode(d.next(d.expect(majorBytes, t))); err != nil {
 		d.fail("a %v: %v", t.goType, err)
 	}
 }

@@ -6,18 +6,18 @@ import (
 	"slices"
 )
 
-// Find returns the differences that affect an encoded value, such as the arguments of a command. It returns none for a value that
-// does not fit the stored layout: that was written with other types, about which nothing is known.
+// Find returns the differences that affect an encoded value, such as a command's arguments. It returns nil if the value does not
+// match the stored layout, since it was then written with unknown types.
 func (c *Comparison) Find(encoded []byte) []*Difference {
 	f := finder{Comparison: c, d: &decoder{buffer: encoded}}
 	return f.run("")
 }
 
-// FindInState is Find for what [Type.Write] has written. A missing field does not count if it has the value that dropped gives
-// for it. But a field in dropped that the program has again counts if its initial value is another one now: nodes whose snapshots
-// lack the field would start with the new value, and the others with the old one.
+// FindInState is like Find, for the output of [Type.Write]. A missing field is ignored if it has the initial value recorded in
+// dropped. A dropped field that is added back with a different initial value is reported, because replicas would diverge
+// depending on whether their snapshot contains it.
 func (c *Comparison) FindInState(r io.Reader, dropped, initial Initial) []*Difference {
-	f := finder{Comparison: c, d: &decoder{r: r, isState: true}, unset: newUnset(dropped), renewed: initial.Renewed(dropped),
+	f := finder{Comparison: c, d: &decoder{r: r, isState: true}, skipper: newSkipper(dropped), renewed: initial.Renewed(dropped),
 		missing: map[string]*Difference{}}
 	if c.stored[0].Form != formOwn {
 		return f.run(rootPosition)
@@ -25,39 +25,39 @@ func (c *Comparison) FindInState(r io.Reader, dropped, initial Initial) []*Diffe
 	if c.root.difference == nil {
 		return nil
 	}
-	// Nothing is known of the old format, but a value that fits the program's layout is not in it.
-	f.Comparison = Compare(c.now, c.now)
+	// The old format is opaque, so assume that a value that matches the current layout does not use it.
+	f.Comparison = Compare(c.current, c.current)
 	if f.run(""); f.d.err == nil {
 		return nil
 	}
 	return c.Differences
 }
 
-// finder walks through a value by its stored layout.
+// finder traverses an encoded value according to its stored layout.
 type finder struct {
 	*Comparison
 	d     *decoder
 	found []*Difference
 
-	unset   *unset
-	missing map[string]*Difference // by the positions that unset has seen
+	skipper *skipper
+	missing map[string]*Difference // keyed by the positions of skipped fields
 	renewed []string               // see Initial.Renewed
 }
 
-var errUnfit = errors.New("value: data does not match the type layout")
+var errLayoutMismatch = errors.New("value: data does not match the type layout")
 
 func (f *finder) run(position string) []*Difference {
 	f.value(0, f.root, position)
 	if f.d.err != nil {
 		return nil
 	}
-	for _, position := range f.unset.changed() {
-		f.note(f.missing[position])
+	for _, position := range f.skipper.changed() {
+		f.record(f.missing[position])
 	}
 	return f.found
 }
 
-func (f *finder) note(d *Difference) {
+func (f *finder) record(d *Difference) {
 	if d != nil && !slices.Contains(f.found, d) {
 		f.found = append(f.found, d)
 	}
@@ -65,25 +65,25 @@ func (f *finder) note(d *Difference) {
 
 func (f *finder) require(ok bool) {
 	if !ok && f.d.err == nil {
-		f.d.err = errUnfit
+		f.d.err = errLayoutMismatch
 	}
 }
 
-// value reads a value of a stored type. position is "" unless the value is restored in place: see [Initial].
+// value checks one value. position is empty unless the value is restored in place; see [Initial].
 func (f *finder) value(stored int, e edge, position string) {
 	d, p := f.d, &f.stored[stored]
 	if p.isNullable() && d.isNull() {
 		if !e.readsNull {
-			f.note(e.difference)
+			f.record(e.difference)
 		}
 		return
 	}
 	if e.to == nil {
-		f.note(e.difference)
+		f.record(e.difference)
 	}
 	if !p.isInteger() && !p.isList() && p.Form != formStruct && p.Form != formMap {
 		f.require(f.isNext(p))
-		d.pass(nil)
+		d.consume(nil)
 		return
 	}
 	major, n := d.head()
@@ -94,15 +94,15 @@ func (f *finder) value(stored int, e edge, position string) {
 		f.require(major == majorMap)
 		n *= 2
 	default:
-		f.require(p.takes(major, n))
-		if e.to != nil && !f.now[e.to.now].takes(major, n) {
-			f.note(e.difference)
+		f.require(p.accepts(major, n))
+		if e.to != nil && !f.current[e.to.current].accepts(major, n) {
+			f.record(e.difference)
 		}
 	}
 	if p.isInteger() {
 		return
 	}
-	if e.to == nil || p.Form != f.now[e.to.now].Form || p.Form != formStruct && p.Form != formArray {
+	if e.to == nil || p.Form != f.current[e.to.current].Form || p.Form != formStruct && p.Form != formArray {
 		position = ""
 	}
 	f.require(d.depth < stateDepthMax)
@@ -113,7 +113,7 @@ func (f *finder) value(stored int, e edge, position string) {
 	d.depth--
 }
 
-// part reads a field, a key or an element of a value of type p.
+// part checks a field, key or element of a value of type p.
 func (f *finder) part(p *Part, of *pair, i int, position string) {
 	var e edge
 	if of != nil {
@@ -121,21 +121,21 @@ func (f *finder) part(p *Part, of *pair, i int, position string) {
 	}
 	if position != "" && p.Form == formStruct {
 		position = fieldPosition(position, i)
-		if e.difference != nil && e.difference.Kind == Missing && f.unset.dropped[position] != "" {
+		if e.difference != nil && e.difference.Kind == Missing && f.skipper.dropped[position] != "" {
 			f.missing[position] = e.difference
-			f.unset.skip(f.d, position)
+			f.skipper.skip(f.d, position)
 			return
 		}
 		if at := slices.Index(f.renewed, position); at >= 0 && e.difference == nil {
 			f.renewed = slices.Delete(f.renewed, at, at+1)
-			f.note(&Difference{What: p.Fields[i] + " was removed, and its position is now reused with a different initial value",
-				Path: p.Fields[i], Stored: f.stored.show(of.stored), Now: f.now.show(of.now)})
+			f.record(&Difference{What: p.Fields[i] + " was removed, and its position is now reused with a different initial value",
+				Path: p.Fields[i], Stored: f.stored.format(of.stored), Now: f.current.format(of.current)})
 		}
 	}
 	f.value(p.Of[i], e, position)
 }
 
-// isNext reports whether the next item can be a value of a type without parts.
+// isNext reports whether the next item is a valid encoding for the scalar type p.
 func (f *finder) isNext(p *Part) bool {
 	switch d := f.d; p.Form {
 	case formBool, formFloat32, formFloat64:
@@ -146,7 +146,7 @@ func (f *finder) isNext(p *Part) bool {
 		return d.isNext(majorBytes)
 	case formTime:
 		return d.isNext(majorArray)
-	default: // see encodeForeign
+	default: // see encodeCustom
 		return d.isNext(majorText) || d.isNext(majorBytes) || d.isNext(majorTag) || d.isNext(majorSimple)
 	}
 }

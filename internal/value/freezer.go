@@ -6,61 +6,61 @@ import (
 	"sync/atomic"
 )
 
-// How a state is written while commands change it:
+// A snapshot is written concurrently with commands, using copy-on-write:
 //
-//   - Plain values are copied, and so are the trees of Sorted maps, which takes no time (frozen.go).
-//   - Fields with references outside these maps are encoded into memory at once.
-//   - The copy of a map shares the references in its elements with the state. So before the map hands an element to a command, it
-//     encodes that element of the copy and keeps the bytes (guard.go). Other elements may have the same references, so the bytes are
-//     also kept for each reference, and so are those of the fields outside the maps (past.go).
-//   - The writer encodes the other elements in short batches. It holds the lock of the Freezer for each batch, and commands hold
-//     that lock too. So there is no data race even if elements share memory, and marshal methods never run beside a command or a read.
+//   - Plain values are copied, and Sorted maps are cloned in constant time (frozen.go).
+//   - Fields outside these maps that contain references are encoded into memory immediately.
+//   - A cloned map shares its elements' references with the live state. Before the map exposes an element to a command, it
+//     therefore saves the element's encoding (guard.go). Other elements may share those references, so the encoding of each
+//     reference is saved too, including references in fields outside the maps (preimage.go).
+//   - The snapshot writer encodes the remaining elements in short batches under the Freezer's lock, which commands also hold. This
+//     prevents data races even if elements share memory, and marshalers never run concurrently with a command or a read.
 //
-// The result is what Type.Write would have written at the freeze, unless a command changes memory that is shared by references
-// that are not equal, such as a slice and a part of it. The state itself is never changed.
+// The output equals that of Type.Write at the time of the freeze, unless a command modifies memory shared by unequal references,
+// such as a slice and its subslice. The live state is never modified.
 //
-// All members of a group freeze at about the same entry, so a long wait for encoding would stop the service. After one such wait
-// the Freezer gives up, and the members take turns to write with their commands paused. It does not try again: only encoding shows
-// how much a marshal method writes, or how many elements a command looks at.
+// All replicas freeze at about the same index, so a long encoding stall would make the group unavailable. After one such stall
+// the Freezer disables itself, and the replicas take blocking snapshots in turn. It stays disabled, because neither a marshaler's
+// output size nor the number of elements that a command accesses can be predicted.
 const (
-	// fieldBytesMax bounds the encoded fields with references outside Sorted maps.
+	// fieldBytesMax limits the encoded size of the fields outside Sorted maps that contain references.
 	fieldBytesMax = 1 << 20
-	// waitBytesMax bounds one element with references, and all that are kept for one command.
+	// waitBytesMax limits the size of one element with references, and the total size preserved for one command.
 	waitBytesMax = 32 << 20
 )
 
-// Freezer freezes the state of one state machine. The goroutine that calls the machine calls its methods too. Several frozen
-// states may be open at a time.
+// Freezer creates point-in-time views of one state machine's state. Its methods must be called on the state machine's goroutine.
+// Several views may be open at once.
 type Freezer struct {
-	// OnGiveUp, if set, is called once, on any goroutine, when Freeze begins to return nil. It must not block.
+	// OnGiveUp, if set, is called once when the Freezer disables itself. It may run on any goroutine and must not block.
 	OnGiveUp func(field, reason, remedy string)
 
-	state      *Type
-	hasGivenUp atomic.Bool
-	guards     atomic.Int64 // that are open; while there is none, commands and reads take no lock
-	isWanted   atomic.Bool  // a command or a read has had to wait for mu
+	state       *Type
+	isDisabled  atomic.Bool
+	guards      atomic.Int64 // number of open Guards; commands and reads skip the lock while it is 0
+	isContended atomic.Bool  // a command or read had to wait for mu
 
 	mu        sync.Mutex   // guards the memory that the state shares with frozen states, and all Guards
 	isCommand bool         // a command holds mu
-	kept      atomic.Int64 // bytes that were kept for that command
+	kept      atomic.Int64 // bytes preserved for the current command
 }
 
-// NewFreezer returns a Freezer for states of a type.
+// NewFreezer returns a Freezer for the given state type.
 func NewFreezer(state *Type) *Freezer { return &Freezer{state: state} }
 
-// LockForRead keeps writers away from the state, and reports whether the caller has to call Unlock. A nil Freezer does nothing.
+// LockForRead excludes snapshot writers, and reports whether the caller must call Unlock. f may be nil.
 func (f *Freezer) LockForRead() bool {
 	if f == nil || f.guards.Load() == 0 {
 		return false
 	}
 	if !f.mu.TryLock() {
-		f.isWanted.Store(true)
+		f.isContended.Store(true)
 		f.mu.Lock()
 	}
 	return true
 }
 
-// LockForCommand is LockForRead for a caller that may change the state.
+// LockForCommand is like LockForRead, for a caller that may modify the state.
 func (f *Freezer) LockForCommand() bool {
 	if !f.LockForRead() {
 		return false
@@ -70,7 +70,7 @@ func (f *Freezer) LockForCommand() bool {
 	return true
 }
 
-// Unlock ends a command or a read.
+// Unlock releases the lock after a command or a read.
 func (f *Freezer) Unlock() {
 	if f.isCommand {
 		f.isCommand = false
@@ -78,14 +78,14 @@ func (f *Freezer) Unlock() {
 	f.mu.Unlock()
 }
 
-func (f *Freezer) giveUp(field, reason, remedy string) {
-	if !f.hasGivenUp.Swap(true) && f.OnGiveUp != nil {
+func (f *Freezer) disable(field, reason, remedy string) {
+	if !f.isDisabled.Swap(true) && f.OnGiveUp != nil {
 		f.OnGiveUp(field, reason, remedy)
 	}
 }
 
-// References returns the paths of the slices, maps, pointers and types with marshal methods in the state: those in the elements of
-// Sorted maps, and those outside.
+// References returns the paths of the state's slices, maps, pointers and custom-marshaled types, split by whether they are inside
+// the elements of a Sorted map.
 func (f *Freezer) References() (inElements, outside []string) {
 	var visit func(t *Type, path string, to *[]string)
 	visit = func(t *Type, path string, to *[]string) {
@@ -107,7 +107,7 @@ func (f *Freezer) References() (inElements, outside []string) {
 	return inElements, outside
 }
 
-// pathOf returns the path of a field of a struct, with the names that the program has.
+// pathOf appends the Go name of f to path.
 func (t *Type) pathOf(path string, f field) string { return path + "." + t.goType.Field(f.index).Name }
 
 func mebibytes(bytes int) string { return fmt.Sprintf("%d MiB", bytes>>20) }

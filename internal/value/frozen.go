@@ -9,38 +9,38 @@ import (
 	"unsafe"
 )
 
-// Frozen is a state as it was at one moment. One goroutine may write it, once, while commands change the state.
+// Frozen is a point-in-time view of a state. It can be written once, concurrently with commands.
 type Frozen struct {
-	freezer *Freezer
-	parts   []func(*encoder) // each appends the next piece of the encoding
-	guards  []*Guard
-	fields  fieldBuffer
-	past    *past
-	cleanup runtime.Cleanup // closes the guards if Close is never called
-	outside []func()        // each adds the references of one of the fields to past
+	freezer   *Freezer
+	parts     []func(*encoder) // each appends the next piece of the encoding
+	guards    []*Guard
+	fields    fieldBuffer
+	preimages *preimages
+	cleanup   runtime.Cleanup // closes the guards if Close is never called
+	outside   []func()        // each saves the preimages of one field outside the Sorted maps
 }
 
-// Freeze freezes v, which must be addressable. It returns nil if the state is too large for that in a part that is not a Sorted
-// map, or ever was. An error of encoding is left for Write.
+// Freeze returns a view of v, which must be addressable. It returns nil if the data outside Sorted maps is too large, or if the
+// Freezer is disabled. Encoding errors are deferred to Write.
 func (f *Freezer) Freeze(v reflect.Value) *Frozen {
-	if f.hasGivenUp.Load() {
+	if f.isDisabled.Load() {
 		return nil
 	}
-	z := &Frozen{freezer: f, past: &past{known: map[reference]oldValue{}}}
+	z := &Frozen{freezer: f, preimages: &preimages{known: map[reference]preimage{}}}
 	z.addState(v)
 	if z.fields.isFull {
 		z.Close()
-		f.giveUp(z.fields.largest, "the slices, maps and pointers outside Maps use more than "+mebibytes(fieldBytesMax),
+		f.disable(z.fields.largest, "the slices, maps and pointers outside Maps use more than "+mebibytes(fieldBytesMax),
 			"store this data in a statemachine.Map that is not reached through a pointer or a slice")
 		return nil
 	}
-	if len(z.guards) > 0 { // the state refers to the guards and not to z, so the collector finds a z that was abandoned
+	if len(z.guards) > 0 { // the state references the guards but not z, so an abandoned z is garbage collected
 		z.cleanup = runtime.AddCleanup(z, func(guards []*Guard) { go closeGuards(guards) }, z.guards)
 	}
 	return z
 }
 
-// Write writes what [Type.Write] would have written at the freeze.
+// Write encodes the state as of the freeze, in the format of [Type.Write].
 func (z *Frozen) Write(w io.Writer) error {
 	defer runtime.KeepAlive(z)
 	e := encoder{w: w, isState: true}
@@ -53,7 +53,7 @@ func (z *Frozen) Write(w io.Writer) error {
 	return e.err
 }
 
-// Close ends the work that commands do for z.
+// Close releases the view, so that commands stop preserving elements for it.
 func (z *Frozen) Close() {
 	z.cleanup.Stop()
 	closeGuards(z.guards)
@@ -65,15 +65,15 @@ func (z *Frozen) addState(v reflect.Value) {
 		defer f.Unlock()
 	}
 	z.add(f.state, address(v), f.state.goType.String(), 0)
-	if len(z.guards) > 0 && !z.fields.isFull { // a command gets these fields unnoticed, and elements may share their memory
+	if len(z.guards) > 0 && !z.fields.isFull { // accesses to these fields are not intercepted, and elements may alias them
 		for _, keep := range z.outside {
 			keep()
 		}
 	}
-	z.past, z.outside = nil, nil
+	z.preimages, z.outside = nil, nil
 }
 
-// add freezes a variable that the state contains directly, depth structs and arrays deep.
+// add freezes a variable that is stored inline in the state, at the given nesting depth.
 func (z *Frozen) add(t *Type, at unsafe.Pointer, path string, depth int) {
 	switch {
 	case z.fields.isFull:
@@ -93,21 +93,21 @@ func (z *Frozen) add(t *Type, at unsafe.Pointer, path string, depth int) {
 	case t.isCopied() && t.elem.isPlain():
 		s := t.sorted(at).Copy()
 		z.parts = append(z.parts, func(e *encoder) {
-			e.isShort = true
+			e.omitsZeros = true
 			t.encodeSorted(e, s)
-			e.isShort = false
+			e.omitsZeros = false
 		})
 	case t.isCopied():
 		g := z.newGuard(t, at, path, depth+1)
 		z.guards = append(z.guards, g)
 		z.parts = append(z.parts, func(e *encoder) {
-			if g.write(e); g == z.guards[len(z.guards)-1] { // until then, a map that is written may share memory with a later one
+			if g.write(e); g == z.guards[len(z.guards)-1] { // close only after the last map, because it may alias earlier ones
 				z.Close()
 			}
 		})
 	default:
 		encoded, err := z.fields.encode(t, at, path, depth)
-		z.outside = append(z.outside, func() { z.past.keep(&encoder{isState: true, depth: depth}, t, at) })
+		z.outside = append(z.outside, func() { z.preimages.keep(&encoder{isState: true, depth: depth}, t, at) })
 		z.parts = append(z.parts, func(e *encoder) {
 			e.out = append(e.out, encoded...)
 			e.fail(err)
@@ -115,8 +115,8 @@ func (z *Frozen) add(t *Type, at unsafe.Pointer, path string, depth int) {
 	}
 }
 
-// isCopied reports whether the type is a Sorted map that is frozen by a copy of its tree. A Guard needs keys that can be told apart,
-// and a float type with MarshalText may be NaN.
+// isCopied reports whether t is a Sorted map that is frozen by cloning its tree. A Guard needs comparable keys, which excludes
+// float types with MarshalText because of NaN.
 func (t *Type) isCopied() bool {
 	if t.kind != kindSorted {
 		return false
@@ -125,7 +125,7 @@ func (t *Type) isCopied() bool {
 	return t.elem.isPlain() || key != reflect.Float32 && key != reflect.Float64
 }
 
-// hasCopied reports whether the type isCopied, or contains such a type directly in a struct or an array.
+// hasCopied reports whether isCopied holds for t or for a type stored inline in it.
 func (t *Type) hasCopied() bool {
 	if t.kind == kindArray {
 		return t.elem.hasCopied()
@@ -152,7 +152,7 @@ func (b *fieldBuffer) encode(t *Type, at unsafe.Pointer, path string, depth int)
 	}
 	size := len(b.bytes) - start
 	if b.isFull = e.err == errFull; b.isFull {
-		size = fieldBytesMax - start // at least
+		size = fieldBytesMax - start // a lower bound
 	}
 	if size > b.largestBytes {
 		b.largest, b.largestBytes = path, size
@@ -168,14 +168,14 @@ func (b *fieldBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// isTooLong fails if a list or a map has too many elements for the limit, before any time is spent on them. An entry of a map counts
-// as 16 bytes, because a Go map is sorted before its first byte is written.
+// isTooLong fails early if a collection's length alone exceeds the size limit. A map entry counts as 16 bytes, because a Go map
+// must be sorted before any of it is written.
 func (e *encoder) isTooLong(t *Type, count int) bool {
-	most := e.limit
+	maxCount := e.limit
 	if t.key != nil {
-		most /= 16
+		maxCount /= 16
 	}
-	if e.limit == 0 || count <= most {
+	if e.limit == 0 || count <= maxCount {
 		return false
 	}
 	e.fail(errFull)

@@ -7,11 +7,11 @@ import (
 	"slices"
 )
 
-// A Go map is written in the order of its encoded keys, so that equal maps are written alike. To sort all entries at once takes
-// about as much memory as the map. So a large map in a state is divided into ranges of keys, with one pass over the map for each.
+// A Go map is encoded in the order of its encoded keys, to make the output deterministic. Sorting all entries at once would
+// double the map's memory, so a large map in a state is split into key ranges, with one pass over the map per range.
 const (
 	mapRanges  = 4
-	mapSamples = 2048 // keys from which the ranges are estimated, at most
+	mapSamples = 2048 // maximum number of keys sampled to choose the ranges
 
 	// A map is large if it has this many entries, or this many bytes of elements.
 	largeMapEntries = 4096
@@ -20,14 +20,14 @@ const (
 
 // mapRange holds copies of the entries of a map whose keys are in one range.
 type mapRange struct {
-	keys    []byte        // encoded, one after the other
+	keys    []byte        // concatenated encoded keys
 	elems   reflect.Value // a slice
 	entries []mapEntry
 }
 
 type mapEntry struct {
-	start int    // of its key in keys
-	size  uint32 // of its key
+	start int    // offset of the key in keys
+	size  uint32 // length of the key
 	elem  uint32 // index in elems
 }
 
@@ -41,19 +41,19 @@ func (t *Type) encodeMap(e *encoder, v reflect.Value) {
 	}
 	var r mapRange
 	var bounds [][]byte
-	most := count
+	capacity := count
 	isLarge := count >= largeMapEntries || count >= mapRanges && uint64(count)*uint64(t.elem.size) >= largeMapBytes
 	if isLarge && e.w != nil {
 		var keyBytes int
 		bounds, keyBytes = t.sampleKeys(e, v)
-		if t.key.hasBlank { // methods of the keys cost too much to call them in each pass
+		if t.key.hasInlineCustom { // custom marshalers are too expensive to call in every pass
 			bounds = nil
 		} else {
-			most = count / mapRanges * 9 / 8 // the ranges differ in size
+			capacity = count / mapRanges * 9 / 8 // the ranges differ in size
 		}
-		r.keys = make([]byte, 0, most*keyBytes)
+		r.keys = make([]byte, 0, capacity*keyBytes)
 	}
-	r.entries, r.elems = make([]mapEntry, 0, most), reflect.MakeSlice(t.elems, most, most)
+	r.entries, r.elems = make([]mapEntry, 0, capacity), reflect.MakeSlice(t.elems, capacity, capacity)
 	var from []byte
 	for i := 0; i <= len(bounds) && e.err == nil; i++ {
 		var to []byte
@@ -69,23 +69,23 @@ func (t *Type) encodeMap(e *encoder, v reflect.Value) {
 	}
 }
 
-// forKeys returns an encoder for the keys of a map. They cannot be recursive, so their depth in a state needs no check.
+// forKeys returns an encoder for map keys. Keys cannot be recursive, so a state's depth limit need not be checked.
 func (e *encoder) forKeys(out []byte) encoder {
-	keys := encoder{out: out, isShort: e.isShort, isState: e.isState, isKey: true}
+	keys := encoder{out: out, omitsZeros: e.omitsZeros, isState: e.isState, isKey: true}
 	if !e.isState {
 		keys.depth = e.depth
 	}
 	return keys
 }
 
-// sampleKeys returns the encoded keys that divide a map into ranges of about one size, and the mean size of a key. The first keys
-// of an iteration are a random sample, because a map is ordered by their hashes.
+// sampleKeys returns the encoded keys that split a map into roughly equal ranges, and the mean key size. The first keys of an
+// iteration are a random sample, because maps iterate in hash order.
 func (t *Type) sampleKeys(e *encoder, v reflect.Value) (bounds [][]byte, keyBytes int) {
 	samples := make([][]byte, min(max(v.Len()/16, mapRanges), mapSamples))
 	key, iter := reflect.New(t.key.goType).Elem(), v.MapRange()
 	for i := 0; i < len(samples) && iter.Next(); i++ {
 		key.SetIterKey(iter)
-		keys := e.forKeys(nil) // collect reports its error
+		keys := e.forKeys(nil) // collect reports any error
 		t.key.encode(&keys, address(key))
 		samples[i] = keys.out
 		keyBytes += len(keys.out)
@@ -97,7 +97,7 @@ func (t *Type) sampleKeys(e *encoder, v reflect.Value) (bounds [][]byte, keyByte
 	return bounds, keyBytes/len(samples) + 1
 }
 
-// collect fills r with the sorted entries whose encoded keys are at least from and less than to. nil = there is no such bound.
+// collect fills r with the sorted entries whose encoded keys are in [from, to). A nil bound is unbounded.
 func (t *Type) collect(e *encoder, v reflect.Value, r *mapRange, from, to []byte) {
 	keys, key := e.forKeys(r.keys[:0]), reflect.New(t.key.goType).Elem()
 	r.entries = r.entries[:0]

@@ -6,56 +6,56 @@ import (
 	"unsafe"
 )
 
-// Guarded is the copy of a Sorted map whose elements have references. Its methods are called with the lock of the Freezer.
+// Guarded is a frozen copy of a Sorted map whose elements contain references. Its methods require the Freezer's lock.
 type Guarded interface {
-	// Next calls f for the entries that no earlier call has passed, until f returns false. kept is what Guard.Keep has returned for
-	// the element, or nil. The key and the element are as in Sorted.Each. Next reports whether f has ended it.
+	// Next resumes the iteration, calling f until it returns false, and reports whether f stopped it. kept is the result of
+	// Guard.Keep for the element, or nil. See Sorted.Each for key and elem.
 	Next(f func(key, elem reflect.Value, kept Kept) bool) bool
-	// Close frees the copy. The map keeps nothing for it afterwards.
+	// Close frees the copy, and stops the map from preserving elements for it.
 	Close()
 }
 
-// Kept appends an element as it was before a command got it.
+// Kept appends the encoding that an element had before a command accessed it.
 type Kept func(*encoder)
 
-// Guard writes a Guarded map, and encodes the elements that commands get before that. freezer.go describes how.
+// Guard writes a Guarded map, and preserves the elements that commands access in the meantime. See freezer.go.
 type Guard struct {
-	freezer *Freezer
-	of      *Type // the map
-	path    string
-	depth   int     // of the elements
-	count   int     // of the entries
-	entries Guarded // nil once the guard is closed
-	past    *past   // of all guards of the frozen state; nil once the guard is closed
+	freezer   *Freezer
+	of        *Type // the map's type
+	path      string
+	depth     int        // nesting depth of the elements
+	count     int        // number of entries
+	entries   Guarded    // nil once the guard is closed
+	preimages *preimages // shared by all guards of a Frozen; nil once the guard is closed
 }
 
 const (
-	// A batch of the writer ends after batchBytes, or after batchTime if a command or a read waits.
+	// The snapshot writer releases the lock after batchBytes, or after batchTime if a command or read is waiting.
 	batchBytes = 256 << 10
 	batchTime  = 500 * time.Microsecond
-	// keptOverhead is about the memory that a kept element or reference takes beside its bytes.
+	// keptOverhead estimates the memory overhead of one preserved element or reference.
 	keptOverhead = 96
 )
 
 func (z *Frozen) newGuard(t *Type, at unsafe.Pointer, path string, depth int) *Guard {
 	s := t.sorted(at)
-	g := &Guard{freezer: z.freezer, past: z.past, of: t, path: path, depth: depth, count: s.Len()}
+	g := &Guard{freezer: z.freezer, preimages: z.preimages, of: t, path: path, depth: depth, count: s.Len()}
 	g.entries = s.Guard(g)
 	z.freezer.guards.Add(1)
 	return g
 }
 
-// IsCommand reports whether a command runs while a frozen state is open. If so, the caller has the lock of the Freezer.
+// IsCommand reports whether a command is running while a Frozen is open. If so, the caller holds the Freezer's lock.
 func (g *Guard) IsCommand() bool { return g.freezer.isCommand }
 
-// Keep encodes an element, which must be addressable. An error fails the snapshot when the writer gets there, and never the command.
+// Keep preserves an element, which must be addressable, by encoding it. An error fails the snapshot, never the command.
 func (g *Guard) Keep(elem reflect.Value) Kept {
 	e := g.encoder(make([]byte, 0, 32))
-	references := g.past.keep(&e, g.of.elem, address(elem))
+	references := g.preimages.keep(&e, g.of.elem, address(elem))
 	encoded, err := e.out, e.err
 	g.checkElement(len(encoded))
 	if g.freezer.kept.Add(int64(len(encoded)+(1+references)*keptOverhead)) > waitBytesMax {
-		g.freezer.giveUp(g.path, "a single command accessed more than "+mebibytes(waitBytesMax)+" of elements during a snapshot",
+		g.freezer.disable(g.path, "a single command accessed more than "+mebibytes(waitBytesMax)+" of elements during a snapshot",
 			"do not loop over a whole Map in a write or in Wake; maintain an index in a separate Map")
 	}
 	return func(e *encoder) {
@@ -65,16 +65,16 @@ func (g *Guard) Keep(elem reflect.Value) Kept {
 }
 
 func (g *Guard) encoder(out []byte) encoder {
-	return encoder{out: out, isState: true, isShort: true, depth: g.depth}
+	return encoder{out: out, isState: true, omitsZeros: true, depth: g.depth}
 }
 
 func (g *Guard) checkElement(bytes int) {
 	if bytes > waitBytesMax {
-		g.freezer.giveUp(g.path, "an element is larger than "+mebibytes(waitBytesMax), "split the element into smaller Map elements")
+		g.freezer.disable(g.path, "an element is larger than "+mebibytes(waitBytesMax), "split the element into smaller Map elements")
 	}
 }
 
-// write appends the map, and does its I/O between the batches.
+// write encodes the map in batches, and performs I/O between them without holding the lock.
 func (g *Guard) write(e *encoder) {
 	e.head(majorMap, uint64(g.count))
 	count := 0
@@ -85,8 +85,8 @@ func (g *Guard) write(e *encoder) {
 		e.out, count = batch.out, count+n
 		e.fail(batch.err)
 		e.flush()
-		if g.freezer.isWanted.Swap(false) {
-			time.Sleep(batchTime) // a mutex alone would let only a few commands in between two batches
+		if g.freezer.isContended.Swap(false) {
+			time.Sleep(batchTime) // yield, or only a few commands would acquire the mutex between batches
 		}
 	}
 	g.of.checkCount(e, g.count, count)
@@ -95,8 +95,8 @@ func (g *Guard) write(e *encoder) {
 func (g *Guard) encodeBatch(e *encoder) (count int, hasMore bool) {
 	g.freezer.mu.Lock()
 	defer g.freezer.mu.Unlock()
-	begun := time.Now()
-	e.recall = &recall{past: g.past}
+	started := time.Now()
+	e.cowState = &cowState{preimages: g.preimages}
 	hasMore = g.entries.Next(func(key, elem reflect.Value, kept Kept) bool {
 		start := len(e.out)
 		if g.of.key.encode(e, address(key)); kept != nil {
@@ -106,7 +106,7 @@ func (g *Guard) encodeBatch(e *encoder) (count int, hasMore bool) {
 		}
 		g.checkElement(len(e.out) - start)
 		count++
-		return e.err == nil && len(e.out) < batchBytes && (!g.freezer.isWanted.Load() || time.Since(begun) < batchTime)
+		return e.err == nil && len(e.out) < batchBytes && (!g.freezer.isContended.Load() || time.Since(started) < batchTime)
 	})
 	return count, hasMore
 }
@@ -116,7 +116,7 @@ func (g *Guard) close() {
 	defer g.freezer.mu.Unlock()
 	if g.entries != nil {
 		g.entries.Close()
-		g.entries, g.past = nil, nil
+		g.entries, g.preimages = nil, nil
 		g.freezer.guards.Add(-1)
 	}
 }

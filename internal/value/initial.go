@@ -12,13 +12,13 @@ import (
 	"unsafe"
 )
 
-// Initial has a digest of the value that each field has in a new state, by the position of the field: ".2.0" is the first field of
-// the third. It covers the fields that [Type.Read] restores in place, which are those of the state and of the structs and arrays
-// directly in it. The elements of an array share their positions, and a digest covers all of them.
+// Initial maps field positions to digests of the fields' values in a new state. The position ".2.0" is the first field of the
+// third field. It covers the fields that [Type.Read] restores in place: those of the state and of its inline structs and arrays.
+// All elements of an array share their positions and digests.
 //
-// Write includes these fields even if they were never set. A program that lacks one may skip it if it has its initial value,
-// because the program that has the field gives it that value again when a snapshot lacks it. Being zero is not enough: the initial
-// value may be another one.
+// Write includes these fields even if they were never set. A binary that lacks such a field may skip it if it still has its
+// initial value, because a binary that has the field restores that value when it is absent from a snapshot. Checking for zero is
+// not enough, since the initial value may be nonzero.
 type Initial map[string]string
 
 // rootPosition is the position of the state itself.
@@ -31,7 +31,7 @@ func fieldPosition(of string, field int) string {
 	return of + "." + strconv.Itoa(field)
 }
 
-// Initial returns the digests of a new state, which must be addressable. It returns none if the state cannot be written.
+// Initial returns the digests of a new state, which must be addressable. It returns nil if the state cannot be encoded.
 func (t *Type) Initial(v reflect.Value) Initial {
 	all := digests{}
 	e := encoder{isState: true}
@@ -45,8 +45,8 @@ func (t *Type) Initial(v reflect.Value) Initial {
 	return initial
 }
 
-// Renewed returns the positions that have another initial value than in before. A struct may have gained a field, so only the
-// positions of its fields count.
+// Renewed returns the positions whose initial value differs from before. Only leaf positions are compared, because a struct may
+// have gained a field.
 func (i Initial) Renewed(before Initial) (positions []string) {
 	for position, was := range before {
 		if now := i[position]; now != "" && now != was && i[fieldPosition(position, 0)] == "" {
@@ -84,8 +84,7 @@ func (d digests) of(position string) hash.Hash {
 
 func (d digests) sum(position string) string { return hex.EncodeToString(d[position].Sum(nil)[:16]) }
 
-// Skipping returns a reader from which [Type.Read] accepts a state with fields that the type lacks, if they are in dropped and
-// have those values.
+// Skipping wraps r so that [Type.Read] accepts unknown fields, provided that they have the initial values recorded in dropped.
 func Skipping(r io.Reader, dropped Initial) io.Reader { return skipping{r, dropped} }
 
 type skipping struct {
@@ -93,29 +92,29 @@ type skipping struct {
 	dropped Initial
 }
 
-// unset checks that the fields that a reader skips have their initial values.
-type unset struct {
+// skipper skips unknown state fields and verifies that they have their initial values.
+type skipper struct {
 	dropped  Initial
 	skipped  digests
-	position string // of the struct that is being decoded
+	position string // position of the struct being decoded
 }
 
-func newUnset(dropped Initial) *unset {
-	return &unset{dropped: dropped, skipped: digests{}, position: rootPosition}
+func newSkipper(dropped Initial) *skipper {
+	return &skipper{dropped: dropped, skipped: digests{}, position: rootPosition}
 }
 
-// unsetOf returns what checks the skipped fields of a state that is read from r; nil = none may be skipped.
-func unsetOf(r io.Reader) *unset {
+// skipperOf returns nil unless r was returned by Skipping.
+func skipperOf(r io.Reader) *skipper {
 	if s, ok := r.(skipping); ok {
-		return newUnset(s.dropped)
+		return newSkipper(s.dropped)
 	}
 	return nil
 }
 
-func (u *unset) skip(d *decoder, position string) { d.pass(u.skipped.of(position)) }
+func (u *skipper) skip(d *decoder, position string) { d.consume(u.skipped.of(position)) }
 
-// changed returns the positions of the skipped fields that had other values, once the whole state is read.
-func (u *unset) changed() (positions []string) {
+// changed returns the positions of the skipped fields that differ from their initial values. Call it after decoding the state.
+func (u *skipper) changed() (positions []string) {
 	if u == nil {
 		return nil
 	}
@@ -128,9 +127,9 @@ func (u *unset) changed() (positions []string) {
 	return positions
 }
 
-// decodeInPlace is decodeStruct for a struct that is restored in place, and may have fields to skip.
+// decodeInPlace is like decodeStruct, for a struct that is restored in place and may have fields to skip.
 func (t *Type) decodeInPlace(d *decoder, at unsafe.Pointer) {
-	u, count := d.unset, d.expect(majorArray, t)
+	u, count := d.skipper, d.expect(majorArray, t)
 	of := u.position
 	for i := 0; uint64(i) < count && d.err == nil; i++ {
 		switch u.position = fieldPosition(of, i); {
@@ -145,8 +144,8 @@ func (t *Type) decodeInPlace(d *decoder, at unsafe.Pointer) {
 	u.position = of
 }
 
-// pass reads one item of any kind and any depth, and hashes it unless w is nil.
-func (d *decoder) pass(w hash.Hash) {
+// consume reads one item of any type without a depth limit, and hashes it if w is set.
+func (d *decoder) consume(w hash.Hash) {
 	write := func(b []byte) {
 		if w != nil {
 			w.Write(b)

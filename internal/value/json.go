@@ -18,25 +18,25 @@ import (
 	"unicode/utf8"
 )
 
-// ParseJSON reads a value from JSON into v, which must be addressable and zero. Field names are case-insensitive, and
-// unknown ones are refused. Empty input gives the zero value.
+// ParseJSON decodes JSON into v, which must be addressable and zero. Field names are case-insensitive, and unknown fields are
+// rejected. Empty input yields the zero value.
 func (t *Type) ParseJSON(src []byte, v reflect.Value) error {
 	if len(bytes.TrimSpace(src)) == 0 {
 		return nil
 	}
-	left := budgetFor(len(src))
-	return t.parseJSON(src, v, "", &left)
+	mem := budgetFor(len(src))
+	return t.parseJSON(src, v, "", &mem)
 }
 
-func (t *Type) parseJSON(src []byte, v reflect.Value, name string, left *budget) error {
+func (t *Type) parseJSON(src []byte, v reflect.Value, name string, mem *budget) error {
 	tree, err := decodeJSON(src)
 	if err != nil {
 		return fmt.Errorf("%sinvalid JSON: %w", prefix(name), err)
 	}
-	return t.fromJSON(tree, v, name, left)
+	return t.fromJSON(tree, v, name, mem)
 }
 
-// decodeJSON is readJSON for a text that has exactly one value.
+// decodeJSON parses a document that contains exactly one value; see readJSON.
 func decodeJSON(src []byte) (any, error) {
 	decoder := json.NewDecoder(bytes.NewReader(src))
 	decoder.UseNumber()
@@ -70,7 +70,7 @@ func hasLoneSurrogate(src []byte) bool {
 	return false
 }
 
-// unitOf returns the UTF-16 code unit of the \u escape that src begins with, or 0.
+// unitOf returns the UTF-16 code unit of the \u escape at the start of src, or 0.
 func unitOf(src []byte) rune {
 	if !bytes.HasPrefix(src, []byte(`\u`)) {
 		return 0
@@ -79,8 +79,8 @@ func unitOf(src []byte) rune {
 	return rune(n)
 }
 
-// readJSON reads a value as nil, bool, json.Number, string, []any or []Member. The latter has all members of an object: a map
-// would keep only the last of those with one name.
+// readJSON parses a value into nil, bool, json.Number, string, []any or []Member. Objects are not parsed into maps, which would
+// hide duplicate names.
 func readJSON(d *json.Decoder, depth int) (any, error) {
 	token, err := d.Token()
 	switch {
@@ -99,7 +99,7 @@ func readJSON(d *json.Decoder, depth int) (any, error) {
 			}
 			list = append(list, item)
 		}
-		_, err = readJSON(d, depth) // its end
+		_, err = readJSON(d, depth) // the closing bracket
 		return list, err
 	case token == json.Delim('{'):
 		object := []Member{}
@@ -112,7 +112,7 @@ func readJSON(d *json.Decoder, depth int) (any, error) {
 			if err != nil {
 				return nil, err
 			}
-			object = append(object, Member{Name: name.(string), Value: item}) // the decoder takes no other name
+			object = append(object, Member{Name: name.(string), Value: item}) // the decoder accepts only string keys
 		}
 		_, err = readJSON(d, depth)
 		return object, err
@@ -127,17 +127,17 @@ func prefix(name string) string {
 	return name + ": "
 }
 
-// fromJSON reads what readJSON has returned; name is the path to it.
-func (t *Type) fromJSON(tree any, v reflect.Value, name string, left *budget) error {
+// fromJSON converts a result of readJSON into v. name is the value's path, for error messages.
+func (t *Type) fromJSON(tree any, v reflect.Value, name string, mem *budget) error {
 	if t.kind == kindPointer {
 		if tree == nil {
 			return nil
 		}
-		if !left.spend(1, t.elem.size) {
+		if !mem.spend(1, t.elem.size) {
 			return errOverBudget(name)
 		}
 		v.Set(reflect.New(t.elem.goType))
-		return t.elem.fromJSON(tree, v.Elem(), name, left)
+		return t.elem.fromJSON(tree, v.Elem(), name, mem)
 	}
 	switch j := tree.(type) {
 	case nil:
@@ -158,16 +158,16 @@ func (t *Type) fromJSON(tree any, v reflect.Value, name string, left *budget) er
 				err = t.parseText(plainInteger(j.String()), v)
 			}
 			if err != nil {
-				return t.notA(name, j.String(), err)
+				return t.parseError(name, j.String(), err)
 			}
 			return nil
 		}
 	case string:
 		return t.fromString(j, v, name)
 	case []any:
-		return t.fromList(j, v, name, left)
+		return t.fromList(j, v, name, mem)
 	case []Member:
-		return t.fromObject(j, v, name, left)
+		return t.fromObject(j, v, name, mem)
 	}
 	return t.wrongJSON(tree, name)
 }
@@ -186,7 +186,7 @@ func plainInteger(number string) string {
 }
 
 func (t *Type) wrongJSON(tree any, name string) error {
-	return t.notA(name, string(AppendJSON(nil, tree)), nil)
+	return t.parseError(name, string(AppendJSON(nil, tree)), nil)
 }
 
 func (t *Type) fromString(text string, v reflect.Value, name string) error {
@@ -195,7 +195,7 @@ func (t *Type) fromString(text string, v reflect.Value, name string) error {
 	case t.kind == kindBytes, t.kind == kindBinary && !t.isText:
 		var b []byte
 		if b, err = base64.StdEncoding.DecodeString(text); err != nil {
-			return t.notA(name, text, errors.New("want base64"))
+			return t.parseError(name, text, errors.New("want base64"))
 		}
 		if t.kind == kindBytes {
 			v.SetBytes(b)
@@ -208,17 +208,17 @@ func (t *Type) fromString(text string, v reflect.Value, name string) error {
 		return t.wrongJSON(text, name)
 	}
 	if err != nil {
-		return t.notA(name, text, err)
+		return t.parseError(name, text, err)
 	}
 	return nil
 }
 
-func (t *Type) fromList(list []any, v reflect.Value, name string, left *budget) error {
+func (t *Type) fromList(list []any, v reflect.Value, name string, mem *budget) error {
 	switch {
 	case t.kind == kindSlice && uint64(len(list))*uint64(t.elem.size) > untrustedBytes:
 		return fmt.Errorf("%s: too many elements (%d): a JSON array is limited to %d MiB of memory", cmp.Or(name, "the arguments"), len(list),
 			untrustedBytes>>20)
-	case t.kind == kindSlice && !left.spend(uint64(len(list)), t.elem.size):
+	case t.kind == kindSlice && !mem.spend(uint64(len(list)), t.elem.size):
 		return errOverBudget(name)
 	case t.kind == kindSlice:
 		v.Set(reflect.MakeSlice(t.goType, len(list), len(list)))
@@ -227,15 +227,15 @@ func (t *Type) fromList(list []any, v reflect.Value, name string, left *budget) 
 	}
 	name = shortPath(name)
 	for i, item := range list {
-		if err := t.elem.fromJSON(item, v.Index(i), fmt.Sprintf("%s[%d]", name, i), left); err != nil {
+		if err := t.elem.fromJSON(item, v.Index(i), fmt.Sprintf("%s[%d]", name, i), mem); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// fromObject reads the members in the order of their names, so that the first error is always the same one.
-func (t *Type) fromObject(object []Member, v reflect.Value, name string, left *budget) error {
+// fromObject processes the members in name order, so that the reported error is deterministic.
+func (t *Type) fromObject(object []Member, v reflect.Value, name string, mem *budget) error {
 	switch t.kind {
 	case kindMap:
 		v.Set(reflect.MakeMap(t.goType))
@@ -247,21 +247,21 @@ func (t *Type) fromObject(object []Member, v reflect.Value, name string, left *b
 		name = shortPath(name) + "."
 	}
 	slices.SortFunc(object, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
-	var taken []*field
+	var seen []*field
 	for i, m := range object {
-		path := name + shown(m.Name)
+		path := name + sanitize(m.Name)
 		f := t.fieldOf(m.Name)
 		var err error
 		switch {
-		case i > 0 && object[i-1].Name == m.Name, slices.Contains(taken, f):
-			err = errTwice(path)
+		case i > 0 && object[i-1].Name == m.Name, slices.Contains(seen, f):
+			err = errDuplicate(path)
 		case t.kind != kindStruct:
-			err = t.putEntry(m.Name, m.Value, v, path, left)
+			err = t.putEntry(m.Name, m.Value, v, path, mem)
 		case f == nil:
 			err = t.unknownField(path)
 		default:
-			taken = append(taken, f)
-			err = f.fromJSON(f.unquote(m.Value), v.Field(f.index), path, left)
+			seen = append(seen, f)
+			err = f.fromJSON(f.unquote(m.Value), v.Field(f.index), path, mem)
 		}
 		if err != nil {
 			return err
@@ -270,10 +270,9 @@ func (t *Type) fromObject(object []Member, v reflect.Value, name string, left *b
 	return nil
 }
 
-// pathBytes bounds the path to a value. Each item gets a copy of its parent's.
+// pathBytes limits the length of a path, because each item copies its parent's path.
 const pathBytes = 256
 
-// shortPath returns the end of a long path.
 func shortPath(name string) string {
 	if len(name) <= pathBytes {
 		return name
@@ -281,10 +280,12 @@ func shortPath(name string) string {
 	return "…" + strings.ToValidUTF8(name[len(name)-pathBytes/2:], "")
 }
 
-func errTwice(name string) error { return fmt.Errorf("%s is specified 2 times: want one value", name) }
+func errDuplicate(name string) error {
+	return fmt.Errorf("%s is specified 2 times: want one value", name)
+}
 
-func (t *Type) putEntry(key string, item any, v reflect.Value, name string, left *budget) error {
-	if !left.spend(1, t.entrySize()) {
+func (t *Type) putEntry(key string, item any, v reflect.Value, name string, mem *budget) error {
+	if !mem.spend(1, t.entrySize()) {
 		return errOverBudget(name)
 	}
 	var k, elem reflect.Value
@@ -294,10 +295,10 @@ func (t *Type) putEntry(key string, item any, v reflect.Value, name string, left
 	} else {
 		k, elem = reflect.New(t.key.goType).Elem(), reflect.New(t.elem.goType).Elem()
 	}
-	if err := t.key.parseWord([]byte(key), k, name, left); err != nil {
+	if err := t.key.parseArg([]byte(key), k, name, mem); err != nil {
 		return err
 	}
-	if err := t.elem.fromJSON(item, elem, name, left); err != nil {
+	if err := t.elem.fromJSON(item, elem, name, mem); err != nil {
 		return err
 	}
 	put()

@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// Layout describes how the values of a type are stored, for programs that have another version of the type. It lists the types
-// that the type is made of, beginning with itself. Unlike a [Type.Shape] it has the names of fields and the kinds of values.
+// Layout describes a type's stored encoding, for comparison with other versions of the type. It lists the type itself, followed
+// by its component types. Unlike [Type.Shape], it includes field names and value kinds.
 type Layout []Part
 
 // Part is one type of a Layout.
 type Part struct {
-	Name   string   `json:"name"` // of the Go type; it is only shown
+	Name   string   `json:"name"` // Go type name, for display only
 	Form   string   `json:"form"`
 	Size   int      `json:"size,omitempty"`   // the bits of an integer, or the length of an array
 	Fields []string `json:"fields,omitempty"` // the Go names of the fields of a struct
@@ -48,7 +48,7 @@ var forms = [...]string{kindBool: formBool, kindInt: formInt, kindUint: formUint
 	kindBinary: formBinary, kindText: formText, kindStruct: formStruct, kindSlice: formSlice, kindArray: formArray,
 	kindMap: formMap, kindSorted: formMap, kindPointer: formPointer}
 
-// OwnLayout returns the layout of a state that writes its snapshots itself.
+// OwnLayout returns the layout of a state with a custom snapshot format.
 func OwnLayout(name string) Layout { return Layout{{Name: name, Form: formOwn}} }
 
 // Layout returns the layout of the type.
@@ -121,7 +121,7 @@ func (p *Part) isNullable() bool {
 	return p.Form == formSlice || p.Form == formPointer || p.Form == formMap || p.Form == formBytes || p.Form == formTime
 }
 
-// bounds returns the largest positive number of an integer type, and how many negative ones it has.
+// bounds returns an integer type's maximum and the magnitude of its minimum.
 func (p *Part) bounds() (largest, negatives uint64) {
 	if largest = ^uint64(0) >> (64 - p.Size); p.Form == formUint {
 		return largest, 0
@@ -129,8 +129,8 @@ func (p *Part) bounds() (largest, negatives uint64) {
 	return largest / 2, largest/2 + 1
 }
 
-// takes reports whether an integer or a list of this type can begin with a head.
-func (p *Part) takes(major byte, n uint64) bool {
+// accepts reports whether a CBOR head is valid for this integer or list type.
+func (p *Part) accepts(major byte, n uint64) bool {
 	switch p.Form {
 	case formArray:
 		return major == majorArray && n == uint64(p.Size)
@@ -143,7 +143,7 @@ func (p *Part) takes(major byte, n uint64) bool {
 	return major == majorUint && n <= largest || major == majorNegative && n < negatives
 }
 
-// name names a type, so that two versions with one name and different encodings can be told apart.
+// name returns a display name that distinguishes types with the same Go name but different encodings.
 func (l Layout) name(at int) string {
 	switch p := &l[at]; {
 	case p.Form == formText || p.Form == formBinary || p.Form == formOwn:
@@ -157,11 +157,10 @@ func (l Layout) name(at int) string {
 	}
 }
 
-// String shows the type, and its fields if it is a struct.
-func (l Layout) String() string { return l.show(0) }
+// String formats the type, including its fields if it is a struct.
+func (l Layout) String() string { return l.format(0) }
 
-// show shows a type, and the fields of a struct.
-func (l Layout) show(at int) string {
+func (l Layout) format(at int) string {
 	p := &l[at]
 	if p.Form != formStruct {
 		return l.name(at)

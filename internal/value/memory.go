@@ -6,20 +6,20 @@ import (
 	"unsafe"
 )
 
-// The encoder and the decoder reach a value by the address of its variable, because a reflect.Value for each part costs
-// more time than the encoding. An address and the Type that it is used with always belong together: both begin as a
-// reflect.Value of that type, and go on from a struct to its fields by their offsets.
+// The encoder and decoder access values through unsafe pointers, because creating a reflect.Value for each field would cost more
+// than the encoding itself. A pointer always matches the Type that it is used with: both are derived from the same reflect.Value,
+// and descend into struct fields together.
 
-// address returns where a variable is. It panics if v is not addressable.
+// address returns the address of v. It panics if v is not addressable.
 func address(v reflect.Value) unsafe.Pointer { return unsafe.Pointer(v.UnsafeAddr()) }
 
 // variable is the inverse of address.
 func (t *Type) variable(at unsafe.Pointer) reflect.Value { return reflect.NewAt(t.goType, at).Elem() }
 
-// pointer returns a pointer to the variable, which has all methods of the type.
+// pointer returns a typed pointer to the variable, for calling its methods.
 func (t *Type) pointer(at unsafe.Pointer) any { return reflect.NewAt(t.goType, at).Interface() }
 
-// int returns an integer of any size.
+// int loads a signed integer of any size.
 func (t *Type) int(at unsafe.Pointer) int64 {
 	switch t.size {
 	case 1:
@@ -47,7 +47,7 @@ func (t *Type) setInt(at unsafe.Pointer, n int64) bool {
 	return t.int(at) == n
 }
 
-// uint returns an integer without a sign: the same bits, and zeros before them.
+// uint loads an unsigned integer of any size.
 func (t *Type) uint(at unsafe.Pointer) uint64 { return uint64(t.int(at)) & (1<<(8*t.size) - 1) }
 
 func (t *Type) setUint(at unsafe.Pointer, n uint64) bool {
@@ -55,12 +55,12 @@ func (t *Type) setUint(at unsafe.Pointer, n uint64) bool {
 	return t.uint(at) == n
 }
 
-// IsZero reports whether v, which must be addressable, is equal to the zero value once it is encoded and read.
+// IsZero reports whether v, which must be addressable, equals the zero value after an encoding round trip.
 func (t *Type) IsZero(v reflect.Value) bool { return t.isZero(address(v), false, nil) }
 
-// isZero is IsZero for the variable at an address. Its memory need not be zero: that of an emptied Sorted is not, nor that
-// of a big.Int after a subtraction. Equal values must have equal encodings.
-func (t *Type) isZero(at unsafe.Pointer, isState bool, r *recall) bool {
+// isZero implements IsZero. It compares logically, so that equal values have equal encodings: an emptied Sorted, or a big.Int
+// after a subtraction, can be zero although its memory is not.
+func (t *Type) isZero(at unsafe.Pointer, isState bool, r *cowState) bool {
 	switch t.kind {
 	case kindInt, kindDuration:
 		return t.int(at) == 0
@@ -81,11 +81,11 @@ func (t *Type) isZero(at unsafe.Pointer, isState bool, r *recall) bool {
 		if isZero, isKnown := r.wasZero(t, at); isKnown {
 			return isZero
 		}
-		if isState && t.core != nil && !t.isSame(at, address(reflect.New(t.goType).Elem())) {
+		if isState && t.underlying != nil && !t.isSame(at, address(reflect.New(t.goType).Elem())) {
 			return false
 		}
 		encoded, err := t.marshal(at)
-		return err == nil && t.blank().is(encoded)
+		return err == nil && t.zeroForm().is(encoded)
 	case kindStruct:
 		for i := range t.fields {
 			if !t.fields[i].isZero(unsafe.Add(at, t.fields[i].offset), isState, r) {

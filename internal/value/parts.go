@@ -6,8 +6,8 @@ import (
 	"unsafe"
 )
 
-// Parts splits a variable of a type that [Type.IsFlat] into its Sorted maps and the plain variables between them. v must be
-// addressable, and the results refer to its memory.
+// Parts splits v into its Sorted maps and its plain fields. The type must satisfy [Type.IsFlat]. v must be addressable, and the
+// results alias it.
 func (t *Type) Parts(v reflect.Value) (maps []Sorted, plain []reflect.Value) {
 	switch {
 	case t.kind == kindSorted:
@@ -22,11 +22,11 @@ func (t *Type) Parts(v reflect.Value) (maps []Sorted, plain []reflect.Value) {
 	return maps, plain
 }
 
-// Saved is a copy of a plain variable, which tells quickly whether the variable has changed.
+// Saved is a copy of a plain variable, used for cheap change detection.
 type Saved struct {
-	// The copy has the type of the variable, so its strings stay alive and no other string gets their address.
+	// The copy is typed, which keeps its strings alive so that their addresses cannot be reused.
 	variable, copy reflect.Value
-	now, before    []byte // their memory
+	now, before    []byte // raw memory of variable and copy
 }
 
 // NewSaved copies a plain variable, which must be addressable.

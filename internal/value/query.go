@@ -29,7 +29,7 @@ func IsURLTag(tag string) bool { return tag == RawTag || tag == Base64Tag }
 // IsCursorName reports whether a parameter is named like a paging cursor.
 func IsCursorName(name string) bool { return cursorName.MatchString(name) }
 
-// isCursor reports whether a parameter of bytes is a paging cursor: it is named like one, and the response can supply its value.
+// isCursor reports whether a []byte parameter is a paging cursor: it is named like one, and the response can supply its value.
 func isCursor(name string, response *Type) bool {
 	return IsCursorName(name) && response.hasBytes(map[*Type]bool{})
 }
@@ -53,9 +53,9 @@ func (t *Type) hasBytes(seen map[*Type]bool) bool {
 	return t.kind == kindBytes || t.elem.hasBytes(seen)
 }
 
-// wordType returns the type that parseRest reads from each word.
-func (t *Type) wordType() *Type {
-	if t.takesRest() {
+// argType returns the type that parseRest decodes from each argument.
+func (t *Type) argType() *Type {
+	if t.isVariadic() {
 		t = t.elem
 	}
 	for t.kind == kindPointer {
@@ -64,16 +64,16 @@ func (t *Type) wordType() *Type {
 	return t
 }
 
-// queryWord converts one value of the query parameter key to the form that parseWord reads.
-func (f *field) queryWord(key, text string, response *Type) ([]byte, error) {
-	t, hasSuffix := f.wordType(), strings.HasSuffix(key, base64Suffix)
+// queryArg converts one value of the query parameter key to the form that parseArg reads.
+func (f *field) queryArg(key, text string, response *Type) ([]byte, error) {
+	t, hasSuffix := f.argType(), strings.HasSuffix(key, base64Suffix)
 	switch {
 	case t.kind != kindBytes && hasSuffix:
-		return nil, fmt.Errorf("%s: only an argument of type []byte accepts the suffix %s", shown(key), base64Suffix)
+		return nil, fmt.Errorf("%s: only an argument of type []byte accepts the suffix %s", sanitize(key), base64Suffix)
 	case hasSuffix || f.tag.inURL == Base64Tag:
 		decoded, err := base64.StdEncoding.DecodeString(restorePlus(text))
 		if err != nil {
-			return nil, t.notA(shown(key), text, err)
+			return nil, t.parseError(sanitize(key), text, err)
 		}
 		return decoded, nil
 	case t.kind == kindBytes && f.tag.inURL != RawTag && isCursor(key, response):
@@ -82,7 +82,7 @@ func (f *field) queryWord(key, text string, response *Type) ([]byte, error) {
 			return decoded, nil
 		}
 	case t.kind == kindBinary && !t.isText && !strings.Contains(text, `"`):
-		return appendString(nil, restorePlus(text)), nil // parseWord reads this kind as base64 in a JSON string
+		return appendString(nil, restorePlus(text)), nil // parseArg reads this kind as base64 in a JSON string
 	}
 	return []byte(text), nil
 }

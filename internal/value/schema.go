@@ -17,8 +17,8 @@ type Object = map[string]any
 // for responses. Alternative spellings that the parsers tolerate, such as field names in another case, are not described.
 // The parsers accept everything that an input schema allows, unless a type's own Unmarshal method rejects it.
 type Schemas struct {
-	// Components has the schemas of named composite types. Other schemas refer to them, which also ends the recursion for a
-	// recursive type. Entries that the caller adds first keep their names.
+	// Components holds the schemas of named composite types. Other schemas refer to them, which also terminates recursive types.
+	// Entries that the caller adds first keep their names.
 	Components Object
 
 	names map[component]string
@@ -59,7 +59,7 @@ func (s *Schemas) of(t *Type, isInput bool) Object {
 	return Ref(s.names[c])
 }
 
-// notInName matches what the name of a component omits: package paths in type arguments, and characters that OpenAPI forbids.
+// notInName matches the text removed from component names: package paths in type arguments, and characters that OpenAPI forbids.
 var notInName = regexp.MustCompile(`([\w./~%-]+\.|\W)+`)
 
 // unusedName turns Page[example.com/shop.Item] into Page_Item or Page_ItemInput, and appends a number if that name is taken.
@@ -89,10 +89,10 @@ func (t *Type) scalarSchema(isInput bool) Object {
 	case kindBool:
 		return Object{"type": "boolean"}
 	case kindInt:
-		largest := int64(t.largest())
-		return Object{"type": "integer", "format": "int" + strconv.Itoa(t.goType.Bits()), "minimum": -largest - 1, "maximum": largest}
+		maxValue := int64(t.maxValue())
+		return Object{"type": "integer", "format": "int" + strconv.Itoa(t.goType.Bits()), "minimum": -maxValue - 1, "maximum": maxValue}
 	case kindUint:
-		return Object{"type": "integer", "format": "uint" + strconv.Itoa(t.goType.Bits()), "minimum": 0, "maximum": t.largest()}
+		return Object{"type": "integer", "format": "uint" + strconv.Itoa(t.goType.Bits()), "minimum": 0, "maximum": t.maxValue()}
 	case kindFloat32, kindFloat64:
 		if isInput {
 			return Object{"type": "number", "minimum": -t.largestFloat(), "maximum": t.largestFloat()}
@@ -118,8 +118,7 @@ func base64Schema() Object {
 	return Object{"type": "string", "contentEncoding": "base64", "pattern": base64Pattern}
 }
 
-// largest returns the maximum of an integer type.
-func (t *Type) largest() uint64 {
+func (t *Type) maxValue() uint64 {
 	if t.kind == kindInt {
 		return math.MaxInt64 >> (64 - t.goType.Bits())
 	}
@@ -192,9 +191,9 @@ func (t *Type) quotedSchema(isInput bool) Object {
 	case t.kind == kindBool:
 		return Object{"type": "string", "enum": []string{"true", "false"}}
 	case t.kind == kindInt:
-		return Object{"type": "string", "pattern": fmt.Sprintf("^(-?(%s)|-%d)$", upTo(t.largest()), t.largest()+1)}
+		return Object{"type": "string", "pattern": fmt.Sprintf("^(-?(%s)|-%d)$", upTo(t.maxValue()), t.maxValue()+1)}
 	case t.kind == kindUint:
-		return Object{"type": "string", "pattern": "^(" + upTo(t.largest()) + ")$"}
+		return Object{"type": "string", "pattern": "^(" + upTo(t.maxValue()) + ")$"}
 	case t.kind != kindString && isInput: // a float
 		exponent := upTo(uint64(math.Log10(t.largestFloat())) - 1)
 		return Object{"type": "string", "pattern": `^-?((0|[1-9][0-9]{0,20})(\.[0-9]+)?(e-[0-9]+)?|[0-9](\.[0-9]+)?e\+?(` + exponent + "))$"}
@@ -203,8 +202,8 @@ func (t *Type) quotedSchema(isInput bool) Object {
 }
 
 // upTo returns the alternatives of a regular expression for the numbers from 0 to largest, without leading zeros.
-func upTo(largest uint64) string {
-	digits := strconv.FormatUint(largest, 10)
+func upTo(maxValue uint64) string {
+	digits := strconv.FormatUint(maxValue, 10)
 	alternatives, lowest := []string{"0", digits}, byte('1')
 	if len(digits) > 1 {
 		alternatives = append(alternatives, fmt.Sprintf("[1-9][0-9]{0,%d}", len(digits)-2))
@@ -229,11 +228,11 @@ func (s *Schemas) Parameters(args *Type) []Object {
 	var parameters []Object
 	for _, f := range fields {
 		name := f.name
-		if f.wordType().kind == kindBytes && f.tag.inURL != Base64Tag {
+		if f.argType().kind == kindBytes && f.tag.inURL != Base64Tag {
 			name += base64Suffix
 		}
-		schema := s.word(&f)
-		if f.takesRest() {
+		schema := s.parameter(&f)
+		if f.isVariadic() {
 			schema = Object{"type": "array", "items": schema}
 		}
 		parameters = append(parameters, Object{"name": name, "in": "query", "schema": schema})
@@ -241,9 +240,9 @@ func (s *Schemas) Parameters(args *Type) []Object {
 	return parameters
 }
 
-// word describes one value of a query parameter. A query string has no null; the client omits the parameter instead.
-func (s *Schemas) word(f *field) Object {
-	switch t := f.wordType(); {
+// parameter describes one value of a query parameter. A query string has no null; the client omits the parameter instead.
+func (s *Schemas) parameter(f *field) Object {
+	switch t := f.argType(); {
 	case t.kind == kindBytes:
 		return base64Schema()
 	case t.kind == kindTime:
@@ -258,7 +257,7 @@ func (s *Schemas) word(f *field) Object {
 	}
 }
 
-// text describes the string from which parseWord reads a value that is neither a boolean nor a number.
+// text describes the string from which parseArg reads a value that is neither a boolean nor a number.
 func (s *Schemas) text(t *Type) Object {
 	if t.isScalar() {
 		return s.Input(t)

@@ -7,11 +7,10 @@ import (
 	"strings"
 )
 
-// Shape describes how many fields the structs of a type have, for programs that do not have the type. Fields are only
-// ever added, so nothing else decides whether a value fits another version of the type. The text has one of these for
-// each part of the type:
+// Shape returns a compact description of the type's structure, for peers that run another version of it. Fields can only be
+// appended, so the field counts alone determine whether a value fits. The grammar is:
 //
-//	.        a value without parts
+//	.        a scalar
 //	[x]      a list or an array
 //	{kv}     a map with its keys and values
 //	*x       a pointer
@@ -30,7 +29,7 @@ func (t *Type) shapeWith(sorted string) string {
 }
 
 func (t *Type) shape(b *strings.Builder, structs map[reflect.Type]int, sorted string) {
-	if t.isEndless() {
+	if t.isDirectlyRecursive() {
 		b.WriteByte('.')
 		return
 	}
@@ -66,9 +65,9 @@ func (t *Type) shape(b *strings.Builder, structs map[reflect.Type]int, sorted st
 	}
 }
 
-// isEndless reports whether the type contains itself without a struct in between, such as type tree map[string]tree. Its shape
-// accepts any value: there is no struct that could get a new field. Map keys are not checked.
-func (t *Type) isEndless() bool {
+// isDirectlyRecursive reports whether the type contains itself with no struct in between, as in type tree map[string]tree. Its
+// shape accepts any value, since no struct could gain a field. Map keys are not checked.
+func (t *Type) isDirectlyRecursive() bool {
 	seen := map[*Type]bool{}
 	for ; t.elem != nil; t = t.elem {
 		if seen[t] {
@@ -120,17 +119,16 @@ func (p *shapeParser) parse() *shape {
 	for p.rest != "" && !strings.ContainsRune(")]}", rune(p.rest[0])) {
 		s.parts = append(s.parts, p.parse())
 	}
-	if p.rest != "" { // the bracket at the end
+	if p.rest != "" { // the closing bracket
 		p.rest = p.rest[1:]
 	}
 	return s
 }
 
-// ErrUnknownField says that a value has a field that a type with a shape does not have.
+// ErrUnknownField is returned by FitsShape for a value with more fields than the shape.
 var ErrUnknownField = errors.New("value has a field that the target type does not define")
 
-// FitsShape checks that a program whose type has a shape can read an encoded value. Any text after the shape is
-// ignored.
+// FitsShape checks that a type with the given shape can decode a value. Any text after the shape is ignored.
 func FitsShape(encoded []byte, text string) error {
 	p := shapeParser{rest: text}
 	d := decoder{buffer: encoded}

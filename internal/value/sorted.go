@@ -6,19 +6,19 @@ import (
 	"unsafe"
 )
 
-// Sorted is a map with sorted keys, such as statemachine.Map. It is encoded as a Go map is, in the order of its keys.
+// Sorted is an ordered map, such as statemachine.Map. It is encoded like a Go map, but in key order.
 type Sorted interface {
-	// Types returns the type of the map itself, and those of its keys and elements.
+	// Types returns the map, key and element types.
 	Types() (of, key, elem reflect.Type)
 	Len() int
 	Clear()
-	// Each calls f for each entry with its key and its element, which are addressable, and valid until f returns.
+	// Each calls f for each entry. The arguments are addressable, and valid until f returns.
 	Each(f func(key, elem reflect.Value))
 	// Entry returns variables for a key and an element, and a function that puts them into the map.
 	Entry() (key, elem reflect.Value, put func())
-	// Copy returns a copy that keeps its entries when the map changes. It takes the same time whatever the size of the map.
+	// Copy returns a copy-on-write clone in constant time.
 	Copy() Sorted
-	// Guard is Copy for elements with references: the map has g encode an element of the copy before it hands it to a command.
+	// Guard is like Copy, for elements that contain references. The map calls g.Keep before it exposes an element to a command.
 	Guard(g *Guard) Guarded
 }
 
@@ -55,7 +55,7 @@ func (t *Type) encodeSorted(e *encoder, s Sorted) {
 	t.checkCount(e, s.Len(), count)
 }
 
-// checkCount fails unless a Sorted has as many entries as it counts. The count is written first, so the map could not be read.
+// checkCount fails if a Sorted's length differs from the number of entries written, since the output could not be decoded.
 func (t *Type) checkCount(e *encoder, counted, found int) {
 	if counted != found {
 		e.fail(fmt.Errorf("value: a %v counts %d keys and has %d: it was changed through a copy, so use a pointer to it", t.goType,
@@ -66,7 +66,7 @@ func (t *Type) checkCount(e *encoder, counted, found int) {
 func (t *Type) decodeSorted(d *decoder, at unsafe.Pointer) {
 	s := t.sorted(at)
 	s.Clear()
-	if d.isNull() { // it was a Go map, and that was nil
+	if d.isNull() { // encoded from a nil Go map
 		return
 	}
 	count := d.expect(majorMap, t)
@@ -81,13 +81,13 @@ func (t *Type) treeOfSorted(v reflect.Value) any {
 	s := t.sorted(address(v))
 	members := make([]Member, 0, s.Len())
 	s.Each(func(key, elem reflect.Value) {
-		members = append(members, Member{Name: word(t.key.Tree(key)), Value: t.elem.Tree(elem)})
+		members = append(members, Member{Name: keyText(t.key.Tree(key)), Value: t.elem.Tree(elem)})
 	})
 	return t.mapOrSet(members)
 }
 
-// IsFlat reports whether values of the type consist only of plain values (see isPlain), and of Sorted maps with plain elements.
-// Such an element changes only when its map is told to replace it.
+// IsFlat reports whether the type consists only of plain values (see isPlain) and Sorted maps with plain elements. Such elements
+// can be modified only through the map's methods.
 func (t *Type) IsFlat() bool {
 	switch t.kind {
 	case kindStruct:
@@ -103,7 +103,7 @@ func (t *Type) IsFlat() bool {
 	return t.isPlain()
 }
 
-// isPlain reports whether a copy of a variable shares nothing that can be changed.
+// isPlain reports whether a shallow copy of a value shares no mutable memory with the original.
 func (t *Type) isPlain() bool {
 	switch t.kind {
 	case kindStruct:

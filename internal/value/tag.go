@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// tagOptions are the options in the json tag of a field. They mean what they mean in encoding/json, and affect only JSON: the
-// stored encoding and RESP always have all fields.
+// tagOptions holds the options of a field's json tag, as defined by encoding/json. They affect only JSON; the stored encoding and
+// RESP always include all fields.
 type tagOptions struct {
 	quoted, omitEmpty, omitZero bool
 	inURL                       string // the field's connect tag; see RawTag
@@ -32,8 +32,8 @@ func (f *field) quotedType() *Type {
 	return t
 }
 
-// unquote undoes the option "string" on what readJSON has returned. A value without the extra quotes is accepted as it is,
-// because clients of earlier releases send it.
+// unquote reverses the "string" option on a result of readJSON. Unquoted values are also accepted, because clients of earlier
+// releases send them.
 func (f *field) unquote(tree any) any {
 	text, isString := tree.(string)
 	t := f.quotedType()
@@ -49,7 +49,7 @@ func (f *field) unquote(tree any) any {
 	return tree
 }
 
-// isOmitted reports whether JSON leaves out the field if it has the value v, which must be addressable.
+// isOmitted reports whether the field is omitted from JSON when its value is v, which must be addressable.
 func (f *field) isOmitted(v reflect.Value) bool {
 	if f.tag.omitEmpty && isEmpty(v) {
 		return true

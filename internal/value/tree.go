@@ -12,22 +12,21 @@ import (
 	"time"
 )
 
-// Member is a field of a struct or an entry of a map in what Tree returns.
+// Member is a struct field or a map entry in a result of Tree.
 type Member struct {
 	Name  string
 	Value any
 	// IsField distinguishes a field of a struct from an entry of a map.
 	IsField bool
 
-	isOmitted, isQuoted bool // in JSON, because of the field's tag
+	isOmitted, isQuoted bool // JSON options from the field's tag
 }
 
-// Set is a map to struct{} in what Tree returns: its keys.
+// Set holds the keys of a map with struct{} elements in a result of Tree.
 type Set []string
 
-// Tree returns v, which must be addressable, as a tree of a few basic types, from which every output format is made:
-// nil, bool, int64, uint64, float64, string, []byte, []any, []Member and Set. Times, durations and types with
-// MarshalText are strings.
+// Tree converts v, which must be addressable, to the intermediate form used by all output formats: nil, bool, int64, uint64,
+// float64, string, []byte, []any, []Member or Set. Times, durations and types with MarshalText become strings.
 func (t *Type) Tree(v reflect.Value) any {
 	if t.isText && t.kind != kindTime {
 		text, err := v.Addr().Interface().(encoding.TextMarshaler).MarshalText()
@@ -64,16 +63,16 @@ func (t *Type) Tree(v reflect.Value) any {
 		}
 		return b
 	}
-	return t.treeOfParts(v)
+	return t.treeOfComposite(v)
 }
 
 // Shortest converts a float32 value to the float64 with the same shortest decimal form: 0.1 stays 0.1.
 func Shortest(f float64) float64 {
-	f, _ = strconv.ParseFloat(strconv.FormatFloat(f, 'g', -1, 32), 64) // it has just been written
+	f, _ = strconv.ParseFloat(strconv.FormatFloat(f, 'g', -1, 32), 64) // cannot fail
 	return f
 }
 
-func (t *Type) treeOfParts(v reflect.Value) any {
+func (t *Type) treeOfComposite(v reflect.Value) any {
 	switch t.kind {
 	case kindStruct:
 		members := make([]Member, len(t.fields))
@@ -110,7 +109,7 @@ func (t *Type) treeOfList(v reflect.Value) any {
 	return list
 }
 
-// treeOfMap has the entries in the order of their encoded keys, which is the same everywhere.
+// treeOfMap sorts the entries by encoded key, for deterministic output.
 func (t *Type) treeOfMap(v reflect.Value) any {
 	type encodedMember struct {
 		key []byte
@@ -123,7 +122,7 @@ func (t *Type) treeOfMap(v reflect.Value) any {
 		elem.SetIterValue(iter)
 		start := len(keys.out)
 		t.key.encode(&keys, address(key))
-		sorted = append(sorted, encodedMember{keys.out[start:], Member{Name: word(t.key.Tree(key)), Value: t.elem.Tree(elem)}})
+		sorted = append(sorted, encodedMember{keys.out[start:], Member{Name: keyText(t.key.Tree(key)), Value: t.elem.Tree(elem)}})
 	}
 	slices.SortFunc(sorted, func(a, b encodedMember) int { return bytes.Compare(a.key, b.key) })
 	members := make([]Member, len(sorted))
@@ -133,7 +132,7 @@ func (t *Type) treeOfMap(v reflect.Value) any {
 	return t.mapOrSet(members)
 }
 
-// mapOrSet returns the entries of a map, or its keys if there is nothing else in them.
+// mapOrSet returns a Set if the elements are empty structs, and otherwise entries.
 func (t *Type) mapOrSet(entries []Member) any {
 	if t.elem.kind != kindStruct || len(t.elem.fields) > 0 {
 		return entries
@@ -152,8 +151,8 @@ func addressable(v reflect.Value) reflect.Value {
 	return c
 }
 
-// word returns a leaf of a tree as text; anything else is JSON.
-func word(leaf any) string {
+// keyText formats a map key. Strings and bytes are used as they are, and other values become JSON.
+func keyText(leaf any) string {
 	switch l := leaf.(type) {
 	case string:
 		return l
@@ -163,7 +162,7 @@ func word(leaf any) string {
 	return string(AppendJSON(nil, leaf))
 }
 
-// AppendJSON appends a tree as JSON. Bytes are base64, as encoding/json has them.
+// AppendJSON appends a tree as JSON. Bytes are base64-encoded, as in encoding/json.
 func AppendJSON(dst []byte, tree any) []byte {
 	switch v := tree.(type) {
 	case nil:
@@ -180,7 +179,7 @@ func AppendJSON(dst []byte, tree any) []byte {
 		}
 		number, _ := json.Marshal(v) // cannot fail
 		return append(dst, number...)
-	case json.Number: // of readJSON
+	case json.Number: // produced by readJSON
 		return append(dst, v...)
 	case []byte:
 		return appendString(dst, base64.StdEncoding.EncodeToString(v))

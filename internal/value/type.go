@@ -1,10 +1,9 @@
-// Package value encodes Go values by their types: for the log and the network as CBOR (RFC 8949), for
-// people as words of a command line and as JSON.
+// Package value encodes Go values using reflection: as CBOR (RFC 8949) for the log and the network, and as positional text
+// arguments or JSON for clients.
 //
-// A struct is an array of its fields in their order, so fields may be renamed and new ones may follow the
-// last. Integers, strings and lists have the forms that any CBOR library reads. A time is an array of
-// seconds since 1970 and nanoseconds, a duration its nanoseconds. Keys of maps are sorted, so equal values
-// have equal encodings.
+// A struct is encoded as an array of its fields in declaration order, so fields can be renamed or appended. Integers, strings and
+// lists use the standard CBOR forms. A time is an array of Unix seconds and nanoseconds, and a duration is a count of
+// nanoseconds. Map keys are sorted, so equal values have equal encodings.
 package value
 
 import (
@@ -36,27 +35,26 @@ const (
 	kindSlice
 	kindArray
 	kindMap
-	kindSorted // a Sorted
+	kindSorted
 	kindPointer
 )
 
-// Type knows how the values of one Go type are encoded. It does not change, and its methods may be called
-// from many goroutines.
+// Type is the codec for one Go type. It is immutable and safe for concurrent use.
 type Type struct {
 	goType reflect.Type
-	size   uintptr // of a variable in memory
+	size   uintptr // goType.Size()
 	kind   kind
-	isText bool // has MarshalText and UnmarshalText, whatever kind says
+	isText bool // has MarshalText and UnmarshalText, regardless of kind
 	fields []field
-	key    *Type        // of a map
-	elem   *Type        // of a slice, an array, a map or a pointer
-	elems  reflect.Type // of a Go map: a slice of its elements
+	key    *Type        // key type of a map
+	elem   *Type        // element type of a slice, array, map or pointer
+	elems  reflect.Type // []elem, for Go maps
 
 	largestItem uintptr // the maximum itemSize of all parts; set only in the result of Of
 
-	blank    func() *blank // of kindBinary and kindText
-	core     *Type         // of kindBinary and kindText: see coreOf
-	hasBlank bool          // is kindBinary or kindText, or contains one directly in a struct or an array
+	zeroForm        func() *zeroForm // kindBinary and kindText only
+	underlying      *Type            // kindBinary and kindText only; see underlyingOf
+	hasInlineCustom bool             // is kindBinary or kindText, or contains one directly in a struct or an array
 
 	hasPointers bool            // is kindBinary or kindText, and its copies may share memory
 	unpadded    func() []extent // see referenceAt
@@ -65,43 +63,42 @@ type Type struct {
 type field struct {
 	*Type
 	index  int
-	offset uintptr // from the address of the struct
-	name   string  // as people write it
+	offset uintptr
+	name   string // see FieldName
 	tag    tagOptions
 }
 
-// Of returns how values of a type are encoded. It refuses a type that cannot be encoded without loss, and names the
-// path to each offending part.
+// Of returns the codec for t. If t cannot be encoded losslessly, the error lists the path of each unsupported component.
 func Of(t reflect.Type) (*Type, error) {
 	b := builder{known: map[reflect.Type]*Type{}}
 	result := b.of(t, t.String())
-	for _, m := range b.maps { // when all types are known in full
-		if part := m.key.unfitKey(); part != nil {
-			b.refuse(m.path, fmt.Sprintf("a map with keys of type %v cannot be stored", part.goType))
+	for _, m := range b.maps { // checked last, when recursive types are complete
+		if part := m.key.invalidKeyPart(); part != nil {
+			b.reject(m.path, fmt.Sprintf("a map with keys of type %v cannot be stored", part.goType))
 		}
 	}
 	for _, part := range b.known {
-		part.hasBlank = part.findBlank()
+		part.hasInlineCustom = part.findInlineCustom()
 		result.largestItem = max(result.largestItem, part.itemSize())
 	}
 	return result, errors.Join(b.errs...)
 }
 
-// builder makes a type and those that it is made of. Types may be recursive.
+// builder constructs the codecs for a possibly recursive type and its components.
 type builder struct {
 	known map[reflect.Type]*Type
 	maps  []mapAt
 	errs  []error
 }
 
-// mapAt is a map type that was found at a path.
+// mapAt records a map's key type and path for later validation.
 type mapAt struct {
 	key  *Type
 	path string
 }
 
-func (b *builder) refuse(path, why string) {
-	b.errs = append(b.errs, fmt.Errorf("%s: %s", path, why))
+func (b *builder) reject(path, reason string) {
+	b.errs = append(b.errs, fmt.Errorf("%s: %s", path, reason))
 }
 
 func (b *builder) of(t reflect.Type, path string) *Type {
@@ -109,12 +106,12 @@ func (b *builder) of(t reflect.Type, path string) *Type {
 		return known
 	}
 	result := &Type{goType: t, size: t.Size()}
-	result.blank = sync.OnceValue(result.newBlank) // lazy: package variables may not be initialized yet
+	result.zeroForm = sync.OnceValue(result.newZeroForm) // lazy: package variables may not be initialized yet
 	result.unpadded = sync.OnceValue(func() []extent { return appendUnpadded(nil, t, 0) })
 	b.known[t] = result
 	result.isText = hasText(t)
 	if embedded := promotedMarshaler(t); embedded != nil {
-		b.refuse(path, fmt.Sprintf("the marshal methods of the embedded %v would omit the other fields; use a named field", embedded))
+		b.reject(path, fmt.Sprintf("the marshal methods of the embedded %v would omit the other fields; use a named field", embedded))
 		return result
 	}
 	switch {
@@ -122,12 +119,12 @@ func (b *builder) of(t reflect.Type, path string) *Type {
 		result.kind = kindTime
 	case t == reflect.TypeFor[time.Duration]():
 		result.kind = kindDuration
-	case t.Kind() == reflect.Pointer: // before the methods: a pointer has those of what it points to
+	case t.Kind() == reflect.Pointer: // checked before marshalers, because a pointer inherits its target's methods
 		result.kind, result.isText, result.elem = kindPointer, false, b.of(t.Elem(), path)
 	case hasBinary(t):
-		result.kind, result.core, result.hasPointers = kindBinary, b.coreOf(t, path), hasPointers(t)
+		result.kind, result.underlying, result.hasPointers = kindBinary, b.underlyingOf(t, path), hasPointers(t)
 	case result.isText:
-		result.kind, result.core, result.hasPointers = kindText, b.coreOf(t, path), hasPointers(t)
+		result.kind, result.underlying, result.hasPointers = kindText, b.underlyingOf(t, path), hasPointers(t)
 	default:
 		b.compose(result, t, path)
 	}
@@ -142,8 +139,8 @@ func hasText(t reflect.Type) bool {
 	return hasMethods[encoding.TextMarshaler, encoding.TextUnmarshaler](t)
 }
 
-// promotedMarshaler returns the type of an embedded field whose marshal methods would encode a whole struct that has
-// other fields too, or nil. Reflection cannot tell promoted methods from the struct's own, so both are refused.
+// promotedMarshaler returns the type of an embedded field whose promoted marshaler would drop the struct's other fields, or nil.
+// Reflection cannot distinguish promoted methods from the struct's own, so both cases are rejected.
 func promotedMarshaler(t reflect.Type) reflect.Type {
 	if t.Kind() != reflect.Struct || !hasBinary(t) && !hasText(t) {
 		return nil
@@ -164,7 +161,7 @@ func promotedMarshaler(t reflect.Type) reflect.Type {
 	return nil
 }
 
-// hasMethods reports whether values of the type can be written by M and read by U.
+// hasMethods reports whether *t implements both M and U.
 func hasMethods[M, U any](t reflect.Type) bool {
 	pointer := reflect.PointerTo(t)
 	return pointer.Implements(reflect.TypeFor[M]()) && pointer.Implements(reflect.TypeFor[U]())
@@ -205,26 +202,25 @@ func (b *builder) compose(result *Type, t reflect.Type, path string) {
 		result.kind = kindStruct
 		b.structure(result, t, path)
 	default:
-		b.refuse(path, fmt.Sprintf("a %v cannot be stored", t))
+		b.reject(path, fmt.Sprintf("a %v cannot be stored", t))
 	}
 }
 
-// unfitKey returns the part that makes a type unusable as a map key, or nil. With such a part, different keys could
-// share an encoding, or a decoded key could not be found: a NaN equals nothing, and a decoded pointer equals no
-// existing one.
-func (t *Type) unfitKey() *Type {
+// invalidKeyPart returns the component that makes t unusable as a map key, or nil. Such a component could give distinct keys the
+// same encoding, or make a decoded key impossible to look up, as with a NaN or a pointer.
+func (t *Type) invalidKeyPart() *Type {
 	switch t.kind {
 	case kindFloat32, kindFloat64, kindPointer, kindTime:
 		return t
 	case kindBinary, kindText:
-		if isNeverFound(t.goType) {
+		if wrapsMarshalerPointer(t.goType) {
 			return t
 		}
 	case kindArray:
-		return t.elem.unfitKey()
+		return t.elem.invalidKeyPart()
 	case kindStruct:
 		for _, f := range t.fields {
-			if part := f.unfitKey(); part != nil {
+			if part := f.invalidKeyPart(); part != nil {
 				return part
 			}
 		}
@@ -239,18 +235,18 @@ func (b *builder) structure(result *Type, t reflect.Type, path string) {
 		}
 		at := path + "." + f.Name
 		if !f.IsExported() {
-			b.refuse(at, "an unexported field cannot be stored")
+			b.reject(at, "an unexported field cannot be stored")
 			continue
 		}
 		next := field{Type: b.of(f.Type, at), index: f.Index[0], offset: f.Offset, name: FieldName(f), tag: tagOptionsOf(f)}
-		if tag := next.tag.inURL; IsURLTag(tag) && next.wordType().kind != kindBytes {
-			b.refuse(at, fmt.Sprintf("the tag connect:%q requires a []byte field", tag))
+		if tag := next.tag.inURL; IsURLTag(tag) && next.argType().kind != kindBytes {
+			b.reject(at, fmt.Sprintf("the tag connect:%q requires a []byte field", tag))
 		}
 		result.fields = append(result.fields, next)
 	}
 }
 
-// FieldName returns the name of a field as people write it.
+// FieldName returns the name by which clients refer to a field.
 func FieldName(f reflect.StructField) string {
 	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 	if name == "" || name == "-" {
@@ -266,26 +262,25 @@ func lowerFirst(name string) string {
 		upper++
 	}
 	if upper > 1 && upper < len(name) {
-		upper-- // the last one begins the next word
+		upper-- // the last capital starts the next word
 	}
 	return strings.ToLower(name[:upper]) + name[upper:]
 }
 
-// HasForeign reports whether the type has parts with their own marshal methods, which may refuse to read what they
-// wrote.
-func (t *Type) HasForeign() bool { return t.hasForeign(map[*Type]bool{}) }
+// HasCustom reports whether the type contains a custom marshaler, which may fail to decode its own output.
+func (t *Type) HasCustom() bool { return t.hasCustom(map[*Type]bool{}) }
 
-func (t *Type) hasForeign(seen map[*Type]bool) bool {
+func (t *Type) hasCustom(seen map[*Type]bool) bool {
 	if t == nil || seen[t] {
 		return false
 	}
 	seen[t] = true
 	for _, f := range t.fields {
-		if f.hasForeign(seen) {
+		if f.hasCustom(seen) {
 			return true
 		}
 	}
-	return t.kind == kindBinary || t.kind == kindText || t.key.hasForeign(seen) || t.elem.hasForeign(seen)
+	return t.kind == kindBinary || t.kind == kindText || t.key.hasCustom(seen) || t.elem.hasCustom(seen)
 }
 
 // IsStruct reports whether the type is a struct that is encoded field by field.
@@ -299,5 +294,5 @@ func (t *Type) WithoutField(index int) *Type {
 	return &without
 }
 
-// Go returns the type itself.
+// Go returns the Go type.
 func (t *Type) Go() reflect.Type { return t.goType }

@@ -245,7 +245,7 @@ type reserve struct {
 // TestWords fills fields from a command line.
 func TestWords(t *testing.T) {
 	of := typeOf(t, reserve{})
-	if least, most := of.Words(); least != 3 || most < 1000 || of.Usage() != "seat who for [count] [tags...]" {
+	if least, most := of.Arity(); least != 3 || most < 1000 || of.Usage() != "seat who for [count] [tags...]" {
 		t.Errorf("%d to %d words: %s", least, most, of.Usage())
 	}
 	parse := func(words ...string) (reserve, error) {
@@ -254,7 +254,7 @@ func TestWords(t *testing.T) {
 		for i, word := range words {
 			split[i] = []byte(word)
 		}
-		err := of.ParseWords(split, reflect.ValueOf(&r).Elem())
+		err := of.ParseArgs(split, reflect.ValueOf(&r).Elem())
 		return r, err
 	}
 	two := 2
@@ -426,7 +426,7 @@ func TestTypesWithForms(t *testing.T) {
 	of := typeOf(t, args{})
 	var a, back args
 	words := [][]byte{[]byte("127.0.0.1"), []byte("123456789012345678901234567890"), []byte("2026-01-02T03:04:05+02:00")}
-	if err := of.ParseWords(words, reflect.ValueOf(&a).Elem()); err != nil {
+	if err := of.ParseArgs(words, reflect.ValueOf(&a).Elem()); err != nil {
 		t.Fatal(err)
 	}
 	encoded, err := of.Append(nil, reflect.ValueOf(&a).Elem())

@@ -1,5 +1,4 @@
-// Package block is the encoding of transactions: several commands that are stored in the log as one, and that are
-// applied with nothing in between.
+// Package block encodes transactions (MULTI/EXEC): several commands that are logged as one and applied atomically.
 package block
 
 import (
@@ -9,53 +8,52 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// Block is a list of commands that are applied together if the guard allows it.
+// Block is a transaction. Its commands are applied only if Guard holds.
 type Block struct {
 	Guard Guard
 	Parts []Part
 }
 
-// Part is a command of a block, encoded as it would be on its own.
+// Part is one command of a transaction, in its usual encoding.
 type Part struct {
 	IsRead  bool
 	Command []byte
 }
 
-// Guard names what must be unchanged since the client's WATCH. The zero value allows everything.
+// Guard is a transaction's precondition, set by WATCH. The zero value always holds.
 type Guard struct {
-	// After is the index of the log that the client has seen. Nothing may have been applied between it and the block. 0
-	// = only Keys is checked.
+	// After, if nonzero, is the log index that the client observed. The guard fails if any command has been applied since.
 	After uint64
 	Keys  []Key
 }
 
-// IsZero reports whether the guard allows everything.
+// IsZero reports whether the transaction is unconditional.
 func (g *Guard) IsZero() bool { return g.After == 0 && len(g.Keys) == 0 }
 
-// Key is a key with the version that the client has seen.
+// Key is a watched key and the version that the client observed.
 type Key struct {
 	Name    string
 	Version uint64
 }
 
-// A block as it stands in the log, with varints:
+// The log encoding of a transaction, in which counts, lengths and versions are varints:
 //
 //	 0        1
 //	+--------+-------+-------+--------+- - --+---------+- - -+-------+------+--------+- - - -+- - -
 //	| format | after | count | length | name | version | ... | count | kind | length | command | ...
 //	+--------+-------+-------+--------+- - --+---------+- - -+-------+------+--------+- - - -+- - -
 //
-// format is 5, which no other command begins with, and kind is 1 for a read and 0 for a write. The first count is that
-// of the keys, the second that of the commands.
+// format distinguishes a transaction from all other commands. kind is 1 for a read and 0 for a write. The first count is the
+// number of keys, and the second the number of commands.
 const format = 5
 
-// ErrMalformed says that bytes are no block, or not of this version.
+// ErrMalformed is returned for an invalid or unsupported encoding.
 var ErrMalformed = errors.New("malformed block")
 
-// Is reports whether a command is a block.
+// Is reports whether a command is a transaction.
 func Is(command []byte) bool { return len(command) > 0 && command[0] == format }
 
-// Append appends the encoding of a block.
+// Append appends the encoding of b to dst.
 func (b *Block) Append(dst []byte) []byte {
 	dst = binary.AppendUvarint(append(dst, format), b.Guard.After)
 	dst = binary.AppendUvarint(dst, uint64(len(b.Guard.Keys)))

@@ -6,11 +6,11 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// A client that watches keys asks for their versions first, with a read that consists of format 6 and, for each key,
-// its length and its name. The answer has a varint for each, or nothing if the service does not tell versions.
+// WATCH fetches the keys' versions with a query that consists of versionsFormat and the length-prefixed keys. The response is one
+// varint per key, or empty if the service does not track versions.
 const versionsFormat = 6
 
-// AppendVersionsOf appends the read that asks for the versions of keys.
+// AppendVersionsOf appends a version query for keys.
 func AppendVersionsOf[T string | []byte](dst []byte, keys []T) []byte {
 	dst = append(dst, versionsFormat)
 	for _, key := range keys {
@@ -19,28 +19,28 @@ func AppendVersionsOf[T string | []byte](dst []byte, keys []T) []byte {
 	return dst
 }
 
-// IsVersionsOf reports whether a read asks for versions.
+// IsVersionsOf reports whether query is a version query.
 func IsVersionsOf(query []byte) bool { return len(query) > 0 && query[0] == versionsFormat }
 
-// Versions answers a read that asks for versions. version reports false if the service is not a Versioner.
-func Versions(query []byte, version func(key string) (uint64, bool)) (answer []byte) {
+// Versions executes a version query. version returns false if the service is not a Versioner.
+func Versions(query []byte, version func(key string) (uint64, bool)) (response []byte) {
 	r := codec.NewReader(query[1:])
 	for len(r.Rest()) > 0 {
 		v, ok := version(r.String())
 		if !ok {
 			return nil
 		}
-		answer = binary.AppendUvarint(answer, v)
+		response = binary.AppendUvarint(response, v)
 	}
-	return answer
+	return response
 }
 
-// ParseVersions reads the versions of count keys; nil = the service does not tell them.
-func ParseVersions(answer []byte, count int) ([]uint64, error) {
-	if len(answer) == 0 {
+// ParseVersions decodes the versions of count keys. It returns nil if the service does not track versions.
+func ParseVersions(response []byte, count int) ([]uint64, error) {
+	if len(response) == 0 {
 		return nil, nil
 	}
-	r, versions := codec.NewReader(answer), make([]uint64, count)
+	r, versions := codec.NewReader(response), make([]uint64, count)
 	for i := range versions {
 		versions[i] = r.Uvarint()
 	}

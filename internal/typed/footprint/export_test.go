@@ -6,11 +6,11 @@ import "reflect"
 func (t *Tracker) IsEmpty() bool {
 	for _, l := range t.links {
 		notes := reflect.ValueOf(l).FieldByName("notes").Elem()
-		if !notes.FieldByName("root").IsNil() || notes.FieldByName("looks").Len() > 0 {
+		if !notes.FieldByName("root").IsNil() || notes.FieldByName("accesses").Len() > 0 {
 			return false
 		}
 	}
-	return len(t.mu.fresh) == 0 && len(t.mu.looked) == 0 && t.count.Load() == 0
+	return len(t.mu.fresh) == 0 && len(t.mu.accessed) == 0 && t.count.Load() == 0
 }
 
 // SpansMax is the number of looks at one Map that are noted exactly.

@@ -2,20 +2,20 @@ package footprint
 
 import "cmp"
 
-// Notes are the footprints on one Map. The methods that note a look do nothing outside [Tracker.Run].
+// Notes stores the footprints of all reads on one Map. The methods that record an access do nothing outside [Tracker.Run].
 type Notes[K cmp.Ordered] struct {
-	// Changes is the map's own count of its changes when it last reported one.
+	// Changes is the map's modification count at its last call to Changed.
 	Changes uint64
 
-	tracker *Tracker
-	root    *span[K]
-	looks   []interval[K] // of the running read
+	tracker  *Tracker
+	root     *span[K]
+	accesses []interval[K] // accesses by the running read
 }
 
-// NewNotes returns empty notes.
+// NewNotes returns an empty Notes.
 func NewNotes[K cmp.Ordered](t *Tracker) *Notes[K] { return &Notes[K]{tracker: t} }
 
-// point is a key, or one of the places around all keys.
+// point is a key or a sentinel position.
 type point[K cmp.Ordered] struct {
 	place place
 	// offset is -1 for the point just below key, which is the end of a range that excludes key. Otherwise it is 0.
@@ -29,7 +29,7 @@ const (
 	beforeAll place = iota - 1
 	atKey
 	afterAll
-	atLength // stands for the number of keys
+	atLength // a pseudo-key for the map's length
 )
 
 func (p point[K]) compare(q point[K]) int {
@@ -42,23 +42,23 @@ func (p point[K]) compare(q point[K]) int {
 // interval includes both ends.
 type interval[K cmp.Ordered] struct{ from, to point[K] }
 
-// Key notes a look at one key, whether the map has it or not.
-func (n *Notes[K]) Key(key K) { n.look(point[K]{key: key}, point[K]{key: key}) }
+// Key records a lookup of key, whether or not it exists.
+func (n *Notes[K]) Key(key K) { n.record(point[K]{key: key}, point[K]{key: key}) }
 
-// Length notes a look at the number of keys.
-func (n *Notes[K]) Length() { n.look(point[K]{place: atLength}, point[K]{place: atLength}) }
+// Length records an access to the map's length.
+func (n *Notes[K]) Length() { n.record(point[K]{place: atLength}, point[K]{place: atLength}) }
 
-// Scan identifies a noted loop over the map. The zero value is a loop that is not noted.
+// Scan identifies a recorded iteration. The zero value means that the iteration is not tracked.
 type Scan int
 
-// Range describes a loop over the keys with From <= key < To. The zero value covers all keys in ascending order.
+// Range describes an iteration over From <= key < To. The zero value covers all keys in ascending order.
 type Range[K cmp.Ordered] struct {
 	From, To       K
 	HasFrom, HasTo bool
 	IsBackward     bool
 }
 
-// EndsBefore reports whether the loop ends before it reaches key.
+// EndsBefore reports whether the iteration ends before reaching key.
 func (r *Range[K]) EndsBefore(key K) bool {
 	if r.IsBackward {
 		return r.HasFrom && key < r.From
@@ -66,7 +66,7 @@ func (r *Range[K]) EndsBefore(key K) bool {
 	return r.HasTo && key >= r.To
 }
 
-// Range adds the keys of a loop to the footprint.
+// Range records an iteration over r.
 func (n *Notes[K]) Range(r Range[K]) Scan {
 	from, to := point[K]{place: beforeAll}, point[K]{place: afterAll}
 	if r.HasFrom {
@@ -78,10 +78,10 @@ func (n *Notes[K]) Range(r Range[K]) Scan {
 	if from.compare(to) > 0 {
 		return 0 // no write can affect an empty range
 	}
-	return n.look(from, to)
+	return n.record(from, to)
 }
 
-// Stop notes that a loop has ended early, and removes the keys that it did not reach from the footprint.
+// Stop shrinks the recorded range of an iteration that ended early, at the key last.
 func (n *Notes[K]) Stop(s Scan, last K, isBackward bool) {
 	if s == 0 {
 		return
@@ -89,36 +89,36 @@ func (n *Notes[K]) Stop(s Scan, last K, isBackward bool) {
 	n.tracker.mu.Lock()
 	defer n.tracker.mu.Unlock()
 	switch {
-	case int(s) > len(n.looks): // a loop of iter.Pull may outlast its read
+	case int(s) > len(n.accesses): // an iter.Pull iterator may outlive its read
 	case isBackward:
-		n.looks[s-1].from = point[K]{key: last}
+		n.accesses[s-1].from = point[K]{key: last}
 	default:
-		n.looks[s-1].to = point[K]{key: last}
+		n.accesses[s-1].to = point[K]{key: last}
 	}
 }
 
-func (n *Notes[K]) look(from, to point[K]) Scan {
+func (n *Notes[K]) record(from, to point[K]) Scan {
 	t := n.tracker
 	if t.running.Load() == nil {
 		return 0
 	}
-	t.mu.Lock() // a read may have goroutines of its own
+	t.mu.Lock() // a read may start goroutines
 	defer t.mu.Unlock()
-	if len(n.looks) == 0 {
-		t.mu.looked = append(t.mu.looked, n)
+	if len(n.accesses) == 0 {
+		t.mu.accessed = append(t.mu.accessed, n)
 	}
-	n.looks = append(n.looks, interval[K]{from, to})
-	return Scan(len(n.looks))
+	n.accesses = append(n.accesses, interval[K]{from, to})
+	return Scan(len(n.accesses))
 }
 
-// spansMax bounds the footprint of a read on one map. A read with more looks gets one span that covers them all.
+// spansMax limits a read's footprint on one map. Beyond it, the accesses are merged into one covering span.
 const spansMax = 32
 
-func (n *Notes[K]) place(r *Read) {
-	looks := n.looks
-	if n.looks = looks[:0]; len(looks) > spansMax {
-		all := &looks[0]
-		for _, l := range looks {
+func (n *Notes[K]) commit(r *Read) {
+	accesses := n.accesses
+	if n.accesses = accesses[:0]; len(accesses) > spansMax {
+		all := &accesses[0]
+		for _, l := range accesses {
 			if l.from.compare(all.from) < 0 {
 				all.from = l.from
 			}
@@ -126,15 +126,15 @@ func (n *Notes[K]) place(r *Read) {
 				all.to = l.to
 			}
 		}
-		looks, n.looks = looks[:1], nil
+		accesses, n.accesses = accesses[:1], nil
 	}
-	for _, l := range looks {
+	for _, l := range accesses {
 		r.spans = append(r.spans, n.insert(l, r))
 	}
-	clear(looks)
+	clear(accesses)
 }
 
-// Changed makes the reads stale that have looked at a key, and if isResized those that have looked at the number of keys.
+// Changed invalidates the reads that accessed key and, if isResized is set, those that accessed the map's length.
 func (n *Notes[K]) Changed(key K, isResized bool) {
 	t := n.tracker
 	if t.count.Load() == 0 {
@@ -142,14 +142,14 @@ func (n *Notes[K]) Changed(key K, isResized bool) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n.staleAt(point[K]{key: key})
+	n.invalidateAt(point[K]{key: key})
 	if isResized {
-		n.staleAt(point[K]{place: atLength})
+		n.invalidateAt(point[K]{place: atLength})
 	}
 }
 
-func (n *Notes[K]) staleAt(p point[K]) {
+func (n *Notes[K]) invalidateAt(p point[K]) {
 	for s := n.root.find(p); s != nil; s = n.root.find(p) {
-		n.tracker.staleLocked(s.read)
+		n.tracker.invalidateLocked(s.read)
 	}
 }

@@ -5,20 +5,19 @@ import (
 	"math/rand/v2"
 )
 
-// span is one interval of a footprint, and a node of an interval tree. The tree is a treap, sorted by where the spans begin, in which
-// each node knows where the spans below it end. So a write finds a read that it concerns in logarithmic time, whether reads have looked
-// at keys or at ranges.
+// span is one interval of a footprint, and a node in an interval tree. The tree is a treap ordered by interval start and
+// augmented with each subtree's maximum end, so a write finds an affected read in logarithmic time.
 type span[K cmp.Ordered] struct {
 	interval[K]
-	reach       point[K] // the greatest to in this subtree
+	maxEnd      point[K] // maximum end in this subtree
 	left, right *span[K]
-	priority    uint64 // random; no child has a greater one. It also orders the spans that begin at one point
+	priority    uint64 // random max-heap priority; also breaks ties between equal starts
 	read        *Read
 	notes       *Notes[K]
 }
 
 func (n *Notes[K]) insert(i interval[K], r *Read) *span[K] {
-	s := &span[K]{interval: i, reach: i.to, priority: rand.Uint64(), read: r, notes: n}
+	s := &span[K]{interval: i, maxEnd: i.to, priority: rand.Uint64(), read: r, notes: n}
 	before, after := n.root.split(s)
 	n.root = before.join(s).join(after)
 	return s
@@ -30,11 +29,11 @@ func (s *span[K]) precedes(other *span[K]) bool {
 	return cmp.Or(s.from.compare(other.from), cmp.Compare(s.priority, other.priority)) < 0
 }
 
-// find returns some span of the tree that contains p, or nil.
+// find returns any span that contains p, or nil.
 func (s *span[K]) find(p point[K]) *span[K] {
 	for s != nil && (s.from.compare(p) > 0 || s.to.compare(p) < 0) {
-		// If a span on the left reaches p and does not contain it, it begins after p, and so do all on the right.
-		if s.left != nil && s.left.reach.compare(p) >= 0 {
+		// If a span on the left ends at or after p without containing it, it starts after p, as do all spans on the right.
+		if s.left != nil && s.left.maxEnd.compare(p) >= 0 {
 			s = s.left
 		} else {
 			s = s.right
@@ -56,7 +55,7 @@ func (s *span[K]) split(at *span[K]) (before, after *span[K]) {
 	return before, s.updated()
 }
 
-// join unites the tree with one whose spans all come after its own.
+// join merges s with a tree whose spans all sort after it.
 func (s *span[K]) join(after *span[K]) *span[K] {
 	switch {
 	case s == nil || after == nil:
@@ -69,25 +68,25 @@ func (s *span[K]) join(after *span[K]) *span[K] {
 	return after.updated()
 }
 
-// without removes a span that the tree has.
-func (s *span[K]) without(gone *span[K]) *span[K] {
+// without removes target, which must be in the tree.
+func (s *span[K]) without(target *span[K]) *span[K] {
 	switch {
-	case s == gone:
+	case s == target:
 		return s.left.join(s.right)
-	case gone.precedes(s):
-		s.left = s.left.without(gone)
+	case target.precedes(s):
+		s.left = s.left.without(target)
 	default:
-		s.right = s.right.without(gone)
+		s.right = s.right.without(target)
 	}
 	return s.updated()
 }
 
-// updated computes reach after a child has changed.
+// updated recomputes maxEnd after a child has changed.
 func (s *span[K]) updated() *span[K] {
-	s.reach = s.to
+	s.maxEnd = s.to
 	for _, child := range [...]*span[K]{s.left, s.right} {
-		if child != nil && child.reach.compare(s.reach) > 0 {
-			s.reach = child.reach
+		if child != nil && child.maxEnd.compare(s.maxEnd) > 0 {
+			s.maxEnd = child.maxEnd
 		}
 	}
 	return s

@@ -1,9 +1,9 @@
-// Package footprint knows which reads cannot have changed. While a read runs, the Maps of the state note the keys and ranges that it
-// looks at: its footprint. The read is stale as soon as a command changes a key inside that footprint.
+// Package footprint tracks which watched reads a write invalidates. While a read runs, the state's Maps record the keys and
+// ranges that it accesses. This read set is its footprint. The read becomes stale when a command modifies a key in it.
 //
-// No code runs when a read looks at a plain field of the state, such as a counter. So the plain fields are compared after each command,
-// and a change of one makes all reads stale. So does a command that replaces a whole Map. A state with pointers, lists or Go maps can
-// change unnoticed, and has no Tracker.
+// Accesses to plain fields, such as a counter, cannot be intercepted. These fields are instead compared after each command, and
+// any change invalidates all reads, as does replacing an entire Map. A state that contains pointers, slices or Go maps can change
+// undetected, so it gets no Tracker.
 package footprint
 
 import (
@@ -15,18 +15,18 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// Read is a read whose footprint is noted.
+// Read is a tracked read.
 type Read struct {
-	// OnStale is called at most once after each Run, when the answer may have changed. It must neither block nor call this package.
+	// OnStale is called at most once per Run, when the result may have changed. It must not block or call into this package.
 	OnStale func()
 
-	tracker   atomic.Pointer[Tracker] // that has run the read
+	tracker   atomic.Pointer[Tracker] // set by Run
 	isDropped atomic.Bool
-	spans     []placed // the footprint; guarded by the lock of the tracker
+	spans     []anySpan // the footprint; guarded by the tracker's lock
 }
 
-// placed is a span in the tree of one Map.
-type placed interface{ remove() }
+// anySpan is a span with its key type erased.
+type anySpan interface{ remove() }
 
 // Map is implemented by the value.Sorted of a statemachine.Map.
 type Map interface {
@@ -38,34 +38,34 @@ type Map interface {
 type Link interface {
 	// Attach makes the map report to the Notes.
 	Attach()
-	// IsAttached reports whether the Notes have heard of every change of the map since Attach.
+	// IsAttached reports whether the map has reported every modification since Attach.
 	IsAttached() bool
 }
 
-// Tracker has the footprints of the reads of one state machine. The goroutine that calls the machine calls its methods too.
+// Tracker holds the footprints of one state machine's reads. Its methods must be called on the state machine's goroutine.
 type Tracker struct {
 	state *value.Type
 	links []Link
 	plain []*value.Saved
 
-	running atomic.Pointer[Read] // nil while no read is noted
-	count   atomic.Int64         // of mu.fresh; while it is 0 a command takes no lock
+	running atomic.Pointer[Read] // the read being recorded, or nil
+	count   atomic.Int64         // len(mu.fresh); commands skip the lock while it is 0
 
-	// mu is needed because Read.Drop comes from other goroutines. It also guards all Notes.
+	// mu is needed because other goroutines call Read.Drop. It also guards all Notes.
 	mu struct {
 		sync.Mutex
-		fresh  map[*Read]struct{} // the reads that are not stale
-		looked []looks            // the Notes that the running read has added to
+		fresh    map[*Read]struct{} // the reads that are not stale
+		accessed []recorder         // the Notes that the running read has added to
 	}
 }
 
-// looks are Notes with the spans of the running read.
-type looks interface{ place(*Read) }
+// recorder is a Notes with its key type erased.
+type recorder interface{ commit(*Read) }
 
 // plainBytesMax bounds the plain fields that are compared after each command.
 const plainBytesMax = 4 << 10
 
-// New returns a Tracker for the states of a type, with v as the present one. It returns nil if changes cannot be tracked.
+// New returns a Tracker for the state v, or nil if changes to its type cannot be tracked.
 func New(state *value.Type, v reflect.Value) *Tracker {
 	if !state.IsFlat() || v.Type().Size() > plainBytesMax || hasFloatKeys(state, v) {
 		return nil
@@ -76,8 +76,8 @@ func New(state *value.Type, v reflect.Value) *Tracker {
 	return t
 }
 
-// hasFloatKeys reports whether a Map may have NaN as a key, which is possible for a float type with MarshalText. The tree of a Map
-// takes NaN for any other key, so a change of one key could change the answer for another.
+// hasFloatKeys reports whether a Map can have a NaN key, which is possible for a float type with MarshalText. A Map treats NaN as
+// equal to every key, so a write to one key could affect a read of another.
 func hasFloatKeys(state *value.Type, v reflect.Value) bool {
 	maps, _ := state.Parts(v)
 	return slices.ContainsFunc(maps, func(m value.Sorted) bool {
@@ -86,9 +86,9 @@ func hasFloatKeys(state *value.Type, v reflect.Value) bool {
 	})
 }
 
-// SetState makes v, which is addressable, the state. All reads become stale.
+// SetState replaces the state with v, which must be addressable, and invalidates all reads.
 func (t *Tracker) SetState(v reflect.Value) {
-	t.staleAll()
+	t.invalidateAll()
 	maps, plain := t.state.Parts(v)
 	t.links, t.plain = nil, nil
 	for _, m := range maps {
@@ -99,10 +99,10 @@ func (t *Tracker) SetState(v reflect.Value) {
 	}
 }
 
-// AfterCommand finds the changes that no Map has reported. A nil Tracker does nothing.
+// AfterCommand detects changes that no Map has reported. t may be nil.
 func (t *Tracker) AfterCommand() {
 	if t != nil && t.count.Load() > 0 && !t.isIntact() {
-		t.staleAll()
+		t.invalidateAll()
 	}
 }
 
@@ -120,9 +120,9 @@ func (t *Tracker) isIntact() bool {
 	return true
 }
 
-// Run calls read, and makes what it looks at the footprint of r. It returns how many keys and ranges that has.
+// Run calls read and records its accesses as the footprint of r. It returns the number of spans in the footprint.
 func (t *Tracker) Run(r *Read, read func()) (spans int) {
-	if t.count.Load() == 0 { // AfterCommand has not looked meanwhile
+	if t.count.Load() == 0 { // AfterCommand was skipped, so the baseline is out of date
 		for _, l := range t.links {
 			l.Attach()
 		}
@@ -141,31 +141,31 @@ func (t *Tracker) finish(r *Read) (spans int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.running.Store(nil)
-	t.forgetLocked(r)
-	for _, l := range t.mu.looked {
-		l.place(r)
+	t.removeLocked(r)
+	for _, l := range t.mu.accessed {
+		l.commit(r)
 	}
-	clear(t.mu.looked)
-	t.mu.looked = t.mu.looked[:0]
+	clear(t.mu.accessed)
+	t.mu.accessed = t.mu.accessed[:0]
 	t.mu.fresh[r] = struct{}{}
 	t.count.Store(int64(len(t.mu.fresh)))
 	if r.isDropped.Load() {
-		t.forgetLocked(r)
+		t.removeLocked(r)
 	}
 	return len(r.spans)
 }
 
-// Drop forgets the footprint for good. Any goroutine may call it, also during Run.
+// Drop permanently stops tracking r. It may be called from any goroutine, even during Run.
 func (r *Read) Drop() {
 	r.isDropped.Store(true)
 	if t := r.tracker.Load(); t != nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.forgetLocked(r)
+		t.removeLocked(r)
 	}
 }
 
-func (t *Tracker) forgetLocked(r *Read) {
+func (t *Tracker) removeLocked(r *Read) {
 	for _, s := range r.spans {
 		s.remove()
 	}
@@ -175,16 +175,16 @@ func (t *Tracker) forgetLocked(r *Read) {
 	t.count.Store(int64(len(t.mu.fresh)))
 }
 
-// staleLocked makes a read stale. Its footprint goes, so further changes cost nothing until it runs again.
-func (t *Tracker) staleLocked(r *Read) {
-	t.forgetLocked(r)
+// invalidateLocked marks a read as stale and removes its footprint, so further writes cost nothing until it runs again.
+func (t *Tracker) invalidateLocked(r *Read) {
+	t.removeLocked(r)
 	r.OnStale()
 }
 
-func (t *Tracker) staleAll() {
+func (t *Tracker) invalidateAll() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for r := range t.mu.fresh {
-		t.staleLocked(r)
+		t.invalidateLocked(r)
 	}
 }

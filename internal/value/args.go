@@ -12,39 +12,39 @@ import (
 	"time"
 )
 
-// Words says how many words of a command line make a value. Each field of a struct takes one, in their order. A
-// list at the end takes all that are left, and pointers before it, or at the end, may be left out.
-func (t *Type) Words() (least, most int) {
+// Arity returns the minimum and maximum number of positional arguments for a value. Each struct field takes one, in order. A
+// final slice takes all remaining arguments. Pointer fields are optional if no required field follows them.
+func (t *Type) Arity() (minArgs, maxArgs int) {
 	if t.kind != kindStruct {
-		if t.takesRest() {
+		if t.isVariadic() {
 			return 0, unlimited
 		}
 		return 1, 1
 	}
-	most = len(t.fields)
+	maxArgs = len(t.fields)
 	for i := range t.fields {
-		if t.fields[i].kind != kindPointer && !(i == len(t.fields)-1 && t.fields[i].takesRest()) {
-			least = i + 1
+		if t.fields[i].kind != kindPointer && !(i == len(t.fields)-1 && t.fields[i].isVariadic()) {
+			minArgs = i + 1
 		}
 	}
-	if most > 0 && t.fields[most-1].takesRest() {
-		most = unlimited
+	if maxArgs > 0 && t.fields[maxArgs-1].isVariadic() {
+		maxArgs = unlimited
 	}
-	return least, most
+	return minArgs, maxArgs
 }
 
 const unlimited = 1<<31 - 1
 
-// Usage names the words that make a value, as in a manual: "seat who [for]".
+// Usage returns the argument syntax, such as "seat who [for]".
 func (t *Type) Usage() string {
-	least, _ := t.Words()
+	minArgs, _ := t.Arity()
 	var names []string
 	for i := range t.fields {
 		name := t.fields[i].name
-		if t.fields[i].takesRest() && i == len(t.fields)-1 {
+		if t.fields[i].isVariadic() && i == len(t.fields)-1 {
 			name += "..."
 		}
-		if i >= least {
+		if i >= minArgs {
 			name = "[" + name + "]"
 		}
 		names = append(names, name)
@@ -55,76 +55,75 @@ func (t *Type) Usage() string {
 	return strings.Join(names, " ")
 }
 
-func (t *Type) takesRest() bool { return t.kind == kindSlice && !t.isText }
+func (t *Type) isVariadic() bool { return t.kind == kindSlice && !t.isText }
 
-// ParseWords reads a value from words into v, which must be addressable and zero. The number of words must be in the
-// range that Words returns.
-func (t *Type) ParseWords(words [][]byte, v reflect.Value) error {
+// ParseArgs decodes positional arguments into v, which must be addressable and zero. Their number must be within Arity.
+func (t *Type) ParseArgs(args [][]byte, v reflect.Value) error {
 	size := 0
-	for _, word := range words {
-		size += len(word) + 1
+	for _, arg := range args {
+		size += len(arg) + 1
 	}
-	left := budgetFor(size)
+	mem := budgetFor(size)
 	if t.kind != kindStruct {
-		return t.parseRest(words, v, t.goType.String(), &left)
+		return t.parseRest(args, v, t.goType.String(), &mem)
 	}
 	for i := range t.fields {
 		f := &t.fields[i]
-		if i == len(words) {
+		if i == len(args) {
 			break
 		}
-		mine := words[i : i+1]
+		fieldArgs := args[i : i+1]
 		if i == len(t.fields)-1 {
-			mine = words[i:]
+			fieldArgs = args[i:]
 		}
-		if err := f.parseRest(mine, v.Field(f.index), f.name, &left); err != nil {
+		if err := f.parseRest(fieldArgs, v.Field(f.index), f.name, &mem); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// parseRest reads the words that are left for the last part of a value.
-func (t *Type) parseRest(words [][]byte, v reflect.Value, name string, left *budget) error {
-	if !t.takesRest() {
-		return t.parseWord(words[0], v, name, left)
+// parseRest decodes all of args into a slice, or the first one into any other type.
+func (t *Type) parseRest(args [][]byte, v reflect.Value, name string, mem *budget) error {
+	if !t.isVariadic() {
+		return t.parseArg(args[0], v, name, mem)
 	}
-	if !left.spend(uint64(len(words)), t.elem.size) {
+	if !mem.spend(uint64(len(args)), t.elem.size) {
 		return errOverBudget(name)
 	}
-	v.Set(reflect.MakeSlice(t.goType, len(words), len(words)))
-	for i, word := range words {
-		if err := t.elem.parseWord(word, v.Index(i), name, left); err != nil {
+	v.Set(reflect.MakeSlice(t.goType, len(args), len(args)))
+	for i, arg := range args {
+		if err := t.elem.parseArg(arg, v.Index(i), name, mem); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// parseWord reads a value from one word. A composite value is written as JSON.
-func (t *Type) parseWord(word []byte, v reflect.Value, name string, left *budget) error {
+// parseArg decodes one argument. Composite values are given as JSON.
+func (t *Type) parseArg(arg []byte, v reflect.Value, name string, mem *budget) error {
 	var err error
 	switch {
 	case t.kind == kindPointer:
-		if !left.spend(1, t.elem.size) {
+		if !mem.spend(1, t.elem.size) {
 			return errOverBudget(name)
 		}
 		v.Set(reflect.New(t.elem.goType))
-		return t.elem.parseWord(word, v.Elem(), name, left)
+		return t.elem.parseArg(arg, v.Elem(), name, mem)
 	case t.kind == kindBytes:
-		v.SetBytes(append([]byte{}, word...))
+		v.SetBytes(append([]byte{}, arg...))
 	case t.kind == kindString, t.isScalar():
-		err = t.parseText(string(word), v)
+		err = t.parseText(string(arg), v)
 	default:
-		return t.parseJSON(word, v, name, left)
+		return t.parseJSON(arg, v, name, mem)
 	}
 	if err != nil {
-		return t.notA(name, string(word), err)
+		return t.parseError(name, string(arg), err)
 	}
 	return nil
 }
 
-// isScalar reports whether parseText reads the type.
+// isScalar reports whether parseText supports the type.
 func (t *Type) isScalar() bool {
 	return t.isText || t.kind <= kindString || t.kind == kindTime || t.kind == kindDuration
 }
@@ -132,8 +131,8 @@ func (t *Type) isScalar() bool {
 // echoBytes bounds how much of the caller's input an error quotes.
 const echoBytes = 64
 
-// notA is the error for a text that is not a value of the type. Without a name, the text stands for all the arguments.
-func (t *Type) notA(name, text string, err error) error {
+// parseError returns the error for text that is invalid for the type. An empty name refers to the arguments as a whole.
+func (t *Type) parseError(name, text string, err error) error {
 	if len(text) > echoBytes {
 		text = text[:echoBytes] + "…"
 	}
@@ -220,51 +219,51 @@ func parseTime(text string) (time.Time, error) {
 	return at.Add(leap), err
 }
 
-// ParseFields reads the fields of a struct from words by their names, in any case, into v, which must be addressable
-// and zero. For any other type, fields has one entry, under any name. response is the response type of the read; see isCursor.
+// ParseFields decodes named, case-insensitive parameters into v, which must be addressable and zero. A non-struct type takes one
+// parameter with any name. response is the read's response type; see isCursor.
 func (t *Type) ParseFields(fields map[string][]string, response *Type, v reflect.Value) error {
 	if t.kind != kindStruct && len(fields) > 1 {
 		return fmt.Errorf("got %d values: want one", len(fields))
 	}
 	size := 0
-	for _, words := range fields {
-		for _, word := range words {
-			size += len(word) + 1
+	for _, args := range fields {
+		for _, arg := range args {
+			size += len(arg) + 1
 		}
 	}
-	left := budgetFor(size)
-	var taken []*field
+	mem := budgetFor(size)
+	var seen []*field
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
-		f, name := t.fieldOf(strings.TrimSuffix(key, base64Suffix)), shown(key)
+		f, name := t.fieldOf(strings.TrimSuffix(key, base64Suffix)), sanitize(key)
 		if f == nil && t.kind == kindStruct {
 			return t.unknownField(name)
 		}
-		if slices.Contains(taken, f) {
-			return errTwice(name)
+		if slices.Contains(seen, f) {
+			return errDuplicate(name)
 		}
-		taken = append(taken, f)
+		seen = append(seen, f)
 		part, at := &field{Type: t}, v
 		if f != nil {
 			part, at = f, v.Field(f.index)
 		}
-		words := make([][]byte, len(fields[key]))
+		args := make([][]byte, len(fields[key]))
 		for i, text := range fields[key] {
 			var err error
-			if words[i], err = part.queryWord(key, text, response); err != nil {
+			if args[i], err = part.queryArg(key, text, response); err != nil {
 				return err
 			}
 		}
-		if len(words) > 1 && !part.takesRest() {
-			return fmt.Errorf("%s is specified %d times: want one value", name, len(words))
+		if len(args) > 1 && !part.isVariadic() {
+			return fmt.Errorf("%s is specified %d times: want one value", name, len(args))
 		}
-		if err := part.parseRest(words, at, name, &left); err != nil {
+		if err := part.parseRest(args, at, name, &mem); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// fieldOf returns the field of a struct with a name, in any case, or nil. An exact match takes precedence.
+// fieldOf looks up a struct field case-insensitively, preferring an exact match. It returns nil if there is none.
 func (t *Type) fieldOf(name string) (found *field) {
 	for i := range t.fields {
 		f := &t.fields[i]
@@ -278,8 +277,8 @@ func (t *Type) fieldOf(name string) (found *field) {
 	return found
 }
 
-// shown escapes and shortens a name that a caller has sent, so that it is safe to print.
-func shown(name string) string {
+// sanitize escapes and truncates an untrusted name for use in an error message.
+func sanitize(name string) string {
 	if len(name) > echoBytes {
 		name = name[:echoBytes] + "…"
 	}

@@ -6,74 +6,74 @@ import (
 	"unsafe"
 )
 
-// past has the encodings of the references that commands have got since a freeze, as they were at the freeze. Several elements may
-// have the same reference, and a command that got it from one changes it for all. So whatever encodes an element looks here first.
+// preimages stores, for each reference that a command has accessed since a freeze, its encoding at the time of the freeze.
+// Several elements may share a reference, so a write through one affects them all. Element encoders therefore check here first.
 //
-// References that overlap without being equal are not recognized: a part of a slice, or a pointer to a field or to an element of a slice.
-type past struct {
+// Overlapping but unequal references are not detected, such as a subslice, or a pointer to a field or slice element.
+type preimages struct {
 	mu    sync.Mutex // a command may read a Map from several goroutines
-	known map[reference]oldValue
+	known map[reference]preimage
 }
 
-// reference identifies what a variable refers to.
+// reference identifies the memory that a variable points to.
 type reference struct {
 	of     *Type
-	at     unsafe.Pointer // of a pointer, a slice or a Go map
-	length int            // of a slice
-	memory string         // of a Sorted or a foreign type, whose pointers are hidden: the variable itself
+	at     unsafe.Pointer // target of a pointer, slice or Go map
+	length int            // slices only
+	memory string         // raw bytes of a Sorted or a custom-marshaled value, whose pointers are opaque
 }
 
-type oldValue struct {
+type preimage struct {
 	encoded []byte
-	height  int32 // how many levels it has below the reference
-	isZero  bool  // of a foreign type
+	height  int32 // nesting depth below the reference
+	isZero  bool  // custom-marshaled types only
 }
 
-// recall is the part of an encoder that uses a past.
-type recall struct {
-	past      *past
-	isKeeping bool // the references that are not known yet are added
-	found     []span
-	deepest   int // the greatest depth inside the present reference
+// cowState is an encoder's state for reading and recording preimages.
+type cowState struct {
+	preimages   *preimages
+	isRecording bool // record references that have no preimage yet
+	found       []span
+	deepest     int // maximum depth within the current reference
 }
 
 // span is a reference that was encoded into out[start:end].
 type span struct {
 	reference
-	oldValue
+	preimage
 	start, end int
 }
 
-// keep encodes a variable as it was at the freeze, before a command gets it. It returns how many references it has added. e must not
+// keep encodes a variable as of the freeze, before a command accesses it, and returns the number of preimages added. e must not
 // have a writer.
-func (p *past) keep(e *encoder, t *Type, at unsafe.Pointer) int {
-	r := &recall{past: p, isKeeping: true}
-	e.recall = r
+func (p *preimages) keep(e *encoder, t *Type, at unsafe.Pointer) int {
+	r := &cowState{preimages: p, isRecording: true}
+	e.cowState = r
 	t.encode(e, at)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, s := range r.found {
 		s.encoded = e.out[s.start:s.end]
-		p.known[s.reference] = s.oldValue
+		p.known[s.reference] = s.preimage
 	}
 	return len(r.found)
 }
 
-func (p *past) find(ref reference) (oldValue, bool) {
+func (p *preimages) find(ref reference) (preimage, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	old, ok := p.known[ref]
 	return old, ok
 }
 
-// encode is encodeReferent for a variable whose memory a command may have changed.
-func (r *recall) encode(e *encoder, t *Type, at unsafe.Pointer) {
+// encode is like encodeReferent, but uses the preimage if there is one.
+func (r *cowState) encode(e *encoder, t *Type, at unsafe.Pointer) {
 	ref, ok := t.referenceAt(at)
 	if !ok {
 		t.encodeReferent(e, at)
 		return
 	}
-	if old, ok := r.past.find(ref); ok {
+	if old, ok := r.preimages.find(ref); ok {
 		if r.deepest = max(r.deepest, e.depth+int(old.height)); r.deepest > stateDepthMax {
 			e.fail(errStateDepth)
 		}
@@ -82,32 +82,32 @@ func (r *recall) encode(e *encoder, t *Type, at unsafe.Pointer) {
 	}
 	start, outer := len(e.out), r.deepest
 	r.deepest = e.depth
-	if t.encodeReferent(e, at); r.isKeeping && e.err == nil {
+	if t.encodeReferent(e, at); r.isRecording && e.err == nil {
 		r.add(e, t, at, ref, start)
 	}
 	r.deepest = max(r.deepest, outer)
 }
 
-// add is apart from encode to keep the stack of a deep value small.
-func (r *recall) add(e *encoder, t *Type, at unsafe.Pointer, ref reference, start int) {
-	old := oldValue{height: int32(r.deepest - e.depth), isZero: t.hasPointers && t.isZero(at, true, nil)}
+// add is separate from encode to keep the recursive stack frame small.
+func (r *cowState) add(e *encoder, t *Type, at unsafe.Pointer, ref reference, start int) {
+	old := preimage{height: int32(r.deepest - e.depth), isZero: t.hasPointers && t.isZero(at, true, nil)}
 	r.found = append(r.found, span{ref, old, start, len(e.out)})
 }
 
-// wasZero is isZero for a foreign type, if the past knows the value. A nil recall knows none.
-func (r *recall) wasZero(t *Type, at unsafe.Pointer) (isZero, isKnown bool) {
+// wasZero reports whether a custom-marshaled value was zero at the freeze, if it has a preimage. r may be nil.
+func (r *cowState) wasZero(t *Type, at unsafe.Pointer) (isZero, isKnown bool) {
 	if r == nil || !t.hasPointers {
 		return false, false
 	}
-	if r.isKeeping { // a zero value at the end of a struct is not encoded, and has to be kept all the same
-		r.past.keep(&encoder{isState: true, isShort: true}, t, at)
+	if r.isRecording { // a trailing zero field is not encoded, but still needs a preimage
+		r.preimages.keep(&encoder{isState: true, omitsZeros: true}, t, at)
 	}
 	ref, _ := t.referenceAt(at)
-	old, isKnown := r.past.find(ref)
+	old, isKnown := r.preimages.find(ref)
 	return old.isZero, isKnown
 }
 
-// referenceAt returns what a variable refers to, unless that is nothing that can be changed.
+// referenceAt returns a variable's reference, or false if it points to no mutable memory.
 func (t *Type) referenceAt(at unsafe.Pointer) (reference, bool) {
 	switch t.kind {
 	case kindPointer, kindMap:
@@ -130,7 +130,7 @@ func (t *Type) referenceAt(at unsafe.Pointer) (reference, bool) {
 // extent is a range of bytes in a variable.
 type extent struct{ start, end uintptr }
 
-// appendUnpadded appends the memory of a variable at an offset without its padding, which a copy need not preserve.
+// appendUnpadded appends the byte ranges of a type at offset. It excludes padding, which a copy need not preserve.
 func appendUnpadded(dst []extent, t reflect.Type, offset uintptr) []extent {
 	switch last := len(dst) - 1; {
 	case t.Kind() == reflect.Struct:
@@ -151,7 +151,7 @@ func appendUnpadded(dst []extent, t reflect.Type, offset uintptr) []extent {
 	return dst
 }
 
-// hasPointers reports whether a copy of a variable of any Go type may share memory that can be changed.
+// hasPointers reports whether copies of a value of type t can share mutable memory.
 func hasPointers(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Struct:

@@ -11,11 +11,10 @@ import (
 	"unsafe"
 )
 
-// A foreign type has its own marshal methods: it is written by MarshalBinary or MarshalText, and read by the
-// counterpart.
+// This file handles types with custom marshalers: MarshalBinary or MarshalText, and the matching Unmarshal method.
 
-// marshal calls MarshalBinary or MarshalText, whichever the type is encoded with. A panic is an error like any other: an answer
-// or a snapshot that cannot be written is no reason to stop the service.
+// marshal calls MarshalBinary or MarshalText. It returns panics as errors, because a failure to encode a response or a snapshot
+// must not stop the service.
 func (t *Type) marshal(at unsafe.Pointer) (encoded []byte, err error) {
 	defer t.recoverPanic(&err)
 	if t.kind == kindBinary {
@@ -24,7 +23,6 @@ func (t *Type) marshal(at unsafe.Pointer) (encoded []byte, err error) {
 	return t.pointer(at).(encoding.TextMarshaler).MarshalText()
 }
 
-// unmarshal is the inverse of marshal.
 func (t *Type) unmarshal(at unsafe.Pointer, encoded []byte) (err error) {
 	defer t.recoverPanic(&err)
 	if t.kind == kindBinary {
@@ -39,41 +37,43 @@ func (t *Type) recoverPanic(err *error) {
 	}
 }
 
-// blank describes how a foreign type's methods treat its zero value.
-type blank struct {
-	encoded []byte // the marshaled zero value; nil = marshaling it fails
-	isOther bool   // unmarshaling it gives non-zero memory, such as an empty map; never set with a core
+// zeroForm describes how a custom marshaler handles the zero value.
+type zeroForm struct {
+	encoded   []byte // the marshaled zero value; nil if marshaling fails
+	needsInit bool   // unmarshaling yields nonzero memory, such as an empty map; false if Type.underlying is set
 }
 
-func (b *blank) is(encoded []byte) bool { return b.encoded != nil && bytes.Equal(b.encoded, encoded) }
+func (b *zeroForm) is(encoded []byte) bool {
+	return b.encoded != nil && bytes.Equal(b.encoded, encoded)
+}
 
-func (t *Type) newBlank() *blank {
+func (t *Type) newZeroForm() *zeroForm {
 	encoded, err := t.marshal(address(reflect.New(t.goType).Elem()))
 	if err != nil {
-		return new(blank)
+		return new(zeroForm)
 	}
-	b, read := &blank{encoded: append([]byte{}, encoded...)}, reflect.New(t.goType).Elem()
+	b, read := &zeroForm{encoded: append([]byte{}, encoded...)}, reflect.New(t.goType).Elem()
 	err = t.unmarshal(address(read), encoded)
-	b.isOther = err == nil && !read.IsZero() && t.core == nil
+	b.needsInit = err == nil && !read.IsZero() && t.underlying == nil
 	return b
 }
 
-// encodeForeign appends what marshal writes. A state must be readable: once it is in a snapshot its log is removed, and
-// with an unreadable snapshot no node could start. So in a state, a zero value that the methods cannot marshal is
-// written as null.
-func (t *Type) encodeForeign(e *encoder, at unsafe.Pointer) {
-	if e.isState && t.blank().encoded == nil && t.variable(at).IsZero() {
+// encodeCustom appends the marshaler's output. For a state, it also verifies that the output can be decoded: the log is compacted
+// after a snapshot, so an unreadable snapshot would prevent every node from starting. A zero value in a state is encoded as null
+// if it cannot be marshaled.
+func (t *Type) encodeCustom(e *encoder, at unsafe.Pointer) {
+	if e.isState && t.zeroForm().encoded == nil && t.variable(at).IsZero() {
 		e.out = append(e.out, itemNull)
 		return
 	}
 	encoded, err := t.marshal(at)
-	// Check the round trip. Skip structs that are restored in place: they may need fields that the new state sets.
-	if err == nil && e.isState && (e.isShort || t.goType.Kind() != reflect.Struct || t.core != nil) {
+	// Skip structs that are restored in place, since they may depend on fields set by the state's constructor.
+	if err == nil && e.isState && (e.omitsZeros || t.goType.Kind() != reflect.Struct || t.underlying != nil) {
 		back := reflect.New(t.goType).Elem()
 		switch err = t.read(address(back), encoded, true); {
 		case err != nil:
 			err = fmt.Errorf("value: a %v does not read %.64q, which it has written: %w", t.goType, encoded, err)
-		case t.core != nil && !t.isSame(at, address(back)):
+		case t.underlying != nil && !t.isSame(at, address(back)):
 			t.encodeExact(e, at, address(back), encoded)
 			return
 		case e.isKey && wrapped(t.goType) == reflect.TypeFor[time.Time]() && !back.Equal(t.variable(at)):
@@ -90,13 +90,12 @@ func (t *Type) encodeForeign(e *encoder, at unsafe.Pointer) {
 	}
 }
 
-// decodeForeign reads what encodeForeign has written.
-func (t *Type) decodeForeign(d *decoder, at unsafe.Pointer) {
+func (t *Type) decodeCustom(d *decoder, at unsafe.Pointer) {
 	if d.fromService && d.isNull() {
 		t.variable(at).SetZero()
 		return
 	}
-	mayBeExact := d.isState && t.core != nil
+	mayBeExact := d.isState && t.underlying != nil
 	if mayBeExact && d.isNext(majorTag) {
 		t.decodeExact(d, at)
 		return
@@ -120,12 +119,12 @@ func (t *Type) decodeForeign(d *decoder, at unsafe.Pointer) {
 	}
 }
 
-// read reads what marshal has written. With takesZero it restores the zero value even if the methods cannot read it, as
-// for an enum without a name for 0.
-func (t *Type) read(at unsafe.Pointer, encoded []byte, takesZero bool) error {
-	if t.blank().is(encoded) {
+// read unmarshals a value. With allowZero, it restores the zero value even if the unmarshaler rejects it, as for an enum without
+// a name for 0.
+func (t *Type) read(at unsafe.Pointer, encoded []byte, allowZero bool) error {
+	if t.zeroForm().is(encoded) {
 		err := t.unmarshal(at, encoded)
-		if err != nil && takesZero {
+		if err != nil && allowZero {
 			t.variable(at).SetZero()
 			return nil
 		}
@@ -136,18 +135,18 @@ func (t *Type) read(at unsafe.Pointer, encoded []byte, takesZero bool) error {
 	}
 	inner := unwrap(t.variable(at))
 	err := t.unmarshal(at, encoded)
-	if moment, ok := inner.Addr().Interface().(*time.Time); ok {
-		*moment = withFixedZone(*moment)
+	if instant, ok := inner.Addr().Interface().(*time.Time); ok {
+		*instant = withFixedZone(*instant)
 	}
 	return err
 }
 
-// isWrapper reports whether a type is a struct that has nothing but an embedded value, and most likely its methods.
+// isWrapper reports whether t is a struct whose only field is embedded, and which therefore probably inherits its marshalers.
 func isWrapper(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && t.NumField() == 1 && t.Field(0).Anonymous
 }
 
-// wrapped returns the type that wrappers embed, or a type that is no wrapper itself.
+// wrapped strips all wrapper structs from t.
 func wrapped(t reflect.Type) reflect.Type {
 	for isWrapper(t) {
 		t = t.Field(0).Type
@@ -155,15 +154,15 @@ func wrapped(t reflect.Type) reflect.Type {
 	return t
 }
 
-// isNeverFound reports whether a type wraps a pointer to a foreign type. Unmarshaling allocates a new value each time,
-// so a decoded map key would equal no other key.
-func isNeverFound(t reflect.Type) bool {
+// wrapsMarshalerPointer reports whether t wraps a pointer to a type with a custom marshaler. Unmarshaling allocates a new value
+// each time, so a decoded map key of this type would never equal another key.
+func wrapsMarshalerPointer(t reflect.Type) bool {
 	t = wrapped(t)
 	return t.Kind() == reflect.Pointer && (hasBinary(t.Elem()) || hasText(t.Elem()))
 }
 
-// unwrap returns what a wrapper embeds. If that is a nil pointer, it allocates the value: UnmarshalText of a *big.Int
-// needs one.
+// unwrap returns the value embedded in a wrapper. It allocates nil pointers, because methods such as big.Int.UnmarshalText need a
+// receiver.
 func unwrap(v reflect.Value) reflect.Value {
 	for isWrapper(v.Type()) {
 		inner := v.Field(0)
@@ -182,40 +181,40 @@ func unwrap(v reflect.Value) reflect.Value {
 // withFixedZone replaces the local time zone by a fixed offset. Time.UnmarshalBinary picks this machine's zone if the
 // offset matches, and after a daylight saving change the time would have a different offset here than on other nodes.
 func withFixedZone(t time.Time) time.Time {
-	if place := t.Location(); place != time.Local || place == time.UTC {
+	if location := t.Location(); location != time.Local || location == time.UTC {
 		return t
 	}
 	_, offset := t.Zone()
 	return t.In(time.FixedZone("", offset))
 }
 
-// findBlank reports whether decodeBlank may have something to do.
-func (t *Type) findBlank() bool {
+// findInlineCustom computes Type.hasInlineCustom.
+func (t *Type) findInlineCustom() bool {
 	switch t.kind {
 	case kindBinary, kindText:
 		return true
 	case kindArray:
-		return t.elem.findBlank()
+		return t.elem.findInlineCustom()
 	case kindStruct:
-		return slices.ContainsFunc(t.fields, func(f field) bool { return f.findBlank() })
+		return slices.ContainsFunc(t.fields, func(f field) bool { return f.findInlineCustom() })
 	}
 	return false
 }
 
-// decodeBlank initializes an omitted part as if its zero value had been unmarshaled. The service may rely on what the
-// methods set up, and isZero omits any value that marshals like the zero value.
-func (t *Type) decodeBlank(at unsafe.Pointer) {
+// decodeOmitted initializes an omitted field as if its zero value had been unmarshaled. The service may rely on the unmarshaler's
+// initialization, and the encoder omits any value that marshals like the zero value.
+func (t *Type) decodeOmitted(at unsafe.Pointer) {
 	switch {
-	case !t.hasBlank:
+	case !t.hasInlineCustom:
 	case t.kind == kindStruct:
 		for i := range t.fields {
-			t.fields[i].decodeBlank(unsafe.Add(at, t.fields[i].offset))
+			t.fields[i].decodeOmitted(unsafe.Add(at, t.fields[i].offset))
 		}
 	case t.kind == kindArray:
 		for i := range t.goType.Len() {
-			t.elem.decodeBlank(unsafe.Add(at, uintptr(i)*t.elem.size))
+			t.elem.decodeOmitted(unsafe.Add(at, uintptr(i)*t.elem.size))
 		}
-	case t.blank().isOther:
-		_ = t.unmarshal(at, bytes.Clone(t.blank().encoded)) // it has worked before
+	case t.zeroForm().needsInit:
+		_ = t.unmarshal(at, bytes.Clone(t.zeroForm().encoded)) // this succeeded in newZeroForm
 	}
 }

@@ -1,0 +1,69 @@
+package block
+
+import (
+	"encoding/binary"
+
+	"github.com/connectraft/connect/internal/system/codec"
+)
+
+// Outcome is the status of one command in a transaction.
+type Outcome uint8
+
+// The values of Outcome.
+const (
+	Written  Outcome = iota // a write was applied; its response follows
+	Read                    // a read succeeded; its response follows
+	Panicked                // a read panicked; the panic value and stack trace follow, for logging
+	TooLarge                // no response, because a size or time limit was exceeded; a write was still applied
+)
+
+// Answer is the response to one command in a transaction.
+type Answer struct {
+	Outcome Outcome
+	Bytes   []byte // encoded as it would be outside a transaction
+}
+
+// A transaction's response starts with a byte that distinguishes it from all other responses:
+//
+//	16    outcome │ length │ response │ …    executed: one record per command
+//	17                                       aborted: the guard failed
+const (
+	executed = 16
+	aborted  = 17
+)
+
+// AppendAnswers appends the response to an executed transaction.
+func AppendAnswers(dst []byte, responses []Answer) []byte {
+	dst = append(dst, executed)
+	for _, a := range responses {
+		dst = append(binary.AppendUvarint(append(dst, byte(a.Outcome)), uint64(len(a.Bytes))), a.Bytes...)
+	}
+	return dst
+}
+
+// AppendChanged appends the response to a transaction that was aborted because its Guard failed.
+func AppendChanged(dst []byte) []byte { return append(dst, aborted) }
+
+// IsAnswer reports whether response belongs to a transaction.
+func IsAnswer(response []byte) bool {
+	return len(response) > 0 && (response[0] == executed || response[0] == aborted)
+}
+
+// ParseAnswers decodes a transaction's response. ok is false if the transaction was aborted. The results alias src.
+func ParseAnswers(src []byte) (responses []Answer, ok bool, err error) {
+	r := codec.NewReader(src)
+	switch r.U8() {
+	case aborted:
+		return nil, false, nil
+	case executed:
+	default:
+		return nil, false, ErrMalformed
+	}
+	for len(r.Rest()) > 0 {
+		responses = append(responses, Answer{Outcome(r.U8()), r.Bytes()})
+	}
+	if r.Failed() {
+		return nil, false, ErrMalformed
+	}
+	return responses, true, nil
+}
