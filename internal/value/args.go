@@ -112,7 +112,7 @@ func (t *Type) parseArg(arg []byte, v reflect.Value, name string, mem *budget) e
 		return t.elem.parseArg(arg, v.Elem(), name, mem)
 	case t.kind == kindBytes:
 		v.SetBytes(append([]byte{}, arg...))
-	case t.kind == kindString, t.isScalar():
+	case t.isScalar():
 		err = t.parseText(string(arg), v)
 	default:
 		return t.parseJSON(arg, v, name, mem)

@@ -31,26 +31,13 @@ func IsCursorName(name string) bool { return cursorName.MatchString(name) }
 
 // isCursor reports whether a []byte parameter is a paging cursor: it is named like one, and the response can supply its value.
 func isCursor(name string, response *Type) bool {
-	return IsCursorName(name) && response.hasBytes(map[*Type]bool{})
+	return IsCursorName(name) && response.containsKind(map[*Type]bool{}, kindBytes)
 }
 
 // looksRaw reports whether valid base64 is more likely a word, such as "user", than a cursor. Base64 usually has padding or
 // capitals after its first character. Without them, it is a cursor only if it decodes to a readable key, as "cmlv" does to "rio".
 func looksRaw(text string, decoded []byte) bool {
 	return plainWord.MatchString(text) && !plainKey.Match(decoded)
-}
-
-func (t *Type) hasBytes(seen map[*Type]bool) bool {
-	if t == nil || seen[t] {
-		return false
-	}
-	seen[t] = true
-	for _, f := range t.fields {
-		if f.hasBytes(seen) {
-			return true
-		}
-	}
-	return t.kind == kindBytes || t.elem.hasBytes(seen)
 }
 
 // argType returns the type that parseRest decodes from each argument.

@@ -137,10 +137,11 @@ func FitsShape(encoded []byte, text string) error {
 }
 
 func (s *shape) check(d *decoder) {
-	if s.form == '.' || d.err != nil || d.isNull() {
-		if s.form == '.' {
-			d.skip()
-		}
+	if s.form == '.' {
+		d.skip()
+		return
+	}
+	if d.err != nil || d.isNull() {
 		return
 	}
 	if d.depth == depthMax {

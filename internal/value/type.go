@@ -268,19 +268,19 @@ func lowerFirst(name string) string {
 }
 
 // HasCustom reports whether the type contains a custom marshaler, which may fail to decode its own output.
-func (t *Type) HasCustom() bool { return t.hasCustom(map[*Type]bool{}) }
+func (t *Type) HasCustom() bool { return t.containsKind(map[*Type]bool{}, kindBinary, kindText) }
 
-func (t *Type) hasCustom(seen map[*Type]bool) bool {
+func (t *Type) containsKind(seen map[*Type]bool, kinds ...kind) bool {
 	if t == nil || seen[t] {
 		return false
 	}
 	seen[t] = true
 	for _, f := range t.fields {
-		if f.hasCustom(seen) {
+		if f.containsKind(seen, kinds...) {
 			return true
 		}
 	}
-	return t.kind == kindBinary || t.kind == kindText || t.key.hasCustom(seen) || t.elem.hasCustom(seen)
+	return slices.Contains(kinds, t.kind) || t.key.containsKind(seen, kinds...) || t.elem.containsKind(seen, kinds...)
 }
 
 // IsStruct reports whether the type is a struct that is encoded field by field.
