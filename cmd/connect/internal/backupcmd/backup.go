@@ -232,7 +232,6 @@ func publish(f *os.File, path string, s *backup.Summary) error {
 type fileReport struct {
 	File   string    `json:"file"`
 	Whole  bool      `json:"whole"`
-	Damage string    `json:"damage,omitempty"`
 	Bytes  int64     `json:"bytes"`
 	SHA256 string    `json:"sha256,omitempty"`
 	Groups []content `json:"groups"`

@@ -48,10 +48,8 @@ func ResetSignals(ctx context.Context) error {
 
 // Sleep waits for pause. It returns false if ctx is done first.
 func Sleep(ctx context.Context, pause time.Duration) bool {
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(pause):
 		return true
 	case <-ctx.Done():
 		return false

@@ -16,7 +16,7 @@ import (
 // clientCerts returns the certificate directory for the client ports, or "" if they do not require TLS.
 func clientCerts(cfg *config.Config, named string) string {
 	t := cfg.TLS.ForNode(0)
-	if !t.Enabled() || t.Clients == "off" || t.Clients == "optional" {
+	if !t.Enabled() || isPlain(t.Clients) {
 		return ""
 	}
 	return cmp.Or(named, os.Getenv("CONNECT_CERTS"), filepath.Dir(t.CA))
