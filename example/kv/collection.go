@@ -125,13 +125,18 @@ func (r *request) replace(key string, c collection) {
 	}
 }
 
-func sizeOf[C collection](r *request) (any, error) {
-	c, err := find[C](r, r.Arg(0))
-	if err != nil {
-		return nil, err
+// onKey returns a command handler that calls run with the collection at the command's first key, opened for reading.
+func onKey[C collection](run func(*request, C) (any, error)) func(*request) (any, error) {
+	return func(r *request) (any, error) {
+		c, err := find[C](r, r.Arg(0))
+		if err != nil {
+			return nil, err
+		}
+		return run(r, c)
 	}
-	return c.size(), nil
 }
+
+func sizeOf[C collection](_ *request, c C) (any, error) { return c.size(), nil }
 
 func removeMembers[C interface {
 	collection

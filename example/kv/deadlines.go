@@ -33,7 +33,7 @@ func (d *deadlines) get(key string) (at int64, ok bool) {
 
 func (d *deadlines) set(key string, at int64) {
 	if d.byTime == nil {
-		d.byTime = btree.NewBTreeGOptions(isEarlier, btree.Options{NoLocks: true})
+		d.byTime = newTree(isEarlier)
 	}
 	d.clear(key)
 	d.byKey.Set(key, at)

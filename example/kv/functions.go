@@ -19,14 +19,14 @@ var functionCommands = []command{
 		if !r.libraries.remove(r.Arg(0)) {
 			return nil, errors.New("ERR Library not found")
 		}
-		return server.Simple("OK"), nil
+		return okResponse, nil
 	}),
 	write("function|flush [ASYNC|SYNC]", func(r *request) (any, error) {
 		if !r.hasFlushMode() {
 			return nil, errors.New("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
 		}
 		r.libraries = libraries{}
-		return server.Simple("OK"), nil
+		return okResponse, nil
 	}),
 	read("function|list [LIBRARYNAME pattern] [WITHCODE]", listLibraries),
 	read("function|kill", notBusy),

@@ -24,10 +24,12 @@ func (h *hash) set(field, text string) {
 	h.changes++
 }
 
-func (h *hash) remove(field string) {
-	if _, ok := h.fields.Delete(field); ok {
+func (h *hash) remove(field string) bool {
+	_, ok := h.fields.Delete(field)
+	if ok {
 		h.countRemoval()
 	}
+	return ok
 }
 
 func (h *hash) write(out *writer) {
@@ -56,17 +58,17 @@ var hashCommands = []command{
 	write("hset key field value [field value...]", setFields),
 	write("hmset key field value [field value...]", setFieldsOK),
 	write("hsetnx key field value", setNewField),
-	write("hdel key field...", removeFields),
+	write("hdel key field...", removeMembers[*hash]),
 	write("hincrby key field increment", incrementField),
 	write("hincrbyfloat key field increment", incrementFieldFloat),
-	read("hget key field", getField),
-	read("hmget key field...", getFields),
+	read("hget key field", onKey(getField)),
+	read("hmget key field...", onKey(getFields)),
 	read("hgetall key", allFields(true, true)),
 	read("hkeys key", allFields(true, false)),
 	read("hvals key", allFields(false, true)),
-	read("hlen key", sizeOf[*hash]),
-	read("hexists key field", hasField),
-	read("hstrlen key field", fieldLength),
+	read("hlen key", onKey(sizeOf[*hash])),
+	read("hexists key field", onKey(hasField)),
+	read("hstrlen key field", onKey(fieldLength)),
 	read("hrandfield key [count] [WITHVALUES]", randomFields),
 	read("hscan key cursor [MATCH pattern] [COUNT count]", scanFields),
 }
@@ -103,19 +105,6 @@ func setNewField(r *request) (any, error) {
 	h.set(r.Arg(1), r.Arg(2))
 	r.save(r.Arg(0), h)
 	return 1, nil
-}
-
-func removeFields(r *request) (any, error) {
-	h, err := findForWrite[*hash](r, r.Arg(0))
-	if err != nil {
-		return nil, err
-	}
-	before := h.size()
-	for i := 1; i < r.Len(); i++ {
-		h.remove(r.Arg(i))
-	}
-	r.save(r.Arg(0), h)
-	return before - h.size(), nil
 }
 
 func incrementField(r *request) (any, error) {
@@ -165,36 +154,20 @@ func incrementFieldFloat(r *request) (any, error) {
 	return sum, nil
 }
 
-func getField(r *request) (any, error) {
-	h, err := find[*hash](r, r.Arg(0))
-	if err != nil {
-		return nil, err
-	}
+func getField(r *request, h *hash) (any, error) {
 	return orNull(h.fields.Get(r.Arg(1))), nil
 }
 
-func getFields(r *request) (any, error) {
-	h, err := find[*hash](r, r.Arg(0))
-	if err != nil {
-		return nil, err
-	}
+func getFields(r *request, h *hash) (any, error) {
 	var values arrayBuilder
 	for i := 1; i < r.Len(); i++ {
-		if text, exists := h.fields.Get(r.Arg(i)); exists {
-			values.add(text)
-		} else {
-			values.addNull()
-		}
+		values.addOrNull(h.fields.Get(r.Arg(i)))
 	}
 	return values.result()
 }
 
 func allFields(names, values bool) func(*request) (any, error) {
-	return func(r *request) (any, error) {
-		h, err := find[*hash](r, r.Arg(0))
-		if err != nil {
-			return nil, err
-		}
+	return onKey(func(r *request, h *hash) (any, error) {
 		var all arrayBuilder
 		h.fields.Scan(func(field, text string) bool {
 			return (!names || all.add(field)) && (!values || all.add(text))
@@ -203,23 +176,15 @@ func allFields(names, values bool) func(*request) (any, error) {
 			return all.asMap()
 		}
 		return all.result()
-	}
+	})
 }
 
-func hasField(r *request) (any, error) {
-	h, err := find[*hash](r, r.Arg(0))
-	if err != nil {
-		return nil, err
-	}
+func hasField(r *request, h *hash) (any, error) {
 	_, exists := h.fields.Get(r.Arg(1))
 	return boolToInt(exists), nil
 }
 
-func fieldLength(r *request) (any, error) {
-	h, err := find[*hash](r, r.Arg(0))
-	if err != nil {
-		return nil, err
-	}
+func fieldLength(r *request, h *hash) (any, error) {
 	text, _ := h.fields.Get(r.Arg(1))
 	return len(text), nil
 }

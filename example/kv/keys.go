@@ -148,7 +148,7 @@ func copyKey(r *request) (any, error) {
 }
 
 func (r *request) flush(first, last int) (any, error) {
-	if r.Len() > 1 || r.Len() == 1 && !strings.EqualFold(r.Arg(0), "async") && !strings.EqualFold(r.Arg(0), "sync") {
+	if !r.hasFlushMode() {
 		return nil, errSyntax
 	}
 	for i := first; i <= last; i++ {

@@ -15,7 +15,7 @@ var listCommands = []command{
 	write("linsert key BEFORE|AFTER pivot element", insertItem),
 	write("lrem key count element", removeItems),
 	write("ltrim key start stop", trimList),
-	read("llen key", sizeOf[*list]),
+	read("llen key", onKey(sizeOf[*list])),
 	read("lindex key index", getItem),
 	read("lrange key start stop", getItems),
 	read("lpos key element [RANK rank] [COUNT count] [MAXLEN length]", findItem),

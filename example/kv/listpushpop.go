@@ -40,12 +40,9 @@ func pop(at end) func(*request) (any, error) {
 		if r.Len() > 2 {
 			return nil, errArity(r.Name())
 		}
-		count := int64(1)
-		if r.Len() == 2 {
-			var ok bool
-			if count, ok = parseInteger(r.Arg(1)); !ok || count < 0 {
-				return nil, errNotPositive
-			}
+		count, err := r.optionalCount()
+		if err != nil {
+			return nil, err
 		}
 		l, err := findForWrite[*list](r, r.Arg(0))
 		switch {

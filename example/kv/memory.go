@@ -43,10 +43,7 @@ func usageOf(c collection) int64 {
 			return len(field) + len(text)
 		})
 	case *list:
-		return extrapolate(c.size(), func(i int) int {
-			_, text, _ := c.items.GetAt(i)
-			return len(text)
-		})
+		return extrapolate(c.size(), func(i int) int { return len(c.at(i)) })
 	case *memberSet:
 		return extrapolate(c.size(), func(i int) int {
 			member, _ := c.members.GetAt(i)

@@ -50,7 +50,11 @@ func boolToInt(b bool) int {
 	return 0
 }
 
-func (a *arrayBuilder) addNull() { a.items = append(a.items, nil) }
+// addOrNull appends text if exists is true, and otherwise null.
+func (a *arrayBuilder) addOrNull(text string, exists bool) {
+	a.bytes += len(text)
+	a.items = append(a.items, orNull(text, exists))
+}
 
 func (a *arrayBuilder) fits() bool {
 	return a.bytes <= responseBytesMax && len(a.items) <= responseItemsMax

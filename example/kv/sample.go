@@ -92,7 +92,7 @@ func (r *request) sample(size int, count int64) []int {
 	return all
 }
 
-// optionalCount parses the count of SPOP, ZPOPMIN or ZPOPMAX, which defaults to 1.
+// optionalCount parses the count of LPOP, SPOP, ZPOPMIN and similar commands, which defaults to 1.
 func (r *request) optionalCount() (int64, error) {
 	switch r.Len() {
 	case 1:

@@ -32,7 +32,7 @@ var scriptCommands = []command{
 			return nil, errors.New("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 		}
 		r.scripts = scripts{}
-		return server.Simple("OK"), nil
+		return okResponse, nil
 	}),
 	read("script|kill", notBusy),
 }

@@ -72,7 +72,7 @@ var scriptOverrides = []command{
 			}
 			r.selectDatabase(number)
 		}
-		return server.Simple("OK"), nil
+		return okResponse, nil
 	}),
 }
 

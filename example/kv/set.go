@@ -58,10 +58,10 @@ var setCommands = []command{
 	write("srem key member...", removeMembers[*memberSet]),
 	write("smove source destination member", moveMember),
 	write("spop key [count]", popMembers),
-	read("sismember key member", isMember),
-	read("smismember key member...", areMembers),
-	read("smembers key", allMembers),
-	read("scard key", sizeOf[*memberSet]),
+	read("sismember key member", onKey(isMember)),
+	read("smismember key member...", onKey(areMembers)),
+	read("smembers key", onKey(allMembers)),
+	read("scard key", onKey(sizeOf[*memberSet])),
 	read("srandmember key [count]", randomMembers),
 	read("sscan key cursor [MATCH pattern] [COUNT count]", scanMembers),
 }
@@ -129,19 +129,11 @@ func popMembers(r *request) (any, error) {
 	return popped.items[0], nil
 }
 
-func isMember(r *request) (any, error) {
-	s, err := find[*memberSet](r, r.Arg(0))
-	if err != nil {
-		return nil, err
-	}
+func isMember(r *request, s *memberSet) (any, error) {
 	return boolToInt(s.members.Contains(r.Arg(1))), nil
 }
 
-func areMembers(r *request) (any, error) {
-	s, err := find[*memberSet](r, r.Arg(0))
-	if err != nil {
-		return nil, err
-	}
+func areMembers(r *request, s *memberSet) (any, error) {
 	are := make([]any, r.Len()-1)
 	for i := range are {
 		are[i] = boolToInt(s.members.Contains(r.Arg(i + 1)))
@@ -149,15 +141,7 @@ func areMembers(r *request) (any, error) {
 	return are, nil
 }
 
-func allMembers(r *request) (any, error) {
-	s, err := find[*memberSet](r, r.Arg(0))
-	if err != nil {
-		return nil, err
-	}
-	return s.response()
-}
-
-func (s *memberSet) response() (any, error) {
+func allMembers(_ *request, s *memberSet) (any, error) {
 	var all arrayBuilder
 	s.members.Scan(all.add)
 	return all.asSet()

@@ -39,7 +39,7 @@ func combined(combine func([]*memberSet) *memberSet) func(*request) (any, error)
 		if err != nil {
 			return nil, err
 		}
-		return combine(sets).response()
+		return allMembers(r, combine(sets))
 	}
 }
 

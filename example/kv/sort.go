@@ -232,11 +232,7 @@ func (s *sorter) fetch(elements []string) (all arrayBuilder, err error) {
 	for _, element := range elements {
 		s.countWork(len(s.gets) * elementSteps)
 		for _, pattern := range s.gets {
-			if text, ok := s.substitute(pattern, element); ok {
-				all.add(text)
-			} else {
-				all.addNull()
-			}
+			all.addOrNull(s.substitute(pattern, element))
 			if s.work > workBytesMax {
 				return all, errWorkLimit
 			}

@@ -16,9 +16,9 @@ var sortedSetCommands = []command{
 	write("zadd key [NX|XX] [GT|LT] [CH] [INCR] score member [score member...]", addScores),
 	write("zincrby key increment member", incrementScore),
 	write("zrem key member...", removeMembers[*sortedSet]),
-	read("zscore key member", getScore),
-	read("zmscore key member...", getScores),
-	read("zcard key", sizeOf[*sortedSet]),
+	read("zscore key member", onKey(getScore)),
+	read("zmscore key member...", onKey(getScores)),
+	read("zcard key", onKey(sizeOf[*sortedSet])),
 	read("zrank key member", rankOf(false)),
 	read("zrevrank key member", rankOf(true)),
 	read("zrandmember key [count] [WITHSCORES]", randomScored),
@@ -144,19 +144,11 @@ func (s *sortedSet) score(member string) any {
 	return nil
 }
 
-func getScore(r *request) (any, error) {
-	s, err := find[*sortedSet](r, r.Arg(0))
-	if err != nil {
-		return nil, err
-	}
+func getScore(r *request, s *sortedSet) (any, error) {
 	return s.score(r.Arg(1)), nil
 }
 
-func getScores(r *request) (any, error) {
-	s, err := find[*sortedSet](r, r.Arg(0))
-	if err != nil {
-		return nil, err
-	}
+func getScores(r *request, s *sortedSet) (any, error) {
 	scores := make([]any, r.Len()-1)
 	for i := range scores {
 		scores[i] = s.score(r.Arg(i + 1))
@@ -165,11 +157,7 @@ func getScores(r *request) (any, error) {
 }
 
 func rankOf(isReversed bool) func(*request) (any, error) {
-	return func(r *request) (any, error) {
-		s, err := find[*sortedSet](r, r.Arg(0))
-		if err != nil {
-			return nil, err
-		}
+	return onKey(func(r *request, s *sortedSet) (any, error) {
 		member := r.Arg(1)
 		score, exists := s.scores.Get(member)
 		if !exists {
@@ -180,7 +168,7 @@ func rankOf(isReversed bool) func(*request) (any, error) {
 			return s.size() - 1 - rank, nil
 		}
 		return rank, nil
-	}
+	})
 }
 
 func randomScored(r *request) (any, error) {

@@ -46,7 +46,7 @@ func (s *sortedSet) set(member string, score float64) { s.setSigned(member, scor
 // setSigned is like set but preserves -0, which scripts can observe in Redis.
 func (s *sortedSet) setSigned(member string, score float64) {
 	if s.order == nil {
-		s.order = btree.NewBTreeGOptions(isLower, btree.Options{NoLocks: true})
+		s.order = newTree(isLower)
 	}
 	if before, exists := s.scores.Set(member, score); exists {
 		s.order.Delete(scored{before, member})

@@ -24,7 +24,7 @@ var streamCommands = []command{
 	write("xdel key id...", removeEntries),
 	write("xtrim key MAXLEN|MINID [=|~] threshold [LIMIT count]", trimStream),
 	write("xsetid key id [ENTRIESADDED count] [MAXDELETEDID id]", setLastID),
-	read("xlen key", streamLength),
+	read("xlen key", onKey(streamLength)),
 	read("xrange key start end [COUNT count]", entriesBetween(false)),
 	read("xrevrange key end start [COUNT count]", entriesBetween(true)),
 	blockingWrite("xreadgroup GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key... id...", readStreams),
@@ -185,11 +185,7 @@ func (r *request) optionWithValue(i int) string {
 	return keyword(r.Arg(i))
 }
 
-func streamLength(r *request) (any, error) {
-	s, err := find[*stream](r, r.Arg(0))
-	if err != nil {
-		return nil, err
-	}
+func streamLength(_ *request, s *stream) (any, error) {
 	return s.length, nil
 }
 

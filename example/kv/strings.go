@@ -73,11 +73,11 @@ func orNull(text string, ok bool) any {
 }
 
 func getSet(r *request) (any, error) {
-	text, ok, err := r.getString(r.Arg(0))
+	previous, err := get(r)
 	if err == nil {
 		r.setPersistent(r.Arg(0), r.Arg(1))
 	}
-	return orNull(text.String(), ok), err
+	return previous, err
 }
 
 func getDelete(r *request) (any, error) {
@@ -92,11 +92,8 @@ func getDelete(r *request) (any, error) {
 func getMany(r *request) (any, error) {
 	var values arrayBuilder
 	for key := range r.Args() {
-		if text, ok, err := r.getString(key); ok && err == nil {
-			values.add(text.String())
-		} else {
-			values.addNull()
-		}
+		text, ok, _ := r.getString(key)
+		values.addOrNull(text.String(), ok)
 		if !values.fits() {
 			break
 		}

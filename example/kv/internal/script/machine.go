@@ -30,11 +30,10 @@ func isTrue(v value) bool {
 // machine runs one script at a time. Machines are reused, because opening the libraries takes longer than most scripts. All mutable
 // state is therefore in run, and tables that outlive a script are read-only.
 type machine struct {
-	state      *lua.LState // argument stack for lualib functions
-	globals    *lualib.Table
-	stringMeta *lualib.Table
-	libraries  *lualib.Libraries
-	enter      lua.LGFunction
+	state     *lua.LState // argument stack for lualib functions
+	globals   *lualib.Table
+	libraries *lualib.Libraries
+	enter     lua.LGFunction
 
 	libraryGlobals, libraryMeta, loading *lualib.Table // see openLoading
 	scriptRedis, functionRedis           *lualib.Table // the "redis" global for EVAL and for FCALL
@@ -67,12 +66,11 @@ func newMachine() *machine {
 	m.openCoroutines()
 	m.openRedis()
 	m.openLoading()
-	m.stringMeta = m.libraries.StringMeta
 	m.globals.RawSetString("KEYS", lua.LFalse) // reserve slots, so the iteration order does not depend on earlier scripts
 	m.globals.RawSetString("ARGV", lua.LFalse)
 	m.globals.Metatable = m.strictMetatable()
 	m.globals.Seal()
-	m.stringMeta.Seal()
+	m.libraries.StringMeta.Seal()
 	m.reset()
 	return m
 }

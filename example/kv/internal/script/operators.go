@@ -41,7 +41,7 @@ func (m *machine) metatable(v value) *lualib.Table {
 	case *lualib.Table:
 		return v.Metatable
 	case lua.LString:
-		return m.stringMeta
+		return m.libraries.StringMeta
 	}
 	return nil
 }
