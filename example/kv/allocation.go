@@ -11,7 +11,8 @@ import (
 	"github.com/connectraft/connect/server"
 )
 
-// allocationEstimator returns the estimator for server.CommandSpec.Allocates, or nil if the write allocates roughly the size of its arguments.
+// allocationEstimator returns the estimator for server.CommandSpec.Allocates, or nil if the write allocates roughly the size of its
+// arguments.
 func allocationEstimator(name string) func(server.Command) int64 {
 	switch name {
 	case "setrange", "setbit", "bitfield":

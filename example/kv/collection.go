@@ -42,8 +42,8 @@ func newCollection(k kind) collection {
 	return nil
 }
 
-// storedCollection is a collection with its copy-on-write generation. If the store has been frozen since, a snapshot may still be reading the
-// collection, so it must be copied before it is modified.
+// storedCollection is a collection with its copy-on-write generation. If the store has been frozen since, a snapshot may still be
+// reading the collection, so it must be copied before it is modified.
 type storedCollection struct {
 	collection
 	freezes uint64 // store.freezes when the collection was created or copied

@@ -33,8 +33,8 @@ func (d *database) frozen() database {
 	return database{values: *d.values.Copy(), collections: *d.collections.Copy(), expires: d.expires.copy(), removed: d.removed}
 }
 
-// selectDatabase switches the request to a database. An index supplied by a client must be validated by parseDatabase first, because it may
-// refer to a Raft group, or multiple databases may not be enabled.
+// selectDatabase switches the request to a database. An index supplied by a client must be validated by parseDatabase first,
+// because it may refer to a Raft group, or multiple databases may not be enabled.
 func (r *request) selectDatabase(number int) {
 	r.selected, r.database = number, &r.databases[number]
 	if number > r.highest && !r.isRead {

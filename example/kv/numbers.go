@@ -98,7 +98,8 @@ func (r *request) cutAtNUL(s string) string {
 
 const whiteSpace = " \t\n\v\f\r"
 
-// longDoubleBits is the mantissa size for INCRBYFLOAT and HINCRBYFLOAT. It matches the x86 long double that Redis uses, so 0.1 + 0.2 is 0.3.
+// longDoubleBits is the mantissa size for INCRBYFLOAT and HINCRBYFLOAT. It matches the x86 long double that Redis uses, so 0.1 +
+// 0.2 is 0.3.
 const longDoubleBits = 64
 
 // addFloats adds two decimal strings and formats the sum with at most 17 fractional digits.
