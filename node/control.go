@@ -10,6 +10,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/divergence"
 	"github.com/connectraft/connect/internal/raft/drive"
+	"github.com/connectraft/connect/internal/raft/peerrpc"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
 )
@@ -106,7 +107,7 @@ type controlResponse struct {
 	// responder's options.
 	WithoutAddress []uint64 `json:"unplaced,omitempty"`
 	// Progress is set only by the leader.
-	Progress []memberProgress `json:"members,omitempty"`
+	Progress []drive.Progress `json:"members,omitempty"`
 	// Applied is the responder's applied index. Earlier releases leave it 0.
 	Applied uint64 `json:"applied,omitempty"`
 	// Restoring is set while the responder restores a snapshot.
@@ -122,26 +123,6 @@ type controlResponse struct {
 	payload []byte
 }
 
-// memberProgress is the leader's view of a member's replication progress.
-type memberProgress struct {
-	ID uint64 `json:"id"`
-	// Entries is the number of entries by which the member's log or state machine lags. Bytes is their size, possibly
-	// estimated.
-	Entries   uint64 `json:"entries"`
-	Bytes     int64  `json:"bytes"`
-	Match     uint64 `json:"match"`
-	Connected bool   `json:"connected"`
-	// Replicating is set in Raft's StateReplicate.
-	Replicating bool   `json:"replicating"`
-	Snapshot    uint64 `json:"snapshot,omitempty"`
-	Restoring   bool   `json:"restoring,omitempty"`
-}
-
-// isCaughtUp reports whether the member's lag is small enough for promotion to voter.
-func (p memberProgress) isCaughtUp() bool {
-	return p.Entries <= promotionLagEntriesMax && p.Bytes <= promotionLagBytesMax && p.Connected && p.Replicating && !p.Restoring
-}
-
 // control is the client and the server for control requests.
 type control struct {
 	node *Node
@@ -149,10 +130,13 @@ type control struct {
 	requestSlots           chan struct{}
 	outgoingServerRequests chan struct{}
 	incomingServerRequests chan struct{}
-	// activeServerRequests has the serverRequestID of each opServerRequest being served.
-	activeServerRequests sync.Map
-	pending              *requests[pendingRequest]
+	// serving holds the requestKey of each request being served.
+	serving sync.Map
+	pending *requests[pendingRequest]
 }
+
+// requestKey is the same for a request and its retransmissions.
+type requestKey struct{ from, id uint64 }
 
 // pendingRequest is a sent request that awaits its response.
 type pendingRequest struct {
@@ -170,36 +154,57 @@ func newControl(n *Node) *control {
 	return c
 }
 
-// timeout returns the time limit of a request. A membership change may wait one election timeout before it is proposed, and
-// a leadership transfer may take two.
-func (c *control) timeout() time.Duration {
-	return 5 * c.node.drive.ElectionTimeout()
+// timeout returns the time limit of the slowest kind of request.
+func (c *control) timeout() time.Duration { return c.node.drive.RequestTimeout(drive.ChangeMembers) }
+
+// execute performs a request of package drive as a control request.
+func (c *control) execute(ctx context.Context, request drive.GroupRequest) (drive.GroupReport, error) {
+	r := controlRequest{Op: opInspect, Joining: request.Joining, Confirm: request.Confirm}
+	switch request.Kind {
+	case drive.TransferLeader:
+		r = controlRequest{Op: opTransfer, To: request.Transferee}
+	case drive.ChangeMembers:
+		r = controlRequest{Op: opChange, Version: request.Version}
+		for _, s := range request.Changes {
+			r.Steps = append(r.Steps, confChangeSingle{s.GetNodeId(), changeTypeNames()[s.GetType()]})
+		}
+		for _, m := range request.Members {
+			r.Members = append(r.Members, Member(m))
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.node.drive.RequestTimeout(request.Kind))
+	defer cancel()
+	resp, err := c.call(ctx, request.Group, request.Peer, r)
+	report := drive.GroupReport{Leader: resp.Leader, IsLeader: resp.IsLeader, IsRemoved: resp.GroupRemoved, Progress: resp.Progress,
+		EquivalentVersion: resp.EquivalentVersion, WithoutAddress: resp.WithoutAddress}
+	if resp.Membership != nil {
+		report.Membership = resp.Membership.stored()
+	} else if err == nil && r.Op == opInspect {
+		err = drive.ErrFrame
+	}
+	return report, err
 }
 
 // call sends a request to a peer or to this node, and waits for the response. A request that returns an error may still have
 // taken effect.
-func (c *control) call(ctx context.Context, g *Group, to uint64, r controlRequest) (controlResponse, error) {
+func (c *control) call(ctx context.Context, group, to uint64, r controlRequest) (controlResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
 	if to == c.node.id() {
-		return c.serve(ctx, g, r)
+		return c.serve(ctx, c.node.Group(group), r)
 	}
-	return c.callPeer(ctx, g.id, to, r)
+	return c.callPeer(ctx, group, to, r, nil)
 }
 
 // query sends a request to a peer with a timeout of a few ticks. The group need not be running on this node.
 func (c *control) query(group, to uint64, r controlRequest) (controlResponse, error) {
-	ctx, cancel := context.WithTimeout(c.node.ctx, 5*c.node.options.Tick)
+	ctx, cancel := context.WithTimeout(c.node.ctx, c.node.drive.RequestTimeout(drive.Inspect))
 	defer cancel()
-	return c.callPeer(ctx, group, to, r)
+	return c.callPeer(ctx, group, to, r, nil)
 }
 
-func (c *control) callPeer(ctx context.Context, group, to uint64, r controlRequest) (controlResponse, error) {
-	return c.callWithResend(ctx, group, to, r, nil)
-}
-
-// callWithResend sends a request, repeats it whenever resend fires, and returns the first response.
-func (c *control) callWithResend(ctx context.Context, group, to uint64, r controlRequest, resend <-chan time.Time) (controlResponse, error) {
+// callPeer sends a request, repeats it whenever resend fires, and returns the first response.
+func (c *control) callPeer(ctx context.Context, group, to uint64, r controlRequest, resend <-chan time.Time) (controlResponse, error) {
 	member := replicaid.Member(to)
 	responses := make(chan controlResponse, 1)
 	id := c.pending.Add(pendingRequest{to, responses})
@@ -250,38 +255,59 @@ func (c *control) notify(to, group uint64, r controlRequest) error {
 
 // handle dispatches a control frame from a peer. Notifications are handled inline, and each request in a new goroutine.
 func (c *control) handle(from, group uint64, kind transport.Kind, payload []byte) error {
-	if kind == kindControlResponse {
-		return c.handleResponse(from, payload)
+	limit := controlBytesMax
+	if kind == kindServerResponse {
+		limit = 8 + peerrpc.ResponseBytesMax
 	}
-	id, r, err := decodeControl(payload)
-	if err != nil {
-		return err
+	if len(payload) < 8 || len(payload) > limit {
+		return drive.ErrFrame
 	}
-	r.from = from
-	g := c.node.Group(group)
+	id, body := binary.LittleEndian.Uint64(payload), payload[8:]
+	if kind != kindControl {
+		return c.handleResponse(from, id, kind, body)
+	}
+	r := controlRequest{from: from}
+	if err := json.Unmarshal(body, &r); err != nil {
+		return fmt.Errorf("%w: %w", drive.ErrFrame, err)
+	}
 	if id == 0 {
-		c.handleNotification(g, r)
+		c.handleNotification(c.node.Group(group), r)
 		return nil
 	}
+	return c.handleRequest(group, id, r)
+}
+
+func (c *control) handleRequest(group, id uint64, r controlRequest) error {
+	key := requestKey{r.from, id}
+	if _, isRetransmission := c.serving.Load(key); isRetransmission {
+		return nil
+	}
+	slots, serve := c.requestSlots, c.serveGroupRequest
 	if r.Op == opServerRequest && c.node.options.peerRPC != nil {
-		return c.handleServerRequest(from, group, id, r.Payload)
+		slots, serve = c.incomingServerRequests, c.serveServerRequest
 	}
 	select {
-	case c.requestSlots <- struct{}{}:
+	case slots <- struct{}{}:
 	default:
-		return c.send(from, group, kindControlResponse, id, responseWithError(controlResponse{}, drive.ErrBusy))
+		return c.respond(r.from, group, id, controlResponse{}, drive.ErrBusy)
 	}
+	c.serving.Store(key, nil)
 	c.node.background.Go(func() {
-		defer func() { <-c.requestSlots }()
+		defer func() { <-slots }()
+		defer c.serving.Delete(key)
 		ctx, cancel := context.WithTimeout(c.node.ctx, c.timeout())
 		defer cancel()
-		resp, err := c.serve(ctx, g, r)
-		resp.GroupRemoved = c.node.reconciler.wanted.Load().Removed(group)
-		if err := c.send(from, group, kindControlResponse, id, responseWithError(resp, err)); err != nil {
-			c.node.log.Debug("failed to send control response", "to", from, "error", err)
+		if err := serve(ctx, group, id, r); err != nil {
+			c.node.log.Debug("failed to send control response", "to", r.from, "error", err)
 		}
 	})
 	return nil
+}
+
+func (c *control) serveGroupRequest(ctx context.Context, group, id uint64, r controlRequest) error {
+	resp, err := c.serve(ctx, c.node.Group(group), r)
+	resp.GroupRemoved = c.node.reconciler.wanted.Load().Removed(group)
+	return c.respond(r.from, group, id, resp, err)
 }
 
 // serve executes a request on this node.
@@ -333,43 +359,21 @@ func (c *control) handleNotification(g *Group, r controlRequest) {
 	case r.Op == opPermit && r.Permit != nil:
 		g.drive.HandlePermitMessage(r.from, *r.Permit)
 	case r.Op == opRemoved && r.Membership != nil:
-		g.handleMembershipReport(r.from, r.Membership)
+		g.drive.HandleMembershipReport(r.from, r.Membership.stored())
 	case r.Op == opMoved:
 		c.node.registry.handleMoved(r.from, g.id, r.Version, r.Members)
 	}
 }
 
-// splitControl returns the ID and the JSON of a control request or response.
-func splitControl(payload []byte) (id uint64, body []byte, err error) {
-	if len(payload) < 8 || len(payload) > controlBytesMax {
-		return 0, nil, drive.ErrFrame
-	}
-	return binary.LittleEndian.Uint64(payload), payload[8:], nil
-}
-
-// decodeControl decodes a frame of kindControl.
-func decodeControl(payload []byte) (id uint64, r controlRequest, err error) {
-	id, body, err := splitControl(payload)
-	if err != nil {
-		return 0, r, err
-	}
-	if err := json.Unmarshal(body, &r); err != nil {
-		return 0, r, fmt.Errorf("%w: %w", drive.ErrFrame, err)
-	}
-	return id, r, nil
-}
-
-func (c *control) handleResponse(from uint64, payload []byte) error {
-	id, body, err := splitControl(payload)
-	if err != nil {
-		return err
-	}
+func (c *control) handleResponse(from, id uint64, kind transport.Kind, body []byte) error {
 	p, ok := c.pending.Take(id, func(p pendingRequest) bool { return p.to == from })
 	if !ok {
 		return nil // the caller has stopped waiting
 	}
 	var resp controlResponse
-	if err := json.Unmarshal(body, &resp); err != nil {
+	if kind == kindServerResponse {
+		resp.payload = body
+	} else if err := json.Unmarshal(body, &resp); err != nil {
 		close(p.response)
 		return fmt.Errorf("%w: %w", drive.ErrFrame, err)
 	}
@@ -377,12 +381,11 @@ func (c *control) handleResponse(from uint64, payload []byte) error {
 	return nil
 }
 
-func responseWithError(resp controlResponse, err error) controlResponse {
-	if err == nil {
-		return resp
+func (c *control) respond(to, group, id uint64, resp controlResponse, err error) error {
+	if err != nil {
+		resp.Code, resp.Error = drive.ErrorName(err), err.Error()
 	}
-	resp.Code, resp.Error = drive.ErrorName(err), err.Error()
-	return resp
+	return c.send(to, group, kindControlResponse, id, resp)
 }
 
 // err returns the error in the response, or nil on success.

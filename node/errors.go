@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -221,11 +220,6 @@ func AdviceOf(err error) Advice {
 
 // OutcomeOf is shorthand for AdviceOf(err).Outcome.
 func OutcomeOf(err error) Outcome { return AdviceOf(err).Outcome }
-
-// isAny reports whether err matches one of the given errors.
-func isAny(err error, these ...error) bool {
-	return slices.ContainsFunc(these, func(e error) bool { return errors.Is(err, e) })
-}
 
 // Errors returned by [Node.CreateGroup] and [Node.RemoveGroup]. The request had no effect.
 var (

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/vfs"
 )
@@ -139,7 +140,7 @@ func (n *Node) checkSnapshotDir() {
 	if err == nil {
 		_ = errors.Join(f.Close(), disk.Remove(name))
 	}
-	if err == nil || isAny(err, vfs.ErrNoSpace, vfs.ErrNoHandles) { // these two pass by themselves
+	if err == nil || drive.IsAny(err, vfs.ErrNoSpace, vfs.ErrNoHandles) { // these two pass by themselves
 		w.denied.Store(nil)
 		return
 	}

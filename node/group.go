@@ -47,8 +47,6 @@ type Group struct {
 	starting sync.WaitGroup
 	// startupWake wakes runDeferredStart, for example after a response from a peer.
 	startupWake chan struct{}
-	// reportedMembers is the newest membership from a peer that reported this node's removal.
-	reportedMembers atomic.Pointer[Membership]
 }
 
 // ID returns the group's ID.

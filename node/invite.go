@@ -14,15 +14,15 @@ const inviteTimeouts = 2
 
 // invite finds out the replica IDs of the nodes that the change adds and that are not connected. A node that does not respond is added
 // under its member ID, and later replaces that placeholder.
-func (o *operation) invite(ctx context.Context) error {
+func (o *operation) invite(ctx context.Context, members []Member) error {
 	connected := replicaid.Members(slices.Collect(maps.Keys(o.group.node.connected())))
-	for _, m := range slices.Concat(o.asked.Add, o.asked.Learn) {
+	for _, m := range members {
 		if slices.Contains(connected, m.ID) {
 			continue
 		}
 		wouldReuseID := m.ID > replicaid.RandomMemberMax && slices.Contains(o.group.membership().Removed, m.ID)
 		if id := o.replicaAt(ctx, m, !wouldReuseID); id != 0 {
-			o.runs[m.ID] = id
+			o.changer.Replicas[m.ID] = id
 		} else if wouldReuseID {
 			return fmt.Errorf("%w: node %d was removed, and a node with an ID above %d can be added again only while running "+
 				"with its previous data directory; give the node a different ID", ErrInvalidChange, m.ID, replicaid.RandomMemberMax)

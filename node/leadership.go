@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
@@ -94,19 +96,19 @@ func (g *Group) TransferLeadership(ctx context.Context, to uint64) error {
 		}
 		confirm = false
 		if answers {
-			replica := a.Membership.replicaOf(to)
+			replica := drive.ReplicaOf(a.Membership.state(), to)
 			if a.IsLeader && !a.Membership.votes(replica) {
 				return fmt.Errorf("%w: node %d is not a voter in group %d: %s", ErrInvalidChange, to,
 					g.id, a.Membership)
 			}
-			_, err = g.node.control.call(ctx, g, leader, controlRequest{Op: opTransfer, To: replica})
-			if isAny(err, ErrTransferFailed, ErrInvalidChange) {
+			_, err = g.node.control.call(ctx, g.id, leader, controlRequest{Op: opTransfer, To: replica})
+			if drive.IsAny(err, ErrTransferFailed, ErrInvalidChange) {
 				return err
 			}
 			handed = err == nil
 		}
 		// Other errors are retried: the next look shows who leads.
-		if waitErr := g.pause(ctx); waitErr != nil {
+		if waitErr := cmp.Or(g.node.sleep(ctx, g.node.options.Tick), g.drive.RetryError()); waitErr != nil {
 			return errors.Join(waitErr, err)
 		}
 	}
@@ -119,7 +121,7 @@ func (g *Group) askLeader(ctx context.Context, r controlRequest) (a controlRespo
 	if leader == raft.None {
 		return a, leader, ErrNoLeader
 	}
-	a, err = g.node.control.call(ctx, g, leader, r)
+	a, err = g.node.control.call(ctx, g.id, leader, r)
 	return a, leader, err
 }
 

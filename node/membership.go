@@ -1,10 +1,8 @@
 package node
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 
 	"go.etcd.io/raft/v3"
 
@@ -29,8 +27,6 @@ type Membership struct {
 	// NewDisks lists the members that are rejoining after losing their log. They are still listed under their previous
 	// role, but cannot be relied on to vote yet.
 	NewDisks []uint64 `json:"new_disks,omitempty"`
-
-	unplaced []uint64 // controlResponse.WithoutAddress, for planAddresses
 }
 
 // Member returns the voter or learner with the given ID.
@@ -60,21 +56,7 @@ func contains(list []Member, id uint64) bool {
 
 // String formats the member IDs for events and error messages.
 func (m *Membership) String() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "version %d", m.Version)
-	for _, part := range []struct {
-		name string
-		list []Member
-	}{{"voters", m.Voters}, {"learners", m.Learners}, {"leaving", m.Leaving}} {
-		if len(part.list) == 0 {
-			continue
-		}
-		fmt.Fprintf(&b, ", %s", part.name)
-		for _, id := range slices.Sorted(slices.Values(replicaid.Members(idsOf(part.list)))) {
-			fmt.Fprintf(&b, " %d", id)
-		}
-	}
-	return b.String()
+	return drive.FormatMembership(m.Version, idsOf(m.Voters), idsOf(m.Learners), idsOf(m.Leaving))
 }
 
 // Membership returns the membership as of this node's applied index. It is empty on a node that has not been added
@@ -96,7 +78,7 @@ func (g privateGroup) HasRemovedReplica() bool { return len(g.drive.Applier.Memb
 // membership is Membership with replica IDs, which is the form that peers exchange.
 func (g *Group) membership() Membership {
 	d := g.drive.Applier.Membership()
-	m := g.node.registry.membership(d)
+	m := membershipOf(d, g.node.registry.fill)
 	m.Removed = d.Removed
 	return m
 }
@@ -137,7 +119,7 @@ func (g *Group) onMembershipChange(d *apply.Membership, same bool) {
 	}
 	g.divergence.Forget(removed)
 	g.node.peerCommands.update()
-	m := g.node.registry.membership(d)
+	m := membershipOf(d, g.node.registry.fill)
 	for _, id := range removed {
 		g.node.control.notifyRemoved(g, id, m)
 	}
@@ -171,25 +153,9 @@ func (s *membershipLoop) askWhetherRemoved() {
 		left--
 		to := others[rand.IntN(len(others))]
 		if a, ok := g.membersAt(to); ok {
-			g.handleMembershipReport(to, a.Membership)
+			g.drive.HandleMembershipReport(to, a.Membership.stored())
 		}
 	})
-}
-
-// handleMembershipReport takes the membership that a peer has reported, and notes it if it shows that this node was removed: see
-// drive.Group.HandleMembershipReport.
-func (g *Group) handleMembershipReport(from uint64, now *Membership) {
-	self := g.node.id()
-	if now == nil || !g.drive.HandleMembershipReport(from, now.Version, now.has(self)) {
-		return
-	}
-	g.log.Info("peer reports that this node is not a member", "from", from)
-	reason := fmt.Sprintf("node %d is no longer a member: %s", g.node.options.ID, now)
-	if before := g.reportedMembers.Load(); before != nil && before.Version > now.Version {
-		now = before // this peer lags
-	}
-	g.reportedMembers.Store(now)
-	g.drive.LearnRemoval(drive.Removal{How: reason, Told: true, Version: now.Version})
 }
 
 // initialMembers returns the voters that a new group begins with, according to the options.

@@ -50,32 +50,26 @@ func (s *membershipLoop) register() {
 		s.waited = 0
 		return
 	}
-	d := g.drive.Applier.Membership()
-	all, connected := drive.AllIDs(d.ConfState), s.node.connected()
-	r := controlRequest{Op: opChange, Version: d.Version}
-	missing := 0
-	for _, id := range all {
-		m, _ := d.Member(id)
-		switch {
-		case m.Incarnation != 0:
-		case connected[id] == 0 || !g.runsOn(id, connected[id]):
-			missing++
-		default:
-			m.ID, m.Incarnation = id, connected[id]
-			own := s.node.options.configuredMember(id)
-			m.Client, m.Admin = cmp.Or(m.Client, own.Client), cmp.Or(m.Admin, own.Admin)
-			r.Members = append(r.Members, Member(m))
+	connected := s.node.connected()
+	step, isPartial := drive.RegistrationStep(g.drive.Applier.Membership(), func(id uint64) uint64 {
+		if connected[id] == 0 || !g.runsOn(id, connected[id]) {
+			return 0
 		}
-	}
-	if len(r.Members) == 0 || len(all) == 1 || len(d.ConfState.GetVotersOutgoing()) > 0 {
+		return connected[id]
+	})
+	if len(step.Changes) == 0 {
 		return
 	}
-	if missing > 0 && s.waited < registerRounds {
+	if isPartial && s.waited < registerRounds {
 		s.waited++
 		return
 	}
-	r.Steps = []confChangeSingle{{r.Members[0].ID, becomesUpdated}}
-	if _, err := s.node.control.call(s.node.ctx, g, s.node.id(), r); err != nil {
+	for i, m := range step.Members {
+		own := s.node.options.configuredMember(m.ID)
+		step.Members[i].Client, step.Members[i].Admin = cmp.Or(m.Client, own.Client), cmp.Or(m.Admin, own.Admin)
+	}
+	r := drive.GroupRequest{Kind: drive.ChangeMembers, Peer: s.node.id(), Group: g.id, ConfStep: step}
+	if _, err := s.node.control.execute(s.node.ctx, r); err != nil {
 		g.log.Debug("failed to register member data directories; will retry", "error", err)
 		return
 	}
@@ -91,7 +85,7 @@ func (g *Group) runsOn(id, incarnation uint64) bool {
 		return true
 	}
 	a, ok := g.membersAt(id)
-	return ok && a.Membership.has(id) && g.node.incarnationOf(id) == incarnation
+	return ok && a.Membership.has(id) && g.node.connected()[id] == incarnation
 }
 
 // tellAddresses sends the members' addresses to peers that this node has dialled and that do not dial back. Such a peer

@@ -9,40 +9,10 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
-	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
-
-// confCall is a pending Raft configuration change.
-type confCall struct {
-	conf    *pb.ConfChangeV2
-	version uint64
-	// done is buffered, and receives nil once the change is applied locally.
-	done chan error
-}
-
-var _ drive.ConfCall = (*confCall)(nil)
-
-func (c *confCall) ConfChange() *pb.ConfChangeV2 { return c.conf }
-func (c *confCall) Version() uint64              { return c.version }
-
-// End is called by the event loop if the change fails, and by the apply stage once it is applied.
-func (c *confCall) End(err error, isUnknown bool) {
-	switch {
-	case isUnknown && err == nil:
-		err = drive.UnknownOutcome("the replica stopped")
-	case isUnknown:
-		err = drive.UnknownOutcome(err.Error())
-	case err != nil:
-		err = drive.FromCore(err)
-	}
-	select {
-	case c.done <- err:
-	default: // End was already called
-	}
-}
 
 // serveChange proposes one configuration change on the leader, and waits until it is applied locally.
 func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
@@ -52,66 +22,34 @@ func (g *Group) serveChange(ctx context.Context, r controlRequest) error {
 	if err := g.checkShardedChange(idsOf(r.Members)); err != nil {
 		return err
 	}
-	conf := &pb.ConfChangeV2{}
-	members := make([]apply.Member, 0, len(r.Members))
-	for _, m := range r.Members {
-		members = append(members, apply.Member(m))
-	}
+	step := drive.ConfStep{Version: r.Version, Members: storedMembers(r.Members)}
 	for _, s := range r.Steps {
-		single, err := s.single()
-		if err != nil {
-			return err
+		kind := slices.Index(changeTypeNames(), s.Becomes)
+		if kind < 0 {
+			return fmt.Errorf("%w: node %d cannot become %q", ErrInvalidChange, replicaid.Member(s.ID), s.Becomes)
 		}
-		conf.Changes = append(conf.Changes, single)
-		if s.Becomes == becomesVoter {
-			if members, err = g.addIncarnation(members, s.ID); err != nil {
-				return err
-			}
+		step.Changes = append(step.Changes, &pb.ConfChangeSingle{Type: new(pb.ConfChangeType(kind)), NodeId: new(s.ID)})
+	}
+	if err := g.drive.AddIncarnations(&step, g.node.connected()); err != nil {
+		return err
+	}
+	done := make(chan error, 1)
+	finish := func(err error) {
+		select {
+		case done <- err:
+		default: // the first result counts
 		}
 	}
-	if len(members) > 0 {
-		conf.Context = apply.AppendMembers(nil, members)
-	}
-	c := &confCall{conf: conf, version: r.Version, done: make(chan error, 1)}
-	if !g.drive.Do(func(core *replica.Replica) { core.ChangeMembers(c) }) {
+	if !g.drive.ProposeStep(step, finish) {
 		return ErrClosed
 	}
-	return g.await(ctx, c.done)
+	return g.await(ctx, done)
 }
 
 // changeTypeNames returns the values of confChangeSingle.Becomes, indexed by raft's ConfChangeType.
 func changeTypeNames() []string {
 	return []string{pb.ConfChangeAddNode: becomesVoter, pb.ConfChangeAddLearnerNode: becomesLearner,
 		pb.ConfChangeRemoveNode: becomesRemoved, pb.ConfChangeUpdateNode: becomesUpdated}
-}
-
-func stepOf(s *pb.ConfChangeSingle) confChangeSingle {
-	return confChangeSingle{s.GetNodeId(), changeTypeNames()[s.GetType()]}
-}
-
-func (s confChangeSingle) single() (*pb.ConfChangeSingle, error) {
-	kind := slices.Index(changeTypeNames(), s.Becomes)
-	if kind < 0 {
-		return nil, fmt.Errorf("%w: node %d cannot become %q", ErrInvalidChange, replicaid.Member(s.ID), s.Becomes)
-	}
-	return &pb.ConfChangeSingle{Type: new(pb.ConfChangeType(kind)), NodeId: new(s.ID)}, nil
-}
-
-// addIncarnation adds a new voter's incarnation to members. The promotion and the incarnation are committed in the same
-// entry, so a different data directory can never vote under this replica ID.
-func (g *Group) addIncarnation(members []apply.Member, id uint64) ([]apply.Member, error) {
-	i := slices.IndexFunc(members, func(m apply.Member) bool { return m.ID == id })
-	if i < 0 {
-		m, _ := g.drive.Applier.Membership().Member(id)
-		m.ID = id
-		i, members = len(members), append(members, m)
-	}
-	incarnation := g.node.incarnationOf(id)
-	if incarnation == 0 {
-		return nil, fmt.Errorf("%w: node %d is not connected", ErrChangePending, replicaid.Member(id))
-	}
-	members[i].Incarnation = incarnation
-	return members, nil
 }
 
 // await waits for a result from the event loop or the apply stage.
@@ -180,15 +118,12 @@ func (n *Node) connected() map[uint64]uint64 {
 	return list
 }
 
-// incarnationOf returns the incarnation of a node, or 0 if it is not connected.
-func (n *Node) incarnationOf(id uint64) uint64 { return n.connected()[id] }
-
 // exactEntriesMax is the largest number of entries whose bytes are counted. Beyond it the bytes are estimated.
-const exactEntriesMax = promotionLagEntriesMax
+const exactEntriesMax = drive.PromotionLagEntriesMax
 
 func (g *Group) progressOf(p replica.Progress, last uint64,
-	connected map[uint64]uint64) memberProgress {
-	progress := memberProgress{ID: p.ID, Match: p.Match, Snapshot: p.Snapshot,
+	connected map[uint64]uint64) drive.Progress {
+	progress := drive.Progress{ID: p.ID, Match: p.Match, Snapshot: p.Snapshot,
 		Connected: connected[p.ID] != 0, Replicating: p.State == tracker.StateReplicate}
 	progress.Entries = last - min(p.Match, last)
 	progress.Bytes = g.bytesAfter(p.Match, last)
@@ -198,7 +133,7 @@ func (g *Group) progressOf(p replica.Progress, last uint64,
 // queryApplied adds the apply lag of joining members to their progress. The match index is not sufficient, because a member
 // acknowledges entries while it is still restoring a snapshot. During the restore it would fail the liveness check that
 // precedes a promotion (internal/raft/replica/poll.go).
-func (g *Group) queryApplied(ctx context.Context, members []memberProgress, joining []uint64, commit uint64) {
+func (g *Group) queryApplied(ctx context.Context, members []drive.Progress, joining []uint64, commit uint64) {
 	ctx, cancel := context.WithTimeout(ctx, g.node.drive.ElectionTimeout())
 	defer cancel()
 	var wg sync.WaitGroup
@@ -209,7 +144,7 @@ func (g *Group) queryApplied(ctx context.Context, members []memberProgress, join
 			continue
 		}
 		wg.Go(func() {
-			resp, err := g.node.control.call(ctx, g, m.ID, controlRequest{Op: opMembers})
+			resp, err := g.node.control.call(ctx, g.id, m.ID, controlRequest{Op: opMembers})
 			if err != nil {
 				m.Replicating = false // not known to be ready
 				return

@@ -230,7 +230,7 @@ var (
 )
 
 func (h handler) PeerLost(peer uint64) {
-	h.node.events.lost(peer, h.node.incarnationOf(peer) != 0)
+	h.node.events.lost(peer, h.node.connected()[peer] != 0)
 	h.node.drive.FailForwards(peer)
 	h.node.control.peerDisconnected(peer)
 	h.node.groups.each(func(g *Group) { g.drive.PeerDisconnected(peer) })

@@ -76,19 +76,19 @@ func (c *control) callUntilSilent(ctx context.Context, group, peer uint64, reque
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		for c.pause(ctx) && !c.isSilent(peer) {
+		for c.node.sleep(ctx, c.node.options.Tick) == nil && !c.isSilent(peer) {
 		}
 		cancel()
 	}()
 	again := time.NewTicker(c.node.drive.ElectionTimeout() / 2)
 	defer again.Stop()
 	for {
-		a, err := c.callWithResend(ctx, group, peer, controlRequest{Op: opServerRequest, Payload: request}, again.C)
+		a, err := c.callPeer(ctx, group, peer, controlRequest{Op: opServerRequest, Payload: request}, again.C)
 		if err == nil || a.Code != "" && !errors.Is(err, drive.ErrBusy) {
 			return a.payload, nil
 		}
 		switch {
-		case c.pause(ctx):
+		case c.node.sleep(ctx, c.node.options.Tick) == nil:
 		case c.isSilent(peer):
 			return nil, nil
 		default:
@@ -97,65 +97,17 @@ func (c *control) callUntilSilent(ctx context.Context, group, peer uint64, reque
 	}
 }
 
-// pause waits for a tick, and reports false if ctx ends or the node closes first.
-func (c *control) pause(ctx context.Context) bool {
-	select {
-	case <-time.After(c.node.options.Tick):
-		return true
-	case <-ctx.Done():
-	case <-c.node.stopping:
+// serveServerRequest passes a request to package server, and sends the response. The peer retries after drive.ErrBusy.
+func (c *control) serveServerRequest(ctx context.Context, group, id uint64, r controlRequest) error {
+	response := c.node.options.peerRPC.HandleRequest(ctx, group, r.Payload)
+	if ctx.Err() != nil || c.wouldDelayAppends(r.from, response) { // the response may be incomplete if ctx has ended
+		return c.respond(r.from, group, id, controlResponse{}, drive.ErrBusy)
 	}
-	return false
-}
-
-// serverRequestID is the same for a peer's request and its repetitions.
-type serverRequestID struct{ from, id uint64 }
-
-// handleServerRequest handles a request on a goroutine of its own. A peer that is told that this node is busy retries.
-func (c *control) handleServerRequest(from, group, id uint64, request []byte) error {
-	key := serverRequestID{from, id}
-	if _, isRepeated := c.activeServerRequests.Load(key); isRepeated {
-		return nil // the response is still being worked on
-	}
-	busy := responseWithError(controlResponse{}, drive.ErrBusy)
-	select {
-	case c.incomingServerRequests <- struct{}{}:
-	default:
-		return c.send(from, group, kindControlResponse, id, busy)
-	}
-	c.activeServerRequests.Store(key, nil)
-	c.node.background.Go(func() {
-		defer func() { <-c.incomingServerRequests }()
-		defer c.activeServerRequests.Delete(key)
-		ctx, cancel := context.WithTimeout(c.node.ctx, c.timeout())
-		defer cancel()
-		response := c.node.options.peerRPC.HandleRequest(ctx, group, request)
-		var err error
-		if ctx.Err() != nil || c.wouldDelayAppends(from, response) { // the response may be incomplete if ctx has ended
-			err = c.send(from, group, kindControlResponse, id, busy)
-		} else {
-			err = c.node.transport.Send(from, group, kindServerResponse, append(binary.LittleEndian.AppendUint64(nil, id), response...))
-		}
-		if err != nil {
-			c.node.log.Debug("failed to respond to control request", "to", from, "error", err)
-		}
-	})
-	return nil
+	return c.node.transport.Send(r.from, group, kindServerResponse, append(binary.LittleEndian.AppendUint64(nil, id), response...))
 }
 
 // wouldDelayAppends reports whether a response is large and the link to a peer is congested. The peer retries after a timeout, so on a
 // slow link the responses would otherwise fill the queue until it drops appends.
 func (c *control) wouldDelayAppends(peer uint64, response []byte) bool {
 	return len(response) > controlBytesMax && c.node.peer(peer).QueueBytes > peerrpc.ResponseBytesMax
-}
-
-// handleServerResponse passes a response to its caller, if that still waits.
-func (c *control) handleServerResponse(from uint64, payload []byte) error {
-	if len(payload) < 8 || len(payload) > 8+peerrpc.ResponseBytesMax {
-		return drive.ErrFrame
-	}
-	if a, ok := c.pending.Take(binary.LittleEndian.Uint64(payload), func(a pendingRequest) bool { return a.to == from }); ok {
-		a.response <- controlResponse{payload: payload[8:]}
-	}
-	return nil
 }

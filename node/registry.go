@@ -291,25 +291,3 @@ func (r *registry) present(m Member) Member {
 	named.ID, named.Incarnation = m.ID, m.Incarnation
 	return named
 }
-
-// membership converts the stored membership of a group, with each member completed by fill.
-func (r *registry) membership(d *apply.Membership) Membership {
-	list := func(of []uint64, without ...[]uint64) []Member {
-		members := []Member{}
-		for _, id := range slices.Sorted(slices.Values(of)) {
-			if slices.ContainsFunc(without, func(l []uint64) bool { return slices.Contains(l, id) }) {
-				continue
-			}
-			m, _ := d.Member(id)
-			members = append(members, r.fill(m, id))
-		}
-		return members
-	}
-	s := d.ConfState
-	m := Membership{Version: d.Version, Voters: list(s.GetVoters()),
-		Learners: list(s.GetLearners()), Joint: len(s.GetVotersOutgoing()) > 0}
-	if m.Joint {
-		m.Leaving = list(s.GetVotersOutgoing(), s.GetVoters())
-	}
-	return m
-}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -87,12 +86,8 @@ func (r *rejoiner) execute(ctx context.Context, request drive.RejoinRequest) *dr
 		n.groups.each(func(g *Group) { signal(g.startupWake) })
 	default:
 		r.requestSlots <- struct{}{}
-		resp, err := r.call(ctx, request)
+		response.Report, response.Err = r.call(ctx, request.GroupRequest)
 		<-r.requestSlots
-		response.Report, response.Err = r.reportOf(resp), err
-		if resp.Membership == nil {
-			response.Err = cmp.Or(response.Err, drive.ErrFrame)
-		}
 	}
 	return response
 }
@@ -121,66 +116,35 @@ func (h handler) CheckHandshake(received transport.Handshake) error {
 	return h.node.drive.CheckCluster(&peer.Identity)
 }
 
-// call sends a control request to a peer, where control.serve handles it, and waits for the response. The leader responds to
-// a membership change after applying it.
-func (r *rejoiner) call(ctx context.Context, request drive.RejoinRequest) (controlResponse, error) {
-	n, g := r.node, r.node.Group(request.Group)
-	if request.Kind == drive.Inspect { // works even if the group is not running locally
-		resp, err := n.control.query(request.Group, request.Peer, controlRequest{Op: opInspect})
-		if resp.Membership != nil {
-			n.dialMembers(resp.Membership)
-		}
-		return resp, err
-	}
-	if g == nil {
-		return controlResponse{}, ErrGroupRemoved
-	}
-	if request.Kind == drive.InspectLeader {
-		return n.control.call(ctx, g, request.Peer, controlRequest{Op: opInspect, Joining: []uint64{n.id()}})
-	}
-	change := controlRequest{Op: opChange, Version: request.Version}
-	for _, c := range request.Changes {
-		change.Steps = append(change.Steps, stepOf(c))
-	}
-	for _, m := range request.Members {
-		change.Members = append(change.Members, Member(m))
-	}
-	return n.control.call(ctx, g, request.Peer, change)
-}
-
-// reportOf converts a control response for drive.Rejoin.
-func (r *rejoiner) reportOf(resp controlResponse) drive.GroupReport {
+// call executes a request, and replaces the reported addresses with those that this node may store.
+func (r *rejoiner) call(ctx context.Context, request drive.GroupRequest) (drive.GroupReport, error) {
 	n := r.node
-	report := drive.GroupReport{Leader: resp.Leader, IsLeader: resp.IsLeader, IsRemoved: resp.GroupRemoved}
-	if resp.Membership == nil {
-		return report
+	if request.Kind != drive.Inspect && n.Group(request.Group) == nil {
+		return drive.GroupReport{}, ErrGroupRemoved
 	}
-	report.Membership = &apply.Membership{Version: resp.Membership.Version, ConfState: resp.Membership.state()}
-	for _, m := range resp.Membership.all() {
+	report, err := n.control.execute(ctx, request)
+	if report.Membership == nil {
+		return report, err
+	}
+	if request.Kind == drive.Inspect {
+		n.dialMembers(report.Membership.Members)
+	}
+	for i := range report.Membership.Members {
+		m := &report.Membership.Members[i]
 		if m.Address == "" { // the peer does not know the address, so this node has to supply it
 			configured := n.options.configuredMember(m.ID)
 			m.Address, m.Client, m.Admin = configured.Address, configured.Client, configured.Admin
-		} else if slices.Contains(resp.WithoutAddress, m.ID) {
+		} else if slices.Contains(report.WithoutAddress, m.ID) {
 			m.Address = "" // the peer has the address in its configuration; keep it out of the log
 		}
-		report.Membership.Members = append(report.Membership.Members, apply.Member(m))
 	}
-	slices.SortFunc(report.Membership.Members, func(a, b apply.Member) int { return cmp.Compare(a.ID, b.ID) })
-	for _, p := range resp.Progress {
-		if p.Connected {
-			report.Connected = append(report.Connected, p.ID)
-		}
-		if p.ID == n.id() {
-			report.CaughtUp = p.isCaughtUp()
-		}
-	}
-	return report
+	return report, err
 }
 
 // dialMembers connects to the members that are missing from this node's options. They would not dial a replica that is not
 // in their membership yet.
-func (n *Node) dialMembers(membership *Membership) {
-	for _, m := range membership.all() {
+func (n *Node) dialMembers(members []apply.Member) {
+	for _, m := range members {
 		if m.Address != "" && n.peer(m.ID).ID == 0 && n.options.configuredMember(m.ID).Address == "" {
 			n.transport.SetPeer(m.ID, m.Address)
 		}

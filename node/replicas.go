@@ -6,6 +6,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
 )
@@ -30,14 +32,6 @@ func (n *Node) Peers() (list []transport.PeerStats) {
 	return list
 }
 
-// replicasOf returns the replicas of a member, voters first.
-func (m *Membership) replicasOf(member uint64) []uint64 {
-	return slices.DeleteFunc(idsOf(slices.Concat(m.Voters, m.Leaving, m.Learners)), func(id uint64) bool { return !replicaid.Same(id, member) })
-}
-
-// replicaOf returns the replica that represents a member, or the member ID if the membership has none.
-func (m *Membership) replicaOf(member uint64) uint64 { return append(m.replicasOf(member), member)[0] }
-
 // state returns the membership as a raft configuration. In a joint one the outgoing voters are approximated by Voters
 // and Leaving, because Membership does not record which voters are new.
 func (m *Membership) state() *pb.ConfState {
@@ -48,14 +42,46 @@ func (m *Membership) state() *pb.ConfState {
 	return s
 }
 
+// stored converts a membership with replica IDs to the form that package drive uses.
+func (m *Membership) stored() *apply.Membership {
+	d := &apply.Membership{Version: m.Version, ConfState: m.state(), Members: storedMembers(m.all()), Removed: m.Removed}
+	slices.SortFunc(d.Members, func(a, b apply.Member) int { return cmp.Compare(a.ID, b.ID) })
+	return d
+}
+
+func storedMembers(members []Member) (list []apply.Member) {
+	for _, m := range members {
+		list = append(list, apply.Member(m))
+	}
+	return list
+}
+
+// membershipOf is the inverse of stored, but omits Removed. fill converts the metadata of one replica, which may be empty.
+func membershipOf(d *apply.Membership, fill func(m apply.Member, id uint64) Member) Membership {
+	list := func(ids []uint64) []Member {
+		members := []Member{}
+		for _, id := range slices.Sorted(slices.Values(ids)) {
+			m, _ := d.Member(id)
+			members = append(members, fill(m, id))
+		}
+		return members
+	}
+	s := d.ConfState
+	m := Membership{Version: d.Version, Voters: list(s.GetVoters()), Learners: list(s.GetLearners())}
+	if len(s.GetVotersOutgoing()) > 0 {
+		m.Joint, m.Leaving = true, list(drive.Leaving(s))
+	}
+	return m
+}
+
 // public returns the membership with ids of members, each listed once.
 func (m *Membership) public() Membership {
-	p := Membership{Version: m.Version, Joint: m.Joint}
+	p, state := Membership{Version: m.Version, Joint: m.Joint}, m.state()
 	members := func(replicas []Member) []Member {
 		list := replicas[:0:0]
 		for _, one := range replicas {
 			member := replicaid.Member(one.ID)
-			if m.replicaOf(member) == one.ID {
+			if drive.ReplicaOf(state, member) == one.ID {
 				one.ID = member
 				list = append(list, one)
 			} else if (m.learns(one.ID) || m.Joint) && !slices.Contains(p.NewDisks, member) {
@@ -68,7 +94,7 @@ func (m *Membership) public() Membership {
 	p.Voters, p.Learners, p.Leaving = members(m.Voters), members(m.Learners), members(m.Leaving)
 	slices.Sort(p.NewDisks)
 	for _, member := range replicaid.Members(m.Removed) {
-		if len(m.replicasOf(member)) == 0 && !slices.Contains(p.Removed, member) {
+		if !p.has(member) && !slices.Contains(p.Removed, member) {
 			p.Removed = append(p.Removed, member)
 		}
 	}

@@ -1,12 +1,34 @@
 package node
 
 import (
+	"slices"
+
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/placement"
 )
 
 // ShardMap returns this node's view of where the shards are. It is empty if the cluster is not sharded.
 func (n privateNode) ShardMap() *placement.Map { return n.drive.ShardMap() }
+
+// ShardPlan returns the replica IDs of the voters of group 1, and the planner's latest decision, which is nil on other nodes.
+func (n privateNode) ShardPlan() (voters []uint64, decision *placement.Decision) {
+	if first, err := n.firstGroup(); err == nil {
+		voters = idsOf(first.membership().Voters)
+	}
+	return voters, n.drive.ShardPlan()
+}
+
+// isMoving returns the value of Status.Moving.
+func (g *Group) isMoving() bool {
+	if !g.node.drive.IsShard(g.id) || g.drive.Failure() != nil || g.drive.IsLeader() {
+		return false
+	}
+	if g.drive.NodeRemoved() || g.drive.RemovalUnconfirmed() { // the shard map lags
+		return true
+	}
+	s, isKnown := g.node.drive.ShardMap().Shard(g.id)
+	return isKnown && !slices.Contains(s.Voters, g.node.id())
+}
 
 var _ drive.SnapshotMeter = groupEnvironment{}
 

@@ -233,7 +233,7 @@ func (s *snapshots) checkCorruption(index uint64, err error) {
 	if errors.Is(err, transport.ErrSnapshotRefused) {
 		err = s.group.node.verifySnapshot(s.group.id, index)
 	}
-	if _, isCorrupt := errors.AsType[*snap.CorruptionError](err); isCorrupt || isAny(err, snap.ErrNotFound, fs.ErrNotExist) {
+	if _, isCorrupt := errors.AsType[*snap.CorruptionError](err); isCorrupt || drive.IsAny(err, snap.ErrNotFound, fs.ErrNotExist) {
 		s.group.drive.MarkSnapshotCorrupt(index)
 	}
 }

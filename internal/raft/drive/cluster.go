@@ -130,7 +130,7 @@ func (r *Rejoin) probeDueNodes() {
 			continue
 		}
 		c.isProbing = true
-		r.request(RejoinRequest{Kind: Probe, Peer: c.member, probed: c, proposalNumber: r.proposalNumber})
+		r.request(RejoinRequest{GroupRequest: GroupRequest{Kind: Probe, Peer: c.member}, probed: c, proposalNumber: r.proposalNumber})
 	}
 }
 

@@ -3,6 +3,7 @@ package drive
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/connectraft/connect/internal/raft/apply"
@@ -235,6 +236,11 @@ func isNotLeaderReply(reply byte) bool {
 		return true
 	}
 	return false
+}
+
+// IsAny reports whether err matches one of the targets.
+func IsAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
 // UnknownOutcome returns an ErrUnknown with the reason why the outcome is not known.

@@ -108,6 +108,8 @@ type Lifecycle struct {
 	failed atomic.Pointer[failure]
 	// removal is a peer's report that this node was removed from the group, or nil.
 	removal atomic.Pointer[Removal]
+	// reportedMembership is the newest membership from a peer that reported this node's removal.
+	reportedMembership atomic.Pointer[apply.Membership]
 	// leaderlessRounds counts the consecutive calls of PeersToQueryForRemoval that found no leader.
 	leaderlessRounds int
 }

@@ -52,6 +52,40 @@ func OtherVoters(c *pb.ConfState, self uint64) []uint64 {
 	return slices.DeleteFunc(slices.Compact(list), func(id uint64) bool { return replicaid.Same(id, self) })
 }
 
+// replicasOf returns the replicas of a member, voters first. In a joint configuration it may list a replica twice.
+func replicasOf(c *pb.ConfState, member uint64) []uint64 {
+	all := slices.Concat(c.GetVoters(), c.GetVotersOutgoing(), c.GetLearners())
+	return slices.DeleteFunc(all, func(id uint64) bool { return !replicaid.Same(id, member) })
+}
+
+// ReplicaOf returns the replica that represents a member, or the member ID if the configuration has none.
+func ReplicaOf(c *pb.ConfState, member uint64) uint64 {
+	return append(replicasOf(c, member), member)[0]
+}
+
+// Leaving returns the outgoing voters that are not also incoming voters.
+func Leaving(c *pb.ConfState) []uint64 {
+	return slices.DeleteFunc(slices.Clone(c.GetVotersOutgoing()), func(id uint64) bool { return slices.Contains(c.GetVoters(), id) })
+}
+
+// FormatMembership formats the member IDs of a membership for events and error messages.
+func FormatMembership(version uint64, voters, learners, leaving []uint64) string {
+	list := func(role string, replicas []uint64) (text string) {
+		if len(replicas) > 0 {
+			text = ", " + role
+		}
+		for _, id := range slices.Sorted(slices.Values(replicaid.Members(replicas))) {
+			text += fmt.Sprintf(" %d", id)
+		}
+		return text
+	}
+	return fmt.Sprintf("version %d", version) + list("voters", voters) + list("learners", learners) + list("leaving", leaving)
+}
+
+func describeMembership(d *apply.Membership) string {
+	return FormatMembership(d.Version, d.ConfState.GetVoters(), d.ConfState.GetLearners(), Leaving(d.ConfState))
+}
+
 // IsQuorum reports whether the voters for which has is true are a quorum. A joint configuration needs both
 // majorities.
 func IsQuorum(c *pb.ConfState, has func(id uint64) bool) bool {
@@ -204,11 +238,25 @@ func (g *Group) outdated(removal *Removal) bool {
 	return d.Version > removal.Version && IsMember(d.ConfState, g.Node.ID())
 }
 
-// HandleMembershipReport takes a membership that a peer has reported: its version, and whether it has this node. It reports
+// HandleMembershipReport records this node's removal if the membership that a peer has reported proves it.
+func (g *Group) HandleMembershipReport(from uint64, d *apply.Membership) {
+	if !g.provesRemoval(from, d.Version, IsMember(d.ConfState, g.Node.ID())) {
+		return
+	}
+	g.Logger.Info("peer reports that this node is not a member", "from", from)
+	reason := fmt.Sprintf("node %d is no longer a member: %s", g.Node.Member, describeMembership(d))
+	if before := g.reportedMembership.Load(); before != nil && before.Version > d.Version {
+		d = before // this peer lags
+	}
+	g.reportedMembership.Store(d)
+	g.LearnRemoval(Removal{How: reason, Told: true, Version: d.Version})
+}
+
+// provesRemoval takes a membership that a peer has reported: its version, and whether it has this node. It reports
 // whether that proves this node's removal. A peer reports only what is committed, so a newer version without this node
 // does. So does the same version from a remaining member, if this node has applied its removal and waits for
 // confirmation. If the membership has this node, a rejection by the same peer is withdrawn.
-func (g *Group) HandleMembershipReport(from, version uint64, has bool) bool {
+func (g *Group) provesRemoval(from, version uint64, has bool) bool {
 	d := g.Applier.Membership()
 	if has {
 		if removal := g.removal.Load(); removal != nil && removal.By == from && g.removal.CompareAndSwap(removal, nil) {

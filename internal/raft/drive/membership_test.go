@@ -202,11 +202,11 @@ func TestRefusalIsTakenBack(t *testing.T) {
 	if d.Removal() == nil || !slices.Equal(asked, []uint64{2, 3}) { // node 3 may know, and take its connections
 		t.Errorf("refused by node 2, the node counts as removed: %v, and asks %v", d.Removal() != nil, asked)
 	}
-	d.HandleMembershipReport(3, 1, true)
+	d.provesRemoval(3, 1, true)
 	if d.Removal() == nil {
 		t.Error("the refusal of node 2 ends with the word of node 3, which may have been removed too")
 	}
-	d.HandleMembershipReport(2, 1, true)
+	d.provesRemoval(2, 1, true)
 	if d.Removal() != nil {
 		t.Error("the node still counts as removed when node 2 takes it for a member")
 	}

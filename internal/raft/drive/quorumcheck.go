@@ -44,7 +44,7 @@ func (r *Rejoin) continueQuorumCheck() {
 	peers := slices.Sorted(slices.Values(r.node.Network.Peers()))
 	s.pending, s.reports, s.isRemoved, s.isUnused = len(peers), map[uint64]GroupReport{}, false, false
 	for _, peer := range peers {
-		r.request(RejoinRequest{Kind: Inspect, Peer: peer, Group: s.groups[s.confirmed], quorumCheck: s})
+		r.request(RejoinRequest{GroupRequest: GroupRequest{Kind: Inspect, Peer: peer, Group: s.groups[s.confirmed]}, quorumCheck: s})
 	}
 	if len(peers) == 0 {
 		r.evaluateGroup()

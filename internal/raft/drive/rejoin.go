@@ -7,9 +7,6 @@ import (
 	"slices"
 	"time"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
-	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/transport"
@@ -95,32 +92,10 @@ type RejoinInput struct {
 	Response *RejoinResponse
 }
 
-// RequestKind says what a RejoinRequest asks for.
-type RequestKind int
-
-const (
-	// Probe asks for the Status of the configured member Peer.
-	Probe RequestKind = iota
-	// Inspect asks Peer for a Report on Group, with a short timeout.
-	Inspect
-	// InspectLeader is Inspect for the presumed leader. It also asks for this replica's progress, which may take longer.
-	InspectLeader
-	// ChangeMembers asks the leader Peer to propose Changes as one Raft configuration change, provided that the membership is still
-	// at Version. Members has the addresses to store. Raft leaves a joint configuration automatically.
-	ChangeMembers
-	// WriteDisk asks the caller to run Write with exclusive access to the log, and then to wake the waiting groups. They start as
-	// soon as the log has a UUID and is not retired.
-	WriteDisk
-)
-
 // RejoinRequest is work that Step asks for. Requests may run concurrently, and each needs exactly one RejoinResponse.
 type RejoinRequest struct {
-	Kind        RequestKind
-	Peer, Group uint64
-	Version     uint64
-	Changes     []*pb.ConfChangeSingle
-	Members     []apply.Member
-	Write       func() error
+	GroupRequest
+	Write func() error
 
 	// The remaining fields tell Step what the response is for.
 	probed         *configuredNode
@@ -135,17 +110,6 @@ type RejoinResponse struct {
 	Err    error
 	Status NodeStatus
 	Report GroupReport
-}
-
-// GroupReport is a peer's view of a group.
-type GroupReport struct {
-	Membership *apply.Membership // as applied by the peer; nil if the request failed
-	Leader     uint64
-	IsRemoved  bool // the group was removed from the cluster
-	// IsLeader is true if the peer is the leader and has applied an entry of its term. Only then are Connected and CaughtUp set.
-	IsLeader  bool
-	Connected []uint64 // the replicas that the leader is connected to
-	CaughtUp  bool     // the replica that asks lacks only a few entries
 }
 
 // Condition is the status of Rejoin: the reasons why the node cannot serve yet. Other goroutines read it.
@@ -490,7 +454,7 @@ func (r *Rejoin) request(request RejoinRequest) { r.requests = append(r.requests
 // writeDisk requests a write. No transition runs until it has finished, so write may modify fields that only transitions use.
 func (r *Rejoin) writeDisk(write func() error) {
 	r.isWriting = true
-	r.request(RejoinRequest{Kind: WriteDisk, Write: write})
+	r.request(RejoinRequest{GroupRequest: GroupRequest{Kind: WriteDisk}, Write: write})
 }
 
 func (r *Rejoin) handleResponse(response *RejoinResponse) {

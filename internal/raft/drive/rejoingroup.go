@@ -119,9 +119,9 @@ func (r *Rejoin) inspectGroups() {
 		case r.groups.requestPending[g.ID]: // wait for the pending response
 		case progress != nil && progress.state == memberAbsent && r.round%memberAbsentRounds != 0: // poll less often
 		case leader != 0 && !g.NodeRemoved():
-			r.queryGroup(g, RejoinRequest{Kind: InspectLeader, Peer: leader})
+			r.queryGroup(g, GroupRequest{Kind: InspectLeader, Peer: leader, Joining: []uint64{n.ID()}})
 		case len(peers) > 0: // a replica outside the group gets no heartbeats, so ask any peer for the leader
-			r.queryGroup(g, RejoinRequest{Kind: Inspect, Peer: peers[n.Process.Random()%uint64(len(peers))]})
+			r.queryGroup(g, GroupRequest{Kind: Inspect, Peer: peers[n.Process.Random()%uint64(len(peers))]})
 		}
 	})
 }
@@ -139,10 +139,10 @@ func (r *Rejoin) needsReport(g *Group) bool {
 	return replicaid.JoinedAfterBootstrap(self)
 }
 
-func (r *Rejoin) queryGroup(g *Group, request RejoinRequest) {
-	request.Group, request.group = g.ID, g
+func (r *Rejoin) queryGroup(g *Group, request GroupRequest) {
+	request.Group = g.ID
 	r.groups.requestPending[g.ID] = true
-	r.request(request)
+	r.request(RejoinRequest{GroupRequest: request, group: g})
 }
 
 func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
@@ -160,7 +160,7 @@ func (r *Rejoin) handleGroupResponse(response *RejoinResponse) {
 	}
 	switch {
 	case response.Kind == Inspect && report.Leader != 0:
-		r.queryGroup(g, RejoinRequest{Kind: InspectLeader, Peer: report.Leader})
+		r.queryGroup(g, GroupRequest{Kind: InspectLeader, Peer: report.Leader, Joining: []uint64{r.node.ID()}})
 	case response.Kind == InspectLeader && report.IsLeader:
 		r.stepGroup(g, response.Peer, report)
 	}
@@ -195,7 +195,7 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 
 	// Publish the progress for the status.
 	hasPredecessor := len(predecessors(members, self)) > 0
-	isCatchingUpAfterManualAdd := obstacle == needsOperator && isListed && !report.CaughtUp
+	isCatchingUpAfterManualAdd := obstacle == needsOperator && isListed && !report.ProgressOf(self).isCaughtUp()
 	switch {
 	case !hasPredecessor:
 	case obstacle == "" || isCatchingUpAfterManualAdd:
@@ -218,39 +218,32 @@ func (r *Rejoin) stepGroup(g *Group, leader uint64, report *GroupReport) {
 	if obstacle != "" || r.isReplaced() {
 		return
 	}
-	if request := n.nextChange(p.state, report); len(request.Changes) > 0 {
-		request.Kind, request.Peer, request.Version = ChangeMembers, leader, members.Version
-		r.queryGroup(g, request)
+	if step := n.rejoinStep(p.state, report); len(step.Changes) > 0 {
+		r.queryGroup(g, GroupRequest{Kind: ChangeMembers, Peer: leader, ConfStep: step})
 	}
 }
 
-// nextChange returns the Changes and Members of the next step in a group.
-func (n *Node) nextChange(state groupState, report *GroupReport) (request RejoinRequest) {
+// rejoinStep returns the next step in a group, which is empty if the replica has to wait.
+func (n *Node) rejoinStep(state groupState, report *GroupReport) ConfStep {
 	self, members := n.ID(), report.Membership
-	remove := OtherReplicas(members.ConfState, self)
+	step, remove := ConfStep{Version: members.Version}, OtherReplicas(members.ConfState, self)
 	switch {
-	case len(members.ConfState.GetVotersOutgoing()) > 0 || state == memberAbsent:
-		return RejoinRequest{}
+	case isJoint(members) || state == memberAbsent:
+		return ConfStep{}
 	case state == joining:
 		m, _ := members.Member(remove[0]) // copy the predecessor's addresses
 		m.ID, m.Incarnation = self, n.AdvertisedIdentity().Incarnation
-		request.Members = []apply.Member{m}
-		request.Changes = append(request.Changes, single(pb.ConfChangeAddLearnerNode, self))
+		step.Members = []apply.Member{m}
+		step.add(pb.ConfChangeAddLearnerNode, self)
 		// A voting predecessor is removed only in the promotion, so that the number of voters never changes.
 		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })
-	case state == learning && !report.CaughtUp:
-		return RejoinRequest{}
+	case state == learning && !report.ProgressOf(self).isCaughtUp():
+		return ConfStep{}
 	case state == learning:
-		request.Changes = append(request.Changes, single(pb.ConfChangeAddNode, self))
+		step.add(pb.ConfChangeAddNode, self)
 	}
-	for _, id := range remove {
-		request.Changes = append(request.Changes, single(pb.ConfChangeRemoveNode, id))
-	}
-	return request
-}
-
-func single(kind pb.ConfChangeType, id uint64) *pb.ConfChangeSingle {
-	return &pb.ConfChangeSingle{Type: &kind, NodeId: &id}
+	step.add(pb.ConfChangeRemoveNode, remove...)
+	return step
 }
 
 // wasDialedForOtherReplica reports whether a listed peer has dialed this address expecting another listed replica.
@@ -269,7 +262,7 @@ func (r *Rejoin) wasDialedForOtherReplica(members *apply.Membership) bool {
 func (r *Rejoin) replacementBlocker(report *GroupReport, addressConfirmed bool) string {
 	n, now := r.node, r.node.Peers.Ticks()
 	others := OtherReplicas(report.Membership.ConfState, n.ID())
-	isConnected := func(id uint64) bool { return slices.Contains(report.Connected, id) }
+	isConnected := func(id uint64) bool { return report.ProgressOf(id).Connected }
 	silence := n.ReplaceAfter // the shortest time since one of the other replicas was seen, capped at ReplaceAfter
 	for _, id := range others {
 		if _, isKnown := r.groups.lastSeenAt[id]; !isKnown || isConnected(id) {

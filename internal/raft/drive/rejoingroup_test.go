@@ -41,11 +41,9 @@ func (k rejoiner) applies(members *pb.ConfState) {
 func (k rejoiner) after(ticks int64, l leaderView) string {
 	k.Node.Peers.now.Add(ticks)
 	r := k.rejoin
-	report := &GroupReport{Membership: &apply.Membership{Version: 9, ConfState: l.Members}, IsLeader: true, CaughtUp: l.CaughtUp}
+	report := &GroupReport{Membership: &apply.Membership{Version: 9, ConfState: l.Members}, IsLeader: true}
 	for _, id := range AllIDs(l.Members) {
-		if l.Connected(id) {
-			report.Connected = append(report.Connected, id)
-		}
+		report.Progress = append(report.Progress, Progress{ID: id, Connected: id == k.Node.ID() || l.Connected(id), Replicating: l.CaughtUp})
 		if l.Dialled(id) {
 			r.dialsForOtherReplicas[dialForOtherReplica{peer: 2, incarnation: 7, target: id}] = k.Node.Peers.Ticks()
 		}

@@ -63,8 +63,7 @@ func (n *Node) queueShardStep(from uint64, step placement.Step) {
 		case step.Remove == n.ID():
 			g.handOverShard(core) // the planner repeats the step on the next leader
 		default:
-			added, _ := nodes.Member(step.Add)
-			core.ChangeMembers(&shardChange{group: g, step: step, incarnation: added.Incarnation})
+			g.proposeShardStep(core, step, nodes)
 		}
 	})
 }
@@ -126,34 +125,23 @@ func (g *Group) handOverShard(core *replica.Replica) {
 	h.backoff.start(n.Peers.Ticks(), int64(n.ElectionTicks))
 }
 
-// shardChange is the ConfCall of a step.
-type shardChange struct {
-	group *Group
-	step  placement.Step
-	// incarnation identifies the data directory of step.Add. Addresses are stored only in group 1.
-	incarnation uint64
-}
-
-func (c *shardChange) Version() uint64 { return c.step.Version }
-
-func (c *shardChange) ConfChange() *pb.ConfChangeV2 {
-	change := &pb.ConfChangeV2{}
-	if c.step.Add != 0 {
+func (g *Group) proposeShardStep(core *replica.Replica, step placement.Step, nodes *apply.Membership) {
+	s := ConfStep{Version: step.Version}
+	if step.Add != 0 {
 		kind := pb.ConfChangeAddLearnerNode
-		if c.step.IsSwap() {
+		if step.IsSwap() {
 			kind = pb.ConfChangeAddNode
 		}
-		change.Changes = append(change.Changes, single(kind, c.step.Add))
-		change.Context = apply.AppendMembers(nil, []apply.Member{{ID: c.step.Add, Incarnation: c.incarnation}})
+		s.add(kind, step.Add)
+		added, _ := nodes.Member(step.Add)
+		s.Members = []apply.Member{{ID: step.Add, Incarnation: added.Incarnation}} // addresses are stored only in group 1
 	}
-	if c.step.Remove != 0 {
-		change.Changes = append(change.Changes, single(pb.ConfChangeRemoveNode, c.step.Remove))
+	if step.Remove != 0 {
+		s.add(pb.ConfChangeRemoveNode, step.Remove)
 	}
-	return change
-}
-
-func (c *shardChange) End(err error, _ bool) {
-	if err != nil {
-		c.group.Logger.Debug("shard step failed", "step", c.step, "error", err)
-	}
+	core.ChangeMembers(&stepCall{s, func(err error) {
+		if err != nil {
+			g.Logger.Debug("shard step failed", "step", step, "error", err)
+		}
+	}})
 }

@@ -1,10 +1,6 @@
 package sim
 
 import (
-	"errors"
-	"slices"
-	"time"
-
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -12,84 +8,93 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// request is a request about a group that waits for its response (node/control.go).
-type request struct {
-	to   uint64
-	then func(drive.GroupReport, error)
+// This file carries each drive.GroupRequest over the simulated network, in place of node/control.go.
+
+type responder func(drive.GroupReport, error)
+
+type pendingRequest struct {
+	to      uint64
+	respond responder
 }
 
-var errNoResponse = errors.New("sim: no response")
+var errNoResponse = drive.UnknownOutcome("no response")
 
-// ask sends a request to a replica on a peer or on this process. then is called once, with an error if there is no response in time,
-// the connection breaks, or the replica is not running.
-func (p *process) ask(what drive.RejoinRequest, timeout time.Duration, then func(drive.GroupReport, error)) {
-	r, from := &request{what.Peer, then}, p.id
-	p.asks = append(p.asks, r)
-	p.after(timeout, func() { p.endAsk(r, nil) })
+// callGroup sends a request to a replica on a peer or on this process, and calls done exactly once. propose runs on the receiver
+// and serves a request of the kind drive.ChangeMembers.
+func (p *process) callGroup(r drive.GroupRequest, propose func(*group, drive.ConfStep, func(error)), done responder) {
+	id, from := p.requests.Add(pendingRequest{r.Peer, done}), p.id
+	finish := func(report drive.GroupReport, err error) {
+		if _, ok := p.requests.Take(id, func(pendingRequest) bool { return true }); ok {
+			done(report, err)
+		}
+	}
+	fail := func() { finish(drive.GroupReport{}, errNoResponse) }
+	p.after(p.node.RequestTimeout(r.Kind), fail)
 	deliver := func(q *process) {
-		respond := func(report *drive.GroupReport) {
+		respond := func(report drive.GroupReport, err error) {
 			if q == p {
-				p.after(0, func() { p.endAsk(r, report) })
+				p.after(0, func() { finish(report, err) })
 				return
 			}
-			q.w.net.carry(q, from, laneBulk, func(*process) { p.perform(func() { p.endAsk(r, report) }) })
+			q.w.net.carry(q, from, laneBulk, func(*process) { p.perform(func() { finish(report, err) }) })
 		}
-		switch g := q.group(what.Group); {
+		respondWithError := func(err error) { respond(drive.GroupReport{}, err) }
+		switch g := q.group(r.Group); {
 		case !g.drive.Started.Load() || g.drive.Failure() != nil:
-			respond(nil)
-		case what.Kind == drive.ChangeMembers:
-			c := g.w.newChange(g.w.oracle.group(g.id), what.Changes, what.Version, what.Members...)
-			c.rejoiner, c.answer = from, func() { respond(&drive.GroupReport{}) }
-			c.submit(g)
-			p.h.reach(askedFor(what.Changes), g.id)
+			respondWithError(drive.ErrNotLeader)
+		case r.Kind == drive.ChangeMembers:
+			propose(g, r.ConfStep, respondWithError)
+		case r.Kind == drive.TransferLeader:
+			g.drive.Transfer(r.Transferee, respondWithError)
+		case r.Confirm && !g.drive.IsOnlyVoter():
+			g.submitSystem(nil, func(err error) {
+				if err != nil {
+					respondWithError(drive.ErrNotLeader)
+				} else {
+					g.inspect(respond)
+				}
+			})
 		default:
-			g.drive.Do(func(core *replica.Replica) { respond(g.report(core, from)) })
+			g.inspect(respond)
 		}
 	}
-	if r.to == p.id {
+	if r.Peer == p.id {
 		deliver(p)
-	} else if p.w.net.sendRequest(p, r.to, deliver) != nil {
-		p.after(0, func() { p.endAsk(r, nil) })
+	} else if p.w.net.sendRequest(p, r.Peer, deliver) != nil {
+		p.after(0, fail)
 	}
 }
 
-// endAsk ends a request that is still open. report is nil if it has failed.
-func (p *process) endAsk(r *request, report *drive.GroupReport) {
-	i := slices.Index(p.asks, r)
-	if i < 0 {
-		return
-	}
-	p.asks = slices.Delete(p.asks, i, i+1)
-	if report == nil {
-		r.then(drive.GroupReport{}, errNoResponse)
-	} else {
-		r.then(*report, nil)
+// failRequests fails the pending requests to a disconnected peer.
+func (p *process) failRequests(peer uint64) {
+	for _, r := range p.requests.TakeAll(func(r pendingRequest) bool { return r.to == peer }) {
+		r.respond(drive.GroupReport{}, errNoResponse)
 	}
 }
 
-// endAsks ends the requests to a peer whose connection broke.
-func (p *process) endAsks(peer uint64) {
-	for _, r := range slices.Clone(p.asks) {
-		if r.to == peer {
-			p.endAsk(r, nil)
-		}
-	}
-}
-
-// report tells a peer the members, and their progress if this replica leads (node/memberstep.go).
-func (g *group) report(core *replica.Replica, to uint64) *drive.GroupReport {
-	s := core.Status()
-	r := &drive.GroupReport{Membership: g.drive.Applier.Membership(), Leader: s.Leader, IsLeader: s.HasAppliedOwnTerm}
-	g.p.h.followed[g.id][replicaid.Member(s.Leader)] = g.w.now
-	for _, at := range core.Progress() {
-		if g.p.isConnected(at.ID) {
-			r.Connected = append(r.Connected, at.ID)
-			if at.ID == to {
-				r.CaughtUp = at.State == tracker.StateReplicate && !g.w.running(to).Group(g.id).Snapshots.Restoring()
+func (g *group) inspect(respond responder) {
+	g.drive.Do(func(core *replica.Replica) {
+		s, applier := core.Status(), g.drive.Applier
+		r := drive.GroupReport{Membership: applier.Membership(), EquivalentVersion: applier.EquivalentVersion(),
+			Leader: s.Leader, IsLeader: s.HasAppliedOwnTerm}
+		g.p.h.followed[g.id][replicaid.Member(s.Leader)] = g.w.now
+		for _, at := range core.Progress() {
+			p := drive.Progress{ID: at.ID, Match: at.Match, Connected: g.p.isConnected(at.ID)}
+			if p.Connected {
+				p.Replicating = at.State == tracker.StateReplicate
+				p.Restoring = g.w.running(at.ID).group(g.id).drive.Snapshots.Restoring()
+			} else if d := g.w.host(at.ID).away; d != nil && d.replicaID == at.ID && d.heardUntil > g.w.now {
+				p.Connected = true
 			}
-		} else if d := g.w.host(at.ID).away; d != nil && d.replicaID == at.ID && d.heardUntil > g.w.now {
-			r.Connected = append(r.Connected, at.ID)
+			r.Progress = append(r.Progress, p)
 		}
-	}
-	return r
+		respond(r, nil)
+	})
+}
+
+// submitSystem proposes a system command. If command is nil, it performs a linearizable read instead.
+func (g *group) submitSystem(command []byte, done func(error)) {
+	c := &call{g: g, done: func(_ drive.Result, err error) { done(err) }}
+	c.Group, c.Payload, c.System, c.Waiter = g.drive.Group, command, true, c
+	g.submit(c, command == nil)
 }

@@ -32,7 +32,7 @@ func (w *world) resize(f fault, h *host, r *rand.Rand) {
 	case h.lost:
 	case !first.used[h.id]:
 		h.isLeaving = false
-		w.ask(first, []*pb.ConfChangeSingle{single(pb.ConfChangeAddLearnerNode, h.replicaID)}, first.now().index, r)
+		h.resizeRun = w.startChange(first, drive.Change{Add: []apply.Member{h.asMember()}}, r)
 	default:
 		h.isLeaving = h.isLeaving || r.IntN(4) == 0
 		w.decommission(h, true)
@@ -50,33 +50,23 @@ func (w *world) cancelDecommission(h *host) {
 func (w *world) decommission(h *host, on bool) {
 	if g := w.someGroup(apply.FirstGroup, w.rng.operator); g != nil {
 		h.note("decommission", boolWord(on))
-		c := &call{g: g, done: func(drive.Result, error) {}}
-		c.Group, c.Payload, c.System, c.Waiter = g.drive.Group, apply.Decommission(h.id, on), true, c
-		g.submit(c, false)
+		g.submitSystem(apply.Decommission(h.id, on), func(error) {})
 	}
 }
 
-// continueResizes promotes the nodes that were added, and removes the leaving nodes that no shard lists. It repeats until the
-// faults end.
+// continueResizes removes the leaving nodes, and resumes interrupted additions. It repeats until the faults end.
 func (w *world) continueResizes() {
 	if w.healed {
 		return
 	}
 	first := w.oracle.group(apply.FirstGroup)
 	for _, h := range w.hosts {
-		var steps []*pb.ConfChangeSingle
-		replicas := h.replicasIn(first.now().state)
-		hasShards := slices.ContainsFunc(w.shards(), func(o *groupOracle) bool { return len(h.replicasIn(o.now().state)) > 0 })
-		if h.isLeaving && w.catalog().IsDecommissioning(h.id) && !hasShards {
-			h.handOver()
-			for _, id := range replicas {
-				steps = append(steps, single(pb.ConfChangeRemoveNode, id))
-			}
-		} else if len(replicas) == 1 && partOf(first.now().state, h.replicaID) == learner {
-			steps = append(steps, single(pb.ConfChangeAddNode, h.replicaID))
-		}
-		if len(steps) > 0 {
-			w.ask(first, steps, first.now().index, w.rng.operator)
+		switch role, _ := h.partIn(first.now().state); {
+		case role == outside || h.resizeRun.isRunning():
+		case h.isLeaving:
+			h.resizeRun = w.startChange(first, drive.Change{Remove: []uint64{h.id}}, w.rng.changer)
+		case role == learner:
+			h.resizeRun = w.startChange(first, drive.Change{Promote: []uint64{h.id}}, w.rng.changer)
 		}
 	}
 	w.after(w.plan.config.electionTime(), w.continueResizes)

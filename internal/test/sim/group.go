@@ -38,16 +38,15 @@ type group struct {
 	coroutine *coroutine   // the apply stage as a coroutine, while it may be writing a slow snapshot; else nil
 
 	// What the invariants know.
-	term, commit uint64            // as of the last check
-	inForce      []*pb.ConfState   // configurations since then
-	members      uint64            // the index at which the members were last checked
-	handed       *logView          // the log as the core has handed it out
-	readBefore   uint64            // index of the last round of reads, for a mutant
-	promises     promises          // as of the last turn
-	hasHint      bool              // the replica may have been told that its leader has died
-	mayVote      []uint64          // by member: the highest term in which it asked for a vote that this replica was free to give
-	coming       uint64            // the highest term of messages since the last turn
-	told         *apply.Membership // the newest membership without this replica that a peer has reported
+	term, commit uint64          // as of the last check
+	inForce      []*pb.ConfState // configurations since then
+	members      uint64          // the index at which the members were last checked
+	handed       *logView        // the log as the core has handed it out
+	readBefore   uint64          // index of the last round of reads, for a mutant
+	promises     promises        // as of the last turn
+	hasHint      bool            // the replica may have been told that its leader has died
+	mayVote      []uint64        // by member: the highest term in which it asked for a vote that this replica was free to give
+	coming       uint64          // the highest term of messages since the last turn
 	wasQuiesced  bool
 	transfer     *transfer // that the operator asked for, nil = none is under way
 }

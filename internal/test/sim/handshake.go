@@ -87,6 +87,17 @@ func (p *process) isConnected(id uint64) bool {
 	return q == p || q != nil && p.talksTo(q) && p.canDial(q.h)
 }
 
+// connected maps the replica IDs of this process and its connected peers to their incarnations.
+func (p *process) connected() map[uint64]uint64 {
+	incarnations := map[uint64]uint64{}
+	for _, h := range p.w.hosts {
+		if q := h.proc; q != nil && p.isConnected(q.id) {
+			incarnations[q.id] = q.identity.Incarnation
+		}
+	}
+	return incarnations
+}
+
 // reach returns the process that responds to a handshake at another member's address, or nil.
 func (p *process) reach(member uint64) *process {
 	h := p.w.host(member)

@@ -48,8 +48,9 @@ type host struct {
 	ambush     *ambush    // nil = the next replica rejoins undisturbed
 	followed   [][]int64  // by group and member: when a replica here last followed that member
 
-	isLeaving        bool  // the operator removes it once it is decommissioned
-	dropsGossipUntil int64 // it receives no gossip before this time
+	isLeaving        bool       // the operator removes it once it is decommissioned
+	resizeRun        *changeRun // adds it to a sharded cluster, or removes it
+	dropsGossipUntil int64      // it receives no gossip before this time
 }
 
 func newHost(w *world, id uint64) *host {

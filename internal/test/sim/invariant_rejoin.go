@@ -110,7 +110,7 @@ func (p *process) checkSilence(response *drive.RejoinResponse, requests []drive.
 	c, d, now := &p.w.plan.config, response.Report.Membership, p.node.Peers.Ticks()
 	asks := slices.ContainsFunc(requests, func(r drive.RejoinRequest) bool { return r.Kind == drive.ChangeMembers })
 	for _, id := range drive.OtherReplicas(d.ConfState, p.id) {
-		if slices.Contains(response.Report.Connected, id) {
+		if response.Report.ProgressOf(id).Connected {
 			p.heardAt[id] = now
 			p.w.stats.reached.add(heldBack, true)
 		} else if m, _ := d.Member(id); id == p.h.id && m.Incarnation == 0 && partOf(d.ConfState, id) == learner {

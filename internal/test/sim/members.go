@@ -53,7 +53,8 @@ func (h *host) namesOthers() bool { return len(h.w.hosts) > 1 }
 
 // OnMembershipChange has the transport follow the members, and tells those that have left.
 func (g *group) OnMembershipChange(d *apply.Membership, _ bool) {
-	p := g.p
+	p, versions := g.p, g.w.oracle.group(g.id).appliedVersions
+	versions[p.node.ID()] = max(versions[p.node.ID()], d.Version)
 	for _, id := range p.peerFilter.Update(g.id, d) {
 		if !replicaid.Same(id, p.id) {
 			g.tellMembers(id, d)
@@ -73,12 +74,7 @@ func (g *group) OnMembershipChange(d *apply.Membership, _ bool) {
 func (g *group) tellMembers(to uint64, d *apply.Membership) {
 	id, from := g.id, g.p.id
 	_ = g.w.net.sendRequest(g.p, to, func(p *process) {
-		if one := p.group(id); one.drive.HandleMembershipReport(from, d.Version, drive.IsMember(d.ConfState, p.node.ID())) {
-			if one.told == nil || one.told.Version <= d.Version {
-				one.told = d
-			}
-			one.drive.LearnRemoval(drive.Removal{How: "told", Told: true, Version: one.told.Version})
-		}
+		p.group(id).drive.HandleMembershipReport(from, d)
 	})
 }
 
@@ -101,22 +97,17 @@ func (p *process) registerIncarnations() {
 	if !p.w.plan.config.registers || lowest == 0 || !p.group(lowest).leads() || p.isRegistering {
 		return
 	}
-	d := p.peerFilter.Membership(lowest)
-	all := drive.AllIDs(d.ConfState)
-	var members []apply.Member
-	for _, id := range all {
-		m, _ := d.Member(id)
-		if q := p.w.running(id); m.Incarnation == 0 && p.isConnected(id) && drive.IsMember(q.Group(lowest).Applier.Membership().ConfState, id) {
-			m.ID, m.Incarnation = id, q.identity.Incarnation
-			members = append(members, m)
+	step, _ := drive.RegistrationStep(p.peerFilter.Membership(lowest), func(id uint64) uint64 {
+		if q := p.w.running(id); p.isConnected(id) && drive.IsMember(q.Group(lowest).Applier.Membership().ConfState, id) {
+			return q.identity.Incarnation
 		}
-	}
-	if len(members) == 0 || len(all) == 1 || isHalfDone(d.ConfState) {
+		return 0
+	})
+	if len(step.Changes) == 0 {
 		return
 	}
-	steps := []*pb.ConfChangeSingle{single(pb.ConfChangeUpdateNode, members[0].ID)}
-	c := p.w.newChange(p.w.oracle.group(lowest), steps, d.Version, members...)
-	p.isRegistering, c.answer = true, func() { p.isRegistering = false }
+	c := p.w.newChange(p.w.oracle.group(lowest), step.Changes, step.Version, step.Members...)
+	p.isRegistering, c.done = true, func(error) { p.isRegistering = false }
 	c.submit(p.group(lowest))
 }
 

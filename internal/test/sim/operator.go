@@ -16,9 +16,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// The operator changes the members of groups while everything else goes on, one step at a time. It does
-// so as node/change.go would, and also in ways that it would not: with outdated versions, on nodes that
-// do not lead, several at once. It never creates a configuration without a majority of intact disks.
+// Complete membership changes run the production driver (changer.go). This file injects single configuration changes, including
+// those that the driver never requests: with outdated versions, on followers, several at once. It never creates a configuration
+// without a quorum of intact disks.
 
 // change is one requested membership change.
 type change struct {
@@ -29,9 +29,8 @@ type change struct {
 	conf    *pb.ConfChangeV2
 	data    []byte
 	at      *group // that was asked
-	// answer is set for a change that a node has requested by itself. If it did so to rejoin, rejoiner is its
-	// replica ID.
-	answer   func()
+	// done is set for a change that a node has requested. If it did so to rejoin, rejoiner is its replica ID.
+	done     func(error)
 	rejoiner uint64
 
 	ended, refused bool
@@ -52,7 +51,7 @@ func (c *change) End(err error, isUnknown bool) {
 		c.applied()
 		return
 	}
-	c.err, c.refused = err, !isUnknown
+	c.err, c.refused = drive.StepError(err, isUnknown), !isUnknown
 	c.w.trace.say("change %d: %v", c.id, err)
 	c.w.trace.note("change refused", c.at.p.h.id, c.group.id, c.id, boolWord(isUnknown))
 	if c.refused && c.effective {
@@ -81,7 +80,7 @@ func (c *change) applied() {
 		c.w.violated("membership", "change %d of group %d is said to be applied, the log has it at %d", c.id,
 			c.group.id, c.index)
 	}
-	if c.answer == nil {
+	if c.done == nil {
 		c.w.deleteRemoved(c)
 	}
 	c.w.followUp(c)
@@ -89,8 +88,8 @@ func (c *change) applied() {
 
 // followUp has the operator, in two cases of three, request another change after one has ended.
 func (w *world) followUp(c *change) {
-	if c.answer != nil {
-		c.answer()
+	if c.done != nil {
+		c.done(c.err)
 		return
 	}
 	r := w.rng.check
@@ -133,7 +132,11 @@ func (w *world) operate(r *rand.Rand) {
 		g.p.probe(h.id, true, func(drive.NodeStatus, error) {})
 	}
 	for range choose(r, 1, 1, 1, 2, 3) {
-		w.changeGroup(w.oracle.groups[r.IntN(len(w.oracle.groups))], r)
+		if o := choose(r, w.oracle.groups...); w.usesChanger && r.IntN(4) > 0 {
+			w.startRandomChange(o, r)
+		} else {
+			w.changeGroup(o, r)
+		}
 	}
 }
 
@@ -254,13 +257,17 @@ func (w *world) ask(o *groupOracle, steps []*pb.ConfChangeSingle, version uint64
 	if at == nil || !w.keepsQuorum(c) {
 		return false
 	}
-	for _, m := range members {
-		h := w.host(m.ID)
-		o.used[h.id] = true
-		h.start(w.between(0, time.Second))
-	}
+	o.startHosts(members)
 	c.submit(at)
 	return true
+}
+
+func (o *groupOracle) startHosts(members []apply.Member) {
+	for _, m := range members {
+		h := o.w.host(m.ID)
+		o.used[h.id] = true
+		h.start(o.w.between(0, time.Second))
+	}
 }
 
 // incarnationOf is what the operator's change says of a replica: what is registered, else what its node tells.

@@ -47,6 +47,8 @@ type groupOracle struct {
 	floor         uint64          // the highest index that a client has been told
 	floors        []floor         // the history of floor
 	standstills   standstills
+
+	appliedVersions map[uint64]uint64 // the highest membership version that each replica has ever applied
 }
 
 type payload struct {
@@ -88,7 +90,7 @@ type past struct {
 func newOracle(w *world, groups int) *oracle {
 	o := &oracle{w: w}
 	for id := range groups {
-		g := &groupOracle{w: w, id: uint64(id + 1), leaders: leaders{},
+		g := &groupOracle{w: w, id: uint64(id + 1), leaders: leaders{}, appliedVersions: map[uint64]uint64{},
 			seen: map[indexTerm]matched{}, data: map[indexTerm]payload{}, machine: newMachine(w.plan.subject),
 			cells: map[byte][]past{}, used: map[uint64]bool{}, standstills: standstills{}}
 		g.stage = apply.New(reference{g.machine, g})

@@ -61,9 +61,11 @@ type process struct {
 	retiredAt  int64
 	heardAt    map[uint64]int64 // by other replica of the member: the last tick at which a leader reported a connection to it
 
-	asks  []*request // that wait for an answer
-	lost  []uint64   // peers of which the process is about to learn that a connection broke
-	peers []uint64   // the result of Peers, for reuse
+	requests   *drive.Requests[pendingRequest]
+	changeRuns []*changeRun
+
+	lost  []uint64 // peers of which the process is about to learn that a connection broke
+	peers []uint64 // the result of Peers, for reuse
 }
 
 var (
@@ -75,6 +77,7 @@ func newProcess(h *host) *process {
 	p := &process{h: h, w: h.w, boot: h.boots, removed: removedPeers{}, heardAt: map[uint64]int64{},
 		handshakes: make([]handshakeResult, len(h.w.hosts)+1)}
 	p.pass = p.passOnce
+	p.requests = drive.NewRequests[pendingRequest](0)
 	p.forwards = drive.NewRequests[drive.SentBatch](p.w.rng.process.Uint64())
 	return p
 }
@@ -269,7 +272,7 @@ func (p *process) checkAll() {
 // peerLost is what package node does when something that was sent to a peer is lost.
 func (p *process) peerLost(peer uint64) {
 	p.node.FailForwards(peer)
-	p.endAsks(peer)
+	p.failRequests(peer)
 	for _, g := range p.groups {
 		g.drive.PeerDisconnected(peer)
 		g.hasHint = g.hasHint || p.w.plan.config.detectsDown

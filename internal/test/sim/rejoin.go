@@ -35,10 +35,6 @@ func (p *process) execute(request drive.RejoinRequest) {
 		response.Err = err
 		p.stepRejoin(drive.RejoinInput{Response: response})
 	}
-	report := func(r drive.GroupReport, err error) {
-		response.Report = r
-		respond(err)
-	}
 	switch c := &p.w.plan.config; request.Kind {
 	case drive.Probe:
 		p.probe(request.Peer, false, func(status drive.NodeStatus, err error) {
@@ -47,10 +43,18 @@ func (p *process) execute(request drive.RejoinRequest) {
 		})
 	case drive.WriteDisk:
 		p.after(p.w.between(c.diskMin, c.diskMax), func() { p.writeDisk(request.Write, respond) })
-	case drive.Inspect:
-		p.ask(request, 5*c.tick, report)
 	default:
-		p.ask(request, 5*c.electionTime(), report)
+		from := p.id
+		propose := func(g *group, step drive.ConfStep, done func(error)) {
+			c := g.w.newChange(g.w.oracle.group(g.id), step.Changes, step.Version, step.Members...)
+			c.rejoiner, c.done = from, done
+			c.submit(g)
+			p.h.reach(askedFor(step.Changes), g.id)
+		}
+		p.callGroup(request.GroupRequest, propose, func(r drive.GroupReport, err error) {
+			response.Report = r
+			respond(err)
+		})
 	}
 }
 

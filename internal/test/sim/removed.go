@@ -68,7 +68,7 @@ func (w *world) cutPower() {
 }
 
 // isRemoved reports whether the operator has been told of each group that the host has left it: a majority of the voters
-// has applied that (node/operation.go).
+// has applied that (drive.Changer).
 func (w *world) isRemoved(h *host) bool {
 	for _, o := range w.oracle.groups {
 		now := o.now()

@@ -50,6 +50,7 @@ const (
 	struckAskedToReplace                  // that was asked for the joint step
 	struckInJoint                         // that has committed its first half
 	struckReplaced                        // and its second half
+	changeCompleted                       // a drive.Changer succeeds
 
 	// Only sharded runs reach the remaining situations.
 	shardMoved    // a swap is complete
@@ -81,7 +82,7 @@ func (s situation) String() string {
 		"several lost", "majority away",
 		"disk back before the joint step", "disk back during it", "disk back after it", "disk back after it in some groups",
 		"newcomer died", "leader killed when asked to add", "leader killed after adding", "leader killed when asked to replace",
-		"leader killed in the joint step", "leader killed after it",
+		"leader killed in the joint step", "leader killed after it", "change completed",
 		"shard moved", "move abandoned", "replica evicted", "eviction aborted", "evicted replica added again", "stale step rejected",
 		"dead node replaced", "lost disk replaced", "crash while stopping", "crash after the stop", "crash in a log update",
 		"crash after the tombstone", "crash while deleting", "crash before compaction", "crash after fetching a snapshot"}[s]

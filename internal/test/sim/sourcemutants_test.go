@@ -66,6 +66,9 @@ var sourceMutants = []sourceMutant{
 	{"change of members on any version", []mutanttest.Edit{
 		{"internal/raft/replica/members.go", "v != 0 && v != m.version", "v != v"}},
 		under(faultChange, faultKill, faultMove)},
+	{"removal completes before a quorum has applied it", []mutanttest.Edit{
+		{"internal/raft/drive/changer.go", "next.isComplete && c.quorumHasApplied()", "next.isComplete"}},
+		under(faultChange).with(shortElections, cluster(3, 2, 1), slowDisks(10, 60), load(4, 0, 50), pace(500, 100))},
 	{"membership keeps members that left", []mutanttest.Edit{
 		{"internal/raft/apply/membership.go", "!isMember(state, m.ID)", "m.ID > 1<<20"}},
 		under(faultChange)},
@@ -270,12 +273,12 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/rejoingroup.go", "!isKnown || isConnected(id)", "!isKnown"}},
 		under(faultLate).with(rejoining(3, 1))},
 	{"new replica votes without being a learner", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "single(pb.ConfChangeAddLearnerNode, self)", "single(pb.ConfChangeAddNode, self)"},
+		{"internal/raft/drive/rejoingroup.go", "step.add(pb.ConfChangeAddLearnerNode, self)", "step.add(pb.ConfChangeAddNode, self)"},
 		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
 			""}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"new replica votes before it has caught up", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "case state == learning && !report.CaughtUp:", "case false:"}},
+		{"internal/raft/drive/rejoingroup.go", "case state == learning && !report.ProgressOf(self).isCaughtUp():", "case false:"}},
 		under(faultWipe).with(rejoining(3, 1), longTransfers)},
 	{"old replica loses its vote before the new one has it", []mutanttest.Edit{
 		{"internal/raft/drive/rejoingroup.go", "		remove = slices.DeleteFunc(remove, func(id uint64) bool { return slices.Contains(members.ConfState.GetVoters(), id) })\n",
@@ -287,7 +290,7 @@ var sourceMutants = []sourceMutant{
 			"		remove = nil\n"}},
 		under(faultChange, faultWipe, faultWipe).with(rejoining(3, 1), cluster(3, 2, 1), pace(500, 200))},
 	{"other replicas not removed", []mutanttest.Edit{
-		{"internal/raft/drive/rejoingroup.go", "range remove {", "range remove[:0] {"}},
+		{"internal/raft/drive/rejoingroup.go", "remove...)", "remove[:0]...)"}},
 		under(faultWipe).with(rejoining(3, 1))},
 	{"voter leaves a dead learner of its member", []mutanttest.Edit{
 		{"internal/raft/drive/rejoingroup.go", "return len(OtherReplicas(members, self)) > 0",
@@ -373,7 +376,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/raft/drive/shardstep.go", "switch err := g.checkStep(", "step.Version = core.Status().Version; switch err := g.checkStep("}},
 		sharded},
 	{"shards: a queued step ignores its version", []mutanttest.Edit{
-		{"internal/raft/drive/shardstep.go", "{ return c.step.Version }", "{ return 0 }"}},
+		{"internal/raft/drive/shardstep.go", "ConfStep{Version: step.Version}", "ConfStep{}"}},
 		sharded},
 	{"shards: a step is not validated", []mutanttest.Edit{
 		{"internal/raft/drive/shardstep.go", "g.Node.Shards.Replicas); err != nil {", "g.Node.Shards.Replicas); false {"}},

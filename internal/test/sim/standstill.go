@@ -46,6 +46,9 @@ func (g *group) resume() {
 
 // stopCoroutines ends the apply stages of a process that has died.
 func (p *process) stopCoroutines() {
+	for _, run := range p.changeRuns {
+		run.stop()
+	}
 	for _, g := range p.groups {
 		if g.coroutine != nil {
 			g.coroutine.stop()

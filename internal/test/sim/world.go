@@ -34,6 +34,8 @@ type world struct {
 	other      *world                 // a second cluster at the same addresses, on the same clock; nil = none
 	stats      stats
 	found      *violation
+
+	usesChanger bool // most membership changes run a drive.Changer instead of injecting single steps
 }
 
 type stats struct {
@@ -141,6 +143,7 @@ func (w *world) run() {
 	}
 	w.net = newNetwork(w, len(w.hosts))
 	w.drawReleases()
+	w.usesChanger = w.rng.changer.IntN(2) == 0
 	if w.isSharded() {
 		w.continueResizes()
 		w.safety()

@@ -1,34 +1,48 @@
-package node
+package drive
 
 import (
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/connectraft/connect/internal/raft/apply"
 )
 
-func membersAt(ids ...uint64) (list []Member) {
+func membersAt(ids ...uint64) (list []apply.Member) {
 	for _, id := range ids {
-		list = append(list, Member{ID: id, Address: fmt.Sprint("host:", id)})
+		list = append(list, apply.Member{ID: id, Address: fmt.Sprint("host:", id)})
 	}
 	return list
 }
 
+func reportAt(version uint64, c *pb.ConfState, removed ...uint64) GroupReport {
+	return GroupReport{Membership: &apply.Membership{Version: version, ConfState: c, Members: membersAt(AllIDs(c)...), Removed: removed}}
+}
+
 // show writes a step in one line: "1=voter 2=nothing @7" is a change decided on version 7.
-func (s step) show() string {
+func (s action) show() string {
 	var b strings.Builder
 	switch {
-	case s.complete:
+	case s.isComplete:
 		return "complete"
-	case s.request == nil:
-		fmt.Fprint(&b, "wait ", s.wait)
-	case s.request.Op == opTransfer:
+	case s.phase == PhaseTransferring:
 		return "transfer"
-	default:
-		for _, part := range s.request.Steps {
-			fmt.Fprintf(&b, "%d=%s ", part.ID, part.Becomes)
+	case len(s.Changes) == 0:
+		var ids []uint64
+		for _, p := range s.waitingFor {
+			ids = append(ids, p.ID)
 		}
-		fmt.Fprintf(&b, "@%d", s.request.Version)
+		fmt.Fprint(&b, "wait ", ids)
+	default:
+		names := []string{pb.ConfChangeAddNode: "voter", pb.ConfChangeAddLearnerNode: "learner",
+			pb.ConfChangeRemoveNode: "nothing", pb.ConfChangeUpdateNode: "known"}
+		for _, part := range s.Changes {
+			fmt.Fprintf(&b, "%d=%s ", part.GetNodeId(), names[part.GetType()])
+		}
+		fmt.Fprintf(&b, "@%d", s.Version)
 	}
 	return b.String()
 }
@@ -36,22 +50,19 @@ func (s step) show() string {
 // TestPlan holds the next step of a change for each state that a cluster can be found in.
 func TestPlan(t *testing.T) {
 	t.Parallel()
-	three := Membership{Version: 7, Voters: membersAt(1, 2, 3)}
-	with := func(learners ...uint64) Membership {
-		m := three
-		m.Learners = membersAt(learners...)
-		return m
-	}
-	joint := Membership{Version: 8, Voters: membersAt(2, 3, 4), Joint: true, Leaving: membersAt(1)}
+	three := reportAt(7, voters(1, 2, 3))
+	with := func(learners ...uint64) GroupReport { return reportAt(7, withLearners([]uint64{1, 2, 3}, learners...)) }
+	joint := reportAt(8, &pb.ConfState{Voters: []uint64{2, 3, 4}, VotersOutgoing: []uint64{1, 2, 3}})
 	replace := Change{Add: membersAt(4), Remove: []uint64{1}}
 	all := Change{Add: membersAt(4, 5), Remove: []uint64{1, 2, 3}}
-	five := Membership{Version: 9, Voters: membersAt(1, 2, 3, 4, 5)}
-	moved := []Member{{ID: 2, Address: "elsewhere:1"}}
+	five := reportAt(9, voters(1, 2, 3, 4, 5))
+	moved := []apply.Member{{ID: 2, Address: "elsewhere:1"}}
 	// The leader's options do not name this first member, so a change cannot store its peer address.
-	unnamed := Membership{Voters: []Member{{ID: 2, Client: "client:1"}}, unplaced: []uint64{2}}
+	unnamed := reportAt(0, voters(2))
+	unnamed.Membership.Members, unnamed.WithoutAddress = []apply.Member{{ID: 2, Client: "client:1"}}, []uint64{2}
 	for name, test := range map[string]struct {
 		change Change
-		now    Membership
+		now    GroupReport
 		leader uint64
 		near   []uint64
 		want   string
@@ -66,7 +77,7 @@ func TestPlan(t *testing.T) {
 		"then a new one leads":   {all, five, 1, nil, "transfer"},
 		"then the old ones go":   {all, five, 4, nil, "1=nothing 2=nothing 3=nothing @9"},
 		"the joint one ends":     {replace, joint, 2, nil, "wait []"},
-		"done":                   {replace, Membership{Voters: membersAt(2, 3, 4)}, 2, nil, "complete"},
+		"done":                   {replace, reportAt(0, voters(2, 3, 4)), 2, nil, "complete"},
 		"a learner stays one":    {Change{Learn: membersAt(4)}, with(4), 2, []uint64{4}, "complete"},
 		"a learner catches up":   {Change{Learn: membersAt(4)}, with(4), 2, nil, "wait [4]"},
 		"a learner is promoted":  {Change{Promote: []uint64{4}}, with(4), 2, []uint64{4}, "4=voter @7"},
@@ -74,9 +85,10 @@ func TestPlan(t *testing.T) {
 		"nobody is removed":      {Change{Remove: []uint64{9}}, three, 2, nil, "complete"},
 		"an address changes":     {Change{Readdress: moved}, three, 2, nil, "2=known @7"},
 		"it has changed already": {Change{Readdress: membersAt(2)}, three, 2, nil, "complete"},
-		"only a client address":  {Change{Readdress: unnamed.Voters}, unnamed, 2, nil, "complete"},
+		"only a client address":  {Change{Readdress: unnamed.Membership.Members}, unnamed, 2, nil, "complete"},
 	} {
-		s, err := test.change.plan(&test.now, test.leader, nil, func(id uint64) bool {
+		test.now.Leader = test.leader
+		s, err := test.change.plan(&test.now, nil, func(id uint64) bool {
 			for _, near := range test.near {
 				if near == id {
 					return true
@@ -88,7 +100,7 @@ func TestPlan(t *testing.T) {
 			t.Errorf("%s: %s, %v, want %s", name, got, err, test.want)
 		}
 	}
-	_, err := replace.plan(&three, 2, map[uint64]bool{4: true}, nil)
+	_, err := replace.plan(&three, map[uint64]bool{4: true}, nil)
 	if !errors.Is(err, ErrConflict) {
 		t.Errorf("a new member that another change has removed: %v, want ErrConflict", err)
 	}
