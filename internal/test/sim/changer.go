@@ -27,7 +27,7 @@ func (w *world) startRandomChange(o *groupOracle, r *rand.Rand) {
 	var change drive.Change
 	for _, i := range r.Perm(len(w.hosts))[:min(len(w.hosts), 1+r.IntN(2))] {
 		h := w.hosts[i]
-		switch role, _ := h.partIn(o.now().state); {
+		switch role, _ := h.roleIn(o.now().state); {
 		case !o.used[h.id] && !h.lost:
 			change.Add = append(change.Add, h.asMember())
 		case role == learner && r.IntN(2) == 0:
@@ -77,12 +77,12 @@ func (c *changeRun) checkComplete(change drive.Change, version uint64) {
 	w.stats.reached.add(changeCompleted, true)
 	state := o.configAt(version).state
 	isListed := func(member uint64) bool { return len(w.host(member).replicasIn(state)) > 0 }
-	lacksVote := func(member uint64) bool { return partOf(state, drive.ReplicaOf(state, member)) != voter }
+	lacksVote := func(member uint64) bool { return roleOf(state, drive.ReplicaOf(state, member)) != voter }
 	voters := slices.Clone(change.Promote)
 	for _, m := range change.Add {
 		voters = append(voters, m.ID)
 	}
-	if isHalfDone(state) || slices.ContainsFunc(change.Remove, isListed) || slices.ContainsFunc(voters, lacksVote) {
+	if isJoint(state) || slices.ContainsFunc(change.Remove, isListed) || slices.ContainsFunc(voters, lacksVote) {
 		w.violated("membership", "change %+v of group %d succeeds with the configuration %v", change, o.id, state)
 	}
 	// A node that removes itself can no longer query the versions of the other members.
@@ -148,7 +148,7 @@ func (c *changeRun) PollVersions(replicas []uint64) iter.Seq2[uint64, bool] {
 			if report, err := c.Call(drive.GroupRequest{Kind: drive.Inspect, Peer: id, Group: c.g.id}); err == nil {
 				version = report.Membership.Version
 			}
-			peer := c.g.p.reach(id)
+			peer := c.g.p.listenerAt(id)
 			if !yield(version, peer != nil && peer.removed[c.g.p.id]) {
 				return
 			}

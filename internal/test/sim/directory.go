@@ -15,60 +15,58 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// directory is a data directory with the log of one replica, and what the invariants know about it.
+// directory is the data directory of one replica, with the bookkeeping that the invariants need.
 type directory struct {
 	replicaID, incarnation uint64 // the member ID and 0 until a process has opened the log
 	uuid                   string // "" until the log belongs to a cluster
-	metadata               []byte // of the log
-	isLegacy               bool   // a release up to 0.3 has created it
+	metadata               []byte
+	isLegacy               bool // created by release 0.3 or earlier
 	hasRetiredLog          bool
 
 	disk   *crashfs.Mem
-	files  *recorder              // around disk
-	snaps  *snapStore             // the snapshots that are durable
+	files  *recorder              // wraps disk
+	snaps  *snapStore             // durable snapshots only
 	states map[uint64]*savedState // by group, as of their last commits
 
-	misread  bool   // its disk has returned wrong data, so groups may stop
-	spoiled  bool   // a bit of its disk was flipped once
-	emptied  bool   // its log was reset to empty, while the states still name this replica
-	returned bool   // it was unmounted for a while, and the cluster may have gone on without it
-	weak     []bool // by group: it may lack what it has acknowledged
-	bare     []bool // by group: it has lost the snapshots that precede its log
-	// heardUntil is until when a second machine runs with the directory while it is unmounted here. That
-	// machine only keeps its connections open.
+	misread       bool   // a read has returned wrong data, so groups may stop
+	hadBitFlip    bool   // a bit on the disk was flipped at some time
+	emptied       bool   // the log was emptied, but the on-disk states still list this replica
+	returned      bool   // the directory was unmounted temporarily, so the replica may have been replaced
+	degraded      []bool // by group: acknowledged writes may be missing
+	lacksSnapshot []bool // by group: the snapshots that precede the log are lost
+	// heardUntil is the time until which a second machine uses the directory while it is unmounted here. That machine only keeps its
+	// connections open.
 	heardUntil int64
 
 	evicted   []bool      // by group: its data was deleted, and the group has not started since
 	stoppedAt []stopPoint // by group
 
-	// After the disk was rolled back: see setBack.
-	versions  []uint64    // of the memberships at that time; nil once the host may start again
-	forgotten []indexTerm // by group: the last entry and the term that it may have forgotten
-	awaited   []indexTerm // by group: a leader's entry that covers everything forgotten
+	// These fields are set by rollBack.
+	versions       []uint64    // membership versions at the time of the copy; nil once the host may restart
+	beforeRollback []indexTerm // by group: the last index and the term before the rollback
+	awaited        []indexTerm // by group: a leader's entry that covers all lost entries
 
-	// promised is, for each group, what the log has confirmed as durable by returning from a synced
-	// append.
+	// promised holds, for each group, the state that the log has acknowledged as durable.
 	promised map[uint64]*logView
-	// owed is what the log had promised before it was damaged. It is kept until the group starts again.
-	owed map[uint64]*debt
-	// inFlight is the append that was under way when the process died.
-	inFlight []drive.AppendRequest
-	mending  []uint64 // groups whose holes were being filled; they may be filled even if that failed
+	// required holds the acknowledged state from before a corruption, until the group restarts.
+	required map[uint64]*ackedState
+	// inFlight is the append that was in progress when the process crashed.
+	inFlight  []drive.AppendRequest
+	repairing []uint64 // groups under repair; a failed repair may still have taken effect
 }
 
-// newDirectory makes an empty directory.
 func (h *host) newDirectory() *directory {
 	w, n := h.w, h.w.plan.config.groups+1
 	d := &directory{replicaID: h.id, disk: crashfs.NewMem(), snaps: newSnapStore(),
-		states: map[uint64]*savedState{}, promised: map[uint64]*logView{}, owed: map[uint64]*debt{},
+		states: map[uint64]*savedState{}, promised: map[uint64]*logView{}, required: map[uint64]*ackedState{},
 		evicted: make([]bool, n), stoppedAt: make([]stopPoint, n),
-		weak: make([]bool, n), bare: make([]bool, n), forgotten: make([]indexTerm, n), awaited: make([]indexTerm, n)}
+		degraded: make([]bool, n), lacksSnapshot: make([]bool, n), beforeRollback: make([]indexTerm, n), awaited: make([]indexTerm, n)}
 	d.files = &recorder{FS: d.disk, lies: w.is(skipSync), dirLies: w.is(skipDirSync)}
-	d.weaken() // until its log is open, or its groups have started
+	d.markDegraded() // until its log is open, or its groups have started
 	return d
 }
 
-// mount gives the host another directory.
+// mount replaces the host's directory.
 func (h *host) mount(d *directory) {
 	if h.directory != nil {
 		h.disarmAll()
@@ -80,31 +78,31 @@ func (h *host) mount(d *directory) {
 	}
 }
 
-// weaken records that the log may lack entries that it has acknowledged, until its groups have started
+// markDegraded records that the log may lack entries that it has acknowledged, until its groups have started
 // with a complete log.
-func (d *directory) weaken() {
-	for i := range d.weak {
-		d.weak[i] = i > 0
+func (d *directory) markDegraded() {
+	for i := range d.degraded {
+		d.degraded[i] = i > 0
 	}
 }
 
-func (d *directory) isWeak() bool { return slices.Contains(d.weak, true) }
+func (d *directory) isDegraded() bool { return slices.Contains(d.degraded, true) }
 
-// hasPromised reports whether the log has, or had, anything.
+// hasPromised reports whether the log has ever stored Raft state.
 func (d *directory) hasPromised() bool {
 	for _, v := range d.promised {
 		if v.last() > 0 || v.state != (wal.State{}) {
 			return true
 		}
 	}
-	return len(d.owed) > 0 || len(d.inFlight) > 0 || d.spoiled || d.misread ||
-		slices.ContainsFunc(d.forgotten, func(at indexTerm) bool { return at != indexTerm{} })
+	return len(d.required) > 0 || len(d.inFlight) > 0 || d.hadBitFlip || d.misread ||
+		slices.ContainsFunc(d.beforeRollback, func(at indexTerm) bool { return at != indexTerm{} })
 }
 
-// hasLost reports whether the directory does not have the log of a replica.
+// hasLost reports whether the directory lacks the log of the given replica.
 func (d *directory) hasLost(id uint64) bool { return d.replicaID != id || d.uuid == "" }
 
-// hasProposed reports whether the log has taken part in a bootstrap, so that the cluster may count on it.
+// hasProposed reports whether the log has taken part in a bootstrap, so that the cluster may depend on it.
 func (h *host) hasProposed() bool { return h.isInitialReplica() && h.metadata != nil }
 
 // createLog creates the log of a directory that no process uses.
@@ -119,7 +117,7 @@ func (h *host) createLog(d *directory, cluster string, updates ...wal.Update) {
 	}
 }
 
-// initialStates returns the updates that start all groups at an index, in the term of the same number.
+// initialStates returns the updates that initialize all groups, with index as both the index and the term.
 func (w *world) initialStates(index uint64, voters ...uint64) (updates []wal.Update) {
 	for _, o := range w.oracle.groups {
 		updates = append(updates, wal.Update{Group: o.id, State: &wal.State{Term: index, Commit: index},
@@ -128,10 +126,10 @@ func (w *world) initialStates(index uint64, voters ...uint64) (updates []wal.Upd
 	return updates
 }
 
-// dataDirectory is the directory that the host of a process has mounted, as package drive sees it.
+// dataDirectory implements drive.Directory on the host's mounted directory.
 type dataDirectory struct{ *process }
 
-// OpenLog also checks the log against what it has promised.
+// OpenLog also checks that the log contains all acknowledged writes.
 func (d dataDirectory) OpenLog(o wal.Options) (log *wal.Log, err error) {
 	h, c := d.h, &d.w.plan.config
 	o.FS, o.Dir, o.Rand, o.Logger = h.files, walDir, randReader{d.w.rng.identity}, d.node.Logger
@@ -153,11 +151,11 @@ func (d dataDirectory) OpenLog(o wal.Options) (log *wal.Log, err error) {
 }
 
 func (d dataDirectory) OpenPlaceholder(owner wal.Identity) (*wal.Log, error) {
-	if !d.h.isWeak() && !d.h.misread {
+	if !d.h.isDegraded() && !d.h.misread {
 		d.w.violated("durability", "node %d has lost its log without a cause", d.h.id)
 	}
 	d.h.note("log lost")
-	d.h.weaken()
+	d.h.markDegraded()
 	d.w.stats.reached.add(logUnreadable, true)
 	return wal.Open(wal.Options{FS: new(vfs.Scratch), Dir: walDir, SegmentBytes: 4 << 10, Inline: true,
 		Rand: randReader{d.w.rng.identity}, Identity: owner})
@@ -194,7 +192,7 @@ func (d dataDirectory) RetireSnapshots() error {
 	})
 }
 
-// Generation is always the first one: no cluster is restored or recovered.
+// Generation returns the initial generation, because simulated clusters are never restored or recovered.
 func (d dataDirectory) Generation() (generation.ID, error) { return "", nil }
 func (d dataDirectory) SetGeneration(generation.ID) error  { return nil }
 

@@ -13,12 +13,12 @@ import (
 // In some runs the state machines keep their state on disk. The state of the last commit survives every
 // crash; a real store has its own crash tests.
 
-// savedState is what was committed last.
+// savedState is the on-disk state as of the last commit.
 type savedState struct {
 	machine machine
 	records map[string][]byte
-	index   uint64 // of the last entry applied
-	rotten  bool   // it cannot be used
+	index   uint64 // the applied index
+	corrupt bool
 }
 
 // isDurable reports whether the state machines keep their state on disk. This uses no random number, so
@@ -27,7 +27,7 @@ func (w *world) isDurable() bool {
 	return w.plan.config.durable && w.plan.subject == nil && w.mutant == noMutant
 }
 
-// durableMachine is a machine with its state on the disk of its host.
+// durableMachine stores its state on the host's simulated disk.
 type durableMachine struct {
 	*machine
 	g *group
@@ -50,7 +50,7 @@ func (m *durableMachine) Open(string) (records []statemachine.Record, err error)
 	if saved == nil {
 		return nil, nil
 	}
-	if saved.rotten {
+	if saved.corrupt {
 		return nil, fmt.Errorf("sim: %w", statemachine.ErrCorrupt)
 	}
 	*m.machine = (&durableMachine{machine: &saved.machine}).clone()
@@ -86,7 +86,7 @@ func (m *durableMachine) Restore(r io.Reader) error {
 	return m.machine.Restore(r)
 }
 
-// View answers from the last commit, and before the first one from an empty state.
+// View reads the last committed state, which is initially empty.
 func (m *durableMachine) View() func([]byte) ([]byte, error) {
 	saved := m.saved()
 	if saved == nil {
@@ -95,12 +95,12 @@ func (m *durableMachine) View() func([]byte) ([]byte, error) {
 	return saved.machine.Query
 }
 
-// Quick is true at times, and then Query answers from what is applied.
+// Quick returns a random result, to exercise reads of both the applied and the committed state.
 func (m *durableMachine) Quick([]byte) bool { return m.g.w.rng.process.IntN(2) == 0 }
 
 func (m *durableMachine) Close() error { return nil }
 
-// stateStore is node/state.go without files.
+// stateStore is the in-memory counterpart of node/state.go.
 type stateStore struct{ g *group }
 
 func (s *stateStore) Open() (bool, error) {
@@ -125,5 +125,5 @@ func (s *stateStore) Commit() error {
 	return s.g.stage.Commit()
 }
 
-// RunQuery runs a read concurrently, so perhaps after later commits.
+// RunQuery runs a read after a random delay, so later commits may overtake it.
 func (g *group) RunQuery(read func()) { g.p.after(g.w.between(0, g.w.plan.config.applyMax), read) }

@@ -104,7 +104,7 @@ func drawPlanWith(seed uint64, length time.Duration, set []func(*plan), only []f
 		p.config.replicas = 3
 	}
 	var kinds []faultKind
-	for k := range faultWander { // this kind and the later ones come only with accents
+	for k := range faultWander { // this kind and the later ones come only with scenarios
 		if r.IntN(100) < 40 {
 			kinds = append(kinds, k)
 		}
@@ -127,7 +127,7 @@ func drawPlanWith(seed uint64, length time.Duration, set []func(*plan), only []f
 		change(&p)
 	}
 	if set == nil && only == nil {
-		kinds = p.accentuate(newSources(seed).accent, kinds)
+		kinds = p.addScenarios(newSources(seed).scenario, kinds)
 	}
 	// Not drawn, so that a seed has the same faults with it and without.
 	p.config.fewWrong = p.config.spares == 0 && p.config.quiesces != p.config.registers
@@ -191,19 +191,19 @@ func (w *world) inject(f fault) {
 	case faultMove:
 		w.move(f, r)
 	case faultWander:
-		w.wander(f, r)
+		w.flapPartition(f, r)
 	case faultSetBack:
-		w.injectSetBack(f, h, r)
+		w.injectRollback(f, h, r)
 	case faultJoint:
-		w.disturbChange(f, r)
+		w.injectJointFault(f, r)
 	case faultLate:
 		h.unmount(f, r)
 	case faultMajority:
 		w.unmountMajority(f, r)
 	case faultEarly:
-		h.loseEarly(f, r)
+		h.wipeDuringBootstrap(f, r)
 	case faultRejoin:
-		h.disturbRejoin(f, r)
+		h.injectRejoinFault(f, r)
 	case faultUpgrade:
 		h.injectUpgrade(f.lasts, r)
 	case faultStop:

@@ -15,7 +15,7 @@ func (w *world) injectDisk(f fault, h *host, r *rand.Rand) {
 		if !h.mayWeaken() {
 			return // a log that fails a read while it opens takes that for damage
 		}
-		h.weaken()
+		h.markDegraded()
 		do := choose(r, crashfs.Effect{Err: crashfs.ErrIO},
 			crashfs.Effect{FlipBit: true, FlipBitAt: r.IntN(1 << 20)})
 		remove := disk.Inject(crashfs.Fault{Ops: crashfs.OpRead, Nth: 1 + r.IntN(20), Times: 1 + r.IntN(2),
@@ -104,8 +104,8 @@ func (h *host) flip(r *rand.Rand) {
 	if _, err := file.ReadAt(b, at); err == nil {
 		b[0] ^= 1 << r.IntN(8)
 		if _, err := file.WriteAt(b, at); err == nil && file.Sync() == nil {
-			h.spoiled = true
-			h.weaken()
+			h.hadBitFlip = true
+			h.markDegraded()
 			h.note("flip", hashString(name), uint64(at))
 			h.w.trace.say("n%d bit flipped in %s at %d", h.id, name, at)
 		}
@@ -129,14 +129,14 @@ func (h *host) cutShort(r *rand.Rand) {
 	}
 	if size, err := file.Size(); err == nil && size > 0 {
 		if size = r.Int64N(size); file.Truncate(size) == nil && file.Sync() == nil {
-			h.spoiled = true
-			h.weaken()
+			h.hadBitFlip = true
+			h.markDegraded()
 			h.note("cut short", hashString(name), uint64(size))
 			h.w.trace.say("n%d %s cut short at %d", h.id, name, size)
 		}
 	}
 	file.Close()
-	if h.spoiled && r.IntN(2) == 0 {
+	if h.hadBitFlip && r.IntN(2) == 0 {
 		superblock := path.Join(path.Dir(name), choose(r, "superblock.a", "superblock.b"))
 		if h.disk.Remove(superblock) == nil && h.disk.SyncDir(path.Dir(name)) == nil {
 			h.note("superblock removed", hashString(superblock))
@@ -150,22 +150,22 @@ func (h *host) cutShort(r *rand.Rand) {
 func (h *host) rot(r *rand.Rand) {
 	for id := uint64(1); id <= uint64(h.w.plan.config.groups); id++ {
 		list, base := h.snaps.list(id), h.view(id).base
-		older := len(list) > 1 && !list[1].rotten && base <= list[1].Index
+		older := len(list) > 1 && !list[1].corrupt && base <= list[1].Index
 		switch r.IntN(4) {
 		case 0, 1:
 			if older {
-				list[0].rotten = true
+				list[0].corrupt = true
 				h.note("rot", id, list[0].Index)
 			}
 		case 2:
 			if base > 1 && !h.foreign && h.mayWeaken() {
 				for _, s := range list {
-					s.rotten = true
+					s.corrupt = true
 				}
 				if s := h.states[id]; s != nil {
-					s.rotten = true
+					s.corrupt = true
 				}
-				h.bare[id] = true
+				h.lacksSnapshot[id] = true
 				h.note("all rot", id, base)
 			}
 		}

@@ -7,9 +7,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// disturbChange changes several members at once, and causes a fault while the change is half done. The
-// time between the two entries of such a change is so short that random faults miss it.
-func (w *world) disturbChange(f fault, r *rand.Rand) {
+// injectJointFault changes several members at once, and injects a fault during joint consensus. That window is too short for
+// random faults to hit.
+func (w *world) injectJointFault(f fault, r *rand.Rand) {
 	o := w.oracle.groups[r.IntN(len(w.oracle.groups))]
 	view := o.now()
 	steps := w.decide(o, view.state, r)
@@ -20,25 +20,24 @@ func (w *world) disturbChange(f fault, r *rand.Rand) {
 		return
 	}
 	polls, late := 0, r.IntN(2) == 0
-	var watch func()
-	watch = func() {
+	var poll func()
+	poll = func() {
 		polls++
 		if w.healed || polls > 500 {
 			return
 		}
 		g := w.someGroup(o.id, r)
-		if g == nil || !g.leads() || !isHalfDone(g.drive.Core().Members()) && (late || !o.isChanging(g.drive.Core())) {
-			w.after(w.between(0, 4*time.Millisecond), watch)
+		if g == nil || !g.leads() || !isJoint(g.drive.Core().Members()) && (late || !o.isChanging(g.drive.Core())) {
+			w.after(w.between(0, 4*time.Millisecond), poll)
 			return
 		}
-		w.strike(f, g, r)
+		w.disruptLeader(f, g, r)
 	}
-	watch()
+	poll()
 }
 
-// strike hits the leader of a group whose members are changing: it dies, is partitioned, or transfers
-// the leadership.
-func (w *world) strike(f fault, g *group, r *rand.Rand) {
+// disruptLeader crashes or partitions a leader, or transfers its leadership.
+func (w *world) disruptLeader(f fault, g *group, r *rand.Rand) {
 	h := g.p.h
 	g.note("struck within a change")
 	switch voters := drive.OtherVoters(g.drive.Core().Members(), h.id); r.IntN(5) {

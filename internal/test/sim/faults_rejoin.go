@@ -10,52 +10,52 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// rejoinStep is how far a new replica has come in rejoining a group. The time between two steps is so short
-// that random faults miss it, so an ambush waits for the step.
+// rejoinStep is a new replica's progress in rejoining a group. The steps are too close together for random faults to fall between
+// them, so a faultTrigger targets a specific step.
 type rejoinStep int
 
 const (
-	askedToAdd     rejoinStep = iota // a leader is asked to add it as a learner
-	added                            // that is committed
-	askedToReplace                   // a leader is asked for the joint step
-	inJoint                          // its first half is committed
-	replaced                         // and its second half
+	addRequested     rejoinStep = iota // the leader has received the request to add the learner
+	added                              // the learner is committed
+	replaceRequested                   // the leader has received the request to swap the replicas
+	inJoint                            // the joint configuration is committed
+	replaced                           // the final configuration is committed
 	rejoinSteps
 )
 
-func askedFor(steps []*pb.ConfChangeSingle) rejoinStep {
+func requestedStep(steps []*pb.ConfChangeSingle) rejoinStep {
 	if steps[0].GetType() == pb.ConfChangeAddLearnerNode {
-		return askedToAdd
+		return addRequested
 	}
-	return askedToReplace
+	return replaceRequested
 }
 
-// ambush is a fault that waits for a step of a host's next replica.
-type ambush struct {
+// faultTrigger injects a fault when the host's next replica reaches a step.
+type faultTrigger struct {
 	step   rejoinStep
-	groups int // that pass the step unharmed first
-	strike func(group uint64)
+	groups int // the number of groups that pass the step before the trigger fires
+	inject func(group uint64)
 }
 
-func (h *host) lieInWait(r *rand.Rand, strike func(step rejoinStep, group uint64)) {
+func (h *host) setTrigger(r *rand.Rand, inject func(step rejoinStep, group uint64)) {
 	step := rejoinStep(r.IntN(int(rejoinSteps)))
-	h.ambush = &ambush{step, r.IntN(h.w.plan.config.groups), func(group uint64) { strike(step, group) }}
+	h.faultTrigger = &faultTrigger{step, r.IntN(h.w.plan.config.groups), func(group uint64) { inject(step, group) }}
 }
 
-// reach springs the ambush if it waits for this step.
-func (h *host) reach(step rejoinStep, group uint64) {
-	a := h.ambush
+// onRejoinStep fires the host's trigger if it is set for this step.
+func (h *host) onRejoinStep(step rejoinStep, group uint64) {
+	a := h.faultTrigger
 	if a == nil || a.step != step {
 		return
 	}
 	if a.groups--; a.groups >= 0 {
 		return
 	}
-	h.ambush = nil
-	most := choose(h.w.rng.disk, 0, h.w.plan.config.diskMax+h.w.plan.config.delaySpread)
-	h.w.after(h.w.between(0, most), func() {
+	h.faultTrigger = nil
+	maxDelay := choose(h.w.rng.disk, 0, h.w.plan.config.diskMax+h.w.plan.config.delaySpread)
+	h.w.after(h.w.between(0, maxDelay), func() {
 		if !h.w.healed {
-			a.strike(group)
+			a.inject(group)
 		}
 	})
 }
@@ -96,20 +96,20 @@ func (h *host) wipe(r *rand.Rand) {
 			h.w.stats.reached.add(logEmptied, true)
 		}
 	}
-	h.exchange(d)
+	h.swapDirectory(d)
 	h.note("wiped")
 }
 
-// statesListReplica reports whether each group has a state on disk with the present replica among its members.
+// statesListReplica reports whether every group has an on-disk state that lists the current replica as a member.
 func (h *host) statesListReplica() bool {
 	return !slices.ContainsFunc(h.w.oracle.groups, func(o *groupOracle) bool {
 		s := h.states[o.id]
-		return s == nil || s.rotten || s.index < firstIndex || !drive.IsMember(o.configAt(s.index).state, h.replicaID)
+		return s == nil || s.corrupt || s.index < firstIndex || !drive.IsMember(o.configAt(s.index).state, h.replicaID)
 	})
 }
 
-// exchange mounts another directory as part of a fault, and counts the situations that this reaches.
-func (h *host) exchange(d *directory) {
+// swapDirectory mounts another directory as part of a fault, and updates the coverage counters.
+func (h *host) swapDirectory(d *directory) {
 	w := h.w
 	w.stats.reached.add(lostInBootstrap, h.isFirst() && w.oracle.elections == 0)
 	w.stats.reached.add(lostSeveral, w.oracle.elections > 0 && slices.ContainsFunc(w.hosts, func(other *host) bool {
@@ -118,7 +118,7 @@ func (h *host) exchange(d *directory) {
 	h.mount(d)
 }
 
-// restartEmpty has a node start again with an empty directory if it may lose its own, and reports whether it does.
+// restartEmpty restarts a node with an empty directory. It returns false if the cluster could not tolerate that.
 func (h *host) restartEmpty(r *rand.Rand, after time.Duration) bool {
 	if !h.mayLose() {
 		return false
@@ -129,14 +129,14 @@ func (h *host) restartEmpty(r *rand.Rand, after time.Duration) bool {
 	return true
 }
 
-// loseEarly has a node lose its directory while the cluster starts. In one variant another node misses
-// the first election, and is then the only peer that the emptied node can reach.
-func (h *host) loseEarly(f fault, r *rand.Rand) {
+// wipeDuringBootstrap wipes a node while the cluster bootstraps. In one variant another node misses the first election, and is
+// then the only peer that the wiped node can reach.
+func (h *host) wipeDuringBootstrap(f fault, r *rand.Rand) {
 	w, timeout := h.w, h.w.plan.config.electionTime()
 	laggard := w.hosts[r.IntN(w.plan.config.replicas)]
 	switch n := r.IntN(3); {
 	case n == 0:
-		h.loseWhen(r, choose(r, h.hasProposed, func() bool { return laggard.uuid != "" }, func() bool { return w.oracle.groups[0].last() > 1 }))
+		h.wipeWhen(r, choose(r, h.hasProposed, func() bool { return laggard.uuid != "" }, func() bool { return w.oracle.groups[0].last() > 1 }))
 		return
 	case n == 1 || laggard == h:
 		h.restartEmpty(r, w.plan.early(r))
@@ -151,21 +151,21 @@ func (h *host) loseEarly(f fault, r *rand.Rand) {
 	})
 }
 
-// loseWhen has an initial member lose its directory as soon as the cluster has reached a stage of its start.
-func (h *host) loseWhen(r *rand.Rand, isReached func() bool) {
+// wipeWhen wipes an initial member as soon as isReached returns true.
+func (h *host) wipeWhen(r *rand.Rand, isReached func() bool) {
 	switch {
 	case h.w.healed || !h.isInitialReplica():
 	case isReached():
 		h.restartEmpty(r, 0)
 	default:
-		h.w.after(5*time.Millisecond, func() { h.loseWhen(r, isReached) })
+		h.w.after(5*time.Millisecond, func() { h.wipeWhen(r, isReached) })
 	}
 }
 
-// disturbRejoin has a node lose its directory, and kills it or a leader while its next replica rejoins.
-func (h *host) disturbRejoin(f fault, r *rand.Rand) {
+// injectRejoinFault wipes a node, and crashes it or a leader during the rejoin.
+func (h *host) injectRejoinFault(f fault, r *rand.Rand) {
 	w := h.w
-	if o := w.oracle.groups[0]; !o.used[h.id] && !h.lost { // it loses its directory while the operator adds it
+	if o := w.oracle.groups[0]; !o.used[h.id] && !h.lost { // wipe it while the operator adds it
 		w.ask(o, []*pb.ConfChangeSingle{single(pb.ConfChangeAddLearnerNode, h.replicaID)}, o.now().index, r)
 		h.restartEmpty(r, 0)
 		return
@@ -173,16 +173,16 @@ func (h *host) disturbRejoin(f fault, r *rand.Rand) {
 	if h.away != nil || !h.restartEmpty(r, f.lasts/4) {
 		return
 	}
-	h.lieInWait(r, func(step rejoinStep, id uint64) {
+	h.setTrigger(r, func(step rejoinStep, id uint64) {
 		switch g, n := w.someGroup(id, r), r.IntN(6); {
 		case n < 2:
-			w.stats.reached.add(newcomerDied, h.proc != nil)
+			w.stats.reached.add(crashInRejoin, h.proc != nil)
 			if h.crash(true); n == 0 {
 				h.wipe(r)
 			}
 			h.start(f.lasts / 4)
 		case g != nil:
-			w.stats.reached.add(struckAskedToAdd+situation(step), g.leads())
+			w.stats.reached.add(leaderCrashAddRequested+situation(step), g.leads())
 			if leader := g.p.h; n == 2 {
 				w.cutPower()
 			} else {
@@ -193,36 +193,35 @@ func (h *host) disturbRejoin(f fault, r *rand.Rand) {
 	})
 }
 
-// unmount restarts a node with an empty directory. Its own directory returns at some step of the next
-// replica's rejoining, or after a while. Until then a second machine may run with it.
+// unmount restarts a node with an empty directory. The original is remounted at a random step of the rejoin, or after a random
+// delay. Until then a second machine may use it.
 func (h *host) unmount(f fault, r *rand.Rand) {
-	if h.away != nil || !h.isSound() || !h.mayWeaken() {
+	if h.away != nil || !h.isIntact() || !h.mayWeaken() {
 		return
 	}
 	h.crash(true)
 	h.start(f.lasts / 4)
 	h.away = h.directory
-	h.exchange(h.newDirectory())
+	h.swapDirectory(h.newDirectory())
 	h.note("unmounted")
 	c := &h.w.plan.config
-	usual := 4*c.electionTime() + c.replaceAfter // until the next replica asks to be added
+	rejoinDelay := 4*c.electionTime() + c.replaceAfter // the typical delay before the rejoin starts
 	if r.IntN(4) == 0 {
-		h.away.heardUntil = h.w.now + r.Int64N(int64(2*usual))
+		h.away.heardUntil = h.w.now + r.Int64N(int64(2*rejoinDelay))
 	}
 	if r.IntN(4) > 0 {
-		h.lieInWait(r, func(rejoinStep, uint64) { h.remount() })
+		h.setTrigger(r, func(rejoinStep, uint64) { h.remount() })
 		return
 	}
 	d := h.away
-	h.w.after(time.Duration(r.Int64N(int64(3*usual))), func() {
+	h.w.after(time.Duration(r.Int64N(int64(3*rejoinDelay))), func() {
 		if !h.w.healed && h.away == d {
 			h.remount()
 		}
 	})
 }
 
-// remount gives a node back the directory that was unmounted. The directory that it had meanwhile is
-// lost.
+// remount restores the unmounted directory, and discards the one that replaced it.
 func (h *host) remount() {
 	d := h.away
 	if h.w.remount != nil {
@@ -232,22 +231,21 @@ func (h *host) remount() {
 	if d == nil || !h.mayLose() {
 		return
 	}
-	h.giveBack(d)
+	h.restartWith(d)
 	var in, out, joint bool
 	for _, o := range h.w.oracle.groups {
 		s := o.now().state
 		isIn, hasOthers := drive.IsMember(s, d.replicaID), len(drive.OtherReplicas(s, d.replicaID)) > 0
-		in, out, joint = in || isIn, out || !isIn && hasOthers, joint || isIn && hasOthers && isHalfDone(s)
+		in, out, joint = in || isIn, out || !isIn && hasOthers, joint || isIn && hasOthers && isJoint(s)
 	}
 	reached := &h.w.stats.reached
-	reached.add(backBefore, in && !out && !joint)
-	reached.add(backDuring, joint)
-	reached.add(backAfter, out && !in)
-	reached.add(backInSome, out && in)
+	reached.add(remountedBefore, in && !out && !joint)
+	reached.add(remountedDuring, joint)
+	reached.add(remountedAfter, out && !in)
+	reached.add(remountedAfterSome, out && in)
 }
 
-// giveBack restarts a node with a directory that was unmounted.
-func (h *host) giveBack(d *directory) {
+func (h *host) restartWith(d *directory) {
 	h.crash(true)
 	if h.foreign {
 		h.putBack()
@@ -258,16 +256,15 @@ func (h *host) giveBack(d *directory) {
 	h.start(h.w.between(0, 100*time.Millisecond))
 }
 
-// unmountMajority restarts so many nodes with empty directories that no group can go on, and gives all
-// of them their directories back after a while. The cluster must not have changed by then. One node that
-// knows of the cluster keeps its directory.
+// unmountMajority restarts enough nodes with empty directories that every group loses its quorum, and remounts the originals
+// later. The cluster must not change in between. At least one node with Raft state keeps its directory.
 func (w *world) unmountMajority(f fault, r *rand.Rand) {
-	stays := w.hosts[r.IntN(len(w.hosts))]
-	if w.remount != nil || w.plan.config.spares > 0 || !stays.isSound() || !stays.hasPromised() {
+	survivor := w.hosts[r.IntN(len(w.hosts))]
+	if w.remount != nil || w.plan.config.spares > 0 || !survivor.isIntact() || !survivor.hasPromised() {
 		return
 	}
 	hosts := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool {
-		return h == stays || h.away != nil || !h.isSound() || r.IntN(5) == 0
+		return h == survivor || h.away != nil || !h.isIntact() || r.IntN(5) == 0
 	})
 	for _, o := range w.oracle.groups {
 		for _, s := range o.possible() {
@@ -276,7 +273,7 @@ func (w *world) unmountMajority(f fault, r *rand.Rand) {
 			}
 		}
 	}
-	w.stats.reached.add(majorityAway, true)
+	w.stats.reached.add(majorityUnmounted, true)
 	for _, h := range hosts {
 		h.crash(true)
 		h.away = h.directory
@@ -287,7 +284,7 @@ func (w *world) unmountMajority(f fault, r *rand.Rand) {
 	w.remount = func() {
 		w.remount = nil
 		for _, h := range hosts {
-			h.giveBack(h.away)
+			h.restartWith(h.away)
 			h.away = nil
 		}
 	}

@@ -46,7 +46,7 @@ func (w *world) cancelDecommission(h *host) {
 	}
 }
 
-// decommission proposes to set or clear the mark of a host. The proposal may fail.
+// decommission proposes to set or clear a host's decommissioning mark. The proposal may fail.
 func (w *world) decommission(h *host, on bool) {
 	if g := w.someGroup(apply.FirstGroup, w.rng.operator); g != nil {
 		h.note("decommission", boolWord(on))
@@ -61,8 +61,8 @@ func (w *world) continueResizes() {
 	}
 	first := w.oracle.group(apply.FirstGroup)
 	for _, h := range w.hosts {
-		switch role, _ := h.partIn(first.now().state); {
-		case role == outside || h.resizeRun.isRunning():
+		switch role, _ := h.roleIn(first.now().state); {
+		case role == nonMember || h.resizeRun.isRunning():
 		case h.isLeaving:
 			h.resizeRun = w.startChange(first, drive.Change{Remove: []uint64{h.id}}, w.rng.changer)
 		case role == learner:
@@ -99,7 +99,7 @@ func (w *world) runRivalPlanner(o *groupOracle, target uint64, lasts time.Durati
 		step := placement.Step{Group: o.id, Version: now.index, Add: target}
 		if len(o.steps) > 0 && r.IntN(4) == 0 {
 			step = choose(r, o.steps...)
-		} else if partOf(now.state, target) == learner {
+		} else if roleOf(now.state, target) == learner {
 			step.Remove = choose(r, now.state.GetVoters()...)
 		}
 		o.noteStep(step)

@@ -67,7 +67,7 @@ func newGroup(p *process, id uint64) *group {
 		g.stage = apply.New(&durableMachine{g.machine, g})
 		shared.DiskState = &stateStore{g}
 	}
-	shared.Applier = drive.NewApplier(shared, &watchedStage{State: g.stage, g: g})
+	shared.Applier = drive.NewApplier(shared, &checkedStage{State: g.stage, g: g})
 	g.drive = drive.NewDriver(shared, p.loop)
 	return g
 }
@@ -110,7 +110,7 @@ func (g *group) OnStartupResponse() {
 // OnStart notes that the group begins.
 func (g *group) OnStart() {
 	h := g.p.h
-	h.weak[g.id], h.bare[g.id] = h.lacks(g.id), false
+	h.degraded[g.id], h.lacksSnapshot[g.id] = h.lacks(g.id), false
 	if g.p.node.HasTombstone(g.id) {
 		g.w.violated("eviction", "node %d starts group %d despite its tombstone", h.id, g.id)
 	}
@@ -118,7 +118,7 @@ func (g *group) OnStart() {
 	h.evicted[g.id] = false
 	g.handed = viewOf(g.p.h, g.drive.RaftLog())
 	g.term, g.commit = g.drive.Term.Load(), g.drive.Commit.Load()
-	g.checkWhole()
+	g.checkRepaired()
 	g.w.stats.reached.add(inherited, g.p.retirement != nil && g.applied() > 0)
 }
 

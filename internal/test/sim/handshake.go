@@ -8,10 +8,10 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// This file stands in for the handshakes of package transport. A node that is dialled dials back, so any two processes are connected
-// unless one of them refuses the other.
+// This file simulates the handshakes of package transport. A node that is dialed dials back, so any two processes are connected
+// unless one of them rejects the other.
 
-// verdict is the response of a process to the hello of another one.
+// verdict is the outcome of a handshake.
 type verdict int
 
 const (
@@ -21,20 +21,20 @@ const (
 	wasRemoved
 )
 
-// handshakeResult is a verdict on an identity. It is kept, because every frame needs it.
+// handshakeResult caches the verdict for a peer's identity, because every frame needs it.
 type handshakeResult struct {
-	of      *transport.Identity
-	verdict verdict
+	identity *transport.Identity
+	verdict  verdict
 }
 
-// removedPeers is a drive.PeerList: it has the peers that a process refuses as removed.
+// removedPeers implements drive.PeerList. It holds the peers that a process rejects as removed.
 type removedPeers map[uint64]bool
 
 func (r removedPeers) RemovePeer(id uint64) { r[id] = true }
 func (r removedPeers) Readmit(id uint64)    { delete(r, id) }
 func (r removedPeers) ForgetPeer(uint64)    {}
 
-// SetIdentity changes what the process says in handshakes.
+// SetIdentity changes the identity that the process sends in handshakes.
 func (p *process) SetIdentity(id transport.Identity) {
 	p.h.note("identity", id.NodeID, hashString(id.ClusterID))
 	if p.identity != nil {
@@ -44,7 +44,6 @@ func (p *process) SetIdentity(id transport.Identity) {
 	clear(p.handshakes)
 }
 
-// handshake returns what the process sends to a peer.
 func (p *process) handshake(peer uint64, isAdding bool) transport.Handshake {
 	h := transport.Handshake{Identity: *p.identity, Target: peer}
 	if isOldRelease := p.h.isLegacy && p.boot == 1; !isOldRelease {
@@ -53,11 +52,11 @@ func (p *process) handshake(peer uint64, isAdding bool) transport.Handshake {
 	return h
 }
 
-// judge returns the response of this process to the hello of another one.
-func (p *process) judge(q *process) verdict {
+// checkHandshake decides whether p accepts a connection from q.
+func (p *process) checkHandshake(q *process) verdict {
 	result := &p.handshakes[q.h.id]
-	if result.of != q.identity {
-		*result = handshakeResult{of: q.identity}
+	if result.identity != q.identity {
+		*result = handshakeResult{identity: q.identity}
 		switch peer := drive.DecodeStatus(transport.Handshake{Identity: *q.identity}); {
 		case p.node.CheckCluster(&peer.Identity) != nil || p.identity.ClusterID != q.identity.ClusterID:
 			result.verdict = wrongCluster
@@ -73,18 +72,19 @@ func (p *process) judge(q *process) verdict {
 	return result.verdict
 }
 
-// talksTo reports whether neither of two processes refuses the other.
-func (p *process) talksTo(q *process) bool { return p.judge(q) == admitted && q.judge(p) == admitted }
+// canConnect reports whether two processes accept each other.
+func (p *process) canConnect(q *process) bool {
+	return p.checkHandshake(q) == admitted && q.checkHandshake(p) == admitted
+}
 
-// canDial reports whether the network lets a handshake with a host pass.
+// canDial reports whether the link to a host is up in both directions.
 func (p *process) canDial(h *host) bool {
 	return p.w.net.cut[p.h.id][h.id]+p.w.net.cut[h.id][p.h.id] == 0
 }
 
-// isConnected reports whether the process has a connection to a replica.
 func (p *process) isConnected(id uint64) bool {
 	q := p.w.running(id)
-	return q == p || q != nil && p.talksTo(q) && p.canDial(q.h)
+	return q == p || q != nil && p.canConnect(q) && p.canDial(q.h)
 }
 
 // connected maps the replica IDs of this process and its connected peers to their incarnations.
@@ -98,8 +98,8 @@ func (p *process) connected() map[uint64]uint64 {
 	return incarnations
 }
 
-// reach returns the process that responds to a handshake at another member's address, or nil.
-func (p *process) reach(member uint64) *process {
+// listenerAt returns the reachable process at another member's address, or nil.
+func (p *process) listenerAt(member uint64) *process {
 	h := p.w.host(member)
 	if h.proc == nil && p.w.other != nil {
 		h = p.w.other.host(member)
@@ -110,10 +110,10 @@ func (p *process) reach(member uint64) *process {
 	return h.proc
 }
 
-// dial repeats the handshakes that fail. A process dials the replicas of its groups, and all other members by their numbers.
+// dial retries failed handshakes. A process dials the replicas of its groups by replica ID, and all other hosts by member ID.
 func (p *process) dial() {
 	for _, h := range p.w.hosts {
-		q := p.reach(h.id)
+		q := p.listenerAt(h.id)
 		if q == nil {
 			continue
 		}
@@ -122,11 +122,11 @@ func (p *process) dial() {
 			targets = []uint64{h.id}
 		}
 		for _, target := range targets {
-			if target != q.id || q.judge(p) == wrongCluster {
+			if target != q.id || q.checkHandshake(p) == wrongCluster {
 				q.stepRejoin(drive.RejoinInput{Hello: new(p.handshake(target, false))})
 			}
 		}
-		if q.judge(p) == wasRemoved {
+		if q.checkHandshake(p) == wasRemoved {
 			for _, g := range p.groups {
 				g.drive.HandleRejection(q.id, "refused")
 			}
@@ -134,15 +134,15 @@ func (p *process) dial() {
 	}
 }
 
-// Rejection returns "". It only changes the text of errors.
+// Rejection returns "", because the reason affects only error messages.
 func (p *process) Rejection() string { return "" }
 
-// probe is Transport.Probe. isAdding lets an empty node join the cluster of this process.
+// probe simulates Transport.Probe. If isAdding is set, it invites an empty node to join the cluster.
 func (p *process) probe(member uint64, isAdding bool, then func(drive.NodeStatus, error)) {
 	hello, net := p.handshake(member, isAdding), p.w.net
 	hello.IsProbe = true
 	p.w.after(net.delay(), func() {
-		q := p.reach(member)
+		q := p.listenerAt(member)
 		if q == nil {
 			p.after(net.delay(), func() { then(drive.NodeStatus{}, errNotConnected) })
 			return

@@ -43,10 +43,10 @@ type host struct {
 	foreign      bool       // the disk is that of another cluster's node
 	lost         bool       // it never starts again
 
-	away       *directory // the directory that was unmounted and may return; nil = none
-	hasLostLog bool       // a log that the cluster may count on was wiped, unmounted or retired
-	ambush     *ambush    // nil = the next replica rejoins undisturbed
-	followed   [][]int64  // by group and member: when a replica here last followed that member
+	away         *directory    // the directory that was unmounted and may return; nil = none
+	hasLostLog   bool          // a log that the cluster may count on was wiped, unmounted or retired
+	faultTrigger *faultTrigger // nil = the next replica rejoins undisturbed
+	followed     [][]int64     // by group and member: when a replica here last followed that member
 
 	isLeaving        bool       // the operator removes it once it is decommissioned
 	resizeRun        *changeRun // adds it to a sharded cluster, or removes it
@@ -143,7 +143,7 @@ func (h *host) start(after time.Duration) {
 		h.starts = -1
 		switch {
 		case h.proc != nil || h.permanent || h.lost:
-		case h.staysAway():
+		case h.mustStayDown():
 			h.start(50 * time.Millisecond)
 		default:
 			h.boot()
@@ -246,7 +246,7 @@ func (h *host) crash(power bool) {
 	}
 	h.note("crash", boolWord(power))
 	h.w.stats.reached.add(crashInJoint, slices.ContainsFunc(p.groups, func(g *group) bool {
-		return g.core() != nil && isHalfDone(g.core().Members())
+		return g.core() != nil && isJoint(g.core().Members())
 	}))
 	p.interrupt()
 	p.die()

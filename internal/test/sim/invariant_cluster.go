@@ -6,15 +6,15 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// A cluster UUID names one history, and a replica ID one log in it. A world has one oracle, and so one UUID at a time.
+// A cluster UUID identifies one history, and a replica ID identifies one log within it. A world has a single oracle, so it may
+// have only one UUID at a time.
 
-// logName identifies a log.
 type logName struct {
 	uuid      string
 	replicaID uint64
 }
 
-// noteCluster records what the log has stored about its cluster. No log gets a second UUID while a mounted disk has the first.
+// noteCluster records the log's cluster metadata, and checks that no mounted disk has a different UUID.
 func (p *process) noteCluster() {
 	h := p.h
 	if p.node.Retirement() != nil {
@@ -29,14 +29,14 @@ func (p *process) noteCluster() {
 	}
 }
 
-// checkSameCluster checks a connection that is accepted: only probes cross between UUIDs.
+// checkSameCluster checks that both ends of an accepted connection have the same UUID. Only probes may cross clusters.
 func (p *process) checkSameCluster(q *process) {
 	if own, other := p.node.AdvertisedIdentity().Cluster.UUID, q.node.AdvertisedIdentity().Cluster.UUID; own == "" || own != other || p.w != q.w {
 		p.w.violated("isolation", "node %d with the UUID %q accepts node %d with %q", p.h.id, own, q.h.id, other)
 	}
 }
 
-// checkMayStore checks a log that is about to get Raft state: its UUID is durable, and no other log has used its replica ID.
+// checkMayStore runs before a log stores Raft state. Its UUID must be durable, and no other log may have used its replica ID.
 func (p *process) checkMayStore() {
 	h, name := p.h, logName{p.h.uuid, p.node.ID()}
 	owner := p.w.logs[name]
@@ -54,7 +54,8 @@ func (p *process) checkMayStore() {
 	}
 }
 
-// checkConflict checks that no member of the only cluster reports another one, whichever release has created its directory.
+// checkConflict checks that no cluster ID conflict is reported while only one cluster exists, regardless of the release that
+// created each directory.
 func (p *process) checkConflict() {
 	c := p.node.Condition()
 	if p.w.other == nil && p.node.AdvertisedIdentity().Cluster.UUID != "" && (c.Conflict != "" || len(c.Foreign) > 0) {

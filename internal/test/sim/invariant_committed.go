@@ -46,7 +46,7 @@ func (o *groupOracle) checkQuorum(index, term uint64, g *group) {
 	kept := func(id uint64) bool {
 		h := o.w.host(id)
 		v := h.promised[o.id]
-		return h.hasLost(id) || h.weak[o.id] || v != nil && v.holds(index, term)
+		return h.hasLost(id) || h.degraded[o.id] || v != nil && v.holds(index, term)
 	}
 	for _, c := range g.inForce {
 		if majority(c, kept) {

@@ -43,7 +43,7 @@ func (h *host) promiseBatch(batch []drive.AppendRequest) {
 			}
 		}
 		if h.awaited[r.Driver.ID] != (indexTerm{}) && !h.lacks(r.Driver.ID) {
-			h.weak[r.Driver.ID] = h.misread || r.Driver.RaftLog().Corruption() != nil
+			h.degraded[r.Driver.ID] = h.misread || r.Driver.RaftLog().Corruption() != nil
 		}
 	}
 }
@@ -105,24 +105,24 @@ func (h *host) checkRecovered(log *wal.Log) {
 		}
 		h.promised[id] = found
 		mayStayEmpty := !h.isInitialReplica() || h.w.oracle.group(id).isShard()
-		if g.Corruption() == nil && found.last() == 0 && h.owed[id] == nil && mayStayEmpty {
-			h.weak[id] = h.lacks(id) // the group may not start for a long time, and has nothing to lose
+		if g.Corruption() == nil && found.last() == 0 && h.required[id] == nil && mayStayEmpty {
+			h.degraded[id] = h.lacks(id) // the group may not start for a long time, and has nothing to lose
 		}
 	}
-	h.inFlight, h.mending = nil, nil
+	h.inFlight, h.repairing = nil, nil
 }
 
 func (h *host) checkKept(group uint64, promised, found *logView, damage *wal.CorruptionError) {
 	if damage != nil {
-		h.owe(group, promised)
-		if !h.spoiled && !h.misread && !h.isWeak() { // else an earlier process may have fenced the log
+		h.requireRecovery(group, promised)
+		if !h.hadBitFlip && !h.misread && !h.isDegraded() { // else an earlier process may have fenced the log
 			h.w.violated("durability", "node %d, group %d: damage without a cause: %v", h.id, group,
 				damage)
 		}
 		return
 	}
-	if h.spoiled && h.weak[group] && found.last() == 0 && found.state == (wal.State{}) {
-		h.owe(group, promised)
+	if h.hadBitFlip && h.degraded[group] && found.last() == 0 && found.state == (wal.State{}) {
+		h.requireRecovery(group, promised)
 		return // nothing is left that names the group: it asks its peers, as a new group does
 	}
 	if h.misread {
@@ -159,7 +159,7 @@ func (h *host) checkKept(group uint64, promised, found *logView, damage *wal.Cor
 
 // checkExtra checks that the entries beyond a log's promise come from the append that was under way.
 func (h *host) checkExtra(group uint64, promised, found *logView) {
-	if slices.Contains(h.mending, group) {
+	if slices.Contains(h.repairing, group) {
 		return // the entries after a hole are back once the hole is filled
 	}
 	attempted, replaced := h.attempted(group)
@@ -207,7 +207,7 @@ func (h *host) checkOpenError(err error) {
 		h.note("refuses foreign disk")
 		return
 	}
-	if damaged && h.spoiled {
+	if damaged && h.hadBitFlip {
 		h.note("refuses damage", damage.Group, damage.FirstIndex)
 		for _, o := range h.w.oracle.groups {
 			if others := drive.OtherVoters(o.now().state, h.id); len(others) > 0 && damage.Group == o.id {
@@ -228,7 +228,7 @@ func (g *group) checkStopped(err error) {
 	if isShort && !isFenced(err) {
 		g.w.violated("WAL reset", "the replica of node %d goes on although group %d stops: %v", g.p.h.id, g.id, err)
 	}
-	if g.p.h.noticesSetBack(err) {
+	if g.p.h.detectedRollback(err) {
 		return
 	}
 	if g.p.failed == nil && !unreadable && !g.p.h.refusesNext(err) {

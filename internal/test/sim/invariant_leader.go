@@ -16,7 +16,7 @@ type leadership struct{ node, boot uint64 }
 
 func (g *group) checkLeader(role raft.StateType, term uint64) {
 	if role == raft.StateLeader && g.noteLeader(term) {
-		g.w.stats.reached.add(electedInJoint, isHalfDone(g.drive.Core().Members()))
+		g.w.stats.reached.add(electedInJoint, isJoint(g.drive.Core().Members()))
 		g.checkComplete(term)
 		g.checkElected(term, g.drive.Core().Members())
 	}

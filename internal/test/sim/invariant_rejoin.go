@@ -12,37 +12,36 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// A replica that may have lost a vote or an acknowledged entry never sends again. Its log is replaced only when the others continue
-// without it. The next replica takes exactly its member's role, first as a learner, and only when the earlier ones are silent.
+// A replica that may have lost a vote or an acknowledged entry must never send again. Its log is replaced only if the group has a
+// quorum without it. Its successor joins as a learner once the earlier replicas are unreachable, and ends up in the same role.
 
-// debt is what a log had promised before it was damaged.
-type debt struct {
+// ackedState is the state that a log had acknowledged before it was corrupted.
+type ackedState struct {
 	state wal.State
-	last  indexTerm // zero if an append that was under way may have overwritten it
+	last  indexTerm // zero if an in-flight append may have overwritten it
 }
 
-// owe records what a damaged log must have again before its group starts.
-func (h *host) owe(group uint64, promised *logView) {
-	if h.owed[group] != nil {
+// requireRecovery records the state that a corrupt log must recover before its group starts.
+func (h *host) requireRecovery(group uint64, promised *logView) {
+	if h.required[group] != nil {
 		return
 	}
-	d := &debt{state: promised.state}
+	d := &ackedState{state: promised.state}
 	if entries, replaced := h.attempted(group); len(entries) == 0 && !replaced {
 		term, _ := promised.termAt(promised.last())
 		d.last = indexTerm{promised.last(), term}
 	}
-	h.owed[group] = d
+	h.required[group] = d
 }
 
-// checkWhole checks a group that starts: after damage, a replica goes on only with everything that it has
-// promised.
-func (g *group) checkWhole() {
+// checkRepaired checks that a replica that starts after corruption has recovered all acknowledged state.
+func (g *group) checkRepaired() {
 	h := g.p.h
 	if h.emptied {
 		g.w.violated("one log", "node %d, group %d begins although the state on disk shows that the log has lost everything", h.id, g.id)
 	}
-	d := h.owed[g.id]
-	delete(h.owed, g.id)
+	d := h.required[g.id]
+	delete(h.required, g.id)
 	if d == nil || h.misread {
 		return
 	}
@@ -53,33 +52,33 @@ func (g *group) checkWhole() {
 	}
 }
 
-// isFenced reports whether an error, or its text in an event, says that the log is fenced.
+// isFenced reports whether err means that the log is fenced. It compares text, because events carry only the message.
 func isFenced(err error) bool { return strings.Contains(err.Error(), drive.ErrRestartToRejoin.Error()) }
 
 // noteRetirement checks a replica that was retired before any group started.
 func (p *process) noteRetirement() {
 	if r := p.node.Retirement(); r != nil && r != p.retirement {
 		p.retirement, p.retiredAt = r, p.w.now
-		p.w.stats.reached.add(endedByHole, strings.Contains(r.Cause.Error(), "cannot supply the missing entries"))
+		p.w.stats.reached.add(retiredUnrepairable, strings.Contains(r.Cause.Error(), "cannot supply the missing entries"))
 		p.checkRetires(r.Cause.Error())
 	}
 }
 
-// checkRetires checks that an intact log is given up only after every group has committed a membership without its vote.
+// checkRetires checks that an intact log is retired only after its replica has ceased to be a voter in every group.
 func (p *process) checkRetires(cause string) {
 	h := p.h
 	h.note("retired")
-	isIntact := !h.hasLost(p.node.ID()) && !h.isWeak() && !h.misread && !h.emptied
+	isIntact := !h.hasLost(p.node.ID()) && !h.isDegraded() && !h.misread && !h.emptied
 	for _, o := range p.w.oracle.groups {
 		if s := o.now().state; isIntact && slices.Contains(union(s.GetVoters(), s.GetVotersOutgoing()), h.replicaID) {
 			p.w.violated("fencing", "node %d gives up an intact log that votes in group %d: %s", h.id, o.id, cause)
 		}
 	}
-	h.weaken()
+	h.markDegraded()
 }
 
-// checkRemoval checks a log that makes way for a new one. If it has entries of a group, it is kept, and a quorum without this
-// member has followed a leader since the replica was retired.
+// checkRemoval checks a WAL reset. If the old log contains entries of a group, it must be kept, and a quorum without this member
+// must have followed a leader since the replica was retired.
 func (p *process) checkRemoval(isKept bool) {
 	h := p.h
 	for _, o := range p.w.oracle.groups {
@@ -101,51 +100,51 @@ func (p *process) checkRemoval(isKept bool) {
 	}
 }
 
-// checkSilence checks the reaction to a leader's report: no change is requested until the member's other replicas have been silent
-// for replaceAfter. A placeholder that the operator has added only has to be disconnected.
-func (p *process) checkSilence(response *drive.RejoinResponse, requests []drive.RejoinRequest) {
+// checkReplaceAfter checks that a rejoin requests no change until the member's other replicas have been unreachable for
+// replaceAfter. A placeholder that the operator has added only has to be disconnected.
+func (p *process) checkReplaceAfter(response *drive.RejoinResponse, requests []drive.RejoinRequest) {
 	if response == nil || response.Kind != drive.InspectLeader || !response.Report.IsLeader {
 		return
 	}
 	c, d, now := &p.w.plan.config, response.Report.Membership, p.node.Peers.Ticks()
-	asks := slices.ContainsFunc(requests, func(r drive.RejoinRequest) bool { return r.Kind == drive.ChangeMembers })
+	requestsChange := slices.ContainsFunc(requests, func(r drive.RejoinRequest) bool { return r.Kind == drive.ChangeMembers })
 	for _, id := range drive.OtherReplicas(d.ConfState, p.id) {
 		if response.Report.ProgressOf(id).Connected {
 			p.heardAt[id] = now
-			p.w.stats.reached.add(heldBack, true)
-		} else if m, _ := d.Member(id); id == p.h.id && m.Incarnation == 0 && partOf(d.ConfState, id) == learner {
+			p.w.stats.reached.add(rejoinBlocked, true)
+		} else if m, _ := d.Member(id); id == p.h.id && m.Incarnation == 0 && roleOf(d.ConfState, id) == learner {
 			continue
 		}
-		if silence := time.Duration(now-p.heardAt[id]) * c.tick; asks && silence < c.replaceAfter {
+		if silence := time.Duration(now-p.heardAt[id]) * c.tick; requestsChange && silence < c.replaceAfter {
 			p.w.violated("rejoin", "node %d asks group %d to replace %d, which is silent for only %v", p.h.id, response.Group, id, silence)
 		}
 	}
 }
 
-// part is the role of a replica, or a member, in a group once the change under way is complete.
-type part int
+// memberRole is the role of a replica or member once any joint configuration has ended.
+type memberRole int
 
 const (
-	outside part = iota
+	nonMember memberRole = iota
 	learner
 	voter
 )
 
-func partOf(s *pb.ConfState, id uint64) part {
+func roleOf(s *pb.ConfState, id uint64) memberRole {
 	switch {
 	case slices.Contains(s.GetVoters(), id):
 		return voter
 	case slices.Contains(s.GetLearners(), id) || slices.Contains(s.GetLearnersNext(), id):
 		return learner
 	}
-	return outside
+	return nonMember
 }
 
-// partIn returns the highest role among the host's replicas, and how many of them vote.
-func (h *host) partIn(s *pb.ConfState) (best part, votes int) {
+// roleIn returns the highest role among the host's replicas, and how many of them vote.
+func (h *host) roleIn(s *pb.ConfState) (best memberRole, votes int) {
 	for _, id := range h.replicasIn(s) {
-		best = max(best, partOf(s, id))
-		votes += int(boolWord(partOf(s, id) == voter))
+		best = max(best, roleOf(s, id))
+		votes += int(boolWord(roleOf(s, id) == voter))
 	}
 	return best, votes
 }
@@ -157,7 +156,7 @@ func (o *groupOracle) noteRejoinStep(c *change, next *pb.ConfState) {
 	if c == nil {
 		for _, id := range now.GetVotersOutgoing() {
 			if h := o.w.host(id); !drive.IsMember(next, id) && len(h.replicasIn(next)) > 0 {
-				h.reach(replaced, o.id)
+				h.onRejoinStep(replaced, o.id)
 			}
 		}
 	}
@@ -165,30 +164,29 @@ func (o *groupOracle) noteRejoinStep(c *change, next *pb.ConfState) {
 		return
 	}
 	for _, h := range o.w.hosts {
-		was, votes := h.partIn(now)
-		if is, n := h.partIn(next); is != was || n > votes {
+		was, votes := h.roleIn(now)
+		if is, n := h.roleIn(next); is != was || n > votes {
 			o.w.violated("rejoin", "node %d has another part in group %d after a step of a rejoin: %v, was %v", h.id, o.id, next, now)
 		}
 	}
 	h := o.w.host(c.rejoiner)
 	for _, id := range h.replicasIn(now) {
-		reached.add(learnerCleared, partOf(now, id) == learner && partOf(next, id) == outside)
+		reached.add(learnerCleared, roleOf(now, id) == learner && roleOf(next, id) == nonMember)
 	}
-	switch was, is := partOf(now, c.rejoiner), partOf(next, c.rejoiner); {
+	switch was, is := roleOf(now, c.rejoiner), roleOf(next, c.rejoiner); {
 	case was == is:
 	case is == learner:
 		reached.add(learnerAdded, true)
-		h.reach(added, o.id)
-	case was != learner || h.replicaID == c.rejoiner && h.view(o.id).last() == 0 && !h.isWeak() && !h.catchesUp():
+		h.onRejoinStep(added, o.id)
+	case was != learner || h.replicaID == c.rejoiner && h.view(o.id).last() == 0 && !h.isDegraded() && !h.isBehindAfterRollback():
 		o.w.violated("rejoin", "node %d gets a vote in group %d before it has learned anything", h.id, o.id)
 	default:
 		reached.add(voterReplaced, true)
-		h.reach(inJoint, o.id)
+		h.onRejoinStep(inJoint, o.id)
 	}
 }
 
-// incomplete describes a member that is not in a group with exactly the replica that its host runs, "" if
-// there is none.
+// incomplete describes a member for which a group does not list exactly the running replica. It returns "" if there is none.
 func (w *world) incomplete() string {
 	for _, o := range w.oracle.groups {
 		s := o.now().state
@@ -205,14 +203,13 @@ func (w *world) incomplete() string {
 	return ""
 }
 
-// rejoinPatience is how long a member may take to rejoin. A replica may first have to find out that the
-// cluster has gone on without it.
-func (w *world) rejoinPatience() time.Duration {
-	return 2*(w.patience()+w.plan.config.replaceAfter) + w.copyTime()
+// rejoinTimeout is the time limit for a rejoin. It includes the time that a replica needs to detect that it was replaced.
+func (w *world) rejoinTimeout() time.Duration {
+	return 2*(w.patience()+w.plan.config.replaceAfter) + w.snapshotWait()
 }
 
-// copyTime is how long a newcomer may wait for its snapshot. State machines that pause to write a
-// snapshot take turns, and the leader goes last.
-func (w *world) copyTime() time.Duration {
+// snapshotWait is the longest time that a new replica may wait for its snapshot. Members write blocking snapshots one after
+// another, and the leader is last.
+func (w *world) snapshotWait() time.Duration {
 	return time.Duration(len(w.hosts)) * w.plan.config.snapshotTime
 }

@@ -56,14 +56,14 @@ func (g *group) countStaleStep(payload []byte) {
 func (o *groupOracle) checkStep(next *pb.ConfState) {
 	now := o.now()
 	o.checkVoters(next.GetVoters())
-	if isHalfDone(now.state) {
+	if isJoint(now.state) {
 		o.w.stats.reached.add(shardMoved, true)
 		o.mayStallFollowers()
 		return
 	}
 	step := placement.Step{Group: o.id, Version: now.index}
 	for _, id := range union(drive.AllIDs(now.state), drive.AllIDs(next)) {
-		if was, is := partOf(now.state, id), partOf(next, id); is > was {
+		if was, is := roleOf(now.state, id), roleOf(next, id); is > was {
 			step.Add = id
 		} else if is < was {
 			step.Remove = id
@@ -96,8 +96,8 @@ func (o *groupOracle) checkVoters(voters []uint64) {
 
 // stopPoint describes the last stop of a replica for an eviction.
 type stopPoint struct {
-	version uint64 // of the shard's committed membership at that time
-	commit  uint64 // the highest index that the replica has known to be committed
+	version uint64 // the shard's committed membership version
+	commit  uint64 // the replica's highest commit index
 }
 
 // noteStop records a stopPoint. A replica that still has its tombstone has not run since the previous one.
@@ -107,8 +107,9 @@ func (g *group) noteStop() {
 	}
 }
 
-// checkEviction checks a replica whose data is about to be deleted. It must not be a voter, and its tombstone must be durable. Since
-// the replica stopped, a membership without it must have been current, and a quorum of that membership must know that it is committed.
+// checkEviction checks a replica whose data is about to be deleted. It must not be a voter, and its tombstone must be durable.
+// Since the replica stopped, a membership without it must have been current, and a quorum must have stored that membership's
+// commit index.
 func (g *group) checkEviction() {
 	w, h, o := g.w, g.p.h, g.w.oracle.group(g.id)
 	if s := o.now().state; slices.Contains(union(s.GetVoters(), s.GetVotersOutgoing()), g.p.id) {
@@ -128,9 +129,9 @@ func (g *group) checkEviction() {
 		hasCommitted := func(id uint64) bool {
 			voter := w.host(id)
 			v := voter.view(g.id)
-			return voter.hasLost(id) || voter.weak[g.id] || (max(v.state.Commit, v.base) >= c.index && v.last() >= index)
+			return voter.hasLost(id) || voter.degraded[g.id] || (max(v.state.Commit, v.base) >= c.index && v.last() >= index)
 		}
-		return c.index >= stop.version && !drive.IsMember(c.state, g.p.id) && !isHalfDone(c.state) && majority(c.state, hasCommitted)
+		return c.index >= stop.version && !drive.IsMember(c.state, g.p.id) && !isJoint(c.state) && majority(c.state, hasCommitted)
 	}
 	if !slices.ContainsFunc(o.configs, permits) {
 		w.violated("eviction", "node %d evicts group %d, but no quorum has confirmed its removal since version %d", h.id, g.id, stop.version)
@@ -153,10 +154,10 @@ func (w *world) shardLiveness() {
 	w.breakRest(w.hosts) // restores all links
 	w.heal(w.hosts)
 	w.stopClients()
-	patience := w.rejoinPatience() + 2*w.plan.config.shards.DeadAfter
+	timeout := w.rejoinTimeout() + 2*w.plan.config.shards.DeadAfter
 	await := func(invariant string, unmet func() string) {
-		if why := w.waitFor(patience, w.hosts, unmet); why != "" {
-			w.violated(invariant, "%v after healing: %s", patience, why)
+		if why := w.waitFor(timeout, w.hosts, unmet); why != "" {
+			w.violated(invariant, "%v after healing: %s", timeout, why)
 		}
 	}
 	if h := choose(w.rng.check, w.hosts...); w.rng.check.IntN(4) == 0 && !h.lost && h.mayWeaken() {
@@ -180,7 +181,7 @@ func (w *world) misplaced() string {
 	load := map[uint64]int{}
 	for _, o := range w.shards() {
 		s := o.now().state
-		if len(s.GetVoters()) == 0 || len(s.GetLearners()) > 0 || isHalfDone(s) {
+		if len(s.GetVoters()) == 0 || len(s.GetLearners()) > 0 || isJoint(s) {
 			return fmt.Sprintf("group %d has the members {%v}", o.id, s)
 		}
 		for _, id := range s.GetVoters() {

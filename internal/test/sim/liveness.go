@@ -44,12 +44,12 @@ func (w *world) liveness() {
 // awaitConvergence waits until each member is back with one replica, and then until all are idle and equal. The operator only removes
 // members whose hosts never start again.
 func (w *world) awaitConvergence() {
-	why := w.waitFor(w.rejoinPatience(), w.hosts, func() string {
+	why := w.waitFor(w.rejoinTimeout(), w.hosts, func() string {
 		w.removeLost()
 		return w.incomplete()
 	})
 	if why != "" {
-		w.violated("completeness", "%v after healing: %s", w.rejoinPatience(), why)
+		w.violated("completeness", "%v after healing: %s", w.rejoinTimeout(), why)
 	}
 	w.failIfUnmet("convergence", w.wait(w.hosts, func() string {
 		w.removeLost()
@@ -66,14 +66,14 @@ func (w *world) stopClients() {
 // awaitProgress waits until every node of the core serves. If one small entry takes several round trips,
 // the clients may keep so many commands queued that the probe command always misses its deadline,
 // although all nodes follow one leader. That is overload, not a stuck group: the clients then stop, and
-// the nodes get the same time again, plus copyTime.
+// the nodes get the same time again, plus snapshotWait.
 func (w *world) awaitProgress(core []*host) {
 	serves := w.serves(core)
 	why := w.wait(core, serves)
 	if why != "" && w.down(core) == "" && w.leaderless(core) == "" {
 		w.trace.say("the clients stop: %s", why)
 		w.stopClients()
-		why = w.waitFor(w.patience()+w.copyTime(), core, serves)
+		why = w.waitFor(w.patience()+w.snapshotWait(), core, serves)
 	}
 	w.failIfUnmet("progress", why)
 }
@@ -83,7 +83,7 @@ func (w *world) awaitProgress(core []*host) {
 func (w *world) pickCore() []*host {
 	var core []*host
 	for _, i := range w.rng.check.Perm(len(w.hosts)) {
-		if h := w.hosts[i]; !h.isWeak() && !h.lost {
+		if h := w.hosts[i]; !h.isDegraded() && !h.lost {
 			core = append(core, h)
 		}
 		if w.holds(func(h *host, group uint64) bool {
@@ -102,7 +102,7 @@ func (w *world) heal(hosts []*host) {
 		h.resume()
 		h.mend()
 		h.stalledUntil, h.crashStart = 0, 0
-		h.deaths, h.ambush, h.away = nil, nil, nil
+		h.deaths, h.faultTrigger, h.away = nil, nil, nil
 		h.giveRoom()
 		h.correct()
 		h.permanent = false

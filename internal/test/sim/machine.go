@@ -48,8 +48,8 @@ type machine struct {
 	applied uint64 // commands
 	sum     uint64 // of the cells' hashes
 
-	subject *tested // nil = there is none
-	slow    bool    // cannot be frozen
+	subject *subjectReplica // nil = there is none
+	slow    bool            // cannot be frozen
 }
 
 var _ statemachine.Machine = (*machine)(nil)

@@ -60,7 +60,7 @@ func (m mutant) String() string {
 
 func (w *world) is(m mutant) bool { return w.mutant == m }
 
-// mutateUpdates changes what the log is given.
+// mutateUpdates alters updates before they reach the WAL.
 func (w *world) mutateUpdates(p *process, updates []wal.Update) []wal.Update {
 	for i := range updates {
 		u := &updates[i]
@@ -81,7 +81,7 @@ func (w *world) mutateUpdates(p *process, updates []wal.Update) []wal.Update {
 	})
 }
 
-// mutatedMachine is a machine that a mutant of the apply stage misuses.
+// mutatedMachine injects the apply stage's mutants into a machine.
 type mutatedMachine struct {
 	*machine
 	w *world
@@ -125,7 +125,7 @@ func (g *group) mutateTime(e *pb.Entry) *pb.Entry {
 	return &pb.Entry{Type: e.Type, Index: e.Index, Term: e.Term, Data: data}
 }
 
-// mutateReads gives a round of reads the index of the round before it.
+// mutateReads replaces each round's read index with the previous round's.
 func (g *group) mutateReads(rounds []replica.ReadRound) {
 	if !g.w.is(staleReadRound) {
 		return

@@ -123,7 +123,7 @@ func (p *process) hear(from, group uint64, kind transport.Kind, payload []byte) 
 func (p *process) Peers() []uint64 {
 	p.peers = p.peers[:0]
 	for _, h := range p.w.hosts {
-		if q := h.proc; q != nil && q != p && p.talksTo(q) {
+		if q := h.proc; q != nil && q != p && p.canConnect(q) {
 			p.peers = append(p.peers, q.id)
 		}
 	}
@@ -286,7 +286,7 @@ func (n *network) carry(from *process, to uint64, lane int, deliver func(*proces
 func (n *network) route(from *process, to uint64, lane int, loose bool) (*process, int64) {
 	target, a, b := n.w.running(to), from.h.id, replicaid.Member(to)
 	c := &n.w.plan.config
-	lost := target == nil || n.cut[a][b] > 0 || !from.talksTo(target)
+	lost := target == nil || n.cut[a][b] > 0 || !from.canConnect(target)
 	if !lost && !n.quiet && n.w.rng.network.IntN(1000) < c.losses {
 		lost = true
 		if loose {

@@ -306,13 +306,13 @@ func (w *world) isMute(id, group uint64) bool {
 	if h.hasLost(id) {
 		return h.away == nil || h.away.replicaID != id
 	}
-	return !h.lost && !h.isWeak() && h.view(group).last() == 0
+	return !h.lost && !h.isDegraded() && h.view(group).last() == 0
 }
 
 // isBroken reports whether no member may count on what the host has promised to a group. Damage that
 // retires its replica in one group retires it in all.
 func (h *host) isBroken(group uint64) bool {
-	return h.lost || h.isWeak() || h.bare[group] || h.evicted[group]
+	return h.lost || h.isDegraded() || h.lacksSnapshot[group] || h.evicted[group]
 }
 
 // counts reports whether a group can count on the present replica of the host: its log is intact and not

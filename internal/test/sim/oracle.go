@@ -28,25 +28,25 @@ const firstIndex = 2
 
 // groupOracle is the reference for one group: the committed log, applied to a machine of its own.
 type groupOracle struct {
-	w             *world
-	id            uint64
-	leaders       leaders
-	seen          map[indexTerm]matched
-	data          map[indexTerm]payload
-	committed     []entryID        // from firstIndex on
-	configs       []configuration  // committed ones, in their order
-	asked         []*change        // by the operator, or by a node itself
-	used          map[uint64]bool  // hosts that were members, or were requested as members
-	steps         []placement.Step // that any planner has sent for this shard
-	quorumChecked uint64
-	machine       *machine
-	stage         *apply.State    // around the machine
-	states        []uint64        // hash of the state after each committed entry
-	cells         map[byte][]past // every cell a key ever had
-	time          time.Time       // of the last command
-	floor         uint64          // the highest index that a client has been told
-	floors        []floor         // the history of floor
-	standstills   standstills
+	w                 *world
+	id                uint64
+	leaders           leaders
+	seen              map[indexTerm]matched
+	data              map[indexTerm]payload
+	committed         []entryID        // from firstIndex on
+	configs           []configuration  // committed ones, in their order
+	asked             []*change        // by the operator, or by a node itself
+	used              map[uint64]bool  // hosts that were members, or were requested as members
+	steps             []placement.Step // that any planner has sent for this shard
+	quorumChecked     uint64
+	machine           *machine
+	stage             *apply.State    // around the machine
+	states            []uint64        // hash of the state after each committed entry
+	cells             map[byte][]past // every cell a key ever had
+	time              time.Time       // of the last command
+	floor             uint64          // the highest index that a client has been told
+	floors            []floor         // the history of floor
+	blockingSnapshots blockingSnapshots
 
 	appliedVersions map[uint64]uint64 // the highest membership version that each replica has ever applied
 }
@@ -92,7 +92,7 @@ func newOracle(w *world, groups int) *oracle {
 	for id := range groups {
 		g := &groupOracle{w: w, id: uint64(id + 1), leaders: leaders{}, appliedVersions: map[uint64]uint64{},
 			seen: map[indexTerm]matched{}, data: map[indexTerm]payload{}, machine: newMachine(w.plan.subject),
-			cells: map[byte][]past{}, used: map[uint64]bool{}, standstills: standstills{}}
+			cells: map[byte][]past{}, used: map[uint64]bool{}, blockingSnapshots: blockingSnapshots{}}
 		g.stage = apply.New(reference{g.machine, g})
 		if g.isShard() {
 			g.bootstrap(&pb.ConfState{}) // until noteShardBootstrap

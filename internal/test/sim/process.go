@@ -289,10 +289,10 @@ func (p *process) Fail(err error) {
 	}
 	p.failed = err
 	p.node.Failed.Store(true)
-	if errors.Is(err, replica.ErrLogLost) || p.h.catchesUp() { // the log may be fenced now, even if the process crashes before it exits
-		p.h.weaken()
+	if errors.Is(err, replica.ErrLogLost) || p.h.isBehindAfterRollback() { // the log may be fenced now, even if the process crashes before it exits
+		p.h.markDegraded()
 	}
-	p.w.stats.reached.add(endedSpeaking, isFenced(err))
+	p.w.stats.reached.add(retiredWhileRunning, isFenced(err))
 	p.h.note("process failed")
 	p.w.trace.say("n%d failed: %v", p.h.id, err)
 	for _, g := range p.groups {
@@ -306,22 +306,22 @@ func (p *process) Fail(err error) {
 // Maintain has the log writer do work between two writes.
 func (p *process) Maintain(work func()) {
 	if p.isInRejoin { // its only such work is to fence the log
-		p.w.stats.reached.add(endedBySuccessor, true)
+		p.w.stats.reached.add(retiredBySuccessor, true)
 		p.checkRetires("it was replaced")
 	}
-	p.writer.upkeep(work)
+	p.writer.queueMaintenance(work)
 }
 
 // MaintainNextTick does so after a tick.
 func (p *process) MaintainNextTick(work func()) {
-	p.after(p.tickPeriod(), func() { p.writer.upkeep(work) })
+	p.after(p.tickPeriod(), func() { p.writer.queueMaintenance(work) })
 }
 
 // RunOnLogWriter does work on the log at once: a group that begins has nothing in the Ready channel.
 func (p *process) RunOnLogWriter(work func() error) error {
 	for _, g := range p.groups {
 		if p.node.WAL().Group(g.id).Corruption() != nil {
-			p.h.mending = append(p.h.mending, g.id)
+			p.h.repairing = append(p.h.repairing, g.id)
 		}
 	}
 	if p.mayCrashAt(crashInLogUpdate) {

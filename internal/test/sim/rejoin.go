@@ -23,7 +23,7 @@ func (p *process) stepRejoin(in drive.RejoinInput) {
 	requests := p.rejoin.Step(in)
 	p.isInRejoin = false
 	p.checkConflict()
-	p.checkSilence(in.Response, requests)
+	p.checkReplaceAfter(in.Response, requests)
 	for _, request := range requests {
 		p.execute(request)
 	}
@@ -49,7 +49,7 @@ func (p *process) execute(request drive.RejoinRequest) {
 			c := g.w.newChange(g.w.oracle.group(g.id), step.Changes, step.Version, step.Members...)
 			c.rejoiner, c.done = from, done
 			c.submit(g)
-			p.h.reach(askedFor(step.Changes), g.id)
+			p.h.onRejoinStep(requestedStep(step.Changes), g.id)
 		}
 		p.callGroup(request.GroupRequest, propose, func(r drive.GroupReport, err error) {
 			response.Report = r
@@ -78,8 +78,8 @@ func (p *process) writeDisk(write func() error, respond func(error)) {
 	respond(err)
 }
 
-// mayCrash runs a step of a bootstrap or of a WAL reset. Random faults rarely hit these, so at times it lets the process die during
-// the step or right after it, and returns errDied.
+// mayCrash runs a step of a bootstrap or WAL reset. Random faults rarely hit these steps, so it occasionally crashes the process
+// during or right after the step, and returns errDied.
 func (p *process) mayCrash(step func() error) error {
 	if !p.opened || p.w.healed || p.w.rng.disk.IntN(16) > 0 {
 		return step()

@@ -9,10 +9,9 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 )
 
-// The operator deletes nodes that were removed (docs/members.md): from then on no group may need them, whatever
-// crashes.
+// The operator deletes removed nodes (docs/members.md). From then on no group may depend on them, even after a crash.
 
-// deleteRemoved deletes the nodes that a change has removed, as soon as connect member remove would return.
+// deleteRemoved deletes some of the nodes that a change has removed, as soon as "connect member remove" would return.
 func (w *world) deleteRemoved(c *change) {
 	var removed []*host
 	for _, s := range c.conf.GetChanges() {
@@ -42,7 +41,7 @@ func (w *world) deleteRemoved(c *change) {
 		})
 		w.after(20*time.Millisecond, try)
 	}
-	w.after(0, try) // not from inside the event of a node that may lose power
+	w.after(0, try) // a separate event, because the current node may lose power
 }
 
 // deleteOrReinstall deletes the directory of a removed node. In half of the cases the operator may add the member again.
@@ -59,7 +58,7 @@ func (h *host) deleteOrReinstall() {
 	}
 }
 
-// cutPower has all machines lose power at once.
+// cutPower power-cycles all hosts at once.
 func (w *world) cutPower() {
 	for _, h := range w.hosts {
 		h.crash(true)
@@ -67,26 +66,24 @@ func (w *world) cutPower() {
 	}
 }
 
-// isRemoved reports whether the operator has been told of each group that the host has left it: a majority of the voters
-// has applied that (drive.Changer).
+// isRemoved reports whether a quorum of every group has applied the host's removal.
 func (w *world) isRemoved(h *host) bool {
 	for _, o := range w.oracle.groups {
 		now := o.now()
 		if len(h.replicasIn(now.state)) > 0 || len(now.state.GetVotersOutgoing()) > 0 ||
-			!majority(now.state, func(id uint64) bool { return w.knowsMembers(id, o.id, now.index) }) {
+			!majority(now.state, func(id uint64) bool { return w.hasAppliedVersion(id, o.id, now.index) }) {
 			return false
 		}
 		for _, c := range o.asked {
 			if !c.refused && c.index == 0 && c.adds(h.id) {
-				return false // it may come back
+				return false // a pending change may add it again
 			}
 		}
 	}
 	return true
 }
 
-// knowsMembers reports whether a replica has applied a version of the membership.
-func (w *world) knowsMembers(id, group, version uint64) bool {
+func (w *world) hasAppliedVersion(id, group, version uint64) bool {
 	p := w.running(id)
 	return p != nil && p.opened && p.group(group).core() != nil &&
 		p.Group(group).Applier.Membership().Version >= version

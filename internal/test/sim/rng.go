@@ -10,12 +10,12 @@ import (
 // sources are the random sources of a run, all from its seed. Each part has its own, so that a
 // fault that is left out changes as little as possible elsewhere.
 type sources struct {
-	plan, network, disk, process, client, identity, check, operator, accent, changer *rand.Rand
+	plan, network, disk, process, client, identity, check, operator, scenario, changer *rand.Rand
 }
 
 func newSources(seed uint64) (s sources) {
 	for i, r := range []**rand.Rand{&s.plan, &s.network, &s.disk, &s.process, &s.client, &s.identity,
-		&s.check, &s.operator, &s.accent, &s.changer} {
+		&s.check, &s.operator, &s.scenario, &s.changer} {
 		*r = rand.New(rand.NewPCG(seed, uint64(i)+1))
 	}
 	return s

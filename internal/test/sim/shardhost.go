@@ -67,7 +67,7 @@ func initialVoters(created apply.CreatedGroup) (ids []uint64) {
 	return ids
 }
 
-// StopShard halts a group. Sometimes it is so late that the replica is a member again by then.
+// StopShard halts a group. It sometimes delays this for long enough that the replica becomes a member again.
 func (p *process) StopShard(id uint64, done func(error)) {
 	g, delay := p.group(id), time.Duration(0)
 	if r := p.w.rng.operator; !p.w.healed && r.IntN(4) == 0 {

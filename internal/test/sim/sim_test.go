@@ -112,7 +112,7 @@ func TestSeeds(t *testing.T) {
 		total.changes += r.stats.changes
 		total.quiesces += r.stats.quiesces
 		total.transfers += r.stats.transfers
-		total.standstills += r.stats.standstills
+		total.blockingSnapshots += r.stats.blockingSnapshots
 		total.unpermitted += r.stats.unpermitted
 		total.setBack += r.stats.setBack
 		total.caughtUp += r.stats.caughtUp
@@ -126,7 +126,7 @@ func TestSeeds(t *testing.T) {
 		"%d changes of members, %d transfers, %d rests, %d standstills, %d of them not permitted, %d disks set back, %d groups caught up, faults %v",
 		*flags.seeds, virtual.Seconds(), took, virtual.Seconds()/took, events, elections, committed,
 		hash, total.damages, total.mended, total.refetched, total.reopened, total.outcomes,
-		total.repeats, total.passedReads, total.changes, total.transfers, total.quiesces, total.standstills, total.unpermitted, total.setBack,
+		total.repeats, total.passedReads, total.changes, total.transfers, total.quiesces, total.blockingSnapshots, total.unpermitted, total.setBack,
 		total.caughtUp,
 		total.faults)
 	t.Logf("reached: %v", total.reached)

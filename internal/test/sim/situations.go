@@ -9,48 +9,47 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// situation is a coincidence that has caused consensus bugs in other systems, and that no single fault
-// produces. TestSeeds reports how often runs reach each one. The simulation proves nothing about a
-// situation that its seeds never reach.
+// situation is a coverage point: a combination of events that has caused consensus bugs in other systems, and that no single
+// fault produces. TestSeeds reports how often each one is reached, because the simulation proves nothing about the others.
 type situation int
 
 const (
-	electedInJoint       situation = iota // a leader is elected while a change of several members is half done
-	crashInJoint                          // a member dies in it
-	transferInChange                      // a leadership is to move while the members change
-	transferredInChange                   // and does
-	snapshotInChange                      // a member gets a snapshot while the members change
-	snapshotBehind                        // a snapshot has an older membership than the committed log
-	setBackNoticed                        // a node learns from others that its disk was set back
-	logRetired                            // a log is put aside
-	endedSpeaking                         // a replica is retired after a group has begun, so that the process fails
-	endedByHole                           // no peer can fill a hole
-	endedBySuccessor                      // the cluster has gone on with another replica
-	logUnreadable                         // a log is gone or unreadable
-	logEmptied                            // a log is empty again under its id, and the states are not
-	crashInBootstrap                      // a process dies while it stores a proposal or the UUID
-	crashInReset                          // or while it replaces its log
-	reinstalled                           // a removed member is wiped, and may be added again
-	logDeleted                            // a log that has stored nothing is deleted
-	inherited                             // a later replica begins with the snapshot or state of the one before
-	heldBack                              // a replica waits because the leader is connected to another one
-	learnerAdded                          // by a rejoin
-	voterReplaced                         // by a rejoin
-	learnerCleared                        // a rejoin removes a replica that has died as a learner
-	lostInBootstrap                       // a first member loses its directory before the first election
-	lostSeveral                           // a directory is lost while another member is still rejoining
-	majorityAway                          // the directories of a majority are away
-	backBefore                            // a directory comes back before the joint step that replaces its replica
-	backDuring                            // within it
-	backAfter                             // after it, in all groups
-	backInSome                            // after it in some groups only
-	newcomerDied                          // a replica dies while it rejoins
-	struckAskedToAdd                      // a leader dies that was asked to add a replica as a learner
-	struckAdded                           // that has done so
-	struckAskedToReplace                  // that was asked for the joint step
-	struckInJoint                         // that has committed its first half
-	struckReplaced                        // and its second half
-	changeCompleted                       // a drive.Changer succeeds
+	electedInJoint          situation = iota // a leader is elected during joint consensus
+	crashInJoint                             // a member crashes during joint consensus
+	transferInChange                         // a leadership transfer starts during a membership change
+	transferredInChange                      // such a transfer succeeds
+	snapshotInChange                         // a member receives a snapshot during a membership change
+	snapshotBehind                           // a snapshot has an older membership than the committed log
+	rollbackDetected                         // a peer reveals that a node's disk was rolled back
+	logRetired                               // a log is renamed and kept
+	retiredWhileRunning                      // a replica is retired after a group has started, so the process fails
+	retiredUnrepairable                      // no peer can supply the entries that a corrupt log lacks
+	retiredBySuccessor                       // another replica has replaced this one
+	logUnreadable                            // a log is missing or unreadable
+	logEmptied                               // a log is emptied, but keeps its replica ID and the on-disk states
+	crashInBootstrap                         // a process crashes while it stores a proposal or the UUID
+	crashInReset                             // a process crashes during a WAL reset
+	reinstalled                              // a removed member is wiped, and may be added again
+	logDeleted                               // an empty log is deleted
+	inherited                                // a replica starts from its predecessor's snapshot or state
+	rejoinBlocked                            // a rejoin waits because the predecessor is still connected
+	learnerAdded                             // a rejoin adds a learner
+	voterReplaced                            // a rejoin replaces a voter
+	learnerCleared                           // a rejoin removes a predecessor that was still a learner
+	lostInBootstrap                          // an initial member loses its directory before the first election
+	lostSeveral                              // a directory is lost while another member is still rejoining
+	majorityUnmounted                        // the directories of a majority are unmounted
+	remountedBefore                          // a directory is remounted before its replica is replaced
+	remountedDuring                          // a directory is remounted during the replacement
+	remountedAfter                           // a directory is remounted after the replacement in all groups
+	remountedAfterSome                       // a directory is remounted after the replacement in only some groups
+	crashInRejoin                            // a replica crashes while it rejoins
+	leaderCrashAddRequested                  // the leader crashes at a rejoinStep; these five follow the order of the steps
+	leaderCrashAdded
+	leaderCrashReplaceRequested
+	leaderCrashInJoint
+	leaderCrashReplaced
+	changeCompleted // a drive.Changer succeeds
 
 	// Only sharded runs reach the remaining situations.
 	shardMoved    // a swap is complete
@@ -67,7 +66,7 @@ const (
 	crashAfterTombstone
 	crashWhileDeleting
 	crashBeforeCompaction
-	crashAfterFetch // of a snapshot, before the group starts from it
+	crashAfterFetch // after fetching a snapshot, before the group starts from it
 	situations
 )
 
@@ -88,7 +87,7 @@ func (s situation) String() string {
 		"crash after the tombstone", "crash while deleting", "crash before compaction", "crash after fetching a snapshot"}[s]
 }
 
-// reached counts situations.
+// reached counts how often each situation has occurred.
 type reached [situations]int
 
 func (r *reached) add(s situation, yes bool) {
@@ -108,7 +107,7 @@ func (r reached) String() string {
 // isChanging reports whether the members are changing: the configuration is joint, or the leader's log
 // has an uncommitted change.
 func (o *groupOracle) isChanging(core *replica.Replica) bool {
-	return isHalfDone(o.now().state) || isHalfDone(core.Members()) || !core.MembersSettled()
+	return isJoint(o.now().state) || isJoint(core.Members()) || !core.MembersSettled()
 }
 
-func isHalfDone(s *pb.ConfState) bool { return len(s.GetVotersOutgoing()) > 0 }
+func isJoint(s *pb.ConfState) bool { return len(s.GetVotersOutgoing()) > 0 }

@@ -20,8 +20,8 @@ type snapStore struct{ all []*snapshot }
 
 type snapshot struct {
 	snap.Manifest
-	body   []byte
-	rotten bool // its checksum is wrong
+	body    []byte
+	corrupt bool // its checksum is wrong
 }
 
 func newSnapStore() *snapStore { return &snapStore{} }
@@ -40,7 +40,7 @@ func (s *snapStore) list(group uint64) (found []*snapshot) {
 // intact returns the ends of the snapshots that are whole, for the log.
 func (s *snapStore) intact(group uint64) (ends []wal.Mark) {
 	for _, one := range s.list(group) {
-		if !one.rotten {
+		if !one.corrupt {
 			ends = append(ends, wal.Mark{Index: one.Index, Term: one.Term, ConfState: one.ConfState})
 		}
 	}
@@ -89,7 +89,7 @@ func (s *groupSnapshots) Load(index uint64) (drive.SnapshotReader, error) {
 	if one == nil {
 		return nil, fmt.Errorf("snapshot %d of group %d is gone", index, s.g.id)
 	}
-	if one.rotten {
+	if one.corrupt {
 		return nil, errRotten
 	}
 	return &snapshotReader{bytes.NewReader(s.g.p.h.body(one)), one.Meta}, nil
@@ -139,7 +139,7 @@ func (g *group) SendSnapshot(to uint64, m *pb.Message, ended func(error)) {
 	switch {
 	case body == nil:
 		g.p.after(0, func() { done(errors.New("snapshot is gone")) })
-	case body.rotten:
+	case body.corrupt:
 		g.drive.MarkSnapshotCorrupt(index)
 		g.p.after(0, func() { done(errRotten) })
 	default:

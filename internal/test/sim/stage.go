@@ -8,13 +8,13 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 )
 
-// watchedStage is an apply stage whose every step is checked against the oracle.
-type watchedStage struct {
+// checkedStage is an apply stage whose every step is checked against the oracle.
+type checkedStage struct {
 	*apply.State
 	g *group
 }
 
-func (s *watchedStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
+func (s *checkedStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(int, []byte, error)) error {
 	g, index := s.g, e.GetIndex()
 	if members != nil {
 		g.checkMembership(index, members)
@@ -29,7 +29,7 @@ func (s *watchedStage) ApplyEntry(e *pb.Entry, members *pb.ConfState, done func(
 	return nil
 }
 
-func (s *watchedStage) Restore(at apply.Position, r io.Reader) error {
+func (s *checkedStage) Restore(at apply.Position, r io.Reader) error {
 	if s.g.w.is(skipRestore) && s.g.drive.Started.Load() {
 		s.Init(at, nil)
 		return nil
@@ -45,8 +45,8 @@ func (s *watchedStage) Restore(at apply.Position, r io.Reader) error {
 	return nil
 }
 
-// Position is where the state stands, for a snapshot.
-func (s *watchedStage) Position() apply.Position {
+// Position returns the applied position to store in a snapshot.
+func (s *checkedStage) Position() apply.Position {
 	at := s.State.Position()
 	if s.g.w.is(forgetClock) {
 		at.Clock = 0

@@ -12,12 +12,11 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Subject is a user's state machine that goes through a simulation. Every command of a simulated client
-// also carries a command for it.
+// Subject is a user's state machine under test. Every command of a simulated client also executes a command on it.
 type Subject struct {
-	// New makes the machine in its initial state.
+	// New returns the machine in its initial state.
 	New func() (statemachine.Machine, error)
-	// Draw returns a random command. If it returns an error, the command is left out.
+	// Draw returns a random command. If it returns an error, the command is skipped.
 	Draw func(*rand.Rand) (statemachine.Request, error)
 }
 
@@ -35,14 +34,14 @@ func Run(t *testing.T, seed uint64, length time.Duration, subject Subject) error
 	return nil
 }
 
-// tested is a replica of the subject.
-type tested struct {
+// subjectReplica is one instance of the Subject. It is nil in runs without a Subject.
+type subjectReplica struct {
 	*Subject
-	machine statemachine.Machine
-	answers uint64 // hash of all
+	machine      statemachine.Machine
+	responseHash uint64
 }
 
-func (s *Subject) machine() *tested {
+func (s *Subject) machine() *subjectReplica {
 	if s == nil {
 		return nil
 	}
@@ -50,11 +49,11 @@ func (s *Subject) machine() *tested {
 	if err != nil {
 		panic(err) // Run has already called New without an error
 	}
-	return &tested{Subject: s, machine: m}
+	return &subjectReplica{Subject: s, machine: m}
 }
 
-// apply carries out the command that belongs to an id. Reads do not change the state, so they may come among the writes.
-func (t *tested) apply(meta statemachine.Meta, id uint64) error {
+// apply executes the command generated from id. It may be a read, which leaves the state unchanged.
+func (t *subjectReplica) apply(meta statemachine.Meta, id uint64) error {
 	if t == nil {
 		return nil
 	}
@@ -62,25 +61,25 @@ func (t *tested) apply(meta statemachine.Meta, id uint64) error {
 	if err != nil {
 		return nil
 	}
-	var answer []byte
+	var response []byte
 	if request.IsRead {
-		answer, err = t.machine.Query(request.Command)
+		response, err = t.machine.Query(request.Command)
 	} else {
-		answer, err = t.machine.Apply(meta, request.Command)
+		response, err = t.machine.Apply(meta, request.Command)
 	}
-	t.answers = mix(t.answers, hashBytes(answer))
+	t.responseHash = mix(t.responseHash, hashBytes(response))
 	return err
 }
 
-func (t *tested) hash(other uint64) uint64 {
+func (t *subjectReplica) hash(other uint64) uint64 {
 	if t == nil {
 		return other
 	}
-	return mix(t.answers, other)
+	return mix(t.responseHash, other)
 }
 
-// snapshot writes what the subject writes, after its size and the answers so far.
-func (t *tested) snapshot(w io.Writer) error {
+// snapshot writes the response hash, the size of the subject's snapshot, and that snapshot.
+func (t *subjectReplica) snapshot(w io.Writer) error {
 	if t == nil {
 		return nil
 	}
@@ -88,13 +87,13 @@ func (t *tested) snapshot(w io.Writer) error {
 	if err := t.machine.Snapshot(&state); err != nil {
 		return err
 	}
-	b := binary.LittleEndian.AppendUint64(nil, t.answers)
+	b := binary.LittleEndian.AppendUint64(nil, t.responseHash)
 	b = binary.LittleEndian.AppendUint64(b, uint64(state.Len()))
 	_, err := w.Write(append(b, state.Bytes()...))
 	return err
 }
 
-func (t *tested) restore(r io.Reader) error {
+func (t *subjectReplica) restore(r io.Reader) error {
 	if t == nil {
 		return nil
 	}
@@ -102,7 +101,7 @@ func (t *tested) restore(r io.Reader) error {
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return err
 	}
-	t.answers = binary.LittleEndian.Uint64(head[:])
+	t.responseHash = binary.LittleEndian.Uint64(head[:])
 	state := io.LimitReader(r, int64(binary.LittleEndian.Uint64(head[8:])))
 	if err := t.machine.Restore(state); err != nil {
 		return err

@@ -39,24 +39,24 @@ type world struct {
 }
 
 type stats struct {
-	faults      [faultKinds]int
-	outcomes    [3]int
-	repeats     int // of commands of sessions, by their clients
-	damages     int
-	mended      int
-	changes     int // of members, that the node asked has seen applied
-	quiesces    int
-	passedReads int    // frames of reads that went to a leader while their node wrote a snapshot
-	transfers   int    // of leaderships, that succeeded
-	standstills int    // snapshots during which nothing was applied, and that took a while
-	unpermitted int    // those of them without a permit
-	judged      int    // operations that porcupine has seen
-	reopened    int    // states on disk that a starting group has found
-	refetched   int    // snapshots, by groups that needed one to begin
-	setBack     int    // disks to an older copy
-	caughtUp    int    // groups that have regained everything they had acknowledged before a set back
-	refused     [2]int // entries and snapshots of the next release, by the present one
-	reached     reached
+	faults            [faultKinds]int
+	outcomes          [3]int
+	repeats           int // of commands of sessions, by their clients
+	damages           int
+	mended            int
+	changes           int // of members, that the node asked has seen applied
+	quiesces          int
+	passedReads       int    // frames of reads that went to a leader while their node wrote a snapshot
+	transfers         int    // of leaderships, that succeeded
+	blockingSnapshots int    // snapshots during which nothing was applied, and that took a while
+	unpermitted       int    // those of them without a permit
+	judged            int    // operations that porcupine has seen
+	reopened          int    // states on disk that a starting group has found
+	refetched         int    // snapshots, by groups that needed one to begin
+	setBack           int    // disks to an older copy
+	caughtUp          int    // groups that have regained everything they had acknowledged before a set back
+	refused           [2]int // entries and snapshots of the next release, by the present one
+	reached           reached
 }
 
 // result is what became of a run.

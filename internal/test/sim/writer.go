@@ -19,25 +19,25 @@ type writer struct {
 	queue     []drive.AppendRequest // the Ready channel
 	batch     []drive.AppendRequest
 	updates   []wal.Update
-	work      []func() // upkeep
-	begun     int64    // when the write under way began; -1 = none is
-	waiting   bool     // for room on the disk
+	work      []func() // queued maintenance
+	begun     int64    // start time of the current write, or -1
+	waiting   bool     // the disk is full
 	scheduled bool
 	delivers  bool // the responses of a batch are being sent
 
-	runs, ends func() // run and end
+	runFunc, endFunc func() // run and end as method values, to avoid allocations
 }
 
-// saveDelay is the constant of the same name in node/stages.go.
+// saveDelay mirrors the constant in node/stages.go.
 const saveDelay = 10 * time.Millisecond
 
 func newWriter(p *process) *writer {
 	a := &writer{p: p, drive: drive.NewWriter(p.node), begun: -1}
-	a.runs, a.ends = a.run, a.end
+	a.runFunc, a.endFunc = a.run, a.end
 	return a
 }
 
-// syncing returns for how long the write under way has taken.
+// syncing returns the elapsed time of the current write, or 0.
 func (a *writer) syncing() time.Duration {
 	if a.begun < 0 {
 		return 0
@@ -50,7 +50,7 @@ func (a *writer) put(r drive.AppendRequest) {
 	a.kick()
 }
 
-func (a *writer) upkeep(work func()) {
+func (a *writer) queueMaintenance(work func()) {
 	a.work = append(a.work, work)
 	a.kick()
 }
@@ -64,13 +64,13 @@ func (a *writer) kick() {
 	if a.p.node.Disk.Full() && len(a.queue) > 0 {
 		delay = saveDelay
 	}
-	a.p.after(delay, a.runs)
+	a.p.after(delay, a.runFunc)
 }
 
-// run does upkeep, or begins to write one batch out of the Ready channel.
+// run performs queued maintenance, and then starts writing the next batch.
 func (a *writer) run() {
 	a.scheduled = false
-	if a.p.failed != nil || a.begun >= 0 { // upkeep may have asked for another pass
+	if a.p.failed != nil || a.begun >= 0 { // maintenance may have scheduled an extra run
 		return
 	}
 	a.maintain()
@@ -86,7 +86,6 @@ func (a *writer) run() {
 	a.begin()
 }
 
-// collect takes a batch out of the Ready channel.
 func (a *writer) collect() {
 	n := min(len(a.queue), a.p.w.plan.config.readiesAtOnce)
 	a.batch, a.queue = a.queue[:n:n], a.queue[n:]
@@ -101,7 +100,7 @@ func (a *writer) collect() {
 	a.updates = a.p.w.mutateUpdates(a.p, a.drive.Updates())
 }
 
-// begin starts the write of the updates.
+// begin schedules the completion of the write after a random disk latency.
 func (a *writer) begin() {
 	h, c := a.p.h, &a.p.w.plan.config
 	a.begun = a.p.w.now
@@ -110,10 +109,10 @@ func (a *writer) begin() {
 		took *= 10
 	}
 	end := max(a.p.w.now, h.stalledUntil) + int64(took)
-	a.p.after(time.Duration(end-a.p.w.now), a.ends)
+	a.p.after(time.Duration(end-a.p.w.now), a.endFunc)
 }
 
-// end is the return of wal.Append.
+// end performs the write, unless the disk is stalled, and handles its result.
 func (a *writer) end() {
 	if until := a.p.h.stalledUntil; until > a.p.w.now {
 		a.p.after(time.Duration(until-a.p.w.now), a.end)
@@ -151,7 +150,7 @@ func (a *writer) deliver() {
 	a.kick()
 }
 
-// attempt is a write whose process dies before it can answer.
+// attempt performs a write whose process crashes before acknowledging it.
 func (a *writer) attempt() { _ = a.write() }
 
 func (a *writer) write() error {
@@ -166,10 +165,10 @@ func (a *writer) write() error {
 	return nil
 }
 
-// drain writes what is left when a node closes.
+// drain flushes the queued appends and the commit indexes when the node closes.
 func (a *writer) drain() {
 	if a.begun >= 0 && a.write() != nil {
-		return // the log has failed, or the disk is full and waiting ends with the node
+		return // the log has failed, or the disk is full and a closing node does not wait
 	}
 	for len(a.queue) > 0 {
 		a.collect()
@@ -199,7 +198,7 @@ func (a *writer) maintain() {
 	}
 }
 
-// respondEarly is where mutants send responses before the log is durable.
+// respondEarly implements the mutants that send responses before the fsync.
 func (a *writer) respondEarly() {
 	if !a.p.w.is(respondBeforeSync) && !a.p.w.is(countBeforeSync) {
 		return

@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/internal/raft/drive"
 )
 
-// In some runs the state machine cannot be frozen, and takes a while to write a snapshot. The apply
-// stage is then a coroutine, which is suspended inside Snapshot while virtual time goes on.
+// In some runs snapshots block the state machine. The apply stage then runs as a coroutine, which is suspended inside Snapshot
+// while virtual time advances.
 
 // coroutine is an apply stage that can be suspended.
 type coroutine struct {
@@ -18,11 +18,11 @@ type coroutine struct {
 	suspend func(time.Duration) bool
 }
 
-// startCoroutine runs the tasks that wait for the apply stage in a coroutine.
+// startCoroutine runs the apply stage's queued tasks in a coroutine.
 func (g *group) startCoroutine() {
 	s := &coroutine{}
-	s.next, s.stop = iter.Pull(func(rest func(time.Duration) bool) {
-		s.suspend = rest
+	s.next, s.stop = iter.Pull(func(yield func(time.Duration) bool) {
+		s.suspend = yield
 		g.drain()
 	})
 	g.coroutine = s
@@ -34,7 +34,7 @@ func (g *group) resume() {
 	if g.p.h.broken == lastingHang {
 		return
 	}
-	if d, rests := g.coroutine.next(); rests {
+	if d, isSuspended := g.coroutine.next(); isSuspended {
 		g.p.after(d, g.resume)
 		return
 	}
@@ -44,7 +44,7 @@ func (g *group) resume() {
 	}
 }
 
-// stopCoroutines ends the apply stages of a process that has died.
+// stopCoroutines stops the membership changes and apply stages of a crashed process.
 func (p *process) stopCoroutines() {
 	for _, run := range p.changeRuns {
 		run.stop()
@@ -58,27 +58,27 @@ func (p *process) stopCoroutines() {
 }
 
 // Snapshot writes a snapshot, during which nothing is applied.
-func (s *watchedStage) Snapshot(w io.Writer) error {
+func (s *checkedStage) Snapshot(w io.Writer) error {
 	if s.g.coroutine != nil {
-		s.g.checkStandstill()
-		ended := s.g.noteStandstill()
-		goesOn := s.g.coroutine.suspend(s.g.w.plan.config.snapshotTime)
+		s.g.checkBlockingSnapshot()
+		ended := s.g.noteBlockingSnapshot()
+		isResumed := s.g.coroutine.suspend(s.g.w.plan.config.snapshotTime)
 		ended()
-		if !goesOn {
+		if !isResumed {
 			return drive.ErrClosed
 		}
 	}
 	return s.State.Snapshot(w)
 }
 
-// SendPermitMessage sends a notice about a snapshot during which a member applies nothing.
+// SendPermitMessage sends a message that coordinates blocking snapshots.
 func (g *group) SendPermitMessage(to uint64, note drive.PermitMessage) {
 	id, from := g.id, g.p.id
 	g.w.net.carry(g.p, to, laneUrgent, func(q *process) {
 		other := q.group(id)
 		g.w.trace.say("n%d g%d <- n%d %+v", other.p.h.id, id, from, note)
 		if other.leads() && note.Term == other.drive.Term.Load() {
-			other.hearStandstill(from)
+			other.notePermitRenewal(from)
 		}
 		other.drive.HandlePermitMessage(from, note)
 	})
