@@ -96,7 +96,7 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 		return &pending{err: fmt.Errorf("%w: %w", node.ErrWithdrawn, context.Cause(ctx))}
 	}
 	a, g, err := s.route(backend.FirstGroup, r)
-	if err == nil && !s.backend.DatabaseLayout.IsDecided() {
+	if err == nil && !s.layout.IsDecided() {
 		ctx, cancel := s.withDefaultTimeout(ctx)
 		defer cancel()
 		err = s.backend.AwaitDatabaseLayout(ctx, g, a.Spec.Kind)
@@ -131,7 +131,7 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	result, err := p.call.Wait(ctx)
 	if _, lost := errors.AsType[*node.NotLeaderError](err); lost || errors.Is(err, node.ErrOverloaded) {
 		// It is surely not applied, and Call would have tried again or waited for room.
-		result, err = backend.Ask(ctx, p.group, p.Command, p.Spec.Kind)
+		result, err = backend.Do(ctx, p.group, p.Command, p.Spec.Kind)
 	}
 	p.server.backend.Observe(p.group, p.Spec, p.Spec.Kind, result.Answer, err, time.Since(p.started))
 	if err != nil {

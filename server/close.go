@@ -74,9 +74,9 @@ func (s *Server) close() error {
 	}
 	s.backend.Metrics.Unregister()
 	s.alarms.Stop()
-	s.backend.DatabaseLayout.Stop()
+	s.layout.Stop()
 	s.backend.MarkStopping()
-	s.backend.Follow.Close()    // first: a connection with a subscriber would never finish
+	s.backend.Watches.Close()   // first: a connection with a subscriber would never finish
 	var draining sync.WaitGroup // both at once, so that neither uses up the time of the other
 	if s.http != nil {
 		draining.Go(func() { s.http.Drain(ctx) })

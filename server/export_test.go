@@ -59,4 +59,4 @@ func (s *Server) Stopping() <-chan struct{} { return s.clients.Stopping() }
 var ReplayLog = replayLog
 
 // Subscribers returns how many subscribers the server has.
-func (s *Server) Subscribers() int { return s.backend.Follow.Stats().Subscribers }
+func (s *Server) Subscribers() int { return s.backend.Watches.Stats().Subscribers }

@@ -50,10 +50,10 @@ func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {
 	s.logFreezes(group, machine)
 	return &hookedMachine{
 		Machine:  machine,
-		pubsub:   newPubSubHook(s.backend.Announced, group, state),
+		pubsub:   newPubSubHook(s.pubsub, group, state),
 		blocking: blocking.NewHook(s.service.commands, machine),
 		alarm:    s.alarms.NewHook(group, machine),
-		watches:  s.backend.Follow.NewHook(group, machine),
+		watches:  s.backend.Watches.NewHook(group, machine),
 		effects:  s.effects.NewHook(group, machine),
 		outcomes: s.outcomes.NewHook(group),
 		dropped:  s.record.DroppedBy(s.types),

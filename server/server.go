@@ -13,6 +13,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/system/logqueue"
+	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
@@ -26,6 +27,7 @@ import (
 	"github.com/connectraft/connect/server/internal/port/httpapi"
 	"github.com/connectraft/connect/server/internal/port/redis"
 	"github.com/connectraft/connect/server/internal/port/redis/databases"
+	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/socket"
@@ -48,6 +50,9 @@ type Server struct {
 	clients *clientport.Port
 	admin   *adminport.Port
 	http    *socket.HTTPServer // nil unless an HTTP address is configured
+
+	pubsub *pubsub.Hub       // Redis Pub/Sub and key tracking
+	layout *databases.Keeper // nil unless the service was created with RESPDatabases
 
 	alarms    *timers.Clock
 	balancer  *balance.Balancer
@@ -105,6 +110,9 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	b := backend.New(cfg, service.commands, service.databases, logger)
 	b.WaitsFor = o.waiter.Reason
 	s := &Server{backend: b, service: service, options: o, flushLog: flushLog}
+	s.pubsub = pubsub.New(cmp.Or(cfg.Limits.SubscribedBytes, config.Default().Limits.SubscribedBytes))
+	b.PeerRPC.HandleRequest = s.pubsub.HandleRequest
+	b.Heap.Track(memory.Watches, func() int64 { return b.Watches.Stats().Bytes + s.pubsub.Stats().Bytes })
 	s.activator = activation.New(b, typed.VersionsOf(service.internal))
 	s.alarms = timers.New(b)
 	s.balancer = balance.NewBalancer(b)
@@ -153,7 +161,7 @@ func (s *Server) start(ctx context.Context) error {
 		return err
 	}
 	s.clients = clientport.New(b, client, s.connectionsPerPort(socket.OpenFiles()),
-		binaryapi.New(b), redis.New(b))
+		binaryapi.New(b), redis.New(b, s.pubsub, s.layout))
 	s.clients.Start()
 	if err := s.serveHTTP(ctx, self.HTTP); err != nil {
 		return err
@@ -205,7 +213,8 @@ func (s *Server) startNode(ctx context.Context) error {
 	}
 	s.backend.DefaultGroup, err = n.StartGroup(backend.FirstGroup, machine)
 	if err == nil && s.service.databaseCount > 0 { // only for RESPDatabases
-		s.backend.DatabaseLayout = databases.StartKeeper(n, s.backend.DefaultGroup, s.service.databaseCount, s.backend.ElectionTimeout())
+		s.layout = databases.StartKeeper(n, s.backend.DefaultGroup, s.service.databaseCount, s.backend.ElectionTimeout())
+		s.backend.DatabaseLayout = s.layout
 	}
 	return err
 }

@@ -61,7 +61,7 @@ func (l *localStream) run(ctx context.Context, request statemachine.Request) err
 	if err != nil {
 		return err
 	}
-	outbox := b.Follow.NewOutbox()
+	outbox := b.Watches.NewOutbox()
 	defer outbox.Close()
 	for l.servedAt = time.Now(); ctx.Err() == nil; {
 		if err = outbox.Subscribe(watch.Subscription{Group: g, Query: read.Command, Confirms: l.progressNotify}); err == nil {

@@ -150,7 +150,7 @@ func (v *clusterView) downtimes() map[uint64]time.Duration {
 
 // fetchStatus requests another node's status on behalf of the sender of r.
 func (a *Port) fetchStatus(ctx context.Context, m admin.Member, path string, r *http.Request) (*admin.Status, error) {
-	response, err := a.backend.AskAdmin(ctx, m.ID, m.Admin, path, r)
+	response, err := a.backend.GetFromMember(ctx, m.ID, m.Admin, path, r)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, overview.ErrNoAnswer

@@ -73,7 +73,7 @@ func (a *Port) report(only uint64) *admin.Status {
 			Syncs: log.Syncs, SyncSeconds: log.SyncTime.Seconds(), Full: log.Full},
 		Disk:        a.disk(),
 		Memory:      a.backend.MemoryStatus(),
-		Subscribers: new(a.backend.Subscribers()),
+		Subscribers: new(a.backend.WatchStats()),
 	}
 	for _, m := range a.backend.Config.Members {
 		st.Configured = append(st.Configured, adminMember(backend.NodeMember(m)))

@@ -39,7 +39,7 @@ func (c *connection) startWatch(group *node.Group, f *wire.Frame, read commands.
 	}
 	s := c.watches.Load()
 	if s == nil {
-		s = &subscribers{outbox: c.backend.Follow.NewOutbox()}
+		s = &subscribers{outbox: c.backend.Watches.NewOutbox()}
 		s.mu.reads = map[uint64]commands.Validated{}
 		c.watches.Store(s)
 		c.replies <- outgoing{} // makes the writer look at c.subscribers

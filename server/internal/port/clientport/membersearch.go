@@ -71,7 +71,7 @@ func findMember(ctx context.Context, b *backend.Backend) config.Member {
 // member's id. An address in the configuration may belong to another cluster with the same id, so the node that answers
 // must have this incarnation and confirm its client address.
 func isMemberWithData(ctx context.Context, b *backend.Backend, m config.Member, incarnation uint64) bool {
-	response, err := b.AskAdmin(ctx, m.ID, admin.Dialable(m.Admin, m.Peer), "/v1/status?group=1", nil)
+	response, err := b.GetFromMember(ctx, m.ID, admin.Dialable(m.Admin, m.Peer), "/v1/status?group=1", nil)
 	if err != nil {
 		return false
 	}

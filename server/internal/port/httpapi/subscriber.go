@@ -48,7 +48,7 @@ func (a *api) follow(w http.ResponseWriter, r *http.Request, spec *commands.Spec
 			"other requests", statemachine.ErrWatchLimit, cap(a.subscribers)), commands.Read)
 		return
 	}
-	s := &subscriber{api: a, w: w, r: r, spec: spec, outbox: a.backend.Follow.NewOutbox(), id: f.after}
+	s := &subscriber{api: a, w: w, r: r, spec: spec, outbox: a.backend.Watches.NewOutbox(), id: f.after}
 	defer s.outbox.Close()
 	if a.backend.Guard != nil {
 		ticker := time.NewTicker(rightsPeriod)

@@ -92,7 +92,7 @@ func (c *connection) countOnAllNodes(ctx context.Context, census pubsub.Census) 
 	if err != nil {
 		return nil, err
 	}
-	counts := c.backend.Announced.Count(ctx, g.ID(), census)
+	counts := c.pubsub.Count(ctx, g.ID(), census)
 	for _, answer := range answers {
 		if err := counts.Add(answer); err != nil {
 			return nil, err

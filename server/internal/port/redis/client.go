@@ -77,7 +77,7 @@ func (c *connection) parseSelect(index []byte) (group *node.Group, database uint
 	if err != nil {
 		return nil, 0, "ERR invalid DB index: want a group ID"
 	}
-	if k := c.backend.DatabaseLayout; k != nil && id < uint64(k.Count()) {
+	if k := c.layout; k != nil && id < uint64(k.Count()) {
 		return c.chooseNumber(id)
 	}
 	if group = c.backend.Group(id); group == nil {
@@ -171,7 +171,7 @@ func isClientName(name []byte) bool {
 // answerClient answers CLIENT. The subcommands that concern other connections are in others.go.
 func answerClient(c *connection, dst []byte, words [][]byte) []byte {
 	name := strings.ToLower(string(words[1]))
-	if c.backend.Announced.HasChanges() {
+	if c.pubsub.HasChanges() {
 		if reply, ok := c.answerTracking(dst, name, words[2:]); ok {
 			return reply
 		}

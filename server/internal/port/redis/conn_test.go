@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/clientport"
+	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
@@ -40,7 +41,7 @@ func TestRepliesToShortCommandsAreBounded(t *testing.T) {
 	in := socket.NewBuffer(socket.NewBudget(1 << 20))
 	for sent := strings.NewReader(strings.Repeat("x\n", count)); in.Fill(sent) == nil; {
 	}
-	c := New(backend.New(config.Default(), table, 0, nil)).newConn(clientport.Client{Conn: conn, In: in})
+	c := New(backend.New(config.Default(), table, 0, nil), pubsub.New(1<<20), nil).newConn(clientport.Client{Conn: conn, In: in})
 	c.answerBatch()
 	if err := c.flush(); err != nil {
 		t.Fatal(err)

@@ -53,7 +53,7 @@ func (c *connection) chooseNumber(number uint64) (group *node.Group, database ui
 
 // refreshDatabases asks the first group which numbers are databases. The error is in RESP form.
 func (c *connection) refreshDatabases() error {
-	set, err := c.backend.DatabaseLayout.Current(c.timeout.Context())
+	set, err := c.layout.Current(c.timeout.Context())
 	if err != nil {
 		return c.failure(err, &commands.Spec{Kind: commands.Read})
 	}
@@ -97,7 +97,7 @@ func (c *connection) numberedVersions(keys []string) (names []string, v versions
 
 // databaseCount is for CONFIG GET.
 func (c *connection) databaseCount() int {
-	if k := c.backend.DatabaseLayout; k != nil && k.Local(c.timeout.Context()).IsParted() {
+	if k := c.layout; k != nil && k.Local(c.timeout.Context()).IsParted() {
 		return k.Count()
 	}
 	return max(c.backend.Databases, 1)
@@ -110,7 +110,7 @@ func part(c *connection, dst []byte, words [][]byte) []byte {
 	if err != nil {
 		return resp.AppendError(dst, err.Error())
 	}
-	k := c.backend.DatabaseLayout
+	k := c.layout
 	c.backend.Logger.Info("splitting the keyspace into numbered databases (PARTDB)", "keeper", keeper, "from", c.conn.RemoteAddr())
 	before, after, err := k.Part(c.timeout.Context(), keeper)
 	if err != nil {

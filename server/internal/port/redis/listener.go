@@ -32,7 +32,7 @@ type listener struct {
 // listen returns the listener of the connection, which it keeps until RESET.
 func (c *connection) listen() *listener {
 	if c.listener == nil {
-		c.listener = &listener{stream: c.newStream(), mailbox: c.backend.Announced.NewMailbox(c.client.id), joined: map[uint64]bool{}}
+		c.listener = &listener{stream: c.newStream(), mailbox: c.pubsub.NewMailbox(c.client.id), joined: map[uint64]bool{}}
 		c.listener.mail = c.listener.mailbox.Wake()
 	}
 	return c.listener
@@ -51,7 +51,7 @@ func (c *connection) endListening() {
 	}
 	if t := l.tracking; t != nil {
 		if t.tracker.Close(); t.redirect != 0 {
-			c.backend.Announced.Forward(t.redirect, nil) // the other connection outlives this one, and will hear no more
+			c.pubsub.Forward(t.redirect, nil) // the other connection outlives this one, and will hear no more
 		}
 	}
 	l.outbox.Close()

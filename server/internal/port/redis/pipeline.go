@@ -136,7 +136,7 @@ func (c *connection) admit(spec *commands.Spec, words [][]byte) ([]byte, error) 
 	if err := c.permit(spec); err != nil {
 		return nil, err
 	}
-	if !c.backend.DatabaseLayout.IsDecided() {
+	if !c.layout.IsDecided() {
 		if err := c.awaitDecision(spec); err != nil {
 			return nil, err
 		}
@@ -160,7 +160,7 @@ func (c *connection) setting() wire.Setting {
 	if c.client.version == resp.V3 {
 		s.Version = uint8(resp.V3)
 	}
-	s.IsDisguised = s.Database == 1 && c.backend.DatabaseLayout != nil // so that the older releases can apply it
+	s.IsDisguised = s.Database == 1 && c.layout != nil // so that the older releases can apply it
 	if s.Version != 0 && (s.Database == 0 || s.IsDisguised) && s.Text == "" && c.backend.CheckFeature(commands.SettingFeature, "") != nil {
 		s.Version = 0 // until all are upgraded, answers are in version 2, which clients of version 3 understand too
 	}

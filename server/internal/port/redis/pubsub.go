@@ -141,9 +141,9 @@ func (c *connection) receiversOf(spec *commands.Spec, words [][]byte) int {
 	switch {
 	case len(words) < 2:
 	case spec == c.publish:
-		return c.backend.Announced.Receivers(c.client.group.ID(), pubsub.Channel, words[1])
+		return c.pubsub.Receivers(c.client.group.ID(), pubsub.Channel, words[1])
 	case spec == c.shardPublish:
-		return c.backend.Announced.Receivers(c.client.group.ID(), pubsub.Shard, words[1])
+		return c.pubsub.Receivers(c.client.group.ID(), pubsub.Shard, words[1])
 	}
 	return 0
 }

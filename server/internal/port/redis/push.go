@@ -41,7 +41,7 @@ type stream struct {
 }
 
 func (c *connection) newStream() stream {
-	s := stream{outbox: c.backend.Follow.NewOutbox()}
+	s := stream{outbox: c.backend.Watches.NewOutbox()}
 	if c.backend.Guard != nil {
 		s.rightsCheck = time.Tick(rightsCheckPeriod)
 	}

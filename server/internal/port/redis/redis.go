@@ -16,12 +16,16 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/clientport"
 	"github.com/connectraft/connect/server/internal/port/redis/blocking"
+	"github.com/connectraft/connect/server/internal/port/redis/databases"
+	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
 // Protocol serves the Redis clients of one server.
 type Protocol struct {
 	backend  *backend.Backend
+	pubsub   *pubsub.Hub
+	layout   *databases.Keeper // nil unless SELECT chooses both databases and groups
 	builtins builtinTable
 	timeout  *deadline.Shared // for the answers to one batch
 	waiters  *blocking.Room
@@ -38,26 +42,26 @@ type Protocol struct {
 var _ clientport.Protocol = (*Protocol)(nil)
 
 // New makes the protocol for a server whose first group has its machine.
-func New(b *backend.Backend) *Protocol {
+func New(b *backend.Backend, hub *pubsub.Hub, layout *databases.Keeper) *Protocol {
 	timeout := clientport.ShortTimeout(&b.Config.Limits) // never longer: client libraries give up soon after it
 	builtins := newBuiltinTable()
 	builtins.addSubscribe(b.Commands)
-	if b.DatabaseLayout != nil {
+	if layout != nil {
 		builtins.addPart()
 	}
-	p := &Protocol{backend: b, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
-		atEnd: b.Commands.AtEnd(), waiters: blocking.New(b.Follow, b.ElectionTimeout())}
+	p := &Protocol{backend: b, pubsub: hub, layout: layout, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
+		atEnd: b.Commands.AtEnd(), waiters: blocking.New(b.Watches, b.ElectionTimeout())}
 	p.readAhead.Store(2 * b.Config.Limits.InflightBytes) // one client gets half
 	for _, name := range slices.Sorted(maps.Keys(b.Commands)) {
 		if spec := b.Commands[name]; spec.Encloses != nil {
 			p.enclosing = append(p.enclosing, spec)
 		}
 	}
-	if b.Announced.HasChannels() {
+	if hub.HasChannels() {
 		builtins.addPubSub()
 		p.publish, p.shardPublish = b.Commands["publish"], b.Commands["spublish"]
 	}
-	if b.Announced.HasChanges() {
+	if hub.HasChanges() {
 		p.firstID = int64((b.Config.Node.ID-1)%idNodes) * idsPerNode
 	}
 	return p

@@ -115,7 +115,7 @@ func (c *connection) appendInvalidation(d pubsub.Delivery) error {
 // forward passes an invalidation on to the connection of REDIRECT, after the replies that it may concern have left.
 func (c *connection) forward(keys []string) error {
 	t := c.tracking()
-	if err := c.flush(); err != nil || c.backend.Announced.Forward(t.redirect, keys) {
+	if err := c.flush(); err != nil || c.pubsub.Forward(t.redirect, keys) {
 		return err
 	}
 	if t.isBroken = true; c.client.version == resp.V3 {

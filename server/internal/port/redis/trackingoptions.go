@@ -118,7 +118,7 @@ func (c *connection) parseRedirect(before int64, word []byte) (int64, error) {
 // client could flush the cache of another user, or overflow that user's mailbox, which closes the connection.
 func (c *connection) mayRedirectTo(id int64) bool {
 	target := c.roster.find(id)
-	return target != nil && c.mayReach(new(target.read())) && c.backend.Announced.HasMailbox(id)
+	return target != nil && c.mayReach(new(target.read())) && c.pubsub.HasMailbox(id)
 }
 
 // check refuses options that contradict each other, or those that the connection has.

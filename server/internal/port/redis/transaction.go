@@ -238,7 +238,7 @@ func watchCommand(c *connection, dst []byte, words [][]byte) []byte {
 	}
 	var v versions
 	var err error
-	if c.backend.DatabaseLayout != nil && group == c.backend.DefaultGroup {
+	if c.layout != nil && group == c.backend.DefaultGroup {
 		names, v, err = c.numberedVersions(names)
 	} else {
 		v, err = c.versions(names)
@@ -247,7 +247,7 @@ func watchCommand(c *connection, dst []byte, words [][]byte) []byte {
 		return resp.AppendError(dst, err.Error())
 	}
 	t.watched, t.group = t.watched+len(keys), group
-	if v.numbers == nil || c.client.database > 0 && c.backend.DatabaseLayout == nil || c.client.state != "" {
+	if v.numbers == nil || c.client.database > 0 && c.layout == nil || c.client.state != "" {
 		// The service has no versions of keys, or none for this client's database or state: watch the whole group.
 		if t.guard.After == 0 {
 			t.guard.After = v.index

@@ -23,8 +23,6 @@ import (
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
-	"github.com/connectraft/connect/server/internal/port/redis/databases"
-	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 	"github.com/connectraft/connect/server/internal/request/socket"
@@ -52,8 +50,7 @@ type Backend struct {
 	Memory    *socket.Budget
 	Heap      *memory.Monitor     // decides when writes are rejected for lack of memory
 	Responses *inflight.Responses // see HoldResponse
-	Follow    *watch.Hub          // the clients that watch reads
-	Announced *pubsub.Hub         // the clients that subscribe to channels or track keys
+	Watches   *watch.Hub          // the clients that watch reads
 	PeerRPC   peerrpc.Exchange    // queries peers for their Pub/Sub counts
 	Rollout   rollout.Link        // see package activation
 
@@ -66,7 +63,7 @@ type Backend struct {
 	// These are set before the ports for clients start. The admin port starts earlier, and uses them once IsOpen is true.
 	Node           *node.Node // see SetNode
 	DefaultGroup   *node.Group
-	DatabaseLayout *databases.Keeper // nil unless SELECT chooses both databases and groups
+	DatabaseLayout DatabaseLayout // nil unless the service was created with server.RESPDatabases
 
 	phase     atomic.Int32 // see ready.go
 	earlyNode atomic.Pointer[node.Node]
@@ -75,6 +72,14 @@ type Backend struct {
 	slow     *metrics.SlowWrites
 	decoding decodingBudget
 	noWait   context.Context // is cancelled
+}
+
+// DatabaseLayout tracks which numbers identify Redis databases rather than Raft groups. Requests on every port must respect it.
+type DatabaseLayout interface {
+	// Await blocks until writes to group 1 may be proposed.
+	Await(ctx context.Context) error
+	// CreateGroup creates a group, unless that would hide a database.
+	CreateGroup(ctx context.Context, id uint64) error
 }
 
 // New makes a backend without a node.
@@ -102,24 +107,21 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 	b.Heap = memory.NewMonitor(memory.Limit(cfg.Limits.Memory), logger)
 	b.Responses = inflight.New(max(cfg.Limits.InflightBytes, responseBytesMin))
 	limits := config.Default().Limits
-	b.Follow = watch.New(watch.Options{
+	b.Watches = watch.New(watch.Options{
 		Subscribers:     cmp.Or(cfg.Limits.Subscribers, limits.Subscribers),
 		Bytes:           cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes),
 		ElectionTimeout: b.ElectionTimeout(),
 		IsVolatile:      table.IsVolatile,
 		Generation:      func() string { return b.Node.Generation() },
-		Router:          b.router,
+		Dispatcher:      b.dispatcher,
 		Peers:           &b.PeerRPC,
 		Owns:            b.Owns,
 	})
-	b.PeerRPC.HandleWatchFrame = b.Follow.HandleFrame
-	b.Announced = pubsub.New(cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes))
-	b.PeerRPC.HandleRequest = b.Announced.HandleRequest
-	b.Metrics.AddSubscribers(b.Subscribers)
+	b.PeerRPC.HandleWatchFrame = b.Watches.HandleFrame
+	b.Metrics.AddSubscribers(b.WatchStats)
 	b.decoding.init(table)
 	b.Heap.Track(memory.Requests, func() int64 { return b.Memory.Used() + b.decoding.used.Load() })
 	b.Heap.Track(memory.Responses, b.Responses.Used)
-	b.Heap.Track(memory.Watches, func() int64 { return b.Follow.Stats().Bytes + b.Announced.Stats().Bytes })
 	return b
 }
 
@@ -129,7 +131,7 @@ func (b *Backend) ElectionTimeout() time.Duration {
 }
 
 // Group returns a group by the id that clients use, where 0 also means the first group. It returns nil for a group that
-// does not run on this node. For a shard it returns the router; see node/route.go.
+// does not run on this node. For a shard it returns the dispatcher; see node/route.go.
 func (b *Backend) Group(id uint64) *node.Group {
 	if id == 0 || id == FirstGroup {
 		return b.DefaultGroup
@@ -137,8 +139,8 @@ func (b *Backend) Group(id uint64) *node.Group {
 	return private.Of(b.Node).Route(id)
 }
 
-// router implements watch.Options.Router. A peer's frame may arrive before the node is set.
-func (b *Backend) router(id uint64) *node.Group {
+// dispatcher implements watch.Options.Dispatcher. A peer's frame may arrive before the node is set.
+func (b *Backend) dispatcher(id uint64) *node.Group {
 	if n := b.EarlyNode(); n != nil && shard.IsGroup(id, b.Config.Shards.Count) {
 		return private.Of(n).Route(id)
 	}
@@ -151,9 +153,9 @@ func (b *Backend) MayStart(id uint64) bool {
 }
 
 // AwaitDatabaseLayout blocks a write to group 1 until the node has determined, at startup, whether the cluster uses
-// separate Redis databases. This applies only to a service created with server.RESPDatabases; see [databases.Keeper.Await].
+// separate Redis databases.
 func (b *Backend) AwaitDatabaseLayout(ctx context.Context, g *node.Group, kind commands.Kind) error {
-	if b.DatabaseLayout.IsDecided() || kind == commands.Read || g != b.DefaultGroup {
+	if b.DatabaseLayout == nil || kind == commands.Read || g != b.DefaultGroup {
 		return nil
 	}
 	return b.DatabaseLayout.Await(ctx)
@@ -185,19 +187,19 @@ func Start(g *node.Group, payload []byte, kind commands.Kind) node.Call {
 	return g.GoRead(payload, node.Linearizable)
 }
 
-// Ask proposes a write or reads linearizably, and waits for the response. Unlike Start, it waits for in-flight capacity, and
+// Do proposes a write or reads linearizably, and waits for the response. Unlike Start, it waits for in-flight capacity, and
 // retries a proposal that a leader change has dropped.
-func Ask(ctx context.Context, g *node.Group, command []byte, kind commands.Kind) (node.Result, error) {
+func Do(ctx context.Context, g *node.Group, command []byte, kind commands.Kind) (node.Result, error) {
 	if kind == commands.Read {
 		return g.Read(ctx, command, node.Linearizable)
 	}
 	return g.Propose(ctx, command)
 }
 
-// Execute is Ask and Observe for an admitted command.
+// Execute is Do and Observe for an admitted command.
 func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (r node.Result, err error) {
 	begun := time.Now()
-	r, err = Ask(ctx, g, command, spec.Kind)
+	r, err = Do(ctx, g, command, spec.Kind)
 	b.Observe(g, spec, spec.Kind, r.Answer, err, time.Since(begun))
 	return r, err
 }
@@ -248,10 +250,10 @@ func (b *Backend) NodeCollector(groups []uint64) *metrics.NodeCollector {
 		Heap: b.Heap}
 }
 
-// Subscribers returns the watch statistics, as the metrics, the admin API and INFO report them.
-func (b *Backend) Subscribers() admin.Subscribers {
-	s := b.Follow.Stats()
-	limit, limitBytes := b.Follow.Limits()
+// WatchStats returns the watch statistics, as the metrics, the admin API and INFO report them.
+func (b *Backend) WatchStats() admin.Subscribers {
+	s := b.Watches.Stats()
+	limit, limitBytes := b.Watches.Limits()
 	return admin.Subscribers{Count: s.Subscribers, Limit: limit, Reads: s.Reads, Bytes: s.Bytes, LimitBytes: limitBytes,
 		Runs: s.Runs, Answers: s.Sent, Refused: s.Refused}
 }

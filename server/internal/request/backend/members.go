@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// AskAdmin sends a GET request to the admin port of a member. onBehalfOf is the request that this one is made for, or nil.
-func (b *Backend) AskAdmin(ctx context.Context, id uint64, address, path string,
+// GetFromMember sends a GET request to the admin port of a member. onBehalfOf is the request that this one is made for, or nil.
+func (b *Backend) GetFromMember(ctx context.Context, id uint64, address, path string,
 	onBehalfOf *http.Request,
 ) (*http.Response, error) {
 	url, transport := b.TLS.ToAdmin(id, address)

@@ -24,9 +24,9 @@ type feed struct {
 	wake   chan struct{} // for run
 	joined chan struct{} // for confirm
 	news   news
-	// router is nil unless the group is a shard. upstream is set if the feed has no local replica; see proxy.go.
-	router   *node.Group
-	upstream *stream
+	// dispatcher is nil unless the group is a shard. upstream is set if the feed has no local replica; see proxy.go.
+	dispatcher *node.Group
+	upstream   *stream
 	// leaderChanged wakes monitor.
 	leaderChanged chan struct{}
 	// isRunning is true while runBatch waits for its reads.

@@ -35,9 +35,9 @@ type Options struct {
 	IsVolatile func(query []byte) bool
 	// Generation returns the generation of the node. It is called only for a group that has a leader.
 	Generation func() string
-	// Router returns the router of a shard, or nil for any other group. Peers carries the frames of proxied watches.
-	Router func(group uint64) *node.Group
-	Peers  *peerrpc.Exchange
+	// Dispatcher returns the dispatcher of a shard, or nil for any other group. Peers carries the frames of proxied watches.
+	Dispatcher func(group uint64) *node.Group
+	Peers      *peerrpc.Exchange
 	// Owns reports whether a read from a peer's proxy belongs to a shard.
 	Owns func(group uint64, query []byte) bool
 }
@@ -82,8 +82,8 @@ const (
 
 // New makes a hub without subscribers. It serves the groups whose machines come from [Hub.Watch].
 func New(o Options) *Hub {
-	if o.Router == nil {
-		o.Router = func(uint64) *node.Group { return nil }
+	if o.Dispatcher == nil {
+		o.Dispatcher = func(uint64) *node.Group { return nil }
 	}
 	h := &Hub{options: o}
 	h.mu.sources = map[sourceKey]*source{}
@@ -145,8 +145,8 @@ func (h *Hub) startFeedLocked(g *node.Group) *feed {
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	f.news.byID = map[uint64]*read{}
 	f.confirmedAt = time.Now()
-	if router := h.options.Router(g.ID()); router != nil {
-		f.bindLocked(router)
+	if dispatcher := h.options.Dispatcher(g.ID()); dispatcher != nil {
+		f.bindLocked(dispatcher)
 		h.ended.Go(f.monitor)
 	}
 	feeds := maps.Clone(*h.feeds.Load())

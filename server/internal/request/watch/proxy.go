@@ -20,28 +20,28 @@ import (
 const checksPerTimeout = 10
 
 // bindLocked chooses the origin of a shard's feed, before the feed is published.
-func (f *feed) bindLocked(router *node.Group) {
-	f.router, f.group = router, private.Of(router).Replica()
+func (f *feed) bindLocked(dispatcher *node.Group) {
+	f.dispatcher, f.group = dispatcher, private.Of(dispatcher).Replica()
 	f.leaderChanged = make(chan struct{}, 1)
 	signal(f.leaderChanged) // checkOrigin does not find the feed until it is published
 	if f.group != nil {
 		return
 	}
-	f.group = router
-	f.upstream = &stream{hub: f.hub, peer: f.hub.options.Peers.ShardLeader(router.ID()), group: router.ID(), id: rand.Uint64(),
+	f.group = dispatcher
+	f.upstream = &stream{hub: f.hub, peer: f.hub.options.Peers.ShardLeader(dispatcher.ID()), group: dispatcher.ID(), id: rand.Uint64(),
 		inbox: make(chan frame, inboxFrames)}
 }
 
 // hasMoved reports whether the feed needs another origin.
 func (f *feed) hasMoved() bool {
-	if f.router == nil {
+	if f.dispatcher == nil {
 		return false
 	}
-	local := private.Of(f.router).Replica()
+	local := private.Of(f.dispatcher).Replica()
 	if f.upstream == nil {
 		return local != f.group
 	}
-	leader := f.hub.options.Peers.ShardLeader(f.router.ID())
+	leader := f.hub.options.Peers.ShardLeader(f.dispatcher.ID())
 	return local != nil || (leader != 0 && leader != f.upstream.peer)
 }
 
@@ -100,7 +100,7 @@ func (f *feed) replaceLocked() {
 			s.outbox.marked.Remove(s.mark)
 		}
 		s.mark, s.isServed, s.hasAnswer = nil, false, false
-		s.joinLocked(f.router, query)
+		s.joinLocked(f.dispatcher, query)
 		s.read.feed.confirmedAt = f.confirmedAt
 	}
 }

@@ -16,9 +16,9 @@ import (
 // hub's limits and pacing apply. It sends a frame only after the previous one was acknowledged, so a slow peer skips answers.
 type source struct {
 	stream
-	router *node.Group
-	cancel context.CancelFunc
-	outbox *Outbox
+	dispatcher *node.Group
+	cancel     context.CancelFunc
+	outbox     *Outbox
 	// rejected holds the failures of subscriptions that never reached the outbox, until the next frame.
 	rejected []item
 }
@@ -33,13 +33,13 @@ const keepalivesPerTimeout = 4
 func (h *Hub) deliverToSource(from, group uint64, in frame) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	key, router := sourceKey{from, group}, h.options.Router(group)
-	if in.sequence == 1 && router != nil && !h.mu.isClosed {
+	key, dispatcher := sourceKey{from, group}, h.options.Dispatcher(group)
+	if in.sequence == 1 && dispatcher != nil && !h.mu.isClosed {
 		if old := h.mu.sources[key]; old != nil {
 			old.cancel()
 		}
 		ctx, cancel := context.WithCancel(context.Background())
-		s := &source{router: router, cancel: cancel, outbox: h.NewOutbox(),
+		s := &source{dispatcher: dispatcher, cancel: cancel, outbox: h.NewOutbox(),
 			stream: stream{hub: h, peer: from, group: group, id: in.stream, inbox: make(chan frame, inboxFrames)}}
 		h.mu.sources[key] = s
 		h.ended.Go(func() { s.run(ctx) })
@@ -84,7 +84,7 @@ func (s *source) run(ctx context.Context) {
 // hasReplica reports whether the local replica is current, or may still report a fatal read.
 func (s *source) hasReplica() bool {
 	f := s.hub.feedOf(s.group)
-	return private.Of(s.router).Replica() != nil || (f != nil && f.awaitsFatalRead())
+	return private.Of(s.dispatcher).Replica() != nil || (f != nil && f.awaitsFatalRead())
 }
 
 // handle executes the proxy's requests, and reports false if the proxy has closed the stream.
@@ -94,7 +94,7 @@ func (s *source) handle(items []item) bool {
 		case itemSubscribe:
 			if !s.hub.options.Owns(s.group, it.data) {
 				s.rejected = append(s.rejected, item{kind: itemNotOwner, tag: it.tag})
-			} else if err := s.outbox.Subscribe(Subscription{Tag: it.tag, Group: s.router, Query: it.data, Confirms: true}); err != nil {
+			} else if err := s.outbox.Subscribe(Subscription{Tag: it.tag, Group: s.dispatcher, Query: it.data, Confirms: true}); err != nil {
 				s.rejected = append(s.rejected, itemOf(Message{Tag: it.tag, Err: err}))
 			}
 		case itemCancel:
