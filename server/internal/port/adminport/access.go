@@ -36,7 +36,7 @@ func adminRules() auth.Rules {
 		if errors.Is(err, auth.ErrWrongPassword) {
 			code = errcode.WrongPassword
 		}
-		answerErrorStatus(w, status, &admin.Error{Kind: admin.KindDenied, Outcome: admin.NotDone, Code: code, Message: err.Error()})
+		writeErrorStatus(w, status, &admin.Error{Kind: admin.KindDenied, Outcome: admin.NotDone, Code: code, Message: err.Error()})
 	}
 	return auth.Rules{Port: metrics.PortAdmin, Needs: requiredRole, Refuse: reject,
 		Waiting: make(chan struct{}, waitingPasswordsMax), Unlogged: backupLogPath, Revokes: true}
@@ -46,7 +46,7 @@ func adminRules() auth.Rules {
 func requireCertificate(security *auth.TLS, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := security.CheckOperator(r); err != nil && !isProbe(r) {
-			answerErrorStatus(w, http.StatusForbidden, &admin.Error{Kind: admin.KindForbidden, Outcome: admin.NotDone,
+			writeErrorStatus(w, http.StatusForbidden, &admin.Error{Kind: admin.KindForbidden, Outcome: admin.NotDone,
 				Code: errcode.Of(err), Message: err.Error()})
 			return
 		}

@@ -34,22 +34,19 @@ const backupLogPath = "/v1/backup/log"
 
 // postBackup streams a backup of all groups. It uses POST because it writes snapshots, which a web page must not be able to
 // trigger.
-func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
+func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) error {
 	var req admin.Backup
 	if err := decodeUpTo(w, r, backupBytesMax, &req); err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
 	if len(req.Shards) > shard.CountMax {
-		answerError(w, invalid("shards: want at most %d", shard.CountMax))
-		return
+		return invalid("shards: want at most %d", shard.CountMax)
 	}
-	s, release, err := a.openStreamOf(w, r, "application/octet-stream")
+	s, err := a.openStreamOf(w, r, "application/octet-stream")
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
-	defer release()
+	defer s.close()
 	b := &backupStream{backend: a.backend, isIncremental: len(req.Have) > 0 || req.Only, only: req.Only,
 		isRelayed: len(req.Shards) > 0, have: make(map[uint64]admin.Have), done: make(map[uint64]bool)}
 	for _, h := range req.Have {
@@ -62,7 +59,7 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 	a.addHistory(&h)
 	b.out, err = backup.NewWriter(backupWriter{s}, h)
 	if err != nil {
-		return // the caller disconnected
+		return nil // the caller disconnected
 	}
 	switch {
 	case b.isRelayed:
@@ -75,9 +72,10 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		a.backend.Logger.Warn("failed to send backup", "to", r.RemoteAddr, "error", err)
 		_ = b.out.Fail(err) // the caller may have disconnected
-		return
+		return nil
 	}
 	_ = b.out.Close()
+	return nil
 }
 
 // addHistory sets the fields that backup.History uses to distinguish clusters with the same name. The initial members'

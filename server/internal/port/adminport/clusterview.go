@@ -47,7 +47,7 @@ func newClusterView(a *Port) *clusterView {
 }
 
 // getCluster serves the cluster overview. ?find=N filters the groups by ID prefix.
-func (a *Port) getCluster(w http.ResponseWriter, r *http.Request) {
+func (a *Port) getCluster(w http.ResponseWriter, r *http.Request) error {
 	v := a.view
 	type view struct {
 		responses []overview.Answer
@@ -63,7 +63,7 @@ func (a *Port) getCluster(w http.ResponseWriter, r *http.Request) {
 	c := overview.Of(cached.responses, cached.downtime, r.URL.Query().Get("find"))
 	c.Cluster, c.Self, c.Time = a.backend.Config.Cluster.ID, a.backend.Config.Node.ID, time.Now()
 	a.completeCommands(c.Advice)
-	answerJSON(w, c)
+	return writeJSON(w, c)
 }
 
 // gather fetches path from all other members concurrently, on behalf of the sender of r, which may be nil. The first result is

@@ -14,12 +14,11 @@ type Effects interface {
 }
 
 // postResumeEffects resumes the effects that were paused by a restore or recovery.
-func (a *Port) postResumeEffects(w http.ResponseWriter, r *http.Request) {
+func (a *Port) postResumeEffects(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(w, r, new(struct{})); err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
 	ctx, cancel := operationContext(r)
 	defer cancel()
-	answerDone(w, a.options.Effects.Resume(ctx))
+	return writeDone(w, a.options.Effects.Resume(ctx))
 }

@@ -77,12 +77,12 @@ func statusOf(kind string) int {
 	return http.StatusServiceUnavailable
 }
 
-func answerError(w http.ResponseWriter, err error) {
+func writeError(w http.ResponseWriter, err error) {
 	e, status := errorAndStatus(err)
-	answerErrorStatus(w, status, e)
+	writeErrorStatus(w, status, e)
 }
 
-func answerErrorStatus(w http.ResponseWriter, status int, e *admin.Error) {
+func writeErrorStatus(w http.ResponseWriter, status int, e *admin.Error) {
 	body, err := json.Marshal(admin.Failure{Error: e})
 	if err != nil {
 		http.Error(w, e.Message, status)

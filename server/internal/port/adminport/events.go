@@ -12,13 +12,12 @@ import (
 const eventsBuffered = 1024
 
 // getEvents streams what happens on this node from now on.
-func (a *Port) getEvents(w http.ResponseWriter, r *http.Request) {
-	s, release, err := a.openStream(w, r)
+func (a *Port) getEvents(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.openStream(w, r)
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
-	defer release()
+	defer s.close()
 	subscription := a.backend.Node.Subscribe(eventsBuffered)
 	defer subscription.Close()
 	ticker := time.NewTicker(streamPeriod)
@@ -27,15 +26,16 @@ func (a *Port) getEvents(w http.ResponseWriter, r *http.Request) {
 		select {
 		case e, more := <-subscription.C:
 			if !more {
-				return
+				return nil
 			}
 			err = s.send(eventOf(a.backend.Config.Node.ID, &e))
 		case <-ticker.C:
 			err = s.keepAlive()
 		case <-r.Context().Done():
-			return
+			return nil
 		}
 	}
+	return nil
 }
 
 func eventOf(id uint64, e *node.Event) *admin.Event {

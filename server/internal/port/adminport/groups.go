@@ -10,7 +10,7 @@ import (
 )
 
 // postGroups creates a group.
-func (a *Port) postGroups(w http.ResponseWriter, r *http.Request) {
+func (a *Port) postGroups(w http.ResponseWriter, r *http.Request) error {
 	var wanted admin.NewGroup
 	err := decode(w, r, &wanted)
 	if err == nil && wanted.Group == 0 {
@@ -23,8 +23,7 @@ func (a *Port) postGroups(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
 	ctx, cancel := operationContext(r)
 	defer cancel()
@@ -32,21 +31,20 @@ func (a *Port) postGroups(w http.ResponseWriter, r *http.Request) {
 	if err = a.backend.CreateGroup(ctx, wanted.Group); errors.Is(err, databases.ErrHasKeys) {
 		err = invalid("%v", err)
 	}
-	answerDone(w, err)
+	return writeDone(w, err)
 }
 
 // deleteGroup removes a group with everything in it.
-func (a *Port) deleteGroup(w http.ResponseWriter, r *http.Request) {
+func (a *Port) deleteGroup(w http.ResponseWriter, r *http.Request) error {
 	id, err := parseGroup(r.PathValue("group"))
 	if err == nil && id == backend.FirstGroup {
 		err = invalid("group %d: this group stores the group catalog and cannot be removed", id)
 	}
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
 	ctx, cancel := operationContext(r)
 	defer cancel()
 	a.backend.Logger.Info("group removal requested", "group", id, "from", r.RemoteAddr)
-	answerDone(w, a.backend.Node.RemoveGroup(ctx, id))
+	return writeDone(w, a.backend.Node.RemoveGroup(ctx, id))
 }

@@ -1,44 +1,36 @@
 package adminport
 
 import (
-	"fmt"
 	"net/http"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/server/internal/startup/process"
 )
 
-func (a *Port) getLog(w http.ResponseWriter, _ *http.Request) {
+func (a *Port) getLog(w http.ResponseWriter, _ *http.Request) error {
 	if a.options.Level == nil {
-		answerError(w, errNoLevel())
-		return
+		return errNoLevel
 	}
-	answerJSON(w, admin.LogLevel{Level: process.LevelWord(a.options.Level.Level())})
+	return writeJSON(w, admin.LogLevel{Level: process.LevelWord(a.options.Level.Level())})
 }
 
 // postLog sets the log level until the process exits.
-func (a *Port) postLog(w http.ResponseWriter, r *http.Request) {
+func (a *Port) postLog(w http.ResponseWriter, r *http.Request) error {
 	var req admin.LogLevel
 	if err := decode(w, r, &req); err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
 	level, ok := process.ParseLevel(req.Level)
 	switch {
 	case !ok:
-		answerError(w, invalid("level = %q: want debug, info, warn or error", req.Level))
-		return
+		return invalid("level = %q: want debug, info, warn or error", req.Level)
 	case a.options.Level == nil:
-		answerError(w, errNoLevel())
-		return
+		return errNoLevel
 	}
 	a.options.Level.Set(level)
 	a.backend.Logger.Info("log level changed", "level", req.Level)
-	answerJSON(w, req)
+	return writeJSON(w, req)
 }
 
-func errNoLevel() error {
-	return &admin.Error{Kind: admin.KindNotFound, Outcome: admin.NotDone,
-		Message: fmt.Sprintf("cannot access the log level: this node's binary uses a custom logger and does not set %s",
-			"server.Options.Level")}
-}
+var errNoLevel = &admin.Error{Kind: admin.KindNotFound, Outcome: admin.NotDone,
+	Message: "cannot access the log level: this node's binary uses a custom logger and does not set server.Options.Level"}

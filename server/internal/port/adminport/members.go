@@ -21,7 +21,7 @@ const changeMembersMax = 64
 
 // getMembers answers with the members of a group: ?group=N, or the first. With ?current=true it first catches up with
 // the leader.
-func (a *Port) getMembers(w http.ResponseWriter, r *http.Request) {
+func (a *Port) getMembers(w http.ResponseWriter, r *http.Request) error {
 	id, err := groupQuery(r)
 	var current bool
 	if err == nil {
@@ -37,10 +37,9 @@ func (a *Port) getMembers(w http.ResponseWriter, r *http.Request) {
 		err = g.CatchUp(ctx)
 	}
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
-	answerJSON(w, fullMembershipOf(g.ID(), g.Membership()))
+	return writeJSON(w, fullMembershipOf(g.ID(), g.Membership()))
 }
 
 // findGroup returns a group that runs here; 0 is the first one.
@@ -54,7 +53,7 @@ func (a *Port) findGroup(id uint64) (*node.Group, error) {
 }
 
 // postMembers changes the members of a group. It streams lines of progress, and a last line with the result.
-func (a *Port) postMembers(w http.ResponseWriter, r *http.Request) {
+func (a *Port) postMembers(w http.ResponseWriter, r *http.Request) error {
 	var wanted admin.ChangeRequest
 	err := decode(w, r, &wanted)
 	if err == nil {
@@ -65,18 +64,17 @@ func (a *Port) postMembers(w http.ResponseWriter, r *http.Request) {
 		g, err = a.findGroup(wanted.Group)
 	}
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
-	s, release, err := a.openStream(w, r)
+	s, err := a.openStream(w, r)
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
-	defer release()
+	defer s.close()
 	a.backend.Logger.Info("membership change requested", "group", g.ID(), "from", r.RemoteAddr,
 		"change", fmt.Sprintf("%+v", wanted))
 	a.followChange(r.Context(), s, g, changeOf(&wanted))
+	return nil
 }
 
 // changeEnd is how a change ended.
@@ -145,7 +143,7 @@ func endOf(group uint64, e *changeEnd) admin.Line {
 }
 
 // postTransfer hands the leadership of a group over.
-func (a *Port) postTransfer(w http.ResponseWriter, r *http.Request) {
+func (a *Port) postTransfer(w http.ResponseWriter, r *http.Request) error {
 	var wanted admin.Transfer
 	err := decode(w, r, &wanted)
 	if err == nil && (wanted.To == 0 || wanted.To > replicaid.MemberMax) {
@@ -156,24 +154,22 @@ func (a *Port) postTransfer(w http.ResponseWriter, r *http.Request) {
 		g, err = a.findGroup(wanted.Group)
 	}
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
 	ctx, cancel := operationContext(r)
 	defer cancel()
-	answerDone(w, g.TransferLeadership(ctx, wanted.To))
+	return writeDone(w, g.TransferLeadership(ctx, wanted.To))
 }
 
 // postDrain hands every leadership of this node over.
-func (a *Port) postDrain(w http.ResponseWriter, r *http.Request) {
+func (a *Port) postDrain(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(w, r, new(admin.Drain)); err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
 	ctx, cancel := operationContext(r)
 	defer cancel()
 	a.options.OnDrain()
-	answerDone(w, a.backend.Node.Drain(ctx))
+	return writeDone(w, a.backend.Node.Drain(ctx))
 }
 
 // checkChange reports all mistakes in a change that show without asking the group.

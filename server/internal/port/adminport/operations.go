@@ -27,28 +27,36 @@ const (
 // read anything either.
 func (a *Port) operations() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/status", a.getStatus)
-	mux.HandleFunc("GET /v1/cluster", a.getCluster)
-	mux.HandleFunc("GET /v1/members", a.getMembers)
-	mux.HandleFunc("POST /v1/members", a.postMembers)
-	mux.HandleFunc("DELETE /v1/decommissions/{member}", a.deleteDecommission)
-	mux.HandleFunc("POST /v1/transfer", a.postTransfer)
-	mux.HandleFunc("POST /v1/drain", a.postDrain)
-	mux.HandleFunc("POST /v1/effects/resume", a.postResumeEffects)
-	mux.HandleFunc("POST /v1/snapshots", a.postSnapshot)
-	mux.HandleFunc("POST /v1/upgrade/check", a.postUpgradeCheck)
-	mux.HandleFunc("POST /v1/upgrade/finalize", a.postUpgradeFinalize)
-	mux.HandleFunc("POST /v1/backup", a.postBackup)
-	mux.HandleFunc("POST "+backupLogPath, a.postBackup)
-	mux.HandleFunc("GET /v1/groups", a.getGroups)
-	mux.HandleFunc("POST /v1/groups", a.postGroups)
-	mux.HandleFunc("DELETE /v1/groups/{group}", a.deleteGroup)
-	mux.HandleFunc("GET /v1/events", a.getEvents)
-	mux.HandleFunc("GET /v1/log", a.getLog)
-	mux.HandleFunc("POST /v1/log", a.postLog)
+	// A handler's error becomes the response, so a handler that has started its response must return nil.
+	handle := func(pattern string, handler func(http.ResponseWriter, *http.Request) error) {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			if err := handler(w, r); err != nil {
+				writeError(w, err)
+			}
+		})
+	}
+	handle("GET /v1/status", a.getStatus)
+	handle("GET /v1/cluster", a.getCluster)
+	handle("GET /v1/members", a.getMembers)
+	handle("POST /v1/members", a.postMembers)
+	handle("DELETE /v1/decommissions/{member}", a.deleteDecommission)
+	handle("POST /v1/transfer", a.postTransfer)
+	handle("POST /v1/drain", a.postDrain)
+	handle("POST /v1/effects/resume", a.postResumeEffects)
+	handle("POST /v1/snapshots", a.postSnapshot)
+	handle("POST /v1/upgrade/check", a.postUpgradeCheck)
+	handle("POST /v1/upgrade/finalize", a.postUpgradeFinalize)
+	handle("POST /v1/backup", a.postBackup)
+	handle("POST "+backupLogPath, a.postBackup)
+	handle("GET /v1/groups", a.getGroups)
+	handle("POST /v1/groups", a.postGroups)
+	handle("DELETE /v1/groups/{group}", a.deleteGroup)
+	handle("GET /v1/events", a.getEvents)
+	handle("GET /v1/log", a.getLog)
+	handle("POST /v1/log", a.postLog)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := checkNotFromPage(r); err != nil {
-			answerError(w, err)
+			writeError(w, err)
 			return
 		}
 		handler, pattern := mux.Handler(r)
@@ -87,7 +95,7 @@ func answerNoHandler(w http.ResponseWriter, r *http.Request, handler http.Handle
 		w.Header().Set("Allow", allow)
 		e.Message = fmt.Sprintf("%s %s: want %s", r.Method, r.URL.Path, allow)
 	}
-	answerErrorStatus(w, recorder.status, e)
+	writeErrorStatus(w, recorder.status, e)
 }
 
 // statusRecorder captures the status and headers of the mux's own answer.
@@ -164,21 +172,20 @@ func operationContext(r *http.Request) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(r.Context(), operationTime)
 }
 
-func answerJSON(w http.ResponseWriter, v any) {
+func writeJSON(w http.ResponseWriter, v any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(append(body, '\n')) // the caller may be gone
+	return nil
 }
 
-// answerDone answers {"done":true}, or the error.
-func answerDone(w http.ResponseWriter, err error) {
+// writeDone writes {"done":true} if err is nil, and otherwise returns err.
+func writeDone(w http.ResponseWriter, err error) error {
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
-	answerJSON(w, admin.Done{Done: true})
+	return writeJSON(w, admin.Done{Done: true})
 }

@@ -101,7 +101,7 @@ func (a *Port) whenOpened(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !a.backend.IsOpen() {
 			err := a.backend.Recovery()
-			answerError(w, &admin.Error{Kind: admin.KindOverloaded, Outcome: admin.NotDone, Code: errcode.Of(err), Message: err.Error()})
+			writeError(w, &admin.Error{Kind: admin.KindOverloaded, Outcome: admin.NotDone, Code: errcode.Of(err), Message: err.Error()})
 			return
 		}
 		next(w, r)

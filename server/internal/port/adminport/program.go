@@ -11,7 +11,7 @@ import (
 const typesBytesMax = 16 << 20
 
 // postUpgradeCheck checks another binary against this node's data. It may read all snapshots, so there is no timeout.
-func (a *Port) postUpgradeCheck(w http.ResponseWriter, r *http.Request) {
+func (a *Port) postUpgradeCheck(w http.ResponseWriter, r *http.Request) error {
 	var req admin.CheckProgram
 	err := decodeUpTo(w, r, typesBytesMax, &req)
 	if err == nil {
@@ -22,9 +22,8 @@ func (a *Port) postUpgradeCheck(w http.ResponseWriter, r *http.Request) {
 		check, err = a.options.CheckProgram(r.Context(), req.Types)
 	}
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
 	check.Member = a.backend.Config.Node.ID
-	answerJSON(w, check)
+	return writeJSON(w, check)
 }

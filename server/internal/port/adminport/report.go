@@ -16,26 +16,24 @@ import (
 )
 
 // getStatus answers the state of this node; ?group=N leaves out the other groups, and ?recent=true adds the last minutes.
-func (a *Port) getStatus(w http.ResponseWriter, r *http.Request) {
+func (a *Port) getStatus(w http.ResponseWriter, r *http.Request) error {
 	only, err := groupQuery(r)
 	var recent bool
 	if err == nil {
 		recent, err = boolQuery(r, "recent")
 	}
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
 	if recent {
-		answerJSON(w, a.reportWithHistory(only))
-		return
+		return writeJSON(w, a.reportWithHistory(only))
 	}
-	answerJSON(w, a.report(only))
+	return writeJSON(w, a.report(only))
 }
 
 // getGroups answers the groups that run on this node; with ?catalog=true also which exist in the cluster, as
 // the leader of the first group knows them now.
-func (a *Port) getGroups(w http.ResponseWriter, r *http.Request) {
+func (a *Port) getGroups(w http.ResponseWriter, r *http.Request) error {
 	all, err := boolQuery(r, "catalog")
 	var catalog []uint64
 	if err == nil && all {
@@ -44,10 +42,9 @@ func (a *Port) getGroups(w http.ResponseWriter, r *http.Request) {
 		catalog, err = a.backend.Node.Catalog(ctx)
 	}
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
-	answerJSON(w, admin.Groups{Groups: a.report(0).Groups, Catalog: catalog})
+	return writeJSON(w, admin.Groups{Groups: a.report(0).Groups, Catalog: catalog})
 }
 
 // differingShown bounds admin.Status.Differing.

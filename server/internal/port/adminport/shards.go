@@ -73,11 +73,10 @@ func (a *Port) storedShards(logBytes map[uint64]int64) []admin.ShardReplica {
 }
 
 // deleteDecommission cancels the removal of a member.
-func (a *Port) deleteDecommission(w http.ResponseWriter, r *http.Request) {
+func (a *Port) deleteDecommission(w http.ResponseWriter, r *http.Request) error {
 	id, err := strconv.ParseUint(r.PathValue("member"), 10, 64)
 	if err != nil {
-		answerError(w, invalid("member = %q: want a member ID", r.PathValue("member")))
-		return
+		return invalid("member = %q: want a member ID", r.PathValue("member"))
 	}
 	ctx, cancel := operationContext(r)
 	defer cancel()
@@ -86,7 +85,7 @@ func (a *Port) deleteDecommission(w http.ResponseWriter, r *http.Request) {
 	if _, isMember := a.backend.DefaultGroup.Member(id); err == nil && !isMember {
 		err = invalid("node %d is not a member", id)
 	}
-	answerDone(w, err)
+	return writeDone(w, err)
 }
 
 // shardLoad is a sample of node.Status.Commands, with its increase since the previous sample.

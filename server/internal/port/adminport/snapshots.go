@@ -11,7 +11,7 @@ import (
 
 // postSnapshot takes a local snapshot of a group, and responds once it is on disk. There is no timeout, because a large state
 // takes long. Operators also use it to unblock writes on a node that is short of disk space or memory.
-func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request) {
+func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request) error {
 	var req admin.CutSnapshot
 	err := decode(w, r, &req)
 	var g *node.Group
@@ -28,8 +28,7 @@ func (a *Port) postSnapshot(w http.ResponseWriter, r *http.Request) {
 		a.backend.Heap.Release()
 	}
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
-	answerJSON(w, admin.SnapshotCut{Index: index, OnDisk: private.Of(g).StateBytes() > 0})
+	return writeJSON(w, admin.SnapshotCut{Index: index, OnDisk: private.Of(g).StateBytes() > 0})
 }

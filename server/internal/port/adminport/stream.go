@@ -21,14 +21,15 @@ type stream struct {
 	w          http.ResponseWriter
 	r          *http.Request
 	controller *http.ResponseController
+	slots      chan struct{} // semaphore in which the stream holds a slot
 }
 
-// openStream begins an answer, unless too many streams are open. Call release at its end.
-func (a *Port) openStream(w http.ResponseWriter, r *http.Request) (s *stream, release func(), err error) {
+// openStream begins an answer, unless too many streams are open. The caller must close the stream.
+func (a *Port) openStream(w http.ResponseWriter, r *http.Request) (*stream, error) {
 	return a.openStreamOf(w, r, "application/x-ndjson")
 }
 
-func (a *Port) openStreamOf(w http.ResponseWriter, r *http.Request, contentType string) (s *stream, release func(), err error) {
+func (a *Port) openStreamOf(w http.ResponseWriter, r *http.Request, contentType string) (*stream, error) {
 	streams := a.operationStreams
 	if r.Method != http.MethodPost {
 		streams = a.eventStreams
@@ -36,14 +37,20 @@ func (a *Port) openStreamOf(w http.ResponseWriter, r *http.Request, contentType 
 	select {
 	case streams <- struct{}{}:
 	default:
-		return nil, nil, &admin.Error{Kind: admin.KindOverloaded, Outcome: admin.NotDone,
+		return nil, &admin.Error{Kind: admin.KindOverloaded, Outcome: admin.NotDone,
 			Message: "too many streams are open on this node; retry later or use another node"}
 	}
-	s = &stream{w: w, r: r, controller: http.NewResponseController(w)}
+	s := &stream{w: w, r: r, slots: streams, controller: http.NewResponseController(w)}
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	return s, func() { <-streams }, s.flush(nil)
+	if err := s.flush(nil); err != nil {
+		s.close()
+		return nil, err
+	}
+	return s, nil
 }
+
+func (s *stream) close() { <-s.slots }
 
 // send writes a line at once. An error means that the caller has left, or has lost its rights.
 func (s *stream) send(v any) error {

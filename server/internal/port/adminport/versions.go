@@ -7,19 +7,17 @@ import (
 )
 
 // postUpgradeFinalize activates the service version that a hold has deferred.
-func (a *Port) postUpgradeFinalize(w http.ResponseWriter, r *http.Request) {
+func (a *Port) postUpgradeFinalize(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(w, r, &struct{}{}); err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
 	ctx, cancel := operationContext(r)
 	defer cancel()
 	version, err := a.options.FinalizeUpgrade(ctx)
 	if err != nil {
-		answerError(w, err)
-		return
+		return err
 	}
-	answerJSON(w, admin.Finalized{ServiceVersion: version})
+	return writeJSON(w, admin.Finalized{ServiceVersion: version})
 }
 
 // service returns the value of admin.Status.Service.
