@@ -28,24 +28,20 @@ func Verify(r io.Reader, onGroupStart func(*Group)) (*Summary, error) {
 		return nil, err
 	}
 	s := &Summary{Header: b.Header()}
-	for {
-		g, err := b.Next()
-		if err == io.EOF {
-			s.Bytes, s.Digest = b.Bytes(), b.Digest()
-			return s, nil
-		}
-		if err != nil {
-			return s, err
-		}
+	err = b.Each(func(g *Group) error {
 		if onGroupStart != nil {
 			onGroupStart(g)
 		}
 		bytes, err := b.verifyGroup(g)
-		if err != nil {
-			return s, err
+		if err == nil {
+			s.Groups = append(s.Groups, Content{Group: *g, Bytes: bytes})
 		}
-		s.Groups = append(s.Groups, Content{Group: *g, Bytes: bytes})
+		return err
+	})
+	if err == nil {
+		s.Bytes, s.Digest = b.Bytes(), b.Digest()
 	}
+	return s, err
 }
 
 func (b *Reader) verifyGroup(g *Group) (bytes int64, err error) {

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/raft/generation"
 )
 
@@ -283,7 +283,7 @@ func (v *Verdict) findObjections(current []*Survivor) {
 	lacksQuorum := slices.ContainsFunc(v.Groups, func(c Choice) bool { return !c.Majority })
 	if interrupted := v.Target != nil && v.Target.Interrupted; !lacksQuorum && !interrupted && len(v.Groups) > 0 {
 		v.Objections = append(v.Objections, fmt.Sprintf("a quorum has survived: start members %s with their data directories, "+
-			"and no data is lost", formatIDs(v.Groups[0].Present)))
+			"and no data is lost", overview.IDs(v.Groups[0].Present)))
 	}
 	if len(v.Objections) > 0 {
 		return
@@ -297,7 +297,7 @@ func (v *Verdict) findObjections(current []*Survivor) {
 		}
 		if len(newestIn) > 0 {
 			v.Objections = append(v.Objections, fmt.Sprintf("member %d, running at %s, has the newest log of group %s: "+
-				"stop it and pass its data directory (or a copy) too", s.ID, s.Admin, formatIDs(newestIn)))
+				"stop it and pass its data directory (or a copy) too", s.ID, s.Admin, overview.IDs(newestIn)))
 		}
 	}
 }
@@ -311,12 +311,4 @@ func (v *Verdict) Refuse() error {
 		return errors.New("no data directory of a stopped member was found: stop the member with the newest log and pass its directory")
 	}
 	return nil
-}
-
-func formatIDs(ids []uint64) string {
-	texts := make([]string, len(ids))
-	for i, id := range ids {
-		texts[i] = fmt.Sprint(id)
-	}
-	return strings.Join(texts, " ")
 }

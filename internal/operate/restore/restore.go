@@ -293,16 +293,9 @@ func (w *writer) writeBackup(ctx context.Context, name string) error {
 	if b.Header().IsRecovered { // log ranges follow the snapshots
 		w.session = 0
 	}
-	for {
-		g, err := b.Next()
-		if err == io.EOF {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
+	return b.Each(func(g *backup.Group) error {
 		if w.Cuts != nil && !w.cut(g) {
-			continue
+			return nil
 		}
 		end := w.ends[g.ID].Position
 		isNew, err := w.ends.Add(g)
@@ -318,7 +311,8 @@ func (w *writer) writeBackup(ctx context.Context, name string) error {
 		if err != nil {
 			return fmt.Errorf("group %d: %w", g.ID, err)
 		}
-	}
+		return nil
+	})
 }
 
 // cut reports whether g contains data selected by Cuts, and truncates its log range to the cut.
