@@ -76,7 +76,8 @@ func TestSupportedVersionsOfStoredData(t *testing.T) {
 			reader, err := open(test.reader, dir)
 			check := func(what string, err error, isSupported bool) {
 				isLoaded := err == nil && reader.ServiceVersion() == writer.ServiceVersion()
-				isRejected := errors.Is(err, apply.ErrOtherVersion) && !errors.Is(err, statemachine.ErrCorrupt)
+				isRejected := errors.Is(err, apply.ErrOtherVersion) && !errors.Is(err, statemachine.ErrCorrupt) &&
+					errcode.Of(err) == errcode.IncompatibleBinary
 				if isLoaded != isSupported || isRejected == isSupported {
 					t.Errorf("%s: version %d, error %v", what, reader.ServiceVersion(), err)
 				}
@@ -95,7 +96,7 @@ func TestUnknownTagIsAnotherVersion(t *testing.T) {
 	must(t, s.Snapshot(&snapshot))
 	snapshot.Bytes()[0] = 2
 	snapshot.Write([]byte{1, 0, 0, 0, 99})
-	if err := s.Restore(s.Position(), &snapshot); !errors.Is(err, apply.ErrOtherVersion) || errcode.Of(err) != errcode.IncompatibleBinary {
+	if err := s.Restore(s.Position(), &snapshot); !errors.Is(err, apply.ErrOtherVersion) {
 		t.Fatal(err)
 	}
 }
