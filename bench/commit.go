@@ -57,7 +57,7 @@ func export(ctx context.Context, commit, directory string) error {
 			return fmt.Errorf("%s: %w: %s", args[0], err, out)
 		}
 	}
-	for _, path := range []string{"bench", "internal/operate/load"} {
+	for _, path := range []string{"bench", "internal/operate/load", "internal/test/harness"} {
 		if err := os.RemoveAll(filepath.Join(directory, path)); err != nil {
 			return err
 		}
@@ -65,5 +65,11 @@ func export(ctx context.Context, commit, directory string) error {
 			return err
 		}
 	}
-	return nil
+	// The load generator needs the client side of package resp. The rest of that package is under test.
+	const respClient = "internal/protocol/resp/client.go"
+	source, err := os.ReadFile(filepath.Join("..", respClient))
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(directory, respClient), source, 0o644)
 }

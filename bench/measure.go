@@ -119,7 +119,11 @@ func goBuild(ctx context.Context, module, binDir string, packages ...string) err
 		return err
 	}
 	// With -trimpath, copies of a package in different directories share the build cache.
-	command := exec.CommandContext(ctx, "go", append([]string{"build", "-C", module, "-trimpath", "-o", binDir + "/"}, packages...)...)
+	args := []string{"build", "-C", module, "-trimpath", "-o", binDir + "/"}
+	if module != workingTree {
+		args = append(args, "-mod=mod") // Another commit may have dependencies that the copied go.mod lacks.
+	}
+	command := exec.CommandContext(ctx, "go", append(args, packages...)...)
 	// Keep the temporary files of go build in the directory that is removed on exit. SIGINT, unlike SIGKILL, lets go build stop
 	// its compilers too.
 	command.Env = append(os.Environ(), "GOTMPDIR="+filepath.Dir(binDir))

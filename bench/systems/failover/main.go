@@ -5,7 +5,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -67,15 +66,11 @@ const voteDelay = 1100 * time.Millisecond
 func (c *cluster) Leader(ctx context.Context) (int, error) {
 	led, total := make([]int, len(c.nodes)), 0
 	for i, n := range c.nodes {
-		if _, err := n.Get(ctx, "/readyz"); err != nil {
-			return 0, err
-		}
-		body, err := n.Get(ctx, "/v1/status")
-		if err != nil {
+		if err := n.AdminClient().Ready(ctx); err != nil {
 			return 0, err
 		}
 		var status admin.Status
-		if err := json.Unmarshal([]byte(body), &status); err != nil {
+		if err := n.AdminClient().GetJSON(ctx, "/v1/status", &status); err != nil {
 			return 0, err
 		}
 		for _, g := range status.Groups {
