@@ -3,11 +3,13 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/shard"
 )
 
 // This file is the caller's side of a write. Group.Go or GoSession admits the command and posts it to the event loop
@@ -46,6 +48,17 @@ type pooledCall struct {
 	done chan struct{}
 
 	timer responseTimer
+}
+
+// Route returns the Group that takes clients' requests for a group ID. For a shard this is its router, which works whether or not
+// the node stores the shard, and stays valid when replicas move. For any other ID, Route is like [Node.Group].
+//
+// A router supports commands, reads, sessions and the methods that report the leader. For anything else, use Replica.
+func (n privateNode) Route(id uint64) *Group {
+	if n.drive.IsShard(id) {
+		return n.routers[id-shard.FirstGroup]
+	}
+	return n.Group(id)
 }
 
 // Go proposes a command asynchronously, and takes ownership of the slice. If the command cannot be admitted, the call fails
@@ -93,6 +106,18 @@ func (g *Group) admit(c *drive.Call, isCommand bool) error {
 		return errAwaitingVersion
 	}
 	return groupEnvironment{g}.Reserve(c)
+}
+
+// checkShardCall implements drive.Group.CheckShardCall.
+func (g *Group) checkShardCall(c *drive.Call) error {
+	// The server has already checked the local calls.
+	if owns := g.node.options.Owns; owns != nil && c.Forwarded() && !c.System && !owns(g.id, c.Payload) {
+		return shard.ErrNotOwner
+	}
+	if !c.ResponseMemory.IsRead && g.mustAwaitServiceVersion(c) {
+		return errAwaitingVersion
+	}
+	return nil
 }
 
 // Reserve reserves in-flight capacity for a call. It fails if the limit is reached or other calls are already waiting.
@@ -199,6 +224,30 @@ func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
 		c.Key, c.User = key, key.User
 	}
 	return g.submitAndWait(ctx, c)
+}
+
+// checkKeySupport returns an error if a write with an idempotency key could stop a member that runs an earlier release.
+//
+// Only the group's first key needs every member's announcement. After that, the log requires support anyway.
+func (g *Group) checkKeySupport(ctx context.Context) error {
+	if g.drive.IsRouter() || g.drive.Applier.HasUsedKeys() { // every release with shards supports keys
+		return nil
+	}
+	// This replica may not have applied the first key, or the addition of a member.
+	if err := g.CatchUp(ctx); err != nil {
+		if OutcomeOf(err) == Unknown { // the barrier timed out, but the write was never proposed
+			return ErrBehind
+		}
+		return err
+	}
+	if g.drive.Applier.HasUsedKeys() {
+		return nil
+	}
+	missing := g.node.peerCommands.peersWithout(func(f features) bool { return f.IdempotencyKeys })
+	if len(missing) > 0 {
+		return fmt.Errorf("%w: start or upgrade node %d", idempotency.ErrUnsupported, slices.Min(missing))
+	}
+	return nil
 }
 
 // submitAndWait waits for in-flight capacity, posts the command to the event loop, and waits for the outcome.

@@ -3,7 +3,6 @@ package node
 import (
 	"math/rand/v2"
 	"runtime"
-	"slices"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/drive"
@@ -89,23 +88,3 @@ func (n *Node) readDiskForPeer(work func()) (started bool) {
 
 // peerReadsMax bounds the concurrent disk reads for peers.
 const peerReadsMax = 2
-
-// joinTimeouts is how many election timeouts a bootstrap waits for unreachable nodes of Options.Others: 15 s with the defaults.
-const joinTimeouts = 15
-
-// driveOptions converts the node's options to those of package drive.
-func (n *Node) driveOptions() drive.Options {
-	o := &n.options
-	d := drive.Options{ReplaceAfter: o.ReplaceAfter, Tick: o.Tick, ElectionTicks: o.ElectionTicks, HeartbeatTicks: o.HeartbeatTicks,
-		Lease: o.lease(), SyncTimeout: o.SyncTimeout, CommandBytes: o.CommandBytes, EntryBytes: o.EntryBytes,
-		InflightBytes: o.InflightBytes, BusyGroups: busyGroups, SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes,
-		ClusterName: o.ClusterID, Member: o.ID, Initial: slices.Sorted(slices.Values(idsOf(o.Members))), Join: o.Join,
-		HasConfiguredPeers: n.hasConfiguredPeers(), JoinTimeouts: joinTimeouts, Shards: o.Shards}
-	for _, m := range o.Others {
-		if !slices.Contains(d.Initial, m.ID) {
-			d.Joining = append(d.Joining, m.ID)
-		}
-	}
-	slices.Sort(d.Joining)
-	return d
-}

@@ -7,17 +7,6 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// Route returns the Group that takes clients' requests for a group ID. For a shard this is its router, which works whether or not
-// the node stores the shard, and stays valid when replicas move. For any other ID, Route is like [Node.Group].
-//
-// A router supports commands, reads, sessions and the methods that report the leader. For anything else, use Replica.
-func (n privateNode) Route(id uint64) *Group {
-	if n.drive.IsShard(id) {
-		return n.routers[id-shard.FirstGroup]
-	}
-	return n.Group(id)
-}
-
 // Replica returns g, unless g is a router (see Route). It then returns this node's replica of the shard, or nil if the node
 // has none that is a voter and has caught up.
 func (g privateGroup) Replica() *Group {
@@ -78,18 +67,6 @@ func (n *Node) handleWatchFrame(from, group uint64, payload []byte) error {
 		}
 	}
 	return drive.ErrFrame
-}
-
-// checkShardCall implements drive.Group.CheckShardCall.
-func (g *Group) checkShardCall(c *drive.Call) error {
-	// The server has already checked the local calls.
-	if owns := g.node.options.Owns; owns != nil && c.Forwarded() && !c.System && !owns(g.id, c.Payload) {
-		return shard.ErrNotOwner
-	}
-	if !c.ResponseMemory.IsRead && g.mustAwaitServiceVersion(c) {
-		return errAwaitingVersion
-	}
-	return nil
 }
 
 // CatalogError returns an error until a node of a sharded cluster has confirmed its shard count and its key declarations.

@@ -105,6 +105,26 @@ func open(o Options) (*Node, error) {
 	return n, nil
 }
 
+// joinTimeouts is how many election timeouts a bootstrap waits for unreachable nodes of Options.Others: 15 s with the defaults.
+const joinTimeouts = 15
+
+// driveOptions converts the node's options to those of package drive.
+func (n *Node) driveOptions() drive.Options {
+	o := &n.options
+	d := drive.Options{ReplaceAfter: o.ReplaceAfter, Tick: o.Tick, ElectionTicks: o.ElectionTicks, HeartbeatTicks: o.HeartbeatTicks,
+		Lease: o.lease(), SyncTimeout: o.SyncTimeout, CommandBytes: o.CommandBytes, EntryBytes: o.EntryBytes,
+		InflightBytes: o.InflightBytes, BusyGroups: busyGroups, SnapshotEntries: o.SnapshotEntries, SnapshotBytes: o.SnapshotBytes,
+		ClusterName: o.ClusterID, Member: o.ID, Initial: slices.Sorted(slices.Values(idsOf(o.Members))), Join: o.Join,
+		HasConfiguredPeers: n.hasConfiguredPeers(), JoinTimeouts: joinTimeouts, Shards: o.Shards}
+	for _, m := range o.Others {
+		if !slices.Contains(d.Initial, m.ID) {
+			d.Joining = append(d.Joining, m.ID)
+		}
+	}
+	slices.Sort(d.Joining)
+	return d
+}
+
 // openStorage opens the snapshot store and recovers the WAL. drive.Node.OpenLog calls directory.OpenLog below.
 func (n *Node) openStorage() (err error) {
 	// Fail before modifying the directory if `connect restore` or `connect recover` was interrupted in it.

@@ -32,11 +32,11 @@ type answerWriter struct {
 }
 
 func (w *answerWriter) append(dst []byte, v reflect.Value) []byte {
-	if w.depth++; w.depth > answerDepthMax || !v.IsValid() {
+	if w.depth >= answerDepthMax || !v.IsValid() {
 		w.failed = w.failed || v.IsValid()
-		w.depth--
 		return w.version.AppendNull(dst)
 	}
+	w.depth++
 	defer func() { w.depth-- }()
 	if text, ok := w.special(dst, v); ok {
 		return text
@@ -48,8 +48,10 @@ func (w *answerWriter) append(dst []byte, v reflect.Value) []byte {
 		return resp.AppendInt(dst, v.Int())
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		return w.version.AppendUint(dst, v.Uint())
-	case reflect.Float32, reflect.Float64:
-		return w.version.AppendFloat(dst, floatOf(v))
+	case reflect.Float32:
+		return w.version.AppendFloat(dst, value.Shortest(v.Float()))
+	case reflect.Float64:
+		return w.version.AppendFloat(dst, v.Float())
 	case reflect.String:
 		return resp.AppendBulk(dst, v.String())
 	case reflect.Interface, reflect.Pointer:
@@ -92,14 +94,6 @@ func (w *answerWriter) special(dst []byte, v reflect.Value) (_ []byte, ok bool) 
 	return dst, false
 }
 
-// floatOf returns a float32 as the shortest decimal that reads back as it, and a float64 as it is.
-func floatOf(v reflect.Value) float64 {
-	if v.Kind() == reflect.Float32 {
-		return value.Shortest(v.Float())
-	}
-	return v.Float()
-}
-
 func (w *answerWriter) list(dst []byte, v reflect.Value) []byte {
 	if v.Kind() == reflect.Slice && v.IsNil() && v.Type().Elem().Kind() == reflect.Uint8 {
 		return w.version.AppendNull(dst)
@@ -135,7 +129,8 @@ func (w *answerWriter) entries(dst []byte, v reflect.Value) []byte {
 		dst = w.version.AppendMap(dst, len(entries))
 	}
 	for _, e := range entries {
-		if dst = append(dst, e.key...); !isSet {
+		dst = append(dst, e.key...)
+		if !isSet {
 			dst = w.append(dst, e.value)
 		}
 	}
@@ -148,7 +143,8 @@ func (w *answerWriter) fields(dst []byte, v reflect.Value) []byte {
 	dst = w.version.AppendMap(dst, v.NumField())
 	for i := 0; i < v.NumField() && !w.failed; i++ {
 		f := v.Type().Field(i)
-		if w.failed = !f.IsExported(); !w.failed {
+		w.failed = !f.IsExported()
+		if !w.failed {
 			dst = w.append(resp.AppendBulk(dst, value.FieldName(f)), v.Field(i))
 		}
 	}

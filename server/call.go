@@ -186,15 +186,12 @@ func (s *Server) admitRequest(r statemachine.Request) (a commands.Validated, err
 			return commands.Validated{Command: r.Command, Spec: spec}, refuse(s.backend.CheckSupported(spec, r.Command))
 		}
 	}
-	a, err = s.backend.Validate(r.Command, kindOf(r), "")
-	return a, refuse(err)
-}
-
-func kindOf(r statemachine.Request) commands.Kind {
+	kind := commands.Write
 	if r.IsRead {
-		return commands.Read
+		kind = commands.Read
 	}
-	return commands.Write
+	a, err = s.backend.Validate(r.Command, kind, "")
+	return a, refuse(err)
 }
 
 // refusedError says why a command of this process was not admitted. errors.Is finds an error of the service in it, such

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -9,9 +10,12 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"path/filepath"
+	"time"
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/escape"
+	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/server/internal/request/backend"
@@ -65,6 +69,13 @@ func Main(service Service) {
 func run(ctx context.Context, name string, args []string, service Service,
 	stdout, stderr, log io.Writer) int {
 	stderr = escape.Writer{Raw: stderr}
+	exit := func(code int, err error) int {
+		if err == nil {
+			return 0
+		}
+		_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)
+		return code
+	}
 	flags := flag.NewFlagSet(name, flag.ContinueOnError)
 	flags.SetOutput(stderr)
 	file := flags.String("config", "", "cluster `file` (default $CONNECT_CONFIG or cluster.toml)")
@@ -80,8 +91,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 	replayUser := flags.String("replay-user", "", "`name` of the user who sends the read of -replay")
 	splitInto := flags.String("split", "", "convert a backup into one with `count` shards; the source and target files follow the flags")
 	if err := service.addFlags(flags); err != nil {
-		_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)
-		return exitConfig
+		return exit(exitConfig, err)
 	}
 	err := flags.Parse(args)
 	switch {
@@ -96,31 +106,19 @@ func run(ctx context.Context, name string, args []string, service Service,
 		_, _ = fmt.Fprintln(stdout, backend.BuildVersion())
 		return 0
 	case *splitInto != "":
-		code, err := splitBackup(ctx, stdout, service, *splitInto, flags.Args())
-		if err != nil {
-			_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)
-		}
-		return code
+		return exit(splitBackup(ctx, stdout, service, *splitInto, flags.Args()))
 	case *types:
-		if err := service.printTypes(stdout); err != nil {
-			_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)
-			return exitFailure
-		}
-		return 0
-	}
-	if *replayTo != "" {
-		if err := replayLog(escape.Writer{Raw: stdout}, stderr, service, *data, *group, *replayTo, *replayUser, flags.Args()); err != nil {
-			_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)
-			return exitFailure
-		}
-		return 0
+		return exit(exitFailure, service.printTypes(stdout))
+	case *replayTo != "":
+		err := replayLog(escape.Writer{Raw: stdout}, stderr, service, *data, *group, *replayTo, *replayUser, flags.Args())
+		return exit(exitFailure, err)
 	}
 	limit, err := startWait(*wait)
 	if err != nil {
-		_, _ = fmt.Fprintf(stderr, "%s: %v\n", name, err)
-		return exitConfig
+		return exit(exitConfig, err)
 	}
-	cfg, err := awaitConfig(ctx, *file, config.Overrides{ID: *id, Data: *data, Format: *format, Level: *level}, limit, log)
+	path := cmp.Or(*file, os.Getenv("CONNECT_CONFIG"), defaultFile)
+	cfg, err := awaitConfig(ctx, path, config.Overrides{ID: *id, Data: *data, Format: *format, Level: *level}, limit, log)
 	if errors.Is(err, boot.ErrStopped) {
 		return 0
 	}
@@ -134,7 +132,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 	from := new(slog.LevelVar)
 	logger, flushLog := logqueue.Protect(slog.New(process.NewLogHandler(log, cfg.Output, from)))
 	defer flushLog()
-	warnOfOtherData(clusterFile(*file), cfg.Node.Data, logger)
+	warnOfOtherData(path, cfg.Node.Data, logger)
 	cfg.Limits.Memory = memory.Limit(cfg.Limits.Memory) // before the next line changes the limit of the runtime
 	process.LimitHeap(cfg.Limits.Memory)
 	go process.BoundGarbage(ctx)
@@ -148,4 +146,85 @@ func run(ctx context.Context, name string, args []string, service Service,
 		return exitFailure
 	}
 	return 0
+}
+
+// WithFlags returns a copy of the service for which [Main] also parses the given flags, such as [flag.CommandLine], and
+// lists them in its help. Do not call flags.Parse yourself. Main exits with code 2 if a flag has the same name as one of
+// its own. [Open] and [Run] ignore the flags.
+//
+// The values are set only once Main runs, so read them inside effects and other callbacks. Commands and the initial state
+// must not depend on flags, because flags can differ between nodes.
+func (s Service) WithFlags(flags *flag.FlagSet) Service {
+	s.flags = flags
+	return s
+}
+
+// addFlags adds the program's own flags to those of Main.
+func (s Service) addFlags(all *flag.FlagSet) (err error) {
+	if s.flags == nil {
+		return nil
+	}
+	s.flags.VisitAll(func(f *flag.Flag) {
+		if all.Lookup(f.Name) != nil {
+			err = errors.Join(err, fmt.Errorf("flag -%s is already defined by server.Main: rename the flag passed to WithFlags", f.Name))
+			return
+		}
+		all.Var(f.Value, f.Name, f.Usage)
+	})
+	return err
+}
+
+const (
+	waitVariable = "CONNECT_START_WAIT"
+	defaultWait  = "90s"
+)
+
+// startWait returns how long Main waits for each unavailable port, certificate or disk. flag is the value of -wait.
+func startWait(flag string) (time.Duration, error) {
+	text := cmp.Or(flag, os.Getenv(waitVariable), defaultWait)
+	limit, err := time.ParseDuration(input.Trim(text))
+	if err != nil || limit < 0 {
+		return 0, fmt.Errorf("-wait or $%s = %q: want a duration such as %s, or 0 to disable waiting", waitVariable, text, defaultWait)
+	}
+	return limit, nil
+}
+
+// awaitConfig is loadConfig that waits for the certificates which the cluster file names. It does not wait for the
+// cluster file itself.
+func awaitConfig(ctx context.Context, file string, over config.Overrides, limit time.Duration, log io.Writer) (*config.Config, error) {
+	over.Environ = os.Getenv
+	cfg, err := config.Load(file, over)
+	if err == nil {
+		return cfg, nil
+	}
+	withoutNode := over
+	withoutNode.NoNode = true // reads no certificates, and tells the format of the log
+	cfg, fileErr := config.Load(file, withoutNode)
+	if fileErr != nil {
+		return nil, err
+	}
+	logger, flushLog := logqueue.Protect(slog.New(process.NewLogHandler(log, cfg.Output, new(slog.LevelVar))))
+	defer flushLog()
+	waiter := boot.Waiter{Limit: limit, Logger: logger}
+	err = waiter.Do(ctx, func() (err error) {
+		cfg, err = config.Load(file, over)
+		return err
+	})
+	return cfg, err
+}
+
+// defaultFile is the cluster file when neither flag nor environment names one.
+const defaultFile = "cluster.toml"
+
+// warnOfOtherData warns if a relative data directory has no log, but would have one if it began at the cluster file. This is no
+// error, because that log may belong to another node.
+func warnOfOtherData(file, data string, logger *slog.Logger) {
+	hasLog := func(dir string) bool {
+		_, err := os.Stat(filepath.Join(dir, "wal"))
+		return err == nil
+	}
+	if other := filepath.Join(filepath.Dir(file), data); !filepath.IsAbs(data) && !hasLog(data) && hasLog(other) {
+		logger.Warn("data directory is empty; relative paths are resolved from the working directory: to use the data directory next "+
+			"to the cluster file, stop the node and specify its absolute path", "data", data, "other", other)
+	}
 }

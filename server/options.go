@@ -2,14 +2,11 @@ package server
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/connectraft/connect/config"
-	"github.com/connectraft/connect/server/internal/request/socket"
 	"github.com/connectraft/connect/server/internal/startup/boot"
 )
 
@@ -41,27 +38,12 @@ type Dialer interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// OpenWith is [Open] with options.
-func OpenWith(cfg *config.Config, service Service, options Options) (*Server, error) {
-	return open(context.Background(), cfg, service, options)
-}
-
 func (o *Options) closeListeners() {
 	for _, l := range []net.Listener{o.PeerListener, o.ClientListener, o.AdminListener, o.HTTPListener} {
 		if l != nil {
 			_ = l.Close() // it may be closed already
 		}
 	}
-}
-
-// checkConfig refuses a configuration that Load would refuse.
-func checkConfig(cfg *config.Config) error {
-	if cfg == nil {
-		return errors.New("server: the configuration is nil")
-	}
-	checked := *cfg
-	checked.Listen.Public = true
-	return checked.Validate()
 }
 
 // ClientAddr returns the address of the client listener. If port 0 was configured, the address has the assigned port.
@@ -77,13 +59,3 @@ func (s *Server) HTTPAddr() net.Addr {
 
 // AdminAddr returns the address of the admin port.
 func (s *Server) AdminAddr() net.Addr { return s.admin.Addr() }
-
-// connectionsPerPort returns how many connections each port for clients can take with a limit of so many open files. The
-// client port and the HTTP port share the limit.
-func (s *Server) connectionsPerPort(files int) int {
-	ports := 1
-	if s.backend.Config.Self().HTTP != "" || s.options.HTTPListener != nil {
-		ports = 2
-	}
-	return max(1, socket.ConnectionsFor(ports*s.backend.Config.Limits.Connections, files)/ports)
-}

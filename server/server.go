@@ -8,10 +8,12 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"sync"
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/stored"
+	"github.com/connectraft/connect/internal/system/input"
 	"github.com/connectraft/connect/internal/system/logqueue"
 	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/internal/system/private"
@@ -84,6 +86,11 @@ func Open(cfg *config.Config, service Service, logger *slog.Logger) (*Server, er
 	return open(context.Background(), cfg, service, Options{Logger: logger})
 }
 
+// OpenWith is [Open] with options.
+func OpenWith(cfg *config.Config, service Service, options Options) (*Server, error) {
+	return open(context.Background(), cfg, service, options)
+}
+
 // open implements Open. Canceling ctx aborts the startup.
 func open(ctx context.Context, cfg *config.Config, service Service, o Options) (_ *Server, err error) {
 	defer func() {
@@ -124,6 +131,30 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	logger.Info("serving", "node", cfg.Node.ID, "cluster", cfg.Cluster.ID, "version", s.backend.Version,
 		"client", s.clients.Addr(), "admin", s.admin.Addr(), "data", dataDir(cfg, logger))
 	return s, nil
+}
+
+// checkConfig refuses a configuration that Load would refuse.
+func checkConfig(cfg *config.Config) error {
+	if cfg == nil {
+		return errors.New("server: the configuration is nil")
+	}
+	checked := *cfg
+	checked.Listen.Public = true
+	return checked.Validate()
+}
+
+// dataDir returns the absolute path of the data directory, for the log. It warns of a name that was probably not meant, which
+// config.Load accepts once the directory exists.
+func dataDir(c *config.Config, logger *slog.Logger) string {
+	dir, err := filepath.Abs(c.Node.Data)
+	if err != nil {
+		dir = c.Node.Data
+	}
+	if flaw := input.Flaw(c.Node.Data); flaw != "" {
+		logger.Warn("the path of the data directory "+flaw+": if this is unintended, stop the node, move the "+
+			"directory and correct the path", "data", dir)
+	}
+	return dir
 }
 
 // start starts the admin port, then the node, then the client ports. The admin port is first so that /readyz can report
@@ -301,6 +332,46 @@ func (s *Server) serveHTTP(ctx context.Context, address string) error {
 	s.http = httpapi.New(s.backend, l, s.connectionsPerPort(socket.OpenFiles()))
 	s.http.Start()
 	return nil
+}
+
+// listenOr returns the given listener if there is one. Otherwise it listens on bind, or on advertised if bind is empty.
+func (s *Server) listenOr(ctx context.Context, given net.Listener, name, advertised, bind string) (net.Listener, error) {
+	if given != nil {
+		return given, nil
+	}
+	return socket.Listen(ctx, name, advertised, bind, s.backend.Logger)
+}
+
+// awaitListener is listenOr that waits for the address.
+func (s *Server) awaitListener(ctx context.Context, given net.Listener, name, advertised, bind string) (l net.Listener, err error) {
+	err = s.options.waiter.Do(ctx, func() (err error) {
+		l, err = s.listenOr(ctx, given, name, advertised, bind)
+		return err
+	})
+	return l, err
+}
+
+// awaitFreePort waits until the server could listen at an address. It closes the port again: clients would hang in its
+// backlog until the recovery has ended.
+func (s *Server) awaitFreePort(ctx context.Context, given net.Listener, name, advertised, bind string) error {
+	if given != nil || advertised == "" {
+		return nil
+	}
+	l, err := s.awaitListener(ctx, nil, name, advertised, bind)
+	if err != nil {
+		return err
+	}
+	return l.Close()
+}
+
+// connectionsPerPort returns how many connections each port for clients can take with a limit of so many open files. The
+// client port and the HTTP port share the limit.
+func (s *Server) connectionsPerPort(files int) int {
+	ports := 1
+	if s.backend.Config.Self().HTTP != "" || s.options.HTTPListener != nil {
+		ports = 2
+	}
+	return max(1, socket.ConnectionsFor(ports*s.backend.Config.Limits.Connections, files)/ports)
 }
 
 // Run opens a server and serves until ctx is done or the node fails. Cancellation is not an error. Run returns when the

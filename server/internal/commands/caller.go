@@ -22,13 +22,3 @@ func (w Words) SplitText() (c Caller, state string) {
 	c.Name, c.User, _ = strings.Cut(line, " ")
 	return c, state
 }
-
-// AtEnd returns the command for the end of a connection, or nil.
-func (t Table) AtEnd() *Spec {
-	for _, spec := range t {
-		if spec.IsAtEnd {
-			return spec
-		}
-	}
-	return nil
-}

@@ -11,9 +11,6 @@ import (
 // A client's first word is not always the name of the command in the log: a subcommand has a name of two words, and a command may
 // have an extension that takes some of its calls. This file links these commands, and chooses among them.
 
-// WhenFunc reports whether a call is one of the extension that has the function.
-type WhenFunc func(Words) bool
-
 // family has the subcommands of a command.
 type family struct {
 	subcommands map[string]*Spec // by their second word
@@ -97,7 +94,7 @@ func (t Table) adopt(spec *Spec) {
 	parent := t[first]
 	if parent == nil {
 		parent = &Spec{Name: first, Arity: -2, Kind: spec.Kind, IsQuick: new(atomic.Bool), IsLater: true,
-			Doc: Doc{Syntax: "subcommand [argument ...]"}, Check: new(CheckFunc(unknownSubcommand)),
+			Doc: Doc{Syntax: "subcommand [argument ...]"}, Check: new(unknownSubcommand),
 			family: &family{subcommands: map[string]*Spec{}, isMadeUp: true}}
 		t[first] = parent
 	}

@@ -38,55 +38,43 @@ func (w Words) Append(dst []byte) []byte {
 	return wire.AppendCommandWith(dst, w.Setting, w.Name, w.Args)
 }
 
-// Spec declares one command. It holds functions by pointer, because server.CommandSpec has to be comparable.
+// Spec declares one command. It holds functions by pointer, because server.CommandSpec must be comparable. All are optional.
 type Spec struct {
 	Name   string
-	Arity  int // as in Redis: the number of words with the name; negative = a minimum
+	Arity  int // the number of arguments including the name, as in Redis; a negative value is a minimum
 	Kind   Kind
 	Keys   KeyPositions
-	KeysBy *KeysFunc // nil = the keys are at these positions
+	KeysBy *func(Words) []string // extracts keys that have no fixed positions
 	Doc    Doc
 
-	Check  *CheckFunc  // nil = any arguments pass
-	Change *ChangeFunc // nil = the command goes to the state machine
+	Check     *func(Words) error // validates the arguments before the command is proposed
+	Allocates *func(Words) int64 // estimates the allocation; the default is the size of the command
+	// Change runs instead of the state machine. It returns the new state of the Redis connection, and the reply.
+	Change *func(state string, w Words, v resp.Version) (next string, reply []byte, err error)
+	// Encloses reports whether to insert this command before and after a transaction with the named commands.
+	Encloses *func(names []string) bool
 
-	Declaration *typed.Declaration // nil = the command is not typed
-	maxArgs     int                // of a typed command
+	Declaration *typed.Declaration // nil for a RESP command
+	maxArgs     int                // set only for a typed command
 
-	IsQuick *atomic.Bool // the last read of this command, and those pipelined with it, took little time
+	IsQuick *atomic.Bool // set if the last pipelined batch with this read completed quickly
 
-	Frees     bool // it is accepted while memory is short
-	Waits     bool // its answer may be a Wait
-	HasCaller bool // its setting begins with a Caller
-	IsAtEnd   bool // the node makes it when a connection has ended, and clients cannot
+	Frees     bool // accepted even at the memory limit
+	Waits     bool // the response may be a Wait
+	HasCaller bool // Words.Setting.Text starts with an encoded Caller
+	IsAtEnd   bool // proposed by the node when a client disconnects
 
-	Allocates *func(Words) int64 // nil = the command allocates about its own size
-	Encloses  *EnclosesFunc      // nil = the node does not put the command around transactions
+	IsLater   bool              // added after the first release of the service
+	Extends   string            // the name of the base command, if this one is an extension
+	Extension *Spec             // the command that extends this one, if any
+	When      *func(Words) bool // selects the requests that an extension handles; by default, all that match its arity
 
-	IsLater   bool      // the first release of the service did not have the command
-	Extends   string    // the older command by whose name clients call this one; "" = none
-	Extension *Spec     // the command that extends this one; nil = none
-	When      *WhenFunc // which calls of the older command this one takes; nil = all that fit its arity
-
-	family       *family // nil = the command has no subcommands
-	isSubcommand bool    // its name has two words
+	family       *family // nil if the command has no subcommands
+	isSubcommand bool
 }
-
-// CheckFunc checks the arguments of a command before it enters the log.
-type CheckFunc func(Words) error
-
-// ChangeFunc runs a command that changes the state of a Redis connection. It returns the next state and the reply in
-// version v of the protocol.
-type ChangeFunc func(state string, w Words, v resp.Version) (next string, reply []byte, err error)
-
-// EnclosesFunc reports whether a transaction with commands of these names needs the command that has the function.
-type EnclosesFunc func(names []string) bool
 
 // IsInternal reports whether only the node makes the command, so that clients cannot call it.
 func (s *Spec) IsInternal() bool { return s.IsAtEnd || s.Encloses != nil }
-
-// KeysFunc returns the keys of a call.
-type KeysFunc func(Words) []string
 
 // KeyPositions says which words of a command are keys, as Redis counts them.
 type KeyPositions struct{ First, Last, Step int }

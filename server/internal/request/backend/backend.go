@@ -6,7 +6,6 @@ package backend
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"runtime/debug"
 	"slices"
@@ -125,18 +124,12 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 	return b
 }
 
+// ShardCount returns the number of shards, or 0 if the cluster is not sharded.
+func (b *Backend) ShardCount() int { return b.Config.Shards.Count }
+
 // ElectionTimeout returns how long a follower waits for a silent leader.
 func (b *Backend) ElectionTimeout() time.Duration {
 	return time.Duration(b.Config.Raft.ElectionTicks) * b.Config.Raft.Tick
-}
-
-// Group returns a group by the id that clients use, where 0 also means the first group. It returns nil for a group that
-// does not run on this node. For a shard it returns the dispatcher; see node/route.go.
-func (b *Backend) Group(id uint64) *node.Group {
-	if id == 0 || id == FirstGroup {
-		return b.DefaultGroup
-	}
-	return private.Of(b.Node).Route(id)
 }
 
 // dispatcher implements watch.Options.Dispatcher. A peer's frame may arrive before the node is set.
@@ -169,80 +162,13 @@ func (b *Backend) CreateGroup(ctx context.Context, id uint64) error {
 	return b.Node.CreateGroup(ctx, id)
 }
 
-// NoGroup returns the error, in RESP form, for a group that does not run on this node.
-func NoGroup(id uint64) string {
-	return fmt.Sprintf("NOGROUP group %d does not run on this node; not applied", id)
-}
-
 // CheckDatabaseLayout is like AwaitDatabaseLayout, but returns an error instead of blocking.
 func (b *Backend) CheckDatabaseLayout(g *node.Group, kind commands.Kind) error {
 	return b.AwaitDatabaseLayout(b.noWait, g, kind)
 }
 
-// Start proposes a write or starts a linearizable read, and does not wait. The node takes ownership of payload.
-func Start(g *node.Group, payload []byte, kind commands.Kind) node.Call {
-	if kind == commands.Write {
-		return g.Go(payload)
-	}
-	return g.GoRead(payload, node.Linearizable)
-}
-
-// Do proposes a write or reads linearizably, and waits for the response. Unlike Start, it waits for in-flight capacity, and
-// retries a proposal that a leader change has dropped.
-func Do(ctx context.Context, g *node.Group, command []byte, kind commands.Kind) (node.Result, error) {
-	if kind == commands.Read {
-		return g.Read(ctx, command, node.Linearizable)
-	}
-	return g.Propose(ctx, command)
-}
-
-// Execute is Do and Observe for an admitted command.
-func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (r node.Result, err error) {
-	begun := time.Now()
-	r, err = Do(ctx, g, command, spec.Kind)
-	b.Observe(g, spec, spec.Kind, r.Answer, err, time.Since(begun))
-	return r, err
-}
-
-// HoldResponse charges a response to the node's memory budget. The caller calls release after writing the response.
-func (b *Backend) HoldResponse(kind commands.Kind, bytes int) (release func()) {
-	budget := b.Responses.Of(kind == commands.Read)
-	budget.Add(bytes)
-	return func() { budget.Release(bytes) }
-}
-
-// Observe records the metrics of a finished command. It logs a slow write only on a follower; the leader logs slow writes
-// through Observer. spec is nil for a transaction.
-func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind, response []byte, err error, took time.Duration) {
-	b.Metrics.Observe(spec, kind, response, err, took)
-	if kind != commands.Write || !b.slow.IsSlow(took) {
-		return
-	}
-	if leader := g.Leader(); leader != b.Config.Node.ID {
-		b.slow.LogForwarded(g.ID(), leader, took, err)
-	}
-}
-
 // Observer returns the observer for write latencies.
 func (b *Backend) Observer() node.Observer { return b.Metrics.Observer(b.slow) }
-
-// LeaderHint returns the client address of a group's leader when it is another node, else "".
-func (b *Backend) LeaderHint(g *node.Group) string {
-	leader := g.Leader()
-	if leader == b.Config.Node.ID {
-		return ""
-	}
-	return b.ClientAddress(leader)
-}
-
-// ClientAddress returns the client address of a member, or "" for an unknown one. The membership of the first group
-// takes precedence over the configuration.
-func (b *Backend) ClientAddress(id uint64) string {
-	if m, ok := b.DefaultGroup.Member(id); ok && m.Client != "" {
-		return m.Client
-	}
-	return b.members[id].Client
-}
 
 // NodeCollector returns a collector for the node, whose log has to be open. groups selects groups; nil = all.
 func (b *Backend) NodeCollector(groups []uint64) *metrics.NodeCollector {

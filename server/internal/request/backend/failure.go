@@ -45,9 +45,9 @@ var certainFailures = [...]struct {
 		"DISKFULL not enough disk space; not applied, reads still work"}},
 	{node.ErrClosed, Failure{wire.Closed,
 		"CLOSED this node is shutting down; not applied, try another node"}},
-	{node.ErrNotAdded, notMember()},
-	{node.ErrRemoved, notMember()},
-	{node.ErrRefused, notMember()},
+	{node.ErrNotAdded, notMember},
+	{node.ErrRemoved, notMember},
+	{node.ErrRefused, notMember},
 	{node.ErrGroupFailed, Failure{wire.Failed,
 		"FAILED the service stopped on this node, see /status; not applied, try another node"}},
 	{node.ErrQueryPanic, Failure{wire.Refused,
@@ -67,10 +67,8 @@ var certainFailures = [...]struct {
 		"RESPONSEGONE the first request with this Idempotency-Key was applied, but its response was too large to store; not applied again"}},
 }
 
-func notMember() Failure {
-	return Failure{wire.Closed,
-		"CLOSED this node is not a member of the cluster, see /readyz; not applied, try another node"}
-}
+var notMember = Failure{wire.Closed,
+	"CLOSED this node is not a member of the cluster, see /readyz; not applied, try another node"}
 
 // failureOf translates an error of the node. address gives the client address of a node.
 func failureOf(err error, kind commands.Kind, address func(id uint64) string) Failure {

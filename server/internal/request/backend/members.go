@@ -25,3 +25,21 @@ func (b *Backend) GetFromMember(ctx context.Context, id uint64, address, path st
 func NodeMember(m config.Member) node.Member {
 	return node.Member{ID: m.ID, Address: m.Peer, Client: m.Client, Admin: m.Admin}
 }
+
+// LeaderHint returns the client address of a group's leader when it is another node, else "".
+func (b *Backend) LeaderHint(g *node.Group) string {
+	leader := g.Leader()
+	if leader == b.Config.Node.ID {
+		return ""
+	}
+	return b.ClientAddress(leader)
+}
+
+// ClientAddress returns the client address of a member, or "" for an unknown one. The membership of the first group
+// takes precedence over the configuration.
+func (b *Backend) ClientAddress(id uint64) string {
+	if m, ok := b.DefaultGroup.Member(id); ok && m.Client != "" {
+		return m.Client
+	}
+	return b.members[id].Client
+}

@@ -156,7 +156,8 @@ func (b *Backend) checkOtherGroups() (first error) {
 		if runs[id] {
 			continue
 		}
-		if count++; first == nil {
+		count++
+		if first == nil {
 			first = b.notStarted(id)
 		}
 	}
@@ -165,7 +166,8 @@ func (b *Backend) checkOtherGroups() (first error) {
 		if g == b.DefaultGroup || err == nil || isExternal(err) {
 			continue
 		}
-		if count++; first == nil {
+		count++
+		if first == nil {
 			first = err
 		}
 	}

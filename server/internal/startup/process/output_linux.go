@@ -9,11 +9,17 @@ import (
 
 // unblockOutput makes writes to stdout and stderr drop what a pipe, a terminal or a socket has no room for. Otherwise a
 // hanging reader would block a service that prints in Apply, and keep a panicking program from ending.
-func unblockOutput() {
+func LogOutput() *os.File {
 	signal.Ignore(syscall.SIGTTOU) // "stty tostop" would stop a node in the background at its next line
 	for _, fd := range []int{syscall.Stdout, syscall.Stderr} {
 		unblock(fd)
 	}
+	// Unlike os.Stderr, a file created from a non-blocking descriptor uses the runtime's poller, so its writes wait.
+	fd, err := fcntl(syscall.Stderr, syscall.F_DUPFD_CLOEXEC, 3)
+	if err != nil {
+		return os.Stderr
+	}
+	return os.NewFile(uintptr(fd), "/dev/stderr")
 }
 
 // unblock makes one descriptor non-blocking. It reopens a pipe or terminal, because other processes may share it and
@@ -53,13 +59,4 @@ func fcntl(fd, command, argument int) (int, error) {
 		return 0, errno
 	}
 	return int(r), nil
-}
-
-// stderrThatWaits returns a file for stderr whose writes wait for room, which those to os.Stderr no longer do.
-func stderrThatWaits() *os.File {
-	fd, err := fcntl(syscall.Stderr, syscall.F_DUPFD_CLOEXEC, 3)
-	if err != nil {
-		return os.Stderr
-	}
-	return os.NewFile(uintptr(fd), "/dev/stderr")
 }

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
@@ -141,4 +144,115 @@ func (b *Backend) upgradingErrorOr(command []byte, err error) error {
 // features yet.
 func (b *Backend) IsSupported(feature string) bool {
 	return len(private.Of(b.Node).CommandMismatches(b.noWait, feature)) == 0
+}
+
+// Route returns the ID of the group that runs an admitted command, which a client has addressed to the group named. On a sharded
+// cluster, groups 0 and 1 stand for the owner of the command's key, and any other group must be that owner. The error is in RESP form.
+func (b *Backend) Route(named uint64, spec *commands.Spec, command []byte) (uint64, error) {
+	count, d := b.ShardCount(), spec.Declaration
+	switch {
+	case count == 0:
+		return named, nil
+	case d.IsAllShards && named <= FirstGroup:
+		return 0, shard.AllShards(count, d.Name)
+	case d.IsAllShards:
+		return named, nil
+	}
+	slot, err := d.Slot(command)
+	if errors.Is(err, typed.ErrCrossSlot) {
+		return 0, err
+	}
+	if err != nil {
+		return 0, fmt.Errorf("ERR %w", err)
+	}
+	owner := shard.Group(slot, count)
+	if named > FirstGroup && named != owner {
+		return 0, shard.WrongShard(owner)
+	}
+	return owner, nil
+}
+
+// GroupFor is like Route, but returns the group itself.
+func (b *Backend) GroupFor(named uint64, spec *commands.Spec, command []byte) (*node.Group, error) {
+	id, err := b.Route(named, spec, command)
+	if err != nil {
+		return nil, err
+	}
+	if g := b.Group(id); g != nil {
+		return g, nil
+	}
+	return nil, errors.New(NoGroup(id))
+}
+
+// Group returns a group by the id that clients use, where 0 also means the first group. It returns nil for a group that
+// does not run on this node. For a shard it returns the dispatcher, which works without a local replica.
+func (b *Backend) Group(id uint64) *node.Group {
+	if id == 0 || id == FirstGroup {
+		return b.DefaultGroup
+	}
+	return private.Of(b.Node).Route(id)
+}
+
+// NoGroup returns the error, in RESP form, for a group that does not run on this node.
+func NoGroup(id uint64) string {
+	return fmt.Sprintf("NOGROUP group %d does not run on this node; not applied", id)
+}
+
+// Owns reports whether a shard may run a command that another node has routed. Any shard may run a command that clients cannot send,
+// such as a tick or the result of an effect.
+func (b *Backend) Owns(group uint64, command []byte) bool {
+	name, _, err := typed.Split(command)
+	spec := b.Commands[string(name)]
+	if err != nil || spec == nil {
+		return true
+	}
+	if group == FirstGroup {
+		return false // the sender's file lacks [shards], and the sender has not applied the catalog yet
+	}
+	_, err = b.Route(group, spec, command)
+	return err == nil
+}
+
+// Execute is Do and Observe for an admitted command.
+func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (r node.Result, err error) {
+	begun := time.Now()
+	r, err = Do(ctx, g, command, spec.Kind)
+	b.Observe(g, spec, spec.Kind, r.Answer, err, time.Since(begun))
+	return r, err
+}
+
+// Do proposes a write or reads linearizably, and waits for the response. Unlike Start, it waits for in-flight capacity, and
+// retries a proposal that a leader change has dropped.
+func Do(ctx context.Context, g *node.Group, command []byte, kind commands.Kind) (node.Result, error) {
+	if kind == commands.Read {
+		return g.Read(ctx, command, node.Linearizable)
+	}
+	return g.Propose(ctx, command)
+}
+
+// Start proposes a write or starts a linearizable read, and does not wait. The node takes ownership of payload.
+func Start(g *node.Group, payload []byte, kind commands.Kind) node.Call {
+	if kind == commands.Write {
+		return g.Go(payload)
+	}
+	return g.GoRead(payload, node.Linearizable)
+}
+
+// HoldResponse charges a response to the node's memory budget. The caller calls release after writing the response.
+func (b *Backend) HoldResponse(kind commands.Kind, bytes int) (release func()) {
+	budget := b.Responses.Of(kind == commands.Read)
+	budget.Add(bytes)
+	return func() { budget.Release(bytes) }
+}
+
+// Observe records the metrics of a finished command. It logs a slow write only on a follower; the leader logs slow writes
+// through Observer. spec is nil for a transaction.
+func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind, response []byte, err error, took time.Duration) {
+	b.Metrics.Observe(spec, kind, response, err, took)
+	if kind != commands.Write || !b.slow.IsSlow(took) {
+		return
+	}
+	if leader := g.Leader(); leader != b.Config.Node.ID {
+		b.slow.LogForwarded(g.ID(), leader, took, err)
+	}
 }
