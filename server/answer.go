@@ -102,7 +102,7 @@ func appendAnswer(dst []byte, v resp.Version, answer any) (_ []byte, ok bool) {
 	case Map, Set, Pairs, PairedMap:
 		return appendList(dst, v, a)
 	}
-	return appendOther(dst, v, answer)
+	return appendByReflection(dst, v, answer)
 }
 
 // appendList appends a Map, a Set, Pairs or a PairedMap.

@@ -117,13 +117,13 @@ func TestAnswersWithoutAForm(t *testing.T) {
 		"without fields":     struct{}{},
 		"func()":             map[string]func(){},
 	} {
-		if problem := answerProblem(reflect.TypeOf(answer), nil); !strings.Contains(problem, want) {
+		if problem := findUnencodable(reflect.TypeOf(answer), nil); !strings.Contains(problem, want) {
 			t.Errorf("%T: %q, want %q", answer, problem, want)
 		}
 	}
 	for _, answer := range []any{ring{}, errors.New("x"), map[string]struct{}{}, time.Now(), big.NewInt(1),
 		seat{}, []any{}} {
-		if problem := answerProblem(reflect.TypeOf(answer), nil); problem != "" {
+		if problem := findUnencodable(reflect.TypeOf(answer), nil); problem != "" {
 			t.Errorf("%T is refused: %s", answer, problem)
 		}
 	}

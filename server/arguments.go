@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The errors of Int, Float and Duration. The first two have the texts of Redis.
+// The first two messages match those of Redis.
 var (
 	errNotInteger  = errors.New("value is not an integer or out of range")
 	errNotFloat    = errors.New("value is not a valid float")

@@ -45,14 +45,14 @@ func (c groupCaller) Call(ctx context.Context, request statemachine.Request) ([]
 	return c.server.call(ctx, c.id, request)
 }
 
-// route admits a request for the group named, and returns the group that runs it.
-func (s *Server) route(named uint64, r statemachine.Request) (commands.Validated, *node.Group, error) {
-	a, err := s.admitRequest(r)
+// route validates a request addressed to the given group, and returns the group that must run it.
+func (s *Server) route(group uint64, r statemachine.Request) (commands.Validated, *node.Group, error) {
+	a, err := s.validate(r)
 	if err != nil {
 		return a, nil, err
 	}
-	g, err := s.backend.GroupFor(cmp.Or(private.Of(r).Shard(), named), a.Spec, a.Command)
-	return a, g, refuse(err)
+	g, err := s.backend.GroupFor(cmp.Or(private.Of(r).Shard(), group), a.Spec, a.Command)
+	return a, g, asRejection(err)
 }
 
 func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request) ([]byte, error) {
@@ -69,19 +69,18 @@ func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request)
 	if err != nil {
 		return nil, err
 	}
-	return a.ConvertResponse(s.unshared(g, result.Answer)), nil
+	return a.ConvertResponse(s.cloneIfForwarded(g, result.Answer)), nil
 }
 
-// unshared copies an answer that shares its memory: the answers to forwarded commands arrive in one message, and the
-// strings of a typed answer would keep all of it alive.
-func (s *Server) unshared(g *node.Group, answer []byte) []byte {
+// cloneIfForwarded copies the response to a forwarded command. Such responses share the buffer of one peer message, and the
+// decoded strings would keep that entire buffer alive.
+func (s *Server) cloneIfForwarded(g *node.Group, response []byte) []byte {
 	if g.Leader() == s.backend.Config.Node.ID {
-		return answer
+		return response
 	}
-	return bytes.Clone(answer)
+	return bytes.Clone(response)
 }
 
-// withDefaultTimeout gives a context a deadline if it has none.
 func (s *Server) withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
@@ -109,7 +108,7 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 	return p
 }
 
-// pending is a command that was started.
+// pending implements statemachine.Pending.
 type pending struct {
 	commands.Validated
 	server  *Server
@@ -117,10 +116,9 @@ type pending struct {
 	started time.Time
 	call    node.Call
 	cleanup runtime.Cleanup // discards the response if the caller never waits
-	err     error           // it was not started
+	err     error           // set if the command was rejected before it started
 }
 
-// Wait returns the answer.
 func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	if p.err != nil {
 		return nil, p.err
@@ -129,15 +127,15 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	ctx, cancel := p.server.withDefaultTimeout(ctx)
 	defer cancel()
 	result, err := p.call.Wait(ctx)
-	if _, lost := errors.AsType[*node.NotLeaderError](err); lost || errors.Is(err, node.ErrOverloaded) {
-		// It is surely not applied, and Call would have tried again or waited for room.
+	if _, isNotLeader := errors.AsType[*node.NotLeaderError](err); isNotLeader || errors.Is(err, node.ErrOverloaded) {
+		// The command was not applied. Retry it and wait for capacity, as Call does.
 		result, err = backend.Do(ctx, p.group, p.Command, p.Spec.Kind)
 	}
 	p.server.backend.Observe(p.group, p.Spec, p.Spec.Kind, result.Answer, err, time.Since(p.started))
 	if err != nil {
 		return nil, err
 	}
-	return p.ConvertResponse(p.server.unshared(p.group, result.Answer)), nil
+	return p.ConvertResponse(p.server.cloneIfForwarded(p.group, result.Answer)), nil
 }
 
 // Node returns the underlying node, which provides events, status and membership changes. The server owns the node; do not
@@ -158,7 +156,7 @@ func (s *Server) IsLeader() bool { return s.backend.DefaultGroup.Leader() == s.b
 // includes the reason why the node is not ready. WaitReady returns an error immediately if the node or its state machine
 // has failed, or the server is closed. A failed shard counts only if another node would serve clients better.
 func (s *Server) WaitReady(ctx context.Context) error {
-	ticker := time.NewTicker(readyPeriod)
+	ticker := time.NewTicker(readyPollInterval)
 	defer ticker.Stop()
 	for {
 		err := s.backend.ReadyForClients(0)
@@ -175,15 +173,14 @@ func (s *Server) WaitReady(ctx context.Context) error {
 	}
 }
 
-// readyPeriod is how often WaitReady checks.
-const readyPeriod = 10 * time.Millisecond
+const readyPollInterval = 10 * time.Millisecond
 
-// admitRequest admits a request of this process. A request that one of the service's own declarations has made needs no
-// second check of its arguments, and keeps the value of its user field.
-func (s *Server) admitRequest(r statemachine.Request) (a commands.Validated, err error) {
+// validate checks an in-process request. If one of the service's own declarations encoded it, the arguments are already valid,
+// and the user field is preserved.
+func (s *Server) validate(r statemachine.Request) (a commands.Validated, err error) {
 	if d := private.Of(r).Declaration(); d != nil {
 		if spec := s.backend.Commands[d.Name]; spec != nil && spec.Declaration == d {
-			return commands.Validated{Command: r.Command, Spec: spec}, refuse(s.backend.CheckSupported(spec, r.Command))
+			return commands.Validated{Command: r.Command, Spec: spec}, asRejection(s.backend.CheckSupported(spec, r.Command))
 		}
 	}
 	kind := commands.Write
@@ -191,29 +188,29 @@ func (s *Server) admitRequest(r statemachine.Request) (a commands.Validated, err
 		kind = commands.Read
 	}
 	a, err = s.backend.Validate(r.Command, kind, "")
-	return a, refuse(err)
+	return a, asRejection(err)
 }
 
-// refusedError says why a command of this process was not admitted. errors.Is finds an error of the service in it, such
-// as one that Validate returned.
-type refusedError struct{ why *statemachine.Error }
+// rejectedError reports that an in-process request failed validation. It wraps the cause, so errors.Is matches the service's own
+// errors.
+type rejectedError struct{ cause *statemachine.Error }
 
-// refuse converts an error in RESP form to a refusedError; nil stays nil.
-func refuse(err error) error {
+// asRejection converts a RESP error to a rejectedError. It returns nil for nil.
+func asRejection(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &refusedError{statemachine.ParseError(err.Error())}
+	return &rejectedError{statemachine.ParseError(err.Error())}
 }
 
-func (e *refusedError) Error() string { return e.why.Error() }
+func (e *rejectedError) Error() string { return e.cause.Error() }
 
-func (e *refusedError) Unwrap() error { return e.why }
+func (e *rejectedError) Unwrap() error { return e.cause }
 
-// Advice is for node.AdviceOf.
-func (e *refusedError) Advice() node.Advice {
+// Advice is called by node.AdviceOf.
+func (e *rejectedError) Advice() node.Advice {
 	a := node.Advice{Outcome: node.NotApplied, RetrySafe: true}
-	switch e.why.Code() {
+	switch e.cause.Code() {
 	case "UPGRADING":
 		a.Ask = node.RetryOnAnyNode
 	case "NOGROUP":

@@ -9,14 +9,14 @@ import (
 	"github.com/connectraft/connect/internal/system/private"
 )
 
-// shutdownTime is how long Close waits for commands in flight before it ends them.
-const shutdownTime = 5 * time.Second
+// drainTimeout is how long Close waits for in-flight commands before it aborts them.
+const drainTimeout = 5 * time.Second
 
-// closeTime bounds Close as a whole. A running function of the service cannot be interrupted, and neither can an fsync.
-const closeTime = 2 * shutdownTime
+// closeTimeout limits the total duration of Close, because neither a state machine call nor an fsync can be interrupted.
+const closeTimeout = 2 * drainTimeout
 
-// handOverTime is how long Close tries to hand the leadership to another node.
-const handOverTime = 2 * time.Second
+// transferTimeout limits the leadership transfer during Close.
+const transferTimeout = 2 * time.Second
 
 // Done returns a channel that is closed when the node fails, for example after a failed WAL fsync. [Server.Err] then
 // returns the cause, and the caller must still call Close.
@@ -33,22 +33,22 @@ func (s *Server) Err() error { return s.backend.Node.Err() }
 // completes. Call Close again to continue waiting.
 func (s *Server) Close() error {
 	select {
-	case <-s.beginClose():
+	case <-s.startShutdown():
 		return s.closeErr
-	case <-time.After(closeTime):
+	case <-time.After(closeTimeout):
 		return fmt.Errorf("server: shutdown timed out after %v: a command or a disk operation is still running: %w",
-			closeTime, context.DeadlineExceeded)
+			closeTimeout, context.DeadlineExceeded)
 	}
 }
 
 // closeAndWait is Close without a time limit, for callers that cannot return a server to wait on.
 func (s *Server) closeAndWait() error {
-	<-s.beginClose()
+	<-s.startShutdown()
 	return s.closeErr
 }
 
-// beginClose starts the shutdown once, and returns the channel that is closed when it is complete.
-func (s *Server) beginClose() <-chan struct{} {
+// startShutdown starts the shutdown once, and returns the channel that is closed when it is complete.
+func (s *Server) startShutdown() <-chan struct{} {
 	s.closeOnce.Do(func() {
 		s.closed = make(chan struct{})
 		go func() {
@@ -66,18 +66,18 @@ func (s *Server) close() error {
 	s.balancer.Stop()
 	s.activator.Stop()
 	s.effects.Stop() // before leadership moves, so that the next leader does not repeat running effects
-	ctx, cancel := context.WithTimeout(context.Background(), shutdownTime)
+	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	s.backend.Guard.Close()
 	if s.backend.IsOpen() && s.hasOtherVoters() {
-		s.handOver()
+		s.transferLeadership()
 	}
 	s.backend.Metrics.Unregister()
-	s.alarms.Stop()
+	s.timers.Stop()
 	s.layout.Stop()
 	s.backend.MarkStopping()
-	s.backend.Watches.Close()   // first: a connection with a subscriber would never finish
-	var draining sync.WaitGroup // both at once, so that neither uses up the time of the other
+	s.backend.Watches.Close()   // before draining, because a connection with a watch never becomes idle
+	var draining sync.WaitGroup // the ports share one deadline, so drain them concurrently
 	if s.http != nil {
 		draining.Go(func() { s.http.Drain(ctx) })
 	}
@@ -88,7 +88,7 @@ func (s *Server) close() error {
 	var err error
 	if s.backend.Node != nil {
 		s.outcomes.Stop()
-		err = s.backend.Node.Close() // finishes the calls that are left
+		err = s.backend.Node.Close() // fails the remaining calls
 		s.outcomes.Close()
 		s.backend.Metrics.WaitForEvents()
 	}
@@ -108,7 +108,6 @@ func (s *Server) close() error {
 	return err
 }
 
-// hasOtherVoters reports whether any group has another voter to hand its leadership to.
 func (s *Server) hasOtherVoters() bool {
 	for _, g := range s.backend.Node.Groups() {
 		if len(g.Membership().Voters) > 1 {
@@ -118,9 +117,9 @@ func (s *Server) hasOtherVoters() bool {
 	return false
 }
 
-// handOver transfers this node's leaderships, so that the other members need not wait for an election timeout.
-func (s *Server) handOver() {
-	ctx, cancel := context.WithTimeout(context.Background(), handOverTime)
+// transferLeadership transfers this node's leaderships, so that the other members need not wait for an election timeout.
+func (s *Server) transferLeadership() {
+	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout)
 	defer cancel()
 	if err := s.backend.Node.Drain(ctx); err != nil {
 		s.backend.Logger.Warn("failed to transfer leadership before shutdown", "error", err)

@@ -77,7 +77,7 @@ func (s CommandSpec) Allocates(estimate func(Command) int64) CommandSpec {
 // Nodes normally detect this by exchanging their command lists. The mark is needed for a rolling upgrade from an old
 // version of Connect that sends no such list.
 func (s CommandSpec) RequiresUpgrade() CommandSpec {
-	s.spec.IsLater = true
+	s.spec.RequiresUpgrade = true
 	return s
 }
 
@@ -115,11 +115,10 @@ func AroundTransaction(name string, needs func(names []string) bool) CommandSpec
 	return s
 }
 
-// newTable checks the declarations of a RESP service.
 func newTable(declared []CommandSpec) (commands.Table, error) {
 	specs := make([]*commands.Spec, len(declared))
 	for i, d := range declared {
-		specs[i] = &d.spec // of a copy: the caller may declare another service with the same slice
+		specs[i] = &d.spec // d is a copy, so the caller can reuse the slice for another service
 	}
 	return commands.NewTable(specs)
 }

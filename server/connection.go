@@ -27,7 +27,7 @@ func Connection(
 
 // Connection returns the state of the client's connection, as set by commands declared with [Connection].
 func (c Command) Connection() string {
-	_, state := c.words.SplitText()
+	_, state := c.words.ParseCaller()
 	return state
 }
 
@@ -53,7 +53,7 @@ func (s CommandSpec) WithCaller() CommandSpec {
 
 // Caller returns the sender of the command, if the command is declared with [CommandSpec.WithCaller] or [OnDisconnect].
 func (c Command) Caller() Caller {
-	caller, _ := c.words.SplitText()
+	caller, _ := c.words.ParseCaller()
 	return Caller(caller)
 }
 
@@ -66,6 +66,6 @@ func (c Command) Caller() Caller {
 // Use it only to speed up the release of resources that also have a lease.
 func OnDisconnect(name string) CommandSpec {
 	s := Write(name, 1).WithCaller().Frees()
-	s.spec.IsAtEnd = true
+	s.spec.IsDisconnectHook = true
 	return s
 }

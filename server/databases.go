@@ -46,7 +46,7 @@ func RESPDatabases(count int, newMachine func(group uint64) (DatabaseMachine, er
 			return nil, err
 		}
 		waker, _ := machine.(statemachine.Waker)
-		return &numbered{machine: machine, waker: waker}, nil
+		return &databaseAdapter{machine: machine, waker: waker}, nil
 	}, commands...)
 	service.databaseCount = count
 	if count < 2 || count > databases.CountMax {
@@ -60,74 +60,75 @@ func RESPDatabases(count int, newMachine func(group uint64) (DatabaseMachine, er
 	return service
 }
 
-// numbered runs the commands of package databases on a machine, and passes on the others with the database that their number means.
-type numbered struct {
+// databaseAdapter wraps a DatabaseMachine. It handles the internal commands of package databases, and resolves the database
+// number of all other commands before delegating them.
+type databaseAdapter struct {
 	machine DatabaseMachine
-	waker   statemachine.Waker // nil = the machine is none
-	isUsed  bool               // it has applied a write, or read a snapshot
+	waker   statemachine.Waker // nil if the machine does not implement Waker
+	isUsed  bool               // set after the first Apply or Restore
 }
 
-func (n *numbered) Apply(meta statemachine.Meta, c Command) (any, error) {
-	n.isUsed = true
+func (a *databaseAdapter) Apply(meta statemachine.Meta, c Command) (any, error) {
+	a.isUsed = true
 	if databases.IsCommand(c.Name()) {
-		return n.runOwn(c)
+		return a.runInternal(c)
 	}
-	if err := n.resolve(&c); err != nil {
+	if err := a.resolve(&c); err != nil {
 		return nil, err
 	}
-	return n.machine.Apply(meta, c)
+	return a.machine.Apply(meta, c)
 }
 
-func (n *numbered) Query(c Command) (any, error) {
+func (a *databaseAdapter) Query(c Command) (any, error) {
 	if databases.IsCommand(c.Name()) {
-		return n.runOwn(c)
+		return a.runInternal(c)
 	}
-	if err := n.resolve(&c); err != nil {
+	if err := a.resolve(&c); err != nil {
 		return nil, err
 	}
-	return n.machine.Query(c)
+	return a.machine.Query(c)
 }
 
-func (n *numbered) runOwn(c Command) (any, error) {
-	answer, err := databases.Run(n.machine, c.words, n.isUsed)
-	return Simple(answer), err
+func (a *databaseAdapter) runInternal(c Command) (any, error) {
+	response, err := databases.Run(a.machine, c.words, a.isUsed)
+	return Simple(response), err
 }
 
-func (n *numbered) resolve(c *Command) (err error) {
+func (a *databaseAdapter) resolve(c *Command) (err error) {
 	if s := &c.words.Setting; s.Database != 0 {
-		s.Database, err = databases.Resolve(n.machine, s.Database)
+		s.Database, err = databases.Resolve(a.machine, s.Database)
 	}
 	return err
 }
 
-func (n *numbered) Version(name string) uint64 { return databases.Version(n.machine, name) }
+func (a *databaseAdapter) Version(name string) uint64 { return databases.Version(a.machine, name) }
 
-// nameOf returns the name that Version knows a key of a command by.
-func (n *numbered) nameOf(c Command, key string) string {
-	return databases.Set(n.machine.Databases()).Name(c.words.Setting.Database, key)
+// qualifiedKey qualifies a key with the command's database, in the format that Version expects.
+func (a *databaseAdapter) qualifiedKey(c Command, key string) string {
+	return databases.Set(a.machine.Databases()).Name(c.words.Setting.Database, key)
 }
 
-func (n *numbered) Snapshot(w io.Writer) error { return n.machine.Snapshot(w) }
+func (a *databaseAdapter) Snapshot(w io.Writer) error { return a.machine.Snapshot(w) }
 
-func (n *numbered) Restore(r io.Reader) error {
-	n.isUsed = true
-	return n.machine.Restore(r)
+func (a *databaseAdapter) Restore(r io.Reader) error {
+	a.isUsed = true
+	return a.machine.Restore(r)
 }
 
-func (n *numbered) Freeze() func(io.Writer) error { return typed.FreezeOf(n.machine) }
+func (a *databaseAdapter) Freeze() func(io.Writer) error { return typed.FreezeOf(a.machine) }
 
-func (n *numbered) Hash() uint64 {
-	if h, ok := n.machine.(statemachine.Hasher); ok {
+func (a *databaseAdapter) Hash() uint64 {
+	if h, ok := a.machine.(statemachine.Hasher); ok {
 		return h.Hash()
 	}
 	return 0
 }
 
-func (n *numbered) NextWake() time.Time {
-	if n.waker == nil {
+func (a *databaseAdapter) NextWake() time.Time {
+	if a.waker == nil {
 		return time.Time{}
 	}
-	return n.waker.NextWake()
+	return a.waker.NextWake()
 }
 
-func (n *numbered) Wake(meta statemachine.Meta) { n.waker.Wake(meta) }
+func (a *databaseAdapter) Wake(meta statemachine.Meta) { a.waker.Wake(meta) }

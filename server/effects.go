@@ -24,7 +24,6 @@ func (s Service) WhileLeader(run func(ctx context.Context, caller statemachine.C
 	return s
 }
 
-// effects returns the declarations of the service's effects.
 func (s Service) effects() []*typed.Declaration {
 	return slices.DeleteFunc(slices.Clone(s.internal), func(d *typed.Declaration) bool { return d.Effect == nil })
 }

@@ -21,7 +21,7 @@ func (s *Server) Refusals(ctx context.Context, next Service) ([]string, error) {
 	if err := next.printTypes(&types); err != nil {
 		return nil, err
 	}
-	check, err := s.checkProgram(ctx, types.Bytes())
+	check, err := s.checkUpgrade(ctx, types.Bytes())
 	return check.Refusals, err
 }
 
@@ -50,7 +50,7 @@ func (s Service) WithoutBlocks() Service {
 const BalancePeriod = balance.Period
 
 // WaitsToWake reports whether an alarm is set for a group.
-func (s *Server) WaitsToWake(group uint64) bool { return s.alarms.IsSet(group) }
+func (s *Server) WaitsToWake(group uint64) bool { return s.timers.IsSet(group) }
 
 // Stopping is closed when the server begins to stop.
 func (s *Server) Stopping() <-chan struct{} { return s.clients.Stopping() }

@@ -34,7 +34,7 @@ func TestExtendedCommand(t *testing.T) {
 	if err != nil || old.Name != "set" {
 		t.Errorf("an old call in the log is one of %s, %v", old.Name, err)
 	}
-	forms := table.Forms()
+	forms := table.Signatures()
 	if forms["set"] != "" || forms["set.more"] == "" || forms["add"] == "" {
 		t.Errorf("a node that tells nothing knows what has no form: %q", forms)
 	}

@@ -27,8 +27,8 @@ type hookedMachine struct {
 	pubsub *pubsub.Source
 	// blocking records the last change of the state, so that blocked commands are retried.
 	blocking *blocking.Hook
-	// alarm schedules the next call of a statemachine.Waker.
-	alarm *timers.Hook
+	// timer schedules the next call of a statemachine.Waker.
+	timer *timers.Hook
 	// watches marks watched reads as stale.
 	watches *watch.Hook
 	// effects reports the backlog of each outbox to the effect runner.
@@ -47,12 +47,12 @@ func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.logFreezes(group, machine)
+	s.logSnapshotCosts(group, machine)
 	return &hookedMachine{
 		Machine:  machine,
 		pubsub:   newPubSubHook(s.pubsub, group, state),
 		blocking: blocking.NewHook(s.service.commands, machine),
-		alarm:    s.alarms.NewHook(group, machine),
+		timer:    s.timers.NewHook(group, machine),
 		watches:  s.backend.Watches.NewHook(group, machine),
 		effects:  s.effects.NewHook(group, machine),
 		outcomes: s.outcomes.NewHook(group),
@@ -79,8 +79,8 @@ func (m *hookedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, e
 	if m.blocking != nil {
 		m.blocking.AfterApply(meta.Index, response)
 	}
-	if m.alarm != nil {
-		m.alarm.AfterApply(meta, command)
+	if m.timer != nil {
+		m.timer.AfterApply(meta, command)
 	}
 	if m.watches != nil {
 		m.watches.AfterApply(meta.Index)
@@ -114,8 +114,8 @@ func (m *hookedMachine) query(query []byte) ([]byte, error) {
 
 func (m *hookedMachine) Restore(r io.Reader) error {
 	err := m.restore(r)
-	if m.alarm != nil {
-		m.alarm.Reset()
+	if m.timer != nil {
+		m.timer.Reset()
 	}
 	if m.watches != nil {
 		m.watches.AfterRestore()

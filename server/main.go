@@ -62,7 +62,7 @@ const (
 func Main(service Service) {
 	log := process.LogOutput()
 	stderr := &process.TimeoutWriter{Writer: log}
-	ctx := process.UntilStopped(&process.TimeoutWriter{Writer: log})
+	ctx := process.HandleSignals(&process.TimeoutWriter{Writer: log})
 	os.Exit(run(ctx, os.Args[0], os.Args[1:], service, os.Stdout, stderr, log))
 }
 
@@ -135,7 +135,7 @@ func run(ctx context.Context, name string, args []string, service Service,
 	warnOfOtherData(path, cfg.Node.Data, logger)
 	cfg.Limits.Memory = memory.Limit(cfg.Limits.Memory) // before the next line changes the limit of the runtime
 	process.LimitHeap(cfg.Limits.Memory)
-	go process.BoundGarbage(ctx)
+	go process.TuneGC(ctx)
 	err = runWith(ctx, cfg, service, Options{Logger: logger, Level: from, waiter: &boot.Waiter{Limit: limit, Logger: logger}})
 	if wrong, ok := errors.AsType[*config.Error](err); ok { // in the file of users
 		_, _ = fmt.Fprintln(stderr, wrong)
@@ -159,7 +159,7 @@ func (s Service) WithFlags(flags *flag.FlagSet) Service {
 	return s
 }
 
-// addFlags adds the program's own flags to those of Main.
+// addFlags registers the flags that were passed to WithFlags.
 func (s Service) addFlags(all *flag.FlagSet) (err error) {
 	if s.flags == nil {
 		return nil
@@ -189,8 +189,8 @@ func startWait(flag string) (time.Duration, error) {
 	return limit, nil
 }
 
-// awaitConfig is loadConfig that waits for the certificates which the cluster file names. It does not wait for the
-// cluster file itself.
+// awaitConfig loads the cluster file, and applies the flags and the environment. It waits for missing certificates, but not for
+// the cluster file itself.
 func awaitConfig(ctx context.Context, file string, over config.Overrides, limit time.Duration, log io.Writer) (*config.Config, error) {
 	over.Environ = os.Getenv
 	cfg, err := config.Load(file, over)
@@ -198,7 +198,7 @@ func awaitConfig(ctx context.Context, file string, over config.Overrides, limit 
 		return cfg, nil
 	}
 	withoutNode := over
-	withoutNode.NoNode = true // reads no certificates, and tells the format of the log
+	withoutNode.NoNode = true // skips the certificates; only the log format is needed
 	cfg, fileErr := config.Load(file, withoutNode)
 	if fileErr != nil {
 		return nil, err

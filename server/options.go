@@ -27,7 +27,7 @@ type Options struct {
 	// configured, the server adds it on top of these connections.
 	Dialer Dialer
 
-	waiter   *boot.Waiter // retries startup steps for Main; nil = no retries
+	waiter   *boot.Waiter // if set, retries failed startup steps; only Main sets it
 	binaryID uint64       // replaces executable.ID in tests
 }
 

@@ -19,8 +19,9 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// replayLog applies the log of a stopped node, and prints the state or the answer to a read that user sends.
-func replayLog(out, warnings io.Writer, service Service, dir string, group uint64, index, user string, words []string) error {
+// replayLog implements -replay. It applies the log of a stopped node, and prints a summary of the state. If args contains a read
+// command, it runs that as user and prints the response instead.
+func replayLog(out, warnings io.Writer, service Service, dir string, group uint64, index, user string, args []string) error {
 	to, err := strconv.ParseUint(index, 10, 64)
 	if err != nil {
 		return fmt.Errorf("-replay %s: want a log index, or 0 for all committed entries", index)
@@ -29,8 +30,8 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 		return errors.New("-replay: specify the node's data directory with -data")
 	}
 	var read commands.Validated
-	if len(words) > 0 {
-		if read, err = service.readOf(words, user); err != nil {
+	if len(args) > 0 {
+		if read, err = service.parseRead(args, user); err != nil {
 			return err
 		}
 	}
@@ -42,7 +43,7 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 		return err
 	}
 	if types := service.storedTypes(); types != nil {
-		record, _ := stored.Read(dir) // without it, a field that the program lacks makes the replay fail
+		record, _ := stored.Read(dir) // optional: needed only to skip fields that this binary lacks
 		machine = &hookedMachine{Machine: machine, dropped: record.DroppedBy(types)}
 	}
 	scratch := ""
@@ -50,7 +51,7 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 		if scratch, err = os.MkdirTemp("", "connect-replay"); err != nil {
 			return err
 		}
-		defer func() { _ = errors.Join(onDisk.Close(), os.RemoveAll(scratch)) }() // it is a copy
+		defer func() { _ = errors.Join(onDisk.Close(), os.RemoveAll(scratch)) }() // only a temporary copy is affected
 	}
 	state, err := replay.Run(replay.Options{Dir: dir, Group: group, To: to, Machine: machine, Scratch: scratch,
 		Versions: typed.VersionsOf(service.internal)})
@@ -60,8 +61,8 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 	if state.Damage != nil && to == 0 {
 		_, _ = fmt.Fprintf(warnings, "this is the state at index %d; later entries may be lost: %v\n", state.Index, state.Damage)
 	}
-	if len(words) > 0 {
-		return answerRead(out, machine, &read)
+	if len(args) > 0 {
+		return printRead(out, machine, &read)
 	}
 	_, err = fmt.Fprintf(out, "group %d, index %d, term %d, time %s\n", group, state.Index, state.Term,
 		state.Time.Format(time.RFC3339Nano))
@@ -75,39 +76,39 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 	return err
 }
 
-// readOf checks the read that words on the command line call.
-func (s Service) readOf(words []string, user string) (commands.Validated, error) {
-	a, err := s.commands.ValidateRESP(NewCommand(words[0], words[1:]...).words.Append(nil), s.databases, user)
+// parseRead parses and validates a read command from the command line.
+func (s Service) parseRead(args []string, user string) (commands.Validated, error) {
+	a, err := s.commands.ValidateRESP(NewCommand(args[0], args[1:]...).words.Append(nil), s.databases, user)
 	if err == nil && a.Spec.Kind != commands.Read {
-		err = fmt.Errorf("%s is a write: want a read", words[0])
+		err = fmt.Errorf("%s is a write: want a read", args[0])
 	}
 	return a, err
 }
 
-// answerRead prints the answer to a read: as JSON if the command is typed, else in RESP. RESP has no escapes, so
-// a pipe or a file gets it unchanged.
-func answerRead(out io.Writer, machine statemachine.Machine, read *commands.Validated) error {
-	answer, err := machine.Query(read.Command)
+// printRead runs a read and prints the response: JSON for a typed command, and RESP otherwise. Escaping would corrupt RESP, so
+// it is escaped only for a terminal.
+func printRead(out io.Writer, machine statemachine.Machine, read *commands.Validated) error {
+	response, err := machine.Query(read.Command)
 	if err != nil {
 		return err
 	}
 	if d := read.Spec.Declaration; d != nil {
-		tree, failure, err := d.Tree(answer)
+		tree, failure, err := d.Tree(response)
 		if err != nil {
 			return err
 		}
 		if failure != nil {
 			return fmt.Errorf("%s %s", failure.Code, failure.Text)
 		}
-		answer = append(value.AppendJSON(nil, tree), '\n')
+		response = append(value.AppendJSON(nil, tree), '\n')
 	} else if !isTerminal(escape.Raw(out)) {
 		out = escape.Raw(out)
 	}
-	_, err = out.Write(answer)
+	_, err = out.Write(response)
 	return err
 }
 
-// isTerminal takes any character device for a terminal, which saves every service a dependency.
+// isTerminal treats any character device as a terminal, to avoid a dependency on x/term.
 func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	if !ok {

@@ -56,13 +56,13 @@ type Server struct {
 	pubsub *pubsub.Hub       // Redis Pub/Sub and key tracking
 	layout *databases.Keeper // nil unless the service was created with RESPDatabases
 
-	alarms    *timers.Clock
+	timers    *timers.Clock
 	balancer  *balance.Balancer
 	activator *activation.Activator
 	effects   *effects.Runner
 	outcomes  *outcomes.Recorder // nil for a RESP service
 
-	logReferencesOnce sync.Once // see logFreezes
+	logReferencesOnce sync.Once // see logSnapshotCosts
 
 	closeOnce sync.Once
 	closed    chan struct{}
@@ -115,13 +115,13 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	}
 	logger, flushLog := logqueue.Protect(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
 	b := backend.New(cfg, service.commands, service.databases, logger)
-	b.WaitsFor = o.waiter.Reason
+	b.StartupBlocker = o.waiter.Reason
 	s := &Server{backend: b, service: service, options: o, flushLog: flushLog}
 	s.pubsub = pubsub.New(cmp.Or(cfg.Limits.SubscribedBytes, config.Default().Limits.SubscribedBytes))
 	b.PeerRPC.HandleRequest = s.pubsub.HandleRequest
 	b.Heap.Track(memory.Watches, func() int64 { return b.Watches.Stats().Bytes + s.pubsub.Stats().Bytes })
 	s.activator = activation.New(b, typed.VersionsOf(service.internal))
-	s.alarms = timers.New(b)
+	s.timers = timers.New(b)
 	s.balancer = balance.NewBalancer(b)
 	s.effects = effects.New(b, service.effects(), service.whileLeader, s.effectCaller)
 	s.trackOutboxes()
@@ -133,7 +133,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	return s, nil
 }
 
-// checkConfig refuses a configuration that Load would refuse.
+// checkConfig validates cfg like config.Load, but always allows non-loopback addresses.
 func checkConfig(cfg *config.Config) error {
 	if cfg == nil {
 		return errors.New("server: the configuration is nil")
@@ -172,7 +172,7 @@ func (s *Server) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.admin = adminport.New(b, admin, adminport.Options{CheckGroup: s.service.checkGroup, CheckProgram: s.checkProgram,
+	s.admin = adminport.New(b, admin, adminport.Options{CheckGroup: s.service.checkGroup, CheckProgram: s.checkUpgrade,
 		FinalizeUpgrade: s.activator.Finalize,
 		OnDrain:         s.balancer.Pause, Effects: s.effects, Level: s.options.Level, Clients: func() adminport.ClientPort { return s.clients }})
 	s.admin.Start()
@@ -203,7 +203,7 @@ func (s *Server) start(ctx context.Context) error {
 		}
 	}
 	s.activator.Start()
-	s.alarms.Start()
+	s.timers.Start()
 	s.balancer.Start()
 	s.effects.Start()
 	b.MarkServing()
@@ -342,7 +342,7 @@ func (s *Server) listenOr(ctx context.Context, given net.Listener, name, adverti
 	return socket.Listen(ctx, name, advertised, bind, s.backend.Logger)
 }
 
-// awaitListener is listenOr that waits for the address.
+// awaitListener retries listenOr until the address is available.
 func (s *Server) awaitListener(ctx context.Context, given net.Listener, name, advertised, bind string) (l net.Listener, err error) {
 	err = s.options.waiter.Do(ctx, func() (err error) {
 		l, err = s.listenOr(ctx, given, name, advertised, bind)
@@ -351,8 +351,8 @@ func (s *Server) awaitListener(ctx context.Context, given net.Listener, name, ad
 	return l, err
 }
 
-// awaitFreePort waits until the server could listen at an address. It closes the port again: clients would hang in its
-// backlog until the recovery has ended.
+// awaitFreePort waits until an address is available. It does not keep the listener, because clients would hang in its backlog
+// until recovery completes.
 func (s *Server) awaitFreePort(ctx context.Context, given net.Listener, name, advertised, bind string) error {
 	if given != nil || advertised == "" {
 		return nil
@@ -364,8 +364,7 @@ func (s *Server) awaitFreePort(ctx context.Context, given net.Listener, name, ad
 	return l.Close()
 }
 
-// connectionsPerPort returns how many connections each port for clients can take with a limit of so many open files. The
-// client port and the HTTP port share the limit.
+// connectionsPerPort divides the open file limit between the client port and the HTTP port.
 func (s *Server) connectionsPerPort(files int) int {
 	ports := 1
 	if s.backend.Config.Self().HTTP != "" || s.options.HTTPListener != nil {

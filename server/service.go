@@ -50,7 +50,7 @@ func (s Service) NewMachine() (statemachine.Machine, error) {
 
 // commandSignatures returns what a node reports to the others about its commands.
 func (s Service) commandSignatures() map[string]string {
-	forms := s.commands.Forms()
+	forms := s.commands.Signatures()
 	for _, d := range s.effects() {
 		forms[d.Name] = d.Shape()
 	}
@@ -141,7 +141,7 @@ func RESPGroups[R any](
 	table, err := newTable(commands)
 	answer := reflect.TypeFor[R]()
 	if answer.Kind() != reflect.Interface {
-		if problem := answerProblem(answer, nil); problem != "" {
+		if problem := findUnencodable(answer, nil); problem != "" {
 			err = errors.Join(err, fmt.Errorf("server: responses of type %v cannot be encoded in RESP: %s", answer, problem))
 		}
 	}
@@ -154,7 +154,7 @@ func RESPGroups[R any](
 			return nil, nil, err
 		}
 		codec := respCodec[R]{table: table}
-		codec.numbered, _ = any(machine).(*numbered)
+		codec.databases, _ = any(machine).(*databaseAdapter)
 		if mayBlock {
 			codec.waitsOn = machine
 		}
@@ -189,9 +189,9 @@ func fits[R any](machine statemachine.StateMachine[Command, R], table commands.T
 // respCodec encodes commands for the log as package wire does, and answers in RESP, so that the node that a client
 // asked can send them on unchanged.
 type respCodec[R any] struct {
-	table    commands.Table
-	waitsOn  any       // the state machine, if its commands may wait
-	numbered *numbered // the state machine, if it comes from RESPDatabases
+	table     commands.Table
+	waitsOn   any              // the state machine, if its commands may wait
+	databases *databaseAdapter // the state machine, if it comes from RESPDatabases
 }
 
 var _ statemachine.Codec[Command, any] = respCodec[any]{}
@@ -202,7 +202,7 @@ func (c respCodec[R]) AppendCommand(dst []byte, command Command) []byte {
 
 func (c respCodec[R]) ParseCommand(src []byte) (Command, error) {
 	words, err := c.table.ParseLogged(src)
-	if err != nil && c.numbered != nil {
+	if err != nil && c.databases != nil {
 		if own, _, err := databases.Commands.Parse(src); err == nil {
 			return Command{own}, nil
 		}

@@ -51,24 +51,24 @@ func (s *Server) shardConfig() placement.Config {
 	return c
 }
 
-// checkNextKeys adds to check the reasons why a sharded cluster would reject the key declarations of another program.
+// checkNextKeys adds to check the reasons why a sharded cluster would reject the key declarations of the next binary.
 func (s *Server) checkNextKeys(next *stored.Program, check *admin.ProgramCheck) {
-	var refusals []string
+	var reasons []string
 	if next.Commands == nil {
-		refusals = append(refusals, "the program was built with a release that does not support shards")
+		reasons = append(reasons, "the program was built with a release that does not support shards")
 	}
 	recorded := private.Of(s.backend.Node).ShardCatalog().Keys()
 	for _, name := range slices.Sorted(maps.Keys(next.Commands)) {
 		switch command, want := next.Commands[name], recorded[name]; {
 		case command.IsAllShards:
 		case command.Key == "":
-			refusals = append(refusals, fmt.Sprintf("the command %q has no key", name))
+			reasons = append(reasons, fmt.Sprintf("the command %q has no key", name))
 		case want != "" && command.Key != want:
-			refusals = append(refusals, fmt.Sprintf("the key of the command %q was %s and is now %s", name, want, command.Key))
+			reasons = append(reasons, fmt.Sprintf("the key of the command %q was %s and is now %s", name, want, command.Key))
 		}
 	}
-	if len(refusals) > 0 {
-		check.Refusals = append(refusals, check.Refusals...)
+	if len(reasons) > 0 {
+		check.Refusals = append(reasons, check.Refusals...)
 		check.Advice = "on a sharded cluster, every command needs Key or AllShards, and a different key needs a new command name"
 	}
 }

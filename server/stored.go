@@ -17,7 +17,7 @@ import (
 	"github.com/connectraft/connect/wal"
 )
 
-// typesOfState returns the types of a state that statemachine.NewMachine has accepted.
+// typesOfState returns the schema of a state, which statemachine.NewMachine must have validated.
 func typesOfState(state any) stored.Types {
 	if _, ok := state.(statemachine.Snapshotter); ok {
 		return stored.Types{State: value.OwnLayout(reflect.TypeOf(state).String())}
@@ -27,7 +27,7 @@ func typesOfState(state any) stored.Types {
 	return stored.Types{State: t.Layout(), Initial: t.Initial(v)}
 }
 
-// storedTypes returns the types of a service without errors, nil for a RESP service.
+// storedTypes returns the schema of a valid service, or nil for a RESP service.
 func (s Service) storedTypes() *stored.Types {
 	if s.stateTypes == nil {
 		return nil
@@ -43,14 +43,14 @@ func (s Service) storedTypes() *stored.Types {
 		types.Writes[d.Name] = d.Layout()
 	}
 	if len(s.effects()) > 0 {
-		machine, _ := s.NewMachine() // the service has no errors
+		machine, _ := s.NewMachine() // cannot fail for a valid service
 		types.Effects = machine.(interface{ EffectNames() map[string]string }).EffectNames()
 	}
 	return &types
 }
 
-// program describes a typed service for connect upgrade check.
-func (s Service) program(types *stored.Types) *stored.Program {
+// describeBinary returns the description of a typed service that "connect upgrade check" compares.
+func (s Service) describeBinary(types *stored.Types) *stored.Program {
 	versions := typed.VersionsOf(s.internal)
 	p := &stored.Program{Types: *types, Commands: map[string]typed.Signature{},
 		OldestVersion: versions.Oldest, NewestVersion: versions.Newest}
@@ -64,7 +64,7 @@ func (s Service) program(types *stored.Types) *stored.Program {
 
 var errNoTypes = errors.New("the service has no schema: only typed services have one, and this is a RESP service")
 
-// printTypes prints the types for connect upgrade check.
+// printTypes implements -types.
 func (s Service) printTypes(out io.Writer) error {
 	if s.err != nil {
 		return s.err
@@ -73,7 +73,7 @@ func (s Service) printTypes(out io.Writer) error {
 	if types == nil {
 		return errNoTypes
 	}
-	return json.NewEncoder(out).Encode(s.program(types))
+	return json.NewEncoder(out).Encode(s.describeBinary(types))
 }
 
 // checkStoredTypes returns an error if this binary's types are incompatible with the data in the WAL or the snapshots.
@@ -84,8 +84,9 @@ func (s *Server) checkStoredTypes(log *wal.Log, snapshots *snap.Store) (err erro
 	return err
 }
 
-// checkProgram says whether another program would start on the data of this node, and whether this one could follow it again.
-func (s *Server) checkProgram(ctx context.Context, types []byte) (admin.ProgramCheck, error) {
+// checkUpgrade reports whether the binary that types describes could start on this node's data, and whether a rollback would then
+// be possible.
+func (s *Server) checkUpgrade(ctx context.Context, types []byte) (admin.ProgramCheck, error) {
 	next, err := stored.ParseProgram(types)
 	if s.types == nil {
 		err = errNoTypes
@@ -98,7 +99,7 @@ func (s *Server) checkProgram(ctx context.Context, types []byte) (admin.ProgramC
 	for _, g := range s.backend.Node.Groups() {
 		data.ActiveVersions[g.ID()] = g.Status().ServiceVersion
 	}
-	check, err := s.record.CheckUpgrade(ctx, s.service.program(s.types), next, data)
+	check, err := s.record.CheckUpgrade(ctx, s.service.describeBinary(s.types), next, data)
 	if err == nil && s.backend.ShardCount() > 0 {
 		s.checkNextKeys(next, &check)
 	}

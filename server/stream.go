@@ -55,7 +55,7 @@ type localStream struct {
 func (l *localStream) run(ctx context.Context, request statemachine.Request) error {
 	b := l.server.backend
 	if !request.IsRead {
-		return refuse(errors.New("ERR only a read can be watched"))
+		return asRejection(errors.New("ERR only a read can be watched"))
 	}
 	read, g, err := l.server.route(l.id, request)
 	if err != nil {

@@ -29,8 +29,8 @@ func OnDisk[S any](newMachine func(...statemachine.On[S]) (statemachine.Machine,
 	return typedService(create, func() stored.Types { return state }, commands)
 }
 
-// typedService makes a service of typed commands. It makes one state machine on trial, so that a mistake shows before a
-// cluster starts.
+// typedService implements Typed and OnDisk. It creates a throwaway state machine to detect invalid declarations before the node
+// starts.
 func typedService[S any](create func() (statemachine.Machine, error), state func() stored.Types,
 	declared []statemachine.On[S]) Service {
 	var public, internal []*typed.Declaration

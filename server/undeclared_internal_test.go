@@ -16,5 +16,5 @@ func (s *Server) CheckUpgrade(ctx context.Context, next Service) (admin.ProgramC
 	if err := next.printTypes(&types); err != nil {
 		return admin.ProgramCheck{}, err
 	}
-	return s.checkProgram(ctx, types.Bytes())
+	return s.checkUpgrade(ctx, types.Bytes())
 }

@@ -33,7 +33,7 @@ func (s CommandSpec) Waits() CommandSpec {
 //
 // Commands block only for Redis clients outside a transaction. In all other cases the client receives timeoutResponse immediately.
 func WouldBlock(timeout time.Duration, timeoutResponse any, keys ...string) error {
-	return &nothingYet{timeout: timeout, timeoutResponse: timeoutResponse, keys: keys}
+	return &wouldBlockError{timeout: timeout, timeoutResponse: timeoutResponse, keys: keys}
 }
 
 // RetryWith takes an error from [WouldBlock] and sets the arguments to use when the command is retried. This lets the first
@@ -45,57 +45,57 @@ func WouldBlock(timeout time.Duration, timeoutResponse any, keys ...string) erro
 // WouldBlock, it is returned unchanged. As with [CommandSpec.Waits], do not add RetryWith to a command that is already
 // deployed.
 func RetryWith(err error, args ...string) error {
-	yet, ok := errors.AsType[*nothingYet](err)
+	blocked, ok := errors.AsType[*wouldBlockError](err)
 	if !ok {
 		return err
 	}
-	return &nothingYet{yet.timeout, yet.timeoutResponse, yet.keys, NewCommand("", args...).words.Args}
+	return &wouldBlockError{blocked.timeout, blocked.timeoutResponse, blocked.keys, NewCommand("", args...).words.Args}
 }
 
 // TimeoutResponse returns the response that was passed to [WouldBlock]; ok is false for any other error. Use it
 // in a command that runs other commands and must not block, such as a script.
 func TimeoutResponse(err error) (timeoutResponse any, ok bool) {
-	yet, ok := errors.AsType[*nothingYet](err)
+	blocked, ok := errors.AsType[*wouldBlockError](err)
 	if !ok {
 		return nil, false
 	}
-	return yet.timeoutResponse, true
+	return blocked.timeoutResponse, true
 }
 
-type nothingYet struct {
+type wouldBlockError struct {
 	timeout         time.Duration
 	timeoutResponse any
 	keys            []string
-	args            [][]byte // of the next attempts; nil = the same
+	args            [][]byte // if not nil, replaces the arguments on retries
 }
 
-func (*nothingYet) Error() string { return "server: the command has nothing yet" }
+func (*wouldBlockError) Error() string { return "server: the command has nothing yet" }
 
-// appendFailure appends the reply for an error of Apply or Query. It runs before the state changes again, so it finds the versions that
-// the command has seen.
+// appendFailure encodes an error from Apply or Query. It runs before the next command, so it records the key versions that this
+// command observed.
 func (c respCodec[R]) appendFailure(dst []byte, command Command, err error) []byte {
-	yet, ok := errors.AsType[*nothingYet](err)
+	blocked, ok := errors.AsType[*wouldBlockError](err)
 	if !ok {
 		return commands.AppendError(dst, err)
 	}
 	version := versionOf(command.words.Setting)
 	spec := c.table[command.Name()]
-	if c.waitsOn == nil || spec == nil || !spec.Waits || yet.timeout < 0 {
-		return appendReply(dst, version, yet.timeoutResponse)
+	if c.waitsOn == nil || spec == nil || !spec.Waits || blocked.timeout < 0 {
+		return appendReply(dst, version, blocked.timeoutResponse)
 	}
-	wait := commands.Wait{Timeout: yet.timeout, Final: appendReply(nil, version, yet.timeoutResponse)}
-	if yet.args != nil {
-		if !spec.Accepts(spec.NameWords() + len(yet.args)) {
+	wait := commands.Wait{Timeout: blocked.timeout, Final: appendReply(nil, version, blocked.timeoutResponse)}
+	if blocked.args != nil {
+		if !spec.Accepts(spec.NameWords() + len(blocked.args)) {
 			return commands.AppendError(dst, fmt.Errorf("the service would retry '%s' with %d arguments, which its arity does not allow",
-				spec.Name, len(yet.args)))
+				spec.Name, len(blocked.args)))
 		}
-		command.words.Args = yet.args
+		command.words.Args = blocked.args
 		wait.Retry = command.words.Append(nil)
 	}
 	if state, ok := c.waitsOn.(statemachine.Versioner); ok {
-		for _, key := range yet.keys {
-			if c.numbered != nil {
-				key = c.numbered.nameOf(command, key)
+		for _, key := range blocked.keys {
+			if c.databases != nil {
+				key = c.databases.qualifiedKey(command, key)
 			}
 			wait.Keys = append(wait.Keys, commands.Version{Key: key, Number: state.Version(key)})
 		}

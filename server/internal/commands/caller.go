@@ -2,18 +2,18 @@ package commands
 
 import "strings"
 
-// Caller is who has sent a command; see server.Caller. No field has a line break, and only User may have a space.
+// Caller identifies the sender of a command; see server.Caller. No field contains a newline, and only User may contain spaces.
 //
-// In the log it is the first line of the setting's text. Only a node can write that text, so a client cannot claim another user.
+// It is stored as the first line of wire.Setting.Text. Only nodes can set that field, so clients cannot impersonate other users.
 type Caller struct{ User, Name, Connection string }
 
-// Before returns the text of a setting for a command with Spec.HasCaller, given the state of its connection.
+// Before encodes c followed by the connection state. The result is the wire.Setting.Text of a command with Spec.HasCaller.
 func (c Caller) Before(state string) string {
 	return c.Connection + " " + c.Name + " " + c.User + "\n" + state
 }
 
-// SplitText returns the caller of a command, if it has one, and the state of its connection.
-func (w Words) SplitText() (c Caller, state string) {
+// ParseCaller returns the command's caller, if any, and the connection state.
+func (w Words) ParseCaller() (c Caller, state string) {
 	if !w.HasCaller {
 		return c, w.Setting.Text
 	}

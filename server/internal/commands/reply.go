@@ -14,15 +14,15 @@ import (
 // NoDatabase is the error for a database that the service does not have.
 const NoDatabase = "ERR DB index is out of range"
 
-// EchoBytes bounds how much of a client's own words an error repeats.
+// EchoBytes limits how much client input an error message quotes.
 const EchoBytes = 128
 
-// WrongArity returns the error text of Redis, which client libraries know.
+// WrongArity returns the same message as Redis, because client libraries match on it.
 func WrongArity(name string) string {
 	return "ERR wrong number of arguments for '" + name + "' command"
 }
 
-// WrongArity adds the usage of a typed command to the error text of Redis.
+// WrongArity returns the arity error for s. For a typed command, it includes the usage.
 func (s *Spec) WrongArity() string {
 	if s.Declaration == nil {
 		return WrongArity(s.RedisName())
@@ -30,7 +30,7 @@ func (s *Spec) WrongArity() string {
 	return WrongArity(s.Name) + ", want: " + s.Declaration.Usage()
 }
 
-// Unknown returns the error text of Redis for an unknown command.
+// Unknown returns the Redis error message for an unknown command.
 func Unknown(name []byte, args [][]byte) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "ERR unknown command '%s', with args beginning with: ",
@@ -43,18 +43,18 @@ func Unknown(name []byte, args [][]byte) string {
 	return b.String()
 }
 
-// AppendError appends an error of the service.
+// AppendError appends a service error as a RESP error.
 func AppendError(dst []byte, err error) []byte {
 	return resp.AppendError(dst, ErrorText(err))
 }
 
-// ExactError is an error whose text is already in RESP form.
+// ExactError is an error whose message is sent to clients without an added error code.
 type ExactError string
 
 func (e ExactError) Error() string { return string(e) }
 
-// ErrorText returns an error of the service in RESP form. The code is that of a statemachine.Error, or the first word
-// of the text if that is in capitals, or else ERR.
+// ErrorText formats a service error for RESP. It uses the code of a statemachine.Error. Other errors get the prefix ERR, unless
+// their first word is in upper case.
 func ErrorText(err error) string {
 	text := err.Error()
 	if e, ok := errors.AsType[*statemachine.Error](err); ok {
@@ -70,15 +70,15 @@ func ErrorText(err error) string {
 	return text
 }
 
-// ForClient is typed.Failure.ForClient for an answer in RESP.
-func ForClient(answer []byte) []byte {
-	if typed.ClusterCodeIn(answer) == "" {
-		return answer
+// ForClient prefixes a service's RESP error with ERR if its code is reserved for cluster errors; see typed.Failure.ForClient.
+func ForClient(response []byte) []byte {
+	if typed.ClusterCodeIn(response) == "" {
+		return response
 	}
-	return append([]byte("-ERR "), answer[1:]...)
+	return append([]byte("-ERR "), response[1:]...)
 }
 
-// RefusalText returns an error in the arguments of a typed command in RESP form.
+// RefusalText formats an argument validation error of a typed command for RESP.
 func RefusalText(err error) string {
 	if e, ok := errors.AsType[*statemachine.Error](err); ok {
 		return e.Code() + " " + err.Error()
@@ -86,9 +86,9 @@ func RefusalText(err error) string {
 	return "ERR " + err.Error()
 }
 
-// AppendTypedAnswer appends the answer to a typed command in RESP: a struct is a map with the names of its fields.
-func AppendTypedAnswer(dst []byte, v resp.Version, d *typed.Declaration, answer []byte) []byte {
-	tree, failure, err := d.Tree(answer)
+// AppendTypedAnswer converts the response to a typed command to RESP. Structs become maps keyed by field name.
+func AppendTypedAnswer(dst []byte, v resp.Version, d *typed.Declaration, response []byte) []byte {
+	tree, failure, err := d.Tree(response)
 	switch {
 	case err != nil:
 		return AppendError(dst, err)
@@ -98,7 +98,7 @@ func AppendTypedAnswer(dst []byte, v resp.Version, d *typed.Declaration, answer 
 	return AppendTree(dst, v, tree)
 }
 
-// AppendTree appends a value made of the types that value.Type.Tree returns.
+// AppendTree encodes a result of value.Type.Tree in RESP.
 func AppendTree(dst []byte, v resp.Version, tree any) []byte {
 	switch t := tree.(type) {
 	case bool:
@@ -137,32 +137,32 @@ func AppendTree(dst []byte, v resp.Version, tree any) []byte {
 	return v.AppendNull(dst)
 }
 
-// JSONAnswer is the answer to a typed command as one line of JSON, without the end of the line.
+// JSONAnswer is the response to a typed command as a single line of JSON, without a trailing newline.
 type JSONAnswer struct {
 	Text []byte
-	// IsFailure says that the service has answered with an error. Text is then as [FailureJSON] writes it.
+	// IsFailure is set if the service returned an error. Text then has the format of [FailureJSON].
 	IsFailure bool
-	// IsBroken says that the answer could not be shown. Text is then an error too.
-	IsBroken bool
+	// ConversionFailed is set if the response could not be converted. Text then describes that error.
+	ConversionFailed bool
 }
 
-// JSONOf converts an encoded answer.
-func JSONOf(d *typed.Declaration, answer []byte) JSONAnswer {
-	tree, failure, err := d.Tree(answer)
+// JSONOf converts an encoded response to JSON.
+func JSONOf(d *typed.Declaration, response []byte) JSONAnswer {
+	tree, failure, err := d.Tree(response)
 	switch {
 	case err != nil:
-		return JSONAnswer{Text: FailureJSON("ERR", err.Error(), nil), IsBroken: true}
+		return JSONAnswer{Text: FailureJSON("ERR", err.Error(), nil), ConversionFailed: true}
 	case failure != nil:
 		return JSONAnswer{Text: FailureJSON(failure.Code, failure.Text, tree), IsFailure: true}
 	}
 	return JSONAnswer{Text: value.AppendJSON(nil, tree)}
 }
 
-// FailureJSON returns {"error": {"code": …, "text": …}}, with what the service has answered beside its error, if that is not nil.
-func FailureJSON(code, text string, answer any) []byte {
+// FailureJSON returns {"error": {"code": …, "text": …}}. A non-nil response is included in the field "answer".
+func FailureJSON(code, text string, response any) []byte {
 	body := []value.Member{{Name: "error", Value: []value.Member{{Name: "code", Value: code}, {Name: "text", Value: text}}}}
-	if answer != nil {
-		body = append(body, value.Member{Name: "answer", Value: answer})
+	if response != nil {
+		body = append(body, value.Member{Name: "answer", Value: response})
 	}
 	return value.AppendJSON(nil, body)
 }

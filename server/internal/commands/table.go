@@ -11,7 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-// Table holds the commands of a service by name. It never changes once it is made.
+// Table holds the commands of a service by name. It is immutable after construction.
 type Table map[string]*Spec
 
 // NewTable checks the commands of a RESP service, and takes ownership of them.
@@ -26,14 +26,14 @@ func NewTable(specs []*Spec) (Table, error) {
 		if table[spec.Name] != nil {
 			errs = append(errs, fmt.Errorf("server: command %s is declared twice", spec.Name))
 		}
-		if spec.IsAtEnd && table.AtEnd() != nil {
+		if spec.IsDisconnectHook && table.AtEnd() != nil {
 			errs = append(errs, fmt.Errorf("server: command %s: a service can have at most one OnDisconnect command", spec.Name))
 		}
 		table[spec.Name] = spec
 	}
 	for _, spec := range specs {
-		errs = append(errs, table.extend(spec))
-		table.adopt(spec)
+		errs = append(errs, table.linkExtension(spec))
+		table.linkSubcommand(spec)
 	}
 	if len(specs) == 0 {
 		errs = append(errs, errors.New("server: a service needs at least one command"))
@@ -62,25 +62,25 @@ func (t Table) AreTyped() bool {
 	return true
 }
 
-// IsVolatile reports whether the answer to an admitted read may change without a write: it is a read of words, or a typed one that is
-// declared so.
+// IsVolatile reports whether the response to a validated read may change without a write. That is assumed for all RESP reads; a
+// typed read must declare it.
 func (t Table) IsVolatile(query []byte) bool {
 	name, _, err := typed.Split(query)
 	spec := t[string(name)]
 	return err != nil || spec == nil || spec.Declaration == nil || spec.Declaration.IsVolatile
 }
 
-// AtEnd returns the command for the end of a connection, or nil.
+// AtEnd returns the command declared with server.OnDisconnect, or nil.
 func (t Table) AtEnd() *Spec {
 	for _, spec := range t {
-		if spec.IsAtEnd {
+		if spec.IsDisconnectHook {
 			return spec
 		}
 	}
 	return nil
 }
 
-// HasWaits reports whether any command may wait.
+// HasWaits reports whether any command may block.
 func (t Table) HasWaits() bool {
 	for _, spec := range t {
 		if spec.Waits {
@@ -90,34 +90,33 @@ func (t Table) HasWaits() bool {
 	return false
 }
 
-// Features are kinds of log entries that older programs cannot apply. Nodes report them to each other along with their
-// commands, under names that no command can have.
+// Features are kinds of log entries that older binaries cannot apply. Nodes advertise them along with their commands, using names
+// that are invalid for commands.
 const (
 	TickFeature    = ""
-	SettingFeature = " setting" // words with a setting of package wire
-	TextFeature    = " text"    // the same, with a text in the setting
-	BlockFeature   = " block"   // those of package block
+	SettingFeature = " setting" // RESP commands with a wire.Setting
+	TextFeature    = " text"    // RESP commands with wire.Setting.Text
+	BlockFeature   = " block"   // transactions
 )
 
-// laterForm is the form of a RESP command that is marked as later.
-const laterForm = "words"
+// upgradeSignature is the signature of a RESP command with Spec.RequiresUpgrade.
+const upgradeSignature = "words"
 
-// Forms returns what this node reports to the others about its commands: the shape of the arguments for a typed
-// command, and "" for a RESP command. A later command has a form too, so that a node that reports nothing counts as
-// not knowing it.
-func (t Table) Forms() map[string]string {
-	forms := map[string]string{TickFeature: "1", SettingFeature: "1", TextFeature: "1", BlockFeature: "1"}
+// Signatures returns the commands that this node advertises to its peers. The value is the argument shape for a typed command,
+// and usually "" for a RESP command. A peer that advertises nothing is assumed to support only commands with an empty signature.
+func (t Table) Signatures() map[string]string {
+	signatures := map[string]string{TickFeature: "1", SettingFeature: "1", TextFeature: "1", BlockFeature: "1"}
 	for name, spec := range t {
 		switch {
 		case spec.Declaration != nil:
-			forms[name] = spec.Declaration.Shape()
-		case spec.IsLater:
-			forms[name] = laterForm
+			signatures[name] = spec.Declaration.Shape()
+		case spec.RequiresUpgrade:
+			signatures[name] = upgradeSignature
 		default:
-			forms[name] = ""
+			signatures[name] = ""
 		}
 	}
-	return forms
+	return signatures
 }
 
 // AppendLower appends a name with its ASCII letters in lower case.
@@ -147,27 +146,27 @@ func (t Table) Parse(src []byte) (Words, *Spec, error) {
 	return Words{Name: spec.Name, Args: args, Setting: setting, HasCaller: spec.HasCaller}, spec, nil
 }
 
-// ParseLogged is Parse for a command of the log. Its error stops the group and is shown in the status, so it does not repeat the
-// arguments.
+// ParseLogged is like Parse, for a command from the log. An error stops the group and appears in the node's status, so it omits
+// the arguments.
 func (t Table) ParseLogged(src []byte) (Words, error) {
-	words, _, err := t.Parse(src)
+	request, _, err := t.Parse(src)
 	if err == nil {
-		return words, nil
+		return request, nil
 	}
 	if _, name, _, malformed := wire.ParseCommand(src); malformed == nil && t[string(name)] == nil {
 		err = fmt.Errorf("ERR unknown command %q", name)
 	}
-	return words, err
+	return request, err
 }
 
 // Validated is a checked command: a write that may enter the log, or a read that may reach the state machine.
 type Validated struct {
 	Command []byte // encoded for the log
 	Spec    *Spec
-	asWords bool // it came as words, so its sender wants the answer in RESP
+	isRESP  bool // set if the request was in RESP, so the response must be too
 }
 
-// ConvertResponse returns the answer in the form that the sender of the command wants.
+// ConvertResponse converts a state machine response to the encoding of the request.
 func (a *Validated) ConvertResponse(b []byte) []byte {
 	switch {
 	case !a.ConvertsAnswer():
@@ -178,8 +177,8 @@ func (a *Validated) ConvertResponse(b []byte) []byte {
 	return AppendTypedAnswer(nil, resp.V2, a.Spec.Declaration, b)
 }
 
-// ConvertsAnswer reports whether Answer may change an answer.
-func (a *Validated) ConvertsAnswer() bool { return a.asWords }
+// ConvertsAnswer reports whether ConvertResponse may change a response.
+func (a *Validated) ConvertsAnswer() bool { return a.isRESP }
 
 // ValidateRESP validates an encoded RESP command, for a service with the given number of databases. A request that names a typed
 // command is converted to the typed encoding. The error is in RESP form.
@@ -188,12 +187,12 @@ func (t Table) ValidateRESP(payload []byte, databases int, user string) (Validat
 	if err != nil {
 		return Validated{payload, spec, true}, err
 	}
-	if called := spec.choose(parsed.Args); called != spec && !spec.isSubcommand {
-		if !called.Accepts(1 + len(parsed.Args)) {
-			return Validated{payload, called, true}, errors.New(called.WrongArity())
+	if resolved := spec.resolve(parsed.Args); resolved != spec && !spec.isSubcommand {
+		if !resolved.Accepts(1 + len(parsed.Args)) {
+			return Validated{payload, resolved, true}, errors.New(resolved.WrongArity())
 		}
-		parsed.Name, parsed.Args = called.Name, parsed.Args[called.NameWords()-1:]
-		payload, spec = parsed.Append(nil), called
+		parsed.Name, parsed.Args = resolved.Name, parsed.Args[resolved.NameWords()-1:]
+		payload, spec = parsed.Append(nil), resolved
 	}
 	if parsed.Setting.Database >= uint64(max(databases, 1)) || parsed.Setting.IsDisguised {
 		return Validated{payload, spec, true}, errors.New(NoDatabase)
@@ -201,7 +200,7 @@ func (t Table) ValidateRESP(payload []byte, databases int, user string) (Validat
 	switch {
 	case spec.Change != nil:
 		err = fmt.Errorf("ERR '%s' is only available over the Redis protocol", spec.Name)
-	case parsed.Setting.Text != "": // only a command declared with Connection sets it, after the service has agreed
+	case parsed.Setting.Text != "": // clients may set it only through a server.Connection command, which validates it
 		err = errors.New("ERR per-connection state is only available over the Redis protocol")
 	case spec.IsInternal():
 		err = errors.New(Unknown([]byte(spec.Name), nil))

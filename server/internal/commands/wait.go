@@ -7,27 +7,27 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// Wait is the answer of a command that has nothing yet. It travels like any answer, so it is the same on every replica. A client never
-// sees it: the Redis port waits, and everything else passes on Final.
+// Wait is the response of a command that would block. Like any response, it is identical on all replicas. Clients never receive
+// it: the Redis port blocks and retries, and the other ports return Final.
 type Wait struct {
-	Timeout time.Duration // 0 = none
-	Keys    []Version     // none = any change of the state may help
-	Retry   []byte        // the encoded command of the next attempts; nil = the same
-	Final   []byte        // the reply when the time is up
+	Timeout time.Duration // 0 means no timeout
+	Keys    []Version     // the keys to wait on; if empty, any state change triggers a retry
+	Retry   []byte        // if not nil, the encoded command to use for retries
+	Final   []byte        // the reply on timeout
 }
 
-// Version is a key of a statemachine.Versioner, with the version that a command has seen.
+// Version is a statemachine.Versioner key and the version that the command observed.
 type Version struct {
 	Key    string
 	Number uint64
 }
 
-// An encoded Wait begins with this byte, which no reply in RESP begins with. Then come, with varints, the timeout, the count of keys,
-// each key with its length before it and its version after it, and the final reply. If there is a Retry, it comes before the final
-// reply: this byte again, its length and its bytes.
+// waitFormat marks an encoded Wait. No RESP reply starts with this byte. All integers are uvarints, and Retry is optional:
+//
+//	waitFormat │ timeout │ key count │ (length │ key │ version)… │ [waitFormat │ length │ Retry] │ Final
 const waitFormat = 0
 
-// Append appends the encoding.
+// Append appends the encoding of w to dst.
 func (w *Wait) Append(dst []byte) []byte {
 	dst = binary.AppendUvarint(append(dst, waitFormat), uint64(w.Timeout))
 	dst = binary.AppendUvarint(dst, uint64(len(w.Keys)))
@@ -40,12 +40,12 @@ func (w *Wait) Append(dst []byte) []byte {
 	return append(dst, w.Final...)
 }
 
-// IsWait reports whether the answer to a RESP command is a Wait.
-func IsWait(answer []byte) bool { return len(answer) > 0 && answer[0] == waitFormat }
+// IsWait reports whether the response to a RESP command is an encoded Wait.
+func IsWait(response []byte) bool { return len(response) > 0 && response[0] == waitFormat }
 
-// ParseWait decodes an answer for which IsWait is true. Final aliases the answer.
-func ParseWait(answer []byte) Wait {
-	r := codec.NewReader(answer[1:])
+// ParseWait decodes a response for which IsWait is true. Final aliases the response.
+func ParseWait(response []byte) Wait {
+	r := codec.NewReader(response[1:])
 	w := Wait{Timeout: time.Duration(r.Uvarint())}
 	for count := r.Uvarint(); count > 0 && !r.Failed(); count-- {
 		w.Keys = append(w.Keys, Version{r.String(), r.Uvarint()})
@@ -58,10 +58,10 @@ func ParseWait(answer []byte) Wait {
 	return w
 }
 
-// Final returns the reply to a RESP command for a client that does not wait.
-func (s *Spec) Final(answer []byte) []byte {
-	if s.Waits && IsWait(answer) {
-		answer = ParseWait(answer).Final
+// Final returns the reply to a RESP command for a client that cannot block.
+func (s *Spec) Final(response []byte) []byte {
+	if s.Waits && IsWait(response) {
+		response = ParseWait(response).Final
 	}
-	return ForClient(answer)
+	return ForClient(response)
 }

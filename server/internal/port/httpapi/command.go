@@ -32,7 +32,7 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// handler returns the handler of one command.
+// handler returns the handler for one command. It decodes, validates and routes a request, and then executes or watches it.
 func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		held := reservation{backend: a.backend}
@@ -42,71 +42,71 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 			err = held.resize(int64(len(command)))
 		}
 		if errors.Is(err, socket.ErrNoMemory) {
-			a.refuse(w, http.StatusServiceUnavailable, socket.ErrNoMemory.Error())
+			a.reject(w, http.StatusServiceUnavailable, socket.ErrNoMemory.Error())
 			return
 		}
 		if errors.Is(err, errEncoding) {
 			w.Header().Set("Accept-Encoding", "gzip")
-			a.refuse(w, http.StatusUnsupportedMediaType, commands.RefusalText(err))
+			a.reject(w, http.StatusUnsupportedMediaType, commands.RefusalText(err))
 			return
 		}
 		if err != nil {
-			a.refuse(w, http.StatusBadRequest, commands.RefusalText(err))
+			a.reject(w, http.StatusBadRequest, commands.RefusalText(err))
 			return
 		}
-		f, err := parseFollowing(r.Header, spec)
+		opts, err := parseWatchOptions(r.Header, spec)
 		if err == nil {
 			r, err = withIdempotencyKey(r, spec, command)
 		}
 		if err != nil {
-			a.refuse(w, http.StatusBadRequest, "ERR "+err.Error())
+			a.reject(w, http.StatusBadRequest, "ERR "+err.Error())
 			return
 		}
 		if err := a.backend.CheckSupported(spec, command); err != nil {
-			a.refuse(w, http.StatusServiceUnavailable, err.Error())
+			a.reject(w, http.StatusServiceUnavailable, err.Error())
 			return
 		}
 		id, err := strconv.ParseUint(cmp.Or(r.Header.Get(groupHeader), "0"), 10, 64)
 		if err == nil {
-			if a.returnsArray(spec.Declaration) && id <= backend.FirstGroup && f.isPlain() {
+			if a.returnsArray(spec.Declaration) && id <= backend.FirstGroup && opts.isPlain() {
 				a.executeOnAllShards(w, r, spec, command)
 				return
 			}
 			if id, err = a.backend.Route(id, spec, command); err != nil {
-				a.refuse(w, http.StatusBadRequest, err.Error())
+				a.reject(w, http.StatusBadRequest, err.Error())
 				return
 			}
 		}
 		g := a.backend.Group(id)
 		if err != nil || g == nil {
-			answerFailure(w, http.StatusNotFound, "NOGROUP", fmt.Sprintf("group %q does not run on this node; not applied",
+			writeError(w, http.StatusNotFound, "NOGROUP", fmt.Sprintf("group %q does not run on this node; not applied",
 				r.Header.Get(groupHeader)))
 			return
 		}
-		if f.isPlain() {
+		if opts.isPlain() {
 			a.execute(w, r, spec, g, command)
 		} else {
 			held.release() // limits.subscribed_bytes covers the query of a watch
-			a.follow(w, r, spec, watch.Subscription{Group: g, Query: command, Confirms: f.isStream}, f)
+			a.serveWatch(w, r, spec, watch.Subscription{Group: g, Query: command, Confirms: opts.isStream}, opts)
 		}
 	}
 }
 
-// execute answers a plain request. The answer of a read has an ID, so that the client can go on to wait for a change.
+// execute runs a command once. The response to a read includes an ID, from which the client can start a watch.
 func (a *api) execute(w http.ResponseWriter, r *http.Request, spec *commands.Spec, g *node.Group, command []byte) {
 	ctx, cancel := context.WithTimeout(r.Context(), a.backend.Config.Limits.RequestTimeout)
 	defer cancel()
 	result, err := a.backend.Execute(ctx, g, command, spec)
 	if err != nil {
-		a.answerClusterError(w, err, spec.Kind)
+		a.writeClusterError(w, err, spec.Kind)
 		return
 	}
 	defer a.backend.HoldResponse(spec.Kind, len(result.Answer))()
 	if spec.Kind == commands.Read {
-		answer := watch.Answer{Bytes: result.Answer}
-		w.Header().Set(idHeader, answerID{index: result.Index, digest: answer.Digest(), generation: a.backend.Node.Generation()}.String())
+		response := watch.Answer{Bytes: result.Answer}
+		w.Header().Set(idHeader, responseID{index: result.Index, digest: response.Digest(), generation: a.backend.Node.Generation()}.String())
 	}
-	answerService(w, commands.JSONOf(spec.Declaration, result.Answer))
+	writeResponse(w, commands.JSONOf(spec.Declaration, result.Answer))
 }
 
 // returnsArray reports whether a plain request without groupHeader returns one result per shard.
@@ -122,17 +122,17 @@ func (a *api) executeOnAllShards(w http.ResponseWriter, r *http.Request, spec *c
 	for i, id := range shard.Groups(a.backend.ShardCount()) {
 		g, err := a.backend.GroupFor(id, spec, query)
 		if err != nil {
-			a.refuse(w, http.StatusServiceUnavailable, err.Error())
+			a.reject(w, http.StatusServiceUnavailable, err.Error())
 			return
 		}
 		result, err := a.backend.Execute(ctx, g, query, spec)
 		if errors.Is(err, node.ErrOverloaded) && held >= a.backend.Responses.Of(true).Limit() {
-			a.refuse(w, http.StatusBadRequest, "TOOLARGE the responses of all shards exceed limits.inflight_bytes; not applied, "+
+			a.reject(w, http.StatusBadRequest, "TOOLARGE the responses of all shards exceed limits.inflight_bytes; not applied, "+
 				"read each shard separately with the header "+groupHeader)
 			return
 		}
 		if err != nil {
-			a.answerClusterError(w, err, spec.Kind)
+			a.writeClusterError(w, err, spec.Kind)
 			return
 		}
 		// The results stay charged to the node's response budget until the array is written, which bounds its size.
@@ -140,21 +140,21 @@ func (a *api) executeOnAllShards(w http.ResponseWriter, r *http.Request, spec *c
 		if held += int64(len(result.Answer)); held > inflight.SmallBytes {
 			ctx = inflight.WithoutWaiting(ctx)
 		}
-		answer := commands.JSONOf(spec.Declaration, result.Answer)
-		if answer.IsFailure || answer.IsBroken {
-			answerService(w, answer)
+		response := commands.JSONOf(spec.Declaration, result.Answer)
+		if response.IsFailure || response.ConversionFailed {
+			writeResponse(w, response)
 			return
 		}
 		if i > 0 {
 			array = append(array, ',')
 		}
-		array = append(array, answer.Text...)
+		array = append(array, response.Text...)
 	}
-	answerJSON(w, http.StatusOK, append(array, ']'))
+	writeJSON(w, http.StatusOK, append(array, ']'))
 }
 
-// readCommand returns the command of a request, encoded for the log. It refuses arguments in the wrong place: ignoring
-// them would make a read answer another question.
+// readCommand encodes a request for the log. It rejects misplaced arguments, because ignoring them would silently run a different
+// command.
 func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands.Spec, held *reservation) ([]byte, error) {
 	if r.Method != http.MethodPost { // GET or HEAD
 		if n, _ := r.Body.Read(make([]byte, 1)); n > 0 { // a body of unknown size may be empty
@@ -277,34 +277,33 @@ func withoutByteOrderMark(body []byte) []byte {
 	return []byte(input.Text(body))
 }
 
-// answerService sends the answer of the service, or its error.
-func answerService(w http.ResponseWriter, answer commands.JSONAnswer) {
+// writeResponse writes the service's response or error.
+func writeResponse(w http.ResponseWriter, response commands.JSONAnswer) {
 	status := http.StatusOK
 	switch {
-	case answer.IsBroken:
+	case response.ConversionFailed:
 		status = http.StatusInternalServerError
-	case answer.IsFailure:
+	case response.IsFailure:
 		status = http.StatusConflict
 	}
-	answerJSON(w, status, answer.Text)
+	writeJSON(w, status, response.Text)
 }
 
-func (a *api) refuse(w http.ResponseWriter, status int, text string) {
+func (a *api) reject(w http.ResponseWriter, status int, text string) {
 	a.backend.Metrics.Refused.Inc()
-	answerJSON(w, status, errorJSON(text))
+	writeJSON(w, status, errorJSON(text))
 }
 
-// answerClusterError answers an error of the node.
-func (a *api) answerClusterError(w http.ResponseWriter, err error, kind commands.Kind) {
+func (a *api) writeClusterError(w http.ResponseWriter, err error, kind commands.Kind) {
 	status, text := a.clusterError(err, kind)
 	if status == http.StatusTooManyRequests {
 		w.Header().Set(retryHeader, retrySeconds)
 	}
-	answerJSON(w, status, text)
+	writeJSON(w, status, text)
 }
 
-// clusterError returns the status and the JSON for an error of the node. The status tells whether the command was applied:
-// 503 = no, 504 = perhaps, 400 = no, and it never will be. Errors about idempotency keys have their own statuses.
+// clusterError returns the HTTP status and body for an error from package node. The status encodes the outcome: 503 means not
+// applied, 504 unknown, and 400 not applied and not retryable. Idempotency key errors have their own statuses.
 func (a *api) clusterError(err error, kind commands.Kind) (status int, text []byte) {
 	f, status := a.backend.Failure(err, kind), http.StatusServiceUnavailable
 	switch {
@@ -322,20 +321,20 @@ func (a *api) clusterError(err error, kind commands.Kind) (status int, text []by
 	return status, errorJSON(f.Text)
 }
 
-// errorJSON converts an error in RESP form.
+// errorJSON converts a RESP error message to JSON.
 func errorJSON(text string) []byte {
 	e := statemachine.ParseError(text)
 	return commands.FailureJSON(e.Code(), e.Error(), nil)
 }
 
-// answerFailure answers an error that does not come from the service.
-func answerFailure(w http.ResponseWriter, status int, code, text string) {
-	answerJSON(w, status, commands.FailureJSON(code, text, nil))
+// writeError writes an error that does not come from the service.
+func writeError(w http.ResponseWriter, status int, code, text string) {
+	writeJSON(w, status, commands.FailureJSON(code, text, nil))
 }
 
-func answerJSON(w http.ResponseWriter, status int, text []byte) {
+func writeJSON(w http.ResponseWriter, status int, text []byte) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_, _ = w.Write(text) // which subscribers may share
+	_, _ = w.Write(text) // watchers may share text, so do not append to it
 	_, _ = io.WriteString(w, "\n")
 }

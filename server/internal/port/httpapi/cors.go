@@ -8,7 +8,7 @@ import (
 
 const (
 	// exposedHeaders lists the response headers that scripts may read, in addition to those that browsers always expose.
-	exposedHeaders = idHeader + ", " + anewHeader + ", " + retryHeader
+	exposedHeaders = idHeader + ", " + resetHeader + ", " + retryHeader
 	// preflightSeconds is how long a browser may cache a preflight. Each request is still checked against the origins.
 	preflightSeconds = "7200"
 )
@@ -25,7 +25,7 @@ func allowOrigins(origins []string, next http.Handler) http.Handler {
 			return
 		}
 		if !slices.Contains(origins, origin) {
-			answerFailure(w, http.StatusForbidden, "ERR", "requests from web pages are not allowed unless http.origins lists their origin")
+			writeError(w, http.StatusForbidden, "ERR", "requests from web pages are not allowed unless http.origins lists their origin")
 			return
 		}
 		h := w.Header()
@@ -50,7 +50,7 @@ func originOf(r *http.Request, listed []string) (origin string, isFromPage bool)
 	origin, site := r.Header.Get("Origin"), r.Header.Get("Sec-Fetch-Site")
 	isHidden := origin == "" || origin == "null"
 	if site != "same-origin" || !isHidden {
-		isDirect := site == "" || site == "none" // a program, or a URL that the user typed
+		isDirect := site == "" || site == "none" // a non-browser client, or a URL that the user typed
 		return origin, origin != "" || !isDirect
 	}
 	// One proxy serves both the page and this port, so a GET has no Origin header.

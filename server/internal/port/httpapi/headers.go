@@ -14,61 +14,61 @@ import (
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
 
-// The headers of a request that follows a read, in their canonical form.
+// Request headers for watches, in canonical form.
 const (
 	afterHeader     = "Connect-After"
 	waitHeader      = "Connect-Wait"
 	lastEventHeader = "Last-Event-Id"
 )
 
-// The headers of the response to a read.
+// Response headers for reads.
 const (
-	idHeader   = "Connect-Id"
-	anewHeader = "Connect-Anew"
+	idHeader    = "Connect-Id"
+	resetHeader = "Connect-Anew"
 )
 
 const eventStreamType = "text/event-stream"
 
 const (
-	waitDefault = 30 * time.Second // proxies commonly end a request after 60 s of silence
+	waitDefault = 30 * time.Second // proxies commonly have an idle timeout of 60 s
 	waitMax     = 10 * time.Minute
-	// waitPattern describes the usual spellings up to waitMax in the OpenAPI document.
+	// waitPattern matches common duration formats up to waitMax, for the OpenAPI document.
 	waitPattern = `^(([1-5]?[0-9]{1,2}|600)s?|([0-9]|10)m|[0-9]{1,5}ms)$`
 )
 
-// following is how a request wants to follow its read. A plain request has neither isStream nor after.
-type following struct {
+// watchOptions holds the parsed watch headers. A plain request, which is not a watch, sets neither isStream nor after.
+type watchOptions struct {
 	isStream bool
-	after    answerID      // the answer that the client has
-	wait     time.Duration // of a long request
+	after    responseID    // the last response that the client received
+	wait     time.Duration // the long-poll timeout
 }
 
-func (f following) isPlain() bool { return !f.isStream && f.after == answerID{} }
+func (opts watchOptions) isPlain() bool { return !opts.isStream && opts.after == responseID{} }
 
-// parseFollowing reads the headers of a request. An empty header counts as absent, so that a loop can begin without an ID.
-func parseFollowing(h http.Header, spec *commands.Spec) (f following, err error) {
+// parseWatchOptions treats an empty header as absent, so that a client's polling loop can start without an ID.
+func parseWatchOptions(h http.Header, spec *commands.Spec) (opts watchOptions, err error) {
 	valueOf := func(name string) string { return strings.Join(h[name], ", ") } // a repeated header is then malformed
 	from, after, wait := afterHeader, valueOf(afterHeader), valueOf(waitHeader)
-	f.isStream = spec.Kind == commands.Read && prefersStream(valueOf("Accept")) // a write is answered in JSON, whatever is accepted
+	opts.isStream = spec.Kind == commands.Read && prefersStream(valueOf("Accept")) // writes ignore Accept and always return JSON
 	switch {
-	case !f.isStream && after == "" && wait == "":
-		return f, nil
+	case !opts.isStream && after == "" && wait == "":
+		return opts, nil
 	case spec.Kind != commands.Read:
-		return f, fmt.Errorf("'%s' is a write, and only a read can be watched: omit %s and %s; not applied",
+		return opts, fmt.Errorf("'%s' is a write, and only a read can be watched: omit %s and %s; not applied",
 			spec.Name, afterHeader, waitHeader)
 	}
 	// A library that reconnects repeats the headers of its first request, and adds the newer Last-Event-ID.
-	if last := valueOf(lastEventHeader); f.isStream && last != "" {
+	if last := valueOf(lastEventHeader); opts.isStream && last != "" {
 		from, after = "Last-Event-ID", last
 	}
 	var ok bool
-	if f.after, ok = parseID(after); !ok && after != "" {
-		return f, fmt.Errorf("%s is %.80q: want the unmodified %s of a response or ID of an event", from, after, idHeader)
+	if opts.after, ok = parseID(after); !ok && after != "" {
+		return opts, fmt.Errorf("%s is %.80q: want the unmodified %s of a response or ID of an event", from, after, idHeader)
 	}
-	if f.wait, ok = parseWait(wait); !ok {
-		return f, fmt.Errorf("%s is %.80q: want a duration from 0s to 10m, such as 45s, or a number of seconds", waitHeader, wait)
+	if opts.wait, ok = parseWait(wait); !ok {
+		return opts, fmt.Errorf("%s is %.80q: want a duration from 0s to 10m, such as 45s, or a number of seconds", waitHeader, wait)
 	}
-	return f, nil
+	return opts, nil
 }
 
 func parseWait(text string) (wait time.Duration, ok bool) {
@@ -82,8 +82,8 @@ func parseWait(text string) (wait time.Duration, ok bool) {
 	return wait, err == nil && wait >= 0 && wait <= waitMax
 }
 
-// prefersStream reports whether an Accept header ranks events above JSON. Of two with the same weight the first wins. A wildcard
-// never selects events.
+// prefersStream reports whether an Accept header ranks server-sent events above JSON. On a tie, the first listed type wins.
+// Wildcards are ignored.
 func prefersStream(accept string) (prefers bool) {
 	if !strings.Contains(strings.ToLower(accept), eventStreamType) {
 		return false
@@ -101,16 +101,16 @@ func prefersStream(accept string) (prefers bool) {
 	return prefers
 }
 
-// answerID names an answer of a read, and where in the log it holds. With the digest any node can tell whether a client has the
-// present answer, without a history of answers. The zero value stands for no answer.
-type answerID struct {
+// responseID identifies the response to a read, and the log index at which it was valid. The digest lets any node check whether a
+// client is up to date, without storing past responses. The zero value means no response.
+type responseID struct {
 	index      uint64
 	digest     string
 	generation string
 }
 
-// String returns INDEX-DIGEST, and -GENERATION after that if the cluster has one. Clients treat the text as opaque.
-func (id answerID) String() string {
+// String returns INDEX-DIGEST, followed by -GENERATION if the cluster has one. Clients treat the ID as opaque.
+func (id responseID) String() string {
 	text := strconv.FormatUint(id.index, 10) + "-" + id.digest
 	if id.generation != "" {
 		text += "-" + id.generation
@@ -118,27 +118,27 @@ func (id answerID) String() string {
 	return text
 }
 
-var idForm = regexp.MustCompile(`^([0-9]{1,19})-([0-9a-f]{16})(?:-([0-9A-Za-z._-]+))?$`)
+var idPattern = regexp.MustCompile(`^([0-9]{1,19})-([0-9a-f]{16})(?:-([0-9A-Za-z._-]+))?$`)
 
 // parseID is the inverse of String.
-func parseID(text string) (id answerID, ok bool) {
-	parts := idForm.FindStringSubmatch(text)
+func parseID(text string) (id responseID, ok bool) {
+	parts := idPattern.FindStringSubmatch(text)
 	if parts == nil {
-		return answerID{}, false
+		return responseID{}, false
 	}
 	index, err := strconv.ParseUint(parts[1], 10, 64)
-	return answerID{index: index, digest: parts[2], generation: parts[3]}, err == nil
+	return responseID{index: index, digest: parts[2], generation: parts[3]}, err == nil
 }
 
-// advance moves id on to a message. It reports whether the client needs the message's answer, and whether that answer belongs to
-// another history than the previous one.
-func (id *answerID) advance(m watch.Message) (isChanged, isAnew bool) {
+// advance updates id from m. It reports whether m's response must be sent to the client, and whether the cluster's history was
+// reset since the previous response.
+func (id *responseID) advance(m watch.Message) (isChanged, isReset bool) {
 	before := *id
 	id.index, id.generation = m.Index, m.Generation
 	if m.Answer != nil {
 		id.digest = m.Answer.Digest()
 	}
-	// An index goes back within a generation only if the cluster has lost all its data, and has begun again.
-	isAnew = before.digest != "" && (id.generation != before.generation || id.index < before.index)
-	return m.Answer != nil && (isAnew || id.digest != before.digest), isAnew
+	// Within a generation, the index decreases only if the cluster lost all its data and was bootstrapped again.
+	isReset = before.digest != "" && (id.generation != before.generation || id.index < before.index)
+	return m.Answer != nil && (isReset || id.digest != before.digest), isReset
 }

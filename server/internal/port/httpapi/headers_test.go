@@ -12,15 +12,15 @@ import (
 
 func TestHeadersThatFollow(t *testing.T) {
 	const text, restored = "7-0123456789abcdef", "9-0123456789abcdef-20260102030405-00ff00ff00ff00ff"
-	id := answerID{index: 7, digest: "0123456789abcdef"}
-	later := answerID{index: 9, digest: id.digest, generation: "20260102030405-00ff00ff00ff00ff"}
+	id := responseID{index: 7, digest: "0123456789abcdef"}
+	later := responseID{index: 9, digest: id.digest, generation: "20260102030405-00ff00ff00ff00ff"}
 	if id.String() != text || later.String() != restored {
 		t.Errorf("the IDs are %v and %v", id, later)
 	}
-	stream := following{isStream: true, wait: waitDefault}
+	stream := watchOptions{isStream: true, wait: waitDefault}
 	for _, test := range []struct {
 		headers string // separated by |
-		want    following
+		want    watchOptions
 		refusal string
 	}{
 		{headers: "Accept: */*"},
@@ -34,13 +34,13 @@ func TestHeadersThatFollow(t *testing.T) {
 		{headers: "Accept: Text/Event-Stream; charset=utf-8", want: stream},
 		{headers: "Accept: application/json;q=0.5|Accept: text/event-stream, */*", want: stream},
 		{headers: "Accept: text/event-stream|Last-Event-ID: ", want: stream},
-		{headers: "Accept: text/event-stream|Connect-After: " + text, want: following{true, id, waitDefault}},
+		{headers: "Accept: text/event-stream|Connect-After: " + text, want: watchOptions{true, id, waitDefault}},
 		{headers: "Accept: text/event-stream|Connect-After: " + text + "|Last-Event-ID: " + restored,
-			want: following{true, later, waitDefault}},
-		{headers: "Connect-After: " + text, want: following{after: id, wait: waitDefault}},
-		{headers: "Connect-After: " + text + "|Connect-Wait: 0", want: following{after: id}},
-		{headers: "Connect-Wait: 1.5", want: following{wait: 1500 * time.Millisecond}},
-		{headers: "Connect-Wait: 10m", want: following{wait: waitMax}},
+			want: watchOptions{true, later, waitDefault}},
+		{headers: "Connect-After: " + text, want: watchOptions{after: id, wait: waitDefault}},
+		{headers: "Connect-After: " + text + "|Connect-Wait: 0", want: watchOptions{after: id}},
+		{headers: "Connect-Wait: 1.5", want: watchOptions{wait: 1500 * time.Millisecond}},
+		{headers: "Connect-Wait: 10m", want: watchOptions{wait: waitMax}},
 		{headers: "Connect-Wait: 601", refusal: `Connect-Wait is "601": want a duration from 0s to 10m`},
 		{headers: "Connect-Wait: -1s", refusal: "Connect-Wait is"},
 		{headers: "Connect-Wait: soon", refusal: "Connect-Wait is"},
@@ -58,7 +58,7 @@ func TestHeadersThatFollow(t *testing.T) {
 			name, value, _ := strings.Cut(line, ": ")
 			h.Add(name, value)
 		}
-		got, err := parseFollowing(h, &commands.Spec{Kind: commands.Read})
+		got, err := parseWatchOptions(h, &commands.Spec{Kind: commands.Read})
 		if test.refusal == "" && (err != nil || got != test.want) ||
 			test.refusal != "" && (err == nil || !strings.Contains(err.Error(), test.refusal)) {
 			t.Errorf("%s: %+v, %v, want %+v, %q", test.headers, got, err, test.want, test.refusal)
@@ -68,10 +68,10 @@ func TestHeadersThatFollow(t *testing.T) {
 
 func TestWhichMessagesAClientNeeds(t *testing.T) {
 	one, two := &watch.Answer{Bytes: []byte("1")}, &watch.Answer{Bytes: []byte("2")}
-	var id answerID
+	var id responseID
 	for i, step := range []struct {
 		watch.Message
-		isChanged, isAnew bool
+		isChanged, isReset bool
 	}{
 		{watch.Message{Generation: "a", Index: 5, Answer: one}, true, false},
 		{watch.Message{Generation: "a", Index: 6}, false, false},
@@ -80,8 +80,8 @@ func TestWhichMessagesAClientNeeds(t *testing.T) {
 		{watch.Message{Generation: "a", Index: 6, Answer: two}, true, true},
 		{watch.Message{Generation: "b", Index: 9, Answer: two}, true, true},
 	} {
-		if isChanged, isAnew := id.advance(step.Message); isChanged != step.isChanged || isAnew != step.isAnew || id.index != step.Index {
-			t.Errorf("step %d: changed %v, anew %v, ID %v", i, isChanged, isAnew, id)
+		if isChanged, isReset := id.advance(step.Message); isChanged != step.isChanged || isReset != step.isReset || id.index != step.Index {
+			t.Errorf("step %d: changed %v, anew %v, ID %v", i, isChanged, isReset, id)
 		}
 	}
 }

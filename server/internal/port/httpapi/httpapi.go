@@ -1,8 +1,7 @@
 // Package httpapi serves typed commands as JSON over HTTP: POST /NAME with the arguments in the body, and for reads
 // also GET /NAME?FIELD=VALUE. docs/clients.md is the manual.
 //
-// Headers make a request follow its read (headers.go), as a long request (subscriber.go) or with a stream of events (events.go).
-// docs/follow.md describes both.
+// Request headers (headers.go) can turn a read into a watch, which uses long polling or server-sent events (watch.go).
 package httpapi
 
 import (
@@ -21,22 +20,21 @@ import (
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
-// groupHeader names the group that a request is for; without it, that is the first one, or the shard that owns the key.
+// groupHeader selects the Raft group. The default is group 1, or the shard that owns the key.
 const groupHeader = "Connect-Group"
 
 // retryHeader accompanies status 429. Keys become evictable as they age, so a short wait may be enough.
 const retryHeader, retrySeconds = "Retry-After", "10"
 
-// api has the handlers.
 type api struct {
-	backend     *backend.Backend
-	server      *socket.HTTPServer
-	subscribers chan struct{} // has a token for each request that follows a read
+	backend    *backend.Backend
+	server     *socket.HTTPServer
+	watchSlots chan struct{} // a semaphore that limits concurrent watches
 }
 
-// New makes the server of the HTTP port, which takes at most so many connections.
+// New creates the HTTP server, with a limit on concurrent connections.
 func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer {
-	a := &api{backend: b, subscribers: make(chan struct{}, subscribersOf(connections))}
+	a := &api{backend: b, watchSlots: make(chan struct{}, maxWatches(connections))}
 	mux := http.NewServeMux()
 	names := strings.Join(slices.Sorted(maps.Keys(b.Commands)), ", ")
 	handle := func(pattern string, kind commands.Kind, handler http.HandlerFunc) {
@@ -48,10 +46,10 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 			if spec.Kind == commands.Read {
 				w.Header().Set("Allow", "GET, HEAD, POST")
 			}
-			answerFailure(w, http.StatusMethodNotAllowed, "ERR", "want POST, or GET for a read-only command")
+			writeError(w, http.StatusMethodNotAllowed, "ERR", "want POST, or GET for a read-only command")
 			return
 		}
-		answerFailure(w, http.StatusNotFound, "ERR", fmt.Sprintf("unknown command %s: want %s", r.URL.Path, names))
+		writeError(w, http.StatusNotFound, "ERR", fmt.Sprintf("unknown command %s: want %s", r.URL.Path, names))
 	})
 	for name, spec := range b.Commands {
 		handle("POST /"+name, spec.Kind, a.handler(spec))
@@ -63,10 +61,10 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 		handle("GET /"+openAPIName, commands.Read, a.openAPIHandler())
 	}
 	timeout := b.Config.Limits.RequestTimeout
-	bodyTime := max(timeout, socket.HTTPReadTime)
+	bodyTimeout := max(timeout, socket.HTTPReadTime)
 	handler := allowOrigins(b.Config.HTTP.Origins, checkCertificate(b.TLS, mux))
 	a.server = socket.NewHTTPServer("http", b.TLS.Listener(socket.ForStreams(l), b.TLS.Clients), handler,
-		b.Logger, connections, bodyTime, bodyTime+timeout)
+		b.Logger, connections, bodyTimeout, bodyTimeout+timeout)
 	return a.server
 }
 
@@ -74,24 +72,24 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 func checkCertificate(security *auth.TLS, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := security.CheckClient(r); err != nil {
-			answerFailure(w, http.StatusForbidden, "CERT", err.Error())
+			writeError(w, http.StatusForbidden, "CERT", err.Error())
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// commandRules says which role a typed command needs.
+// commandRules returns the authorization rules for reads or writes.
 func (a *api) commandRules(kind commands.Kind) auth.Rules {
 	needed := access.Read
 	if kind == commands.Write {
 		needed = access.Write
 	}
-	refuse := func(w http.ResponseWriter, _ *http.Request, status int, err error) {
+	reject := func(w http.ResponseWriter, _ *http.Request, status int, err error) {
 		code, text, _ := strings.Cut(err.Error(), " ")
-		answerFailure(w, status, code, text)
+		writeError(w, status, code, text)
 	}
-	return auth.Rules{Port: metrics.PortHTTP, Needs: func(*http.Request) access.Role { return needed }, Refuse: refuse,
+	return auth.Rules{Port: metrics.PortHTTP, Needs: func(*http.Request) access.Role { return needed }, Refuse: reject,
 		Rechecks: kind == commands.Read, NeedsUser: a.needsUser}
 }
 

@@ -23,7 +23,7 @@ func (a *api) openAPIHandler() http.HandlerFunc {
 		text, _ := json.Marshal(a.openAPI()) // maps, lists, strings and integers cannot fail
 		return text
 	})
-	return func(w http.ResponseWriter, _ *http.Request) { answerJSON(w, http.StatusOK, document()) }
+	return func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, document()) }
 }
 
 // openAPI describes the commands of this binary in OpenAPI 3.1.
@@ -86,13 +86,13 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 	case d.IsRead:
 		text := object{"type": "string"}
 		parameters = append(parameters,
-			header(afterHeader, "Wait until the result differs from the one with this "+idHeader+".", stringMatching(idForm.String())),
+			header(afterHeader, "Wait until the result differs from the one with this "+idHeader+".", stringMatching(idPattern.String())),
 			header(waitHeader, "How long to wait, such as 45s. The default is 30s, and the maximum is 10m. Event streams ignore it.",
 				stringMatching(waitPattern)),
-			header(lastEventHeader, "Resume an event stream after this event.", stringMatching(idForm.String())))
+			header(lastEventHeader, "Resume an event stream after this event.", stringMatching(idPattern.String())))
 		headers := object{
-			idHeader:   object{"description": "The value for " + afterHeader + ".", "schema": text},
-			anewHeader: object{"description": "Set to true if the history was reset, for example by a restore.", "schema": text},
+			idHeader:    object{"description": "The value for " + afterHeader + ".", "schema": text},
+			resetHeader: object{"description": "Set to true if the history was reset, for example by a restore.", "schema": text},
 		}
 		success["description"] = "The result. In an event stream, the data of each message is a result or the body of status 409."
 		success["content"].(object)[eventStreamType] = object{"schema": result}

@@ -15,209 +15,206 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// rightsPeriod is how often the rights of an idle subscriber are checked.
-const rightsPeriod = 2 * time.Second
+// authCheckInterval is how often an idle watcher's permissions are rechecked.
+const authCheckInterval = 2 * time.Second
 
-// errTimeUp says that no message has come in the time given.
-var errTimeUp = errors.New("httpapi: wait timed out")
+var errWaitTimeout = errors.New("httpapi: wait timed out")
 
-// subscriber is a request that follows a read: a stream of events, or a long request. It runs on the goroutine of its handler.
-type subscriber struct {
+// watcher serves one watch request, as an event stream or a long poll. It runs on the handler's goroutine.
+type watcher struct {
 	*api
-	w      http.ResponseWriter
-	r      *http.Request
-	spec   *commands.Spec
-	outbox *watch.Outbox
-	rights <-chan time.Time // ticks when they are to be checked; nil = the cluster has no users
-	id     answerID         // of the answer that the client has, or is about to get
+	w         http.ResponseWriter
+	r         *http.Request
+	spec      *commands.Spec
+	queue     *watch.Outbox
+	authCheck <-chan time.Time // nil if authentication is disabled
+	id        responseID       // the latest response that was sent or is being sent
 }
 
-// subscribersOf returns how many of the port's connections may follow reads. The others stay free for plain requests: a worker that is
-// told of a job has to be able to claim it.
-func subscribersOf(connections int) int { return max(1, connections-max(1, connections/10)) }
+// maxWatches returns how many connections watches may use. The rest are reserved for other requests, so that a worker that is
+// notified of a job can still claim it.
+func maxWatches(connections int) int { return max(1, connections-max(1, connections/10)) }
 
-// follow answers a request that follows a read.
-func (a *api) follow(w http.ResponseWriter, r *http.Request, spec *commands.Spec, to watch.Subscription, f following) {
+func (a *api) serveWatch(w http.ResponseWriter, r *http.Request, spec *commands.Spec, target watch.Subscription, opts watchOptions) {
 	select {
-	case a.subscribers <- struct{}{}:
-		defer func() { <-a.subscribers }()
+	case a.watchSlots <- struct{}{}:
+		defer func() { <-a.watchSlots }()
 	default:
 		a.backend.Metrics.Refused.Inc()
-		a.answerClusterError(w, fmt.Errorf("%w: %d HTTP connections are in use by watches, "+
+		a.writeClusterError(w, fmt.Errorf("%w: %d HTTP connections are in use by watches, "+
 			"and the rest of limits.connections is reserved for "+
-			"other requests", statemachine.ErrWatchLimit, cap(a.subscribers)), commands.Read)
+			"other requests", statemachine.ErrWatchLimit, cap(a.watchSlots)), commands.Read)
 		return
 	}
-	s := &subscriber{api: a, w: w, r: r, spec: spec, outbox: a.backend.Watches.NewOutbox(), id: f.after}
-	defer s.outbox.Close()
+	s := &watcher{api: a, w: w, r: r, spec: spec, queue: a.backend.Watches.NewOutbox(), id: opts.after}
+	defer s.queue.Close()
 	if a.backend.Guard != nil {
-		ticker := time.NewTicker(rightsPeriod)
+		ticker := time.NewTicker(authCheckInterval)
 		defer ticker.Stop()
-		s.rights = ticker.C
+		s.authCheck = ticker.C
 	}
-	end := time.Now().Add(f.wait)
-	switch first, err := s.subscribe(to); {
+	deadline := time.Now().Add(opts.wait)
+	switch first, err := s.start(target); {
 	case err != nil:
-		s.answerError(err)
-	case f.isStream:
+		s.fail(err)
+	case opts.isStream:
 		s.stream(first)
 	default:
-		s.answerChange(first, end)
+		s.longPoll(first, deadline)
 	}
 }
 
-// subscribe returns the first message, which has as much time as a plain read.
-func (s *subscriber) subscribe(to watch.Subscription) (watch.Message, error) {
-	if err := s.outbox.Subscribe(to); err != nil {
+// start registers the watch and waits for its first message, with the same timeout as a read.
+func (s *watcher) start(target watch.Subscription) (watch.Message, error) {
+	if err := s.queue.Subscribe(target); err != nil {
 		return watch.Message{}, err
 	}
 	m, err := s.next(time.After(s.backend.Config.Limits.RequestTimeout))
 	switch {
-	case err != errTimeUp:
+	case err != errWaitTimeout:
 		return m, err
-	case to.Group.Leader() == 0:
+	case target.Group.Leader() == 0:
 		return m, node.ErrNoLeader
 	}
 	return m, context.DeadlineExceeded
 }
 
-// next waits for a message. It fails with errTimeUp when timeUp delivers; any other error ends the subscriber.
-func (s *subscriber) next(timeUp <-chan time.Time) (watch.Message, error) {
+// next waits for a message. It returns errWaitTimeout when timeout fires. Any other error terminates the watch.
+func (s *watcher) next(timeout <-chan time.Time) (watch.Message, error) {
 	for {
 		if err := s.backend.Guard.Recheck(metrics.PortHTTP, s.r); err != nil {
 			return watch.Message{}, err
 		}
-		if m, ok := s.outbox.Next(); ok {
+		if m, ok := s.queue.Next(); ok {
 			return m, m.Err
 		}
 		select {
-		case <-s.outbox.Wake():
-		case <-s.rights:
-		case <-timeUp:
-			return watch.Message{}, errTimeUp
+		case <-s.queue.Wake():
+		case <-s.authCheck:
+		case <-timeout:
+			return watch.Message{}, errWaitTimeout
 		case <-s.r.Context().Done():
 			return watch.Message{}, s.r.Context().Err()
 		}
 	}
 }
 
-// answerChange serves a long request: it answers with the first answer that the client does not have, or with 204 at end.
-func (s *subscriber) answerChange(m watch.Message, end time.Time) {
-	timeUp := time.After(time.Until(end))
-	isChanged, isAnew := s.id.advance(m)
+// longPoll writes the first response that differs from the client's, or status 204 at the deadline.
+func (s *watcher) longPoll(m watch.Message, deadline time.Time) {
+	timeout := time.After(time.Until(deadline))
+	isChanged, isReset := s.id.advance(m)
 	for !isChanged {
 		var err error
-		if m, err = s.next(timeUp); err == errTimeUp {
+		if m, err = s.next(timeout); err == errWaitTimeout {
 			break
 		}
 		if err != nil {
-			s.answerError(err)
+			s.fail(err)
 			return
 		}
-		isChanged, isAnew = s.id.advance(m)
+		isChanged, isReset = s.id.advance(m)
 	}
-	s.leave()
+	s.stop()
 	s.w.Header().Set(idHeader, s.id.String())
 	if !isChanged {
 		s.w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	if isAnew {
-		s.w.Header().Set(anewHeader, "true")
+	if isReset {
+		s.w.Header().Set(resetHeader, "true")
 	}
-	answerService(s.w, m.Answer.JSON(s.spec.Declaration))
+	writeResponse(s.w, m.Answer.JSON(s.spec.Declaration))
 }
 
-// leave ends the waiting, before an ordinary response is written.
-func (s *subscriber) leave() {
-	s.outbox.Close()
+// stop cancels the watch and renews the write deadline, so that a regular response can be written.
+func (s *watcher) stop() {
+	s.queue.Close()
 	s.server.RenewWriteTime(s.w)
 }
 
-// answerError answers with the error that has ended the subscriber.
-func (s *subscriber) answerError(err error) {
-	s.leave()
+func (s *watcher) fail(err error) {
+	s.stop()
 	status, text := s.failure(err)
 	if status == http.StatusUnauthorized {
 		auth.Challenge(s.w)
 	}
-	answerJSON(s.w, status, text)
+	writeJSON(s.w, status, text)
 }
 
-// failure returns the status and the JSON for an error that has ended the subscriber.
-func (s *subscriber) failure(err error) (status int, text []byte) {
+// failure returns the HTTP status and body for an error that terminated the watch.
+func (s *watcher) failure(err error) (status int, text []byte) {
 	if err == auth.ErrNoAuth {
 		return http.StatusUnauthorized, errorJSON(err.Error())
 	}
 	return s.clusterError(err, commands.Read)
 }
 
-// silenceMax is after how long a stream sends an empty comment, so that proxies keep it open. Confirmations come sooner, unless the
-// election timeout is long.
-const silenceMax = 10 * time.Second
+// keepAliveInterval is how long a stream may be idle before it sends an empty comment, so that proxies keep it open. Progress
+// notifications are more frequent, unless the election timeout is long.
+const keepAliveInterval = 10 * time.Second
 
-// stream serves the subscriber with server-sent events, beginning with the message m.
-func (s *subscriber) stream(m watch.Message) {
-	if answer := m.Answer.JSON(s.spec.Declaration); answer.IsBroken {
-		s.leave()
-		answerService(s.w, answer)
+// stream sends m and all later messages as server-sent events.
+func (s *watcher) stream(m watch.Message) {
+	if response := m.Answer.JSON(s.spec.Declaration); response.ConversionFailed {
+		s.stop()
+		writeResponse(s.w, response)
 		return
 	}
-	end := s.server.Stream(s.w, s.r, s.backend.Config.Limits.RequestTimeout)
-	defer end()
+	finish := s.server.Stream(s.w, s.r, s.backend.Config.Limits.RequestTimeout)
+	defer finish()
 	s.w.Header().Set("Content-Type", eventStreamType)
 	s.w.Header().Set("X-Accel-Buffering", "no") // for nginx
 	if s.r.Method == http.MethodHead {
 		return
 	}
-	silence := time.NewTimer(silenceMax)
-	defer silence.Stop()
-	// A write that has failed makes the flush fail too, so only the flush is checked.
+	keepAlive := time.NewTimer(keepAliveInterval)
+	defer keepAlive.Stop()
+	// A failed write also fails the flush, so only the flush is checked.
 	flush := http.NewResponseController(s.w).Flush
-	for goesOn := s.writeMessage(m); flush() == nil && goesOn; {
-		silence.Reset(silenceMax)
-		switch m, err := s.next(silence.C); err {
+	for isOpen := s.writeMessage(m); flush() == nil && isOpen; {
+		keepAlive.Reset(keepAliveInterval)
+		switch m, err := s.next(keepAlive.C); err {
 		case nil:
-			goesOn = s.writeMessage(m)
-		case errTimeUp:
+			isOpen = s.writeMessage(m)
+		case errWaitTimeout:
 			fmt.Fprint(s.w, ":\n\n")
 		default:
 			_, text := s.failure(err)
 			s.writeEnd(text)
-			goesOn = false
+			isOpen = false
 		}
 	}
 }
 
-// writeMessage writes an answer that the client does not have as an event, and any other message as a comment. It reports whether the
-// stream goes on.
-func (s *subscriber) writeMessage(m watch.Message) (goesOn bool) {
-	isChanged, isAnew := s.id.advance(m)
+// writeMessage writes a changed response as an event, and any other message as a comment. It reports whether the stream stays
+// open.
+func (s *watcher) writeMessage(m watch.Message) (isOpen bool) {
+	isChanged, isReset := s.id.advance(m)
 	if !isChanged {
 		fmt.Fprintf(s.w, ": unchanged at index %d\n\n", m.Index)
 		return true
 	}
-	answer := m.Answer.JSON(s.spec.Declaration)
-	if answer.IsBroken {
-		s.writeEnd(answer.Text)
+	response := m.Answer.JSON(s.spec.Declaration)
+	if response.ConversionFailed {
+		s.writeEnd(response.Text)
 		return false
 	}
-	if isAnew { // without an id: a client that loses its connection before the answer is told again
+	if isReset { // this event has no ID, so it is repeated if the client reconnects before the response
 		s.writeEvent("event: anew", fmt.Appendf(nil, `{"generation":%q}`, m.Generation))
 	}
-	s.writeEvent("id: "+s.id.String(), answer.Text)
+	s.writeEvent("id: "+s.id.String(), response.Text)
 	return true
 }
 
 // writeEnd writes the last event. Its name is not "error", which EventSource uses for a broken connection.
-func (s *subscriber) writeEnd(failure []byte) {
-	s.outbox.Close()
+func (s *watcher) writeEnd(failure []byte) {
+	s.queue.Close()
 	s.writeEvent("event: end", failure)
 }
 
-// writeEvent writes an event with one field besides its data, which is JSON and so has no line break.
-func (s *subscriber) writeEvent(field string, data []byte) {
+// writeEvent writes an event with one additional field. data must be a single line.
+func (s *watcher) writeEvent(field string, data []byte) {
 	fmt.Fprint(s.w, field, "\ndata: ")
-	_, _ = s.w.Write(data) // not through fmt, which would copy what subscribers share
+	_, _ = s.w.Write(data) // fmt would copy the shared buffer for each watcher
 	fmt.Fprint(s.w, "\n\n")
 }

@@ -1,6 +1,5 @@
-// Package backend holds the state and the helpers that the client, HTTP and admin ports share. Every protocol admits a command
-// with [Backend.Validate] or [Backend.CheckSupported], starts it on a [Backend.Group], counts it with [Backend.Observe] and
-// converts an error with [Backend.Failure], so that all of them behave alike.
+// Package backend holds the state and the request handling that the client, HTTP and admin ports share, so that all protocols
+// behave consistently. command.go validates, routes and executes a command, and failure.go converts errors for clients.
 package backend
 
 import (
@@ -28,38 +27,37 @@ import (
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
 
-// FirstGroup is the group that every cluster has. Commands go to it unless the client names another one.
+// FirstGroup exists in every cluster, and is the default group for commands.
 const FirstGroup = 1
 
-// responseBytesMin is the least budget for responses. A low limits.inflight_bytes is meant for commands.
+// responseBytesMin is the minimum response budget, because a low limits.inflight_bytes is intended to limit only commands.
 const responseBytesMin = 16 << 20
 
-// Backend is the state that the ports of a server share. Package server fills it in while it opens; no field changes
-// once it is set.
+// Backend is the state that the ports of a server share. Package server initializes it during startup, and sets each field once.
 type Backend struct {
 	Config    *config.Config
 	Commands  commands.Table
 	Databases int // the number of Redis databases; if 0, SELECT selects a Raft group
 	Logger    *slog.Logger
 	Metrics   *metrics.Metrics
-	Version   string // the version of the binary
+	Version   string
 	Started   time.Time
 	// Memory is the budget of all clients for large commands that are still arriving. The node limits the commands that
 	// have arrived, except that an HTTP request keeps its share until the response, because it may wait for the node.
 	Memory    *socket.Budget
 	Heap      *memory.Monitor     // decides when writes are rejected for lack of memory
 	Responses *inflight.Responses // see HoldResponse
-	Watches   *watch.Hub          // the clients that watch reads
-	PeerRPC   peerrpc.Exchange    // queries peers for their Pub/Sub counts
-	Rollout   rollout.Link        // see package activation
+	Watches   *watch.Hub
+	PeerRPC   peerrpc.Exchange // queries peers for their Pub/Sub counts
+	Rollout   rollout.Link     // see package activation
 
 	// These are set before any port starts.
 	Guard *auth.Guard // nil if authentication is disabled
 	TLS   *auth.TLS
-	// WaitsFor returns the error that holds up the start, such as a port in use, or nil.
-	WaitsFor func() error
+	// StartupBlocker returns the error that is blocking startup, such as a port in use, or nil.
+	StartupBlocker func() error
 
-	// These are set before the ports for clients start. The admin port starts earlier, and uses them once IsOpen is true.
+	// These are set before the client ports start. The admin port starts earlier, and may use them once IsOpen is true.
 	Node           *node.Node // see SetNode
 	DefaultGroup   *node.Group
 	DatabaseLayout DatabaseLayout // nil unless the service was created with server.RESPDatabases
@@ -67,10 +65,10 @@ type Backend struct {
 	phase     atomic.Int32 // see ready.go
 	earlyNode atomic.Pointer[node.Node]
 
-	members  map[uint64]config.Member // of the configuration
+	members  map[uint64]config.Member // the members in the cluster file
 	slow     *metrics.SlowWrites
 	decoding decodingBudget
-	noWait   context.Context // is cancelled
+	noWait   context.Context // already canceled, for non-blocking calls
 }
 
 // DatabaseLayout tracks which numbers identify Redis databases rather than Raft groups. Requests on every port must respect it.
@@ -81,19 +79,19 @@ type DatabaseLayout interface {
 	CreateGroup(ctx context.Context, id uint64) error
 }
 
-// New makes a backend without a node.
+// New creates a backend. The node is set later, by SetNode.
 func New(cfg *config.Config, table commands.Table, databaseCount int, logger *slog.Logger) *Backend {
 	noWait, cancel := context.WithCancel(context.Background())
 	cancel()
 	b := &Backend{
-		Config:    cfg,
-		Commands:  table,
-		Databases: databaseCount,
-		Logger:    logger,
-		Metrics:   metrics.New(table),
-		Version:   BuildVersion(),
-		Started:   time.Now(),
-		WaitsFor:  func() error { return nil },
+		Config:         cfg,
+		Commands:       table,
+		Databases:      databaseCount,
+		Logger:         logger,
+		Metrics:        metrics.New(table),
+		Version:        BuildVersion(),
+		Started:        time.Now(),
+		StartupBlocker: func() error { return nil },
 		// A growing buffer may be twice as large as its command, so one command always fits.
 		Memory:  socket.NewBudget(cfg.Limits.InflightBytes + 4*cfg.Limits.Command),
 		members: make(map[uint64]config.Member),
@@ -127,7 +125,7 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 // ShardCount returns the number of shards, or 0 if the cluster is not sharded.
 func (b *Backend) ShardCount() int { return b.Config.Shards.Count }
 
-// ElectionTimeout returns how long a follower waits for a silent leader.
+// ElectionTimeout returns the Raft election timeout.
 func (b *Backend) ElectionTimeout() time.Duration {
 	return time.Duration(b.Config.Raft.ElectionTicks) * b.Config.Raft.Tick
 }
@@ -140,7 +138,7 @@ func (b *Backend) dispatcher(id uint64) *node.Group {
 	return nil
 }
 
-// MayStart reports whether a group that does not run on this node may be about to: the catalog has it, or may be out of date.
+// MayStart reports whether a group that is not running on this node may start soon, because the catalog lists it or may be stale.
 func (b *Backend) MayStart(id uint64) bool {
 	return b.DefaultGroup.Ready() != nil || slices.Contains(private.Of(b.Node).KnownGroups(), id)
 }
@@ -170,7 +168,7 @@ func (b *Backend) CheckDatabaseLayout(g *node.Group, kind commands.Kind) error {
 // Observer returns the observer for write latencies.
 func (b *Backend) Observer() node.Observer { return b.Metrics.Observer(b.slow) }
 
-// NodeCollector returns a collector for the node, whose log has to be open. groups selects groups; nil = all.
+// NodeCollector returns a metrics collector for the given groups, or for all if groups is nil. The WAL must be open.
 func (b *Backend) NodeCollector(groups []uint64) *metrics.NodeCollector {
 	return &metrics.NodeCollector{Node: b.EarlyNode(), Dir: b.Config.Node.Data, Certificates: b.TLS.Keeper, Groups: groups,
 		Heap: b.Heap}
@@ -195,14 +193,14 @@ func (b *Backend) MemoryStatus() admin.Memory {
 	return m
 }
 
-// CommandBytes is how large a RESP command may be: a value of limits.command bytes, plus room for its key, the name
-// of the command and their lengths.
+// CommandBytes returns the maximum size of an encoded command: limits.command, plus overhead for the key, the command name and
+// their lengths.
 func CommandBytes(c *config.Config) int {
-	const besides, most = 4 << 10, 32 << 20
-	return int(min(c.Limits.Command+besides, most))
+	const overhead, limit = 4 << 10, 32 << 20
+	return int(min(c.Limits.Command+overhead, limit))
 }
 
-// BuildVersion is the version of the module that the program was built from.
+// BuildVersion returns the version of the binary's main module, or else its VCS revision.
 func BuildVersion() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

@@ -19,7 +19,7 @@ import (
 // bad request cannot stop a state machine. If a RESP request names a typed command, Validate converts it to the typed
 // encoding.
 //
-// The errors in this file are sent to clients unchanged, so each starts with an error code.
+// Validation and routing errors are sent to clients unchanged, so each starts with an error code.
 func (b *Backend) Validate(payload []byte, kind commands.Kind, user string) (a commands.Validated, err error) {
 	if a, err = b.decode(payload, user); err != nil && typed.Is(payload) {
 		err = b.upgradingErrorOr(payload, err)
@@ -105,16 +105,16 @@ func (b *Backend) CheckSupportedInLog(spec *commands.Spec, command []byte) error
 		ctx = b.noWait
 	}
 	for _, p := range private.Of(b.Node).CommandMismatches(ctx, spec.Name) {
-		why := "does not support '" + spec.Name + "'"
+		reason := "does not support '" + spec.Name + "'"
 		if p.IsKnown && spec.Declaration != nil {
 			_, args, err := typed.Split(command)
 			if err != nil || value.FitsShape(args, p.Form) == nil {
 				continue
 			}
-			why = "does not support all arguments of '" + spec.Name + "'"
+			reason = "does not support all arguments of '" + spec.Name + "'"
 		}
 		return fmt.Errorf("UPGRADING node %d %s yet; not applied, upgrade that node first", p.Member,
-			why)
+			reason)
 	}
 	return nil
 }
@@ -146,17 +146,17 @@ func (b *Backend) IsSupported(feature string) bool {
 	return len(private.Of(b.Node).CommandMismatches(b.noWait, feature)) == 0
 }
 
-// Route returns the ID of the group that runs an admitted command, which a client has addressed to the group named. On a sharded
-// cluster, groups 0 and 1 stand for the owner of the command's key, and any other group must be that owner. The error is in RESP form.
-func (b *Backend) Route(named uint64, spec *commands.Spec, command []byte) (uint64, error) {
+// Route returns the ID of the group that must run a validated command. On a sharded cluster, a request for group 0 or 1 goes to
+// the shard that owns the command's key, and any other requested group must be that shard.
+func (b *Backend) Route(requested uint64, spec *commands.Spec, command []byte) (uint64, error) {
 	count, d := b.ShardCount(), spec.Declaration
 	switch {
 	case count == 0:
-		return named, nil
-	case d.IsAllShards && named <= FirstGroup:
+		return requested, nil
+	case d.IsAllShards && requested <= FirstGroup:
 		return 0, shard.AllShards(count, d.Name)
 	case d.IsAllShards:
-		return named, nil
+		return requested, nil
 	}
 	slot, err := d.Slot(command)
 	if errors.Is(err, typed.ErrCrossSlot) {
@@ -166,15 +166,15 @@ func (b *Backend) Route(named uint64, spec *commands.Spec, command []byte) (uint
 		return 0, fmt.Errorf("ERR %w", err)
 	}
 	owner := shard.Group(slot, count)
-	if named > FirstGroup && named != owner {
+	if requested > FirstGroup && requested != owner {
 		return 0, shard.WrongShard(owner)
 	}
 	return owner, nil
 }
 
 // GroupFor is like Route, but returns the group itself.
-func (b *Backend) GroupFor(named uint64, spec *commands.Spec, command []byte) (*node.Group, error) {
-	id, err := b.Route(named, spec, command)
+func (b *Backend) GroupFor(requested uint64, spec *commands.Spec, command []byte) (*node.Group, error) {
+	id, err := b.Route(requested, spec, command)
 	if err != nil {
 		return nil, err
 	}
@@ -213,11 +213,11 @@ func (b *Backend) Owns(group uint64, command []byte) bool {
 	return err == nil
 }
 
-// Execute is Do and Observe for an admitted command.
+// Execute runs a validated command with Do, and records its metrics.
 func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (r node.Result, err error) {
-	begun := time.Now()
+	start := time.Now()
 	r, err = Do(ctx, g, command, spec.Kind)
-	b.Observe(g, spec, spec.Kind, r.Answer, err, time.Since(begun))
+	b.Observe(g, spec, spec.Kind, r.Answer, err, time.Since(start))
 	return r, err
 }
 
@@ -247,12 +247,12 @@ func (b *Backend) HoldResponse(kind commands.Kind, bytes int) (release func()) {
 
 // Observe records the metrics of a finished command. It logs a slow write only on a follower; the leader logs slow writes
 // through Observer. spec is nil for a transaction.
-func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind, response []byte, err error, took time.Duration) {
-	b.Metrics.Observe(spec, kind, response, err, took)
-	if kind != commands.Write || !b.slow.IsSlow(took) {
+func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind, response []byte, err error, latency time.Duration) {
+	b.Metrics.Observe(spec, kind, response, err, latency)
+	if kind != commands.Write || !b.slow.IsSlow(latency) {
 		return
 	}
 	if leader := g.Leader(); leader != b.Config.Node.ID {
-		b.slow.LogForwarded(g.ID(), leader, took, err)
+		b.slow.LogForwarded(g.ID(), leader, latency, err)
 	}
 }

@@ -17,10 +17,10 @@ const (
 	largeDecodingBytes = 48 << 20
 )
 
-// decodingBudget bounds the memory for decoding arguments, which can be many times the size of a request. Decoding needs only
-// the CPU, so requests wait for their turn instead of failing.
+// decodingBudget bounds the memory for decoding arguments, which can be many times the size of a request. Decoding never blocks
+// on I/O, so requests queue instead of failing.
 type decodingBudget struct {
-	largestItem int // of the arguments of all commands; see value.Type.LargestItem
+	largestItem int // the maximum value.Type.LargestItem over all argument types
 	// Small requests have their own share, so that they never queue behind large ones.
 	small, large *semaphore.Weighted
 	used         atomic.Int64
@@ -42,7 +42,7 @@ func (b *Backend) ReserveDecoding(size int) (release func()) {
 	return release
 }
 
-// TryReserveDecoding is like ReserveDecoding, but returns socket.ErrNoMemory if ctx ends or the request timeout passes first.
+// TryReserveDecoding is like ReserveDecoding, but returns socket.ErrNoMemory if ctx is done or the request times out first.
 func (b *Backend) TryReserveDecoding(ctx context.Context, size int) (release func(), err error) {
 	return b.decoding.acquire(ctx, size, b.Config.Limits.RequestTimeout)
 }

@@ -14,14 +14,14 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Failure tells a client why its command got no answer from the service. docs/errors.md lists the failures for users.
+// Failure is a cluster error, as opposed to a service error, in the form that clients receive. docs/errors.md lists them all.
 type Failure struct {
 	Status wire.Status
 	Text   string // in RESP form: the first word is the code
 }
 
-// certainFailures has the errors after which the command is certainly not applied.
-var certainFailures = [...]struct {
+// notAppliedFailures lists the errors that guarantee that this attempt was not applied.
+var notAppliedFailures = [...]struct {
 	err error
 	Failure
 }{
@@ -37,7 +37,7 @@ var certainFailures = [...]struct {
 		"CLUSTERDOWN timed out waiting for a leader; not applied, try again"}},
 	{node.ErrOverloaded, Failure{wire.Overloaded,
 		"OVERLOADED too many commands in flight; not applied, try again later"}},
-	{node.ErrWithdrawn, Failure{wire.Behind, // a status that clients of all releases know as not applied
+	{node.ErrWithdrawn, Failure{wire.Behind, // clients of all releases treat this status as not applied
 		"QUEUETIMEOUT the command timed out while it was queued behind earlier ones; not applied, try again later"}},
 	{node.ErrTooLarge, Failure{wire.TooLarge,
 		"TOOLARGE the command exceeds limits.command; not applied"}},
@@ -70,19 +70,19 @@ var certainFailures = [...]struct {
 var notMember = Failure{wire.Closed,
 	"CLOSED this node is not a member of the cluster, see /readyz; not applied, try another node"}
 
-// failureOf translates an error of the node. address gives the client address of a node.
+// failureOf implements Backend.Failure. address returns the client address of a node.
 func failureOf(err error, kind commands.Kind, address func(id uint64) string) Failure {
 	isUnknown := errors.Is(err, node.ErrUnknown) // takes precedence over any error that it wraps
 	isCanceled := errors.Is(err, node.ErrWithdrawn) && errors.Is(err, context.Canceled)
-	if isCanceled && !isUnknown { // a port cancels a call only when its connection ends
+	if isCanceled && !isUnknown { // a port cancels a call only when its connection closes
 		return Failure{wire.Closed, "CLOSED the connection was closed before the command started; not applied"}
 	}
-	for _, f := range certainFailures {
+	for _, f := range notAppliedFailures {
 		if !isUnknown && errors.Is(err, f.err) {
 			return f.Failure
 		}
 	}
-	if errors.Is(err, node.ErrMemoryFull) && !isUnknown { // clients of earlier releases take a new status for an unknown outcome
+	if errors.Is(err, node.ErrMemoryFull) && !isUnknown { // older clients would treat a new status as an unknown outcome
 		return Failure{wire.DiskFull, fmt.Sprintf("MEMORYFULL %s; not applied, reads and commands that free memory still work",
 			strings.TrimPrefix(err.Error(), "node: "))}
 	}
@@ -96,11 +96,11 @@ func failureOf(err error, kind commands.Kind, address func(id uint64) string) Fa
 		return Failure{wire.FollowLimit, fmt.Sprintf("FOLLOWLIMIT %v; not applied, try another node", err)}
 	}
 	if e, ok := errors.AsType[*node.NotLeaderError](err); ok && !isUnknown {
-		ask := "try again"
+		advice := "try again"
 		if a := address(e.Leader); a != "" {
-			ask = "ask " + a
+			advice = "ask " + a
 		}
-		return Failure{wire.NotLeader, "NOTLEADER this node is not the leader; not applied, " + ask}
+		return Failure{wire.NotLeader, "NOTLEADER this node is not the leader; not applied, " + advice}
 	}
 	if kind == commands.Read {
 		return Failure{wire.Unknown, fmt.Sprintf("UNKNOWN the read timed out: %v", err)}
@@ -109,7 +109,7 @@ func failureOf(err error, kind commands.Kind, address func(id uint64) string) Fa
 		fmt.Sprintf("UNKNOWN outcome unknown, the command may have been applied or may be applied later: %v", err)}
 }
 
-// Failure translates an error of the node for a client.
+// Failure converts an error from package node for a client.
 func (b *Backend) Failure(err error, kind commands.Kind) Failure {
 	f := failureOf(err, kind, b.ClientAddress)
 	if strings.HasPrefix(f.Text, "MEMORYFULL") {

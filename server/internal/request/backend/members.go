@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// GetFromMember sends a GET request to the admin port of a member. onBehalfOf is the request that this one is made for, or nil.
+// GetFromMember sends a GET request to a member's admin port. onBehalfOf is the originating request, or nil.
 func (b *Backend) GetFromMember(ctx context.Context, id uint64, address, path string,
 	onBehalfOf *http.Request,
 ) (*http.Response, error) {
@@ -21,7 +21,7 @@ func (b *Backend) GetFromMember(ctx context.Context, id uint64, address, path st
 	return transport.RoundTrip(request)
 }
 
-// NodeMember returns a member of the cluster file as package node knows it.
+// NodeMember converts a configured member to a node.Member.
 func NodeMember(m config.Member) node.Member {
 	return node.Member{ID: m.ID, Address: m.Peer, Client: m.Client, Admin: m.Admin}
 }

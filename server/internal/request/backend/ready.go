@@ -12,11 +12,11 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// The phases of a server, in their order.
+// The lifecycle phases of a server, in order.
 const (
-	starting = iota // only the admin port answers
+	starting = iota // only the admin port is open
 	serving
-	stopping // the ports for clients refuse new commands
+	stopping // the client ports reject new commands
 )
 
 // SetNode sets the node once its log is open, while its groups are still recovering.
@@ -25,19 +25,20 @@ func (b *Backend) SetNode(n *node.Node) {
 	b.earlyNode.Store(n)
 }
 
-// EarlyNode returns the node, or nil while its log is being read. Unlike the field Node it may be used at any time.
+// EarlyNode returns the node, or nil during WAL recovery. Unlike the Node field, it is safe to use during startup.
 func (b *Backend) EarlyNode() *node.Node { return b.earlyNode.Load() }
 
 // MarkServing records that all fields are set and all ports have started.
 func (b *Backend) MarkServing() { b.phase.Store(serving) }
 
-// MarkStopping records that the ports for clients are closing. A server that never opened stays starting.
+// MarkStopping records that the client ports are closing. It has no effect if startup did not complete.
 func (b *Backend) MarkStopping() { b.phase.CompareAndSwap(serving, stopping) }
 
 // IsOpen reports whether the server has finished opening. It stays true when the server stops.
 func (b *Backend) IsOpen() bool { return b.phase.Load() != starting }
 
-// Ready returns nil if this node and all its replicas serve, and otherwise the reason. If only is not 0, it checks that group alone.
+// Ready returns nil if this node and all its replicas can serve requests, and otherwise the reason. If only is not 0, it checks
+// just that group.
 func (b *Backend) Ready(only uint64) error { return b.checkReady(only, false) }
 
 // ReadyForClients is like Ready, but tolerates a faulty shard replica unless another node would serve clients better. A command that
@@ -101,7 +102,7 @@ func (b *Backend) shardsReady(only uint64, tolerateFaults bool) error {
 	return nil
 }
 
-// replicaReady returns the applied index of the local replica of a shard, and the reason why it does not serve.
+// replicaReady returns the applied index of a shard's local replica, and an error if the replica is not ready.
 func (b *Backend) replicaReady(id uint64) (applied uint64, err error) {
 	g := b.Node.Group(id)
 	if g == nil {
@@ -126,9 +127,9 @@ func (b *Backend) groupReady(g *node.Group) error {
 	return nil
 }
 
-// Recovery describes the progress of a server that has not finished opening.
+// Recovery returns an error that describes the progress of startup.
 func (b *Backend) Recovery() error {
-	if err := b.WaitsFor(); err != nil {
+	if err := b.StartupBlocker(); err != nil {
 		return errcode.StartupBlocked.Errorf("cannot start yet: %w", err)
 	}
 	n := b.EarlyNode()
@@ -143,17 +144,17 @@ func (b *Backend) Recovery() error {
 	return errors.New("starting")
 }
 
-// checkOtherGroups returns an error that names a group, other than the first, which this node should serve and does
-// not. It ignores groups that the node is no member of, and groups without a leader: one group without a majority would
-// make every node unready. The first group must have caught up, so that the node knows which groups exist.
+// checkOtherGroups returns an error if a group other than group 1 is not ready. It ignores groups that this node is not a member
+// of. It also ignores leaderless groups, because one lost quorum would otherwise make every node unready. Group 1 must have
+// caught up, so that the catalog is current.
 func (b *Backend) checkOtherGroups() (first error) {
 	groups, count := b.Node.Groups(), 0
-	runs := make(map[uint64]bool, len(groups))
+	running := make(map[uint64]bool, len(groups))
 	for _, g := range groups {
-		runs[g.ID()] = true
+		running[g.ID()] = true
 	}
-	for _, id := range private.Of(b.Node).KnownGroups() { // after Groups, so that a group that is removed meanwhile does not count
-		if runs[id] {
+	for _, id := range private.Of(b.Node).KnownGroups() { // read after Groups, to exclude concurrently removed groups
+		if running[id] {
 			continue
 		}
 		count++
@@ -177,7 +178,6 @@ func (b *Backend) checkOtherGroups() (first error) {
 	return first
 }
 
-// notStarted is the error for a group of the cluster that does not run on this node yet.
 func (b *Backend) notStarted(group uint64) error {
 	if err := b.Node.StartErrors()[group]; err != nil {
 		return fmt.Errorf("group %d could not be started: %w", group, err)
@@ -185,9 +185,9 @@ func (b *Backend) notStarted(group uint64) error {
 	return fmt.Errorf("group %d is starting", group)
 }
 
-// isExternal reports whether the reason why a group does not serve lies outside of this node.
+// isExternal reports whether a readiness error has a cause outside this node.
 func isExternal(err error) bool {
-	if errors.Is(err, node.ErrRejoining) { // which may be ErrRefused too
+	if errors.Is(err, node.ErrRejoining) { // checked first, because it may also match ErrRefused
 		return false
 	}
 	for _, reason := range []error{node.ErrNotAdded, node.ErrRemoved, node.ErrRefused,

@@ -12,12 +12,12 @@ import (
 
 var errNotMounted = errors.New("not mounted")
 
-// CheckMounted returns an error if the data directory has no log and is on a file system that the machine is configured
-// to mount and has not mounted. A node that began a log there would look as if it had lost its disk, or serve an empty
-// state if it is the only member, and the mount would later hide what it has written.
+// CheckMounted returns an error if the data directory has no WAL and belongs on a file system that is configured but not mounted.
+// A node that created a WAL there would appear to have lost its disk, or serve an empty state if it is the only member. The mount
+// would later hide its data.
 //
-// An existing log is always accepted, because the machine's configuration may be out of date. So is everything on a
-// system without /proc, and if w does not wait. root is the root directory of the machine.
+// An existing WAL is always accepted, because the mount configuration may be outdated. The check is skipped on systems without
+// /proc, and if waiting is disabled. root is the host's root directory.
 func (w *Waiter) CheckMounted(root fs.FS, dataDir string) error {
 	if w == nil || w.Limit == 0 {
 		return nil
@@ -27,18 +27,18 @@ func (w *Waiter) CheckMounted(root fs.FS, dataDir string) error {
 		return nil
 	}
 	if !filepath.IsAbs(logDir) {
-		work, err := os.Getwd()
+		workDir, err := os.Getwd()
 		if err != nil {
-			return nil // nothing is known
+			return nil // the path cannot be resolved, so skip the check
 		}
-		if isHidden(work) {
+		if isShadowed(workDir) {
 			return fmt.Errorf("server: data directory %s has no log, and a file system was mounted over the working directory "+
-				"%s: change to that directory again, and start the node there", dataDir, work)
+				"%s: change to that directory again, and start the node there", dataDir, workDir)
 		}
-		logDir = filepath.Join(resolve(work), logDir)
+		logDir = filepath.Join(resolve(workDir), logDir)
 	}
 	logDir = resolve(logDir)
-	nearest := "" // the mount point of the file system that would get the log
+	nearest := "" // the innermost active mount point that contains logDir
 	for _, point := range mountPoints(root, "proc/self/mounts") {
 		if contains(point, logDir) && len(point) > len(nearest) {
 			nearest = point
@@ -56,11 +56,11 @@ func (w *Waiter) CheckMounted(root fs.FS, dataDir string) error {
 	return nil
 }
 
-// isHidden reports whether the name of the working directory now leads to another directory, or to none.
-func isHidden(work string) bool {
-	own, ownErr := os.Stat(".")
-	named, err := os.Stat(work)
-	return ownErr == nil && (errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(own, named))
+// isShadowed reports whether the path of the working directory no longer resolves to that directory.
+func isShadowed(workDir string) bool {
+	current, currentErr := os.Stat(".")
+	byPath, err := os.Stat(workDir)
+	return currentErr == nil && (errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(current, byPath))
 }
 
 // mount is a mount point, and the file that configures it.
@@ -83,21 +83,20 @@ func configuredMounts(root fs.FS) (mounts []mount) {
 	return mounts
 }
 
-// mountPoints returns the second column of a file in the format of fstab, except for file systems that are only mounted
-// on request.
+// mountPoints returns the mount points in an fstab-formatted file, except those marked noauto.
 func mountPoints(root fs.FS, file string) (points []string) {
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 	for _, line := range lines(root, file) {
 		fields := strings.Fields(line)
-		onRequest := len(fields) > 3 && slices.Contains(strings.Split(fields[3], ","), "noauto")
-		if len(fields) > 1 && !onRequest {
+		isNoAuto := len(fields) > 3 && slices.Contains(strings.Split(fields[3], ","), "noauto")
+		if len(fields) > 1 && !isNoAuto {
 			points = append(points, unescape.Replace(fields[1]))
 		}
 	}
 	return points
 }
 
-// lines returns the lines of a file that are not comments. A file that cannot be read has none.
+// lines returns the non-comment lines of a file. An unreadable file is treated as empty.
 func lines(root fs.FS, file string) []string {
 	text, _ := fs.ReadFile(root, file)
 	all := strings.Split(string(text), "\n")

@@ -1,6 +1,5 @@
-// Package boot lets a starting server wait for what a machine may not have ready yet: a port, an address, a name, a
-// certificate, a mounted disk. [Waiter] repeats one step of the start, and temporary.go decides for which errors.
-// docs/deploy.md is the manual.
+// Package boot retries startup steps whose resources may not be available while the host boots: ports, addresses, DNS names,
+// certificates and mounted disks. See docs/deploy.md.
 package boot
 
 import (
@@ -22,32 +21,31 @@ import (
 )
 
 const (
-	retryPeriod = 250 * time.Millisecond
-	logPeriod   = 15 * time.Second // between two lines about one step
+	retryInterval = 250 * time.Millisecond
+	logInterval   = 15 * time.Second
 )
 
-// ErrStopped is returned by [Waiter.Do] when its context ends during the wait.
+// ErrStopped is returned by [Waiter.Do] if its context is canceled during the wait.
 var ErrStopped = errors.New("server: stopped while waiting to start")
 
-// Waiter runs the steps of a start, one at a time. A nil Waiter tries each step once.
+// Waiter retries startup steps, one at a time. A nil Waiter tries each step once.
 //
-// The wait is bounded because some things reach only a new process, such as a changed environment or a volume that is
-// mounted outside its container. The supervisor starts that process.
+// The wait is bounded because some fixes take effect only when the supervisor restarts the process, such as a changed environment
+// or a volume mounted outside the container.
 type Waiter struct {
-	Limit  time.Duration // for each step
+	Limit  time.Duration // the timeout for each step
 	Logger *slog.Logger
 
 	reason atomic.Pointer[error]
 }
 
-// Do repeats step while it fails with a temporary error, and returns its last error. A step that fails must leave
-// nothing open.
+// Do retries step while it fails with a temporary error, and returns its last error. A failed step must release its resources.
 func (w *Waiter) Do(ctx context.Context, step func() error) error {
 	if w == nil {
 		return step()
 	}
 	defer w.reason.Store(nil)
-	var begun, logged time.Time // monotonic, so setting the clock does not end the wait
+	var start, lastLog time.Time // monotonic, so clock changes do not affect the timeout
 	for {
 		err := step()
 		if err == nil || !isTemporary(err) {
@@ -56,28 +54,28 @@ func (w *Waiter) Do(ctx context.Context, step func() error) error {
 		if ctx.Err() != nil {
 			return ErrStopped
 		}
-		if begun.IsZero() {
-			begun = time.Now()
+		if start.IsZero() {
+			start = time.Now()
 		}
-		left := w.Limit - time.Since(begun)
-		if left <= 0 {
+		remaining := w.Limit - time.Since(start)
+		if remaining <= 0 {
 			return err
 		}
 		w.reason.Store(&err)
-		if time.Since(logged) >= logPeriod {
-			// An error, so that every level of the log shows why the program seems to hang.
-			w.Logger.Error("cannot start yet, trying again", "error", err, "gives_up_in", left.Round(time.Second).String())
-			logged = time.Now()
+		if time.Since(lastLog) >= logInterval {
+			// Log at error level, so that the reason for the delay is never filtered out.
+			w.Logger.Error("cannot start yet, trying again", "error", err, "gives_up_in", remaining.Round(time.Second).String())
+			lastLog = time.Now()
 		}
 		select {
-		case <-time.After(min(left, retryPeriod)):
+		case <-time.After(min(remaining, retryInterval)):
 		case <-ctx.Done():
 			return ErrStopped
 		}
 	}
 }
 
-// Reason returns the error of the step that is being repeated, or nil. It may be called from any goroutine.
+// Reason returns the error of the step that is being retried, or nil. It is safe for concurrent use.
 func (w *Waiter) Reason() error {
 	if w == nil {
 		return nil
@@ -88,28 +86,27 @@ func (w *Waiter) Reason() error {
 	return nil
 }
 
-// Windows has its own numbers for the errors of sockets.
+// Windows uses different error numbers for sockets.
 const (
 	wsaAddressInUse        = syscall.Errno(10048)
 	wsaAddressNotAvailable = syscall.Errno(10049)
 )
 
-// isTemporary reports whether an error of the start may go away while the machine boots, without a person's help.
-// Unknown errors do not.
+// isTemporary reports whether a startup error may resolve itself while the host boots. Unknown errors are treated as permanent.
 func isTemporary(err error) bool {
 	if e, ok := errors.AsType[*config.Error](err); ok {
 		return !slices.ContainsFunc(e.Problems, func(p config.Problem) bool { return !isTemporary(p.Err) && !isEmpty(p.File) })
 	}
 	if p, ok := errors.AsType[*certs.Problem](err); ok {
-		// The files are replaced one by one, an agent renews them, and the clock may not be set yet.
+		// The files may be in the middle of a rotation or renewal, or the clock may not be set yet.
 		return !p.WrongName
 	}
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
 		return true
 	}
-	if _, ok := errors.AsType[*net.OpError](err); ok { // not fs.ErrPermission: a privileged port stays privileged
+	if _, ok := errors.AsType[*net.OpError](err); ok { // fs.ErrPermission is permanent here: it indicates a privileged port
 		return isAny(err, syscall.EADDRINUSE, syscall.EADDRNOTAVAIL, wsaAddressInUse, wsaAddressNotAvailable,
-			syscall.ENODEV) // the interface of a link-local address
+			syscall.ENODEV) // the interface of a link-local address does not exist yet
 	}
 	return isAny(err, fs.ErrNotExist, fs.ErrPermission, syscall.EROFS, syscall.ENOSPC, errNotMounted, wal.ErrLocked,
 		wal.ErrDiskFull, auth.ErrOwnToken)

@@ -51,7 +51,7 @@ func TestWaitEnds(t *testing.T) {
 			if took := time.Since(begun); !errors.Is(err, c.err) || took != c.want || w.Reason() != nil {
 				t.Errorf("%v: Do returns %v after %v, want %v; the reason is still %v", c.err, err, took, c.want, w.Reason())
 			}
-			if lines, want := strings.Count(log.String(), "\n"), int(c.want/logPeriod); lines != want {
+			if lines, want := strings.Count(log.String(), "\n"), int(c.want/logInterval); lines != want {
 				t.Errorf("%v: %d lines in the log, want %d", c.err, lines, want)
 			}
 		})

@@ -22,7 +22,7 @@ const (
 	fileFormat = 1
 )
 
-// binariesMax limits the binaries that are remembered per group.
+// binariesMax limits the number of binary IDs stored per group.
 const binariesMax = 16
 
 var errMalformed = errors.New("the file is corrupt or has an unsupported format")

@@ -59,7 +59,7 @@ type Recorder struct {
 	running sync.WaitGroup
 
 	// These fields belong to the background goroutine, and to Close after Stop.
-	size      int64 // of the file after the last flush
+	size      int64 // size of the file after the last flush
 	compacted int64 // size of the file after the last compaction
 	isFailing bool  // the last flush failed
 
@@ -99,7 +99,7 @@ func (r *Recorder) NewHook(group uint64) *Hook {
 	return h
 }
 
-// Stop ends the background goroutine. Call it before closing the node. r may be nil.
+// Stop stops the background goroutine. Call it before closing the node. r may be nil.
 func (r *Recorder) Stop() {
 	if r != nil {
 		r.cancel()

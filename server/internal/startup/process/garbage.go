@@ -9,32 +9,31 @@ import (
 	"time"
 )
 
-// Go's garbage collector lets a heap grow to twice its live size. That is a lot for a state of gigabytes, so a node
-// allows less garbage. The collector then runs more often, and each run takes time in proportion to the memory that can
-// have pointers. Where there is little of that, as in a state of large strings, garbageMin is enough. Otherwise there
-// may be as much garbage as there is such memory, up to garbageMax or a tenth of the heap.
+// By default, Go lets the heap grow to twice its live size, which is wasteful for a state of several gigabytes. A node lowers
+// GOGC instead, at the cost of more frequent collections. The cost of a collection is proportional to the scannable heap, so the
+// allowed garbage equals that size: at least garbageMin, and at most the larger of garbageMax and a tenth of the live heap.
 const (
-	garbageMin    = 96 << 20
-	garbageMax    = 192 << 20
-	garbagePeriod = time.Second // between two adjustments
+	garbageMin   = 96 << 20
+	garbageMax   = 192 << 20
+	tuneInterval = time.Second
 )
 
-// LimitHeap has the garbage collector keep the process within a limit in bytes, unless that is 0 or the runtime has a limit
-// already. A tenth is left for memory that the runtime does not count, such as the program and mapped files.
+// LimitHeap sets the runtime's soft memory limit, unless limit is 0 or a limit is already set. It reserves a tenth for memory
+// that the runtime does not count, such as the binary and mapped files.
 func LimitHeap(limit int64) {
 	if limit != 0 && debug.SetMemoryLimit(-1) == math.MaxInt64 {
 		debug.SetMemoryLimit(limit / 10 * 9)
 	}
 }
 
-// BoundGarbage adapts the garbage collector to the heap until ctx ends, unless the environment sets GOGC.
-func BoundGarbage(ctx context.Context) {
+// TuneGC periodically adjusts the GC target to the heap size until ctx is done. It does nothing if GOGC is set.
+func TuneGC(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
 	heap := []runtimemetrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
-	before := 100
-	ticker := time.NewTicker(garbagePeriod)
+	current := 100
+	ticker := time.NewTicker(tuneInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -43,16 +42,15 @@ func BoundGarbage(ctx context.Context) {
 			return
 		}
 		runtimemetrics.Read(heap)
-		if percent := garbagePercent(heap[0].Value.Uint64(), heap[1].Value.Uint64()); percent != before {
+		if percent := garbagePercent(heap[0].Value.Uint64(), heap[1].Value.Uint64()); percent != current {
 			debug.SetGCPercent(percent)
-			before = percent
+			current = percent
 		}
 	}
 }
 
-// garbagePercent returns how much garbage there may be, in percent of the live heap. pointers is the size of the memory
-// that can have pointers.
-func garbagePercent(live, pointers uint64) int {
-	garbage := max(garbageMin, min(pointers, max(garbageMax, live/10)))
+// garbagePercent returns the GOGC value for the given live and scannable heap sizes.
+func garbagePercent(live, scannable uint64) int {
+	garbage := max(garbageMin, min(scannable, max(garbageMax, live/10)))
 	return int(min(100, max(1, 100*garbage/max(1, live))))
 }

@@ -12,46 +12,46 @@ import (
 	"github.com/connectraft/connect/config"
 )
 
-// Printing must not block the program: the reader of its stdout or stderr may hang for hours. The log has a queue
-// (package logqueue). unblockOutput covers what the service, libraries and a panicking runtime print.
+// Output must not block the process, because the reader of stdout or stderr may hang indefinitely. Package logqueue protects the
+// logger, and LogOutput protects direct writes by the service, libraries and the runtime.
 
-// outputTime is how long the last message of a program waits for its reader.
-const outputTime = 2 * time.Second
+// outputTimeout limits how long a final message can delay the exit of the process.
+const outputTimeout = 2 * time.Second
 
-// TimeoutWriter gives up on a write after outputTime, and on all later ones. It is for one goroutine.
+// TimeoutWriter fails a write that takes longer than outputTimeout, and all later writes. It is not safe for concurrent use.
 type TimeoutWriter struct {
 	io.Writer
-	gaveUp bool
+	timedOut bool
 }
 
-var errUnread = errors.New("server: timed out writing output")
+var errOutputTimeout = errors.New("server: timed out writing output")
 
 func (w *TimeoutWriter) Write(p []byte) (int, error) {
-	if w.gaveUp {
-		return 0, errUnread
+	if w.timedOut {
+		return 0, errOutputTimeout
 	}
 	type result struct {
 		n   int
 		err error
 	}
 	done, copied := make(chan result, 1), append([]byte(nil), p...)
-	go func() { // it ends with the process, at the latest
+	go func() { // may stay blocked until the process exits
 		n, err := w.Writer.Write(copied)
 		done <- result{n, err}
 	}()
 	select {
 	case r := <-done:
 		return r.n, r.err
-	case <-time.After(outputTime):
-		w.gaveUp = true
-		return 0, errUnread
+	case <-time.After(outputTimeout):
+		w.timedOut = true
+		return 0, errOutputTimeout
 	}
 }
 
 // NewLogHandler returns a handler with the configured format, and sets level to the configured level. Later changes of
 // level take effect.
 func NewLogHandler(w io.Writer, o config.Output, level *slog.LevelVar) slog.Handler {
-	if l, ok := ParseLevel(o.Level); ok { // else it is the default
+	if l, ok := ParseLevel(o.Level); ok { // otherwise keep the default
 		level.Set(l)
 	}
 	options := &slog.HandlerOptions{Level: level}
@@ -62,7 +62,7 @@ func NewLogHandler(w io.Writer, o config.Output, level *slog.LevelVar) slog.Hand
 	return slog.NewTextHandler(w, options)
 }
 
-// addressAsText makes JSON show a socket address as one string.
+// addressAsText logs a net.Addr as a string instead of a JSON object.
 func addressAsText(_ []string, a slog.Attr) slog.Attr {
 	if address, ok := a.Value.Any().(net.Addr); ok {
 		a.Value = slog.StringValue(address.String())
@@ -70,10 +70,10 @@ func addressAsText(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// ParseLevel accepts only the names that the configuration allows, which are fewer than slog accepts.
-func ParseLevel(word string) (level slog.Level, ok bool) {
+// ParseLevel parses a log level. It accepts only the names that are valid in the configuration, a subset of slog's.
+func ParseLevel(name string) (level slog.Level, ok bool) {
 	levels := []slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError}
-	i := slices.IndexFunc(levels, func(l slog.Level) bool { return LevelWord(l) == word })
+	i := slices.IndexFunc(levels, func(l slog.Level) bool { return LevelWord(l) == name })
 	if i < 0 {
 		return 0, false
 	}

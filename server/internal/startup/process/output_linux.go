@@ -7,12 +7,13 @@ import (
 	"syscall"
 )
 
-// unblockOutput makes writes to stdout and stderr drop what a pipe, a terminal or a socket has no room for. Otherwise a
-// hanging reader would block a service that prints in Apply, and keep a panicking program from ending.
+// LogOutput makes stdout and stderr non-blocking, so that writes are dropped when their buffer is full. Otherwise a stalled
+// reader would block a service that prints in Apply, and keep a panicking process from exiting. It returns a blocking duplicate
+// of stderr for the logger.
 func LogOutput() *os.File {
-	signal.Ignore(syscall.SIGTTOU) // "stty tostop" would stop a node in the background at its next line
+	signal.Ignore(syscall.SIGTTOU) // with "stty tostop", any output would suspend a background process
 	for _, fd := range []int{syscall.Stdout, syscall.Stderr} {
-		unblock(fd)
+		setNonblocking(fd)
 	}
 	// Unlike os.Stderr, a file created from a non-blocking descriptor uses the runtime's poller, so its writes wait.
 	fd, err := fcntl(syscall.Stderr, syscall.F_DUPFD_CLOEXEC, 3)
@@ -22,9 +23,9 @@ func LogOutput() *os.File {
 	return os.NewFile(uintptr(fd), "/dev/stderr")
 }
 
-// unblock makes one descriptor non-blocking. It reopens a pipe or terminal, because other processes may share it and
-// must not be affected. A socket, which systemd gives each service, cannot be reopened. A file needs nothing.
-func unblock(fd int) {
+// setNonblocking makes a descriptor non-blocking. Pipes and terminals are reopened, so that other processes that share them are
+// unaffected. Sockets, which systemd uses, cannot be reopened. Regular files are left unchanged.
+func setNonblocking(fd int) {
 	var s syscall.Stat_t
 	if err := syscall.Fstat(fd, &s); err != nil {
 		return
@@ -37,20 +38,20 @@ func unblock(fd int) {
 		if err != nil {
 			return
 		}
-		own, err := syscall.Open("/proc/self/fd/"+strconv.Itoa(fd),
+		reopened, err := syscall.Open("/proc/self/fd/"+strconv.Itoa(fd),
 			mode&syscall.O_ACCMODE|syscall.O_NONBLOCK|syscall.O_NOCTTY|syscall.O_CLOEXEC, 0)
 		if err != nil {
-			return // of another user, or without a reader
+			return // it belongs to another user, or has no reader
 		}
-		_, _ = fcntl(own, setPipeSize, pipeBytes) // not for terminals
-		_ = syscall.Dup3(own, fd, 0)
-		_ = syscall.Close(own)
+		_, _ = fcntl(reopened, setPipeSize, pipeBytes) // fails harmlessly for terminals
+		_ = syscall.Dup3(reopened, fd, 0)
+		_ = syscall.Close(reopened)
 	}
 }
 
 const (
 	setPipeSize = 1031    // F_SETPIPE_SZ
-	pipeBytes   = 1 << 20 // holds the stacks of a panic; the most that any user may ask for
+	pipeBytes   = 1 << 20 // fits a panic's stack traces, and is the maximum for unprivileged users
 )
 
 func fcntl(fd, command, argument int) (int, error) {

@@ -4,5 +4,5 @@ package process
 
 import "os"
 
-// unblockOutput does nothing: this system cannot reopen a pipe, and other processes may share it.
+// LogOutput returns stderr unchanged. This platform cannot reopen a pipe, so making it non-blocking would affect other processes.
 func LogOutput() *os.File { return os.Stderr }

@@ -1,5 +1,5 @@
-// Package process sets up the process of a program that calls server.Main: its signals, its output, its log and its
-// garbage collector. A program that embeds a server keeps its own settings.
+// Package process configures signal handling, output, logging and garbage collection for server.Main. An embedded server leaves
+// these process-wide settings unchanged.
 package process
 
 import (
@@ -13,18 +13,15 @@ import (
 	"time"
 )
 
-// UntilStopped returns a context that ends with the first SIGTERM or SIGINT. No other signal that a
-// terminal, a service manager or a log reader causes ends the node by accident:
+// HandleSignals returns a context that is canceled by the first SIGTERM or SIGINT. It also prevents accidental termination:
 //
-//   - SIGHUP, from a terminal that closes or a "reload" that there is nothing for, does nothing.
-//   - SIGPIPE, when the reader of stdout or stderr has ended, does nothing.
-//   - SIGTERM and SIGINT often come twice, from the terminal and from a parent that passes them on, or
-//     from an impatient script. Only one that comes later than twiceTime ends the process at once.
-//   - SIGQUIT ends the process with the stacks of all goroutines, as in every Go program, and does not
-//     wait for ever for a reader.
+//   - SIGHUP (a closed terminal or a reload request) and SIGPIPE (a closed output pipe) are ignored.
+//   - SIGTERM and SIGINT often arrive twice, for example from both the terminal and the parent process. A second signal
+//     terminates the process only after duplicateSignalWindow.
+//   - SIGQUIT prints all goroutine stacks and exits, as usual in Go, but does not block on a stalled reader.
 //
-// It is called once, before anything is started, and watches until the process ends.
-func UntilStopped(stderr io.Writer) context.Context {
+// Call it once, before startup. The handler runs until the process exits.
+func HandleSignals(stderr io.Writer) context.Context {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE, syscall.SIGQUIT)
@@ -32,14 +29,14 @@ func UntilStopped(stderr io.Writer) context.Context {
 		for s := range signals {
 			switch s {
 			case syscall.SIGQUIT:
-				signal.Reset(s) // the next one does not need this goroutine
+				signal.Reset(s) // a second SIGQUIT must work even if this goroutine blocks
 				_, _ = fmt.Fprintln(stderr, "SIGQUIT: quit")
 				_ = pprof.Lookup("goroutine").WriteTo(stderr, 2)
-				os.Exit(2) // as Go's own handler of the signal does
+				os.Exit(2) // the exit code of Go's default handler
 			case os.Interrupt, syscall.SIGTERM:
 				if ctx.Err() == nil {
 					cancel(fmt.Errorf("%v signal received", s))
-					time.AfterFunc(twiceTime, func() { signal.Reset(os.Interrupt, syscall.SIGTERM) })
+					time.AfterFunc(duplicateSignalWindow, func() { signal.Reset(os.Interrupt, syscall.SIGTERM) })
 				}
 			}
 		}
@@ -47,5 +44,5 @@ func UntilStopped(stderr io.Writer) context.Context {
 	return ctx
 }
 
-// twiceTime is the time within which two signals to stop count as one.
-const twiceTime = time.Second
+// duplicateSignalWindow is the period during which repeated termination signals are ignored.
+const duplicateSignalWindow = time.Second

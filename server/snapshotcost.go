@@ -8,9 +8,9 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// logFreezes logs which fields of the state slow down snapshots: once for all groups, and again when a group falls back to blocking
+// logSnapshotCosts logs which fields of the state slow down snapshots: once for all groups, and again when a group falls back to blocking
 // snapshots.
-func (s *Server) logFreezes(group uint64, machine statemachine.Machine) {
+func (s *Server) logSnapshotCosts(group uint64, machine statemachine.Machine) {
 	m, ok := machine.(interface{ Freezer() *value.Freezer })
 	if !ok || m.Freezer() == nil {
 		return

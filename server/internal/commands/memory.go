@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/internal/typed/block"
 )
 
-// Frees reports whether an encoded write is accepted while memory is short: it is declared to free memory, or is a transaction of such
-// writes and reads, or is a tick, which lets data expire.
+// Frees reports whether an encoded write is accepted at the memory limit. That applies to writes declared with Frees, to
+// transactions with no other writes, and to ticks, which expire data.
 func (t Table) Frees(command []byte) bool {
 	if block.Is(command) {
 		b, err := block.Parse(command)

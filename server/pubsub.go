@@ -88,8 +88,8 @@ func MatchGlob(pattern, text string) bool { return pubsub.Matches(pattern, text)
 
 // newPubSubHook connects a state to the hub. It returns nil if the state is neither a Publisher nor an Invalidator.
 func newPubSubHook(hub *pubsub.Hub, group uint64, state any) *pubsub.Source {
-	if n, ok := state.(*numbered); ok {
-		state = n.machine
+	if a, ok := state.(*databaseAdapter); ok {
+		state = a.machine
 	}
 	publisher, isPublisher := state.(Publisher)
 	invalidator, isInvalidator := state.(Invalidator)

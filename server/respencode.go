@@ -14,31 +14,30 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// answerDepthMax bounds the nesting of answers, because pointers may form a cycle.
-const answerDepthMax = 1000
+// maxResponseDepth limits the nesting of responses, because pointers may form a cycle.
+const maxResponseDepth = 1000
 
-// appendOther appends an answer of a type that appendAnswer does not know by name.
-func appendOther(dst []byte, v resp.Version, answer any) ([]byte, bool) {
-	w := answerWriter{version: v}
-	dst = w.append(dst, reflect.ValueOf(answer))
+// appendByReflection uses reflection to encode a response whose type has no fast path.
+func appendByReflection(dst []byte, v resp.Version, response any) ([]byte, bool) {
+	w := responseEncoder{version: v}
+	dst = w.append(dst, reflect.ValueOf(response))
 	return dst, !w.failed
 }
 
-// answerWriter writes values by their kinds.
-type answerWriter struct {
+type responseEncoder struct {
 	version resp.Version
 	depth   int
-	failed  bool // a value has no form
+	failed  bool // set if a value cannot be encoded in RESP
 }
 
-func (w *answerWriter) append(dst []byte, v reflect.Value) []byte {
-	if w.depth >= answerDepthMax || !v.IsValid() {
+func (w *responseEncoder) append(dst []byte, v reflect.Value) []byte {
+	if w.depth >= maxResponseDepth || !v.IsValid() {
 		w.failed = w.failed || v.IsValid()
 		return w.version.AppendNull(dst)
 	}
 	w.depth++
 	defer func() { w.depth-- }()
-	if text, ok := w.special(dst, v); ok {
+	if text, ok := w.appendSpecial(dst, v); ok {
 		return text
 	}
 	switch v.Kind() {
@@ -57,18 +56,18 @@ func (w *answerWriter) append(dst []byte, v reflect.Value) []byte {
 	case reflect.Interface, reflect.Pointer:
 		return w.append(dst, v.Elem()) // the Elem of nil is invalid, and becomes null
 	case reflect.Slice, reflect.Array:
-		return w.list(dst, v)
+		return w.appendList(dst, v)
 	case reflect.Map:
-		return w.entries(dst, v)
+		return w.appendMap(dst, v)
 	case reflect.Struct:
-		return w.fields(dst, v)
+		return w.appendStruct(dst, v)
 	}
 	w.failed = true
 	return dst
 }
 
-// special appends a value whose type decides its form, whatever its kind.
-func (w *answerWriter) special(dst []byte, v reflect.Value) (_ []byte, ok bool) {
+// appendSpecial encodes the types that have a dedicated encoding, such as time.Time. It reports false for other types.
+func (w *responseEncoder) appendSpecial(dst []byte, v reflect.Value) (_ []byte, ok bool) {
 	if !v.CanInterface() || v.Kind() == reflect.Pointer && v.IsNil() || v.Kind() == reflect.Interface {
 		return dst, false
 	}
@@ -94,7 +93,7 @@ func (w *answerWriter) special(dst []byte, v reflect.Value) (_ []byte, ok bool) 
 	return dst, false
 }
 
-func (w *answerWriter) list(dst []byte, v reflect.Value) []byte {
+func (w *responseEncoder) appendList(dst []byte, v reflect.Value) []byte {
 	if v.Kind() == reflect.Slice && v.IsNil() && v.Type().Elem().Kind() == reflect.Uint8 {
 		return w.version.AppendNull(dst)
 	}
@@ -110,9 +109,9 @@ func (w *answerWriter) list(dst []byte, v reflect.Value) []byte {
 	return dst
 }
 
-// entries appends a map sorted by the bytes of its keys, because all nodes have to give the same answer. A map to
-// struct{} is a set.
-func (w *answerWriter) entries(dst []byte, v reflect.Value) []byte {
+// appendMap sorts a map by its encoded keys, because all replicas must return the same response. A map to struct{} is encoded as
+// a set.
+func (w *responseEncoder) appendMap(dst []byte, v reflect.Value) []byte {
 	type entry struct {
 		key   []byte
 		value reflect.Value
@@ -137,8 +136,8 @@ func (w *answerWriter) entries(dst []byte, v reflect.Value) []byte {
 	return dst
 }
 
-// fields appends a struct as a map, with the names that JSON has too.
-func (w *answerWriter) fields(dst []byte, v reflect.Value) []byte {
+// appendStruct encodes a struct as a map, with the same field names as in JSON.
+func (w *responseEncoder) appendStruct(dst []byte, v reflect.Value) []byte {
 	w.failed = w.failed || v.NumField() == 0
 	dst = w.version.AppendMap(dst, v.NumField())
 	for i := 0; i < v.NumField() && !w.failed; i++ {
@@ -153,9 +152,9 @@ func (w *answerWriter) fields(dst []byte, v reflect.Value) []byte {
 
 func isEmpty(t reflect.Type) bool { return t.Kind() == reflect.Struct && t.NumField() == 0 }
 
-// answerProblem names the part of a type that has no RESP form; "" = there is none. The contents of an interface can be
-// checked only in an answer. seen has the enclosing types, to end recursion.
-func answerProblem(t reflect.Type, seen []reflect.Type) string {
+// findUnencodable describes the part of t that cannot be encoded in RESP, or returns "". Interface values can be checked only at
+// run time. seen lists the enclosing types, to terminate on recursive types.
+func findUnencodable(t reflect.Type, seen []reflect.Type) string {
 	for _, special := range []reflect.Type{reflect.TypeFor[error](), reflect.TypeFor[encoding.TextMarshaler]()} {
 		if t.Implements(special) {
 			return ""
@@ -169,12 +168,12 @@ func answerProblem(t reflect.Type, seen []reflect.Type) string {
 	case reflect.Chan, reflect.Func, reflect.Complex64, reflect.Complex128, reflect.Uintptr, reflect.UnsafePointer:
 		return t.String()
 	case reflect.Map:
-		if problem := answerProblem(t.Key(), seen); problem != "" || isEmpty(t.Elem()) {
+		if problem := findUnencodable(t.Key(), seen); problem != "" || isEmpty(t.Elem()) {
 			return problem
 		}
-		return answerProblem(t.Elem(), seen)
+		return findUnencodable(t.Elem(), seen)
 	case reflect.Pointer, reflect.Slice, reflect.Array:
-		return answerProblem(t.Elem(), seen)
+		return findUnencodable(t.Elem(), seen)
 	case reflect.Struct:
 		if isEmpty(t) {
 			return fmt.Sprintf("%v without fields", t)
@@ -183,7 +182,7 @@ func answerProblem(t reflect.Type, seen []reflect.Type) string {
 			if !f.IsExported() {
 				return fmt.Sprintf("%v with the unexported field %s", t, f.Name)
 			}
-			if problem := answerProblem(f.Type, seen); problem != "" {
+			if problem := findUnencodable(f.Type, seen); problem != "" {
 				return problem
 			}
 		}
