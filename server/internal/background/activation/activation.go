@@ -38,7 +38,7 @@ type Activator struct {
 	link    *rollout.Link
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	// firstElection is when this node first knew a leader of group 1. Only run uses it.
+	// firstElection is when this node first saw a leader of group 1. Only run uses it.
 	firstElection time.Time
 }
 
@@ -60,7 +60,7 @@ func (a *Activator) Start() {
 	a.running.Go(func() { a.run(ctx) })
 }
 
-// Stop ends the background loop and waits for it.
+// Stop stops the background loop and waits for it to exit.
 func (a *Activator) Stop() {
 	a.cancel()
 	a.running.Wait()
@@ -93,7 +93,7 @@ func (a *Activator) updateInitial() {
 	hasTimedOut := time.Since(a.firstElection) > waitTimeouts*a.backend.ElectionTimeout()
 	switch {
 	case hasTimedOut && members.IsHeld:
-		// A leader that started from a snapshot does not know that the cluster is unused, so it respects the hold.
+		// A leader that started from a snapshot cannot determine that the cluster is unused, so it respects the hold.
 		a.link.Initial.Store(1)
 	case hasTimedOut || len(members.Unknown) == 0:
 		a.link.Initial.Store(int64(members.Common()))

@@ -1,9 +1,8 @@
-// Package balance spreads the leaderships of the groups over the members of a cluster.
+// Package balance distributes group leadership evenly across the members of a cluster.
 //
-// Each member makes its own [Plan] from what it knows, and its [Balancer] carries out only its own part: it requests
-// the leaderships that it should have, and never gives one away. So a member that is not ready, or is being drained,
-// gets none, and the others need not know why. Members with the same knowledge make the same plan. Where the plans
-// differ, a leadership moves once too often, and the next plan starts from the result.
+// Each member computes a [Plan] from its local view, and its [Balancer] executes only the transfers to that member. Because
+// leadership is always requested and never pushed, a member that is not ready or is being drained receives none, without any
+// coordination. Plans are deterministic. If views differ, the cost is an extra transfer, which the next plan takes into account.
 package balance
 
 import (
@@ -14,31 +13,31 @@ import (
 // Rank is the priority of a member as a leader.
 type Rank int
 
-// The ranks. A member leads only groups in which no reachable voter has a higher one.
+// A member leads only groups in which no reachable voter has a higher rank.
 const (
 	Spared Rank = iota - 1
 	Normal
 	Preferred
 )
 
-// Group is what a member knows of a group.
+// Group is a member's view of a group.
 type Group struct {
 	ID     uint64
-	Leader uint64 // 0 = none is known
+	Leader uint64 // 0 if unknown
 	Voters []uint64
 }
 
-// Members has the rank of each member, and says whether it can take a leadership now: it is reachable, and not slow.
+// Members describes the candidates for leadership. Up reports whether a member is reachable and not slow.
 type Members struct {
-	Rank map[uint64]Rank // of those that are not Normal
+	Rank map[uint64]Rank // defaults to Normal
 	Up   func(id uint64) bool
 }
 
-// Move gives a group another leader.
+// Move is a leadership transfer.
 type Move struct{ Group, From, To uint64 }
 
-// Plan returns the moves after which no voter leads many more groups than another of its rank, in the order of the
-// groups. There are none for a group without a leader: an election is under way.
+// Plan returns the transfers that even out leadership among voters of equal rank, ordered by group ID. It skips groups without a
+// leader, because they are holding an election.
 func Plan(groups []Group, members Members) (moves []Move) {
 	groups = slices.SortedFunc(slices.Values(groups), func(a, b Group) int { return cmp.Compare(a.ID, b.ID) })
 	leads := map[uint64]int{}
@@ -57,7 +56,7 @@ func Plan(groups []Group, members Members) (moves []Move) {
 				to, rank = id, r
 			}
 		}
-		// A difference of one is as even as it gets, and a group that moved for it would move back.
+		// A difference of one cannot be improved, and trying would make leadership oscillate.
 		if rank > members.Rank[g.Leader] || leads[to]+1 < leads[g.Leader] {
 			moves = append(moves, Move{g.ID, g.Leader, to})
 			leads[g.Leader]--

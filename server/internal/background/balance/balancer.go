@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	Period       = 10 * time.Second // between two plans
-	balanceMoves = 200              // at most, for one plan
-	balanceTime  = 3 * time.Second  // for one leadership
-	drainedFor   = 15 * time.Minute // a drained node asks for no leadership
+	Period       = 10 * time.Second // interval between plans
+	balanceMoves = 200              // per plan
+	balanceTime  = 3 * time.Second  // per transfer
+	drainedFor   = 15 * time.Minute
 )
 
-// Balancer requests the leaderships that this node should have. Leadership moves only on request.
+// Balancer requests leadership of the groups that the plan assigns to this node.
 type Balancer struct {
 	backend     *backend.Backend
 	pausedUntil atomic.Int64 // in unix nanoseconds
@@ -26,12 +26,12 @@ type Balancer struct {
 	ended       sync.WaitGroup
 }
 
-// NewBalancer makes a balancer for the node of a backend.
+// NewBalancer returns a balancer for the node of b.
 func NewBalancer(b *backend.Backend) *Balancer {
 	return &Balancer{backend: b, cancel: func() {}}
 }
 
-// Start begins to balance, if the configuration asks for it. The node is open.
+// Start starts the background loop if balancing is enabled. The node must be open.
 func (b *Balancer) Start() {
 	if !b.backend.Config.Raft.Balance {
 		return
@@ -49,7 +49,7 @@ func (b *Balancer) Start() {
 			select {
 			case <-ticker.C:
 				if failed := b.rebalance(ctx); failed {
-					ticker.Reset(Period) // commands wait during each attempt
+					ticker.Reset(Period) // back off, because each attempt blocks commands
 				} else {
 					ticker.Reset(period)
 				}
@@ -60,20 +60,20 @@ func (b *Balancer) Start() {
 	})
 }
 
-// Stop ends the balancer and waits for it.
+// Stop stops the background loop and waits for it to exit.
 func (b *Balancer) Stop() {
 	b.cancel()
 	b.ended.Wait()
 }
 
-// Pause stops the requests for a while, after an operator has drained the node.
+// Pause suspends balancing for drainPause, so that a drained node does not take leadership back.
 func (b *Balancer) Pause() { b.pausedUntil.Store(time.Now().Add(drainedFor).UnixNano()) }
 
-// rebalance requests the leaderships that the plan gives this node. It moves one at a time, so that only one group
-// waits for its new leader. It reports whether a transfer failed.
+// rebalance executes the planned transfers to this node, and reports whether one failed. Transfers are sequential, so that only one
+// group at a time waits for its new leader.
 func (b *Balancer) rebalance(ctx context.Context) (failed bool) {
 	taken := 0
-	if b.backend.Node.DiskFull() { // it has just given its leaderships away
+	if b.backend.Node.DiskFull() { // a node with a full disk gives up leadership
 		return false
 	}
 	for _, move := range b.plan() {
@@ -87,7 +87,7 @@ func (b *Balancer) rebalance(ctx context.Context) (failed bool) {
 		limited, cancel := context.WithTimeout(ctx, balanceTime)
 		err := g.TransferLeadership(limited, move.To)
 		cancel()
-		if err != nil { // the next plan shows whether the move is still wanted
+		if err != nil { // the next plan retries the transfer if it is still needed
 			b.backend.Logger.Debug("failed to acquire leadership for rebalancing", "group", move.Group, "from", move.From, "error", err)
 			failed = true
 			break

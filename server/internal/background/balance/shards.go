@@ -12,7 +12,7 @@ import (
 // shardedPeriod replaces Period in a sharded cluster, where a new node does little work until it leads its share of the shards.
 const shardedPeriod = 2 * time.Second
 
-// plan returns the moves for the groups that this node knows. Shards are balanced separately from group 1, which serves no clients.
+// plan returns the transfers for all known groups. Shards are balanced separately from group 1, which serves no clients.
 func (b *Balancer) plan() []Move {
 	count, members := b.backend.Config.Shards.Count, b.members()
 	others := slices.DeleteFunc(b.groups(), func(g Group) bool { return shard.IsGroup(g.ID, count) })

@@ -135,9 +135,9 @@ func (r *Runner) leadershipOf(id uint64) leadership {
 	return leadership{}
 }
 
-// followLeadership starts and cancels work as leadership changes, until the subscription is closed. An event only triggers a
-// check of the group's current status. All groups are also checked periodically, because events can be dropped, and the end of a
-// cluster ID conflict or of a node's CatalogError has no event.
+// watchLeadership starts and cancels work as leadership changes, until the subscription is closed. An event only triggers a check
+// of the group's current status. All groups are also checked periodically, because events can be dropped, and none is emitted when
+// a cluster ID conflict or a CatalogError is resolved.
 func (r *Runner) followLeadership(events *node.Subscription) {
 	defer r.cancel()
 	type work struct {

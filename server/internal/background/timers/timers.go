@@ -1,5 +1,5 @@
-// Package timers wakes state machines at the time that they ask for, by sending their group a tick: a command that
-// carries nothing but the time.
+// Package timers fires the timers of state machines. When a group's deadline passes, it proposes a tick: a command that carries
+// only the time.
 package timers
 
 import (
@@ -16,26 +16,26 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Clock sends a tick to each group whose state machine has asked to be woken. The leader's node sends it on time, and
-// the other nodes somewhat later if the leader has not.
+// Clock keeps one deadline per group, and proposes a tick when it passes. The leader does so on time. Followers do so after a
+// delay, in case the leader has failed.
 type Clock struct {
 	backend *backend.Backend
 	wake    chan struct{}
-	ctx     context.Context // ends with Stop
+	ctx     context.Context // canceled by Stop
 	cancel  context.CancelFunc
 	ended   sync.WaitGroup
 	// pending maps a group's ID to Hook.pending. It must not refer to the hook, which would retain the state of an evicted replica.
 	pending sync.Map
 	mu      struct {
 		sync.Mutex
-		due   map[uint64]time.Time // of each group, by the clock of this machine
+		due   map[uint64]time.Time // deadlines by group ID, in local time
 		armed time.Time            // when the timer of run fires
 	}
 }
 
 const (
-	alarmPause = 100 * time.Millisecond // the least time to an alarm; paces ticks that come before replicated time is due
-	alarmTime  = 5 * time.Second        // for a tick
+	alarmPause = 100 * time.Millisecond // paces ticks that arrive before the deadline in replicated time
+	alarmTime  = 5 * time.Second        // limits the proposal of a tick
 	// suspendedPause is the time between two ticks while timers are suspended. The first ordinary tick resumes them.
 	suspendedPause = time.Second
 	// timerBytes is the approximate size of a timer with a short key, in its two trees.
@@ -43,7 +43,7 @@ const (
 	eventBuffer = 256
 )
 
-// New makes a clock without alarms.
+// New returns a clock with no deadlines.
 func New(b *backend.Backend) *Clock {
 	a := &Clock{backend: b, wake: make(chan struct{}, 1)}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
@@ -59,7 +59,7 @@ func New(b *backend.Backend) *Clock {
 	return a
 }
 
-// Hook sets the alarm of a group after each command and restore. It runs in the apply stage.
+// Hook updates the deadline of a group after each command and restore. It runs in the apply stage.
 type Hook struct {
 	clock    *Clock
 	group    uint64
@@ -76,7 +76,8 @@ type timerMachine interface {
 	TimerStatus() (pending int, isSuspended bool)
 }
 
-// NewHook returns the hook for the state machine of a group, or nil if the machine has no NextWake method. It replaces the group's alarm.
+// NewHook returns the hook for a group's state machine and resets the group's deadline. It returns nil if the machine has no
+// NextWake method.
 func (a *Clock) NewHook(group uint64, m statemachine.Machine) *Hook {
 	w, ok := m.(interface{ NextWake() time.Time })
 	if !ok {
@@ -91,7 +92,7 @@ func (a *Clock) NewHook(group uint64, m statemachine.Machine) *Hook {
 	return h
 }
 
-// AfterApply updates the alarm if the command was a tick or changed the next wake time.
+// AfterApply updates the deadline if the command was a tick or changed the result of NextWake.
 func (h *Hook) AfterApply(meta statemachine.Meta, command []byte) {
 	next, isTick := h.next(), typed.IsTick(command)
 	isChanged := next != h.reported
@@ -101,11 +102,11 @@ func (h *Hook) AfterApply(meta statemachine.Meta, command []byte) {
 		if isTick { // other commands must not postpone the tick that may resume the timers
 			h.clock.set(h.group, meta.Time, suspendedPause)
 		}
-	case isChanged && h.clock.mustSuspend(h.group): // in a busy group, timers fire before their alarm is due
+	case isChanged && h.clock.mustSuspend(h.group): // in a busy group, other commands would fire the timers first
 		h.clock.set(h.group, meta.Time, 0)
 	case isChanged || isTick:
-		// The time of an old log entry may be long past, and this machine's clock may be wrong, so take the shorter
-		// wait. An early tick is harmless: it brings the replicated time, and the alarm is set again.
+		// An old log entry's timestamp may be long past, and the local clock may be wrong, so use the shorter delay. An early tick
+		// is harmless: it advances the replicated time, and the deadline is set again.
 		after := next.Sub(meta.Time)
 		if !isTick {
 			after = min(after, time.Until(next))
@@ -147,7 +148,7 @@ func (h *Hook) pause(now time.Time) time.Duration {
 	return alarmPause
 }
 
-// Reset sets the alarm for a new or restored state, using the local clock.
+// Reset sets the deadline for a new or restored state, using the local clock.
 func (h *Hook) Reset() {
 	h.reported = h.next()
 	if isSuspended := h.readTimers(); isSuspended {
@@ -157,7 +158,7 @@ func (h *Hook) Reset() {
 	h.clock.set(h.group, h.reported, max(time.Until(h.reported), alarmPause))
 }
 
-// set sets the alarm of a group to go off after some time, or clears it if next is zero.
+// set schedules a group's tick after the given delay, or cancels it if next is zero.
 func (a *Clock) set(group uint64, next time.Time, after time.Duration) {
 	at := time.Now().Add(after)
 	a.mu.Lock()
@@ -173,7 +174,6 @@ func (a *Clock) set(group uint64, next time.Time, after time.Duration) {
 	}
 }
 
-// wakeUp makes run check the alarms.
 func (a *Clock) wakeUp() {
 	select {
 	case a.wake <- struct{}{}:
@@ -181,7 +181,7 @@ func (a *Clock) wakeUp() {
 	}
 }
 
-// IsSet reports whether a group waits for a tick.
+// IsSet reports whether a tick is scheduled for the group.
 func (a *Clock) IsSet(group uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -189,7 +189,7 @@ func (a *Clock) IsSet(group uint64) bool {
 	return isSet
 }
 
-// Start begins to send ticks. The node is open.
+// Start starts proposing ticks. The node must be open.
 func (a *Clock) Start() {
 	events := a.backend.Node.Subscribe(eventBuffer)
 	context.AfterFunc(a.ctx, events.Close)
@@ -197,7 +197,7 @@ func (a *Clock) Start() {
 	a.ended.Go(func() { a.run(a.ctx) })
 }
 
-// followLeadership checks the alarms when this node becomes a leader, because some may have become due during the election.
+// watchLeadership rechecks the deadlines when this node becomes a leader, because some may have passed during the election.
 func (a *Clock) followLeadership(events *node.Subscription) {
 	for e := range events.C {
 		if e.Kind == node.LeaderChanged && e.Peer == a.backend.Config.Node.ID {
@@ -206,20 +206,19 @@ func (a *Clock) followLeadership(events *node.Subscription) {
 	}
 }
 
-// Stop ends the clock and waits for its ticks.
+// Stop stops the clock and waits for proposals in flight.
 func (a *Clock) Stop() {
 	a.cancel()
 	a.ended.Wait()
 }
 
-// run sends ticks until ctx ends.
 func (a *Clock) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		due, wait := a.takeDue()
 		if len(due) > 0 {
-			a.ended.Go(func() { a.tick(ctx, due) }) // a group that does not answer must not delay the others
+			a.ended.Go(func() { a.tick(ctx, due) }) // an unresponsive group must not delay the others
 			continue
 		}
 		timer.Reset(wait)
@@ -232,14 +231,14 @@ func (a *Clock) run(ctx context.Context) {
 	}
 }
 
-// takeDue returns the groups whose alarm is due, and the time until the next alarm.
+// takeDue returns the groups whose deadline has passed, and the time until the next deadline.
 func (a *Clock) takeDue() (groups []*node.Group, wait time.Duration) {
 	now := time.Now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	wait = time.Hour
 	for id, at := range a.mu.due {
-		g := a.backend.Node.Group(id) // nil = it is about to start, or was removed
+		g := a.backend.Node.Group(id) // nil if the group is starting or was removed
 		if g != nil && g.Leader() != a.backend.Config.Node.ID {
 			// This node may become the leader, and the event may be dropped. So check again at the deadline, and periodically after it.
 			wait = min(wait, max(at.Sub(now), alarmPause))
@@ -253,17 +252,17 @@ func (a *Clock) takeDue() (groups []*node.Group, wait time.Duration) {
 			delete(a.mu.due, id)
 			continue
 		}
-		a.mu.due[id] = now.Add(alarmTime) // if the tick gets lost
+		a.mu.due[id] = now.Add(alarmTime) // retry if the tick is lost
 		groups = append(groups, g)
 	}
 	a.mu.armed = now.Add(wait)
 	return groups, wait
 }
 
-// followerDelay is how long a follower waits for the leader's tick: an election may be needed before it comes.
+// followerDelay is how long a follower waits for the leader's tick. It allows time for an election.
 func (a *Clock) followerDelay() time.Duration { return 3 * a.backend.ElectionTimeout() }
 
-// tick proposes a tick to each group. Hook.AfterApply sets the next alarm when the tick is applied.
+// tick proposes a tick to each group. Hook.AfterApply sets the next deadline when the tick is applied.
 func (a *Clock) tick(ctx context.Context, groups []*node.Group) {
 	if !a.backend.IsSupported(commands.TickFeature) {
 		return // some member has yet to be upgraded, and a tick would stop its group
@@ -281,7 +280,7 @@ func (a *Clock) tick(ctx context.Context, groups []*node.Group) {
 			calls[g.ID()] = g.Go(typed.Tick())
 		case a.backend.Heap.Cluster.CanSuspendTimers():
 			calls[g.ID()] = g.Go(typed.SuspendingTick())
-		default: // without a tick, timers fire only with other commands; takeDue has set the next alarm
+		default: // without a tick, timers fire only with other commands; takeDue has scheduled a retry
 		}
 	}
 	for group, call := range calls {

@@ -2,15 +2,15 @@ package binaryapi
 
 import "github.com/connectraft/connect/internal/protocol/wire"
 
-// These kinds mark a frame that was skipped, because it exceeds the limit or the memory that is free. No frame on the
-// wire has them.
+// These pseudo-kinds mark a frame that was skipped because it exceeded the size limit or the memory budget. They never appear on
+// the wire.
 const (
 	frameTooLarge wire.Kind = 0
 	frameNoMemory wire.Kind = 255
 )
 
-// readLarge reads a frame with memory from the budget of all clients, which it holds until the frame has arrived. A
-// frame that does not fit is skipped, and the other requests of the connection go on.
+// readLarge reads a frame, reserving its size from the shared budget until it has arrived. A frame that does not fit is skipped
+// without affecting the connection's other requests.
 func (c *connection) readLarge(length int64, limit int) (f wire.Frame, err error) {
 	memory := c.backend.Memory
 	switch {

@@ -8,12 +8,11 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// isLocalRead reports whether a read is answered from the state of this node without asking the leader.
+// isLocalRead reports whether a read is served from local state without contacting the leader.
 func isLocalRead(f wire.Frame) bool {
 	return f.Level == wire.AtLeast || f.Level == wire.Stale && f.Bound == 0
 }
 
-// readLevel converts a read level of the protocol to that of the node.
 func readLevel(level wire.Level, bound uint64) node.ReadLevel {
 	switch level {
 	case wire.Lease:

@@ -11,18 +11,17 @@ import (
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
-// loginState says who the client is.
 type loginState struct {
 	grant    access.Grant
-	attempts int   // with a wrong password
-	failed   error // why the last login was refused; nil = it succeeded, or there was none
+	attempts int   // number of wrong passwords
+	failed   error // error of the last login, if any
 }
 
 // errUserHasWatches rejects a change of user. The watches would continue to read as the previous user, even after that user
 // is removed.
 var errUserHasWatches = errors.New("ERR cancel the watches that depend on the current user before logging in as another user")
 
-// logIn answers a login. It reports false after too many wrong passwords.
+// logIn handles a login request. It returns false after too many wrong passwords.
 func (c *connection) logIn(f wire.Frame) bool {
 	l := &c.login
 	user, password, ok := wire.ParseLogin(f.Payload)
@@ -57,8 +56,8 @@ func loginStatus(err error) wire.Status {
 	return wire.Refused
 }
 
-// checkLogin refuses a request if the client has to log in first. Requests that follow a refused login get the error of
-// that login: clients send them without waiting for its reply.
+// checkLogin rejects a request from an unauthenticated client. After a failed login it returns that login's error, because clients
+// pipeline requests behind the login.
 func (c *connection) checkLogin(f *wire.Frame) (wire.Status, string) {
 	switch failed := c.login.failed; {
 	case c.backend.Guard.Role(&c.login.grant) != access.None, f.Group == wire.ProbeGroup:
@@ -75,7 +74,7 @@ func (c *connection) permit(kind commands.Kind, command string) error {
 	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
 }
 
-// sizeLimit returns how large the next frame may be: less than most until the client has logged in.
+// sizeLimit returns the maximum size of the next frame, which is lower for unauthenticated clients.
 func (c *connection) sizeLimit(most int) int {
 	if c.backend.Guard.Role(&c.login.grant) == access.None {
 		return min(most, clientport.AnonymousBytes)
@@ -83,7 +82,7 @@ func (c *connection) sizeLimit(most int) int {
 	return most
 }
 
-// leaderIfLoggedIn returns the leader hint for a request that is answered without a login.
+// leaderIfLoggedIn returns the leader hint, or "" for an unauthenticated client.
 func (c *connection) leaderIfLoggedIn() string {
 	if c.backend.Guard.Role(&c.login.grant) == access.None {
 		return ""

@@ -25,7 +25,7 @@ func (c *connection) startSessionChange(group *node.Group, f wire.Frame) (wire.S
 	return wire.OK, ""
 }
 
-// changeSessions opens and closes sessions, many at a time, because each change waits for the log.
+// changeSessions opens and closes sessions concurrently, because each change waits for a commit.
 func (c *connection) changeSessions(calls <-chan *pendingCall) {
 	timeout, slots := c.backend.Config.Limits.RequestTimeout, make(chan struct{}, sessionChangesMax)
 	for call := range calls {
@@ -41,7 +41,6 @@ func (c *connection) changeSessions(calls <-chan *pendingCall) {
 	}
 }
 
-// changeSession opens or closes a session.
 func (c *pendingCall) changeSession(ctx context.Context) (node.Result, error) {
 	ctx = idempotency.WithUser(ctx, c.session.user)
 	if c.session.Kind == wire.CloseSession {

@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// drainingReader reads from the connection. When the server stops, it reads on for socket.LastRequestsTime, and for
-// as long as requests are unanswered, so that requests in transit are refused. Without a reply, the client could not
-// tell whether they were applied.
+// drainingReader keeps reading during shutdown, for socket.LastRequestsTime and as long as requests are in flight, so that requests
+// in transit are rejected explicitly. Without a reply, their outcome would be unknown to the client.
 type drainingReader struct {
 	*connection
 	source io.Reader
@@ -27,7 +26,7 @@ func (r drainingReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// readUntil sets the read deadline; zero = none. It keeps a last deadline that drainingReader has set.
+// readUntil sets the read deadline, unless drainingReader has set one. The zero time clears it.
 func (c *connection) readUntil(deadline time.Time) error {
 	if c.hasDrainDeadline {
 		return nil

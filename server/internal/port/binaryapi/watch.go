@@ -16,23 +16,23 @@ import (
 )
 
 const (
-	copiedBytesMax = 16 << 10    // a larger answer to a subscriber is written from the memory that all subscribers share
-	rightsPeriod   = time.Second // how often the rights of subscribers are checked while they get no messages
+	copiedBytesMax = 16 << 10    // larger watch responses are written without copying
+	rightsPeriod   = time.Second // interval between permission checks for idle watches
 )
 
-// subscribers are the reads that a connection follows. The reader adds and cancels them, and the writer takes their messages.
+// watchSet holds the watches of a connection. The reader goroutine adds and cancels them, and the writer consumes their messages.
 type subscribers struct {
 	outbox *watch.Outbox
 
-	// mu also covers the calls of the outbox, so that reads has the same ids as the outbox.
+	// mu is also held during calls to stream, to keep reads consistent with it.
 	mu struct {
 		sync.Mutex
-		reads map[uint64]commands.Validated // by request id, without their commands
-		grant access.Grant                  // the writer's copy of the login: checking a grant changes it
+		reads map[uint64]commands.Validated // by request ID, with Command cleared
+		grant access.Grant                  // the writer's own copy, because checking a grant modifies it
 	}
 }
 
-// startWatch admits a read and adds its subscriber. It returns wire.OK, or the status and text of a refusal.
+// startWatch validates a read and starts watching it. It returns wire.OK, or the status and text of a rejection.
 func (c *connection) startWatch(group *node.Group, f *wire.Frame, read commands.Validated) (wire.Status, string) {
 	if status, text := c.admit(f, &read); status != wire.OK {
 		return status, text
@@ -42,7 +42,7 @@ func (c *connection) startWatch(group *node.Group, f *wire.Frame, read commands.
 		s = &subscribers{outbox: c.backend.Watches.NewOutbox()}
 		s.mu.reads = map[uint64]commands.Validated{}
 		c.watches.Store(s)
-		c.replies <- outgoing{} // makes the writer look at c.subscribers
+		c.replies <- outgoing{} // wake the writer so that it reloads c.watches
 	}
 	s.setGrant(c.login.grant)
 	if err := s.add(watch.Subscription{Tag: f.ID, Group: group, Query: read.Command, Confirms: f.Confirms}, read); err != nil {
@@ -52,13 +52,12 @@ func (c *connection) startWatch(group *node.Group, f *wire.Frame, read commands.
 	return wire.OK, ""
 }
 
-// lastMessage makes the reply with which a subscriber ends.
 func (c *connection) lastMessage(id uint64, err error) wire.Frame {
 	status, text := c.failure(err, commands.Read)
 	return wire.Frame{ID: id, Kind: wire.Reply, Status: status, Payload: []byte(text)}
 }
 
-// add adds a subscriber, in the place of any with the same id.
+// add adds a watch, replacing any with the same ID.
 func (s *subscribers) add(to watch.Subscription, read commands.Validated) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -71,7 +70,7 @@ func (s *subscribers) add(to watch.Subscription, read commands.Validated) error 
 	return nil
 }
 
-// cancel removes a subscriber, if there is one with the id. s may be nil.
+// cancel removes the watch with the given ID, if any. s may be nil.
 func (s *subscribers) cancel(id uint64) {
 	if s != nil {
 		s.mu.Lock()
@@ -85,7 +84,6 @@ func (s *subscribers) cancelLocked(id uint64) {
 	delete(s.mu.reads, id)
 }
 
-// cancelAllLocked removes all subscribers, and returns their ids.
 func (s *subscribers) cancelAllLocked() []uint64 {
 	ids := slices.Collect(maps.Keys(s.mu.reads))
 	for _, id := range ids {
@@ -94,7 +92,7 @@ func (s *subscribers) cancelAllLocked() []uint64 {
 	return ids
 }
 
-// close removes all subscribers, returns their ids, and refuses new ones.
+// close cancels all watches, returns their IDs, and rejects new ones.
 func (s *subscribers) close() []uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,7 +100,7 @@ func (s *subscribers) close() []uint64 {
 	return s.cancelAllLocked()
 }
 
-// setGrant records whose rights the subscribers have from now on. s may be nil.
+// setGrant sets the grant that authorizes the watches. s may be nil.
 func (s *subscribers) setGrant(grant access.Grant) {
 	if s != nil {
 		s.mu.Lock()
@@ -126,7 +124,8 @@ func (s *subscribers) dependOnUser() bool {
 	return false
 }
 
-// checkRights removes all subscribers if their user may not read any more, and returns their ids and how many are left.
+// checkAccess cancels all watches if the user has lost read access. It returns the canceled IDs and the number of remaining
+// watches.
 func (s *subscribers) checkRights(role func(*access.Grant) access.Role) (revoked []uint64, left int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,7 +135,6 @@ func (s *subscribers) checkRights(role func(*access.Grant) access.Role) (revoked
 	return revoked, len(s.mu.reads)
 }
 
-// next returns the next message and its read, if there is a message.
 func (s *subscribers) next() (m watch.Message, read commands.Validated, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,19 +147,19 @@ func (s *subscribers) next() (m watch.Message, read commands.Validated, ok bool)
 	return m, read, true
 }
 
-// runWithWatches is the writer's loop once the client has followed a read. Replies and messages of subscribers take turns, one write each.
-// A message is taken only after the previous write has returned, so a slow client skips answers.
+// runWithWatches is the writer's loop once the client has started a watch. It interleaves replies and watch messages. A message is
+// dequeued only after the previous write has returned, so a slow client skips intermediate responses.
 func (w *writer) runWithWatches(s *subscribers) {
 	atOnce := make(chan struct{})
 	close(atOnce)
 	messages := s.outbox.Wake()
-	var rightsAreDue <-chan time.Time // nil = no check is planned
+	var rightsAreDue <-chan time.Time // nil if no check is scheduled
 	for {
 		hasSubscribers := false
 		select {
 		case f, ok := <-w.replies:
 			if !ok {
-				// The connection may go on with another member, which does not know the subscribers.
+				// The connection may be proxied to another member, which does not have these watches.
 				w.endAll(s.close(), w.lastMessage(0, node.ErrClosed))
 				return
 			}
@@ -183,10 +181,10 @@ func (w *writer) runWithWatches(s *subscribers) {
 	}
 }
 
-// sendMessages sends about one write of messages, and reports whether more may be waiting.
+// sendMessages sends about writeBytes of messages, and reports whether more may be pending.
 func (w *writer) sendMessages(s *subscribers) (hasMore bool) {
 	defer w.flush()
-	// The subscribers of one read come in a row. If they have asked in words, they share the conversion of its answer.
+	// Watchers of the same read are adjacent, so cache the last converted response.
 	var last struct {
 		answer *watch.Answer
 		words  []byte
@@ -222,7 +220,7 @@ func (w *writer) sendMessages(s *subscribers) (hasMore bool) {
 	return true
 }
 
-// checkRights ends all subscribers if their user may not read any more. It reports whether the connection has subscribers.
+// checkAccess fails all watches if the user has lost read access. It reports whether any watches remain.
 func (w *writer) checkRights(s *subscribers) bool {
 	revoked, left := s.checkRights(w.backend.Guard.Role)
 	if len(revoked) > 0 {
@@ -232,7 +230,7 @@ func (w *writer) checkRights(s *subscribers) bool {
 	return left > 0
 }
 
-// endAll sends the same last reply to subscribers that were removed.
+// failAll sends the same final reply for each canceled watch.
 func (w *writer) endAll(ids []uint64, reply wire.Frame) {
 	for _, reply.ID = range ids {
 		if w.out = wire.AppendFrame(w.out, reply); len(w.out) >= writeBytes {

@@ -8,17 +8,17 @@ import (
 	"github.com/connectraft/connect/server/internal/request/auth"
 )
 
-// fullWarningPeriod is how often a port that turns clients away logs it.
+// fullWarningPeriod is the minimum interval between warnings about rejected connections.
 const fullWarningPeriod = time.Minute
 
-// Full says who holds the connections of a port that takes no more; nil while it has room.
+// Full returns nil unless the connection limit is reached. The result identifies the host with the most connections.
 func (p *Port) Full() *admin.PortFull {
 	if open, _ := p.Connections(); open < p.Limit {
 		return nil
 	}
 	full, held := &admin.PortFull{Limit: p.Limit}, map[string]int{}
 	for _, conn := range p.openConnections() {
-		host, _, _ := net.SplitHostPort(conn.RemoteAddr().String()) // "" on a network without hosts
+		host, _, _ := net.SplitHostPort(conn.RemoteAddr().String()) // empty if the address has no host
 		if held[host]++; held[host] > full.Held {
 			full.Host, full.Held = host, held[host]
 		}
@@ -26,8 +26,8 @@ func (p *Port) Full() *admin.PortFull {
 	return full
 }
 
-// reject refuses a connection with the error text of Redis. The socket's buffer is empty, so the write does not
-// block; the text may get lost. Only the accepting goroutine calls it.
+// reject closes a connection after a best-effort write of the Redis error text. The send buffer is empty, so the write does not
+// block. Only the accept loop calls it.
 func (p *Port) reject(conn net.Conn) {
 	p.backend.Metrics.TurnedAway.Inc()
 	if c := p.backend.TLS.Clients; c == auth.TLSOff || c == auth.TLSOptional {

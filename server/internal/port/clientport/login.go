@@ -10,18 +10,17 @@ import (
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
-// AnonymousBytes is how large a command may be before its client has authenticated. Redis has the same limit.
+// AnonymousBytes is the maximum command size for unauthenticated clients, as in Redis.
 const AnonymousBytes = 16 << 10
 
-// LoginAttempts is after how many wrong passwords a connection is closed.
+// LoginAttempts is the number of wrong passwords after which a connection is closed.
 const LoginAttempts = 5
 
-// shortTimeoutDefault is less than the time after which the usual Redis libraries give up. The shortest is that of
-// go-redis, 3 s.
+// shortTimeoutDefault is below the default timeouts of common Redis libraries. The shortest is 3 s, in go-redis.
 const shortTimeoutDefault = 2500 * time.Millisecond
 
-// ShortTimeout is the time for a login, and for any command of a Redis client. It is limits.request_timeout unless that
-// has its default, which is too long for Redis libraries.
+// ShortTimeout returns the timeout for logins and Redis commands. It is limits.request_timeout, unless that is left at its default,
+// which is too long for Redis libraries.
 func ShortTimeout(limits *config.Limits) time.Duration {
 	if limits.RequestTimeout == config.Default().Limits.RequestTimeout {
 		return shortTimeoutDefault
@@ -29,8 +28,7 @@ func ShortTimeout(limits *config.Limits) time.Duration {
 	return limits.RequestTimeout
 }
 
-// LogIn checks the password of a client, on a server that has users. It returns guard.ErrWrongPassword or guard.ErrBusy
-// if it fails.
+// LogIn checks a client's password, and fails with auth.ErrWrongPassword or auth.ErrBusy. Authentication must be enabled.
 func (p *Port) LogIn(conn net.Conn, user, password string) (access.Grant, error) {
 	ctx, cancel := context.WithTimeout(p.ended, ShortTimeout(&p.backend.Config.Limits))
 	defer cancel()

@@ -14,12 +14,11 @@ import (
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
-// memberSearch finds a member for the clients of a proxy. However many clients arrive, it asks the other nodes at most
-// once in a searchPeriod.
+// memberSearch finds a member to proxy clients to. It caches the result for searchPeriod.
 type memberSearch struct {
 	flight singleflight.Group
-	found  config.Member // by the last search; guarded by flight
-	at     time.Time     // when that ended; guarded by flight
+	found  config.Member // last result; guarded by flight
+	at     time.Time     // time of the last result; guarded by flight
 }
 
 const (
@@ -27,7 +26,7 @@ const (
 	statusBytesMax = 1 << 20
 )
 
-// member returns a running member and its client address, "" when there is none.
+// member returns the ID and client address of a running member. The address is empty if there is none.
 func (m *memberSearch) member(ctx context.Context, b *backend.Backend) (id uint64, client string) {
 	found, _, _ := m.flight.Do("", func() (any, error) {
 		if time.Since(m.at) > searchPeriod {
@@ -39,7 +38,7 @@ func (m *memberSearch) member(ctx context.Context, b *backend.Backend) (id uint6
 	return member.ID, member.Client
 }
 
-// findMember asks all nodes of the configuration, and takes the first that is a running member.
+// findMember queries all configured nodes in parallel, and returns the first running member to respond.
 func findMember(ctx context.Context, b *backend.Backend) config.Member {
 	found := make(chan config.Member, len(b.Config.Members))
 	var asked sync.WaitGroup
@@ -66,10 +65,11 @@ func findMember(ctx context.Context, b *backend.Backend) config.Member {
 	return config.Member{}
 }
 
-// isMemberWithData asks a node whether it is a running member of the cluster that this node belonged to: that cluster
-// knows this node with another data directory, and dials it. incarnation is that of the node that has dialled under the
-// member's id. An address in the configuration may belong to another cluster with the same id, so the node that answers
-// must have this incarnation and confirm its client address.
+// isMemberWithData reports whether m is a running member of this node's former cluster, which still lists this node with a
+// different incarnation and dials it.
+//
+// A configured address may belong to another cluster with the same ID. The responding node must therefore have the given
+// incarnation, taken from the inbound peer connection, and the configured client address.
 func isMemberWithData(ctx context.Context, b *backend.Backend, m config.Member, incarnation uint64) bool {
 	response, err := b.GetFromMember(ctx, m.ID, admin.Dialable(m.Admin, m.Peer), "/v1/status?group=1", nil)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
-// Protocol is a protocol that clients speak on the port.
+// Protocol is a client protocol served on the port.
 type Protocol interface {
 	// Serve handles a client's requests until the connection fails or either side closes it. Each client has its own
 	// goroutine. After Serve returns, the port closes the connection and releases the buffer.
@@ -31,7 +31,7 @@ type Client struct {
 	ID   int64          // sequence number of the connection, starting at 1
 }
 
-// Port accepts clients and serves each on a goroutine of its own.
+// Port accepts clients and serves each on its own goroutine.
 type Port struct {
 	backend       *backend.Backend
 	binary, redis Protocol
@@ -69,7 +69,7 @@ func New(b *backend.Backend, l net.Listener, limit int, binary, redis Protocol) 
 	ended, end := context.WithCancel(context.Background())
 	p := &Port{backend: b, binary: binary, redis: redis, listener: l, Limit: limit,
 		stop: make(chan struct{}), ended: ended, end: end,
-		proxied: make(chan struct{}, socket.ConnectionsFor(2*limit, files)/2), // each has two files open
+		proxied: make(chan struct{}, socket.ConnectionsFor(2*limit, files)/2), // each uses two file descriptors
 	}
 	p.mu.connections = make(map[net.Conn]struct{})
 	return p
@@ -132,7 +132,7 @@ func (p *Port) remove(conn net.Conn) {
 	p.backend.Metrics.Connections.Dec()
 }
 
-// Connections returns how many connections are open, and how many were accepted in all.
+// Connections returns the number of open connections and the total accepted.
 func (p *Port) Connections() (open int, accepted int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -13,23 +13,21 @@ import (
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
-// A member that has lost its log cannot serve until the first group has admitted its new log. Meanwhile it is a proxy:
-// it connects its clients to another member.
+// A member that has lost its log cannot serve clients until it has rejoined group 1. Until then it proxies them to another member.
 //
-// Connections cannot form a cycle. A proxy connects only to nodes that take part in the first group. Such a node
-// becomes a proxy only by losing its log, which takes a restart, and the restart ends its connections.
+// Proxied connections cannot form a cycle. A proxy connects only to active members of group 1. Such a member becomes a proxy only
+// by losing its log, which requires a restart and thus closes its connections.
 //
-// A node that has a complete log and is refused is no proxy: the other nodes may belong to another cluster of the same
-// name, and its clients must not write there. For the same reason a proxy connects only to members that dial it. An
-// empty node that merely has a member's id, and a member's address in its file, is not the machine that the cluster
-// means.
+// A rejected node with an intact log never proxies: its peers may belong to another cluster with the same ID, and its clients must
+// not write there. For the same reason, a proxy connects only to members that dial it. Being configured with a member's ID and
+// address does not prove that an empty node is that member.
 
-// memberTime is how long a member has to answer, and to accept a connection.
+// memberTimeout limits a status request or a connection attempt to a member.
 const memberTime = time.Second
 
-// DialMember returns a connection to a member that can serve a client of this node; pass it to Proxy or CancelProxy. It
-// returns nil, and the client is served here, unless this node is refused and has lost its log. It also returns nil if
-// no member is reached, or too many clients are proxied.
+// DialMember connects to a member that can serve this node's clients. The caller must pass the connection to Proxy or CancelProxy.
+// It returns nil unless this node has lost its log and is rejected by its peers, and also if no member is reachable or the proxy
+// limit is reached. The client is then served locally.
 func (p *Port) DialMember() net.Conn {
 	group := p.backend.DefaultGroup
 	if err := group.Ready(); !errors.Is(err, node.ErrRefused) || !errors.Is(err, node.ErrRejoining) && group.Status().LastIndex > 0 {
@@ -59,8 +57,8 @@ func (p *Port) CancelProxy(member net.Conn) {
 	<-p.proxied
 }
 
-// Proxy copies between a client and a member until both have ended. It sends the member first the contents of in, then
-// what requests reads from the client. A side that has finished sending can still receive.
+// Proxy copies data between client and member until both directions are closed. It sends the member the contents of in, followed by
+// requests. Half-closed connections are supported.
 func (p *Port) Proxy(client, member net.Conn, in *socket.Buffer, requests io.Reader) {
 	defer func() { <-p.proxied }()
 	defer func() { _ = member.Close() }()
@@ -70,7 +68,7 @@ func (p *Port) Proxy(client, member net.Conn, in *socket.Buffer, requests io.Rea
 	_ = p.ReadUntil(client, time.Time{})
 	out := socket.NewBuffer(p.backend.Memory)
 	defer out.Release()
-	var asked atomic.Bool // the client has finished sending, so the member's answers get a deadline
+	var asked atomic.Bool // once the client has finished sending, reads from the member get a deadline
 	var answering sync.WaitGroup
 	answering.Go(func() {
 		relay(client, member, out, func() {
@@ -87,8 +85,7 @@ func (p *Port) Proxy(client, member net.Conn, in *socket.Buffer, requests io.Rea
 	answering.Wait()
 }
 
-// relay writes the contents of in and then all of src to dst, until either side ends. It calls before ahead of each
-// write.
+// relay copies the contents of in and then src to dst, until either fails or is closed. It calls beforeWrite before each write.
 func relay(dst net.Conn, src io.Reader, in *socket.Buffer, before func()) {
 	for err := error(nil); err == nil; err = in.Fill(src) {
 		before()
@@ -98,6 +95,6 @@ func relay(dst net.Conn, src io.Reader, in *socket.Buffer, before func()) {
 		in.Use(len(in.Unread()))
 	}
 	if half, ok := dst.(interface{ CloseWrite() error }); ok {
-		_ = half.CloseWrite() // fails when it is closed already
+		_ = half.CloseWrite() // fails if already closed
 	}
 }

@@ -5,22 +5,21 @@ import (
 	"time"
 )
 
-// A process may stall: it is stopped, its machine is suspended, or it gets no processor time. Meanwhile the commands of
-// clients wait in their sockets. By the time they are read, a client may have given up, closed the connection and sent
-// its command to another node. So for some time after a stall, package redis refuses the writes of a client that has
-// closed its side. It still answers reads: they are harmless, and a client that has half-closed may want the answer.
+// While a process is suspended or starved of CPU, commands wait in its sockets. By the time they are read, the client may have
+// timed out, closed the connection and retried on another node. For some time after a stall, package redis therefore rejects writes
+// from clients that have closed their side. Reads are harmless and still served, because a half-closed client may want the
+// response.
 
 const (
 	beatPeriod     = 100 * time.Millisecond
-	stallMin       = 500 * time.Millisecond // without a beat is a stall
-	stallAftermath = 10 * time.Second       // for which a stall counts as recent
+	stallMin       = 500 * time.Millisecond // minimum gap between samples that counts as a stall
+	stallAftermath = 10 * time.Second       // how long a stall counts as recent
 )
 
-// stallDetector notices that the process stalled. It uses the wall clock, which keeps running while the machine is
-// suspended.
+// stallDetector detects process stalls. It uses the wall clock, which keeps running while the machine is suspended.
 type stallDetector struct {
-	last  atomic.Int64 // the last beat, in unix nanoseconds
-	until atomic.Int64 // the end of the aftermath, in unix nanoseconds
+	last  atomic.Int64 // time of the last sample, in Unix nanoseconds
+	until atomic.Int64 // end of the stall window, in Unix nanoseconds
 }
 
 func (b *stallDetector) run(stop <-chan struct{}) {
@@ -47,10 +46,10 @@ func (b *stallDetector) missed(now time.Time) bool {
 	return last != 0 && now.UnixNano()-last > int64(stallMin)
 }
 
-// recentlyStalled also notices a stall that has just ended, before the next beat has run.
+// recentlyStalled also detects a stall that ended after the last sample.
 func (b *stallDetector) recentlyStalled(now time.Time) bool {
 	return now.UnixNano() < b.until.Load() || b.missed(now)
 }
 
-// RecentlyStalled reports whether the process stalled a short while ago.
+// RecentlyStalled reports whether the process stalled within the last stallWindow.
 func (p *Port) RecentlyStalled() bool { return p.stalls.recentlyStalled(time.Now()) }

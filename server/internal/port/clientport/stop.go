@@ -13,8 +13,8 @@ import (
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
-// Drain stops accepting connections and reading from them, except for the last requests, which are refused. It waits until the
-// commands in flight are answered or ctx ends. It is called once.
+// Drain stops accepting connections, rejects requests in transit, and waits until in-flight commands complete or ctx is done. It
+// must be called only once.
 func (p *Port) Drain(ctx context.Context) {
 	_ = p.listener.Close()
 	p.mu.Lock()
@@ -25,7 +25,7 @@ func (p *Port) Drain(ctx context.Context) {
 		_ = conn.SetReadDeadline(time.Now())
 	}
 	done := make(chan struct{})
-	go func() { // ends at the latest when Close has ended the last connection
+	go func() { // exits once Close has closed the last connection
 		p.served.Wait()
 		close(done)
 	}()
@@ -35,7 +35,7 @@ func (p *Port) Drain(ctx context.Context) {
 	}
 }
 
-// Close ends the remaining connections and waits for their goroutines. Call Drain first.
+// Close closes the remaining connections and waits for their goroutines. Call Drain first.
 func (p *Port) Close() {
 	p.end()
 	for _, conn := range p.openConnections() {
@@ -50,10 +50,10 @@ func (p *Port) openConnections() []net.Conn {
 	return slices.Collect(maps.Keys(p.mu.connections))
 }
 
-// Stopping is closed when Drain is called.
+// Stopping returns a channel that is closed by Drain.
 func (p *Port) Stopping() <-chan struct{} { return p.stop }
 
-// Ended returns a context that ends when Close is called.
+// Ended returns a context that is canceled by Close.
 func (p *Port) Ended() context.Context { return p.ended }
 
 // IsStopping reports whether Drain was called.
@@ -71,8 +71,8 @@ func (p *Port) LastDeadline() time.Time {
 	return time.Now().Add(socket.LastRequestsTime)
 }
 
-// ReadUntil sets the read deadline of a client; zero = none. Once the server is stopping the deadline is now, and only
-// a caller that sets LastDeadline reads on.
+// ReadUntil sets a client's read deadline; the zero time clears it. During shutdown the deadline expires immediately, and a caller
+// must set LastDeadline on the connection to keep reading.
 func (p *Port) ReadUntil(conn net.Conn, deadline time.Time) error {
 	err := conn.SetReadDeadline(deadline)
 	if p.IsStopping() { // do not undo the deadline that Drain has set
@@ -81,8 +81,8 @@ func (p *Port) ReadUntil(conn net.Conn, deadline time.Time) error {
 	return err
 }
 
-// awaitDelivery waits up to lingerTime until the client of a stopping server has received its last answers. Closing a socket with
-// unread input resets the connection and drops answers in transit, and the client would repeat commands that were applied.
+// awaitDelivery waits up to lingerTime during shutdown for the client to receive its last responses. Closing a socket with unread
+// input resets the connection and drops responses in transit, so the client would retry commands that were applied.
 func (p *Port) awaitDelivery(tcp net.Conn) {
 	half, ok := tcp.(interface{ CloseWrite() error })
 	if !ok || !p.IsStopping() || socket.Unsent(tcp) == 0 || half.CloseWrite() != nil {
@@ -104,8 +104,8 @@ const (
 	lingerBytes = 1 << 20
 )
 
-// Linger ends a connection after the server has written why it closes it. It reads for a moment what the client still
-// sends: closing a socket with unread bytes resets the connection, and the client would lose the reason.
+// Linger half-closes a connection after a final error message, and briefly discards further input. Closing a socket with unread
+// input would reset the connection, and the client would lose the message.
 func (p *Port) Linger(conn net.Conn) {
 	half, ok := conn.(interface{ CloseWrite() error })
 	if !ok || half.CloseWrite() != nil || p.IsStopping() || p.ReadUntil(conn, time.Now().Add(lingerTime)) != nil {

@@ -12,17 +12,16 @@ import (
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
-// handshakeTime is how long a client may take for the handshake of TLS.
 const handshakeTime = 10 * time.Second
 
-// handshake returns the connection to serve a client on: conn itself, or TLS over it. It runs on the goroutine of the
-// connection, and tells the client about a failure if it can.
+// handshake performs the TLS handshake if needed, and returns the connection to serve. It reports failures to the client where
+// possible.
 func (p *Port) handshake(conn net.Conn) (net.Conn, error) {
 	s := p.backend.TLS
 	if s.Clients == auth.TLSOff {
 		return conn, nil
 	}
-	if s.Clients != auth.TLSOptional { // with optional TLS a client may stay silent, as without TLS
+	if s.Clients != auth.TLSOptional { // with optional TLS, an idle client has no deadline
 		if err := p.ReadUntil(conn, time.Now().Add(handshakeTime)); err != nil {
 			return nil, err
 		}

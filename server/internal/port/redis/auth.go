@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// defaultUser is the user of an AUTH that names none.
+	// defaultUser applies when AUTH has no user name.
 	defaultUser = "default"
 
 	helloNoAuth = "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH " +
@@ -24,7 +24,7 @@ const (
 // is removed.
 var errUserHasWatches = errors.New("ERR unsubscribe from the reads that depend on the current user before logging in as another user")
 
-// authCommand answers AUTH. A wrong password leaves the user of the connection unchanged.
+// handleAuth leaves the connection's user unchanged if the password is wrong.
 func authCommand(c *connection, dst []byte, words [][]byte) []byte {
 	user, password := defaultUser, words[len(words)-1]
 	switch {
@@ -42,8 +42,7 @@ func authCommand(c *connection, dst []byte, words [][]byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// logIn checks a password and gives client its grant. A server without users accepts "default" with any password, like
-// Redis.
+// logIn checks a password and stores the grant in client. Like Redis, a server without users accepts "default" with any password.
 func (c *connection) logIn(client *clientState, user, password string) error {
 	g := c.backend.Guard
 	if g == nil && !is([]byte(user), defaultUser) {
@@ -67,13 +66,12 @@ func (c *connection) logIn(client *clientState, user, password string) error {
 	return err
 }
 
-// isAnonymous reports whether the client has to authenticate first.
 func (c *connection) isAnonymous() bool {
 	return c.backend.Guard.Role(&c.client.grant) == access.None
 }
 
-// answerAnonymous answers a client that has not authenticated. Commands of the service are refused, whatever their
-// names. An open transaction ends: the user who began it has lost access.
+// handleAnonymous handles a command from an unauthenticated client. Service commands never run, even if they override AUTH or
+// HELLO. Any open transaction is discarded, because its user has lost access.
 func (c *connection) answerAnonymous(words [][]byte) {
 	c.transaction.end(c)
 	if b := c.builtins.find(words[0]); b != nil {
@@ -87,7 +85,7 @@ func (c *connection) answerAnonymous(words [][]byte) {
 	c.refuse(auth.ErrNoAuth.Error())
 }
 
-// permit returns an error in RESP form if a command of the service must not run for this client.
+// permit returns a RESP error if the client may not run a service command.
 func (c *connection) permit(spec *commands.Spec) error {
 	if c.leftInStall && spec.Kind != commands.Read {
 		return errLeftInStall

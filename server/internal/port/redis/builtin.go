@@ -9,16 +9,14 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// builtin is a command that every server answers itself. A command of the service with the same name overrides it.
+// builtin is a command implemented by the server. A service command with the same name overrides it.
 type builtin struct {
 	commands.Spec
-	// answer appends the reply. The arity is already checked.
+	// handle appends the reply. The caller has checked the arity.
 	answer func(c *connection, dst []byte, words [][]byte) []byte
-	// notInTransaction says that the command cannot be a part of a transaction.
 	notInTransaction bool
 }
 
-// builtinTable has the builtin commands by name.
 type builtinTable map[string]*builtin
 
 func newBuiltinTable() builtinTable {
@@ -61,15 +59,15 @@ func declare(name string, arity int, syntax, summary string) commands.Spec {
 	return commands.Spec{Name: name, Arity: arity, Kind: commands.Read, Doc: commands.Doc{Syntax: syntax, Summary: summary}}
 }
 
-// find returns a command that the server answers itself, or nil. Names are in any case.
+// find looks up a builtin case-insensitively, and returns nil if there is none.
 func (t builtinTable) find(name []byte) *builtin {
 	var buffer [16]byte
 	return t[string(commands.AppendLower(buffer[:0], name))]
 }
 
-// answerBuiltin answers a command that the service has not declared.
+// handleBuiltin handles a command that the service does not declare.
 func (c *connection) answerBuiltin(words [][]byte) {
-	c.startHeld() // first: the builtin may change a setting that the held commands depend on
+	c.startHeld() // the builtin may change a setting that buffered commands depend on
 	b := c.builtins.find(words[0])
 	switch {
 	case b == nil:
@@ -78,7 +76,7 @@ func (c *connection) answerBuiltin(words [][]byte) {
 		c.refuse(commands.WrongArity(b.Name))
 	default:
 		if strings.HasSuffix(b.Name, "subscribe") || b.Name == "pubsub" {
-			c.awaitReplies() // an earlier command may publish, and its timeout must not begin after a wait
+			c.awaitReplies() // an earlier command may publish, and blocking here must not delay its timeout
 		}
 		c.backend.Metrics.Builtin.Inc()
 		c.lastCommand = &b.Spec
@@ -87,8 +85,8 @@ func (c *connection) answerBuiltin(words [][]byte) {
 }
 
 func (c *connection) refuseUnknown(words [][]byte) {
-	// A web page can make a browser send an HTTP request here with commands in its body. No Redis client begins like
-	// that, so close the connection before the body is reached.
+	// A web page can make a browser send an HTTP request with commands in its body. No Redis client sends these names, so close the
+	// connection before reaching the body.
 	if name := strings.ToLower(string(words[0])); name == "post" || name == "host:" {
 		c.closing = true
 	}
@@ -115,10 +113,9 @@ func quit(c *connection, dst []byte, _ [][]byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// unknownSubcommand refuses a subcommand that does not exist, or has the wrong arguments.
+// unknownSubcommand appends the error for an unknown subcommand or invalid arguments.
 func unknownSubcommand(dst []byte, words [][]byte) []byte {
 	return resp.AppendError(dst, fmt.Sprintf("ERR unknown subcommand '%.*s'", commands.EchoBytes, words[1]))
 }
 
-// is reports whether a word is a keyword, in any case.
 func is(word []byte, keyword string) bool { return strings.EqualFold(string(word), keyword) }

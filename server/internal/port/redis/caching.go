@@ -4,20 +4,20 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 )
 
-// caching is the state of client-side caching. Redis tells a caching client when a key changes, and so does tracking.go. This file is for
-// a service that does not report its changes. It follows each reply that the client would cache with an invalidation of everything, as
-// Redis does when it has lost track. So such clients work, and cache nothing.
+// caching is a connection's client-side caching state.
+//
+// This file implements the fallback for services that do not report key changes; see tracking.go for those that do. Each cacheable
+// reply is followed by an invalidation of all keys, so caching clients work correctly but cache nothing.
 type caching uint8
 
 const (
 	notCaching  caching = iota
-	mayCache            // the client announces each command whose reply it will cache
-	cachingNext         // the client has announced the next command
+	mayCache            // the client opts in for each command
+	cachingNext         // CLIENT CACHING applies to the next command
 )
 
 const notOptIn = "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode."
 
-// clientTracking answers CLIENT TRACKING.
 func (c *connection) clientTracking(dst []byte, args [][]byte) []byte {
 	switch {
 	case is(args[0], "off"):
@@ -30,7 +30,6 @@ func (c *connection) clientTracking(dst []byte, args [][]byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// clientCaching answers CLIENT CACHING.
 func (c *connection) clientCaching(dst []byte, answer []byte) []byte {
 	switch {
 	case c.client.caching == notCaching || !is(answer, "yes"):
@@ -40,7 +39,7 @@ func (c *connection) clientCaching(dst []byte, answer []byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// invalidate ends the effect of CLIENT CACHING. Without tracking, it tells the client to drop the previous reply.
+// invalidate clears the effect of CLIENT CACHING. Without tracking, it also invalidates the previous reply.
 func (c *connection) invalidate() {
 	if c.client.caching != cachingNext || c.transaction.isOpen {
 		return

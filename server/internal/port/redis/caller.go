@@ -12,22 +12,20 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// presence is what state machines know of a connection: see server.Caller and server.OnDisconnect. RESET does not change it.
+// callerState identifies a connection to state machines; see server.Caller and server.OnDisconnect. It survives RESET.
 type presence struct {
-	id     string  // "" until a command has needed it
-	places []place // that have to learn of the end
+	id     string  // generated on first use
+	places []place // to notify on disconnect
 }
 
-// place is a database of a group.
 type place struct {
 	group    *node.Group
 	database uint64
 }
 
-// endRetryPeriod is the pause between two attempts to report the end of a connection.
 const endRetryPeriod = 100 * time.Millisecond
 
-// settingFor returns the settings of the connection that go with a command.
+// settingFor returns the connection settings to send with a command.
 func (c *connection) settingFor(spec *commands.Spec) wire.Setting {
 	s := c.setting()
 	if !spec.HasCaller {
@@ -45,7 +43,7 @@ func (c *connection) settingFor(spec *commands.Spec) wire.Setting {
 	return s
 }
 
-// reportEnd tells the databases that know the connection that it has ended.
+// notifyDisconnect runs the OnDisconnect command in each database that recorded the connection.
 func (c *connection) reportEnd() {
 	if len(c.presence.places) == 0 {
 		return

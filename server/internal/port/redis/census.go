@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
 )
 
-// answerPubSub answers PUBSUB, with the subscriptions of all nodes in the selected group.
+// handlePubSub implements PUBSUB. It reports the selected group's subscriptions across all nodes.
 func answerPubSub(c *connection, dst []byte, words [][]byte) []byte {
 	name, args := strings.ToLower(string(words[1])), words[2:]
 	census := pubsub.Census{Kind: pubsub.Channel, Pattern: "*"}
@@ -60,7 +60,7 @@ func answerPubSub(c *connection, dst []byte, words [][]byte) []byte {
 
 const censusLate = "UNKNOWN timed out counting subscriptions; try again"
 
-// appendCensus counts on all nodes, and appends an error or lets appendCounts append the reply.
+// appendClusterCounts runs a query on all nodes, and appends either an error or the result of appendCounts.
 func (c *connection) appendCensus(dst []byte, census pubsub.Census, appendCounts func(pubsub.Counts) []byte) []byte {
 	if c.isLate { // the commands of a batch share one timeout
 		return resp.AppendError(dst, censusLate)
@@ -82,10 +82,10 @@ func (c *connection) appendCensus(dst []byte, census pubsub.Census, appendCounts
 	return appendCounts(counts)
 }
 
-// countOnAllNodes takes a census of the selected group. The result is incomplete if ctx has ended.
+// countOnAllNodes sums the selected group's subscriptions across nodes. The result is incomplete if ctx is done.
 func (c *connection) countOnAllNodes(ctx context.Context, census pubsub.Census) (pubsub.Counts, error) {
 	g := c.client.group
-	if err := g.CatchUp(ctx); err != nil { // a partitioned node would find all others silent
+	if err := g.CatchUp(ctx); err != nil { // a partitioned node would return only its own counts
 		return nil, err
 	}
 	answers, err := c.backend.PeerRPC.Broadcast(ctx, g.ID(), census.EncodeRequest())

@@ -13,19 +13,19 @@ import (
 	"github.com/connectraft/connect/server/internal/request/backend"
 )
 
-// redisVersion is the release of Redis whose protocol, replies and error texts the server follows. Clients decide by it what they
-// send, so a later one would invite commands and options that are not there.
+// redisVersion is the Redis release whose protocol, replies and error texts the server implements. Clients use it for feature
+// detection, so a higher version would make them send unsupported commands.
 const redisVersion = "7.0.15"
 
-// clientState has the settings of a connection.
+// clientState holds the settings of a connection.
 type clientState struct {
 	id       int64
 	begun    time.Time
 	version  resp.Version
-	group    *node.Group // of its commands
-	database uint64      // of its commands, if the service has databases
+	group    *node.Group // selected group
+	database uint64      // selected database, if the service has databases
 	name     string
-	library  [2]string // its name and its version
+	library  [2]string // name and version
 	caching  caching
 	state    string // see server.Connection
 	grant    access.Grant
@@ -37,7 +37,7 @@ func newClientState(b *backend.Backend, id int64) clientState {
 	return clientState{id: id, begun: time.Now(), version: resp.V2, group: b.DefaultGroup}
 }
 
-// isInitial reports whether the client has changed no setting that it would miss on a new connection.
+// isInitial reports whether the settings are equivalent to those of a new connection.
 func (c *clientState) isInitial(b *backend.Backend) bool {
 	return c.version == resp.V2 && c.group == b.DefaultGroup && c.database == 0 && c.name == "" && c.state == "" &&
 		c.caching == notCaching && c.grant.User() == ""
@@ -47,9 +47,8 @@ const (
 	badName = "ERR Client names cannot contain spaces, newlines or special characters."
 )
 
-// selectGroup answers SELECT, which chooses the group of the following commands, or their database if the service has
-// databases. Both 0, which client libraries send, and 1 mean the first group. The calls in flight finish first, so that
-// the commands of a connection take effect in order across groups.
+// handleSelect selects the group for subsequent commands, or the database if the service has databases. Both 0, which client
+// libraries send, and 1 select group 1. In-flight calls complete first, to preserve command order across groups.
 func selectGroup(c *connection, dst []byte, words [][]byte) []byte {
 	group, database, err := c.parseSelect(words[1])
 	if err != "" {
@@ -87,7 +86,7 @@ func (c *connection) parseSelect(index []byte) (group *node.Group, database uint
 	return group, 0, ""
 }
 
-// hello answers HELLO, which chooses the version of the protocol. After an error no setting has changed.
+// handleHello negotiates the protocol version. On error, no setting changes.
 func hello(c *connection, dst []byte, words [][]byte) []byte {
 	next, login := c.client, [][]byte(nil)
 	if len(words) > 1 {
@@ -130,7 +129,7 @@ func hello(c *connection, dst []byte, words [][]byte) []byte {
 	return c.appendHello(dst)
 }
 
-// appendHello describes the server. The role is "master" on every node, because every node takes writes.
+// appendHello describes the server. Every node reports the role "master", because every node accepts writes.
 func (c *connection) appendHello(dst []byte) []byte {
 	dst = c.client.version.AppendMap(dst, 7)
 	for _, field := range [...]struct {
@@ -146,7 +145,6 @@ func (c *connection) appendHello(dst []byte) []byte {
 	return dst
 }
 
-// reset answers RESET, which restores the initial settings.
 func reset(c *connection, dst []byte, _ [][]byte) []byte {
 	c.awaitReplies()
 	c.transaction.end(c)
@@ -158,7 +156,6 @@ func reset(c *connection, dst []byte, _ [][]byte) []byte {
 	return resp.AppendSimple(dst, "RESET")
 }
 
-// isClientName reports whether a name can be shown in a list of clients.
 func isClientName(name []byte) bool {
 	for _, b := range name {
 		if b < '!' || '~' < b {
@@ -168,7 +165,7 @@ func isClientName(name []byte) bool {
 	return len(name) <= commands.EchoBytes
 }
 
-// answerClient answers CLIENT. The subcommands that concern other connections are in others.go.
+// handleClient implements CLIENT. See clientadmin.go for the subcommands that affect other connections.
 func answerClient(c *connection, dst []byte, words [][]byte) []byte {
 	name := strings.ToLower(string(words[1]))
 	if c.pubsub.HasChanges() {

@@ -12,21 +12,22 @@ import (
 	"github.com/connectraft/connect/server/internal/request/auth"
 )
 
-// CLUSTER describes one shard that has all slots, with this node as its master and the other members as replicas; see members.go. No
-// command is ever redirected, or refused for the slots of its keys.
+// CLUSTER reports a single shard that owns all slots, with this node as master and the other members as replicas; see members.go.
+// Commands are never redirected or rejected because of their key slots.
 
 const slots = shard.Slots
 
-// noCluster is the text by which clients know a single Redis server. Some compare all of it.
+// noCluster is the error by which clients detect a standalone server. Some match the exact text.
 const noCluster = "ERR This instance has cluster support disabled"
 
-// clusterLibraries ask for slots only when their user has chosen the cluster mode. They go by the start of their names.
+// clusterLibraries lists name prefixes of libraries that request slots only when configured for cluster mode.
 var clusterLibraries = []string{"go-redis", "ioredis", "node-redis", "redis-py"}
 
-// mayBeProbing reports whether a client may be asking only to find out what kind of server this is. rueidis sends CLUSTER SLOTS to any
-// server, and the same bytes whether it has one address or several. After an answer it panics on keys of different slots, and leaves
-// the address of a balancer for those of the members. It always says HELLO, but its name can be changed or left out.
-// StackExchange.Redis probes with CLUSTER NODES.
+// mayBeProbing reports whether a client may be using CLUSTER only to detect the server type.
+//
+// rueidis sends CLUSTER SLOTS to every server, however many addresses it has. If that succeeds, it panics on cross-slot keys and
+// bypasses load balancers. It always sends HELLO, but its library name may be changed or omitted. StackExchange.Redis probes with
+// CLUSTER NODES.
 func (c *connection) mayBeProbing(subcommand string) bool {
 	switch library := c.client.library[0]; {
 	case subcommand == "nodes":
@@ -35,14 +36,13 @@ func (c *connection) mayBeProbing(subcommand string) bool {
 		return false
 	case library == "":
 		return c.client.saidHello
-	case subcommand == "info": // the other libraries never ask this, so it is their program that does
+	case subcommand == "info": // only ioredis needs this; otherwise it comes from the application
 		return !strings.HasPrefix(library, "ioredis")
 	default:
 		return !slices.ContainsFunc(clusterLibraries, func(name string) bool { return strings.HasPrefix(library, name) })
 	}
 }
 
-// answerCluster answers CLUSTER.
 func answerCluster(c *connection, dst []byte, words [][]byte) []byte {
 	switch name := strings.ToLower(string(words[1])); {
 	case !c.backend.Config.Redis.Cluster && c.mayBeProbing(name):
@@ -109,7 +109,7 @@ func (c *connection) clusterInfo() string {
 		"cluster_slots_fail:%d\r\ncluster_known_nodes:%d\r\ncluster_size:1\r\n", state, slots, served, slots-served, len(c.shard()))
 }
 
-// clusterEnabled is the field of INFO by which redis-py and monitoring tools know a Redis Cluster.
+// clusterEnabled returns the INFO field by which redis-py and monitoring tools detect Redis Cluster.
 func (c *connection) clusterEnabled() int {
 	if c.backend.Config.Redis.Cluster {
 		return 1
@@ -117,10 +117,10 @@ func (c *connection) clusterEnabled() int {
 	return 0
 }
 
-// readFromAny answers READONLY and READWRITE. Every member answers reads and writes, and no read is stale.
+// handleReadMode implements READONLY and READWRITE as no-ops: every member serves writes and linearizable reads.
 func readFromAny(_ *connection, dst []byte, _ [][]byte) []byte { return resp.AppendOK(dst) }
 
-// fields makes a map of a reply from names and values in turn.
+// fields builds a reply map from alternating names and values.
 func fields(pairs ...any) (list []value.Member) {
 	for pair := range slices.Chunk(pairs, 2) {
 		list = append(list, value.Member{Name: pair[0].(string), Value: pair[1]})

@@ -10,8 +10,7 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// answerCommand answers COMMAND, with which redis-cli and client libraries list the commands of the service and the
-// builtin ones.
+// handleCommand implements COMMAND, which describes both service and builtin commands.
 func answerCommand(c *connection, dst []byte, words [][]byte) []byte {
 	known := c.allCommands()
 	if len(words) == 1 {
@@ -81,8 +80,8 @@ func (c *connection) appendCommands(dst []byte, known map[string]*commands.Spec,
 	return dst
 }
 
-// appendCommandInfo appends the ten fields that Redis has: name, arity, flags, first key, last key, step, categories,
-// tips, key specifications and subcommands.
+// appendCommandInfo appends the ten fields of COMMAND INFO: name, arity, flags, first key, last key, step, categories, tips, key
+// specifications and subcommands.
 func appendCommandInfo(dst []byte, v resp.Version, s *commands.Spec) []byte {
 	flags := []string{"write"}
 	if s.Kind == commands.Read {
@@ -109,7 +108,7 @@ func appendCommandInfo(dst []byte, v resp.Version, s *commands.Spec) []byte {
 	return dst
 }
 
-// appendFlags appends a set of simple strings, which is how redis-cli wants flags.
+// appendFlags appends a set of simple strings, the format that redis-cli expects.
 func appendFlags(dst []byte, v resp.Version, flags ...string) []byte {
 	dst = v.AppendSet(dst, len(flags))
 	for _, flag := range flags {
@@ -118,7 +117,6 @@ func appendFlags(dst []byte, v resp.Version, flags ...string) []byte {
 	return dst
 }
 
-// appendBulks appends an array of bulk strings.
 func appendBulks[T string | []byte](dst []byte, items []T) []byte {
 	dst = resp.AppendArray(dst, len(items))
 	for _, item := range items {
@@ -141,7 +139,6 @@ func appendKeysOf(dst []byte, s *commands.Spec, words [][]byte) []byte {
 	return appendBulks(dst, keys)
 }
 
-// keysOf returns the keys of a command.
 func keysOf(s *commands.Spec, words [][]byte) (keys []string) {
 	if s.KeysBy != nil {
 		defer func() { _ = recover() }() // one client's arguments must not crash the node

@@ -17,16 +17,15 @@ import (
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
-// This file is for services whose SELECT chooses both databases and groups; see package databases. Each command carries the number that
-// its client has chosen, and the state machine decides what that number means at the command's place in the log.
+// This file supports services in which SELECT addresses both databases and groups; see package databases. Each command carries the
+// selected number, and the state machine resolves it at apply time.
 
-// addPart adds the command that parts the databases.
 func (t builtinTable) addPart() {
 	t["partdb"] = &builtin{declare("partdb", 2, "0|1",
 		"Enables numbered databases (SELECT) on a cluster created without them. Existing keys go to the given database."), part, true}
 }
 
-// chooseNumber is parseSelect for a number that may be a database.
+// resolveNumber resolves a SELECT argument that may be a database or a group.
 func (c *connection) chooseNumber(number uint64) (group *node.Group, database uint64, problem string) {
 	b := c.backend
 	if number <= 1 {
@@ -34,7 +33,7 @@ func (c *connection) chooseNumber(number uint64) (group *node.Group, database ui
 	}
 	if b.Group(number) == nil && !c.databases.Has(number) {
 		if err := c.refreshDatabases(); err != nil {
-			c.closing = true // pipelined commands would go to the number that was chosen before
+			c.closing = true // pipelined commands would run against the previous selection
 			return nil, 0, err.Error()
 		}
 	}
@@ -51,7 +50,7 @@ func (c *connection) chooseNumber(number uint64) (group *node.Group, database ui
 	return nil, 0, problem
 }
 
-// refreshDatabases asks the first group which numbers are databases. The error is in RESP form.
+// refreshDatabases reads the set of database numbers from group 1. The error is in RESP form.
 func (c *connection) refreshDatabases() error {
 	set, err := c.layout.Current(c.timeout.Context())
 	if err != nil {
@@ -61,7 +60,7 @@ func (c *connection) refreshDatabases() error {
 	return nil
 }
 
-// awaitDecision holds up a write until this node knows whether the cluster is new. The error is in RESP form.
+// awaitLayout blocks a write until the initial database layout is determined. The error is in RESP form.
 func (c *connection) awaitDecision(spec *commands.Spec) error {
 	ctx, cancel := context.WithCancel(c.timeout.Context())
 	defer cancel()
@@ -75,11 +74,11 @@ func (c *connection) awaitDecision(spec *commands.Spec) error {
 	return nil
 }
 
-// numberedVersions is versions for the keys of the chosen database. It also returns the names that the versions belong to.
+// databaseVersions returns the qualified names and the versions of keys in the selected database.
 func (c *connection) numberedVersions(keys []string) (names []string, v versions, err error) {
 	database := c.client.database
 	if !c.databases.IsParted() {
-		// The versions are those of the right keys only if the databases are still not parted after they were read.
+		// Unqualified names are valid only if the keyspace is still unsplit after the read.
 		v, err = c.versions(keys)
 		if err != nil || !slices.ContainsFunc(keys, func(key string) bool { return !databases.IsOwnName(database, key) }) {
 			return keys, v, err
@@ -95,7 +94,6 @@ func (c *connection) numberedVersions(keys []string) (names []string, v versions
 	return names, v, err
 }
 
-// databaseCount is for CONFIG GET.
 func (c *connection) databaseCount() int {
 	if k := c.layout; k != nil && k.Local(c.timeout.Context()).IsParted() {
 		return k.Count()
@@ -103,7 +101,6 @@ func (c *connection) databaseCount() int {
 	return max(c.backend.Databases, 1)
 }
 
-// part answers PARTDB.
 func part(c *connection, dst []byte, words [][]byte) []byte {
 	c.awaitReplies()
 	keeper, err := c.admitPart(string(words[1]))
@@ -131,7 +128,7 @@ func part(c *connection, dst []byte, words [][]byte) []byte {
 	return resp.AppendSimple(dst, text)
 }
 
-// admitPart checks PARTDB and returns its argument. The error is in RESP form.
+// checkPartDB validates PARTDB and returns its argument. The error is in RESP form.
 func (c *connection) admitPart(arg string) (keeper uint64, err error) {
 	if g, grant := c.backend.Guard, &c.client.grant; g.Role(grant) < access.Admin {
 		g.Deny(metrics.PortClient, c.conn.RemoteAddr(), grant.User(), metrics.DeniedRole)

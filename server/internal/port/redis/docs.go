@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// appendDocs appends the documentation of commands, from which redis-cli shows hints. Without names it is that of all.
+// appendDocs implements COMMAND DOCS, which redis-cli uses for hints. If names is empty, it documents all commands.
 func (c *connection) appendDocs(dst []byte, known map[string]*commands.Spec, names []string) []byte {
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(known))
@@ -23,7 +23,7 @@ func (c *connection) appendDocs(dst []byte, known map[string]*commands.Spec, nam
 	return dst
 }
 
-// appendDoc appends the documentation of one command. A typed command knows the names of its arguments.
+// appendDoc appends the documentation of one command. For a typed command, it is derived from the declaration.
 func appendDoc(dst []byte, v resp.Version, s *commands.Spec) []byte {
 	doc := s.Doc
 	if d := s.Declaration; d != nil {
@@ -81,7 +81,6 @@ func appendArgumentDoc(dst []byte, v resp.Version, text string) []byte {
 	return appendFlags(resp.AppendBulk(dst, "flags"), v, flags...)
 }
 
-// appendField appends an entry of a map.
 func appendField(dst []byte, name, text string) []byte {
 	return resp.AppendBulk(resp.AppendBulk(dst, name), text)
 }

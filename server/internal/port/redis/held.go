@@ -9,33 +9,32 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// A client may pipeline reads and writes in turn. A read has to see the writes that were sent before it and none that
-// were sent after it, so each change of kind would wait for the calls in flight. Instead, the commands after the first
-// change of kind are held back while more input is buffered, and then enter the log as one block. Nothing is applied
-// between its parts, and each read is answered at its position. Every member executes the reads of a block, so only
-// quick reads are held.
+// A pipelined read must observe all earlier writes and no later ones, so each switch between reads and writes would have to wait
+// for the calls in flight. Instead, commands after the first switch are buffered while more input is available, and proposed as one
+// transaction (a block.Block), which executes each read at its position. Every member executes those reads, so only fast reads are
+// buffered.
 
 const (
-	slowRead     = 20 * time.Millisecond // a read is quick if it and those pipelined with it take no longer
+	slowRead     = 20 * time.Millisecond // threshold for a fast read, including those pipelined with it
 	heldCommands = 128
 	heldBytes    = 64 << 10
-	partBytes    = 16 // the most that a block adds to each command
+	partBytes    = 16 // maximum encoding overhead per command
 	heldAnswers  = 40 << 20
-	heldReadsMin = 4 // a block with fewer reads is not worth a log entry
+	heldReadsMin = 4 // fewer reads do not justify a log entry
 )
 
-// held has the commands of a connection that are not started yet, in their order.
+// commandBuffer holds a connection's commands that have not been started, in order.
 type held struct {
 	parts []blockPart
 	reads int
 	bytes int
 }
 
-// submit starts a command, or holds it back if it would have to wait for the calls in flight.
+// submit starts a command, or buffers it if it would have to wait for the calls in flight.
 func (c *connection) submit(part blockPart) {
 	p, kind := &c.pipeline, part.spec.Kind
 	if part.spec.Allocates != nil && c.backend.Heap.Limit() > 0 {
-		// The leader may propose such commands one at a time. It cannot split a block, and the calls in flight share one timeout.
+		// The leader may propose such commands one at a time. It cannot split a transaction, and in-flight calls share one timeout.
 		if c.startHeld(); len(p.calls) >= heldCommands {
 			c.awaitReplies()
 		}
@@ -64,25 +63,24 @@ func (c *connection) submit(part blockPart) {
 	}
 }
 
-// canHold reports whether a read may enter the log, where all members execute it. The first call of a command may not,
-// because it is not known yet to be quick.
+// canBufferRead reports whether a read may go through the log. A command's first call may not, because its speed is unknown.
 func (c *connection) canHold(read *blockPart) bool {
 	return read.spec.IsQuick.Load() && c.backend.CheckSupportedInLog(read.spec, read.command) == nil
 }
 
-// blockReadsMax returns how many reads a block may have. Their answers have to fit one message even if each is as large
-// as limits.command: earlier answers say little about the next ones.
+// maxBufferedReads limits the reads in one transaction, so that their responses fit in one message even if each is as large as
+// limits.command. Past response sizes are not a reliable predictor.
 func (c *connection) blockReadsMax() int {
 	return int(max(1, heldAnswers/c.backend.Config.Limits.Command))
 }
 
-// mayHold reports whether the last answers were so small that those of a block are likely to fit one message. While memory
-// is short nothing is held, because a write that frees memory would be rejected with the other writes of its block.
+// mayBuffer reports whether recent responses were small enough for batching. Batching is disabled under memory pressure, because a
+// write that frees memory would be rejected together with the rest of its transaction.
 func (c *connection) mayHold() bool {
 	return c.pipeline.isAdapted && c.pipeline.reads >= heldReadsMin && !c.backend.Node.MemoryFull()
 }
 
-// startHeld starts the held commands: as one block if there are both reads and writes.
+// startBuffered starts the buffered commands, as one transaction if they mix reads and writes.
 func (c *connection) startHeld() {
 	p := &c.pipeline
 	h := p.held
@@ -112,14 +110,14 @@ func (c *connection) startPart(part *blockPart) {
 	c.start(part.command, part.spec.Kind, replyForm{version: c.client.version, spec: part.spec, receivers: part.receivers})
 }
 
-// answerMixed appends the replies to a mixed block. If the block did not enter the log, because the disk is full or the
-// leader changed, its reads are answered as ordinary reads. They must not see writes that were sent after them, so that
-// happens only if all later calls have failed too.
+// appendMixedReplies appends the replies to an implicit transaction. If it was not applied, because the disk is full or the leader
+// changed, its reads are retried individually. They must not observe later writes, so this requires that all later calls failed
+// too.
 func (c *connection) answerMixed(ctx context.Context, i int, o outcome) {
 	p := &c.pipeline
 	form := &p.calls[i].form
 	if o.err == nil {
-		answers, _, _ := block.ParseAnswers(o.answer) // a mixed block has no guard, and appendAnswers reports missing responses
+		answers, _, _ := block.ParseAnswers(o.answer) // an implicit transaction has no guard, and appendAnswers reports missing responses
 		for j, part := range form.parts[:min(len(form.parts), len(answers))] {
 			c.backend.Observe(c.client.group, part.spec, part.spec.Kind, answers[j].Bytes, nil, time.Since(p.started))
 		}
@@ -137,7 +135,7 @@ func (c *connection) answerMixed(ctx context.Context, i int, o outcome) {
 	}
 }
 
-// noneApplied reports whether call i, which ended with o, and all later calls are certainly not applied.
+// noneApplied reports whether call i, whose outcome is o, and all later calls were certainly not applied.
 func (c *connection) noneApplied(ctx context.Context, i int, o outcome) bool {
 	p := &c.pipeline
 	for ; ; o = p.early[i] {

@@ -15,7 +15,7 @@ import (
 	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
 )
 
-// infoSection is a part of the answer to INFO. Client libraries and exporters know the names of Redis.
+// infoSection is a section of the INFO reply. Names match Redis, because client libraries and exporters depend on them.
 type infoSection struct {
 	name   string
 	fields []infoField
@@ -26,7 +26,7 @@ type infoField struct {
 	value any
 }
 
-// answerInfo answers INFO with all sections, or with those that are named.
+// handleInfo returns the requested sections, or all of them by default.
 func answerInfo(c *connection, dst []byte, words [][]byte) []byte {
 	var names []string
 	for _, word := range words[1:] {
@@ -77,7 +77,7 @@ func (c *connection) infoSections() []infoSection {
 			{"tracking_total_items", announced.KeysOfTrackers}, {"tracking_total_prefixes", announced.Prefixes}}},
 		{"Replication", []infoField{{"role", "master"}, {"connected_slaves", 0}}},
 		{"Cluster", []infoField{{"cluster_enabled", c.clusterEnabled()}}},
-		{"Subscribers", []infoField{ // of all protocols
+		{"Subscribers", []infoField{ // watchers on all protocols
 			{"subscribers", followed.Count}, {"subscribers_limit", followed.Limit}, {"subscribed_reads", followed.Reads},
 			{"subscribed_bytes", followed.Bytes}, {"subscribed_limit_bytes", followed.LimitBytes},
 			{"subscribed_read_runs", followed.Runs}, {"subscriber_answers", followed.Answers},
@@ -94,7 +94,7 @@ func mebibytes(s measure.Sample) string {
 	return fmt.Sprintf("%.2fM", float64(s.Value.Uint64())/(1<<20))
 }
 
-// answerConfig answers CONFIG GET. There is no CONFIG SET: the cluster file has the configuration.
+// handleConfig supports only CONFIG GET, because the configuration comes from the cluster file.
 func answerConfig(c *connection, dst []byte, words [][]byte) []byte {
 	switch {
 	case is(words[1], "set"), is(words[1], "rewrite"), is(words[1], "resetstat"):
@@ -118,7 +118,7 @@ func answerConfig(c *connection, dst []byte, words [][]byte) []byte {
 	return dst
 }
 
-// parameters returns the parameters of Redis that mean something for this server.
+// parameters returns the Redis configuration parameters that apply to this server.
 func (c *connection) parameters() []infoField {
 	return []infoField{
 		{"appendfsync", "always"}, {"appendonly", "yes"}, {"databases", c.databaseCount()},

@@ -10,26 +10,26 @@ import (
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
-// listener is the part of a connection that hears what a RESP service announces: messages (pubsub.go) and invalidations
-// (tracking.go). They are sent only while no command is in flight, so an invalidation never overtakes the reply that it invalidates.
+// listener receives a connection's pub/sub messages (pubsub.go) and invalidations (tracking.go). They are sent only while no
+// command is in flight, so an invalidation never overtakes the reply that it invalidates.
 //
-// A client that would miss a message is disconnected. No last message says why, because it would look like a published one.
+// A client that would miss a message is disconnected without an explanation, which it would mistake for a published message.
 type listener struct {
-	stream  // its outbox has the probes, with the ids of their groups as tags; see probe.go
+	stream  // watches the probes, tagged by group ID; see probe.go
 	mailbox *pubsub.Mailbox
-	joined  map[uint64]bool // the groups in the outbox
+	joined  map[uint64]bool // groups with an active probe
 	taken   []pubsub.Delivery
 
-	group    *node.Group // of the subscriptions
+	group    *node.Group // the group of all subscriptions
 	byName   [pubsub.Shard + 1]map[string]*pubsub.Subscription
-	caughtUp *node.Group // this node has applied what the group had acknowledged when the present input arrived
-	lostAt   time.Time   // when the probe of group has ended; zero = it has been confirmed since
-	retryAt  time.Time   // when to join group again
+	caughtUp *node.Group // set if this node has caught up with the group since the current input arrived
+	lostAt   time.Time   // when the group's probe failed; zero once it recovers
+	retryAt  time.Time   // when to restart the probe
 
-	tracking *tracking // nil = off
+	tracking *tracking // nil if tracking is off
 }
 
-// listen returns the listener of the connection, which it keeps until RESET.
+// listen returns the connection's listener, creating it if necessary. It lasts until RESET.
 func (c *connection) listen() *listener {
 	if c.listener == nil {
 		c.listener = &listener{stream: c.newStream(), mailbox: c.pubsub.NewMailbox(c.client.id), joined: map[uint64]bool{}}
@@ -38,7 +38,6 @@ func (c *connection) listen() *listener {
 	return c.listener
 }
 
-// endListening removes the listener.
 func (c *connection) endListening() {
 	l := c.listener
 	if l == nil {
@@ -51,7 +50,7 @@ func (c *connection) endListening() {
 	}
 	if t := l.tracking; t != nil {
 		if t.tracker.Close(); t.redirect != 0 {
-			c.pubsub.Forward(t.redirect, nil) // the other connection outlives this one, and will hear no more
+			c.pubsub.Forward(t.redirect, nil) // flush the target's cache, which will get no further invalidations
 		}
 	}
 	l.outbox.Close()
@@ -66,8 +65,8 @@ func (c *connection) failListener(why error) {
 	}
 }
 
-// deliver runs before and after each batch. So messages that were there before a command precede its reply, and the invalidations that
-// it causes leave together with the reply.
+// deliver appends pending messages before and after each batch. Messages queued before a command therefore precede its reply, and
+// the invalidations that it causes are sent together with the reply.
 func (c *connection) deliver() {
 	l := c.listener
 	if l == nil {
@@ -84,19 +83,19 @@ func (c *connection) deliver() {
 	}
 	if l.hasFailed {
 		c.closing = true
-		_ = c.pushUntil(c.client.begun.Add(connectionAgeMin)) // the connection ends in any case
+		_ = c.pushUntil(c.client.begun.Add(connectionAgeMin)) // the connection is closing anyway
 	}
 	if c.closing {
 		c.endListening()
 	}
 }
 
-// pushDuringWait sends messages while a command waits, and reports whether the connection goes on.
+// pushDuringWait sends messages while a command is blocked. It returns false if the connection must be closed.
 func (c *connection) pushDuringWait() bool {
 	return c.push() == nil && !c.listener.hasFailed
 }
 
-// signals returns the channels that deliver when there may be something to push. l may be nil.
+// signals returns the channels that are signaled when there may be something to push. l may be nil.
 func (l *listener) signals() (probe, mail <-chan struct{}) {
 	if l == nil {
 		return nil, nil
@@ -104,7 +103,8 @@ func (l *listener) signals() (probe, mail <-chan struct{}) {
 	return l.wake(), l.mail
 }
 
-// appendAnnounced appends the messages that wait, but not many that arrive meanwhile: the client's commands need their turn.
+// appendPending appends the queued messages. It stops after about the initial backlog, so that the client's commands are not
+// starved.
 func (c *connection) appendAnnounced() error {
 	l := c.listener
 	if c.isAnonymous() {

@@ -14,10 +14,10 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// Client libraries take several addresses only as a Redis Cluster (cluster.go) or as sentinels (sentinel.go), and then ask which node
-// is the master. Any member takes any command, so each one names itself. That needs no agreement and no failure detector: the master
-// is a node that has just answered, and a client's sentinel dies together with its master. Naming the leader would send clients to a
-// dead node until the next election, and would have them drop healthy connections whenever the leadership moves.
+// Client libraries accept multiple addresses only in cluster mode (cluster.go) or sentinel mode (sentinel.go), and then look up the
+// master. Every member accepts every command, so each reports itself. This needs no agreement or failure detector: the master has
+// just responded, and a client's sentinel fails together with its master. Reporting the leader would direct clients to a dead node
+// until the next election, and make them drop healthy connections on each leader change.
 
 // endpoint is a member as Redis clients see it.
 type endpoint struct {
@@ -32,16 +32,16 @@ func endpointOf(id uint64, address string) endpoint {
 	return endpoint{id: fmt.Sprintf("%040x", id), host: host, port: number}
 }
 
-// self returns this node, at the address that the cluster file gives to clients. Clients reach it also through NAT.
+// self returns this node with its advertised client address, which also works behind NAT.
 func (c *connection) self() endpoint {
 	m := c.backend.Config.Self()
 	if e := endpointOf(m.ID, admin.Dialable(m.Client, m.Peer)); e.port != 0 {
 		return e
 	}
-	return endpointOf(m.ID, c.conn.LocalAddr().String()) // the program has opened the listener
+	return endpointOf(m.ID, c.conn.LocalAddr().String()) // the application supplied its own listener
 }
 
-// otherMembers returns the members that this node is connected to. Clients remember them, to ask them when this node is gone.
+// otherMembers returns the connected members, which clients use as fallbacks if this node fails.
 func (c *connection) otherMembers() (list []endpoint) {
 	membership, peers := c.backend.DefaultGroup.Membership(), c.backend.Node.Peers()
 	for _, m := range slices.Concat(membership.Voters, membership.Learners) {
@@ -53,10 +53,11 @@ func (c *connection) otherMembers() (list []endpoint) {
 	return list
 }
 
-// nodeIsDown refuses a question for the master. Libraries ask their next address then.
+// nodeIsDown rejects a master lookup, which makes libraries try their next address.
 const nodeIsDown = "CLUSTERDOWN this node is not ready, see /readyz; try another node"
 
-// canBeMaster reports whether clients should use this node. They should during a usual election, because commands wait for its end.
+// canBeMaster reports whether clients should use this node. It stays true during a normal election, because commands wait for the
+// new leader.
 func (c *connection) canBeMaster() bool {
 	err := c.backend.Ready(backend.FirstGroup)
 	return err == nil || errors.Is(err, node.ErrNoLeader) && !private.Of(c.backend.DefaultGroup).LeaderIsOverdue()

@@ -15,18 +15,17 @@ import (
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
-// This file has the subcommands of CLIENT that concern other connections to this node. An admin reaches all of them, and any other
-// user only its own. Ending a connection or a wait takes the right to write.
+// This file implements the CLIENT subcommands that affect other connections to this node. Admins can access all connections, and
+// other users only their own. KILL and UNBLOCK require write permission.
 
 var (
 	errNotInteger = errors.New("ERR value is not an integer or out of range")
 	errUnblocked  = errors.New("UNBLOCKED client unblocked via CLIENT UNBLOCK")
 )
 
-// clientFilter reports whether a command means a client.
 type clientFilter func(*listing, *clientFacts) bool
 
-// others returns the clients that this one may reach, itself included, and that pass all filters.
+// findClients returns the accessible clients that match all filters, including the caller.
 func (c *connection) others(filters ...clientFilter) []*listing {
 	c.updateListing()
 	return slices.DeleteFunc(c.roster.all(), func(l *listing) bool {
@@ -43,7 +42,6 @@ func (c *connection) permitEnding(command string) error {
 	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, commands.Write, command)
 }
 
-// clientList answers CLIENT LIST.
 func (c *connection) clientList(dst []byte, args [][]byte) []byte {
 	filter, err := parseListFilter(args)
 	if err != nil {
@@ -89,7 +87,7 @@ func parseClientType(word []byte) (clientFilter, error) {
 	return nil, fmt.Errorf("ERR Unknown client type '%.*s'", commands.EchoBytes, word)
 }
 
-// clientKill answers CLIENT KILL, with an address or with filters.
+// clientKill implements both forms of CLIENT KILL: by address and by filters.
 func (c *connection) clientKill(dst []byte, args [][]byte) []byte {
 	isAddress := len(args) == 1
 	if isAddress {
@@ -104,7 +102,7 @@ func (c *connection) clientKill(dst []byte, args [][]byte) []byte {
 		if c.roster.remove(l); l == &c.listing {
 			c.closing = true
 		} else {
-			_ = socket.Underlying(l.conn).Close() // closing TLS would write, and may wait for the client
+			_ = socket.Underlying(l.conn).Close() // the TLS close alert could block
 		}
 	}
 	switch {
@@ -116,7 +114,7 @@ func (c *connection) clientKill(dst []byte, args [][]byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-// parseKillFilters parses pairs of words. As in Redis, a later pair replaces an earlier one with the same name.
+// parseKillFilters parses name-value pairs. As in Redis, the last value for a name wins.
 func (c *connection) parseKillFilters(args [][]byte) (filters []clientFilter, err error) {
 	if len(args)%2 != 0 {
 		return nil, errSyntax
@@ -157,7 +155,6 @@ func (c *connection) parseKillFilter(name string, value []byte) (clientFilter, e
 	return nil, errSyntax
 }
 
-// clientUnblock answers CLIENT UNBLOCK.
 func (c *connection) clientUnblock(dst []byte, args [][]byte) []byte {
 	if err := c.permitEnding("client|unblock"); err != nil {
 		return resp.AppendError(dst, err.Error())

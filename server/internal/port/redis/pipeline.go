@@ -12,26 +12,26 @@ import (
 )
 
 const (
-	windowCommands = 1024    // started and not answered, per connection
+	windowCommands = 1024    // maximum in-flight commands per connection
 	windowInitial  = 16      // the initial limit for reads and for writes; see adaptWindow
-	windowBytes    = 1 << 20 // the aim for the responses to one window
-	arenaBytesMin  = 256     // commands are encoded into arenas, each twice as large as the previous one,
-	arenaBytes     = 4 << 10 // up to this: a connection that sends little keeps little
+	windowBytes    = 1 << 20 // target size of the responses in one window
+	arenaBytesMin  = 256     // initial size of the encoding arena, small to keep idle connections cheap
+	arenaBytes     = 4 << 10 // each new arena doubles in size, up to this limit
 )
 
-// pipeline has the commands of a connection that are in flight. They are all of one kind, so that a read sees the
-// writes that were sent before it and none that were sent after it.
+// pipeline holds a connection's in-flight commands. They are either all reads or all writes, so that a read observes all earlier
+// writes and no later ones.
 type pipeline struct {
-	calls   []pendingReply // in the order of their replies
-	kind    commands.Kind  // of all calls
+	calls   []pendingReply // in reply order
+	kind    commands.Kind 
 	started time.Time      // when the first call was started
-	arena   []byte         // its unused capacity takes the next encoded command
+	arena   []byte         // commands are encoded into its spare capacity
 	held    held
 
-	reads     int  // how many reads may be in flight, at most windowCommands
-	writes    int  // likewise
-	isAdapted bool // reads was adapted to real answers
-	inBlocks  int  // reads inside the blocks among calls; a block counts as a write
+	reads     int  // read window, at most windowCommands
+	writes    int  // write window, at most windowCommands
+	isAdapted bool // the read window reflects measured response sizes
+	inBlocks  int  // reads inside in-flight transactions, which count as writes
 
 	readIndex        uint64   // the highest index that a read among calls has returned
 	shardReadIndexes []uint64 // replaces readIndex on a sharded cluster; see readIndexOf
@@ -39,13 +39,12 @@ type pipeline struct {
 	early map[int]outcome // outcomes that were awaited out of order, by index in calls
 }
 
-// outcome is the result of a call.
 type outcome struct {
 	answer []byte
 	err    error
 }
 
-// pendingReply is a reply that waits for its turn: that of a call, or one that is finished already.
+// pendingReply is an in-flight call, or a finished reply queued behind one.
 type pendingReply struct {
 	call    node.Call
 	group   *node.Group
@@ -55,27 +54,26 @@ type pendingReply struct {
 	awaited *attempt // the result of call, if retryKeepsOrder has waited for it
 }
 
-// replyForm says how the answer to a command becomes a reply.
+// replyFormat describes how to convert a state machine response to a RESP reply.
 type replyForm struct {
 	version resp.Version
-	spec    *commands.Spec // nil for a block
+	spec    *commands.Spec // nil for a transaction
 	block   blockForm
-	parts   []blockPart // of a block
-	hidden  int         // how many responses at the start of the block belong to no part; see enclose
+	parts   []blockPart
+	hidden  int         // number of leading responses to omit; see enclose
 
 	receivers int // see receiversOf
 }
 
-// blockForm says how the parts of a block are replied to.
+// txKind determines the reply format of a transaction.
 type blockForm uint8
 
 const (
 	noBlock    blockForm = iota
-	execBlock            // one reply, an array
-	mixedBlock           // one reply for each part: they were sent without MULTI
+	execBlock            // MULTI/EXEC: one array reply
+	mixedBlock           // batched pipeline: one reply per command
 )
 
-// append appends the reply for an answer.
 func (f *replyForm) append(dst []byte, c *connection, answer []byte) []byte {
 	switch {
 	case f.block != noBlock:
@@ -85,7 +83,7 @@ func (f *replyForm) append(dst []byte, c *connection, answer []byte) []byte {
 	case f.spec.Declaration != nil:
 		return commands.AppendTypedAnswer(dst, f.version, f.spec.Declaration, answer)
 	}
-	return append(dst, f.spec.Final(answer)...) // a part of a transaction does not wait
+	return append(dst, f.spec.Final(answer)...) // commands in a transaction never block
 }
 
 // dispatch starts one command, or queues its reply if there is nothing to wait for.
@@ -154,7 +152,7 @@ func (c *connection) admit(spec *commands.Spec, words [][]byte) ([]byte, error) 
 	return payload, c.backend.CheckSupported(spec, payload)
 }
 
-// setting returns the settings of the connection that go to the state machine with each command.
+// setting returns the connection settings that are passed to the state machine with each command.
 func (c *connection) setting() wire.Setting {
 	s := wire.Setting{Database: c.transaction.database(c), Text: c.client.state}
 	if c.client.version == resp.V3 {
@@ -162,12 +160,12 @@ func (c *connection) setting() wire.Setting {
 	}
 	s.IsDisguised = s.Database == 1 && c.layout != nil // so that the older releases can apply it
 	if s.Version != 0 && (s.Database == 0 || s.IsDisguised) && s.Text == "" && c.backend.CheckFeature(commands.SettingFeature, "") != nil {
-		s.Version = 0 // until all are upgraded, answers are in version 2, which clients of version 3 understand too
+		s.Version = 0 // use RESP2, which RESP3 clients also accept, until all members are upgraded
 	}
 	return s
 }
 
-// encode returns a command encoded for the log. The result belongs to the node and is never written again.
+// encode encodes a command for the log. The node takes ownership of the result, which must not be modified.
 func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) {
 	if spec.Declaration != nil {
 		defer c.backend.ReserveDecoding(wire.CommandBytes("", args))()
@@ -186,7 +184,6 @@ func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) 
 	return p.arena[start:len(p.arena):len(p.arena)], nil
 }
 
-// start starts a command on the selected group.
 func (c *connection) start(payload []byte, kind commands.Kind, form replyForm) {
 	c.startOn(c.client.group, payload, kind, form)
 }
@@ -205,7 +202,6 @@ func (c *connection) startOn(g *node.Group, payload []byte, kind commands.Kind, 
 	p.calls = append(p.calls, pendingReply{call: backend.Start(g, payload, kind), group: g, payload: payload, form: form})
 }
 
-// window returns how many commands of a kind may be in flight.
 func (p *pipeline) window(kind commands.Kind) int {
 	if kind == commands.Read {
 		return p.reads
@@ -213,9 +209,9 @@ func (p *pipeline) window(kind commands.Kind) int {
 	return p.writes
 }
 
-// adaptWindow returns the window that follows one in which count commands had responses of so many bytes. The responses of a
-// window are in memory together, and a command of a few bytes may have a response of a MiB. So the window shrinks for large
-// responses, and doubles for small ones.
+// adaptWindow returns the next window size, given that count commands returned bytes in total. All responses in a window are in
+// memory at once, and a tiny command may have a huge response. The window therefore shrinks for large responses and doubles for
+// small ones.
 func adaptWindow(window, count, bytes int) int {
 	switch {
 	case bytes > windowBytes:
@@ -226,7 +222,8 @@ func adaptWindow(window, count, bytes int) int {
 	return window
 }
 
-// adapt fits the windows to the calls that have ended. all is the size of their responses, and inBlocks that of the mixed blocks.
+// adapt resizes the windows after the calls complete. totalBytes is the size of all responses, and txBytes the share from implicit
+// transactions.
 func (p *pipeline) adapt(all, inBlocks int) {
 	if p.kind == commands.Read {
 		p.reads, p.isAdapted = adaptWindow(p.reads, len(p.calls), all), true
@@ -272,7 +269,7 @@ func (c *connection) awaitReplies() {
 	p.calls = p.calls[:0]
 }
 
-// appendReply counts a command and appends its reply.
+// appendReply records a command's metrics and appends its reply.
 func (c *connection) appendReply(g *node.Group, form *replyForm, kind commands.Kind, o outcome) {
 	took := time.Since(c.pipeline.started)
 	c.backend.Observe(g, form.spec, kind, o.answer, o.err, took)

@@ -8,14 +8,15 @@ import (
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
 
-// A node that is partitioned applies nothing, which looks like silence. So a listener follows a probe in each group that concerns it:
-// a read that never changes, and that package watch ends after three election timeouts in which the leader has not confirmed the node.
+// A partitioned node applies nothing, which clients cannot distinguish from an idle cluster. A listener therefore watches a probe
+// in each group that it uses. The probe is a constant read, and its watch fails after three election timeouts without a
+// confirmation from the leader.
 
-// graceTimeouts is for how many more election timeouts subscribers of channels stay. An election with a split vote takes that long. They
-// miss nothing while they wait, and would miss messages while they reconnect. A cache cannot wait: it serves old answers meanwhile.
+// graceTimeouts is the number of election timeouts that subscribers stay connected after a probe fails, enough for a split vote.
+// They lose no messages while waiting, but would while reconnecting. Caches get no grace period, because they would serve stale
+// data.
 const graceTimeouts = 3
 
-// join follows the probe of a group.
 func (l *listener) join(g *node.Group) error {
 	if l.joined[g.ID()] {
 		return nil
@@ -27,7 +28,7 @@ func (l *listener) join(g *node.Group) error {
 	return err
 }
 
-// leaveIfIdle leaves the groups if nothing of them concerns the client any more.
+// stopIdleProbes cancels the probes if the client has no subscriptions and tracking is off.
 func (l *listener) leaveIfIdle() {
 	if l.count() > 0 || l.tracking != nil {
 		return
@@ -39,7 +40,7 @@ func (l *listener) leaveIfIdle() {
 	l.lostAt = time.Time{}
 }
 
-// checkProbes handles the probes that have ended.
+// checkProbes handles failed probes and restarts them when due.
 func (c *connection) checkProbes() {
 	l := c.listener
 	for m, ok := l.outbox.Next(); ok; m, ok = l.outbox.Next() {
@@ -62,8 +63,8 @@ func (c *connection) checkProbes() {
 	}
 }
 
-// distrustCache runs when invalidations may not arrive. A client that caches only what it reads here can stay: it drops all keys, and
-// its next read joins the group again.
+// invalidateCache handles a possible loss of invalidations. A BCAST client is disconnected. Any other client flushes its cache, and
+// its next read restarts the probe.
 func (c *connection) distrustCache(why error) {
 	switch t := c.tracking(); {
 	case t == nil:
@@ -74,7 +75,8 @@ func (c *connection) distrustCache(why error) {
 	}
 }
 
-// rejoinLater runs when the probe of the subscriptions has ended or was refused.
+// retryProbe schedules a restart of the subscriptions' probe, or fails the listener if the error is permanent or the grace period
+// has expired.
 func (c *connection) rejoinLater(why error) {
 	l, now, timeout := c.listener, time.Now(), c.backend.ElectionTimeout()
 	if l.lostAt.IsZero() {

@@ -14,12 +14,10 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// The commands of channels for a service that publishes; see server.Publisher.
 
-// kindPrefixes begin the names of the commands for each kind of subscription.
+// kindPrefixes holds the command name prefix for each kind of subscription. These commands require a server.Publisher.
 var kindPrefixes = [...]string{pubsub.Channel: "", pubsub.Pattern: "p", pubsub.Shard: "s"}
 
-// addPubSub adds the commands of channels.
 func (t builtinTable) addPubSub() {
 	for kind, noun := range [...]string{pubsub.Channel: "channel", pubsub.Pattern: "pattern", pubsub.Shard: "shardchannel"} {
 		kind, prefix := pubsub.Kind(kind), kindPrefixes[kind]
@@ -48,7 +46,8 @@ func (l *listener) countOf(kind pubsub.Kind) int {
 	return len(l.byName[kind])
 }
 
-// confirmed returns the number in a confirmation. Redis counts channels and patterns together, and shard channels apart.
+// confirmationCount returns the count to report in a confirmation. Redis counts channels and patterns together, and shard channels
+// separately.
 func (l *listener) confirmed(kind pubsub.Kind) int {
 	if kind == pubsub.Shard {
 		return l.countOf(kind)
@@ -56,9 +55,9 @@ func (l *listener) confirmed(kind pubsub.Kind) int {
 	return l.countOf(pubsub.Channel) + l.countOf(pubsub.Pattern)
 }
 
-// subscribeTo answers SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE. If it refuses one name, it adds none.
+// subscribeTo implements SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE. It subscribes to all names or none.
 func (c *connection) subscribeTo(dst []byte, kind pubsub.Kind, names [][]byte) []byte {
-	l, isInTransaction := c.listen(), len(dst) > 0 // dst has the start of the reply to EXEC
+	l, isInTransaction := c.listen(), len(dst) > 0 // in a transaction, dst holds the start of the EXEC reply
 	if l.count() > 0 && l.group != c.client.group {
 		return resp.AppendError(dst, "ERR all subscriptions of a connection must be in the same group; nothing was subscribed")
 	}
@@ -68,7 +67,7 @@ func (c *connection) subscribeTo(dst []byte, kind pubsub.Kind, names [][]byte) [
 	case isInTransaction, errors.Is(err, statemachine.ErrWatchLimit):
 		l.leaveIfIdle()
 		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
-	default: // libraries subscribe again after a lost connection, and not after an error: see push.go
+	default: // libraries resubscribe after a disconnect, but not after an error; see push.go
 		c.failListener(err)
 		c.closing = true
 		return dst
@@ -85,8 +84,8 @@ func (c *connection) subscribeTo(dst []byte, kind pubsub.Kind, names [][]byte) [
 	return dst
 }
 
-// addSubscriptions subscribes to the names that are new, in their order. It first lets this node catch up, so that a lagging node
-// delivers no message that was acknowledged before.
+// addSubscriptions subscribes to the new names, in order. It first waits for this node to catch up, so that a lagging node does not
+// deliver messages published before the subscription.
 func (c *connection) addSubscriptions(kind pubsub.Kind, names [][]byte) ([]*pubsub.Subscription, error) {
 	l, g := c.listener, c.client.group
 	var fresh []string
@@ -113,7 +112,7 @@ func (c *connection) addSubscriptions(kind pubsub.Kind, names [][]byte) ([]*pubs
 	return l.mailbox.Subscribe(g.ID(), kind, fresh)
 }
 
-// unsubscribeFrom answers the three forms of UNSUBSCRIBE. Like Redis, it also confirms a name that the connection does not have.
+// unsubscribeFrom implements the three forms of UNSUBSCRIBE. Like Redis, it also confirms names that were not subscribed.
 func (c *connection) unsubscribeFrom(dst []byte, kind pubsub.Kind, names [][]byte) []byte {
 	l, command := c.listener, kindPrefixes[kind]+"unsubscribe"
 	if l.countOf(kind) == 0 {
@@ -135,8 +134,8 @@ func (c *connection) unsubscribeFrom(dst []byte, kind pubsub.Kind, names [][]byt
 	return dst
 }
 
-// receiversOf returns how many subscriptions on this node a command is about to reach, if it is PUBLISH or SPUBLISH. They are counted
-// before the command starts, because a subscriber may leave as soon as it has the message.
+// receiversOf returns the number of local subscriptions that a PUBLISH or SPUBLISH will reach. It counts before the command starts,
+// because a subscriber may unsubscribe as soon as it receives the message.
 func (c *connection) receiversOf(spec *commands.Spec, words [][]byte) int {
 	switch {
 	case len(words) < 2:
@@ -148,7 +147,7 @@ func (c *connection) receiversOf(spec *commands.Spec, words [][]byte) int {
 	return 0
 }
 
-// isPublished reports whether the answer to a command is to be replaced by the number of its receivers.
+// isPublished reports whether a response must be replaced by the number of receivers.
 func (p *Protocol) isPublished(spec *commands.Spec, answer []byte) bool {
 	return (spec == p.publish || spec == p.shardPublish) && bytes.HasPrefix(answer, []byte(":"))
 }

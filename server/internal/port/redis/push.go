@@ -14,30 +14,30 @@ import (
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
 
-// The goroutine of a connection sends messages between two batches, so a message never lands inside a reply. Meanwhile a
-// second goroutine waits for input.
+// A connection's goroutine pushes messages between batches, so a message is never interleaved with a reply. A second goroutine
+// waits for input in the meantime.
 //
-// When a subscriber ends or the node refuses one, the last message of its channel says why, and the connection is closed. Libraries
-// then connect and subscribe again. An error reply would not do: ioredis throws on one that answers no command, and after one that
-// answers a repeated SUBSCRIBE it forgets the channel.
+// When a watch fails or is rejected, the error is sent as the channel's last message and the connection is closed, which makes
+// libraries reconnect and resubscribe. An error reply would not work: ioredis throws on an unsolicited error, and drops the channel
+// if a resubscription fails.
 
 const (
 	// rightsCheckPeriod is how often an idle connection checks that its user still exists.
 	rightsCheckPeriod = time.Second
-	// connectionAgeMin is how old a connection has to be before a failed subscriber closes it. go-redis connects again without a
-	// pause, and the failure may last.
+	// connectionAgeMin delays closing a new connection after a watch fails, because go-redis reconnects without backoff and the
+	// failure may persist.
 	connectionAgeMin = time.Second
-	// pushBytes is the size from which messages are flushed, and from which an answer is written without a copy.
+	// pushBytes is the threshold for flushing messages, and for writing a response without copying it.
 	pushBytes = 16 << 10
 )
 
-// stream is what the two kinds of subscribers share: those that follow reads, and listeners. A service has one kind at most.
+// pushState is the state common to subscriptions and listener. A service uses at most one of the two.
 type stream struct {
 	outbox      *watch.Outbox
-	hasMore     bool             // the outbox may have messages that its Wake does not announce
-	mail        <-chan struct{}  // the Wake of a listener's mailbox
+	hasMore     bool             // watches was not drained, so its Wake channel will not be signaled
+	mail        <-chan struct{}  // Wake channel of a listener's mailbox
 	rightsCheck <-chan time.Time // nil for a server without users
-	hasFailed   bool             // a subscriber has ended, so the connection ends too
+	hasFailed   bool             // a watch failed, so the connection must be closed
 }
 
 func (c *connection) newStream() stream {
@@ -48,7 +48,7 @@ func (c *connection) newStream() stream {
 	return s
 }
 
-// stream returns nil for a connection that is sent only replies.
+// pushState returns nil if the connection receives no push messages.
 func (c *connection) stream() *stream {
 	switch {
 	case c.subscriptions != nil:
@@ -59,7 +59,7 @@ func (c *connection) stream() *stream {
 	return nil
 }
 
-// fillAndPush waits for input like Buffer.Fill, and sends messages meanwhile. It sets closing if a subscriber has ended.
+// fillAndPush waits for input like Buffer.Fill, and pushes messages in the meantime. It sets closing if a watch fails.
 func (c *connection) fillAndPush() error {
 	s := c.stream()
 	filled := make(chan error, 1)
@@ -69,7 +69,7 @@ func (c *connection) fillAndPush() error {
 		select {
 		case err := <-filled:
 			if err != nil && c.port.IsStopping() {
-				_ = c.push() // the subscribers have ended before the port stops; the connection ends in any case
+				_ = c.push() // best effort: deliver the watches' shutdown errors
 			}
 			return err
 		case <-s.wake():
@@ -102,7 +102,7 @@ func (c *connection) pushUntil(end time.Time) error {
 	}
 }
 
-// wake delivers when the outbox may have messages.
+// ready returns a channel that is signaled when watch messages may be pending.
 func (s *stream) wake() <-chan struct{} {
 	if !s.hasMore {
 		return s.outbox.Wake()
@@ -112,7 +112,7 @@ func (s *stream) wake() <-chan struct{} {
 	return now
 }
 
-// startChannels gives the new channels their subscribers.
+// startChannels starts the watches of newly subscribed channels.
 func (c *connection) startChannels() error {
 	s := c.subscriptions
 	if s == nil {
@@ -135,8 +135,8 @@ func (c *connection) startChannels() error {
 	return c.flush()
 }
 
-// push sends the messages that wait, but not many more than one for each channel: answers may change faster than the client
-// reads, and its commands need their turn.
+// push sends about one pending message per channel. Without that limit, rapidly changing responses would starve the client's
+// commands.
 func (c *connection) push() error {
 	s := c.subscriptions
 	if s == nil {
@@ -157,7 +157,7 @@ func (c *connection) push() error {
 	return c.flush()
 }
 
-// pushNoAuth ends all subscribers of a client that has lost its user.
+// pushNoAuth fails all watches of a client whose access was revoked.
 func (c *connection) pushNoAuth() error {
 	s := c.subscriptions
 	s.outbox.Close()
@@ -173,7 +173,7 @@ func (c *connection) pushNoAuth() error {
 	return c.flush()
 }
 
-// pushMessage passes on a message of the outbox, unless it repeats the last answer.
+// pushMessage sends a watch message, unless it repeats the last response.
 func (c *connection) pushMessage(m watch.Message) error {
 	ch := c.subscriptions.byTag[m.Tag]
 	switch {

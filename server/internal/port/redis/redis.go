@@ -1,10 +1,8 @@
-// Package redis speaks the protocol of Redis on the client port: pipelines, transactions, and the builtin commands that
-// every server answers itself. docs/redis.md is the manual.
+// Package redis implements the Redis protocol on the client port: pipelining, transactions and builtin commands. See docs/redis.md.
 //
-// One goroutine serves a connection. conn.go reads and writes, and pipeline.go starts the commands and turns their answers
-// into replies. subscribe.go and push.go let a client follow reads, and waiter.go has the commands that wait. listener.go passes on
-// what a service announces: messages on channels (pubsub.go, census.go) and changes of keys (tracking.go). members.go explains what
-// clients with several addresses are told.
+// One goroutine serves each connection. conn.go does the I/O, and pipeline.go starts commands and builds their replies.
+// subscribe.go and push.go implement watches, and waiter.go blocking commands. listener.go delivers pub/sub messages (pubsub.go)
+// and invalidations (tracking.go). members.go describes the emulation of Redis Cluster and Sentinel.
 package redis
 
 import (
@@ -27,23 +25,24 @@ type Protocol struct {
 	pubsub   *pubsub.Hub
 	layout   *databases.Keeper // nil unless SELECT chooses both databases and groups
 	builtins builtinTable
-	timeout  *deadline.Shared // for the answers to one batch
+	timeout  *deadline.Shared // applies to each batch of commands
 	waiters  *blocking.Room
 	roster   roster
-	// readAhead is the budget for long pipelines. It is apart from that for large commands, which a client that never reads must not hold.
+	// readAhead is the budget for long pipelines. It is separate from the budget for large commands, so that a client that never
+	// reads cannot exhaust that one.
 	readAhead atomic.Int64
 
-	publish, shardPublish *commands.Spec   // nil = the service has no such command, or no channels
-	firstID               int64            // is added to the ids of the port
-	atEnd                 *commands.Spec   // nil = the service has no command for the end of a connection
+	publish, shardPublish *commands.Spec   // nil if the service lacks the command or does not publish
+	firstID               int64            // offset for client IDs; see idsPerNode
+	atEnd                 *commands.Spec   // see server.OnDisconnect; may be nil
 	enclosing             []*commands.Spec // see server.AroundTransaction
 }
 
 var _ clientport.Protocol = (*Protocol)(nil)
 
-// New makes the protocol for a server whose first group has its machine.
+// New returns the Redis protocol for a server. The state machine of group 1 must already exist.
 func New(b *backend.Backend, hub *pubsub.Hub, layout *databases.Keeper) *Protocol {
-	timeout := clientport.ShortTimeout(&b.Config.Limits) // never longer: client libraries give up soon after it
+	timeout := clientport.ShortTimeout(&b.Config.Limits) // an upper bound, because client libraries time out soon after
 	builtins := newBuiltinTable()
 	builtins.addSubscribe(b.Commands)
 	if layout != nil {
@@ -67,7 +66,7 @@ func New(b *backend.Backend, hub *pubsub.Hub, layout *databases.Keeper) *Protoco
 	return p
 }
 
-// Serve answers a client until it leaves, breaks the protocol, or the server stops.
+// Serve handles a client until it disconnects or violates the protocol, or the server stops.
 func (p *Protocol) Serve(client clientport.Client) {
 	client.ID += p.firstID
 	p.newConn(client).serve()

@@ -7,9 +7,9 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 )
 
-// countReplicas answers WAIT. Its reply follows those to the earlier writes of the connection, which a majority of the voters has by
-// then. One of these counts as the primary. Only the leader learns of further copies, so WAIT does not wait for them.
-// It does not know which voters have acknowledged a write that is older than the present membership.
+// handleWait implements WAIT. Its reply is ordered after the connection's earlier writes, which a quorum has stored by then, so it
+// returns the quorum size minus one for the primary. It does not wait for more replicas, which only the leader tracks. The count is
+// based on the current membership, even for writes that predate it.
 func countReplicas(c *connection, dst []byte, words [][]byte) []byte {
 	wanted, err := strconv.ParseInt(string(words[1]), 10, 64)
 	if err != nil {
@@ -25,7 +25,7 @@ func countReplicas(c *connection, dst []byte, words [][]byte) []byte {
 		return resp.AppendError(dst, "ERR timeout is not an integer or out of range")
 	case timeout < 0:
 		return resp.AppendError(dst, "ERR timeout is negative")
-	case timeout == 0 && wanted > replicas: // the client may take any number for success
+	case timeout == 0 && wanted > replicas: // without a timeout, the client may treat any count as success
 		return resp.AppendError(dst, fmt.Sprintf("ERR WAIT counts only the replicas in a quorum; numreplicas must be at most %d", replicas))
 	default:
 		return resp.AppendInt(dst, replicas)

@@ -15,28 +15,28 @@ import (
 	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
 )
 
-// roster has the Redis clients of this node, so that one client can see and end the connections of others.
+// clientRegistry holds this node's Redis clients, for CLIENT LIST, KILL and UNBLOCK.
 type roster struct {
-	blocked atomic.Int64 // clients whose command waits
+	blocked atomic.Int64 // number of blocked clients
 
 	mu   sync.Mutex
 	byID map[int64]*listing
 }
 
-// listing is the part of a connection that other goroutines may use. The connection copies its facts here after each batch.
+// clientEntry is the part of a connection that other goroutines may access. The connection updates it after each batch.
 type listing struct {
 	id   int64
 	conn net.Conn
 
 	mu      sync.Mutex
 	facts   clientFacts
-	unblock chan error // ends the wait of its command: nil as a timeout does, or with that error. nil = no command waits
+	unblock chan error // non-nil while blocked; receives an error, or nil to simulate a timeout
 }
 
-// clientFacts is what CLIENT LIST shows of a connection.
+// clientInfo holds the fields shown by CLIENT LIST.
 type clientFacts struct {
 	name, user                        string
-	command                           *commands.Spec // the last one; nil = none
+	command                           *commands.Spec // last command, or nil
 	library                           [2]string
 	begun, active                     time.Time
 	database                          uint64
@@ -61,7 +61,6 @@ func (r *roster) remove(l *listing) {
 	delete(r.byID, l.id)
 }
 
-// find returns a client, or nil.
 func (r *roster) find(id int64) *listing {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,7 +76,7 @@ func (r *roster) all() []*listing {
 	return all
 }
 
-// updateListing shows the present state of the connection to other clients.
+// publishInfo makes the connection's current state visible to other clients.
 func (c *connection) updateListing() {
 	facts := clientFacts{name: c.client.name, user: c.client.grant.User(), command: c.lastCommand, library: c.client.library,
 		begun: c.client.begun, active: time.Now(), database: c.client.database, version: c.client.version,
@@ -91,7 +90,7 @@ func (c *connection) updateListing() {
 	c.listing.mu.Unlock()
 }
 
-// markBlocked shows that the command of the connection waits, until markUnblocked. CLIENT UNBLOCK sends to the channel.
+// markBlocked marks the connection as blocked until markUnblocked. CLIENT UNBLOCK sends to the returned channel.
 func (c *connection) markBlocked() <-chan error {
 	l := &c.listing
 	l.mu.Lock()
@@ -113,7 +112,7 @@ func (c *connection) markUnblocked() {
 	}
 }
 
-// endWait ends the wait of the client's command, and reports whether there was one. An attempt that is under way is completed first.
+// tryUnblock interrupts the client's blocked command, and reports whether there was one. An attempt in flight completes first.
 func (l *listing) endWait(err error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -133,7 +132,7 @@ func (l *listing) read() clientFacts {
 	return facts
 }
 
-// line describes a client in the form of Redis. The sizes of buffers are always 0: redis-py fails without these fields.
+// line formats a line of CLIENT LIST. The buffer sizes are always 0, but redis-py requires the fields.
 func (l *listing) line() string {
 	f, command := l.read(), "NULL"
 	if f.command != nil {

@@ -11,10 +11,11 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// Every member is a sentinel that names itself as the master; see members.go. There are no replicas, so libraries read from the master.
+// Every member acts as a sentinel that reports itself as the master; see members.go. It reports no replicas, so libraries read from
+// the master.
 
-// isSentinelEvent reports whether libraries take a message on this channel for the word of a sentinel. They follow it to any address,
-// and send their password there. Any user who may write can publish, so such messages are not delivered.
+// isSentinelEvent reports whether libraries treat messages on a channel as sentinel events. They would connect to any address in
+// such a message and send their password. Any user with write access can publish, so these messages are dropped.
 func isSentinelEvent(channel string) bool {
 	switch channel {
 	case "+switch-master", "+sentinel", "+reboot", "+slave", "+sdown", "-sdown":
@@ -23,12 +24,12 @@ func isSentinelEvent(channel string) bool {
 	return false
 }
 
-// masterNames returns the names by which clients ask for the master: the id of the cluster, and the name in most examples.
+// masterNames returns the accepted master names: the cluster ID and the conventional default.
 func (c *connection) masterNames() []string {
 	return slices.Compact([]string{c.backend.Config.Cluster.ID, "mymaster"})
 }
 
-// answerSentinel answers the questions that client libraries ask a sentinel.
+// handleSentinel implements the SENTINEL subcommands that client libraries use.
 func answerSentinel(c *connection, dst []byte, words [][]byte) []byte {
 	question, list := strings.ToLower(string(words[1])), []any{}
 	switch {
@@ -58,7 +59,7 @@ func answerSentinel(c *connection, dst []byte, words [][]byte) []byte {
 func (c *connection) describeMaster(name string) []value.Member {
 	flags := "master"
 	if !c.canBeMaster() {
-		flags += ",s_down" // redis-py asks the next sentinel after this flag, and not after an error
+		flags += ",s_down" // redis-py tries the next sentinel on this flag, but not on an error
 	}
 	return append(c.self().describe(name, flags),
 		fields("num-slaves", "0", "num-other-sentinels", strconv.Itoa(len(c.otherMembers())), "config-epoch", "0")...)
@@ -68,7 +69,7 @@ func (e endpoint) describe(name, flags string) []value.Member {
 	return fields("name", name, "ip", e.host, "port", fmt.Sprint(e.port), "runid", e.id, "flags", flags)
 }
 
-// answerRole answers ROLE, with which clients check the master that a sentinel has named.
+// handleRole implements ROLE, which clients use to verify the master reported by a sentinel.
 func answerRole(c *connection, dst []byte, _ [][]byte) []byte {
 	return commands.AppendTree(dst, c.client.version, []any{"master", c.backend.DefaultGroup.Status().Applied, []any{}})
 }

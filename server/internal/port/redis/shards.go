@@ -23,8 +23,8 @@ func (c *connection) groupFor(spec *commands.Spec, command []byte) (*node.Group,
 	return c.backend.GroupFor(c.client.group.ID(), spec, command)
 }
 
-// startOnShard starts a command on its shard. Unlike submit, it never combines commands into a block, because their shards may differ.
-// As in Redis Cluster, pipelined commands keep their order only within a shard.
+// startOnShard starts a command on its shard. Unlike submit, it never batches commands into a transaction, because their shards may
+// differ. As in Redis Cluster, pipelined commands keep their order only within a shard.
 func (c *connection) startOnShard(spec *commands.Spec, command []byte) {
 	g, err := c.groupFor(spec, command)
 	if err != nil {

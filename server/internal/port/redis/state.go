@@ -6,7 +6,7 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// stateBytesMax bounds the state of a connection, which goes into the log with each of its commands.
+// stateBytesMax limits per-connection state, which is logged with each command.
 const stateBytesMax = 1 << 10
 
 // changeState runs a command that was declared with server.Connection.

@@ -12,32 +12,31 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// A channel of a typed service is a read with its words, and its messages are the answers of that read. This file has the
-// commands, and push.go sends the messages. Only parseChannel and push.go know that channels are reads.
+// In a typed service, SUBSCRIBE starts a watch: the channel name is a read command with its arguments, and the messages are that
+// read's responses. This file implements the commands, and push.go sends the messages.
 
-// subscriptions has the channels of a connection. A connection without channels has no subscriptions.
+// subscriptions holds a connection's channels. It is nil while there are none.
 type subscriptions struct {
 	byName  map[string]*channel
 	byTag   map[uint64]*channel
 	lastTag uint64
-	// unstarted has the channels of the current batch. They get their subscribers after it, so that their first answers
-	// reflect the writes that were pipelined before.
+	// unstarted holds the channels added in the current batch. Their watches start after the batch, so that the first responses
+	// reflect earlier pipelined writes.
 	unstarted []*channel
 
 	stream
 }
 
-// channel is one subscription.
 type channel struct {
 	name        string
-	tag         uint64 // of its subscriber in the outbox
+	tag         uint64 // identifies the watch
 	group       *node.Group
 	declaration *typed.Declaration
-	query       []byte // nil once the outbox has it
-	sent        string // the digest of the last answer that was sent
+	query       []byte // nil once the watch has started
+	sent        string // digest of the last response sent
 }
 
-// addSubscribe adds the commands of channels, if the service is typed and has no SUBSCRIBE of its own.
+// addSubscribe registers the watch commands if the service is typed and does not declare SUBSCRIBE.
 func (t builtinTable) addSubscribe(service commands.Table) {
 	if !service.AreTyped() || service["subscribe"] != nil {
 		return
@@ -85,12 +84,12 @@ func (s *subscriptions) dependOnUser() bool {
 	return false
 }
 
-// isInSubscribedMode reports whether the client takes every reply for a message. Version 3 marks messages, and needs no mode.
+// isInSubscribedMode reports whether a RESP2 client has subscriptions. RESP3 has a distinct push type and needs no such mode.
 func (c *connection) isInSubscribedMode() bool {
 	return c.client.version == resp.V2 && (c.subscriptions != nil || c.listener != nil && c.listener.count() > 0)
 }
 
-// answerInSubscribedMode answers the few commands that Redis allows in that mode, and refuses the others.
+// handleInSubscribedMode runs the commands that Redis allows in subscribed mode, and rejects the rest.
 func (c *connection) answerInSubscribedMode(words [][]byte) {
 	spec := c.backend.Commands.Find(words)
 	if b := c.builtins.find(words[0]); b != nil {
@@ -108,7 +107,7 @@ func (c *connection) answerInSubscribedMode(words [][]byte) {
 		"in this context", spec.Name))
 }
 
-// subscribe answers SUBSCRIBE. If it refuses one channel, it adds none.
+// handleSubscribe subscribes to all given channels or none.
 func subscribe(c *connection, dst []byte, words [][]byte) []byte {
 	channels := make([]*channel, len(words)-1)
 	for i, name := range words[1:] {
@@ -126,7 +125,7 @@ func subscribe(c *connection, dst []byte, words [][]byte) []byte {
 	return dst
 }
 
-// parseChannel checks that a name is a read with its words. The error is in RESP form.
+// parseChannel parses a channel name as a read command with arguments. The error is in RESP form.
 func (c *connection) parseChannel(name []byte) (*channel, error) {
 	words, err := resp.SplitLine(name)
 	if err != nil {
@@ -166,7 +165,7 @@ func (c *connection) addChannel(ch *channel) {
 	s.byName[ch.name], s.byTag[ch.tag], s.unstarted = ch, ch, append(s.unstarted, ch)
 }
 
-// unsubscribe answers UNSUBSCRIBE. Like Redis, it also confirms a channel that the connection does not have.
+// handleUnsubscribe also confirms channels that were not subscribed, like Redis.
 func unsubscribe(c *connection, dst []byte, words [][]byte) []byte {
 	var names []string
 	for _, name := range words[1:] {
@@ -197,7 +196,6 @@ func (c *connection) removeChannel(ch *channel) {
 	}
 }
 
-// endSubscriptions removes all channels.
 func (c *connection) endSubscriptions() {
 	if c.subscriptions != nil {
 		c.subscriptions.outbox.Close()
@@ -205,17 +203,17 @@ func (c *connection) endSubscriptions() {
 	}
 }
 
-// punsubscribe answers PUNSUBSCRIBE, which libraries send before they close. Redis counts channels and patterns together.
+// handlePUnsubscribe is a no-op for libraries that send PUNSUBSCRIBE before closing. Redis counts channels and patterns together.
 func punsubscribe(c *connection, dst []byte, words [][]byte) []byte {
 	return c.appendNoChange(dst, "punsubscribe", words[1:], c.subscriptions.count())
 }
 
-// sunsubscribe answers SUNSUBSCRIBE, for the same reason. Redis counts shard channels apart.
+// handleSUnsubscribe is the same for SUNSUBSCRIBE. Redis counts shard channels separately.
 func sunsubscribe(c *connection, dst []byte, words [][]byte) []byte {
 	return c.appendNoChange(dst, "sunsubscribe", words[1:], 0)
 }
 
-// appendNoChange confirms the end of subscriptions that did not exist: one for each name, or one without a name.
+// appendNoChange confirms an unsubscribe that had no effect, once per name, or once with a null name if there are none.
 func (c *connection) appendNoChange(dst []byte, command string, names [][]byte, count int) []byte {
 	if len(names) == 0 {
 		return resp.AppendInt(c.client.version.AppendNull(c.appendPushHead(dst, command)), int64(count))
@@ -230,7 +228,7 @@ func (c *connection) appendConfirmation(dst []byte, command, name string, count 
 	return resp.AppendInt(resp.AppendBulk(c.appendPushHead(dst, command), name), int64(count))
 }
 
-// appendPushHead begins a confirmation or a message. Two values follow.
+// appendPushHead appends the header of a confirmation or message. The caller must append two more values.
 func (c *connection) appendPushHead(dst []byte, kind string) []byte {
 	return resp.AppendBulk(c.appendPush(dst, 3), kind)
 }

@@ -9,19 +9,18 @@ import (
 	"github.com/connectraft/connect/server/internal/port/redis/pubsub"
 )
 
-// tracking is the state of CLIENT TRACKING ON, for a service that reports its changes; see server.Invalidator. This file ties the
-// commands of the connection to its tracker, and trackingoptions.go has the subcommands of CLIENT.
+// tracking is the state of CLIENT TRACKING ON for a service that reports key changes; see server.Invalidator. The CLIENT
+// subcommands are in trackingoptions.go.
 type tracking struct {
 	trackingOptions
 	tracker   *pubsub.Tracker
-	isBroken  bool   // an invalidation has found the connection of redirect closed
-	lastWrite uint64 // the index of the last write that is not settled
+	isBroken  bool   // the REDIRECT target has disconnected
+	lastWrite uint64 // index of the last write since settle
 }
 
-// invalidationChannel carries invalidations in version 2 of the protocol.
+// invalidationChannel carries invalidations in RESP2.
 const invalidationChannel = "__redis__:invalidate"
 
-// tracking returns nil while tracking is off.
 func (c *connection) tracking() *tracking {
 	if c.listener == nil {
 		return nil
@@ -29,7 +28,7 @@ func (c *connection) tracking() *tracking {
 	return c.listener.tracking
 }
 
-// interest returns what the tracker wants of the present command. A write may read too, as a transaction or a script does.
+// interest returns the tracking mode for the current command. Writes such as transactions and scripts may also read keys.
 func (c *connection) interest(kind commands.Kind) pubsub.Interest {
 	t, isMarked := c.tracking(), c.client.caching == cachingNext
 	if t == nil {
@@ -38,12 +37,12 @@ func (c *connection) interest(kind commands.Kind) pubsub.Interest {
 	return pubsub.Interest{TracksReads: !t.isBroadcast && t.isOptIn == isMarked, IgnoresWrites: t.isNoLoop && kind == commands.Write}
 }
 
-// needsOwnCall reports whether the present command must not be held back: a block has one interest for all its parts.
+// needsOwnCall reports whether the current command must not be batched, because a transaction has a single tracking mode.
 func (c *connection) needsOwnCall(kind commands.Kind) bool {
 	return c.listener != nil && (c.client.caching == cachingNext || c.interest(kind) != pubsub.Interest{})
 }
 
-// expect runs before a command starts.
+// expect registers a command with the tracker before it starts.
 func (c *connection) expect(command []byte, kind commands.Kind) {
 	t := c.tracking()
 	if t == nil {
@@ -60,7 +59,7 @@ func (c *connection) expect(command []byte, kind commands.Kind) {
 	}
 }
 
-// noteAnswer runs when a command has its outcome.
+// trackResult reports a completed command to the tracker.
 func (c *connection) noteAnswer(command []byte, kind commands.Kind, result node.Result, err error) {
 	t := c.tracking()
 	if t == nil || err != nil {
@@ -71,8 +70,8 @@ func (c *connection) noteAnswer(command []byte, kind commands.Kind, result node.
 	}
 }
 
-// settle runs when no command is in flight any more. The leader may have answered a write that this node has not applied yet. settle
-// waits for that, so that the keys which the write has read are tracked, and its invalidations are there before the reply leaves.
+// settle reconciles the tracker once no command is in flight. The leader may acknowledge a write before this node applies it.
+// settle waits for the local apply, so that the write's keys are tracked and its invalidations are queued before the reply is sent.
 func (c *connection) settle(ctx context.Context) {
 	if c.listener == nil {
 		return
@@ -83,13 +82,13 @@ func (c *connection) settle(ctx context.Context) {
 		return
 	}
 	if t.lastWrite > g.Applied() && t.tracker.IsInUse() {
-		_, _ = g.Read(ctx, []byte(pubsub.ProbeQuery), node.AtLeast(t.lastWrite)) // Settle finds out what is missing
+		_, _ = g.Read(ctx, []byte(pubsub.ProbeQuery), node.AtLeast(t.lastWrite)) // on failure, Settle detects any missed command
 	}
 	t.lastWrite = 0
 	t.tracker.Settle()
 }
 
-// appendInvalidation sends an invalidation to the client, or passes it on. Like Redis, it drops one that the client cannot receive.
+// appendInvalidation sends or forwards an invalidation. Like Redis, it drops one that the client cannot receive.
 func (c *connection) appendInvalidation(d pubsub.Delivery) error {
 	t, v := c.tracking(), c.client.version
 	switch isOwn := d.Tracker != nil; {
@@ -112,7 +111,7 @@ func (c *connection) appendInvalidation(d pubsub.Delivery) error {
 	return c.flushIfLarge()
 }
 
-// forward passes an invalidation on to the connection of REDIRECT, after the replies that it may concern have left.
+// forward sends an invalidation to the REDIRECT target, after flushing the replies that it may invalidate.
 func (c *connection) forward(keys []string) error {
 	t := c.tracking()
 	if err := c.flush(); err != nil || c.pubsub.Forward(t.redirect, keys) {

@@ -12,7 +12,7 @@ import (
 
 // trackingOptions are the options of CLIENT TRACKING ON, without the prefixes.
 type trackingOptions struct {
-	redirect    int64 // the id of the connection that gets the invalidations; 0 = this one
+	redirect    int64 // ID of the client that receives invalidations, or 0 for this one
 	isBroadcast bool
 	isOptIn     bool
 	isOptOut    bool
@@ -22,18 +22,18 @@ type trackingOptions struct {
 // prefixesMax bounds the prefixes of a connection. Each new one is compared with all others.
 const prefixesMax = 10_000
 
-// idsPerNode keeps the ids of the clients of different nodes apart, so that REDIRECT to a client of another node is refused, and does
-// not reach a stranger. The ids stay below 2^53, for JavaScript.
+// Each node has its own range of client IDs, so a REDIRECT to another node's client is rejected instead of reaching an unrelated
+// client. IDs stay below 2^53 for JavaScript.
 const idsPerNode, idNodes = 1_000_000_000_000, 9000
 
-// redisError is an error in RESP form, with the words and the punctuation of Redis.
+// redisError is a RESP error with the exact text used by Redis.
 type redisError string
 
 func (e redisError) Error() string { return string(e) }
 
 const errSyntax = redisError("ERR syntax error")
 
-// answerTracking answers the subcommands of CLIENT that concern tracking. ok is false for any other.
+// handleTracking implements the tracking subcommands of CLIENT. ok is false for other subcommands.
 func (c *connection) answerTracking(dst []byte, name string, args [][]byte) (_ []byte, ok bool) {
 	var err error
 	switch {
@@ -55,14 +55,14 @@ func (c *connection) answerTracking(dst []byte, name string, args [][]byte) (_ [
 		return resp.AppendError(dst, err.Error()), true
 	}
 	if t := c.tracking(); t != nil && len(dst) > 0 {
-		// dst has the start of the reply to EXEC. The reads of the transaction have run already, and may not have been tracked.
+		// dst holds the start of an EXEC reply. The transaction's reads have already run, possibly untracked.
 		c.client.caching = notCaching
 		t.tracker.Flush()
 	}
 	return resp.AppendOK(dst), true
 }
 
-// setTracking carries out CLIENT TRACKING. The error is in RESP form, with the text of Redis.
+// setTracking implements CLIENT TRACKING. The error is in RESP form.
 func (c *connection) setTracking(args [][]byte) error {
 	options, prefixes, err := c.parseTracking(args[1:])
 	switch {
@@ -114,14 +114,14 @@ func (c *connection) parseRedirect(before int64, word []byte) (int64, error) {
 	return id, nil
 }
 
-// mayRedirectTo reports whether this client may send its invalidations to another connection. Without the check of the user, any
-// client could flush the cache of another user, or overflow that user's mailbox, which closes the connection.
+// mayRedirectTo reports whether this client may redirect invalidations to another connection. Without the user check, any client
+// could flush another user's cache, or disconnect that user by overflowing the mailbox.
 func (c *connection) mayRedirectTo(id int64) bool {
 	target := c.roster.find(id)
 	return target != nil && c.mayReach(new(target.read())) && c.pubsub.HasMailbox(id)
 }
 
-// check refuses options that contradict each other, or those that the connection has.
+// check rejects options that conflict with each other or with the current mode.
 func (o trackingOptions) check(old *tracking, hasPrefixes bool) error {
 	const turnOff = " before disabling tracking for this client, and then re-enabling it with a different mode."
 	switch {
@@ -182,7 +182,7 @@ func (c *connection) addPrefixes(prefixes []string) error {
 	return nil
 }
 
-// checkPrefixes refuses prefixes of which one key could have two.
+// checkPrefixes rejects overlapping prefixes.
 func checkPrefixes(old, added []string) error {
 	if len(old)+len(added) > prefixesMax {
 		return fmt.Errorf("ERR a connection can track at most %d prefixes", prefixesMax)
@@ -208,7 +208,7 @@ func (c *connection) stopTracking() {
 	}
 }
 
-// setCaching carries out CLIENT CACHING, which makes the next command the exception to OPTIN or OPTOUT.
+// setCaching implements CLIENT CACHING, which overrides the OPTIN or OPTOUT default for the next command.
 func (c *connection) setCaching(answer []byte) error {
 	switch t := c.tracking(); {
 	case t == nil:
@@ -224,7 +224,6 @@ func (c *connection) setCaching(answer []byte) error {
 	return nil
 }
 
-// redirect returns the answer to CLIENT GETREDIR.
 func (c *connection) redirect() int64 {
 	if t := c.tracking(); t != nil {
 		return t.redirect

@@ -11,23 +11,23 @@ import (
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
-// Client libraries give up on a command after some seconds, close the connection and send the command again on another
-// one. It must not be applied twice. So the server replies before that (clientport.ShortTimeout), and when a client
-// leaves, the server withdraws its writes that have not reached the log.
+// When a command times out, client libraries close the connection and retry on a new one. To avoid applying the command twice, the
+// server replies before that timeout (clientport.ShortTimeout), and cancels a disconnected client's writes that have not reached
+// the log.
 
 // clientCheckPeriod is how often the server checks that a client is still connected while it waits for the client's
 // writes.
 const clientCheckPeriod = 100 * time.Millisecond
 
-// beginWait returns the context in which the calls in flight are awaited. The commands of a batch share one timeout:
-// after one of them was late, the others get only a moment.
+// waitContext returns the context for awaiting the calls in flight. A batch shares one timeout: once it has expired, the remaining
+// commands get only clientCheckPeriod.
 func (c *connection) beginWait() (ctx context.Context, end func()) {
 	ctx, cancel := c.timeout.Context(), context.CancelFunc(func() {})
 	if c.isLate {
 		ctx, cancel = context.WithTimeout(context.Background(), clientCheckPeriod)
 	}
 	if c.pipeline.kind == commands.Read {
-		return ctx, cancel // a read goes on when its client leaves: see wait
+		return ctx, cancel // reads continue after a disconnect; see wait
 	}
 	if c.clientCheck == nil {
 		c.clientCheck = time.NewTicker(clientCheckPeriod)
@@ -58,12 +58,12 @@ func (c *connection) wait(ctx context.Context, i int) outcome {
 	}
 	if p.kind == commands.Read && err == nil {
 		readIndex := c.readIndexOf(waiting.group)
-		if result.Index < *readIndex { // the node has repeated an earlier read, and this one must not show an older state
+		if result.Index < *readIndex { // an earlier read was retried, and this one must not return an older state
 			result, err = waiting.group.Read(ctx, waiting.payload, node.AtLeast(*readIndex))
 		}
 		*readIndex = max(*readIndex, result.Index)
 	}
-	c.isLate = c.isLate || err != nil && ctx.Err() != nil // ctx may also have ended while a slow client read the earlier replies
+	c.isLate = c.isLate || err != nil && ctx.Err() != nil // ctx may also expire while a slow client reads earlier replies
 	c.noteAnswer(waiting.payload, p.kind, result, err)
 	return outcome{result.Answer, err}
 }
@@ -110,7 +110,7 @@ func isNotLeader(err error) bool {
 	return ok
 }
 
-// proposeAgain proposes a command again, and gives up when the client leaves.
+// proposeAgain retries a proposal, and cancels it if the client disconnects.
 func (c *connection) proposeAgain(ctx context.Context, g *node.Group, command []byte) (node.Result, error) {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
@@ -129,5 +129,4 @@ func (c *connection) proposeAgain(ctx context.Context, g *node.Group, command []
 	return g.Propose(ctx, command)
 }
 
-// isConnected reports whether the client's side is still open, as far as the operating system tells.
 func (c *connection) isConnected() bool { return !socket.PeerClosed(c.conn) }

@@ -13,21 +13,21 @@ import (
 	"github.com/connectraft/connect/server/internal/request/auth"
 )
 
-// A command that is declared with Waits is not pipelined. It runs after the commands before it have been answered, and the connection
-// starts nothing else until it has ended. Package blocking tells when to try it again.
+// Blocking commands, declared with Waits, are not pipelined. Each starts after the preceding commands complete, and the connection
+// runs nothing else until it returns. Package blocking schedules the retries.
 
-// waiterCheckPeriod is how often a client that waits is checked for its rights. The check also finds a closed connection whose end
-// watchClient cannot reach.
+// waiterCheckPeriod is the interval between permission checks for a blocked client. The check also detects a disconnect that
+// detectDisconnect misses because its buffer is full.
 const waiterCheckPeriod = time.Second
 
 var (
-	errLeft        = errors.New("the client closed its side of the connection") // is never sent
+	errLeft        = errors.New("the client closed its side of the connection") // never sent to the client
 	errUnheard     = errors.New("CLOSED closing the connection because its subscriptions would miss messages; not applied")
 	errHoldsMemory = errors.New("TOOLARGE the command blocked for too long while holding a large request or pipeline in memory; " +
 		"not applied")
 )
 
-// answerWaiting runs a command that may wait, and appends its reply.
+// handleBlocking runs a blocking command and appends its reply.
 func (c *connection) answerWaiting(spec *commands.Spec, command []byte) {
 	c.awaitReplies()
 	c.updateListing()
@@ -43,7 +43,7 @@ func (c *connection) answerWaiting(spec *commands.Spec, command []byte) {
 	reply, err := c.tryUntilAnswered(present, spec, command, mustEnd)
 	c.markUnblocked()
 	stop()
-	if err == errLeft { // libraries cancel a wait this way. They still read, and would report a reply as a failure
+	if err == errLeft { // libraries cancel by half-closing, and would report a reply as a failure
 		c.closing = true
 		return
 	}
@@ -52,16 +52,16 @@ func (c *connection) answerWaiting(spec *commands.Spec, command []byte) {
 	} else {
 		reply = commands.ForClient(reply)
 	}
-	c.closing = c.closing || err == errUnheard // later commands may count on this one
+	c.closing = c.closing || err == errUnheard // later commands may depend on this one
 	c.reply(reply)
 }
 
-// tryUntilAnswered makes attempts until one has an answer, or the wait ends. The error is in RESP form.
+// retryWhileBlocked retries a command until it completes, times out or is interrupted. The error is in RESP form.
 func (c *connection) tryUntilAnswered(present context.Context, spec *commands.Spec, command []byte,
 	mustEnd <-chan time.Time) ([]byte, error) {
 	arrived, waiter := time.Now(), c.waiters.Arrive(c.client.group, command, spec.Kind)
 	defer waiter.Leave()
-	var deadline time.Time // zero = none
+	var deadline time.Time // zero if there is no timeout
 	for isFirst := true; ; isFirst = false {
 		result, err := c.attempt(present, spec, command)
 		if err != nil || !commands.IsWait(result.Answer) {
@@ -84,8 +84,8 @@ func (c *connection) tryUntilAnswered(present context.Context, spec *commands.Sp
 	}
 }
 
-// attempt runs the command once. The command's own timeout does not end an attempt, which may have taken an element. If the client
-// leaves, an attempt that has not reached the log is withdrawn.
+// attempt runs the command once. The command's own timeout does not cancel an attempt, which may already have popped an element. A
+// disconnect cancels an attempt that has not reached the log.
 func (c *connection) attempt(present context.Context, spec *commands.Spec, command []byte) (node.Result, error) {
 	if err := c.checkWaiter(present, spec); err != nil {
 		return node.Result{}, err
@@ -109,7 +109,7 @@ func (c *connection) attempt(present context.Context, spec *commands.Spec, comma
 	return result, c.failure(err, spec)
 }
 
-// awaitTurn waits until the next attempt is due. Without a turn and without an error, the time is up.
+// awaitRetry blocks until the next attempt is due. It returns false and no error on timeout.
 func (c *connection) awaitTurn(present context.Context, spec *commands.Spec, turn <-chan error, deadline time.Time,
 	mustEnd <-chan time.Time) (bool, error) {
 	var timeIsUp <-chan time.Time
@@ -150,7 +150,7 @@ func (c *connection) awaitTurn(present context.Context, spec *commands.Spec, tur
 	}
 }
 
-// checkWaiter returns an error in RESP form if the client has left, or has lost the right to the command.
+// checkWaiter returns a RESP error if the client has disconnected or lost permission to run the command.
 func (c *connection) checkWaiter(present context.Context, spec *commands.Spec) error {
 	switch {
 	case present.Err() != nil || !c.isConnected():
@@ -161,14 +161,15 @@ func (c *connection) checkWaiter(present context.Context, spec *commands.Spec) e
 	return c.permit(spec)
 }
 
-// failure converts an error of the node to RESP form.
+// failure converts a node error to RESP form.
 func (c *connection) failure(err error, spec *commands.Spec) error {
 	c.mayProxy = c.mayProxy || errors.Is(err, node.ErrRefused)
 	return errors.New(c.backend.Failure(err, spec.Kind).Text)
 }
 
-// watchClient reads ahead on another goroutine, and ends the context when the client's input ends. It reads only as much as needs no
-// memory from the budget. The caller must not use c.in until stop has returned, and the words of the present command become invalid.
+// detectDisconnect reads ahead in a goroutine, and cancels the returned context when the input is closed. It stops reading before
+// the buffer would count against the budget. It invalidates the current command's arguments, and the caller must not use c.in until
+// stop returns.
 func (c *connection) watchClient() (present context.Context, stop func()) {
 	present, leave := context.WithCancel(context.Background())
 	// An error in setting a deadline means that the connection is closed, which the next read reports too.

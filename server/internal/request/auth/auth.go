@@ -1,5 +1,5 @@
-// Package auth decides who may connect to the ports of a server and what they may do there. [TLS] has the certificates
-// and what each port demands of them; [Guard] has the users and their roles. docs/security.md is the manual.
+// Package auth authenticates and authorizes the clients of a server. [TLS] holds the certificates and the TLS mode of each port,
+// and [Guard] holds the users and their roles. See docs/security.md.
 package auth
 
 import (
@@ -18,24 +18,24 @@ import (
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
-// Guard lets clients and operators do what their roles allow. A nil Guard, of a configuration without [access], allows
-// everything. Nodes trust each other: a forwarded command was checked by the node that received it.
+// Guard enforces role-based access control. Each port extracts credentials from its own protocol and exchanges them for a Grant. A
+// nil Guard, used when [access] is not configured, allows everything.
 //
-// Each port has its own way to present a name and a password, or a token, and turns it into a Grant here.
+// Nodes trust each other: only the node that receives a command from a client checks it.
 type Guard struct {
 	users   *access.Users
 	logger  *slog.Logger
 	metrics *metrics.Metrics
-	token   string // of this node, for the admin ports of others; "" = it has none
+	token   string // authenticates this node to other admin ports; may be empty
 
 	cancel context.CancelFunc
 	ended  sync.WaitGroup
 
-	logged   atomic.Int64 // when the last refusal was logged, in unix nanoseconds
-	unlogged atomic.Int64 // refusals since then
+	logged   atomic.Int64 // time of the last logged denial, in Unix nanoseconds
+	unlogged atomic.Int64 // denials since then
 }
 
-// The errors for clients of any protocol. The texts are those of Redis where Redis has one.
+// These errors are used for all protocols. Their texts match Redis where it has an equivalent.
 const (
 	ErrNoAuth        = accessError("NOAUTH Authentication required.")
 	ErrWrongPassword = accessError("WRONGPASS invalid username-password pair or user is disabled.")
@@ -47,10 +47,10 @@ type accessError string
 
 func (e accessError) Error() string { return string(e) }
 
-// ErrOwnToken is matched by the error of Open when the file with this node's token cannot be used.
+// ErrOwnToken is wrapped by the error from Open if this node's token file cannot be loaded.
 var ErrOwnToken = errors.New("server: cannot load this node's token")
 
-// Open reads the file of users and follows its changes until Close. It returns nil if file is "".
+// Open loads the users file, and reloads it on changes until Close. It returns nil if file is empty.
 func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Guard, error) {
 	if file == "" {
 		return nil, nil
@@ -69,7 +69,7 @@ func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Guard, error) 
 	return g, nil
 }
 
-// Close stops following the file of users.
+// Close stops reloading the users file.
 func (g *Guard) Close() {
 	if g != nil {
 		g.cancel()
@@ -77,10 +77,10 @@ func (g *Guard) Close() {
 	}
 }
 
-// HasStaleUsers reports whether the file of users cannot be used, so that the users are those of an earlier one.
+// HasStaleUsers reports whether the last reload failed, so that an earlier version of the users file is in effect.
 func (g *Guard) HasStaleUsers() bool { return g != nil && g.users.IsStale() }
 
-// Role returns the current role of a client with that grant.
+// Role returns the current role of a grant's user.
 func (g *Guard) Role(shown *access.Grant) access.Role {
 	if g == nil {
 		return access.Admin
@@ -111,8 +111,8 @@ func (g *Guard) Permit(port string, from net.Addr, shown *access.Grant, kind com
 	return fmt.Errorf("NOPERM User %s has no permissions to run the '%s' command", shown.User(), command)
 }
 
-// Deny counts a refusal, and logs at most one a second. Pass user only if that user exists: people type passwords in
-// place of names.
+// Deny counts a denied request, and logs at most one per second. Pass user only if that user exists, because an unknown name may be
+// a mistyped password.
 func (g *Guard) Deny(port string, from net.Addr, user string, why metrics.Denial) {
 	g.metrics.CountDenied(port, why)
 	now, last := time.Now().UnixNano(), g.logged.Load()

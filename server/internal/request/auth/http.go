@@ -12,36 +12,35 @@ import (
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
-// httpAddr is where a request comes from.
 type httpAddr string
 
 func (httpAddr) Network() string  { return "tcp" }
 func (a httpAddr) String() string { return string(a) }
 
-// Rules tell the guard how to protect an HTTP port.
+// Rules configures access control for an HTTP port.
 type Rules struct {
 	Port string
-	// Needs returns the role that a request needs; None = it needs no password.
+	// Needs returns the role required for a request. None allows anonymous access.
 	Needs func(r *http.Request) access.Role
-	// Refuse answers a request in the format of the port. The message of err begins with a code.
+	// Refuse writes an error response in the port's format. The message of err starts with an error code.
 	Refuse func(w http.ResponseWriter, r *http.Request, status int, err error)
-	// Waiting has a token for each request that waits for its password check; nil = no limit.
+	// Waiting, if set, is a semaphore that limits the requests waiting for a password check.
 	Waiting chan struct{}
-	// Unlogged is a path whose requests need the role admin and are too frequent to log; "" = none.
+	// Unlogged, if set, is an admin path that is requested too often to log.
 	Unlogged string
-	// Rechecks says that the handler may call [Guard.Recheck].
+	// Rechecks must be set if the handler calls [Guard.Recheck].
 	Rechecks bool
 	// NeedsUser reports whether the handler calls [User] for a request. It may be nil. Other requests avoid an allocation.
 	NeedsUser func(r *http.Request) bool
-	// Revokes ends the context of a request, with the cause [ErrRevoked], when its sender loses the role that it needs. It
-	// costs a goroutine for each request.
+	// Revokes cancels a request's context with cause [ErrRevoked] if its user loses the required role. It costs one goroutine per
+	// request.
 	Revokes bool
 }
 
 // passwordTime is how long a request waits for its password to be checked.
 const passwordTime = 2500 * time.Millisecond
 
-// HTTP authenticates requests and checks their roles before next gets them.
+// HTTP wraps next with authentication and authorization.
 func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 	if g == nil {
 		return next
@@ -91,10 +90,9 @@ func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 	})
 }
 
-// ErrRevoked is why a request has ended whose sender may no longer make it.
+// ErrRevoked is the cancellation cause of a request whose user has lost access.
 var ErrRevoked = errors.New("the user was removed, or the user's password, token or role changed")
 
-// grantKey is the key of the *access.Grant in the context of a request.
 type grantKey struct{}
 
 // User returns the authenticated user of a request that [Rules.NeedsUser] selected, or "" if authentication is disabled.
@@ -105,8 +103,8 @@ func User(r *http.Request) string {
 	return ""
 }
 
-// Recheck returns ErrNoAuth if the sender of a long-running request may not read any more: its user was removed, or the password or
-// token has changed. It hashes nothing. Only the goroutine of the handler may call it.
+// Recheck returns ErrNoAuth if the user of a long-running request has lost read access, because the user was removed or the
+// credentials changed. It computes no hash. Only the handler's goroutine may call it.
 func (g *Guard) Recheck(port string, r *http.Request) error {
 	if g == nil || g.Role(r.Context().Value(grantKey{}).(*access.Grant)) >= access.Read {
 		return nil
@@ -115,12 +113,12 @@ func (g *Guard) Recheck(port string, r *http.Request) error {
 	return ErrNoAuth
 }
 
-// Challenge sets the header that a response with the status 401 needs.
+// Challenge sets the WWW-Authenticate header for a 401 response.
 func Challenge(w http.ResponseWriter) {
 	w.Header().Set("WWW-Authenticate", `Basic realm="Connect", charset="UTF-8"`)
 }
 
-// identify authenticates a request. The error is meant for its sender.
+// authenticate checks a request's credentials. The error is safe to return to the client.
 func (g *Guard) identify(a *Rules, r *http.Request) (grant access.Grant, err error) {
 	port, from := a.Port, httpAddr(r.RemoteAddr)
 	if name, password, ok := r.BasicAuth(); ok {
@@ -152,11 +150,11 @@ func (g *Guard) identify(a *Rules, r *http.Request) (grant access.Grant, err err
 	return grant, nil
 }
 
-// CanSign reports whether other nodes answer a request that this node makes on its own behalf.
+// CanSign reports whether this node can authenticate its own requests to other nodes.
 func (g *Guard) CanSign() bool { return g == nil || g.token != "" }
 
-// Sign adds credentials to a request for another node: this node's token if it has one, or else those of the request
-// of, which may be nil. Users are the same on all nodes.
+// Sign adds credentials to a request for another node. It uses this node's token if there is one, and otherwise the credentials of
+// original, which may be nil. All nodes have the same users.
 func (g *Guard) Sign(request, of *http.Request) {
 	switch {
 	case g == nil:

@@ -14,22 +14,22 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// TLS has the certificates of a server, and what each port demands of those who connect.
+// TLS holds a server's certificates and the TLS mode of each port.
 type TLS struct {
-	config.TLS // as they are for this node
+	config.TLS // resolved for this node
 	cluster    string
-	Keeper     *certs.Keeper // nil = no TLS
-	dialer     dial.Dialer   // to other members
+	Keeper     *certs.Keeper // nil if TLS is disabled
+	dialer     dial.Dialer   // connects to other members
 }
 
-// What [tls] may demand on a port. The fourth value, "tls", demands TLS without a certificate.
+// The TLS modes of a port. A fourth mode, "tls", requires TLS but no client certificate.
 const (
 	TLSOff      = "off"
 	TLSOptional = "optional"
 	TLSMutual   = "mutual"
 )
 
-// OpenTLS reads the certificates, if there are any, and logs a warning about ports that anyone can use.
+// OpenTLS loads the configured certificates, and warns about unprotected ports.
 func OpenTLS(c *config.Config, dialer dial.Dialer, logger *slog.Logger) (*TLS, error) {
 	s := &TLS{TLS: c.TLS.ForNode(c.Node.ID), cluster: c.Cluster.ID, dialer: dial.Or(dialer)}
 	if !s.Enabled() {
@@ -56,7 +56,6 @@ func OpenTLS(c *config.Config, dialer dial.Dialer, logger *slog.Logger) (*TLS, e
 	return s, nil
 }
 
-// exposure describes the risk of public ports without TLS.
 func exposure(c *config.Config) string {
 	if c.Access.Users != "" {
 		return "anyone who can reach the peer port can impersonate a node and modify all data, and passwords are sent in plaintext; " +
@@ -66,14 +65,14 @@ func exposure(c *config.Config) string {
 		"see docs/security.md"
 }
 
-// Close stops following the certificate files.
+// Close stops reloading the certificate files.
 func (s *TLS) Close() {
 	if s.Keeper != nil {
 		s.Keeper.Close()
 	}
 }
 
-// Configure makes the node speak TLS with its peers.
+// Configure enables TLS for peer connections if certificates are configured.
 func (s *TLS) Configure(o *node.Options) {
 	if s.Keeper != nil {
 		o.PeerTLS, o.PeerTLSOptional = s.Keeper.Config, s.Peers == TLSOptional
@@ -84,17 +83,17 @@ func (s *TLS) Configure(o *node.Options) {
 func (s *TLS) toNode(id uint64) *tls.Config {
 	c := s.Keeper.Config().Clone()
 	roots := c.RootCAs
-	c.InsecureSkipVerify = true // the id is checked instead of the name of a host
+	c.InsecureSkipVerify = true // VerifyConnection checks the node ID instead of the host name
 	c.VerifyConnection = func(state tls.ConnectionState) error {
 		return certs.CheckNode(state.PeerCertificates, roots, s.cluster, id)
 	}
 	return c
 }
 
-// OperatorsNeedTLS reports whether admin ports take TLS only.
+// OperatorsNeedTLS reports whether admin ports require TLS.
 func (s *TLS) OperatorsNeedTLS() bool { return s.Operators != TLSOff && s.Operators != TLSOptional }
 
-// ToAdmin returns the beginning of the URLs of a node's admin port, and a transport for one request to it.
+// ToAdmin returns the base URL of a node's admin port, and a single-use transport for it.
 func (s *TLS) ToAdmin(id uint64, address string) (url string, _ http.RoundTripper) {
 	scheme, config := "http", (*tls.Config)(nil)
 	if s.OperatorsNeedTLS() {
@@ -104,14 +103,14 @@ func (s *TLS) ToAdmin(id uint64, address string) (url string, _ http.RoundTrippe
 		DialTLSContext: overview.DialTLS(s.dialer, config)}
 }
 
-// ForClients returns the configuration for the next connection of a client.
+// ForClients returns the configuration for a new client connection.
 func (s *TLS) ForClients() *tls.Config {
 	if s.Clients != TLSMutual {
 		return s.Keeper.Config()
 	}
 	c := s.Keeper.Config().Clone()
 	c.ClientAuth = tls.RequireAnyClientCert
-	c.SessionTicketsDisabled = true // a certificate is checked each time
+	c.SessionTicketsDisabled = true // verify the certificate on every connection
 	roots := c.RootCAs
 	c.VerifyConnection = func(state tls.ConnectionState) error {
 		return certs.CheckClient(state.PeerCertificates, roots, s.cluster)
@@ -119,7 +118,7 @@ func (s *TLS) ForClients() *tls.Config {
 	return c
 }
 
-// LackingHost returns the host of the node's client address if clients that dial it would refuse the certificate, else "".
+// LackingHost returns the host of the given client address if the certificate does not cover it, and "" otherwise.
 func (s *TLS) LackingHost(address string) string {
 	host := dial.CertificateHost(address)
 	if s.Keeper == nil || s.Clients == TLSOff || host == "" || net.ParseIP(host).IsUnspecified() || !s.Keeper.Set().Lacks(host) {

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/security/certs"
 )
 
-// Listener wraps the listener of an HTTP port so that it speaks TLS as demand, a value of [tls], says.
+// Listener wraps the listener of an HTTP port with TLS according to mode.
 func (s *TLS) Listener(l net.Listener, demand string) net.Listener {
 	if demand == TLSOff {
 		return l
@@ -21,7 +21,7 @@ func (s *TLS) Listener(l net.Listener, demand string) net.Listener {
 				return s.Keeper.Config(), nil
 			}
 			c := s.Keeper.Config().Clone()
-			c.ClientAuth = tls.RequestClientCert // the handler checks it, and can say what is wrong with it
+			c.ClientAuth = tls.RequestClientCert // verified by the handler, which can return a descriptive error
 			c.SessionTicketsDisabled = true
 			return c, nil
 		}}
@@ -31,7 +31,7 @@ func (s *TLS) Listener(l net.Listener, demand string) net.Listener {
 	return tls.NewListener(l, config)
 }
 
-// CheckOperator returns an error if the admin port demands a certificate and r lacks a valid one.
+// CheckOperator returns an error if the admin port requires a certificate and r lacks a valid one.
 func (s *TLS) CheckOperator(r *http.Request) error {
 	if s.Operators != TLSMutual {
 		return nil
@@ -39,7 +39,7 @@ func (s *TLS) CheckOperator(r *http.Request) error {
 	return certs.CheckOperator(r.TLS.PeerCertificates, s.Keeper.Set().Roots(), s.cluster)
 }
 
-// CheckClient returns an error if the HTTP port demands a certificate and r lacks a valid one.
+// CheckClient returns an error if the HTTP port requires a certificate and r lacks a valid one.
 func (s *TLS) CheckClient(r *http.Request) error {
 	if s.Clients != TLSMutual {
 		return nil
@@ -61,13 +61,13 @@ func (l *optionalListener) Accept() (net.Conn, error) {
 	return &optionalConn{Conn: conn, config: l.config}, nil
 }
 
-// optionalConn finds out with the first read whether its client speaks TLS.
+// optionalConn detects from the first byte whether the client uses TLS.
 type optionalConn struct {
 	net.Conn
 	config *tls.Config
 	once   sync.Once
-	over   net.Conn // Conn or TLS over it; set by once
-	err    error    // set by once
+	over   net.Conn // Conn, or a TLS connection over it; set by detect
+	err    error   
 }
 
 func (c *optionalConn) detect() {
@@ -95,5 +95,5 @@ func (c *optionalConn) Write(b []byte) (int, error) {
 	return c.over.Write(b)
 }
 
-// NetConn returns the connection under TLS.
+// NetConn returns the underlying connection.
 func (c *optionalConn) NetConn() net.Conn { return c.Conn }

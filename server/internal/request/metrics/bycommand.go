@@ -11,12 +11,12 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// commandMetrics measures each command of the service. Only declared commands that were sent at least once have a series,
-// whatever else clients send.
+// commandMetrics holds per-command metrics. To bound cardinality, only declared commands have a series, which is created on first
+// use. The byName map is immutable.
 type commandMetrics struct {
 	seconds *prometheus.HistogramVec
 	errors  *prometheus.CounterVec
-	of      map[string]*atomic.Pointer[commandSeries] // nil until the command was sent; the map itself never changes
+	of      map[string]*atomic.Pointer[commandSeries]
 }
 
 // commandSeries caches the series of one command, so that observing it needs no label lookup.
@@ -25,7 +25,7 @@ type commandSeries struct {
 	errors  [3]prometheus.Counter // by node.Outcome
 }
 
-// transactionLabel is the command that transactions are counted as.
+// transactionLabel is the command label for transactions.
 const transactionLabel = "exec"
 
 func newCommandMetrics(table commands.Table) commandMetrics {
@@ -48,7 +48,7 @@ func newCommandMetrics(table commands.Table) commandMetrics {
 	return t
 }
 
-// observe counts one command. A transaction has no declaration: spec is nil.
+// observe records one command. spec is nil for a transaction.
 func (t *commandMetrics) observe(spec *commands.Spec, outcome node.Outcome, response []byte, took time.Duration) {
 	name := transactionLabel
 	if spec != nil {

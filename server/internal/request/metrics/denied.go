@@ -1,9 +1,9 @@
 package metrics
 
-// Denial is the reason for a refusal, as a label.
+// Denial is the metric label for the reason that access was denied.
 type Denial string
 
-// The reasons.
+// Reasons for denying access.
 const (
 	DeniedAnonymous Denial = "unauthenticated" // no credentials
 	DeniedWrong     Denial = "wrong_secret"
@@ -18,7 +18,7 @@ const (
 	PortAdmin  = "admin"
 )
 
-// CountDenied counts a request that was refused because of its sender.
+// CountDenied counts a request that failed authentication or authorization.
 func (m *Metrics) CountDenied(port string, why Denial) {
 	m.denied.WithLabelValues(port, string(why)).Inc()
 }

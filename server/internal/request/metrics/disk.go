@@ -5,7 +5,7 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// DiskOf returns the size and the free space of the file system of a directory; -1 = unknown.
+// DiskOf returns the total and free space of the file system that contains dir, or -1 for both if they are unknown.
 func DiskOf(dir string) admin.Disk {
 	if s, ok := vfs.SpaceOf(dir); ok {
 		return admin.Disk{Directory: dir, FreeBytes: s.Free, TotalBytes: s.Total}

@@ -8,10 +8,10 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// eventsBuffered is how many events may wait to be counted; more are counted as missed.
+// eventBuffer is the capacity of the event queue. Events that overflow it are counted as missed.
 const eventsBuffered = 1024
 
-// eventCounts counts the events of the node, and measures the pauses that only events report.
+// eventCounts counts node events, and records the snapshot pauses that they report.
 type eventCounts struct {
 	byKind *prometheus.CounterVec
 	missed prometheus.Counter
@@ -19,13 +19,13 @@ type eventCounts struct {
 	ended  sync.WaitGroup
 }
 
-// eventKinds returns the kinds whose counters start at 0: an alert on the increase of a counter misses its first value.
+// eventKinds returns the kinds whose counters are initialized to 0. Otherwise an alert on increase() would miss the first event.
 func eventKinds() []node.EventKind {
 	return []node.EventKind{
 		node.LeaderChanged, node.MembershipChanged, node.SnapshotCreated, node.SnapshotDeferred, node.SnapshotSent,
 		node.SnapshotReceived, node.SnapshotRestored, node.SnapshotFailed, node.CorruptionDetected, node.CorruptionRepaired,
 		node.LogReset,
-		node.GroupFenced, node.GroupUnfenced, // never counted any more, and kept for the queries that name them
+		node.GroupFenced, node.GroupUnfenced, // always 0; exported for existing queries
 		node.DiskFull, node.DiskSpaceAvailable, node.DiskHung, node.DiskRecovered,
 		node.SlowStage, node.GroupStarted, node.GroupFailed, node.GroupStopped, node.ReplicasDiverged, node.PeerUp,
 		node.PeerLost, node.PeerRefused,
@@ -60,7 +60,7 @@ func (m *Metrics) CountEvents(n *node.Node) {
 	})
 }
 
-// WaitForEvents returns when the node is closed and its last event is counted.
+// WaitForEvents blocks until the node is closed and its last event is counted.
 func (m *Metrics) WaitForEvents() { m.events.ended.Wait() }
 
 func (c *eventCounts) count(e *node.Event) {

@@ -16,50 +16,48 @@ const (
 	minuteSamples = int(time.Minute / SamplePeriod)
 )
 
-// History keeps the rates and latencies of the last minutes. It is not safe for concurrent use.
+// History records recent rates and latencies. It is not safe for concurrent use.
 type History struct {
 	source prometheus.Gatherer
-	syncs  func() (count uint64, took time.Duration) // of the log
-	last   []counters                                // of the last minute, the oldest first
+	syncs  func() (count uint64, took time.Duration) // WAL fsync totals
+	last   []counters                                // samples from the last minute, oldest first
 	points []point
 }
 
-// counters is a sample of the counters.
 type counters struct {
 	at        time.Time
 	counts    map[string]float64
-	latencies map[string]histogram // by kind of command, or by stage of a write
+	latencies map[string]histogram // by command kind or write stage
 	syncs     uint64
 	syncTime  time.Duration
 }
 
-// histogram has the cumulative counts of its buckets.
+// histogram holds cumulative bucket counts.
 type histogram struct {
 	bounds []float64
 	counts []uint64
 }
 
-// point has the rates and latencies of one period.
+// point holds the rates and latencies of one sample period.
 type point struct {
 	writes, reads, failed, writeP50, writeP99, readP50, readP99, sync, answers float64
 }
 
-// unknown stands for a missing value.
 const unknown = -1
 
-// NewHistory makes a history of these metrics and of the syncs of the log.
+// NewHistory returns a history of these metrics and of WAL fsyncs.
 func (m *Metrics) NewHistory(syncs func() (uint64, time.Duration)) *History {
 	own := prometheus.NewRegistry()
 	own.MustRegister(m.own...)
 	return &History{source: own, syncs: syncs}
 }
 
-// Sample reads the counters. Call it once in each SamplePeriod.
+// Sample reads the counters. Call it once per SamplePeriod.
 func (f *History) Sample(now time.Time) {
 	s := f.read(now)
 	if len(f.last) > 0 {
 		before := f.last[len(f.last)-1]
-		// A process that was stopped, or got no processor, has missed some periods.
+		// Fill in the periods missed while the process was suspended or starved of CPU.
 		for missed := min(int(now.Sub(before.at)/SamplePeriod)-1, pointsKept); missed > 0; missed-- {
 			f.points = append(f.points, point{unknown, unknown, unknown, unknown, unknown, unknown, unknown, unknown, unknown})
 		}
@@ -73,7 +71,7 @@ func (f *History) Sample(now time.Time) {
 func (f *History) read(now time.Time) counters {
 	s := counters{at: now, counts: map[string]float64{}, latencies: map[string]histogram{}}
 	s.syncs, s.syncTime = f.syncs()
-	families, _ := f.source.Gather() // what cannot be read is missing
+	families, _ := f.source.Gather() // partial results are acceptable
 	for _, family := range families {
 		for _, m := range family.GetMetric() {
 			label := ""
@@ -102,7 +100,7 @@ func (f *History) read(now time.Time) counters {
 	return s
 }
 
-// since returns the figures of the time between two samples.
+// since computes the rates and latencies between two samples.
 func (s *counters) since(before *counters) point {
 	seconds := s.at.Sub(before.at).Seconds()
 	rate := func(labels ...string) (sum float64) {
@@ -154,7 +152,7 @@ func (h histogram) quantile(before histogram, part float64) float64 {
 	return rounded(lower + (h.bounds[i]-lower)*(wanted-count(i-1))/(count(i)-count(i-1)))
 }
 
-// rounded keeps three digits, because the page fetches hundreds of values.
+// rounded rounds to three significant digits, because the status page fetches hundreds of values.
 func rounded(v float64) float64 {
 	short, err := strconv.ParseFloat(strconv.FormatFloat(v, 'g', 3, 64), 64)
 	if err != nil || math.IsNaN(short) {
@@ -163,7 +161,7 @@ func rounded(v float64) float64 {
 	return short
 }
 
-// Figures returns the points as columns.
+// Figures returns the history as one time series per metric.
 func (f *History) Figures() admin.Figures {
 	column := func(of func(p *point) float64) []float64 {
 		list := make([]float64, len(f.points))
@@ -186,10 +184,9 @@ func (f *History) Figures() admin.Figures {
 	}
 }
 
-// stageOrder has the stages of a write in their order.
 var stageOrder = [...]string{"queue", "log", "replicate", "apply", "answer"}
 
-// Stages returns how long writes took over the last minute.
+// Stages returns the latency of each write stage over the last minute.
 func (f *History) Stages() (list []admin.Stage) {
 	if len(f.last) < 2 {
 		return nil

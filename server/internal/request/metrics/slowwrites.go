@@ -8,24 +8,23 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// SlowWrites logs slow writes: at most one a second, with the number of those that it skipped. It logs nothing that
-// clients have sent.
+// SlowWrites logs at most one slow write per second, with a count of those skipped. It never logs client data.
 type SlowWrites struct {
 	logger  *slog.Logger
-	limit   time.Duration // 0 = none is logged
-	begun   time.Time     // the wall clock may be set back, so time counts from here
-	last    atomic.Int64  // when a line was logged last; 0 = never
+	limit   time.Duration // 0 disables logging
+	begun   time.Time     // base for monotonic timestamps
+	last    atomic.Int64  // time of the last log line relative to start, or 0
 	skipped atomic.Int64  // slow writes since then
 }
 
 const slowWritePeriod = time.Second
 
-// NewSlowWrites logs writes that take limit or longer; 0 = none.
+// NewSlowWrites returns a logger for writes that take at least limit. A limit of 0 disables it.
 func NewSlowWrites(logger *slog.Logger, limit time.Duration) *SlowWrites {
 	return &SlowWrites{logger: logger, limit: limit, begun: time.Now()}
 }
 
-// logLed logs a write that this node led, with the time of each stage, if it was slow.
+// logStages logs a slow write on the leader, with the duration of each stage.
 func (s *SlowWrites) logLed(t *node.WriteTimes) {
 	if took := t.Total(); s.shouldLog(took) {
 		s.logger.Warn("slow write", "group", t.Group, "index", t.Index, "took", took, "queue", t.Queue, "log", t.Log,
@@ -42,10 +41,9 @@ func (s *SlowWrites) LogForwarded(group, leader uint64, took time.Duration, err 
 	}
 }
 
-// IsSlow reports whether a write that took so long is slow.
+// IsSlow reports whether a duration reaches the slow write threshold.
 func (s *SlowWrites) IsSlow(took time.Duration) bool { return s.limit > 0 && took >= s.limit }
 
-// shouldLog reports whether a write is slow, and may be logged now.
 func (s *SlowWrites) shouldLog(took time.Duration) bool {
 	if !s.IsSlow(took) {
 		return false

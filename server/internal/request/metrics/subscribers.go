@@ -6,11 +6,10 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// answersSent is the metric from which History takes the rate of answers.
+// responsesSent is the metric from which History computes the rate of watch responses.
 const answersSent = "connect_subscriber_answers_total"
 
-// AddSubscribers adds the metrics of followed reads, which call figures once in each scrape. Call it before Register
-// and NewHistory.
+// AddSubscribers adds the watch metrics. Each scrape calls stats once. Call AddSubscribers before Register and NewHistory.
 func (m *Metrics) AddSubscribers(figures func() admin.Subscribers) {
 	c := subscriberCollector{figures}
 	m.own = append(m.own, c)

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// writeStages measures each stage of a write, over all groups: the series must not grow with the number of groups.
+// writeStages measures the latency of each write stage. It aggregates all groups to bound cardinality.
 type writeStages struct {
 	all                                    *prometheus.HistogramVec
 	queue, log, replicate, apply, answered prometheus.Observer
@@ -26,16 +26,15 @@ func newWriteStages() writeStages {
 	return writeStages{all, of("queue"), of("log"), of("replicate"), of("apply"), of("answer")}
 }
 
-// writeObserver receives the times of writes from the node.
 type writeObserver struct {
 	*writeStages
 	slow *SlowWrites
 }
 
-// Observer returns what the node reports the times of its writes to.
+// Observer returns a node.Observer that records write latencies and logs slow writes.
 func (m *Metrics) Observer(slow *SlowWrites) node.Observer { return writeObserver{&m.stages, slow} }
 
-// Written is called for each entry of the log with commands.
+// Written is called for each log entry that contains commands.
 func (o writeObserver) Written(t node.WriteTimes) {
 	o.count(&t)
 	o.slow.logLed(&t)
@@ -48,5 +47,5 @@ func (s *writeStages) count(t *node.WriteTimes) {
 	s.apply.Observe(t.Apply.Seconds())
 }
 
-// Answered is called for a sample of the commands of this node's clients.
+// Answered records the response latency of a sampled client command.
 func (s *writeStages) Answered(took time.Duration) { s.answered.Observe(took.Seconds()) }

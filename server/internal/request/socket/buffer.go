@@ -6,22 +6,21 @@ import (
 )
 
 const (
-	firstBytes = 512      // the size at first
-	LargeBytes = 64 << 10 // input beyond this size counts against the budget; such a buffer shrinks when it is empty
+	firstBytes = 512     
+	LargeBytes = 64 << 10 // larger buffers count against the budget, and shrink when empty
 )
 
-// Buffer holds the input of a client that the server has not used yet. It grows only when it is full, so it is at most
-// twice as large as what the client really sent for one command, whatever size the client announced. A buffer beyond
-// LargeBytes takes its memory from a budget that all connections share.
+// Buffer holds unconsumed client input. It grows only when full, so it is at most twice the size of the data actually received for
+// a command, regardless of the declared length. Buffers larger than LargeBytes draw on a budget shared by all connections.
 type Buffer struct {
 	b           []byte
 	start, end  int
 	budget      *Budget
-	reserved    int64 // of the budget
-	HasDeadline bool  // the caller has set a deadline for the command at the front; Use clears it
+	reserved    int64 // bytes acquired from budget
+	HasDeadline bool  // set by the caller once the first buffered command has a deadline; cleared by Use
 }
 
-// NewBuffer makes a small, empty buffer.
+// NewBuffer returns a small, empty buffer.
 func NewBuffer(budget *Budget) *Buffer {
 	return &Buffer{b: make([]byte, firstBytes), budget: budget}
 }
@@ -35,26 +34,25 @@ func (in *Buffer) Release() {
 // Unread returns the buffered bytes. They are valid until the next call of Fill.
 func (in *Buffer) Unread() []byte { return in.b[in.start:in.end] }
 
-// Use drops the first n bytes of Unused.
+// Use consumes the first n bytes of Unread.
 func (in *Buffer) Use(n int) {
 	in.start += n
 	in.HasDeadline = false
 }
 
-// IsLarge reports whether the buffer holds the start of a command that takes memory from the budget, or may with the
-// next Fill.
+// IsLarge reports whether the buffer holds a partial command that counts against the budget, or may after the next Fill.
 func (in *Buffer) IsLarge() bool {
 	n := in.end - in.start
 	return n > LargeBytes/2 || n > 0 && in.reserved > 0
 }
 
-// Shrink returns the memory to the budget if the unused bytes need none of it, and reports whether the buffer holds none now. Earlier
-// results of Unused stay valid.
+// Shrink releases the reservation if the unread bytes fit in a small buffer, and reports whether nothing is reserved now. Slices
+// returned by Unread remain valid.
 func (in *Buffer) Shrink() bool {
 	if rest := in.Unread(); in.reserved > 0 && len(rest) <= LargeBytes {
 		in.Release()
 		size := firstBytes
-		for size < len(rest) { // by doubling, as makeRoom expects
+		for size < len(rest) { // ensureSpace expects a power of two
 			size *= 2
 		}
 		in.b = make([]byte, size)
@@ -63,10 +61,10 @@ func (in *Buffer) Shrink() bool {
 	return in.reserved == 0
 }
 
-// ErrNoMemory means that the budget for large commands is used up at the moment.
+// ErrNoMemory means that the budget for large commands is temporarily exhausted.
 var ErrNoMemory = errors.New("OVERLOADED too many large commands are arriving; not applied, try again later")
 
-// Fill reads once from r, and waits for at least one byte. After ErrNoMemory nothing was read.
+// Fill reads once from r, blocking until at least one byte arrives. If it returns ErrNoMemory, it has read nothing.
 func (in *Buffer) Fill(r io.Reader) error {
 	if !in.makeRoom() {
 		return ErrNoMemory
@@ -82,7 +80,7 @@ func (in *Buffer) Fill(r io.Reader) error {
 	return err
 }
 
-// makeRoom leaves room after the unused bytes; false means that there is no memory for it.
+// ensureSpace compacts or grows the buffer if it is full. It returns false if the budget is exhausted.
 func (in *Buffer) makeRoom() bool {
 	if in.start == in.end {
 		in.reset()
@@ -109,7 +107,6 @@ func (in *Buffer) makeRoom() bool {
 	return true
 }
 
-// reset begins at the front of the empty buffer.
 func (in *Buffer) reset() {
 	wasFull := in.end == len(in.b)
 	in.start, in.end = 0, 0
@@ -117,6 +114,6 @@ func (in *Buffer) reset() {
 		in.Release()
 		in.b = make([]byte, firstBytes)
 	} else if wasFull && len(in.b) < LargeBytes {
-		in.b = make([]byte, 2*len(in.b)) // the client sends more at a time than fits
+		in.b = make([]byte, 2*len(in.b)) // the last read filled the buffer
 	}
 }

@@ -1,4 +1,3 @@
-// Package socket has what the ports of a server need of the network, whatever their protocols: listeners that follow a
-// host name, read buffers with a shared memory budget, writes to slow readers, an HTTP server with limits, and the limit
-// of open files. It knows nothing of nodes and commands.
+// Package socket provides protocol-independent networking for a server's ports: listeners that re-resolve their host name, read
+// buffers with a shared memory budget, writes to slow clients, an HTTP server with resource limits, and the open file limit.
 package socket

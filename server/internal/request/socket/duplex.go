@@ -13,47 +13,47 @@ import (
 )
 
 const (
-	pieceBytes    = 64 << 10 // the most that is read ahead at a time
-	pieceOverhead = 64       // the memory of a piece, besides its bytes
+	pieceBytes    = 64 << 10 // maximum size of one read-ahead
+	pieceOverhead = 64       // bookkeeping bytes per chunk
 )
 
-// Duplex is a connection that reads ahead while a write is stuck. Some clients send a whole pipeline before they read the first
-// reply. Once the buffers of the kernel are full in both directions, such a client and the server would wait for each other.
+// Duplex is a connection that reads ahead while a write is blocked. Some clients send an entire pipeline before reading the first
+// reply, and would deadlock with the server once the kernel buffers are full in both directions.
 //
-// Duplex keeps the input and not the replies, because a command of a few bytes may have a reply of a MiB. The memory comes from a
-// budget that all connections share, and that each may exceed by one piece. A connection reads ahead only while it holds less than is
-// free, so a client that hardly reads cannot take more than half. Otherwise its write stays stuck until the deadline.
+// Duplex buffers input rather than replies, because a tiny command may have a huge reply. All connections share one memory budget,
+// which each may exceed by one chunk. A connection reads ahead only while it holds less than remains free, so a slow client cannot
+// take more than half. Beyond that, its write blocks until the deadline.
 //
-// One Read and one Write may run at a time.
+// One Read and one Write may run concurrently.
 type Duplex struct {
 	net.Conn
-	free     *atomic.Int64 // bytes of the budget
+	free     *atomic.Int64 // bytes left in the shared budget
 	in       io.Reader     // reads from Conn
 	tryWrite func([]byte) int
-	sendErr  error // of the Send that has failed
+	sendErr  error // first error from Send
 
-	patience  time.Duration // a write that takes longer is stuck; 0 = nothing is read ahead
-	stuck     *time.Timer   // runs readAhead; nil while patience is 0
+	patience  time.Duration // how long a write may block before read-ahead starts; 0 disables it
+	stuck     *time.Timer   // runs readAhead; nil while delay is 0
 	isWriting atomic.Bool
 
 	mu         sync.Mutex
 	readEnded  sync.Cond
-	pieces     [][]byte // read ahead, and not returned by Read yet
-	held       int64    // their memory
-	isReading  bool     // Read or readAhead waits for Conn
-	isAhead    bool     // readAhead runs
+	pieces     [][]byte // input not yet returned by Read
+	held       int64    // bytes charged for chunks
+	isReading  bool     // Read or readAhead is blocked on Conn
+	isAhead    bool    
 	isReleased bool
 }
 
-// NewDuplex wraps conn. The caller calls Release after the last Read, and closes conn.
+// NewDuplex wraps conn. The caller must call Release after the last Read, and close conn.
 func NewDuplex(conn net.Conn, free *atomic.Int64) *Duplex {
 	d := &Duplex{Conn: conn, free: free, in: rawio.Reader(conn), tryWrite: rawio.TryWriter(conn)}
 	d.readEnded.L = &d.mu
 	return d
 }
 
-// ReadAheadAfter turns reading ahead on, for writes that take longer than patience. Only the first call counts. It must not run
-// during a Write.
+// ReadAheadAfter enables read-ahead for writes that block longer than delay. Later calls have no effect. It must not be called
+// concurrently with Write.
 func (d *Duplex) ReadAheadAfter(patience time.Duration) {
 	if d.patience == 0 {
 		d.patience, d.stuck = patience, time.AfterFunc(time.Hour, d.readAhead)
@@ -64,7 +64,7 @@ func (d *Duplex) ReadAheadAfter(patience time.Duration) {
 // NetConn returns the wrapped connection, for [Underlying].
 func (d *Duplex) NetConn() net.Conn { return d.Conn }
 
-// CloseWrite ends the sending side, if the wrapped connection can.
+// CloseWrite shuts down the sending side, if the wrapped connection supports that.
 func (d *Duplex) CloseWrite() error {
 	if half, ok := d.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -72,8 +72,8 @@ func (d *Duplex) CloseWrite() error {
 	return errors.ErrUnsupported
 }
 
-// Send is [Write] for this connection. The kernel takes nearly all replies at once, and those need neither a deadline nor a timer.
-// After a failure it sends nothing more: the client would take it for the rest of the reply that was cut off.
+// Send is like [Write], but first tries a non-blocking write, which usually succeeds and needs no deadline or timer. Errors are
+// sticky, because the client would parse further data as the rest of the truncated reply.
 func (d *Duplex) Send(b []byte, period time.Duration) error {
 	if d.sendErr != nil {
 		return d.sendErr
@@ -115,7 +115,7 @@ func (d *Duplex) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// readConn is called with d.mu held, and unlocks it meanwhile.
+// readConn must be called with d.mu held, and releases it during the read.
 func (d *Duplex) readConn(b []byte) (int, error) {
 	d.isReading = true
 	d.mu.Unlock()
@@ -126,7 +126,7 @@ func (d *Duplex) readConn(b []byte) (int, error) {
 	return n, err
 }
 
-// readAhead collects input until the write has ended. It drops an error, because Read gets that one again, or the end of the input.
+// readAhead buffers input until the write completes. It discards read errors, because Read will get the same error or EOF.
 func (d *Duplex) readAhead() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -144,7 +144,7 @@ func (d *Duplex) readAhead() {
 			return
 		}
 		if d.held >= d.free.Load() {
-			d.stuck.Reset(d.patience) // others may have returned memory by then
+			d.stuck.Reset(d.patience) // retry, because other connections may release memory
 			return
 		}
 		if buffer == nil {
@@ -155,7 +155,7 @@ func (d *Duplex) readAhead() {
 			return
 		}
 		d.pieces = append(d.pieces, bytes.Clone(buffer[:n]))
-		d.charge(int64(n + pieceOverhead)) // only now: the read may outlast the write for as long as the client is idle
+		d.charge(int64(n + pieceOverhead)) // charge after the read, which may block indefinitely on an idle client
 	}
 }
 

@@ -11,41 +11,41 @@ import (
 	"time"
 )
 
-// HTTPServer is an HTTP server whose clients cannot exhaust the node: it bounds their connections, their requests and
-// the time for each.
+// HTTPServer is an HTTP server that limits connections, concurrent requests and their duration, so that clients cannot exhaust the
+// node's resources.
 type HTTPServer struct {
 	name     string
 	listener net.Listener
 	logger   *slog.Logger
 	http     *http.Server
 	served   sync.WaitGroup
-	bodyTime time.Duration // for the body of a request to arrive
-	limit    int64         // connections
-	open     atomic.Int64  // of them
-	idle     struct {      // connections that carry no request now
+	bodyTime time.Duration
+	limit    int64         // maximum number of open connections
+	open     atomic.Int64 
+	idle     struct {      // connections without an active request
 		sync.Mutex
 		conns map[net.Conn]struct{}
 	}
 
-	// slots has a token for each request under way; Close takes all of them.
+	// slots is a semaphore for active requests. Close acquires all of it.
 	slots  chan struct{}
-	cancel context.CancelFunc // ends the contexts of all requests
+	cancel context.CancelFunc // cancels all requests
 
-	streams    context.Context // ends when the connections of streams are to be closed
+	streams    context.Context // canceled to close streaming connections
 	endStreams context.CancelFunc
 }
 
 const (
 	httpHeaderBytes = 16 << 10
-	HTTPReadTime    = 10 * time.Second       // for a header, and at least for a body
-	httpCloseTime   = 250 * time.Millisecond // for answers under way when the server closes
-	// httpIdleTime is longer than the 1 to 10 minutes for which most load balancers keep an idle connection. If the server
-	// closed it first, a request that was on its way would be lost.
+	HTTPReadTime    = 10 * time.Second       // header timeout, and the minimum body timeout
+	httpCloseTime   = 250 * time.Millisecond // grace period for active requests in Close
+	// httpIdleTimeout exceeds the idle timeout of most load balancers, which is 1 to 10 minutes. If the server closed a connection
+	// first, a request in transit could be lost.
 	httpIdleTime = 11 * time.Minute
 )
 
-// NewHTTPServer makes a server for at most so many connections. name appears in the log. bodyTime bounds reading the
-// body of a request, and writeTime the whole answer.
+// NewHTTPServer returns a server with the given connection limit. name identifies it in logs. bodyTimeout limits reading a request
+// body, and writeTimeout limits writing a response.
 func NewHTTPServer(name string, l net.Listener, handler http.Handler, logger *slog.Logger, connections int,
 	bodyTime, writeTime time.Duration,
 ) *HTTPServer {
@@ -69,8 +69,8 @@ func NewHTTPServer(name string, l net.Listener, handler http.Handler, logger *sl
 	return h
 }
 
-// bounded lets Close wait for requests, forbids caching, and gives each body a time to arrive. A read timeout for the whole
-// server would also end slow answers, such as a profile, because net/http keeps reading during an answer.
+// withLimits tracks active requests for Close, disables caching, and sets a deadline for the body. A server-wide ReadTimeout would
+// also abort slow responses such as profiles, because net/http keeps reading while the handler runs.
 func (h *HTTPServer) bounded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store") // a caching proxy would serve stale reads
@@ -88,8 +88,8 @@ func (h *HTTPServer) bounded(next http.Handler) http.Handler {
 	})
 }
 
-// track follows the state of a connection. Beyond the limit it closes an idle connection: otherwise clients that keep
-// connections open would lock out the liveness probe.
+// track records connection state changes. Above the limit it evicts an idle connection, so that clients that keep connections open
+// cannot lock out the liveness probe.
 func (h *HTTPServer) track(conn net.Conn, state http.ConnState) {
 	h.idle.Lock()
 	defer h.idle.Unlock()
@@ -113,7 +113,7 @@ func (h *HTTPServer) track(conn net.Conn, state http.ConnState) {
 func (h *HTTPServer) makeRoomLocked(latest net.Conn) {
 	for conn := range h.idle.conns {
 		delete(h.idle.conns, conn)
-		_ = Underlying(conn).Close() // at once, without the close alert of TLS
+		_ = Underlying(conn).Close() // skip the TLS close alert, which may block
 		return
 	}
 	_ = Underlying(latest).Close()
@@ -122,7 +122,7 @@ func (h *HTTPServer) makeRoomLocked(latest net.Conn) {
 // Addr returns the address of the listener.
 func (h *HTTPServer) Addr() net.Addr { return h.listener.Addr() }
 
-// Start begins to serve.
+// Start serves requests in the background.
 func (h *HTTPServer) Start() {
 	h.served.Go(func() {
 		if err := h.http.Serve(h.listener); !errors.Is(err, http.ErrServerClosed) {
@@ -131,8 +131,8 @@ func (h *HTTPServer) Start() {
 	})
 }
 
-// Drain takes no more requests, and waits for answers under way until ctx ends. Shutdown alone would also wait, for five
-// seconds, for the first request of a connection that has just been made.
+// Drain stops accepting requests, and waits for active ones until ctx is done. It closes idle connections itself, because Shutdown
+// would wait five seconds for the first request on a new connection.
 func (h *HTTPServer) Drain(ctx context.Context) {
 	farewell := time.AfterFunc(LastRequestsTime, func() {
 		h.closeIdle()
@@ -142,7 +142,6 @@ func (h *HTTPServer) Drain(ctx context.Context) {
 	_ = h.http.Shutdown(ctx)
 }
 
-// closeIdle closes the connections that carry no request.
 func (h *HTTPServer) closeIdle() {
 	h.idle.Lock()
 	defer h.idle.Unlock()
@@ -151,8 +150,8 @@ func (h *HTTPServer) closeIdle() {
 	}
 }
 
-// Close ends the server. It waits only a moment for answers under way, because Shutdown counts a connection that never
-// carried a request as one of them. Long requests end with their context.
+// Close cancels all requests and stops the server. The grace period is short, because Shutdown treats a connection that has not
+// sent a request yet as active.
 func (h *HTTPServer) Close() {
 	h.cancel()
 	defer h.endStreams()
@@ -161,12 +160,12 @@ func (h *HTTPServer) Close() {
 	if err := h.http.Shutdown(ctx); err != nil {
 		_ = h.http.Close()
 	}
-	_ = h.listener.Close() // when it was never started
+	_ = h.listener.Close() // in case Start was never called
 	h.served.Wait()
 	for range cap(h.slots) {
 		h.slots <- struct{}{}
 	}
 }
 
-// LastRequestsTime is how long a stopping server still reads requests, to refuse them.
+// LastRequestsTime is how long a stopping server keeps reading requests in order to reject them.
 const LastRequestsTime = 200 * time.Millisecond

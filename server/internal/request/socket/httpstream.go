@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// ForStreams wraps the listener of an HTTP server whose handlers call [HTTPServer.Stream]. Any TLS has to run over the result, for
-// the reason that [UnderTLS] gives.
+// ForStreams wraps the listener of an HTTP server whose handlers call [HTTPServer.Stream]. TLS must be layered on top of the
+// result; see [UnderTLS].
 func ForStreams(l net.Listener) net.Listener { return streamListener{l} }
 
 type streamListener struct{ net.Listener }
@@ -26,7 +26,7 @@ func (l streamListener) Accept() (net.Conn, error) {
 // streamConn is a connection that writes with [Write] while it carries a stream.
 type streamConn struct {
 	net.Conn
-	period atomic.Int64 // for Write; 0 = there is no stream, and the deadline of the HTTP server applies
+	period atomic.Int64 // passed to Write; 0 outside a stream, when the server's deadline applies
 }
 
 func (c *streamConn) NetConn() net.Conn { return c.Conn }
@@ -37,13 +37,13 @@ func (c *streamConn) Write(b []byte) (int, error) {
 		return c.Conn.Write(b)
 	}
 	if err := Write(c.Conn, b, period); err != nil {
-		_ = c.Conn.Close() // or TLS would wait to send its close alert
+		_ = c.Conn.Close() // otherwise TLS would block sending its close alert
 		return 0, err
 	}
 	return len(b), nil
 }
 
-// CloseWrite lets net/http deliver its answer to a request whose body it has not read.
+// CloseWrite lets net/http deliver its response to a request whose body it has not read.
 func (c *streamConn) CloseWrite() error {
 	if conn, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return conn.CloseWrite()
@@ -51,7 +51,6 @@ func (c *streamConn) CloseWrite() error {
 	return errors.ErrUnsupported
 }
 
-// streamConnKey is the key of the *streamConn in the context of a request.
 type streamConnKey struct{}
 
 // withStreamConn adds the streamConn under conn to ctx, if there is one.
@@ -65,8 +64,8 @@ func withStreamConn(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// Stream lets the answer to r take any time, until the handler calls end. Meanwhile a write fails when the client has read nothing
-// for one to two periods, and Drain waits only [LastRequestsTime] for the answer. The listener has to come from [ForStreams].
+// Stream lifts the write timeout for r until the handler calls end. Instead, a write fails if the client reads nothing for one to
+// two periods. Drain closes a stream after [LastRequestsTime]. The listener must come from [ForStreams].
 func (h *HTTPServer) Stream(w http.ResponseWriter, r *http.Request, period time.Duration) (end func()) {
 	conn := r.Context().Value(streamConnKey{}).(*streamConn)
 	conn.period.Store(int64(period))
@@ -78,7 +77,7 @@ func (h *HTTPServer) Stream(w http.ResponseWriter, r *http.Request, period time.
 	}
 }
 
-// RenewWriteTime gives an answer the whole time for writing again, after its handler has waited.
+// RenewWriteTime restarts the write timeout of a response, for handlers that have blocked.
 func (h *HTTPServer) RenewWriteTime(w http.ResponseWriter) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.http.WriteTimeout)) // a write tells of a closed connection
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.http.WriteTimeout)) // if the connection is closed, the next write fails
 }

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PeerClosed reports whether the other side has closed a connection, even if unread input comes before the end.
+// PeerClosed reports whether the peer has closed the connection, even if unread input remains.
 func PeerClosed(conn net.Conn) (left bool) {
 	c, ok := Underlying(conn).(syscall.Conn)
 	if !ok {

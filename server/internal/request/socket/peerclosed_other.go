@@ -4,5 +4,5 @@ package socket
 
 import "net"
 
-// PeerClosed reports false: this system does not tell.
+// PeerClosed always returns false on this platform.
 func PeerClosed(net.Conn) bool { return false }

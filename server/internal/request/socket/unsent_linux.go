@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Unsent returns how many written bytes the kernel still holds for the other side; 0 if it does not tell.
+// Unsent returns the number of bytes in the kernel's send queue, or 0 if it is unavailable.
 func Unsent(conn net.Conn) (bytes int) {
 	c, ok := Underlying(conn).(syscall.Conn)
 	if !ok {

@@ -4,5 +4,5 @@ package socket
 
 import "net"
 
-// Unsent returns 0: this system does not tell.
+// Unsent always returns 0 on this platform.
 func Unsent(net.Conn) int { return 0 }

@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// Write writes b to a client, however slowly the client reads. It gives up when the client has read nothing for one to
-// two periods.
+// Write writes b to a possibly slow client. It times out only if the client reads nothing for one to two periods.
 func Write(conn net.Conn, b []byte, period time.Duration) error {
-	waiting := -1 // bytes that the kernel held when the last period ended
+	waiting := -1 // size of the kernel's send queue after the previous period
 	for {
 		if err := conn.SetWriteDeadline(time.Now().Add(period)); err != nil {
 			return err
@@ -27,7 +26,6 @@ func Write(conn net.Conn, b []byte, period time.Duration) error {
 	}
 }
 
-// patientConn is a connection that writes with [Write].
 type patientConn struct {
 	net.Conn
 	period time.Duration
@@ -53,6 +51,6 @@ func Underlying(conn net.Conn) net.Conn {
 	}
 }
 
-// UnderTLS returns a connection whose writes go through [Write], for TLS to run over: TLS cannot continue after a write
-// that has timed out, so the waiting has to happen below it.
+// UnderTLS returns a connection that writes with [Write], for use beneath TLS. A TLS connection is unusable after a write timeout,
+// so retries must happen below it.
 func UnderTLS(conn net.Conn, period time.Duration) net.Conn { return &patientConn{conn, period} }

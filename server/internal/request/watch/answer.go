@@ -9,9 +9,9 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// Answer is one answer of a read. All its subscribers share it and its other forms, which must not be changed.
+// Answer is a response to a watched read. All watchers of the read share it and its cached encodings, and must not modify them.
 type Answer struct {
-	Bytes []byte // as the state machine has returned it
+	Bytes []byte // as returned by the state machine
 
 	json struct {
 		sync.Once
@@ -23,13 +23,13 @@ type Answer struct {
 	}
 }
 
-// JSON returns the answer of a typed read as JSON.
+// JSON returns the response of a typed read as JSON.
 func (a *Answer) JSON(d *typed.Declaration) commands.JSONAnswer {
 	a.json.Do(func() { a.json.JSONAnswer = commands.JSONOf(d, a.Bytes) })
 	return a.json.JSONAnswer
 }
 
-// Digest returns a short text that is the same for equal answers on all nodes, and differs for different ones.
+// Digest returns a short hash of the response, which is the same on all nodes.
 func (a *Answer) Digest() string {
 	a.digest.Do(func() {
 		sum := sha256.Sum256(a.Bytes)

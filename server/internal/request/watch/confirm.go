@@ -8,15 +8,14 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// A node that is partitioned applies nothing, which looks like a state that does not change. So a feed confirms once in an election
-// timeout that its node is up to date, with one linearizable read for all subscribers. New subscribers get a confirmation of their own
-// before their first answer, which makes that answer linearizable. It also means that an index never goes back on another node.
+// A partitioned node applies nothing, which watchers cannot distinguish from an unchanged state. A notifier therefore confirms
+// once per election timeout that its node is up to date, using one linearizable read for all watchers. New watchers trigger an
+// extra confirmation, so their first response is linearizable and the index never decreases when a client switches nodes.
 
-// patienceTimeouts is after how many election timeouts without a confirmation the subscribers are ended. An election fits into that
-// time, so they stay on their node when the leader changes.
+// maxUnconfirmedTimeouts is the number of election timeouts without a confirmation after which watches fail. It allows time for an
+// election, so watches survive a leader change.
 const patienceTimeouts = 3
 
-// confirm runs until the feed ends.
 func (f *feed) confirm() {
 	h := f.hub
 	timeout := h.options.ElectionTimeout
@@ -32,7 +31,7 @@ func (f *feed) confirm() {
 			return
 		}
 		joiners := f.takeJoining()
-		// A process that was paused asks once more before it gives up.
+		// Allow at least one timeout, in case the process was suspended.
 		err := f.catchUp(max(time.Until(last.Add(patienceTimeouts*timeout)), timeout), !isFirst)
 		h.mu.Lock()
 		switch {
@@ -63,8 +62,8 @@ func (f *feed) takeJoining() (joiners []*subscriber) {
 	return joiners
 }
 
-// catchUp returns when the node has applied all that was acknowledged before. If insists is set, it asks again after an error that
-// an election may cause.
+// catchUp waits until the node has applied all previously acknowledged writes. If retry is set, it retries after transient errors,
+// such as those caused by an election.
 func (f *feed) catchUp(patience time.Duration, insists bool) error {
 	ctx, cancel := context.WithTimeout(f.ctx, patience)
 	defer cancel()
@@ -83,7 +82,7 @@ func (f *feed) catchUp(patience time.Duration, insists bool) error {
 	}
 }
 
-// mayPass reports whether the same node may answer a read later that has failed with err.
+// isTransient reports whether a read that failed with err may succeed later on the same node.
 func mayPass(err error) bool {
 	ask := node.AdviceOf(err).Ask
 	return ask != node.RetryNowhere && ask != node.RetryOnAnotherNode

@@ -12,17 +12,17 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// feed runs the followed reads of one group. It exists while the group has a subscriber.
+// notifier executes the watched reads of one group and notifies their watchers. It exists while the group has watchers.
 //
-// A round takes the reads that have become stale, and runs them in batches, with writes in between. The first answers of new
-// subscribers do not wait for a round: like any other read, their reads run at once.
+// Each round collects the stale reads and executes them in batches, interleaved with writes. The initial read for a new watcher
+// runs immediately, outside a round.
 type feed struct {
 	hub    *Hub
 	group  *node.Group
-	ctx    context.Context // ends with the feed
+	ctx    context.Context
 	cancel context.CancelFunc
-	wake   chan struct{} // for run
-	joined chan struct{} // for confirm
+	wake   chan struct{} // signals run
+	joined chan struct{} // signals confirm
 	news   news
 	// dispatcher is nil unless the group is a shard. upstream is set if the feed has no local replica; see proxy.go.
 	dispatcher *node.Group
@@ -32,16 +32,16 @@ type feed struct {
 	// isRunning is true while runBatch waits for its reads.
 	isRunning atomic.Bool
 
-	// Guarded by the lock of the hub:
+	// Guarded by hub.mu:
 	reads         map[string]*read // by query
-	joining       list.List        // of subscribers that wait for a confirmation
-	confirmed     []*subscriber    // that wait for their first answer
-	isConfirmed   bool             // a periodic confirmation has come since the last round began
-	confirmations int64            // how many rounds have followed one
+	joining       list.List        // watchers waiting for a confirmation
+	confirmed     []*subscriber    // watchers waiting for their first response
+	isConfirmed   bool             // a periodic confirmation succeeded since the last round started
+	confirmations int64            // number of confirmed rounds
 	generation    string
-	holds         uint64    // every answer holds at this index, unless its read has run at a later one
-	confirmedAt   time.Time // of the last confirmation, or of the first subscription
-	caughtUpAt    time.Time // of the last confirmation by the local replica, or zero
+	holds         uint64    // all responses are valid at this index, or at their read's index if that is higher
+	confirmedAt   time.Time // time of the last confirmation, initially the creation time
+	caughtUpAt    time.Time // time of the last confirmation by the local replica, or zero
 	canceled      []uint64  // the tags that the proxy has yet to cancel
 	isBroken      bool      // upstream has failed
 
@@ -52,14 +52,13 @@ type feed struct {
 
 // round is one pass over the stale reads.
 type round struct {
-	due      []*read // that have yet to run
+	due      []*read // reads not yet executed
 	isOpen   bool
-	index    uint64 // all changes up to here are in due
-	level    uint64 // the answers have to reflect the log up to here
+	index    uint64 // due covers all changes up to this index
+	level    uint64 // responses must reflect at least this index
 	confirms bool   // the node was up to date before index was applied
 }
 
-// run serves the subscribers until the feed ends.
 func (f *feed) run() {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -80,7 +79,7 @@ func (f *feed) run() {
 	}
 }
 
-// serveConfirmed gives new subscribers their first answers.
+// serveConfirmed sends new watchers their first responses.
 func (f *feed) serveConfirmed() {
 	h := f.hub
 	h.mu.Lock()
@@ -176,12 +175,12 @@ func (f *feed) openRound() {
 	f.round.level = f.level()
 }
 
-// level returns the index of the newest change that the apply stage has reported, which may belong to the entry that it is applying. A
-// state on disk may answer from its last commit, and commits first if that is older than the level. So all batches of a round have one
-// level, and share a commit.
+// minIndex returns the index of the latest change reported by the apply stage, which may still be applying that entry. An on-disk
+// state serves reads from its last commit, and commits first if that is older than the requested index. All batches of a round use
+// the same index, so that they share one commit.
 func (f *feed) level() uint64 { return max(f.group.Applied(), f.news.changedAt.Load()) }
 
-// closeRoundLocked ends a round. After a confirmation it tells the subscribers who ask for that.
+// closeRoundLocked completes a round. After a confirmation, it sends progress notifications to the watchers that requested them.
 func (f *feed) closeRoundLocked() {
 	confirms := f.round.confirms
 	f.holds, f.round = f.round.index, round{}
@@ -203,11 +202,11 @@ func (f *feed) closeRoundLocked() {
 const (
 	batchReads = 64
 	batchTime  = time.Millisecond
-	unknownRun = batchTime / 8  // is expected of a read that has not run
-	diskRun    = batchTime / 32 // is expected of every read of a state on disk, whose slow reads run beside the writes
+	unknownRun = batchTime / 8  // estimate for a read that has not run yet
+	diskRun    = batchTime / 32 // estimate for on-disk states, whose slow reads run concurrently with writes
 )
 
-// cutBatch returns as many reads as should run without a write in between, at least one, and the rest.
+// cutBatch splits off a batch of at least one read, limited by batchReads and batchTime.
 func cutBatch(reads []*read) (batch, rest []*read) {
 	n := 0
 	for expected := time.Duration(0); n < min(len(reads), batchReads) && expected < batchTime; n++ {
@@ -216,15 +215,15 @@ func cutBatch(reads []*read) (batch, rest []*read) {
 	return reads[:n], reads[n:]
 }
 
-// callTime is the work of passing a read to the apply stage and back.
+// callCost is the overhead of passing a read to the apply stage and back.
 const callTime = time.Microsecond
 
-// runBatch runs reads, marks the subscribers of those that have changed, and returns how much work that was.
+// runBatch executes reads, notifies the watchers of changed responses, and returns the estimated cost.
 func (f *feed) runBatch(batch []*read, level uint64) (work time.Duration) {
 	var calls [batchReads]node.Call
 	var results [batchReads]node.Result
 	var errs [batchReads]error
-	// A commit may be older than the state that the read has seen last. Only this goroutine changes r.index.
+	// The last commit may be older than the read's previous result. Only this goroutine modifies r.index.
 	levelOf := func(r *read) node.ReadLevel { return node.AtLeast(max(level, r.index)) }
 	begun := time.Now()
 	f.isRunning.Store(true)
@@ -234,11 +233,11 @@ func (f *feed) runBatch(batch []*read, level uint64) (work time.Duration) {
 	for i, r := range batch {
 		results[i], errs[i] = calls[i].Wait(f.ctx)
 		if errors.Is(errs[i], node.ErrOverloaded) && f.ctx.Err() == nil {
-			results[i], errs[i] = f.group.Read(f.ctx, r.asked, levelOf(r)) // which waits for room
+			results[i], errs[i] = f.group.Read(f.ctx, r.asked, levelOf(r)) // blocks until there is capacity
 		}
 		work += callTime + time.Duration(r.took.Load())
 	}
-	if f.hub.isOnDisk.Load() { // machine.Query has measured nothing, and the reads may have caused a commit
+	if f.hub.isOnDisk.Load() { // Hook.RunRead was bypassed, and the reads may have caused a commit
 		work = time.Since(begun)
 	}
 	f.hub.mu.Lock()
@@ -249,7 +248,7 @@ func (f *feed) runBatch(batch []*read, level uint64) (work time.Duration) {
 		}
 	}
 	f.isRunning.Store(false)
-	if f.hasMoved() { // the other errors of a replica that has left must not end subscribers
+	if f.hasMoved() { // other errors from a removed replica must not fail the watches
 		f.replaceLocked()
 	}
 	for i, r := range batch {
@@ -258,7 +257,6 @@ func (f *feed) runBatch(batch []*read, level uint64) (work time.Duration) {
 	return work
 }
 
-// endLocked ends all subscribers with an error, and with them the feed.
 func (f *feed) endLocked(err error) {
 	for _, r := range f.reads {
 		r.endLocked(err)

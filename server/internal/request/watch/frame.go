@@ -28,7 +28,7 @@ const (
 	frameToProxy
 )
 
-// item concerns the subscription with its tag.
+// item is a request or a response for the watch identified by tag.
 type item struct {
 	kind       byte
 	tag, index uint64
@@ -41,11 +41,11 @@ const (
 	itemSubscribe        // data is the query
 	itemCancel
 	itemAnswer    // data is the answer at index
-	itemUnchanged // the previous answer still holds at index
-	itemLimit     // the subscription has ended with statemachine.ErrWatchLimit
-	itemPanic     // the subscription has ended with node.ErrQueryPanic
+	itemUnchanged // the previous response is still valid at index
+	itemLimit     // the watch failed with statemachine.ErrWatchLimit
+	itemPanic     // the watch failed with node.ErrQueryPanic
 	itemNotOwner  // the read's key belongs to another shard
-	itemFatal     // the subscription has ended with shard.ErrFatalRead; data is the error text
+	itemFatal     // the watch failed with shard.ErrFatalRead; data is the error text
 )
 
 // A sender stops adding items to a frame at frameBytes, and counts itemBytes for each item besides its data.

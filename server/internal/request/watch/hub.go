@@ -1,16 +1,14 @@
-// Package watch tells clients when the answer of a read changes, whatever their protocol. docs/follow.md is the manual.
+// Package watch notifies clients when the response to a read changes. It is independent of the client protocol.
 //
-// A subscriber is one client's interest in one read ("follower" is raft's word). Subscribers of the same encoded read share it:
+// Watchers of the same encoded query share one read. The apply stage invalidates reads through a [Hook]. Each watched group has a
+// notifier with two goroutines: one re-executes stale reads and compares their responses, and the other confirms with the leader
+// that this node is up to date (confirm.go).
 //
-//	apply stage ── stale reads ── feed: runs them, compares ── subscribers ── Outbox ── the writer of a connection
-//	machine.go                    feed.go                                     outbox.go
+// A watcher has no goroutine or queue. It is flagged as pending in its connection's [Outbox], and receives the latest response when
+// the connection is writable. A stalled client therefore retains no old responses.
 //
-// A group with subscribers has a feed, with two goroutines: one runs reads, and one confirms with the leader that this node is up to
-// date (confirm.go). A subscriber has neither a goroutine nor a queue. It is only marked in its outbox, and gets the newest answer when
-// the connection has room. So a client that does not read holds no old answers here.
-//
-// The reads are ordinary reads of package node, which knows nothing of subscribers. A node without a current replica of a shard
-// gets the answers from the hub of the shard's leader instead (proxy.go, source.go).
+// To package node, these are ordinary reads. A node without a current replica of a shard gets the responses from the hub of the
+// shard's leader instead (proxy.go, source.go).
 package watch
 
 import (
@@ -28,7 +26,7 @@ import (
 
 // Options configure a Hub.
 type Options struct {
-	Subscribers     int   // how many there may be
+	Subscribers     int   // maximum number of watchers
 	Bytes           int64 // bounds the memory of subscribers, reads and answers
 	ElectionTimeout time.Duration
 	// IsVolatile reports whether a read may change without a command. Such a read runs at each confirmation too.
@@ -42,45 +40,45 @@ type Options struct {
 	Owns func(group uint64, query []byte) bool
 }
 
-// Hub has the subscribers of one server.
+// Hub manages the watchers of one server.
 type Hub struct {
 	options  Options
-	isOnDisk atomic.Bool                      // the machines of the service are durable
+	isOnDisk atomic.Bool                      // the service uses on-disk state
 	feeds    atomic.Pointer[map[uint64]*feed] // by group; replaced under mu, so that the apply stages need no lock
-	ended    sync.WaitGroup                   // the goroutines of the feeds
+	ended    sync.WaitGroup                  
 
-	// mu guards the outboxes, the subscribers, and the reads of the feeds too. No apply stage takes it.
+	// mu also guards all streams, watchers and reads. The apply stage never acquires it.
 	mu struct {
 		sync.Mutex
 		Stats
 		isClosed bool
 		sources  map[sourceKey]*source
-		lastRead uint64 // the id of the newest read
-		work     budget // of the time that all feeds take together
+		lastRead uint64
+		work     budget // shared by all notifiers
 	}
 }
 
-// Stats are the figures of a Hub.
+// Stats holds the statistics of a Hub.
 type Stats struct {
 	Subscribers int
-	Reads       int   // distinct reads that are followed
+	Reads       int   // distinct watched reads
 	Bytes       int64 // counted against Options.Bytes
 
-	// Since the start:
-	Runs    uint64 // of reads
-	Sent    uint64 // answers that subscribers have taken
-	Refused uint64 // subscribers that a limit has refused or ended
+	// Cumulative counters. Runs counts executions of reads.
+	Runs    uint64
+	Sent    uint64 // responses delivered to watchers
+	Refused uint64 // watchers rejected or canceled because of a limit
 }
 
-// How memory is counted.
+// Estimates for memory accounting.
 const (
-	answerForms     = 3   // times its bytes for an answer: its JSON is taken to be twice as large
+	answerForms     = 3   // covers a response and its JSON encoding, assumed to be twice as large
 	spanBytes       = 160 // for each key or range in the footprint of a read
 	subscriberBytes = 256
 	readBytes       = 512
 )
 
-// New makes a hub without subscribers. It serves the groups whose machines come from [Hub.Watch].
+// New returns an empty hub. The state machine of each group must report changes through a [Hook].
 func New(o Options) *Hub {
 	if o.Dispatcher == nil {
 		o.Dispatcher = func(uint64) *node.Group { return nil }
@@ -94,7 +92,7 @@ func New(o Options) *Hub {
 	return h
 }
 
-// Stats returns the present figures.
+// Stats returns the current statistics.
 func (h *Hub) Stats() Stats {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -104,7 +102,7 @@ func (h *Hub) Stats() Stats {
 // Limits returns Options.Subscribers and Options.Bytes.
 func (h *Hub) Limits() (subscribers int, bytes int64) { return h.options.Subscribers, h.options.Bytes }
 
-// Close ends all subscribers with node.ErrClosed, and refuses new ones.
+// Close fails all watches with node.ErrClosed, and rejects new ones.
 func (h *Hub) Close() {
 	h.mu.Lock()
 	h.mu.isClosed = true
@@ -118,7 +116,7 @@ func (h *Hub) Close() {
 	h.ended.Wait()
 }
 
-// admitLocked returns an error if there is no room for one more subscriber, who needs so many bytes.
+// admitLocked returns an error if another watcher of the given size would exceed a limit.
 func (h *Hub) admitLocked(bytes int64) error {
 	switch {
 	case h.mu.Subscribers >= h.options.Subscribers:
@@ -139,7 +137,6 @@ func (h *Hub) noMemory() error {
 // feedOf returns the feed of a group, or nil if it has no subscriber.
 func (h *Hub) feedOf(group uint64) *feed { return (*h.feeds.Load())[group] }
 
-// startFeedLocked gives a group a feed.
 func (h *Hub) startFeedLocked(g *node.Group) *feed {
 	f := &feed{hub: h, group: g, wake: make(chan struct{}, 1), joined: make(chan struct{}, 1), reads: map[string]*read{}}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
@@ -161,7 +158,7 @@ func (h *Hub) startFeedLocked(g *node.Group) *feed {
 	return f
 }
 
-// stopFeedLocked ends a feed that has lost its last read.
+// stopNotifierLocked stops a notifier after its last read is removed.
 func (h *Hub) stopFeedLocked(f *feed) {
 	f.cancel()
 	feeds := maps.Clone(*h.feeds.Load())

@@ -15,7 +15,7 @@ import (
 type Hook struct {
 	hub     *Hub
 	group   uint64
-	tracker *footprint.Tracker // nil = every command may change every read
+	tracker *footprint.Tracker // if nil, every command invalidates all reads
 }
 
 // NewHook returns the hook for the state machine of a group.
@@ -29,14 +29,14 @@ func (h *Hub) NewHook(group uint64, m statemachine.Machine) *Hook {
 	return hook
 }
 
-// news is what the apply stage shares with a feed.
+// changeSet records which watched reads the apply stage has invalidated.
 type news struct {
 	isAllStale atomic.Bool
-	changedAt  atomic.Uint64 // the index of the last command that has set isAllStale
+	changedAt  atomic.Uint64 // index of the last command that set isAllStale
 
 	sync.Mutex
 	byID  map[uint64]*read
-	stale []*read // as the tracker has found; each at most once after it has run
+	stale []*read // reads invalidated by the tracker, at most once per execution
 }
 
 // AfterApply marks all reads of the group as stale, unless a tracker has already marked the affected ones.
@@ -91,7 +91,7 @@ func (h *Hook) RunRead(ticket []byte, query func([]byte) ([]byte, error)) (answe
 		f.news.Unlock()
 	}
 	if r == nil {
-		return nil, nil // its last subscriber has left
+		return nil, nil // the last watcher was canceled
 	}
 	defer func(begun time.Time) { r.took.Store(int64(time.Since(begun))) }(time.Now())
 	if h.tracker == nil {

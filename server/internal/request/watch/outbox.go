@@ -9,62 +9,63 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// Outbox has the subscribers of one connection. One goroutine takes their messages; any may subscribe and cancel.
+// Outbox multiplexes the watches of one connection. Only one goroutine may consume its messages, but any may add or cancel watches.
 type Outbox struct {
 	hub  *Hub
 	wake chan struct{}
 
-	// Guarded by the lock of the hub:
-	subscribers map[uint64]*subscriber // by tag; nil = the outbox is closed
-	marked      list.List              // of the subscribers that have a message, oldest first
+	// Guarded by hub.mu:
+	subscribers map[uint64]*subscriber // by tag; nil after Close
+	marked      list.List              // watchers with a pending message, oldest first
 }
 
-// Subscription says which read a subscriber follows.
+// Subscription specifies a read to watch.
 type Subscription struct {
-	Tag   uint64 // names the subscriber within its outbox
+	Tag   uint64 // identifies the watch within its stream
 	Group *node.Group
 	Query []byte // an admitted read; it is copied
-	// Confirms asks for a message without an answer every few seconds in which the answer has not changed.
+	// Confirms requests a progress notification every few seconds while the response is unchanged.
 	Confirms bool
-	// Bytes is memory that the caller keeps for the subscriber, and whose size the client chooses. It counts against Options.Bytes.
+	// Bytes is the client-controlled memory that the caller retains for the watch. It counts against Options.Bytes.
 	Bytes int64
 }
 
-// Message is what a subscriber is told. The first one has an answer, which is linearizable, or an error.
+// Message is a notification for a watcher. The first message carries a linearizable response or an error.
 type Message struct {
 	Tag        uint64
 	Generation string
-	Index      uint64  // at which the answer holds; it never goes back
-	Answer     *Answer // nil = the previous one still holds. An answer that has changed back meanwhile comes again
-	// Err is not nil in the last message of a subscriber: an error of package node, or one that wraps statemachine.ErrWatchLimit.
-	// Backend.Failure explains it. The tag is free again.
+	Index      uint64  // index at which the response is valid; never decreases
+	Answer     *Answer // nil in a progress notification; may repeat the previous response if a change was reverted
+	// Err terminates the watch and frees its tag. It is an error from package node, or wraps statemachine.ErrWatchLimit.
+	// Backend.Failure converts it for clients.
 	Err error
 }
 
-// subscriber is guarded by the lock of the hub.
+// watcher is one client's watch on a read. It is guarded by hub.mu.
 type subscriber struct {
 	outbox *Outbox
 	tag    uint64
-	read   *read // nil = it has ended or was cancelled
-	place  int   // in read.subscribers
-	err    error // why it has ended
-	bytes  int64 // that it is counted with
+	read   *read // nil after a failure or cancellation
+	place  int   // index in read.watchers
+	err    error
+	bytes  int64 // accounted memory
 
-	joining  *list.Element // in feed.joining
-	mark     *list.Element // in outbox.marked; nil = it has no message
-	markedAt int64         // feed.confirmations when it was last marked
+	joining  *list.Element // element of notifier.joining
+	mark     *list.Element // element of stream.pending, or nil
+	markedAt int64         // notifier.confirmations at the last notification
 
 	confirms  bool
-	isServed  bool // its first answer is there
-	hasAnswer bool // its message has an answer
+	isServed  bool // the first response has been queued
+	hasAnswer bool // the pending message carries a response
 }
 
-// NewOutbox returns an empty outbox. It has to be closed.
+// NewOutbox returns a stream with no watches. The caller must close it.
 func (h *Hub) NewOutbox() *Outbox {
 	return &Outbox{hub: h, wake: make(chan struct{}, 1), subscribers: map[uint64]*subscriber{}}
 }
 
-// Subscribe adds a subscriber, in the place of any with the same tag, and does not wait. The errors are those of [Message].
+// Subscribe adds a watch without blocking, replacing any with the same tag. It returns the same errors as Message.Err. It fails
+// fast on a node that has long been without a leader, because other nodes may have one.
 func (o *Outbox) Subscribe(to Subscription) error {
 	h, isOverdue := o.hub, private.Of(to.Group).LeaderIsOverdue()
 	h.mu.Lock()
@@ -73,7 +74,7 @@ func (o *Outbox) Subscribe(to Subscription) error {
 	switch {
 	case o.subscribers == nil || h.mu.isClosed:
 		return node.ErrClosed
-	case isOverdue: // other nodes may have a leader, and the client should not wait here
+	case isOverdue:
 		return fmt.Errorf("%w: this node has been without a leader for too long", node.ErrNoLeader)
 	}
 	bytes := subscriberBytes + to.Bytes
@@ -108,14 +109,14 @@ func (s *subscriber) joinLocked(g *node.Group, query []byte) {
 	signal(f.joined)
 }
 
-// Cancel removes a subscriber, if there is one with the tag. Next returns no more messages of it.
+// Cancel removes the watch with the given tag, if any, and discards its pending message.
 func (o *Outbox) Cancel(tag uint64) {
 	o.hub.mu.Lock()
 	defer o.hub.mu.Unlock()
 	o.cancelLocked(tag)
 }
 
-// Close removes all subscribers, and refuses new ones. It may be called again.
+// Close cancels all watches and rejects new ones. It is idempotent.
 func (o *Outbox) Close() {
 	o.hub.mu.Lock()
 	defer o.hub.mu.Unlock()
@@ -125,11 +126,11 @@ func (o *Outbox) Close() {
 	o.subscribers = nil
 }
 
-// Wake delivers when there may be messages. Call Next until it has no more: only then does Wake deliver again.
+// Wake returns a channel that is signaled when messages may be pending. It is not signaled again until Next has drained them.
 func (o *Outbox) Wake() <-chan struct{} { return o.wake }
 
-// Next returns the next message, if there is one. Call it when the connection can take the message: until then a newer answer
-// replaces the one that waits.
+// Next returns the next pending message. Call it only when the connection is writable, so that newer responses can replace unsent
+// ones.
 func (o *Outbox) Next() (m Message, ok bool) {
 	h := o.hub
 	h.mu.Lock()
@@ -154,8 +155,8 @@ func (o *Outbox) Next() (m Message, ok bool) {
 	return m, true
 }
 
-// cancelLocked frees the room of a subscriber. One that has ended keeps its room until its error is taken, so that a client that does
-// not read cannot pile up errors.
+// cancelLocked removes a watcher and releases its quota. A failed watcher counts against the limits until its error is consumed, so
+// that a stalled client cannot accumulate errors.
 func (o *Outbox) cancelLocked(tag uint64) {
 	s := o.subscribers[tag]
 	if s == nil {
@@ -170,7 +171,7 @@ func (o *Outbox) cancelLocked(tag uint64) {
 	o.hub.mu.Bytes -= s.bytes
 }
 
-// markLocked gives the subscriber a message, and reports whether it had none.
+// notifyLocked queues a message for the watcher. It returns false if one was already pending.
 func (s *subscriber) markLocked(hasAnswer bool) bool {
 	s.hasAnswer = s.hasAnswer || hasAnswer
 	if s.read != nil {
@@ -186,14 +187,14 @@ func (s *subscriber) markLocked(hasAnswer bool) bool {
 	return true
 }
 
-// endLocked makes an error the subscriber's last message.
+// failLocked queues err as the watcher's final message.
 func (s *subscriber) endLocked(err error) {
 	s.leaveLocked()
 	s.err = err
 	s.markLocked(false)
 }
 
-// leaveLocked takes the subscriber away from its read.
+// leaveLocked detaches the watcher from its read.
 func (s *subscriber) leaveLocked() {
 	r := s.read
 	if r == nil {
@@ -214,5 +215,5 @@ func (s *subscriber) leaveLocked() {
 	}
 }
 
-// quietTime is for about how long a subscriber that wants confirmations is told nothing.
+// progressInterval is the approximate time between progress notifications.
 const quietTime = 3 * time.Second

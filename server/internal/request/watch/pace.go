@@ -2,30 +2,28 @@ package watch
 
 import "time"
 
-// Subscribers must not slow the writes down. So two budgets pace the runs of stale reads. Both allow a burst: after a quiet time a change
-// is sent at once.
+// Two token buckets, one per group and one per node, rate-limit the execution of stale reads so that watches do not slow down
+// writes. Both allow bursts, so a change after an idle period is sent immediately.
 const (
-	// roundTime is what each round over the stale reads takes from the budget of its group.
+	// roundCost is charged to the group's bucket for each round.
 	roundTime = 5 * time.Millisecond
-	// share is the inverse of the part of its time that a node spends on subscribers: work takes so many times its duration from the
-	// budget of the node.
+	// costFactor multiplies the work charged to the node's bucket, which limits watches to 1/costFactor of the node's time.
 	share = 10
-	// sendTime is the work that each answer to a subscriber counts as. The writers of the connections do it, and it takes about as
-	// long when each answer needs a system call.
+	// sendCost is the estimated cost of writing one response to a connection, assuming one system call each.
 	sendTime = 6 * time.Microsecond
-	// burstTime is how much a budget saves up.
+	// burstTime is the capacity of a bucket.
 	burstTime = 50 * time.Millisecond
-	// pauseMax bounds the debt of a budget. A process that is stopped during a read measures a long time that was no work.
+	// pauseMax caps a bucket's debt, because a process that is suspended during a read overestimates its cost.
 	pauseMax = 5 * time.Second
 )
 
-// budget is a token bucket of time.
-type budget struct{ until time.Time } // there is no credit before
+// tokenBucket is a rate limiter whose tokens are units of time.
+type budget struct{ until time.Time }
 
 func (b *budget) spend(now time.Time, d time.Duration) {
 	credit := min(now.Sub(b.until), burstTime)
 	b.until = now.Add(min(d-credit, pauseMax))
 }
 
-// pause returns how long it takes until there is credit; 0 or less = there is.
+// pause returns the time until tokens are available. It is zero or negative if they are available now.
 func (b *budget) pause(now time.Time) time.Duration { return b.until.Sub(now) }

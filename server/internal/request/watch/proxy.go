@@ -76,13 +76,13 @@ func (f *feed) monitor() {
 	}
 }
 
-// awaitsFatalRead reports whether the running batch may have stopped the replica. No subscriber may move until runBatch has
-// ended the responsible read. The wait is short, because a failed replica fails all its reads.
+// awaitsFatalRead reports whether the running batch may have crashed the replica. No watcher may move until runBatch has failed the
+// responsible read. The wait is short, because a failed replica fails all its reads.
 func (f *feed) awaitsFatalRead() bool {
 	return f.isRunning.Load() && errors.Is(f.group.Ready(), node.ErrGroupFailed)
 }
 
-// replaceLocked ends the feed, and moves its subscribers to a new one. It discards the messages that they have not taken yet.
+// replaceLocked stops the notifier and moves its watchers to a new one, discarding their pending messages.
 func (f *feed) replaceLocked() {
 	if f.awaitsFatalRead() {
 		return // runBatch replaces the feed
@@ -130,7 +130,7 @@ func (f *feed) runProxy() {
 	}
 }
 
-// exchange runs until the feed ends or the stream fails.
+// exchange runs until the notifier stops or the stream fails.
 func (p *proxy) exchange() {
 	timeout := p.hub.options.ElectionTimeout
 	silence := time.NewTimer(timeout)

@@ -9,37 +9,37 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// read is a distinct read of a group that is followed.
+// read is a watched query, shared by all of its watchers in a group.
 type read struct {
 	feed       *feed
 	id         uint64
 	query      []byte
-	asked      []byte // what the node is asked: the query, or its ticket
+	asked      []byte // passed to the node: the query or its ticket
 	isVolatile bool
 	footprint  footprint.Read
-	took       atomic.Int64 // how long its last run took, in ns; 0 = it has not run
-	spans      atomic.Int64 // of its footprint
+	took       atomic.Int64 // duration of the last execution in ns, or 0
+	spans      atomic.Int64 // number of spans in footprint
 
-	// Guarded by the lock of the hub:
-	subscribers []*subscriber // none = the read is not followed any more
-	answer      *Answer       // nil until it has run
-	index       uint64        // of its last run
-	counted     int64         // the bytes of its answer and its footprint in Stats.Bytes
-	tag         uint64        // of a proxy's subscription for this read, or 0
-	notifiedAt  time.Time     // when a proxy last marked its subscribers
+	// Guarded by hub.mu:
+	subscribers []*subscriber // empty once the read is removed
+	answer      *Answer       // nil before the first execution
+	index       uint64        // log index of the last execution
+	counted     int64         // size of the response and footprint, as included in Stats.Bytes
+	tag         uint64        // identifies the proxy's upstream watch, or 0
+	notifiedAt  time.Time     // when a proxy last notified the watchers
 
-	isDue bool // it is in feed.due; owned by feed.run
+	isDue bool // the read is in round.due; owned by notifier.run
 }
 
-// bytesOfRead is the memory that a read is counted with, without its answer and its footprint. The query is also the key of a map.
+// readSize returns the accounted size of a read, excluding its response and footprint. The query is stored twice, once as a map
+// key.
 func bytesOfRead(query []byte) int64 { return readBytes + 2*int64(len(query)) }
 
-// addReadLocked adds a read that is about to get its first subscriber.
 func (f *feed) addReadLocked(query []byte) *read {
 	h := f.hub
 	h.mu.lastRead++
 	r := &read{feed: f, id: h.mu.lastRead, query: bytes.Clone(query), asked: ticket(h.mu.lastRead), isVolatile: h.options.IsVolatile(query)}
-	if h.isOnDisk.Load() { // the node may answer from a view of the state, and then does not call machine.Query
+	if h.isOnDisk.Load() { // the node may read from a view of the state, bypassing Hook.RunRead
 		r.asked = r.query
 		r.took.Store(int64(diskRun))
 	}
@@ -53,7 +53,6 @@ func (f *feed) addReadLocked(query []byte) *read {
 	return r
 }
 
-// dropLocked removes a read that has lost its last subscriber.
 func (r *read) dropLocked() {
 	f, h := r.feed, r.feed.hub
 	r.footprint.Drop()
@@ -70,14 +69,13 @@ func (r *read) dropLocked() {
 	}
 }
 
-// endLocked ends all subscribers of the read with an error.
 func (r *read) endLocked(err error) {
 	for len(r.subscribers) > 0 {
 		r.subscribers[len(r.subscribers)-1].endLocked(err)
 	}
 }
 
-// serveLocked gives the current answer to new subscribers, unless they have left the read.
+// serveLocked queues the current response for new watchers, unless they were canceled.
 func (r *read) serveLocked(joiners []*subscriber) {
 	for _, s := range joiners {
 		if s.read == r {
@@ -87,7 +85,7 @@ func (r *read) serveLocked(joiners []*subscriber) {
 	}
 }
 
-// publishLocked takes the outcome of a run, and returns how many subscribers it has marked.
+// publishLocked records the result of an execution, and returns the number of watchers notified.
 func (r *read) publishLocked(result node.Result, err error) (marked int) {
 	h := r.feed.hub
 	if len(r.subscribers) == 0 {

@@ -12,14 +12,14 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// source serves a peer's proxy from the local replica of a shard. To the hub it is an ordinary connection with an outbox, so the
-// hub's limits and pacing apply. It sends a frame only after the previous one was acknowledged, so a slow peer skips answers.
+// source serves a peer's proxy from the local replica of a shard. It is an ordinary client of the hub, so the same limits apply. It
+// sends a frame only after the previous one was acknowledged, so a slow peer skips intermediate responses.
 type source struct {
 	stream
 	dispatcher *node.Group
 	cancel     context.CancelFunc
 	outbox     *Outbox
-	// rejected holds the failures of subscriptions that never reached the outbox, until the next frame.
+	// rejected holds the errors for rejected watches until the next frame.
 	rejected []item
 }
 
@@ -49,7 +49,7 @@ func (h *Hub) deliverToSource(from, group uint64, in frame) {
 	}
 }
 
-// run serves the proxy until the stream fails, the proxy falls silent, or the local replica is no longer current.
+// run serves the proxy until the stream fails, the proxy times out, or the local replica is no longer current.
 func (s *source) run(ctx context.Context) {
 	defer s.close()
 	timeout := s.hub.options.ElectionTimeout

@@ -1,12 +1,11 @@
-// Package blocking decides when a command that has nothing yet is tried again; see server.WouldBlock.
+// Package blocking schedules the retries of blocked commands; see server.WouldBlock.
 //
-// An attempt is an ordinary write or read, which the connection of the client makes. A failed attempt answers with a commands.Wait, which
-// has the versions of the keys that it has seen. The waiter then stands in the queue of its group (queue.go), in one cohort with the
-// waiters that have an equal command (cohort.go). The queue follows each distinct key through package watch (key.go), and gives a waiter
-// its turn when one of its keys has another version. The work for an event depends on the keys that it concerns, and only
-// logarithmically on the number of waiters.
+// Each attempt is an ordinary read or write issued by the client's connection. A blocked attempt returns a commands.Wait with the
+// key versions that it observed. The waiter then joins its group's queue, in a bucket of waiters with identical commands. The queue
+// watches each distinct key, and schedules a retry when a version changes. The cost of an event depends on the affected keys, and
+// is logarithmic in the number of waiters.
 //
-// Waiters exist only in the memory of the node that has their clients. The log and the other nodes know nothing of them.
+// Waiters are not replicated. They exist only in memory on the client's node.
 package blocking
 
 import (
@@ -19,7 +18,7 @@ import (
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
 
-// Room has the waiters of one server. They end with an error when the hub is closed.
+// Room manages the waiters of one server. They fail when the hub is closed.
 type Room struct {
 	hub             *watch.Hub
 	electionTimeout time.Duration
@@ -29,12 +28,12 @@ type Room struct {
 	queues map[*node.Group]*queue
 }
 
-// New makes an empty room. The machines of its groups have to come from [Watch].
+// New returns an empty scheduler. The state machine of each group must have a [Hook].
 func New(hub *watch.Hub, electionTimeout time.Duration) *Room {
 	return &Room{hub: hub, electionTimeout: electionTimeout, queues: map[*node.Group]*queue{}}
 }
 
-// Waiter is one command that may have to wait. One goroutine calls its methods.
+// Waiter is a command that may block. It is not safe for concurrent use.
 type Waiter struct {
 	room    *Room
 	group   *node.Group
@@ -43,27 +42,27 @@ type Waiter struct {
 	arrival uint64
 	turn    chan error
 
-	queue   *queue  // nil until an attempt has failed
-	cohort  *cohort // nil = it is in none
-	hasTurn bool    // turn has delivered, or is about to
-	held    []*key  // the keys that its turn keeps other waiters from
+	queue   *queue  // nil until an attempt blocks
+	cohort  *cohort // may be nil
+	hasTurn bool    // a value has been sent on ready
+	held    []*key  // keys reserved for the current retry
 }
 
-// Arrive fixes the place of an encoded command in the order of arrival. Call it before the first attempt, and Leave after the last.
+// Arrive assigns an encoded command its position in FIFO order. Call it before the first attempt, and Leave after the last.
 func (r *Room) Arrive(g *node.Group, command []byte, kind commands.Kind) *Waiter {
 	return &Waiter{room: r, group: g, command: string(command), kind: kind, arrival: r.arrivals.Add(1), turn: make(chan error, 1)}
 }
 
-// Become replaces the command after a failed attempt, before Wait. The attempt then counts as one of the new command.
+// Become replaces the command between a blocked attempt and Wait. The attempt is attributed to the new command.
 func (w *Waiter) Become(command []byte) {
 	w.room.mu.Lock()
 	defer w.room.mu.Unlock()
 	w.command = string(command)
 }
 
-// Wait reports that an attempt has failed at an index of the log. The channel delivers once: nil when it is time for the next attempt,
-// or an error for Backend.Failure if this node cannot serve the waiter any more. After nil, later waiters for the same keys stand still
-// until the next call of Wait or Leave.
+// Wait records an attempt that blocked at the given log index. The channel receives one value: nil when the command should be
+// retried, or an error for Backend.Failure if this node can no longer serve it. After nil, later waiters for the same keys are not
+// scheduled until the next call to Wait or Leave.
 func (w *Waiter) Wait(index uint64, versions []commands.Version) <-chan error {
 	r := w.room
 	r.mu.Lock()
@@ -82,7 +81,7 @@ func (w *Waiter) Wait(index uint64, versions []commands.Version) <-chan error {
 	return w.turn
 }
 
-// Leave removes the waiter. If it had the turn, the next waiter gets it.
+// Leave removes the waiter and releases its keys to the next one.
 func (w *Waiter) Leave() {
 	w.room.mu.Lock()
 	defer w.room.mu.Unlock()
@@ -94,8 +93,8 @@ func (w *Waiter) Leave() {
 	}
 }
 
-// moment orders the states of a group. An entry may have many commands, so a write sees a state within its entry, and a read sees the
-// state after an entry. Two writes of one entry have the same moment, and their order is not known.
+// logPosition orders the states of a group. An entry may contain many commands, so a write observes a state within its entry, while
+// a read observes the state after an entry. Writes in the same entry have the same position.
 type moment uint64
 
 func within(index uint64) moment { return moment(2 * index) }

@@ -6,18 +6,18 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// cohort has the waiters with an equal command. When one of them fails, all would have failed, so only the first gets turns.
+// bucket groups waiters with identical commands. If one blocks, all would, so only the first is retried.
 type cohort struct {
 	command  string
 	waiters  btree.Map[uint64, *Waiter] // by arrival
-	seen     attempt                    // the latest failed attempt of any of them
-	versions map[*key]uint64            // the keys of that attempt, with what it has seen
+	seen     attempt                    // latest blocked attempt of any waiter
+	versions map[*key]uint64            // key versions observed by that attempt
 }
 
-// attempt is what a failed attempt has seen.
+// attempt records the state observed by a blocked attempt.
 type attempt struct {
 	at       moment
-	versions []commands.Version // none = the command waits for the whole state
+	versions []commands.Version // if empty, the command waits for any change
 }
 
 func (c *cohort) first() *Waiter {
@@ -25,7 +25,7 @@ func (c *cohort) first() *Waiter {
 	return w
 }
 
-// add puts a waiter into the cohort of its command after a failed attempt.
+// add puts a blocked waiter into the bucket for its command.
 func (q *queue) add(w *Waiter, seen attempt) {
 	c := q.cohorts[w.command]
 	if c == nil {
@@ -51,13 +51,13 @@ func (q *queue) add(w *Waiter, seen attempt) {
 	}
 	q.link(c)
 	for k := range c.versions {
-		if len(k.seenBy) == 1 { // no waiter has missed a change that this one has seen
+		if len(k.seenBy) == 1 { // all waiters have observed the same version
 			k.endRound()
 		}
 	}
 }
 
-// remove ends the turn of a waiter, if it has one, and takes it out of its cohort.
+// remove releases a waiter's keys and removes it from its bucket.
 func (q *queue) remove(w *Waiter) {
 	for _, k := range w.held {
 		k.isHeld, q.pending[k] = false, true
@@ -81,7 +81,7 @@ func (q *queue) leaveCohort(w *Waiter) {
 	q.link(c)
 }
 
-// link enters a cohort at its keys. Call unlink before its waiters or keys change, and link afterwards.
+// link registers a bucket with its keys. Call unlink before modifying its waiters or keys, and link afterwards.
 func (q *queue) link(c *cohort) {
 	for k, version := range c.versions {
 		k.cohorts.Set(c.first().arrival, c)

@@ -14,49 +14,49 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// key is a key that waiters wait for, or the whole state. It is one subscriber of the hub.
+// key tracks a key that commands are blocked on, or the entire state. Each key has one watch.
 type key struct {
 	query string
 	tag   uint64
 
-	told      sighting // by the hub
-	tried     sighting // by the latest failed attempt
-	changedAt moment   // of the whole state, which has no sightings
+	told      sighting // last version reported by the watch
+	tried     sighting // version observed by the latest blocked attempt
+	changedAt moment   // used instead of versions for the entire state
 
 	state   subscription
-	askedAt time.Time // since when the hub has not served the key
-	retryAt time.Time // of an unsubscribed key
+	askedAt time.Time // when the watch became inactive
+	retryAt time.Time // earliest time to restart the watch
 
-	cohorts btree.Map[uint64, *cohort] // that wait for the key, by the arrival of their first waiters
-	seenBy  map[uint64]int             // how many of them have seen each version
-	isHeld  bool                       // one of its waiters has the turn
+	cohorts btree.Map[uint64, *cohort] // by the arrival of their first waiter
+	seenBy  map[uint64]int             // number of buckets per observed version
+	isHeld  bool                       // one of the key's waiters is retrying
 
-	// The due cohorts get their turns in rounds, in the order of arrival. If each change began a new round, a state that keeps changing
-	// would give all turns to the first waiters.
-	position uint64 // the arrival of the last waiter that had a turn in this round
-	round    uint64 // the pass of the queue in which the round began; 0 = none is under way
+	// Buckets are retried round-robin in arrival order. Restarting the round on each change would starve later waiters.
+	position uint64 // arrival number of the last waiter retried in this round
+	round    uint64 // value of queue.passes when the round started, or 0
 }
 
 type subscription uint8
 
 const (
 	unsubscribed subscription = iota
-	asked                     // the first answer has not come
+	asked                     // waiting for the first response
 	served
 )
 
-// sighting is the version of a key at a moment.
+// observation is the version of a key at a log position.
 type sighting struct {
 	at      moment
 	version uint64
 }
 
-// contradicts reports whether s has found another version after the earlier sighting.
+// contradicts reports whether s is newer than earlier and has a different version.
 func (s sighting) contradicts(earlier sighting) bool {
 	return s.at > earlier.at && s.version != earlier.version
 }
 
-// isOutdated reports whether the key has changed since an attempt saw a version. For the whole state, that is the attempt's moment.
+// isOutdated reports whether the key has changed since an attempt observed version. For the entire state, version is the attempt's
+// log position.
 func (k *key) isOutdated(version uint64) bool {
 	switch {
 	case k.query == LastChangeQuery:
@@ -95,9 +95,9 @@ func (k *key) nextDue(pass uint64) (due *cohort) {
 
 func (k *key) endRound() { k.position, k.round = 0, 0 }
 
-// checkAgainstHub has the key subscribed to anew if an attempt has seen a version that the hub has not told. The hub sends only answers
-// that differ from its last one. So if a lock is taken and released between two runs of the read, the hub stays silent, and a command
-// that has failed in between would wait for ever. The first answer of a new subscriber is linearizable, so it is newer than the attempt.
+// restartIfBehind restarts the watch if an attempt observed a version that the watch has not reported. A watch reports only changed
+// responses. If a lock is acquired and released between two executions of the read, nothing is reported, and a command that blocked
+// in between would wait forever. A new watch's first response is linearizable, so it is newer than the attempt.
 func (k *key) checkAgainstHub() {
 	if k.state == served && k.tried.contradicts(k.told) {
 		k.state, k.askedAt = unsubscribed, time.Now()
@@ -106,7 +106,7 @@ func (k *key) checkAgainstHub() {
 
 func versionQuery(name string) string { return string(block.AppendVersionsOf(nil, []string{name})) }
 
-// key returns the key that a read stands for, and adds it if it is new.
+// key returns the key for a query, creating it if necessary.
 func (q *queue) key(query string) *key {
 	k := q.byQuery[query]
 	if k == nil {
@@ -117,10 +117,10 @@ func (q *queue) key(query string) *key {
 	return k
 }
 
-// drop forgets a key that has no cohorts.
+// drop removes a key that has no buckets.
 func (q *queue) drop(k *key) {
 	delete(q.pending, k)
-	if q.byTag[k.tag] == nil { // it has failed, and its query may have a new key by now
+	if q.byTag[k.tag] == nil { // already dropped by fail; the query may now belong to a new key
 		return
 	}
 	q.outbox.Cancel(k.tag)
@@ -128,7 +128,7 @@ func (q *queue) drop(k *key) {
 	delete(q.byTag, k.tag)
 }
 
-// follow subscribes to a key that needs it, and reports whether that has to be done after a pause.
+// ensureWatch starts the key's watch if needed, and reports whether it must be called again after a delay.
 func (q *queue) follow(k *key) (hasPaused bool) {
 	if k.state != unsubscribed {
 		return false
@@ -143,7 +143,6 @@ func (q *queue) follow(k *key) (hasPaused bool) {
 	return k.state == unsubscribed
 }
 
-// receive takes a message about a key.
 func (q *queue) receive(k *key, m watch.Message) {
 	q.pending[k] = true
 	switch {
@@ -152,7 +151,7 @@ func (q *queue) receive(k *key, m watch.Message) {
 	case k.query == LastChangeQuery:
 		k.state, k.changedAt = served, after(lastChange(m.Answer.Bytes, m.Index))
 	default:
-		// The answer has a version: a Wait has keys only if the state is a Versioner.
+		// A version is always present, because a Wait has keys only if the state is a Versioner.
 		if versions, _ := block.ParseVersions(m.Answer.Bytes, 1); len(versions) == 1 {
 			k.told = sighting{after(m.Index), versions[0]}
 		}
@@ -160,17 +159,16 @@ func (q *queue) receive(k *key, m watch.Message) {
 	}
 }
 
-// Waiters end when their node has had no leader for patienceTimeouts election timeouts. The hub ends a subscriber after hubTimeouts
-// already, because its answer may be stale. But an election with a split vote takes longer, and a waiter has no answer that could be.
+// Waiters fail after maxLeaderlessTimeouts election timeouts without a leader. Watches fail sooner, after watchTimeouts, because
+// their responses may be stale. Waiters hold no response, so they can outlast an election with a split vote.
 const (
 	patienceTimeouts = 6
 	hubTimeouts      = 3
 )
 
-// pause is the time between two tries to subscribe to a key.
 func (r *Room) pause() time.Duration { return r.electionTimeout / 10 }
 
-// fail handles the end or the refusal of a key's subscriber. It tries again later, or ends the waiters of the key.
+// fail handles a failed or rejected watch. It schedules a restart, or fails the key's waiters.
 func (q *queue) fail(k *key, err error) {
 	if ask := node.AdviceOf(err).Ask; (ask == node.RetryOnAnyNode || ask == node.RetryOnLeader) && !errors.Is(err, statemachine.ErrWatchLimit) {
 		if k.state == served {
@@ -180,13 +178,13 @@ func (q *queue) fail(k *key, err error) {
 			k.state, k.retryAt = unsubscribed, time.Now().Add(q.room.pause())
 			return
 		}
-		// Only the text of err: no attempt is in flight, so the outcome is not unknown.
+		// Do not wrap err: no attempt is in flight, so the command was certainly not applied.
 		err = fmt.Errorf("%w: %v", node.ErrNoLeader, err)
 	}
 	for _, c := range k.cohorts.Values() {
 		for _, w := range c.waiters.Values() {
 			q.leaveCohort(w)
-			if !w.hasTurn { // otherwise its attempt is under way, and if that fails the key is added again
+			if !w.hasTurn { // otherwise an attempt is in flight, and adds the key again if it blocks
 				w.hasTurn = true
 				w.turn <- err
 			}

@@ -8,20 +8,20 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// LastChangeQuery is the read that stands for the whole state. No command begins with its byte, so the ports do not admit it.
+// LastChangeQuery is the read used to watch the entire state. No command starts with this byte, so clients cannot send it.
 //
-// The answer has two numbers of 8 bytes. The first is the index of the last entry that may have changed the state, or unknownIndex. The
-// second counts the restores, so that each of them changes the answer. Nodes may differ in both, so neither enters the answer to a
-// command.
+// The response is two 8-byte integers: the index of the last entry that may have changed the state (or unknownIndex), and the
+// number of restores, so that each restore changes the response. Both may differ between nodes, so they must not affect a command's
+// result.
 const LastChangeQuery = "\xfe"
 
-// unknownIndex says that nothing was applied since a restore.
+// unknownIndex means that nothing has been applied since a restore.
 const unknownIndex = 1<<64 - 1
 
 // Hook records the last change of a state machine. It runs in the apply stage.
 type Hook struct {
 	nextWake   func() time.Time
-	wakeBefore time.Time // the result of nextWake before the current command
+	wakeBefore time.Time // the result of nextDeadline before the current command
 	changedAt  uint64
 	restores   uint64
 }
@@ -35,7 +35,7 @@ func NewHook(table commands.Table, m statemachine.Machine) *Hook {
 	return &Hook{nextWake: m.(interface{ NextWake() time.Time }).NextWake}
 }
 
-// BeforeApply saves the next wake time, so that AfterApply can detect that a Waker ran before the command.
+// BeforeApply saves the next timer deadline, so that AfterApply can detect that a Waker ran before the command.
 func (h *Hook) BeforeApply() { h.wakeBefore = h.nextWake() }
 
 // AfterApply counts every command as a change, except one that blocked: otherwise blocked commands would wake each other forever.

@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
 
-// queue has the waiters of one group. It exists while there are any, and has one goroutine.
+// queue holds the waiters of one group. It and its goroutine exist only while there are waiters.
 type queue struct {
 	room   *Room
 	group  *node.Group
@@ -18,15 +18,15 @@ type queue struct {
 	wake   chan struct{}
 
 	waiters int
-	cohorts map[string]*cohort // by their commands
+	cohorts map[string]*cohort // by command
 	byQuery map[string]*key
 	byTag   map[uint64]*key
-	pending map[*key]bool // the keys that the next step has to look at
+	pending map[*key]bool // keys to examine in the next step
 	lastTag uint64
-	passes  uint64 // counts the calls of giveTurns
+	passes  uint64 // number of calls to scheduleRetries
 }
 
-// queueLocked returns the queue of a group, which the caller has to add a waiter to.
+// queueLocked returns the group's queue, creating it if necessary. The caller must add a waiter to it.
 func (r *Room) queueLocked(g *node.Group) *queue {
 	q := r.queues[g]
 	if q == nil {
@@ -45,7 +45,7 @@ func (q *queue) signal() {
 	}
 }
 
-// run serves the waiters until the last one has left. Events that come during a step share the next one.
+// run processes events in batches until no waiters remain.
 func (q *queue) run() {
 	for {
 		isEmpty, hasPaused := q.step()
@@ -64,7 +64,7 @@ func (q *queue) run() {
 	}
 }
 
-// step takes the messages of the hub, and gives turns. hasPaused says that a key has to be subscribed to again after a pause.
+// step consumes watch messages and schedules retries. needsRestart is true if a watch must be restarted after a delay.
 func (q *queue) step() (isEmpty, hasPaused bool) {
 	q.room.mu.Lock()
 	defer q.room.mu.Unlock()
@@ -76,7 +76,7 @@ func (q *queue) step() (isEmpty, hasPaused bool) {
 	for m, ok := q.outbox.Next(); ok; m, ok = q.outbox.Next() {
 		q.receive(q.byTag[m.Tag], m)
 	}
-	for k := range q.pending { // before any subscription, which may need the capacity
+	for k := range q.pending { // free capacity before starting new watches
 		if k.cohorts.Len() == 0 {
 			q.drop(k)
 		}
@@ -93,19 +93,19 @@ func (q *queue) step() (isEmpty, hasPaused bool) {
 	return false, hasPaused
 }
 
-// giveTurns gives the turn to the next due waiter of each key, unless it shares a key with a waiter that has the turn, or with an earlier
-// one that is due. So the attempts for one key run one at a time, in the order of arrival. The first that fails tells the key's new
-// version, and the waiters after it are no longer due.
+// scheduleRetries signals the next due waiter of each key, unless it shares a key with a waiter that is retrying or due earlier.
+// Attempts on a key therefore run one at a time in arrival order. The first one that blocks reveals the key's new version, after
+// which the remaining waiters are no longer due.
 func (q *queue) giveTurns(keys []*key) {
 	type candidate struct {
 		*Waiter
-		key *key // that has changed
+		key *key
 	}
 	q.passes++
 	var due []candidate
 	for _, k := range keys {
 		if k.isHeld {
-			continue // it is pending again when the turn ends
+			continue // the key becomes pending again when the retry completes
 		}
 		if c := k.nextDue(q.passes); c != nil {
 			due = append(due, candidate{c.first(), k})

@@ -1,8 +1,8 @@
-// Package databases decides which numbers of SELECT are databases of the first group, and which are groups; see server.RESPDatabases.
+// Package databases determines which SELECT numbers are databases in group 1 and which are groups; see server.RESPDatabases.
 //
-// The answer is a [Set] in the state of the first group, which changes only by the commands of state.go. The state also checks each
-// command against it, so a node that lags, or a client whose SELECT is old, cannot write to the wrong place. keeper.go proposes these
-// commands: when a cluster begins, when its operator parts the databases, and when a group is created.
+// The layout is a [Set] in the replicated state of group 1. Each command is checked against it at apply time, so a lagging node or
+// an outdated SELECT cannot write to the wrong database. A [Keeper] updates it at bootstrap, when an operator splits the keyspace
+// with PARTDB, and when a group is created.
 package databases
 
 import (
@@ -10,11 +10,11 @@ import (
 	"strings"
 )
 
-// CountMax is how many databases a Set has room for.
+// CountMax is the maximum number of databases.
 const CountMax = 64
 
-// Set has bit n set if number n is a database. The empty set says that the databases are not parted: 0 and 1 both mean database 0,
-// and all other numbers are groups.
+// Set is a bitmap of database numbers. The empty set means that the keyspace is not split: 0 and 1 both select database 0, and all
+// other numbers are groups.
 type Set uint64
 
 // All returns the numbers below count.
@@ -26,22 +26,22 @@ func Only(number uint64) Set { return 1 << number }
 // Has reports whether a number is in the set.
 func (s Set) Has(number uint64) bool { return s&Only(number) != 0 }
 
-// Len returns how many numbers the set has.
+// Len returns the size of the set.
 func (s Set) Len() int { return bits.OnesCount64(uint64(s)) }
 
-// IsParted reports whether the databases are apart.
+// IsParted reports whether the keyspace is split into databases.
 func (s Set) IsParted() bool { return s != 0 }
 
-// WATCH and commands that wait ask for the version of a key by one name. Until the databases are parted that name is the key, as in
-// earlier releases. Afterwards it is namePrefix, a byte for the database, and the key, unless IsOwnName is true.
+// WATCH and blocking commands look up key versions by a single name. Before the split, that is the key itself. Afterwards it is
+// namePrefix, a database byte and the key, unless IsOwnName is true.
 const namePrefix = "\xff\x00db"
 
-// IsOwnName reports whether a key is its own name, whether or not the databases are parted.
+// IsOwnName reports whether a key needs no prefix even after the split.
 func IsOwnName(database uint64, key string) bool {
 	return database == 0 && !strings.HasPrefix(key, namePrefix)
 }
 
-// Name returns the name by which the version of a key is asked for.
+// Name returns the qualified name used to look up a key's version.
 func (s Set) Name(database uint64, key string) string {
 	if !s.IsParted() || IsOwnName(database, key) {
 		return key
@@ -49,7 +49,7 @@ func (s Set) Name(database uint64, key string) string {
 	return namePrefix + string([]byte{byte(database)}) + key
 }
 
-// split is the inverse of Name, for parted databases.
+// parseName is the inverse of Name for a split keyspace.
 func split(name string) (database uint64, key string) {
 	if rest, ok := strings.CutPrefix(name, namePrefix); ok && rest != "" {
 		return uint64(rest[0]), rest[1:]

@@ -14,27 +14,26 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// ErrHasKeys refuses a group whose number is that of a database with keys.
+// ErrHasKeys is returned when a new group's ID is the number of a non-empty database.
 var ErrHasKeys = errors.New("this group ID is also the number of a Redis database that has keys, which would become inaccessible: move or flush them, " +
 	"or choose another group ID")
 
-// retryPeriod is the pause between two attempts to find out whether the cluster is new.
 const retryPeriod = 20 * time.Millisecond
 
-// Keeper reads and changes the Set of a cluster through one node.
+// Keeper reads and updates a cluster's database layout through the local node.
 type Keeper struct {
 	node    *node.Node
 	first   *node.Group
 	count   int
-	timeout time.Duration // of an election
+	timeout time.Duration
 
 	cancel    context.CancelFunc
-	ended     chan struct{} // decide has returned
-	isDecided atomic.Bool   // decide has succeeded
-	isFull    atomic.Bool   // a full disk has failed the last attempt of decide
+	ended     chan struct{} // closed when initLayout returns
+	isDecided atomic.Bool   // initLayout succeeded
+	isFull    atomic.Bool   // the last attempt of initLayout failed on a full disk
 }
 
-// StartKeeper starts the keeper of a node whose service has so many databases.
+// StartKeeper starts determining the layout for a service with count databases.
 func StartKeeper(n *node.Node, first *node.Group, count int, electionTimeout time.Duration) *Keeper {
 	ctx, cancel := context.WithCancel(context.Background())
 	k := &Keeper{node: n, first: first, count: count, timeout: electionTimeout, cancel: cancel, ended: make(chan struct{})}
@@ -42,7 +41,7 @@ func StartKeeper(n *node.Node, first *node.Group, count int, electionTimeout tim
 	return k
 }
 
-// Stop ends the goroutine of a keeper, which may be nil.
+// Stop stops the background goroutine. k may be nil.
 func (k *Keeper) Stop() {
 	if k != nil {
 		k.cancel()
@@ -50,11 +49,11 @@ func (k *Keeper) Stop() {
 	}
 }
 
-// Count returns how many databases the service has.
+// Count returns the number of databases that the service declares.
 func (k *Keeper) Count() int { return k.count }
 
-// decide parts the databases of a new cluster. A cluster is new if it has had no write, has no other group, and all members have said
-// that they know databases. So no node may propose a write or create a group before it has decided: see Await.
+// initLayout splits the keyspace if the cluster is new: it has no writes and no other groups, and all members support databases. A
+// node must therefore not propose a write or create a group until initLayout has succeeded; see Await.
 func (k *Keeper) decide(ctx context.Context) {
 	defer close(k.ended)
 	for {
@@ -75,7 +74,7 @@ func (k *Keeper) decide(ctx context.Context) {
 }
 
 func (k *Keeper) partIfNew(ctx context.Context) error {
-	for _, level := range []node.ReadLevel{node.Stale(0), node.Linearizable} { // the first needs no leader
+	for _, level := range []node.ReadLevel{node.Stale(0), node.Linearizable} { // the stale read needs no leader
 		if answer, err := k.get(ctx, level); err != nil || answer != isNew {
 			return err
 		}
@@ -83,7 +82,8 @@ func (k *Keeper) partIfNew(ctx context.Context) error {
 	if groups, err := k.node.Catalog(ctx); err != nil || len(groups) > 1 {
 		return err
 	}
-	// A new cluster begins when all its members run, so their announcements are on their way. A silent member may run an older program.
+	// Bootstrap requires all members, so their feature announcements should arrive soon. A member that sends none may run an older
+	// binary.
 	for begun := time.Now(); len(private.Of(k.node).PeersWithoutCommand(Feature)) > 0; time.Sleep(retryPeriod) {
 		if ctx.Err() != nil || time.Since(begun) > 3*k.timeout {
 			return ctx.Err()
@@ -93,10 +93,10 @@ func (k *Keeper) partIfNew(ctx context.Context) error {
 	return err
 }
 
-// IsDecided reports whether writes may be proposed. A nil keeper, that of a service without such databases, always is.
+// IsDecided reports whether the initial layout is determined, so that writes may be proposed. It is true if k is nil.
 func (k *Keeper) IsDecided() bool { return k == nil || k.isDecided.Load() }
 
-// Await waits until IsDecided is true. Its error is one of the node that means "not applied".
+// Await blocks until IsDecided is true. Its errors are node errors with the outcome "not applied".
 func (k *Keeper) Await(ctx context.Context) error {
 	if k.IsDecided() {
 		return nil
@@ -121,7 +121,7 @@ func (k *Keeper) Await(ctx context.Context) error {
 	return node.ErrNoLeader
 }
 
-// Current returns the set, with every change that was acknowledged before the call.
+// Current reads the set linearizably.
 func (k *Keeper) Current(ctx context.Context) (Set, error) {
 	if err := k.Await(ctx); err != nil {
 		return 0, err
@@ -130,14 +130,14 @@ func (k *Keeper) Current(ctx context.Context) (Set, error) {
 	return parseSet(answer), err
 }
 
-// Local returns the set as this node has it, or the empty one if the node cannot tell.
+// Local returns the set from the local replica, or the empty set if the read fails.
 func (k *Keeper) Local(ctx context.Context) Set {
 	answer, _ := k.get(ctx, node.Stale(0))
 	return parseSet(answer)
 }
 
-// Part makes a database of every number that is no group. If the databases were not parted, the keys go to database keeper, which is 0 or
-// 1. The caller has checked that all members know Feature.
+// Part turns every number that is not a group ID into a database. The first split moves the existing keys to database target, which
+// is 0 or 1. The caller must check that all members support Feature.
 func (k *Keeper) Part(ctx context.Context, keeper uint64) (before, after Set, err error) {
 	groups, err := k.groups(ctx)
 	if err != nil {
@@ -149,7 +149,7 @@ func (k *Keeper) Part(ctx context.Context, keeper uint64) (before, after Set, er
 		return 0, 0, err
 	}
 	before = parseSet(answer)
-	if groups, err = k.groups(ctx); err == nil { // one may have been created meanwhile; CreateGroup looks twice as well
+	if groups, err = k.groups(ctx); err == nil { // a group may have been created concurrently; CreateGroup also rechecks
 		for id := range uint64(k.count) {
 			if (added & groups).Has(id) {
 				_, failed := k.reserve(ctx, id)
@@ -164,7 +164,7 @@ func (k *Keeper) Part(ctx context.Context, keeper uint64) (before, after Set, er
 	return before, (before | added) &^ groups, nil
 }
 
-// CreateGroup creates a group, which takes the number from an empty database.
+// CreateGroup creates a group, replacing the database with the same number, which must be empty.
 func (k *Keeper) CreateGroup(ctx context.Context, id uint64) error {
 	if err := k.Await(ctx); err != nil {
 		return fmt.Errorf("create group %d: %w", id, err)
@@ -178,7 +178,7 @@ func (k *Keeper) CreateGroup(ctx context.Context, id uint64) error {
 	}
 	switch err = k.node.CreateGroup(ctx, id); {
 	case err == nil:
-		if _, err := k.reserve(ctx, id); err != nil { // Part may have run meanwhile
+		if _, err := k.reserve(ctx, id); err != nil { // Part may have run concurrently
 			return fmt.Errorf("%w: group %d was created, but may shadow the database with the same number: %v", node.ErrUnknown, id, err)
 		}
 	case wasDatabase && (errors.Is(err, node.ErrGroupRemoved) || errors.Is(err, node.ErrTooManyGroups)):
@@ -188,7 +188,7 @@ func (k *Keeper) CreateGroup(ctx context.Context, id uint64) error {
 	return err
 }
 
-// reserve takes a number from its database. It writes nothing to the log of a cluster whose databases are not parted.
+// reserve removes a number from the set. It proposes nothing if the keyspace is not split.
 func (k *Keeper) reserve(ctx context.Context, id uint64) (wasDatabase bool, err error) {
 	set, err := k.Current(ctx)
 	if err == nil && set.Has(id) {
@@ -203,7 +203,7 @@ func (k *Keeper) reserve(ctx context.Context, id uint64) (wasDatabase bool, err 
 	return set.Has(id), nil
 }
 
-// groups returns the numbers of the groups after the first.
+// groups returns the IDs of all groups except group 1.
 func (k *Keeper) groups(ctx context.Context) (set Set, err error) {
 	ids, err := k.node.Catalog(ctx)
 	for _, id := range ids {
@@ -226,7 +226,7 @@ func (k *Keeper) propose(ctx context.Context, name string, args ...string) (answ
 	return textOf(result), err
 }
 
-// textOf returns the simple string that Run has answered with, or "" for an error.
+// textOf decodes the simple string returned by Run, or returns "" for an error.
 func textOf(r node.Result) string {
 	if text, ok := strings.CutPrefix(string(r.Answer), "+"); ok {
 		return strings.TrimSpace(text)
@@ -234,7 +234,7 @@ func textOf(r node.Result) string {
 	return ""
 }
 
-// parseSet returns the empty set for any answer but a number. An older leader that has answered a read for this node gives an error.
+// parseSet returns the empty set for a non-numeric response, such as the error from a leader that runs an older binary.
 func parseSet(answer string) Set {
 	set, _ := strconv.ParseUint(answer, 10, 64)
 	return Set(set)

@@ -8,15 +8,17 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// The commands that a Keeper sends to the first group. They are words, so tools can show them, and an older program stops at them
-// before it could misread a later command. They are not in the table of the service, so clients cannot call them.
+// A Keeper sends these commands to group 1. They are encoded as RESP commands, so tools can display them, and an older binary stops
+// at them instead of misinterpreting later entries. They are not in the service's table, so clients cannot call them.
 //
-//	databases.get              reads the set; isNew if the state has seen no write
-//	databases.part keeper set  adds numbers to the set. The first time, the keys of database 0 go to database keeper. With the
-//	                           keeper isNew it does nothing if there are such keys
-//	databases.reserve number   takes a number out of the set, for a group. It fails if that database has keys
+// "databases.get" returns the set, or isNew if no write has been applied.
 //
-// The writes answer with the set as it was before. All numbers are decimal.
+// "databases.part target set" adds numbers to the set. The first call moves the keys of database 0 to database target. If target is
+// isNew and such keys exist, it does nothing.
+//
+// "databases.reserve number" removes a number from the set for use by a group. It fails if that database has keys.
+//
+// The writes return the previous set. All numbers are decimal.
 const (
 	getCommand     = "databases.get"
 	partCommand    = "databases.part"
@@ -25,10 +27,10 @@ const (
 	isNew = "new"
 )
 
-// Feature is the name under which nodes tell each other that they know these commands.
+// Feature is announced by nodes that support these commands.
 const Feature = " databases"
 
-// Commands has these commands. It never changes.
+// Commands declares these commands. It must not be modified.
 var Commands = commands.Table{
 	getCommand:     {Name: getCommand, Arity: 1, Kind: commands.Read},
 	partCommand:    {Name: partCommand, Arity: 3, Kind: commands.Write, Frees: true},
@@ -49,8 +51,8 @@ type State interface {
 	VersionIn(database int, key string) uint64
 }
 
-// Run executes one of Commands. isUsed says that the state has applied a write or read a snapshot. Nodes may differ in that, so only the
-// read depends on it.
+// Run executes one of Commands. isUsed is true if the state has applied a write or restored a snapshot. It may differ between
+// nodes, so only the read depends on it.
 func Run(state State, w commands.Words, isUsed bool) (answer string, err error) {
 	set := Set(state.Databases())
 	if w.Name == getCommand && !isUsed {
@@ -78,14 +80,14 @@ func part(state State, keeper string, added Set) {
 	switch {
 	case set.IsParted():
 	case keeper == isNew && !state.IsEmpty(0):
-		return // a write through a node that has met an older program came first
+		return // a node that detected an older binary has already proposed a write
 	case keeper == "1":
 		state.Swap(0, 1)
 	}
 	state.SetDatabases(uint64(set | added))
 }
 
-// Resolve returns the database that a number of SELECT means now.
+// Resolve maps a SELECT number to a database under the current layout.
 func Resolve(state State, number uint64) (database uint64, err error) {
 	switch set := Set(state.Databases()); {
 	case set.Has(number):
@@ -96,8 +98,8 @@ func Resolve(state State, number uint64) (database uint64, err error) {
 	return 0, fmt.Errorf("number %d has gone to a group since this connection chose it; not applied, send SELECT again", number)
 }
 
-// partedMark changes all versions when the databases are parted, and those of a database when its number goes to a group. So a
-// transaction that has watched a key before fails, and a command that waits is tried again.
+// splitVersionMask makes key versions change when the keyspace is split or a database is replaced by a group. Transactions that
+// watched those keys then fail, and blocked commands are retried.
 const partedMark = 0x9e3779b97f4a7c15
 
 // Version returns the version of a key by its [Set.Name].

@@ -17,8 +17,8 @@ import (
 // A pattern or name is its length as a uvarint, and its bytes.
 type Census struct {
 	Kind    Kind
-	Pattern string   // selects the names, unless Names has some
-	Names   []string // may repeat
+	Pattern string   // used if Names is empty
+	Names   []string // may contain duplicates
 }
 
 // The outcomes of a response.
@@ -27,10 +27,10 @@ const (
 	isTooLarge
 )
 
-// Counts has the number of subscriptions for each name that has some.
+// Counts maps each subscribed name to its number of subscriptions.
 type Counts map[string]int64
 
-// Count takes a census of a group on this node. The result is incomplete if ctx has ended.
+// Count counts a group's subscriptions on this node. The result is incomplete if ctx is done.
 func (h *Hub) Count(ctx context.Context, group uint64, c Census) Counts {
 	counts := Counts{}
 	if len(c.Names) == 0 {
@@ -54,8 +54,8 @@ type tally struct {
 	count int
 }
 
-// tally counts the subscriptions to some names, or to all if there are none. It does no more, because an apply stage may be waiting for
-// the lock.
+// copyCounts returns the subscription counts for names, or for all names if it is empty. Pattern matching is left to the caller,
+// because the apply stage may be waiting for the lock.
 func (h *Hub) tally(s scope, names []string) (list []tally) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -70,7 +70,7 @@ func (h *Hub) tally(s scope, names []string) (list []tally) {
 	return list
 }
 
-// EncodeRequest encodes the census. If its names do not fit, it asks for all names instead.
+// EncodeRequest encodes the query. If the names exceed the size limit, it requests all names instead.
 func (c Census) EncodeRequest() []byte {
 	request := codec.AppendString([]byte{byte(c.Kind)}, c.Pattern)
 	for _, name := range c.Names {
@@ -81,7 +81,7 @@ func (c Census) EncodeRequest() []byte {
 	return request
 }
 
-// HandleRequest handles the request of another node. It returns nil for a request that it cannot read.
+// HandleRequest serves a peer's query. It returns nil if the request is malformed.
 func (h *Hub) HandleRequest(ctx context.Context, group uint64, request []byte) []byte {
 	r := codec.NewReader(request)
 	c := Census{Kind: Kind(r.U8()), Pattern: r.String()}
@@ -100,7 +100,7 @@ func (h *Hub) HandleRequest(ctx context.Context, group uint64, request []byte) [
 	return response
 }
 
-// ErrTooManyNames says that the response of a node would have exceeded its limit.
+// ErrTooManyNames means that a peer's response would have exceeded the size limit.
 var ErrTooManyNames = errors.New("another node has too many matching channels or patterns")
 
 // Add adds the response of another node.

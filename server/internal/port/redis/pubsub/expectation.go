@@ -2,35 +2,33 @@ package pubsub
 
 import "math"
 
-// The log does not say which connection has sent a command. So a tracker announces the bytes of its commands before they start, and
-// the apply stage takes every command with these bytes for the tracker's own. Another client may have sent the same bytes:
+// The log does not record which connection sent a command. A tracker therefore registers its encoded commands before they start,
+// and the apply stage attributes all identical commands to it, even those from other clients. For a read, keys are then tracked
+// slightly early, which is harmless. For a write, an invalidation may be wrongly suppressed.
 //
-//   - If that command reads, its keys are tracked a little early, which is harmless.
-//   - If it writes, an invalidation may be withheld that the tracker should have got.
-//
-// And a command may never reach the machine of this node: a snapshot has replaced its entry, or the leader has answered the read. Settle
-// finds these cases by counting, and then tells the client to drop all keys.
+// A command may also never reach the local state machine, if a snapshot replaced its entry or the leader served the read. Settle
+// detects both problems by comparing counts, and flushes the client's cache.
 
-// Interest says what a tracker wants of one of its commands.
+// Interest specifies how a tracker treats one of its own commands.
 type Interest struct {
-	TracksReads   bool // the keys that it reads are tracked
-	IgnoresWrites bool // the tracker is not told of the keys that it changes
+	TracksReads   bool // track the keys that the command reads
+	IgnoresWrites bool // suppress invalidations for the keys that it changes
 }
 
-// expectation stands for the commands of one tracker that have the same bytes. It is guarded by the lock of the hub.
+// expectation represents a tracker's in-flight commands with identical encodings. It is guarded by hub.mu.
 type expectation struct {
 	Interest
 	tracker *Tracker
 	group   uint64
 
-	hasWithheld bool   // an invalidation
-	seen        int    // by the machine of this node
-	seenAt      uint64 // the index of the state in which it was first seen
+	hasWithheld bool   // an invalidation was suppressed
+	seen        int    // executions by the local state machine
+	seenAt      uint64 // applied index at the first execution
 	answered    int
-	answeredAt  uint64 // the lowest index of an answer
+	answeredAt  uint64 // lowest index of a response
 }
 
-// Expect announces a command that is about to start.
+// Expect registers a command that is about to start.
 func (t *Tracker) Expect(group uint64, command []byte, in Interest) {
 	h := t.mailbox.hub
 	h.mu.Lock()
@@ -45,14 +43,15 @@ func (t *Tracker) Expect(group uint64, command []byte, in Interest) {
 	h.noteTrackedLocked()
 }
 
-// Answered reports that a command, which need not be an expected one, has an answer from an index of the log.
+// Answered records that a command completed at the given log index. It ignores unregistered commands.
 func (t *Tracker) Answered(command []byte, index uint64) {
 	if e := t.expected[string(command)]; e != nil { // only this goroutine changes the map, and uses these fields
 		e.answered, e.answeredAt = e.answered+1, min(e.answeredAt, index)
 	}
 }
 
-// Settle ends the expectations. Call it when no command is in flight, and this node has applied those that were answered, if it can.
+// Settle clears the expectations, and flushes the client's cache if an invalidation may be missed. Call it when no command is in
+// flight, preferably after this node has applied the completed ones.
 func (t *Tracker) Settle() {
 	if len(t.expected) == 0 {
 		return
@@ -75,13 +74,13 @@ func (t *Tracker) forgetExpectedLocked() {
 	h := t.mailbox.hub
 	for command, e := range t.expected {
 		remove(h.expected, command, e)
-		e.Interest = Interest{} // an apply stage may be running the command of another client for it
+		e.Interest = Interest{} // the apply stage may still hold e for another client's identical command
 	}
 	clear(t.expected)
 	h.noteTrackedLocked()
 }
 
-// matchLocked appends the expectations of a command that the machine of a group is about to run, in its state at an index.
+// matchLocked appends the expectations that match a command about to execute at the given index.
 func (h *Hub) matchLocked(dst []*expectation, group, index uint64, command []byte) []*expectation {
 	for e := range h.expected[string(command)] {
 		if e.group != group {
@@ -95,7 +94,7 @@ func (h *Hub) matchLocked(dst []*expectation, group, index uint64, command []byt
 	return dst
 }
 
-// withholdsLocked reports whether the tracker is not to be told of a change by a command with these expectations.
+// suppressLocked reports whether to suppress an invalidation caused by the tracker's own write, and records it if so.
 func (t *Tracker) withholdsLocked(cause []*expectation) bool {
 	for _, e := range cause {
 		if e.tracker == t && e.IgnoresWrites {

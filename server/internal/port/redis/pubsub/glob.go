@@ -2,15 +2,14 @@ package pubsub
 
 import "context"
 
-// Matches reports whether a text fits a pattern of Redis: * is any text, ? any byte, [a-c_] and [^a-c] one byte of a
-// class or not of it, and a backslash takes a special byte as it is. After a mismatch only the last * is extended, so
-// the time grows with the product of both lengths at most.
+// Matches reports whether text matches a Redis glob pattern: * matches any string, ? any byte, [a-c_] and [^a-c] a byte class, and
+// a backslash escapes the next byte. It backtracks only to the last *, so it takes O(len(pattern) * len(text)) time.
 func Matches(pattern, text string) bool { return matches(context.Background(), pattern, text) }
 
-// matches is Matches, but gives up and reports false if ctx ends.
+// matches is like Matches, but returns false early if ctx is done.
 func matches(ctx context.Context, pattern, text string) bool {
 	p, t := 0, 0
-	star, starText := -1, 0 // where the last * is, and the first byte of text after what it stands for
+	star, starText := -1, 0 // position of the last *, and the end of the text that it matches
 	for t < len(text) {
 		if p < len(pattern) {
 			if pattern[p] == '*' {
@@ -35,7 +34,7 @@ func matches(ctx context.Context, pattern, text string) bool {
 	return p == len(pattern)
 }
 
-// matchesByte compares a byte with the first element of a pattern, which has size bytes.
+// matchesByte matches b against the first element of pattern, and returns that element's length.
 func matchesByte(pattern string, b byte) (ok bool, size int) {
 	switch {
 	case pattern[0] == '?':

@@ -1,14 +1,12 @@
-// Package pubsub carries what a state machine announces to the clients of its node: messages on channels, and changes of keys. See
+// Package pubsub delivers published messages and key invalidations from a state machine to the clients of its node. See
 // server.Publisher and server.Invalidator.
 //
-//	apply stage ── Source ──┬── subscriptions ──┬── Mailbox ── the goroutine of a connection
-//	source.go               └── trackers ───────┘   mailbox.go
+// The apply stage reports events to a [Source], which matches them against subscriptions and trackers and appends them to each
+// connection's [Mailbox]. It never waits for a client: when the memory budget is exhausted, the mailbox with the largest backlog
+// fails.
 //
-// Every node applies every command, so every node serves its own clients, and nothing here is replicated. The apply stage only appends
-// to queues in memory. When they are full, the client that lags most loses its mailbox. To count the subscriptions of all
-// nodes, one node asks the others; see [Census].
-//
-// A node that is partitioned applies nothing, and so announces nothing. A connection finds that out by following [ProbeQuery].
+// Every node applies every command and serves its own clients, so nothing here is replicated. Cluster-wide subscription counts
+// require a [Census]. A partitioned node delivers nothing; connections detect that by watching [ProbeQuery].
 package pubsub
 
 import (
@@ -16,29 +14,29 @@ import (
 	"sync/atomic"
 )
 
-// Hub has the subscriptions and the trackers of one server.
+// Hub manages the subscriptions and trackers of one server.
 type Hub struct {
-	hasChannels, hasChanges atomic.Bool // what the machines of the service announce
+	hasChannels, hasChanges atomic.Bool // capabilities of the service
 
 	// The apply stages take no lock while these are false.
 	isSubscribed atomic.Bool // there is a subscription
 	isTracked    atomic.Bool // there is a tracked key, a prefix or an expected command
 
-	// taking is locked before mu by a connection that looks for messages, so that an apply stage waits for one of them at most. Otherwise
-	// it would wait after each message of a burst for all the connections that the message has woken.
+	// consumerMu is acquired before mu by connections that poll for messages, so the apply stage contends with at most one of them.
+	// Otherwise, during a burst, it would queue behind every connection woken by the previous message.
 	taking sync.Mutex
 
-	// scanning has a token while a census looks at all names. So a flood of them takes one processor, and leaves mu to the apply stages.
+	// scanning is a semaphore that serializes full scans, so that a flood of them uses one CPU and does not monopolize mu.
 	scanning chan struct{}
 
 	// mu guards the rest, and all mailboxes, subscriptions and trackers. It is never held across I/O.
 	mu        sync.Mutex
-	mailboxes map[int64]*Mailbox // by the id of the client
+	mailboxes map[int64]*Mailbox // by client ID
 	queued    budget             // the messages in the mailboxes
 
 	topics     map[scope]map[string]set[*Subscription] // by channel or pattern
 	subscribed budget                                  // the subscriptions and the prefixes
-	wildBytes  int                                     // of the distinct patterns; see wildBytesMax
+	wildBytes  int                                     // total for all distinct patterns; see wildcardBytesMax
 
 	trackers set[*Tracker]
 	keys     map[string]set[*Tracker]
@@ -47,13 +45,12 @@ type Hub struct {
 	tracked  budget                       // the keys
 }
 
-// budget counts bytes of memory.
 type budget struct{ used, limit int64 }
 
-// entryBytes is the memory of a subscription, a prefix or a tracked key, besides its name.
+// entryBytes is the size of a subscription, prefix or tracked key, excluding its name.
 const entryBytes = 384
 
-// New makes a hub that uses about so many bytes at most.
+// New returns a hub with the given approximate memory limit.
 func New(bytes int64) *Hub {
 	return &Hub{scanning: make(chan struct{}, 1), mailboxes: map[int64]*Mailbox{}, topics: map[scope]map[string]set[*Subscription]{},
 		trackers: set[*Tracker]{}, keys: map[string]set[*Tracker]{}, prefixes: map[string]set[*Tracker]{},
@@ -61,22 +58,22 @@ func New(bytes int64) *Hub {
 		queued:   budget{limit: bytes / 4}, subscribed: budget{limit: bytes / 4}, tracked: budget{limit: bytes / 2}}
 }
 
-// HasChannels reports whether the service publishes. That is known once its first machine is made.
+// HasChannels reports whether the service publishes messages. It is valid after the first call to NewSource.
 func (h *Hub) HasChannels() bool { return h.hasChannels.Load() }
 
-// HasChanges reports whether the service announces the changes of its keys. That is known once its first machine is made.
+// HasChanges reports whether the service reports key changes. It is valid after the first call to NewSource.
 func (h *Hub) HasChanges() bool { return h.hasChanges.Load() }
 
-// Stats are the figures of a Hub.
+// Stats holds the statistics of a Hub.
 type Stats struct {
 	Names          [Shard + 1]int // distinct channels or patterns, by Kind
 	Trackers       int
-	Keys, Prefixes int // distinct ones
+	Keys, Prefixes int // distinct keys and prefixes
 	KeysOfTrackers int // a key counts once for each tracker
 	Bytes          int64
 }
 
-// Stats returns the present figures.
+// Stats returns the current statistics.
 func (h *Hub) Stats() Stats {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -91,7 +88,7 @@ func (h *Hub) Stats() Stats {
 	return s
 }
 
-// skip tells the clients of a group that its state has changed in ways that were not announced.
+// resetGroup disconnects a group's subscribers and invalidates all keys after a gap in its events.
 func (h *Hub) skip(group uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -107,7 +104,6 @@ func (h *Hub) skip(group uint64) {
 
 type set[T comparable] map[T]struct{}
 
-// insert adds a member to the set with a name.
 func insert[T comparable](sets map[string]set[T], name string, member T) {
 	if sets[name] == nil {
 		sets[name] = set[T]{}
@@ -115,7 +111,7 @@ func insert[T comparable](sets map[string]set[T], name string, member T) {
 	sets[name][member] = struct{}{}
 }
 
-// remove removes a member from the set with a name, and the set if that was its last member.
+// remove removes member from the named set, and deletes the set if it becomes empty.
 func remove[T comparable](sets map[string]set[T], name string, member T) {
 	if delete(sets[name], member); len(sets[name]) == 0 {
 		delete(sets, name)

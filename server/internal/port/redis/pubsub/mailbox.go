@@ -2,59 +2,58 @@ package pubsub
 
 import "errors"
 
-// Why a mailbox ends.
 var (
 	errSkipped = errors.New("this node installed a snapshot and missed the messages published before the snapshot")
 	errTooSlow = errors.New("queued messages exceed a quarter of limits.subscribed_bytes, and this client has the largest backlog")
 )
 
-// Mailbox queues the messages for one connection. One goroutine calls its methods.
+// Mailbox queues the messages for one connection. It is not safe for concurrent use.
 type Mailbox struct {
 	hub  *Hub
 	id   int64
 	wake chan struct{}
 
-	// Guarded by the lock of the hub:
+	// Guarded by hub.mu:
 	queue []run
-	count int   // of the messages in queue
-	bytes int64 // of queue, as if nothing were shared
-	err   error // why it takes no more messages
+	count int   // number of queued messages
+	bytes int64 // size of the queue, ignoring sharing
+	err   error // once set, new messages are dropped
 }
 
 // Message is a published message or an invalidation. Mailboxes share it, so it must not be changed.
 type Message struct {
 	Channel string
 	Text    []byte
-	Keys    []string // of an invalidation; nil = all keys
+	Keys    []string // invalidated keys; nil means all
 
 	bytes   int64
-	holders int // the queues that have it; guarded by the lock of the hub
+	holders int // reference count; guarded by hub.mu
 }
 
-// Delivery is a message in a mailbox, with the reason why it is there. Without a subscription and a tracker, it is an invalidation that
-// another connection has forwarded.
+// Delivery is a message with the subscription or tracker that it matched. If both are nil, it is an invalidation forwarded by
+// another connection.
 type Delivery struct {
 	*Message
 	Subscription *Subscription
 	Tracker      *Tracker
 }
 
-// run is some consecutive deliveries of a mailbox that have the same reason. Mailboxes share the links between its messages, so a burst
-// on one channel takes the same memory however many clients wait for it.
+// run is a sequence of consecutive deliveries for the same subscription or tracker. Mailboxes share the linked list, so the memory
+// for a burst on one channel does not grow with the number of subscribers.
 type run struct {
 	first, last  *link
 	subscription *Subscription
 	tracker      *Tracker
 }
 
-// link is a message on its way to the clients of one channel, pattern, key or prefix.
+// link is a node in the shared message list of one channel, pattern, key or prefix.
 type link struct {
 	*Message
-	next *link // nil unless a run has both, so that it keeps no message in memory that is not counted
-	runs int   // that have both
+	next *link // nil when runs is 0, to avoid retaining unaccounted messages
+	runs int   // number of runs that contain both this link and next
 }
 
-// How the memory of queues is counted.
+// Estimates for memory accounting.
 const (
 	messageBytes = 96
 	keyBytes     = 16
@@ -62,7 +61,7 @@ const (
 	linkBytes    = 24
 )
 
-// NewMailbox returns an empty mailbox for the client with an id. It has to be closed.
+// NewMailbox returns an empty mailbox for the given client ID. The caller must close it.
 func (h *Hub) NewMailbox(id int64) *Mailbox {
 	m := &Mailbox{hub: h, id: id, wake: make(chan struct{}, 1)}
 	h.mu.Lock()
@@ -71,14 +70,14 @@ func (h *Hub) NewMailbox(id int64) *Mailbox {
 	return m
 }
 
-// HasMailbox reports whether the client with an id has a mailbox.
+// HasMailbox reports whether the given client has a mailbox.
 func (h *Hub) HasMailbox(id int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.mailboxes[id] != nil
 }
 
-// Forward passes an invalidation on to the client with an id, and reports whether that client has a mailbox.
+// Forward queues an invalidation for the given client. It returns false if the client has no mailbox.
 func (h *Hub) Forward(id int64, keys []string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -89,7 +88,7 @@ func (h *Hub) Forward(id int64, keys []string) bool {
 	return m != nil
 }
 
-// Close drops the messages. The subscriptions and the tracker of the mailbox have to be ended first.
+// Close discards the queued messages. Cancel the mailbox's subscriptions and close its tracker first.
 func (m *Mailbox) Close() {
 	m.hub.mu.Lock()
 	defer m.hub.mu.Unlock()
@@ -97,10 +96,10 @@ func (m *Mailbox) Close() {
 	delete(m.hub.mailboxes, m.id)
 }
 
-// Wake delivers when Take may have something to return.
+// Wake returns a channel that is signaled when Take may have something to return.
 func (m *Mailbox) Wake() <-chan struct{} { return m.wake }
 
-// Len returns how many messages wait.
+// Len returns the number of queued messages.
 func (m *Mailbox) Len() int {
 	m.hub.taking.Lock()
 	defer m.hub.taking.Unlock()
@@ -109,11 +108,11 @@ func (m *Mailbox) Len() int {
 	return m.count
 }
 
-// takeBytes bounds what one call of Take returns, apart from its last message. Those messages no longer count against the budget.
+// takeBytes is a soft limit on the result of Take, which no longer counts against the budget.
 const takeBytes = 16 << 10
 
-// Take removes the oldest messages and appends them to dst. An error says that the mailbox has missed messages after these, so the
-// client has to be disconnected.
+// Take dequeues the oldest messages and appends them to dst. An error means that later messages were lost, and the client must be
+// disconnected.
 func (m *Mailbox) Take(dst []Delivery) ([]Delivery, error) {
 	m.hub.taking.Lock()
 	defer m.hub.taking.Unlock()
@@ -131,8 +130,8 @@ func (m *Mailbox) Take(dst []Delivery) ([]Delivery, error) {
 	return dst, nil
 }
 
-// postLocked queues a message for a subscription, a tracker or neither. If the queues are full, it ends the mailboxes that lag most,
-// which may include m.
+// enqueueLocked queues a message. s and t may be nil. While the budget is exceeded, it fails the mailbox with the largest backlog,
+// which may be m.
 func (m *Mailbox) postLocked(l *link, s *Subscription, t *Tracker) {
 	if m.err != nil {
 		return
@@ -209,7 +208,7 @@ func (m *Mailbox) endLocked(err error) {
 	m.Signal()
 }
 
-// Signal makes Wake deliver. Any goroutine may call it.
+// Signal signals the Wake channel. Any goroutine may call it.
 func (m *Mailbox) Signal() {
 	select {
 	case m.wake <- struct{}{}:
@@ -217,7 +216,7 @@ func (m *Mailbox) Signal() {
 	}
 }
 
-// invalidation returns the message that these keys have changed; nil = all.
+// invalidation returns a message that invalidates keys, or all keys if keys is nil.
 func invalidation(keys []string) *link {
 	m := &Message{Keys: keys, bytes: messageBytes}
 	for _, key := range keys {

@@ -5,20 +5,20 @@ import (
 	"strings"
 )
 
-// Source takes the announcements of the machine of one group, in its apply stage.
+// Source receives the messages and key changes of one group's state machine. It runs in the apply stage.
 type Source struct {
 	hub   *Hub
 	group uint64
-	index uint64 // of the last command; 0 = none since a restore
+	index uint64 // index of the last write, or 0 after a restore
 
-	// Of the command that runs:
-	isTracked        bool           // the hub had trackers in use when it began
-	cause            []*expectation // that it matches
-	changed, expired []string       // for the prefixes, which get one message for a command
+	// State of the current command:
+	isTracked        bool           // tracking was active when it started
+	cause            []*expectation // matching expectations
+	changed, expired []string       // keys to send to prefix trackers in AfterApply
 }
 
-// NewSource returns the source for a new machine of a group. If the group had another machine on this node, the new one will apply old
-// commands again, so the clients of the old one are dropped.
+// NewSource returns the source for a group's new state machine. It disconnects the subscribers of any previous machine, because the
+// new one replays old commands.
 func (h *Hub) NewSource(group uint64, hasChannels, hasChanges bool) *Source {
 	h.hasChannels.Store(hasChannels)
 	h.hasChanges.Store(hasChanges)
@@ -36,7 +36,7 @@ func (s *Source) Publish(kind Kind, channel, text []byte) {
 // IsTracked reports whether Read and Changed may have an effect during this command.
 func (s *Source) IsTracked() bool { return s.isTracked }
 
-// Read notes that the answer of the command depends on a key.
+// Read records that the current command's response depends on key.
 func (s *Source) Read(key string) {
 	if len(s.cause) == 0 {
 		return
@@ -50,7 +50,7 @@ func (s *Source) Read(key string) {
 	}
 }
 
-// Changed invalidates a key. isExpired says that time has changed it, and not the command.
+// Changed invalidates a key. isExpired is true if the cause was expiry rather than the current command.
 func (s *Source) Changed(key string, isExpired bool) {
 	h, cause, list := s.hub, s.cause, &s.changed
 	if isExpired {
@@ -108,7 +108,7 @@ func (s *Source) AfterApply() {
 	s.hub.broadcastLocked(changed, s.cause)
 }
 
-// ProbeQuery is a read whose answer never changes. No command begins with its byte, so the ports do not admit it.
+// ProbeQuery is a read with a constant response. No command starts with this byte, so clients cannot send it.
 const ProbeQuery = "\xfd"
 
 // BeforeRestore clears the state of the last command.

@@ -9,34 +9,34 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// Kind says what the name of a subscription is.
+// Kind is the type of a subscription.
 type Kind uint8
 
-// The kinds of names.
+// Subscription types.
 const (
 	Channel Kind = iota
-	Pattern      // of channels; see Matches
-	Shard        // a channel of a second namespace, which patterns do not match
+	Pattern      // a glob over channel names; see Matches
+	Shard        // a channel in a separate namespace, which patterns do not match
 )
 
-// scope is a namespace. Each group has its own channels, because only the messages of one group have an order.
+// scope is a channel namespace. Each group has its own, because messages are ordered only within a group.
 type scope struct {
 	group uint64
 	kind  Kind
 }
 
-// Subscription is the interest of one connection in one channel or pattern.
+// Subscription subscribes one connection to one channel or pattern.
 type Subscription struct {
 	Kind Kind
 	Name string
 
 	group       uint64
 	mailbox     *Mailbox
-	isCancelled bool // guarded by the lock of the hub
+	isCancelled bool // guarded by hub.mu
 }
 
-// Subscribe adds a subscription for each of the distinct names, or none. They get the messages that this node applies from now on. The
-// error wraps statemachine.ErrWatchLimit.
+// Subscribe subscribes to all names or none. The names must be distinct. The subscriptions receive the messages that this node
+// applies from now on. Errors wrap statemachine.ErrWatchLimit.
 func (m *Mailbox) Subscribe(group uint64, kind Kind, names []string) ([]*Subscription, error) {
 	h := m.hub
 	h.mu.Lock()
@@ -65,11 +65,11 @@ func (m *Mailbox) Subscribe(group uint64, kind Kind, names []string) ([]*Subscri
 	return added, nil
 }
 
-// wildBytesMax bounds the work of the apply stage for a message. It may compare each byte of the channel with all of a pattern from its
-// first * or [ on.
+// wildcardBytesMax bounds the cost of matching a message in the apply stage. In the worst case, each byte of the channel name is
+// compared with every pattern byte after the first * or [.
 const wildBytesMax = 256 << 10
 
-// wildBytesLocked returns what the first subscription to a name counts against wildBytesMax, or 0 if the name has one.
+// wildcardBytesLocked returns the cost of a pattern against wildcardBytesMax, or 0 if it is already subscribed.
 func (h *Hub) wildBytesLocked(s scope, name string) int {
 	if s.kind != Pattern || h.topics[s][name] != nil {
 		return 0
@@ -96,7 +96,7 @@ func (h *Hub) admitLocked(names []string) error {
 
 func bytesOf(name string) int64 { return entryBytes + int64(len(name)) }
 
-// Cancel ends the subscription. Take returns no more of its messages.
+// Cancel removes the subscription. Take skips its queued messages.
 func (s *Subscription) Cancel() {
 	h, scope := s.mailbox.hub, scope{s.group, s.Kind}
 	h.mu.Lock()

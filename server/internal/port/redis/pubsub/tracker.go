@@ -6,21 +6,20 @@ import (
 	"strings"
 )
 
-// Tracker has the keys that one client may have cached, or the prefixes of the keys that it wants to hear of. One goroutine calls its
-// methods.
+// Tracker holds the keys that a client may have cached, or the key prefixes that it tracks. It is not safe for concurrent use.
 //
-// A key is tracked when the state machine reads it for a command of the client (see expectation.go), and until its next change. Like
-// Redis, a tracker knows keys by their names alone: a change in another database or group causes a needless invalidation.
+// A key is tracked from when the state machine reads it for the client (see expectation.go) until it next changes. As in Redis,
+// keys are identified by name only, so a change in another database or group causes a spurious invalidation.
 type Tracker struct {
 	mailbox *Mailbox
 
-	// Guarded by the lock of the hub:
+	// Guarded by hub.mu:
 	keys     set[string]
 	prefixes set[string]
 	expected map[string]*expectation // by the encoded command
 }
 
-// NewTracker returns a tracker without keys and prefixes. It has to be closed.
+// NewTracker returns an empty tracker. The caller must close it.
 func (m *Mailbox) NewTracker() *Tracker {
 	t := &Tracker{mailbox: m, keys: set[string]{}, prefixes: set[string]{}, expected: map[string]*expectation{}}
 	m.hub.mu.Lock()
@@ -29,8 +28,7 @@ func (m *Mailbox) NewTracker() *Tracker {
 	return t
 }
 
-// AddPrefixes makes the tracker hear of every key that begins with one of these, which it does not have yet. The error wraps
-// statemachine.ErrWatchLimit.
+// AddPrefixes tracks all keys with the given prefixes, which must be new to the tracker. Errors wrap statemachine.ErrWatchLimit.
 func (t *Tracker) AddPrefixes(prefixes []string) error {
 	h := t.mailbox.hub
 	h.mu.Lock()
@@ -46,12 +44,12 @@ func (t *Tracker) AddPrefixes(prefixes []string) error {
 	return nil
 }
 
-// Prefixes returns the prefixes in their order.
+// Prefixes returns the sorted prefixes.
 func (t *Tracker) Prefixes() []string {
 	return slices.Sorted(maps.Keys(t.prefixes)) // only this goroutine changes them
 }
 
-// IsInUse reports whether a change of a key could concern the tracker.
+// IsInUse reports whether the tracker has any keys, prefixes or expectations.
 func (t *Tracker) IsInUse() bool {
 	h := t.mailbox.hub
 	h.mu.Lock()
@@ -59,7 +57,7 @@ func (t *Tracker) IsInUse() bool {
 	return len(t.keys)+len(t.prefixes)+len(t.expected) > 0
 }
 
-// Flush tells the client to drop all keys.
+// Flush invalidates the client's entire cache.
 func (t *Tracker) Flush() {
 	t.forgetKeys()
 	h := t.mailbox.hub
@@ -85,16 +83,16 @@ func (t *Tracker) Close() {
 	h.noteTrackedLocked()
 }
 
-// forgetKeysMax is how many keys are removed in one hold of the lock, for which an apply stage may be waiting.
+// untrackBatchSize limits the keys removed per lock acquisition, to avoid stalling the apply stage.
 const forgetKeysMax = 1000
 
-// forgetKeys removes all keys. No command may be expected.
+// untrackAll removes all keys. The tracker must have no expectations.
 func (t *Tracker) forgetKeys() {
 	for t.forgetSomeKeys() {
 	}
 }
 
-// forgetSomeKeys reports whether keys are left.
+// untrackBatch removes a batch of keys, and reports whether any remain.
 func (t *Tracker) forgetSomeKeys() bool {
 	h := t.mailbox.hub
 	h.mu.Lock()
@@ -106,7 +104,7 @@ func (t *Tracker) forgetSomeKeys() bool {
 		}
 	}
 	if left == 0 {
-		t.keys = set[string]{} // a map keeps its size
+		t.keys = set[string]{} // maps do not shrink
 	}
 	h.noteTrackedLocked()
 	return left > 0
@@ -114,7 +112,7 @@ func (t *Tracker) forgetSomeKeys() bool {
 
 func (t *Tracker) postLocked(m *link) { t.mailbox.postLocked(m, nil, t) }
 
-// trackLocked adds a key. To make room it invalidates other keys, of any tracker.
+// trackLocked adds a key. If the budget is exceeded, it evicts arbitrary keys of any tracker by invalidating them.
 func (t *Tracker) trackLocked(key string) {
 	if _, has := t.keys[key]; has {
 		return
@@ -140,12 +138,12 @@ func (t *Tracker) forgetLocked(key string) {
 	h.tracked.used -= bytesOf(key)
 }
 
-// invalidateLocked tells the trackers of a key that it has changed. cause has the expectations of the command that has changed it.
+// invalidateLocked notifies the trackers of a changed key. cause holds the expectations that match the current command.
 func (h *Hub) invalidateLocked(key string, cause []*expectation) {
 	var m *link
 	for t := range h.keys[key] {
 		if t.withholdsLocked(cause) {
-			continue // the key stays tracked: the command may have read it after the change, or have been undone
+			continue // keep tracking: the command may have read the key after the change, or been rolled back
 		}
 		if t.forgetLocked(key); m == nil {
 			m = invalidation([]string{strings.Clone(key)})
@@ -154,7 +152,7 @@ func (h *Hub) invalidateLocked(key string, cause []*expectation) {
 	}
 }
 
-// broadcastLocked sends one message for each prefix that some of the keys, which are sorted, begin with.
+// broadcastLocked sends one invalidation per matching prefix. keys must be sorted.
 func (h *Hub) broadcastLocked(keys []string, cause []*expectation) {
 	if len(keys) == 0 {
 		return
