@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	Period       = 10 * time.Second // interval between plans
-	balanceMoves = 200              // per plan
-	balanceTime  = 3 * time.Second  // per transfer
-	drainedFor   = 15 * time.Minute
+	Period          = 10 * time.Second // interval between plans
+	maxTransfers    = 200              // per plan
+	transferTimeout = 3 * time.Second  // per transfer
+	drainPause      = 15 * time.Minute
 )
 
 // Balancer requests leadership of the groups that the plan assigns to this node.
@@ -23,7 +23,7 @@ type Balancer struct {
 	backend     *backend.Backend
 	pausedUntil atomic.Int64 // in unix nanoseconds
 	cancel      context.CancelFunc
-	ended       sync.WaitGroup
+	wg          sync.WaitGroup
 }
 
 // NewBalancer returns a balancer for the node of b.
@@ -38,7 +38,7 @@ func (b *Balancer) Start() {
 	}
 	var ctx context.Context
 	ctx, b.cancel = context.WithCancel(context.Background())
-	b.ended.Go(func() {
+	b.wg.Go(func() {
 		period := Period
 		if b.backend.Config.Shards.Count > 0 {
 			period = shardedPeriod
@@ -63,50 +63,50 @@ func (b *Balancer) Start() {
 // Stop stops the background loop and waits for it to exit.
 func (b *Balancer) Stop() {
 	b.cancel()
-	b.ended.Wait()
+	b.wg.Wait()
 }
 
 // Pause suspends balancing for drainPause, so that a drained node does not take leadership back.
-func (b *Balancer) Pause() { b.pausedUntil.Store(time.Now().Add(drainedFor).UnixNano()) }
+func (b *Balancer) Pause() { b.pausedUntil.Store(time.Now().Add(drainPause).UnixNano()) }
 
 // rebalance executes the planned transfers to this node, and reports whether one failed. Transfers are sequential, so that only one
 // group at a time waits for its new leader.
 func (b *Balancer) rebalance(ctx context.Context) (failed bool) {
-	taken := 0
+	acquired := 0
 	if b.backend.Node.DiskFull() { // a node with a full disk gives up leadership
 		return false
 	}
 	for _, move := range b.plan() {
-		if taken == balanceMoves || ctx.Err() != nil || time.Now().UnixNano() < b.pausedUntil.Load() {
+		if acquired == maxTransfers || ctx.Err() != nil || time.Now().UnixNano() < b.pausedUntil.Load() {
 			break
 		}
 		g := b.backend.Node.Group(move.Group)
 		if move.To != b.backend.Config.Node.ID || g == nil || g.Leader() != move.From || g.Ready() != nil {
 			continue
 		}
-		limited, cancel := context.WithTimeout(ctx, balanceTime)
-		err := g.TransferLeadership(limited, move.To)
+		transferCtx, cancel := context.WithTimeout(ctx, transferTimeout)
+		err := g.TransferLeadership(transferCtx, move.To)
 		cancel()
 		if err != nil { // the next plan retries the transfer if it is still needed
 			b.backend.Logger.Debug("failed to acquire leadership for rebalancing", "group", move.Group, "from", move.From, "error", err)
 			failed = true
 			break
 		}
-		taken++
+		acquired++
 	}
-	if taken > 0 {
-		b.backend.Logger.Info("acquired leadership of groups to rebalance leaders", "groups", taken)
+	if acquired > 0 {
+		b.backend.Logger.Info("acquired leadership of groups to rebalance leaders", "groups", acquired)
 	}
 	return failed
 }
 
 func (b *Balancer) groups() (groups []Group) {
 	for _, g := range b.backend.Node.Groups() {
-		about := Group{ID: g.ID(), Leader: g.Leader()}
+		view := Group{ID: g.ID(), Leader: g.Leader()}
 		for _, m := range g.Membership().Voters {
-			about.Voters = append(about.Voters, m.ID)
+			view.Voters = append(view.Voters, m.ID)
 		}
-		groups = append(groups, about)
+		groups = append(groups, view)
 	}
 	return groups
 }

@@ -38,7 +38,7 @@ func (w *worker) execute(ctx context.Context, item typed.Item) error {
 	select {
 	case <-c.done:
 		return finish()
-	case <-time.After(max(w.Timeout, w.Timeout+cancelTime)): // the sum may overflow
+	case <-time.After(max(w.Timeout, w.Timeout+cancelTimeout)): // the sum may overflow
 	}
 
 	overdue := fmt.Errorf("the function ignores its context: it is still running after the timeout of %v", w.Timeout)
@@ -52,7 +52,7 @@ func (w *worker) execute(ctx context.Context, item typed.Item) error {
 			return finish()
 		}
 	}
-	w.runner.ended.Go(func() {
+	w.runner.wg.Go(func() {
 		defer w.abandoned.release(1)
 		_ = finish() // the attempt has already been reported as failed
 	})
@@ -61,7 +61,7 @@ func (w *worker) execute(ctx context.Context, item typed.Item) error {
 
 func (w *worker) startCall(ctx context.Context, item typed.Item) *call {
 	c := &call{done: make(chan struct{}), err: errGoexit}
-	w.runner.ended.Go(func() {
+	w.runner.wg.Go(func() {
 		defer close(c.done)
 		ctx, cancel := context.WithTimeout(ctx, w.Timeout)
 		defer cancel()

@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	// drainTime limits how long a leadership transfer or a shutdown waits for running effects and their results.
-	drainTime = 3 * time.Second
-	// cancelTime is how long a function of the service has to return after its context is done, before it is abandoned.
-	cancelTime = time.Second
+	// drainTimeout limits how long a leadership transfer or a shutdown waits for running effects and their results.
+	drainTimeout = 3 * time.Second
+	// cancelTimeout is how long a function of the service has to return after its context is done, before it is abandoned.
+	cancelTimeout = time.Second
 	// restartDelay is the time between a panic of the WhileLeader function and its next call.
 	restartDelay = time.Second
 	eventBuffer  = 256
@@ -43,7 +43,7 @@ type Runner struct {
 
 	ctx    context.Context // canceled by Stop
 	cancel context.CancelFunc
-	ended  sync.WaitGroup
+	wg     sync.WaitGroup
 }
 
 // effect holds the limits and counters that all groups on this node share for one declared effect.
@@ -81,14 +81,14 @@ func (r *Runner) Start() {
 	}
 	events := r.backend.Node.Subscribe(eventBuffer)
 	context.AfterFunc(r.ctx, events.Close)
-	r.ended.Go(func() { r.followLeadership(events) })
+	r.wg.Go(func() { r.watchLeadership(events) })
 }
 
 // Hold stops starting the effects of a group, or of all groups if group is 0, until release is called. It waits for the running
 // effects and their results, so that the next leader does not repeat them. It uses at most half of the time until the deadline of
 // ctx, because the caller needs the rest to transfer leadership.
 func (r *Runner) Hold(ctx context.Context, group uint64) (release func()) {
-	limit := drainTime
+	limit := drainTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/2)
 	}
@@ -108,14 +108,14 @@ func (r *Runner) Hold(ctx context.Context, group uint64) (release func()) {
 func (r *Runner) Stop() {
 	r.Hold(r.ctx, allGroups)
 	r.cancel()
-	ended := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
-		r.ended.Wait()
-		close(ended)
+		r.wg.Wait()
+		close(done)
 	}()
 	select {
-	case <-ended:
-	case <-time.After(cancelTime):
+	case <-done:
+	case <-time.After(cancelTimeout):
 		r.backend.Logger.Warn("an effect or the WhileLeader function is still running after its context was canceled")
 	}
 }
@@ -138,7 +138,7 @@ func (r *Runner) leadershipOf(id uint64) leadership {
 // watchLeadership starts and cancels work as leadership changes, until the subscription is closed. An event only triggers a check
 // of the group's current status. All groups are also checked periodically, because events can be dropped, and none is emitted when
 // a cluster ID conflict or a CatalogError is resolved.
-func (r *Runner) followLeadership(events *node.Subscription) {
+func (r *Runner) watchLeadership(events *node.Subscription) {
 	defer r.cancel()
 	type work struct {
 		leadership
@@ -190,10 +190,10 @@ func (r *Runner) lead(g *node.Group) context.CancelFunc {
 	ctx, cancel := context.WithCancel(r.ctx)
 	for _, o := range r.outboxesOf(g.ID()) {
 		w := newWorker(r, g, o)
-		r.ended.Go(func() { w.run(ctx) })
+		r.wg.Go(func() { w.run(ctx) })
 	}
 	if r.whileLeader != nil && g.ID() == backend.FirstGroup {
-		r.ended.Go(func() { r.runWhileLeader(ctx) })
+		r.wg.Go(func() { r.runWhileLeader(ctx) })
 	}
 	return cancel
 }

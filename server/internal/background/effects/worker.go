@@ -54,9 +54,9 @@ func newWorker(r *Runner, g *node.Group, o *outbox) *worker {
 }
 
 func (w *worker) run(ctx context.Context) {
-	w.runner.ended.Go(func() { w.rejectInvalid(ctx) })
+	w.runner.wg.Go(func() { w.rejectInvalid(ctx) })
 	cursor := w.inherit(ctx)
-	w.runner.ended.Go(func() { w.runRetries(ctx) })
+	w.runner.wg.Go(func() { w.runRetries(ctx) })
 	w.runNew(ctx, cursor)
 }
 
@@ -96,7 +96,7 @@ func (w *worker) runNew(ctx context.Context, cursor int64) {
 		w.slots.release(n - len(items))
 		for _, item := range items {
 			cursor = item.ID
-			w.runner.ended.Go(func() { w.attempt(ctx, item, 0) })
+			w.runner.wg.Go(func() { w.attempt(ctx, item, 0) })
 		}
 		if !ok {
 			sleep(ctx, recheckDelay)
@@ -169,7 +169,7 @@ func (w *worker) startRetries(ctx context.Context) bool {
 		w.retries.Delete(r)
 	}
 	for _, item := range items {
-		w.runner.ended.Go(func() {
+		w.runner.wg.Go(func() {
 			defer w.retrySlots.release(1)
 			w.attempt(ctx, item, due[item.ID].backoff)
 		})

@@ -86,7 +86,7 @@ type connection struct {
 	// mayProxy makes the reader call switchToProxy before the next request.
 	mayProxy atomic.Bool
 	// watches is nil until the client starts a watch.
-	watches atomic.Pointer[subscribers]
+	watches atomic.Pointer[watchSet]
 }
 
 // outgoing is a reply queued for the writer. The zero value only wakes the writer.

@@ -75,11 +75,11 @@ func (c *connection) permit(kind commands.Kind, command string) error {
 }
 
 // sizeLimit returns the maximum size of the next frame, which is lower for unauthenticated clients.
-func (c *connection) sizeLimit(most int) int {
+func (c *connection) sizeLimit(limit int) int {
 	if c.backend.Guard.Role(&c.login.grant) == access.None {
-		return min(most, clientport.AnonymousBytes)
+		return min(limit, clientport.AnonymousBytes)
 	}
-	return most
+	return limit
 }
 
 // leaderIfLoggedIn returns the leader hint, or "" for an unauthenticated client.

@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	copiedBytesMax = 16 << 10    // larger watch responses are written without copying
-	rightsPeriod   = time.Second // interval between permission checks for idle watches
+	copiedBytesMax    = 16 << 10    // larger watch responses are written without copying
+	accessCheckPeriod = time.Second // interval between permission checks for idle watches
 )
 
 // watchSet holds the watches of a connection. The reader goroutine adds and cancels them, and the writer consumes their messages.
-type subscribers struct {
-	outbox *watch.Outbox
+type watchSet struct {
+	stream *watch.Outbox
 
 	// mu is also held during calls to stream, to keep reads consistent with it.
 	mu struct {
@@ -39,7 +39,7 @@ func (c *connection) startWatch(group *node.Group, f *wire.Frame, read commands.
 	}
 	s := c.watches.Load()
 	if s == nil {
-		s = &subscribers{outbox: c.backend.Watches.NewOutbox()}
+		s = &watchSet{stream: c.backend.Watches.NewOutbox()}
 		s.mu.reads = map[uint64]commands.Validated{}
 		c.watches.Store(s)
 		c.replies <- outgoing{} // wake the writer so that it reloads c.watches
@@ -52,26 +52,26 @@ func (c *connection) startWatch(group *node.Group, f *wire.Frame, read commands.
 	return wire.OK, ""
 }
 
-func (c *connection) lastMessage(id uint64, err error) wire.Frame {
+func (c *connection) watchErrorReply(id uint64, err error) wire.Frame {
 	status, text := c.failure(err, commands.Read)
 	return wire.Frame{ID: id, Kind: wire.Reply, Status: status, Payload: []byte(text)}
 }
 
 // add adds a watch, replacing any with the same ID.
-func (s *subscribers) add(to watch.Subscription, read commands.Validated) error {
+func (s *watchSet) add(request watch.Subscription, read commands.Validated) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.outbox.Subscribe(to); err != nil {
-		s.cancelLocked(to.Tag)
+	if err := s.stream.Subscribe(request); err != nil {
+		s.cancelLocked(request.Tag)
 		return err
 	}
 	read.Command = nil // the hub has a copy
-	s.mu.reads[to.Tag] = read
+	s.mu.reads[request.Tag] = read
 	return nil
 }
 
 // cancel removes the watch with the given ID, if any. s may be nil.
-func (s *subscribers) cancel(id uint64) {
+func (s *watchSet) cancel(id uint64) {
 	if s != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -79,12 +79,12 @@ func (s *subscribers) cancel(id uint64) {
 	}
 }
 
-func (s *subscribers) cancelLocked(id uint64) {
-	s.outbox.Cancel(id)
+func (s *watchSet) cancelLocked(id uint64) {
+	s.stream.Cancel(id)
 	delete(s.mu.reads, id)
 }
 
-func (s *subscribers) cancelAllLocked() []uint64 {
+func (s *watchSet) cancelAllLocked() []uint64 {
 	ids := slices.Collect(maps.Keys(s.mu.reads))
 	for _, id := range ids {
 		s.cancelLocked(id)
@@ -93,15 +93,15 @@ func (s *subscribers) cancelAllLocked() []uint64 {
 }
 
 // close cancels all watches, returns their IDs, and rejects new ones.
-func (s *subscribers) close() []uint64 {
+func (s *watchSet) close() []uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.outbox.Close()
+	s.stream.Close()
 	return s.cancelAllLocked()
 }
 
 // setGrant sets the grant that authorizes the watches. s may be nil.
-func (s *subscribers) setGrant(grant access.Grant) {
+func (s *watchSet) setGrant(grant access.Grant) {
 	if s != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -110,7 +110,7 @@ func (s *subscribers) setGrant(grant access.Grant) {
 }
 
 // dependOnUser reports whether a watched read has the authenticated user as an argument. s may be nil.
-func (s *subscribers) dependOnUser() bool {
+func (s *watchSet) dependOnUser() bool {
 	if s == nil {
 		return false
 	}
@@ -126,7 +126,7 @@ func (s *subscribers) dependOnUser() bool {
 
 // checkAccess cancels all watches if the user has lost read access. It returns the canceled IDs and the number of remaining
 // watches.
-func (s *subscribers) checkRights(role func(*access.Grant) access.Role) (revoked []uint64, left int) {
+func (s *watchSet) checkAccess(role func(*access.Grant) access.Role) (revoked []uint64, remaining int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if role(&s.mu.grant) == access.None {
@@ -135,10 +135,10 @@ func (s *subscribers) checkRights(role func(*access.Grant) access.Role) (revoked
 	return revoked, len(s.mu.reads)
 }
 
-func (s *subscribers) next() (m watch.Message, read commands.Validated, ok bool) {
+func (s *watchSet) next() (m watch.Message, read commands.Validated, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if m, ok = s.outbox.Next(); !ok {
+	if m, ok = s.stream.Next(); !ok {
 		return m, read, false
 	}
 	if read = s.mu.reads[m.Tag]; m.Err != nil {
@@ -149,31 +149,31 @@ func (s *subscribers) next() (m watch.Message, read commands.Validated, ok bool)
 
 // runWithWatches is the writer's loop once the client has started a watch. It interleaves replies and watch messages. A message is
 // dequeued only after the previous write has returned, so a slow client skips intermediate responses.
-func (w *writer) runWithWatches(s *subscribers) {
-	atOnce := make(chan struct{})
-	close(atOnce)
-	messages := s.outbox.Wake()
-	var rightsAreDue <-chan time.Time // nil if no check is scheduled
+func (w *writer) runWithWatches(s *watchSet) {
+	ready := make(chan struct{})
+	close(ready)
+	messages := s.stream.Wake()
+	var accessCheck <-chan time.Time // nil if no check is scheduled
 	for {
-		hasSubscribers := false
+		hasWatches := false
 		select {
 		case f, ok := <-w.replies:
 			if !ok {
 				// The connection may be proxied to another member, which does not have these watches.
-				w.endAll(s.close(), w.lastMessage(0, node.ErrClosed))
+				w.failAll(s.close(), w.watchErrorReply(0, node.ErrClosed))
 				return
 			}
 			w.sendReplies(f)
 		case <-messages:
-			hasSubscribers = w.checkRights(s)
-			if messages = s.outbox.Wake(); w.sendMessages(s) {
-				messages = atOnce
+			hasWatches = w.checkAccess(s)
+			if messages = s.stream.Wake(); w.sendMessages(s) {
+				messages = ready
 			}
-		case <-rightsAreDue:
-			rightsAreDue, hasSubscribers = nil, w.checkRights(s)
+		case <-accessCheck:
+			accessCheck, hasWatches = nil, w.checkAccess(s)
 		}
-		if hasSubscribers && rightsAreDue == nil && w.backend.Guard != nil {
-			rightsAreDue = time.After(rightsPeriod)
+		if hasWatches && accessCheck == nil && w.backend.Guard != nil {
+			accessCheck = time.After(accessCheckPeriod)
 		}
 		if w.failed {
 			s.close()
@@ -182,12 +182,12 @@ func (w *writer) runWithWatches(s *subscribers) {
 }
 
 // sendMessages sends about writeBytes of messages, and reports whether more may be pending.
-func (w *writer) sendMessages(s *subscribers) (hasMore bool) {
+func (w *writer) sendMessages(s *watchSet) (hasMore bool) {
 	defer w.flush()
 	// Watchers of the same read are adjacent, so cache the last converted response.
 	var last struct {
-		answer *watch.Answer
-		words  []byte
+		response  *watch.Answer
+		converted []byte
 	}
 	for len(w.out) < writeBytes {
 		m, read, ok := s.next()
@@ -195,7 +195,7 @@ func (w *writer) sendMessages(s *subscribers) (hasMore bool) {
 			return false
 		}
 		if m.Err != nil {
-			w.out = wire.AppendFrame(w.out, w.lastMessage(m.Tag, m.Err))
+			w.out = wire.AppendFrame(w.out, w.watchErrorReply(m.Tag, m.Err))
 			continue
 		}
 		notice := wire.Notice{Generation: m.Generation, Index: m.Index}
@@ -203,11 +203,11 @@ func (w *writer) sendMessages(s *subscribers) (hasMore bool) {
 		case m.Answer == nil:
 		case !read.ConvertsAnswer():
 			notice.Answer = m.Answer.Bytes
-		case m.Answer != last.answer:
-			last.answer, last.words = m.Answer, read.ConvertResponse(m.Answer.Bytes)
+		case m.Answer != last.response:
+			last.response, last.converted = m.Answer, read.ConvertResponse(m.Answer.Bytes)
 			fallthrough
 		default:
-			notice.Answer = last.words
+			notice.Answer = last.converted
 		}
 		w.out = wire.AppendNoticeHead(w.out, m.Tag, notice)
 		if len(notice.Answer) > copiedBytesMax {
@@ -221,17 +221,17 @@ func (w *writer) sendMessages(s *subscribers) (hasMore bool) {
 }
 
 // checkAccess fails all watches if the user has lost read access. It reports whether any watches remain.
-func (w *writer) checkRights(s *subscribers) bool {
-	revoked, left := s.checkRights(w.backend.Guard.Role)
+func (w *writer) checkAccess(s *watchSet) bool {
+	revoked, remaining := s.checkAccess(w.backend.Guard.Role)
 	if len(revoked) > 0 {
 		w.backend.Guard.Deny(metrics.PortClient, w.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
-		w.endAll(revoked, wire.Frame{Kind: wire.Reply, Status: wire.Refused, Payload: []byte(auth.ErrNoAuth)})
+		w.failAll(revoked, wire.Frame{Kind: wire.Reply, Status: wire.Refused, Payload: []byte(auth.ErrNoAuth)})
 	}
-	return left > 0
+	return remaining > 0
 }
 
 // failAll sends the same final reply for each canceled watch.
-func (w *writer) endAll(ids []uint64, reply wire.Frame) {
+func (w *writer) failAll(ids []uint64, reply wire.Frame) {
 	for _, reply.ID = range ids {
 		if w.out = wire.AppendFrame(w.out, reply); len(w.out) >= writeBytes {
 			w.flush()

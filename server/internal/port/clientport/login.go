@@ -30,7 +30,7 @@ func ShortTimeout(limits *config.Limits) time.Duration {
 
 // LogIn checks a client's password, and fails with auth.ErrWrongPassword or auth.ErrBusy. Authentication must be enabled.
 func (p *Port) LogIn(conn net.Conn, user, password string) (access.Grant, error) {
-	ctx, cancel := context.WithTimeout(p.ended, ShortTimeout(&p.backend.Config.Limits))
+	ctx, cancel := context.WithTimeout(p.ctx, ShortTimeout(&p.backend.Config.Limits))
 	defer cancel()
 	return p.backend.Guard.Password(ctx, metrics.PortClient, conn.RemoteAddr(), user, password)
 }

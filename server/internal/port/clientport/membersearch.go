@@ -41,16 +41,16 @@ func (m *memberSearch) member(ctx context.Context, b *backend.Backend) (id uint6
 // findMember queries all configured nodes in parallel, and returns the first running member to respond.
 func findMember(ctx context.Context, b *backend.Backend) config.Member {
 	found := make(chan config.Member, len(b.Config.Members))
-	var asked sync.WaitGroup
-	defer asked.Wait()
-	ctx, cancel := context.WithTimeout(ctx, memberTime)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	dialledBy := make(map[uint64]uint64)
 	for _, p := range b.Node.Peers() {
 		dialledBy[p.ID] = p.DialledBy
 	}
 	for _, m := range b.Config.Members {
-		asked.Go(func() {
+		wg.Go(func() {
 			if dialledBy[m.ID] == 0 || !isMemberWithData(ctx, b, m, dialledBy[m.ID]) {
 				m = config.Member{}
 			}

@@ -39,9 +39,9 @@ type Port struct {
 	Limit         int
 	served        sync.WaitGroup // the accepting goroutine and one for each connection
 
-	stop  chan struct{}   // closed by Drain
-	ended context.Context // canceled by Close
-	end   context.CancelFunc
+	stop   chan struct{}   // closed by Drain
+	ctx    context.Context // canceled by Close
+	cancel context.CancelFunc
 
 	// proxied is a semaphore that limits the number of proxied clients; see proxy.go.
 	proxied chan struct{}
@@ -66,9 +66,9 @@ func New(b *backend.Backend, l net.Listener, limit int, binary, redis Protocol) 
 		b.Logger.Warn("the open file limit is too low for limits.connections; accepting fewer client connections until the limit is raised",
 			"connections", limit, "configured", limits.Connections, "open_files", files)
 	}
-	ended, end := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.Background())
 	p := &Port{backend: b, binary: binary, redis: redis, listener: l, Limit: limit,
-		stop: make(chan struct{}), ended: ended, end: end,
+		stop: make(chan struct{}), ctx: ctx, cancel: cancel,
 		proxied: make(chan struct{}, socket.ConnectionsFor(2*limit, files)/2), // each uses two file descriptors
 	}
 	p.mu.connections = make(map[net.Conn]struct{})

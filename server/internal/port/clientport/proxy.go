@@ -23,7 +23,7 @@ import (
 // address does not prove that an empty node is that member.
 
 // memberTimeout limits a status request or a connection attempt to a member.
-const memberTime = time.Second
+const memberTimeout = time.Second
 
 // DialMember connects to a member that can serve this node's clients. The caller must pass the connection to Proxy or CancelProxy.
 // It returns nil unless this node has lost its log and is rejected by its peers, and also if no member is reachable or the proxy
@@ -38,8 +38,8 @@ func (p *Port) DialMember() net.Conn {
 	default:
 		return nil
 	}
-	if id, address := p.search.member(p.ended, p.backend); address != "" {
-		ctx, cancel := context.WithTimeout(p.ended, memberTime)
+	if id, address := p.search.member(p.ctx, p.backend); address != "" {
+		ctx, cancel := context.WithTimeout(p.ctx, memberTimeout)
 		defer cancel()
 		member, err := p.backend.TLS.DialClient(ctx, id, address)
 		if err == nil {
@@ -62,33 +62,33 @@ func (p *Port) CancelProxy(member net.Conn) {
 func (p *Port) Proxy(client, member net.Conn, in *socket.Buffer, requests io.Reader) {
 	defer func() { <-p.proxied }()
 	defer func() { _ = member.Close() }()
-	defer context.AfterFunc(p.ended, func() { _ = member.Close() })()
+	defer context.AfterFunc(p.ctx, func() { _ = member.Close() })()
 	// The member may stop reading while it works on a request, for up to the request timeout.
-	due := func() time.Time { return time.Now().Add(2 * p.backend.Config.Limits.RequestTimeout) }
+	deadline := func() time.Time { return time.Now().Add(2 * p.backend.Config.Limits.RequestTimeout) }
 	_ = p.ReadUntil(client, time.Time{})
 	out := socket.NewBuffer(p.backend.Memory)
 	defer out.Release()
-	var asked atomic.Bool // once the client has finished sending, reads from the member get a deadline
-	var answering sync.WaitGroup
-	answering.Go(func() {
+	var clientDone atomic.Bool // once the client has finished sending, reads from the member get a deadline
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		relay(client, member, out, func() {
-			_ = client.SetWriteDeadline(due())
-			if asked.Load() {
-				_ = member.SetReadDeadline(due())
+			_ = client.SetWriteDeadline(deadline())
+			if clientDone.Load() {
+				_ = member.SetReadDeadline(deadline())
 			}
 		})
 		_ = p.ReadUntil(client, time.Now().Add(lingerTime)) // as in Linger
 	})
-	relay(member, requests, in, func() { _ = member.SetWriteDeadline(due()) })
-	asked.Store(true)
-	_ = member.SetReadDeadline(due())
-	answering.Wait()
+	relay(member, requests, in, func() { _ = member.SetWriteDeadline(deadline()) })
+	clientDone.Store(true)
+	_ = member.SetReadDeadline(deadline())
+	wg.Wait()
 }
 
 // relay copies the contents of in and then src to dst, until either fails or is closed. It calls beforeWrite before each write.
-func relay(dst net.Conn, src io.Reader, in *socket.Buffer, before func()) {
+func relay(dst net.Conn, src io.Reader, in *socket.Buffer, beforeWrite func()) {
 	for err := error(nil); err == nil; err = in.Fill(src) {
-		before()
+		beforeWrite()
 		if _, err := dst.Write(in.Unread()); err != nil {
 			break
 		}

@@ -11,9 +11,9 @@ import (
 // response.
 
 const (
-	beatPeriod     = 100 * time.Millisecond
-	stallMin       = 500 * time.Millisecond // minimum gap between samples that counts as a stall
-	stallAftermath = 10 * time.Second       // how long a stall counts as recent
+	samplePeriod = 100 * time.Millisecond
+	stallMin     = 500 * time.Millisecond // minimum gap between samples that counts as a stall
+	stallWindow  = 10 * time.Second       // how long a stall counts as recent
 )
 
 // stallDetector detects process stalls. It uses the wall clock, which keeps running while the machine is suspended.
@@ -22,10 +22,10 @@ type stallDetector struct {
 	until atomic.Int64 // end of the stall window, in Unix nanoseconds
 }
 
-func (b *stallDetector) run(stop <-chan struct{}) {
-	ticker := time.NewTicker(beatPeriod)
+func (d *stallDetector) run(stop <-chan struct{}) {
+	ticker := time.NewTicker(samplePeriod)
 	defer ticker.Stop()
-	for b.beat(time.Now()); ; b.beat(time.Now()) {
+	for d.sample(time.Now()); ; d.sample(time.Now()) {
 		select {
 		case <-ticker.C:
 		case <-stop:
@@ -34,21 +34,21 @@ func (b *stallDetector) run(stop <-chan struct{}) {
 	}
 }
 
-func (b *stallDetector) beat(now time.Time) {
-	if b.missed(now) {
-		b.until.Store(now.Add(stallAftermath).UnixNano())
+func (d *stallDetector) sample(now time.Time) {
+	if d.missed(now) {
+		d.until.Store(now.Add(stallWindow).UnixNano())
 	}
-	b.last.Store(now.UnixNano())
+	d.last.Store(now.UnixNano())
 }
 
-func (b *stallDetector) missed(now time.Time) bool {
-	last := b.last.Load()
+func (d *stallDetector) missed(now time.Time) bool {
+	last := d.last.Load()
 	return last != 0 && now.UnixNano()-last > int64(stallMin)
 }
 
 // recentlyStalled also detects a stall that ended after the last sample.
-func (b *stallDetector) recentlyStalled(now time.Time) bool {
-	return now.UnixNano() < b.until.Load() || b.missed(now)
+func (d *stallDetector) recentlyStalled(now time.Time) bool {
+	return now.UnixNano() < d.until.Load() || d.missed(now)
 }
 
 // RecentlyStalled reports whether the process stalled within the last stallWindow.

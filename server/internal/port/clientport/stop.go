@@ -37,7 +37,7 @@ func (p *Port) Drain(ctx context.Context) {
 
 // Close closes the remaining connections and waits for their goroutines. Call Drain first.
 func (p *Port) Close() {
-	p.end()
+	p.cancel()
 	for _, conn := range p.openConnections() {
 		_ = conn.Close()
 	}
@@ -54,7 +54,7 @@ func (p *Port) openConnections() []net.Conn {
 func (p *Port) Stopping() <-chan struct{} { return p.stop }
 
 // Ended returns a context that is canceled by Close.
-func (p *Port) Ended() context.Context { return p.ended }
+func (p *Port) Ended() context.Context { return p.ctx }
 
 // IsStopping reports whether Drain was called.
 func (p *Port) IsStopping() bool {

@@ -12,7 +12,7 @@ import (
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
 
-const handshakeTime = 10 * time.Second
+const handshakeTimeout = 10 * time.Second
 
 // handshake performs the TLS handshake if needed, and returns the connection to serve. It reports failures to the client where
 // possible.
@@ -22,7 +22,7 @@ func (p *Port) handshake(conn net.Conn) (net.Conn, error) {
 		return conn, nil
 	}
 	if s.Clients != auth.TLSOptional { // with optional TLS, an idle client has no deadline
-		if err := p.ReadUntil(conn, time.Now().Add(handshakeTime)); err != nil {
+		if err := p.ReadUntil(conn, time.Now().Add(handshakeTimeout)); err != nil {
 			return nil, err
 		}
 	}
@@ -30,19 +30,19 @@ func (p *Port) handshake(conn net.Conn) (net.Conn, error) {
 	if _, err := io.ReadFull(conn, first); err != nil {
 		return nil, err
 	}
-	begun := certs.Unread(conn, first)
+	peeked := certs.Unread(conn, first)
 	if first[0] != certs.RecordStart {
 		if s.Clients == auth.TLSOptional {
-			return begun, nil
+			return peeked, nil
 		}
 		_, _ = conn.Write([]byte("-ERR this port requires TLS\r\n")) // the first write does not block
 		p.Linger(conn)
 		return nil, errNoTLS
 	}
-	if err := p.ReadUntil(conn, time.Now().Add(handshakeTime)); err != nil {
+	if err := p.ReadUntil(conn, time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, err
 	}
-	c := tls.Server(socket.UnderTLS(begun, p.backend.Config.Limits.RequestTimeout), s.ForClients())
+	c := tls.Server(socket.UnderTLS(peeked, p.backend.Config.Limits.RequestTimeout), s.ForClients())
 	if err := c.Handshake(); err != nil {
 		p.Linger(conn)
 		return nil, err

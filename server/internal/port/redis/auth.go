@@ -25,13 +25,13 @@ const (
 var errUserHasWatches = errors.New("ERR unsubscribe from the reads that depend on the current user before logging in as another user")
 
 // handleAuth leaves the connection's user unchanged if the password is wrong.
-func authCommand(c *connection, dst []byte, words [][]byte) []byte {
-	user, password := defaultUser, words[len(words)-1]
+func handleAuth(c *connection, dst []byte, argv [][]byte) []byte {
+	user, password := defaultUser, argv[len(argv)-1]
 	switch {
-	case len(words) > 3:
+	case len(argv) > 3:
 		return resp.AppendError(dst, "ERR syntax error")
-	case len(words) == 3:
-		user = string(words[1])
+	case len(argv) == 3:
+		user = string(argv[1])
 	case c.backend.Guard == nil:
 		return resp.AppendError(dst, "ERR AUTH <password> called without any password configured for the default user. "+
 			"Are you sure your configuration is correct?")
@@ -72,12 +72,12 @@ func (c *connection) isAnonymous() bool {
 
 // handleAnonymous handles a command from an unauthenticated client. Service commands never run, even if they override AUTH or
 // HELLO. Any open transaction is discarded, because its user has lost access.
-func (c *connection) answerAnonymous(words [][]byte) {
+func (c *connection) handleAnonymous(argv [][]byte) {
 	c.transaction.end(c)
-	if b := c.builtins.find(words[0]); b != nil {
+	if b := c.builtins.find(argv[0]); b != nil {
 		switch b.Name {
 		case "auth", "hello", "quit", "reset":
-			c.answerBuiltin(words)
+			c.handleBuiltin(argv)
 			return
 		}
 	}
@@ -88,7 +88,7 @@ func (c *connection) answerAnonymous(words [][]byte) {
 // permit returns a RESP error if the client may not run a service command.
 func (c *connection) permit(spec *commands.Spec) error {
 	if c.leftInStall && spec.Kind != commands.Read {
-		return errLeftInStall
+		return errClosedDuringStall
 	}
 	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
 }
@@ -98,11 +98,11 @@ func (c *connection) limitSize() {
 	if c.backend.Guard == nil {
 		return
 	}
-	most := backend.CommandBytes(c.backend.Config)
+	limit := backend.CommandBytes(c.backend.Config)
 	if c.isAnonymous() {
-		most = min(most, clientport.AnonymousBytes)
+		limit = min(limit, clientport.AnonymousBytes)
 	}
-	c.parser.Limit(most)
+	c.parser.Limit(limit)
 }
 
-var errLeftInStall = errors.New("CLOSED the client closed its side of the connection while the node was stalled; not applied")
+var errClosedDuringStall = errors.New("CLOSED the client closed its side of the connection while the node was stalled; not applied")

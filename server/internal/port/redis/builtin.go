@@ -13,7 +13,7 @@ import (
 type builtin struct {
 	commands.Spec
 	// handle appends the reply. The caller has checked the arity.
-	answer func(c *connection, dst []byte, words [][]byte) []byte
+	handle           func(c *connection, dst []byte, argv [][]byte) []byte
 	notInTransaction bool
 }
 
@@ -21,31 +21,31 @@ type builtinTable map[string]*builtin
 
 func newBuiltinTable() builtinTable {
 	all := []builtin{
-		{declare("ping", -1, "[message]", "Returns PONG, or the message if one is given."), ping, false},
-		{declare("echo", 2, "message", "Returns the message."), echo, false},
-		{declare("select", 2, "index", "Selects the group or database for subsequent commands."), selectGroup, false},
+		{declare("ping", -1, "[message]", "Returns PONG, or the message if one is given."), handlePing, false},
+		{declare("echo", 2, "message", "Returns the message."), handleEcho, false},
+		{declare("select", 2, "index", "Selects the group or database for subsequent commands."), handleSelect, false},
 		{declare("hello", -1, "[protover [AUTH username password] [SETNAME name]]",
-			"Selects the protocol version."), hello, true},
-		{declare("auth", -2, "[username] password", "Authenticates the connection."), authCommand, true},
-		{declare("client", -2, "subcommand [argument ...]", "Inspects and configures client connections."), answerClient, false},
-		{declare("reset", 1, "", "Resets the connection to its initial state."), reset, true},
-		{declare("quit", -1, "", "Closes the connection."), quit, true},
-		{declare("command", -1, "[subcommand [argument ...]]", "Lists the available commands."), answerCommand, false},
-		{declare("config", -2, "GET parameter [parameter ...]", "Returns configuration parameters."), answerConfig, false},
-		{declare("info", -1, "[section ...]", "Returns server information."), answerInfo, false},
+			"Selects the protocol version."), handleHello, true},
+		{declare("auth", -2, "[username] password", "Authenticates the connection."), handleAuth, true},
+		{declare("client", -2, "subcommand [argument ...]", "Inspects and configures client connections."), handleClient, false},
+		{declare("reset", 1, "", "Resets the connection to its initial state."), handleReset, true},
+		{declare("quit", -1, "", "Closes the connection."), handleQuit, true},
+		{declare("command", -1, "[subcommand [argument ...]]", "Lists the available commands."), handleCommand, false},
+		{declare("config", -2, "GET parameter [parameter ...]", "Returns configuration parameters."), handleConfig, false},
+		{declare("info", -1, "[section ...]", "Returns server information."), handleInfo, false},
 		{declare("wait", 3, "numreplicas timeout", "Returns how many replicas are guaranteed to have all earlier writes."),
-			countReplicas, false},
+			handleWait, false},
 		{declare("multi", 1, "", "Opens a transaction."), multi, true},
 		{declare("exec", 1, "", "Applies the commands of a transaction atomically."), exec, true},
 		{declare("discard", 1, "", "Aborts the open transaction."), discard, true},
 		{declare("watch", -2, "key [key ...]", "Aborts the next EXEC if any of the keys changes."), watchCommand, true},
 		{declare("unwatch", 1, "", "Stops watching all keys."), unwatch, false},
-		{declare("cluster", -2, "subcommand [argument ...]", "Shows the members as one shard with all slots."), answerCluster, false},
-		{declare("readonly", 1, "", "Has no effect: every node accepts all commands."), readFromAny, false},
-		{declare("readwrite", 1, "", "Has no effect, like READONLY."), readFromAny, false},
+		{declare("cluster", -2, "subcommand [argument ...]", "Shows the members as one shard with all slots."), handleCluster, false},
+		{declare("readonly", 1, "", "Has no effect: every node accepts all commands."), handleReadMode, false},
+		{declare("readwrite", 1, "", "Has no effect, like READONLY."), handleReadMode, false},
 		{declare("sentinel", -2, "subcommand [name]", "Reports this node as the master, and the other nodes as sentinels."),
-			answerSentinel, false},
-		{declare("role", 1, "", "Always returns master, because every node accepts writes."), answerRole, false},
+			handleSentinel, false},
+		{declare("role", 1, "", "Always returns master, because every node accepts writes."), handleRole, false},
 	}
 	table := make(builtinTable, len(all))
 	for i := range all {
@@ -66,13 +66,13 @@ func (t builtinTable) find(name []byte) *builtin {
 }
 
 // handleBuiltin handles a command that the service does not declare.
-func (c *connection) answerBuiltin(words [][]byte) {
-	c.startHeld() // the builtin may change a setting that buffered commands depend on
-	b := c.builtins.find(words[0])
+func (c *connection) handleBuiltin(argv [][]byte) {
+	c.startBuffered() // the builtin may change a setting that buffered commands depend on
+	b := c.builtins.find(argv[0])
 	switch {
 	case b == nil:
-		c.refuseUnknown(words)
-	case !b.Accepts(len(words)):
+		c.rejectUnknown(argv)
+	case !b.Accepts(len(argv)):
 		c.refuse(commands.WrongArity(b.Name))
 	default:
 		if strings.HasSuffix(b.Name, "subscribe") || b.Name == "pubsub" {
@@ -80,42 +80,44 @@ func (c *connection) answerBuiltin(words [][]byte) {
 		}
 		c.backend.Metrics.Builtin.Inc()
 		c.lastCommand = &b.Spec
-		c.reply(b.answer(c, nil, words))
+		c.reply(b.handle(c, nil, argv))
 	}
 }
 
-func (c *connection) refuseUnknown(words [][]byte) {
+func (c *connection) rejectUnknown(argv [][]byte) {
 	// A web page can make a browser send an HTTP request with commands in its body. No Redis client sends these names, so close the
 	// connection before reaching the body.
-	if name := strings.ToLower(string(words[0])); name == "post" || name == "host:" {
+	if name := strings.ToLower(string(argv[0])); name == "post" || name == "host:" {
 		c.closing = true
 	}
-	c.refuse(commands.Unknown(words[0], words[1:]))
+	c.refuse(commands.Unknown(argv[0], argv[1:]))
 }
 
-func ping(c *connection, dst []byte, words [][]byte) []byte {
-	if c.isInSubscribedMode() && len(words) <= 2 {
-		return appendBulks(dst, [][]byte{[]byte("pong"), bytes.Join(words[1:], nil)})
+func handlePing(c *connection, dst []byte, argv [][]byte) []byte {
+	if c.isInSubscribedMode() && len(argv) <= 2 {
+		return appendBulks(dst, [][]byte{[]byte("pong"), bytes.Join(argv[1:], nil)})
 	}
-	switch len(words) {
+	switch len(argv) {
 	case 1:
 		return resp.AppendSimple(dst, "PONG")
 	case 2:
-		return resp.AppendBulk(dst, words[1])
+		return resp.AppendBulk(dst, argv[1])
 	}
 	return resp.AppendError(dst, commands.WrongArity("ping"))
 }
 
-func echo(_ *connection, dst []byte, words [][]byte) []byte { return resp.AppendBulk(dst, words[1]) }
+func handleEcho(_ *connection, dst []byte, argv [][]byte) []byte {
+	return resp.AppendBulk(dst, argv[1])
+}
 
-func quit(c *connection, dst []byte, _ [][]byte) []byte {
+func handleQuit(c *connection, dst []byte, _ [][]byte) []byte {
 	c.closing = true
 	return resp.AppendOK(dst)
 }
 
 // unknownSubcommand appends the error for an unknown subcommand or invalid arguments.
-func unknownSubcommand(dst []byte, words [][]byte) []byte {
-	return resp.AppendError(dst, fmt.Sprintf("ERR unknown subcommand '%.*s'", commands.EchoBytes, words[1]))
+func unknownSubcommand(dst []byte, argv [][]byte) []byte {
+	return resp.AppendError(dst, fmt.Sprintf("ERR unknown subcommand '%.*s'", commands.EchoBytes, argv[1]))
 }
 
-func is(word []byte, keyword string) bool { return strings.EqualFold(string(word), keyword) }
+func is(arg []byte, keyword string) bool { return strings.EqualFold(string(arg), keyword) }

@@ -30,9 +30,9 @@ func (c *connection) clientTracking(dst []byte, args [][]byte) []byte {
 	return resp.AppendOK(dst)
 }
 
-func (c *connection) clientCaching(dst []byte, answer []byte) []byte {
+func (c *connection) clientCaching(dst []byte, arg []byte) []byte {
 	switch {
-	case c.client.caching == notCaching || !is(answer, "yes"):
+	case c.client.caching == notCaching || !is(arg, "yes"):
 		return resp.AppendError(dst, notOptIn)
 	}
 	c.client.caching = cachingNext

@@ -13,17 +13,17 @@ import (
 )
 
 // callerState identifies a connection to state machines; see server.Caller and server.OnDisconnect. It survives RESET.
-type presence struct {
-	id     string  // generated on first use
-	places []place // to notify on disconnect
+type callerState struct {
+	id        string        // generated on first use
+	databases []databaseRef // to notify on disconnect
 }
 
-type place struct {
+type databaseRef struct {
 	group    *node.Group
 	database uint64
 }
 
-const endRetryPeriod = 100 * time.Millisecond
+const disconnectRetryPeriod = 100 * time.Millisecond
 
 // settingFor returns the connection settings to send with a command.
 func (c *connection) settingFor(spec *commands.Spec) wire.Setting {
@@ -35,44 +35,44 @@ func (c *connection) settingFor(spec *commands.Spec) wire.Setting {
 	if p.id == "" {
 		p.id = rand.Text()
 	}
-	here := place{c.client.group, s.Database}
-	if c.atEnd != nil && spec != c.atEnd && spec.Kind == commands.Write && !slices.Contains(p.places, here) {
-		p.places = append(p.places, here)
+	current := databaseRef{c.client.group, s.Database}
+	if c.onDisconnect != nil && spec != c.onDisconnect && spec.Kind == commands.Write && !slices.Contains(p.databases, current) {
+		p.databases = append(p.databases, current)
 	}
 	s.Text = commands.Caller{User: c.client.grant.User(), Name: c.client.name, Connection: p.id}.Before(s.Text)
 	return s
 }
 
 // notifyDisconnect runs the OnDisconnect command in each database that recorded the connection.
-func (c *connection) reportEnd() {
-	if len(c.presence.places) == 0 {
+func (c *connection) notifyDisconnect() {
+	if len(c.presence.databases) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(c.port.Ended(), c.backend.Config.Limits.RequestTimeout)
 	defer cancel()
-	for _, at := range c.presence.places {
-		if err := c.reportEndTo(ctx, at); err != nil {
-			c.backend.Logger.Warn("failed to notify the service of a client disconnect", "group", at.group.ID(), "error", err)
+	for _, db := range c.presence.databases {
+		if err := c.notifyDisconnectIn(ctx, db); err != nil {
+			c.backend.Logger.Warn("failed to notify the service of a client disconnect", "group", db.group.ID(), "error", err)
 		}
 	}
 }
 
-func (c *connection) reportEndTo(ctx context.Context, at place) error {
-	group, setting := at.group, c.settingFor(c.atEnd)
-	setting.Database = at.database
-	command := wire.AppendCommandWith(nil, setting, c.atEnd.Name, nil)
-	if err := c.backend.CheckSupported(c.atEnd, command); err != nil {
+func (c *connection) notifyDisconnectIn(ctx context.Context, db databaseRef) error {
+	group, setting := db.group, c.settingFor(c.onDisconnect)
+	setting.Database = db.database
+	command := wire.AppendCommandWith(nil, setting, c.onDisconnect.Name, nil)
+	if err := c.backend.CheckSupported(c.onDisconnect, command); err != nil {
 		return err
 	}
 	for {
-		_, err := c.backend.Execute(ctx, group, command, c.atEnd)
+		_, err := c.backend.Execute(ctx, group, command, c.onDisconnect)
 		if err == nil || errors.Is(err, node.ErrClosed) || c.backend.Group(group.ID()) != group {
 			return err
 		}
 		select {
 		case <-ctx.Done():
 			return err
-		case <-time.After(endRetryPeriod):
+		case <-time.After(disconnectRetryPeriod):
 		}
 	}
 }

@@ -19,22 +19,22 @@ const redisVersion = "7.0.15"
 
 // clientState holds the settings of a connection.
 type clientState struct {
-	id       int64
-	begun    time.Time
-	version  resp.Version
-	group    *node.Group // selected group
-	database uint64      // selected database, if the service has databases
-	name     string
-	library  [2]string // name and version
-	caching  caching
-	state    string // see server.Connection
-	grant    access.Grant
+	id          int64
+	connectedAt time.Time
+	version     resp.Version
+	group       *node.Group // selected group
+	database    uint64      // selected database, if the service has databases
+	name        string
+	library     [2]string // name and version
+	caching     caching
+	state       string // see server.Connection
+	grant       access.Grant
 
-	saidHello bool // see mayBeProbing
+	sentHello bool // see mayBeProbing
 }
 
 func newClientState(b *backend.Backend, id int64) clientState {
-	return clientState{id: id, begun: time.Now(), version: resp.V2, group: b.DefaultGroup}
+	return clientState{id: id, connectedAt: time.Now(), version: resp.V2, group: b.DefaultGroup}
 }
 
 // isInitial reports whether the settings are equivalent to those of a new connection.
@@ -49,8 +49,8 @@ const (
 
 // handleSelect selects the group for subsequent commands, or the database if the service has databases. Both 0, which client
 // libraries send, and 1 select group 1. In-flight calls complete first, to preserve command order across groups.
-func selectGroup(c *connection, dst []byte, words [][]byte) []byte {
-	group, database, err := c.parseSelect(words[1])
+func handleSelect(c *connection, dst []byte, argv [][]byte) []byte {
+	group, database, err := c.parseSelect(argv[1])
 	if err != "" {
 		return resp.AppendError(dst, err)
 	}
@@ -62,7 +62,7 @@ func selectGroup(c *connection, dst []byte, words [][]byte) []byte {
 }
 
 // parseSelect returns the group and database that an argument of SELECT names, or an error in RESP form.
-func (c *connection) parseSelect(index []byte) (group *node.Group, database uint64, problem string) {
+func (c *connection) parseSelect(index []byte) (group *node.Group, database uint64, errText string) {
 	id, err := strconv.ParseUint(string(index), 10, 64)
 	if databases := c.backend.Databases; databases > 0 {
 		switch {
@@ -77,7 +77,7 @@ func (c *connection) parseSelect(index []byte) (group *node.Group, database uint
 		return nil, 0, "ERR invalid DB index: want a group ID"
 	}
 	if k := c.layout; k != nil && id < uint64(k.Count()) {
-		return c.chooseNumber(id)
+		return c.resolveNumber(id)
 	}
 	if group = c.backend.Group(id); group == nil {
 		c.mayProxy = true
@@ -87,10 +87,10 @@ func (c *connection) parseSelect(index []byte) (group *node.Group, database uint
 }
 
 // handleHello negotiates the protocol version. On error, no setting changes.
-func hello(c *connection, dst []byte, words [][]byte) []byte {
+func handleHello(c *connection, dst []byte, argv [][]byte) []byte {
 	next, login := c.client, [][]byte(nil)
-	if len(words) > 1 {
-		version, err := strconv.ParseInt(string(words[1]), 10, 64)
+	if len(argv) > 1 {
+		version, err := strconv.ParseInt(string(argv[1]), 10, 64)
 		switch {
 		case err != nil:
 			return resp.AppendError(dst, "ERR Protocol version is not an integer or out of range")
@@ -101,19 +101,19 @@ func hello(c *connection, dst []byte, words [][]byte) []byte {
 			next.caching = notCaching
 		}
 	}
-	for i := 2; i < len(words); i++ {
-		switch left := len(words) - i - 1; {
-		case is(words[i], "auth") && left >= 2:
-			login = words[i+1 : i+3]
+	for i := 2; i < len(argv); i++ {
+		switch left := len(argv) - i - 1; {
+		case is(argv[i], "auth") && left >= 2:
+			login = argv[i+1 : i+3]
 			i += 2
-		case is(words[i], "setname") && left >= 1:
-			if !isClientName(words[i+1]) {
+		case is(argv[i], "setname") && left >= 1:
+			if !isClientName(argv[i+1]) {
 				return resp.AppendError(dst, badName)
 			}
-			next.name = string(words[i+1])
+			next.name = string(argv[i+1])
 			i++
 		default:
-			return resp.AppendError(dst, fmt.Sprintf("ERR Syntax error in HELLO option '%.*s'", commands.EchoBytes, words[i]))
+			return resp.AppendError(dst, fmt.Sprintf("ERR Syntax error in HELLO option '%.*s'", commands.EchoBytes, argv[i]))
 		}
 	}
 	if login != nil {
@@ -124,7 +124,7 @@ func hello(c *connection, dst []byte, words [][]byte) []byte {
 	if c.backend.Guard.Role(&next.grant) == access.None {
 		return resp.AppendError(dst, helloNoAuth)
 	}
-	next.saidHello = true
+	next.sentHello = true
 	c.client = next
 	return c.appendHello(dst)
 }
@@ -145,13 +145,13 @@ func (c *connection) appendHello(dst []byte) []byte {
 	return dst
 }
 
-func reset(c *connection, dst []byte, _ [][]byte) []byte {
+func handleReset(c *connection, dst []byte, _ [][]byte) []byte {
 	c.awaitReplies()
 	c.transaction.end(c)
-	c.endSubscriptions()
-	c.endListening()
+	c.closeSubscriptions()
+	c.closeListener()
 	next := newClientState(c.backend, c.client.id)
-	next.begun = c.client.begun
+	next.connectedAt = c.client.connectedAt
 	c.client = next
 	return resp.AppendSimple(dst, "RESET")
 }
@@ -166,14 +166,14 @@ func isClientName(name []byte) bool {
 }
 
 // handleClient implements CLIENT. See clientadmin.go for the subcommands that affect other connections.
-func answerClient(c *connection, dst []byte, words [][]byte) []byte {
-	name := strings.ToLower(string(words[1]))
+func handleClient(c *connection, dst []byte, argv [][]byte) []byte {
+	name := strings.ToLower(string(argv[1]))
 	if c.pubsub.HasChanges() {
-		if reply, ok := c.answerTracking(dst, name, words[2:]); ok {
+		if reply, ok := c.handleTracking(dst, name, argv[2:]); ok {
 			return reply
 		}
 	}
-	switch args := words[2:]; {
+	switch args := argv[2:]; {
 	case name == "id" && len(args) == 0:
 		return resp.AppendInt(dst, c.client.id)
 	case name == "getname" && len(args) == 0:
@@ -190,7 +190,7 @@ func answerClient(c *connection, dst []byte, words [][]byte) []byte {
 	case name == "setinfo" && len(args) == 2:
 		return c.setInfo(dst, args[0], args[1])
 	case name == "info" && len(args) == 0:
-		c.updateListing()
+		c.publishInfo()
 		return c.client.version.AppendVerbatim(dst, c.listing.line())
 	case name == "list":
 		return c.clientList(dst, args)
@@ -205,7 +205,7 @@ func answerClient(c *connection, dst []byte, words [][]byte) []byte {
 	case name == "caching" && len(args) == 1:
 		return c.clientCaching(dst, args[0])
 	}
-	return unknownSubcommand(dst, words)
+	return unknownSubcommand(dst, argv)
 }
 
 func (c *connection) setInfo(dst []byte, attribute, text []byte) []byte {

@@ -35,7 +35,7 @@ func (c *connection) mayBeProbing(subcommand string) bool {
 	case subcommand != "slots" && subcommand != "info":
 		return false
 	case library == "":
-		return c.client.saidHello
+		return c.client.sentHello
 	case subcommand == "info": // only ioredis needs this; otherwise it comes from the application
 		return !strings.HasPrefix(library, "ioredis")
 	default:
@@ -43,13 +43,13 @@ func (c *connection) mayBeProbing(subcommand string) bool {
 	}
 }
 
-func answerCluster(c *connection, dst []byte, words [][]byte) []byte {
-	switch name := strings.ToLower(string(words[1])); {
+func handleCluster(c *connection, dst []byte, argv [][]byte) []byte {
+	switch name := strings.ToLower(string(argv[1])); {
 	case !c.backend.Config.Redis.Cluster && c.mayBeProbing(name):
 		return resp.AppendError(dst, noCluster)
-	case name == "keyslot" && len(words) == 3:
-		return resp.AppendInt(dst, int64(shard.Slot(words[2])))
-	case len(words) > 2:
+	case name == "keyslot" && len(argv) == 3:
+		return resp.AppendInt(dst, int64(shard.Slot(argv[2])))
+	case len(argv) > 2:
 	case name == "myid":
 		return resp.AppendBulk(dst, c.self().id)
 	case name == "info":
@@ -63,7 +63,7 @@ func answerCluster(c *connection, dst []byte, words [][]byte) []byte {
 	case name == "nodes":
 		return c.client.version.AppendVerbatim(dst, c.clusterNodes())
 	}
-	return unknownSubcommand(dst, words)
+	return unknownSubcommand(dst, argv)
 }
 
 // shard returns the master, and then the replicas.
@@ -118,7 +118,7 @@ func (c *connection) clusterEnabled() int {
 }
 
 // handleReadMode implements READONLY and READWRITE as no-ops: every member serves writes and linearizable reads.
-func readFromAny(_ *connection, dst []byte, _ [][]byte) []byte { return resp.AppendOK(dst) }
+func handleReadMode(_ *connection, dst []byte, _ [][]byte) []byte { return resp.AppendOK(dst) }
 
 // fields builds a reply map from alternating names and values.
 func fields(pairs ...any) (list []value.Member) {

@@ -11,31 +11,31 @@ import (
 )
 
 // handleCommand implements COMMAND, which describes both service and builtin commands.
-func answerCommand(c *connection, dst []byte, words [][]byte) []byte {
+func handleCommand(c *connection, dst []byte, argv [][]byte) []byte {
 	known := c.allCommands()
-	if len(words) == 1 {
+	if len(argv) == 1 {
 		return c.appendCommands(dst, known, slices.Sorted(maps.Keys(known)), appendCommandInfo)
 	}
-	names := make([]string, 0, len(words)-2)
-	for _, word := range words[2:] {
-		names = append(names, strings.ToLower(string(word)))
+	names := make([]string, 0, len(argv)-2)
+	for _, arg := range argv[2:] {
+		names = append(names, strings.ToLower(string(arg)))
 	}
 	switch {
-	case is(words[1], "count") && len(names) == 0:
+	case is(argv[1], "count") && len(names) == 0:
 		return resp.AppendInt(dst, int64(len(known)))
-	case is(words[1], "list") && len(names) == 0:
+	case is(argv[1], "list") && len(names) == 0:
 		return appendBulks(dst, slices.Sorted(maps.Keys(known)))
-	case is(words[1], "info"):
+	case is(argv[1], "info"):
 		if len(names) == 0 {
 			names = slices.Sorted(maps.Keys(known))
 		}
 		return c.appendCommands(dst, known, names, appendCommandInfo)
-	case is(words[1], "docs"):
+	case is(argv[1], "docs"):
 		return c.appendDocs(dst, known, names)
-	case is(words[1], "getkeys") && len(names) > 0:
-		return appendKeysOf(dst, cmp.Or(c.backend.Commands.Find(words[2:]), known[names[0]]), words[2:])
+	case is(argv[1], "getkeys") && len(names) > 0:
+		return appendKeysOf(dst, cmp.Or(c.backend.Commands.Find(argv[2:]), known[names[0]]), argv[2:])
 	}
-	return unknownSubcommand(dst, words)
+	return unknownSubcommand(dst, argv)
 }
 
 // allCommands returns the commands that clients can call, by name.
@@ -57,14 +57,14 @@ func withExtension(s *commands.Spec) *commands.Spec {
 	if s.Extension == nil {
 		return s
 	}
-	both, most := *s, s.Extension
-	if both.Arity = -min(max(s.Arity, -s.Arity), max(most.Arity, -most.Arity)); most.Doc != (commands.Doc{}) {
-		both.Doc = most.Doc
+	merged, extension := *s, s.Extension
+	if merged.Arity = -min(max(s.Arity, -s.Arity), max(extension.Arity, -extension.Arity)); extension.Doc != (commands.Doc{}) {
+		merged.Doc = extension.Doc
 	}
-	if most.Kind == commands.Write {
-		both.Kind = commands.Write
+	if extension.Kind == commands.Write {
+		merged.Kind = commands.Write
 	}
-	return &both
+	return &merged
 }
 
 func (c *connection) appendCommands(dst []byte, known map[string]*commands.Spec, names []string,
@@ -125,32 +125,32 @@ func appendBulks[T string | []byte](dst []byte, items []T) []byte {
 	return dst
 }
 
-func appendKeysOf(dst []byte, s *commands.Spec, words [][]byte) []byte {
+func appendKeysOf(dst []byte, s *commands.Spec, argv [][]byte) []byte {
 	switch {
 	case s == nil:
 		return resp.AppendError(dst, "ERR Invalid command specified")
-	case !s.Accepts(len(words)):
+	case !s.Accepts(len(argv)):
 		return resp.AppendError(dst, "ERR Invalid number of arguments specified for command")
 	}
-	keys := keysOf(s, words)
+	keys := keysOf(s, argv)
 	if len(keys) == 0 {
 		return resp.AppendError(dst, "ERR The command has no key arguments")
 	}
 	return appendBulks(dst, keys)
 }
 
-func keysOf(s *commands.Spec, words [][]byte) (keys []string) {
+func keysOf(s *commands.Spec, argv [][]byte) (keys []string) {
 	if s.KeysBy != nil {
 		defer func() { _ = recover() }() // one client's arguments must not crash the node
-		return (*s.KeysBy)(commands.Words{Name: s.Name, Args: words[s.NameWords():]})
+		return (*s.KeysBy)(commands.Words{Name: s.Name, Args: argv[s.NameWords():]})
 	}
 	k := s.Keys
 	last := k.Last
 	if last < 0 {
-		last += len(words)
+		last += len(argv)
 	}
-	for i := k.First; 0 < i && i <= last && i < len(words); i += k.Step {
-		keys = append(keys, string(words[i]))
+	for i := k.First; 0 < i && i <= last && i < len(argv); i += k.Step {
+		keys = append(keys, string(argv[i]))
 	}
 	return keys
 }

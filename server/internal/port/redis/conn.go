@@ -35,12 +35,12 @@ type connection struct {
 	transaction transaction
 	pipeline    pipeline
 	databases   databases.Set // as of the last time that the connection had to ask
-	presence    presence
+	presence    callerState
 
 	subscriptions *subscriptions // nil = it follows no reads
 	listener      *listener      // nil = it hears no announcements
 
-	listing     listing // what other clients see of this one
+	listing     clientEntry // what other clients see of this one
 	lastCommand *commands.Spec
 
 	attempts int // to authenticate, with a wrong password
@@ -57,24 +57,24 @@ type connection struct {
 
 func (p *Protocol) newConn(client clientport.Client) *connection {
 	return &connection{Protocol: p, port: client.Port, conn: socket.NewDuplex(client.Conn, &p.readAhead), in: client.In, mayProxy: true,
-		listing: listing{id: client.ID, conn: client.Conn},
+		listing: clientEntry{id: client.ID, conn: client.Conn},
 		client:  newClientState(p.backend, client.ID), pipeline: pipeline{reads: windowInitial, writes: windowInitial},
 		parser: resp.NewParser(backend.CommandBytes(p.backend.Config))}
 }
 
 // serve answers commands until the client leaves, breaks the protocol, or the server stops.
 func (c *connection) serve() {
-	defer c.reportEnd()
+	defer c.notifyDisconnect()
 	defer c.conn.Release()
 	if c.backend.Guard == nil {
 		c.allowLongPipelines()
 	}
-	c.updateListing()
-	c.roster.add(&c.listing)
-	defer c.roster.remove(&c.listing)
+	c.publishInfo()
+	c.clients.add(&c.listing)
+	defer c.clients.remove(&c.listing)
 	defer c.transaction.end(c)
-	defer c.endSubscriptions()
-	defer c.endListening()
+	defer c.closeSubscriptions()
+	defer c.closeListener()
 	for {
 		if c.mayProxy {
 			c.mayProxy = false
@@ -86,7 +86,7 @@ func (c *connection) serve() {
 		c.deliver()
 		c.answerBatch()
 		c.deliver()
-		c.updateListing()
+		c.publishInfo()
 		if err := c.flush(); err != nil {
 			return
 		}
@@ -122,7 +122,7 @@ func (c *connection) tryProxy() bool {
 	if member == nil {
 		return false
 	}
-	if c.client.isInitial(c.backend) && c.transaction.isUnused() && c.presence.id == "" && c.stream() == nil {
+	if c.client.isInitial(c.backend) && c.transaction.isUnused() && c.presence.id == "" && c.pushState() == nil {
 		c.port.Proxy(c.conn, member, c.in, c.conn)
 		return true
 	}
@@ -146,7 +146,7 @@ func (c *connection) receive() error {
 	if err != nil {
 		return err
 	}
-	if c.stream() != nil {
+	if c.pushState() != nil {
 		return c.fillAndPush()
 	}
 	return c.in.Fill(c.conn)
@@ -211,7 +211,7 @@ func (c *connection) refuse(text string) {
 // reply queues a finished reply after the calls in flight. It also bounds the queue and the unsent bytes, because a
 // command of two bytes may have a reply of dozens.
 func (c *connection) reply(reply []byte) {
-	c.startHeld()
+	c.startBuffered()
 	if len(c.pipeline.calls) == windowCommands || len(reply) > outBytesKeep {
 		c.awaitReplies()
 	}

@@ -20,13 +20,13 @@ import (
 // This file supports services in which SELECT addresses both databases and groups; see package databases. Each command carries the
 // selected number, and the state machine resolves it at apply time.
 
-func (t builtinTable) addPart() {
+func (t builtinTable) addPartDB() {
 	t["partdb"] = &builtin{declare("partdb", 2, "0|1",
-		"Enables numbered databases (SELECT) on a cluster created without them. Existing keys go to the given database."), part, true}
+		"Enables numbered databases (SELECT) on a cluster created without them. Existing keys go to the given database."), handlePartDB, true}
 }
 
 // resolveNumber resolves a SELECT argument that may be a database or a group.
-func (c *connection) chooseNumber(number uint64) (group *node.Group, database uint64, problem string) {
+func (c *connection) resolveNumber(number uint64) (group *node.Group, database uint64, errText string) {
 	b := c.backend
 	if number <= 1 {
 		return b.DefaultGroup, number, ""
@@ -44,10 +44,10 @@ func (c *connection) chooseNumber(number uint64) (group *node.Group, database ui
 		return b.DefaultGroup, number, ""
 	}
 	c.mayProxy = true
-	if problem = backend.NoGroup(number); !slices.Contains(private.Of(b.Node).KnownGroups(), number) {
-		problem += ". To use this number as a database, an operator must run PARTDB"
+	if errText = backend.NoGroup(number); !slices.Contains(private.Of(b.Node).KnownGroups(), number) {
+		errText += ". To use this number as a database, an operator must run PARTDB"
 	}
-	return nil, 0, problem
+	return nil, 0, errText
 }
 
 // refreshDatabases reads the set of database numbers from group 1. The error is in RESP form.
@@ -61,7 +61,7 @@ func (c *connection) refreshDatabases() error {
 }
 
 // awaitLayout blocks a write until the initial database layout is determined. The error is in RESP form.
-func (c *connection) awaitDecision(spec *commands.Spec) error {
+func (c *connection) awaitLayout(spec *commands.Spec) error {
 	ctx, cancel := context.WithCancel(c.timeout.Context())
 	defer cancel()
 	if c.isLate { // the commands of a batch share one timeout
@@ -75,15 +75,15 @@ func (c *connection) awaitDecision(spec *commands.Spec) error {
 }
 
 // databaseVersions returns the qualified names and the versions of keys in the selected database.
-func (c *connection) numberedVersions(keys []string) (names []string, v versions, err error) {
+func (c *connection) databaseVersions(keys []string) (names []string, v versions, err error) {
 	database := c.client.database
-	if !c.databases.IsParted() {
+	if !c.databases.IsSplit() {
 		// Unqualified names are valid only if the keyspace is still unsplit after the read.
 		v, err = c.versions(keys)
-		if err != nil || !slices.ContainsFunc(keys, func(key string) bool { return !databases.IsOwnName(database, key) }) {
+		if err != nil || !slices.ContainsFunc(keys, func(key string) bool { return !databases.IsUnqualified(database, key) }) {
 			return keys, v, err
 		}
-		if err = c.refreshDatabases(); err != nil || !c.databases.IsParted() {
+		if err = c.refreshDatabases(); err != nil || !c.databases.IsSplit() {
 			return keys, v, err
 		}
 	}
@@ -95,26 +95,26 @@ func (c *connection) numberedVersions(keys []string) (names []string, v versions
 }
 
 func (c *connection) databaseCount() int {
-	if k := c.layout; k != nil && k.Local(c.timeout.Context()).IsParted() {
+	if k := c.layout; k != nil && k.Local(c.timeout.Context()).IsSplit() {
 		return k.Count()
 	}
 	return max(c.backend.Databases, 1)
 }
 
-func part(c *connection, dst []byte, words [][]byte) []byte {
+func handlePartDB(c *connection, dst []byte, argv [][]byte) []byte {
 	c.awaitReplies()
-	keeper, err := c.admitPart(string(words[1]))
+	target, err := c.checkPartDB(string(argv[1]))
 	if err != nil {
 		return resp.AppendError(dst, err.Error())
 	}
 	k := c.layout
-	c.backend.Logger.Info("splitting the keyspace into numbered databases (PARTDB)", "keeper", keeper, "from", c.conn.RemoteAddr())
-	before, after, err := k.Part(c.timeout.Context(), keeper)
+	c.backend.Logger.Info("splitting the keyspace into numbered databases (PARTDB)", "keeper", target, "from", c.conn.RemoteAddr())
+	before, after, err := k.Split(c.timeout.Context(), target)
 	if err != nil {
 		return resp.AppendError(dst, c.failure(err, &commands.Spec{Kind: commands.Write}).Error())
 	}
-	text := fmt.Sprintf("OK the databases are now separate: the keys are in database %d, and database %d is empty", keeper, 1-keeper)
-	if before.IsParted() {
+	text := fmt.Sprintf("OK the databases are now separate: the keys are in database %d, and database %d is empty", target, 1-target)
+	if before.IsSplit() {
 		text = "OK the databases were already separate: no keys were moved"
 	}
 	if after.Len() < k.Count() {
@@ -129,20 +129,20 @@ func part(c *connection, dst []byte, words [][]byte) []byte {
 }
 
 // checkPartDB validates PARTDB and returns its argument. The error is in RESP form.
-func (c *connection) admitPart(arg string) (keeper uint64, err error) {
+func (c *connection) checkPartDB(arg string) (target uint64, err error) {
 	if g, grant := c.backend.Guard, &c.client.grant; g.Role(grant) < access.Admin {
 		g.Deny(metrics.PortClient, c.conn.RemoteAddr(), grant.User(), metrics.DeniedRole)
 		return 0, fmt.Errorf("NOPERM User %s has no permissions to run the 'partdb' command", grant.User())
 	}
-	if keeper, err = strconv.ParseUint(arg, 10, 1); err != nil {
+	if target, err = strconv.ParseUint(arg, 10, 1); err != nil {
 		return 0, errors.New("ERR want 0 or 1: the database that receives the existing keys")
 	}
 	if err = c.backend.CheckFeature(databases.Feature, "separate databases"); err != nil {
 		return 0, err
 	}
-	if silent := private.Of(c.backend.Node).PeersWithoutCommand(databases.Feature); len(silent) > 0 { // this step cannot be undone
+	if unknown := private.Of(c.backend.Node).PeersWithoutCommand(databases.Feature); len(unknown) > 0 { // this step cannot be undone
 		return 0, fmt.Errorf("UPGRADING node %d has not reported its version; not applied, "+
-			"start that node with the new binary or remove it", silent[0])
+			"start that node with the new binary or remove it", unknown[0])
 	}
-	return keeper, nil
+	return target, nil
 }

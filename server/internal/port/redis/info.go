@@ -27,10 +27,10 @@ type infoField struct {
 }
 
 // handleInfo returns the requested sections, or all of them by default.
-func answerInfo(c *connection, dst []byte, words [][]byte) []byte {
+func handleInfo(c *connection, dst []byte, argv [][]byte) []byte {
 	var names []string
-	for _, word := range words[1:] {
-		names = append(names, strings.ToLower(string(word)))
+	for _, arg := range argv[1:] {
+		names = append(names, strings.ToLower(string(arg)))
 	}
 	isAll := len(names) == 0 || slices.Contains(names, "all") || slices.Contains(names, "default") ||
 		slices.Contains(names, "everything")
@@ -56,15 +56,15 @@ func (c *connection) infoSections() []infoSection {
 	memory := []measure.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}}
 	measure.Read(memory)
 	open, accepted := c.port.Connections()
-	followed, announced := c.backend.WatchStats(), c.pubsub.Stats()
+	watches, stats := c.backend.WatchStats(), c.pubsub.Stats()
 	return []infoSection{
 		{"Server", []infoField{
 			{"redis_version", redisVersion}, {"redis_mode", "standalone"}, {"connect_version", c.backend.Version},
 			{"os", runtime.GOOS + " " + runtime.GOARCH}, {"process_id", os.Getpid()}, {"tcp_port", c.port.Number()},
 			{"server_time_usec", now.UnixMicro()}, {"uptime_in_seconds", uptime},
 			{"uptime_in_days", uptime / (24 * 3600)}}},
-		{"Clients", []infoField{{"connected_clients", open}, {"tracking_clients", announced.Trackers}, {"maxclients", c.port.Limit},
-			{"blocked_clients", c.roster.blocked.Load()}}},
+		{"Clients", []infoField{{"connected_clients", open}, {"tracking_clients", stats.Trackers}, {"maxclients", c.port.Limit},
+			{"blocked_clients", c.clients.blocked.Load()}}},
 		{"Memory", []infoField{{"used_memory", memory[0].Value.Uint64()}, {"used_memory_human", mebibytes(memory[0])},
 			{"used_memory_rss", memory[1].Value.Uint64()}, {"used_memory_rss_human", mebibytes(memory[1])},
 			{"maxmemory", 0}, {"maxmemory_policy", "noeviction"}}},
@@ -72,16 +72,16 @@ func (c *connection) infoSections() []infoSection {
 		{"Stats", []infoField{{"total_connections_received", accepted},
 			{"total_commands_processed", c.backend.Metrics.Processed.Load()},
 			{"evicted_keys", 0},
-			{"pubsub_channels", announced.Names[pubsub.Channel]}, {"pubsub_patterns", announced.Names[pubsub.Pattern]},
-			{"pubsubshard_channels", announced.Names[pubsub.Shard]}, {"tracking_total_keys", announced.Keys},
-			{"tracking_total_items", announced.KeysOfTrackers}, {"tracking_total_prefixes", announced.Prefixes}}},
+			{"pubsub_channels", stats.Names[pubsub.Channel]}, {"pubsub_patterns", stats.Names[pubsub.Pattern]},
+			{"pubsubshard_channels", stats.Names[pubsub.Shard]}, {"tracking_total_keys", stats.Keys},
+			{"tracking_total_items", stats.TrackedItems}, {"tracking_total_prefixes", stats.Prefixes}}},
 		{"Replication", []infoField{{"role", "master"}, {"connected_slaves", 0}}},
 		{"Cluster", []infoField{{"cluster_enabled", c.clusterEnabled()}}},
 		{"Subscribers", []infoField{ // watchers on all protocols
-			{"subscribers", followed.Count}, {"subscribers_limit", followed.Limit}, {"subscribed_reads", followed.Reads},
-			{"subscribed_bytes", followed.Bytes}, {"subscribed_limit_bytes", followed.LimitBytes},
-			{"subscribed_read_runs", followed.Runs}, {"subscriber_answers", followed.Answers},
-			{"subscribers_refused", followed.Refused}, {"pubsub_and_tracking_bytes", announced.Bytes}}},
+			{"subscribers", watches.Count}, {"subscribers_limit", watches.Limit}, {"subscribed_reads", watches.Reads},
+			{"subscribed_bytes", watches.Bytes}, {"subscribed_limit_bytes", watches.LimitBytes},
+			{"subscribed_read_runs", watches.Runs}, {"subscriber_answers", watches.Answers},
+			{"subscribers_refused", watches.Refused}, {"pubsub_and_tracking_bytes", stats.Bytes}}},
 		{"Raft", []infoField{
 			{"cluster", c.backend.Config.Cluster.ID}, {"node", c.backend.Config.Node.ID},
 			{"raft_role", st.Role}, {"raft_leader", st.Leader},
@@ -95,20 +95,20 @@ func mebibytes(s measure.Sample) string {
 }
 
 // handleConfig supports only CONFIG GET, because the configuration comes from the cluster file.
-func answerConfig(c *connection, dst []byte, words [][]byte) []byte {
+func handleConfig(c *connection, dst []byte, argv [][]byte) []byte {
 	switch {
-	case is(words[1], "set"), is(words[1], "rewrite"), is(words[1], "resetstat"):
+	case is(argv[1], "set"), is(argv[1], "rewrite"), is(argv[1], "resetstat"):
 		return resp.AppendError(dst, "ERR only CONFIG GET is supported: edit the cluster file to change the configuration")
-	case !is(words[1], "get"):
-		return unknownSubcommand(dst, words)
-	case len(words) < 3:
+	case !is(argv[1], "get"):
+		return unknownSubcommand(dst, argv)
+	case len(argv) < 3:
 		return resp.AppendError(dst, commands.WrongArity("config|get"))
 	}
 	parameters := c.parameters()
 	parameters = slices.DeleteFunc(parameters, func(p infoField) bool {
-		return !slices.ContainsFunc(words[2:], func(pattern []byte) bool {
-			isIt, err := path.Match(strings.ToLower(string(pattern)), p.name)
-			return err == nil && isIt
+		return !slices.ContainsFunc(argv[2:], func(pattern []byte) bool {
+			matched, err := path.Match(strings.ToLower(string(pattern)), p.name)
+			return err == nil && matched
 		})
 	})
 	dst = c.client.version.AppendMap(dst, len(parameters))

@@ -15,10 +15,10 @@ import (
 //
 // A client that would miss a message is disconnected without an explanation, which it would mistake for a published message.
 type listener struct {
-	stream  // watches the probes, tagged by group ID; see probe.go
-	mailbox *pubsub.Mailbox
-	joined  map[uint64]bool // groups with an active probe
-	taken   []pubsub.Delivery
+	pushState // watches the probes, tagged by group ID; see probe.go
+	mailbox   *pubsub.Mailbox
+	probed    map[uint64]bool // groups with an active probe
+	taken     []pubsub.Delivery
 
 	group    *node.Group // the group of all subscriptions
 	byName   [pubsub.Shard + 1]map[string]*pubsub.Subscription
@@ -32,13 +32,13 @@ type listener struct {
 // listen returns the connection's listener, creating it if necessary. It lasts until RESET.
 func (c *connection) listen() *listener {
 	if c.listener == nil {
-		c.listener = &listener{stream: c.newStream(), mailbox: c.pubsub.NewMailbox(c.client.id), joined: map[uint64]bool{}}
-		c.listener.mail = c.listener.mailbox.Wake()
+		c.listener = &listener{pushState: c.newPushState(), mailbox: c.pubsub.NewMailbox(c.client.id), probed: map[uint64]bool{}}
+		c.listener.messages = c.listener.mailbox.Wake()
 	}
 	return c.listener
 }
 
-func (c *connection) endListening() {
+func (c *connection) closeListener() {
 	l := c.listener
 	if l == nil {
 		return
@@ -53,15 +53,15 @@ func (c *connection) endListening() {
 			c.pubsub.Forward(t.redirect, nil) // flush the target's cache, which will get no further invalidations
 		}
 	}
-	l.outbox.Close()
+	l.watches.Close()
 	l.mailbox.Close()
 	c.listener = nil
 }
 
-func (c *connection) failListener(why error) {
+func (c *connection) failListener(cause error) {
 	if !c.listener.hasFailed {
 		c.listener.hasFailed = true
-		c.backend.Logger.Debug("subscriber disconnected", "client", c.conn.RemoteAddr(), "error", why)
+		c.backend.Logger.Debug("subscriber disconnected", "client", c.conn.RemoteAddr(), "error", cause)
 	}
 }
 
@@ -74,19 +74,19 @@ func (c *connection) deliver() {
 	}
 	l.caughtUp = nil
 	if l.tracking != nil && l.tracking.isBroadcast { // the client may have selected another group
-		if err := l.join(c.client.group); err != nil {
+		if err := l.startProbe(c.client.group); err != nil {
 			c.failListener(err)
 		}
 	}
-	if !c.closing && c.appendAnnounced() != nil {
+	if !c.closing && c.appendPending() != nil {
 		c.closing = true
 	}
 	if l.hasFailed {
 		c.closing = true
-		_ = c.pushUntil(c.client.begun.Add(connectionAgeMin)) // the connection is closing anyway
+		_ = c.pushUntil(c.client.connectedAt.Add(connectionAgeMin)) // the connection is closing anyway
 	}
 	if c.closing {
-		c.endListening()
+		c.closeListener()
 	}
 }
 
@@ -96,16 +96,16 @@ func (c *connection) pushDuringWait() bool {
 }
 
 // signals returns the channels that are signaled when there may be something to push. l may be nil.
-func (l *listener) signals() (probe, mail <-chan struct{}) {
+func (l *listener) signals() (probe, messages <-chan struct{}) {
 	if l == nil {
 		return nil, nil
 	}
-	return l.wake(), l.mail
+	return l.ready(), l.messages
 }
 
 // appendPending appends the queued messages. It stops after about the initial backlog, so that the client's commands are not
 // starved.
-func (c *connection) appendAnnounced() error {
+func (c *connection) appendPending() error {
 	l := c.listener
 	if c.isAnonymous() {
 		if !l.hasFailed {

@@ -22,16 +22,16 @@ const (
 // pipeline holds a connection's in-flight commands. They are either all reads or all writes, so that a read observes all earlier
 // writes and no later ones.
 type pipeline struct {
-	calls   []pendingReply // in reply order
-	kind    commands.Kind 
-	started time.Time      // when the first call was started
-	arena   []byte         // commands are encoded into its spare capacity
-	held    held
+	calls    []pendingReply // in reply order
+	kind     commands.Kind
+	started  time.Time // when the first call was started
+	arena    []byte    // commands are encoded into its spare capacity
+	buffered commandBuffer
 
 	reads     int  // read window, at most windowCommands
 	writes    int  // write window, at most windowCommands
 	isAdapted bool // the read window reflects measured response sizes
-	inBlocks  int  // reads inside in-flight transactions, which count as writes
+	txReads   int  // reads inside in-flight transactions, which count as writes
 
 	readIndex        uint64   // the highest index that a read among calls has returned
 	shardReadIndexes []uint64 // replaces readIndex on a sharded cluster; see readIndexOf
@@ -40,8 +40,8 @@ type pipeline struct {
 }
 
 type outcome struct {
-	answer []byte
-	err    error
+	response []byte
+	err      error
 }
 
 // pendingReply is an in-flight call, or a finished reply queued behind one.
@@ -50,67 +50,67 @@ type pendingReply struct {
 	group   *node.Group
 	payload []byte
 	reply   []byte
-	form    replyForm
+	format  replyFormat
 	awaited *attempt // the result of call, if retryKeepsOrder has waited for it
 }
 
 // replyFormat describes how to convert a state machine response to a RESP reply.
-type replyForm struct {
+type replyFormat struct {
 	version resp.Version
 	spec    *commands.Spec // nil for a transaction
-	block   blockForm
+	tx      txKind
 	parts   []blockPart
-	hidden  int         // number of leading responses to omit; see enclose
+	hidden  int // number of leading responses to omit; see enclose
 
 	receivers int // see receiversOf
 }
 
 // txKind determines the reply format of a transaction.
-type blockForm uint8
+type txKind uint8
 
 const (
-	noBlock    blockForm = iota
-	execBlock            // MULTI/EXEC: one array reply
-	mixedBlock           // batched pipeline: one reply per command
+	noTx       txKind = iota
+	explicitTx        // MULTI/EXEC: one array reply
+	implicitTx        // batched pipeline: one reply per command
 )
 
-func (f *replyForm) append(dst []byte, c *connection, answer []byte) []byte {
+func (f *replyFormat) append(dst []byte, c *connection, response []byte) []byte {
 	switch {
-	case f.block != noBlock:
-		return c.appendBlock(dst, f, answer)
-	case c.isPublished(f.spec, answer):
+	case f.tx != noTx:
+		return c.appendBlock(dst, f, response)
+	case c.isPublished(f.spec, response):
 		return resp.AppendInt(dst, int64(f.receivers))
 	case f.spec.Declaration != nil:
-		return commands.AppendTypedAnswer(dst, f.version, f.spec.Declaration, answer)
+		return commands.AppendTypedAnswer(dst, f.version, f.spec.Declaration, response)
 	}
-	return append(dst, f.spec.Final(answer)...) // commands in a transaction never block
+	return append(dst, f.spec.Final(response)...) // commands in a transaction never block
 }
 
 // dispatch starts one command, or queues its reply if there is nothing to wait for.
-func (c *connection) dispatch(words [][]byte) {
+func (c *connection) dispatch(argv [][]byte) {
 	if c.isAnonymous() {
-		c.answerAnonymous(words)
+		c.handleAnonymous(argv)
 		return
 	}
 	if c.isInSubscribedMode() {
-		c.answerInSubscribedMode(words)
+		c.handleInSubscribedMode(argv)
 		return
 	}
 	if c.transaction.isOpen {
-		c.queue(words)
+		c.queue(argv)
 		return
 	}
-	spec := c.backend.Commands.Find(words)
+	spec := c.backend.Commands.Find(argv)
 	if spec == nil {
-		c.answerBuiltin(words)
+		c.handleBuiltin(argv)
 		return
 	}
 	c.lastCommand = spec
 	if spec.Change != nil {
-		c.changeState(spec, words)
+		c.changeState(spec, argv)
 		return
 	}
-	payload, err := c.admit(spec, words)
+	payload, err := c.admit(spec, argv)
 	if err != nil {
 		c.refuse(err.Error())
 		return
@@ -120,26 +120,26 @@ func (c *connection) dispatch(words [][]byte) {
 		return
 	}
 	if spec.Waits {
-		c.answerWaiting(spec, payload)
+		c.handleBlocking(spec, payload)
 		return
 	}
-	c.submit(blockPart{spec: spec, command: payload, receivers: c.receiversOf(spec, words)})
+	c.submit(blockPart{spec: spec, command: payload, receivers: c.receiversOf(spec, argv)})
 }
 
 // admit checks a command and returns it encoded for the log. The error is in RESP form.
-func (c *connection) admit(spec *commands.Spec, words [][]byte) ([]byte, error) {
-	if !spec.Accepts(len(words)) {
+func (c *connection) admit(spec *commands.Spec, argv [][]byte) ([]byte, error) {
+	if !spec.Accepts(len(argv)) {
 		return nil, errors.New(spec.WrongArity())
 	}
 	if err := c.permit(spec); err != nil {
 		return nil, err
 	}
 	if !c.layout.IsDecided() {
-		if err := c.awaitDecision(spec); err != nil {
+		if err := c.awaitLayout(spec); err != nil {
 			return nil, err
 		}
 	}
-	args := words[spec.NameWords():]
+	args := argv[spec.NameWords():]
 	if spec.Check != nil {
 		if err := spec.CheckArguments(commands.Words{Name: spec.Name, Args: args, Setting: c.settingFor(spec), HasCaller: spec.HasCaller}); err != nil {
 			return nil, err
@@ -184,13 +184,13 @@ func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) 
 	return p.arena[start:len(p.arena):len(p.arena)], nil
 }
 
-func (c *connection) start(payload []byte, kind commands.Kind, form replyForm) {
-	c.startOn(c.client.group, payload, kind, form)
+func (c *connection) start(payload []byte, kind commands.Kind, format replyFormat) {
+	c.startOn(c.client.group, payload, kind, format)
 }
 
 // startOn starts a command on a group. It first waits for the calls in flight if they are of the other kind, or fill
 // the window.
-func (c *connection) startOn(g *node.Group, payload []byte, kind commands.Kind, form replyForm) {
+func (c *connection) startOn(g *node.Group, payload []byte, kind commands.Kind, format replyFormat) {
 	p := &c.pipeline
 	if len(p.calls) >= p.window(kind) || (p.kind != kind && len(p.calls) > 0) {
 		c.awaitReplies()
@@ -199,7 +199,7 @@ func (c *connection) startOn(g *node.Group, payload []byte, kind commands.Kind, 
 		p.kind, p.started = kind, time.Now()
 	}
 	c.expect(payload, kind)
-	p.calls = append(p.calls, pendingReply{call: backend.Start(g, payload, kind), group: g, payload: payload, form: form})
+	p.calls = append(p.calls, pendingReply{call: backend.Start(g, payload, kind), group: g, payload: payload, format: format})
 }
 
 func (p *pipeline) window(kind commands.Kind) int {
@@ -224,27 +224,27 @@ func adaptWindow(window, count, bytes int) int {
 
 // adapt resizes the windows after the calls complete. totalBytes is the size of all responses, and txBytes the share from implicit
 // transactions.
-func (p *pipeline) adapt(all, inBlocks int) {
+func (p *pipeline) adapt(totalBytes, txBytes int) {
 	if p.kind == commands.Read {
-		p.reads, p.isAdapted = adaptWindow(p.reads, len(p.calls), all), true
+		p.reads, p.isAdapted = adaptWindow(p.reads, len(p.calls), totalBytes), true
 		return
 	}
-	p.writes = adaptWindow(p.writes, len(p.calls), all)
-	if p.inBlocks > 0 {
-		p.reads, p.isAdapted = adaptWindow(p.reads, p.inBlocks, inBlocks), true
+	p.writes = adaptWindow(p.writes, len(p.calls), totalBytes)
+	if p.txReads > 0 {
+		p.reads, p.isAdapted = adaptWindow(p.reads, p.txReads, txBytes), true
 	}
 }
 
 // awaitReplies waits for all calls in flight and appends their replies.
 func (c *connection) awaitReplies() {
-	c.startHeld()
+	c.startBuffered()
 	p := &c.pipeline
 	if len(p.calls) == 0 {
 		return
 	}
-	ctx, end := c.beginWait()
+	ctx, end := c.waitContext()
 	defer end()
-	allBytes, blockBytes := 0, 0
+	allBytes, txBytes := 0, 0
 	for i := range p.calls {
 		waiting := &p.calls[i]
 		if waiting.call == (node.Call{}) {
@@ -252,34 +252,34 @@ func (c *connection) awaitReplies() {
 			continue
 		}
 		o := c.wait(ctx, i)
-		allBytes += len(o.answer)
-		if waiting.form.block == mixedBlock {
-			blockBytes += len(o.answer)
-			c.answerMixed(ctx, i, o)
+		allBytes += len(o.response)
+		if waiting.format.tx == implicitTx {
+			txBytes += len(o.response)
+			c.appendMixedReplies(ctx, i, o)
 		} else {
-			c.appendReply(waiting.group, &waiting.form, p.kind, o)
+			c.appendReply(waiting.group, &waiting.format, p.kind, o)
 		}
 		c.flushIfFull()
 	}
-	p.adapt(allBytes, blockBytes)
+	p.adapt(allBytes, txBytes)
 	c.settle(ctx)
-	p.inBlocks, p.readIndex, p.early = 0, 0, nil
+	p.txReads, p.readIndex, p.early = 0, 0, nil
 	clear(p.shardReadIndexes)
 	clear(p.calls)
 	p.calls = p.calls[:0]
 }
 
 // appendReply records a command's metrics and appends its reply.
-func (c *connection) appendReply(g *node.Group, form *replyForm, kind commands.Kind, o outcome) {
+func (c *connection) appendReply(g *node.Group, format *replyFormat, kind commands.Kind, o outcome) {
 	took := time.Since(c.pipeline.started)
-	c.backend.Observe(g, form.spec, kind, o.answer, o.err, took)
+	c.backend.Observe(g, format.spec, kind, o.response, o.err, took)
 	if kind == commands.Read {
-		form.spec.IsQuick.Store(took <= slowRead)
+		format.spec.IsQuick.Store(took <= slowRead)
 	}
 	if o.err != nil {
 		c.mayProxy = c.mayProxy || errors.Is(o.err, node.ErrRefused)
 		c.out = resp.AppendError(c.out, c.backend.Failure(o.err, kind).Text)
 		return
 	}
-	c.out = form.append(c.out, c, o.answer)
+	c.out = format.append(c.out, c, o.response)
 }

@@ -17,59 +17,59 @@ import (
 // data.
 const graceTimeouts = 3
 
-func (l *listener) join(g *node.Group) error {
-	if l.joined[g.ID()] {
+func (l *listener) startProbe(g *node.Group) error {
+	if l.probed[g.ID()] {
 		return nil
 	}
-	err := l.outbox.Subscribe(watch.Subscription{Tag: g.ID(), Group: g, Query: []byte(pubsub.ProbeQuery)})
+	err := l.watches.Subscribe(watch.Subscription{Tag: g.ID(), Group: g, Query: []byte(pubsub.ProbeQuery)})
 	if err == nil {
-		l.joined[g.ID()] = true
+		l.probed[g.ID()] = true
 	}
 	return err
 }
 
 // stopIdleProbes cancels the probes if the client has no subscriptions and tracking is off.
-func (l *listener) leaveIfIdle() {
+func (l *listener) stopIdleProbes() {
 	if l.count() > 0 || l.tracking != nil {
 		return
 	}
-	for id := range l.joined {
-		l.outbox.Cancel(id)
+	for id := range l.probed {
+		l.watches.Cancel(id)
 	}
-	clear(l.joined)
+	clear(l.probed)
 	l.lostAt = time.Time{}
 }
 
 // checkProbes handles failed probes and restarts them when due.
 func (c *connection) checkProbes() {
 	l := c.listener
-	for m, ok := l.outbox.Next(); ok; m, ok = l.outbox.Next() {
-		isOfChannels := l.count() > 0 && m.Tag == l.group.ID()
+	for m, ok := l.watches.Next(); ok; m, ok = l.watches.Next() {
+		hasSubscribers := l.count() > 0 && m.Tag == l.group.ID()
 		if m.Err == nil {
-			if isOfChannels {
+			if hasSubscribers {
 				l.lostAt = time.Time{}
 			}
 			continue
 		}
-		delete(l.joined, m.Tag)
-		if c.distrustCache(m.Err); isOfChannels {
-			c.rejoinLater(m.Err)
+		delete(l.probed, m.Tag)
+		if c.invalidateCache(m.Err); hasSubscribers {
+			c.retryProbe(m.Err)
 		}
 	}
-	if l.count() > 0 && !l.hasFailed && !l.joined[l.group.ID()] && !time.Now().Before(l.retryAt) {
-		if err := l.join(l.group); err != nil {
-			c.rejoinLater(err)
+	if l.count() > 0 && !l.hasFailed && !l.probed[l.group.ID()] && !time.Now().Before(l.retryAt) {
+		if err := l.startProbe(l.group); err != nil {
+			c.retryProbe(err)
 		}
 	}
 }
 
 // invalidateCache handles a possible loss of invalidations. A BCAST client is disconnected. Any other client flushes its cache, and
 // its next read restarts the probe.
-func (c *connection) distrustCache(why error) {
+func (c *connection) invalidateCache(cause error) {
 	switch t := c.tracking(); {
 	case t == nil:
 	case t.isBroadcast:
-		c.failListener(why)
+		c.failListener(cause)
 	default:
 		t.tracker.Flush()
 	}
@@ -77,13 +77,13 @@ func (c *connection) distrustCache(why error) {
 
 // retryProbe schedules a restart of the subscriptions' probe, or fails the listener if the error is permanent or the grace period
 // has expired.
-func (c *connection) rejoinLater(why error) {
+func (c *connection) retryProbe(cause error) {
 	l, now, timeout := c.listener, time.Now(), c.backend.ElectionTimeout()
 	if l.lostAt.IsZero() {
 		l.lostAt = now
 	}
-	if ask := node.AdviceOf(why).Ask; ask != node.RetryOnAnyNode && ask != node.RetryOnLeader || now.Sub(l.lostAt) >= graceTimeouts*timeout {
-		c.failListener(why)
+	if advice := node.AdviceOf(cause).Ask; advice != node.RetryOnAnyNode && advice != node.RetryOnLeader || now.Sub(l.lostAt) >= graceTimeouts*timeout {
+		c.failListener(cause)
 		return
 	}
 	l.retryAt = now.Add(timeout / 10)

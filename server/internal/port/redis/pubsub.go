@@ -14,7 +14,6 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-
 // kindPrefixes holds the command name prefix for each kind of subscription. These commands require a server.Publisher.
 var kindPrefixes = [...]string{pubsub.Channel: "", pubsub.Pattern: "p", pubsub.Shard: "s"}
 
@@ -23,14 +22,14 @@ func (t builtinTable) addPubSub() {
 		kind, prefix := pubsub.Kind(kind), kindPrefixes[kind]
 		t[prefix+"subscribe"] = &builtin{
 			Spec:   declare(prefix+"subscribe", -2, noun+" ["+noun+" ...]", "Subscribes to messages published from now on."),
-			answer: func(c *connection, dst []byte, words [][]byte) []byte { return c.subscribeTo(dst, kind, words[1:]) }}
+			handle: func(c *connection, dst []byte, argv [][]byte) []byte { return c.subscribeTo(dst, kind, argv[1:]) }}
 		t[prefix+"unsubscribe"] = &builtin{
 			Spec: declare(prefix+"unsubscribe", -1, "["+noun+" ...]",
 				"Cancels the given subscriptions, or all of this type if none is given."),
-			answer: func(c *connection, dst []byte, words [][]byte) []byte { return c.unsubscribeFrom(dst, kind, words[1:]) }}
+			handle: func(c *connection, dst []byte, argv [][]byte) []byte { return c.unsubscribeFrom(dst, kind, argv[1:]) }}
 	}
 	t["pubsub"] = &builtin{Spec: declare("pubsub", -2, "subcommand [argument ...]", "Reports the subscriptions on all nodes."),
-		answer: answerPubSub}
+		handle: handlePubSub}
 }
 
 // count returns the number of subscriptions. l may be nil.
@@ -48,7 +47,7 @@ func (l *listener) countOf(kind pubsub.Kind) int {
 
 // confirmationCount returns the count to report in a confirmation. Redis counts channels and patterns together, and shard channels
 // separately.
-func (l *listener) confirmed(kind pubsub.Kind) int {
+func (l *listener) confirmationCount(kind pubsub.Kind) int {
 	if kind == pubsub.Shard {
 		return l.countOf(kind)
 	}
@@ -65,7 +64,7 @@ func (c *connection) subscribeTo(dst []byte, kind pubsub.Kind, names [][]byte) [
 	switch {
 	case err == nil:
 	case isInTransaction, errors.Is(err, statemachine.ErrWatchLimit):
-		l.leaveIfIdle()
+		l.stopIdleProbes()
 		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
 	default: // libraries resubscribe after a disconnect, but not after an error; see push.go
 		c.failListener(err)
@@ -79,7 +78,7 @@ func (c *connection) subscribeTo(dst []byte, kind pubsub.Kind, names [][]byte) [
 		if len(added) > 0 && added[0].Name == string(name) {
 			l.byName[kind][added[0].Name], added = added[0], added[1:]
 		}
-		dst = c.appendConfirmation(dst, kindPrefixes[kind]+"subscribe", string(name), l.confirmed(kind))
+		dst = c.appendConfirmation(dst, kindPrefixes[kind]+"subscribe", string(name), l.confirmationCount(kind))
 	}
 	return dst
 }
@@ -90,15 +89,15 @@ func (c *connection) addSubscriptions(kind pubsub.Kind, names [][]byte) ([]*pubs
 	l, g := c.listener, c.client.group
 	var fresh []string
 	isListed := map[string]bool{}
-	for _, word := range names {
-		if name := string(word); l.byName[kind][name] == nil && !isListed[name] {
+	for _, arg := range names {
+		if name := string(arg); l.byName[kind][name] == nil && !isListed[name] {
 			fresh, isListed[name] = append(fresh, name), true
 		}
 	}
 	if len(fresh) == 0 {
 		return nil, nil
 	}
-	if err := l.join(g); err != nil {
+	if err := l.startProbe(g); err != nil {
 		return nil, err
 	}
 	if l.caughtUp != g {
@@ -116,7 +115,7 @@ func (c *connection) addSubscriptions(kind pubsub.Kind, names [][]byte) ([]*pubs
 func (c *connection) unsubscribeFrom(dst []byte, kind pubsub.Kind, names [][]byte) []byte {
 	l, command := c.listener, kindPrefixes[kind]+"unsubscribe"
 	if l.countOf(kind) == 0 {
-		return c.appendNoChange(dst, command, names, l.confirmed(kind))
+		return c.appendNoChange(dst, command, names, l.confirmationCount(kind))
 	}
 	if len(names) == 0 {
 		for _, name := range slices.Sorted(maps.Keys(l.byName[kind])) {
@@ -128,26 +127,26 @@ func (c *connection) unsubscribeFrom(dst []byte, kind pubsub.Kind, names [][]byt
 			s.Cancel()
 			delete(l.byName[kind], s.Name)
 		}
-		dst = c.appendConfirmation(dst, command, string(name), l.confirmed(kind))
+		dst = c.appendConfirmation(dst, command, string(name), l.confirmationCount(kind))
 	}
-	l.leaveIfIdle()
+	l.stopIdleProbes()
 	return dst
 }
 
 // receiversOf returns the number of local subscriptions that a PUBLISH or SPUBLISH will reach. It counts before the command starts,
 // because a subscriber may unsubscribe as soon as it receives the message.
-func (c *connection) receiversOf(spec *commands.Spec, words [][]byte) int {
+func (c *connection) receiversOf(spec *commands.Spec, argv [][]byte) int {
 	switch {
-	case len(words) < 2:
+	case len(argv) < 2:
 	case spec == c.publish:
-		return c.pubsub.Receivers(c.client.group.ID(), pubsub.Channel, words[1])
+		return c.pubsub.Receivers(c.client.group.ID(), pubsub.Channel, argv[1])
 	case spec == c.shardPublish:
-		return c.pubsub.Receivers(c.client.group.ID(), pubsub.Shard, words[1])
+		return c.pubsub.Receivers(c.client.group.ID(), pubsub.Shard, argv[1])
 	}
 	return 0
 }
 
 // isPublished reports whether a response must be replaced by the number of receivers.
-func (p *Protocol) isPublished(spec *commands.Spec, answer []byte) bool {
-	return (spec == p.publish || spec == p.shardPublish) && bytes.HasPrefix(answer, []byte(":"))
+func (p *Protocol) isPublished(spec *commands.Spec, response []byte) bool {
+	return (spec == p.publish || spec == p.shardPublish) && bytes.HasPrefix(response, []byte(":"))
 }

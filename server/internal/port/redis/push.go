@@ -22,8 +22,8 @@ import (
 // if a resubscription fails.
 
 const (
-	// rightsCheckPeriod is how often an idle connection checks that its user still exists.
-	rightsCheckPeriod = time.Second
+	// accessCheckPeriod is how often an idle connection checks that its user still exists.
+	accessCheckPeriod = time.Second
 	// connectionAgeMin delays closing a new connection after a watch fails, because go-redis reconnects without backoff and the
 	// failure may persist.
 	connectionAgeMin = time.Second
@@ -32,36 +32,36 @@ const (
 )
 
 // pushState is the state common to subscriptions and listener. A service uses at most one of the two.
-type stream struct {
-	outbox      *watch.Outbox
+type pushState struct {
+	watches     *watch.Outbox
 	hasMore     bool             // watches was not drained, so its Wake channel will not be signaled
-	mail        <-chan struct{}  // Wake channel of a listener's mailbox
-	rightsCheck <-chan time.Time // nil for a server without users
+	messages    <-chan struct{}  // Wake channel of a listener's mailbox
+	accessCheck <-chan time.Time // nil for a server without users
 	hasFailed   bool             // a watch failed, so the connection must be closed
 }
 
-func (c *connection) newStream() stream {
-	s := stream{outbox: c.backend.Watches.NewOutbox()}
+func (c *connection) newPushState() pushState {
+	s := pushState{watches: c.backend.Watches.NewOutbox()}
 	if c.backend.Guard != nil {
-		s.rightsCheck = time.Tick(rightsCheckPeriod)
+		s.accessCheck = time.Tick(accessCheckPeriod)
 	}
 	return s
 }
 
 // pushState returns nil if the connection receives no push messages.
-func (c *connection) stream() *stream {
+func (c *connection) pushState() *pushState {
 	switch {
 	case c.subscriptions != nil:
-		return &c.subscriptions.stream
+		return &c.subscriptions.pushState
 	case c.listener != nil:
-		return &c.listener.stream
+		return &c.listener.pushState
 	}
 	return nil
 }
 
 // fillAndPush waits for input like Buffer.Fill, and pushes messages in the meantime. It sets closing if a watch fails.
 func (c *connection) fillAndPush() error {
-	s := c.stream()
+	s := c.pushState()
 	filled := make(chan error, 1)
 	go func() { filled <- c.in.Fill(c.conn) }()
 	err := c.startChannels()
@@ -72,9 +72,9 @@ func (c *connection) fillAndPush() error {
 				_ = c.push() // best effort: deliver the watches' shutdown errors
 			}
 			return err
-		case <-s.wake():
-		case <-s.mail:
-		case <-s.rightsCheck:
+		case <-s.ready():
+		case <-s.messages:
+		case <-s.accessCheck:
 		}
 		err = c.push()
 	}
@@ -83,18 +83,18 @@ func (c *connection) fillAndPush() error {
 	if c.closing = true; err != nil {
 		return err
 	}
-	return c.pushUntil(c.client.begun.Add(connectionAgeMin))
+	return c.pushUntil(c.client.connectedAt.Add(connectionAgeMin))
 }
 
 // pushUntil serves the remaining channels of a connection that is about to be closed.
 func (c *connection) pushUntil(end time.Time) error {
-	for ended := time.After(time.Until(end)); ; {
+	for done := time.After(time.Until(end)); ; {
 		select {
-		case <-c.stream().wake():
+		case <-c.pushState().ready():
 			if err := c.push(); err != nil {
 				return err
 			}
-		case <-ended:
+		case <-done:
 			return c.push()
 		case <-c.port.Stopping():
 			return c.push()
@@ -103,9 +103,9 @@ func (c *connection) pushUntil(end time.Time) error {
 }
 
 // ready returns a channel that is signaled when watch messages may be pending.
-func (s *stream) wake() <-chan struct{} {
+func (s *pushState) ready() <-chan struct{} {
 	if !s.hasMore {
-		return s.outbox.Wake()
+		return s.watches.Wake()
 	}
 	now := make(chan struct{})
 	close(now)
@@ -124,11 +124,11 @@ func (c *connection) startChannels() error {
 		if s.byTag[ch.tag] == nil {
 			continue // unsubscribed in the same batch
 		}
-		refusal := s.outbox.Subscribe(watch.Subscription{Tag: ch.tag, Group: ch.group, Query: ch.query, Bytes: int64(len(ch.name))})
-		if ch.query = nil; refusal == nil {
+		watchErr := s.watches.Subscribe(watch.Subscription{Tag: ch.tag, Group: ch.group, Query: ch.query, Bytes: int64(len(ch.name))})
+		if ch.query = nil; watchErr == nil {
 			continue
 		}
-		if err := c.pushMessage(watch.Message{Tag: ch.tag, Err: refusal}); err != nil {
+		if err := c.pushMessage(watch.Message{Tag: ch.tag, Err: watchErr}); err != nil {
 			return err
 		}
 	}
@@ -140,14 +140,14 @@ func (c *connection) startChannels() error {
 func (c *connection) push() error {
 	s := c.subscriptions
 	if s == nil {
-		return cmp.Or(c.appendAnnounced(), c.flush())
+		return cmp.Or(c.appendPending(), c.flush())
 	}
 	for range s.count() + 1 {
 		if c.isAnonymous() {
 			return c.pushNoAuth()
 		}
 		var m watch.Message
-		if m, s.hasMore = s.outbox.Next(); !s.hasMore {
+		if m, s.hasMore = s.watches.Next(); !s.hasMore {
 			break
 		}
 		if err := c.pushMessage(m); err != nil {
@@ -160,7 +160,7 @@ func (c *connection) push() error {
 // pushNoAuth fails all watches of a client whose access was revoked.
 func (c *connection) pushNoAuth() error {
 	s := c.subscriptions
-	s.outbox.Close()
+	s.watches.Close()
 	s.hasMore = false
 	if len(s.byTag) > 0 {
 		c.backend.Guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)

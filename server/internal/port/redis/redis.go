@@ -26,15 +26,15 @@ type Protocol struct {
 	layout   *databases.Keeper // nil unless SELECT chooses both databases and groups
 	builtins builtinTable
 	timeout  *deadline.Shared // applies to each batch of commands
-	waiters  *blocking.Room
-	roster   roster
+	waiters  *blocking.Scheduler
+	clients  clientRegistry
 	// readAhead is the budget for long pipelines. It is separate from the budget for large commands, so that a client that never
 	// reads cannot exhaust that one.
 	readAhead atomic.Int64
 
 	publish, shardPublish *commands.Spec   // nil if the service lacks the command or does not publish
 	firstID               int64            // offset for client IDs; see idsPerNode
-	atEnd                 *commands.Spec   // see server.OnDisconnect; may be nil
+	onDisconnect          *commands.Spec   // see server.OnDisconnect; may be nil
 	enclosing             []*commands.Spec // see server.AroundTransaction
 }
 
@@ -46,10 +46,10 @@ func New(b *backend.Backend, hub *pubsub.Hub, layout *databases.Keeper) *Protoco
 	builtins := newBuiltinTable()
 	builtins.addSubscribe(b.Commands)
 	if layout != nil {
-		builtins.addPart()
+		builtins.addPartDB()
 	}
 	p := &Protocol{backend: b, pubsub: hub, layout: layout, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
-		atEnd: b.Commands.AtEnd(), waiters: blocking.New(b.Watches, b.ElectionTimeout())}
+		onDisconnect: b.Commands.AtEnd(), waiters: blocking.New(b.Watches, b.ElectionTimeout())}
 	p.readAhead.Store(2 * b.Config.Limits.InflightBytes) // one client gets half
 	for _, name := range slices.Sorted(maps.Keys(b.Commands)) {
 		if spec := b.Commands[name]; spec.Encloses != nil {

@@ -10,12 +10,12 @@ import (
 // handleWait implements WAIT. Its reply is ordered after the connection's earlier writes, which a quorum has stored by then, so it
 // returns the quorum size minus one for the primary. It does not wait for more replicas, which only the leader tracks. The count is
 // based on the current membership, even for writes that predate it.
-func countReplicas(c *connection, dst []byte, words [][]byte) []byte {
-	wanted, err := strconv.ParseInt(string(words[1]), 10, 64)
+func handleWait(c *connection, dst []byte, argv [][]byte) []byte {
+	wanted, err := strconv.ParseInt(string(argv[1]), 10, 64)
 	if err != nil {
 		return resp.AppendError(dst, "ERR value is not an integer or out of range")
 	}
-	timeout, err := strconv.ParseInt(string(words[2]), 10, 64)
+	timeout, err := strconv.ParseInt(string(argv[2]), 10, 64)
 	voters := c.backend.Config.Shards.Replicas
 	if !c.isSharded() {
 		voters = len(c.client.group.Membership().Voters)

@@ -30,25 +30,25 @@ func (c *connection) masterNames() []string {
 }
 
 // handleSentinel implements the SENTINEL subcommands that client libraries use.
-func answerSentinel(c *connection, dst []byte, words [][]byte) []byte {
-	question, list := strings.ToLower(string(words[1])), []any{}
+func handleSentinel(c *connection, dst []byte, argv [][]byte) []byte {
+	subcommand, list := strings.ToLower(string(argv[1])), []any{}
 	switch {
-	case question == "masters" && len(words) == 2:
+	case subcommand == "masters" && len(argv) == 2:
 		for _, name := range c.masterNames() {
 			list = append(list, c.describeMaster(name))
 		}
-	case len(words) != 3 || !slices.Contains([]string{"master", "get-master-addr-by-name", "sentinels", "replicas", "slaves"}, question):
-		return unknownSubcommand(dst, words)
-	case !slices.Contains(c.masterNames(), string(words[2])):
+	case len(argv) != 3 || !slices.Contains([]string{"master", "get-master-addr-by-name", "sentinels", "replicas", "slaves"}, subcommand):
+		return unknownSubcommand(dst, argv)
+	case !slices.Contains(c.masterNames(), string(argv[2])):
 		return resp.AppendError(dst, "ERR No such master with that name: want "+strings.Join(c.masterNames(), " or "))
 	case !c.canBeMaster():
 		return resp.AppendError(dst, nodeIsDown)
-	case question == "master":
-		return commands.AppendTree(dst, c.client.version, c.describeMaster(string(words[2])))
-	case question == "get-master-addr-by-name":
+	case subcommand == "master":
+		return commands.AppendTree(dst, c.client.version, c.describeMaster(string(argv[2])))
+	case subcommand == "get-master-addr-by-name":
 		self := c.self()
 		list = []any{self.host, fmt.Sprint(self.port)}
-	case question == "sentinels":
+	case subcommand == "sentinels":
 		for _, e := range c.otherMembers() {
 			list = append(list, e.describe(e.id, "sentinel"))
 		}
@@ -70,6 +70,6 @@ func (e endpoint) describe(name, flags string) []value.Member {
 }
 
 // handleRole implements ROLE, which clients use to verify the master reported by a sentinel.
-func answerRole(c *connection, dst []byte, _ [][]byte) []byte {
+func handleRole(c *connection, dst []byte, _ [][]byte) []byte {
 	return commands.AppendTree(dst, c.client.version, []any{"master", c.backend.DefaultGroup.Status().Applied, []any{}})
 }

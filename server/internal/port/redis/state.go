@@ -10,12 +10,12 @@ import (
 const stateBytesMax = 1 << 10
 
 // changeState runs a command that was declared with server.Connection.
-func (c *connection) changeState(spec *commands.Spec, words [][]byte) {
-	if !spec.Accepts(len(words)) {
+func (c *connection) changeState(spec *commands.Spec, argv [][]byte) {
+	if !spec.Accepts(len(argv)) {
 		c.refuse(spec.WrongArity())
 		return
 	}
-	call := commands.Words{Name: spec.Name, Args: words[spec.NameWords():], Setting: c.setting()}
+	call := commands.Words{Name: spec.Name, Args: argv[spec.NameWords():], Setting: c.setting()}
 	next, reply, err := spec.ChangeConnection(c.client.state, call, c.client.version)
 	if err == nil && len(next) > stateBytesMax {
 		err = fmt.Errorf("per-connection state exceeds the limit of %d bytes", stateBytesMax)

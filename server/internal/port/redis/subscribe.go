@@ -24,7 +24,7 @@ type subscriptions struct {
 	// reflect earlier pipelined writes.
 	unstarted []*channel
 
-	stream
+	pushState
 }
 
 type channel struct {
@@ -43,13 +43,13 @@ func (t builtinTable) addSubscribe(service commands.Table) {
 	}
 	for _, b := range []builtin{
 		{Spec: declare("subscribe", -2, "read [read ...]", "Subscribes to read commands: sends each result immediately and whenever it changes."),
-			answer: subscribe},
+			handle: handleSubscribe},
 		{Spec: declare("unsubscribe", -1, "[read ...]", "Stops watching the given reads, or all reads if none is given."),
-			answer: unsubscribe},
+			handle: handleUnsubscribe},
 		{Spec: declare("punsubscribe", -1, "[pattern ...]", "Has no effect: this service does not support patterns."),
-			answer: punsubscribe},
+			handle: handlePUnsubscribe},
 		{Spec: declare("sunsubscribe", -1, "[channel ...]", "Has no effect: this service does not support shard channels."),
-			answer: sunsubscribe},
+			handle: handleSUnsubscribe},
 	} {
 		t[b.Name] = &b
 	}
@@ -90,17 +90,17 @@ func (c *connection) isInSubscribedMode() bool {
 }
 
 // handleInSubscribedMode runs the commands that Redis allows in subscribed mode, and rejects the rest.
-func (c *connection) answerInSubscribedMode(words [][]byte) {
-	spec := c.backend.Commands.Find(words)
-	if b := c.builtins.find(words[0]); b != nil {
+func (c *connection) handleInSubscribedMode(argv [][]byte) {
+	spec := c.backend.Commands.Find(argv)
+	if b := c.builtins.find(argv[0]); b != nil {
 		switch spec = &b.Spec; b.Name {
 		case "subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe", "ping", "quit", "reset":
-			c.answerBuiltin(words)
+			c.handleBuiltin(argv)
 			return
 		}
 	}
 	if spec == nil {
-		c.refuseUnknown(words)
+		c.rejectUnknown(argv)
 		return
 	}
 	c.refuse(fmt.Sprintf("ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "+
@@ -108,9 +108,9 @@ func (c *connection) answerInSubscribedMode(words [][]byte) {
 }
 
 // handleSubscribe subscribes to all given channels or none.
-func subscribe(c *connection, dst []byte, words [][]byte) []byte {
-	channels := make([]*channel, len(words)-1)
-	for i, name := range words[1:] {
+func handleSubscribe(c *connection, dst []byte, argv [][]byte) []byte {
+	channels := make([]*channel, len(argv)-1)
+	for i, name := range argv[1:] {
 		var err error
 		if channels[i], err = c.parseChannel(name); err != nil {
 			return resp.AppendError(dst, fmt.Sprintf("%v (channel '%.*s'); nothing was subscribed", err, commands.EchoBytes, name))
@@ -127,23 +127,23 @@ func subscribe(c *connection, dst []byte, words [][]byte) []byte {
 
 // parseChannel parses a channel name as a read command with arguments. The error is in RESP form.
 func (c *connection) parseChannel(name []byte) (*channel, error) {
-	words, err := resp.SplitLine(name)
+	argv, err := resp.SplitLine(name)
 	if err != nil {
 		return nil, fmt.Errorf("ERR %w", err)
 	}
-	if len(words) == 0 {
+	if len(argv) == 0 {
 		return nil, errors.New("ERR the channel name must be a read command and its arguments")
 	}
-	spec := c.backend.Commands.Find(words)
+	spec := c.backend.Commands.Find(argv)
 	switch {
 	case spec == nil:
 		return nil, fmt.Errorf("ERR unknown read '%.*s': the channel name must be a read command and its arguments, quoted as one string",
-			commands.EchoBytes, words[0])
+			commands.EchoBytes, argv[0])
 	case spec.Kind != commands.Read:
 		return nil, fmt.Errorf("ERR '%s' is a write: only a read can be watched", spec.Name)
 	}
 	ch := &channel{name: string(name), declaration: spec.Declaration}
-	if ch.query, err = c.admit(spec, words); err != nil {
+	if ch.query, err = c.admit(spec, argv); err != nil {
 		return nil, err
 	}
 	if ch.group, err = c.groupFor(spec, ch.query); err != nil {
@@ -157,7 +157,7 @@ func (c *connection) parseChannel(name []byte) (*channel, error) {
 
 func (c *connection) addChannel(ch *channel) {
 	if c.subscriptions == nil {
-		c.subscriptions = &subscriptions{byName: map[string]*channel{}, byTag: map[uint64]*channel{}, stream: c.newStream()}
+		c.subscriptions = &subscriptions{byName: map[string]*channel{}, byTag: map[uint64]*channel{}, pushState: c.newPushState()}
 	}
 	s := c.subscriptions
 	s.lastTag++
@@ -166,9 +166,9 @@ func (c *connection) addChannel(ch *channel) {
 }
 
 // handleUnsubscribe also confirms channels that were not subscribed, like Redis.
-func unsubscribe(c *connection, dst []byte, words [][]byte) []byte {
+func handleUnsubscribe(c *connection, dst []byte, argv [][]byte) []byte {
 	var names []string
-	for _, name := range words[1:] {
+	for _, name := range argv[1:] {
 		names = append(names, string(name))
 	}
 	if len(names) == 0 && c.subscriptions == nil {
@@ -188,29 +188,29 @@ func unsubscribe(c *connection, dst []byte, words [][]byte) []byte {
 
 func (c *connection) removeChannel(ch *channel) {
 	s := c.subscriptions
-	s.outbox.Cancel(ch.tag)
+	s.watches.Cancel(ch.tag)
 	delete(s.byName, ch.name)
 	delete(s.byTag, ch.tag)
 	if s.count() == 0 {
-		c.endSubscriptions()
+		c.closeSubscriptions()
 	}
 }
 
-func (c *connection) endSubscriptions() {
+func (c *connection) closeSubscriptions() {
 	if c.subscriptions != nil {
-		c.subscriptions.outbox.Close()
+		c.subscriptions.watches.Close()
 		c.subscriptions = nil
 	}
 }
 
 // handlePUnsubscribe is a no-op for libraries that send PUNSUBSCRIBE before closing. Redis counts channels and patterns together.
-func punsubscribe(c *connection, dst []byte, words [][]byte) []byte {
-	return c.appendNoChange(dst, "punsubscribe", words[1:], c.subscriptions.count())
+func handlePUnsubscribe(c *connection, dst []byte, argv [][]byte) []byte {
+	return c.appendNoChange(dst, "punsubscribe", argv[1:], c.subscriptions.count())
 }
 
 // handleSUnsubscribe is the same for SUNSUBSCRIBE. Redis counts shard channels separately.
-func sunsubscribe(c *connection, dst []byte, words [][]byte) []byte {
-	return c.appendNoChange(dst, "sunsubscribe", words[1:], 0)
+func handleSUnsubscribe(c *connection, dst []byte, argv [][]byte) []byte {
+	return c.appendNoChange(dst, "sunsubscribe", argv[1:], 0)
 }
 
 // appendNoChange confirms an unsubscribe that had no effect, once per name, or once with a null name if there are none.

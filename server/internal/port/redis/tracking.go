@@ -50,8 +50,8 @@ func (c *connection) expect(command []byte, kind commands.Kind) {
 	}
 	interest := c.interest(kind)
 	if interest.TracksReads || t.isBroadcast {
-		if err := c.listener.join(c.client.group); err != nil {
-			c.distrustCache(err)
+		if err := c.listener.startProbe(c.client.group); err != nil {
+			c.invalidateCache(err)
 		}
 	}
 	if interest != (pubsub.Interest{}) {
@@ -60,12 +60,12 @@ func (c *connection) expect(command []byte, kind commands.Kind) {
 }
 
 // trackResult reports a completed command to the tracker.
-func (c *connection) noteAnswer(command []byte, kind commands.Kind, result node.Result, err error) {
+func (c *connection) trackResult(command []byte, kind commands.Kind, result node.Result, err error) {
 	t := c.tracking()
 	if t == nil || err != nil {
 		return
 	}
-	if t.tracker.Answered(command, result.Index); kind == commands.Write {
+	if t.tracker.Completed(command, result.Index); kind == commands.Write {
 		t.lastWrite = max(t.lastWrite, result.Index)
 	}
 }

@@ -34,7 +34,7 @@ func (e redisError) Error() string { return string(e) }
 const errSyntax = redisError("ERR syntax error")
 
 // handleTracking implements the tracking subcommands of CLIENT. ok is false for other subcommands.
-func (c *connection) answerTracking(dst []byte, name string, args [][]byte) (_ []byte, ok bool) {
+func (c *connection) handleTracking(dst []byte, name string, args [][]byte) (_ []byte, ok bool) {
 	var err error
 	switch {
 	case name == "tracking" && len(args) > 0:
@@ -101,8 +101,8 @@ func (c *connection) parseTracking(args [][]byte) (o trackingOptions, prefixes [
 	return o, prefixes, err
 }
 
-func (c *connection) parseRedirect(before int64, word []byte) (int64, error) {
-	id, err := strconv.ParseInt(string(word), 10, 64)
+func (c *connection) parseRedirect(before int64, arg []byte) (int64, error) {
+	id, err := strconv.ParseInt(string(arg), 10, 64)
 	switch {
 	case before != 0:
 		return 0, redisError("ERR A client can only redirect to a single other client")
@@ -117,8 +117,8 @@ func (c *connection) parseRedirect(before int64, word []byte) (int64, error) {
 // mayRedirectTo reports whether this client may redirect invalidations to another connection. Without the user check, any client
 // could flush another user's cache, or disconnect that user by overflowing the mailbox.
 func (c *connection) mayRedirectTo(id int64) bool {
-	target := c.roster.find(id)
-	return target != nil && c.mayReach(new(target.read())) && c.pubsub.HasMailbox(id)
+	target := c.clients.find(id)
+	return target != nil && c.mayAccess(new(target.read())) && c.pubsub.HasMailbox(id)
 }
 
 // check rejects options that conflict with each other or with the current mode.
@@ -172,7 +172,7 @@ func (c *connection) addPrefixes(prefixes []string) error {
 	if len(prefixes) == 0 && !slices.Contains(old, "") {
 		prefixes = []string{""}
 	}
-	err := c.listener.join(c.client.group)
+	err := c.listener.startProbe(c.client.group)
 	if err == nil {
 		err = tracker.AddPrefixes(prefixes)
 	}
@@ -204,20 +204,20 @@ func (c *connection) stopTracking() {
 	if t := c.tracking(); t != nil {
 		t.tracker.Close()
 		c.listener.tracking, c.client.caching = nil, notCaching
-		c.listener.leaveIfIdle()
+		c.listener.stopIdleProbes()
 	}
 }
 
 // setCaching implements CLIENT CACHING, which overrides the OPTIN or OPTOUT default for the next command.
-func (c *connection) setCaching(answer []byte) error {
+func (c *connection) setCaching(arg []byte) error {
 	switch t := c.tracking(); {
 	case t == nil:
 		return redisError("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
-	case is(answer, "yes") && !t.isOptIn:
+	case is(arg, "yes") && !t.isOptIn:
 		return redisError(notOptIn)
-	case is(answer, "no") && !t.isOptOut:
+	case is(arg, "no") && !t.isOptOut:
 		return redisError("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
-	case !is(answer, "yes") && !is(answer, "no"):
+	case !is(arg, "yes") && !is(arg, "no"):
 		return errSyntax
 	}
 	c.client.caching = cachingNext

@@ -133,7 +133,7 @@ func (c *connection) controlTransaction(b *builtin, words [][]byte) {
 		c.transaction.end(c)
 		c.reply(resp.AppendOK(nil))
 	case "quit", "reset":
-		c.reply(b.answer(c, nil, words))
+		c.reply(b.handle(c, nil, words))
 	case "multi":
 		c.refuse("ERR MULTI calls can not be nested")
 	case "watch":
@@ -175,7 +175,7 @@ func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err err
 			return q, fmt.Errorf("%s", problem)
 		}
 		c.transaction.selectedDatabase = database
-		b = &builtin{answer: func(c *connection, dst []byte, _ [][]byte) []byte { // the number may mean something else by then
+		b = &builtin{handle: func(c *connection, dst []byte, _ [][]byte) []byte { // the number may mean something else by then
 			c.client.database = database
 			return resp.AppendOK(dst)
 		}}
@@ -239,7 +239,7 @@ func watchCommand(c *connection, dst []byte, words [][]byte) []byte {
 	var v versions
 	var err error
 	if c.layout != nil && group == c.backend.DefaultGroup {
-		names, v, err = c.numberedVersions(names)
+		names, v, err = c.databaseVersions(names)
 	} else {
 		v, err = c.versions(names)
 	}
@@ -321,7 +321,7 @@ func (c *connection) exec() {
 		return
 	}
 	hidden := c.enclose(&all, t.parts)
-	c.start(all.Append(nil), commands.Write, replyForm{version: c.client.version, block: execBlock, parts: t.parts, hidden: hidden})
+	c.start(all.Append(nil), commands.Write, replyFormat{version: c.client.version, tx: explicitTx, parts: t.parts, hidden: hidden})
 	if hasOwn {
 		c.awaitReplies()
 	}
@@ -350,14 +350,14 @@ func (c *connection) enclose(all *block.Block, parts []blockPart) (count int) {
 }
 
 // appendBlock appends the reply to EXEC, or those to the commands that were held.
-func (c *connection) appendBlock(dst []byte, f *replyForm, answer []byte) []byte {
+func (c *connection) appendBlock(dst []byte, f *replyFormat, answer []byte) []byte {
 	answers, isApplied, err := block.ParseAnswers(answer)
 	switch {
 	case err != nil:
 		return commands.AppendError(dst, err)
 	case !isApplied:
 		return f.version.AppendNullArray(dst)
-	case f.block == execBlock:
+	case f.tx == explicitTx:
 		dst = resp.AppendArray(dst, len(f.parts))
 	}
 	return c.appendAnswers(dst, f.version, f.parts, answers[min(f.hidden, len(answers)):])
@@ -367,7 +367,7 @@ func (c *connection) appendBlock(dst []byte, f *replyForm, answer []byte) []byte
 func (c *connection) appendAnswers(dst []byte, v resp.Version, parts []blockPart, answers []block.Answer) []byte {
 	for _, part := range parts {
 		if part.builtin != nil {
-			dst = part.builtin.answer(c, dst, part.words)
+			dst = part.builtin.handle(c, dst, part.words)
 			continue
 		}
 		if len(answers) == 0 {
@@ -380,7 +380,7 @@ func (c *connection) appendAnswers(dst []byte, v resp.Version, parts []blockPart
 		case block.TooLarge:
 			dst = resp.AppendError(dst, answersTooLarge)
 		default:
-			form := replyForm{version: v, spec: part.spec, receivers: part.receivers}
+			form := replyFormat{version: v, spec: part.spec, receivers: part.receivers}
 			dst = form.append(dst, c, a.Bytes)
 		}
 		answers = answers[1:]

@@ -21,7 +21,7 @@ const clientCheckPeriod = 100 * time.Millisecond
 
 // waitContext returns the context for awaiting the calls in flight. A batch shares one timeout: once it has expired, the remaining
 // commands get only clientCheckPeriod.
-func (c *connection) beginWait() (ctx context.Context, end func()) {
+func (c *connection) waitContext() (ctx context.Context, end func()) {
 	ctx, cancel := c.timeout.Context(), context.CancelFunc(func() {})
 	if c.isLate {
 		ctx, cancel = context.WithTimeout(context.Background(), clientCheckPeriod)
@@ -47,11 +47,11 @@ func (c *connection) wait(ctx context.Context, i int) outcome {
 		return early
 	}
 	waiting := &p.calls[i]
-	var look <-chan time.Time
-	if p.kind != commands.Read { // a repeated read is harmless, and a client that has half-closed may still want the answer
-		look = c.clientCheck.C
+	var check <-chan time.Time
+	if p.kind != commands.Read { // a repeated read is harmless, and a client that has half-closed may still want the response
+		check = c.clientCheck.C
 	}
-	result, err := c.firstAttempt(ctx, waiting, look)
+	result, err := c.firstAttempt(ctx, waiting, check)
 	if isNotLeader(err) && p.kind == commands.Write && c.retryKeepsOrder(ctx, i) && c.isConnected() {
 		// The leader changed, and the command was certainly not applied.
 		result, err = c.proposeAgain(ctx, waiting.group, waiting.payload)
@@ -64,7 +64,7 @@ func (c *connection) wait(ctx context.Context, i int) outcome {
 		*readIndex = max(*readIndex, result.Index)
 	}
 	c.isLate = c.isLate || err != nil && ctx.Err() != nil // ctx may also expire while a slow client reads earlier replies
-	c.noteAnswer(waiting.payload, p.kind, result, err)
+	c.trackResult(waiting.payload, p.kind, result, err)
 	return outcome{result.Answer, err}
 }
 
@@ -75,11 +75,11 @@ type attempt struct {
 }
 
 // firstAttempt waits for a call, unless retryKeepsOrder has already done so.
-func (c *connection) firstAttempt(ctx context.Context, r *pendingReply, look <-chan time.Time) (node.Result, error) {
+func (c *connection) firstAttempt(ctx context.Context, r *pendingReply, check <-chan time.Time) (node.Result, error) {
 	if r.awaited != nil {
 		return r.awaited.result, r.awaited.err
 	}
-	return private.Of(r.call).WaitWhile(ctx, look, c.isConnected)
+	return private.Of(r.call).WaitWhile(ctx, check, c.isConnected)
 }
 
 // retryKeepsOrder reports whether the i-th write can be retried without being applied after a later write to the same group. Shards
@@ -112,8 +112,8 @@ func isNotLeader(err error) bool {
 
 // proposeAgain retries a proposal, and cancels it if the client disconnects.
 func (c *connection) proposeAgain(ctx context.Context, g *node.Group, command []byte) (node.Result, error) {
-	ctx, leave := context.WithCancel(ctx)
-	defer leave()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	go func() {
 		for {
 			select {
@@ -121,7 +121,7 @@ func (c *connection) proposeAgain(ctx context.Context, g *node.Group, command []
 				return
 			case <-c.clientCheck.C:
 				if !c.isConnected() {
-					leave()
+					cancel()
 				}
 			}
 		}

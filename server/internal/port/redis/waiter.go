@@ -21,29 +21,29 @@ import (
 const waiterCheckPeriod = time.Second
 
 var (
-	errLeft        = errors.New("the client closed its side of the connection") // never sent to the client
-	errUnheard     = errors.New("CLOSED closing the connection because its subscriptions would miss messages; not applied")
-	errHoldsMemory = errors.New("TOOLARGE the command blocked for too long while holding a large request or pipeline in memory; " +
+	errDisconnected   = errors.New("the client closed its side of the connection") // never sent to the client
+	errMissedMessages = errors.New("CLOSED closing the connection because its subscriptions would miss messages; not applied")
+	errHoldsMemory    = errors.New("TOOLARGE the command blocked for too long while holding a large request or pipeline in memory; " +
 		"not applied")
 )
 
 // handleBlocking runs a blocking command and appends its reply.
-func (c *connection) answerWaiting(spec *commands.Spec, command []byte) {
+func (c *connection) handleBlocking(spec *commands.Spec, command []byte) {
 	c.awaitReplies()
-	c.updateListing()
+	c.publishInfo()
 	if c.flush() != nil {
 		c.closing = true
 		return
 	}
-	var mustEnd <-chan time.Time
+	var memoryTimeout <-chan time.Time
 	if !c.in.Shrink() { // the command or the input after it holds memory that other clients need
-		mustEnd = time.After(c.backend.Config.Limits.RequestTimeout)
+		memoryTimeout = time.After(c.backend.Config.Limits.RequestTimeout)
 	}
-	present, stop := c.watchClient()
-	reply, err := c.tryUntilAnswered(present, spec, command, mustEnd)
+	connCtx, stop := c.detectDisconnect()
+	reply, err := c.retryWhileBlocked(connCtx, spec, command, memoryTimeout)
 	c.markUnblocked()
 	stop()
-	if err == errLeft { // libraries cancel by half-closing, and would report a reply as a failure
+	if err == errDisconnected { // libraries cancel by half-closing, and would report a reply as a failure
 		c.closing = true
 		return
 	}
@@ -52,18 +52,18 @@ func (c *connection) answerWaiting(spec *commands.Spec, command []byte) {
 	} else {
 		reply = commands.ForClient(reply)
 	}
-	c.closing = c.closing || err == errUnheard // later commands may depend on this one
+	c.closing = c.closing || err == errMissedMessages // later commands may depend on this one
 	c.reply(reply)
 }
 
 // retryWhileBlocked retries a command until it completes, times out or is interrupted. The error is in RESP form.
-func (c *connection) tryUntilAnswered(present context.Context, spec *commands.Spec, command []byte,
-	mustEnd <-chan time.Time) ([]byte, error) {
-	arrived, waiter := time.Now(), c.waiters.Arrive(c.client.group, command, spec.Kind)
+func (c *connection) retryWhileBlocked(connCtx context.Context, spec *commands.Spec, command []byte,
+	memoryTimeout <-chan time.Time) ([]byte, error) {
+	arrived, waiter := time.Now(), c.waiters.NewWaiter(c.client.group, command, spec.Kind)
 	defer waiter.Leave()
 	var deadline time.Time // zero if there is no timeout
 	for isFirst := true; ; isFirst = false {
-		result, err := c.attempt(present, spec, command)
+		result, err := c.attempt(connCtx, spec, command)
 		if err != nil || !commands.IsWait(result.Answer) {
 			return result.Answer, err
 		}
@@ -76,9 +76,9 @@ func (c *connection) tryUntilAnswered(present context.Context, spec *commands.Sp
 		}
 		if wait.Retry != nil {
 			command = wait.Retry
-			waiter.Become(command)
+			waiter.SetCommand(command)
 		}
-		if hasTurn, err := c.awaitTurn(present, spec, waiter.Wait(result.Index, wait.Keys), deadline, mustEnd); !hasTurn {
+		if retry, err := c.awaitRetry(connCtx, spec, waiter.Wait(result.Index, wait.Keys), deadline, memoryTimeout); !retry {
 			return wait.Final, err
 		}
 	}
@@ -86,75 +86,75 @@ func (c *connection) tryUntilAnswered(present context.Context, spec *commands.Sp
 
 // attempt runs the command once. The command's own timeout does not cancel an attempt, which may already have popped an element. A
 // disconnect cancels an attempt that has not reached the log.
-func (c *connection) attempt(present context.Context, spec *commands.Spec, command []byte) (node.Result, error) {
-	if err := c.checkWaiter(present, spec); err != nil {
+func (c *connection) attempt(connCtx context.Context, spec *commands.Spec, command []byte) (node.Result, error) {
+	if err := c.checkWaiter(connCtx, spec); err != nil {
 		return node.Result{}, err
 	}
 	timeout := clientport.ShortTimeout(&c.backend.Config.Limits)
-	if c.isLate { // as in beginWait
+	if c.isLate { // as in waitContext
 		timeout = clientCheckPeriod
 	}
-	ctx, cancel := context.WithTimeout(present, timeout)
+	ctx, cancel := context.WithTimeout(connCtx, timeout)
 	defer cancel()
 	c.expect(command, spec.Kind)
 	result, err := c.backend.Execute(ctx, c.client.group, command, spec)
-	c.noteAnswer(command, spec.Kind, result, err)
+	c.trackResult(command, spec.Kind, result, err)
 	c.settle(ctx)
 	if c.isLate = err != nil && ctx.Err() != nil; err == nil {
 		return result, nil
 	}
-	if present.Err() != nil {
-		return result, errLeft
+	if connCtx.Err() != nil {
+		return result, errDisconnected
 	}
 	return result, c.failure(err, spec)
 }
 
 // awaitRetry blocks until the next attempt is due. It returns false and no error on timeout.
-func (c *connection) awaitTurn(present context.Context, spec *commands.Spec, turn <-chan error, deadline time.Time,
-	mustEnd <-chan time.Time) (bool, error) {
-	var timeIsUp <-chan time.Time
+func (c *connection) awaitRetry(connCtx context.Context, spec *commands.Spec, ready <-chan error, deadline time.Time,
+	memoryTimeout <-chan time.Time) (bool, error) {
+	var timeout <-chan time.Time
 	if !deadline.IsZero() {
-		timeIsUp = time.After(time.Until(deadline))
+		timeout = time.After(time.Until(deadline))
 	}
 	check := time.NewTicker(waiterCheckPeriod)
 	defer check.Stop()
 	unblocked := c.markBlocked()
 	for {
-		probe, mail := c.listener.signals()
+		probe, messages := c.listener.signals()
 		select {
 		case <-probe:
-		case <-mail:
-		case err := <-turn:
+		case <-messages:
+		case err := <-ready:
 			if err != nil {
 				return false, c.failure(err, spec)
 			}
 			return true, nil
-		case <-timeIsUp:
+		case <-timeout:
 			return false, nil
 		case err := <-unblocked:
 			return false, err
-		case <-mustEnd:
+		case <-memoryTimeout:
 			return false, errHoldsMemory
 		case <-c.port.Stopping():
 			return false, c.failure(node.ErrClosed, spec)
-		case <-present.Done():
-			return false, errLeft
+		case <-connCtx.Done():
+			return false, errDisconnected
 		case <-check.C:
-			if err := c.checkWaiter(present, spec); err != nil {
+			if err := c.checkWaiter(connCtx, spec); err != nil {
 				return false, err
 			}
 		}
 		if c.listener != nil && !c.pushDuringWait() {
-			return false, errUnheard
+			return false, errMissedMessages
 		}
 	}
 }
 
 // checkWaiter returns a RESP error if the client has disconnected or lost permission to run the command.
-func (c *connection) checkWaiter(present context.Context, spec *commands.Spec) error {
+func (c *connection) checkWaiter(connCtx context.Context, spec *commands.Spec) error {
 	switch {
-	case present.Err() != nil || !c.isConnected():
-		return errLeft
+	case connCtx.Err() != nil || !c.isConnected():
+		return errDisconnected
 	case c.isAnonymous():
 		return auth.ErrNoAuth
 	}
@@ -170,26 +170,26 @@ func (c *connection) failure(err error, spec *commands.Spec) error {
 // detectDisconnect reads ahead in a goroutine, and cancels the returned context when the input is closed. It stops reading before
 // the buffer would count against the budget. It invalidates the current command's arguments, and the caller must not use c.in until
 // stop returns.
-func (c *connection) watchClient() (present context.Context, stop func()) {
-	present, leave := context.WithCancel(context.Background())
+func (c *connection) detectDisconnect() (connCtx context.Context, stop func()) {
+	connCtx, cancel := context.WithCancel(context.Background())
 	// An error in setting a deadline means that the connection is closed, which the next read reports too.
 	c.hasDeadline = false
 	_ = c.port.ReadUntil(c.conn, time.Time{})
-	ended := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(done)
 		var err error
 		for err == nil && !c.in.IsLarge() {
 			err = c.in.Fill(c.conn)
 		}
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-			leave()
+			cancel()
 		}
 	}()
-	return present, func() {
+	return connCtx, func() {
 		_ = c.conn.SetReadDeadline(time.Now())
-		<-ended
+		<-done
 		_ = c.port.ReadUntil(c.conn, time.Time{})
-		leave()
+		cancel()
 	}
 }

@@ -29,9 +29,9 @@ type Guard struct {
 	token   string // authenticates this node to other admin ports; may be empty
 
 	cancel context.CancelFunc
-	ended  sync.WaitGroup
+	wg     sync.WaitGroup
 
-	logged   atomic.Int64 // time of the last logged denial, in Unix nanoseconds
+	loggedAt atomic.Int64 // time of the last logged denial, in Unix nanoseconds
 	unlogged atomic.Int64 // denials since then
 }
 
@@ -65,7 +65,7 @@ func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Guard, error) 
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	g := &Guard{users: users, logger: logger, metrics: m, token: token, cancel: cancel}
-	g.ended.Go(func() { users.Run(ctx) })
+	g.wg.Go(func() { users.Run(ctx) })
 	return g, nil
 }
 
@@ -73,7 +73,7 @@ func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Guard, error) 
 func (g *Guard) Close() {
 	if g != nil {
 		g.cancel()
-		g.ended.Wait()
+		g.wg.Wait()
 	}
 }
 
@@ -81,16 +81,16 @@ func (g *Guard) Close() {
 func (g *Guard) HasStaleUsers() bool { return g != nil && g.users.IsStale() }
 
 // Role returns the current role of a grant's user.
-func (g *Guard) Role(shown *access.Grant) access.Role {
+func (g *Guard) Role(grant *access.Grant) access.Role {
 	if g == nil {
 		return access.Admin
 	}
-	return g.users.Role(shown)
+	return g.users.Role(grant)
 }
 
 // Password checks a password. It fails with ErrWrongPassword or ErrBusy.
-func (g *Guard) Password(ctx context.Context, port string, from net.Addr, name, text string) (access.Grant, error) {
-	grant, err := g.users.Password(ctx, from.String(), name, text)
+func (g *Guard) Password(ctx context.Context, port string, from net.Addr, name, password string) (access.Grant, error) {
+	grant, err := g.users.Password(ctx, from.String(), name, password)
 	switch {
 	case errors.Is(err, access.ErrBusy):
 		g.Deny(port, from, "", metrics.DeniedBusy)
@@ -103,23 +103,23 @@ func (g *Guard) Password(ctx context.Context, port string, from net.Addr, name, 
 }
 
 // Permit returns an error in RESP form if an authenticated client's role does not allow a command.
-func (g *Guard) Permit(port string, from net.Addr, shown *access.Grant, kind commands.Kind, command string) error {
-	if kind == commands.Read || g.Role(shown) >= access.Write {
+func (g *Guard) Permit(port string, from net.Addr, grant *access.Grant, kind commands.Kind, command string) error {
+	if kind == commands.Read || g.Role(grant) >= access.Write {
 		return nil
 	}
-	g.Deny(port, from, shown.User(), metrics.DeniedRole)
-	return fmt.Errorf("NOPERM User %s has no permissions to run the '%s' command", shown.User(), command)
+	g.Deny(port, from, grant.User(), metrics.DeniedRole)
+	return fmt.Errorf("NOPERM User %s has no permissions to run the '%s' command", grant.User(), command)
 }
 
 // Deny counts a denied request, and logs at most one per second. Pass user only if that user exists, because an unknown name may be
 // a mistyped password.
-func (g *Guard) Deny(port string, from net.Addr, user string, why metrics.Denial) {
-	g.metrics.CountDenied(port, why)
-	now, last := time.Now().UnixNano(), g.logged.Load()
-	if now-last < int64(time.Second) || !g.logged.CompareAndSwap(last, now) {
+func (g *Guard) Deny(port string, from net.Addr, user string, reason metrics.Denial) {
+	g.metrics.CountDenied(port, reason)
+	now, last := time.Now().UnixNano(), g.loggedAt.Load()
+	if now-last < int64(time.Second) || !g.loggedAt.CompareAndSwap(last, now) {
 		g.unlogged.Add(1)
 		return
 	}
-	g.logger.Warn("access refused", "port", port, "from", from, "user", user, "reason", string(why),
+	g.logger.Warn("access refused", "port", port, "from", from, "user", user, "reason", string(reason),
 		"not_logged", g.unlogged.Swap(0))
 }

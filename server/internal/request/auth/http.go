@@ -37,8 +37,8 @@ type Rules struct {
 	Revokes bool
 }
 
-// passwordTime is how long a request waits for its password to be checked.
-const passwordTime = 2500 * time.Millisecond
+// passwordTimeout is how long a request waits for its password to be checked.
+const passwordTimeout = 2500 * time.Millisecond
 
 // HTTP wraps next with authentication and authorization.
 func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
@@ -51,7 +51,7 @@ func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		grant, err := g.identify(&a, r)
+		grant, err := g.authenticate(&a, r)
 		if err != nil {
 			status := http.StatusUnauthorized
 			if err == ErrBusy {
@@ -119,7 +119,7 @@ func Challenge(w http.ResponseWriter) {
 }
 
 // authenticate checks a request's credentials. The error is safe to return to the client.
-func (g *Guard) identify(a *Rules, r *http.Request) (grant access.Grant, err error) {
+func (g *Guard) authenticate(a *Rules, r *http.Request) (grant access.Grant, err error) {
 	port, from := a.Port, httpAddr(r.RemoteAddr)
 	if name, password, ok := r.BasicAuth(); ok {
 		if grant, ok = g.users.Known(name, password); ok {
@@ -134,7 +134,7 @@ func (g *Guard) identify(a *Rules, r *http.Request) (grant access.Grant, err err
 				return grant, ErrBusy
 			}
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), passwordTime)
+		ctx, cancel := context.WithTimeout(r.Context(), passwordTimeout)
 		defer cancel()
 		return g.Password(ctx, port, from, name, password)
 	}
@@ -155,12 +155,12 @@ func (g *Guard) CanSign() bool { return g == nil || g.token != "" }
 
 // Sign adds credentials to a request for another node. It uses this node's token if there is one, and otherwise the credentials of
 // original, which may be nil. All nodes have the same users.
-func (g *Guard) Sign(request, of *http.Request) {
+func (g *Guard) Sign(request, original *http.Request) {
 	switch {
 	case g == nil:
 	case g.token != "":
 		request.Header.Set("Authorization", "Bearer "+g.token)
-	case of != nil:
-		request.Header.Set("Authorization", of.Header.Get("Authorization"))
+	case original != nil:
+		request.Header.Set("Authorization", original.Header.Get("Authorization"))
 	}
 }

@@ -79,8 +79,8 @@ func (s *TLS) Configure(o *node.Options) {
 	}
 }
 
-// toNode returns the configuration for a connection to a port of another node.
-func (s *TLS) toNode(id uint64) *tls.Config {
+// configForNode returns the configuration for a connection to a port of another node.
+func (s *TLS) configForNode(id uint64) *tls.Config {
 	c := s.Keeper.Config().Clone()
 	roots := c.RootCAs
 	c.InsecureSkipVerify = true // VerifyConnection checks the node ID instead of the host name
@@ -97,7 +97,7 @@ func (s *TLS) OperatorsNeedTLS() bool { return s.Operators != TLSOff && s.Operat
 func (s *TLS) ToAdmin(id uint64, address string) (url string, _ http.RoundTripper) {
 	scheme, config := "http", (*tls.Config)(nil)
 	if s.OperatorsNeedTLS() {
-		scheme, config = "https", s.toNode(id)
+		scheme, config = "https", s.configForNode(id)
 	}
 	return dial.URL(scheme, address), &http.Transport{DisableKeepAlives: true, DialContext: s.dialer.DialContext,
 		DialTLSContext: overview.DialTLS(s.dialer, config)}
@@ -132,5 +132,5 @@ func (s *TLS) DialClient(ctx context.Context, id uint64, address string) (net.Co
 	if s.Clients == TLSOff || s.Clients == TLSOptional {
 		return s.dialer.DialContext(ctx, "tcp", address)
 	}
-	return dial.TLS(ctx, s.dialer, address, s.toNode(id))
+	return dial.TLS(ctx, s.dialer, address, s.configForNode(id))
 }

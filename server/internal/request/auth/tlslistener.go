@@ -11,13 +11,13 @@ import (
 )
 
 // Listener wraps the listener of an HTTP port with TLS according to mode.
-func (s *TLS) Listener(l net.Listener, demand string) net.Listener {
-	if demand == TLSOff {
+func (s *TLS) Listener(l net.Listener, mode string) net.Listener {
+	if mode == TLSOff {
 		return l
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-			if demand != TLSMutual {
+			if mode != TLSMutual {
 				return s.Keeper.Config(), nil
 			}
 			c := s.Keeper.Config().Clone()
@@ -25,7 +25,7 @@ func (s *TLS) Listener(l net.Listener, demand string) net.Listener {
 			c.SessionTicketsDisabled = true
 			return c, nil
 		}}
-	if demand == TLSOptional {
+	if mode == TLSOptional {
 		return &optionalListener{l, config}
 	}
 	return tls.NewListener(l, config)
@@ -64,10 +64,10 @@ func (l *optionalListener) Accept() (net.Conn, error) {
 // optionalConn detects from the first byte whether the client uses TLS.
 type optionalConn struct {
 	net.Conn
-	config *tls.Config
-	once   sync.Once
-	over   net.Conn // Conn, or a TLS connection over it; set by detect
-	err    error   
+	config   *tls.Config
+	once     sync.Once
+	detected net.Conn // Conn, or a TLS connection over it; set by detect
+	err      error
 }
 
 func (c *optionalConn) detect() {
@@ -75,9 +75,9 @@ func (c *optionalConn) detect() {
 	if _, c.err = io.ReadFull(c.Conn, first); c.err != nil {
 		return
 	}
-	c.over = certs.Unread(c.Conn, first)
+	c.detected = certs.Unread(c.Conn, first)
 	if first[0] == certs.RecordStart {
-		c.over = tls.Server(c.over, c.config)
+		c.detected = tls.Server(c.detected, c.config)
 	}
 }
 
@@ -85,14 +85,14 @@ func (c *optionalConn) Read(b []byte) (int, error) {
 	if c.once.Do(c.detect); c.err != nil {
 		return 0, c.err
 	}
-	return c.over.Read(b)
+	return c.detected.Read(b)
 }
 
 func (c *optionalConn) Write(b []byte) (int, error) {
 	if c.once.Do(c.detect); c.err != nil {
 		return 0, c.err
 	}
-	return c.over.Write(b)
+	return c.detected.Write(b)
 }
 
 // NetConn returns the underlying connection.

@@ -16,7 +16,7 @@ import (
 type commandMetrics struct {
 	seconds *prometheus.HistogramVec
 	errors  *prometheus.CounterVec
-	of      map[string]*atomic.Pointer[commandSeries]
+	byName  map[string]*atomic.Pointer[commandSeries]
 }
 
 // commandSeries caches the series of one command, so that observing it needs no label lookup.
@@ -38,12 +38,12 @@ func newCommandMetrics(table commands.Table) commandMetrics {
 		Name: "connect_service_command_errors_total",
 		Help: "Commands that ended with an error, by command name and outcome. Errors returned by the service have the outcome applied.",
 	}, []string{"command", "outcome"})
-	t := commandMetrics{seconds: seconds, errors: errors, of: make(map[string]*atomic.Pointer[commandSeries], len(table))}
+	t := commandMetrics{seconds: seconds, errors: errors, byName: make(map[string]*atomic.Pointer[commandSeries], len(table))}
 	for name := range table {
-		t.of[name] = new(atomic.Pointer[commandSeries])
+		t.byName[name] = new(atomic.Pointer[commandSeries])
 	}
-	if t.of[transactionLabel] == nil {
-		t.of[transactionLabel] = new(atomic.Pointer[commandSeries])
+	if t.byName[transactionLabel] == nil {
+		t.byName[transactionLabel] = new(atomic.Pointer[commandSeries])
 	}
 	return t
 }
@@ -54,7 +54,7 @@ func (t *commandMetrics) observe(spec *commands.Spec, outcome node.Outcome, resp
 	if spec != nil {
 		name = spec.Name
 	}
-	cached := t.of[name]
+	cached := t.byName[name]
 	if cached == nil {
 		return
 	}

@@ -19,6 +19,6 @@ const (
 )
 
 // CountDenied counts a request that failed authentication or authorization.
-func (m *Metrics) CountDenied(port string, why Denial) {
-	m.denied.WithLabelValues(port, string(why)).Inc()
+func (m *Metrics) CountDenied(port string, reason Denial) {
+	m.denied.WithLabelValues(port, string(reason)).Inc()
 }

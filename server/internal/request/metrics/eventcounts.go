@@ -9,14 +9,14 @@ import (
 )
 
 // eventBuffer is the capacity of the event queue. Events that overflow it are counted as missed.
-const eventsBuffered = 1024
+const eventBuffer = 1024
 
 // eventCounts counts node events, and records the snapshot pauses that they report.
 type eventCounts struct {
 	byKind *prometheus.CounterVec
 	missed prometheus.Counter
 	pauses prometheus.Histogram
-	ended  sync.WaitGroup
+	wg     sync.WaitGroup
 }
 
 // eventKinds returns the kinds whose counters are initialized to 0. Otherwise an alert on increase() would miss the first event.
@@ -52,8 +52,8 @@ func newEventCounts() *eventCounts {
 // CountEvents counts the events of a node until it closes.
 func (m *Metrics) CountEvents(n *node.Node) {
 	c := m.events
-	events := n.Subscribe(eventsBuffered)
-	c.ended.Go(func() {
+	events := n.Subscribe(eventBuffer)
+	c.wg.Go(func() {
 		for e := range events.C {
 			c.count(&e)
 		}
@@ -61,7 +61,7 @@ func (m *Metrics) CountEvents(n *node.Node) {
 }
 
 // WaitForEvents blocks until the node is closed and its last event is counted.
-func (m *Metrics) WaitForEvents() { m.events.ended.Wait() }
+func (m *Metrics) WaitForEvents() { m.events.wg.Wait() }
 
 func (c *eventCounts) count(e *node.Event) {
 	c.byKind.WithLabelValues(string(e.Kind)).Inc()

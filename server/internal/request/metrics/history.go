@@ -12,14 +12,14 @@ import (
 
 const (
 	SamplePeriod  = 5 * time.Second
-	pointsKept    = 120 // 10 minutes
+	maxPoints     = 120 // 10 minutes
 	minuteSamples = int(time.Minute / SamplePeriod)
 )
 
 // History records recent rates and latencies. It is not safe for concurrent use.
 type History struct {
 	source prometheus.Gatherer
-	syncs  func() (count uint64, took time.Duration) // WAL fsync totals
+	fsyncs func() (count uint64, took time.Duration) // WAL fsync totals
 	last   []counters                                // samples from the last minute, oldest first
 	points []point
 }
@@ -28,8 +28,8 @@ type counters struct {
 	at        time.Time
 	counts    map[string]float64
 	latencies map[string]histogram // by command kind or write stage
-	syncs     uint64
-	syncTime  time.Duration
+	fsyncs    uint64
+	fsyncTime time.Duration
 }
 
 // histogram holds cumulative bucket counts.
@@ -40,16 +40,16 @@ type histogram struct {
 
 // point holds the rates and latencies of one sample period.
 type point struct {
-	writes, reads, failed, writeP50, writeP99, readP50, readP99, sync, answers float64
+	writes, reads, failed, writeP50, writeP99, readP50, readP99, fsync, responses float64
 }
 
 const unknown = -1
 
 // NewHistory returns a history of these metrics and of WAL fsyncs.
-func (m *Metrics) NewHistory(syncs func() (uint64, time.Duration)) *History {
+func (m *Metrics) NewHistory(fsyncs func() (uint64, time.Duration)) *History {
 	own := prometheus.NewRegistry()
 	own.MustRegister(m.own...)
-	return &History{source: own, syncs: syncs}
+	return &History{source: own, fsyncs: fsyncs}
 }
 
 // Sample reads the counters. Call it once per SamplePeriod.
@@ -58,19 +58,19 @@ func (f *History) Sample(now time.Time) {
 	if len(f.last) > 0 {
 		before := f.last[len(f.last)-1]
 		// Fill in the periods missed while the process was suspended or starved of CPU.
-		for missed := min(int(now.Sub(before.at)/SamplePeriod)-1, pointsKept); missed > 0; missed-- {
+		for missed := min(int(now.Sub(before.at)/SamplePeriod)-1, maxPoints); missed > 0; missed-- {
 			f.points = append(f.points, point{unknown, unknown, unknown, unknown, unknown, unknown, unknown, unknown, unknown})
 		}
 		f.points = append(f.points, s.since(&before))
 	}
 	f.last = append(f.last, s)
 	f.last = f.last[max(0, len(f.last)-minuteSamples-1):]
-	f.points = f.points[max(0, len(f.points)-pointsKept):]
+	f.points = f.points[max(0, len(f.points)-maxPoints):]
 }
 
 func (f *History) read(now time.Time) counters {
 	s := counters{at: now, counts: map[string]float64{}, latencies: map[string]histogram{}}
-	s.syncs, s.syncTime = f.syncs()
+	s.fsyncs, s.fsyncTime = f.fsyncs()
 	families, _ := f.source.Gather() // partial results are acceptable
 	for _, family := range families {
 		for _, m := range family.GetMetric() {
@@ -81,8 +81,8 @@ func (f *History) read(now time.Time) counters {
 			switch family.GetName() {
 			case "connect_commands_total": // the labels are the kind and the outcome
 				s.counts[label] = m.GetCounter().GetValue()
-			case answersSent:
-				s.counts[answersSent] = m.GetCounter().GetValue()
+			case responsesSent:
+				s.counts[responsesSent] = m.GetCounter().GetValue()
 			case "connect_command_seconds", "connect_write_stage_seconds":
 				var h histogram
 				for _, b := range m.GetHistogram().GetBucket() {
@@ -111,22 +111,22 @@ func (s *counters) since(before *counters) point {
 	}
 	took := func(label string, q float64) float64 { return s.latencies[label].quantile(before.latencies[label], q) }
 	p := point{
-		writes:   rate("writeapplied"),
-		reads:    rate("readapplied"),
-		failed:   rate("writenot_applied", "writeunknown", "readnot_applied", "readunknown"),
-		answers:  rate(answersSent),
-		writeP50: took("write", 0.5), writeP99: took("write", 0.99),
+		writes:    rate("writeapplied"),
+		reads:     rate("readapplied"),
+		failed:    rate("writenot_applied", "writeunknown", "readnot_applied", "readunknown"),
+		responses: rate(responsesSent),
+		writeP50:  took("write", 0.5), writeP99: took("write", 0.99),
 		readP50: took("read", 0.5), readP99: took("read", 0.99),
-		sync: unknown,
+		fsync: unknown,
 	}
-	if n := s.syncs - before.syncs; n > 0 {
-		p.sync = rounded((s.syncTime - before.syncTime).Seconds() / float64(n))
+	if n := s.fsyncs - before.fsyncs; n > 0 {
+		p.fsync = rounded((s.fsyncTime - before.fsyncTime).Seconds() / float64(n))
 	}
 	return p
 }
 
 // quantile estimates a quantile of the values that were counted since before.
-func (h histogram) quantile(before histogram, part float64) float64 {
+func (h histogram) quantile(before histogram, q float64) float64 {
 	count := func(i int) float64 {
 		if i < 0 {
 			return 0
@@ -141,15 +141,15 @@ func (h histogram) quantile(before histogram, part float64) float64 {
 	if last < 0 || count(last) == 0 {
 		return unknown
 	}
-	wanted, i := part*count(last), 0
-	for count(i) < wanted {
+	rank, i := q*count(last), 0
+	for count(i) < rank {
 		i++
 	}
 	lower := 0.0
 	if i > 0 {
 		lower = h.bounds[i-1]
 	}
-	return rounded(lower + (h.bounds[i]-lower)*(wanted-count(i-1))/(count(i)-count(i-1)))
+	return rounded(lower + (h.bounds[i]-lower)*(rank-count(i-1))/(count(i)-count(i-1)))
 }
 
 // rounded rounds to three significant digits, because the status page fetches hundreds of values.
@@ -163,10 +163,10 @@ func rounded(v float64) float64 {
 
 // Figures returns the history as one time series per metric.
 func (f *History) Figures() admin.Figures {
-	column := func(of func(p *point) float64) []float64 {
+	column := func(field func(p *point) float64) []float64 {
 		list := make([]float64, len(f.points))
 		for i := range f.points {
-			list[i] = of(&f.points[i])
+			list[i] = field(&f.points[i])
 		}
 		return list
 	}
@@ -179,8 +179,8 @@ func (f *History) Figures() admin.Figures {
 		WriteP99:      column(func(p *point) float64 { return p.writeP99 }),
 		ReadP50:       column(func(p *point) float64 { return p.readP50 }),
 		ReadP99:       column(func(p *point) float64 { return p.readP99 }),
-		Sync:          column(func(p *point) float64 { return p.sync }),
-		Answers:       column(func(p *point) float64 { return p.answers }),
+		Sync:          column(func(p *point) float64 { return p.fsync }),
+		Answers:       column(func(p *point) float64 { return p.responses }),
 	}
 }
 

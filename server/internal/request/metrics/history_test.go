@@ -54,11 +54,11 @@ func TestFigures(t *testing.T) {
 			t.Errorf("the %s of writes is %v s, want about %v", name, is[0], is[1])
 		}
 	}
-	for range 2 * pointsKept {
+	for range 2 * maxPoints {
 		now = now.Add(SamplePeriod)
 		f.Sample(now)
 	}
-	if n := len(f.Figures().Writes); n != pointsKept || len(f.last) != minuteSamples+1 {
+	if n := len(f.Figures().Writes); n != maxPoints || len(f.last) != minuteSamples+1 {
 		t.Errorf("%d points and %d samples are kept", n, len(f.last))
 	}
 }

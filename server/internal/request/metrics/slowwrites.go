@@ -12,7 +12,7 @@ import (
 type SlowWrites struct {
 	logger  *slog.Logger
 	limit   time.Duration // 0 disables logging
-	begun   time.Time     // base for monotonic timestamps
+	start   time.Time     // base for monotonic timestamps
 	last    atomic.Int64  // time of the last log line relative to start, or 0
 	skipped atomic.Int64  // slow writes since then
 }
@@ -21,11 +21,11 @@ const slowWritePeriod = time.Second
 
 // NewSlowWrites returns a logger for writes that take at least limit. A limit of 0 disables it.
 func NewSlowWrites(logger *slog.Logger, limit time.Duration) *SlowWrites {
-	return &SlowWrites{logger: logger, limit: limit, begun: time.Now()}
+	return &SlowWrites{logger: logger, limit: limit, start: time.Now()}
 }
 
 // logStages logs a slow write on the leader, with the duration of each stage.
-func (s *SlowWrites) logLed(t *node.WriteTimes) {
+func (s *SlowWrites) logStages(t *node.WriteTimes) {
 	if took := t.Total(); s.shouldLog(took) {
 		s.logger.Warn("slow write", "group", t.Group, "index", t.Index, "took", took, "queue", t.Queue, "log", t.Log,
 			"replicate", t.Replicate, "apply", t.Apply, "not_logged", s.skipped.Swap(0))
@@ -48,7 +48,7 @@ func (s *SlowWrites) shouldLog(took time.Duration) bool {
 	if !s.IsSlow(took) {
 		return false
 	}
-	now, last := int64(time.Since(s.begun))+1, s.last.Load()
+	now, last := int64(time.Since(s.start))+1, s.last.Load()
 	if (last == 0 || now-last >= int64(slowWritePeriod)) && s.last.CompareAndSwap(last, now) {
 		return true
 	}

@@ -14,7 +14,7 @@ import (
 func TestOneSlowWriteInASecondIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
-		s := SlowWrites{logger: slog.New(slog.NewTextHandler(&out, nil)), limit: time.Second, begun: time.Now()}
+		s := SlowWrites{logger: slog.New(slog.NewTextHandler(&out, nil)), limit: time.Second, start: time.Now()}
 		slow := node.WriteTimes{Group: 7, Index: 904, Queue: time.Millisecond, Log: 2 * time.Second,
 			Replicate: 3 * time.Millisecond, Apply: time.Millisecond}
 		logs := func(what, want string) {
@@ -24,11 +24,11 @@ func TestOneSlowWriteInASecondIsLogged(t *testing.T) {
 				t.Errorf("%s: logged %q, want %q", what, got, want)
 			}
 		}
-		s.logLed(&node.WriteTimes{Group: 7, Index: 903, Log: 999 * time.Millisecond})
+		s.logStages(&node.WriteTimes{Group: 7, Index: 903, Log: 999 * time.Millisecond})
 		logs("a quick write", "")
-		s.logLed(&slow)
+		s.logStages(&slow)
 		logs("a slow one", "WARN msg=\"slow write\" group=7 index=904 took=2.005s queue=1ms log=2s replicate=3ms apply=1ms not_logged=0\n")
-		s.logLed(&slow)
+		s.logStages(&slow)
 		s.LogForwarded(7, 2, time.Minute, nil)
 		logs("two more at once", "")
 		time.Sleep(time.Second)

@@ -10,8 +10,8 @@ import (
 
 // writeStages measures the latency of each write stage. It aggregates all groups to bound cardinality.
 type writeStages struct {
-	all                                    *prometheus.HistogramVec
-	queue, log, replicate, apply, answered prometheus.Observer
+	all                                   *prometheus.HistogramVec
+	queue, log, replicate, apply, respond prometheus.Observer
 }
 
 func newWriteStages() writeStages {
@@ -22,8 +22,8 @@ func newWriteStages() writeStages {
 
 		Buckets: prometheus.ExponentialBuckets(10e-6, 2, 22), // 10 microseconds to 21 seconds
 	}, []string{"stage"})
-	of := func(stage string) prometheus.Observer { return all.WithLabelValues(stage) }
-	return writeStages{all, of("queue"), of("log"), of("replicate"), of("apply"), of("answer")}
+	observer := func(stage string) prometheus.Observer { return all.WithLabelValues(stage) }
+	return writeStages{all, observer("queue"), observer("log"), observer("replicate"), observer("apply"), observer("answer")}
 }
 
 type writeObserver struct {
@@ -37,7 +37,7 @@ func (m *Metrics) Observer(slow *SlowWrites) node.Observer { return writeObserve
 // Written is called for each log entry that contains commands.
 func (o writeObserver) Written(t node.WriteTimes) {
 	o.count(&t)
-	o.slow.logLed(&t)
+	o.slow.logStages(&t)
 }
 
 func (s *writeStages) count(t *node.WriteTimes) {
@@ -48,4 +48,4 @@ func (s *writeStages) count(t *node.WriteTimes) {
 }
 
 // Answered records the response latency of a sampled client command.
-func (s *writeStages) Answered(took time.Duration) { s.answered.Observe(took.Seconds()) }
+func (s *writeStages) Answered(took time.Duration) { s.respond.Observe(took.Seconds()) }

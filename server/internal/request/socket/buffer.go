@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	firstBytes = 512     
-	LargeBytes = 64 << 10 // larger buffers count against the budget, and shrink when empty
+	initialBytes = 512
+	LargeBytes   = 64 << 10 // larger buffers count against the budget, and shrink when empty
 )
 
 // Buffer holds unconsumed client input. It grows only when full, so it is at most twice the size of the data actually received for
@@ -22,7 +22,7 @@ type Buffer struct {
 
 // NewBuffer returns a small, empty buffer.
 func NewBuffer(budget *Budget) *Buffer {
-	return &Buffer{b: make([]byte, firstBytes), budget: budget}
+	return &Buffer{b: make([]byte, initialBytes), budget: budget}
 }
 
 // Release returns the memory to the budget. The buffer must not be used afterwards.
@@ -51,7 +51,7 @@ func (in *Buffer) IsLarge() bool {
 func (in *Buffer) Shrink() bool {
 	if rest := in.Unread(); in.reserved > 0 && len(rest) <= LargeBytes {
 		in.Release()
-		size := firstBytes
+		size := initialBytes
 		for size < len(rest) { // ensureSpace expects a power of two
 			size *= 2
 		}
@@ -66,7 +66,7 @@ var ErrNoMemory = errors.New("OVERLOADED too many large commands are arriving; n
 
 // Fill reads once from r, blocking until at least one byte arrives. If it returns ErrNoMemory, it has read nothing.
 func (in *Buffer) Fill(r io.Reader) error {
-	if !in.makeRoom() {
+	if !in.ensureSpace() {
 		return ErrNoMemory
 	}
 	n, err := r.Read(in.b[in.end:])
@@ -81,7 +81,7 @@ func (in *Buffer) Fill(r io.Reader) error {
 }
 
 // ensureSpace compacts or grows the buffer if it is full. It returns false if the budget is exhausted.
-func (in *Buffer) makeRoom() bool {
+func (in *Buffer) ensureSpace() bool {
 	if in.start == in.end {
 		in.reset()
 		return true
@@ -112,7 +112,7 @@ func (in *Buffer) reset() {
 	in.start, in.end = 0, 0
 	if len(in.b) > LargeBytes {
 		in.Release()
-		in.b = make([]byte, firstBytes)
+		in.b = make([]byte, initialBytes)
 	} else if wasFull && len(in.b) < LargeBytes {
 		in.b = make([]byte, 2*len(in.b)) // the last read filled the buffer
 	}

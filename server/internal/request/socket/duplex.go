@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	pieceBytes    = 64 << 10 // maximum size of one read-ahead
-	pieceOverhead = 64       // bookkeeping bytes per chunk
+	chunkBytes    = 64 << 10 // maximum size of one read-ahead
+	chunkOverhead = 64       // bookkeeping bytes per chunk
 )
 
 // Duplex is a connection that reads ahead while a write is blocked. Some clients send an entire pipeline before reading the first
@@ -32,32 +32,32 @@ type Duplex struct {
 	tryWrite func([]byte) int
 	sendErr  error // first error from Send
 
-	patience  time.Duration // how long a write may block before read-ahead starts; 0 disables it
-	stuck     *time.Timer   // runs readAhead; nil while delay is 0
+	delay     time.Duration // how long a write may block before read-ahead starts; 0 disables it
+	timer     *time.Timer   // runs readAhead; nil while delay is 0
 	isWriting atomic.Bool
 
-	mu         sync.Mutex
-	readEnded  sync.Cond
-	pieces     [][]byte // input not yet returned by Read
-	held       int64    // bytes charged for chunks
-	isReading  bool     // Read or readAhead is blocked on Conn
-	isAhead    bool    
-	isReleased bool
+	mu             sync.Mutex
+	readDone       sync.Cond
+	chunks         [][]byte // input not yet returned by Read
+	held           int64    // bytes charged for chunks
+	isReading      bool     // Read or readAhead is blocked on Conn
+	isReadingAhead bool
+	isReleased     bool
 }
 
 // NewDuplex wraps conn. The caller must call Release after the last Read, and close conn.
 func NewDuplex(conn net.Conn, free *atomic.Int64) *Duplex {
 	d := &Duplex{Conn: conn, free: free, in: rawio.Reader(conn), tryWrite: rawio.TryWriter(conn)}
-	d.readEnded.L = &d.mu
+	d.readDone.L = &d.mu
 	return d
 }
 
 // ReadAheadAfter enables read-ahead for writes that block longer than delay. Later calls have no effect. It must not be called
 // concurrently with Write.
-func (d *Duplex) ReadAheadAfter(patience time.Duration) {
-	if d.patience == 0 {
-		d.patience, d.stuck = patience, time.AfterFunc(time.Hour, d.readAhead)
-		d.stuck.Stop()
+func (d *Duplex) ReadAheadAfter(delay time.Duration) {
+	if d.delay == 0 {
+		d.delay, d.timer = delay, time.AfterFunc(time.Hour, d.readAhead)
+		d.timer.Stop()
 	}
 }
 
@@ -85,13 +85,13 @@ func (d *Duplex) Send(b []byte, period time.Duration) error {
 }
 
 func (d *Duplex) Write(b []byte) (int, error) {
-	if d.patience == 0 {
+	if d.delay == 0 {
 		return d.Conn.Write(b)
 	}
 	d.isWriting.Store(true)
-	d.stuck.Reset(d.patience)
+	d.timer.Reset(d.delay)
 	n, err := d.Conn.Write(b)
-	d.stuck.Stop()
+	d.timer.Stop()
 	d.isWriting.Store(false)
 	return n, err
 }
@@ -99,17 +99,17 @@ func (d *Duplex) Write(b []byte) (int, error) {
 func (d *Duplex) Read(b []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for len(d.pieces) == 0 && d.isReading { // the last read of readAhead may outlast the write; deadlines apply to it too
-		d.readEnded.Wait()
+	for len(d.chunks) == 0 && d.isReading { // the last read of readAhead may outlast the write; deadlines apply to it too
+		d.readDone.Wait()
 	}
-	if len(d.pieces) == 0 {
+	if len(d.chunks) == 0 {
 		return d.readConn(b)
 	}
-	n := copy(b, d.pieces[0])
+	n := copy(b, d.chunks[0])
 	freed := n
-	if d.pieces[0] = d.pieces[0][n:]; len(d.pieces[0]) == 0 {
-		d.pieces[0], d.pieces = nil, d.pieces[1:]
-		freed += pieceOverhead
+	if d.chunks[0] = d.chunks[0][n:]; len(d.chunks[0]) == 0 {
+		d.chunks[0], d.chunks = nil, d.chunks[1:]
+		freed += chunkOverhead
 	}
 	d.charge(-int64(freed))
 	return n, nil
@@ -122,7 +122,7 @@ func (d *Duplex) readConn(b []byte) (int, error) {
 	n, err := d.in.Read(b)
 	d.mu.Lock()
 	d.isReading = false
-	d.readEnded.Broadcast()
+	d.readDone.Broadcast()
 	return n, err
 }
 
@@ -130,32 +130,32 @@ func (d *Duplex) readConn(b []byte) (int, error) {
 func (d *Duplex) readAhead() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.isAhead {
+	if d.isReadingAhead {
 		return
 	}
-	d.isAhead = true
-	defer func() { d.isAhead = false }()
+	d.isReadingAhead = true
+	defer func() { d.isReadingAhead = false }()
 	var buffer []byte
 	for err := error(nil); err == nil; {
 		for d.isReading {
-			d.readEnded.Wait()
+			d.readDone.Wait()
 		}
 		if !d.isWriting.Load() {
 			return
 		}
 		if d.held >= d.free.Load() {
-			d.stuck.Reset(d.patience) // retry, because other connections may release memory
+			d.timer.Reset(d.delay) // retry, because other connections may release memory
 			return
 		}
 		if buffer == nil {
-			buffer = make([]byte, pieceBytes)
+			buffer = make([]byte, chunkBytes)
 		}
 		var n int
 		if n, err = d.readConn(buffer); n == 0 || d.isReleased {
 			return
 		}
-		d.pieces = append(d.pieces, bytes.Clone(buffer[:n]))
-		d.charge(int64(n + pieceOverhead)) // charge after the read, which may block indefinitely on an idle client
+		d.chunks = append(d.chunks, bytes.Clone(buffer[:n]))
+		d.charge(int64(n + chunkOverhead)) // charge after the read, which may block indefinitely on an idle client
 	}
 }
 
@@ -170,5 +170,5 @@ func (d *Duplex) Release() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.charge(-d.held)
-	d.pieces, d.isReleased = nil, true
+	d.chunks, d.isReleased = nil, true
 }

@@ -14,15 +14,15 @@ import (
 // HTTPServer is an HTTP server that limits connections, concurrent requests and their duration, so that clients cannot exhaust the
 // node's resources.
 type HTTPServer struct {
-	name     string
-	listener net.Listener
-	logger   *slog.Logger
-	http     *http.Server
-	served   sync.WaitGroup
-	bodyTime time.Duration
-	limit    int64         // maximum number of open connections
-	open     atomic.Int64 
-	idle     struct {      // connections without an active request
+	name        string
+	listener    net.Listener
+	logger      *slog.Logger
+	http        *http.Server
+	served      sync.WaitGroup
+	bodyTimeout time.Duration
+	limit       int64 // maximum number of open connections
+	open        atomic.Int64
+	idle        struct { // connections without an active request
 		sync.Mutex
 		conns map[net.Conn]struct{}
 	}
@@ -31,38 +31,38 @@ type HTTPServer struct {
 	slots  chan struct{}
 	cancel context.CancelFunc // cancels all requests
 
-	streams    context.Context // canceled to close streaming connections
-	endStreams context.CancelFunc
+	streams      context.Context // canceled to close streaming connections
+	closeStreams context.CancelFunc
 }
 
 const (
-	httpHeaderBytes = 16 << 10
-	HTTPReadTime    = 10 * time.Second       // header timeout, and the minimum body timeout
-	httpCloseTime   = 250 * time.Millisecond // grace period for active requests in Close
+	httpHeaderBytes  = 16 << 10
+	HTTPReadTime     = 10 * time.Second       // header timeout, and the minimum body timeout
+	httpCloseTimeout = 250 * time.Millisecond // grace period for active requests in Close
 	// httpIdleTimeout exceeds the idle timeout of most load balancers, which is 1 to 10 minutes. If the server closed a connection
 	// first, a request in transit could be lost.
-	httpIdleTime = 11 * time.Minute
+	httpIdleTimeout = 11 * time.Minute
 )
 
 // NewHTTPServer returns a server with the given connection limit. name identifies it in logs. bodyTimeout limits reading a request
 // body, and writeTimeout limits writing a response.
 func NewHTTPServer(name string, l net.Listener, handler http.Handler, logger *slog.Logger, connections int,
-	bodyTime, writeTime time.Duration,
+	bodyTimeout, writeTimeout time.Duration,
 ) *HTTPServer {
-	h := &HTTPServer{name: name, listener: l, logger: logger, bodyTime: bodyTime, limit: int64(connections),
+	h := &HTTPServer{name: name, listener: l, logger: logger, bodyTimeout: bodyTimeout, limit: int64(connections),
 		slots: make(chan struct{}, connections)}
 	h.idle.conns = make(map[net.Conn]struct{})
 	ctx, cancel := context.WithCancel(context.Background())
 	h.cancel = cancel
-	h.streams, h.endStreams = context.WithCancel(context.Background())
+	h.streams, h.closeStreams = context.WithCancel(context.Background())
 	h.http = &http.Server{
-		Handler:           h.bounded(handler),
+		Handler:           h.withLimits(handler),
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 		ConnContext:       withStreamConn,
 		MaxHeaderBytes:    httpHeaderBytes,
 		ReadHeaderTimeout: HTTPReadTime,
-		WriteTimeout:      writeTime,
-		IdleTimeout:       httpIdleTime,
+		WriteTimeout:      writeTimeout,
+		IdleTimeout:       httpIdleTimeout,
 		ConnState:         h.track,
 		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}
@@ -71,7 +71,7 @@ func NewHTTPServer(name string, l net.Listener, handler http.Handler, logger *sl
 
 // withLimits tracks active requests for Close, disables caching, and sets a deadline for the body. A server-wide ReadTimeout would
 // also abort slow responses such as profiles, because net/http keeps reading while the handler runs.
-func (h *HTTPServer) bounded(next http.Handler) http.Handler {
+func (h *HTTPServer) withLimits(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store") // a caching proxy would serve stale reads
 		select {
@@ -82,7 +82,7 @@ func (h *HTTPServer) bounded(next http.Handler) http.Handler {
 			return
 		}
 		if r.ContentLength != 0 {
-			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(h.bodyTime))
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(h.bodyTimeout))
 		}
 		next.ServeHTTP(w, r)
 	})
@@ -96,7 +96,7 @@ func (h *HTTPServer) track(conn net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:
 		if h.open.Add(1) > h.limit {
-			h.makeRoomLocked(conn)
+			h.evictLocked(conn)
 		}
 		h.idle.conns[conn] = struct{}{}
 	case http.StateIdle:
@@ -109,8 +109,8 @@ func (h *HTTPServer) track(conn net.Conn, state http.ConnState) {
 	}
 }
 
-// makeRoomLocked closes an idle connection, or the new one if none is idle.
-func (h *HTTPServer) makeRoomLocked(latest net.Conn) {
+// evictLocked closes an idle connection, or the new one if none is idle.
+func (h *HTTPServer) evictLocked(latest net.Conn) {
 	for conn := range h.idle.conns {
 		delete(h.idle.conns, conn)
 		_ = Underlying(conn).Close() // skip the TLS close alert, which may block
@@ -134,11 +134,11 @@ func (h *HTTPServer) Start() {
 // Drain stops accepting requests, and waits for active ones until ctx is done. It closes idle connections itself, because Shutdown
 // would wait five seconds for the first request on a new connection.
 func (h *HTTPServer) Drain(ctx context.Context) {
-	farewell := time.AfterFunc(LastRequestsTime, func() {
+	timer := time.AfterFunc(LastRequestsTime, func() {
 		h.closeIdle()
-		h.endStreams()
+		h.closeStreams()
 	})
-	defer farewell.Stop()
+	defer timer.Stop()
 	_ = h.http.Shutdown(ctx)
 }
 
@@ -154,8 +154,8 @@ func (h *HTTPServer) closeIdle() {
 // sent a request yet as active.
 func (h *HTTPServer) Close() {
 	h.cancel()
-	defer h.endStreams()
-	ctx, cancel := context.WithTimeout(context.Background(), httpCloseTime)
+	defer h.closeStreams()
+	ctx, cancel := context.WithTimeout(context.Background(), httpCloseTimeout)
 	defer cancel()
 	if err := h.http.Shutdown(ctx); err != nil {
 		_ = h.http.Close()

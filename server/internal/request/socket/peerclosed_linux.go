@@ -8,7 +8,7 @@ import (
 )
 
 // PeerClosed reports whether the peer has closed the connection, even if unread input remains.
-func PeerClosed(conn net.Conn) (left bool) {
+func PeerClosed(conn net.Conn) (closed bool) {
 	c, ok := Underlying(conn).(syscall.Conn)
 	if !ok {
 		return false
@@ -18,9 +18,9 @@ func PeerClosed(conn net.Conn) (left bool) {
 		return false
 	}
 	err = raw.Control(func(fd uintptr) {
-		ends := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
-		n, err := unix.Poll(ends, 0)
-		left = err == nil && n > 0
+		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
+		n, err := unix.Poll(fds, 0)
+		closed = err == nil && n > 0
 	})
-	return left || err != nil
+	return closed || err != nil
 }

@@ -9,7 +9,7 @@ import (
 
 // Write writes b to a possibly slow client. It times out only if the client reads nothing for one to two periods.
 func Write(conn net.Conn, b []byte, period time.Duration) error {
-	waiting := -1 // size of the kernel's send queue after the previous period
+	queued := -1 // size of the kernel's send queue after the previous period
 	for {
 		if err := conn.SetWriteDeadline(time.Now().Add(period)); err != nil {
 			return err
@@ -19,21 +19,21 @@ func Write(conn net.Conn, b []byte, period time.Duration) error {
 			return err
 		}
 		// The kernel may accept more only after the client has read a MiB, so also check whether its queue has shrunk.
-		before := waiting
-		if waiting = Unsent(conn); n == 0 && before >= 0 && waiting >= before {
+		before := queued
+		if queued = Unsent(conn); n == 0 && before >= 0 && queued >= before {
 			return err
 		}
 	}
 }
 
-type patientConn struct {
+type retryingConn struct {
 	net.Conn
 	period time.Duration
 }
 
-func (c *patientConn) NetConn() net.Conn { return c.Conn }
+func (c *retryingConn) NetConn() net.Conn { return c.Conn }
 
-func (c *patientConn) Write(b []byte) (int, error) {
+func (c *retryingConn) Write(b []byte) (int, error) {
 	if err := Write(c.Conn, b, c.period); err != nil {
 		return 0, err
 	}
@@ -43,14 +43,14 @@ func (c *patientConn) Write(b []byte) (int, error) {
 // Underlying returns the TCP connection under TLS and other wrappers.
 func Underlying(conn net.Conn) net.Conn {
 	for {
-		over, ok := conn.(interface{ NetConn() net.Conn })
+		wrapper, ok := conn.(interface{ NetConn() net.Conn })
 		if !ok {
 			return conn
 		}
-		conn = over.NetConn()
+		conn = wrapper.NetConn()
 	}
 }
 
 // UnderTLS returns a connection that writes with [Write], for use beneath TLS. A TLS connection is unusable after a write timeout,
 // so retries must happen below it.
-func UnderTLS(conn net.Conn, period time.Duration) net.Conn { return &patientConn{conn, period} }
+func UnderTLS(conn net.Conn, period time.Duration) net.Conn { return &retryingConn{conn, period} }

@@ -14,76 +14,76 @@ import (
 
 // maxUnconfirmedTimeouts is the number of election timeouts without a confirmation after which watches fail. It allows time for an
 // election, so watches survive a leader change.
-const patienceTimeouts = 3
+const maxUnconfirmedTimeouts = 3
 
-func (f *feed) confirm() {
-	h := f.hub
+func (n *notifier) confirm() {
+	h := n.hub
 	timeout := h.options.ElectionTimeout
 	ticker := time.NewTicker(timeout)
 	defer ticker.Stop()
 	for last, isFirst := time.Now(), true; ; last, isFirst = time.Now(), false {
 		isPeriodic := false
 		select {
-		case <-f.joined:
+		case <-n.joined:
 		case <-ticker.C:
 			isPeriodic = true
-		case <-f.ctx.Done():
+		case <-n.ctx.Done():
 			return
 		}
-		joiners := f.takeJoining()
+		added := n.takeJoining()
 		// Allow at least one timeout, in case the process was suspended.
-		err := f.catchUp(max(time.Until(last.Add(patienceTimeouts*timeout)), timeout), !isFirst)
+		err := n.catchUp(max(time.Until(last.Add(maxUnconfirmedTimeouts*timeout)), timeout), !isFirst)
 		h.mu.Lock()
 		switch {
-		case f.hasMoved():
-			f.replaceLocked()
+		case n.hasMoved():
+			n.replaceLocked()
 		case err != nil:
-			f.endLocked(err)
+			n.failLocked(err)
 		default:
-			f.confirmedAt = time.Now()
-			f.caughtUpAt = f.confirmedAt
-			f.generation = h.options.Generation()
-			f.confirmed = append(f.confirmed, joiners...)
-			f.isConfirmed = f.isConfirmed || isPeriodic
+			n.confirmedAt = time.Now()
+			n.caughtUpAt = n.confirmedAt
+			n.generation = h.options.Generation()
+			n.confirmed = append(n.confirmed, added...)
+			n.isConfirmed = n.isConfirmed || isPeriodic
 		}
 		h.mu.Unlock()
-		signal(f.wake)
+		signal(n.wake)
 	}
 }
 
-func (f *feed) takeJoining() (joiners []*subscriber) {
-	f.hub.mu.Lock()
-	defer f.hub.mu.Unlock()
-	for f.joining.Len() > 0 {
-		s := f.joining.Remove(f.joining.Front()).(*subscriber)
-		s.joining = nil
-		joiners = append(joiners, s)
+func (n *notifier) takeJoining() (added []*watcher) {
+	n.hub.mu.Lock()
+	defer n.hub.mu.Unlock()
+	for n.joining.Len() > 0 {
+		w := n.joining.Remove(n.joining.Front()).(*watcher)
+		w.joining = nil
+		added = append(added, w)
 	}
-	return joiners
+	return added
 }
 
 // catchUp waits until the node has applied all previously acknowledged writes. If retry is set, it retries after transient errors,
 // such as those caused by an election.
-func (f *feed) catchUp(patience time.Duration, insists bool) error {
-	ctx, cancel := context.WithTimeout(f.ctx, patience)
+func (n *notifier) catchUp(timeout time.Duration, retry bool) error {
+	ctx, cancel := context.WithTimeout(n.ctx, timeout)
 	defer cancel()
 	for {
-		err := f.group.CatchUp(ctx)
+		err := n.group.CatchUp(ctx)
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return fmt.Errorf("%w: timed out confirming that this node is up to date", node.ErrNoLeader)
-		case err == nil || !insists || !mayPass(err):
+		case err == nil || !retry || !isTransient(err):
 			return err
 		}
 		select {
-		case <-time.After(f.hub.options.ElectionTimeout / 10):
+		case <-time.After(n.hub.options.ElectionTimeout / 10):
 		case <-ctx.Done():
 		}
 	}
 }
 
 // isTransient reports whether a read that failed with err may succeed later on the same node.
-func mayPass(err error) bool {
-	ask := node.AdviceOf(err).Ask
-	return ask != node.RetryNowhere && ask != node.RetryOnAnotherNode
+func isTransient(err error) bool {
+	advice := node.AdviceOf(err).Ask
+	return advice != node.RetryNowhere && advice != node.RetryOnAnotherNode
 }

@@ -17,7 +17,7 @@ type frame struct {
 	stream uint64
 	// sequence numbers the sender's frames from 1, and ack is the last sequence number that the sender has received.
 	sequence, ack uint64
-	// age is the time since the source last confirmed that it is up to date, or the maximum if its feed has no confirmation.
+	// age is the time since the source last confirmed that it is up to date, or the maximum if its notifier has no confirmation.
 	age   time.Duration
 	items []item
 }
@@ -37,10 +37,10 @@ type item struct {
 
 // The types of items.
 const (
-	itemClose     = iota // either side ends the stream
-	itemSubscribe        // data is the query
+	itemClose = iota // either side ends the stream
+	itemWatch        // data is the query
 	itemCancel
-	itemAnswer    // data is the answer at index
+	itemResponse  // data is the response at index
 	itemUnchanged // the previous response is still valid at index
 	itemLimit     // the watch failed with statemachine.ErrWatchLimit
 	itemPanic     // the watch failed with node.ErrQueryPanic
@@ -77,20 +77,20 @@ func parseFrame(payload []byte) (f frame, ok bool) {
 	return f, d.Done() && f.kind <= frameToProxy
 }
 
-// stream is one end of the exchange between a proxy and its source. Frames are never retransmitted: after a loss the proxy opens a
+// peerStream is one end of the exchange between a proxy and its source. Frames are never retransmitted: after a loss the proxy opens a
 // new stream. One goroutine owns a stream; any goroutine may call deliver.
-type stream struct {
+type peerStream struct {
 	hub             *Hub
 	peer, group, id uint64
 	inbox           chan frame
 	sent, received  uint64
 }
 
-// inboxFrames exceeds the frames that can be in flight: an acknowledgement, a batch of subscriptions and a close.
+// inboxFrames exceeds the frames that can be in flight: an acknowledgement, a batch of watches and a close.
 const inboxFrames = 4
 
 // deliver queues a frame if it belongs to the stream. The owner notices a dropped frame by its sequence number.
-func (s *stream) deliver(f frame) {
+func (s *peerStream) deliver(f frame) {
 	if f.stream != s.id {
 		return
 	}
@@ -101,13 +101,13 @@ func (s *stream) deliver(f frame) {
 }
 
 // accept counts a frame, and reports false if an earlier one was lost.
-func (s *stream) accept(f frame) bool {
+func (s *peerStream) accept(f frame) bool {
 	s.received++
 	return f.sequence == s.received
 }
 
 // send reports false if the frame was certainly not sent.
-func (s *stream) send(f frame) bool {
+func (s *peerStream) send(f frame) bool {
 	s.sent++
 	f.stream, f.sequence, f.ack = s.id, s.sent, s.received
 	return s.hub.options.Peers.SendWatchFrame(s.peer, s.group, f.encode()) == nil
@@ -121,7 +121,7 @@ func (h *Hub) HandleFrame(from, group uint64, payload []byte) bool {
 	}
 	if in.kind == frameToSource {
 		h.deliverToSource(from, group, in)
-	} else if f := h.feedOf(group); f != nil && f.upstream != nil {
+	} else if f := h.notifierOf(group); f != nil && f.upstream != nil {
 		f.upstream.deliver(in)
 	}
 	return true

@@ -27,7 +27,7 @@ import (
 // Options configure a Hub.
 type Options struct {
 	Subscribers     int   // maximum number of watchers
-	Bytes           int64 // bounds the memory of subscribers, reads and answers
+	Bytes           int64 // bounds the memory of watchers, reads and responses
 	ElectionTimeout time.Duration
 	// IsVolatile reports whether a read may change without a command. Such a read runs at each confirmation too.
 	IsVolatile func(query []byte) bool
@@ -42,19 +42,19 @@ type Options struct {
 
 // Hub manages the watchers of one server.
 type Hub struct {
-	options  Options
-	isOnDisk atomic.Bool                      // the service uses on-disk state
-	feeds    atomic.Pointer[map[uint64]*feed] // by group; replaced under mu, so that the apply stages need no lock
-	ended    sync.WaitGroup                  
+	options   Options
+	isOnDisk  atomic.Bool                          // the service uses on-disk state
+	notifiers atomic.Pointer[map[uint64]*notifier] // by group; replaced under mu, so that the apply stages need no lock
+	wg        sync.WaitGroup
 
 	// mu also guards all streams, watchers and reads. The apply stage never acquires it.
 	mu struct {
 		sync.Mutex
 		Stats
-		isClosed bool
-		sources  map[sourceKey]*source
-		lastRead uint64
-		work     budget // shared by all notifiers
+		isClosed   bool
+		sources    map[sourceKey]*source
+		lastReadID uint64
+		work       tokenBucket // shared by all notifiers
 	}
 }
 
@@ -72,10 +72,10 @@ type Stats struct {
 
 // Estimates for memory accounting.
 const (
-	answerForms     = 3   // covers a response and its JSON encoding, assumed to be twice as large
-	spanBytes       = 160 // for each key or range in the footprint of a read
-	subscriberBytes = 256
-	readBytes       = 512
+	responseSizeFactor = 3   // covers a response and its JSON encoding, assumed to be twice as large
+	spanBytes          = 160 // for each key or range in the footprint of a read
+	watcherBytes       = 256
+	readBytes          = 512
 )
 
 // New returns an empty hub. The state machine of each group must report changes through a [Hook].
@@ -85,7 +85,7 @@ func New(o Options) *Hub {
 	}
 	h := &Hub{options: o}
 	h.mu.sources = map[sourceKey]*source{}
-	h.feeds.Store(&map[uint64]*feed{})
+	h.notifiers.Store(&map[uint64]*notifier{})
 	if o.Peers != nil {
 		o.Peers.OnShardLeaderChange = h.checkOrigin
 	}
@@ -100,7 +100,7 @@ func (h *Hub) Stats() Stats {
 }
 
 // Limits returns Options.Subscribers and Options.Bytes.
-func (h *Hub) Limits() (subscribers int, bytes int64) { return h.options.Subscribers, h.options.Bytes }
+func (h *Hub) Limits() (watchers int, bytes int64) { return h.options.Subscribers, h.options.Bytes }
 
 // Close fails all watches with node.ErrClosed, and rejects new ones.
 func (h *Hub) Close() {
@@ -109,11 +109,11 @@ func (h *Hub) Close() {
 	for _, s := range h.mu.sources {
 		s.cancel()
 	}
-	for _, f := range *h.feeds.Load() {
-		f.endLocked(node.ErrClosed)
+	for _, n := range *h.notifiers.Load() {
+		n.failLocked(node.ErrClosed)
 	}
 	h.mu.Unlock()
-	h.ended.Wait()
+	h.wg.Wait()
 }
 
 // admitLocked returns an error if another watcher of the given size would exceed a limit.
@@ -124,46 +124,46 @@ func (h *Hub) admitLocked(bytes int64) error {
 		return fmt.Errorf("%w: this node has reached limits.subscribers (%d watchers)", statemachine.ErrWatchLimit, h.mu.Subscribers)
 	case h.mu.Bytes+bytes > h.options.Bytes:
 		h.mu.Refused++
-		return h.noMemory()
+		return h.memoryLimitError()
 	}
 	return nil
 }
 
-func (h *Hub) noMemory() error {
+func (h *Hub) memoryLimitError() error {
 	return fmt.Errorf("%w: watches and their responses would exceed limits.subscribed_bytes (%d bytes)", statemachine.ErrWatchLimit,
 		h.options.Bytes)
 }
 
-// feedOf returns the feed of a group, or nil if it has no subscriber.
-func (h *Hub) feedOf(group uint64) *feed { return (*h.feeds.Load())[group] }
+// notifierOf returns the notifier of a group, or nil if it has no watcher.
+func (h *Hub) notifierOf(group uint64) *notifier { return (*h.notifiers.Load())[group] }
 
-func (h *Hub) startFeedLocked(g *node.Group) *feed {
-	f := &feed{hub: h, group: g, wake: make(chan struct{}, 1), joined: make(chan struct{}, 1), reads: map[string]*read{}}
-	f.ctx, f.cancel = context.WithCancel(context.Background())
-	f.news.byID = map[uint64]*read{}
-	f.confirmedAt = time.Now()
+func (h *Hub) startNotifierLocked(g *node.Group) *notifier {
+	n := &notifier{hub: h, group: g, wake: make(chan struct{}, 1), joined: make(chan struct{}, 1), reads: map[string]*read{}}
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.changes.byID = map[uint64]*read{}
+	n.confirmedAt = time.Now()
 	if dispatcher := h.options.Dispatcher(g.ID()); dispatcher != nil {
-		f.bindLocked(dispatcher)
-		h.ended.Go(f.monitor)
+		n.bindLocked(dispatcher)
+		h.wg.Go(n.monitor)
 	}
-	feeds := maps.Clone(*h.feeds.Load())
-	feeds[g.ID()] = f
-	h.feeds.Store(&feeds)
-	if f.upstream != nil {
-		h.ended.Go(f.runProxy)
-		return f
+	notifiers := maps.Clone(*h.notifiers.Load())
+	notifiers[g.ID()] = n
+	h.notifiers.Store(&notifiers)
+	if n.upstream != nil {
+		h.wg.Go(n.runProxy)
+		return n
 	}
-	h.ended.Go(f.run)
-	h.ended.Go(f.confirm)
-	return f
+	h.wg.Go(n.run)
+	h.wg.Go(n.confirm)
+	return n
 }
 
 // stopNotifierLocked stops a notifier after its last read is removed.
-func (h *Hub) stopFeedLocked(f *feed) {
-	f.cancel()
-	feeds := maps.Clone(*h.feeds.Load())
-	delete(feeds, f.group.ID())
-	h.feeds.Store(&feeds)
+func (h *Hub) stopNotifierLocked(n *notifier) {
+	n.cancel()
+	notifiers := maps.Clone(*h.notifiers.Load())
+	delete(notifiers, n.group.ID())
+	h.notifiers.Store(&notifiers)
 }
 
 func signal(c chan struct{}) {

@@ -11,107 +11,107 @@ import (
 
 // read is a watched query, shared by all of its watchers in a group.
 type read struct {
-	feed       *feed
+	notifier   *notifier
 	id         uint64
 	query      []byte
-	asked      []byte // passed to the node: the query or its ticket
+	request    []byte // passed to the node: the query or its ticket
 	isVolatile bool
 	footprint  footprint.Read
 	took       atomic.Int64 // duration of the last execution in ns, or 0
 	spans      atomic.Int64 // number of spans in footprint
 
 	// Guarded by hub.mu:
-	subscribers []*subscriber // empty once the read is removed
-	answer      *Answer       // nil before the first execution
-	index       uint64        // log index of the last execution
-	counted     int64         // size of the response and footprint, as included in Stats.Bytes
-	tag         uint64        // identifies the proxy's upstream watch, or 0
-	notifiedAt  time.Time     // when a proxy last notified the watchers
+	watchers   []*watcher // empty once the read is removed
+	response   *Answer    // nil before the first execution
+	index      uint64     // log index of the last execution
+	accounted  int64      // size of the response and footprint, as included in Stats.Bytes
+	tag        uint64     // identifies the proxy's upstream watch, or 0
+	notifiedAt time.Time  // when a proxy last notified the watchers
 
 	isDue bool // the read is in round.due; owned by notifier.run
 }
 
 // readSize returns the accounted size of a read, excluding its response and footprint. The query is stored twice, once as a map
 // key.
-func bytesOfRead(query []byte) int64 { return readBytes + 2*int64(len(query)) }
+func readSize(query []byte) int64 { return readBytes + 2*int64(len(query)) }
 
-func (f *feed) addReadLocked(query []byte) *read {
-	h := f.hub
-	h.mu.lastRead++
-	r := &read{feed: f, id: h.mu.lastRead, query: bytes.Clone(query), asked: ticket(h.mu.lastRead), isVolatile: h.options.IsVolatile(query)}
+func (n *notifier) addReadLocked(query []byte) *read {
+	h := n.hub
+	h.mu.lastReadID++
+	r := &read{notifier: n, id: h.mu.lastReadID, query: bytes.Clone(query), request: ticket(h.mu.lastReadID), isVolatile: h.options.IsVolatile(query)}
 	if h.isOnDisk.Load() { // the node may read from a view of the state, bypassing Hook.RunRead
-		r.asked = r.query
-		r.took.Store(int64(diskRun))
+		r.request = r.query
+		r.took.Store(int64(diskReadCost))
 	}
-	r.footprint.OnStale = func() { f.staleOne(r) }
-	f.reads[string(query)] = r
-	f.news.Lock()
-	f.news.byID[r.id] = r
-	f.news.Unlock()
+	r.footprint.OnStale = func() { n.invalidate(r) }
+	n.reads[string(query)] = r
+	n.changes.Lock()
+	n.changes.byID[r.id] = r
+	n.changes.Unlock()
 	h.mu.Reads++
-	h.mu.Bytes += bytesOfRead(query)
+	h.mu.Bytes += readSize(query)
 	return r
 }
 
 func (r *read) dropLocked() {
-	f, h := r.feed, r.feed.hub
+	n, h := r.notifier, r.notifier.hub
 	r.footprint.Drop()
-	r.unsubscribeLocked()
-	delete(f.reads, string(r.query))
-	f.news.Lock()
-	delete(f.news.byID, r.id)
-	f.news.Unlock()
+	r.cancelUpstreamLocked()
+	delete(n.reads, string(r.query))
+	n.changes.Lock()
+	delete(n.changes.byID, r.id)
+	n.changes.Unlock()
 	h.mu.Reads--
-	h.mu.Bytes -= bytesOfRead(r.query) + r.counted
-	r.answer = nil
-	if len(f.reads) == 0 {
-		h.stopFeedLocked(f)
+	h.mu.Bytes -= readSize(r.query) + r.accounted
+	r.response = nil
+	if len(n.reads) == 0 {
+		h.stopNotifierLocked(n)
 	}
 }
 
-func (r *read) endLocked(err error) {
-	for len(r.subscribers) > 0 {
-		r.subscribers[len(r.subscribers)-1].endLocked(err)
+func (r *read) failLocked(err error) {
+	for len(r.watchers) > 0 {
+		r.watchers[len(r.watchers)-1].failLocked(err)
 	}
 }
 
 // serveLocked queues the current response for new watchers, unless they were canceled.
-func (r *read) serveLocked(joiners []*subscriber) {
-	for _, s := range joiners {
-		if s.read == r {
-			s.isServed = true
-			s.markLocked(true)
+func (r *read) serveLocked(added []*watcher) {
+	for _, w := range added {
+		if w.read == r {
+			w.isServed = true
+			w.notifyLocked(true)
 		}
 	}
 }
 
 // publishLocked records the result of an execution, and returns the number of watchers notified.
-func (r *read) publishLocked(result node.Result, err error) (marked int) {
-	h := r.feed.hub
-	if len(r.subscribers) == 0 {
+func (r *read) publishLocked(result node.Result, err error) (notified int) {
+	h := r.notifier.hub
+	if len(r.watchers) == 0 {
 		return 0
 	}
 	if err != nil {
-		r.endLocked(err)
+		r.failLocked(err)
 		return 0
 	}
 	h.mu.Runs++
 	r.index = result.Index
-	size := answerForms*int64(len(result.Answer)) + spanBytes*r.spans.Load()
-	if h.mu.Bytes+size-r.counted > h.options.Bytes {
-		h.mu.Refused += uint64(len(r.subscribers))
-		r.endLocked(h.noMemory())
+	size := responseSizeFactor*int64(len(result.Answer)) + spanBytes*r.spans.Load()
+	if h.mu.Bytes+size-r.accounted > h.options.Bytes {
+		h.mu.Refused += uint64(len(r.watchers))
+		r.failLocked(h.memoryLimitError())
 		return 0
 	}
-	h.mu.Bytes, r.counted = h.mu.Bytes+size-r.counted, size
-	if r.answer != nil && bytes.Equal(r.answer.Bytes, result.Answer) {
+	h.mu.Bytes, r.accounted = h.mu.Bytes+size-r.accounted, size
+	if r.response != nil && bytes.Equal(r.response.Bytes, result.Answer) {
 		return 0
 	}
-	r.answer = &Answer{Bytes: append([]byte{}, result.Answer...)} // not nil, and without spare capacity
-	for _, s := range r.subscribers {
-		if s.isServed && s.markLocked(true) {
-			marked++
+	r.response = &Answer{Bytes: append([]byte{}, result.Answer...)} // not nil, and without spare capacity
+	for _, w := range r.watchers {
+		if w.isServed && w.notifyLocked(true) {
+			notified++
 		}
 	}
-	return marked
+	return notified
 }

@@ -15,10 +15,10 @@ import (
 // source serves a peer's proxy from the local replica of a shard. It is an ordinary client of the hub, so the same limits apply. It
 // sends a frame only after the previous one was acknowledged, so a slow peer skips intermediate responses.
 type source struct {
-	stream
+	peerStream
 	dispatcher *node.Group
 	cancel     context.CancelFunc
-	outbox     *Outbox
+	stream     *Outbox
 	// rejected holds the errors for rejected watches until the next frame.
 	rejected []item
 }
@@ -39,10 +39,10 @@ func (h *Hub) deliverToSource(from, group uint64, in frame) {
 			old.cancel()
 		}
 		ctx, cancel := context.WithCancel(context.Background())
-		s := &source{dispatcher: dispatcher, cancel: cancel, outbox: h.NewOutbox(),
-			stream: stream{hub: h, peer: from, group: group, id: in.stream, inbox: make(chan frame, inboxFrames)}}
+		s := &source{dispatcher: dispatcher, cancel: cancel, stream: h.NewOutbox(),
+			peerStream: peerStream{hub: h, peer: from, group: group, id: in.stream, inbox: make(chan frame, inboxFrames)}}
 		h.mu.sources[key] = s
-		h.ended.Go(func() { s.run(ctx) })
+		h.wg.Go(func() { s.run(ctx) })
 	}
 	if s := h.mu.sources[key]; s != nil {
 		s.deliver(in)
@@ -55,16 +55,16 @@ func (s *source) run(ctx context.Context) {
 	timeout := s.hub.options.ElectionTimeout
 	keepalive := time.NewTicker(timeout / keepalivesPerTimeout)
 	defer keepalive.Stop()
-	acked, heardAt := uint64(0), time.Now()
-	for s.hasReplica() && time.Since(heardAt) < patienceTimeouts*timeout {
+	acked, receivedAt := uint64(0), time.Now()
+	for s.hasReplica() && time.Since(receivedAt) < maxUnconfirmedTimeouts*timeout {
 		isDue := false
 		select {
 		case in := <-s.inbox:
 			if ok := s.accept(in) && s.handle(in.items); !ok {
 				return
 			}
-			acked, heardAt = in.ack, time.Now()
-		case <-s.outbox.Wake():
+			acked, receivedAt = in.ack, time.Now()
+		case <-s.stream.Wake():
 		case <-keepalive.C:
 			isDue = true
 		case <-ctx.Done():
@@ -83,22 +83,22 @@ func (s *source) run(ctx context.Context) {
 
 // hasReplica reports whether the local replica is current, or may still report a fatal read.
 func (s *source) hasReplica() bool {
-	f := s.hub.feedOf(s.group)
-	return private.Of(s.dispatcher).Replica() != nil || (f != nil && f.awaitsFatalRead())
+	n := s.hub.notifierOf(s.group)
+	return private.Of(s.dispatcher).Replica() != nil || (n != nil && n.awaitsFatalRead())
 }
 
 // handle executes the proxy's requests, and reports false if the proxy has closed the stream.
 func (s *source) handle(items []item) bool {
 	for _, it := range items {
 		switch it.kind {
-		case itemSubscribe:
+		case itemWatch:
 			if !s.hub.options.Owns(s.group, it.data) {
 				s.rejected = append(s.rejected, item{kind: itemNotOwner, tag: it.tag})
-			} else if err := s.outbox.Subscribe(Subscription{Tag: it.tag, Group: s.dispatcher, Query: it.data, Confirms: true}); err != nil {
+			} else if err := s.stream.Subscribe(Subscription{Tag: it.tag, Group: s.dispatcher, Query: it.data, Confirms: true}); err != nil {
 				s.rejected = append(s.rejected, itemOf(Message{Tag: it.tag, Err: err}))
 			}
 		case itemCancel:
-			s.outbox.Cancel(it.tag)
+			s.stream.Cancel(it.tag)
 		default:
 			return false
 		}
@@ -111,7 +111,7 @@ func (s *source) nextFrame() frame {
 	out := frame{kind: frameToProxy, age: math.MaxInt64, items: s.rejected}
 	s.rejected = nil
 	for size := 0; size < frameBytes; {
-		m, ok := s.outbox.Next()
+		m, ok := s.stream.Next()
 		if !ok {
 			break
 		}
@@ -121,19 +121,19 @@ func (s *source) nextFrame() frame {
 	}
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
-	if f := s.hub.feedOf(s.group); f != nil {
-		out.age = time.Since(f.caughtUpAt)
+	if n := s.hub.notifierOf(s.group); n != nil {
+		out.age = time.Since(n.caughtUpAt)
 	}
 	return out
 }
 
-// answerBytesMax is the largest answer that a source sends. It always fits in a frame of the transport.
-const answerBytesMax = 32 << 20
+// responseBytesMax is the largest response that a source sends. It always fits in a frame of the transport.
+const responseBytesMax = 32 << 20
 
 func itemOf(m Message) item {
 	it := item{tag: m.Tag, index: m.Index}
 	switch {
-	case errors.Is(m.Err, statemachine.ErrWatchLimit), m.Answer != nil && len(m.Answer.Bytes) > answerBytesMax:
+	case errors.Is(m.Err, statemachine.ErrWatchLimit), m.Answer != nil && len(m.Answer.Bytes) > responseBytesMax:
 		it.kind = itemLimit
 	case errors.Is(m.Err, node.ErrQueryPanic):
 		it.kind = itemPanic
@@ -144,7 +144,7 @@ func itemOf(m Message) item {
 	case m.Answer == nil:
 		it.kind = itemUnchanged
 	default:
-		it.kind, it.data = itemAnswer, m.Answer.Bytes
+		it.kind, it.data = itemResponse, m.Answer.Bytes
 	}
 	return it
 }
@@ -152,13 +152,13 @@ func itemOf(m Message) item {
 // close ends the stream. The last frame reports fatal reads, which the proxy would otherwise repeat on the next leader.
 func (s *source) close() {
 	var items []item
-	for m, ok := s.outbox.Next(); ok; m, ok = s.outbox.Next() {
+	for m, ok := s.stream.Next(); ok; m, ok = s.stream.Next() {
 		if it := itemOf(m); it.kind == itemFatal {
 			items = append(items, it)
 		}
 	}
 	s.send(frame{kind: frameToProxy, items: append(items, item{kind: itemClose})})
-	s.outbox.Close()
+	s.stream.Close()
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	if key := (sourceKey{s.peer, s.group}); s.hub.mu.sources[key] == s {

@@ -18,8 +18,8 @@ import (
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
 
-// Room manages the waiters of one server. They fail when the hub is closed.
-type Room struct {
+// Scheduler manages the waiters of one server. They fail when the hub is closed.
+type Scheduler struct {
 	hub             *watch.Hub
 	electionTimeout time.Duration
 	arrivals        atomic.Uint64
@@ -29,34 +29,34 @@ type Room struct {
 }
 
 // New returns an empty scheduler. The state machine of each group must have a [Hook].
-func New(hub *watch.Hub, electionTimeout time.Duration) *Room {
-	return &Room{hub: hub, electionTimeout: electionTimeout, queues: map[*node.Group]*queue{}}
+func New(hub *watch.Hub, electionTimeout time.Duration) *Scheduler {
+	return &Scheduler{hub: hub, electionTimeout: electionTimeout, queues: map[*node.Group]*queue{}}
 }
 
 // Waiter is a command that may block. It is not safe for concurrent use.
 type Waiter struct {
-	room    *Room
-	group   *node.Group
-	command string
-	kind    commands.Kind
-	arrival uint64
-	turn    chan error
+	scheduler *Scheduler
+	group     *node.Group
+	command   string
+	kind      commands.Kind
+	arrival   uint64
+	ready     chan error
 
-	queue   *queue  // nil until an attempt blocks
-	cohort  *cohort // may be nil
-	hasTurn bool    // a value has been sent on ready
-	held    []*key  // keys reserved for the current retry
+	queue       *queue  // nil until an attempt blocks
+	bucket      *bucket // may be nil
+	isScheduled bool    // a value has been sent on ready
+	held        []*key  // keys reserved for the current retry
 }
 
-// Arrive assigns an encoded command its position in FIFO order. Call it before the first attempt, and Leave after the last.
-func (r *Room) Arrive(g *node.Group, command []byte, kind commands.Kind) *Waiter {
-	return &Waiter{room: r, group: g, command: string(command), kind: kind, arrival: r.arrivals.Add(1), turn: make(chan error, 1)}
+// NewWaiter assigns an encoded command its position in FIFO order. Call it before the first attempt, and Leave after the last.
+func (s *Scheduler) NewWaiter(g *node.Group, command []byte, kind commands.Kind) *Waiter {
+	return &Waiter{scheduler: s, group: g, command: string(command), kind: kind, arrival: s.arrivals.Add(1), ready: make(chan error, 1)}
 }
 
-// Become replaces the command between a blocked attempt and Wait. The attempt is attributed to the new command.
-func (w *Waiter) Become(command []byte) {
-	w.room.mu.Lock()
-	defer w.room.mu.Unlock()
+// SetCommand replaces the command between a blocked attempt and Wait. The attempt is attributed to the new command.
+func (w *Waiter) SetCommand(command []byte) {
+	w.scheduler.mu.Lock()
+	defer w.scheduler.mu.Unlock()
 	w.command = string(command)
 }
 
@@ -64,11 +64,11 @@ func (w *Waiter) Become(command []byte) {
 // retried, or an error for Backend.Failure if this node can no longer serve it. After nil, later waiters for the same keys are not
 // scheduled until the next call to Wait or Leave.
 func (w *Waiter) Wait(index uint64, versions []commands.Version) <-chan error {
-	r := w.room
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	s := w.scheduler
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if w.queue == nil {
-		w.queue = r.queueLocked(w.group)
+		w.queue = s.queueLocked(w.group)
 		w.queue.waiters++
 	}
 	seen := attempt{at: after(index), versions: versions}
@@ -78,13 +78,13 @@ func (w *Waiter) Wait(index uint64, versions []commands.Version) <-chan error {
 	w.queue.remove(w)
 	w.queue.add(w, seen)
 	w.queue.signal()
-	return w.turn
+	return w.ready
 }
 
 // Leave removes the waiter and releases its keys to the next one.
 func (w *Waiter) Leave() {
-	w.room.mu.Lock()
-	defer w.room.mu.Unlock()
+	w.scheduler.mu.Lock()
+	defer w.scheduler.mu.Unlock()
 	if q := w.queue; q != nil {
 		q.remove(w)
 		q.waiters--
@@ -95,7 +95,7 @@ func (w *Waiter) Leave() {
 
 // logPosition orders the states of a group. An entry may contain many commands, so a write observes a state within its entry, while
 // a read observes the state after an entry. Writes in the same entry have the same position.
-type moment uint64
+type logPosition uint64
 
-func within(index uint64) moment { return moment(2 * index) }
-func after(index uint64) moment  { return moment(2*index + 1) }
+func within(index uint64) logPosition { return logPosition(2 * index) }
+func after(index uint64) logPosition  { return logPosition(2*index + 1) }

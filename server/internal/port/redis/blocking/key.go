@@ -19,15 +19,15 @@ type key struct {
 	query string
 	tag   uint64
 
-	told      sighting // last version reported by the watch
-	tried     sighting // version observed by the latest blocked attempt
-	changedAt moment   // used instead of versions for the entire state
+	watched   observation // last version reported by the watch
+	attempted observation // version observed by the latest blocked attempt
+	changedAt logPosition // used instead of versions for the entire state
 
-	state   subscription
-	askedAt time.Time // when the watch became inactive
-	retryAt time.Time // earliest time to restart the watch
+	state         watchState
+	inactiveSince time.Time // when the watch became inactive
+	retryAt       time.Time // earliest time to restart the watch
 
-	cohorts btree.Map[uint64, *cohort] // by the arrival of their first waiter
+	buckets btree.Map[uint64, *bucket] // by the arrival of their first waiter
 	seenBy  map[uint64]int             // number of buckets per observed version
 	isHeld  bool                       // one of the key's waiters is retrying
 
@@ -36,23 +36,23 @@ type key struct {
 	round    uint64 // value of queue.passes when the round started, or 0
 }
 
-type subscription uint8
+type watchState uint8
 
 const (
-	unsubscribed subscription = iota
-	asked                     // waiting for the first response
-	served
+	watchStopped  watchState = iota
+	watchStarting            // waiting for the first response
+	watchActive
 )
 
 // observation is the version of a key at a log position.
-type sighting struct {
-	at      moment
+type observation struct {
+	at      logPosition
 	version uint64
 }
 
 // contradicts reports whether s is newer than earlier and has a different version.
-func (s sighting) contradicts(earlier sighting) bool {
-	return s.at > earlier.at && s.version != earlier.version
+func (o observation) contradicts(earlier observation) bool {
+	return o.at > earlier.at && o.version != earlier.version
 }
 
 // isOutdated reports whether the key has changed since an attempt observed version. For the entire state, version is the attempt's
@@ -60,15 +60,15 @@ func (s sighting) contradicts(earlier sighting) bool {
 func (k *key) isOutdated(version uint64) bool {
 	switch {
 	case k.query == LastChangeQuery:
-		return k.changedAt > moment(version)
-	case k.tried.at > k.told.at:
-		return k.tried.version != version
+		return k.changedAt > logPosition(version)
+	case k.attempted.at > k.watched.at:
+		return k.attempted.version != version
 	}
-	return k.told.version != version
+	return k.watched.version != version
 }
 
 // nextDue returns the next cohort that has seen an outdated version of the key, or nil.
-func (k *key) nextDue(pass uint64) (due *cohort) {
+func (k *key) nextDue(pass uint64) (due *bucket) {
 	isAnyDue := false
 	for version := range k.seenBy { // usually all have seen the same one, which saves scanning the cohorts
 		if isAnyDue = k.isOutdated(version); isAnyDue {
@@ -80,9 +80,9 @@ func (k *key) nextDue(pass uint64) (due *cohort) {
 		return nil
 	}
 	k.round = cmp.Or(k.round, pass)
-	k.cohorts.Ascend(k.position+1, func(_ uint64, c *cohort) bool {
-		if k.isOutdated(c.versions[k]) {
-			due = c
+	k.buckets.Ascend(k.position+1, func(_ uint64, b *bucket) bool {
+		if k.isOutdated(b.versions[k]) {
+			due = b
 		}
 		return due == nil
 	})
@@ -98,9 +98,9 @@ func (k *key) endRound() { k.position, k.round = 0, 0 }
 // restartIfBehind restarts the watch if an attempt observed a version that the watch has not reported. A watch reports only changed
 // responses. If a lock is acquired and released between two executions of the read, nothing is reported, and a command that blocked
 // in between would wait forever. A new watch's first response is linearizable, so it is newer than the attempt.
-func (k *key) checkAgainstHub() {
-	if k.state == served && k.tried.contradicts(k.told) {
-		k.state, k.askedAt = unsubscribed, time.Now()
+func (k *key) restartIfBehind() {
+	if k.state == watchActive && k.attempted.contradicts(k.watched) {
+		k.state, k.inactiveSince = watchStopped, time.Now()
 	}
 }
 
@@ -111,7 +111,7 @@ func (q *queue) key(query string) *key {
 	k := q.byQuery[query]
 	if k == nil {
 		q.lastTag++
-		k = &key{query: query, tag: q.lastTag, askedAt: time.Now(), seenBy: map[uint64]int{}}
+		k = &key{query: query, tag: q.lastTag, inactiveSince: time.Now(), seenBy: map[uint64]int{}}
 		q.byQuery[query], q.byTag[k.tag] = k, k
 	}
 	return k
@@ -123,24 +123,24 @@ func (q *queue) drop(k *key) {
 	if q.byTag[k.tag] == nil { // already dropped by fail; the query may now belong to a new key
 		return
 	}
-	q.outbox.Cancel(k.tag)
+	q.watches.Cancel(k.tag)
 	delete(q.byQuery, k.query)
 	delete(q.byTag, k.tag)
 }
 
 // ensureWatch starts the key's watch if needed, and reports whether it must be called again after a delay.
-func (q *queue) follow(k *key) (hasPaused bool) {
-	if k.state != unsubscribed {
+func (q *queue) ensureWatch(k *key) (needsRestart bool) {
+	if k.state != watchStopped {
 		return false
 	}
 	if time.Now().Before(k.retryAt) {
 		return true
 	}
-	k.state = asked
-	if err := q.outbox.Subscribe(watch.Subscription{Tag: k.tag, Group: q.group, Query: []byte(k.query)}); err != nil {
+	k.state = watchStarting
+	if err := q.watches.Subscribe(watch.Subscription{Tag: k.tag, Group: q.group, Query: []byte(k.query)}); err != nil {
 		q.fail(k, err)
 	}
-	return k.state == unsubscribed
+	return k.state == watchStopped
 }
 
 func (q *queue) receive(k *key, m watch.Message) {
@@ -149,44 +149,44 @@ func (q *queue) receive(k *key, m watch.Message) {
 	case m.Err != nil:
 		q.fail(k, m.Err)
 	case k.query == LastChangeQuery:
-		k.state, k.changedAt = served, after(lastChange(m.Answer.Bytes, m.Index))
+		k.state, k.changedAt = watchActive, after(lastChange(m.Answer.Bytes, m.Index))
 	default:
 		// A version is always present, because a Wait has keys only if the state is a Versioner.
 		if versions, _ := block.ParseVersions(m.Answer.Bytes, 1); len(versions) == 1 {
-			k.told = sighting{after(m.Index), versions[0]}
+			k.watched = observation{after(m.Index), versions[0]}
 		}
-		k.state = served
+		k.state = watchActive
 	}
 }
 
 // Waiters fail after maxLeaderlessTimeouts election timeouts without a leader. Watches fail sooner, after watchTimeouts, because
 // their responses may be stale. Waiters hold no response, so they can outlast an election with a split vote.
 const (
-	patienceTimeouts = 6
-	hubTimeouts      = 3
+	maxLeaderlessTimeouts = 6
+	watchTimeouts         = 3
 )
 
-func (r *Room) pause() time.Duration { return r.electionTimeout / 10 }
+func (s *Scheduler) restartDelay() time.Duration { return s.electionTimeout / 10 }
 
 // fail handles a failed or rejected watch. It schedules a restart, or fails the key's waiters.
 func (q *queue) fail(k *key, err error) {
-	if ask := node.AdviceOf(err).Ask; (ask == node.RetryOnAnyNode || ask == node.RetryOnLeader) && !errors.Is(err, statemachine.ErrWatchLimit) {
-		if k.state == served {
-			k.askedAt = time.Now().Add(-hubTimeouts * q.room.electionTimeout)
+	if advice := node.AdviceOf(err).Ask; (advice == node.RetryOnAnyNode || advice == node.RetryOnLeader) && !errors.Is(err, statemachine.ErrWatchLimit) {
+		if k.state == watchActive {
+			k.inactiveSince = time.Now().Add(-watchTimeouts * q.scheduler.electionTimeout)
 		}
-		if time.Since(k.askedAt) < patienceTimeouts*q.room.electionTimeout {
-			k.state, k.retryAt = unsubscribed, time.Now().Add(q.room.pause())
+		if time.Since(k.inactiveSince) < maxLeaderlessTimeouts*q.scheduler.electionTimeout {
+			k.state, k.retryAt = watchStopped, time.Now().Add(q.scheduler.restartDelay())
 			return
 		}
 		// Do not wrap err: no attempt is in flight, so the command was certainly not applied.
 		err = fmt.Errorf("%w: %v", node.ErrNoLeader, err)
 	}
-	for _, c := range k.cohorts.Values() {
-		for _, w := range c.waiters.Values() {
-			q.leaveCohort(w)
-			if !w.hasTurn { // otherwise an attempt is in flight, and adds the key again if it blocks
-				w.hasTurn = true
-				w.turn <- err
+	for _, b := range k.buckets.Values() {
+		for _, w := range b.waiters.Values() {
+			q.leaveBucket(w)
+			if !w.isScheduled { // otherwise an attempt is in flight, and adds the key again if it blocks
+				w.isScheduled = true
+				w.ready <- err
 			}
 		}
 	}

@@ -12,13 +12,13 @@ import (
 
 // queue holds the waiters of one group. It and its goroutine exist only while there are waiters.
 type queue struct {
-	room   *Room
-	group  *node.Group
-	outbox *watch.Outbox
-	wake   chan struct{}
+	scheduler *Scheduler
+	group     *node.Group
+	watches   *watch.Outbox
+	wake      chan struct{}
 
 	waiters int
-	cohorts map[string]*cohort // by command
+	buckets map[string]*bucket // by command
 	byQuery map[string]*key
 	byTag   map[uint64]*key
 	pending map[*key]bool // keys to examine in the next step
@@ -27,12 +27,12 @@ type queue struct {
 }
 
 // queueLocked returns the group's queue, creating it if necessary. The caller must add a waiter to it.
-func (r *Room) queueLocked(g *node.Group) *queue {
-	q := r.queues[g]
+func (s *Scheduler) queueLocked(g *node.Group) *queue {
+	q := s.queues[g]
 	if q == nil {
-		q = &queue{room: r, group: g, outbox: r.hub.NewOutbox(), wake: make(chan struct{}, 1),
-			cohorts: map[string]*cohort{}, byQuery: map[string]*key{}, byTag: map[uint64]*key{}, pending: map[*key]bool{}}
-		r.queues[g] = q
+		q = &queue{scheduler: s, group: g, watches: s.hub.NewOutbox(), wake: make(chan struct{}, 1),
+			buckets: map[string]*bucket{}, byQuery: map[string]*key{}, byTag: map[uint64]*key{}, pending: map[*key]bool{}}
+		s.queues[g] = q
 		go q.run()
 	}
 	return q
@@ -48,55 +48,55 @@ func (q *queue) signal() {
 // run processes events in batches until no waiters remain.
 func (q *queue) run() {
 	for {
-		isEmpty, hasPaused := q.step()
+		isEmpty, needsRestart := q.step()
 		if isEmpty {
 			return
 		}
 		var resume <-chan time.Time
-		if hasPaused {
-			resume = time.After(q.room.pause())
+		if needsRestart {
+			resume = time.After(q.scheduler.restartDelay())
 		}
 		select {
 		case <-q.wake:
-		case <-q.outbox.Wake():
+		case <-q.watches.Wake():
 		case <-resume:
 		}
 	}
 }
 
 // step consumes watch messages and schedules retries. needsRestart is true if a watch must be restarted after a delay.
-func (q *queue) step() (isEmpty, hasPaused bool) {
-	q.room.mu.Lock()
-	defer q.room.mu.Unlock()
+func (q *queue) step() (isEmpty, needsRestart bool) {
+	q.scheduler.mu.Lock()
+	defer q.scheduler.mu.Unlock()
 	if q.waiters == 0 {
-		delete(q.room.queues, q.group)
-		q.outbox.Close()
+		delete(q.scheduler.queues, q.group)
+		q.watches.Close()
 		return true, false
 	}
-	for m, ok := q.outbox.Next(); ok; m, ok = q.outbox.Next() {
+	for m, ok := q.watches.Next(); ok; m, ok = q.watches.Next() {
 		q.receive(q.byTag[m.Tag], m)
 	}
 	for k := range q.pending { // free capacity before starting new watches
-		if k.cohorts.Len() == 0 {
+		if k.buckets.Len() == 0 {
 			q.drop(k)
 		}
 	}
 	keys := slices.Collect(maps.Keys(q.pending))
 	q.pending = map[*key]bool{} // a map that has been large is slow to iterate
-	q.giveTurns(keys)
+	q.scheduleRetries(keys)
 	for _, k := range keys {
-		k.checkAgainstHub()
-		if q.follow(k) {
-			q.pending[k], hasPaused = true, true
+		k.restartIfBehind()
+		if q.ensureWatch(k) {
+			q.pending[k], needsRestart = true, true
 		}
 	}
-	return false, hasPaused
+	return false, needsRestart
 }
 
 // scheduleRetries signals the next due waiter of each key, unless it shares a key with a waiter that is retrying or due earlier.
 // Attempts on a key therefore run one at a time in arrival order. The first one that blocks reveals the key's new version, after
 // which the remaining waiters are no longer due.
-func (q *queue) giveTurns(keys []*key) {
+func (q *queue) scheduleRetries(keys []*key) {
 	type candidate struct {
 		*Waiter
 		key *key
@@ -107,8 +107,8 @@ func (q *queue) giveTurns(keys []*key) {
 		if k.isHeld {
 			continue // the key becomes pending again when the retry completes
 		}
-		if c := k.nextDue(q.passes); c != nil {
-			due = append(due, candidate{c.first(), k})
+		if b := k.nextDue(q.passes); b != nil {
+			due = append(due, candidate{b.first(), k})
 		}
 	}
 	slices.SortFunc(due, func(a, b candidate) int {
@@ -116,8 +116,8 @@ func (q *queue) giveTurns(keys []*key) {
 	})
 	claimed := map[*key]bool{}
 	for _, w := range due {
-		isFree := !w.hasTurn
-		for k := range w.cohort.versions {
+		isFree := !w.isScheduled
+		for k := range w.bucket.versions {
 			isFree = isFree && !k.isHeld && !claimed[k]
 			claimed[k] = true
 		}
@@ -125,10 +125,10 @@ func (q *queue) giveTurns(keys []*key) {
 			q.pending[w.key] = true
 			continue
 		}
-		for k := range w.cohort.versions {
+		for k := range w.bucket.versions {
 			k.isHeld, w.held = true, append(w.held, k)
 		}
-		w.key.position, w.hasTurn = w.arrival, true
-		w.turn <- nil
+		w.key.position, w.isScheduled = w.arrival, true
+		w.ready <- nil
 	}
 }

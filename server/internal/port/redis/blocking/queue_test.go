@@ -17,12 +17,12 @@ type model struct {
 }
 
 func newModel() *model {
-	return &model{queue: &queue{cohorts: map[string]*cohort{}, byQuery: map[string]*key{}, byTag: map[uint64]*key{}, pending: map[*key]bool{}}}
+	return &model{queue: &queue{buckets: map[string]*bucket{}, byQuery: map[string]*key{}, byTag: map[uint64]*key{}, pending: map[*key]bool{}}}
 }
 
 func (m *model) arrive(command string, keys ...string) *Waiter {
 	m.arrivals++
-	w := &Waiter{command: command, arrival: m.arrivals, turn: make(chan error, 1)}
+	w := &Waiter{command: command, arrival: m.arrivals, ready: make(chan error, 1)}
 	m.failAttempt(w, keys...)
 	return w
 }
@@ -43,7 +43,7 @@ func (m *model) change(keys ...string) {
 	m.index++
 	for _, name := range keys {
 		k := m.key(versionQuery(name))
-		k.told, m.pending[k] = sighting{after(m.index), m.index}, true
+		k.watched, m.pending[k] = observation{after(m.index), m.index}, true
 	}
 	m.pass()
 }
@@ -56,7 +56,7 @@ func (m *model) leave(w *Waiter) {
 func (m *model) pass() {
 	keys := slices.Collect(maps.Keys(m.pending))
 	m.pending = map[*key]bool{}
-	m.giveTurns(keys)
+	m.scheduleRetries(keys)
 }
 
 func TestTurnsFollowTheOrderOfArrivalAcrossKeys(t *testing.T) {
@@ -66,8 +66,8 @@ func TestTurnsFollowTheOrderOfArrivalAcrossKeys(t *testing.T) {
 		t.Helper()
 		var got []int
 		for i, w := range all {
-			if len(w.turn) > 0 {
-				<-w.turn
+			if len(w.ready) > 0 {
+				<-w.ready
 				got = append(got, i)
 			}
 		}
@@ -101,9 +101,9 @@ func BenchmarkTurn(b *testing.B) {
 				}
 				for b.Loop() {
 					m.change("jobs")
-					<-all[0].turn
+					<-all[0].ready
 					m.leave(all[0])
-					<-all[1].turn
+					<-all[1].ready
 					m.failAttempt(all[1], "jobs")
 					all = all[1:]
 					arrive()

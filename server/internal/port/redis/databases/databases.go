@@ -29,28 +29,28 @@ func (s Set) Has(number uint64) bool { return s&Only(number) != 0 }
 // Len returns the size of the set.
 func (s Set) Len() int { return bits.OnesCount64(uint64(s)) }
 
-// IsParted reports whether the keyspace is split into databases.
-func (s Set) IsParted() bool { return s != 0 }
+// IsSplit reports whether the keyspace is split into databases.
+func (s Set) IsSplit() bool { return s != 0 }
 
 // WATCH and blocking commands look up key versions by a single name. Before the split, that is the key itself. Afterwards it is
-// namePrefix, a database byte and the key, unless IsOwnName is true.
+// namePrefix, a database byte and the key, unless IsUnqualified is true.
 const namePrefix = "\xff\x00db"
 
-// IsOwnName reports whether a key needs no prefix even after the split.
-func IsOwnName(database uint64, key string) bool {
+// IsUnqualified reports whether a key needs no prefix even after the split.
+func IsUnqualified(database uint64, key string) bool {
 	return database == 0 && !strings.HasPrefix(key, namePrefix)
 }
 
 // Name returns the qualified name used to look up a key's version.
 func (s Set) Name(database uint64, key string) string {
-	if !s.IsParted() || IsOwnName(database, key) {
+	if !s.IsSplit() || IsUnqualified(database, key) {
 		return key
 	}
 	return namePrefix + string([]byte{byte(database)}) + key
 }
 
 // parseName is the inverse of Name for a split keyspace.
-func split(name string) (database uint64, key string) {
+func parseName(name string) (database uint64, key string) {
 	if rest, ok := strings.CutPrefix(name, namePrefix); ok && rest != "" {
 		return uint64(rest[0]), rest[1:]
 	}

@@ -22,13 +22,13 @@ const retryPeriod = 20 * time.Millisecond
 
 // Keeper reads and updates a cluster's database layout through the local node.
 type Keeper struct {
-	node    *node.Node
-	first   *node.Group
-	count   int
-	timeout time.Duration
+	node            *node.Node
+	first           *node.Group
+	count           int
+	electionTimeout time.Duration
 
 	cancel    context.CancelFunc
-	ended     chan struct{} // closed when initLayout returns
+	done      chan struct{} // closed when initLayout returns
 	isDecided atomic.Bool   // initLayout succeeded
 	isFull    atomic.Bool   // the last attempt of initLayout failed on a full disk
 }
@@ -36,8 +36,8 @@ type Keeper struct {
 // StartKeeper starts determining the layout for a service with count databases.
 func StartKeeper(n *node.Node, first *node.Group, count int, electionTimeout time.Duration) *Keeper {
 	ctx, cancel := context.WithCancel(context.Background())
-	k := &Keeper{node: n, first: first, count: count, timeout: electionTimeout, cancel: cancel, ended: make(chan struct{})}
-	go k.decide(ctx)
+	k := &Keeper{node: n, first: first, count: count, electionTimeout: electionTimeout, cancel: cancel, done: make(chan struct{})}
+	go k.initLayout(ctx)
 	return k
 }
 
@@ -45,7 +45,7 @@ func StartKeeper(n *node.Node, first *node.Group, count int, electionTimeout tim
 func (k *Keeper) Stop() {
 	if k != nil {
 		k.cancel()
-		<-k.ended
+		<-k.done
 	}
 }
 
@@ -54,11 +54,11 @@ func (k *Keeper) Count() int { return k.count }
 
 // initLayout splits the keyspace if the cluster is new: it has no writes and no other groups, and all members support databases. A
 // node must therefore not propose a write or create a group until initLayout has succeeded; see Await.
-func (k *Keeper) decide(ctx context.Context) {
-	defer close(k.ended)
+func (k *Keeper) initLayout(ctx context.Context) {
+	defer close(k.done)
 	for {
-		attempt, cancel := context.WithTimeout(ctx, 5*k.timeout)
-		err := k.partIfNew(attempt)
+		attempt, cancel := context.WithTimeout(ctx, 5*k.electionTimeout)
+		err := k.splitIfNew(attempt)
 		cancel()
 		if err == nil {
 			k.isDecided.Store(true)
@@ -73,9 +73,9 @@ func (k *Keeper) decide(ctx context.Context) {
 	}
 }
 
-func (k *Keeper) partIfNew(ctx context.Context) error {
+func (k *Keeper) splitIfNew(ctx context.Context) error {
 	for _, level := range []node.ReadLevel{node.Stale(0), node.Linearizable} { // the stale read needs no leader
-		if answer, err := k.get(ctx, level); err != nil || answer != isNew {
+		if response, err := k.get(ctx, level); err != nil || response != isNew {
 			return err
 		}
 	}
@@ -84,12 +84,12 @@ func (k *Keeper) partIfNew(ctx context.Context) error {
 	}
 	// Bootstrap requires all members, so their feature announcements should arrive soon. A member that sends none may run an older
 	// binary.
-	for begun := time.Now(); len(private.Of(k.node).PeersWithoutCommand(Feature)) > 0; time.Sleep(retryPeriod) {
-		if ctx.Err() != nil || time.Since(begun) > 3*k.timeout {
+	for start := time.Now(); len(private.Of(k.node).PeersWithoutCommand(Feature)) > 0; time.Sleep(retryPeriod) {
+		if ctx.Err() != nil || time.Since(start) > 3*k.electionTimeout {
 			return ctx.Err()
 		}
 	}
-	_, err := k.propose(ctx, partCommand, isNew, decimal(All(k.count)))
+	_, err := k.propose(ctx, splitCommand, isNew, decimal(All(k.count)))
 	return err
 }
 
@@ -102,13 +102,13 @@ func (k *Keeper) Await(ctx context.Context) error {
 		return nil
 	}
 	notReady := k.first.Ready()
-	for _, lasting := range []error{node.ErrRefused, node.ErrNotAdded, node.ErrRemoved, node.ErrGroupFailed, node.ErrClosed} {
-		if errors.Is(notReady, lasting) {
-			return lasting
+	for _, permanent := range []error{node.ErrRefused, node.ErrNotAdded, node.ErrRemoved, node.ErrGroupFailed, node.ErrClosed} {
+		if errors.Is(notReady, permanent) {
+			return permanent
 		}
 	}
 	select {
-	case <-k.ended:
+	case <-k.done:
 		if !k.IsDecided() {
 			return node.ErrClosed
 		}
@@ -126,29 +126,29 @@ func (k *Keeper) Current(ctx context.Context) (Set, error) {
 	if err := k.Await(ctx); err != nil {
 		return 0, err
 	}
-	answer, err := k.get(ctx, node.Linearizable)
-	return parseSet(answer), err
+	response, err := k.get(ctx, node.Linearizable)
+	return parseSet(response), err
 }
 
 // Local returns the set from the local replica, or the empty set if the read fails.
 func (k *Keeper) Local(ctx context.Context) Set {
-	answer, _ := k.get(ctx, node.Stale(0))
-	return parseSet(answer)
+	response, _ := k.get(ctx, node.Stale(0))
+	return parseSet(response)
 }
 
-// Part turns every number that is not a group ID into a database. The first split moves the existing keys to database target, which
+// Split turns every number that is not a group ID into a database. The first split moves the existing keys to database target, which
 // is 0 or 1. The caller must check that all members support Feature.
-func (k *Keeper) Part(ctx context.Context, keeper uint64) (before, after Set, err error) {
+func (k *Keeper) Split(ctx context.Context, target uint64) (before, after Set, err error) {
 	groups, err := k.groups(ctx)
 	if err != nil {
 		return 0, 0, err
 	}
 	added := All(k.count) &^ groups
-	answer, err := k.propose(ctx, partCommand, decimal(keeper), decimal(added))
+	response, err := k.propose(ctx, splitCommand, decimal(target), decimal(added))
 	if err != nil {
 		return 0, 0, err
 	}
-	before = parseSet(answer)
+	before = parseSet(response)
 	if groups, err = k.groups(ctx); err == nil { // a group may have been created concurrently; CreateGroup also rechecks
 		for id := range uint64(k.count) {
 			if (added & groups).Has(id) {
@@ -178,11 +178,11 @@ func (k *Keeper) CreateGroup(ctx context.Context, id uint64) error {
 	}
 	switch err = k.node.CreateGroup(ctx, id); {
 	case err == nil:
-		if _, err := k.reserve(ctx, id); err != nil { // Part may have run concurrently
+		if _, err := k.reserve(ctx, id); err != nil { // Split may have run concurrently
 			return fmt.Errorf("%w: group %d was created, but may shadow the database with the same number: %v", node.ErrUnknown, id, err)
 		}
 	case wasDatabase && (errors.Is(err, node.ErrGroupRemoved) || errors.Is(err, node.ErrTooManyGroups)):
-		_, failed := k.propose(ctx, partCommand, "0", decimal(Only(id)))
+		_, failed := k.propose(ctx, splitCommand, "0", decimal(Only(id)))
 		err = errors.Join(err, failed)
 	}
 	return err
@@ -192,8 +192,8 @@ func (k *Keeper) CreateGroup(ctx context.Context, id uint64) error {
 func (k *Keeper) reserve(ctx context.Context, id uint64) (wasDatabase bool, err error) {
 	set, err := k.Current(ctx)
 	if err == nil && set.Has(id) {
-		var answer string
-		if answer, err = k.propose(ctx, reserveCommand, decimal(id)); err == nil && answer == "" {
+		var response string
+		if response, err = k.propose(ctx, reserveCommand, decimal(id)); err == nil && response == "" {
 			err = ErrHasKeys
 		}
 	}
@@ -212,17 +212,17 @@ func (k *Keeper) groups(ctx context.Context) (set Set, err error) {
 	return set &^ Only(k.first.ID()), err
 }
 
-func (k *Keeper) get(ctx context.Context, level node.ReadLevel) (answer string, err error) {
+func (k *Keeper) get(ctx context.Context, level node.ReadLevel) (response string, err error) {
 	result, err := k.first.Read(ctx, wire.AppendCommand(nil, getCommand, nil), level)
 	return textOf(result), err
 }
 
-func (k *Keeper) propose(ctx context.Context, name string, args ...string) (answer string, err error) {
-	words := make([][]byte, len(args))
+func (k *Keeper) propose(ctx context.Context, name string, args ...string) (response string, err error) {
+	rawArgs := make([][]byte, len(args))
 	for i, arg := range args {
-		words[i] = []byte(arg)
+		rawArgs[i] = []byte(arg)
 	}
-	result, err := k.first.Propose(ctx, wire.AppendCommand(nil, name, words))
+	result, err := k.first.Propose(ctx, wire.AppendCommand(nil, name, rawArgs))
 	return textOf(result), err
 }
 
@@ -235,8 +235,8 @@ func textOf(r node.Result) string {
 }
 
 // parseSet returns the empty set for a non-numeric response, such as the error from a leader that runs an older binary.
-func parseSet(answer string) Set {
-	set, _ := strconv.ParseUint(answer, 10, 64)
+func parseSet(response string) Set {
+	set, _ := strconv.ParseUint(response, 10, 64)
 	return Set(set)
 }
 

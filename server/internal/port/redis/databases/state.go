@@ -21,7 +21,7 @@ import (
 // The writes return the previous set. All numbers are decimal.
 const (
 	getCommand     = "databases.get"
-	partCommand    = "databases.part"
+	splitCommand   = "databases.part"
 	reserveCommand = "databases.reserve"
 
 	isNew = "new"
@@ -33,13 +33,13 @@ const Feature = " databases"
 // Commands declares these commands. It must not be modified.
 var Commands = commands.Table{
 	getCommand:     {Name: getCommand, Arity: 1, Kind: commands.Read},
-	partCommand:    {Name: partCommand, Arity: 3, Kind: commands.Write, Frees: true},
+	splitCommand:   {Name: splitCommand, Arity: 3, Kind: commands.Write, Frees: true},
 	reserveCommand: {Name: reserveCommand, Arity: 2, Kind: commands.Write, Frees: true},
 }
 
 // IsCommand reports whether a name is in Commands. It is faster than the map.
 func IsCommand(name string) bool {
-	return name == getCommand || name == partCommand || name == reserveCommand
+	return name == getCommand || name == splitCommand || name == reserveCommand
 }
 
 // State is the part of server.DatabaseMachine that this package needs.
@@ -53,7 +53,7 @@ type State interface {
 
 // Run executes one of Commands. isUsed is true if the state has applied a write or restored a snapshot. It may differ between
 // nodes, so only the read depends on it.
-func Run(state State, w commands.Words, isUsed bool) (answer string, err error) {
+func Run(state State, w commands.Words, isUsed bool) (response string, err error) {
 	set := Set(state.Databases())
 	if w.Name == getCommand && !isUsed {
 		return isNew, nil
@@ -63,8 +63,8 @@ func Run(state State, w commands.Words, isUsed bool) (answer string, err error) 
 		switch {
 		case err != nil:
 			return "", err
-		case w.Name == partCommand:
-			part(state, string(w.Args[0]), Set(number))
+		case w.Name == splitCommand:
+			split(state, string(w.Args[0]), Set(number))
 		case !set.Has(number):
 		case !state.IsEmpty(int(number)):
 			return "", errors.New("the database has keys")
@@ -75,13 +75,13 @@ func Run(state State, w commands.Words, isUsed bool) (answer string, err error) 
 	return strconv.FormatUint(uint64(set), 10), nil
 }
 
-func part(state State, keeper string, added Set) {
+func split(state State, target string, added Set) {
 	set := Set(state.Databases())
 	switch {
-	case set.IsParted():
-	case keeper == isNew && !state.IsEmpty(0):
+	case set.IsSplit():
+	case target == isNew && !state.IsEmpty(0):
 		return // a node that detected an older binary has already proposed a write
-	case keeper == "1":
+	case target == "1":
 		state.Swap(0, 1)
 	}
 	state.SetDatabases(uint64(set | added))
@@ -100,17 +100,17 @@ func Resolve(state State, number uint64) (database uint64, err error) {
 
 // splitVersionMask makes key versions change when the keyspace is split or a database is replaced by a group. Transactions that
 // watched those keys then fail, and blocked commands are retried.
-const partedMark = 0x9e3779b97f4a7c15
+const splitVersionMask = 0x9e3779b97f4a7c15
 
 // Version returns the version of a key by its [Set.Name].
 func Version(state State, name string) uint64 {
 	set := Set(state.Databases())
-	if !set.IsParted() {
+	if !set.IsSplit() {
 		return state.VersionIn(0, name)
 	}
-	database, key := split(name)
+	database, key := parseName(name)
 	if !set.Has(database) {
 		return 0
 	}
-	return state.VersionIn(int(database), key) ^ partedMark
+	return state.VersionIn(int(database), key) ^ splitVersionMask
 }

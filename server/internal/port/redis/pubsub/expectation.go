@@ -21,11 +21,11 @@ type expectation struct {
 	tracker *Tracker
 	group   uint64
 
-	hasWithheld bool   // an invalidation was suppressed
-	seen        int    // executions by the local state machine
-	seenAt      uint64 // applied index at the first execution
-	answered    int
-	answeredAt  uint64 // lowest index of a response
+	hasSuppressed bool   // an invalidation was suppressed
+	seen          int    // executions by the local state machine
+	seenAt        uint64 // applied index at the first execution
+	completed     int
+	completedAt   uint64 // lowest index of a response
 }
 
 // Expect registers a command that is about to start.
@@ -37,16 +37,16 @@ func (t *Tracker) Expect(group uint64, command []byte, in Interest) {
 		e.Interest = Interest{e.TracksReads || in.TracksReads, e.IgnoresWrites && in.IgnoresWrites}
 		return
 	}
-	e, text := &expectation{Interest: in, tracker: t, group: group, answeredAt: math.MaxUint64}, string(command)
+	e, text := &expectation{Interest: in, tracker: t, group: group, completedAt: math.MaxUint64}, string(command)
 	t.expected[text] = e
 	insert(h.expected, text, e)
-	h.noteTrackedLocked()
+	h.updateTrackedLocked()
 }
 
-// Answered records that a command completed at the given log index. It ignores unregistered commands.
-func (t *Tracker) Answered(command []byte, index uint64) {
+// Completed records that a command completed at the given log index. It ignores unregistered commands.
+func (t *Tracker) Completed(command []byte, index uint64) {
 	if e := t.expected[string(command)]; e != nil { // only this goroutine changes the map, and uses these fields
-		e.answered, e.answeredAt = e.answered+1, min(e.answeredAt, index)
+		e.completed, e.completedAt = e.completed+1, min(e.completedAt, index)
 	}
 }
 
@@ -58,26 +58,26 @@ func (t *Tracker) Settle() {
 	}
 	h := t.mailbox.hub
 	h.mu.Lock()
-	isInDoubt := false
+	mustFlush := false
 	for _, e := range t.expected {
-		hasMissedReads := e.TracksReads && e.answered > 0 && (e.seen == 0 || e.seenAt > e.answeredAt)
-		isInDoubt = isInDoubt || hasMissedReads || e.hasWithheld && e.seen != e.answered
+		hasMissedReads := e.TracksReads && e.completed > 0 && (e.seen == 0 || e.seenAt > e.completedAt)
+		mustFlush = mustFlush || hasMissedReads || e.hasSuppressed && e.seen != e.completed
 	}
-	t.forgetExpectedLocked()
+	t.clearExpectedLocked()
 	h.mu.Unlock()
-	if isInDoubt {
+	if mustFlush {
 		t.Flush()
 	}
 }
 
-func (t *Tracker) forgetExpectedLocked() {
+func (t *Tracker) clearExpectedLocked() {
 	h := t.mailbox.hub
 	for command, e := range t.expected {
 		remove(h.expected, command, e)
 		e.Interest = Interest{} // the apply stage may still hold e for another client's identical command
 	}
 	clear(t.expected)
-	h.noteTrackedLocked()
+	h.updateTrackedLocked()
 }
 
 // matchLocked appends the expectations that match a command about to execute at the given index.
@@ -95,10 +95,10 @@ func (h *Hub) matchLocked(dst []*expectation, group, index uint64, command []byt
 }
 
 // suppressLocked reports whether to suppress an invalidation caused by the tracker's own write, and records it if so.
-func (t *Tracker) withholdsLocked(cause []*expectation) bool {
+func (t *Tracker) suppressLocked(cause []*expectation) bool {
 	for _, e := range cause {
 		if e.tracker == t && e.IgnoresWrites {
-			e.hasWithheld = true
+			e.hasSuppressed = true
 			return true
 		}
 	}

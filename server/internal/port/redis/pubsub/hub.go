@@ -6,7 +6,7 @@
 // fails.
 //
 // Every node applies every command and serves its own clients, so nothing here is replicated. Cluster-wide subscription counts
-// require a [Census]. A partitioned node delivers nothing; connections detect that by watching [ProbeQuery].
+// require a [CountQuery]. A partitioned node delivers nothing; connections detect that by watching [ProbeQuery].
 package pubsub
 
 import (
@@ -24,7 +24,7 @@ type Hub struct {
 
 	// consumerMu is acquired before mu by connections that poll for messages, so the apply stage contends with at most one of them.
 	// Otherwise, during a burst, it would queue behind every connection woken by the previous message.
-	taking sync.Mutex
+	consumerMu sync.Mutex
 
 	// scanning is a semaphore that serializes full scans, so that a flood of them uses one CPU and does not monopolize mu.
 	scanning chan struct{}
@@ -34,9 +34,9 @@ type Hub struct {
 	mailboxes map[int64]*Mailbox // by client ID
 	queued    budget             // the messages in the mailboxes
 
-	topics     map[scope]map[string]set[*Subscription] // by channel or pattern
-	subscribed budget                                  // the subscriptions and the prefixes
-	wildBytes  int                                     // total for all distinct patterns; see wildcardBytesMax
+	topics        map[scope]map[string]set[*Subscription] // by channel or pattern
+	subscribed    budget                                  // the subscriptions and the prefixes
+	wildcardBytes int                                     // total for all distinct patterns; see wildcardBytesMax
 
 	trackers set[*Tracker]
 	keys     map[string]set[*Tracker]
@@ -69,7 +69,7 @@ type Stats struct {
 	Names          [Shard + 1]int // distinct channels or patterns, by Kind
 	Trackers       int
 	Keys, Prefixes int // distinct keys and prefixes
-	KeysOfTrackers int // a key counts once for each tracker
+	TrackedItems   int // a key counts once for each tracker
 	Bytes          int64
 }
 
@@ -83,19 +83,19 @@ func (h *Hub) Stats() Stats {
 		s.Names[scope.kind] += len(names)
 	}
 	for t := range h.trackers {
-		s.KeysOfTrackers += len(t.keys)
+		s.TrackedItems += len(t.keys)
 	}
 	return s
 }
 
 // resetGroup disconnects a group's subscribers and invalidates all keys after a gap in its events.
-func (h *Hub) skip(group uint64) {
+func (h *Hub) resetGroup(group uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, kind := range [...]Kind{Channel, Pattern, Shard} {
 		for _, subscriptions := range h.topics[scope{group, kind}] {
 			for s := range subscriptions {
-				s.mailbox.endLocked(errSkipped)
+				s.mailbox.failLocked(errSkipped)
 			}
 		}
 	}

@@ -26,8 +26,8 @@ type Message struct {
 	Text    []byte
 	Keys    []string // invalidated keys; nil means all
 
-	bytes   int64
-	holders int // reference count; guarded by hub.mu
+	bytes int64
+	refs  int // reference count; guarded by hub.mu
 }
 
 // Delivery is a message with the subscription or tracker that it matched. If both are nil, it is an invalidation forwarded by
@@ -83,7 +83,7 @@ func (h *Hub) Forward(id int64, keys []string) bool {
 	defer h.mu.Unlock()
 	m := h.mailboxes[id]
 	if m != nil {
-		m.postLocked(invalidation(keys), nil, nil)
+		m.enqueueLocked(invalidation(keys), nil, nil)
 	}
 	return m != nil
 }
@@ -101,8 +101,8 @@ func (m *Mailbox) Wake() <-chan struct{} { return m.wake }
 
 // Len returns the number of queued messages.
 func (m *Mailbox) Len() int {
-	m.hub.taking.Lock()
-	defer m.hub.taking.Unlock()
+	m.hub.consumerMu.Lock()
+	defer m.hub.consumerMu.Unlock()
 	m.hub.mu.Lock()
 	defer m.hub.mu.Unlock()
 	return m.count
@@ -114,8 +114,8 @@ const takeBytes = 16 << 10
 // Take dequeues the oldest messages and appends them to dst. An error means that later messages were lost, and the client must be
 // disconnected.
 func (m *Mailbox) Take(dst []Delivery) ([]Delivery, error) {
-	m.hub.taking.Lock()
-	defer m.hub.taking.Unlock()
+	m.hub.consumerMu.Lock()
+	defer m.hub.consumerMu.Unlock()
 	m.hub.mu.Lock()
 	defer m.hub.mu.Unlock()
 	for before := m.bytes; len(m.queue) > 0 && before-m.bytes < takeBytes; {
@@ -132,12 +132,12 @@ func (m *Mailbox) Take(dst []Delivery) ([]Delivery, error) {
 
 // enqueueLocked queues a message. s and t may be nil. While the budget is exceeded, it fails the mailbox with the largest backlog,
 // which may be m.
-func (m *Mailbox) postLocked(l *link, s *Subscription, t *Tracker) {
+func (m *Mailbox) enqueueLocked(l *link, s *Subscription, t *Tracker) {
 	if m.err != nil {
 		return
 	}
 	h := m.hub
-	if l.holders++; l.holders == 1 {
+	if l.refs++; l.refs == 1 {
 		h.queued.used += l.bytes
 	}
 	m.bytes += runBytes + l.bytes
@@ -156,7 +156,7 @@ func (m *Mailbox) postLocked(l *link, s *Subscription, t *Tracker) {
 			}
 		}
 		slowest.dropLocked()
-		slowest.endLocked(errTooSlow)
+		slowest.failLocked(errTooSlow)
 	}
 }
 
@@ -189,7 +189,7 @@ func (m *Mailbox) popLocked() Delivery {
 		h.queued.used -= linkBytes
 		l.next = nil
 	}
-	if l.holders--; l.holders == 0 {
+	if l.refs--; l.refs == 0 {
 		h.queued.used -= l.bytes
 	}
 	m.count--
@@ -203,7 +203,7 @@ func (m *Mailbox) dropLocked() {
 	}
 }
 
-func (m *Mailbox) endLocked(err error) {
+func (m *Mailbox) failLocked(err error) {
 	m.err = err
 	m.Signal()
 }

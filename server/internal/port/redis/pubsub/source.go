@@ -22,7 +22,7 @@ type Source struct {
 func (h *Hub) NewSource(group uint64, hasChannels, hasChanges bool) *Source {
 	h.hasChannels.Store(hasChannels)
 	h.hasChanges.Store(hasChanges)
-	h.skip(group)
+	h.resetGroup(group)
 	return &Source{hub: h, group: group}
 }
 
@@ -61,7 +61,7 @@ func (s *Source) Changed(key string, isExpired bool) {
 	if h.invalidateLocked(key, cause); len(h.prefixes) > 0 && (len(*list) == 0 || (*list)[len(*list)-1] != key) {
 		*list = append(*list, strings.Clone(key))
 	}
-	h.noteTrackedLocked()
+	h.updateTrackedLocked()
 }
 
 // ChangedAll invalidates all keys.
@@ -98,8 +98,8 @@ func (s *Source) AfterApply() {
 	slices.Sort(s.changed)
 	expired := slices.Compact(s.expired)
 	changed := slices.DeleteFunc(slices.Compact(s.changed), func(key string) bool {
-		_, isTold := slices.BinarySearch(expired, key)
-		return isTold
+		_, isExpired := slices.BinarySearch(expired, key)
+		return isExpired
 	})
 	s.changed, s.expired = nil, nil
 	s.hub.mu.Lock()
@@ -115,4 +115,4 @@ const ProbeQuery = "\xfd"
 func (s *Source) BeforeRestore() { s.index, s.isTracked, s.cause = 0, false, nil }
 
 // AfterRestore disconnects the group's subscribers and invalidates all keys, because the snapshot has skipped commands.
-func (s *Source) AfterRestore() { s.hub.skip(s.group) }
+func (s *Source) AfterRestore() { s.hub.resetGroup(s.group) }

@@ -41,18 +41,18 @@ func (m *Mailbox) Subscribe(group uint64, kind Kind, names []string) ([]*Subscri
 	h := m.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	scope, wildBytes := scope{group, kind}, h.wildBytes
+	scope, wildcardBytes := scope{group, kind}, h.wildcardBytes
 	for _, name := range names {
-		wildBytes += h.wildBytesLocked(scope, name)
+		wildcardBytes += h.wildcardBytesLocked(scope, name)
 	}
-	if wildBytes > wildBytesMax {
+	if wildcardBytes > wildcardBytesMax {
 		return nil, fmt.Errorf("%w: subscribed patterns would exceed %d bytes in total (counting each pattern from its first * or [)",
-			statemachine.ErrWatchLimit, wildBytesMax)
+			statemachine.ErrWatchLimit, wildcardBytesMax)
 	}
 	if err := h.admitLocked(names); err != nil {
 		return nil, err
 	}
-	h.wildBytes = wildBytes
+	h.wildcardBytes = wildcardBytes
 	added := make([]*Subscription, len(names))
 	for i, name := range names {
 		if h.topics[scope] == nil {
@@ -67,10 +67,10 @@ func (m *Mailbox) Subscribe(group uint64, kind Kind, names []string) ([]*Subscri
 
 // wildcardBytesMax bounds the cost of matching a message in the apply stage. In the worst case, each byte of the channel name is
 // compared with every pattern byte after the first * or [.
-const wildBytesMax = 256 << 10
+const wildcardBytesMax = 256 << 10
 
 // wildcardBytesLocked returns the cost of a pattern against wildcardBytesMax, or 0 if it is already subscribed.
-func (h *Hub) wildBytesLocked(s scope, name string) int {
+func (h *Hub) wildcardBytesLocked(s scope, name string) int {
 	if s.kind != Pattern || h.topics[s][name] != nil {
 		return 0
 	}
@@ -106,7 +106,7 @@ func (s *Subscription) Cancel() {
 	if remove(h.topics[scope], s.Name, s); len(h.topics[scope]) == 0 {
 		delete(h.topics, scope)
 	}
-	h.wildBytes -= h.wildBytesLocked(scope, s.Name)
+	h.wildcardBytes -= h.wildcardBytesLocked(scope, s.Name)
 	h.isSubscribed.Store(len(h.topics) > 0)
 }
 
@@ -133,7 +133,7 @@ func (h *Hub) publish(group uint64, kind Kind, channel string, text []byte) {
 		}
 		l := &link{Message: m}
 		for s := range subscriptions {
-			s.mailbox.postLocked(l, s, nil)
+			s.mailbox.enqueueLocked(l, s, nil)
 		}
 	}
 }

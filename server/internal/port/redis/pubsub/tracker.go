@@ -40,7 +40,7 @@ func (t *Tracker) AddPrefixes(prefixes []string) error {
 		t.prefixes[prefix] = struct{}{}
 		insert(h.prefixes, prefix, t)
 	}
-	h.noteTrackedLocked()
+	h.updateTrackedLocked()
 	return nil
 }
 
@@ -59,20 +59,20 @@ func (t *Tracker) IsInUse() bool {
 
 // Flush invalidates the client's entire cache.
 func (t *Tracker) Flush() {
-	t.forgetKeys()
+	t.untrackAll()
 	h := t.mailbox.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	t.postLocked(invalidation(nil))
+	t.enqueueLocked(invalidation(nil))
 }
 
 // Close removes the tracker.
 func (t *Tracker) Close() {
 	h := t.mailbox.hub
 	h.mu.Lock()
-	t.forgetExpectedLocked()
+	t.clearExpectedLocked()
 	h.mu.Unlock()
-	t.forgetKeys()
+	t.untrackAll()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.trackers, t)
@@ -80,37 +80,37 @@ func (t *Tracker) Close() {
 		remove(h.prefixes, prefix, t)
 		h.subscribed.used -= bytesOf(prefix)
 	}
-	h.noteTrackedLocked()
+	h.updateTrackedLocked()
 }
 
 // untrackBatchSize limits the keys removed per lock acquisition, to avoid stalling the apply stage.
-const forgetKeysMax = 1000
+const untrackBatchSize = 1000
 
 // untrackAll removes all keys. The tracker must have no expectations.
-func (t *Tracker) forgetKeys() {
-	for t.forgetSomeKeys() {
+func (t *Tracker) untrackAll() {
+	for t.untrackBatch() {
 	}
 }
 
 // untrackBatch removes a batch of keys, and reports whether any remain.
-func (t *Tracker) forgetSomeKeys() bool {
+func (t *Tracker) untrackBatch() bool {
 	h := t.mailbox.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	left := max(0, len(t.keys)-forgetKeysMax)
+	left := max(0, len(t.keys)-untrackBatchSize)
 	for key := range t.keys {
-		if t.forgetLocked(key); len(t.keys) == left {
+		if t.untrackLocked(key); len(t.keys) == left {
 			break
 		}
 	}
 	if left == 0 {
 		t.keys = set[string]{} // maps do not shrink
 	}
-	h.noteTrackedLocked()
+	h.updateTrackedLocked()
 	return left > 0
 }
 
-func (t *Tracker) postLocked(m *link) { t.mailbox.postLocked(m, nil, t) }
+func (t *Tracker) enqueueLocked(m *link) { t.mailbox.enqueueLocked(m, nil, t) }
 
 // trackLocked adds a key. If the budget is exceeded, it evicts arbitrary keys of any tracker by invalidating them.
 func (t *Tracker) trackLocked(key string) {
@@ -131,7 +131,7 @@ func (t *Tracker) trackLocked(key string) {
 	}
 }
 
-func (t *Tracker) forgetLocked(key string) {
+func (t *Tracker) untrackLocked(key string) {
 	h := t.mailbox.hub
 	delete(t.keys, key)
 	remove(h.keys, key, t)
@@ -142,13 +142,13 @@ func (t *Tracker) forgetLocked(key string) {
 func (h *Hub) invalidateLocked(key string, cause []*expectation) {
 	var m *link
 	for t := range h.keys[key] {
-		if t.withholdsLocked(cause) {
+		if t.suppressLocked(cause) {
 			continue // keep tracking: the command may have read the key after the change, or been rolled back
 		}
-		if t.forgetLocked(key); m == nil {
+		if t.untrackLocked(key); m == nil {
 			m = invalidation([]string{strings.Clone(key)})
 		}
-		t.postLocked(m)
+		t.enqueueLocked(m)
 	}
 }
 
@@ -168,8 +168,8 @@ func (h *Hub) broadcastLocked(keys []string, cause []*expectation) {
 		}
 		m := invalidation(slices.Clone(keys[first:end]))
 		for t := range trackers {
-			if !t.withholdsLocked(cause) {
-				t.postLocked(m)
+			if !t.suppressLocked(cause) {
+				t.enqueueLocked(m)
 			}
 		}
 	}
@@ -179,10 +179,12 @@ func (h *Hub) invalidateAllLocked() {
 	m := invalidation(nil)
 	for t := range h.trackers {
 		t.keys = set[string]{}
-		t.postLocked(m)
+		t.enqueueLocked(m)
 	}
 	h.keys, h.tracked.used = map[string]set[*Tracker]{}, 0
-	h.noteTrackedLocked()
+	h.updateTrackedLocked()
 }
 
-func (h *Hub) noteTrackedLocked() { h.isTracked.Store(len(h.keys)+len(h.prefixes)+len(h.expected) > 0) }
+func (h *Hub) updateTrackedLocked() {
+	h.isTracked.Store(len(h.keys)+len(h.prefixes)+len(h.expected) > 0)
+}

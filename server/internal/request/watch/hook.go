@@ -30,7 +30,7 @@ func (h *Hub) NewHook(group uint64, m statemachine.Machine) *Hook {
 }
 
 // changeSet records which watched reads the apply stage has invalidated.
-type news struct {
+type changeSet struct {
 	isAllStale atomic.Bool
 	changedAt  atomic.Uint64 // index of the last command that set isAllStale
 
@@ -44,36 +44,36 @@ func (h *Hook) AfterApply(index uint64) {
 	if h.tracker != nil {
 		return
 	}
-	if f := h.hub.feedOf(h.group); f != nil {
-		f.news.changedAt.Store(index)
-		f.staleAll()
+	if n := h.hub.notifierOf(h.group); n != nil {
+		n.changes.changedAt.Store(index)
+		n.invalidateAll()
 	}
 }
 
 // AfterRestore marks all reads of the group as stale.
 func (h *Hook) AfterRestore() {
-	if f := h.hub.feedOf(h.group); f != nil {
-		f.staleAll()
+	if n := h.hub.notifierOf(h.group); n != nil {
+		n.invalidateAll()
 	}
 }
 
-func (f *feed) staleAll() {
-	if !f.news.isAllStale.Swap(true) {
-		signal(f.wake)
+func (n *notifier) invalidateAll() {
+	if !n.changes.isAllStale.Swap(true) {
+		signal(n.wake)
 	}
 }
 
-func (f *feed) staleOne(r *read) {
-	f.news.Lock()
-	f.news.stale = append(f.news.stale, r)
-	isFirst := len(f.news.stale) == 1
-	f.news.Unlock()
+func (n *notifier) invalidate(r *read) {
+	n.changes.Lock()
+	n.changes.stale = append(n.changes.stale, r)
+	isFirst := len(n.changes.stale) == 1
+	n.changes.Unlock()
 	if isFirst {
-		signal(f.wake)
+		signal(n.wake)
 	}
 }
 
-// A feed queries an in-memory machine with a ticket instead of the query: this byte, followed by the ID of the read. No command starts
+// A notifier queries an in-memory machine with a ticket instead of the query: this byte, followed by the ID of the read. No command starts
 // with this byte, so the ports reject a ticket from a client.
 const ticketFormat = 0xff
 
@@ -83,21 +83,21 @@ func ticket(id uint64) []byte { return binary.BigEndian.AppendUint64([]byte{tick
 func IsTicket(query []byte) bool { return len(query) == 1+8 && query[0] == ticketFormat }
 
 // RunRead calls query with the watched read that a ticket identifies, and records the read's footprint and duration.
-func (h *Hook) RunRead(ticket []byte, query func([]byte) ([]byte, error)) (answer []byte, err error) {
+func (h *Hook) RunRead(ticket []byte, query func([]byte) ([]byte, error)) (response []byte, err error) {
 	var r *read
-	if f := h.hub.feedOf(h.group); f != nil {
-		f.news.Lock()
-		r = f.news.byID[binary.BigEndian.Uint64(ticket[1:])]
-		f.news.Unlock()
+	if n := h.hub.notifierOf(h.group); n != nil {
+		n.changes.Lock()
+		r = n.changes.byID[binary.BigEndian.Uint64(ticket[1:])]
+		n.changes.Unlock()
 	}
 	if r == nil {
 		return nil, nil // the last watcher was canceled
 	}
-	defer func(begun time.Time) { r.took.Store(int64(time.Since(begun))) }(time.Now())
+	defer func(start time.Time) { r.took.Store(int64(time.Since(start))) }(time.Now())
 	if h.tracker == nil {
 		return query(r.query)
 	}
-	spans := h.tracker.Run(&r.footprint, func() { answer, err = query(r.query) })
+	spans := h.tracker.Run(&r.footprint, func() { response, err = query(r.query) })
 	r.spans.Store(int64(spans))
-	return answer, err
+	return response, err
 }

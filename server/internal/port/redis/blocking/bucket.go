@@ -7,7 +7,7 @@ import (
 )
 
 // bucket groups waiters with identical commands. If one blocks, all would, so only the first is retried.
-type cohort struct {
+type bucket struct {
 	command  string
 	waiters  btree.Map[uint64, *Waiter] // by arrival
 	seen     attempt                    // latest blocked attempt of any waiter
@@ -16,41 +16,41 @@ type cohort struct {
 
 // attempt records the state observed by a blocked attempt.
 type attempt struct {
-	at       moment
+	at       logPosition
 	versions []commands.Version // if empty, the command waits for any change
 }
 
-func (c *cohort) first() *Waiter {
-	_, w, _ := c.waiters.Min()
+func (b *bucket) first() *Waiter {
+	_, w, _ := b.waiters.Min()
 	return w
 }
 
 // add puts a blocked waiter into the bucket for its command.
 func (q *queue) add(w *Waiter, seen attempt) {
-	c := q.cohorts[w.command]
-	if c == nil {
-		c = &cohort{command: w.command}
-		q.cohorts[c.command] = c
+	b := q.buckets[w.command]
+	if b == nil {
+		b = &bucket{command: w.command}
+		q.buckets[b.command] = b
 	}
-	q.unlink(c)
-	if seen.at > c.seen.at {
-		c.seen = seen
+	q.unlink(b)
+	if seen.at > b.seen.at {
+		b.seen = seen
 	}
-	c.waiters.Set(w.arrival, w)
-	w.cohort = c
-	c.versions = map[*key]uint64{}
-	for _, v := range c.seen.versions {
+	b.waiters.Set(w.arrival, w)
+	w.bucket = b
+	b.versions = map[*key]uint64{}
+	for _, v := range b.seen.versions {
 		k := q.key(versionQuery(v.Key))
-		if k.tried.at < c.seen.at {
-			k.tried = sighting{c.seen.at, v.Number}
+		if k.attempted.at < b.seen.at {
+			k.attempted = observation{b.seen.at, v.Number}
 		}
-		c.versions[k] = v.Number
+		b.versions[k] = v.Number
 	}
-	if len(c.versions) == 0 {
-		c.versions[q.key(LastChangeQuery)] = uint64(c.seen.at)
+	if len(b.versions) == 0 {
+		b.versions[q.key(LastChangeQuery)] = uint64(b.seen.at)
 	}
-	q.link(c)
-	for k := range c.versions {
+	q.link(b)
+	for k := range b.versions {
 		if len(k.seenBy) == 1 { // all waiters have observed the same version
 			k.endRound()
 		}
@@ -62,37 +62,37 @@ func (q *queue) remove(w *Waiter) {
 	for _, k := range w.held {
 		k.isHeld, q.pending[k] = false, true
 	}
-	w.hasTurn, w.held = false, nil
-	q.leaveCohort(w)
+	w.isScheduled, w.held = false, nil
+	q.leaveBucket(w)
 }
 
-func (q *queue) leaveCohort(w *Waiter) {
-	c := w.cohort
-	if c == nil {
+func (q *queue) leaveBucket(w *Waiter) {
+	b := w.bucket
+	if b == nil {
 		return
 	}
-	q.unlink(c)
-	c.waiters.Delete(w.arrival)
-	w.cohort = nil
-	if c.waiters.Len() == 0 {
-		delete(q.cohorts, c.command)
+	q.unlink(b)
+	b.waiters.Delete(w.arrival)
+	w.bucket = nil
+	if b.waiters.Len() == 0 {
+		delete(q.buckets, b.command)
 		return
 	}
-	q.link(c)
+	q.link(b)
 }
 
 // link registers a bucket with its keys. Call unlink before modifying its waiters or keys, and link afterwards.
-func (q *queue) link(c *cohort) {
-	for k, version := range c.versions {
-		k.cohorts.Set(c.first().arrival, c)
+func (q *queue) link(b *bucket) {
+	for k, version := range b.versions {
+		k.buckets.Set(b.first().arrival, b)
 		k.seenBy[version]++
 		q.pending[k] = true
 	}
 }
 
-func (q *queue) unlink(c *cohort) {
-	for k, version := range c.versions {
-		k.cohorts.Delete(c.first().arrival)
+func (q *queue) unlink(b *bucket) {
+	for k, version := range b.versions {
+		k.buckets.Delete(b.first().arrival)
 		k.seenBy[version]--
 		if k.seenBy[version] == 0 {
 			delete(k.seenBy, version)

@@ -15,16 +15,16 @@ import (
 // buffered.
 
 const (
-	slowRead     = 20 * time.Millisecond // threshold for a fast read, including those pipelined with it
-	heldCommands = 128
-	heldBytes    = 64 << 10
-	partBytes    = 16 // maximum encoding overhead per command
-	heldAnswers  = 40 << 20
-	heldReadsMin = 4 // fewer reads do not justify a log entry
+	slowRead            = 20 * time.Millisecond // threshold for a fast read, including those pipelined with it
+	bufferedCommandsMax = 128
+	bufferedBytesMax    = 64 << 10
+	partBytes           = 16 // maximum encoding overhead per command
+	responseBytesMax    = 40 << 20
+	bufferedReadsMin    = 4 // fewer reads do not justify a log entry
 )
 
 // commandBuffer holds a connection's commands that have not been started, in order.
-type held struct {
+type commandBuffer struct {
 	parts []blockPart
 	reads int
 	bytes int
@@ -35,103 +35,103 @@ func (c *connection) submit(part blockPart) {
 	p, kind := &c.pipeline, part.spec.Kind
 	if part.spec.Allocates != nil && c.backend.Heap.Limit() > 0 {
 		// The leader may propose such commands one at a time. It cannot split a transaction, and in-flight calls share one timeout.
-		if c.startHeld(); len(p.calls) >= heldCommands {
+		if c.startBuffered(); len(p.calls) >= bufferedCommandsMax {
 			c.awaitReplies()
 		}
 		c.startPart(&part)
 		return
 	}
-	if len(p.held.parts) == 0 && (len(p.calls) == 0 || p.kind == kind || !c.mayHold()) {
+	if len(p.buffered.parts) == 0 && (len(p.calls) == 0 || p.kind == kind || !c.mayBuffer()) {
 		c.startPart(&part)
 		return
 	}
-	h, size := &p.held, partBytes+len(part.command)
-	most := int(min(heldBytes, c.backend.Config.Limits.Command-partBytes))
-	if kind == commands.Read && !c.canHold(&part) || size > most || c.needsOwnCall(kind) {
-		c.startHeld()
+	b, size := &p.buffered, partBytes+len(part.command)
+	limit := int(min(bufferedBytesMax, c.backend.Config.Limits.Command-partBytes))
+	if kind == commands.Read && !c.canBufferRead(&part) || size > limit || c.needsOwnCall(kind) {
+		c.startBuffered()
 		c.startPart(&part)
 		return
 	}
-	if h.bytes+size > most {
-		c.startHeld()
+	if b.bytes+size > limit {
+		c.startBuffered()
 	}
-	if h.parts = append(h.parts, part); kind == commands.Read {
-		h.reads++
+	if b.parts = append(b.parts, part); kind == commands.Read {
+		b.reads++
 	}
-	if h.bytes += size; len(h.parts) == heldCommands || h.reads == p.reads || h.reads == c.blockReadsMax() {
-		c.startHeld()
+	if b.bytes += size; len(b.parts) == bufferedCommandsMax || b.reads == p.reads || b.reads == c.maxBufferedReads() {
+		c.startBuffered()
 	}
 }
 
 // canBufferRead reports whether a read may go through the log. A command's first call may not, because its speed is unknown.
-func (c *connection) canHold(read *blockPart) bool {
+func (c *connection) canBufferRead(read *blockPart) bool {
 	return read.spec.IsQuick.Load() && c.backend.CheckSupportedInLog(read.spec, read.command) == nil
 }
 
 // maxBufferedReads limits the reads in one transaction, so that their responses fit in one message even if each is as large as
 // limits.command. Past response sizes are not a reliable predictor.
-func (c *connection) blockReadsMax() int {
-	return int(max(1, heldAnswers/c.backend.Config.Limits.Command))
+func (c *connection) maxBufferedReads() int {
+	return int(max(1, responseBytesMax/c.backend.Config.Limits.Command))
 }
 
 // mayBuffer reports whether recent responses were small enough for batching. Batching is disabled under memory pressure, because a
 // write that frees memory would be rejected together with the rest of its transaction.
-func (c *connection) mayHold() bool {
-	return c.pipeline.isAdapted && c.pipeline.reads >= heldReadsMin && !c.backend.Node.MemoryFull()
+func (c *connection) mayBuffer() bool {
+	return c.pipeline.isAdapted && c.pipeline.reads >= bufferedReadsMin && !c.backend.Node.MemoryFull()
 }
 
 // startBuffered starts the buffered commands, as one transaction if they mix reads and writes.
-func (c *connection) startHeld() {
+func (c *connection) startBuffered() {
 	p := &c.pipeline
-	h := p.held
-	if len(h.parts) == 0 {
+	b := p.buffered
+	if len(b.parts) == 0 {
 		return
 	}
-	p.held = held{}
-	if h.reads == 0 || h.reads == len(h.parts) || c.backend.CheckFeature(commands.BlockFeature, "") != nil {
-		for i := range h.parts {
-			c.startPart(&h.parts[i])
+	p.buffered = commandBuffer{}
+	if b.reads == 0 || b.reads == len(b.parts) || c.backend.CheckFeature(commands.BlockFeature, "") != nil {
+		for i := range b.parts {
+			c.startPart(&b.parts[i])
 		}
 		return
 	}
-	if p.inBlocks+h.reads > p.reads {
+	if p.txReads+b.reads > p.reads {
 		c.awaitReplies()
 	}
-	all := block.Block{Parts: make([]block.Part, len(h.parts))}
-	for i, part := range h.parts {
+	all := block.Block{Parts: make([]block.Part, len(b.parts))}
+	for i, part := range b.parts {
 		all.Parts[i] = block.Part{IsRead: part.spec.Kind == commands.Read, Command: part.command}
 	}
-	c.start(all.Append(make([]byte, 0, partBytes+h.bytes)), commands.Write,
-		replyForm{version: c.client.version, block: mixedBlock, parts: h.parts})
-	p.inBlocks += h.reads
+	c.start(all.Append(make([]byte, 0, partBytes+b.bytes)), commands.Write,
+		replyFormat{version: c.client.version, tx: implicitTx, parts: b.parts})
+	p.txReads += b.reads
 }
 
 func (c *connection) startPart(part *blockPart) {
-	c.start(part.command, part.spec.Kind, replyForm{version: c.client.version, spec: part.spec, receivers: part.receivers})
+	c.start(part.command, part.spec.Kind, replyFormat{version: c.client.version, spec: part.spec, receivers: part.receivers})
 }
 
 // appendMixedReplies appends the replies to an implicit transaction. If it was not applied, because the disk is full or the leader
 // changed, its reads are retried individually. They must not observe later writes, so this requires that all later calls failed
 // too.
-func (c *connection) answerMixed(ctx context.Context, i int, o outcome) {
+func (c *connection) appendMixedReplies(ctx context.Context, i int, o outcome) {
 	p := &c.pipeline
-	form := &p.calls[i].form
+	format := &p.calls[i].format
 	if o.err == nil {
-		answers, _, _ := block.ParseAnswers(o.answer) // an implicit transaction has no guard, and appendAnswers reports missing responses
-		for j, part := range form.parts[:min(len(form.parts), len(answers))] {
-			c.backend.Observe(c.client.group, part.spec, part.spec.Kind, answers[j].Bytes, nil, time.Since(p.started))
+		responses, _, _ := block.ParseAnswers(o.response) // an implicit transaction has no guard, and appendAnswers reports missing responses
+		for j, part := range format.parts[:min(len(format.parts), len(responses))] {
+			c.backend.Observe(c.client.group, part.spec, part.spec.Kind, responses[j].Bytes, nil, time.Since(p.started))
 		}
-		c.out = c.appendAnswers(c.out, form.version, form.parts, answers)
+		c.out = c.appendAnswers(c.out, format.version, format.parts, responses)
 		return
 	}
 	reads := c.noneApplied(ctx, i, o)
-	for _, part := range form.parts {
+	for _, part := range format.parts {
 		o := o
 		if reads && part.spec.Kind == commands.Read {
 			result, err := c.client.group.Read(ctx, part.command, node.Linearizable)
 			o = outcome{result.Answer, err}
 		}
-		c.appendReply(c.client.group, &replyForm{version: form.version, spec: part.spec}, part.spec.Kind, o)
+		c.appendReply(c.client.group, &replyFormat{version: format.version, spec: part.spec}, part.spec.Kind, o)
 	}
 }
 

@@ -16,31 +16,31 @@ import (
 )
 
 // handlePubSub implements PUBSUB. It reports the selected group's subscriptions across all nodes.
-func answerPubSub(c *connection, dst []byte, words [][]byte) []byte {
-	name, args := strings.ToLower(string(words[1])), words[2:]
-	census := pubsub.Census{Kind: pubsub.Channel, Pattern: "*"}
+func handlePubSub(c *connection, dst []byte, argv [][]byte) []byte {
+	name, args := strings.ToLower(string(argv[1])), argv[2:]
+	query := pubsub.CountQuery{Kind: pubsub.Channel, Pattern: "*"}
 	if strings.HasPrefix(name, "shard") {
-		census.Kind = pubsub.Shard
+		query.Kind = pubsub.Shard
 	}
 	switch name {
 	case "channels", "shardchannels":
 		if len(args) > 1 {
-			return resp.AppendError(dst, "ERR unknown subcommand or wrong number of arguments for '"+string(words[1])+"'. Try PUBSUB HELP.")
+			return resp.AppendError(dst, "ERR unknown subcommand or wrong number of arguments for '"+string(argv[1])+"'. Try PUBSUB HELP.")
 		}
 		if len(args) == 1 {
-			census.Pattern = string(args[0])
+			query.Pattern = string(args[0])
 		}
-		return c.appendCensus(dst, census, func(counts pubsub.Counts) []byte { return appendBulks(dst, slices.Sorted(maps.Keys(counts))) })
+		return c.appendClusterCounts(dst, query, func(counts pubsub.Counts) []byte { return appendBulks(dst, slices.Sorted(maps.Keys(counts))) })
 	case "numsub", "shardnumsub":
 		if len(args) == 0 {
 			return resp.AppendArray(dst, 0)
 		}
 		for _, channel := range args {
-			census.Names = append(census.Names, string(channel))
+			query.Names = append(query.Names, string(channel))
 		}
-		return c.appendCensus(dst, census, func(counts pubsub.Counts) []byte {
+		return c.appendClusterCounts(dst, query, func(counts pubsub.Counts) []byte {
 			dst = resp.AppendArray(dst, 2*len(args))
-			for _, channel := range census.Names {
+			for _, channel := range query.Names {
 				dst = resp.AppendInt(resp.AppendBulk(dst, channel), counts[channel])
 			}
 			return dst
@@ -49,24 +49,24 @@ func answerPubSub(c *connection, dst []byte, words [][]byte) []byte {
 		if len(args) > 0 {
 			return resp.AppendError(dst, commands.WrongArity("pubsub|numpat"))
 		}
-		census.Kind = pubsub.Pattern
-		return c.appendCensus(dst, census, func(counts pubsub.Counts) []byte { return resp.AppendInt(dst, int64(len(counts))) })
+		query.Kind = pubsub.Pattern
+		return c.appendClusterCounts(dst, query, func(counts pubsub.Counts) []byte { return resp.AppendInt(dst, int64(len(counts))) })
 	case "help":
 		return appendFlags(dst, resp.V2, "These subcommands report the subscriptions on all nodes:", "CHANNELS [pattern]",
 			"NUMSUB [channel ...]", "NUMPAT", "SHARDCHANNELS [pattern]", "SHARDNUMSUB [shardchannel ...]")
 	}
-	return unknownSubcommand(dst, words)
+	return unknownSubcommand(dst, argv)
 }
 
-const censusLate = "UNKNOWN timed out counting subscriptions; try again"
+const countTimedOut = "UNKNOWN timed out counting subscriptions; try again"
 
 // appendClusterCounts runs a query on all nodes, and appends either an error or the result of appendCounts.
-func (c *connection) appendCensus(dst []byte, census pubsub.Census, appendCounts func(pubsub.Counts) []byte) []byte {
+func (c *connection) appendClusterCounts(dst []byte, query pubsub.CountQuery, appendCounts func(pubsub.Counts) []byte) []byte {
 	if c.isLate { // the commands of a batch share one timeout
-		return resp.AppendError(dst, censusLate)
+		return resp.AppendError(dst, countTimedOut)
 	}
 	ctx := c.timeout.Context()
-	counts, err := c.countOnAllNodes(ctx, census)
+	counts, err := c.countOnAllNodes(ctx, query)
 	switch c.isLate = ctx.Err() != nil; {
 	case errors.Is(err, node.ErrTooLarge):
 		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE the pattern exceeds %d KiB", peerrpc.RequestBytesMax>>10))
@@ -77,24 +77,24 @@ func (c *connection) appendCensus(dst []byte, census pubsub.Census, appendCounts
 		c.mayProxy = c.mayProxy || errors.Is(err, node.ErrRefused)
 		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
 	case c.isLate:
-		return resp.AppendError(dst, censusLate)
+		return resp.AppendError(dst, countTimedOut)
 	}
 	return appendCounts(counts)
 }
 
 // countOnAllNodes sums the selected group's subscriptions across nodes. The result is incomplete if ctx is done.
-func (c *connection) countOnAllNodes(ctx context.Context, census pubsub.Census) (pubsub.Counts, error) {
+func (c *connection) countOnAllNodes(ctx context.Context, query pubsub.CountQuery) (pubsub.Counts, error) {
 	g := c.client.group
 	if err := g.CatchUp(ctx); err != nil { // a partitioned node would return only its own counts
 		return nil, err
 	}
-	answers, err := c.backend.PeerRPC.Broadcast(ctx, g.ID(), census.EncodeRequest())
+	responses, err := c.backend.PeerRPC.Broadcast(ctx, g.ID(), query.EncodeRequest())
 	if err != nil {
 		return nil, err
 	}
-	counts := c.pubsub.Count(ctx, g.ID(), census)
-	for _, answer := range answers {
-		if err := counts.Add(answer); err != nil {
+	counts := c.pubsub.Count(ctx, g.ID(), query)
+	for _, response := range responses {
+		if err := counts.Add(response); err != nil {
 			return nil, err
 		}
 	}

@@ -9,13 +9,13 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// Census asks how many subscriptions some channels or patterns have. A node sends it to the others, and adds their responses to its own:
+// CountQuery requests the subscription counts of channels or patterns. A node broadcasts it, and adds the responses to
 //
 //	request:  u8 kind │ pattern │ name…
 //	response: u8 outcome │ (name │ uvarint count)…
 //
-// A pattern or name is its length as a uvarint, and its bytes.
-type Census struct {
+// Patterns and names are prefixed with their length as a uvarint.
+type CountQuery struct {
 	Kind    Kind
 	Pattern string   // used if Names is empty
 	Names   []string // may contain duplicates
@@ -31,7 +31,7 @@ const (
 type Counts map[string]int64
 
 // Count counts a group's subscriptions on this node. The result is incomplete if ctx is done.
-func (h *Hub) Count(ctx context.Context, group uint64, c Census) Counts {
+func (h *Hub) Count(ctx context.Context, group uint64, c CountQuery) Counts {
 	counts := Counts{}
 	if len(c.Names) == 0 {
 		select {
@@ -41,7 +41,7 @@ func (h *Hub) Count(ctx context.Context, group uint64, c Census) Counts {
 			return counts
 		}
 	}
-	for _, t := range h.tally(scope{group, c.Kind}, c.Names) {
+	for _, t := range h.copyCounts(scope{group, c.Kind}, c.Names) {
 		if t.count > 0 && ctx.Err() == nil && (len(c.Names) > 0 || matches(ctx, c.Pattern, t.name)) {
 			counts[t.name] = int64(t.count)
 		}
@@ -49,33 +49,33 @@ func (h *Hub) Count(ctx context.Context, group uint64, c Census) Counts {
 	return counts
 }
 
-type tally struct {
+type nameCount struct {
 	name  string
 	count int
 }
 
 // copyCounts returns the subscription counts for names, or for all names if it is empty. Pattern matching is left to the caller,
 // because the apply stage may be waiting for the lock.
-func (h *Hub) tally(s scope, names []string) (list []tally) {
+func (h *Hub) copyCounts(s scope, names []string) (list []nameCount) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, name := range names {
-		list = append(list, tally{name, len(h.topics[s][name])})
+		list = append(list, nameCount{name, len(h.topics[s][name])})
 	}
 	if len(names) == 0 {
 		for name, subscriptions := range h.topics[s] {
-			list = append(list, tally{name, len(subscriptions)})
+			list = append(list, nameCount{name, len(subscriptions)})
 		}
 	}
 	return list
 }
 
 // EncodeRequest encodes the query. If the names exceed the size limit, it requests all names instead.
-func (c Census) EncodeRequest() []byte {
+func (c CountQuery) EncodeRequest() []byte {
 	request := codec.AppendString([]byte{byte(c.Kind)}, c.Pattern)
 	for _, name := range c.Names {
 		if request = codec.AppendString(request, name); len(request) > peerrpc.RequestBytesMax {
-			return Census{Kind: c.Kind, Pattern: "*"}.EncodeRequest()
+			return CountQuery{Kind: c.Kind, Pattern: "*"}.EncodeRequest()
 		}
 	}
 	return request
@@ -84,7 +84,7 @@ func (c Census) EncodeRequest() []byte {
 // HandleRequest serves a peer's query. It returns nil if the request is malformed.
 func (h *Hub) HandleRequest(ctx context.Context, group uint64, request []byte) []byte {
 	r := codec.NewReader(request)
-	c := Census{Kind: Kind(r.U8()), Pattern: r.String()}
+	c := CountQuery{Kind: Kind(r.U8()), Pattern: r.String()}
 	for len(r.Rest()) > 0 {
 		c.Names = append(c.Names, r.String())
 	}

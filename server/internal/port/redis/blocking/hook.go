@@ -20,10 +20,10 @@ const unknownIndex = 1<<64 - 1
 
 // Hook records the last change of a state machine. It runs in the apply stage.
 type Hook struct {
-	nextWake   func() time.Time
-	wakeBefore time.Time // the result of nextDeadline before the current command
-	changedAt  uint64
-	restores   uint64
+	nextDeadline   func() time.Time
+	deadlineBefore time.Time // the result of nextDeadline before the current command
+	changedAt      uint64
+	restores       uint64
 }
 
 // NewHook returns the hook for a state machine, or nil if no command of the table can block. Only RESP commands can, and their
@@ -32,16 +32,16 @@ func NewHook(table commands.Table, m statemachine.Machine) *Hook {
 	if !table.HasWaits() {
 		return nil
 	}
-	return &Hook{nextWake: m.(interface{ NextWake() time.Time }).NextWake}
+	return &Hook{nextDeadline: m.(interface{ NextWake() time.Time }).NextWake}
 }
 
 // BeforeApply saves the next timer deadline, so that AfterApply can detect that a Waker ran before the command.
-func (h *Hook) BeforeApply() { h.wakeBefore = h.nextWake() }
+func (h *Hook) BeforeApply() { h.deadlineBefore = h.nextDeadline() }
 
 // AfterApply counts every command as a change, except one that blocked: otherwise blocked commands would wake each other forever.
 func (h *Hook) AfterApply(index uint64, response []byte) {
 	switch {
-	case !commands.IsWait(response), !h.nextWake().Equal(h.wakeBefore):
+	case !commands.IsWait(response), !h.nextDeadline().Equal(h.deadlineBefore):
 		h.changedAt = index
 	case h.changedAt == unknownIndex:
 		h.changedAt = index - 1
@@ -59,7 +59,7 @@ func (h *Hook) LastChange() []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, h.changedAt), h.restores)
 }
 
-// lastChange returns the latest index at which the state may have changed, given the answer to LastChangeQuery at an index.
-func lastChange(answer []byte, index uint64) uint64 {
-	return min(binary.BigEndian.Uint64(answer), index)
+// lastChange returns the latest index at which the state may have changed, given the response to LastChangeQuery at an index.
+func lastChange(response []byte, index uint64) uint64 {
+	return min(binary.BigEndian.Uint64(response), index)
 }

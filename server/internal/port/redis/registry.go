@@ -16,29 +16,29 @@ import (
 )
 
 // clientRegistry holds this node's Redis clients, for CLIENT LIST, KILL and UNBLOCK.
-type roster struct {
+type clientRegistry struct {
 	blocked atomic.Int64 // number of blocked clients
 
 	mu   sync.Mutex
-	byID map[int64]*listing
+	byID map[int64]*clientEntry
 }
 
 // clientEntry is the part of a connection that other goroutines may access. The connection updates it after each batch.
-type listing struct {
+type clientEntry struct {
 	id   int64
 	conn net.Conn
 
 	mu      sync.Mutex
-	facts   clientFacts
+	info    clientInfo
 	unblock chan error // non-nil while blocked; receives an error, or nil to simulate a timeout
 }
 
 // clientInfo holds the fields shown by CLIENT LIST.
-type clientFacts struct {
+type clientInfo struct {
 	name, user                        string
 	command                           *commands.Spec // last command, or nil
 	library                           [2]string
-	begun, active                     time.Time
+	connectedAt, active               time.Time
 	database                          uint64
 	version                           resp.Version
 	channels, patterns, shardChannels int
@@ -46,47 +46,47 @@ type clientFacts struct {
 	isBlocked                         bool
 }
 
-func (r *roster) add(l *listing) {
+func (r *clientRegistry) add(l *clientEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.byID == nil {
-		r.byID = make(map[int64]*listing)
+		r.byID = make(map[int64]*clientEntry)
 	}
 	r.byID[l.id] = l
 }
 
-func (r *roster) remove(l *listing) {
+func (r *clientRegistry) remove(l *clientEntry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.byID, l.id)
 }
 
-func (r *roster) find(id int64) *listing {
+func (r *clientRegistry) find(id int64) *clientEntry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.byID[id]
 }
 
 // all returns the clients, the oldest first.
-func (r *roster) all() []*listing {
+func (r *clientRegistry) all() []*clientEntry {
 	r.mu.Lock()
 	all := slices.Collect(maps.Values(r.byID))
 	r.mu.Unlock()
-	slices.SortFunc(all, func(a, b *listing) int { return cmp.Compare(a.id, b.id) })
+	slices.SortFunc(all, func(a, b *clientEntry) int { return cmp.Compare(a.id, b.id) })
 	return all
 }
 
 // publishInfo makes the connection's current state visible to other clients.
-func (c *connection) updateListing() {
-	facts := clientFacts{name: c.client.name, user: c.client.grant.User(), command: c.lastCommand, library: c.client.library,
-		begun: c.client.begun, active: time.Now(), database: c.client.database, version: c.client.version,
+func (c *connection) publishInfo() {
+	info := clientInfo{name: c.client.name, user: c.client.grant.User(), command: c.lastCommand, library: c.client.library,
+		connectedAt: c.client.connectedAt, active: time.Now(), database: c.client.database, version: c.client.version,
 		channels: c.subscriptions.count() + c.listener.countOf(pubsub.Channel), patterns: c.listener.countOf(pubsub.Pattern),
 		shardChannels: c.listener.countOf(pubsub.Shard), queued: -1, watched: c.transaction.watched}
 	if c.transaction.isOpen {
-		facts.queued = len(c.transaction.parts)
+		info.queued = len(c.transaction.parts)
 	}
 	c.listing.mu.Lock()
-	c.listing.facts = facts
+	c.listing.info = info
 	c.listing.mu.Unlock()
 }
 
@@ -97,7 +97,7 @@ func (c *connection) markBlocked() <-chan error {
 	defer l.mu.Unlock()
 	if l.unblock == nil {
 		l.unblock = make(chan error, 1)
-		c.roster.blocked.Add(1)
+		c.clients.blocked.Add(1)
 	}
 	return l.unblock
 }
@@ -108,12 +108,12 @@ func (c *connection) markUnblocked() {
 	defer l.mu.Unlock()
 	if l.unblock != nil {
 		l.unblock = nil
-		c.roster.blocked.Add(-1)
+		c.clients.blocked.Add(-1)
 	}
 }
 
 // tryUnblock interrupts the client's blocked command, and reports whether there was one. An attempt in flight completes first.
-func (l *listing) endWait(err error) bool {
+func (l *clientEntry) tryUnblock(err error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	select {
@@ -124,30 +124,30 @@ func (l *listing) endWait(err error) bool {
 	}
 }
 
-func (l *listing) read() clientFacts {
+func (l *clientEntry) read() clientInfo {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	facts := l.facts
-	facts.isBlocked = l.unblock != nil
-	return facts
+	info := l.info
+	info.isBlocked = l.unblock != nil
+	return info
 }
 
 // line formats a line of CLIENT LIST. The buffer sizes are always 0, but redis-py requires the fields.
-func (l *listing) line() string {
+func (l *clientEntry) line() string {
 	f, command := l.read(), "NULL"
 	if f.command != nil {
 		command = f.command.RedisName()
 	}
 	return fmt.Sprintf("id=%d addr=%v laddr=%v name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d watch=%d "+
 		"qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 cmd=%s user=%s lib-name=%s lib-ver=%s resp=%d\n",
-		l.id, l.conn.RemoteAddr(), l.conn.LocalAddr(), f.name, int(time.Since(f.begun).Seconds()), int(time.Since(f.active).Seconds()),
+		l.id, l.conn.RemoteAddr(), l.conn.LocalAddr(), f.name, int(time.Since(f.connectedAt).Seconds()), int(time.Since(f.active).Seconds()),
 		f.flags(), f.database, f.channels, f.patterns, f.shardChannels, f.queued, f.watched, command,
 		cmp.Or(f.user, defaultUser), f.library[0], f.library[1], f.version)
 }
 
-func (f *clientFacts) isSubscriber() bool { return f.channels+f.patterns+f.shardChannels > 0 }
+func (f *clientInfo) isSubscriber() bool { return f.channels+f.patterns+f.shardChannels > 0 }
 
-func (f *clientFacts) flags() (flags string) {
+func (f *clientInfo) flags() (flags string) {
 	if f.isSubscriber() {
 		flags += "P"
 	}

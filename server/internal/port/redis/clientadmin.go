@@ -23,22 +23,22 @@ var (
 	errUnblocked  = errors.New("UNBLOCKED client unblocked via CLIENT UNBLOCK")
 )
 
-type clientFilter func(*listing, *clientFacts) bool
+type clientFilter func(*clientEntry, *clientInfo) bool
 
 // findClients returns the accessible clients that match all filters, including the caller.
-func (c *connection) others(filters ...clientFilter) []*listing {
-	c.updateListing()
-	return slices.DeleteFunc(c.roster.all(), func(l *listing) bool {
-		facts := l.read()
-		return !c.mayReach(&facts) || slices.ContainsFunc(filters, func(passes clientFilter) bool { return !passes(l, &facts) })
+func (c *connection) findClients(filters ...clientFilter) []*clientEntry {
+	c.publishInfo()
+	return slices.DeleteFunc(c.clients.all(), func(l *clientEntry) bool {
+		info := l.read()
+		return !c.mayAccess(&info) || slices.ContainsFunc(filters, func(passes clientFilter) bool { return !passes(l, &info) })
 	})
 }
 
-func (c *connection) mayReach(other *clientFacts) bool {
+func (c *connection) mayAccess(other *clientInfo) bool {
 	return other.user == c.client.grant.User() || c.backend.Guard.Role(&c.client.grant) == access.Admin
 }
 
-func (c *connection) permitEnding(command string) error {
+func (c *connection) permitWrite(command string) error {
 	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, commands.Write, command)
 }
 
@@ -47,11 +47,11 @@ func (c *connection) clientList(dst []byte, args [][]byte) []byte {
 	if err != nil {
 		return resp.AppendError(dst, err.Error())
 	}
-	if len(dst) > heldAnswers { // a transaction may repeat the command any number of times
+	if len(dst) > responseBytesMax { // a transaction may repeat the command any number of times
 		return resp.AppendError(dst, answersTooLarge)
 	}
 	var lines strings.Builder
-	for _, l := range c.others(filter) {
+	for _, l := range c.findClients(filter) {
 		lines.WriteString(l.line())
 	}
 	return c.client.version.AppendVerbatim(dst, lines.String())
@@ -60,31 +60,31 @@ func (c *connection) clientList(dst []byte, args [][]byte) []byte {
 func parseListFilter(args [][]byte) (clientFilter, error) {
 	switch {
 	case len(args) == 0:
-		return func(*listing, *clientFacts) bool { return true }, nil
+		return func(*clientEntry, *clientInfo) bool { return true }, nil
 	case len(args) == 2 && is(args[0], "type"):
 		return parseClientType(args[1])
 	case len(args) < 2 || !is(args[0], "id"):
 		return nil, errSyntax
 	}
 	ids := make(map[int64]bool)
-	for _, word := range args[1:] {
-		id, err := strconv.ParseInt(string(word), 10, 64)
+	for _, arg := range args[1:] {
+		id, err := strconv.ParseInt(string(arg), 10, 64)
 		if err != nil {
 			return nil, errors.New("ERR Invalid client ID")
 		}
 		ids[id] = true
 	}
-	return func(l *listing, _ *clientFacts) bool { return ids[l.id] }, nil
+	return func(l *clientEntry, _ *clientInfo) bool { return ids[l.id] }, nil
 }
 
-func parseClientType(word []byte) (clientFilter, error) {
-	switch name := strings.ToLower(string(word)); name {
+func parseClientType(arg []byte) (clientFilter, error) {
+	switch name := strings.ToLower(string(arg)); name {
 	case "normal", "pubsub":
-		return func(_ *listing, f *clientFacts) bool { return f.isSubscriber() == (name == "pubsub") }, nil
+		return func(_ *clientEntry, f *clientInfo) bool { return f.isSubscriber() == (name == "pubsub") }, nil
 	case "master", "replica", "slave": // members use the peer port
-		return func(*listing, *clientFacts) bool { return false }, nil
+		return func(*clientEntry, *clientInfo) bool { return false }, nil
 	}
-	return nil, fmt.Errorf("ERR Unknown client type '%.*s'", commands.EchoBytes, word)
+	return nil, fmt.Errorf("ERR Unknown client type '%.*s'", commands.EchoBytes, arg)
 }
 
 // clientKill implements both forms of CLIENT KILL: by address and by filters.
@@ -94,12 +94,12 @@ func (c *connection) clientKill(dst []byte, args [][]byte) []byte {
 		args = [][]byte{[]byte("addr"), args[0], []byte("skipme"), []byte("no")}
 	}
 	filters, err := c.parseKillFilters(args)
-	if err = cmp.Or(c.permitEnding("client|kill"), err); err != nil {
+	if err = cmp.Or(c.permitWrite("client|kill"), err); err != nil {
 		return resp.AppendError(dst, err.Error())
 	}
-	killed := c.others(filters...)
+	killed := c.findClients(filters...)
 	for _, l := range killed {
-		if c.roster.remove(l); l == &c.listing {
+		if c.clients.remove(l); l == &c.listing {
 			c.closing = true
 		} else {
 			_ = socket.Underlying(l.conn).Close() // the TLS close alert could block
@@ -140,23 +140,23 @@ func (c *connection) parseKillFilter(name string, value []byte) (clientFilter, e
 		if err != nil || id < 1 {
 			return nil, errors.New("ERR client-id should be greater than 0")
 		}
-		return func(l *listing, _ *clientFacts) bool { return l.id == id }, nil
+		return func(l *clientEntry, _ *clientInfo) bool { return l.id == id }, nil
 	case name == "type":
 		return parseClientType(value)
 	case name == "addr":
-		return func(l *listing, _ *clientFacts) bool { return l.conn.RemoteAddr().String() == string(value) }, nil
+		return func(l *clientEntry, _ *clientInfo) bool { return l.conn.RemoteAddr().String() == string(value) }, nil
 	case name == "laddr":
-		return func(l *listing, _ *clientFacts) bool { return l.conn.LocalAddr().String() == string(value) }, nil
+		return func(l *clientEntry, _ *clientInfo) bool { return l.conn.LocalAddr().String() == string(value) }, nil
 	case name == "user":
-		return func(_ *listing, f *clientFacts) bool { return cmp.Or(f.user, defaultUser) == string(value) }, nil
+		return func(_ *clientEntry, f *clientInfo) bool { return cmp.Or(f.user, defaultUser) == string(value) }, nil
 	case name == "skipme" && (is(value, "yes") || is(value, "no")):
-		return func(l *listing, _ *clientFacts) bool { return l != &c.listing || is(value, "no") }, nil
+		return func(l *clientEntry, _ *clientInfo) bool { return l != &c.listing || is(value, "no") }, nil
 	}
 	return nil, errSyntax
 }
 
 func (c *connection) clientUnblock(dst []byte, args [][]byte) []byte {
-	if err := c.permitEnding("client|unblock"); err != nil {
+	if err := c.permitWrite("client|unblock"); err != nil {
 		return resp.AppendError(dst, err.Error())
 	}
 	var reason error
@@ -169,7 +169,7 @@ func (c *connection) clientUnblock(dst []byte, args [][]byte) []byte {
 	if err != nil {
 		return resp.AppendError(dst, errNotInteger.Error())
 	}
-	if l := c.roster.find(id); l != nil && c.mayReach(new(l.read())) && l.endWait(reason) {
+	if l := c.clients.find(id); l != nil && c.mayAccess(new(l.read())) && l.tryUnblock(reason) {
 		return resp.AppendInt(dst, 1)
 	}
 	return resp.AppendInt(dst, 0)

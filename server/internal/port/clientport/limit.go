@@ -16,11 +16,11 @@ func (p *Port) Full() *admin.PortFull {
 	if open, _ := p.Connections(); open < p.Limit {
 		return nil
 	}
-	full, held := &admin.PortFull{Limit: p.Limit}, map[string]int{}
+	full, byHost := &admin.PortFull{Limit: p.Limit}, map[string]int{}
 	for _, conn := range p.openConnections() {
 		host, _, _ := net.SplitHostPort(conn.RemoteAddr().String()) // empty if the address has no host
-		if held[host]++; held[host] > full.Held {
-			full.Host, full.Held = host, held[host]
+		if byHost[host]++; byHost[host] > full.Held {
+			full.Host, full.Held = host, byHost[host]
 		}
 	}
 	return full

@@ -6,11 +6,11 @@ import "time"
 // writes. Both allow bursts, so a change after an idle period is sent immediately.
 const (
 	// roundCost is charged to the group's bucket for each round.
-	roundTime = 5 * time.Millisecond
+	roundCost = 5 * time.Millisecond
 	// costFactor multiplies the work charged to the node's bucket, which limits watches to 1/costFactor of the node's time.
-	share = 10
+	costFactor = 10
 	// sendCost is the estimated cost of writing one response to a connection, assuming one system call each.
-	sendTime = 6 * time.Microsecond
+	sendCost = 6 * time.Microsecond
 	// burstTime is the capacity of a bucket.
 	burstTime = 50 * time.Millisecond
 	// pauseMax caps a bucket's debt, because a process that is suspended during a read overestimates its cost.
@@ -18,12 +18,12 @@ const (
 )
 
 // tokenBucket is a rate limiter whose tokens are units of time.
-type budget struct{ until time.Time }
+type tokenBucket struct{ availableAt time.Time }
 
-func (b *budget) spend(now time.Time, d time.Duration) {
-	credit := min(now.Sub(b.until), burstTime)
-	b.until = now.Add(min(d-credit, pauseMax))
+func (b *tokenBucket) spend(now time.Time, d time.Duration) {
+	credit := min(now.Sub(b.availableAt), burstTime)
+	b.availableAt = now.Add(min(d-credit, pauseMax))
 }
 
 // pause returns the time until tokens are available. It is zero or negative if they are available now.
-func (b *budget) pause(now time.Time) time.Duration { return b.until.Sub(now) }
+func (b *tokenBucket) pause(now time.Time) time.Duration { return b.availableAt.Sub(now) }

@@ -33,7 +33,7 @@ func (c watched) Err() error {
 // A long pattern and a long name take minutes to compare, and Close of the node waits for the census.
 func TestCensusEndsWithinOneName(t *testing.T) {
 	h := subscribed(t, strings.Repeat("a", 1000)+"b")
-	census := pubsub.Census{Pattern: "*" + strings.Repeat("a", 100) + "b"}
+	census := pubsub.CountQuery{Pattern: "*" + strings.Repeat("a", 100) + "b"}
 	if counts := h.Count(t.Context(), 1, census); len(counts) != 1 {
 		t.Fatalf("%d names match, want 1", len(counts))
 	}
@@ -52,12 +52,12 @@ func TestOneCensusAtATimeLooksAtAllNames(t *testing.T) {
 			<-t.Context().Done()
 		}}
 		for range 3 {
-			go h.Count(slow, 1, pubsub.Census{Pattern: "*"})
+			go h.Count(slow, 1, pubsub.CountQuery{Pattern: "*"})
 		}
 		if synctest.Wait(); scans.Load() != 1 {
 			t.Errorf("%d censuses run, want 1", scans.Load())
 		}
-		if counts := h.Count(t.Context(), 1, pubsub.Census{Names: []string{"a"}}); counts["a"] != 1 {
+		if counts := h.Count(t.Context(), 1, pubsub.CountQuery{Names: []string{"a"}}); counts["a"] != 1 {
 			t.Errorf("a census of one name counts %v meanwhile", counts)
 		}
 	})

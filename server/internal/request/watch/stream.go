@@ -1,0 +1,219 @@
+package watch
+
+import (
+	"container/list"
+	"fmt"
+	"time"
+
+	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/node"
+)
+
+// Outbox multiplexes the watches of one connection. Only one goroutine may consume its messages, but any may add or cancel watches.
+type Outbox struct {
+	hub  *Hub
+	wake chan struct{}
+
+	// Guarded by hub.mu:
+	watchers map[uint64]*watcher // by tag; nil after Close
+	pending  list.List           // watchers with a pending message, oldest first
+}
+
+// Subscription specifies a read to watch.
+type Subscription struct {
+	Tag   uint64 // identifies the watch within its stream
+	Group *node.Group
+	Query []byte // an admitted read; it is copied
+	// Confirms requests a progress notification every few seconds while the response is unchanged.
+	Confirms bool
+	// Bytes is the client-controlled memory that the caller retains for the watch. It counts against Options.Bytes.
+	Bytes int64
+}
+
+// Message is a notification for a watcher. The first message carries a linearizable response or an error.
+type Message struct {
+	Tag        uint64
+	Generation string
+	Index      uint64  // index at which the response is valid; never decreases
+	Answer     *Answer // nil in a progress notification; may repeat the previous response if a change was reverted
+	// Err terminates the watch and frees its tag. It is an error from package node, or wraps statemachine.ErrWatchLimit.
+	// Backend.Failure converts it for clients.
+	Err error
+}
+
+// watcher is one client's watch on a read. It is guarded by hub.mu.
+type watcher struct {
+	stream   *Outbox
+	tag      uint64
+	read     *read // nil after a failure or cancellation
+	position int   // index in read.watchers
+	err      error
+	bytes    int64 // accounted memory
+
+	joining    *list.Element // element of notifier.joining
+	pending    *list.Element // element of stream.pending, or nil
+	notifiedAt int64         // notifier.confirmations at the last notification
+
+	wantsProgress bool
+	isServed      bool // the first response has been queued
+	hasResponse   bool // the pending message carries a response
+}
+
+// NewOutbox returns a stream with no watches. The caller must close it.
+func (h *Hub) NewOutbox() *Outbox {
+	return &Outbox{hub: h, wake: make(chan struct{}, 1), watchers: map[uint64]*watcher{}}
+}
+
+// Subscribe adds a watch without blocking, replacing any with the same tag. It returns the same errors as Message.Err. It fails
+// fast on a node that has long been without a leader, because other nodes may have one.
+func (s *Outbox) Subscribe(request Subscription) error {
+	h, isOverdue := s.hub, private.Of(request.Group).LeaderIsOverdue()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s.cancelLocked(request.Tag)
+	switch {
+	case s.watchers == nil || h.mu.isClosed:
+		return node.ErrClosed
+	case isOverdue:
+		return fmt.Errorf("%w: this node has been without a leader for too long", node.ErrNoLeader)
+	}
+	bytes := watcherBytes + request.Bytes
+	if n := h.notifierOf(request.Group.ID()); n == nil || n.reads[string(request.Query)] == nil {
+		bytes += readSize(request.Query)
+	}
+	if err := h.admitLocked(bytes); err != nil {
+		return err
+	}
+	w := &watcher{stream: s, tag: request.Tag, wantsProgress: request.Confirms, bytes: watcherBytes + request.Bytes}
+	s.watchers[w.tag] = w
+	h.mu.Subscribers++
+	h.mu.Bytes += w.bytes
+	w.joinLocked(request.Group, request.Query)
+	return nil
+}
+
+// joinLocked adds the watcher to a read, and requests its first response. It creates the notifier and the read if necessary.
+func (w *watcher) joinLocked(g *node.Group, query []byte) {
+	h := w.stream.hub
+	n := h.notifierOf(g.ID())
+	if n == nil {
+		n = h.startNotifierLocked(g)
+	}
+	r := n.reads[string(query)]
+	if r == nil {
+		r = n.addReadLocked(query)
+	}
+	w.read, w.position = r, len(r.watchers)
+	r.watchers = append(r.watchers, w)
+	w.joining = n.joining.PushBack(w)
+	signal(n.joined)
+}
+
+// Cancel removes the watch with the given tag, if any, and discards its pending message.
+func (s *Outbox) Cancel(tag uint64) {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	s.cancelLocked(tag)
+}
+
+// Close cancels all watches and rejects new ones. It is idempotent.
+func (s *Outbox) Close() {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	for tag := range s.watchers {
+		s.cancelLocked(tag)
+	}
+	s.watchers = nil
+}
+
+// Wake returns a channel that is signaled when messages may be pending. It is not signaled again until Next has drained them.
+func (s *Outbox) Wake() <-chan struct{} { return s.wake }
+
+// Next returns the next pending message. Call it only when the connection is writable, so that newer responses can replace unsent
+// ones.
+func (s *Outbox) Next() (m Message, ok bool) {
+	h := s.hub
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	first := s.pending.Front()
+	if first == nil {
+		return Message{}, false
+	}
+	w := first.Value.(*watcher)
+	if w.read == nil {
+		s.cancelLocked(w.tag)
+		return Message{Tag: w.tag, Err: w.err}, true
+	}
+	n := w.read.notifier
+	m = Message{Tag: w.tag, Generation: n.generation, Index: max(w.read.index, n.validAt)}
+	if w.hasResponse {
+		m.Answer = w.read.response
+		h.mu.Sent++
+	}
+	s.pending.Remove(first)
+	w.pending, w.hasResponse = nil, false
+	return m, true
+}
+
+// cancelLocked removes a watcher and releases its quota. A failed watcher counts against the limits until its error is consumed, so
+// that a stalled client cannot accumulate errors.
+func (s *Outbox) cancelLocked(tag uint64) {
+	w := s.watchers[tag]
+	if w == nil {
+		return
+	}
+	w.leaveLocked()
+	if w.pending != nil {
+		s.pending.Remove(w.pending)
+	}
+	delete(s.watchers, tag)
+	s.hub.mu.Subscribers--
+	s.hub.mu.Bytes -= w.bytes
+}
+
+// notifyLocked queues a message for the watcher. It returns false if one was already pending.
+func (w *watcher) notifyLocked(hasResponse bool) bool {
+	w.hasResponse = w.hasResponse || hasResponse
+	if w.read != nil {
+		w.notifiedAt = w.read.notifier.confirmations
+	}
+	if w.pending != nil {
+		return false
+	}
+	s := w.stream
+	if w.pending = s.pending.PushBack(w); s.pending.Len() == 1 {
+		signal(s.wake)
+	}
+	return true
+}
+
+// failLocked queues err as the watcher's final message.
+func (w *watcher) failLocked(err error) {
+	w.leaveLocked()
+	w.err = err
+	w.notifyLocked(false)
+}
+
+// leaveLocked detaches the watcher from its read.
+func (w *watcher) leaveLocked() {
+	r := w.read
+	if r == nil {
+		return
+	}
+	if w.joining != nil {
+		r.notifier.joining.Remove(w.joining)
+	}
+	last := len(r.watchers) - 1
+	moved := r.watchers[last]
+	r.watchers[w.position], moved.position = moved, w.position
+	r.watchers[last] = nil
+	r.watchers, w.read, w.joining = r.watchers[:last], nil, nil
+	if last == 0 {
+		r.dropLocked()
+	} else if last < cap(r.watchers)/4 {
+		r.watchers = append([]*watcher(nil), r.watchers...)
+	}
+}
+
+// progressInterval is the approximate time between progress notifications.
+const progressInterval = 3 * time.Second
