@@ -94,7 +94,5 @@ func relay(dst net.Conn, src io.Reader, in *socket.Buffer, beforeWrite func()) {
 		}
 		in.Use(len(in.Unread()))
 	}
-	if half, ok := dst.(interface{ CloseWrite() error }); ok {
-		_ = half.CloseWrite() // fails if already closed
-	}
+	_ = socket.CloseWrite(dst) // fails if already closed
 }

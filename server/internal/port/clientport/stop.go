@@ -84,8 +84,7 @@ func (p *Port) ReadUntil(conn net.Conn, deadline time.Time) error {
 // awaitDelivery waits up to lingerTime during shutdown for the client to receive its last responses. Closing a socket with unread
 // input resets the connection and drops responses in transit, so the client would retry commands that were applied.
 func (p *Port) awaitDelivery(tcp net.Conn) {
-	half, ok := tcp.(interface{ CloseWrite() error })
-	if !ok || !p.IsStopping() || socket.Unsent(tcp) == 0 || half.CloseWrite() != nil {
+	if !p.IsStopping() || socket.Unsent(tcp) == 0 || socket.CloseWrite(tcp) != nil {
 		return
 	}
 	const steps = 100
@@ -107,8 +106,7 @@ const (
 // Linger half-closes a connection after a final error message, and briefly discards further input. Closing a socket with unread
 // input would reset the connection, and the client would lose the message.
 func (p *Port) Linger(conn net.Conn) {
-	half, ok := conn.(interface{ CloseWrite() error })
-	if !ok || half.CloseWrite() != nil || p.IsStopping() || p.ReadUntil(conn, time.Now().Add(lingerTime)) != nil {
+	if socket.CloseWrite(conn) != nil || p.IsStopping() || p.ReadUntil(conn, time.Now().Add(lingerTime)) != nil {
 		return
 	}
 	_, err := io.CopyN(io.Discard, conn, lingerBytes)

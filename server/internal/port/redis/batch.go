@@ -101,13 +101,13 @@ func (c *connection) startBuffered() {
 	for i, part := range b.parts {
 		all.Parts[i] = block.Part{IsRead: part.spec.Kind == commands.Read, Command: part.command}
 	}
-	c.start(all.Append(make([]byte, 0, partBytes+b.bytes)), commands.Write,
+	c.start(c.client.group, all.Append(make([]byte, 0, partBytes+b.bytes)), commands.Write,
 		replyFormat{version: c.client.version, tx: implicitTx, parts: b.parts})
 	p.txReads += b.reads
 }
 
 func (c *connection) startPart(part *blockPart) {
-	c.start(part.command, part.spec.Kind, replyFormat{version: c.client.version, spec: part.spec, receivers: part.receivers})
+	c.start(c.client.group, part.command, part.spec.Kind, replyFormat{version: c.client.version, spec: part.spec, receivers: part.receivers})
 }
 
 // appendMixedReplies appends the replies to an implicit transaction. If it was not applied, because the disk is full or the leader

@@ -31,8 +31,7 @@ func (c *connection) clientTracking(dst []byte, args [][]byte) []byte {
 }
 
 func (c *connection) clientCaching(dst []byte, arg []byte) []byte {
-	switch {
-	case c.client.caching == notCaching || !is(arg, "yes"):
+	if c.client.caching == notCaching || !is(arg, "yes") {
 		return resp.AppendError(dst, notOptIn)
 	}
 	c.client.caching = cachingNext

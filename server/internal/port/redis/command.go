@@ -14,7 +14,7 @@ import (
 func handleCommand(c *connection, dst []byte, argv [][]byte) []byte {
 	known := c.allCommands()
 	if len(argv) == 1 {
-		return c.appendCommands(dst, known, slices.Sorted(maps.Keys(known)), appendCommandInfo)
+		return c.appendCommands(dst, known, slices.Sorted(maps.Keys(known)))
 	}
 	names := make([]string, 0, len(argv)-2)
 	for _, arg := range argv[2:] {
@@ -29,7 +29,7 @@ func handleCommand(c *connection, dst []byte, argv [][]byte) []byte {
 		if len(names) == 0 {
 			names = slices.Sorted(maps.Keys(known))
 		}
-		return c.appendCommands(dst, known, names, appendCommandInfo)
+		return c.appendCommands(dst, known, names)
 	case is(argv[1], "docs"):
 		return c.appendDocs(dst, known, names)
 	case is(argv[1], "getkeys") && len(names) > 0:
@@ -67,12 +67,11 @@ func withExtension(s *commands.Spec) *commands.Spec {
 	return &merged
 }
 
-func (c *connection) appendCommands(dst []byte, known map[string]*commands.Spec, names []string,
-	appendOne func([]byte, resp.Version, *commands.Spec) []byte) []byte {
+func (c *connection) appendCommands(dst []byte, known map[string]*commands.Spec, names []string) []byte {
 	dst = resp.AppendArray(dst, len(names))
 	for _, name := range names {
 		if spec := known[name]; spec != nil {
-			dst = appendOne(dst, c.client.version, spec)
+			dst = appendCommandInfo(dst, c.client.version, spec)
 		} else {
 			dst = c.client.version.AppendNullArray(dst)
 		}

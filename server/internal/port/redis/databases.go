@@ -54,7 +54,7 @@ func (c *connection) resolveNumber(number uint64) (group *node.Group, database u
 func (c *connection) refreshDatabases() error {
 	set, err := c.layout.Current(c.timeout.Context())
 	if err != nil {
-		return c.failure(err, &commands.Spec{Kind: commands.Read})
+		return c.failure(err, commands.Read)
 	}
 	c.databases = set
 	return nil
@@ -69,7 +69,7 @@ func (c *connection) awaitLayout(spec *commands.Spec) error {
 	}
 	if err := c.backend.AwaitDatabaseLayout(ctx, c.client.group, spec.Kind); err != nil {
 		c.isLate = true
-		return c.failure(err, spec)
+		return c.failure(err, spec.Kind)
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func handlePartDB(c *connection, dst []byte, argv [][]byte) []byte {
 	c.backend.Logger.Info("splitting the keyspace into numbered databases (PARTDB)", "keeper", target, "from", c.conn.RemoteAddr())
 	before, after, err := k.Split(c.timeout.Context(), target)
 	if err != nil {
-		return resp.AppendError(dst, c.failure(err, &commands.Spec{Kind: commands.Write}).Error())
+		return resp.AppendError(dst, c.failure(err, commands.Write).Error())
 	}
 	text := fmt.Sprintf("OK the databases are now separate: the keys are in database %d, and database %d is empty", target, 1-target)
 	if before.IsSplit() {

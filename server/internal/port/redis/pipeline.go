@@ -184,13 +184,9 @@ func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) 
 	return p.arena[start:len(p.arena):len(p.arena)], nil
 }
 
-func (c *connection) start(payload []byte, kind commands.Kind, format replyFormat) {
-	c.startOn(c.client.group, payload, kind, format)
-}
-
-// startOn starts a command on a group. It first waits for the calls in flight if they are of the other kind, or fill
+// start starts a command on a group. It first waits for the calls in flight if they are of the other kind, or fill
 // the window.
-func (c *connection) startOn(g *node.Group, payload []byte, kind commands.Kind, format replyFormat) {
+func (c *connection) start(g *node.Group, payload []byte, kind commands.Kind, format replyFormat) {
 	p := &c.pipeline
 	if len(p.calls) >= p.window(kind) || (p.kind != kind && len(p.calls) > 0) {
 		c.awaitReplies()
@@ -277,8 +273,7 @@ func (c *connection) appendReply(g *node.Group, format *replyFormat, kind comman
 		format.spec.IsQuick.Store(took <= slowRead)
 	}
 	if o.err != nil {
-		c.mayProxy = c.mayProxy || errors.Is(o.err, node.ErrRefused)
-		c.out = resp.AppendError(c.out, c.backend.Failure(o.err, kind).Text)
+		c.out = resp.AppendError(c.out, c.failure(o.err, kind).Error())
 		return
 	}
 	c.out = format.append(c.out, c, o.response)

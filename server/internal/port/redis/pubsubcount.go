@@ -74,8 +74,7 @@ func (c *connection) appendClusterCounts(dst []byte, query pubsub.CountQuery, ap
 		return resp.AppendError(dst, fmt.Sprintf("TOOLARGE %v: their names exceed %d MiB; narrow the query", err,
 			peerrpc.ResponseBytesMax>>20))
 	case err != nil:
-		c.mayProxy = c.mayProxy || errors.Is(err, node.ErrRefused)
-		return resp.AppendError(dst, c.backend.Failure(err, commands.Read).Text)
+		return resp.AppendError(dst, c.failure(err, commands.Read).Error())
 	case c.isLate:
 		return resp.AppendError(dst, countTimedOut)
 	}

@@ -13,7 +13,7 @@ import (
 func handleWait(c *connection, dst []byte, argv [][]byte) []byte {
 	wanted, err := strconv.ParseInt(string(argv[1]), 10, 64)
 	if err != nil {
-		return resp.AppendError(dst, "ERR value is not an integer or out of range")
+		return resp.AppendError(dst, errNotInteger.Error())
 	}
 	timeout, err := strconv.ParseInt(string(argv[2]), 10, 64)
 	voters := c.backend.Config.Shards.Replicas

@@ -31,7 +31,7 @@ func (c *connection) startOnShard(spec *commands.Spec, command []byte) {
 		c.refuse(err.Error())
 		return
 	}
-	c.startOn(g, command, spec.Kind, replyFormat{version: c.client.version, spec: spec})
+	c.start(g, command, spec.Kind, replyFormat{version: c.client.version, spec: spec})
 }
 
 // readIndexOf returns the variable that holds the highest index that a pipelined read of a group has returned.

@@ -107,7 +107,7 @@ func (c *connection) parseRedirect(before int64, arg []byte) (int64, error) {
 	case before != 0:
 		return 0, redisError("ERR A client can only redirect to a single other client")
 	case err != nil:
-		return 0, redisError("ERR value is not an integer or out of range")
+		return 0, errNotInteger
 	case id != c.client.id && !c.mayRedirectTo(id):
 		return 0, redisError("ERR The client ID you want redirect to does not exist")
 	}

@@ -106,7 +106,7 @@ func (c *connection) attempt(connCtx context.Context, spec *commands.Spec, comma
 	if connCtx.Err() != nil {
 		return result, errDisconnected
 	}
-	return result, c.failure(err, spec)
+	return result, c.failure(err, spec.Kind)
 }
 
 // awaitRetry blocks until the next attempt is due. It returns false and no error on timeout.
@@ -126,7 +126,7 @@ func (c *connection) awaitRetry(connCtx context.Context, spec *commands.Spec, re
 		case <-messages:
 		case err := <-ready:
 			if err != nil {
-				return false, c.failure(err, spec)
+				return false, c.failure(err, spec.Kind)
 			}
 			return true, nil
 		case <-timeout:
@@ -136,7 +136,7 @@ func (c *connection) awaitRetry(connCtx context.Context, spec *commands.Spec, re
 		case <-memoryTimeout:
 			return false, errHoldsMemory
 		case <-c.port.Stopping():
-			return false, c.failure(node.ErrClosed, spec)
+			return false, c.failure(node.ErrClosed, spec.Kind)
 		case <-connCtx.Done():
 			return false, errDisconnected
 		case <-check.C:
@@ -162,9 +162,9 @@ func (c *connection) checkWaiter(connCtx context.Context, spec *commands.Spec) e
 }
 
 // failure converts a node error to RESP form.
-func (c *connection) failure(err error, spec *commands.Spec) error {
+func (c *connection) failure(err error, kind commands.Kind) error {
 	c.mayProxy = c.mayProxy || errors.Is(err, node.ErrRefused)
-	return errors.New(c.backend.Failure(err, spec.Kind).Text)
+	return errors.New(c.backend.Failure(err, kind).Text)
 }
 
 // detectDisconnect reads ahead in a goroutine, and cancels the returned context when the input is closed. It stops reading before

@@ -36,15 +36,11 @@ func (m *Metrics) Observer(slow *SlowWrites) node.Observer { return writeObserve
 
 // Written is called for each log entry that contains commands.
 func (o writeObserver) Written(t node.WriteTimes) {
-	o.count(&t)
+	o.queue.Observe(t.Queue.Seconds())
+	o.log.Observe(t.Log.Seconds())
+	o.replicate.Observe(t.Replicate.Seconds())
+	o.apply.Observe(t.Apply.Seconds())
 	o.slow.logStages(&t)
-}
-
-func (s *writeStages) count(t *node.WriteTimes) {
-	s.queue.Observe(t.Queue.Seconds())
-	s.log.Observe(t.Log.Seconds())
-	s.replicate.Observe(t.Replicate.Seconds())
-	s.apply.Observe(t.Apply.Seconds())
 }
 
 // Answered records the response latency of a sampled client command.

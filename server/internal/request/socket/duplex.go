@@ -2,7 +2,6 @@ package socket
 
 import (
 	"bytes"
-	"errors"
 	"io"
 	"net"
 	"sync"
@@ -65,12 +64,7 @@ func (d *Duplex) ReadAheadAfter(delay time.Duration) {
 func (d *Duplex) NetConn() net.Conn { return d.Conn }
 
 // CloseWrite shuts down the sending side, if the wrapped connection supports that.
-func (d *Duplex) CloseWrite() error {
-	if half, ok := d.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return errors.ErrUnsupported
-}
+func (d *Duplex) CloseWrite() error { return CloseWrite(d.Conn) }
 
 // Send is like [Write], but first tries a non-blocking write, which usually succeeds and needs no deadline or timer. Errors are
 // sticky, because the client would parse further data as the rest of the truncated reply.

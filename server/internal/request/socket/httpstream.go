@@ -2,7 +2,6 @@ package socket
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/http"
 	"sync/atomic"
@@ -44,12 +43,7 @@ func (c *streamConn) Write(b []byte) (int, error) {
 }
 
 // CloseWrite lets net/http deliver its response to a request whose body it has not read.
-func (c *streamConn) CloseWrite() error {
-	if conn, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return conn.CloseWrite()
-	}
-	return errors.ErrUnsupported
-}
+func (c *streamConn) CloseWrite() error { return CloseWrite(c.Conn) }
 
 type streamConnKey struct{}
 

@@ -40,6 +40,14 @@ func (c *retryingConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
+// CloseWrite shuts down the sending side of conn, or returns errors.ErrUnsupported.
+func CloseWrite(conn net.Conn) error {
+	if half, ok := conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
 // Underlying returns the TCP connection under TLS and other wrappers.
 func Underlying(conn net.Conn) net.Conn {
 	for {

@@ -6,3 +6,6 @@ import "net"
 
 // PeerClosed always returns false on this platform.
 func PeerClosed(net.Conn) bool { return false }
+
+// Unsent always returns 0 on this platform.
+func Unsent(net.Conn) int { return 0 }
