@@ -82,7 +82,9 @@ func (c *connection) retryProbe(cause error) {
 	if l.lostAt.IsZero() {
 		l.lostAt = now
 	}
-	if advice := node.AdviceOf(cause).Ask; advice != node.RetryOnAnyNode && advice != node.RetryOnLeader || now.Sub(l.lostAt) >= graceTimeouts*timeout {
+	advice := node.AdviceOf(cause).Ask
+	isTransient := advice == node.RetryOnAnyNode || advice == node.RetryOnLeader
+	if !isTransient || now.Sub(l.lostAt) >= graceTimeouts*timeout {
 		c.failListener(cause)
 		return
 	}

@@ -321,7 +321,8 @@ func (c *connection) exec() {
 		return
 	}
 	hidden := c.enclose(&all, t.parts)
-	c.start(c.client.group, all.Append(nil), commands.Write, replyFormat{version: c.client.version, tx: explicitTx, parts: t.parts, hidden: hidden})
+	c.start(c.client.group, all.Append(nil), commands.Write,
+		replyFormat{version: c.client.version, tx: explicitTx, parts: t.parts, hidden: hidden})
 	if hasOwn {
 		c.awaitReplies()
 	}

@@ -73,5 +73,5 @@ func (h *HTTPServer) Stream(w http.ResponseWriter, r *http.Request, period time.
 
 // RenewWriteTime restarts the write timeout of a response, for handlers that have blocked.
 func (h *HTTPServer) RenewWriteTime(w http.ResponseWriter) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.http.WriteTimeout)) // if the connection is closed, the next write fails
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.http.WriteTimeout)) // the next write fails too
 }

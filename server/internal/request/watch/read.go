@@ -38,7 +38,8 @@ func readSize(query []byte) int64 { return readBytes + 2*int64(len(query)) }
 func (n *notifier) addReadLocked(query []byte) *read {
 	h := n.hub
 	h.mu.lastReadID++
-	r := &read{notifier: n, id: h.mu.lastReadID, query: bytes.Clone(query), request: ticket(h.mu.lastReadID), isVolatile: h.options.IsVolatile(query)}
+	r := &read{notifier: n, id: h.mu.lastReadID, query: bytes.Clone(query), request: ticket(h.mu.lastReadID),
+		isVolatile: h.options.IsVolatile(query)}
 	if h.isOnDisk.Load() { // the node may read from a view of the state, bypassing Hook.RunRead
 		r.request = r.query
 		r.took.Store(int64(diskReadCost))

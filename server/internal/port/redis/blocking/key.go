@@ -170,7 +170,9 @@ func (s *Scheduler) restartDelay() time.Duration { return s.electionTimeout / 10
 
 // fail handles a failed or rejected watch. It schedules a restart, or fails the key's waiters.
 func (q *queue) fail(k *key, err error) {
-	if advice := node.AdviceOf(err).Ask; (advice == node.RetryOnAnyNode || advice == node.RetryOnLeader) && !errors.Is(err, statemachine.ErrWatchLimit) {
+	advice := node.AdviceOf(err).Ask
+	isTransient := advice == node.RetryOnAnyNode || advice == node.RetryOnLeader
+	if isTransient && !errors.Is(err, statemachine.ErrWatchLimit) {
 		if k.state == watchActive {
 			k.inactiveSince = time.Now().Add(-watchTimeouts * q.scheduler.electionTimeout)
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// CountQuery requests the subscription counts of channels or patterns. A node broadcasts it, and adds the responses to
+// CountQuery requests the subscription counts of channels or patterns. A node broadcasts it and sums the responses:
 //
 //	request:  u8 kind │ pattern │ name…
 //	response: u8 outcome │ (name │ uvarint count)…
