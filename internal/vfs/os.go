@@ -76,10 +76,7 @@ func (o OS) MkdirAll(dir string) error {
 		if !info.IsDir() {
 			return &fs.PathError{Op: "mkdir", Path: dir, Err: errors.New("not a directory")}
 		}
-		if err := o.SyncDir(filepath.Dir(dir)); err != nil && !errors.Is(err, fs.ErrPermission) {
-			return err
-		}
-		return nil
+		return o.SyncName(dir)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -187,7 +184,7 @@ func (o *osFile) Preallocate(size int64) error { return mapError(preallocate(o.f
 
 func (o *osFile) SyncData() error { return mapError(syncData(o.f)) }
 
-func (o *osFile) Sync() error { return mapError(syncFull(o.f)) }
+func (o *osFile) Sync() error { return mapError(o.f.Sync()) }
 
 func (o *osFile) Size() (int64, error) {
 	info, err := o.f.Stat()

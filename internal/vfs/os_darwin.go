@@ -7,12 +7,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncData and syncFull are the same here: File.Sync of the Go library is fcntl(F_FULLFSYNC) on
-// macOS, and nothing weaker reaches the medium.
-func syncData(f *os.File) error { return f.Sync() }
-
-func syncFull(f *os.File) error { return f.Sync() }
-
 // preallocate allocates space past the end (F_PREALLOCATE), then extends the file. On a volume that does not
 // support the call it writes zeros.
 func preallocate(f *os.File, size int64) error {
@@ -37,6 +31,3 @@ func preallocate(f *os.File, size int64) error {
 	}
 	return f.Truncate(size)
 }
-
-// overwriteInPlace is needed only on Linux.
-func overwriteInPlace(*os.File) {}

@@ -22,8 +22,6 @@ func syncData(f *os.File) error {
 	}
 }
 
-func syncFull(f *os.File) error { return f.Sync() }
-
 func preallocate(f *os.File, size int64) error {
 	for size > 0 {
 		err := unix.Fallocate(int(f.Fd()), 0, 0, size)
@@ -55,3 +53,9 @@ func overwriteInPlace(f *os.File) {
 
 // noCopyOnWrite is FS_NOCOW_FL, which chattr calls C.
 const noCopyOnWrite = 0x0080_0000
+
+func startWriting(f *os.File) {
+	// An error can be ignored: the kernel writes the bytes later, and the next sync of the file reports any
+	// problem.
+	_ = unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE)
+}

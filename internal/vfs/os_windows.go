@@ -62,12 +62,4 @@ func syncDir(dir string) error {
 	return nil
 }
 
-// syncData and syncFull are FlushFileBuffers, which has no variant without metadata.
-func syncData(f *os.File) error { return f.Sync() }
-
-func syncFull(f *os.File) error { return f.Sync() }
-
 func preallocate(f *os.File, size int64) error { return preallocateByWriting(f, size) }
-
-// overwriteInPlace is needed only on Linux.
-func overwriteInPlace(*os.File) {}

@@ -29,7 +29,7 @@ func KeepOwner(dir string, parts ...string) error {
 	}
 	if owner, ok := info.Sys().(*syscall.Stat_t); ok && owner.Uid != 0 {
 		return eachOwned(root, parts, 0, func(f *os.File) error {
-			return errors.Join(f.Chown(int(owner.Uid), int(owner.Gid)), syncFull(f))
+			return errors.Join(f.Chown(int(owner.Uid), int(owner.Gid)), f.Sync())
 		})
 	}
 	if above, err := os.Stat(filepath.Join(dir, "..")); err == nil {

@@ -22,3 +22,9 @@ func SpaceOf(dir string) (Space, bool) {
 	s := Space{Free: int64(free) * block, Total: int64(system.Blocks) * block, Device: uint64(file.Dev)}
 	return s, s.Total > 0 && s.Free >= 0 // some FUSE and network file systems report zeros, or all ones
 }
+
+// OutOfInodes reports whether the file system of a directory can hold no more files, however many bytes are free.
+func OutOfInodes(dir string) bool {
+	var s syscall.Statfs_t
+	return syscall.Statfs(dir, &s) == nil && s.Files > 0 && s.Ffree == 0 // without a limit, both are 0
+}
