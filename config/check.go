@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/connectraft/connect/internal/system/tomlfile"
 )
 
 // check reports missing keys, and values that are valid alone but conflict with each other. It skips keys that already
@@ -16,13 +18,13 @@ func (l *loader) check(noNode bool) {
 			continue
 		}
 		for _, s := range section.settings {
-			if _, there := l.good[child(section.name, s.key)]; !there {
+			if _, there := l.good[tomlfile.Child(section.name, s.key)]; !there {
 				l.missing(section.name, s)
 			}
 		}
 	}
-	if _, there := l.good[child(accessTable, "users")]; !there && l.places[accessTable].Line != 0 {
-		l.missing(accessTable, l.setting(child(accessTable, "users"))) // an empty table would protect nothing
+	if _, there := l.good[tomlfile.Child(accessTable, "users")]; !there && l.places[accessTable].Line != 0 {
+		l.missing(accessTable, l.setting(tomlfile.Child(accessTable, "users"))) // an empty table would protect nothing
 	}
 	l.checkMembers()
 	l.checkShards()
@@ -64,7 +66,7 @@ func (l *loader) checkNode() {
 	}
 	var ids []string
 	for i, m := range l.config.Members {
-		if !l.good[child(element(memberTable, i), "id")] {
+		if !l.good[tomlfile.Child(tomlfile.Element(memberTable, i), "id")] {
 			return // the member with the invalid id may be this node
 		}
 		if id := fmt.Sprint(m.ID); !slices.Contains(ids, id) {
@@ -82,7 +84,7 @@ func (l *loader) checkMembers() {
 	for i := range l.config.Members {
 		m := &l.config.Members[i]
 		for _, s := range m.settings() {
-			path := child(element(memberTable, i), s.key)
+			path := tomlfile.Child(tomlfile.Element(memberTable, i), s.key)
 			if _, isAddress := s.value.(optionalAddress); !l.good[path] || !s.required() && !isAddress { // only ids and addresses must be unique
 				continue
 			}
@@ -115,7 +117,7 @@ func addressOf(v value) (address, bool) {
 // checkListeners checks the addresses that a member binds, against listen.public and for port conflicts. A listen_* key
 // replaces the published address here: with a port mapping, one can be loopback while the other is not.
 func (l *loader) checkListeners(member int) {
-	m, table := &l.config.Members[member], element(memberTable, member)
+	m, table := &l.config.Members[member], tomlfile.Element(memberTable, member)
 	type listener struct {
 		path, at string
 		own      bool // from a listen_* key; checkMembers has compared the published addresses
@@ -127,8 +129,8 @@ func (l *loader) checkListeners(member int) {
 		{"admin", m.Admin, m.ListenAdmin, "127.0.0.1:7201"},
 		{"http", m.HTTP, "", "127.0.0.1:7301"},
 	} {
-		now := listener{path: child(table, p.key), at: p.address}
-		if listen := child(table, "listen_"+p.key); l.places[listen].Line != 0 {
+		now := listener{path: tomlfile.Child(table, p.key), at: p.address}
+		if listen := tomlfile.Child(table, "listen_"+p.key); l.places[listen].Line != 0 {
 			now = listener{path: listen, at: p.listen, own: true}
 		}
 		if !l.good[now.path] || now.at == "" {

@@ -25,13 +25,11 @@
 package config
 
 import (
-	"errors"
 	"fmt"
-	"io"
-	"os"
 	"time"
 
 	"github.com/connectraft/connect/internal/system/input"
+	"github.com/connectraft/connect/internal/system/tomlfile"
 )
 
 // Config is the configuration of a node and its cluster. Create it with [Load] or [Parse], or build it in code and
@@ -205,9 +203,6 @@ type Access struct {
 	HideEffectErrors bool
 }
 
-// fileBytesMax bounds what is read of a configuration file.
-const fileBytesMax = 1 << 20
-
 // Validate applies the checks of [Parse] to a configuration that was built in code. Line numbers in the problems refer
 // to the output of String.
 func (c *Config) Validate() error {
@@ -237,7 +232,7 @@ func Default() *Config {
 // Load reads the file at path. The error is an [*Error] that lists every problem; the program should then exit without
 // starting anything.
 func Load(path string, over Overrides) (*Config, error) {
-	data, err := read(path)
+	data, err := tomlfile.Read(path)
 	if err != nil {
 		return nil, &Error{Problems: []Problem{{File: path, Reason: input.WhyUnreadable(path, err),
 			Want: "a readable file of at most 1 MiB", Err: err}}}
@@ -246,20 +241,6 @@ func Load(path string, over Overrides) (*Config, error) {
 		return Parse(path, data, over)
 	}
 	return parse(path, data, over, (*loader).checkPaths, (*loader).checkCertificates)
-}
-
-// read reads at most fileBytesMax bytes. It does not trust the file's size, because a device has none.
-func read(path string) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = file.Close() }()
-	data, err := io.ReadAll(io.LimitReader(file, fileBytesMax+1))
-	if err == nil && len(data) > fileBytesMax {
-		err = errors.New("file is too large")
-	}
-	return data, err
 }
 
 // Member returns the member with the given ID.

@@ -11,7 +11,7 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"github.com/connectraft/connect/internal/system/input"
-	"github.com/connectraft/connect/internal/system/positions"
+	"github.com/connectraft/connect/internal/system/tomlfile"
 )
 
 // Parse is like [Load], but parses data and does not read the TLS certificate files. The file argument is the name
@@ -23,11 +23,11 @@ func Parse(file string, data []byte, over Overrides) (*Config, error) {
 // parse reads a configuration and checks it, and then runs the caller's additional checks.
 func parse(file string, data []byte, over Overrides, checks ...func(*loader)) (*Config, error) {
 	text := input.Text(data)
-	tree, err := decode(text)
+	tree, err := tomlfile.Decode(text)
 	if err != nil {
 		return nil, &Error{Problems: []Problem{syntaxProblem(file, text, err)}}
 	}
-	l := &loader{file: file, places: positions.Of(text), config: Default(),
+	l := &loader{file: file, places: tomlfile.Positions(text), config: Default(),
 		overridden: make(map[string]Problem), good: make(map[string]bool)}
 	l.document(tree)
 	l.override(over)
@@ -40,17 +40,6 @@ func parse(file string, data []byte, over Overrides, checks ...func(*loader)) (*
 		return nil, &Error{Problems: l.problems}
 	}
 	return l.config, nil
-}
-
-// decode reads TOML into Go's general types. A panic in the library is reported like any other unreadable file.
-func decode(text string) (tree map[string]any, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%v", p)
-		}
-	}()
-	_, err = toml.Decode(text, &tree)
-	return tree, err
 }
 
 // syntaxProblem describes a syntax error. The library stops at the first one.
@@ -68,7 +57,7 @@ func syntaxProblem(file, text string, err error) Problem {
 // loader fills a configuration from a tree of TOML values and gathers what is wrong with them.
 type loader struct {
 	file       string
-	places     map[string]positions.Position
+	places     map[string]tomlfile.Position
 	config     *Config
 	overridden map[string]Problem // where the value of an overridden key comes from
 	good       map[string]bool    // for each key that is set: whether its value is valid
@@ -141,7 +130,7 @@ func (l *loader) document(tree map[string]any) {
 	}
 	known = slices.Insert(known, 2, "[["+memberTable+"]]")
 	for _, key := range slices.Sorted(maps.Keys(tree)) {
-		l.report(child("", key), "unknown key", oneOf(known))
+		l.report(tomlfile.Child("", key), "unknown key", oneOf(known))
 	}
 }
 
@@ -155,27 +144,19 @@ func (l *loader) table(path string, table map[string]any, settings []setting) {
 		if !ok {
 			continue
 		}
-		if l.good[child(path, s.key)] = s.value.set(v); !l.good[child(path, s.key)] {
-			l.report(child(path, s.key), flawOf(s.value, v), s.value.want())
+		if l.good[tomlfile.Child(path, s.key)] = s.value.set(v); !l.good[tomlfile.Child(path, s.key)] {
+			l.report(tomlfile.Child(path, s.key), flawOf(s.value, v), s.value.want())
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(table)) {
-		l.report(child(path, key), "unknown key", oneOf(known))
+		l.report(tomlfile.Child(path, key), "unknown key", oneOf(known))
 	}
 }
 
 const wantMembers = "[[member]] for each node, with its id, peer, client and admin"
 
-// members reads the array of tables, in either of its two forms.
 func (l *loader) members(v any) {
-	tables, ok := v.([]map[string]any)
-	if list, isList := v.([]any); isList {
-		ok = true
-		for _, item := range list {
-			table, isTable := item.(map[string]any)
-			tables, ok = append(tables, table), ok && isTable
-		}
-	}
+	tables, ok := tomlfile.Tables(v)
 	if !ok {
 		l.report(memberTable, "not an array of tables", wantMembers)
 		return
@@ -184,13 +165,13 @@ func (l *loader) members(v any) {
 		l.report(memberTable, "empty", wantMembers)
 	}
 	if len(tables) > membersMax {
-		l.report(element(memberTable, membersMax), "too many members",
+		l.report(tomlfile.Element(memberTable, membersMax), "too many members",
 			fmt.Sprintf("at most %d", membersMax))
 		tables = tables[:membersMax]
 	}
 	l.config.Members = make([]Member, len(tables))
 	for i, table := range tables {
-		path, settings := element(memberTable, i), l.config.Members[i].settings()
+		path, settings := tomlfile.Element(memberTable, i), l.config.Members[i].settings()
 		for _, s := range settings {
 			if _, ok := table[s.key]; !ok && s.required() {
 				l.missing(path, s)
@@ -204,7 +185,7 @@ func (l *loader) members(v any) {
 func (l *loader) setting(path string) setting {
 	for _, section := range l.config.sections() {
 		for _, s := range section.settings {
-			if child(section.name, s.key) == path {
+			if tomlfile.Child(section.name, s.key) == path {
 				return s
 			}
 		}
@@ -215,7 +196,7 @@ func (l *loader) setting(path string) setting {
 // missing reports a required key that is not there, in the line of the table that lacks it.
 func (l *loader) missing(table string, s setting) {
 	p := l.at(table)
-	p.Key, p.Value = label(child(table, s.key)), ""
+	p.Key, p.Value = label(tomlfile.Child(table, s.key)), ""
 	p.Reason, p.Want = "missing", s.value.want()
 	for _, o := range (Overrides{}).list() {
 		if table == o.table && s.key == o.key {

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/connectraft/connect/internal/system/input"
+	"github.com/connectraft/connect/internal/system/tomlfile"
 )
 
 // Overrides are the settings of a node that do not come from the file. Flags take precedence over the environment, and
@@ -47,7 +48,7 @@ func (l *loader) override(over Overrides) {
 			continue
 		}
 		origin.Value = quote(given)
-		path := child(o.table, o.key)
+		path := tomlfile.Child(o.table, o.key)
 		l.overridden[path] = origin
 		s := l.setting(path)
 		if l.good[path] = s.value.set(tomlValue(s.value, given)); !l.good[path] {

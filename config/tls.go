@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/system/tomlfile"
 )
 
 // TLS configures encryption, and which clients and nodes need a certificate. It is off unless all three files are set.
@@ -56,7 +57,7 @@ func (l *loader) checkTLS() {
 		return
 	}
 	for _, s := range settings[:3] {
-		if _, there := l.good[child(tlsTable, s.key)]; !there {
+		if _, there := l.good[tomlfile.Child(tlsTable, s.key)]; !there {
 			l.missing(tlsTable, s)
 		}
 	}
@@ -71,7 +72,7 @@ func (l *loader) checkCertificates() {
 	t := l.config.TLS.ForNode(id)
 	_, err := certs.Load(certs.Files{Cert: t.Cert, Key: t.Key, CA: t.CA}, certs.NodeName(l.config.Cluster.ID, id))
 	if p, ok := errors.AsType[*certs.Problem](err); ok {
-		l.report(child(tlsTable, p.Key), p.Reason, p.Want)
+		l.report(tomlfile.Child(tlsTable, p.Key), p.Reason, p.Want)
 		l.problems[len(l.problems)-1].Err = p
 	}
 }

@@ -25,6 +25,14 @@ type value interface {
 	String() string
 }
 
+// setIf stores v in field if it is valid, and returns isValid.
+func setIf[T any](field *T, v T, isValid bool) bool {
+	if isValid {
+		*field = v
+	}
+	return isValid
+}
+
 // clusterID is the name of a cluster.
 type clusterID struct{ field *string }
 
@@ -32,10 +40,7 @@ var clusterIDPattern = regexp.MustCompile(`^[a-z0-9-]{1,63}$`)
 
 func (c clusterID) set(v any) bool {
 	s, ok := v.(string)
-	if ok = ok && clusterIDPattern.MatchString(s); ok {
-		*c.field = s
-	}
-	return ok
+	return setIf(c.field, s, ok && clusterIDPattern.MatchString(s))
 }
 
 func (c clusterID) want() string   { return "1 to 63 characters of a-z, 0-9 and -" }
@@ -46,10 +51,7 @@ type path struct{ field *string }
 
 func (p path) set(v any) bool {
 	s, ok := v.(string)
-	if ok = ok && s != "" && utf8.ValidString(s) && !strings.ContainsRune(s, 0); ok {
-		*p.field = s
-	}
-	return ok
+	return setIf(p.field, s, ok && s != "" && utf8.ValidString(s) && !strings.ContainsRune(s, 0))
 }
 
 func (p path) want() string   { return `a directory used only by this node, such as "data/1"` }
@@ -72,15 +74,9 @@ type address struct {
 }
 
 func (a address) set(v any) bool {
-	s, ok := v.(string)
-	if !ok {
-		return false
-	}
-	if host, _, ok := input.SplitAddress(s); !ok || host == "" { // port 0 means any free port
-		return false
-	}
-	*a.field = s
-	return true
+	s, isString := v.(string)
+	host, _, ok := input.SplitAddress(s) // port 0 means any free port
+	return setIf(a.field, s, isString && ok && host != "")
 }
 
 // hasPortZero reports whether an address has port 0.
@@ -102,15 +98,9 @@ type listenAddress struct {
 }
 
 func (a listenAddress) set(v any) bool {
-	s, ok := v.(string)
-	if !ok {
-		return false
-	}
-	if _, port, ok := input.SplitAddress(s); !ok || port == 0 {
-		return false
-	}
-	*a.field = s
-	return true
+	s, isString := v.(string)
+	_, port, ok := input.SplitAddress(s)
+	return setIf(a.field, s, isString && ok && port != 0)
 }
 
 func (a listenAddress) want() string   { return `host:port or :port, such as "` + a.example + `"` }
@@ -124,10 +114,7 @@ type number[T int | int64 | uint64] struct {
 
 func (n number[T]) set(v any) bool {
 	i, ok := v.(int64)
-	if ok = ok && i >= int64(n.min) && i <= int64(n.max); ok {
-		*n.field = T(i)
-	}
-	return ok
+	return setIf(n.field, T(i), ok && i >= int64(n.min) && i <= int64(n.max))
 }
 
 func (n number[T]) want() string {
@@ -147,15 +134,8 @@ type duration struct {
 
 func (d duration) set(v any) bool {
 	s, ok := v.(string)
-	if !ok {
-		return false
-	}
 	parsed, err := time.ParseDuration(s)
-	if err != nil || parsed < d.min || parsed > d.max {
-		return false
-	}
-	*d.field = parsed
-	return true
+	return setIf(d.field, parsed, ok && err == nil && parsed >= d.min && parsed <= d.max)
 }
 
 func (d duration) want() string {
@@ -220,10 +200,7 @@ func (z size) set(v any) bool {
 		return false
 	}
 	bytes, ok := parseSize(s)
-	if ok = ok && bytes >= z.min && bytes <= z.max; ok {
-		*z.field = bytes
-	}
-	return ok
+	return setIf(z.field, bytes, ok && bytes >= z.min && bytes <= z.max)
 }
 
 func parseSize(s string) (int64, bool) {
@@ -263,10 +240,7 @@ type boolean struct{ field *bool }
 
 func (b boolean) set(v any) bool {
 	set, ok := v.(bool)
-	if ok {
-		*b.field = set
-	}
-	return ok
+	return setIf(b.field, set, ok)
 }
 
 func (b boolean) want() string   { return "true or false" }
@@ -280,10 +254,7 @@ type choice[T ~string] struct {
 
 func (c choice[T]) set(v any) bool {
 	s, ok := v.(string)
-	if ok = ok && slices.Contains(c.words, T(s)); ok {
-		*c.field = T(s)
-	}
-	return ok
+	return setIf(c.field, T(s), ok && slices.Contains(c.words, T(s)))
 }
 
 func (c choice[T]) want() string {
@@ -291,8 +262,7 @@ func (c choice[T]) want() string {
 	for _, w := range c.words {
 		quoted = append(quoted, quote(string(w)))
 	}
-	last := len(quoted) - 1
-	return strings.Join(quoted[:last], ", ") + " or " + quoted[last]
+	return oneOf(quoted)
 }
 
 func (c choice[T]) String() string { return quote(string(*c.field)) }

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/system/input"
-	"github.com/connectraft/connect/internal/system/positions"
+	"github.com/connectraft/connect/internal/system/tomlfile"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -43,7 +43,7 @@ func Edit(path string) (*File, error) {
 		return nil, err
 	}
 	f := &File{path: path, saved: text, text: input.Text(text)}
-	if tree, line := decode(f.text); line == 0 && len(tree) == 0 { // nothing but comments
+	if tree, err := tomlfile.Decode(f.text); err == nil && len(tree) == 0 { // nothing but comments
 		return f, nil
 	}
 	f.entries, err = Parse(path, text)
@@ -98,9 +98,9 @@ func (f *File) Remove(name string) error {
 
 // without returns the text without the lines of the i-th user.
 func (f *File) without(i int) string {
-	path := positions.Element(userTable, i)
+	path := tomlfile.Element(userTable, i)
 	first, last := 0, 0
-	for at, p := range positions.Of(f.text) {
+	for at, p := range tomlfile.Positions(f.text) {
 		if at != path && !strings.HasPrefix(at, path+".") {
 			continue
 		}
@@ -120,7 +120,7 @@ func (f *File) without(i int) string {
 // what Put writes.
 func (f *File) setText(text string, wanted []Entry) error {
 	byHand := fmt.Errorf("%s uses TOML syntax that this command cannot update; edit the file manually", f.path)
-	if _, line := decode(text); line > 0 { // Parse would name a line of the new text, which is never saved
+	if _, err := tomlfile.Decode(text); err != nil { // Parse would name a line of the new text, which is never saved
 		return byHand
 	}
 	entries, err := Parse(f.path, []byte(text))

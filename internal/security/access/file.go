@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,13 +14,12 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/system/input"
-	"github.com/connectraft/connect/internal/system/positions"
+	"github.com/connectraft/connect/internal/system/tomlfile"
 )
 
 const (
-	userTable    = "user"
-	usersMax     = 1000 // every token that a client presents is compared with all users
-	fileBytesMax = 1 << 20
+	userTable = "user"
+	usersMax  = 1000 // every token that a client presents is compared with all users
 )
 
 // Entry is a user as the file has it.
@@ -61,22 +58,24 @@ func Parse(file string, data []byte) ([]Entry, error) {
 
 func parse(file string, data []byte) ([]Entry, *reader, error) {
 	text := input.Text(data)
-	r := &reader{file: file, places: positions.Of(text), seen: make(map[string]string)}
-	tree, line := decode(text)
-	if line > 0 {
-		r.problems = []config.Problem{{File: file, Line: line, Reason: syntaxReason(text, line), Want: "valid TOML"}}
+	r := &reader{file: file, places: tomlfile.Positions(text), seen: make(map[string]string)}
+	tree, err := tomlfile.Decode(text)
+	if err != nil {
+		syntax, _ := errors.AsType[toml.ParseError](err)
+		line := max(syntax.Position.Line, 1)
+		r.problems = []config.Problem{{File: file, Line: line, Reason: syntaxReason(text, line, err), Want: "valid TOML"}}
 		return nil, r, r.err()
 	}
 	entries := r.users(tree[userTable])
 	delete(tree, userTable)
 	for _, key := range slices.Sorted(maps.Keys(tree)) {
-		r.report(positions.Child("", key), "", "unknown key", "[[user]]")
+		r.report(tomlfile.Child("", key), "", "unknown key", "[[user]]")
 	}
 	return entries, r, r.err()
 }
 
 // syntaxReason describes a syntax error in a line. The message of the library is not used, because it may quote a secret.
-func syntaxReason(text string, line int) string {
+func syntaxReason(text string, line int, err error) string {
 	const reason = "syntax error"
 	if lines := strings.Split(text, "\n"); line <= len(lines) {
 		for _, r := range strings.TrimSuffix(lines[line-1], "\r") {
@@ -85,36 +84,16 @@ func syntaxReason(text string, line int) string {
 			}
 		}
 	}
-	if line > 1 { // else the library may panic
-		if _, err := toml.Decode(text, new(map[string]any)); err != nil && strings.Contains(err.Error(), "already been defined") {
-			return reason + " (duplicate key)"
-		}
+	if line > 1 && strings.Contains(err.Error(), "already been defined") {
+		return reason + " (duplicate key)"
 	}
 	return reason
-}
-
-// decode reads TOML into Go's general types, or returns the line of the first syntax error. A panic in the library
-// counts as an error in line 1.
-func decode(text string) (tree map[string]any, line int) {
-	defer func() {
-		if recover() != nil {
-			line = 1
-		}
-	}()
-	_, err := toml.Decode(text, &tree)
-	if e, ok := errors.AsType[toml.ParseError](err); ok {
-		return nil, max(e.Position.Line, 1)
-	}
-	if err != nil {
-		return nil, 1
-	}
-	return tree, 0
 }
 
 // reader gathers what is wrong with a file.
 type reader struct {
 	file     string
-	places   map[string]positions.Position
+	places   map[string]tomlfile.Position
 	seen     map[string]string // where each name and each token stands
 	problems []config.Problem
 }
@@ -138,16 +117,8 @@ func (r *reader) report(path, value, reason, want string) {
 		Reason: reason, Want: want})
 }
 
-// users reads the array of tables, in either of its two forms.
 func (r *reader) users(v any) []Entry {
-	tables, ok := v.([]map[string]any)
-	if list, isList := v.([]any); isList {
-		ok = true
-		for _, item := range list {
-			table, isTable := item.(map[string]any)
-			tables, ok = append(tables, table), ok && isTable
-		}
-	}
+	tables, ok := tomlfile.Tables(v)
 	switch {
 	case v == nil || ok && len(tables) == 0:
 		r.report(userTable, "", "missing", wantUsers)
@@ -156,12 +127,12 @@ func (r *reader) users(v any) []Entry {
 		r.report(userTable, "", "not an array of tables", wantUsers)
 		return nil
 	case len(tables) > usersMax:
-		r.report(positions.Element(userTable, usersMax), "", "too many users", fmt.Sprintf("at most %d", usersMax))
+		r.report(tomlfile.Element(userTable, usersMax), "", "too many users", fmt.Sprintf("at most %d", usersMax))
 		return nil
 	}
 	entries := make([]Entry, len(tables))
 	for i, table := range tables {
-		entries[i] = r.user(positions.Element(userTable, i), table)
+		entries[i] = r.user(tomlfile.Element(userTable, i), table)
 	}
 	return entries
 }
@@ -170,7 +141,7 @@ func (r *reader) user(path string, table map[string]any) (e Entry) {
 	texts := make(map[string]string)
 	for _, key := range slices.Sorted(maps.Keys(table)) {
 		text, isText := table[key].(string)
-		where := positions.Child(path, key)
+		where := tomlfile.Child(path, key)
 		isGood, want := false, ""
 		switch key {
 		case "name":
@@ -237,23 +208,10 @@ func isEnviron(stored string) bool { return environPattern.MatchString(stored) }
 
 // read reads a file of users. It limits the bytes read, and does not trust the file's size.
 func read(path string) ([]byte, error) {
-	data, err := readBounded(path)
+	data, err := tomlfile.Read(path)
 	if err == nil {
 		return data, nil
 	}
 	return nil, &config.Error{Problems: []config.Problem{{File: path, Reason: input.WhyUnreadable(path, err),
 		Want: "a readable users file of at most 1 MiB", Err: err}}}
-}
-
-func readBounded(path string) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = file.Close() }()
-	data, err := io.ReadAll(io.LimitReader(file, fileBytesMax+1))
-	if err == nil && len(data) > fileBytesMax {
-		err = errors.New("file is too large")
-	}
-	return data, err
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/connectraft/connect/internal/system/input"
-	"github.com/connectraft/connect/internal/system/positions"
+	"github.com/connectraft/connect/internal/system/tomlfile"
 )
 
 // table is the content of a file of users. It is immutable, except for password.known.
@@ -41,12 +41,12 @@ func (u *Users) load(text []byte) (*table, error) {
 	before, cost := u.current.Load(), costOf(entries)
 	next := &table{users: make(map[string]*user, len(entries)), decoy: unknownPassword(cost), replaced: make(chan struct{})}
 	for i, e := range entries {
-		v, path := &user{Entry: e}, positions.Element(userTable, i)
+		v, path := &user{Entry: e}, tomlfile.Element(userTable, i)
 		next.users[e.Name] = v
 		switch old := before.find(e.Name); {
 		case isEnviron(e.Password):
 			v.password = unknownPassword(cost)
-			for _, form := range u.fromEnviron(r, positions.Child(path, "password"), e.Password, 1) {
+			for _, form := range u.fromEnviron(r, tomlfile.Child(path, "password"), e.Password, 1) {
 				v.password.given = append(v.password.given, u.digest(form))
 			}
 		case old != nil && old.Password == e.Password:
@@ -55,7 +55,7 @@ func (u *Users) load(text []byte) (*table, error) {
 			v.password, _ = parsePassword(e.Password)
 		}
 		if isEnviron(e.Token) {
-			forms := u.fromEnviron(r, positions.Child(path, "token"), e.Token, environTokenMin)
+			forms := u.fromEnviron(r, tomlfile.Child(path, "token"), e.Token, environTokenMin)
 			next.tokens = append(next.tokens, token{sha256.Sum256([]byte(forms[0])), v})
 			for _, trimmed := range forms[1:] { // of equal tokens the last counts, so these never replace another user's
 				next.tokens = slices.Insert(next.tokens, 0, token{sha256.Sum256([]byte(trimmed)), v})

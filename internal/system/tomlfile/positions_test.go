@@ -1,4 +1,4 @@
-package positions
+package tomlfile
 
 import (
 	"reflect"
@@ -48,14 +48,14 @@ z = false
 	}
 	for _, text := range []string{text, strings.ReplaceAll(text, "\n", "\r\n"), "\ufeff" + text} {
 		got := map[string]int{}
-		for path, place := range Of(text) {
+		for path, place := range Positions(text) {
 			got[path] = place.Line
 		}
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("got  %v\nwant %v", got, want)
 		}
 	}
-	if got := Of(text)["m[1].v"].Source; got != "3979-05-27 07:32:00" {
+	if got := Positions(text)["m[1].v"].Source; got != "3979-05-27 07:32:00" {
 		t.Errorf("source is %q", got)
 	}
 }
@@ -65,7 +65,7 @@ func FuzzPositions(f *testing.F) {
 	f.Add("[[a.b]]\nc = [{d = 1}, {d.e = '''\n'x'''}]\n\"\\u0061\" = 1979-05-27 07:32:00Z # x\n")
 	f.Add("a = \"\"\"\\\n  b\\\"\"\"\"\n[x.y]\n[x]\nz={}\n[[q]]\n[q.r]\n[[q]]\n[q.r]\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		places := Of(text)
+		places := Positions(text)
 		for path, place := range places {
 			if place.Line < 1 || place.Line > strings.Count(text, "\n")+1 {
 				t.Errorf("%s in line %d", path, place.Line)

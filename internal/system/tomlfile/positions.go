@@ -1,5 +1,4 @@
-// Package positions finds the line of each key in a TOML text, for error messages.
-package positions
+package tomlfile
 
 import (
 	"strconv"
@@ -12,14 +11,14 @@ type Position struct {
 	Source string // text of the value as it stands in the file; empty for a table's header
 }
 
-// Of finds the line of every key of a TOML text that the TOML library has accepted. The library itself gives no lines
+// Positions finds the line of every key of a TOML text that the TOML library has accepted. The library itself gives no lines
 // for keys in arrays of tables, or for values that only our own checks reject. Keys of the result are made by [Child]
 // and [Element]: member[1].peer is the address of the second member.
 //
 // It follows the syntax just far enough to know where keys and values begin and end. Text that is
 // not TOML gives wrong positions, but neither a panic nor an endless loop: every step consumes
 // something or stops.
-func Of(text string) map[string]Position {
+func Positions(text string) map[string]Position {
 	s := &scanner{text: strings.TrimPrefix(text, "\ufeff"), line: 1,
 		places: make(map[string]Position), lengths: make(map[string]int)}
 	s.document()
