@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"net/http"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -31,22 +30,22 @@ Exit codes: 0 success; 1 the member still leads a group; 2 usage error; 3 outcom
 		if err := checkKnown(answers, list); err != nil {
 			return err
 		}
-		i := slices.IndexFunc(answers, func(a overview.Answer) bool { return a.Member.ID == id })
-		if answers[i].Err != nil {
-			return cli.Failf("member %d at %s: %w", id, answers[i].Member.Admin, answers[i].Err)
+		target := responseOf(answers, id)
+		if target.Err != nil {
+			return cli.Failf("member %d at %s: %w", id, target.Member.Admin, target.Err)
 		}
-		if g := answers[i].Group(remote.FirstGroup); g != nil && g.Role == "leader" && len(g.Membership.Voters) == 1 {
+		if g := target.Group(remote.FirstGroup); g != nil && g.Role == "leader" && len(g.Membership.Voters) == 1 {
 			return cli.Failf("member %d is the only voter of group %d: cannot transfer leadership", id, remote.FirstGroup)
 		}
 		if overview.IsNeededForQuorum(answers, id) {
 			c.Logf("warning: do not stop member %d now, because a group would lose its quorum; see connect status", id)
 		}
-		c.Logf("member %d is transferring leadership of %d of %d groups", id, answers[i].Status.Summary.Leading,
-			answers[i].Status.Summary.Groups)
-		err = c.Call(ctx, http.MethodPost, answers[i].Member.Admin, "/v1/drain", &admin.Drain{},
+		c.Logf("member %d is transferring leadership of %d of %d groups", id, target.Status.Summary.Leading,
+			target.Status.Summary.Groups)
+		err = c.Call(ctx, http.MethodPost, target.Member.Admin, "/v1/drain", &admin.Drain{},
 			new(admin.Done))
 		if err != nil && remote.UnknownOutcome(err) { // the member knows the outcome, if it still answers
-			s, asked := c.Ask(context.WithoutCancel(ctx), answers[i].Member, remote.FirstGroup)
+			s, asked := c.Ask(context.WithoutCancel(ctx), target.Member, remote.FirstGroup)
 			switch {
 			case asked == nil && s.Summary.Leading > 0:
 				return cli.Failf("member %d still leads %d groups: %w", id, s.Summary.Leading, err)

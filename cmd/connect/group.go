@@ -141,10 +141,7 @@ func (c *cluster) printGroups(rows []groupRow) error {
 		case r.Leader == 0:
 			health = "no leader"
 		}
-		learners := overview.IDs(r.Learners)
-		if learners == "" {
-			learners = "-"
-		}
+		learners := cmp.Or(overview.IDs(r.Learners), "-")
 		t.Line(r.Group, number(r.Leader), r.Term, r.Commit, overview.IDs(r.Voters), learners, health)
 	}
 	return t.Flush()

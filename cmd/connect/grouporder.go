@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
-	"sync/atomic"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/cmd/connect/internal/remote"
@@ -84,9 +83,7 @@ func wasMember(m *admin.Membership, id uint64) bool {
 }
 
 func memberIDs(m *admin.Membership) []uint64 {
-	list := remote.IDsOf(slices.Concat(m.Voters, m.Learners))
-	slices.Sort(list)
-	return list
+	return slices.Sorted(slices.Values(remote.IDsOf(slices.Concat(m.Voters, m.Learners))))
 }
 
 // changeGroups changes one group, or all for group 0, and prints their members afterwards.
@@ -185,30 +182,20 @@ func (c *cluster) changeOthers(ctx context.Context, request remote.GroupRequest,
 func (c *cluster) changeAll(ctx context.Context, groups []uint64, request remote.GroupRequest) (
 	[]*admin.Membership, error) {
 	results := make([]*admin.Membership, len(groups))
-	var next atomic.Int64
-	var failed atomic.Pointer[error]
-	var workers sync.WaitGroup
-	for range min(groupsAtOnce, len(groups)) {
-		workers.Go(func() {
-			for failed.Load() == nil {
-				i := int(next.Add(1)) - 1
-				if i >= len(groups) {
-					return
-				}
-				var err error
-				results[i], err = c.ChangeGroup(ctx, groups[i], request)
-				if err != nil && !errors.Is(err, remote.ErrNowhere) {
-					failed.CompareAndSwap(nil, &err)
-					return
-				}
+	workers, failed := errgroup.WithContext(context.Background()) // An error must not cancel the changes in progress.
+	workers.SetLimit(groupsAtOnce)
+	for i, group := range groups {
+		workers.Go(func() (err error) {
+			if failed.Err() != nil {
+				return nil
 			}
+			if results[i], err = c.ChangeGroup(ctx, group, request); errors.Is(err, remote.ErrNowhere) {
+				return nil
+			}
+			return err
 		})
 	}
-	workers.Wait()
-	if err := failed.Load(); err != nil {
-		return nil, *err
-	}
-	return results, nil
+	return results, workers.Wait()
 }
 
 // printMemberships prints the groups; of many, only the first.

@@ -132,9 +132,7 @@ func (c *cluster) printChecks(checks []admin.ProgramCheck, startsOnAll bool) {
 	if !startsOnAll {
 		return
 	}
-	if len(unusable) > 0 {
-		c.printList("until all members are upgraded, do not use", unusable)
-	}
+	c.printList("until all members are upgraded, do not use", unusable)
 	if len(rollbackBlockers) > 0 {
 		c.printList("rollback remains possible until", rollbackBlockers)
 	} else {
@@ -151,20 +149,16 @@ func (c *cluster) printClientChecks(checks []admin.ProgramCheck) {
 		}
 		breaking, warnings = append(breaking, check.Clients.Breaking...), append(warnings, check.Clients.Warnings...)
 	}
-	if len(breaking) > 0 {
-		c.printList("changes that break running clients", breaking)
-	}
-	if len(warnings) > 0 {
-		c.printList("changes that may break some clients", warnings)
-	}
+	c.printList("changes that break running clients", breaking)
+	c.printList("changes that may break some clients", warnings)
 }
 
-// printList prints a bulleted list without duplicates.
+// printList prints a bulleted list without duplicates. It omits the title of an empty list.
 func (c *cluster) printList(title string, items []string) {
-	c.Printf("%s:\n", title)
-	for i, item := range items {
-		if !slices.Contains(items[:i], item) {
-			c.Printf("  - %s\n", overview.Line(item))
-		}
+	if len(items) > 0 {
+		c.Printf("%s:\n", title)
+	}
+	for _, item := range distinct(items) {
+		c.Printf("  - %s\n", overview.Line(item))
 	}
 }

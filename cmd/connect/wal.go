@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -123,8 +124,8 @@ func printDamage(w io.Writer, r *wal.Report) {
 		_, _ = fmt.Fprintf(w, "CORRUPTION: %s\n", strings.TrimPrefix(strings.TrimPrefix(d.Error(), "wal: corruption in "), "wal: corruption: "))
 	}
 	for _, b := range r.BadPlaces {
-		if cited(r, b) {
-			continue
+		if slices.ContainsFunc(r.Damage, func(d *wal.CorruptionError) bool { return d.File == b.File && d.Offset == b.Offset }) {
+			continue // printed above
 		}
 		_, _ = fmt.Fprintf(w, "invalid region: %s at offset %d: %s: expected %s, found %s\n", b.File,
 			b.Offset, consequence(b), b.Expected, b.Found)
@@ -132,16 +133,6 @@ func printDamage(w io.Writer, r *wal.Report) {
 	if t := r.Torn; t != nil {
 		_, _ = fmt.Fprintf(w, "torn tail: %s at offset %d: an incomplete, unacknowledged write, or stale data in a reused file\n", t.File, t.Offset)
 	}
-}
-
-// cited says whether a damage names the place already.
-func cited(r *wal.Report, b wal.CorruptRegion) bool {
-	for _, d := range r.Damage {
-		if d.File == b.File && d.Offset == b.Offset {
-			return true
-		}
-	}
-	return false
 }
 
 func consequence(b wal.CorruptRegion) string {

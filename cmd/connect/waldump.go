@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"strconv"
@@ -93,10 +94,7 @@ func (d *dump) visit(f *wal.Frame) error {
 	if d.json {
 		return d.printJSON(d.jsonFrame(f))
 	}
-	kind, condition := f.Kind, f.Condition
-	if kind == "" {
-		kind = "?"
-	}
+	kind, condition := cmp.Or(f.Kind, "?"), f.Condition
 	if f.Problem != "" {
 		condition += ": " + f.Problem
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"runtime/debug"
 	"sync"
 )
 
@@ -50,4 +51,21 @@ func identify(file io.Reader) uint64 {
 		}
 	}
 	return binary.BigEndian.Uint64(hash.Sum(nil))
+}
+
+// Version returns the version of the main module, or else its commit.
+func Version() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return "unknown"
+	}
+	if v := info.Main.Version; v != "" && v != "(devel)" {
+		return v
+	}
+	for _, setting := range info.Settings {
+		if setting.Key == "vcs.revision" {
+			return setting.Value[:min(len(setting.Value), 12)]
+		}
+	}
+	return "(devel)"
 }
