@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -45,19 +46,17 @@ func (v *Verdict) Apply() (*Result, error) {
 			return nil, err
 		}
 	}
-	for _, list := range [][]*Survivor{v.Sources, v.Behind} {
-		for _, s := range list {
-			if s.Dir == "" || s.Admin != "" || IsAside(s.Dir) {
-				continue
-			}
-			to, err := archive(s.Dir, r.Generation)
-			if err != nil {
-				return r, fmt.Errorf("member %d was recovered, but %s was not renamed: %w; stop its node and move the contents of "+
-					"the directory away",
-					v.Target.ID, s.Dir, err)
-			}
-			r.Aside[s.Dir] = to
+	for _, s := range slices.Concat(v.Sources, v.Behind) {
+		if s.Dir == "" || s.Admin != "" || IsAside(s.Dir) {
+			continue
 		}
+		to, err := archive(s.Dir, r.Generation)
+		if err != nil {
+			return r, fmt.Errorf("member %d was recovered, but %s was not renamed: %w; stop its node and move the contents of "+
+				"the directory away",
+				v.Target.ID, s.Dir, err)
+		}
+		r.Aside[s.Dir] = to
 	}
 	return r, nil
 }

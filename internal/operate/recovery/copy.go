@@ -26,15 +26,9 @@ func (t *target) copyGroup(c *Choice) error {
 	if from.ahead != nil {
 		return t.resetLog(c.Group, from.ahead)
 	}
-	store, err := readSnapshots(c.Best.Dir)
-	if err != nil {
-		return err
-	}
-	o := wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(c.Best.Dir, logDir)}
-	err = wal.ViewStopped(o, store.ends, func(_ wal.Identity, groups map[uint64]*wal.Group) error {
+	return viewStopped(c.Best.Dir, func(_ wal.Identity, groups map[uint64]*wal.Group, _ snapshots) error {
 		return t.copyLog(c.Group, groups[c.Group])
 	})
-	return errors.Join(err, store.close())
 }
 
 func (t *target) copyLog(group uint64, log *wal.Group) error {

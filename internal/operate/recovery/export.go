@@ -13,7 +13,6 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
 	"github.com/connectraft/connect/wal"
@@ -24,12 +23,7 @@ import (
 //
 // A sharded cluster is recovered in this way, because no single survivor could store all shards.
 func (s *Survivor) Export(w *backup.Writer, groups []uint64, scratch string, done func(group uint64)) error {
-	store, err := readSnapshots(s.Dir)
-	if err != nil {
-		return err
-	}
-	o := wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(s.Dir, logDir)}
-	err = wal.ViewStopped(o, store.ends, func(_ wal.Identity, logs map[uint64]*wal.Group) error {
+	return viewStopped(s.Dir, func(_ wal.Identity, logs map[uint64]*wal.Group, store snapshots) error {
 		for _, id := range groups {
 			// Read the group again, because a node may have run since Read released the lock.
 			r := &reader{dir: s.Dir, group: id, log: logs[id], store: store}
@@ -47,7 +41,6 @@ func (s *Survivor) Export(w *backup.Writer, groups []uint64, scratch string, don
 		}
 		return nil
 	})
-	return errors.Join(err, store.close())
 }
 
 // exportState writes the state that the log continues from, and returns its position.

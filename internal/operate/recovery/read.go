@@ -67,11 +67,7 @@ func read(dir string) (*Survivor, error) {
 	if _, err := generation.Read(dir); errors.Is(err, generation.ErrUnfinished) {
 		s.Interrupted = true
 	}
-	store, err := readSnapshots(dir)
-	if err != nil {
-		return nil, err
-	}
-	view := func(id wal.Identity, groups map[uint64]*wal.Group) error {
+	err = viewStopped(dir, func(id wal.Identity, groups map[uint64]*wal.Group, store snapshots) error {
 		if id == (wal.Identity{}) {
 			return fmt.Errorf("%s: %w", dir, ErrNoLog)
 		}
@@ -92,12 +88,22 @@ func read(dir string) (*Survivor, error) {
 			s.Groups[group] = &r.Group
 		}
 		return nil
-	}
-	err = wal.ViewStopped(wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(dir, logDir)}, store.ends, view)
+	})
 	if err == nil && len(s.Groups) > 0 {
 		s.UUID, err = ReadUUID(filepath.Join(dir, logDir), s.Cluster, s.Generation)
 	}
-	return s, errors.Join(err, store.close())
+	return s, err
+}
+
+// viewStopped calls view with read-only access to the logs and snapshots of a stopped node.
+func viewStopped(dir string, view func(wal.Identity, map[uint64]*wal.Group, snapshots) error) error {
+	store, err := readSnapshots(dir)
+	if err != nil {
+		return err
+	}
+	o := wal.InspectOptions{FS: vfs.OS{}, Dir: filepath.Join(dir, logDir)}
+	err = wal.ViewStopped(o, store.ends, func(id wal.Identity, logs map[uint64]*wal.Group) error { return view(id, logs, store) })
+	return errors.Join(err, store.close())
 }
 
 // ReadUUID returns the cluster UUID of a non-empty log in a data directory of generation g. It returns "" if both superblocks

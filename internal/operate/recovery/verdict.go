@@ -49,10 +49,10 @@ type Verdict struct {
 // Judge compares the survivors and plans a recovery. It returns an error if they are inconsistent with each other.
 func Judge(survivors []*Survivor) (*Verdict, error) {
 	v := &Verdict{}
-	if err := v.partition(survivors); err != nil {
+	current, err := v.partition(survivors)
+	if err != nil {
 		return nil, err
 	}
-	current := v.currentSurvivors(survivors)
 	for _, id := range groupsOf(current) {
 		c, err := choose(id, current)
 		if err != nil {
@@ -77,11 +77,7 @@ func Judge(survivors []*Survivor) (*Verdict, error) {
 // preferTarget chooses the target for each group in which no other member has a longer log.
 func (v *Verdict) preferTarget() {
 	for i := range v.Groups {
-		if v.Target == nil {
-			return
-		}
-		c := &v.Groups[i]
-		if c.isUpToDate(v.Target) {
+		if c := &v.Groups[i]; v.Target != nil && c.isUpToDate(v.Target) {
 			c.Best = v.Target
 		}
 	}
@@ -93,16 +89,18 @@ func (c *Choice) isUpToDate(s *Survivor) bool {
 	return s == c.Best || g != nil && g.Damage == "" && g.Unusable == "" && g.Last == c.Best.Groups[c.Group].Last
 }
 
-// partition checks that the survivors belong to one cluster, and adds those from earlier generations to Behind.
-func (v *Verdict) partition(survivors []*Survivor) error {
-	var current []*Survivor
+// partition checks that the survivors belong to one cluster. It returns those of the newest generation, and adds the others to
+// Behind.
+func (v *Verdict) partition(survivors []*Survivor) (current []*Survivor, _ error) {
+	var newest generation.ID
 	for _, s := range survivors {
+		newest = max(newest, s.Generation)
 		v.Cluster = cmp.Or(v.Cluster, s.Cluster)
 		if s.Cluster != v.Cluster {
-			return fmt.Errorf("%s belongs to cluster %q, but another survivor belongs to cluster %q", s.location(), s.Cluster, v.Cluster)
+			return nil, fmt.Errorf("%s belongs to cluster %q, but another survivor belongs to cluster %q",
+				s.location(), s.Cluster, v.Cluster)
 		}
 	}
-	newest := newestOf(survivors)
 	for _, s := range survivors {
 		if s.Generation != newest {
 			v.Behind = append(v.Behind, s)
@@ -110,31 +108,21 @@ func (v *Verdict) partition(survivors []*Survivor) error {
 		}
 		for _, other := range current {
 			if conflict(s.UUID, other.UUID) || conflict(s.Origin, other.Origin) { // equal terms and indexes do not mean equal entries
-				return fmt.Errorf("%s and %s belong to two clusters with the same name: stop all nodes and pass only the directories of one "+
+				return nil, fmt.Errorf("%s and %s belong to two clusters with the same name: stop all nodes and pass only the directories of one "+
 					"cluster; use connect wal dump to inspect them", other.location(), s.location())
 			}
 			if other.ID == s.ID {
-				return fmt.Errorf("%s and %s both belong to member %d: pass only the most recently used directory", other.location(), s.location(), s.ID)
+				return nil, fmt.Errorf("%s and %s both belong to member %d: pass only the most recently used directory",
+					other.location(), s.location(), s.ID)
 			}
 		}
 		current = append(current, s)
 	}
-	return nil
+	return current, nil
 }
 
 // conflict reports whether two identifiers are both known, and differ.
 func conflict(a, b string) bool { return a != "" && b != "" && a != b }
-
-func newestOf(survivors []*Survivor) (newest generation.ID) {
-	for _, s := range survivors {
-		newest = max(newest, s.Generation)
-	}
-	return newest
-}
-
-func (v *Verdict) currentSurvivors(survivors []*Survivor) []*Survivor {
-	return slices.DeleteFunc(slices.Clone(survivors), func(s *Survivor) bool { return slices.Contains(v.Behind, s) })
-}
 
 func (s *Survivor) location() string { return cmp.Or(s.Dir, "the node at "+s.Admin) }
 

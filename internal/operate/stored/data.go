@@ -62,7 +62,7 @@ func (d Data) readState(ctx context.Context, group, index uint64, read func(io.R
 }
 
 func (d Data) restore(state *apply.State, group, index uint64) error {
-	r, err := d.Snapshots.Load(group, index) // verifySnapshots the entire file
+	r, err := d.Snapshots.Load(group, index) // verifies the entire file
 	if err == nil {
 		defer func() { _ = r.Close() }() // read-only
 		err = state.Restore(apply.Position{Index: index, Members: r.Meta().ConfState}, r)
