@@ -166,14 +166,6 @@ func hashBytes(p []byte) uint64 {
 	return sum | 1 // never zero, which means unknown
 }
 
-// zeros is never written.
-var zeros [chunkBytes]byte
-
 func allZero(p []byte) bool {
-	for ; len(p) > chunkBytes; p = p[chunkBytes:] {
-		if !bytes.Equal(p[:chunkBytes], zeros[:]) {
-			return false
-		}
-	}
-	return bytes.Equal(p, zeros[:len(p)])
+	return bytes.Count(p, []byte{0}) == len(p)
 }

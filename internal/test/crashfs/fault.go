@@ -1,7 +1,9 @@
 package crashfs
 
 import (
+	"cmp"
 	"path"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -64,24 +66,10 @@ type liveFault struct {
 	seen int
 }
 
-// outcome is the combined effect of all faults on one operation.
-type outcome struct {
-	err       error
-	short     int
-	drop      bool
-	lost      bool
-	flip      bool
-	bit       int
-	misdirect *Misdirect
-}
-
 // Inject adds a fault. Several faults may hit one operation: the first error and the first
 // misdirection count. The result removes the fault again.
 func (m *Mem) Inject(f Fault) (remove func()) {
-	f.Nth = max(f.Nth, 1)
-	if f.Times == 0 {
-		f.Times = 1
-	}
+	f.Nth, f.Times = max(f.Nth, 1), cmp.Or(f.Times, 1)
 	lf := &liveFault{Fault: f}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -89,33 +77,26 @@ func (m *Mem) Inject(f Fault) (remove func()) {
 	return func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		for i := range m.faults {
-			if m.faults[i] == lf {
-				m.faults = append(m.faults[:i:i], m.faults[i+1:]...)
-				return
-			}
-		}
+		m.faults = slices.DeleteFunc(m.faults, func(other *liveFault) bool { return other == lf })
 	}
 }
 
-// fault runs an operation through the injected faults.
-func (m *Mem) fault(op *Op) outcome {
-	var out outcome
+// fault runs an operation through the injected faults, and returns their combined effect.
+func (m *Mem) fault(op *Op) Effect {
+	var out Effect
 	for _, do := range m.hits(op) {
 		if do.Hook != nil {
 			do.Hook(*op)
 		}
-		if out.err == nil && do.Err != nil {
-			out.err, out.short = do.Err, do.Short
+		if out.Err == nil && do.Err != nil {
+			out.Err, out.Short = do.Err, do.Short
 		}
-		out.drop = out.drop || do.DropPending
-		out.lost = out.lost || do.LoseSync
+		out.DropPending = out.DropPending || do.DropPending
+		out.LoseSync = out.LoseSync || do.LoseSync
 		if do.FlipBit {
-			out.flip, out.bit = true, do.FlipBitAt
+			out.FlipBit, out.FlipBitAt = true, do.FlipBitAt
 		}
-		if out.misdirect == nil {
-			out.misdirect = do.Misdirect
-		}
+		out.Misdirect = cmp.Or(out.Misdirect, do.Misdirect)
 	}
 	return out
 }

@@ -1,6 +1,7 @@
 package crashfs
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"math/rand/v2"
@@ -76,20 +77,12 @@ type ImagePolicy struct {
 }
 
 func (p ImagePolicy) withDefaults() ImagePolicy {
-	for _, field := range []struct {
-		value *int
-		def   int
-	}{
-		{&p.SubsetMax, 6}, {&p.Samples, 16}, {&p.PendingMax, 32}, {&p.CutsMax, 48},
-		{&p.SectorBytes, 512},
-	} {
-		if *field.value == 0 {
-			*field.value = field.def
-		}
-	}
-	if p.Classes == 0 {
-		p.Classes = ClassDefault
-	}
+	p.Classes = cmp.Or(p.Classes, ClassDefault)
+	p.SubsetMax = cmp.Or(p.SubsetMax, 6)
+	p.Samples = cmp.Or(p.Samples, 16)
+	p.PendingMax = cmp.Or(p.PendingMax, 32)
+	p.CutsMax = cmp.Or(p.CutsMax, 48)
+	p.SectorBytes = cmp.Or(p.SectorBytes, 512)
 	return p
 }
 

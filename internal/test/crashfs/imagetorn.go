@@ -1,7 +1,6 @@
 package crashfs
 
 import (
-	"bytes"
 	"fmt"
 	"maps"
 	"slices"
@@ -41,9 +40,8 @@ func (g *imageGenerator) tear(pending []*Op, index, length int) {
 // of them are lost.
 func (g *imageGenerator) pieces(op *Op) []*Op {
 	sectors := sectorsOf(op, g.policy.SectorBytes)
-	isData := func(sector *Op) bool { return len(bytes.TrimRight(sector.Data, "\x00")) > 0 }
 	n := len(sectors)
-	for n > 0 && !isData(sectors[n-1]) {
+	for n > 0 && allZero(sectors[n-1].Data) {
 		n--
 	}
 	if n >= len(sectors)-1 {

@@ -51,7 +51,7 @@ func (m *Mem) OpenFile(name string, flag int) (vfs.File, error) {
 	if err := vfs.CheckOpenFlags(name, flag); err != nil {
 		return nil, err
 	}
-	if err := m.fault(&Op{Kind: OpOpen, Name: clean(name)}).err; err != nil {
+	if err := m.fault(&Op{Kind: OpOpen, Name: clean(name)}).Err; err != nil {
 		return nil, pathError("open", name, err)
 	}
 	m.mu.Lock()
@@ -70,7 +70,7 @@ func (m *Mem) OpenFile(name string, flag int) (vfs.File, error) {
 	if flag&os.O_CREATE == 0 || !errors.Is(err, fs.ErrNotExist) {
 		return nil, pathError("open", name, err)
 	}
-	if err := m.fault(&Op{Kind: OpCreate, Name: clean(name)}).err; err != nil {
+	if err := m.fault(&Op{Kind: OpCreate, Name: clean(name)}).Err; err != nil {
 		return nil, pathError("create", name, err)
 	}
 	m.mu.Lock()
@@ -98,7 +98,7 @@ func (m *Mem) createLocked(name string) (*inode, error) {
 
 // Remove removes a file or an empty directory. Open handles of the file stay usable.
 func (m *Mem) Remove(name string) error {
-	if err := m.fault(&Op{Kind: OpRemove, Name: clean(name)}).err; err != nil {
+	if err := m.fault(&Op{Kind: OpRemove, Name: clean(name)}).Err; err != nil {
 		return pathError("remove", name, err)
 	}
 	m.mu.Lock()
@@ -121,7 +121,7 @@ func (m *Mem) Remove(name string) error {
 // Rename moves a file over newName in one step, which a crash keeps or loses as a whole.
 func (m *Mem) Rename(oldName, newName string) error {
 	op := &Op{Kind: OpRename, Name: clean(oldName), NewName: clean(newName)}
-	if err := m.fault(op).err; err != nil {
+	if err := m.fault(op).Err; err != nil {
 		return pathError("rename", oldName, err)
 	}
 	m.mu.Lock()
@@ -153,7 +153,7 @@ func (m *Mem) Rename(oldName, newName string) error {
 
 // List returns the names in a directory, sorted.
 func (m *Mem) List(dir string) ([]string, error) {
-	if err := m.fault(&Op{Kind: OpList, Name: clean(dir)}).err; err != nil {
+	if err := m.fault(&Op{Kind: OpList, Name: clean(dir)}).Err; err != nil {
 		return nil, pathError("list", dir, err)
 	}
 	m.mu.Lock()
@@ -172,7 +172,7 @@ func (m *Mem) List(dir string) ([]string, error) {
 
 // MkdirAll makes a directory and its missing parents, durable at once.
 func (m *Mem) MkdirAll(dir string) error {
-	if err := m.fault(&Op{Kind: OpMkdir, Name: clean(dir)}).err; err != nil {
+	if err := m.fault(&Op{Kind: OpMkdir, Name: clean(dir)}).Err; err != nil {
 		return pathError("mkdir", dir, err)
 	}
 	m.mu.Lock()
@@ -198,8 +198,8 @@ func (m *Mem) MkdirAll(dir string) error {
 // SyncDir makes the names in a directory durable; the bytes of its files it leaves alone.
 func (m *Mem) SyncDir(dir string) error {
 	out := m.fault(&Op{Kind: OpSyncDir, Name: clean(dir)})
-	if out.err != nil {
-		return pathError("sync", dir, out.err)
+	if out.Err != nil {
+		return pathError("sync", dir, out.Err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -210,7 +210,7 @@ func (m *Mem) SyncDir(dir string) error {
 	if !n.isDir {
 		return pathError("sync", dir, errNotDir)
 	}
-	if !out.lost {
+	if !out.LoseSync {
 		m.applyLocked(&Op{Kind: OpSyncDir, Name: clean(dir), inode: n.id})
 	}
 	return nil
@@ -218,7 +218,7 @@ func (m *Mem) SyncDir(dir string) error {
 
 // Lock takes an exclusive lock on a file, creating it if it is missing.
 func (m *Mem) Lock(name string) (io.Closer, error) {
-	if err := m.fault(&Op{Kind: OpLock, Name: clean(name)}).err; err != nil {
+	if err := m.fault(&Op{Kind: OpLock, Name: clean(name)}).Err; err != nil {
 		return nil, pathError("lock", name, err)
 	}
 	m.mu.Lock()
@@ -230,7 +230,7 @@ func (m *Mem) Lock(name string) (io.Closer, error) {
 	if _, err := m.createLocked(name); err != nil {
 		return nil, pathError("lock", name, err)
 	}
-	lock := &memLock{m: m, name: name, epoch: m.epoch}
+	lock := &memLock{m: m, name: name}
 	m.locks[name] = lock
 	m.open++
 	return lock, nil

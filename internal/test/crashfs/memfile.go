@@ -36,8 +36,8 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, pathError("read", f.name, fs.ErrInvalid)
 	}
 	out := f.m.fault(&Op{Kind: OpRead, Name: f.name, Offset: off, Size: int64(len(p))})
-	if out.err != nil {
-		return 0, pathError("read", f.name, out.err)
+	if out.Err != nil {
+		return 0, pathError("read", f.name, out.Err)
 	}
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
@@ -45,8 +45,8 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	n := f.n.live.data.readAt(p, off)
-	if out.flip && n > 0 {
-		bit := out.bit % (n * 8)
+	if out.FlipBit && n > 0 {
+		bit := out.FlipBitAt % (n * 8)
 		p[bit/8] ^= 1 << (bit % 8)
 	}
 	if n < len(p) {
@@ -71,14 +71,14 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.checkLocked(OpWrite); err != nil {
 		return 0, err
 	}
-	n, err := len(p), out.err
+	n, err := len(p), out.Err
 	if err != nil {
-		n = min(out.short, len(p))
+		n = min(out.Short, len(p))
 	} else if room := f.m.roomLocked(f.n, off); int64(n) > room {
 		n, err = int(max(room, 0)), vfs.ErrNoSpace
 	}
 	if n > 0 {
-		f.writeLocked(append([]byte(nil), p[:n]...), off, out.misdirect)
+		f.writeLocked(append([]byte(nil), p[:n]...), off, out.Misdirect)
 	}
 	if err != nil {
 		return n, pathError("write", f.name, err)
@@ -117,7 +117,7 @@ func (f *memFile) resize(op *Op) error {
 	if op.Size < 0 {
 		return pathError(op.Kind.String(), f.name, fs.ErrInvalid)
 	}
-	if err := f.m.fault(op).err; err != nil {
+	if err := f.m.fault(op).Err; err != nil {
 		return pathError(op.Kind.String(), f.name, err)
 	}
 	f.m.mu.Lock()
@@ -143,13 +143,13 @@ func (f *memFile) sync(kind OpKind) error {
 	if err := f.checkLocked(kind); err != nil {
 		return err
 	}
-	if out.drop {
+	if out.DropPending {
 		f.m.applyLocked(&Op{Kind: opDrop, Name: f.name, inode: f.n.id})
 	}
-	if out.err != nil {
-		return pathError(kind.String(), f.name, out.err)
+	if out.Err != nil {
+		return pathError(kind.String(), f.name, out.Err)
 	}
-	if !out.lost {
+	if !out.LoseSync {
 		f.m.applyLocked(&Op{Kind: kind, Name: f.name, inode: f.n.id})
 	}
 	return nil
@@ -181,16 +181,15 @@ func (f *memFile) Close() error {
 
 // memLock is a held lock of a Mem.
 type memLock struct {
-	m     *Mem
-	name  string
-	epoch uint64
+	m    *Mem
+	name string
 }
 
 // Close releases the lock. A second Close, or one after a kill, gives fs.ErrClosed.
 func (l *memLock) Close() error {
 	l.m.mu.Lock()
 	defer l.m.mu.Unlock()
-	if l.m.locks[l.name] != l || l.epoch != l.m.epoch {
+	if l.m.locks[l.name] != l {
 		return pathError("unlock", l.name, fs.ErrClosed)
 	}
 	delete(l.m.locks, l.name)

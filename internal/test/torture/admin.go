@@ -1,8 +1,6 @@
 package torture
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"fmt"
 	"strings"
@@ -37,9 +35,7 @@ func (p *process) metric(ctx context.Context, name string) (sum float64) {
 	if err != nil {
 		return 0
 	}
-	lines := bufio.NewScanner(bytes.NewReader(body))
-	for lines.Scan() {
-		line := lines.Text()
+	for line := range strings.Lines(string(body)) {
 		metric, value, _ := strings.Cut(line, " ")
 		metric, _, _ = strings.Cut(metric, "{")
 		var number float64

@@ -41,7 +41,7 @@ func newCluster(dir, binary string, size int, random *rand.Rand, f *findings) (*
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{disks: newDisks(), sizes: drawSizes(random)}
+	c := &cluster{disks: new(disks), sizes: drawSizes(random)}
 	var peers []string
 	for i := range slots {
 		p := &process{number: i, client: addresses[3*i], peer: addresses[3*i+1],

@@ -19,8 +19,6 @@ const (
 	fillerName = "filler"
 )
 
-func newDisks() *disks { return &disks{} }
-
 // mount makes dir a file system of its own. What cannot be mounted stays an ordinary directory.
 func (d *disks) mount(dir string) {
 	if d.reason != "" {

@@ -154,12 +154,7 @@ func (r *run) dismiss(ctx context.Context, p *process) error {
 
 // servesNobody returns an error when a node answers a read.
 func servesNobody(p *process) error {
-	conn, err := dialRESP(p.client, time.Second)
-	if err != nil {
-		return nil
-	}
-	defer conn.close()
-	r, err := conn.do(100*time.Millisecond, string(get), "nobody")
+	r, err := p.do(100*time.Millisecond, string(get), "nobody")
 	if err == nil && r.failed == "" {
 		return fmt.Errorf("it answers a read: %+v", r)
 	}

@@ -48,7 +48,7 @@ func (r *run) fillDisk(ctx context.Context) (string, error) {
 
 // press writes large values to use up the log's space, and returns how many were refused with DISKFULL.
 func (r *run) press(p *process) (refused int) {
-	conn, err := dialRESP(p.client, time.Second)
+	conn, err := dialRESP(p.client)
 	if err != nil {
 		return 0
 	}

@@ -26,6 +26,12 @@ func (r *run) othersThan(minority []int) (others []int) {
 	return others
 }
 
+// crossing returns the flows in both directions between the given slots and the other members.
+func (r *run) crossing(side ...int) []*flow {
+	others := r.othersThan(side)
+	return append(r.cluster.network.between(side, others), r.cluster.network.between(others, side)...)
+}
+
 func held(flows []*flow) (chunks int64) {
 	for _, f := range flows {
 		chunks += f.held.Load()
@@ -51,9 +57,7 @@ func (r *run) isolateLeader(ctx context.Context) (string, error) {
 			side = append(side, i)
 		}
 	}
-	others := r.othersThan(side)
-	flows := append(r.cluster.network.between(side, others),
-		r.cluster.network.between(others, side)...)
+	flows := r.crossing(side...)
 	before, began := held(flows), r.clock.now()
 	cut(flows)
 	var next *process
@@ -93,9 +97,7 @@ func (r *run) isolateFollowers(ctx context.Context) (string, error) {
 			side = append(side, i)
 		}
 	}
-	others := r.othersThan(side)
-	flows := append(r.cluster.network.between(side, others),
-		r.cluster.network.between(others, side)...)
+	flows := r.crossing(side...)
 	before := held(flows)
 	cut(flows)
 	d := r.long(2 * electionTimeout)
@@ -172,9 +174,7 @@ func (r *run) delaySome(ctx context.Context) (string, error) {
 	var flows []*flow
 	before := int64(0)
 	for _, p := range nodes {
-		one := []int{p.number}
-		flows = append(flows, r.cluster.network.between(one, r.othersThan(one))...)
-		flows = append(flows, r.cluster.network.between(r.othersThan(one), one)...)
+		flows = append(flows, r.crossing(p.number)...)
 	}
 	for _, f := range flows {
 		before += f.delayed.Load()
@@ -197,9 +197,8 @@ func (r *run) delaySome(ctx context.Context) (string, error) {
 // connection: each byte that nodes send is under a checksum.
 func (r *run) corruptSome(ctx context.Context) (string, error) {
 	const noticed = 30 * time.Second
-	one := []int{r.some(1)[0].number}
-	flows := append(r.cluster.network.between(one, r.othersThan(one)),
-		r.cluster.network.between(r.othersThan(one), one)...)
+	p := r.some(1)[0]
+	flows := r.crossing(p.number)
 	for _, f := range flows {
 		f.setDamage(true)
 	}
@@ -224,6 +223,5 @@ func (r *run) corruptSome(ctx context.Context) (string, error) {
 	if len(damaged) == 0 {
 		return "", notHappened("no byte was changed")
 	}
-	return fmt.Sprintf("node %d, a byte in each of %d connections within %v",
-		r.cluster.slots[one[0]].id(), len(damaged), round(d)), nil
+	return fmt.Sprintf("node %d, a byte in each of %d connections within %v", p.id(), len(damaged), round(d)), nil
 }

@@ -135,12 +135,7 @@ const markKey = "before the wipe"
 
 // mark writes markKey through a node that is about to lose its disk.
 func mark(p *process) error {
-	conn, err := dialRESP(p.client, time.Second)
-	if err != nil {
-		return err
-	}
-	defer conn.close()
-	r, err := conn.do(5*time.Second, string(set), markKey, "there")
+	r, err := p.do(5*time.Second, string(set), markKey, "there")
 	if err == nil && r.text != "OK" {
 		err = fmt.Errorf("a write is answered with %+v", r)
 	}
@@ -150,12 +145,7 @@ func mark(p *process) error {
 // answersAsMember returns an error when a node answers a read from a state without markKey. The node may
 // proxy its clients to a member.
 func answersAsMember(p *process) error {
-	conn, err := dialRESP(p.client, time.Second)
-	if err != nil {
-		return nil
-	}
-	defer conn.close()
-	r, err := conn.do(100*time.Millisecond, string(get), markKey)
+	r, err := p.do(100*time.Millisecond, string(get), markKey)
 	if err == nil && r.failed == "" && r.text != "there" {
 		return fmt.Errorf("it answers a read from an empty state: %+v", r)
 	}

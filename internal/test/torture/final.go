@@ -63,7 +63,7 @@ func (r *run) compare(ctx context.Context, when string) error {
 
 // readAll reads every key from a node. seen holds the first value that was read for each key.
 func (r *run) readAll(p *process, when string, seen map[string]string) error {
-	conn, err := dialRESP(p.client, time.Second)
+	conn, err := dialRESP(p.client)
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,9 @@ package torture
 import (
 	"context"
 	"io"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,10 +30,10 @@ type link struct {
 
 // relay is one connection through a link.
 type relay struct {
-	dialler, acceptor net.Conn
-	ctx               context.Context // ends when both connections are closed
-	cancel            context.CancelFunc
-	damaged           atomic.Bool // a byte was changed
+	acceptor net.Conn
+	ctx      context.Context // ends when both connections are closed
+	cancel   context.CancelFunc
+	damaged  atomic.Bool // a byte was changed
 }
 
 func newLink(there, back *flow, target string) *link {
@@ -53,7 +55,7 @@ func (l *link) serve(ctx context.Context, dialler net.Conn, source io.Reader) {
 		return // the dialler sees its connection end, as after a refusal
 	}
 	defer acceptor.Close()
-	r := &relay{dialler: dialler, acceptor: acceptor}
+	r := &relay{acceptor: acceptor}
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	defer context.AfterFunc(r.ctx, func() {
 		_ = dialler.Close()
@@ -78,13 +80,10 @@ func (l *link) keep(r *relay, alive bool) {
 }
 
 // open returns the connections that are open.
-func (l *link) open() (relays []*relay) {
+func (l *link) open() []*relay {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for r := range l.mu.relays {
-		relays = append(relays, r)
-	}
-	return relays
+	return slices.Collect(maps.Keys(l.mu.relays))
 }
 
 type chunk struct {
@@ -102,7 +101,10 @@ func (r *relay) pump(from io.Reader, to io.Writer, f *flow) {
 		r.read(from, chunks, f)
 	})
 	for c := range chunks {
-		if !r.wait(c.due) || !f.pass(r.ctx) {
+		if delay := time.Until(c.due); delay > 0 {
+			Sleep(r.ctx, delay)
+		}
+		if !f.pass(r.ctx) {
 			break
 		}
 		f.corrupt(r, c.bytes)
@@ -133,14 +135,6 @@ func (r *relay) read(from io.Reader, chunks chan<- chunk, f *flow) {
 			return
 		}
 	}
-}
-
-func (r *relay) wait(due time.Time) bool {
-	d := time.Until(due)
-	if due.IsZero() || d <= 0 {
-		return r.ctx.Err() == nil
-	}
-	return Sleep(r.ctx, d)
 }
 
 // Sleep reports whether it slept to the end.

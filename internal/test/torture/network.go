@@ -3,9 +3,8 @@ package torture
 import (
 	"errors"
 	"fmt"
-	"net"
+	"net/netip"
 	"slices"
-	"strconv"
 	"sync"
 
 	"github.com/connectraft/connect/internal/raft/replicaid"
@@ -141,10 +140,5 @@ func (n *network) checkBypass(peers []string, members []int) error {
 }
 
 func portOf(address string) int {
-	_, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return 0
-	}
-	p, _ := strconv.Atoi(port)
-	return p
+	return int(netip.MustParseAddrPort(address).Port())
 }

@@ -51,7 +51,7 @@ func (p *pipeliner) run(ctx context.Context) {
 
 // begin connects and takes a fresh key.
 func (p *pipeliner) begin() error {
-	conn, err := dialRESP(p.node.client, time.Second)
+	conn, err := dialRESP(p.node.client)
 	if err != nil {
 		return err
 	}
@@ -146,12 +146,7 @@ func (p *pipeliner) finalRead(ctx context.Context) {
 	if p.failed {
 		Sleep(ctx, batchPause*time.Duration(1+p.random.IntN(50)))
 	}
-	conn, err := dialRESP(p.node.client, time.Second)
-	if err != nil {
-		return
-	}
-	defer conn.close()
-	r, err := conn.do(operationTimeout, string(get), p.key)
+	r, err := p.node.do(operationTimeout, string(get), p.key)
 	if err == nil && r.failed == "" {
 		p.checkRead(r, p.sent)
 	}

@@ -58,8 +58,8 @@ type respConn struct {
 	r    *bufio.Reader
 }
 
-func dialRESP(address string, limit time.Duration) (*respConn, error) {
-	conn, err := net.DialTimeout("tcp", address, limit)
+func dialRESP(address string) (*respConn, error) {
+	conn, err := net.DialTimeout("tcp", address, time.Second)
 	if err != nil {
 		return nil, err
 	}
@@ -89,3 +89,13 @@ func (c *respConn) send(limit time.Duration, commands ...[]string) error {
 }
 
 func (c *respConn) close() { _ = c.conn.Close() }
+
+// do sends one command to the node over a new connection.
+func (p *process) do(limit time.Duration, args ...string) (reply, error) {
+	conn, err := dialRESP(p.client)
+	if err != nil {
+		return reply{}, err
+	}
+	defer conn.close()
+	return conn.do(limit, args...)
+}

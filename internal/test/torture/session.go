@@ -43,7 +43,7 @@ func (s *respSession) leave() {
 
 func (s *respSession) do(_ *operation, words []string) (reply, outcome, string) {
 	if s.conn == nil {
-		conn, err := dialRESP(s.nodes[s.turn].client, time.Second)
+		conn, err := dialRESP(s.nodes[s.turn].client)
 		if err != nil {
 			s.leave()
 			return reply{}, notApplied, err.Error()

@@ -1,7 +1,6 @@
 package torture
 
 import (
-	"bufio"
 	"os"
 	"strconv"
 	"strings"
@@ -12,21 +11,19 @@ type socket struct{ local, remote int }
 
 // establishedSockets lists the IPv4 connections of this machine, which Linux shows in a file.
 func establishedSockets() (sockets []socket, _ error) {
-	f, err := os.Open("/proc/net/tcp")
+	table, err := os.ReadFile("/proc/net/tcp")
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
 	const established = "01"
-	lines := bufio.NewScanner(f)
-	for lines.Scan() {
-		fields := strings.Fields(lines.Text())
+	for line := range strings.Lines(string(table)) {
+		fields := strings.Fields(line)
 		if len(fields) < 4 || fields[3] != established {
 			continue
 		}
 		sockets = append(sockets, socket{hexPort(fields[1]), hexPort(fields[2])})
 	}
-	return sockets, lines.Err()
+	return sockets, nil
 }
 
 // hexPort reads the port of an address such as 0100007F:1F90.

@@ -10,7 +10,7 @@ const (
 	// Patience is how long a wait may go without progress. It is also a suitable timeout for a single request.
 	Patience = time.Minute
 	// Max bounds a wait even if there is progress. It is below the 10-minute timeout of go test, so that a failing test can
-	// stalled print its logs.
+	// still print its logs.
 	Max = 8 * time.Minute
 
 	pollPeriod   = 10 * time.Millisecond // interval between calls of done

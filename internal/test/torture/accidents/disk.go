@@ -1,12 +1,15 @@
 package accidents
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/harness"
 )
 
 // disk holds the data of a machine's node. Where mounting is allowed it is an ext4 file system on an
@@ -131,17 +134,9 @@ func (d *disk) close() error {
 	if !d.mounted {
 		return nil
 	}
-	deadline := time.Now().Add(10 * time.Second)
-	for {
-		err := run("umount", d.dir)
-		if err == nil {
-			d.mounted = false
-		}
-		if err == nil || time.Now().After(deadline) {
-			return err
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+	err := harness.Poll(context.Background(), 10*time.Second, func() error { return run("umount", d.dir) })
+	d.mounted = err != nil
+	return err
 }
 
 func run(name string, args ...string) error {
