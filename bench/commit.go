@@ -42,8 +42,8 @@ func buildCommit(ctx context.Context, commit string, jobs []job, directory strin
 	return nil
 }
 
-// export writes a commit's files to a directory, and replaces this module and the load generator with those of the working tree.
-// Both commits are thus measured by the same code.
+// export writes a commit's files to a directory, and replaces this module, the load generator and the process harness with those
+// of the working tree. Both commits are thus measured by the same code.
 func export(ctx context.Context, commit, directory string) error {
 	if err := os.MkdirAll(directory, 0o755); err != nil {
 		return err

@@ -135,7 +135,10 @@ func parse() (*options, error) {
 }
 
 // run measures or loads the results, and publishes them.
-func (o *options) run(ctx context.Context) error {
+func (o *options) run(ctx context.Context) (err error) {
+	if o.directory, err = filepath.Abs(o.directory); err != nil { // Each server runs in its own working directory.
+		return err
+	}
 	if o.paired != nil {
 		return o.runPaired(ctx)
 	}
@@ -148,7 +151,6 @@ func (o *options) run(ctx context.Context) error {
 		}
 	}
 	var results map[*study]*report.Report
-	var err error
 	if o.from != "" {
 		results, err = o.load()
 	} else {

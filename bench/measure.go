@@ -34,11 +34,7 @@ func (o *options) measureAll(ctx context.Context) (_ map[*study]*report.Report, 
 			return nil, fmt.Errorf("install %s, or choose others with -systems or -rows", s.requires)
 		}
 	}
-	parent, err := filepath.Abs(o.directory) // each server runs in its own working directory
-	if err != nil {
-		return nil, err
-	}
-	directory, err := os.MkdirTemp(parent, "bench")
+	directory, err := os.MkdirTemp(o.directory, "bench")
 	if err != nil {
 		return nil, err
 	}

@@ -26,11 +26,7 @@ func (o *options) runPaired(ctx context.Context) (err error) {
 	case len(jobs) == 0:
 		return errors.New("-paired: none of the chosen rows measures the throughput of Connect")
 	}
-	parent, err := filepath.Abs(o.directory)
-	if err != nil {
-		return err
-	}
-	directory, err := os.MkdirTemp(parent, "bench")
+	directory, err := os.MkdirTemp(o.directory, "bench")
 	if err != nil {
 		return err
 	}

@@ -18,14 +18,9 @@ type Node struct {
 	Client, Admin, HTTP string
 }
 
-// StartCluster starts three nodes with the default configuration, waits until they are ready, and returns them with the leader
-// first. Only a typed service can have an HTTP port.
-func (g *Group) StartCluster(ctx context.Context, binary string, hasHTTP bool) ([]Node, error) {
-	return g.StartNodes(ctx, binary, 3, hasHTTP, "")
-}
-
-// StartNodes is like StartCluster, with any number of nodes and additional TOML tables. args precede the flags of each node.
-// A node's data directory is named after its ID.
+// StartNodes starts a cluster, waits until its nodes are ready, and returns them with the leader first. Only a typed service can
+// have an HTTP port. tables is appended to the cluster file, and args precede the flags of each node. A node's data directory is
+// named after its ID.
 func (g *Group) StartNodes(ctx context.Context, binary string, count int, hasHTTP bool, tables string,
 	args ...string) (nodes []Node, _ error) {
 	addresses, err := Addresses(4 * count)
@@ -76,10 +71,4 @@ func findLeader(ctx context.Context, nodes []Node) error {
 // AdminClient returns a client for the node's admin port. It reuses connections, so that polling costs the node little.
 func (n Node) AdminClient() harness.AdminClient {
 	return harness.AdminClient{Address: n.Admin, Transport: http.DefaultTransport}
-}
-
-// Get returns the response body of an admin endpoint as text.
-func (n Node) Get(ctx context.Context, path string) (string, error) {
-	body, err := n.AdminClient().Get(ctx, path)
-	return string(body), err
 }

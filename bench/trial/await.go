@@ -4,23 +4,18 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/connectraft/connect/internal/test/harness"
 )
 
 // Await polls ready until it returns nil. After one minute it gives up and returns the last error.
 func Await(ctx context.Context, message string, ready func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	for {
-		err := ready(ctx)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%s: %w", message, err)
-		case <-time.After(20 * time.Millisecond):
-		}
+	if err := harness.Poll(ctx, time.Minute, func() error { return ready(ctx) }); err != nil {
+		return fmt.Errorf("%s: %w", message, err)
 	}
+	return nil
 }
 
 // settle waits until a new system has finished its background writes, such as the preallocation of log files. They would

@@ -63,7 +63,7 @@ func (c *cluster) start(ctx context.Context) error {
 		return err
 	}
 	if *typed == "" {
-		c.nodes, err = c.StartCluster(ctx, filepath.Join(filepath.Dir(self), "kv"), false)
+		c.nodes, err = c.StartNodes(ctx, filepath.Join(filepath.Dir(self), "kv"), 3, false, "")
 	} else {
 		c.nodes, err = c.StartNodes(ctx, self, 3, false, "", "serve", *typed)
 	}

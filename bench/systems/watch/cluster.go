@@ -29,7 +29,7 @@ func startCluster(ctx context.Context, directory string) (*cluster, error) {
 		return nil, err
 	}
 	c := &cluster{servers: servers.New(directory)}
-	nodes, err := c.servers.StartCluster(ctx, self, true)
+	nodes, err := c.servers.StartNodes(ctx, self, 3, true, "")
 	for _, n := range nodes {
 		c.nodes = append(c.nodes, node{n})
 	}
@@ -106,11 +106,11 @@ func (n node) open() (*client.Client, error) {
 
 // sum fetches an admin endpoint, and adds up the numbers that the regular expression captures.
 func (n node) sum(ctx context.Context, path string, numbers *regexp.Regexp) (sum int64, _ error) {
-	body, err := n.Get(ctx, path)
+	body, err := n.AdminClient().Get(ctx, path)
 	if err != nil {
 		return 0, err
 	}
-	match := numbers.FindStringSubmatch(body)
+	match := numbers.FindStringSubmatch(string(body))
 	if match == nil {
 		return 0, fmt.Errorf("%s has no match for %s", path, numbers)
 	}
