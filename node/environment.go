@@ -88,3 +88,11 @@ func (n *Node) readDiskForPeer(work func()) (started bool) {
 
 // peerReadsMax bounds the concurrent disk reads for peers.
 const peerReadsMax = 2
+
+// SendPermitMessage sends a peer a message that coordinates blocking snapshots. Messages may be lost, and
+// earlier releases ignore them.
+func (s groupEnvironment) SendPermitMessage(to uint64, note drive.PermitMessage) {
+	if err := s.node.control.notify(to, s.id, controlRequest{Op: opPermit, Permit: &note}); err != nil {
+		s.log.Debug("failed to send snapshot permit message", "to", to, "error", err)
+	}
+}

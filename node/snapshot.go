@@ -57,3 +57,7 @@ func (g *Group) snapshotFigures(newest int64) SnapshotFigures {
 	}
 	return f
 }
+
+// BlockedBySnapshot reports whether this node's state machine is paused to write a snapshot. While paused, it
+// applies no commands and serves no reads, so [AtLeast] and Stale(0) reads are faster on another node.
+func (g privateGroup) BlockedBySnapshot() bool { return g.drive.BlockedBySnapshotFor() != 0 }

@@ -42,12 +42,14 @@ type snapshotProgress struct {
 	halted *atomic.Bool // of the group
 }
 
-// check returns an error if the group was removed, or the replica is being evicted.
-func (m *snapshotProgress) check() error {
+// read counts the bytes read from r. It fails if the group was removed, or the replica is being evicted.
+func (m *snapshotProgress) read(r io.Reader, p []byte) (int, error) {
 	if m.halted.Load() {
-		return ErrGroupRemoved
+		return 0, ErrGroupRemoved
 	}
-	return nil
+	n, err := r.Read(p)
+	m.done.Add(int64(n))
+	return n, err
 }
 
 // begin lists a snapshot until end is called. halted is the group's Halted flag.
@@ -81,14 +83,7 @@ type outgoing struct {
 	progress *snapshotProgress
 }
 
-func (o outgoing) Read(p []byte) (int, error) {
-	if err := o.progress.check(); err != nil {
-		return 0, err
-	}
-	n, err := o.File.Read(p)
-	o.progress.done.Add(int64(n))
-	return n, err
-}
+func (o outgoing) Read(p []byte) (int, error) { return o.progress.read(o.File, p) }
 
 func (o outgoing) Seek(offset int64, whence int) (int64, error) {
 	at, err := o.File.Seek(offset, whence)
@@ -107,14 +102,7 @@ type incoming struct {
 
 var _ snap.Resumer = incoming{}
 
-func (i incoming) Read(p []byte) (int, error) {
-	if err := i.progress.check(); err != nil {
-		return 0, err
-	}
-	n, err := i.Reader.Read(p)
-	i.progress.done.Add(int64(n))
-	return n, err
-}
+func (i incoming) Read(p []byte) (int, error) { return i.progress.read(i.Reader, p) }
 
 // Resume implements snap.Resumer. It refuses a snapshot whose rest does not fit.
 func (i incoming) Resume(have int64) (from int64, err error) {
