@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,9 +17,7 @@ import (
 // advisor computes advice for the log and /readyz while the node is not ready. It polls the members and passes their status to
 // package overview. A ready node does not poll, and probes only read the cached result.
 type advisor struct {
-	port    *Port
-	stop    context.CancelFunc // nil until started
-	running sync.WaitGroup
+	port *Port
 	// current is the text that /readyz appends to the readiness error, or nil.
 	current atomic.Pointer[string]
 }
@@ -32,19 +29,6 @@ const (
 	adviceShown    = 4
 	fallbackAdvice = "run connect status for the next steps"
 )
-
-func (v *advisor) start() {
-	var ctx context.Context
-	ctx, v.stop = context.WithCancel(context.Background())
-	v.running.Go(func() { v.run(ctx) })
-}
-
-func (v *advisor) close() {
-	if v.stop != nil {
-		v.stop()
-	}
-	v.running.Wait()
-}
 
 func (v *advisor) run(ctx context.Context) {
 	ticker := time.NewTicker(viewPeriod)

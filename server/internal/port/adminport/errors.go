@@ -39,12 +39,6 @@ var operationErrors = []struct {
 	{context.Canceled, admin.KindStopping, http.StatusServiceUnavailable},
 }
 
-// errorOf converts an error for the API.
-func errorOf(err error) *admin.Error {
-	e, _ := errorAndStatus(err)
-	return e
-}
-
 // errorAndStatus converts an error for the API, and chooses its HTTP status.
 func errorAndStatus(err error) (*admin.Error, int) {
 	if e, ok := errors.AsType[*admin.Error](err); ok {

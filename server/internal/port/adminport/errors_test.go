@@ -27,7 +27,7 @@ func TestOutcomeOfAChangeThatHasBegun(t *testing.T) {
 		{node.ErrUnknown, admin.Unknown, admin.Unknown},
 	} {
 		for begun, want := range map[bool]string{false: test.atOnce, true: test.hasBegun} {
-			e := errorOf(&node.ChangeError{Err: test.err, Begun: begun})
+			e, _ := errorAndStatus(&node.ChangeError{Err: test.err, Begun: begun})
 			if e.Outcome != want {
 				t.Errorf("%v, begun %v: %s, want %s", test.err, begun, e.Outcome, want)
 			}

@@ -77,18 +77,13 @@ func (a *Port) postMembers(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// changeEnd is how a change ended.
-type changeEnd struct {
-	membership node.Membership
-	err        error
-}
-
 // followChange carries out a change and streams its progress. If the caller leaves, the change stops at the step that
 // it has reached.
 func (a *Port) followChange(ctx context.Context, s *stream, g *node.Group,
 	change node.Change) {
 	ctx, cancel := context.WithCancel(ctx)
-	progress, end := make(chan node.ChangeProgress, 16), make(chan changeEnd, 1)
+	defer cancel()
+	progress, end := make(chan node.ChangeProgress, 16), make(chan admin.Line, 1)
 	note, forget := a.recorder.trackChange(g.ID())
 	defer forget()
 	go func() {
@@ -98,7 +93,12 @@ func (a *Port) followChange(ctx context.Context, s *stream, g *node.Group,
 			default: // the caller reads too slowly; a later line has the newer progress
 			}
 		})
-		end <- changeEnd{m, err}
+		if err != nil {
+			failure, _ := errorAndStatus(err)
+			end <- admin.Line{Error: failure}
+			return
+		}
+		end <- admin.Line{Membership: new(fullMembershipOf(g.ID(), m))}
 	}()
 	ticker := time.NewTicker(streamPeriod)
 	defer ticker.Stop()
@@ -121,9 +121,8 @@ func (a *Port) followChange(ctx context.Context, s *stream, g *node.Group,
 				last = ""
 				err = s.send(admin.Line{Progress: &admin.Progress{Step: admin.StepNoLeader}})
 			}
-		case e := <-end:
-			cancel()
-			_ = s.send(endOf(g.ID(), &e)) // the caller may be gone
+		case result := <-end:
+			_ = s.send(result) // the caller may be gone
 			return
 		}
 		if err != nil {
@@ -132,14 +131,6 @@ func (a *Port) followChange(ctx context.Context, s *stream, g *node.Group,
 			return
 		}
 	}
-}
-
-func endOf(group uint64, e *changeEnd) admin.Line {
-	if e.err != nil {
-		return admin.Line{Error: errorOf(e.err)}
-	}
-	m := fullMembershipOf(group, e.membership)
-	return admin.Line{Membership: &m}
 }
 
 // postTransfer hands the leadership of a group over.

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
@@ -28,6 +29,8 @@ type Port struct {
 	recorder *recorder // nil until the node is open
 	view     *clusterView
 	advisor  advisor
+	stop     context.CancelFunc // stops the recorder and the advisor
+	running  sync.WaitGroup
 
 	// These semaphores keep streaming requests from using all connections. They are separate because any user may stream events,
 	// which must not block an admin's backups and membership changes.
@@ -63,7 +66,7 @@ type ClientPort interface{ Full() *admin.PortFull }
 
 // New creates the port. It may be started before the node is open.
 func New(b *backend.Backend, l net.Listener, options Options) *Port {
-	a := &Port{backend: b, options: options,
+	a := &Port{backend: b, options: options, stop: func() {},
 		eventStreams: make(chan struct{}, streamsMax), operationStreams: make(chan struct{}, streamsMax)}
 	a.view, a.advisor.port = newClusterView(a), a
 	mux := http.NewServeMux()
@@ -82,17 +85,17 @@ func New(b *backend.Backend, l net.Listener, options Options) *Port {
 
 // StartRecording starts the history recorder and the advisor. The node must be open.
 func (a *Port) StartRecording() {
-	a.recorder = newRecorder(a.backend)
-	a.recorder.start()
-	a.advisor.start()
+	ctx, stop := context.WithCancel(context.Background())
+	a.recorder, a.stop = newRecorder(a.backend), stop
+	events := a.backend.Node.Subscribe(eventsBuffered)
+	a.running.Go(func() { a.recorder.run(ctx, events) })
+	a.running.Go(func() { a.advisor.run(ctx) })
 }
 
 // Close stops the background goroutines and the HTTP server, and waits for them.
 func (a *Port) Close() {
-	a.advisor.close()
-	if a.recorder != nil {
-		a.recorder.close()
-	}
+	a.stop()
+	a.running.Wait()
 	a.HTTPServer.Close()
 }
 

@@ -2,7 +2,7 @@ package adminport
 
 import (
 	"cmp"
-	"maps"
+	"context"
 	"slices"
 	"sync"
 	"time"
@@ -16,8 +16,6 @@ import (
 // recorder keeps the last few minutes of events and metrics, so that operators can investigate a problem after the fact.
 type recorder struct {
 	backend *backend.Backend
-	stop    chan struct{}
-	running sync.WaitGroup
 	mu      struct {
 		sync.Mutex
 		history *metrics.History
@@ -36,7 +34,7 @@ const (
 )
 
 func newRecorder(b *backend.Backend) *recorder {
-	r := &recorder{backend: b, stop: make(chan struct{})}
+	r := &recorder{backend: b}
 	r.mu.lost = make(map[uint64]time.Time)
 	r.mu.changes = make(map[*admin.ActiveChange]struct{})
 	r.mu.history = b.Metrics.NewHistory(func() (uint64, time.Duration) {
@@ -46,21 +44,9 @@ func newRecorder(b *backend.Backend) *recorder {
 	return r
 }
 
-// start subscribes to the node's events. The node must be open.
-func (r *recorder) start() {
-	subscription := r.backend.Node.Subscribe(eventsBuffered)
-	r.running.Go(func() {
-		defer subscription.Close()
-		r.run(subscription.C)
-	})
-}
-
-func (r *recorder) close() {
-	close(r.stop)
-	r.running.Wait()
-}
-
-func (r *recorder) run(events <-chan node.Event) {
+func (r *recorder) run(ctx context.Context, subscription *node.Subscription) {
+	defer subscription.Close()
+	events := subscription.C
 	ticker := time.NewTicker(metrics.SamplePeriod)
 	defer ticker.Stop()
 	r.sample(time.Now())
@@ -74,7 +60,7 @@ func (r *recorder) run(events <-chan node.Event) {
 			r.record(&e)
 		case now := <-ticker.C:
 			r.sample(now)
-		case <-r.stop:
+		case <-ctx.Done():
 			return
 		}
 	}
@@ -151,7 +137,7 @@ func (r *recorder) report() *admin.Recent {
 	defer r.mu.Unlock()
 	recent := &admin.Recent{Figures: r.mu.history.Figures(), Stages: r.mu.history.Stages(),
 		Events: slices.Clone(r.mu.events)}
-	for c := range maps.Keys(r.mu.changes) {
+	for c := range r.mu.changes {
 		recent.Changes = append(recent.Changes, *c)
 	}
 	slices.SortFunc(recent.Changes, func(a, b admin.ActiveChange) int { return cmp.Compare(a.Group, b.Group) })

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"net/http"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/metrics"
@@ -222,4 +224,15 @@ func (a *Port) disk() admin.Disk {
 		d.Ended, d.EndedBytes = private.Of(n).AbandonedFiles()
 	}
 	return d
+}
+
+// files reports problems with the data directory. isFull is set if the WAL is out of space.
+func (a *Port) files(isFull bool) admin.Files {
+	n := a.backend.Node
+	f := admin.Files{LogDeleted: private.Of(n).LogDeleted() != nil,
+		NoInodes: isFull && vfs.OutOfInodes(filepath.Join(a.backend.Config.Node.Data, "wal"))}
+	if err := private.Of(n).SnapshotDirError(); err != nil {
+		f.SnapshotsDenied = err.Error()
+	}
+	return f
 }

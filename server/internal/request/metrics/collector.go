@@ -47,13 +47,13 @@ func (c NodeCollector) Collect(metrics chan<- prometheus.Metric) {
 
 func (c NodeCollector) collectMemory(metrics chan<- prometheus.Metric) {
 	plain := sample{metrics: metrics}
-	plain.gauge("connect_memory_live_bytes", "Live heap and stacks, as of the last garbage collection.", float64(c.Heap.Live()))
-	plain.gauge("connect_memory_limit_bytes", "The memory limit of the node; 0 if it has none.", float64(c.Heap.Limit()))
-	plain.gauge("connect_memory_full", "1 while writes are rejected because this node is near its memory limit.", zeroOrOne(c.Heap.Full()))
-	plain.gauge("connect_memory_pressure", "0 = none, 1 = writes are rejected, 2 = timers are suspended too, 3 = effects are paused too.",
+	plain.send("connect_memory_live_bytes", "Live heap and stacks, as of the last garbage collection.", float64(c.Heap.Live()))
+	plain.send("connect_memory_limit_bytes", "The memory limit of the node; 0 if it has none.", float64(c.Heap.Limit()))
+	plain.send("connect_memory_full", "1 while writes are rejected because this node is near its memory limit.", zeroOrOne(c.Heap.Full()))
+	plain.send("connect_memory_pressure", "0 = none, 1 = writes are rejected, 2 = timers are suspended too, 3 = effects are paused too.",
 		float64(c.Heap.Pressure()))
 	for consumer, bytes := range c.Heap.Usage() {
-		sample{metrics, "consumer", string(consumer)}.gauge("connect_memory_consumer_bytes",
+		sample{metrics, "consumer", string(consumer)}.send("connect_memory_consumer_bytes",
 			"Estimated memory of each consumer, summed over this node's groups.", float64(bytes))
 	}
 }
@@ -63,11 +63,10 @@ func (c NodeCollector) collectCertificates(metrics chan<- prometheus.Metric) {
 		return
 	}
 	set := c.Certificates.Set()
-	desc := prometheus.NewDesc("connect_certificate_expires_timestamp_seconds",
-		"Certificate expiration time, in seconds since the Unix epoch.", []string{"certificate"}, nil)
 	for certificate, end := range map[string]time.Time{"node": set.Expires(), "ca": set.CAExpires(), "operator": c.OperatorExpires} {
 		if !end.IsZero() {
-			metrics <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(end.Unix()), certificate)
+			sample{metrics, "certificate", certificate}.send("connect_certificate_expires_timestamp_seconds",
+				"Certificate expiration time, in seconds since the Unix epoch.", float64(end.Unix()))
 		}
 	}
 }
@@ -81,9 +80,9 @@ func (c NodeCollector) collectGroups(metrics chan<- prometheus.Metric) {
 		groups = slices.DeleteFunc(groups, func(g *node.Group) bool { return g.Status().Moving })
 	}
 	plain := sample{metrics: metrics}
-	plain.gauge("connect_shards", "Number of shards in the cluster; 0 if it is not sharded.", float64(shards))
-	plain.gauge("connect_shards_moving", "Number of shard replicas that this node is receiving or evicting.", float64(stored-len(groups)))
-	plain.gauge("connect_groups", "Number of Raft groups running on this node.", float64(len(groups)))
+	plain.send("connect_shards", "Number of shards in the cluster; 0 if it is not sharded.", float64(shards))
+	plain.send("connect_shards_moving", "Number of shard replicas that this node is receiving or evicting.", float64(stored-len(groups)))
+	plain.send("connect_groups", "Number of Raft groups running on this node.", float64(len(groups)))
 	// Sums cannot be compared between nodes that store different shards.
 	apart := len(groups) <= groupSeriesMax || c.Groups != nil || shards > 0
 	var sum []groupMetric
@@ -104,8 +103,7 @@ func (c NodeCollector) collectGroups(metrics chan<- prometheus.Metric) {
 	send(sum, "all", metrics)
 }
 
-// groupMetric is a value of one group, or the sum over all. It is a counter if its name ends with _total, and otherwise
-// a gauge.
+// groupMetric is a value of one group, or the sum over all.
 type groupMetric struct {
 	name, help string
 	value      float64
@@ -126,11 +124,7 @@ func addMetrics(sum, figures []groupMetric) {
 func send(figures []groupMetric, group string, metrics chan<- prometheus.Metric) {
 	label := sample{metrics, "group", group}
 	for _, f := range figures {
-		if strings.HasSuffix(f.name, "_total") {
-			label.counter(f.name, f.help, f.value)
-		} else {
-			label.gauge(f.name, f.help, f.value)
-		}
+		label.send(f.name, f.help, f.value)
 	}
 }
 
@@ -193,45 +187,45 @@ func transferred(transfers []node.SnapshotTransfer) (sending, receiving progress
 
 func (c NodeCollector) collectLog(metrics chan<- prometheus.Metric) {
 	s, plain := c.Node.LogStats(), sample{metrics: metrics}
-	plain.gauge("connect_log_segments", "Number of WAL segment files.", float64(s.Segments))
-	plain.gauge("connect_log_disk_bytes", "Total size of the WAL files.", float64(s.DiskBytes))
-	plain.gauge("connect_log_live_bytes",
+	plain.send("connect_log_segments", "Number of WAL segment files.", float64(s.Segments))
+	plain.send("connect_log_disk_bytes", "Total size of the WAL files.", float64(s.DiskBytes))
+	plain.send("connect_log_live_bytes",
 		"Size of the WAL entries that have not been compacted.", float64(s.LiveBytes))
-	plain.gauge("connect_log_full", "1 if the WAL cannot grow because the disk is full.",
+	plain.send("connect_log_full", "1 if the WAL cannot grow because the disk is full.",
 		zeroOrOne(s.Full))
-	plain.gauge("connect_disk_shortage",
+	plain.send("connect_disk_shortage",
 		"Disk pressure: 0 = none, 1 = retention is reduced, 2 = large writes are rejected, 3 = all writes are rejected.",
 		float64(c.Node.DiskShortage()))
 	if disk := DiskOf(c.Dir); disk.FreeBytes >= 0 {
-		plain.gauge("connect_disk_free_bytes", "Free space on the file system of the data directory.",
+		plain.send("connect_disk_free_bytes", "Free space on the file system of the data directory.",
 			float64(disk.FreeBytes))
 	}
-	plain.counter("connect_log_syncs_total", "Total number of WAL fsyncs.", float64(s.Syncs))
-	plain.counter("connect_log_sync_seconds_total", "Total time spent in WAL fsyncs.",
+	plain.send("connect_log_syncs_total", "Total number of WAL fsyncs.", float64(s.Syncs))
+	plain.send("connect_log_sync_seconds_total", "Total time spent in WAL fsyncs.",
 		s.SyncTime.Seconds())
-	plain.counter("connect_log_rotations_total", "Total number of WAL segment rotations.",
+	plain.send("connect_log_rotations_total", "Total number of WAL segment rotations.",
 		float64(s.Rotations))
 }
 
 func (c NodeCollector) collectPeers(metrics chan<- prometheus.Metric) {
 	for _, s := range c.Node.Peers() {
 		label := sample{metrics, "peer", strconv.FormatUint(s.ID, 10)}
-		label.gauge("connect_peer_connected", "1 while messages can be sent to the peer.",
+		label.send("connect_peer_connected", "1 while messages can be sent to the peer.",
 			zeroOrOne(s.Connected))
-		label.gauge("connect_peer_queue_bytes", "Bytes queued for sending to the peer.",
+		label.send("connect_peer_queue_bytes", "Bytes queued for sending to the peer.",
 			float64(s.QueueBytes))
-		label.counter("connect_peer_sent_bytes_total", "Bytes sent to the peer.",
+		label.send("connect_peer_sent_bytes_total", "Bytes sent to the peer.",
 			float64(s.SentBytes))
-		label.counter("connect_peer_sent_frames_total", "Frames sent to the peer.",
+		label.send("connect_peer_sent_frames_total", "Frames sent to the peer.",
 			float64(s.SentFrames))
-		label.counter("connect_peer_received_bytes_total", "Bytes received from the peer.",
+		label.send("connect_peer_received_bytes_total", "Bytes received from the peer.",
 			float64(s.ReceivedBytes))
-		label.counter("connect_peer_received_frames_total", "Frames received from the peer.",
+		label.send("connect_peer_received_frames_total", "Frames received from the peer.",
 			float64(s.ReceivedFrames))
-		label.counter("connect_peer_dropped_frames_total",
+		label.send("connect_peer_dropped_frames_total",
 			"Outgoing frames dropped for the peer. Raft retransmits as needed.",
 			float64(s.Drops))
-		label.counter("connect_peer_damaged_total",
+		label.send("connect_peer_damaged_total",
 			"Connections from the peer that were closed because of a corrupt frame.", float64(s.Damaged))
 	}
 }
@@ -239,7 +233,7 @@ func (c NodeCollector) collectPeers(metrics chan<- prometheus.Metric) {
 func (c NodeCollector) collectSlowness(metrics chan<- prometheus.Metric) {
 	s := c.Node.Slowness()
 	for _, cause := range []string{node.SlowDisk, node.SlowProcessor} {
-		sample{metrics, "cause", cause}.gauge("connect_slow",
+		sample{metrics, "cause", cause}.send("connect_slow",
 			"1 if disk or CPU scheduling latency is much higher on this node than on a majority of the members.",
 			zeroOrOne(s != nil && s.Cause == cause))
 	}
@@ -247,7 +241,7 @@ func (c NodeCollector) collectSlowness(metrics chan<- prometheus.Metric) {
 
 func (c NodeCollector) collectClocks(metrics chan<- prometheus.Metric) {
 	for id, ahead := range c.Node.ClockOffsets() {
-		sample{metrics, "peer", strconv.FormatUint(id, 10)}.gauge("connect_peer_clock_offset_seconds",
+		sample{metrics, "peer", strconv.FormatUint(id, 10)}.send("connect_peer_clock_offset_seconds",
 			"Offset of the peer's wall clock from this node's; positive if the peer is ahead.", ahead.Seconds())
 	}
 }
@@ -258,15 +252,12 @@ type sample struct {
 	label, value string
 }
 
-func (s sample) gauge(name, help string, value float64) {
-	s.send(name, help, prometheus.GaugeValue, value)
-}
-
-func (s sample) counter(name, help string, value float64) {
-	s.send(name, help, prometheus.CounterValue, value)
-}
-
-func (s sample) send(name, help string, kind prometheus.ValueType, value float64) {
+// send reports a counter if the name ends with _total, as Prometheus names them, and otherwise a gauge.
+func (s sample) send(name, help string, value float64) {
+	kind := prometheus.GaugeValue
+	if strings.HasSuffix(name, "_total") {
+		kind = prometheus.CounterValue
+	}
 	var labels, values []string
 	if s.label != "" {
 		labels, values = []string{s.label}, []string{s.value}

@@ -17,13 +17,13 @@ func (m *Metrics) AddEffects(collect func() []Effect) {
 	c := prometheus.CollectorFunc(func(metrics chan<- prometheus.Metric) {
 		for _, e := range collect() {
 			s := sample{metrics: metrics, label: "effect", value: e.Name}
-			s.gauge("connect_effects_pending", "Number of outbox items in the groups that this node leads.", float64(e.Pending))
-			s.gauge("connect_effects_oldest_age_seconds", "Age of the oldest outbox item in the groups that this node leads.", e.OldestAge)
-			s.gauge("connect_effects_last_error_timestamp_seconds", "Unix time of the effect's last error, or 0.", float64(e.LastError))
-			s.gauge("connect_effects_paused", "1 on a leader while effects are paused after a restore or recovery.", zeroOrOne(e.Paused))
-			s.gauge("connect_effects_abandoned", "Number of calls that are still running after their timeout.", float64(e.Abandoned))
-			s.counter("connect_effect_attempts_total", "Total number of attempts started on this node.", float64(e.Attempts))
-			s.counter("connect_effect_failures_total", "Total number of attempts that failed and will be retried.", float64(e.Failures))
+			s.send("connect_effects_pending", "Number of outbox items in the groups that this node leads.", float64(e.Pending))
+			s.send("connect_effects_oldest_age_seconds", "Age of the oldest outbox item in the groups that this node leads.", e.OldestAge)
+			s.send("connect_effects_last_error_timestamp_seconds", "Unix time of the effect's last error, or 0.", float64(e.LastError))
+			s.send("connect_effects_paused", "1 on a leader while effects are paused after a restore or recovery.", zeroOrOne(e.Paused))
+			s.send("connect_effects_abandoned", "Number of calls that are still running after their timeout.", float64(e.Abandoned))
+			s.send("connect_effect_attempts_total", "Total number of attempts started on this node.", float64(e.Attempts))
+			s.send("connect_effect_failures_total", "Total number of attempts that failed and will be retried.", float64(e.Failures))
 		}
 	})
 	m.own = append(m.own, c)

@@ -55,18 +55,14 @@ func (m *Metrics) CountEvents(n *node.Node) {
 	events := n.Subscribe(eventBuffer)
 	c.wg.Go(func() {
 		for e := range events.C {
-			c.count(&e)
+			c.byKind.WithLabelValues(string(e.Kind)).Inc()
+			c.missed.Add(float64(e.Missed))
+			if e.Kind == node.SnapshotCreated {
+				c.pauses.Observe(e.Stood.Seconds())
+			}
 		}
 	})
 }
 
 // WaitForEvents blocks until the node is closed and its last event is counted.
 func (m *Metrics) WaitForEvents() { m.events.wg.Wait() }
-
-func (c *eventCounts) count(e *node.Event) {
-	c.byKind.WithLabelValues(string(e.Kind)).Inc()
-	c.missed.Add(float64(e.Missed))
-	if e.Kind == node.SnapshotCreated {
-		c.pauses.Observe(e.Stood.Seconds())
-	}
-}

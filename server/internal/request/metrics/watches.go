@@ -13,14 +13,14 @@ const responsesSent = "connect_subscriber_answers_total"
 func (m *Metrics) AddSubscribers(stats func() admin.Subscribers) {
 	c := prometheus.CollectorFunc(func(metrics chan<- prometheus.Metric) {
 		s, plain := stats(), sample{metrics: metrics}
-		plain.gauge("connect_subscribers", "Number of watchers on this node.", float64(s.Count))
-		plain.gauge("connect_subscribers_limit", "The value of limits.subscribers.", float64(s.Limit))
-		plain.gauge("connect_subscribed_reads", "Number of distinct reads being watched on this node.", float64(s.Reads))
-		plain.gauge("connect_subscribed_bytes", "Memory accounted to watchers, including their queries and responses.", float64(s.Bytes))
-		plain.gauge("connect_subscribed_limit_bytes", "The value of limits.subscribed_bytes.", float64(s.LimitBytes))
-		plain.counter("connect_subscribed_read_runs_total", "Total number of executions of watched reads.", float64(s.Runs))
-		plain.counter(responsesSent, "Total number of responses sent to watchers.", float64(s.Answers))
-		plain.counter("connect_subscribers_refused_total", "Watchers rejected or canceled because a limit was reached.", float64(s.Refused))
+		plain.send("connect_subscribers", "Number of watchers on this node.", float64(s.Count))
+		plain.send("connect_subscribers_limit", "The value of limits.subscribers.", float64(s.Limit))
+		plain.send("connect_subscribed_reads", "Number of distinct reads being watched on this node.", float64(s.Reads))
+		plain.send("connect_subscribed_bytes", "Memory accounted to watchers, including their queries and responses.", float64(s.Bytes))
+		plain.send("connect_subscribed_limit_bytes", "The value of limits.subscribed_bytes.", float64(s.LimitBytes))
+		plain.send("connect_subscribed_read_runs_total", "Total number of executions of watched reads.", float64(s.Runs))
+		plain.send(responsesSent, "Total number of responses sent to watchers.", float64(s.Answers))
+		plain.send("connect_subscribers_refused_total", "Watchers rejected or canceled because a limit was reached.", float64(s.Refused))
 	})
 	m.own = append(m.own, c)
 	m.registry.MustRegister(c)
