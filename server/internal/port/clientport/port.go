@@ -54,7 +54,6 @@ type Port struct {
 		sync.Mutex
 		connections map[net.Conn]struct{}
 		accepted    int64 // total connections accepted, and the last Client.ID
-		stopping    bool  // new connections are rejected
 	}
 }
 
@@ -116,7 +115,7 @@ func (p *Port) accept() {
 func (p *Port) add(conn net.Conn) (id int64, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.mu.stopping || len(p.mu.connections) >= p.Limit {
+	if p.IsStopping() || len(p.mu.connections) >= p.Limit {
 		return 0, false
 	}
 	p.mu.connections[conn] = struct{}{}

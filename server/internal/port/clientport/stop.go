@@ -17,9 +17,6 @@ import (
 // must be called only once.
 func (p *Port) Drain(ctx context.Context) {
 	_ = p.listener.Close()
-	p.mu.Lock()
-	p.mu.stopping = true
-	p.mu.Unlock()
 	close(p.stop)
 	for _, conn := range p.openConnections() {
 		_ = conn.SetReadDeadline(time.Now())

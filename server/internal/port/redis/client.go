@@ -131,18 +131,8 @@ func handleHello(c *connection, dst []byte, argv [][]byte) []byte {
 
 // appendHello describes the server. Every node reports the role "master", because every node accepts writes.
 func (c *connection) appendHello(dst []byte) []byte {
-	dst = c.client.version.AppendMap(dst, 7)
-	for _, field := range [...]struct {
-		name  string
-		value any
-	}{
-		{"server", "connect"}, {"version", redisVersion}, {"proto", int64(c.client.version)}, {"id", c.client.id},
-		{"mode", "standalone"}, {"role", "master"}, {"modules", []any{}},
-	} {
-		dst = resp.AppendBulk(dst, field.name)
-		dst = commands.AppendTree(dst, c.client.version, field.value)
-	}
-	return dst
+	return commands.AppendTree(dst, c.client.version, fields("server", "connect", "version", redisVersion,
+		"proto", int64(c.client.version), "id", c.client.id, "mode", "standalone", "role", "master", "modules", []any{}))
 }
 
 func handleReset(c *connection, dst []byte, _ [][]byte) []byte {

@@ -212,8 +212,5 @@ func BuildVersion() string {
 			version = setting.Value[:min(len(setting.Value), 12)]
 		}
 	}
-	if version == "" {
-		version = "(devel)"
-	}
-	return version
+	return cmp.Or(version, "(devel)")
 }
