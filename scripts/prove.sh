@@ -76,6 +76,7 @@ prove "random trials, 300 seeds, and their mutants" ./internal/raft/replica -run
 prove_by "random scripts, 100,000 of them, compared with Redis" random_scripts
 # Seeds that go test ./... has not run.
 prove "simulation, seeds 11 to 60" ./internal/test/sim -run 'TestSeeds$' -sim.seed=11 -sim.seeds=50
+prove "simulation, a vote after a dropped append" ./internal/test/sim -run 'TestSeeds$' -sim.seed=591 -sim.seeds=1
 prove "simulation, 3,000 seeds" ./internal/test/sim -run 'TestSeeds$' -sim.seed=1000 -sim.seeds=3000
 prove "simulation, 1,000 seeds of rejoins" ./internal/test/sim -run TestRejoinWhileMembersChange -sim.seeds=1000
 prove "simulation, 10,000 seeds of sharded clusters" ./internal/test/sim -run TestShardSeeds -sim.shardseeds=10000

@@ -12,14 +12,20 @@ func (n *Node) admitMessage(m *pb.Message) bool {
 	if m.GetType() != pb.MsgApp {
 		return true
 	}
-	d := &n.Disk
-	if d.bytesReceivedSinceWrite.Load() > n.InflightBytes && (d.IsWaitingForSpace() || d.syncing.Load() > int64(n.Tick)) {
+	if n.DropsAppends() {
 		return false
 	}
 	bytes := 0
 	for _, e := range m.GetEntries() {
 		bytes += len(e.GetData())
 	}
-	d.bytesReceivedSinceWrite.Add(int64(bytes))
+	n.Disk.bytesReceivedSinceWrite.Add(int64(bytes))
 	return true
+}
+
+// DropsAppends reports whether the node currently drops every MsgApp.
+func (n *Node) DropsAppends() bool {
+	d := &n.Disk
+	isStalled := d.IsWaitingForSpace() || d.syncing.Load() > int64(n.Tick)
+	return isStalled && d.bytesReceivedSinceWrite.Load() > n.InflightBytes
 }

@@ -31,7 +31,8 @@ func (g *group) notePromises(messages []*pb.Message) {
 	for _, m := range messages {
 		switch m.GetType() {
 		case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
-			if m.GetTerm() >= max(term, g.coming) {
+			isDropped := m.GetType() == pb.MsgApp && g.p.node.DropsAppends() // equivalent to a lost message
+			if !isDropped && m.GetTerm() >= max(term, g.coming) {
 				h.promises[g.id].heard = h.mono()
 				if asksForPromise(m) {
 					h.promises[g.id].promised = h.mono()
