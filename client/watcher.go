@@ -146,7 +146,7 @@ func (c *connection) probeWatchSupport(ctx context.Context) (wire.Frame, error) 
 	q := c.mu.watchProbe
 	if q == nil {
 		q = &watchProbe{replies: make(chan wire.Frame, 1), done: make(chan struct{})}
-		request := wire.CanFollow(0)
+		request := wire.CanWatch(0)
 		id, bytes := c.appendLocked(&request)
 		c.mu.watchProbe, c.mu.waiting[id] = q, unanswered{reply: q.replies, bytes: bytes}
 		c.kickWriter()

@@ -50,13 +50,13 @@ type pooledCall struct {
 	timer responseTimer
 }
 
-// Route returns the Group that takes clients' requests for a group ID. For a shard this is its router, which works whether or not
-// the node stores the shard, and stays valid when replicas move. For any other ID, Route is like [Node.Group].
+// ClientGroup returns the Group that takes clients' requests for a group ID. For a shard this is its dispatcher, which works
+// whether or not the node stores the shard, and stays valid when replicas move. For any other ID, ClientGroup is like [Node.Group].
 //
-// A router supports commands, reads, sessions and the methods that report the leader. For anything else, use Replica.
-func (n privateNode) Route(id uint64) *Group {
+// A dispatcher supports commands, reads, sessions and the methods that report the leader. For anything else, use Replica.
+func (n privateNode) ClientGroup(id uint64) *Group {
 	if n.drive.IsShard(id) {
-		return n.routers[id-shard.FirstGroup]
+		return n.dispatchers[id-shard.FirstGroup]
 	}
 	return n.Group(id)
 }
@@ -230,7 +230,7 @@ func (g *Group) Propose(ctx context.Context, command []byte) (Result, error) {
 //
 // Only the group's first key needs every member's announcement. After that, the log requires support anyway.
 func (g *Group) checkKeySupport(ctx context.Context) error {
-	if g.drive.IsRouter() || g.drive.Applier.HasUsedKeys() { // every release with shards supports keys
+	if g.drive.IsDispatcher() || g.drive.Applier.HasUsedKeys() { // every release with shards supports keys
 		return nil
 	}
 	// This replica may not have applied the first key, or the addition of a member.

@@ -218,7 +218,7 @@ func (n *Node) PeersWithoutCommand(command string) []uint64 {
 func (n *Node) PeerCommandsKnown() bool { return private.Of(n).PeerCommandsKnown() }
 
 // Deprecated: This is internal to Connect, and has no replacement.
-func (n *Node) Route(id uint64) *Group { return private.Of(n).Route(id) }
+func (n *Node) Route(id uint64) *Group { return private.Of(n).ClientGroup(id) }
 
 // Deprecated: This is internal to Connect, and has no replacement.
 func (g *Group) Replica() *Group { return private.Of(g).Replica() }

@@ -36,7 +36,7 @@ type Node struct {
 	files         fileWatch
 	events        events
 	groups        groupTable
-	routers       []*Group // one for each shard; see Route
+	dispatchers   []*Group // one for each shard; see ClientGroup
 
 	observation observation
 	slowWatch   *slowWatch
@@ -163,7 +163,7 @@ func (n *Node) close() error {
 	close(n.stopping)
 	n.cancel()
 	n.inflight.close()
-	for _, g := range append(n.Groups(), n.routers...) {
+	for _, g := range append(n.Groups(), n.dispatchers...) {
 		g.admission.close()
 	}
 	err := n.transport.Close()
@@ -181,7 +181,7 @@ func (n *Node) close() error {
 	n.pool.close()
 	n.background.Wait()
 	n.drive.CloseForwards()
-	for _, g := range append(n.Groups(), n.routers...) {
+	for _, g := range append(n.Groups(), n.dispatchers...) {
 		g.drive.Close() // the event loop has exited, so this goroutine now owns the Raft state
 	}
 	n.events.close()

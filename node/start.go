@@ -78,7 +78,7 @@ func open(o Options) (*Node, error) {
 	o.Rollout.Node = rolloutNode{n}
 	n.drive.AwaitsServiceVersion = func() bool { return n.Group(apply.FirstGroup).isAwaitingServiceVersion() }
 	n.eventLoops = newEventLoops(n)
-	n.routers = newRouters(n)
+	n.dispatchers = newDispatchers(n)
 	n.logWriter, n.space, n.slowWatch = newLogWriter(n), newSpaceManager(n), newSlowWatch(n)
 	if err := n.openTransport(); err != nil {
 		return nil, errors.Join(err, n.closeStorage())

@@ -55,7 +55,7 @@ func (g *Group) Applied() uint64 { return g.drive.Applier.Applied() }
 // Status returns this node's current view of the group.
 func (g *Group) Status() Status {
 	d := g.drive
-	if d.IsRouter() {
+	if d.IsDispatcher() {
 		return Status{Group: g.id, ID: g.node.options.ID, Role: "absent", Leader: g.Leader()}
 	}
 	s := Status{
@@ -100,7 +100,7 @@ var (
 // partitioned, so a server should redirect its clients to another node. Requests on this node continue to wait for
 // a leader.
 func (g privateGroup) LeaderIsOverdue() bool {
-	return g.drive.LeaderIsOverdue() && (g.drive.IsRouter() || errors.Is(g.Ready(), ErrNoLeader))
+	return g.drive.LeaderIsOverdue() && (g.drive.IsDispatcher() || errors.Is(g.Ready(), ErrNoLeader))
 }
 
 // Ready is a readiness check. It returns nil if the group can serve requests on this node, and otherwise an error

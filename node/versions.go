@@ -37,7 +37,7 @@ func (g *Group) isAwaitingServiceVersion() bool {
 // mustAwaitServiceVersion reports whether a command cannot be proposed yet. Of the system commands, only catalog changes wait, because
 // a cluster with a second group no longer counts as new.
 func (g *Group) mustAwaitServiceVersion(c *drive.Call) bool {
-	if g.drive.IsRouter() || !g.isAwaitingServiceVersion() { // the leader checks a routed command
+	if g.drive.IsDispatcher() || !g.isAwaitingServiceVersion() { // the leader checks a dispatched command
 		return false
 	}
 	_, _, changesCatalog := apply.ParseCatalogCommand(c.Payload)
@@ -75,7 +75,7 @@ func (n rolloutNode) LedBelow(version int) (groups []uint64) {
 }
 
 func (n rolloutNode) Activate(ctx context.Context, group uint64, version int) error {
-	g := private.Of(n.Node).Route(group)
+	g := private.Of(n.Node).ClientGroup(group)
 	if g == nil {
 		return ErrNoGroup
 	}

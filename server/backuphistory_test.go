@@ -32,7 +32,7 @@ func TestBackupTellsANewClusterFromReplacedMembers(t *testing.T) {
 		early := backupHeaderOf(t, configs[1])
 		awaitRegistered(t, configs[0])
 		first := backupHeaderOf(t, configs[0])
-		for uuid, want := range map[string]error{early.UUID: nil, "another": backup.ErrBegunAnew, "": backup.ErrBegunAnew} {
+		for uuid, want := range map[string]error{early.UUID: nil, "another": backup.ErrHistoryReset, "": backup.ErrHistoryReset} {
 			var h backup.History
 			if err := errors.Join(h.Add(&backup.Header{Cluster: first.Cluster, UUID: uuid}), h.Add(first)); !errors.Is(err, want) {
 				t.Errorf("after a backup with the UUID %q: %v, want %v", uuid, err, want)
@@ -45,8 +45,8 @@ func TestBackupTellsANewClusterFromReplacedMembers(t *testing.T) {
 			next.UUID = ""
 			return errors.Join(h.Add(&backup.Header{Cluster: next.Cluster, Incarnations: incarnations, Applied: applied}), h.Add(next))
 		}
-		if err := follows(map[uint64]uint64{1: 10, 2: 20, 3: 30}, 2, first); !errors.Is(err, backup.ErrBegunAnew) {
-			t.Errorf("after a young cluster: %v, want %v", err, backup.ErrBegunAnew)
+		if err := follows(map[uint64]uint64{1: 10, 2: 20, 3: 30}, 2, first); !errors.Is(err, backup.ErrHistoryReset) {
+			t.Errorf("after a young cluster: %v, want %v", err, backup.ErrHistoryReset)
 		}
 		lostDirectory := map[uint64]uint64{3: first.Incarnations[3]}
 		if err := follows(lostDirectory, 2, first); err != nil {

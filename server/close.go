@@ -68,7 +68,7 @@ func (s *Server) close() error {
 	s.effects.Stop() // before leadership moves, so that the next leader does not repeat running effects
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
-	s.backend.Guard.Close()
+	s.backend.Auth.Close()
 	if s.backend.IsOpen() && s.hasOtherVoters() {
 		s.transferLeadership()
 	}

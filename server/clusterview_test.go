@@ -38,13 +38,13 @@ func TestClusterView(t *testing.T) {
 		settle()
 		for i, cfg := range configs {
 			c := viewOf(t, cfg)
-			if c.Verdict != "" || !c.Serves || c.Spare != 1 || c.Self != uint64(i+1) || len(c.Members) != 3 ||
+			if c.Verdict != "" || !c.Serving || c.FailureTolerance != 1 || c.Self != uint64(i+1) || len(c.Members) != 3 ||
 				len(c.Advice) != 0 ||
 				c.Groups.Found != 1 || len(c.Groups.Shown[0].Members) != 3 || len(c.Events) == 0 {
 				t.Errorf("node %d tells %+v", i+1, c)
 			}
 			for _, m := range c.Members {
-				if !m.Healthy || m.Figures == nil || m.Silent != 0 {
+				if !m.Healthy || m.TimeSeries == nil || m.Silent != 0 {
 					t.Errorf("node %d tells of a member %+v", i+1, m)
 				}
 			}
@@ -55,8 +55,8 @@ func TestClusterView(t *testing.T) {
 		time.Sleep(2 * time.Second) // a node keeps its view for a second
 		c := viewOf(t, configs[0])
 		m := c.Members[2]
-		if !c.Serves || !c.Members[0].Healthy || !c.Members[1].Healthy ||
-			m.Role != overview.RoleUnreachable || m.Silent <= 0 || m.Figures != nil || c.Spare != 0 || len(c.Advice) != 1 ||
+		if !c.Serving || !c.Members[0].Healthy || !c.Members[1].Healthy ||
+			m.Role != overview.RoleUnreachable || m.Silent <= 0 || m.TimeSeries != nil || c.FailureTolerance != 0 || len(c.Advice) != 1 ||
 			c.Advice[0].Member != 3 {
 			t.Errorf("without node 3 node 1 tells %+v", c)
 		}

@@ -11,14 +11,14 @@ import (
 // Command is a request to a RESP service: the name of a declared command and its arguments. The server has already checked
 // the number of arguments against the declared arity. A Command is valid only during the call that receives it; use
 // [Command.Arg] to copy an argument.
-type Command struct{ words commands.Words }
+type Command struct{ words commands.Request }
 
 // copiedArgMax is the length above which NewCommand shares the memory of an argument.
 const copiedArgMax = 4 << 10
 
 // NewCommand creates a Command, for testing a state machine.
 func NewCommand(name string, args ...string) Command {
-	c := Command{commands.Words{Name: strings.ToLower(name), Args: make([][]byte, len(args))}}
+	c := Command{commands.Request{Name: strings.ToLower(name), Args: make([][]byte, len(args))}}
 	for i, arg := range args {
 		if len(arg) > copiedArgMax {
 			c.words.Args[i] = unsafe.Slice(unsafe.StringData(arg), len(arg)) // see Bytes: it must not be changed

@@ -37,7 +37,7 @@ func (s CommandSpec) Keys(first, last, step int) CommandSpec {
 // extracts them from a command whose arity has been checked. It has access only to the arguments, and may be called
 // concurrently.
 func (s CommandSpec) KeysBy(keys func(Command) []string) CommandSpec {
-	s.spec.KeysBy = new(func(w commands.Words) []string { return keys(Command{w}) })
+	s.spec.KeysBy = new(func(w commands.Request) []string { return keys(Command{w}) })
 	return s
 }
 
@@ -50,7 +50,7 @@ func (s CommandSpec) Doc(arguments, summary string) CommandSpec {
 // Check sets a function that validates the arguments on the node that receives the command. If the function returns an
 // error, the command is not proposed. The function may be called concurrently.
 func (s CommandSpec) Check(check func(Command) error) CommandSpec {
-	s.spec.Check = new(func(w commands.Words) error { return check(Command{w}) })
+	s.spec.Check = new(func(w commands.Request) error { return check(Command{w}) })
 	return s
 }
 
@@ -67,7 +67,7 @@ func (s CommandSpec) Frees() CommandSpec {
 //
 // The function must be fast, and may be called concurrently. It does not affect results, so it need not be deterministic.
 func (s CommandSpec) Allocates(estimate func(Command) int64) CommandSpec {
-	s.spec.Allocates = new(func(w commands.Words) int64 { return estimate(Command{w}) })
+	s.spec.Allocates = new(func(w commands.Request) int64 { return estimate(Command{w}) })
 	return s
 }
 
@@ -97,7 +97,7 @@ func (s CommandSpec) Extends(older string) CommandSpec {
 // The match function runs on the node that receives the request. It has access only to the arguments, and may be called
 // concurrently.
 func (s CommandSpec) When(match func(Command) bool) CommandSpec {
-	s.spec.When = new(func(w commands.Words) bool { return match(Command{w}) })
+	s.spec.When = new(func(w commands.Request) bool { return match(Command{w}) })
 	return s
 }
 

@@ -15,7 +15,7 @@ func Connection(
 	name string, arity int, change func(state string, c Command) (next string, response any, err error),
 ) CommandSpec {
 	s := Write(name, arity)
-	s.spec.Change = new(func(state string, w commands.Words, v resp.Version) (string, []byte, error) {
+	s.spec.Change = new(func(state string, w commands.Request, v resp.Version) (string, []byte, error) {
 		next, response, err := change(state, Command{w})
 		if err != nil {
 			return "", nil, err

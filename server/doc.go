@@ -39,7 +39,7 @@
 // first byte of a connection: the binary protocol of package client (docs/internals/protocol.md), or RESP, including
 // inline commands (docs/redis.md). RESP reads are linearizable; package client also has weaker consistency levels, and
 // sessions. If the member has an HTTP address, it also serves typed commands as JSON (docs/clients.md). Clients can
-// watch reads (docs/follow.md).
+// watch reads (docs/watches.md).
 //
 // # Errors
 //

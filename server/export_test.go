@@ -22,7 +22,7 @@ func (s *Server) Refusals(ctx context.Context, next Service) ([]string, error) {
 		return nil, err
 	}
 	check, err := s.checkUpgrade(ctx, types.Bytes())
-	return check.Refusals, err
+	return check.Rejections, err
 }
 
 // Begun returns when the server was opened.
@@ -39,7 +39,7 @@ func (s Service) MachineFor(group uint64) error { return s.checkGroup(group) }
 // WithoutBlocks returns the service as a release has it that knows neither transactions nor version 3 of the Redis
 // protocol: its node tells the others another form of them.
 func (s Service) WithoutBlocks() Service {
-	table := commands.Table{commands.BlockFeature: new(commands.Spec), commands.SettingFeature: new(commands.Spec),
+	table := commands.Table{commands.TxnFeature: new(commands.Spec), commands.SettingFeature: new(commands.Spec),
 		commands.TextFeature: new(commands.Spec)}
 	maps.Copy(table, s.commands)
 	s.commands = table
@@ -59,4 +59,4 @@ func (s *Server) Stopping() <-chan struct{} { return s.clients.Stopping() }
 var ReplayLog = replayLog
 
 // Subscribers returns how many subscribers the server has.
-func (s *Server) Subscribers() int { return s.backend.Watches.Stats().Subscribers }
+func (s *Server) Subscribers() int { return s.backend.Watches.Stats().Watchers }

@@ -453,7 +453,7 @@ func TestFramesOfSubscribers(t *testing.T) {
 		b.set(t, s, "a", "one")
 		c := frames(t, s.ClientAddr().String())
 		c.send(wire.Frame{ID: 99, Kind: wire.CancelWatch}) // of nothing
-		if reply := c.do(wire.CanFollow(0)); reply.Status != wire.OK {
+		if reply := c.do(wire.CanWatch(0)); reply.Status != wire.OK {
 			t.Fatalf("asked whether it can follow: %v", reply.Status)
 		}
 		write, _ := b.pin.With(pin{"a", "never"})

@@ -40,8 +40,8 @@ func (s *Server) allocationEstimator() func(command []byte) int64 {
 const (
 	// outboxSample is the number of items from which the size of an effect's items is estimated.
 	outboxSample = 4
-	// outboxSampleTime limits the wait for the samples of all effects. After it, the previous estimates are used.
-	outboxSampleTime = 200 * time.Millisecond
+	// outboxSampleTimeout limits the wait for the samples of all effects. After it, the previous estimates are used.
+	outboxSampleTimeout = 200 * time.Millisecond
 	// outboxItemOverhead is the approximate memory of an item in addition to its encoded size.
 	outboxItemOverhead = 64
 )
@@ -54,7 +54,7 @@ func (s *Server) trackOutboxes() {
 		if len(declared) == 0 || !s.backend.IsOpen() {
 			return 0
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), outboxSampleTime)
+		ctx, cancel := context.WithTimeout(context.Background(), outboxSampleTimeout)
 		defer cancel()
 		for i, d := range declared {
 			var fullest *node.Group

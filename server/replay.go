@@ -58,8 +58,8 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 	if err != nil {
 		return err
 	}
-	if state.Damage != nil && to == 0 {
-		_, _ = fmt.Fprintf(warnings, "this is the state at index %d; later entries may be lost: %v\n", state.Index, state.Damage)
+	if state.Corruption != nil && to == 0 {
+		_, _ = fmt.Fprintf(warnings, "this is the state at index %d; later entries may be lost: %v\n", state.Index, state.Corruption)
 	}
 	if len(args) > 0 {
 		return printRead(out, machine, &read)

@@ -53,8 +53,8 @@ type Server struct {
 	admin   *adminport.Port
 	http    *socket.HTTPServer // nil unless an HTTP address is configured
 
-	pubsub *pubsub.Hub       // Redis Pub/Sub and key tracking
-	layout *databases.Keeper // nil unless the service was created with RESPDatabases
+	pubsub *pubsub.Hub        // Redis Pub/Sub and key tracking
+	layout *databases.Manager // nil unless the service was created with RESPDatabases
 
 	timers    *timers.Clock
 	balancer  *balance.Balancer
@@ -172,7 +172,7 @@ func (s *Server) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.admin = adminport.New(b, admin, adminport.Options{CheckGroup: s.service.checkGroup, CheckProgram: s.checkUpgrade,
+	s.admin = adminport.New(b, admin, adminport.Options{CheckGroup: s.service.checkGroup, CheckUpgrade: s.checkUpgrade,
 		FinalizeUpgrade: s.activator.Finalize,
 		OnDrain:         s.balancer.Pause, Effects: s.effects, Level: s.options.Level, Clients: func() adminport.ClientPort { return s.clients }})
 	s.admin.Start()
@@ -244,7 +244,7 @@ func (s *Server) startNode(ctx context.Context) error {
 	}
 	s.backend.DefaultGroup, err = n.StartGroup(backend.FirstGroup, machine)
 	if err == nil && s.service.databaseCount > 0 { // only for RESPDatabases
-		s.layout = databases.StartKeeper(n, s.backend.DefaultGroup, s.service.databaseCount, s.backend.ElectionTimeout())
+		s.layout = databases.StartManager(n, s.backend.DefaultGroup, s.service.databaseCount, s.backend.ElectionTimeout())
 		s.backend.DatabaseLayout = s.layout
 	}
 	return err
@@ -306,8 +306,8 @@ func (s *Server) nodeOptions() node.Options {
 // loadCredentials loads the users file and the TLS certificates. It may be retried after an error.
 func (s *Server) loadCredentials() (err error) {
 	b := s.backend
-	if b.Guard == nil {
-		if b.Guard, err = auth.Open(b.Config.Access.Users, b.Logger, b.Metrics); err != nil {
+	if b.Auth == nil {
+		if b.Auth, err = auth.Open(b.Config.Access.Users, b.Logger, b.Metrics); err != nil {
 			return err
 		}
 	}

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	default:
 		server.Main(programService())
 	}
-	proctest.Overlap()
+	proctest.RaiseParallelism()
 	disktest.PreferMemory()
 	debug.SetGCPercent(400) // the live heap is small, so the default would collect very often
 	bulkEnvironment()

@@ -52,7 +52,7 @@ func (s *Server) shardConfig() placement.Config {
 }
 
 // checkNextKeys adds to check the reasons why a sharded cluster would reject the key declarations of the next binary.
-func (s *Server) checkNextKeys(next *stored.Program, check *admin.ProgramCheck) {
+func (s *Server) checkNextKeys(next *stored.Binary, check *admin.UpgradeCheckResponse) {
 	var reasons []string
 	if next.Commands == nil {
 		reasons = append(reasons, "the program was built with a release that does not support shards")
@@ -68,7 +68,7 @@ func (s *Server) checkNextKeys(next *stored.Program, check *admin.ProgramCheck) 
 		}
 	}
 	if len(reasons) > 0 {
-		check.Refusals = append(reasons, check.Refusals...)
+		check.Rejections = append(reasons, check.Rejections...)
 		check.Advice = "on a sharded cluster, every command needs Key or AllShards, and a different key needs a new command name"
 	}
 }

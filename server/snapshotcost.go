@@ -17,7 +17,7 @@ func (s *Server) logSnapshotCosts(group uint64, machine statemachine.Machine) {
 	}
 	log := s.backend.Logger
 	s.logReferencesOnce.Do(func() { logReferences(log, m.Freezer()) })
-	m.Freezer().OnGiveUp = func(field, reason, remedy string) {
+	m.Freezer().OnDisable = func(field, reason, remedy string) {
 		log.Warn("falling back to blocking snapshots: apply pauses while a snapshot is written, on one member at a time",
 			"group", group, "field", field, "reason", reason, "remedy", remedy)
 	}

@@ -50,9 +50,9 @@ func (s Service) storedTypes() *stored.Types {
 }
 
 // describeBinary returns the description of a typed service that "connect upgrade check" compares.
-func (s Service) describeBinary(types *stored.Types) *stored.Program {
+func (s Service) describeBinary(types *stored.Types) *stored.Binary {
 	versions := typed.VersionsOf(s.internal)
-	p := &stored.Program{Types: *types, Commands: map[string]typed.Signature{},
+	p := &stored.Binary{Types: *types, Commands: map[string]typed.Signature{},
 		OldestVersion: versions.Oldest, NewestVersion: versions.Newest}
 	for name, spec := range s.commands {
 		if d := spec.Declaration; d != nil {
@@ -86,13 +86,13 @@ func (s *Server) checkStoredTypes(log *wal.Log, snapshots *snap.Store) (err erro
 
 // checkUpgrade reports whether the binary that types describes could start on this node's data, and whether a rollback would then
 // be possible.
-func (s *Server) checkUpgrade(ctx context.Context, types []byte) (admin.ProgramCheck, error) {
-	next, err := stored.ParseProgram(types)
+func (s *Server) checkUpgrade(ctx context.Context, types []byte) (admin.UpgradeCheckResponse, error) {
+	next, err := stored.ParseBinary(types)
 	if s.types == nil {
 		err = errNoTypes
 	}
 	if err != nil {
-		return admin.ProgramCheck{}, &admin.Error{Kind: admin.KindInvalid, Outcome: admin.NotDone, Message: err.Error()}
+		return admin.UpgradeCheckResponse{}, &admin.Error{Kind: admin.KindInvalid, Outcome: admin.NotDone, Message: err.Error()}
 	}
 	log, snapshots := private.Of(s.backend.Node).Storage()
 	data := stored.Data{Log: log, Snapshots: snapshots, ActiveVersions: map[uint64]int{}}

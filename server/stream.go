@@ -61,10 +61,10 @@ func (l *localStream) run(ctx context.Context, request statemachine.Request) err
 	if err != nil {
 		return err
 	}
-	outbox := b.Watches.NewOutbox()
+	outbox := b.Watches.NewStream()
 	defer outbox.Close()
 	for l.servedAt = time.Now(); ctx.Err() == nil; {
-		if err = outbox.Subscribe(watch.Subscription{Group: g, Query: read.Command, Confirms: l.progressNotify}); err == nil {
+		if err = outbox.Watch(watch.Request{Group: g, Query: read.Command, ProgressNotify: l.progressNotify}); err == nil {
 			err = l.receive(ctx, outbox, &read)
 		}
 		if err == nil || ctx.Err() == nil && !isPassing(err) {
@@ -85,12 +85,12 @@ func (l *localStream) run(ctx context.Context, request statemachine.Request) err
 }
 
 // receive yields messages until the subscriber or ctx ends, or the loop is left, which is no error.
-func (l *localStream) receive(ctx context.Context, outbox *watch.Outbox, read *commands.Validated) error {
+func (l *localStream) receive(ctx context.Context, outbox *watch.Stream, read *commands.Validated) error {
 	for ctx.Err() == nil {
 		m, ok := outbox.Next()
 		if !ok {
 			select {
-			case <-outbox.Wake():
+			case <-outbox.Ready():
 			case <-ctx.Done():
 			}
 			continue
@@ -99,8 +99,8 @@ func (l *localStream) receive(ctx context.Context, outbox *watch.Outbox, read *c
 			return m.Err
 		}
 		notice := statemachine.StreamEvent{Generation: m.Generation, Index: m.Index}
-		if m.Answer != nil {
-			notice.Answer = read.ConvertResponse(m.Answer.Bytes)
+		if m.Response != nil {
+			notice.Answer = read.ConvertResponse(m.Response.Bytes)
 		}
 		if l.servedAt, l.isTold = time.Now(), false; !l.yield(notice, nil) {
 			return nil

@@ -40,27 +40,27 @@ func TestFiguresOfSubscribers(t *testing.T) {
 		time.Sleep(11 * time.Second) // of the virtual clock: two periods of the history
 
 		var status admin.Status
-		if err := json.Unmarshal([]byte(metricsText(t, cfg, "/v1/status?recent=true")), &status); err != nil || status.Subscribers == nil {
+		if err := json.Unmarshal([]byte(metricsText(t, cfg, "/v1/status?recent=true")), &status); err != nil || status.Watchers == nil {
 			t.Fatalf("status: %+v, %v", status, err)
 		}
-		got := *status.Subscribers
-		want := admin.Subscribers{Count: 5, Limit: 5, Reads: 2, Bytes: got.Bytes, LimitBytes: 256 << 20, Runs: uint64(b.runs.Load()),
-			Answers: 8, Refused: 1}
+		got := *status.Watchers
+		want := admin.Watchers{Count: 5, Limit: 5, Reads: 2, Bytes: got.Bytes, LimitBytes: 256 << 20, Runs: uint64(b.runs.Load()),
+			Updates: 8, Refused: 1}
 		if got != want || got.Bytes < 5*256 {
 			t.Errorf("the status has %+v, want %+v with at least 256 bytes a subscriber", got, want)
 		}
 		answers := 0.0
-		for _, rate := range status.Recent.Figures.Answers {
-			answers += rate * status.Recent.Figures.PeriodSeconds
+		for _, rate := range status.Recent.TimeSeries.Updates {
+			answers += rate * status.Recent.TimeSeries.PeriodSeconds
 		}
 		if answers < 7.9 || answers > 8.1 {
-			t.Errorf("the history has the rates %v, want 8 answers in all", status.Recent.Figures.Answers)
+			t.Errorf("the history has the rates %v, want 8 answers in all", status.Recent.TimeSeries.Updates)
 		}
 
 		var cluster overview.Cluster
 		if err := json.Unmarshal([]byte(metricsText(t, cfg, "/v1/cluster")), &cluster); err != nil ||
-			cluster.Subscribers.Count != 5 || cluster.Subscribers.Warning != "member 1 uses 100 % of limits.subscribers" {
-			t.Errorf("the overview has %+v, %v", cluster.Subscribers, err)
+			cluster.Watchers.Count != 5 || cluster.Watchers.Warning != "member 1 uses 100 % of limits.subscribers" {
+			t.Errorf("the overview has %+v, %v", cluster.Watchers, err)
 		}
 
 		metrics := map[string]float64{

@@ -11,10 +11,10 @@ import (
 func AsBinary(id uint64) Options { return Options{binaryID: id} }
 
 // CheckUpgrade runs this member's part of connect upgrade check.
-func (s *Server) CheckUpgrade(ctx context.Context, next Service) (admin.ProgramCheck, error) {
+func (s *Server) CheckUpgrade(ctx context.Context, next Service) (admin.UpgradeCheckResponse, error) {
 	var types bytes.Buffer
 	if err := next.printTypes(&types); err != nil {
-		return admin.ProgramCheck{}, err
+		return admin.UpgradeCheckResponse{}, err
 	}
 	return s.checkUpgrade(ctx, types.Bytes())
 }

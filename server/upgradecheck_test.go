@@ -17,7 +17,7 @@ func TestUpgradeCheckReportsUnsupportedVersions(t *testing.T) {
 		return func(t *testing.T, s *server.Server) {
 			t.Helper()
 			check, err := s.CheckUpgrade(t.Context(), next)
-			if got := fmt.Sprint(check.Refusals, check.WayBackClosedBy); err != nil || !strings.Contains(got, want) {
+			if got := fmt.Sprint(check.Rejections, check.RollbackBlockers); err != nil || !strings.Contains(got, want) {
 				t.Errorf("%s, %v: want %q", got, err, want)
 			}
 		}

@@ -85,7 +85,7 @@ func (c respCodec[R]) appendFailure(dst []byte, command Command, err error) []by
 	}
 	wait := commands.Wait{Timeout: blocked.timeout, Final: appendReply(nil, version, blocked.timeoutResponse)}
 	if blocked.args != nil {
-		if !spec.Accepts(spec.NameWords() + len(blocked.args)) {
+		if !spec.Accepts(spec.NameArgs() + len(blocked.args)) {
 			return commands.AppendError(dst, fmt.Errorf("the service would retry '%s' with %d arguments, which its arity does not allow",
 				spec.Name, len(blocked.args)))
 		}

@@ -5,7 +5,7 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 )
 
 // Versioner is an optional interface of a state, or of a [StateMachine]: it reports whether the value under a key has
@@ -58,14 +58,14 @@ func (b *blocks) advance(meta Meta) (before uint64) {
 
 // apply applies a block. before is the result of advance. An error means that the machine cannot continue.
 func (b *blocks) apply(encoded []byte, before uint64, state any, c partRunner) (answer []byte, err error) {
-	all, err := block.Parse(encoded)
+	all, err := txn.Parse(encoded)
 	if err != nil {
 		return nil, err
 	}
 	if !allows(&all.Guard, before, versionOf(state)) {
-		return block.AppendChanged(nil), nil
+		return txn.AppendAborted(nil), nil
 	}
-	answers, size := make([]block.Answer, len(all.Parts)), 0
+	answers, size := make([]txn.Response, len(all.Parts)), 0
 	for i, part := range all.Parts {
 		a := &answers[i]
 		if part.IsRead {
@@ -78,32 +78,32 @@ func (b *blocks) apply(encoded []byte, before uint64, state any, c partRunner) (
 		}
 		if size += len(a.Bytes); size > blockAnswerBytesMax {
 			size -= len(a.Bytes)
-			*a, c.isFull = block.Answer{Outcome: block.TooLarge}, true
+			*a, c.isFull = txn.Response{Outcome: txn.TooLarge}, true
 		}
 	}
-	return block.AppendAnswers(make([]byte, 0, size+8*len(answers)), answers), nil
+	return txn.AppendResponses(make([]byte, 0, size+8*len(answers)), answers), nil
 }
 
 // read answers a read in a block. A panic fails only that read. Once the reads have taken too long or the answers are
 // too large, the remaining reads are skipped. Replicas may skip different reads, which is safe because reads change no
 // state.
-func (c *partRunner) read(query []byte) (a block.Answer, err error) {
+func (c *partRunner) read(query []byte) (a txn.Response, err error) {
 	if c.isFull || c.reading > blockReadTime {
-		return block.Answer{Outcome: block.TooLarge}, nil
+		return txn.Response{Outcome: txn.TooLarge}, nil
 	}
 	begun := time.Now()
 	defer func() {
 		c.reading += time.Since(begun)
 		if v := recover(); v != nil {
-			a, err = block.Answer{Outcome: block.Panicked, Bytes: fmt.Appendf(nil, "%v\n%s", v, debug.Stack())}, nil
+			a, err = txn.Response{Outcome: txn.Panicked, Bytes: fmt.Appendf(nil, "%v\n%s", v, debug.Stack())}, nil
 		}
 	}()
-	a.Outcome = block.Read
+	a.Outcome = txn.Read
 	a.Bytes, err = c.query(query)
 	return a, err
 }
 
-func allows(g *block.Guard, before uint64, version func(string) (uint64, bool)) bool {
+func allows(g *txn.Guard, before uint64, version func(string) (uint64, bool)) bool {
 	if g.After != 0 && g.After != before {
 		return false
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -46,12 +46,12 @@ var (
 	coinsIn   = statemachine.Read("count", (*versionedPurse).count)
 )
 
-func part(t *testing.T, request statemachine.Request, err error) block.Part {
+func part(t *testing.T, request statemachine.Request, err error) txn.Part {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return block.Part{IsRead: request.IsRead, Command: request.Command}
+	return txn.Part{IsRead: request.IsRead, Command: request.Command}
 }
 
 func TestBlocks(t *testing.T) {
@@ -69,20 +69,20 @@ func TestBlocks(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		machine statemachine.Machine
-		guard   block.Guard
+		guard   txn.Guard
 		index   uint64
-		want    []block.Outcome // nil = it is not carried out
+		want    []txn.Outcome // nil = it is not carried out
 	}{
-		{"no guard", plain, block.Guard{}, 7, []block.Outcome{block.Written, block.Read, block.Panicked, block.Written}},
-		{"in the same entry", plain, block.Guard{After: 6}, 7, nil},
-		{"in the next entry", plain, block.Guard{After: 7}, 8, []block.Outcome{block.Written}},
-		{"an entry in between", plain, block.Guard{After: 8}, 10, nil},
-		{"no versions", plain, block.Guard{Keys: []block.Key{{Name: "a", Version: 3}}}, 11, nil},
-		{"the version", versioned, block.Guard{Keys: []block.Key{{Name: "a"}, {Name: "b"}}}, 11,
-			[]block.Outcome{block.Written}},
-		{"another version", versioned, block.Guard{Keys: []block.Key{{Name: "b"}, {Name: "a"}}}, 12, nil},
+		{"no guard", plain, txn.Guard{}, 7, []txn.Outcome{txn.Written, txn.Read, txn.Panicked, txn.Written}},
+		{"in the same entry", plain, txn.Guard{After: 6}, 7, nil},
+		{"in the next entry", plain, txn.Guard{After: 7}, 8, []txn.Outcome{txn.Written}},
+		{"an entry in between", plain, txn.Guard{After: 8}, 10, nil},
+		{"no versions", plain, txn.Guard{Keys: []txn.Key{{Name: "a", Version: 3}}}, 11, nil},
+		{"the version", versioned, txn.Guard{Keys: []txn.Key{{Name: "a"}, {Name: "b"}}}, 11,
+			[]txn.Outcome{txn.Written}},
+		{"another version", versioned, txn.Guard{Keys: []txn.Key{{Name: "b"}, {Name: "a"}}}, 12, nil},
 	} {
-		b := block.Block{Guard: test.guard, Parts: []block.Part{one}}
+		b := txn.Txn{Guard: test.guard, Parts: []txn.Part{one}}
 		if len(test.want) > 1 {
 			b.Parts = append(b.Parts, ask, bad, one)
 		}
@@ -90,8 +90,8 @@ func TestBlocks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		answers, ok, err := block.ParseAnswers(encoded)
-		var got []block.Outcome
+		answers, ok, err := txn.ParseResponses(encoded)
+		var got []txn.Outcome
 		for _, a := range answers {
 			got = append(got, a.Outcome)
 		}
@@ -120,7 +120,7 @@ func TestReplicasAgreeOnGuards(t *testing.T) {
 		for range 1 + random.IntN(3) {
 			command := one.Command
 			if random.IntN(2) == 0 {
-				b := block.Block{Guard: block.Guard{After: index - 1 - uint64(random.IntN(2))}, Parts: []block.Part{one}}
+				b := txn.Txn{Guard: txn.Guard{After: index - 1 - uint64(random.IntN(2))}, Parts: []txn.Part{one}}
 				command = b.Append(nil)
 			}
 			var answers [][]byte
@@ -134,7 +134,7 @@ func TestReplicasAgreeOnGuards(t *testing.T) {
 			if different := slices.CompactFunc(answers, bytes.Equal); len(different) > 1 {
 				t.Fatalf("at index %d the replicas answer %q", index, different)
 			}
-			if _, ok, err := block.ParseAnswers(answers[0]); err == nil && ok {
+			if _, ok, err := txn.ParseResponses(answers[0]); err == nil && ok {
 				applied++
 			} else if err == nil {
 				refused++
@@ -171,14 +171,14 @@ func TestReadsOfABlockAreBounded(t *testing.T) {
 	one := part(t, request, err)
 	request, err = large.With(struct{}{})
 	ask := part(t, request, err)
-	b := block.Block{Parts: []block.Part{ask, ask, ask, ask, ask, one}}
+	b := txn.Txn{Parts: []txn.Part{ask, ask, ask, ask, ask, one}}
 	encoded, err := m.Apply(statemachine.Meta{Index: 2}, b.Append(nil))
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers, _, err := block.ParseAnswers(encoded)
-	if err != nil || len(answers) != 6 || answers[0].Outcome != block.Read || answers[4].Outcome != block.TooLarge ||
-		answers[5].Outcome != block.Written || asked != 3 {
+	answers, _, err := txn.ParseResponses(encoded)
+	if err != nil || len(answers) != 6 || answers[0].Outcome != txn.Read || answers[4].Outcome != txn.TooLarge ||
+		answers[5].Outcome != txn.Written || asked != 3 {
 		t.Errorf("%d answers, %v; %d reads were carried out, want 3", len(answers), err, asked)
 	}
 }

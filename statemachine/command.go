@@ -214,7 +214,7 @@ func (e unsentError) Unwrap() error { return e.error }
 func (unsentError) Unsent() {}
 
 func (c *Command[S, A, R]) decode(scratch *scratch[A, R], encoded []byte) (R, error) {
-	failure, err := c.declaration.ParseAnswer(encoded, scratch.answerValue)
+	failure, err := c.declaration.ParseResponse(encoded, scratch.answerValue)
 	answer := scratch.answer
 	scratch.answer = *new(R)
 	switch {

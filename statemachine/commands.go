@@ -8,7 +8,7 @@ import (
 
 	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 )
 
 // Commands executes typed commands on a state that the caller supplies. Use it to build a [Machine] with its own store,
@@ -21,7 +21,7 @@ type Commands[S any] struct {
 	bindings map[string]binding[S]
 	// streaks counts the consecutive fast executions of each read, by command name. See Quick.
 	streaks map[string]*readStreak
-	// blocks applies transactions (Redis MULTI/EXEC), which package block encodes as single commands.
+	// blocks applies transactions (Redis MULTI/EXEC), which package txn encodes as single commands.
 	blocks blocks
 	// running is the name of the write that is being applied.
 	running []byte
@@ -71,7 +71,7 @@ func (c *Commands[S]) Apply(state S, meta Meta, command []byte) (answer []byte, 
 	switch {
 	case typed.IsTick(command):
 		return nil, nil
-	case block.Is(command):
+	case txn.Is(command):
 		return c.blocks.apply(command, before, state, partRunner{
 			apply: func(part []byte) ([]byte, error) { return c.apply(state, meta, part) },
 			query: func(query []byte) ([]byte, error) { return c.Query(state, query) },
@@ -113,8 +113,8 @@ func unknownCommand(meta Meta, name string, err error) error {
 // Query implements [Machine.Query] on the given state. It may be called concurrently with itself and with Apply. An
 // unknown query gets an error response and does not stop the replica.
 func (c *Commands[S]) Query(state S, query []byte) (answer []byte, err error) {
-	if block.IsVersionsOf(query) {
-		return block.Versions(query, versionOf(state)), nil
+	if txn.IsVersionsOf(query) {
+		return txn.Versions(query, versionOf(state)), nil
 	}
 	name, args, err := typed.Split(query)
 	if err != nil {
@@ -180,7 +180,7 @@ func (b *bound[S, A, R]) apply(state S, meta Meta, args []byte) ([]byte, error) 
 // appendResponse appends the encoded result and error of a command to dst. If the result cannot be encoded, the client
 // receives an error response. Treating that as fatal would stop every replica.
 func appendResponse(dst []byte, d *typed.Declaration, answer reflect.Value, err error) []byte {
-	encoded, encodeErr := d.AppendAnswer(dst, answer, failureOf(err))
+	encoded, encodeErr := d.AppendResponse(dst, answer, failureOf(err))
 	if encodeErr != nil {
 		return typed.AppendFailure(nil, failureOf(fmt.Errorf("'%s' was carried out, and its answer cannot be sent: %w", d.Name,
 			encodeErr)))

@@ -236,7 +236,7 @@ func newDirect[S any](t *testing.T, state *S) *direct[S] {
 	d.Machine = must[statemachine.Machine](t)(statemachine.NewMachine(func() *S { return state }, write, read))
 	d.command = must[statemachine.Request](t)(write.With(struct{}{})).Command
 	d.query = must[statemachine.Request](t)(read.With(struct{}{})).Command
-	d.Machine.(interface{ Freezer() *value.Freezer }).Freezer().OnGiveUp = func(field, reason, _ string) {
+	d.Machine.(interface{ Freezer() *value.Freezer }).Freezer().OnDisable = func(field, reason, _ string) {
 		d.gaveUp += field + ": " + reason
 	}
 	return d

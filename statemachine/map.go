@@ -35,7 +35,7 @@ import (
 type Map[K cmp.Ordered, V any] struct {
 	tree    btree.Map[K, boxed[V]]
 	changes uint64              // counts Set and Delete, so that a running loop notices them
-	notes   *footprint.Notes[K] // nil until a read is followed: see mapnotes.go
+	notes   *footprint.Index[K] // nil until a read is watched: see mapfootprint.go
 	frozen  *frozenMap[K, V]    // nil until elements with references are frozen: see mapfreeze.go
 }
 

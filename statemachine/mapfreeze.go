@@ -20,8 +20,8 @@ type frozenMap[K cmp.Ordered, V any] struct {
 	isBegun bool
 	passed  K // if isBegun: the writer has encoded the keys up to this one
 
-	mu   sync.Mutex       // a command may read a Map from several goroutines
-	kept map[K]value.Kept // the elements that commands have got; nil once the copy is closed
+	mu   sync.Mutex            // a command may read a Map from several goroutines
+	kept map[K]value.Preserved // the elements that commands have got; nil once the copy is closed
 }
 
 // Copy implements value.Sorted.
@@ -29,7 +29,7 @@ func (s stored[K, V]) Copy() value.Sorted { return stored[K, V]{&Map[K, V]{tree:
 
 // Guard implements value.Sorted.
 func (s stored[K, V]) Guard(g *value.Guard) value.Guarded {
-	s.frozen = &frozenMap[K, V]{guard: g, earlier: s.frozen, tree: s.copyTree(), kept: map[K]value.Kept{}}
+	s.frozen = &frozenMap[K, V]{guard: g, earlier: s.frozen, tree: s.copyTree(), kept: map[K]value.Preserved{}}
 	for f := s.frozen; f != nil; f = f.earlier {
 		for f.earlier != nil && f.earlier.kept == nil {
 			f.earlier = f.earlier.earlier
@@ -53,7 +53,7 @@ func (f *frozenMap[K, V]) beforeAccess(key K) {
 	}
 	for ; f != nil; f = f.earlier {
 		if elem := f.claim(key); elem != nil {
-			kept := f.guard.Keep(reflect.ValueOf(elem).Elem()) // without mu: a marshal method may look at the Map
+			kept := f.guard.Preserve(reflect.ValueOf(elem).Elem()) // without mu: a marshal method may look at the Map
 			f.mu.Lock()
 			f.kept[key] = kept
 			f.mu.Unlock()
@@ -78,7 +78,7 @@ func (f *frozenMap[K, V]) claim(key K) *V {
 }
 
 // Next implements value.Guarded.
-func (f *frozenMap[K, V]) Next(yield func(key, elem reflect.Value, kept value.Kept) bool) (isEnded bool) {
+func (f *frozenMap[K, V]) Next(yield func(key, elem reflect.Value, kept value.Preserved) bool) (isEnded bool) {
 	key, elem := new(K), new(V)
 	keyValue, elemValue := reflect.ValueOf(key).Elem(), reflect.ValueOf(elem).Elem()
 	visit := func(k K, box boxed[V]) bool {

@@ -7,7 +7,7 @@ import (
 	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 )
 
 // ErrNoQuery is the response to a read if the machine does not implement [Querier].
@@ -88,7 +88,7 @@ func (t *wrapped[C, R]) Apply(meta Meta, command []byte) ([]byte, error) {
 	if t.isWaker {
 		defer t.reschedule(t.machine)
 	}
-	if t.replier != nil && block.Is(command) {
+	if t.replier != nil && txn.Is(command) {
 		return t.blocks.apply(command, before, t.machine, partRunner{
 			apply: func(part []byte) ([]byte, error) { return t.apply(meta, part) }, query: t.Query})
 	}
@@ -131,8 +131,8 @@ func (t *wrapped[C, R]) nameOf(c C) string {
 }
 
 func (t *wrapped[C, R]) Query(query []byte) ([]byte, error) {
-	if t.replier != nil && block.IsVersionsOf(query) {
-		return block.Versions(query, versionOf(t.machine)), nil
+	if t.replier != nil && txn.IsVersionsOf(query) {
+		return txn.Versions(query, versionOf(t.machine)), nil
 	}
 	var answer R
 	c, err := t.codec.ParseCommand(query)

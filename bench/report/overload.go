@@ -28,10 +28,10 @@ func (r *Report) writeOverloadRow(b *strings.Builder, row string) {
 		if run.Row != row || o == nil {
 			continue
 		}
-		offered, rejected = append(offered, o.PerSecond+o.RefusedPerSecond), append(rejected, o.RefusedPerSecond)
+		offered, rejected = append(offered, o.PerSecond+o.RejectedPerSecond), append(rejected, o.RejectedPerSecond)
 		accepted, rateRatios = append(accepted, o.PerSecond), append(rateRatios, o.PerSecond/run.PerSecond)
 		p50, p99 = append(p50, o.Writes.P50), append(p99, o.Writes.P99)
-		p99Ratios, rejectionP99 = append(p99Ratios, o.Writes.P99/run.Writes.P99), append(rejectionP99, o.Refusals.P99)
+		p99Ratios, rejectionP99 = append(p99Ratios, o.Writes.P99/run.Writes.P99), append(rejectionP99, o.Rejections.P99)
 	}
 	if len(offered) == 0 {
 		fmt.Fprintf(b, "| %s | – | – | – | – | – | – | – |\n", row)
@@ -52,7 +52,7 @@ func (r *Report) missed() (largest float64) {
 	for _, run := range r.Runs {
 		if o := run.Overload; o != nil && o.Missed > 0 {
 			missed := float64(o.Missed)
-			largest = max(largest, missed/(missed+(o.PerSecond+o.RefusedPerSecond)*o.Seconds))
+			largest = max(largest, missed/(missed+(o.PerSecond+o.RejectedPerSecond)*o.Seconds))
 		}
 	}
 	return largest

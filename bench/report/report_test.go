@@ -122,8 +122,8 @@ func TestOverload(t *testing.T) {
 	add := func(peak, accepted, refused float64, missed uint64) {
 		r.Runs = append(r.Runs, report.Run{System: report.Connect, Outcome: trial.Outcome{Row: "8,192 commands",
 			Result: &load.Result{PerSecond: peak, Writes: load.Latencies{Count: 1, P50: 1, P99: 2}},
-			Overload: &load.Result{Seconds: 2, PerSecond: accepted, RefusedPerSecond: refused, Missed: missed,
-				Writes: load.Latencies{Count: 1, P50: 3, P99: 7}, Refusals: load.Latencies{Count: 1, P99: 0.0123}}}})
+			Overload: &load.Result{Seconds: 2, PerSecond: accepted, RejectedPerSecond: refused, Missed: missed,
+				Writes: load.Latencies{Count: 1, P50: 3, P99: 7}, Rejections: load.Latencies{Count: 1, P99: 0.0123}}}})
 	}
 	add(1000, 900, 2100, 0)
 	add(500, 350, 650, 500)

@@ -81,7 +81,7 @@ func (f *full) DialAsync(context.Context, int) (load.Conn, error) {
 	requests := 0
 	return &Caller{Do: func(context.Context, load.Request) error {
 		if requests++; requests%2 == 0 {
-			return load.ErrNoRoom
+			return load.ErrOverloaded
 		}
 		f.writes.Add(1)
 		return nil
@@ -104,7 +104,7 @@ func TestOverload(t *testing.T) {
 		}
 		// Requests come in batches, so the last one may be missing.
 		o := outcome.Overload
-		if o == nil || o.PerSecond < 5800 || o.PerSecond > 6200 || o.RefusedPerSecond < 5800 || o.RefusedPerSecond > 6200 {
+		if o == nil || o.PerSecond < 5800 || o.PerSecond > 6200 || o.RejectedPerSecond < 5800 || o.RejectedPerSecond > 6200 {
 			t.Errorf("%+v, want 6,000 accepted and 6,000 refused a second", o)
 		}
 		err := task.run(t.Context(), func(context.Context, string) (System, error) { return new(memory), nil }, out)

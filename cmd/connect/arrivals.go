@@ -160,7 +160,7 @@ func (c *cluster) awaitNode(ctx context.Context, address, start string,
 				return nil, err
 			}
 		}
-		if _, stranger := errors.AsType[*overview.StrangerError](err); stranger {
+		if _, stranger := errors.AsType[*overview.WrongNodeError](err); stranger {
 			return nil, fmt.Errorf("%w; start it with the cluster file of this cluster", err)
 		}
 		before = err

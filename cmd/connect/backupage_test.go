@@ -48,7 +48,7 @@ func TestFollowLeavesAMemberThatLags(t *testing.T) {
 	followedFile(t, dir, 1, map[uint64]uint64{1: 10})
 	f.set(func() {
 		f.backup = func(member uint64, w io.Writer) {
-			b, _ := backup.NewWriter(w, backup.Header{Cluster: "test", Member: member, Taken: time.Now(), Lags: member != 1})
+			b, _ := backup.NewWriter(w, backup.Header{Cluster: "test", Member: member, Taken: time.Now(), Lagging: member != 1})
 			_ = b.Close() // the caller may have ended
 		}
 	})
@@ -98,7 +98,7 @@ func TestFollowFetchesTheLogBeforeAWholeBackup(t *testing.T) {
 		files, _ = backup.List(dir)
 		return len(files) > 1
 	})
-	if next := files[1]; next.Number != 2 || next.IsWhole {
+	if next := files[1]; next.Number != 2 || next.IsFull {
 		t.Errorf("want the log first: %v", files)
 	}
 }

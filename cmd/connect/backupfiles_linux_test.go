@@ -111,7 +111,7 @@ func TestFollowSurvivesDeletedFiles(t *testing.T) {
 			must(os.Rename(filepath.Join(dir, deleted), filepath.Join(t.TempDir(), "deleted"))) // in one step, also for a directory
 			proctest.Within(t, waittest.Max, "there is a new whole backup, with a number that was not used", func() bool {
 				files, _ := backup.ListAll(dir)
-				return slices.ContainsFunc(files, func(f backup.File) bool { return f.IsWhole && f.Number > 4 })
+				return slices.ContainsFunc(files, func(f backup.File) bool { return f.IsFull && f.Number > 4 })
 			})
 			expect(t, 0, "backup", "verify", dir)
 			if keep, err := os.ReadFile(filepath.Join(dir, "keep")); string(keep) != "1h0m0s\n" {

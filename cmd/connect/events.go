@@ -58,7 +58,7 @@ Members that join or restart later are included. The command exits with 1 if the
 var errEnded = errors.New("the member is shutting down, has too many event streams, or no longer accepts the token")
 
 // denialOf returns an error if a member has refused the token, and none has accepted it.
-func denialOf(answers []overview.Answer) (err error) {
+func denialOf(answers []overview.Response) (err error) {
 	for _, a := range answers {
 		if a.Err == nil {
 			return nil
@@ -80,7 +80,7 @@ type follower struct {
 }
 
 // follow opens a stream to each member that answers and has none yet, and returns how many it has opened.
-func (f *follower) follow(ctx context.Context, answers []overview.Answer) (begun int) {
+func (f *follower) follow(ctx context.Context, answers []overview.Response) (begun int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, a := range answers {

@@ -22,7 +22,7 @@ and support that version. Afterwards, the service cannot be rolled back. The com
 all shards have activated the version. Any other groups follow. It is safe to repeat.`}
 	return newAsk(command, changeLimit, func(ctx context.Context, c *cluster, _ []string) error {
 		responses := c.Survey(ctx, remote.FirstGroup)
-		i := slices.IndexFunc(responses, func(a overview.Answer) bool {
+		i := slices.IndexFunc(responses, func(a overview.Response) bool {
 			return a.Status != nil && a.Status.State == admin.StateServing && a.Status.Service != nil
 		})
 		if i < 0 {

@@ -104,7 +104,7 @@ func (c *cluster) changeGroups(ctx context.Context, group uint64, order groupOrd
 	if !c.Changed.Load() {
 		c.Logf("nothing to do: already in the requested state")
 	} else if c.isSharded && len(results[0].Voters) > len(c.members.Voters) { // learners store no shards
-		c.Logf("shards are rebalanced in the background; to wait for that, run: %s", c.Reach().Complete("connect status --settled --timeout 1h"))
+		c.Logf("shards are rebalanced in the background; to wait for that, run: %s", c.ConnectionFlags().Complete("connect status --settled --timeout 1h"))
 	}
 	return c.printMemberships(results)
 }

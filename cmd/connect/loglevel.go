@@ -60,7 +60,7 @@ Exit codes: 0 success; 1 the request failed on a member; 2 usage error; 3 outcom
 }
 
 // logLevel prints a member's log level, after setting it if wanted is not nil.
-func (c *cluster) logLevel(ctx context.Context, a *overview.Answer, wanted *admin.LogLevel) error {
+func (c *cluster) logLevel(ctx context.Context, a *overview.Response, wanted *admin.LogLevel) error {
 	if a.Err != nil {
 		return cli.Failf("member %d at %s: %w", a.Member.ID, a.Member.Admin, a.Err)
 	}

@@ -56,7 +56,7 @@ func newMemberList() *cobra.Command {
 }
 
 // noMembership says why no node tells the members.
-func noMembership(answers []overview.Answer, group uint64) error {
+func noMembership(answers []overview.Response, group uint64) error {
 	for _, a := range answers {
 		if a.Err == nil {
 			return cli.Failf("group %d is not running on any reachable member; see connect group list", group)
@@ -107,7 +107,7 @@ func (c *cluster) requestMember(r *admin.ChangeRequest, m *admin.Membership, n a
 		r.Add = append(r.Add, n)
 	case found.Incarnation != 0 && n.Incarnation != 0 && found.Incarnation != n.Incarnation:
 		return fmt.Errorf("member %d already exists with a different data directory; "+
-			"to replace it with this node, run: %s", n.ID, c.Reach().Complete(fmt.Sprintf("connect member replace %d=%s", n.ID, overview.Word(n.Admin))))
+			"to replace it with this node, run: %s", n.ID, c.ConnectionFlags().Complete(fmt.Sprintf("connect member replace %d=%s", n.ID, overview.ShellQuote(n.Admin))))
 	case !learner:
 		r.Promote = append(r.Promote, n.ID)
 	}

@@ -14,15 +14,15 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	remote.RequestTimeout, twiceTime = waittest.Patience, waittest.Max // a starved machine exceeds the real ones
-	dev.StartTimeout, dev.MinUptime = waittest.Patience, waittest.Patience
-	proctest.AsProgram(main)
+	remote.RequestTimeout, twiceTime = waittest.Timeout, waittest.Max // a starved machine exceeds the real ones
+	dev.StartTimeout, dev.MinUptime = waittest.Timeout, waittest.Timeout
+	proctest.RunMainIfChild(main)
 	for _, variable := range []string{"CONNECT_CONFIG", "CONNECT_CERTS"} {
 		if err := os.Unsetenv(variable); err != nil {
 			panic(err)
 		}
 	}
-	proctest.Overlap()
+	proctest.RaiseParallelism()
 	disktest.PreferMemory()
 	goleak.VerifyTestMain(m)
 }

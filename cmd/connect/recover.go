@@ -55,7 +55,7 @@ interrupted, run it again.`}
 		if err := r.findSurvivors(ctx, dirs); err != nil {
 			return err
 		}
-		v, err := recovery.Judge(r.survivors())
+		v, err := recovery.Assess(r.survivors())
 		if err != nil {
 			return cli.Failf("%w", err)
 		}
@@ -130,7 +130,7 @@ func (r *recoverRun) findSurvivors(ctx context.Context, dirs []string) error {
 		dirs = r.dataDirs()
 	}
 	for _, dir := range dirs {
-		if to := recovery.AsideOf(dir); to != "" { // renamed by an earlier run
+		if to := recovery.ArchivePath(dir); to != "" { // renamed by an earlier run
 			r.Logf("skipped: %s was renamed to %s", dir, to)
 			continue
 		}
@@ -139,7 +139,7 @@ func (r *recoverRun) findSurvivors(ctx context.Context, dirs []string) error {
 			err = fmt.Errorf("%s belongs to cluster %q, but the cluster file or --admin refers to %q", dir, s.Cluster, r.ID)
 		}
 		switch files := private.Static[wal.Log]().DescribeStrayFiles(vfs.OS{}, filepath.Join(dir, "wal")); {
-		case files != "" && !errors.Is(err, wal.ErrLocked) && (err != nil || !s.IsWhole()):
+		case files != "" && !errors.Is(err, wal.ErrLocked) && (err != nil || !s.IsIntact()):
 			return cli.Failf("nothing was changed: the log is corrupted, and %s. If these files are not needed, "+
 				"move them out of that directory", files)
 		case errors.Is(err, wal.ErrLocked):
@@ -167,7 +167,7 @@ func isGone(err error) bool {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		return true
 	}
-	_, isOther := errors.AsType[*overview.StrangerError](err)
+	_, isOther := errors.AsType[*overview.WrongNodeError](err)
 	return isOther || errors.Is(err, remote.ErrNoAnswer)
 }
 
@@ -192,7 +192,7 @@ func (r *recoverRun) dataDirs() (dirs []string) {
 		return nil
 	}
 	for _, log := range append([]string{filepath.Join(cfg.Node.Data, "wal")}, logs...) {
-		if info, err := os.Stat(log); err == nil && info.IsDir() && !recovery.IsAside(filepath.Dir(log)) {
+		if info, err := os.Stat(log); err == nil && info.IsDir() && !recovery.IsArchived(filepath.Dir(log)) {
 			dirs = append(dirs, filepath.Dir(log))
 		}
 	}
@@ -212,11 +212,11 @@ func survivorOf(s *admin.Status, address string) *recovery.Survivor {
 		last := recovery.Position{Term: cmp.Or(g.LastTerm, g.Term), Index: max(g.LastIndex, g.Commit)}
 		survivor.Groups[g.Group] = &recovery.Group{
 			Last: last, Term: g.Term, Commit: g.Commit, Leader: g.Leader,
-			State:  recovery.Members(remote.IDsOf(g.Membership.Voters), remote.IDsOf(g.Membership.Leaving), remote.IDsOf(g.Membership.Learners)),
-			Damage: g.Failed,
+			State:      recovery.Members(remote.IDsOf(g.Membership.Voters), remote.IDsOf(g.Membership.Leaving), remote.IDsOf(g.Membership.Learners)),
+			Corruption: g.Failed,
 		}
 		if g.NewDisk {
-			survivor.Groups[g.Group].Damage = "new disk, not a voter yet"
+			survivor.Groups[g.Group].Corruption = "new disk, not a voter yet"
 		}
 	}
 	return survivor
@@ -228,9 +228,9 @@ func (r *recoverRun) decide(v *recovery.Verdict, apply, abandon bool) error {
 		return cli.Failf("nothing was changed: %s", strings.Join(blockers, "\n  "))
 	}
 	// Only a stopped node's directory can be recovered.
-	v, err := recovery.Judge(r.stopped)
+	v, err := recovery.Assess(r.stopped)
 	if err == nil {
-		err = v.Refuse()
+		err = v.Err()
 	}
 	if err != nil {
 		r.suggestRestore()

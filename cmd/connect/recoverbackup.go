@@ -93,13 +93,13 @@ func (r *recoverRun) suggestRestore() {
 }
 
 func (r *recoverRun) printRestoreSteps(path string) {
-	command := "connect restore " + overview.Word(path)
+	command := "connect restore " + overview.ShellQuote(path)
 	if r.File != "" {
-		command += " --config " + overview.Word(r.File)
+		command += " --config " + overview.ShellQuote(r.File)
 	}
 	member := "--id ID --data DIR"
 	if len(r.stopped) > 0 {
-		member = fmt.Sprintf("--id %d --data %s", r.stopped[0].ID, overview.Word(r.stopped[0].Dir))
+		member = fmt.Sprintf("--id %d --data %s", r.stopped[0].ID, overview.ShellQuote(r.stopped[0].Dir))
 	}
 	r.Logf(`to restore the backup into a new cluster:
   1. in the cluster file, replace or remove the members whose machines are lost; copy the file to all machines

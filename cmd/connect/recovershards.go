@@ -65,9 +65,9 @@ func (r *recoverRun) recoverShards(count int, saved, output string, abandon bool
 	if len(blockers) > 0 && !abandon {
 		return errors.New(strings.Join(blockers, "\n  "))
 	}
-	v, err := recovery.Judge(r.stopped)
+	v, err := recovery.Assess(r.stopped)
 	if err == nil {
-		err = v.Refuse()
+		err = v.Err()
 	}
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func (r *recoverRun) recoverShards(count int, saved, output string, abandon bool
 			s.header.Taken = g.Until
 		}
 	}
-	for _, reason := range v.Hopeless {
+	for _, reason := range v.Unrecoverable {
 		r.Logf("%s", reason)
 	}
 	if err := s.printSources(); err != nil {

@@ -37,7 +37,7 @@ func (r *recoverRun) rows(v *recovery.Verdict) (rows []survivorRow) {
 				continue
 			}
 			row := survivorRow{Group: c.Group, Member: s.ID, Place: cmp.Or(s.Dir, s.Admin), LastTerm: g.Last.Term,
-				LastIndex: g.Last.Index, Commit: g.Commit, Until: g.Until, Best: s == c.Best, Problem: cmp.Or(g.Unusable, g.Damage)}
+				LastIndex: g.Last.Index, Commit: g.Commit, Until: g.Until, Best: s == c.Best, Problem: cmp.Or(g.Unusable, g.Corruption)}
 			if row.Best {
 				row.Uncertain = c.Uncertain
 			}
@@ -65,7 +65,7 @@ func (r *recoverRun) print(v *recovery.Verdict) error {
 	for _, c := range v.Groups {
 		r.printChoice(&c)
 	}
-	for _, reason := range v.Hopeless {
+	for _, reason := range v.Unrecoverable {
 		r.Printf("%s\n", reason)
 	}
 	for _, s := range r.stopped {
@@ -85,10 +85,10 @@ func (r *recoverRun) printChoice(c *recovery.Choice) {
 	g := c.Best.Groups[c.Group]
 	r.Printf("group %d: member %d has the newest log; voters: %s; surviving: %s\n", c.Group, c.Best.ID, overview.IDs(c.Voters),
 		cmp.Or(overview.IDs(c.Present), "none"))
-	if !g.Until.IsZero() && !c.Majority {
+	if !g.Until.IsZero() && !c.HasQuorum {
 		r.Printf("  writes that were acknowledged after %s may be missing\n", timeText(g.Until))
 	}
-	if c.Uncertain > 0 && !c.Majority {
+	if c.Uncertain > 0 && !c.HasQuorum {
 		r.Printf("  possibly uncommitted entries at the end of the log, which recovery will commit: %d\n", c.Uncertain)
 	}
 }
@@ -109,9 +109,9 @@ func (r *recoverRun) suggestRecovery(v *recovery.Verdict, abandon bool) error {
 	if abandon {
 		command += " --abandon-living"
 	}
-	args := []string{r.Reach().Complete(command)}
+	args := []string{r.ConnectionFlags().Complete(command)}
 	for _, s := range r.stopped {
-		args = append(args, overview.Word(s.Dir))
+		args = append(args, overview.ShellQuote(s.Dir))
 	}
 	if v.Done {
 		r.Printf("member %d is already recovered as the only member: start it\n", v.Target.ID)
@@ -133,11 +133,11 @@ func (r *recoverRun) suggestRecovery(v *recovery.Verdict, abandon bool) error {
 func (r *recoverRun) report(v *recovery.Verdict, result *recovery.Result) error {
 	if r.JSON {
 		return r.PrintJSON(map[string]any{"member": v.Target.ID, "directory": v.Target.Dir, "generation": result.Generation,
-			"renamed": result.Aside})
+			"renamed": result.Archived})
 	}
 	r.Printf("member %d is now the only member, in generation %s of cluster %q\n", v.Target.ID, result.Generation, v.Cluster)
-	for _, dir := range slices.Sorted(maps.Keys(result.Aside)) {
-		r.Printf("%s was renamed to %s\n", dir, result.Aside[dir])
+	for _, dir := range slices.Sorted(maps.Keys(result.Archived)) {
+		r.Printf("%s was renamed to %s\n", dir, result.Archived[dir])
 	}
 	r.Printf("next:\n  start member %d on %s\n  start each other node with an empty directory, and run:\n    %s\n"+
 		"  omit the addresses of lost machines; to add a new machine, see \"Recover without the majority\" in docs/incidents.md\n",
@@ -151,13 +151,13 @@ func (r *recoverRun) addCommand(recovered uint64) string {
 	address, others := "HOST:PORT", []string{}
 	for _, m := range r.Endpoints {
 		if m.ID == recovered {
-			address = overview.Word(m.Admin)
+			address = overview.ShellQuote(m.Admin)
 		}
 	}
 	for _, m := range remote.EndpointsOf(r.Configured) {
 		if m.ID != recovered {
-			others = append(others, overview.Word(m.Admin))
+			others = append(others, overview.ShellQuote(m.Admin))
 		}
 	}
-	return r.Reach().Complete("connect member add " + cmp.Or(strings.Join(others, " "), "HOST:PORT...") + " --admin " + address)
+	return r.ConnectionFlags().Complete("connect member add " + cmp.Or(strings.Join(others, " "), "HOST:PORT...") + " --admin " + address)
 }

@@ -120,7 +120,7 @@ func (c *cluster) checkReplace(ctx context.Context, old []uint64, nodes []admin.
 	for i, id := range old {
 		if err == nil && votes[i] && !lacks[i] && !started[i] {
 			return cli.Failf("cannot replace member %d: the given node is already member %d; "+
-				"to just remove member %d, run: %s", id, nodes[i].ID, id, c.Reach().Complete(fmt.Sprint("connect member remove ", id)))
+				"to just remove member %d, run: %s", id, nodes[i].ID, id, c.ConnectionFlags().Complete(fmt.Sprint("connect member remove ", id)))
 		}
 	}
 	return err

@@ -30,7 +30,7 @@ Exit codes: 0 success; 1 the log cannot be replayed up to the index; 2 usage err
 	command.Flags().StringVar(&user, "user", "", "run READ as the user with this `name`")
 	command.Flags().SetInterspersed(false)
 	command.RunE = func(c *cobra.Command, args []string) error {
-		binary, err := dev.BuildProgram(c.Context(), args[0])
+		binary, err := dev.BuildBinary(c.Context(), args[0])
 		if err != nil {
 			return err
 		}

@@ -72,7 +72,7 @@ func sumEffects(shards []overview.PlacedShard) (sums []admin.Effect) {
 	return sums
 }
 
-func checkSettled(responses []overview.Answer) error {
+func checkSettled(responses []overview.Response) error {
 	if p := overview.PlacementOf(responses); p != nil && !p.Settled {
 		return fmt.Errorf("placement is not settled; %s", sharesText(p))
 	}

@@ -51,7 +51,7 @@ Exit codes: 0 success; 1 a snapshot failed; 2 usage error; 3 outcome unknown.`}
 
 // takeSnapshots snapshots a group on each member, or all groups if group is 0. It continues after a failure, because on a full
 // disk a later snapshot may free space. It returns the last error and prints the earlier ones.
-func (c *cluster) takeSnapshots(ctx context.Context, responses []overview.Answer, members []uint64, group uint64) (failed error) {
+func (c *cluster) takeSnapshots(ctx context.Context, responses []overview.Response, members []uint64, group uint64) (failed error) {
 	recordError := func(err error) {
 		if failed != nil {
 			c.Logf("%v", failed)
@@ -105,7 +105,7 @@ func (c *cluster) groupsBySize(ctx context.Context, m admin.Member) (groups []ui
 	return groups, nil
 }
 
-func responseOf(responses []overview.Answer, id uint64) *overview.Answer {
+func responseOf(responses []overview.Response, id uint64) *overview.Response {
 	for i := range responses {
 		if responses[i].Member.ID == id {
 			return &responses[i]
@@ -115,11 +115,11 @@ func responseOf(responses []overview.Answer, id uint64) *overview.Answer {
 }
 
 // checkKnown returns an error if an ID in list is not a member, or cannot be checked because no member responded.
-func checkKnown(responses []overview.Answer, list []uint64) error {
+func checkKnown(responses []overview.Response, list []uint64) error {
 	for _, id := range list {
 		switch {
 		case responseOf(responses, id) != nil:
-		case !slices.ContainsFunc(responses, func(a overview.Answer) bool { return a.Err == nil }):
+		case !slices.ContainsFunc(responses, func(a overview.Response) bool { return a.Err == nil }):
 			return remote.NoAnswer(responses)
 		default:
 			return cli.Failf("there is no member %d; see connect member list", id)

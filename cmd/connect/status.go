@@ -51,7 +51,7 @@ Exit codes: 0 all members are healthy and a leader is serving; 1 the cluster is 
 			return rows
 		}
 		pending := func() error { // what the command still waits for
-			if err := overview.Verdict(judged()); err != nil && !overview.OnlyDiffer(judged()) {
+			if err := overview.Verdict(judged()); err != nil && !overview.OnlyDiverged(judged()) {
 				return err
 			}
 			if settled {
@@ -74,7 +74,7 @@ Exit codes: 0 all members are healthy and a leader is serving; 1 the cluster is 
 			return err
 		}
 		verdict, advice := overview.Verdict(judged()), c.AdviceText(overview.Next(answers, rows, group))
-		if verdict != nil && !(mayDiffer && overview.OnlyDiffer(judged())) {
+		if verdict != nil && !(mayDiffer && overview.OnlyDiverged(judged())) {
 			return cli.Failf("%w%s", verdict, advice)
 		}
 		if err := pending(); err != nil {

@@ -75,7 +75,7 @@ func (c *cluster) transfer(ctx context.Context, group, to uint64) error {
 }
 
 // leads reports whether a member says that it leads the group, and serves.
-func leads(answers []overview.Answer, group, id uint64) bool {
+func leads(answers []overview.Response, group, id uint64) bool {
 	for i := range answers {
 		if g := answers[i].Group(group); g != nil && answers[i].Member.ID == id {
 			return g.Role == "leader" && g.NotReady == ""

@@ -45,7 +45,7 @@ Exit codes: 0 compatible with all members; 1 incompatible with a member's data o
 
 // typesOfProgram builds the program and runs it with -types, which prints its stored types.
 func typesOfProgram(ctx context.Context, program string) (json.RawMessage, error) {
-	binary, err := dev.BuildProgram(ctx, program)
+	binary, err := dev.BuildBinary(ctx, program)
 	if err != nil {
 		return nil, err
 	}
@@ -70,16 +70,16 @@ func typesOfProgram(ctx context.Context, program string) (json.RawMessage, error
 
 // checkProgram runs the compatibility check on every member, because members retain different snapshots and log ranges.
 func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage, allowBreaking bool) error {
-	var checks []admin.ProgramCheck
+	var checks []admin.UpgradeCheckResponse
 	var unknown []error
 	for _, a := range c.Survey(ctx, remote.FirstGroup) {
-		if a.IsOut() {
+		if a.IsRemoved() {
 			continue
 		}
-		var check admin.ProgramCheck
+		var check admin.UpgradeCheckResponse
 		err := a.Err
 		if err == nil {
-			err = c.Call(ctx, http.MethodPost, a.Member.Admin, "/v1/upgrade/check", &admin.CheckProgram{Types: types}, &check)
+			err = c.Call(ctx, http.MethodPost, a.Member.Admin, "/v1/upgrade/check", &admin.UpgradeCheckRequest{Types: types}, &check)
 		}
 		if e, ok := errors.AsType[*admin.Error](err); ok && e.Kind == admin.KindNotFound {
 			err = errors.New("the member runs an older Connect, which does not record types: upgrade Connect first")
@@ -93,8 +93,10 @@ func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage, allow
 	if len(checks)+len(unknown) == 0 {
 		unknown = append(unknown, errors.New("nothing to check: none of the contacted nodes is a member of the cluster"))
 	}
-	rejected := slices.IndexFunc(checks, func(check admin.ProgramCheck) bool { return len(check.Refusals)+len(check.Misreadings) > 0 })
-	breaksClients := slices.ContainsFunc(checks, func(check admin.ProgramCheck) bool {
+	rejected := slices.IndexFunc(checks, func(check admin.UpgradeCheckResponse) bool {
+		return len(check.Rejections)+len(check.Incompatibilities) > 0
+	})
+	breaksClients := slices.ContainsFunc(checks, func(check admin.UpgradeCheckResponse) bool {
 		return check.Clients != nil && len(check.Clients.Breaking) > 0
 	})
 	if !c.JSON {
@@ -116,18 +118,18 @@ func (c *cluster) checkProgram(ctx context.Context, types json.RawMessage, allow
 	return nil
 }
 
-func (c *cluster) printChecks(checks []admin.ProgramCheck, startsOnAll bool) {
+func (c *cluster) printChecks(checks []admin.UpgradeCheckResponse, startsOnAll bool) {
 	var unusable, rollbackBlockers []string
 	for _, check := range checks {
 		switch member := fmt.Sprintf("member %d: the program will ", check.Member); {
-		case len(check.Refusals) > 0:
-			c.printList(member+"be rejected", check.Refusals)
-		case len(check.Misreadings) > 0:
-			c.printList(member+"not be rejected, but is incompatible with data written before types were recorded", check.Misreadings)
+		case len(check.Rejections) > 0:
+			c.printList(member+"be rejected", check.Rejections)
+		case len(check.Incompatibilities) > 0:
+			c.printList(member+"not be rejected, but is incompatible with data written before types were recorded", check.Incompatibilities)
 		default:
 			c.Printf("%sstart\n", member)
 		}
-		unusable, rollbackBlockers = append(unusable, check.MustNotBeUsed...), append(rollbackBlockers, check.WayBackClosedBy...)
+		unusable, rollbackBlockers = append(unusable, check.MustNotBeUsed...), append(rollbackBlockers, check.RollbackBlockers...)
 	}
 	if !startsOnAll {
 		return
@@ -140,7 +142,7 @@ func (c *cluster) printChecks(checks []admin.ProgramCheck, startsOnAll bool) {
 	}
 }
 
-func (c *cluster) printClientChecks(checks []admin.ProgramCheck) {
+func (c *cluster) printClientChecks(checks []admin.UpgradeCheckResponse) {
 	var breaking, warnings []string
 	for _, check := range checks {
 		if check.Clients == nil {

@@ -40,7 +40,7 @@ func TestUpgradeCheck(t *testing.T) {
 		t.Fatal(answer, err)
 	}
 	says(expect(t, 1, "upgrade", "check", seats, at), "member 1: the program will be rejected", `"acquire" is missing`, "two snapshots")
-	if check := decode[admin.ProgramCheck](t, expect(t, 1, "upgrade", "check", seats, at, "--json").stdout); len(check.Refusals) != 1 {
+	if check := decode[admin.UpgradeCheckResponse](t, expect(t, 1, "upgrade", "check", seats, at, "--json").stdout); len(check.Rejections) != 1 {
 		t.Errorf("%+v", check)
 	}
 	says(expect(t, 2, "upgrade", "check", proctest.Build(t, "../../example/counter"), at), "has no schema")

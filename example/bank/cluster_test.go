@@ -24,7 +24,7 @@ import (
 var seed = flag.Uint64("bank.seed", 1, "seed that selects the nodes to kill")
 
 func TestMain(m *testing.M) {
-	proctest.AsProgram(main)
+	proctest.RunMainIfChild(main)
 	proctest.Main(m)
 }
 
@@ -216,7 +216,7 @@ func (c *cluster) crash(nodes []*proctest.Node) {
 
 func TestGrowAndShrinkWithFaults(t *testing.T) {
 	proctest.Long(t)
-	c := start(t, proctest.QuickReturn, client.Options{})
+	c := start(t, proctest.FastRejoin, client.Options{})
 	c.underLoad(func() {
 		c.grow()
 		for range 4 {

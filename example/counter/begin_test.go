@@ -21,7 +21,7 @@ func replaced(t *testing.T, o proctest.Operator, binary string, replacements int
 	joined []*proctest.Node, counted *count) {
 	t.Helper()
 	o.T = t
-	c = proctest.New(t, binary, 3, shortLog+proctest.QuickReturn)
+	c = proctest.New(t, binary, 3, shortLog+proctest.FastRejoin)
 	first = slices.Clone(c.Nodes)
 	joined = slices.Clone(c.Add(replacements))
 	for _, n := range first {
@@ -114,7 +114,7 @@ func lastFirstNodeRejoins(t *testing.T, o proctest.Operator, binary string) {
 	c, first, joined, counted := replaced(t, o, binary, 2)
 	c.Forget(first[:2]...)
 	installAnew(t, c, first[2])
-	c.AwaitReturn(first[2], 1)
+	c.AwaitRejoin(first[2], 1)
 	counted.add(t, first[2], 1)
 	counted.add(t, joined[0], 1)
 }

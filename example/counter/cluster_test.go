@@ -104,7 +104,7 @@ func sendRaw(t *testing.T, address string, b []byte) string {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(waittest.Patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := conn.Write(b); err != nil {
@@ -152,7 +152,7 @@ func TestGarbageHurtsNobody(t *testing.T) {
 // refusal starts a node that must not start, and returns what it says.
 func refusal(t *testing.T, c *proctest.Cluster, n *proctest.Node, want int) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waittest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Timeout)
 	defer cancel()
 	args := append(c.Command(n).Args, "-wait", "0")
 	out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput()

@@ -31,7 +31,7 @@ func (k *count) add(t *testing.T, n *proctest.Node, increments int) {
 		missing := min(increments, window)
 		increments -= missing
 		n.Await(fmt.Sprintf("node %d acknowledges increments", n.ID), func() bool {
-			if err := conn.SetDeadline(time.Now().Add(waittest.Patience)); err != nil {
+			if err := conn.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := io.WriteString(conn, strings.Repeat("incr\r\n", missing)); err != nil {
@@ -94,7 +94,7 @@ func get(n *proctest.Node) (value int64) {
 			return false
 		}
 		defer conn.Close()
-		reply, err := conn.Do("get", waittest.Patience)
+		reply, err := conn.Do("get", waittest.Timeout)
 		value, ok = number(reply)
 		return ok && err == nil
 	})

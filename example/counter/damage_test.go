@@ -18,7 +18,7 @@ import (
 func damagedCluster(t *testing.T) (c *proctest.Cluster, k *count) {
 	t.Helper()
 	c = proctest.New(t, proctest.Self(t), 3,
-		proctest.QuickReturn+"[log]\nsegment = \"64KiB\"\n[limits]\nentry = \"16KiB\"\ncommand = \"16KiB\"\n")
+		proctest.FastRejoin+"[log]\nsegment = \"64KiB\"\n[limits]\nentry = \"16KiB\"\ncommand = \"16KiB\"\n")
 	c.StartAll()
 	c.Ready()
 	var done, tried atomic.Int64

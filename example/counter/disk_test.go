@@ -39,7 +39,7 @@ func TestFullDisk(t *testing.T) {
 	c.Await("the log is full", func() bool {
 		fill(t, filler) // the nodes free space by compacting, which can keep up with a slow client
 		for range 200 {
-			reply, err := conn.Do("incr", waittest.Patience)
+			reply, err := conn.Do("incr", waittest.Timeout)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -60,7 +60,7 @@ func TestFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Await("increments are taken again", func() bool {
-		reply, err := conn.Do("incr", waittest.Patience)
+		reply, err := conn.Do("incr", waittest.Timeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +151,7 @@ func TestFailedSyncEndsTheNode(t *testing.T) {
 	stop := inject(t, victim, "error=EIO:when=1", "-P", filepath.Join(victim.Dir, "wal", "0000000000000001.wal"))
 	defer stop()
 	k.most++
-	if reply, err := conn.Do("incr", waittest.Patience); err == nil && strings.HasPrefix(reply, ":") {
+	if reply, err := conn.Do("incr", waittest.Timeout); err == nil && strings.HasPrefix(reply, ":") {
 		k.least++ // the others acknowledged it, without the victim's disk
 	}
 	if code := c.Wait(victim); code == 0 {

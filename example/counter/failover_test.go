@@ -99,7 +99,7 @@ func respWrites(n *proctest.Node) func(context.Context) bool {
 				return false
 			}
 		}
-		reply, err := conn.Do("incr", waittest.Patience)
+		reply, err := conn.Do("incr", waittest.Timeout)
 		if err != nil {
 			conn.Close()
 			conn = nil

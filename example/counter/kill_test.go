@@ -75,7 +75,7 @@ func increment(address string, acknowledged, attempted *atomic.Int64) {
 	defer conn.Close()
 	for range incrementsEach {
 		attempted.Add(1)
-		reply, err := conn.Do("incr", waittest.Patience)
+		reply, err := conn.Do("incr", waittest.Timeout)
 		if err != nil {
 			return
 		}

@@ -56,7 +56,7 @@ func (l *load) client(turn int) {
 			}
 			l.attempted.Add(1)
 			var reply string
-			if reply, err = conn.Do("incr", waittest.Patience); err == nil {
+			if reply, err = conn.Do("incr", waittest.Timeout); err == nil {
 				if !strings.HasPrefix(reply, ":") {
 					break
 				}

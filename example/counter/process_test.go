@@ -20,7 +20,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	proctest.AsProgram(main)
+	proctest.RunMainIfChild(main)
 	proctest.Main(m)
 }
 
@@ -166,7 +166,7 @@ func try(client, send string) (answer string, err error) {
 		return "", err
 	}
 	defer conn.Close()
-	return conn.Do(send, waittest.Patience)
+	return conn.Do(send, waittest.Timeout)
 }
 
 // TestCounterSurvives kills the program, and ends it gently, and finds every increment again.

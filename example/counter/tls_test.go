@@ -85,7 +85,7 @@ func (c *secureCluster) say(n *proctest.Node, config *tls.Config, line string) (
 		return "", err
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(waittest.Patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
 		return "", err
 	}
 	if _, err := conn.Write([]byte(line + "\r\n")); err != nil {
@@ -164,7 +164,7 @@ func (c *secureCluster) refusals(t *testing.T) {
 		t.Error(err)
 	} else {
 		defer conn.Close()
-		if answer, err := conn.Do("get", waittest.Patience); answer != "-ERR this port requires TLS" {
+		if answer, err := conn.Do("get", waittest.Timeout); answer != "-ERR this port requires TLS" {
 			t.Errorf("client port, no TLS: %q, %v", answer, err)
 		}
 	}

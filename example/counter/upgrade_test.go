@@ -100,12 +100,12 @@ func upgradeWithAnEmptyDisk(t *testing.T, turn int) {
 	c.Start(empty)
 	empty.AwaitNotReady("member replace")
 	l.progressed(t, c)
-	quick := c.WithQuickReturn()
+	quick := c.WithFastRejoin()
 	for _, n := range c.Nodes {
 		stop(t, c, n)
 		n.Program, n.Config = proctest.Self(t), quick
 		c.Start(n)
-		c.AwaitReturn(n, 1)
+		c.AwaitRejoin(n, 1)
 		l.progressed(t, c)
 	}
 	c.AwaitVoters()

@@ -38,7 +38,7 @@ func (d *dialog) say(steps ...string) *dialog {
 	d.t.Helper()
 	for _, step := range steps {
 		command, want, hasAnswer := strings.Cut(step, "= ")
-		if err := d.conn.SetDeadline(time.Now().Add(waittest.Patience)); err != nil {
+		if err := d.conn.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
 			d.t.Fatal(err)
 		}
 		if _, err := io.WriteString(d.conn, command+"\r\n"); err != nil {
@@ -58,7 +58,7 @@ func (d *dialog) say(steps ...string) *dialog {
 func (d *dialog) startWaiting(n *proctest.Node, command string) *dialog {
 	d.t.Helper()
 	d.say(command)
-	n.Await("the command waits", func() bool { return n.Report().Subscribers.Count > 0 })
+	n.Await("the command waits", func() bool { return n.Report().Watchers.Count > 0 })
 	return d
 }
 
@@ -101,7 +101,7 @@ func TestDatabases(t *testing.T) {
 				say("multi = OK", "exec = (nil array)", "watch "+key+" = OK").then(other, fmt.Sprintf("swapdb %d 7 = OK", db)).
 				say("multi = OK", "exec = (nil array)")
 		}
-		n.Await("no command waits", func() bool { return n.Report().Subscribers.Count == 0 })
+		n.Await("no command waits", func() bool { return n.Report().Watchers.Count == 0 })
 		newDialog(t, n).say(chosen).startWaiting(n, "blpop jobs 0").
 			then(other, "select 8 = OK", "rpush jobs moved = (integer) 1", "select 9 = OK", "rpush jobs other = (integer) 1").
 			then(other, fmt.Sprintf("swapdb 8 %d = OK", db)).say(`= ["jobs" "moved"]`)

@@ -38,7 +38,7 @@ func TestFirstRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(waittest.Patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
 		t.Fatal(err)
 	}
 	answers := bufio.NewReader(conn.Rest())

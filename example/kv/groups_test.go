@@ -32,7 +32,7 @@ func afterSelect(t *testing.T, n *proctest.Node, number int, commands ...string)
 			}
 			defer c.Close()
 			for _, command := range append([]string{fmt.Sprintf("select %d", number)}, commands...) {
-				answer, err := c.Do(command, waittest.Patience)
+				answer, err := c.Do(command, waittest.Timeout)
 				if err != nil || strings.HasPrefix(answer, "-") {
 					return false
 				}

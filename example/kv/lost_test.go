@@ -20,7 +20,7 @@ func TestTwoLostDirectoriesOfFive(t *testing.T) {
 	proctest.Long(t)
 	extra := "[snapshot]\nentries = 200\n"
 	if !*patiently {
-		extra += proctest.QuickReturn
+		extra += proctest.FastRejoin
 	}
 	d := newDrill(t, 5, extra)
 	d.AwaitVoters()
@@ -46,7 +46,7 @@ func TestTwoLostDirectoriesOfFive(t *testing.T) {
 		d.awaitWrites(50)
 	}
 	for i, n := range lost {
-		d.AwaitReturn(n, len(d.groups))
+		d.AwaitRejoin(n, len(d.groups))
 		t.Logf("node %d votes in all groups at most %v after its start", n.ID, time.Since(started[i]).Round(100*time.Millisecond))
 	}
 	d.AwaitVoters()

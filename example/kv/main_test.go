@@ -8,7 +8,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	proctest.AsProgram(main)
+	proctest.RunMainIfChild(main)
 	disktest.PreferMemory()
 	proctest.Main(m)
 }

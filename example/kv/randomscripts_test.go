@@ -178,7 +178,7 @@ func (c rawConn) pipeline(t *testing.T, commands [][]string) []string {
 	for _, words := range commands {
 		request = append(request, encode(words)...)
 	}
-	if err := c.SetDeadline(time.Now().Add(waittest.Patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(waittest.Timeout)); err != nil {
 		t.Fatal(err)
 	}
 	go c.Write(request) // If it fails, so does a read.

@@ -285,7 +285,7 @@ func (d *drill) get(g *client.Group, keys []string) (values []any) {
 func (d *drill) mget(g *client.Group, keys []string) (values []any) {
 	d.Helper()
 	d.Await("the group answers", func() bool {
-		ctx, cancel := context.WithTimeout(context.Background(), waittest.Patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waittest.Timeout)
 		defer cancel()
 		r, err := g.Read(ctx, client.Command("MGET", keys...), client.Linearizable)
 		if err != nil {

@@ -105,7 +105,7 @@ func TestClientLeavesAStoppedNode(t *testing.T) {
 		t.Errorf("a client that waits for answers got %q, %v", answers, err)
 	}
 	c.Await("the node has dealt with the connection that ended", func() bool {
-		size, err := stays.Do("info clients", waittest.Patience)
+		size, err := stays.Do("info clients", waittest.Timeout)
 		if err != nil || !strings.HasPrefix(size, "$") {
 			t.Fatal(size, err)
 		}
@@ -116,7 +116,7 @@ func TestClientLeavesAStoppedNode(t *testing.T) {
 		}
 		return strings.Contains(string(text), "connected_clients:1\r\n")
 	})
-	if answer, err := stays.Do("incr n", waittest.Patience); err != nil || answer != ":1" {
+	if answer, err := stays.Do("incr n", waittest.Timeout); err != nil || answer != ":1" {
 		t.Errorf("%v, %v: want 1, or the command of a client that has left was carried out", answer, err)
 	}
 }

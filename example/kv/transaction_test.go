@@ -33,7 +33,7 @@ func TestTransactions(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		if answer, err := conn.Do("set balance 10", waittest.Patience); err != nil || answer != "+OK" {
+		if answer, err := conn.Do("set balance 10", waittest.Timeout); err != nil || answer != "+OK" {
 			t.Fatalf("set: %q, %v", answer, err)
 		}
 		if _, err := io.WriteString(conn, test.commands+"incr balance\r\nquit\r\n"); err != nil {

@@ -176,7 +176,7 @@ func TestLogOfAMemberThatIsCutOff(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return b.Header().Lags
+		return b.Header().Lagging
 	}
 	c.Await("the member is up to date", func() bool { in(t, c.Nodes[0], 1, "set name a"); return !lags() })
 	for _, n := range c.Nodes[1:] {

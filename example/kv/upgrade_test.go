@@ -55,7 +55,7 @@ func clusterWithoutDatabases(t *testing.T) (*proctest.Cluster, *proctest.Operato
 
 func setProgram(c *proctest.Cluster, n *proctest.Node, program string) {
 	if n.Program, n.Config = program, ""; program != *released {
-		n.Config = c.WithQuickReturn()
+		n.Config = c.WithFastRejoin()
 	}
 }
 
@@ -169,7 +169,7 @@ func TestUpgradeAndPart(t *testing.T) {
 	empty := func() {
 		c.LoseDirectory(third)
 		c.Start(third)
-		c.AwaitReturn(third, 2)
+		c.AwaitRejoin(third, 2)
 		c.Ready()
 	}
 	empty()

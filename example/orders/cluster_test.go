@@ -28,7 +28,7 @@ import (
 var kills = flag.Int("orders.kills", 2, "number of leader kills in TestLeaderKills, with 200 orders for each")
 
 func TestMain(m *testing.M) {
-	proctest.AsProgram(main)
+	proctest.RunMainIfChild(main)
 	proctest.Main(m)
 }
 
@@ -85,7 +85,7 @@ func newShop(t *testing.T, config string, onAttempt func() bool) *shop {
 	s.Ready()
 	var err error
 	addresses := []string{s.Nodes[0].Client, s.Nodes[1].Client, s.Nodes[2].Client}
-	if s.client, err = client.Open(client.Options{Addresses: addresses, Timeout: waittest.Patience}); err != nil {
+	if s.client, err = client.Open(client.Options{Addresses: addresses, Timeout: waittest.Timeout}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = s.client.Close() })

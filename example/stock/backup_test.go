@@ -36,7 +36,7 @@ func TestRestoreStateOnDisk(t *testing.T) {
 	after := b.stop()
 
 	c.Restore(o, file)
-	cl, err := client.Open(client.Options{Addresses: []string{c.Nodes[0].Client, c.Nodes[1].Client}, Timeout: waittest.Patience})
+	cl, err := client.Open(client.Options{Addresses: []string{c.Nodes[0].Client, c.Nodes[1].Client}, Timeout: waittest.Timeout})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -62,7 +62,7 @@ func TestLargeState(t *testing.T) {
 // changeAnything has 240 callers change random items of the whole state for some time, and returns how many were changed.
 func changeAnything(t *testing.T, n *proctest.Node, length time.Duration) (changed int64) {
 	t.Helper()
-	c, err := client.Open(client.Options{Addresses: []string{n.Client}, Timeout: waittest.Patience})
+	c, err := client.Open(client.Options{Addresses: []string{n.Client}, Timeout: waittest.Timeout})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	proctest.AsProgram(main)
+	proctest.RunMainIfChild(main)
 	proctest.Main(m)
 }

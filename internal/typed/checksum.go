@@ -4,16 +4,16 @@ import (
 	"bytes"
 
 	"github.com/connectraft/connect/internal/system/codec"
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/internal/value"
 )
 
 // respError is the first byte of a RESP error. The error code follows, terminated by a space.
 const respError = '-'
 
-// AnswerSum returns a checksum for comparing a response across replicas. It excludes error messages, which may change between
+// ResponseChecksum returns a checksum for comparing a response across replicas. It excludes error messages, which may change between
 // versions of the service.
-func AnswerSum(response []byte) uint64 {
+func ResponseChecksum(response []byte) uint64 {
 	switch {
 	case len(response) == 0:
 		return 0
@@ -27,7 +27,7 @@ func AnswerSum(response []byte) uint64 {
 		}
 	case response[0] == respError && bytes.HasSuffix(response, []byte("\r\n")):
 		response, _, _ = bytes.Cut(response, []byte(" "))
-	case block.IsAnswer(response):
+	case txn.IsResponse(response):
 		return transactionSum(response)
 	}
 	return value.BytesSum(response)
@@ -35,13 +35,13 @@ func AnswerSum(response []byte) uint64 {
 
 // transactionSum combines the checksums of a transaction's writes. Reads are excluded because they may depend on the clock.
 func transactionSum(response []byte) (sum uint64) {
-	responses, _, err := block.ParseAnswers(response)
+	responses, _, err := txn.ParseResponses(response)
 	if err != nil || len(responses) == 0 {
 		return value.BytesSum(response)
 	}
 	for _, a := range responses {
-		if a.Outcome == block.Written {
-			sum = value.Mix(sum, AnswerSum(a.Bytes))
+		if a.Outcome == txn.Written {
+			sum = value.Mix(sum, ResponseChecksum(a.Bytes))
 		}
 	}
 	return sum

@@ -97,8 +97,8 @@ func (d *Declaration) Encode(args reflect.Value) ([]byte, error) {
 // sizeHintMax bounds the capacity that is allocated for a command in advance.
 const sizeHintMax = 256
 
-// EncodeWords encodes a command from positional RESP arguments, which exclude the user field.
-func (d *Declaration) EncodeWords(texts [][]byte, user string) ([]byte, error) {
+// EncodeRESP encodes a command from positional RESP arguments, which exclude the user field.
+func (d *Declaration) EncodeRESP(texts [][]byte, user string) ([]byte, error) {
 	return d.encodeFrom(user, func(args reflect.Value) error { return d.clientArgs.ParseArgs(texts, args) })
 }
 
@@ -161,8 +161,8 @@ func (d *Declaration) Check(args []byte) (err error) {
 // ParseArgs decodes arguments into args, which must be addressable and zero.
 func (d *Declaration) ParseArgs(src []byte, args reflect.Value) error { return d.args.Parse(src, args) }
 
-// Words returns the minimum and maximum number of RESP arguments, excluding the command name.
-func (d *Declaration) Words() (minArgs, maxArgs int) {
+// Arity returns the minimum and maximum number of RESP arguments, excluding the command name.
+func (d *Declaration) Arity() (minArgs, maxArgs int) {
 	if d.Err != nil {
 		return 0, 0
 	}

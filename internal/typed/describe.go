@@ -23,8 +23,8 @@ func (d *Declaration) Describe(command []byte) string {
 	return d.Name + " " + string(value.AppendJSON(nil, d.args.Tree(v)))
 }
 
-// DescribeAnswer formats an encoded response for display.
-func (d *Declaration) DescribeAnswer(response []byte) string {
+// DescribeResponse formats an encoded response for display.
+func (d *Declaration) DescribeResponse(response []byte) string {
 	tree, failure, err := d.Tree(response)
 	switch {
 	case err != nil:

@@ -66,8 +66,8 @@ type Failure struct {
 	Code, Text string
 }
 
-// AppendAnswer encodes a response, which must be addressable, and an optional application error.
-func (d *Declaration) AppendAnswer(dst []byte, response reflect.Value, failure *Failure) ([]byte, error) {
+// AppendResponse encodes a response, which must be addressable, and an optional application error.
+func (d *Declaration) AppendResponse(dst []byte, response reflect.Value, failure *Failure) ([]byte, error) {
 	if failure == nil {
 		return d.response.Append(append(dst, responseValue), response)
 	}
@@ -83,8 +83,8 @@ func AppendFailure(dst []byte, failure *Failure) []byte {
 	return codec.AppendString(codec.AppendString(append(dst, responseError), failure.Code), failure.Text)
 }
 
-// ParseAnswer decodes src into response, which must be addressable and zero. Fields added by a newer service are ignored.
-func (d *Declaration) ParseAnswer(src []byte, response reflect.Value) (*Failure, error) {
+// ParseResponse decodes src into response, which must be addressable and zero. Fields added by a newer service are ignored.
+func (d *Declaration) ParseResponse(src []byte, response reflect.Value) (*Failure, error) {
 	r := codec.NewReader(src)
 	var failure *Failure
 	switch form := r.U8(); {
@@ -114,7 +114,7 @@ func (d *Declaration) Tree(src []byte) (_ any, _ *Failure, err error) {
 		}
 	}()
 	response := reflect.New(d.response.Go()).Elem()
-	failure, err := d.ParseAnswer(src, response)
+	failure, err := d.ParseResponse(src, response)
 	if err != nil || failure != nil && response.IsZero() {
 		return nil, failure.ForClient(), err
 	}

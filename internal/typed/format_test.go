@@ -18,7 +18,7 @@ func (c *color) UnmarshalText([]byte) error       { return nil }
 // TestAnswerThatCannotBeShown formats a color that only a newer program knows.
 func TestAnswerThatCannotBeShown(t *testing.T) {
 	d, green := typed.Declare("color", true, reflect.TypeFor[struct{}](), reflect.TypeFor[color]()), color(2)
-	answer, err := d.AppendAnswer(nil, reflect.ValueOf(&green).Elem(), nil)
+	answer, err := d.AppendResponse(nil, reflect.ValueOf(&green).Elem(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

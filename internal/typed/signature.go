@@ -7,9 +7,9 @@ type Signature struct {
 	IsRead   bool         `json:"read,omitempty"`
 	Args     value.Layout `json:"args"`
 	Response value.Layout `json:"response"`
-	// MinWords and MaxWords limit the number of arguments that Redis clients send.
-	MinWords int `json:"min_words"`
-	MaxWords int `json:"max_words"`
+	// MinArgs and MaxArgs limit the number of arguments that Redis clients send.
+	MinArgs int `json:"min_words"`
+	MaxArgs int `json:"max_words"`
 	// Key is the result of KeySignature.
 	Key         string `json:"key,omitempty"`
 	IsAllShards bool   `json:"all_shards,omitempty"`
@@ -18,7 +18,7 @@ type Signature struct {
 // Signature returns the signature of a valid command.
 func (d *Declaration) Signature() Signature {
 	s := Signature{IsRead: d.IsRead, Args: d.args.ClientLayout(), Response: d.response.ClientLayout()}
-	s.MinWords, s.MaxWords = d.Words()
+	s.MinArgs, s.MaxArgs = d.Arity()
 	s.Key, s.IsAllShards = d.KeySignature(), d.IsAllShards
 	return s
 }

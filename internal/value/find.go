@@ -17,7 +17,7 @@ func (c *Comparison) Find(encoded []byte) []*Difference {
 // dropped. A dropped field that is added back with a different initial value is reported, because replicas would diverge
 // depending on whether their snapshot contains it.
 func (c *Comparison) FindInState(r io.Reader, dropped, initial Initial) []*Difference {
-	f := finder{Comparison: c, d: &decoder{r: r, isState: true}, skipper: newSkipper(dropped), renewed: initial.Renewed(dropped),
+	f := finder{Comparison: c, d: &decoder{r: r, isState: true}, skipper: newSkipper(dropped), renewed: initial.ChangedSince(dropped),
 		missing: map[string]*Difference{}}
 	if c.stored[0].Form != formOwn {
 		return f.run(rootPosition)
@@ -41,7 +41,7 @@ type finder struct {
 
 	skipper *skipper
 	missing map[string]*Difference // keyed by the positions of skipped fields
-	renewed []string               // see Initial.Renewed
+	renewed []string               // see Initial.ChangedSince
 }
 
 var errLayoutMismatch = errors.New("value: data does not match the type layout")

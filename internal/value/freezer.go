@@ -32,8 +32,8 @@ const (
 // Freezer creates point-in-time views of one state machine's state. Its methods must be called on the state machine's goroutine.
 // Several views may be open at once.
 type Freezer struct {
-	// OnGiveUp, if set, is called once when the Freezer disables itself. It may run on any goroutine and must not block.
-	OnGiveUp func(field, reason, remedy string)
+	// OnDisable, if set, is called once when the Freezer disables itself. It may run on any goroutine and must not block.
+	OnDisable func(field, reason, remedy string)
 
 	state       *Type
 	isDisabled  atomic.Bool
@@ -79,8 +79,8 @@ func (f *Freezer) Unlock() {
 }
 
 func (f *Freezer) disable(field, reason, remedy string) {
-	if !f.isDisabled.Swap(true) && f.OnGiveUp != nil {
-		f.OnGiveUp(field, reason, remedy)
+	if !f.isDisabled.Swap(true) && f.OnDisable != nil {
+		f.OnDisable(field, reason, remedy)
 	}
 }
 

@@ -9,14 +9,14 @@ import (
 // Guarded is a frozen copy of a Sorted map whose elements contain references. Its methods require the Freezer's lock.
 type Guarded interface {
 	// Next resumes the iteration, calling f until it returns false, and reports whether f stopped it. kept is the result of
-	// Guard.Keep for the element, or nil. See Sorted.Each for key and elem.
-	Next(f func(key, elem reflect.Value, kept Kept) bool) bool
+	// Guard.Preserve for the element, or nil. See Sorted.Each for key and elem.
+	Next(f func(key, elem reflect.Value, kept Preserved) bool) bool
 	// Close frees the copy, and stops the map from preserving elements for it.
 	Close()
 }
 
-// Kept appends the encoding that an element had before a command accessed it.
-type Kept func(*encoder)
+// Preserved appends the encoding that an element had before a command accessed it.
+type Preserved func(*encoder)
 
 // Guard writes a Guarded map, and preserves the elements that commands access in the meantime. See freezer.go.
 type Guard struct {
@@ -30,9 +30,9 @@ type Guard struct {
 }
 
 const (
-	// The snapshot writer releases the lock after batchBytes, or after batchTime if a command or read is waiting.
-	batchBytes = 256 << 10
-	batchTime  = 500 * time.Microsecond
+	// The snapshot writer releases the lock after batchBytes, or after maxBatchDuration if a command or read is waiting.
+	batchBytes       = 256 << 10
+	maxBatchDuration = 500 * time.Microsecond
 	// keptOverhead estimates the memory overhead of one preserved element or reference.
 	keptOverhead = 96
 )
@@ -48,8 +48,8 @@ func (z *Frozen) newGuard(t *Type, at unsafe.Pointer, path string, depth int) *G
 // IsCommand reports whether a command is running while a Frozen is open. If so, the caller holds the Freezer's lock.
 func (g *Guard) IsCommand() bool { return g.freezer.isCommand }
 
-// Keep preserves an element, which must be addressable, by encoding it. An error fails the snapshot, never the command.
-func (g *Guard) Keep(elem reflect.Value) Kept {
+// Preserve saves an element, which must be addressable, by encoding it. An error fails the snapshot, never the command.
+func (g *Guard) Preserve(elem reflect.Value) Preserved {
 	e := g.encoder(make([]byte, 0, 32))
 	references := g.preimages.keep(&e, g.of.elem, address(elem))
 	encoded, err := e.out, e.err
@@ -86,7 +86,7 @@ func (g *Guard) write(e *encoder) {
 		e.fail(batch.err)
 		e.flush()
 		if g.freezer.isContended.Swap(false) {
-			time.Sleep(batchTime) // yield, or only a few commands would acquire the mutex between batches
+			time.Sleep(maxBatchDuration) // yield, or only a few commands would acquire the mutex between batches
 		}
 	}
 	g.of.checkCount(e, g.count, count)
@@ -97,7 +97,7 @@ func (g *Guard) encodeBatch(e *encoder) (count int, hasMore bool) {
 	defer g.freezer.mu.Unlock()
 	started := time.Now()
 	e.cowState = &cowState{preimages: g.preimages}
-	hasMore = g.entries.Next(func(key, elem reflect.Value, kept Kept) bool {
+	hasMore = g.entries.Next(func(key, elem reflect.Value, kept Preserved) bool {
 		start := len(e.out)
 		if g.of.key.encode(e, address(key)); kept != nil {
 			kept(e)
@@ -106,7 +106,7 @@ func (g *Guard) encodeBatch(e *encoder) (count int, hasMore bool) {
 		}
 		g.checkElement(len(e.out) - start)
 		count++
-		return e.err == nil && len(e.out) < batchBytes && (!g.freezer.isContended.Load() || time.Since(started) < batchTime)
+		return e.err == nil && len(e.out) < batchBytes && (!g.freezer.isContended.Load() || time.Since(started) < maxBatchDuration)
 	})
 	return count, hasMore
 }

@@ -45,9 +45,9 @@ func (t *Type) Initial(v reflect.Value) Initial {
 	return initial
 }
 
-// Renewed returns the positions whose initial value differs from before. Only leaf positions are compared, because a struct may
+// ChangedSince returns the positions whose initial value differs from before. Only leaf positions are compared, because a struct may
 // have gained a field.
-func (i Initial) Renewed(before Initial) (positions []string) {
+func (i Initial) ChangedSince(before Initial) (positions []string) {
 	for position, was := range before {
 		if now := i[position]; now != "" && now != was && i[fieldPosition(position, 0)] == "" {
 			positions = append(positions, position)

@@ -50,7 +50,7 @@ func TestRueidisLock(t *testing.T) {
 	var lockers [2]rueidislock.Locker
 	for i := range lockers {
 		locker, err := rueidislock.NewLocker(rueidislock.LockerOption{ClientOption: rueidisOn(cluster.Nodes[i]), NoLoopTracking: i == 1,
-			KeyValidity: time.Hour, TryNextAfter: waittest.Patience})
+			KeyValidity: time.Hour, TryNextAfter: waittest.Timeout})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -36,13 +36,13 @@ func start(t *testing.T) *proctest.Cluster {
 
 // patient gives go-redis time for a starved machine.
 func patient(o *redis.Options) *redis.Options {
-	o.DialTimeout, o.ReadTimeout, o.WriteTimeout = waittest.Patience, waittest.Patience, waittest.Patience
+	o.DialTimeout, o.ReadTimeout, o.WriteTimeout = waittest.Timeout, waittest.Timeout, waittest.Timeout
 	return o
 }
 
 // patientRueidis does the same for rueidis.
 func patientRueidis(o rueidis.ClientOption) rueidis.ClientOption {
-	o.Dialer.Timeout, o.ConnWriteTimeout = waittest.Patience, waittest.Patience
+	o.Dialer.Timeout, o.ConnWriteTimeout = waittest.Timeout, waittest.Timeout
 	return o
 }
 

@@ -131,7 +131,7 @@ func counter(t *testing.T, n *proctest.Node) (value int64) {
 			return false
 		}
 		defer c.Close()
-		answer, err := c.Do("INCRBY n 0", waittest.Patience)
+		answer, err := c.Do("INCRBY n 0", waittest.Timeout)
 		if err != nil {
 			return false
 		}

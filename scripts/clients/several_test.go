@@ -124,7 +124,7 @@ func valueOf(n *proctest.Node, key string) (value int64) {
 		return 0
 	}
 	defer c.Close()
-	answer, _ := c.Do("INCRBY "+key+" 0", waittest.Patience)
+	answer, _ := c.Do("INCRBY "+key+" 0", waittest.Timeout)
 	_, _ = fmt.Sscanf(answer, ":%d", &value)
 	return value
 }
@@ -152,7 +152,7 @@ func TestSeveralAddresses(t *testing.T) {
 		awaitAll := func(n *proctest.Node, when string) {
 			for i, m := range modes {
 				begun, before := time.Now(), int64(0)
-				proctest.Within(t, waittest.Patience, m.name+" goes on "+when, func() bool {
+				proctest.Within(t, waittest.Timeout, m.name+" goes on "+when, func() bool {
 					value := valueOf(n, fmt.Sprint("n", i))
 					if before == 0 {
 						before = value
@@ -195,7 +195,7 @@ func TestLostReply(t *testing.T) {
 			for task, want := range tasks {
 				key := fmt.Sprint("n", i, "-", want)
 				losesReply.Store(true)
-				ctx, cancel := context.WithTimeout(t.Context(), waittest.Patience)
+				ctx, cancel := context.WithTimeout(t.Context(), waittest.Timeout)
 				m.run(ctx, t, task, key, n.Client)
 				if got := valueOf(n, key); got != want || losesReply.Load() || ctx.Err() != nil {
 					t.Errorf("%s, %s: the counter is at %d, want %d; %v", m.name, task, got, want, ctx.Err())

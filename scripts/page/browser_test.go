@@ -149,7 +149,7 @@ func (b *tab) shows(selector, text string) {
 	b.t.Helper()
 	has := fmt.Sprintf("(document.querySelector(%q) || {innerText: ''}).innerText", selector)
 	_, err := chromedp.Run(b.ctx, chromedp.Poll[bool](fmt.Sprintf("%s.includes(%q)", has, text),
-		chromedp.WithPollingInterval(50*time.Millisecond), chromedp.WithPollingTimeout(waittest.Patience)))
+		chromedp.WithPollingInterval(50*time.Millisecond), chromedp.WithPollingTimeout(waittest.Timeout)))
 	if err != nil {
 		b.t.Fatalf("%s says %q, want %q: %v", selector, eval[string](b, has), text, err)
 	}

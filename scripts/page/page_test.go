@@ -74,7 +74,7 @@ func TestPageBehindTLSAndPasswords(t *testing.T) {
 }
 
 // fakeNode serves the page with what overview makes of some answers.
-func fakeNode(t *testing.T, answers []overview.Answer) string {
+func fakeNode(t *testing.T, answers []overview.Response) string {
 	t.Helper()
 	mux := http.NewServeMux()
 	mux.Handle("GET /{$}", page.Handler())
@@ -93,7 +93,7 @@ func fakeNode(t *testing.T, answers []overview.Answer) string {
 // A member that only others name is not asked, so it is not known for how long it has been silent.
 func TestMemberThatWasNotAsked(t *testing.T) {
 	m := admin.Membership{Group: 1, Version: 1, Voters: []admin.Member{{ID: 1, Admin: "127.0.0.1:1"}, {ID: 2, Admin: "127.0.0.1:2"}}}
-	b := browse(t, fakeNode(t, []overview.Answer{
+	b := browse(t, fakeNode(t, []overview.Response{
 		{Member: m.Voters[0], Status: &admin.Status{Self: m.Voters[0], State: admin.StateServing, Groups: []admin.Group{
 			{Group: 1, Role: "leader", Leader: 1, Term: 2, Membership: m}}}},
 		{Member: m.Voters[1], Err: errors.New("not yet in this node's membership")},
@@ -107,19 +107,19 @@ func TestMemberThatWasNotAsked(t *testing.T) {
 // The line of the subscribers sums the members. It is left out while none of them reports any, as with an old release.
 func TestLineOfSubscribers(t *testing.T) {
 	m := admin.Membership{Group: 1, Version: 1, Voters: []admin.Member{{ID: 1, Admin: "127.0.0.1:1"}, {ID: 2, Admin: "127.0.0.1:2"}}}
-	cluster := func(subscribers [2]*admin.Subscribers, rates []float64) string {
-		var answers []overview.Answer
+	cluster := func(subscribers [2]*admin.Watchers, rates []float64) string {
+		var answers []overview.Response
 		for i, role := range []string{"leader", "follower"} {
 			none := []float64{0}
-			answers = append(answers, overview.Answer{Member: m.Voters[i], Status: &admin.Status{
-				Self: m.Voters[i], State: admin.StateServing, Subscribers: subscribers[i],
+			answers = append(answers, overview.Response{Member: m.Voters[i], Status: &admin.Status{
+				Self: m.Voters[i], State: admin.StateServing, Watchers: subscribers[i],
 				Groups: []admin.Group{{Group: 1, Role: role, Leader: 1, Term: 2, Membership: m}},
-				Recent: &admin.Recent{Figures: admin.Figures{PeriodSeconds: 5, Writes: none, Reads: none, WriteP99: none, ReadP99: none,
-					Answers: rates}}}})
+				Recent: &admin.Recent{TimeSeries: admin.TimeSeries{PeriodSeconds: 5, Writes: none, Reads: none, WriteP99: none, ReadP99: none,
+					Updates: rates}}}})
 		}
 		return fakeNode(t, answers)
 	}
-	b := browse(t, cluster([2]*admin.Subscribers{
+	b := browse(t, cluster([2]*admin.Watchers{
 		{Count: 1000, Limit: 10_000, Reads: 200, Bytes: 1 << 20, LimitBytes: 1 << 30},
 		{Count: 9500, Limit: 10_000, Reads: 1000, Bytes: 3 << 20, LimitBytes: 1 << 30, Refused: 12},
 	}, []float64{475}), 360)
@@ -127,10 +127,10 @@ func TestLineOfSubscribers(t *testing.T) {
 		"12 rejected by a limit since the members started. Member 2 uses 95 % of limits.subscribers.")
 	b.fits()
 
-	b.do(chromedp.Navigate(cluster([2]*admin.Subscribers{{Count: 1, Limit: 10, Reads: 1, Bytes: 800, LimitBytes: 1 << 30}}, nil)))
+	b.do(chromedp.Navigate(cluster([2]*admin.Watchers{{Count: 1, Limit: 10, Reads: 1, Bytes: 800, LimitBytes: 1 << 30}}, nil)))
 	b.shows("#subscribers", "Watches: 1 watcher on 1 read, 800 B of memory.")
 
-	b.do(chromedp.Navigate(cluster([2]*admin.Subscribers{{Limit: 10, LimitBytes: 1 << 30}}, nil)))
+	b.do(chromedp.Navigate(cluster([2]*admin.Watchers{{Limit: 10, LimitBytes: 1 << 30}}, nil)))
 	b.shows("#members", "follower")
 	if line := eval[string](b, `document.getElementById("subscribers").innerText`); line != "" {
 		t.Errorf("without subscribers the page says %q", line)
@@ -147,7 +147,7 @@ func TestTextsStayText(t *testing.T) {
 	for id := range uint64(3) {
 		m.Voters = append(m.Voters, admin.Member{ID: id + 1, Admin: markup, Peer: markup, Client: markup})
 	}
-	var answers []overview.Answer
+	var answers []overview.Response
 	for i, v := range m.Voters {
 		role := "follower"
 		if i == 0 {
@@ -155,18 +155,18 @@ func TestTextsStayText(t *testing.T) {
 		}
 		none := []float64{0}
 		s := &admin.Status{Cluster: markup, Version: markup, Self: v, State: admin.StateServing, Recent: &admin.Recent{
-			Figures: admin.Figures{PeriodSeconds: 5, Writes: none, Reads: none, WriteP99: none, ReadP99: none},
-			Changes: []admin.ActiveChange{{Group: 1, Progress: admin.Progress{Step: markup}}},
-			Events:  []admin.RecentEvent{{Event: admin.Event{Node: v.ID, Time: time.Now(), Kind: markup, Detail: markup}}},
+			TimeSeries: admin.TimeSeries{PeriodSeconds: 5, Writes: none, Reads: none, WriteP99: none, ReadP99: none},
+			Changes:    []admin.ActiveChange{{Group: 1, Progress: admin.Progress{Step: markup}}},
+			Events:     []admin.RecentEvent{{Event: admin.Event{Node: v.ID, Time: time.Now(), Kind: markup, Detail: markup}}},
 		}}
 		for id := range uint64(1000) {
 			s.Recent.Groups = append(s.Recent.Groups, admin.GroupBrief{Group: id + 1, Role: role, Leader: 1, Term: 2,
 				Commit: 9, Applied: 9})
 		}
-		s.Recent.Groups[7].Trouble = markup
+		s.Recent.Groups[7].Problem = markup
 		s.Groups = []admin.Group{{Group: 1, Role: role, Leader: 1, Term: 2, Commit: 9, Applied: 9, Membership: m,
 			NotReady: markup}}
-		answers = append(answers, overview.Answer{Member: v, Status: s})
+		answers = append(answers, overview.Response{Member: v, Status: s})
 	}
 	answers[1].Status.Stop = &admin.Stop{Group: 8, Reason: markup}
 	answers[2].Status, answers[2].Err = nil, errors.New(markup)

@@ -24,11 +24,11 @@ func TestPlacementOfShards(t *testing.T) {
 		}
 	}
 	common.Shards[0].Learners = []uint64{4}
-	answers := []overview.Answer{{Member: m.Voters[5], Err: errors.New("connection refused")}}
+	answers := []overview.Response{{Member: m.Voters[5], Err: errors.New("connection refused")}}
 	for _, member := range m.Voters[:5] {
 		view := common
 		view.Stored = stored[member.ID]
-		answers = append(answers, overview.Answer{Member: member, Status: &admin.Status{Self: member, State: admin.StateServing,
+		answers = append(answers, overview.Response{Member: member, Status: &admin.Status{Self: member, State: admin.StateServing,
 			Sharding: &view, Groups: []admin.Group{{Group: 1, Role: "follower", Leader: 1, Term: 2, Membership: m}}}})
 	}
 	answers[1].Group(1).Role = "leader"

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/connectraft/connect/internal/test/disktest"
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
 	"github.com/connectraft/connect/statemachine/smtest"
@@ -260,7 +260,7 @@ func TestRemovedBucketIsThereAgain(t *testing.T) {
 	}
 	next, err := add.With(item{"0", strings.Repeat("a", 200)})
 	must(t, err)
-	transaction := block.Block{Parts: []block.Part{{Command: request.Command}, {Command: next.Command}}}
+	transaction := txn.Txn{Parts: []txn.Part{{Command: request.Command}, {Command: next.Command}}}
 	_, err = m.Apply(statemachine.Meta{Index: 3}, transaction.Append(nil))
 	must(t, err)
 	if after := snapshotOf(t, m); !bytes.Equal(before, after) {

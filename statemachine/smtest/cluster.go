@@ -71,7 +71,7 @@ func NewCluster(t testing.TB, service server.Service, nodes int) *Cluster {
 		addresses = append(addresses, m.Client)
 	}
 	var err error
-	if c.client, err = client.Open(client.Options{Addresses: addresses, Timeout: waittest.Patience}); err != nil {
+	if c.client, err = client.Open(client.Options{Addresses: addresses, Timeout: waittest.Timeout}); err != nil {
 		t.Fatal(err)
 	}
 	return c

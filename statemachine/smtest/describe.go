@@ -75,7 +75,7 @@ func describe(r statemachine.Request) string {
 
 func describeAnswer(r statemachine.Request, answer []byte) string {
 	if d := private.Of(r).Declaration(); d != nil {
-		return fmt.Sprintf("%.300s", d.DescribeAnswer(answer))
+		return fmt.Sprintf("%.300s", d.DescribeResponse(answer))
 	}
 	return fmt.Sprintf("%.100q", answer)
 }

@@ -103,7 +103,7 @@ func (s *subject) run(test func(*check) error) {
 }
 
 // patience is the longest time limit.
-var patience = waittest.Patience
+var patience = waittest.Timeout
 
 // timeLimit returns how long to wait for something that may never end. It leaves most of the test's time to the rest.
 // The test must not be on a virtual clock.

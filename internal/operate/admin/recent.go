@@ -5,16 +5,16 @@ import "time"
 // Recent holds a node's metrics and events for the last few minutes. It is included only in the response to GET
 // /v1/status?recent=true, and older releases omit it.
 type Recent struct {
-	Figures Figures        `json:"figures"`
-	Stages  []Stage        `json:"stages,omitempty"` // write latency over the last minute, in pipeline order
-	Events  []RecentEvent  `json:"events,omitempty"` // oldest first
-	Changes []ActiveChange `json:"changes,omitempty"`
-	Groups  []GroupBrief   `json:"groups,omitempty"` // every group running on the node
+	TimeSeries TimeSeries     `json:"figures"`
+	Stages     []Stage        `json:"stages,omitempty"` // write latency over the last minute, in pipeline order
+	Events     []RecentEvent  `json:"events,omitempty"` // oldest first
+	Changes    []ActiveChange `json:"changes,omitempty"`
+	Groups     []GroupBrief   `json:"groups,omitempty"` // every group running on the node
 }
 
-// Figures holds time series with one sample per period, oldest first; -1 marks a missing sample. Rates count the commands that
+// TimeSeries holds metrics with one sample per period, oldest first; -1 marks a missing sample. Rates count the commands that
 // clients sent to this node. Latencies are in seconds, from the start of a command on this node to its outcome.
-type Figures struct {
+type TimeSeries struct {
 	PeriodSeconds float64   `json:"period_seconds"`
 	Writes        []float64 `json:"writes"` // per second
 	Reads         []float64 `json:"reads"`  // per second
@@ -24,8 +24,8 @@ type Figures struct {
 	ReadP50       []float64 `json:"read_p50"`
 	ReadP99       []float64 `json:"read_p99"`
 	Sync          []float64 `json:"sync"` // mean WAL fsync latency
-	// Answers is the number of updates sent to watchers per second. It is nil for releases without watches.
-	Answers []float64 `json:"answers,omitempty"`
+	// Updates is the number of updates sent to watchers per second. It is nil for releases without watches.
+	Updates []float64 `json:"answers,omitempty"`
 }
 
 // Stage holds the latency percentiles of one stage of the write path.
@@ -44,7 +44,7 @@ type RecentEvent struct {
 // ActiveChange is a membership change in progress on a node.
 type ActiveChange struct {
 	Group    uint64    `json:"group"`
-	Begun    time.Time `json:"begun"`
+	Started  time.Time `json:"begun"`
 	Progress Progress  `json:"progress"`
 }
 
@@ -56,6 +56,6 @@ type GroupBrief struct {
 	Term      uint64             `json:"term,omitempty"`
 	Commit    uint64             `json:"commit,omitempty"`
 	Applied   uint64             `json:"applied,omitempty"`
-	Trouble   string             `json:"trouble,omitempty"`   // why the replica is not ready, or another problem
+	Problem   string             `json:"trouble,omitempty"`   // why the replica is not ready, or another problem
 	Transfers []SnapshotTransfer `json:"transfers,omitempty"` // as in Group
 }

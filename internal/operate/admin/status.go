@@ -73,8 +73,8 @@ type Status struct {
 	Differing []uint64 `json:"differing,omitempty"`
 	// Memory is zero from a node of a release that does not measure it.
 	Memory Memory `json:"memory,omitzero"`
-	// Subscribers is nil from a node of a release that cannot follow reads.
-	Subscribers *Subscribers `json:"subscribers,omitempty"`
+	// Watchers is nil from a node of a release without watches.
+	Watchers *Watchers `json:"subscribers,omitempty"`
 	// Configured are the members in the cluster file of this node: the nodes to ask while this node is not a member
 	// itself.
 	Configured []Member `json:"configured,omitempty"`
@@ -235,8 +235,8 @@ type Memory struct {
 	EffectsPaused   bool `json:"effects_paused,omitempty"`
 }
 
-// Subscribers are the figures of the followed reads on one node, over all its groups.
-type Subscribers struct {
+// Watchers holds the watch statistics of one node, over all its groups.
+type Watchers struct {
 	Count      int   `json:"count"`
 	Limit      int   `json:"limit"`       // limits.subscribers
 	Reads      int   `json:"reads"`       // distinct reads that are followed
@@ -245,7 +245,7 @@ type Subscribers struct {
 
 	// Since the node has started:
 	Runs    uint64 `json:"runs"`    // of followed reads
-	Answers uint64 `json:"answers"` // sent to subscribers
+	Updates uint64 `json:"answers"` // sent to watchers
 	Refused uint64 `json:"refused"` // subscribers that a limit has refused or ended
 }
 

@@ -29,13 +29,13 @@ func write(t *testing.T, content []byte) []byte {
 		t.Fatal(err)
 	}
 	_, written := w.Write(nil)
-	err = errors.Join(written, w.Alive(), w.Begin(state))
+	err = errors.Join(written, w.KeepAlive(), w.Begin(state))
 	for rest := content; len(rest) > 0 && err == nil; { // in pieces of any size
 		n := min(len(rest), 100_001)
 		_, err = w.Write(rest[:n])
 		rest = rest[n:]
 	}
-	err = errors.Join(err, w.Alive(), w.Begin(log), w.Entry(3, []byte("one")), w.Entry(4, nil),
+	err = errors.Join(err, w.KeepAlive(), w.Begin(log), w.Entry(3, []byte("one")), w.Entry(4, nil),
 		w.Entry(4, []byte("three")), w.Close())
 	if err != nil {
 		t.Fatal(err)
@@ -151,14 +151,14 @@ func TestFailureIsTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = backup.Verify(&file, nil)
-	if !errors.Is(err, backup.ErrGivenUp) || !strings.Contains(err.Error(), "the disk is full") {
+	if !errors.Is(err, backup.ErrAborted) || !strings.Contains(err.Error(), "the disk is full") {
 		t.Errorf("the sender gave up: %v", err)
 	}
 }
 
 func TestForeignFiles(t *testing.T) {
 	for _, file := range []string{"", "x", "[cluster]\nid = \"shop\"\n", "CNCTBKUP\x00\x00\x00\x02"} {
-		if _, err := backup.Verify(strings.NewReader(file), nil); !errors.Is(err, backup.ErrForeign) {
+		if _, err := backup.Verify(strings.NewReader(file), nil); !errors.Is(err, backup.ErrUnknownFormat) {
 			t.Errorf("%q: %v", file, err)
 		}
 	}

@@ -49,7 +49,7 @@ func Chain(path string) ([]string, error) {
 	}
 	var chain []string
 	for _, f := range files {
-		if f.IsWhole {
+		if f.IsFull {
 			chain = nil
 		}
 		chain = append(chain, f.Path)
@@ -59,9 +59,9 @@ func Chain(path string) ([]string, error) {
 
 // File is a numbered file in a continuous backup directory.
 type File struct {
-	Path    string
-	Number  uint64
-	IsWhole bool
+	Path   string
+	Number uint64
+	IsFull bool
 }
 
 // timestampMin is the lowest number that may be a timestamp in a file name, as in 1798345847.log or 2026122704.log.
@@ -70,11 +70,11 @@ const timestampMin = 1_000_000_000
 // isForeign reports whether a file is another program's log, named after a timestamp. A file with a lower number counts as a
 // backup whatever its content, so that corruption is reported.
 func (f File) isForeign() bool {
-	if f.IsWhole || f.Number < timestampMin {
+	if f.IsFull || f.Number < timestampMin {
 		return false
 	}
 	_, err := ReadHeader(f.Path)
-	return errors.Is(err, ErrForeign)
+	return errors.Is(err, ErrUnknownFormat)
 }
 
 // List returns the oldest full backup in dir and all later files, in order.
@@ -83,10 +83,10 @@ func List(dir string) ([]File, error) {
 	if err != nil {
 		return nil, err
 	}
-	first := slices.IndexFunc(files, func(f File) bool { return f.IsWhole })
+	first := slices.IndexFunc(files, func(f File) bool { return f.IsFull })
 	if first < 0 {
 		return nil, fmt.Errorf("%w: %s contains no full backup written by connect backup --follow; "+
-			"for a single backup, specify the file", ErrForeign, dir)
+			"for a single backup, specify the file", ErrUnknownFormat, dir)
 	}
 	return files[first:], nil
 }

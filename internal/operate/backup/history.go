@@ -6,9 +6,9 @@ import (
 	"fmt"
 )
 
-// ErrBegunAnew is returned by [History.Add] if the cluster lost its data directories and was bootstrapped again with the same
+// ErrHistoryReset is returned by [History.Add] if the cluster lost its data directories and was bootstrapped again with the same
 // name and generation.
-var ErrBegunAnew = errors.New("the cluster lost its data and was bootstrapped again")
+var ErrHistoryReset = errors.New("the cluster lost its data and was bootstrapped again")
 
 // History checks that successive backups come from the same Raft history. The zero value is ready to use.
 type History struct {
@@ -26,7 +26,7 @@ func (h *History) Add(next *Header) error {
 			h.cluster, h.generation, next.Cluster, next.Generation)
 	}
 	if h.isKnown && h.isReset(next) {
-		return fmt.Errorf("%w: every member's data directory has changed since the previous backup", ErrBegunAnew)
+		return fmt.Errorf("%w: every member's data directory has changed since the previous backup", ErrHistoryReset)
 	}
 	if !h.isKnown {
 		*h = History{isKnown: true, cluster: next.Cluster, generation: next.Generation, incarnations: make(map[uint64]uint64)}

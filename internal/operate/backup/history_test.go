@@ -40,7 +40,7 @@ func TestHistory(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := h.Add(test.next)
-		if err == nil != test.belongs || errors.Is(err, backup.ErrBegunAnew) != test.isReset {
+		if err == nil != test.belongs || errors.Is(err, backup.ErrHistoryReset) != test.isReset {
 			t.Errorf("%s: %v", test.name, err)
 		}
 		if err := h.Add(first); err != nil {
@@ -53,7 +53,7 @@ func TestHistory(t *testing.T) {
 // written more than the old one since.
 func TestHistoryWithNewDisks(t *testing.T) {
 	t.Parallel()
-	for changed, want := range map[uint64]error{120: nil, 3: backup.ErrBegunAnew} {
+	for changed, want := range map[uint64]error{120: nil, 3: backup.ErrHistoryReset} {
 		var h backup.History
 		err := errors.Join(h.Add(&backup.Header{Incarnations: map[uint64]uint64{1: 10, 2: 20}, Applied: 80, MembersChanged: 3}),
 			h.Add(&backup.Header{Incarnations: map[uint64]uint64{1: 11, 2: 21}, Applied: 200, MembersChanged: changed}))

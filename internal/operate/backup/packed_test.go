@@ -18,7 +18,7 @@ func TestPackedFilesAreNamed(t *testing.T) {
 	}
 	for want, file := range map[string]*bytes.Buffer{"created by gzip": &zipped, "created by tar": &archive,
 		"does not start with": bytes.NewBufferString("notes")} {
-		if _, err := backup.Verify(file, nil); !errors.Is(err, backup.ErrForeign) || !strings.Contains(err.Error(), want) {
+		if _, err := backup.Verify(file, nil); !errors.Is(err, backup.ErrUnknownFormat) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 // Reader reads a backup, and verifies each frame before returning its data. The backup is known to be complete only after Next
 // has returned io.EOF. A Reader is not safe for concurrent use.
 type Reader struct {
-	// OnAlive, if set, is called for each keep-alive frame. An error stops the reader.
-	OnAlive func() error
+	// OnKeepAlive, if set, is called for each keep-alive frame. An error stops the reader.
+	OnKeepAlive func() error
 
 	r      io.Reader
 	header Header
@@ -29,7 +29,7 @@ type Reader struct {
 	err   error  // sticky error; io.EOF at the end of a complete backup
 }
 
-// NewReader reads the header of a backup. It fails with [ErrForeign], a [*DamageError] or an error from r.
+// NewReader reads the header of a backup. It fails with [ErrUnknownFormat], a [*CorruptionError] or an error from r.
 func NewReader(r io.Reader) (*Reader, error) {
 	b := &Reader{r: r, hash: sha256.New()}
 	head := make([]byte, len(magic)+4)
@@ -44,7 +44,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, b.corrupted("a version", "end of file")
 	}
 	if v := binary.BigEndian.Uint32(head[len(magic):]); v != version {
-		return nil, fmt.Errorf("%w: the file has version %d, but this binary supports version %d", ErrForeign, v, version)
+		return nil, fmt.Errorf("%w: the file has version %d, but this binary supports version %d", ErrUnknownFormat, v, version)
 	}
 	b.crc = checksum(0, head)
 	b.accept(head)
@@ -61,7 +61,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 func (b *Reader) Header() Header { return b.header }
 
 // Next skips the rest of the current group and returns the next one. It returns io.EOF at the end of a complete backup, and fails
-// with [ErrGivenUp], a [*DamageError] or an error from the underlying reader.
+// with [ErrAborted], a [*CorruptionError] or an error from the underlying reader.
 func (b *Reader) Next() (*Group, error) {
 	for b.err == nil && b.kind != kindGroup {
 		b.err = b.next()
@@ -174,7 +174,7 @@ func (b *Reader) next() error {
 	case kindData:
 		b.data = b.frame[frameHeadBytes:]
 	case kindFailure:
-		return fmt.Errorf("%w: %s", ErrGivenUp, b.frame[frameHeadBytes:])
+		return fmt.Errorf("%w: %s", ErrAborted, b.frame[frameHeadBytes:])
 	case kindEnd:
 		if err := b.checkEnd(); err != nil {
 			return err
@@ -183,8 +183,8 @@ func (b *Reader) next() error {
 		return io.EOF
 	}
 	b.accept(frame)
-	if kind == kindKeepAlive && b.OnAlive != nil {
-		return b.OnAlive()
+	if kind == kindKeepAlive && b.OnKeepAlive != nil {
+		return b.OnKeepAlive()
 	}
 	return nil
 }
@@ -226,5 +226,5 @@ func (b *Reader) parse(into any) error {
 }
 
 func (b *Reader) corrupted(expected, found string) error {
-	return &DamageError{Offset: b.offset, Expected: expected, Found: found}
+	return &CorruptionError{Offset: b.offset, Expected: expected, Found: found}
 }

@@ -32,8 +32,8 @@ func formatError(head []byte, rest io.Reader) error {
 	prefix := string(head) + string(more)
 	for _, p := range archiveFormats {
 		if strings.HasPrefix(prefix[min(p.offset, len(prefix)):], p.signature) {
-			return fmt.Errorf("%w: the file was created by %s; extract or decrypt it first", ErrForeign, p.tool)
+			return fmt.Errorf("%w: the file was created by %s; extract or decrypt it first", ErrUnknownFormat, p.tool)
 		}
 	}
-	return fmt.Errorf("%w: the file does not start with %q; if it is compressed or encrypted, extract or decrypt it first", ErrForeign, magic)
+	return fmt.Errorf("%w: the file does not start with %q; if it is compressed or encrypted, extract or decrypt it first", ErrUnknownFormat, magic)
 }

@@ -45,11 +45,11 @@ type Header struct {
 	Applied uint64 `json:"applied,omitempty"`
 	// MembersChanged is the index of the last membership change in group 1. It is 0 until a replica has been removed.
 	MembersChanged uint64 `json:"members_changed,omitempty"`
-	// Lags is set if the source could not catch up with the leaders in time. The entries that it sends are committed, but
+	// Lagging is set if the source could not catch up with the leaders in time. The entries that it sends are committed, but
 	// writes that were acknowledged before Taken may be missing.
-	Lags bool `json:"lags,omitempty"`
-	// Only is set if the caller requested a subset of the groups, so an omitted group may still have new entries.
-	Only bool `json:"only,omitempty"`
+	Lagging bool `json:"lags,omitempty"`
+	// Partial is set if the caller requested a subset of the groups, so an omitted group may still have new entries.
+	Partial bool `json:"only,omitempty"`
 	// Follows is set only in the [CheckedName] file. It is the directory's highest file number when that file was written.
 	Follows uint64 `json:"follows,omitempty"`
 	// Shards is the number of shards, or 0 if the cluster is not sharded.
@@ -151,8 +151,8 @@ func (b *Writer) Entry(term uint64, data []byte) error {
 	return err
 }
 
-// Alive writes a keep-alive frame.
-func (b *Writer) Alive() error {
+// KeepAlive writes a keep-alive frame.
+func (b *Writer) KeepAlive() error {
 	if err := b.flush(); err != nil {
 		return err
 	}

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// ErrNoRoom indicates that the system under test rejected a request because it is overloaded.
-var ErrNoRoom = &Failure{Kind: "refused", Err: errors.New("the system is overloaded")}
+// ErrOverloaded indicates that the system under test rejected a request because it is overloaded.
+var ErrOverloaded = &Failure{Kind: "refused", Err: errors.New("the system is overloaded")}
 
 // Offer is like [Run], but for rates above the system's capacity. Conn.Send must submit a request directly to the system, and
-// Conn.Receive must return [ErrNoRoom] for a rejected request. Rejections do not count as failures and cause no backoff.
+// Conn.Receive must return [ErrOverloaded] for a rejected request. Rejections do not count as failures and cause no backoff.
 //
 // Requests are sent in batches of Plan.Depth when the last one of the batch is due. Latency is measured from Send, because the
 // system cannot delay a request before that. If the generator is too slow, Result.Missed reports it.
@@ -68,7 +68,7 @@ func (o *overloadRun) drive(requests, sending context.Context, conn Conn) error 
 func (o *overloadRun) receive(requests context.Context, conn Conn, batch []sentRequest) error {
 	for i, request := range batch {
 		err := conn.Receive(requests)
-		if err == ErrNoRoom { //nolint:errorlint // hot path
+		if err == ErrOverloaded { //nolint:errorlint // hot path
 			o.rejections.add(request.end - request.start)
 		} else if failure, ok := err.(*Failure); ok { //nolint:errorlint // hot path
 			o.failures.add(failure.Kind, failure.Err)

@@ -46,7 +46,7 @@ func (c *smallConn) Receive(context.Context) error {
 	end := c.ends[0]
 	c.ends = c.ends[1:]
 	if end.IsZero() {
-		return load.ErrNoRoom
+		return load.ErrOverloaded
 	}
 	time.Sleep(time.Until(end))
 	return c.system.broken
@@ -62,8 +62,8 @@ func TestOffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &small{latency: 10 * time.Millisecond, room: 100}
 		r := load.Offer(t.Context(), plan, s.dial, func(load.Second) {})
-		if !near(r.PerSecond, 10_000) || !near(r.RefusedPerSecond, 20_000) || !near(r.Writes.P99, 10) ||
-			r.Refusals.Longest > 1 || r.Missed > 100 || len(r.Failures) > 0 {
+		if !near(r.PerSecond, 10_000) || !near(r.RejectedPerSecond, 20_000) || !near(r.Writes.P99, 10) ||
+			r.Rejections.Longest > 1 || r.Missed > 100 || len(r.Failures) > 0 {
 			t.Errorf("%+v", r)
 		}
 	})

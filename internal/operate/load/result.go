@@ -12,9 +12,9 @@ type Result struct {
 	// Failed holds the latencies of failed requests in [Run]. The other latencies exclude them, and are misleadingly low if the
 	// slowest requests failed.
 	Failed Latencies `json:"failed,omitzero"`
-	// RefusedPerSecond and Refusals are the rate and latency of overload rejections in [Offer].
-	RefusedPerSecond float64   `json:"refused_per_second,omitzero"`
-	Refusals         Latencies `json:"refusals,omitzero"`
+	// RejectedPerSecond and Rejections are the rate and latency of overload rejections in [Offer].
+	RejectedPerSecond float64   `json:"refused_per_second,omitzero"`
+	Rejections        Latencies `json:"refusals,omitzero"`
 	// Failures covers the entire run, including the warm-up.
 	Failures []FailureCount `json:"failures"`
 	// Missed counts open-loop requests that were due but never sent, because all clients were blocked or too slow.
@@ -55,11 +55,11 @@ func (m *measurement) result(r *run) *Result {
 	}
 	reads, writes := r.reads.distribution().since(m.reads), r.writes.distribution().since(m.writes)
 	return &Result{Seconds: m.elapsed.Seconds(), Missed: m.missed, Failures: r.failures.list(),
-		PerSecond:        float64(m.succeeded) / m.elapsed.Seconds(),
-		Reads:            latencies(reads),
-		Writes:           latencies(writes),
-		All:              latencies(reads.plus(writes)),
-		Failed:           latencies(r.failed.distribution().since(m.failed)),
-		RefusedPerSecond: float64(m.rejected) / m.elapsed.Seconds(),
-		Refusals:         latencies(r.rejections.distribution().since(m.rejections))}
+		PerSecond:         float64(m.succeeded) / m.elapsed.Seconds(),
+		Reads:             latencies(reads),
+		Writes:            latencies(writes),
+		All:               latencies(reads.plus(writes)),
+		Failed:            latencies(r.failed.distribution().since(m.failed)),
+		RejectedPerSecond: float64(m.rejected) / m.elapsed.Seconds(),
+		Rejections:        latencies(r.rejections.distribution().since(m.rejections))}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// NoAnswer is the situation in which no member responds.
-const NoAnswer Situation = "no-answer"
+// NoResponse is the situation in which no member responds.
+const NoResponse Situation = "no-answer"
 
 // Situations that concern a single member.
 const (
@@ -21,13 +21,13 @@ const (
 	NeedsNewID   Situation = "needs-new-id"
 	Removed      Situation = "removed"
 	DiskFull     Situation = "disk-full"
-	CutOff       Situation = "cut-off"
+	Partitioned  Situation = "cut-off"
 	NotReady     Situation = "not-ready"
 )
 
 // Next returns the advice for a group, most urgent first, or nil if there is nothing to do. Suggested commands include a
 // reachable member's address, so they work from any machine.
-func Next(responses []Answer, rows []Row, group uint64) []Advice {
+func Next(responses []Response, rows []Row, group uint64) []Advice {
 	if a := conflictAdvice(rows); a != nil {
 		return a
 	}
@@ -48,7 +48,7 @@ func Next(responses []Answer, rows []Row, group uint64) []Advice {
 		return a
 	}
 	if m == nil && len(rows) > 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.ID == 0 || !r.isUnresponsive() }) {
-		return []Advice{{Situation: NoAnswer, Text: "No member is reachable: " + restoreQuorumText +
+		return []Advice{{Situation: NoResponse, Text: "No member is reachable: " + restoreQuorumText +
 			". If a node exited on its own, check its log output for the reason."}}
 	}
 	if m != nil && !serves && !slices.ContainsFunc(rows, isFull) {
@@ -113,7 +113,7 @@ func adminFlag(rows []Row) string {
 		func(r Row) bool { return r.timedOut && r.Admin != "" },
 	} {
 		if i := slices.IndexFunc(rows, matches); i >= 0 {
-			return " --admin " + Word(rows[i].Admin)
+			return " --admin " + ShellQuote(rows[i].Admin)
 		}
 	}
 	return ""
@@ -130,7 +130,7 @@ func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 	switch {
 	case r.Healthy, r.onlyDiverged, r.onlySlow, r.ID == 0:
 		return nil
-	case r.cause == causeNotAsked:
+	case r.cause == causeNotQueried:
 		return &Advice{Situation: NotReady, Text: fmt.Sprintf("Member %d is not yet in this node's membership. To query all members and "+
 			"wait until they are ready:", r.ID), Command: waitCommand + adminArg, waitOnly: true}
 	case r.cause == causeDenied:
@@ -162,7 +162,7 @@ func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 		r.Role == admin.StateRemoved && r.isEmpty && !r.member: // about to reset its WAL
 		return &Advice{Situation: NotAdded, Text: fmt.Sprintf("Node %d is waiting to be added. If it should replace a member, "+
 			"see \"Replace a machine\" in docs/members.md instead.", r.ID),
-			Command: "connect member add " + Word(r.Admin) + adminArg}
+			Command: "connect member add " + ShellQuote(r.Admin) + adminArg}
 	case r.NewDisk != "" && !r.full && r.Role != "failed":
 		return r.newDiskAdvice(adminArg)
 	case r.Role == admin.StateRefused:
@@ -182,7 +182,7 @@ func (r *Row) advice(adminArg string, mayReplace bool, current string) *Advice {
 		return a
 	}
 	if r.isPartitioned {
-		return &Advice{Situation: CutOff, Text: fmt.Sprintf("Member %d is running but receives no messages from the leader. "+
+		return &Advice{Situation: Partitioned, Text: fmt.Sprintf("Member %d is running but receives no messages from the leader. "+
 			"If this persists, check the network between their peer addresses in both directions, and check their log output for errors. "+
 			"To wait until all members are ready:", r.ID),
 			Command: waitCommand + adminArg}

@@ -12,18 +12,18 @@ import (
 )
 
 // three are the answers of a cluster of three members that serve; member 1 leads.
-func three() []overview.Answer {
+func three() []overview.Response {
 	m := admin.Membership{Group: 1, Version: 1}
 	for id := range uint64(3) {
 		m.Voters = append(m.Voters, admin.Member{ID: id + 1, Admin: fmt.Sprintf("127.0.0.1:%d", 7201+id)})
 	}
-	answers := make([]overview.Answer, 3)
+	answers := make([]overview.Response, 3)
 	for i := range answers {
 		role := "follower"
 		if i == 0 {
 			role = "leader"
 		}
-		answers[i] = overview.Answer{Member: m.Voters[i], Status: &admin.Status{Self: m.Voters[i], State: admin.StateServing,
+		answers[i] = overview.Response{Member: m.Voters[i], Status: &admin.Status{Self: m.Voters[i], State: admin.StateServing,
 			Groups: []admin.Group{{Group: 1, Role: role, Leader: 1, Term: 2, Commit: 9, Applied: 9, Membership: m}}}}
 	}
 	return answers
@@ -31,28 +31,28 @@ func three() []overview.Answer {
 
 var errSilent = errors.New("connection refused")
 
-func silence(answers []overview.Answer, ids ...int) {
+func silence(answers []overview.Response, ids ...int) {
 	for _, id := range ids {
 		answers[id-1].Status, answers[id-1].Err = nil, errSilent
 	}
 }
 
 // start has members answer as they do while they read their data.
-func start(answers []overview.Answer, ids ...int) {
+func start(answers []overview.Response, ids ...int) {
 	for _, id := range ids {
 		answers[id-1].Status = nil
 		answers[id-1].Err = &admin.Error{Kind: admin.KindOverloaded, Message: "starting: group 1: restoring the snapshot"}
 	}
 }
 
-func expire(answers []overview.Answer, ids ...int) {
+func expire(answers []overview.Response, ids ...int) {
 	for _, id := range ids {
 		answers[id-1].Status = nil
 		answers[id-1].Err = fmt.Errorf("dial tcp: %w", &overview.TLSError{Err: errcode.CertExpired.Errorf("the certificate expired")})
 	}
 }
 
-func leaderless(answers []overview.Answer) {
+func leaderless(answers []overview.Response) {
 	for i := range answers {
 		if s := answers[i].Status; s != nil {
 			s.Groups[0].Leader, s.Groups[0].Role = 0, "candidate"
@@ -61,14 +61,14 @@ func leaderless(answers []overview.Answer) {
 }
 
 // restored has members answer with the data of a generation.
-func restored(answers []overview.Answer, generation string) {
+func restored(answers []overview.Response, generation string) {
 	for i := range answers {
 		answers[i].Status.Generation = generation
 	}
 }
 
 // stray makes members answer as if no other member had data of their generation.
-func stray(answers []overview.Answer) {
+func stray(answers []overview.Response) {
 	leaderless(answers)
 	for i := range answers {
 		answers[i].Status.State, answers[i].Status.NotReady = admin.StateNotReady, "no leader"
@@ -76,7 +76,7 @@ func stray(answers []overview.Answer) {
 }
 
 // loseLog has members answer as they do before a group has admitted their new log.
-func loseLog(answers []overview.Answer, ids ...int) {
+func loseLog(answers []overview.Response, ids ...int) {
 	for _, id := range ids {
 		s := answers[id-1].Status
 		s.State, s.NotReady, s.NewDisk = admin.StateRefused, "node: new disk", true
@@ -85,7 +85,7 @@ func loseLog(answers []overview.Answer, ids ...int) {
 }
 
 // move has node 3 wait at another peer address than its member has.
-func move(answers []overview.Answer) {
+func move(answers []overview.Response) {
 	answers[0].Status.Groups[0].Membership.Voters[2].Peer = "old:7103"
 	answers[2].Status.State, answers[2].Status.Self.Peer = admin.StateWaiting, "new:7103"
 }
@@ -120,69 +120,69 @@ func TestNext(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		name   string
-		change func(answers []overview.Answer)
+		change func(answers []overview.Response)
 		want   []string // each a part of an advice and of its command
 	}{
-		{"all is well", func([]overview.Answer) {}, nil},
-		{"a member is dead", func(a []overview.Answer) { silence(a, 3) },
+		{"all is well", func([]overview.Response) {}, nil},
+		{"a member is dead", func(a []overview.Response) { silence(a, 3) },
 			[]string{"start it with its data directory", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
-		{"a member is frozen", func(a []overview.Answer) { a[2].Status, a[2].Err = nil, overview.ErrNoAnswer },
+		{"a member is frozen", func(a []overview.Response) { a[2].Status, a[2].Err = nil, overview.ErrTimeout },
 			[]string{"still holds its ports, so kill it first", "connect status --wait"}},
-		{"the leader is dead, and none is elected yet", func(a []overview.Answer) { silence(a, 1); leaderless(a) },
+		{"the leader is dead, and none is elected yet", func(a []overview.Response) { silence(a, 1); leaderless(a) },
 			[]string{"A quorum is reachable", "connect status --wait --timeout 10m --admin 127.0.0.1:7202",
 				"Member 1 is unreachable", "connect status --wait"}},
-		{"the cluster file has another name for the cluster", func(a []overview.Answer) {
+		{"the cluster file has another name for the cluster", func(a []overview.Response) {
 			for i := range a {
 				a[i].Err, a[i].Status = overview.Check(&admin.Status{Cluster: "main", Self: a[i].Member}, a[i].Member.ID, "mian"), nil
 			}
 		}, []string{"address of member 1 belongs to another cluster", "",
 			"address of member 2 belongs to another cluster", "",
 			"address of member 3 belongs to another cluster", ""}},
-		{"the certificate of a member has expired", func(a []overview.Answer) { expire(a, 3) },
+		{"the certificate of a member has expired", func(a []overview.Response) { expire(a, 3) },
 			[]string{"Member 3 is running, but its certificate has expired", "connect cert --renew"}},
-		{"the certificates of two of three members have expired", func(a []overview.Answer) { expire(a, 2, 3); leaderless(a) },
+		{"the certificates of two of three members have expired", func(a []overview.Response) { expire(a, 2, 3); leaderless(a) },
 			[]string{"Member 2 is running, but its", "connect cert --renew", "Member 3 is running, but its", "connect cert --renew"}},
-		{"this node has not heard of the leader", func(a []overview.Answer) { a[0].Status, a[0].Err = nil, overview.ErrNotAsked },
+		{"this node has not heard of the leader", func(a []overview.Response) { a[0].Status, a[0].Err = nil, overview.ErrNotQueried },
 			[]string{"Member 1 is not yet in this node's membership", "connect status --wait"}},
-		{"a new disk at another address", func(a []overview.Answer) { loseLog(a, 3); move(a) },
+		{"a new disk at another address", func(a []overview.Response) { loseLog(a, 3); move(a) },
 			[]string{"is not at the registered address of member 3", "connect member replace 3=127.0.0.1:7203"}},
-		{"a new disk at another address, and the member still runs", func(a []overview.Answer) {
+		{"a new disk at another address, and the member still runs", func(a []overview.Response) {
 			loseLog(a, 3)
 			move(a)
 			a[0].Status.Peers, a[2].Status.Self.Incarnation = []admin.Peer{{ID: 3, Connected: true, Incarnation: 7}}, 8
 		}, []string{"still connected to another node with the same ID", "connect status --wait"}},
-		{"an address that a shell would read", func(a []overview.Answer) {
+		{"an address that a shell would read", func(a []overview.Response) {
 			loseLog(a, 3)
 			a[2].Status.Manual, a[2].Member.Admin = true, "[::1]:7203"
 		}, []string{"previous disk", "connect member replace 3='[::1]:7203' --admin"}},
-		{"a member is starting", func(a []overview.Answer) { start(a, 3) },
+		{"a member is starting", func(a []overview.Response) { start(a, 3) },
 			[]string{"Member 3 is not ready yet", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
-		{"two of three members are starting", func(a []overview.Answer) { start(a, 1, 2); leaderless(a) },
+		{"two of three members are starting", func(a []overview.Response) { start(a, 1, 2); leaderless(a) },
 			[]string{"A quorum is reachable", "connect status --wait",
 				"Member 1 is not ready yet", "connect status --wait", "Member 2 is not ready yet", "connect status --wait"}},
-		{"no majority", func(a []overview.Answer) { silence(a, 1, 2); leaderless(a) },
+		{"no majority", func(a []overview.Response) { silence(a, 1, 2); leaderless(a) },
 			[]string{"at least 2 of the voters (1 2 3) must be available", ""}},
-		{"nobody answers", func(a []overview.Answer) { silence(a, 1, 2, 3) },
+		{"nobody answers", func(a []overview.Response) { silence(a, 1, 2, 3) },
 			[]string{"No member is reachable: start the missing members", ""}},
-		{"the group does not exist, and a member is dead", func(a []overview.Answer) {
+		{"the group does not exist, and a member is dead", func(a []overview.Response) {
 			silence(a, 3)
 			a[0].Status.Groups, a[1].Status.Groups = nil, nil
 		}, []string{"Member 3 is unreachable: start it with its data directory, unless it was removed", "connect status --wait"}},
-		{"the members want a token, and one is dead", func(a []overview.Answer) {
+		{"the members want a token, and one is dead", func(a []overview.Response) {
 			silence(a, 3)
 			for i := range 2 {
 				a[i].Status, a[i].Err = nil, &admin.Error{Kind: admin.KindDenied, Message: "NOAUTH"}
 			}
 		}, []string{"Member 1 is running but requires authentication", "", "Member 2 is running but requires authentication", "",
 			"Member 3 is unreachable: start it with its data directory, unless it was removed", "connect status --wait"}},
-		{"the disk is full", func(a []overview.Answer) { a[1].Status.Log.Full = true },
+		{"the disk is full", func(a []overview.Response) { a[1].Status.Log.Full = true },
 			[]string{"The disk of member 2 is full", ""}},
-		{"the disk of the leader is full", func(a []overview.Answer) { a[0].Status.Log.Full = true },
+		{"the disk of the leader is full", func(a []overview.Response) { a[0].Status.Log.Full = true },
 			[]string{"The disk of member 1 is full", ""}},
-		{"a stopped state machine", func(a []overview.Answer) {
+		{"a stopped state machine", func(a []overview.Response) {
 			a[1].Status.State, a[1].Status.Groups[0].Role, a[1].Status.Groups[0].Failed = admin.StateNotReady, "failed", "panic"
 		}, []string{"has stopped on member 2", ""}},
-		{"one has left this group, and another one is dead", func(a []overview.Answer) {
+		{"one has left this group, and another one is dead", func(a []overview.Response) {
 			silence(a, 3)
 			for i := range 2 {
 				m := &a[i].Status.Groups[0].Membership
@@ -190,64 +190,64 @@ func TestNext(t *testing.T) {
 			}
 			a[1].Status.Groups[0].Role, a[1].Status.Groups[0].NotReady = "absent", "node: removed"
 		}, []string{"Member 3 is unreachable", "connect status --wait"}},
-		{"a different data directory", func(a []overview.Answer) {
+		{"a different data directory", func(a []overview.Response) {
 			a[2].Status.State, a[2].Status.NotReady = admin.StateRefused, "refused by the others"
 			a[2].Status.Groups = nil
 		}, []string{"a different data directory", "connect member replace 3=127.0.0.1:7203 --admin 127.0.0.1:7201"}},
-		{"a new disk", func(a []overview.Answer) { loseLog(a, 3) },
+		{"a new disk", func(a []overview.Response) { loseLog(a, 3) },
 			[]string{"Member 3 has lost its log and will rejoin automatically", "connect status --wait --timeout 10m --admin 127.0.0.1:7201"}},
-		{"a new disk that waits for an operator", func(a []overview.Answer) { loseLog(a, 3); a[2].Status.Manual = true },
+		{"a new disk that waits for an operator", func(a []overview.Response) { loseLog(a, 3); a[2].Status.Manual = true },
 			[]string{`replace_after is "never"`, "connect member replace 3=127.0.0.1:7203 --admin 127.0.0.1:7201"}},
-		{"a new disk that an operator has admitted", func(a []overview.Answer) {
+		{"a new disk that an operator has admitted", func(a []overview.Response) {
 			loseLog(a, 3)
 			a[2].Status.Manual, a[0].Status.Groups[0].Membership.NewDisks = true, []uint64{3}
 			a[2].Status.Groups[0].Transfers = []admin.SnapshotTransfer{{Peer: 1, Bytes: 1 << 20}}
 		}, []string{"was added as a learner and is catching up", "connect member replace 3=127.0.0.1:7203"}},
-		{"a new disk that no member dials", func(a []overview.Answer) {
+		{"a new disk that no member dials", func(a []overview.Response) {
 			loseLog(a, 3)
 			a[2].Status.State, a[2].Status.Manual = admin.StateWaiting, true
 		}, []string{"check the addresses in the node's cluster file", "connect status --wait"}},
-		{"a new disk, and the only other voter that could make a majority is dead", func(a []overview.Answer) {
+		{"a new disk, and the only other voter that could make a majority is dead", func(a []overview.Response) {
 			silence(a, 2)
 			leaderless(a)
 			loseLog(a, 3)
 		}, []string{"start the missing members", ""}},
-		{"two of three logs are lost", func(a []overview.Answer) { leaderless(a); loseLog(a, 2, 3) },
+		{"two of three logs are lost", func(a []overview.Response) { leaderless(a); loseLog(a, 2, 3) },
 			[]string{"2 of the 3 voters have lost all or part of their log (2 3)", "connect recover"}},
-		{"all logs are damaged", func(a []overview.Answer) { loseLog(a, 1, 2, 3) },
+		{"all logs are damaged", func(a []overview.Response) { loseLog(a, 1, 2, 3) },
 			[]string{"3 of the 3 voters have lost", "connect recover"}},
-		{"one was not restored with the others", func(a []overview.Answer) {
+		{"one was not restored with the others", func(a []overview.Response) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			stray(a[2:])
 		}, []string{"Member 3 has data from an earlier generation", ""}},
-		{"one was not restored with the others, and has lost its log", func(a []overview.Answer) {
+		{"one was not restored with the others, and has lost its log", func(a []overview.Response) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			loseLog(a, 3)
 		}, []string{"Member 3 has data from an earlier generation", ""}},
-		{"one was restored with the others, and has lost its log", func(a []overview.Answer) {
+		{"one was restored with the others, and has lost its log", func(a []overview.Response) {
 			restored(a, "20261222063105-0123456789abcdef")
 			loseLog(a, 3)
 		}, []string{"will rejoin automatically", "connect status --wait"}},
-		{"only one was restored", func(a []overview.Answer) {
+		{"only one was restored", func(a []overview.Response) {
 			restored(a[2:], "20261222063105-0123456789abcdef")
 			stray(a[2:])
 		}, []string{"Either stop the other members, move their data directories aside and restore them from the same backup", ""}},
-		{"all were restored from different backups", func(a []overview.Answer) {
+		{"all were restored from different backups", func(a []overview.Response) {
 			restored(a[1:2], "20261222063105-0123456789abcdef")
 			restored(a[2:], "20261222063106-0123456789abcdef")
 			stray(a)
 		}, []string{"restore all of them from the newest backup", ""}},
-		{"the leader is out of reach, and one was not restored with the others", func(a []overview.Answer) {
+		{"the leader is out of reach, and one was not restored with the others", func(a []overview.Response) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			stray(a[2:])
 			silence(a, 1)
 		}, []string{"Member 1 is unreachable", "connect status --wait",
 			"Member 3 has data from an earlier generation", ""}},
-		{"one is cut off, and remembers that it has refused a node", func(a []overview.Answer) {
+		{"one is cut off, and remembers that it has refused a node", func(a []overview.Response) {
 			stray(a[2:])
 			a[2].Status.NotReady += "; this node refuses others (2)"
 		}, []string{"Member 3 is running but receives no messages from the leader", "connect status --wait"}},
-		{"one catches up, and another one is dead", func(a []overview.Answer) {
+		{"one catches up, and another one is dead", func(a []overview.Response) {
 			silence(a, 3)
 			a[1].Status.State, a[1].Status.NotReady = admin.StateNotReady, "catching up"
 		}, []string{"Member 3 is unreachable", "connect status --wait",
@@ -283,7 +283,7 @@ func TestOldNodeDoesNotTellTheMembers(t *testing.T) {
 	g := &old.Status.Groups[0]
 	g.Commit, g.Applied, g.Membership.Version = 90, 90, 50
 	g.Membership.Voters = []admin.Member{{ID: 2}, {ID: 3}, {ID: 4}}
-	before := []overview.Answer{old}
+	before := []overview.Response{old}
 	stray(before)
 	answers = append(before, answers...)
 	rows := overview.Rows(answers, 1)
@@ -297,7 +297,7 @@ func TestNextOfRemovedNode(t *testing.T) {
 	t.Parallel()
 	for last, want := range map[uint64]overview.Situation{0: overview.NotAdded, 66: overview.Removed} {
 		self := admin.Member{ID: 4, Admin: "127.0.0.1:7204"}
-		answers := append(three(), overview.Answer{Member: self, Status: &admin.Status{Self: self, State: admin.StateRemoved,
+		answers := append(three(), overview.Response{Member: self, Status: &admin.Status{Self: self, State: admin.StateRemoved,
 			NotReady: "removed", Groups: []admin.Group{{Group: 1, Role: "absent", LastIndex: last}}}})
 		if next := overview.Next(answers, overview.Rows(answers, 1), 1); len(next) != 1 || next[0].Situation != want {
 			t.Errorf("with %d entries: got %+v, want %s", last, next, want)
@@ -308,7 +308,7 @@ func TestNextOfRemovedNode(t *testing.T) {
 // A node that waits is none of the members, so the cluster is healthy without it.
 func TestNextOfNodeThatWaits(t *testing.T) {
 	t.Parallel()
-	answers := append(three(), overview.Answer{Member: admin.Member{ID: 4, Admin: "127.0.0.1:7204"},
+	answers := append(three(), overview.Response{Member: admin.Member{ID: 4, Admin: "127.0.0.1:7204"},
 		Status: &admin.Status{Self: admin.Member{ID: 4}, State: admin.StateWaiting, NotReady: "waits to be added"}})
 	rows := overview.Rows(answers, 1)
 	next := overview.Next(answers, rows, 1)

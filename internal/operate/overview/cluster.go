@@ -27,51 +27,51 @@ type Cluster struct {
 	Self    uint64    `json:"self"` // responding node
 	Time    time.Time `json:"time"` // responding node's clock
 	// Verdict describes the cluster's problem. It is empty if all members are healthy and a leader is serving.
-	Verdict string          `json:"verdict,omitempty"`
-	Serves  bool            `json:"serves"`
-	Spare   int             `json:"spare"` // number of further voter failures that the cluster tolerates
-	Advice  []Advice        `json:"advice"`
-	Members []MemberFigures `json:"members"`
-	Changes []Activity      `json:"changes"`
-	Groups  Groups          `json:"groups"`
-	Events  []Event         `json:"events"` // newest first
+	Verdict          string         `json:"verdict,omitempty"`
+	Serving          bool           `json:"serves"`
+	FailureTolerance int            `json:"spare"` // number of further voter failures that the cluster tolerates
+	Advice           []Advice       `json:"advice"`
+	Members          []MemberStatus `json:"members"`
+	Changes          []Activity     `json:"changes"`
+	Groups           Groups         `json:"groups"`
+	Events           []Event        `json:"events"` // newest first
 
-	Subscribers Subscribers `json:"subscribers"`
+	Watchers Watchers `json:"subscribers"`
 	// Placement is nil unless the cluster is sharded.
 	Placement *Placement `json:"placement,omitempty"`
 }
 
-// MemberFigures is a member's status, with metrics aggregated over its groups.
-type MemberFigures struct {
+// MemberStatus is a member's status, with metrics aggregated over its groups.
+type MemberStatus struct {
 	Row
 	Votes   bool   `json:"votes"`
 	Version string `json:"version,omitempty"`
 	Uptime  int64  `json:"uptime_seconds,omitempty"`
 	// Silent is how long the member has been unreachable.
-	Silent   float64        `json:"silent_seconds,omitempty"`
-	MostLag  uint64         `json:"most_lag"` // maximum over all groups
-	LagGroup uint64         `json:"lag_group,omitempty"`
-	Log      admin.Log      `json:"log"`
-	Disk     admin.Disk     `json:"disk"`
-	Figures  *admin.Figures `json:"figures,omitempty"` // nil if not reported
-	Stages   []admin.Stage  `json:"stages,omitempty"`
+	Silent     float64           `json:"silent_seconds,omitempty"`
+	MaxLag     uint64            `json:"most_lag"` // maximum over all groups
+	LagGroup   uint64            `json:"lag_group,omitempty"`
+	Log        admin.Log         `json:"log"`
+	Disk       admin.Disk        `json:"disk"`
+	TimeSeries *admin.TimeSeries `json:"figures,omitempty"` // nil if not reported
+	Stages     []admin.Stage     `json:"stages,omitempty"`
 }
 
 // Activity is a membership change or snapshot transfer in progress.
 type Activity struct {
-	Node  uint64    `json:"node"`
-	Group uint64    `json:"group"`
-	Text  string    `json:"text"`
-	Begun time.Time `json:"begun,omitzero"`
-	Part  float64   `json:"part,omitempty"` // completed fraction; 0 if unknown
+	Node    uint64    `json:"node"`
+	Group   uint64    `json:"group"`
+	Text    string    `json:"text"`
+	Started time.Time `json:"begun,omitzero"`
+	Part    float64   `json:"part,omitempty"` // completed fraction; 0 if unknown
 }
 
 // Groups lists up to groupsShown groups, unhealthy ones first.
 type Groups struct {
-	All      int     `json:"all"`
-	Troubled int     `json:"troubled"`
-	Found    int     `json:"found"` // groups that match the search
-	Shown    []Group `json:"shown"`
+	All       int     `json:"all"`
+	Unhealthy int     `json:"troubled"`
+	Found     int     `json:"found"` // groups that match the search
+	Shown     []Group `json:"shown"`
 }
 
 // Group is a group's status, aggregated over its members.
@@ -82,7 +82,7 @@ type Group struct {
 	Commit  uint64   `json:"commit"`
 	Lag     uint64   `json:"lag"`     // maximum over all members
 	Members []uint64 `json:"members"` // responding members that have a replica
-	Trouble string   `json:"trouble,omitempty"`
+	Problem string   `json:"trouble,omitempty"`
 }
 
 // Event is an event that one or more members reported at about the same time.
@@ -98,29 +98,29 @@ type Event struct {
 
 // Of combines the members' responses to GET /v1/status?group=1&recent=true. downtime holds how long each unreachable member has
 // been down. prefix filters the groups by their decimal ID.
-func Of(responses []Answer, downtime map[uint64]time.Duration, prefix string) *Cluster {
+func Of(responses []Response, downtime map[uint64]time.Duration, prefix string) *Cluster {
 	rows := Rows(responses, firstGroup)
-	c := &Cluster{Advice: append([]Advice{}, Next(responses, rows, firstGroup)...), Members: []MemberFigures{}, Changes: []Activity{}}
+	c := &Cluster{Advice: append([]Advice{}, Next(responses, rows, firstGroup)...), Members: []MemberStatus{}, Changes: []Activity{}}
 	if err := Verdict(rows); err != nil {
 		c.Verdict = err.Error()
 	}
 	membership := Newest(responses, firstGroup)
 	for i := range rows {
-		m := MemberFigures{Row: rows[i], Silent: downtime[rows[i].ID].Seconds()}
+		m := MemberStatus{Row: rows[i], Silent: downtime[rows[i].ID].Seconds()}
 		if membership != nil {
 			_, m.Votes = membership.Find(m.ID)
 		}
-		c.Serves = c.Serves || m.serves
+		c.Serving = c.Serving || m.serves
 		c.Members = append(c.Members, m)
 	}
-	c.Spare = spareVoters(responses, rows)
+	c.FailureTolerance = spareVoters(responses, rows)
 	if c.Placement = placementIn(rows); c.Placement != nil {
-		c.Serves = c.Placement.Unavailable == 0
+		c.Serving = c.Placement.Unavailable == 0
 	}
 	groups := groupsOf(responses)
 	for i := range responses {
 		if s := responses[i].Status; s != nil {
-			at := slices.IndexFunc(c.Members, func(m MemberFigures) bool { return m.ID == s.Self.ID })
+			at := slices.IndexFunc(c.Members, func(m MemberStatus) bool { return m.ID == s.Self.ID })
 			if at >= 0 {
 				c.Members[at].add(s, groups)
 			}
@@ -129,20 +129,20 @@ func Of(responses []Answer, downtime map[uint64]time.Duration, prefix string) *C
 	}
 	c.Groups = filterGroups(groups, prefix)
 	c.Events = eventsOf(responses)
-	c.Subscribers = sumWatchers(responses)
+	c.Watchers = sumWatchers(responses)
 	return c
 }
 
 // add fills in the fields that only the status page shows.
-func (m *MemberFigures) add(s *admin.Status, groups map[uint64]*Group) {
+func (m *MemberStatus) add(s *admin.Status, groups map[uint64]*Group) {
 	m.Version, m.Uptime, m.Log, m.Disk = s.Version, s.UptimeSeconds, s.Log, s.Disk
 	if s.Recent == nil {
 		return
 	}
-	m.Figures, m.Stages = &s.Recent.Figures, s.Recent.Stages
+	m.TimeSeries, m.Stages = &s.Recent.TimeSeries, s.Recent.Stages
 	for _, g := range s.Recent.Groups {
-		if lag := groups[g.Group].lagOf(&g); lag > m.MostLag {
-			m.MostLag, m.LagGroup = lag, g.Group
+		if lag := groups[g.Group].lagOf(&g); lag > m.MaxLag {
+			m.MaxLag, m.LagGroup = lag, g.Group
 		}
 	}
 }
@@ -157,12 +157,12 @@ func (g *Group) lagOf(member *admin.GroupBrief) uint64 {
 }
 
 // groupsOf merges the members' group summaries.
-func groupsOf(responses []Answer) map[uint64]*Group {
+func groupsOf(responses []Response) map[uint64]*Group {
 	groups := make(map[uint64]*Group)
 	each := func(visit func(member uint64, g *admin.GroupBrief, all *Group)) {
 		for i := range responses {
 			s := responses[i].Status
-			if s == nil || s.Recent == nil || responses[i].IsOut() {
+			if s == nil || s.Recent == nil || responses[i].IsRemoved() {
 				continue
 			}
 			for j := range s.Recent.Groups {
@@ -186,16 +186,16 @@ func groupsOf(responses []Answer) map[uint64]*Group {
 		lag := all.lagOf(g)
 		all.Lag = max(all.Lag, lag)
 		switch {
-		case all.Trouble != "":
-		case g.Trouble != "":
-			all.Trouble = fmt.Sprintf("member %d: %s", member, strings.TrimPrefix(g.Trouble, fmt.Sprintf("group %d: ", g.Group)))
+		case all.Problem != "":
+		case g.Problem != "":
+			all.Problem = fmt.Sprintf("member %d: %s", member, strings.TrimPrefix(g.Problem, fmt.Sprintf("group %d: ", g.Group)))
 		case lag >= lagThreshold:
-			all.Trouble = fmt.Sprintf("member %d is %d entries behind", member, lag)
+			all.Problem = fmt.Sprintf("member %d is %d entries behind", member, lag)
 		}
 	})
 	for _, g := range groups {
-		if g.Leader == 0 && g.Trouble == "" {
-			g.Trouble = "no leader"
+		if g.Leader == 0 && g.Problem == "" {
+			g.Problem = "no leader"
 		}
 	}
 	return groups
@@ -205,16 +205,16 @@ func groupsOf(responses []Answer) map[uint64]*Group {
 func filterGroups(groups map[uint64]*Group, prefix string) Groups {
 	list := Groups{All: len(groups), Shown: []Group{}}
 	for id, g := range groups {
-		if g.Trouble != "" {
-			list.Troubled++
+		if g.Problem != "" {
+			list.Unhealthy++
 		}
 		if strings.HasPrefix(strconv.FormatUint(id, 10), prefix) {
 			list.Shown = append(list.Shown, *g)
 		}
 	}
 	slices.SortFunc(list.Shown, func(a, b Group) int {
-		if (a.Trouble == "") != (b.Trouble == "") {
-			return cmp.Compare(b.Trouble, a.Trouble) // reversed, so that an empty Trouble sorts last
+		if (a.Problem == "") != (b.Problem == "") {
+			return cmp.Compare(b.Problem, a.Problem) // reversed, so that an empty Problem sorts last
 		}
 		return cmp.Compare(a.Group, b.Group)
 	})
@@ -229,7 +229,7 @@ func changesOf(s *admin.Status) (changes []Activity) {
 		return nil
 	}
 	for _, c := range s.Recent.Changes {
-		changes = append(changes, Activity{Node: s.Self.ID, Group: c.Group, Text: Progress(&c.Progress), Begun: c.Begun})
+		changes = append(changes, Activity{Node: s.Self.ID, Group: c.Group, Text: Progress(&c.Progress), Started: c.Started})
 	}
 	for _, g := range s.Recent.Groups {
 		for _, t := range g.Transfers {
@@ -243,7 +243,7 @@ func changesOf(s *admin.Status) (changes []Activity) {
 }
 
 // eventsOf returns the newest events. Identical events from several members are merged.
-func eventsOf(responses []Answer) []Event {
+func eventsOf(responses []Response) []Event {
 	var all []admin.RecentEvent
 	for i := range responses {
 		if s := responses[i].Status; s != nil && s.Recent != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // remembering gives each node that answers so many groups, and returns what the last one remembers.
-func remembering(answers []overview.Answer, groups uint64) *admin.Recent {
+func remembering(answers []overview.Response, groups uint64) *admin.Recent {
 	var recent *admin.Recent
 	for i := range answers {
 		if answers[i].Status == nil {
@@ -33,16 +33,16 @@ func TestGroupsInTroubleComeFirst(t *testing.T) {
 	t.Parallel()
 	answers := three()
 	recent := remembering(answers, 1000)
-	recent.Groups[899].Trouble = "group 900: catching up"
+	recent.Groups[899].Problem = "group 900: catching up"
 	recent.Groups[799].Applied = 100
 	g := overview.Of(answers, nil, "").Groups
-	if g.All != 1000 || g.Found != 1000 || g.Troubled != 2 || len(g.Shown) != 50 {
-		t.Errorf("got %d of %d groups, %d in trouble, %d shown", g.Found, g.All, g.Troubled, len(g.Shown))
+	if g.All != 1000 || g.Found != 1000 || g.Unhealthy != 2 || len(g.Shown) != 50 {
+		t.Errorf("got %d of %d groups, %d in trouble, %d shown", g.Found, g.All, g.Unhealthy, len(g.Shown))
 	}
 	for i, want := range []overview.Group{
-		{Group: 800, Trouble: "member 3 is 4900 entries behind"}, {Group: 900, Trouble: "member 3: catching up"}, {Group: 1},
+		{Group: 800, Problem: "member 3 is 4900 entries behind"}, {Group: 900, Problem: "member 3: catching up"}, {Group: 1},
 	} {
-		if got := g.Shown[i]; got.Group != want.Group || got.Trouble != want.Trouble || got.Leader != 1 {
+		if got := g.Shown[i]; got.Group != want.Group || got.Problem != want.Problem || got.Leader != 1 {
 			t.Errorf("group %d of the list is %+v, want %+v", i, got, want)
 		}
 	}
@@ -50,8 +50,8 @@ func TestGroupsInTroubleComeFirst(t *testing.T) {
 		t.Errorf("looking for 90 finds %d groups: %+v", g.Found, g.Shown)
 	}
 	c := overview.Of(answers, nil, "")
-	if m := c.Members[2]; m.MostLag != 4900 || m.LagGroup != 800 {
-		t.Errorf("member 3 lacks %d entries of group %d", m.MostLag, m.LagGroup)
+	if m := c.Members[2]; m.MaxLag != 4900 || m.LagGroup != 800 {
+		t.Errorf("member 3 lacks %d entries of group %d", m.MaxLag, m.LagGroup)
 	}
 }
 
@@ -65,8 +65,8 @@ func TestSpareVoters(t *testing.T) {
 		answers := three()
 		silence(answers, test.silent...)
 		c := overview.Of(answers, map[uint64]time.Duration{3: 12 * time.Second}, "")
-		if c.Serves != test.serves || c.Spare != test.spare {
-			t.Errorf("without %v: serves is %v and %d may fail", test.silent, c.Serves, c.Spare)
+		if c.Serving != test.serves || c.FailureTolerance != test.spare {
+			t.Errorf("without %v: serves is %v and %d may fail", test.silent, c.Serving, c.FailureTolerance)
 		}
 		if len(test.silent) > 0 && c.Members[2].Silent != 12 {
 			t.Errorf("member 3 is silent for %v s", c.Members[2].Silent)

@@ -11,11 +11,11 @@ const waitCommand = "connect status --wait --timeout 10m"
 
 // replaceCommand returns the command that replaces the member with the node now running at its address.
 func (r *Row) replaceCommand(adminArg string) string {
-	return fmt.Sprintf("connect member replace %d=%s%s", r.ID, Word(r.Admin), adminArg)
+	return fmt.Sprintf("connect member replace %d=%s%s", r.ID, ShellQuote(r.Admin), adminArg)
 }
 
-// Word quotes a path or an address for a POSIX shell, if that is needed.
-func Word(text string) string {
+// ShellQuote quotes a path or an address for a POSIX shell, if that is needed.
+func ShellQuote(text string) string {
 	isSpecial := func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("/.,:_-+@%", r)
 	}
@@ -25,27 +25,27 @@ func Word(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// Reach holds the CLI flags with which the operator connects to the cluster. Unused flags are empty.
-type Reach struct {
+// ConnectionFlags holds the CLI flags with which the operator connects to the cluster. Unused flags are empty.
+type ConnectionFlags struct {
 	Admin, Config, TokenFile, Certs string
 	// CertsInUse is the effective certificate directory, whether it came from a flag or from the cluster file.
 	CertsInUse string
 }
 
 // Complete appends the connection flags to a suggested command, so that it can be pasted into a shell.
-func (r Reach) Complete(command string) string {
-	flags := [][2]string{{"--admin", r.Admin}, {"--config", r.Config}, {"--token-file", r.TokenFile}, {"--certs", r.Certs}}
+func (c ConnectionFlags) Complete(command string) string {
+	flags := [][2]string{{"--admin", c.Admin}, {"--config", c.Config}, {"--token-file", c.TokenFile}, {"--certs", c.Certs}}
 	switch {
 	case command == "":
 		return ""
 	case strings.HasPrefix(command, "connect cert"): // runs offline
-		flags = [][2]string{{"--config", r.Config}, {"--dir", r.Certs}}
+		flags = [][2]string{{"--config", c.Config}, {"--dir", c.Certs}}
 	case strings.Contains(command, " --admin "): // does not read the cluster file
-		flags = [][2]string{{"--token-file", r.TokenFile}, {"--certs", r.CertsInUse}}
+		flags = [][2]string{{"--token-file", c.TokenFile}, {"--certs", c.CertsInUse}}
 	}
 	for _, f := range flags {
 		if f[1] != "" {
-			command += " " + f[0] + " " + Word(f[1])
+			command += " " + f[0] + " " + ShellQuote(f[1])
 		}
 	}
 	return command

@@ -49,7 +49,7 @@ func (r *Row) isSuperseded(rows []Row) bool {
 }
 
 // markConflicts marks nodes outside the oldest cluster as unhealthy, even if they report no problem.
-func markConflicts(rows []Row, responses []Answer) {
+func markConflicts(rows []Row, responses []Response) {
 	histories := Histories(rows)
 	for i := range rows {
 		r := &rows[i]
@@ -69,7 +69,7 @@ func markConflicts(rows []Row, responses []Answer) {
 
 // isForeignTo reports whether a peer has found this node to be in another cluster. UUIDs do not show that if the node does not
 // respond, or if release 0.3 has bootstrapped both clusters.
-func (r *Row) isForeignTo(peer Answer) bool {
+func (r *Row) isForeignTo(peer Response) bool {
 	if peer.Status == nil {
 		return false
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // bootstrapped puts nodes into a cluster that was bootstrapped in some year.
-func bootstrapped(answers []overview.Answer, uuid string, year int) {
+func bootstrapped(answers []overview.Response, uuid string, year int) {
 	for _, a := range answers {
 		a.Status.UUID, a.Status.Created = uuid, time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
 	}
@@ -20,48 +20,48 @@ func bootstrapped(answers []overview.Answer, uuid string, year int) {
 func TestConflicts(t *testing.T) {
 	t.Parallel()
 	const restoredIn2021 = "20210101000000-0123456789abcdef"
-	reject := func(answers []overview.Answer) {
+	reject := func(answers []overview.Response) {
 		for _, a := range answers {
 			a.Status.State, a.Status.NotReady, a.Status.Conflict = admin.StateRefused, "conflict", "conflict"
 		}
 	}
 	for _, test := range []struct {
 		name      string
-		change    func(a []overview.Answer)
+		change    func(a []overview.Response)
 		situation overview.Situation
 		says      string
 	}{
-		{"one real disk returns", func(a []overview.Answer) {
+		{"one real disk returns", func(a []overview.Response) {
 			bootstrapped(a[:2], "new", 2022)
 			bootstrapped(a[2:], "old", 2020)
 			stray(a[2:])
 		}, overview.TwoClusters, "connect recover on the directories of the older cluster"},
-		{"it is of an earlier release", func(a []overview.Answer) { bootstrapped(a[:2], "new", 2022); stray(a[2:]) },
+		{"it is of an earlier release", func(a []overview.Response) { bootstrapped(a[:2], "new", 2022); stray(a[2:]) },
 			overview.TwoClusters, "Cluster new (members 1 2) is newer"},
-		{"it was restored before the bootstrap", func(a []overview.Answer) {
+		{"it was restored before the bootstrap", func(a []overview.Response) {
 			bootstrapped(a[:2], "new", 2022)
 			restored(a[2:], restoredIn2021)
 			stray(a[2:])
 		}, overview.TwoClusters, "Cluster new (members 1 2) is newer"},
-		{"a member has bootstrapped alone", func(a []overview.Answer) { bootstrapped(a[:2], "old", 2020); bootstrapped(a[2:], "new", 2022) },
+		{"a member has bootstrapped alone", func(a []overview.Response) { bootstrapped(a[:2], "old", 2020); bootstrapped(a[2:], "new", 2022) },
 			overview.TwoClusters, "move their current directories aside, keep them"},
-		{"a restore has left out a member", func(a []overview.Answer) {
+		{"a restore has left out a member", func(a []overview.Response) {
 			restored(a[:2], restoredIn2021)
 			bootstrapped(a[2:], "old", 2020)
 			stray(a[2:])
 			reject(a[2:])
 		}, overview.EarlierGeneration, "Member 3"},
-		{"only one member was restored", func(a []overview.Answer) {
+		{"only one member was restored", func(a []overview.Response) {
 			bootstrapped(a[:2], "old", 2020)
 			reject(a[:2])
 			restored(a[2:], restoredIn2021)
 			stray(a[2:])
 		}, overview.LaterGeneration, "Member 3"},
-		{"release 0.3 reports another origin", func(a []overview.Answer) { a[0].Status.BeganApart = map[uint64]uint64{3: 7} },
+		{"release 0.3 reports another origin", func(a []overview.Response) { a[0].Status.BeganApart = map[uint64]uint64{3: 7} },
 			overview.TwoClusters, "Node 3"},
-		{"an earlier release reports a conflict", func(a []overview.Answer) { stray(a[2:]); a[2].Status.Namesake = true },
+		{"an earlier release reports a conflict", func(a []overview.Response) { stray(a[2:]); a[2].Status.Namesake = true },
 			overview.TwoClusters, "Node 3"},
-		{"an earlier release only refuses the directory", func(a []overview.Answer) { stray(a[2:]); a[2].Status.State = admin.StateRefused },
+		{"an earlier release only refuses the directory", func(a []overview.Response) { stray(a[2:]); a[2].Status.State = admin.StateRefused },
 			overview.NeedsNewID, "keep its data directory"},
 	} {
 		answers := three()

@@ -7,8 +7,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// DiskShort means that a member is low on disk space.
-const DiskShort Situation = "disk-short"
+// DiskLow means that a member is low on disk space.
+const DiskLow Situation = "disk-short"
 
 // DiskProblem describes the disk shortage for which a member would reject commands as leader, or returns "".
 func DiskProblem(s *admin.Status) string {
@@ -25,7 +25,7 @@ func DiskProblem(s *admin.Status) string {
 
 // diskAdvice covers members that reject commands for lack of disk space. Those whose WAL is not full yet share one entry, because
 // equally sized disks fill up at the same time.
-func diskAdvice(responses []Answer, rows []Row, adminArg string) (list []Advice) {
+func diskAdvice(responses []Response, rows []Row, adminArg string) (list []Advice) {
 	var short []uint64
 	var archived string
 	rejectsAll, serves, leads := false, false, false
@@ -62,7 +62,7 @@ func diskAdvice(responses []Answer, rows []Row, adminArg string) (list []Advice)
 	default:
 		text += ", and commands above 1 KiB are rejected" + add + "stop the clients that add data, delete data, and then run:"
 	}
-	return append(list, Advice{Situation: DiskShort, Text: text, Command: "connect snapshot " + IDs(short) + " --all-groups" + adminArg})
+	return append(list, Advice{Situation: DiskLow, Text: text, Command: "connect snapshot " + IDs(short) + " --all-groups" + adminArg})
 }
 
 // archivedLogsText describes a member's archived WAL files, or returns "" if there are none.

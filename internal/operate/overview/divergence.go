@@ -10,14 +10,14 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// MembersDiffer means that replicas have diverged.
-const MembersDiffer Situation = "members-differ"
+// MembersDiverged means that replicas have diverged.
+const MembersDiverged Situation = "members-differ"
 
 // divergences maps each pair of diverged members to their first difference. It is symmetric, so a report from either member is
 // sufficient.
 type divergences map[uint64]map[uint64]admin.Difference
 
-func divergencesOf(responses []Answer, group uint64, membership *admin.Membership) divergences {
+func divergencesOf(responses []Response, group uint64, membership *admin.Membership) divergences {
 	all := divergences{}
 	add := func(member, other uint64, d admin.Difference) {
 		if all[member] == nil {
@@ -90,7 +90,7 @@ func (all divergences) describe(member uint64) string {
 
 // markDiverged marks members that diverged from the majority as unhealthy, or all diverged members if no majority agrees. They
 // still serve requests, so any other error takes precedence.
-func markDiverged(rows []Row, responses []Answer, group uint64, membership *admin.Membership) {
+func markDiverged(rows []Row, responses []Response, group uint64, membership *admin.Membership) {
 	all, members := divergencesOf(responses, group, membership), 0
 	if membership != nil {
 		members = len(membership.Voters) + len(membership.Learners)
@@ -100,23 +100,23 @@ func markDiverged(rows []Row, responses []Answer, group uint64, membership *admi
 	hasMajority := !inRollout && all.hasMajority(members)
 	for i := range rows {
 		r := &rows[i]
-		at := slices.IndexFunc(responses, func(a Answer) bool { return a.Status != nil && a.Status.Self.ID == r.ID })
+		at := slices.IndexFunc(responses, func(a Response) bool { return a.Status != nil && a.Status.Self.ID == r.ID })
 		if at < 0 {
 			continue
 		}
-		if r.Odd = hasMajority && all.isOutvoted(r.ID, members); r.Odd || !hasMajority && len(all[r.ID]) > 0 {
-			r.Differs, r.divergedGroup, r.inRollout = all.describe(r.ID), group, inRollout
+		if r.Outlier = hasMajority && all.isOutvoted(r.ID, members); r.Outlier || !hasMajority && len(all[r.ID]) > 0 {
+			r.Divergence, r.divergedGroup, r.inRollout = all.describe(r.ID), group, inRollout
 		} else {
-			r.Differs, r.divergedGroup = otherDivergence(&responses[at], group)
+			r.Divergence, r.divergedGroup = otherDivergence(&responses[at], group)
 		}
-		if r.Differs != "" && r.Healthy {
-			r.Healthy, r.Error, r.onlyDiverged = false, r.Differs, true
+		if r.Divergence != "" && r.Healthy {
+			r.Healthy, r.Error, r.onlyDiverged = false, r.Divergence, true
 		}
 	}
 }
 
 // otherDivergence returns a divergence without details: one reported by an older release, or one in another group.
-func otherDivergence(a *Answer, group uint64) (text string, in uint64) {
+func otherDivergence(a *Response, group uint64) (text string, in uint64) {
 	if g := a.Group(group); g != nil && g.Differs != "" && len(g.Differences) == 0 {
 		return g.Differs, group
 	}
@@ -128,8 +128,8 @@ func otherDivergence(a *Answer, group uint64) (text string, in uint64) {
 	return "", 0
 }
 
-// OnlyDiffer reports whether a leader is serving and divergence is the only problem. Waiting does not resolve it.
-func OnlyDiffer(rows []Row) bool {
+// OnlyDiverged reports whether a leader is serving and divergence is the only problem. Waiting does not resolve it.
+func OnlyDiverged(rows []Row) bool {
 	return slices.ContainsFunc(rows, func(r Row) bool { return r.serves }) && shardVerdict(rows) == nil &&
 		slices.ContainsFunc(rows, func(r Row) bool { return r.member && r.onlyDiverged }) &&
 		!slices.ContainsFunc(rows, func(r Row) bool { return r.member && !r.Healthy && !r.onlyDiverged })
@@ -138,9 +138,9 @@ func OnlyDiffer(rows []Row) bool {
 // divergedMembers returns the members that diverged in a group (any group if 0), and the subset that disagrees with a majority.
 func divergedMembers(rows []Row, group uint64) (all, outliers []uint64) {
 	for _, r := range rows {
-		if r.member && r.Differs != "" && cmp.Or(group, r.divergedGroup) == r.divergedGroup {
+		if r.member && r.Divergence != "" && cmp.Or(group, r.divergedGroup) == r.divergedGroup {
 			all = append(all, r.ID)
-			if r.Odd {
+			if r.Outlier {
 				outliers = append(outliers, r.ID)
 			}
 		}
@@ -148,7 +148,7 @@ func divergedMembers(rows []Row, group uint64) (all, outliers []uint64) {
 	return all, outliers
 }
 
-// divergenceVerdict is the verdict when OnlyDiffer is true.
+// divergenceVerdict is the verdict when OnlyDiverged is true.
 func divergenceVerdict(rows []Row) error {
 	all, outliers := divergedMembers(rows, 0)
 	switch {
@@ -168,21 +168,21 @@ func divergenceAdvice(rows []Row, group uint64, adminArg string) (list []Advice)
 	const guide = " See \"Nodes that differ\" in docs/services.md."
 	all, outliers := divergedMembers(rows, group)
 	for _, id := range outliers {
-		list = append(list, Advice{Situation: MembersDiffer, Member: id, Text: fmt.Sprintf("Member %d has diverged from the majority and "+
+		list = append(list, Advice{Situation: MembersDiverged, Member: id, Text: fmt.Sprintf("Member %d has diverged from the majority and "+
 			"is still serving clients.%s If the member still diverges and all others are healthy, stop it, move its data directory aside, "+
 			"and start it with an empty directory.%s", id, cause, guide)})
 	}
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.inRollout }) {
-		list = append(list, Advice{Situation: MembersDiffer, Text: "The diverged members run different binaries, so a command may have " +
+		list = append(list, Advice{Situation: MembersDiverged, Text: "The diverged members run different binaries, so a command may have " +
 			"changed without a new service version. Stop the rollout and roll back. The majority may be wrong, so keep all data " +
 			"directories. See \"Divergence during a rollout\" in docs/undeclared-changes.md."})
 	} else if len(all) > 0 && len(outliers) == 0 {
-		list = append(list, Advice{Situation: MembersDiffer, Text: "Replicas have diverged and no majority is known to agree, " +
+		list = append(list, Advice{Situation: MembersDiverged, Text: "Replicas have diverged and no majority is known to agree, " +
 			"so the faulty member cannot be identified. All members are still serving clients." + cause + guide})
 	}
-	if i := slices.IndexFunc(rows, func(r Row) bool { return r.member && r.Differs != "" && r.divergedGroup != group }); i >= 0 {
+	if i := slices.IndexFunc(rows, func(r Row) bool { return r.member && r.Divergence != "" && r.divergedGroup != group }); i >= 0 {
 		other := rows[i].divergedGroup
-		list = append(list, Advice{Situation: MembersDiffer, Text: fmt.Sprintf("Members have diverged in group %d. To list them:", other),
+		list = append(list, Advice{Situation: MembersDiverged, Text: fmt.Sprintf("Members have diverged in group %d. To list them:", other),
 			Command: fmt.Sprintf("connect status --group %d%s", other, adminArg)})
 	}
 	return list

@@ -12,7 +12,7 @@ import (
 func TestNoInodes(t *testing.T) {
 	self := admin.Member{ID: 1, Admin: "127.0.0.1:7201"}
 	group := admin.Group{Group: 1, Role: "leader", Leader: 1, Term: 2, Membership: admin.Membership{Group: 1, Voters: []admin.Member{self}}}
-	answers := []overview.Answer{{Member: self, Status: &admin.Status{Self: self, State: admin.StateServing,
+	answers := []overview.Response{{Member: self, Status: &admin.Status{Self: self, State: admin.StateServing,
 		Groups: []admin.Group{group}, Log: admin.Log{Full: true}, Files: admin.Files{NoInodes: true}}}}
 	if next := overview.Next(answers, overview.Rows(answers, 1), 1); len(next) != 1 || next[0].Situation != overview.NoInodes {
 		t.Errorf("the advice is %+v", next)

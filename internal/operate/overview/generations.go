@@ -11,10 +11,10 @@ import (
 
 // Situations caused by a restore or recovery that did not include all members.
 const (
-	GenerationsDiffer Situation = "generations-differ"
-	EarlierGeneration Situation = "earlier-generation"
-	LaterGeneration   Situation = "later-generation"
-	RestoredAgain     Situation = "restored-again"
+	GenerationMismatch Situation = "generations-differ"
+	EarlierGeneration  Situation = "earlier-generation"
+	LaterGeneration    Situation = "later-generation"
+	RestoredAgain      Situation = "restored-again"
 )
 
 // severalGenerations is the result of currentGeneration when it cannot decide. It is not a valid generation.
@@ -56,7 +56,7 @@ func mixedGenerationsAdvice(rows []Row) *Advice {
 	if slices.ContainsFunc(rows, func(r Row) bool { return r.member && r.Role == RoleUnreachable }) {
 		step = "First restart the unreachable members, which may restore quorum. Only if they are permanently lost, stop the others"
 	}
-	return &Advice{Situation: GenerationsDiffer, Text: "The cluster is unavailable because its members come from different restores or " +
+	return &Advice{Situation: GenerationMismatch, Text: "The cluster is unavailable because its members come from different restores or " +
 		"recoveries (generations) and reject each other. " + step + ", move their data directories aside, and restore all of them from the newest backup " +
 		"that passes connect backup verify: see docs/backup.md."}
 }

@@ -12,8 +12,8 @@ import (
 // When members cannot be asked, or several things are wrong, a step that is right otherwise can lose data or the majority.
 func TestNextDoesNoHarm(t *testing.T) {
 	t.Parallel()
-	newDisk := func(a []overview.Answer) { loseLog(a, 3); a[2].Status.Self.Incarnation = 8 }
-	stall := func(answers []overview.Answer) {
+	newDisk := func(a []overview.Response) { loseLog(a, 3); a[2].Status.Self.Incarnation = 8 }
+	stall := func(answers []overview.Response) {
 		for _, a := range answers {
 			a.Status.State, a.Status.Groups[0].NotReady = admin.StateNotReady, "group 1: the state machine has not returned for 6s"
 		}
@@ -21,42 +21,42 @@ func TestNextDoesNoHarm(t *testing.T) {
 	for _, test := range []struct {
 		name         string
 		group        uint64
-		change       func(a []overview.Answer)
+		change       func(a []overview.Response)
 		says, avoids string
 	}{
-		{"member 1 was recovered, and serves beyond a partition", 1, func(a []overview.Answer) { loseLog(a, 2, 3); silence(a, 1) },
+		{"member 1 was recovered, and serves beyond a partition", 1, func(a []overview.Response) { loseLog(a, 2, 3); silence(a, 1) },
 			"Member 1 is unreachable", "[logs-lost]"},
-		{"the member that is down may complete a generation", 1, func(a []overview.Answer) {
+		{"the member that is down may complete a generation", 1, func(a []overview.Response) {
 			restored(a[:2], "20261222063105-0123456789abcdef")
 			stray(a)
 			silence(a, 1)
 		}, "First restart the unreachable members", "Stop all members"},
-		{"a log is deleted while another member has a new disk", 1, func(a []overview.Answer) {
+		{"a log is deleted while another member has a new disk", 1, func(a []overview.Response) {
 			loseLog(a, 3)
 			a[1].Status.Files.LogDeleted = true
 		}, "repair member 3 first", "restart the member now"},
-		{"two logs are deleted", 1, func(a []overview.Answer) { a[1].Status.Files.LogDeleted, a[2].Status.Files.LogDeleted = true, true },
+		{"two logs are deleted", 1, func(a []overview.Response) { a[1].Status.Files.LogDeleted, a[2].Status.Files.LogDeleted = true, true },
 			"repair member 2 first", "--wait"},
-		{"two full disks prevent an election", 1, func(a []overview.Answer) {
+		{"two full disks prevent an election", 1, func(a []overview.Response) {
 			stray(a)
 			a[1].Status.Log.Full, a[2].Status.Log.Full = true, true
 		}, "[disk-full]", "recover"},
-		{"a new disk of a node that is not in this group", 2, func(a []overview.Answer) {
+		{"a new disk of a node that is not in this group", 2, func(a []overview.Response) {
 			loseLog(a, 3)
 			for i := range 2 {
 				g := &a[i].Status.Groups[0]
 				g.Group, g.Membership.Group, g.Membership.Voters = 2, 2, g.Membership.Voters[:2]
 			}
 		}, "", "connect member"},
-		{"another group has no leader", 1, func(a []overview.Answer) {
+		{"another group has no leader", 1, func(a []overview.Response) {
 			a[0].Status.Summary = admin.Summary{Groups: 2, NoLeader: 1, NotReady: 1}
 		}, "connect status --group ID", "[logs-lost]"},
 		{"a long command holds up all members", 1, stall, "Member 1 is the leader but is not serving", "no-leader"},
-		{"and one of them is down", 1, func(a []overview.Answer) { stall(a); silence(a, 3) }, "[member-down]", "no-leader"},
-		{"a leader has lost its followers", 1, func(a []overview.Answer) { stall(a); leaderless(a[1:]) }, "[no-leader]", "[no-majority]"},
+		{"and one of them is down", 1, func(a []overview.Response) { stall(a); silence(a, 3) }, "[member-down]", "no-leader"},
+		{"a leader has lost its followers", 1, func(a []overview.Response) { stall(a); leaderless(a[1:]) }, "[no-leader]", "[no-majority]"},
 		{"a new disk can be admitted at once", 1, newDisk, "connect member replace 3=", "recover"},
-		{"but not without a leader", 1, func(a []overview.Answer) { leaderless(a); newDisk(a) }, "will rejoin automatically", "replace"},
-		{"nor while the member runs elsewhere", 1, func(a []overview.Answer) {
+		{"but not without a leader", 1, func(a []overview.Response) { leaderless(a); newDisk(a) }, "will rejoin automatically", "replace"},
+		{"nor while the member runs elsewhere", 1, func(a []overview.Response) {
 			newDisk(a)
 			a[0].Status.Peers = []admin.Peer{{ID: 3, Connected: true, Incarnation: 7}}
 		}, "stop the duplicate", "replace"},

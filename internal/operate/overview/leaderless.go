@@ -10,21 +10,21 @@ import (
 
 // Situations in which a group has no serving leader.
 const (
-	NoMajority Situation = "no-majority"
-	NoLeader   Situation = "no-leader"
+	NoQuorum Situation = "no-majority"
+	NoLeader Situation = "no-leader"
 )
 
 // leaderlessAdvice returns the advice for a group without a serving leader, or nil if per-member advice is sufficient. It also
 // returns the rows that still need per-member advice.
-func leaderlessAdvice(responses []Answer, rows []Row, m *admin.Membership, adminArg string) (*Advice, []Row) {
-	e, noQuorum := errors.AsType[*MajorityError](Majority(m, voterResponses(m, responses)))
+func leaderlessAdvice(responses []Response, rows []Row, m *admin.Membership, adminArg string) (*Advice, []Row) {
+	e, noQuorum := errors.AsType[*QuorumError](CheckQuorum(m, voterResponses(m, responses)))
 	switch {
 	case noQuorum && !e.Stopped:
 		unknown := slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.isUnknown() })
 		if mayHaveQuorum(m, responses, unknown) {
 			return nil, slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !r.isUnknown() && !r.isUnresponsive() })
 		}
-		return &Advice{Situation: NoMajority, Text: fmt.Sprintf("No quorum: at least %d of the voters (%s) must be available. "+
+		return &Advice{Situation: NoQuorum, Text: fmt.Sprintf("No quorum: at least %d of the voters (%s) must be available. "+
 			"To restore quorum, %s.",
 			len(m.Voters)/2+1, IDs(idsOf(m.Voters)), restoreQuorumText)}, unknown
 	case currentGeneration(rows) == severalGenerations:
@@ -53,11 +53,11 @@ func otherGroupsAdvice(rows []Row) []Advice {
 
 // isUnknown reports whether the member's status is unavailable although the member may be running.
 func (r *Row) isUnknown() bool {
-	return r.deniesAccess() || r.cause == causeNotAsked
+	return r.deniesAccess() || r.cause == causeNotQueried
 }
 
 // mayHaveQuorum reports whether the voters with unknown status and those with intact logs together form a quorum.
-func mayHaveQuorum(m *admin.Membership, responses []Answer, unknown []Row) bool {
+func mayHaveQuorum(m *admin.Membership, responses []Response, unknown []Row) bool {
 	available := 0
 	for _, a := range voterResponses(m, responses) {
 		isUnknown := slices.ContainsFunc(unknown, func(r Row) bool { return r.ID == a.Member.ID })
@@ -90,11 +90,11 @@ func hasElectedLeader(rows []Row, m *admin.Membership) bool {
 }
 
 // voterResponses returns a response for each voter.
-func voterResponses(m *admin.Membership, responses []Answer) (voters []Answer) {
+func voterResponses(m *admin.Membership, responses []Response) (voters []Response) {
 	for _, v := range m.Voters {
-		i := slices.IndexFunc(responses, func(a Answer) bool { return a.Member.ID == v.ID })
+		i := slices.IndexFunc(responses, func(a Response) bool { return a.Member.ID == v.ID })
 		if i < 0 {
-			voters = append(voters, Answer{Member: v, Err: errWrongNode})
+			voters = append(voters, Response{Member: v, Err: errWrongNode})
 			continue
 		}
 		voters = append(voters, responses[i])

@@ -16,7 +16,7 @@ func (r *Row) loginAdvice() *Advice {
 			"which is not in its users file. Use other credentials, or correct that file. Editing the file requires no login or restart; "+
 			"changing a secret in an environment variable requires a restart. See \"Locked out\" in docs/security.md.", r.ID)}
 	case r.hasCode(errcode.UntrustedCA):
-		return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d is running but does not trust the CA of the "+
+		return &Advice{Situation: CAMismatch, Text: fmt.Sprintf("Member %d is running but does not trust the CA of the "+
 			"client certificate. %s", r.ID, alignCAs)}
 	}
 	return &Advice{Situation: LoginNeeded, Text: fmt.Sprintf("Member %d is running but requires authentication: provide a valid token or "+

@@ -14,40 +14,40 @@ import (
 func TestWordsAboutAccess(t *testing.T) {
 	t.Parallel()
 	const otherCA = "the certificate is not signed by a CA that is trusted here"
-	fail := func(a []overview.Answer, err error, ids ...int) {
+	fail := func(a []overview.Response, err error, ids ...int) {
 		for _, id := range ids {
 			a[id-1].Status, a[id-1].Err = nil, err
 		}
 	}
 	for _, test := range []struct {
 		name   string
-		change func([]overview.Answer)
+		change func([]overview.Response)
 		want   []string // parts of the verdict and the advice
 		not    string
 	}{
-		{"all have expired or are down", func(a []overview.Answer) { expire(a, 1, 3); silence(a, 2) },
+		{"all have expired or are down", func(a []overview.Response) { expire(a, 1, 3); silence(a, 2) },
 			[]string{"availability is unknown: 2 of 3", "If the CA key is lost", "Member 2 is unreachable"}, "recover"},
-		{"the leader has expired", func(a []overview.Answer) { expire(a, 1) }, []string{"availability is unknown"}, "recover"},
-		{"a majority knows no leader", func(a []overview.Answer) { expire(a, 1); leaderless(a) }, []string{"no leader is serving;"}, "unknown"},
-		{"none answers", func(a []overview.Answer) { silence(a, 1, 2, 3) }, []string{"no member is reachable", "cluster file"}, "no leader"},
-		{"one is down, and may have an old file", func(a []overview.Answer) { silence(a, 3) }, []string{"addresses in its cluster file"}, "recover"},
-		{"the token is refused, and one is down", func(a []overview.Answer) {
+		{"the leader has expired", func(a []overview.Response) { expire(a, 1) }, []string{"availability is unknown"}, "recover"},
+		{"a majority knows no leader", func(a []overview.Response) { expire(a, 1); leaderless(a) }, []string{"no leader is serving;"}, "unknown"},
+		{"none answers", func(a []overview.Response) { silence(a, 1, 2, 3) }, []string{"no member is reachable", "cluster file"}, "no leader"},
+		{"one is down, and may have an old file", func(a []overview.Response) { silence(a, 3) }, []string{"addresses in its cluster file"}, "recover"},
+		{"the token is refused, and one is down", func(a []overview.Response) {
 			fail(a, &admin.Error{Kind: admin.KindDenied, Message: "WRONGPASS invalid"}, 1, 2)
 			silence(a, 3)
 		}, []string{"availability is unknown", "Locked out"}, "recover"},
-		{"one has another CA, and one is down", func(a []overview.Answer) {
+		{"one has another CA, and one is down", func(a []overview.Response) {
 			fail(a, &overview.TLSError{Err: errcode.UntrustedCA.Errorf(otherCA)}, 1)
 			silence(a, 2)
 			leaderless(a)
 		}, []string{"[ca-differs] Member 1", "[member-down] Member 2"}, "recover"},
-		{"one does not trust the operator's CA", func(a []overview.Answer) {
+		{"one does not trust the operator's CA", func(a []overview.Response) {
 			fail(a, &admin.Error{Kind: admin.KindForbidden, Message: otherCA}, 3)
 		}, []string{"[ca-differs] Member 3"}, "token"},
-		{"only the operator trusts both CAs", func(a []overview.Answer) {
+		{"only the operator trusts both CAs", func(a []overview.Response) {
 			stray(a[2:])
 			a[2].Status.Peers = []admin.Peer{{ID: 1, LastError: otherCA}}
 		}, []string{"[ca-differs] Member 3 cannot connect to member 1"}, "network"},
-		{"the CA has expired", func(a []overview.Answer) {
+		{"the CA has expired", func(a []overview.Response) {
 			fail(a, &overview.TLSError{Err: errcode.CAExpired.Errorf("a CA of the certificate has expired")}, 3)
 		}, []string{"Replace the CA"}, "--renew"},
 	} {
@@ -61,7 +61,7 @@ func TestWordsAboutAccess(t *testing.T) {
 }
 
 // saidAbout returns the verdict and the advice.
-func saidAbout(answers []overview.Answer) string {
+func saidAbout(answers []overview.Response) string {
 	rows := overview.Rows(answers, 1)
 	said := fmt.Sprint(overview.Verdict(rows))
 	for _, a := range overview.Next(answers, rows, 1) {
@@ -72,7 +72,7 @@ func saidAbout(answers []overview.Answer) string {
 
 func TestNodeWaitsWhileAMemberIsDown(t *testing.T) {
 	t.Parallel()
-	answers := append(three(), overview.Answer{Member: admin.Member{ID: 4, Admin: "127.0.0.1:7204"},
+	answers := append(three(), overview.Response{Member: admin.Member{ID: 4, Admin: "127.0.0.1:7204"},
 		Status: &admin.Status{Self: admin.Member{ID: 4}, State: admin.StateWaiting, NotReady: "waits to be added"}})
 	silence(answers, 3)
 	if said := saidAbout(answers); !strings.Contains(said, "connect member replace 3=127.0.0.1:7204 --admin 127.0.0.1:7201") {

@@ -21,7 +21,7 @@ type addressMismatch struct {
 
 // findAddressMismatch compares a leaderless node's addresses with those in its peers' membership. The admin address must differ
 // too, because the registered peer address may belong to a proxy.
-func findAddressMismatch(a *Answer, responses []Answer, group uint64) (e addressMismatch) {
+func findAddressMismatch(a *Response, responses []Response, group uint64) (e addressMismatch) {
 	if g := a.Group(group); g == nil || g.Leader != 0 {
 		return e
 	}
@@ -58,12 +58,12 @@ func (r *Row) movedAdvice(adminArg string) *Advice {
 	}
 	return &Advice{Situation: MemberMoved, Text: fmt.Sprintf("Member %d has new addresses, but its peers still dial %s. "+
 		"If this persists and the member is using its own data directory (not an older copy), update its addresses:", r.ID, r.addressMismatch.peer),
-		Command: "connect member readdress " + Word(r.Admin) + adminArg}
+		Command: "connect member readdress " + ShellQuote(r.Admin) + adminArg}
 }
 
 // isPeerConnected reports whether any responding member is connected to member id.
-func isPeerConnected(id uint64, responses []Answer) bool {
-	return slices.ContainsFunc(responses, func(a Answer) bool {
+func isPeerConnected(id uint64, responses []Response) bool {
+	return slices.ContainsFunc(responses, func(a Response) bool {
 		return a.Status != nil && slices.ContainsFunc(a.Status.Peers, func(p admin.Peer) bool { return p.ID == id && p.Connected })
 	})
 }

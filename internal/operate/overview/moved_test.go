@@ -17,7 +17,7 @@ func TestMemberWithAnotherAdminAddress(t *testing.T) {
 	}{
 		{"moved", true, errSilent, "connect member readdress HOST:PORT --admin 127.0.0.1:7201"},
 		{"down", false, errSilent, "start it with its data directory"},
-		{"frozen", true, overview.ErrNoAnswer, "kill it first"},
+		{"frozen", true, overview.ErrTimeout, "kill it first"},
 	} {
 		answers := three()
 		answers[0].Status.Peers = []admin.Peer{{ID: 2, Connected: true}, {ID: 3, Connected: test.connected}}
@@ -33,7 +33,7 @@ func TestCommandsNameAMemberWhenAllWithDataAreSlow(t *testing.T) {
 	answers := three()
 	loseLog(answers, 3)
 	for i := range 2 {
-		answers[i].Status, answers[i].Err = nil, overview.ErrNoAnswer
+		answers[i].Status, answers[i].Err = nil, overview.ErrTimeout
 	}
 	commands := 0
 	for _, advice := range overview.Next(answers, overview.Rows(answers, 1), 1) {

@@ -14,22 +14,22 @@ import (
 
 // Situations in which members have lost their logs.
 const (
-	LogsLost      Situation = "logs-lost"
-	LogsCorrupted Situation = "logs-corrupted"
-	NewDisk       Situation = "new-disk"
-	NewDiskWaits  Situation = "new-disk-waits"
+	LogsLost       Situation = "logs-lost"
+	LogsCorrupted  Situation = "logs-corrupted"
+	NewDisk        Situation = "new-disk"
+	NewDiskWaiting Situation = "new-disk-waits"
 )
 
 // hasLostLog reports whether a node has lost a group's log and cannot vote yet.
-func (a *Answer) hasLostLog(group uint64) bool {
-	if g := a.Group(group); g != nil {
+func (r *Response) hasLostLog(group uint64) bool {
+	if g := r.Group(group); g != nil {
 		return g.NewDisk
 	}
-	return a.Status != nil && a.Status.NewDisk
+	return r.Status != nil && r.Status.NewDisk
 }
 
 // newDiskOf describes the progress of a member that has lost its log. It returns "" for any other node. m may be nil.
-func newDiskOf(a *Answer, r *Row, m *admin.Membership) string {
+func newDiskOf(a *Response, r *Row, m *admin.Membership) string {
 	isLearner := m != nil && slices.Contains(m.NewDisks, r.ID)
 	switch {
 	case !r.member || r.Healthy:
@@ -91,7 +91,7 @@ func needsRepair(g *admin.Group) bool {
 }
 
 // unqueriedPeers counts the peers of the responding nodes for which there is no row.
-func unqueriedPeers(responses []Answer, rows []Row) int {
+func unqueriedPeers(responses []Response, rows []Row) int {
 	unqueried := map[uint64]bool{}
 	for _, a := range responses {
 		if a.Status == nil {
@@ -110,7 +110,7 @@ func unqueriedPeers(responses []Answer, rows []Row) int {
 // lostLogsAdvice applies if the voters with intact logs do not form a quorum; it overrides all other advice. Without a
 // membership, all rows count as voters, and unqueried peers as intact voters. Every queried member must have responded, because
 // an unreachable one may be serving under a newer membership.
-func lostLogsAdvice(responses []Answer, rows []Row, m *admin.Membership, adminArg string) []Advice {
+func lostLogsAdvice(responses []Response, rows []Row, m *admin.Membership, adminArg string) []Advice {
 	var lost, corrupted []uint64
 	voters := 0
 	if m == nil {
@@ -164,16 +164,16 @@ func directories(rows []Row) string {
 	hosts := map[string]bool{}
 	for _, r := range rows {
 		host, _, _ := net.SplitHostPort(r.Admin) // invalid addresses count as one host
-		if hosts[host] = true; len(hosts) > 1 || !path.IsAbs(r.dir) || slices.Contains(args, Word(r.dir)) {
+		if hosts[host] = true; len(hosts) > 1 || !path.IsAbs(r.dir) || slices.Contains(args, ShellQuote(r.dir)) {
 			return "DIR..."
 		}
-		args = append(args, Word(r.dir))
+		args = append(args, ShellQuote(r.dir))
 	}
 	return strings.Join(args, " ")
 }
 
 // hasMoved reports whether a node's peer address differs from the one registered in m, which may be nil.
-func hasMoved(a *Answer, m *admin.Membership) bool {
+func hasMoved(a *Response, m *admin.Membership) bool {
 	if a.Status == nil || m == nil {
 		return false
 	}
@@ -182,11 +182,11 @@ func hasMoved(a *Answer, m *admin.Membership) bool {
 }
 
 // hasDuplicate reports whether any member is connected to a node with the same ID but a different data directory.
-func hasDuplicate(a *Answer, responses []Answer) bool {
+func hasDuplicate(a *Response, responses []Response) bool {
 	isDuplicate := func(p admin.Peer) bool {
 		return p.ID == a.Status.Self.ID && p.Connected && p.Incarnation != 0 && p.Incarnation != a.Status.Self.Incarnation
 	}
-	return a.Status != nil && a.Status.Self.Incarnation != 0 && slices.ContainsFunc(responses, func(other Answer) bool {
+	return a.Status != nil && a.Status.Self.Incarnation != 0 && slices.ContainsFunc(responses, func(other Response) bool {
 		return other.Status != nil && slices.ContainsFunc(other.Status.Peers, isDuplicate)
 	})
 }
@@ -201,7 +201,7 @@ func (r *Row) newDiskAdvice(adminArg string) *Advice {
 			"with the same ID. If this persists, the node with the new log is a duplicate: "+
 			"stop the duplicate.", r.ID), Command: waitCommand + adminArg, waitOnly: true}
 	case r.Role == admin.StateWaiting && r.moved:
-		return &Advice{Situation: NewDiskWaits, Text: fmt.Sprintf("Node %d has lost its log and is not at the registered address of "+
+		return &Advice{Situation: NewDiskWaiting, Text: fmt.Sprintf("Node %d has lost its log and is not at the registered address of "+
 			"member %d. If it belongs to another cluster, correct its cluster file. If the member has moved and its previous disk is "+
 			"lost, replace the member with this node.", r.ID, r.ID), Command: r.replaceCommand(adminArg)}
 	case r.Role == admin.StateWaiting: // no member dials it
@@ -214,7 +214,7 @@ func (r *Row) newDiskAdvice(adminArg string) *Advice {
 			"exited, run it again:", r.ID), Command: r.replaceCommand(adminArg),
 			waitOnly: true}
 	case r.needsReplace:
-		return &Advice{Situation: NewDiskWaits, Text: fmt.Sprintf("Member %d has lost its log, and replace_after is \"never\". "+
+		return &Advice{Situation: NewDiskWaiting, Text: fmt.Sprintf("Member %d has lost its log, and replace_after is \"never\". "+
 			"Make sure that its previous disk is permanently lost, then admit the new disk.", r.ID), Command: r.replaceCommand(adminArg)}
 	}
 	return &Advice{Situation: NewDisk, Text: fmt.Sprintf("Member %d has lost its log and will rejoin automatically; its status shows the "+
@@ -233,7 +233,7 @@ func (r *Row) admitAdvice(adminArg string) []Advice {
 }
 
 // hasNewDirectory reports whether a node's data directory differs from the one registered in m, which may be nil.
-func hasNewDirectory(a *Answer, m *admin.Membership) bool {
+func hasNewDirectory(a *Response, m *admin.Membership) bool {
 	if a.Status == nil || m == nil {
 		return false
 	}

@@ -66,7 +66,7 @@ const (
 )
 
 // PlacementOf returns the placement, or nil if no member reports that the cluster is sharded.
-func PlacementOf(responses []Answer) *Placement {
+func PlacementOf(responses []Response) *Placement {
 	views, newest := shardingViews(responses)
 	if newest == nil {
 		return nil
@@ -91,12 +91,12 @@ func PlacementOf(responses []Answer) *Placement {
 }
 
 // shardingViews returns the members' views by ID, and the view of the member with the highest applied index in group 1.
-func shardingViews(responses []Answer) (views map[uint64]*admin.Sharding, newest *admin.Sharding) {
-	responses = slices.DeleteFunc(slices.Clone(responses), func(a Answer) bool {
-		return a.Group(firstGroup) == nil || a.Status.Sharding == nil || a.IsOut()
+func shardingViews(responses []Response) (views map[uint64]*admin.Sharding, newest *admin.Sharding) {
+	responses = slices.DeleteFunc(slices.Clone(responses), func(a Response) bool {
+		return a.Group(firstGroup) == nil || a.Status.Sharding == nil || a.IsRemoved()
 	})
 	history := CurrentHistory(responses)
-	slices.SortStableFunc(responses, func(a, b Answer) int { return cmp.Compare(b.Group(firstGroup).Applied, a.Group(firstGroup).Applied) })
+	slices.SortStableFunc(responses, func(a, b Response) int { return cmp.Compare(b.Group(firstGroup).Applied, a.Group(firstGroup).Applied) })
 	views = make(map[uint64]*admin.Sharding)
 	for _, a := range responses {
 		if a.Status.History() != history {
@@ -123,7 +123,7 @@ func replicaIn(view *admin.Sharding, group uint64) admin.ShardReplica {
 
 // placeShard derives the state of a shard. A shard is available if any voter is ready, because a replica stays ready during a
 // normal leader change, but not without a quorum.
-func placeShard(shard admin.Shard, views map[uint64]*admin.Sharding, responses []Answer) PlacedShard {
+func placeShard(shard admin.Shard, views map[uint64]*admin.Sharding, responses []Response) PlacedShard {
 	leader := replicaIn(views[shard.Leader], shard.Group)
 	s := PlacedShard{Shard: shard, Effects: leader.Effects, Move: describeMove(shard, leader.Transfers)}
 	mayBeRunning := 0
@@ -162,13 +162,13 @@ func placeShard(shard admin.Shard, views map[uint64]*admin.Sharding, responses [
 }
 
 // hasNewDisk reports whether a member responds, and has lost its log.
-func hasNewDisk(id uint64, responses []Answer) bool {
-	return slices.ContainsFunc(responses, func(a Answer) bool { return a.Member.ID == id && a.hasLostLog(firstGroup) })
+func hasNewDisk(id uint64, responses []Response) bool {
+	return slices.ContainsFunc(responses, func(a Response) bool { return a.Member.ID == id && a.hasLostLog(firstGroup) })
 }
 
 // isDown reports whether there is no sign that a member without a view is running with its data.
-func isDown(id uint64, responses []Answer) bool {
-	i := slices.IndexFunc(responses, func(a Answer) bool { return a.Member.ID == id })
+func isDown(id uint64, responses []Response) bool {
+	i := slices.IndexFunc(responses, func(a Response) bool { return a.Member.ID == id })
 	if i < 0 || responses[i].Err == nil {
 		return true
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // shardedAnswers returns a healthy cluster with one shard on members 1 to 3. The last member leads group 1.
-func shardedAnswers(size uint64) (answers []Answer) {
+func shardedAnswers(size uint64) (answers []Response) {
 	m := admin.Membership{Group: 1, Version: 1}
 	var nodes []admin.ShardNode
 	for i := range size {
@@ -20,7 +20,7 @@ func shardedAnswers(size uint64) (answers []Answer) {
 		if member.ID <= 3 {
 			view.Stored = []admin.ShardReplica{{Group: 2, Ready: true}}
 		}
-		answers = append(answers, Answer{Member: member, Status: &admin.Status{Self: member, State: admin.StateServing, Sharding: view,
+		answers = append(answers, Response{Member: member, Status: &admin.Status{Self: member, State: admin.StateServing, Sharding: view,
 			Groups: []admin.Group{{Group: 1, Role: "follower", Leader: size, Term: 2, Membership: m}}}})
 	}
 	answers[size-1].Group(1).Role = "leader"
@@ -32,17 +32,17 @@ func TestShardStates(t *testing.T) {
 	denied := &admin.Error{Kind: admin.KindDenied}
 	for _, test := range []struct {
 		name           string
-		edit           func(a *Answer)
+		edit           func(a *Response)
 		state, verdict string
 		settled        bool
 	}{
-		{"healthy", func(*Answer) {}, ShardOK, "<nil>", true},
-		{"move due", func(a *Answer) { a.Status.Sharding.Balanced = false }, ShardOK, "<nil>", false},
-		{"strays", func(a *Answer) { a.Status.Sharding.Stored = []admin.ShardReplica{{Group: 2, Ready: true}} }, ShardOK, "<nil>", false},
-		{"lost replica", func(a *Answer) { a.Status.Sharding.Shards[0].Lost = []uint64{3} },
+		{"healthy", func(*Response) {}, ShardOK, "<nil>", true},
+		{"move due", func(a *Response) { a.Status.Sharding.Balanced = false }, ShardOK, "<nil>", false},
+		{"strays", func(a *Response) { a.Status.Sharding.Stored = []admin.ShardReplica{{Group: 2, Ready: true}} }, ShardOK, "<nil>", false},
+		{"lost replica", func(a *Response) { a.Status.Sharding.Shards[0].Lost = []uint64{3} },
 			ShardDegraded, "the cluster is available, but 1 of 5 members are not healthy", false},
-		{"no leader", func(a *Answer) { a.Status.Sharding.Stored = nil }, ShardNoLeader, "1 of 1 shards are unavailable", false},
-		{"voters deny access", func(a *Answer) {
+		{"no leader", func(a *Response) { a.Status.Sharding.Stored = nil }, ShardNoLeader, "1 of 1 shards are unavailable", false},
+		{"voters deny access", func(a *Response) {
 			if a.Member.ID <= 3 {
 				a.Status, a.Err = nil, denied
 			}

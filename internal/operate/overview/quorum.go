@@ -8,18 +8,18 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// MajorityError reports that a group has no quorum of running voters.
-type MajorityError struct {
+// QuorumError reports that a group has no quorum of running voters.
+type QuorumError struct {
 	text    string
 	Stopped bool // a quorum responds, but the state machine has stopped on some voters
 }
 
-func (e *MajorityError) Error() string { return e.text }
+func (e *QuorumError) Error() string { return e.text }
 
-// Majority returns a *[MajorityError] unless a quorum of a group's voters is running or starting. responses must contain one
+// CheckQuorum returns a *[QuorumError] unless a quorum of a group's voters is running or starting. responses must contain one
 // element per voter. If any voter reports a leader, a quorum exists: the other voters may merely be unreachable from here, or
 // have moved.
-func Majority(m *admin.Membership, responses []Answer) error {
+func CheckQuorum(m *admin.Membership, responses []Response) error {
 	var running, stopped []uint64
 	var missing []string
 	for i := range responses {
@@ -45,14 +45,14 @@ func Majority(m *admin.Membership, responses []Answer) error {
 		return nil
 	}
 	if len(running)+len(stopped) > len(m.Voters)/2 {
-		return &MajorityError{Stopped: true, text: fmt.Sprintf("the service has stopped on %s; no changes are possible until it is "+
+		return &QuorumError{Stopped: true, text: fmt.Sprintf("the service has stopped on %s; no changes are possible until it is "+
 			"running again\n  %s\nrun connect status for advice", membersText(stopped), strings.Join(missing, "\n  "))}
 	}
 	available := "none"
 	if len(running) > 0 {
 		available = IDs(running)
 	}
-	return &MajorityError{text: fmt.Sprintf("no quorum: voters: %s; available: %s; required: %d\n  %s\n%s",
+	return &QuorumError{text: fmt.Sprintf("no quorum: voters: %s; available: %s; required: %d\n  %s\n%s",
 		IDs(idsOf(m.Voters)), available, len(m.Voters)/2+1, strings.Join(missing, "\n  "), restoreQuorumText)}
 }
 

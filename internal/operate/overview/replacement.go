@@ -19,7 +19,7 @@ func replacementAdvice(list []Advice, rows []Row, adminArg string) (more []Advic
 		if !r.member && slices.ContainsFunc(list, func(a Advice) bool { return a.Situation == NotAdded && a.Member == r.ID }) {
 			more = append(more, Advice{Situation: NotAdded, Member: r.ID, Text: fmt.Sprintf("Only if the machine of member %d is "+
 				"permanently lost and node %d should replace it, run this command instead of adding the node:", down[0].Member, r.ID),
-				Command: fmt.Sprintf("connect member replace %d=%s%s", down[0].Member, Word(r.Admin), adminArg)})
+				Command: fmt.Sprintf("connect member replace %d=%s%s", down[0].Member, ShellQuote(r.Admin), adminArg)})
 		}
 	}
 	return more

@@ -9,34 +9,34 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// Answer is the result of a status request to one member.
-type Answer struct {
+// Response is the result of a status request to one member.
+type Response struct {
 	Member admin.Member // from the membership or the cluster file; ID is 0 if unknown
 	Status *admin.Status
 	Err    error
 }
 
 // Group returns the member's status for a group, or nil if the group does not run there or was not requested.
-func (a *Answer) Group(id uint64) *admin.Group {
-	if a.Status == nil {
+func (r *Response) Group(id uint64) *admin.Group {
+	if r.Status == nil {
 		return nil
 	}
-	i := slices.IndexFunc(a.Status.Groups, func(g admin.Group) bool { return g.Group == id })
+	i := slices.IndexFunc(r.Status.Groups, func(g admin.Group) bool { return g.Group == id })
 	if i < 0 {
 		return nil
 	}
-	return &a.Status.Groups[i]
+	return &r.Status.Groups[i]
 }
 
-// IsOut reports whether the node is no longer a member of any group.
-func (a *Answer) IsOut() bool {
-	return a.Status != nil && (a.Status.State == admin.StateRefused ||
-		a.Status.State == admin.StateRemoved && a.Status.Summary.Groups == 0)
+// IsRemoved reports whether the node is no longer a member of any group.
+func (r *Response) IsRemoved() bool {
+	return r.Status != nil && (r.Status.State == admin.StateRefused ||
+		r.Status.State == admin.StateRemoved && r.Status.Summary.Groups == 0)
 }
 
 // isStarting reports whether the node is still loading its data. Err then describes the progress.
-func (a *Answer) isStarting() bool {
-	e, ok := errors.AsType[*admin.Error](a.Err)
+func (r *Response) isStarting() bool {
+	e, ok := errors.AsType[*admin.Error](r.Err)
 	return ok && e.Kind == admin.KindOverloaded
 }
 
@@ -46,24 +46,24 @@ func Check(s *admin.Status, member uint64, cluster string) error {
 	case s.Self.ID == 0:
 		return errors.New("invalid status response")
 	case cluster != "" && s.Cluster != cluster:
-		return &StrangerError{fmt.Sprintf("response is from cluster %q, not %q", s.Cluster, cluster), 0}
+		return &WrongNodeError{fmt.Sprintf("response is from cluster %q, not %q", s.Cluster, cluster), 0}
 	case member != 0 && s.Self.ID != member:
-		return &StrangerError{fmt.Sprintf("response is from member %d", s.Self.ID), s.Self.ID}
+		return &WrongNodeError{fmt.Sprintf("response is from member %d", s.Self.ID), s.Self.ID}
 	}
 	return nil
 }
 
-// StrangerError reports that an unexpected node responded at an address.
-type StrangerError struct {
+// WrongNodeError reports that an unexpected node responded at an address.
+type WrongNodeError struct {
 	text string
 	ID   uint64 // the responder's member ID, or 0 if it belongs to another cluster
 }
 
-func (e *StrangerError) Error() string { return e.text }
+func (e *WrongNodeError) Error() string { return e.text }
 
-// OneForEach deduplicates responses by member, preferring successful ones.
-func OneForEach(responses []Answer) []Answer {
-	var list []Answer
+// Deduplicate returns one response per member, preferring successful ones.
+func Deduplicate(responses []Response) []Response {
+	var list []Response
 	seen := make(map[uint64]int)
 	for _, a := range responses {
 		if a.Status != nil {
@@ -85,8 +85,8 @@ func OneForEach(responses []Answer) []Answer {
 
 // Newest returns a group's latest membership, or nil if no member reports one. Versions of different histories are
 // unrelated, so only one history counts, preferably one in which the group has a leader.
-func Newest(responses []Answer, group uint64) *admin.Membership {
-	var all, withLeader []Answer
+func Newest(responses []Response, group uint64) *admin.Membership {
+	var all, withLeader []Response
 	for _, a := range responses {
 		if g := a.Group(group); g != nil && len(g.Membership.Voters) > 0 {
 			all = append(all, a)
@@ -110,11 +110,11 @@ func Newest(responses []Answer, group uint64) *admin.Membership {
 
 // CurrentHistory returns the [admin.Status.History] of the oldest cluster of the latest generation. All responses must have a
 // status.
-func CurrentHistory(responses []Answer) string {
+func CurrentHistory(responses []Response) string {
 	if len(responses) == 0 {
 		return ""
 	}
-	return slices.MinFunc(responses, func(a, b Answer) int {
+	return slices.MinFunc(responses, func(a, b Response) int {
 		return cmp.Or(cmp.Compare(b.Status.Generation, a.Status.Generation), a.Status.Created.Compare(b.Status.Created))
 	}).Status.History()
 }

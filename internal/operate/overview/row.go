@@ -31,7 +31,7 @@ type Row struct {
 	StateBytes   int64   `json:"state_bytes,omitempty"`
 	SnapshotAge  float64 `json:"snapshot_age_seconds"`
 	SnapshotTook float64 `json:"snapshot_took_seconds"`
-	Standstill   float64 `json:"standstill_seconds"`
+	ApplyPause   float64 `json:"standstill_seconds"`
 	// Healthy is set if the member serves all of its groups. Otherwise Error holds the reason.
 	Healthy   bool                     `json:"healthy"`
 	Transfers []admin.SnapshotTransfer `json:"transfers,omitempty"` // incoming and outgoing snapshots
@@ -45,9 +45,9 @@ type Row struct {
 	NewDisk string `json:"new_disk,omitempty"`
 	// Stop describes the failure of this group on the member or, if it is running, of another group.
 	Stop *Stop `json:"stop,omitempty"`
-	// Differs describes how the replica has diverged. Odd is set if it disagrees with a majority.
-	Differs string `json:"differs,omitempty"`
-	Odd     bool   `json:"odd,omitempty"`
+	// Divergence describes how the replica has diverged. Outlier is set if it disagrees with a majority.
+	Divergence string `json:"differs,omitempty"`
+	Outlier    bool   `json:"odd,omitempty"`
 	// Slow is set while the member is much slower than a majority. A slow leader counts as unhealthy.
 	Slow *admin.Slow `json:"slow,omitempty"`
 	// ServiceVersion is as in admin.Group, and Service as in admin.Status.
@@ -58,7 +58,7 @@ type Row struct {
 
 	code errcode.Code // classifies Error; empty for older releases
 
-	divergedGroup  uint64 // group that Differs refers to
+	divergedGroup  uint64 // group that Divergence refers to
 	inRollout      bool   // the diverged members of that group run different binaries
 	onlyDiverged   bool   // divergence is the member's only problem
 	onlyMemoryFull bool   // memory is the only problem that the member reports
@@ -72,7 +72,7 @@ type Row struct {
 	files   admin.Files
 	// cause classifies the failed status request if Role is RoleUnreachable.
 	cause    cause
-	timedOut bool // the request failed with ErrNoAnswer
+	timedOut bool // the request failed with ErrTimeout
 	// peerConnected is set if another member has a connection to this one's peer address.
 	peerConnected   bool
 	addressMismatch addressMismatch
@@ -115,24 +115,24 @@ const (
 	causeOtherCluster              // a node of another cluster responds at the address
 	causeTLS                       // the TLS handshake fails
 	causeStarting                  // the node is still reading its data
-	causeNotAsked                  // see ErrNotAsked
+	causeNotQueried                // see ErrNotQueried
 )
 
-// ErrNotAsked is recorded for a member that was not queried, because the querying node does not trust its address.
-var ErrNotAsked = errors.New("not yet in this node's membership; query another node")
+// ErrNotQueried is recorded for a member that was not queried, because the querying node does not trust its address.
+var ErrNotQueried = errors.New("not yet in this node's membership; query another node")
 
-func causeOf(a *Answer) cause {
+func causeOf(a *Response) cause {
 	if e, ok := errors.AsType[*admin.Error](a.Err); ok && (e.Kind == admin.KindDenied || e.Kind == admin.KindForbidden) {
 		return causeDenied
 	}
-	if e, ok := errors.AsType[*StrangerError](a.Err); ok && e.ID == 0 {
+	if e, ok := errors.AsType[*WrongNodeError](a.Err); ok && e.ID == 0 {
 		return causeOtherCluster
 	}
 	if _, ok := errors.AsType[*TLSError](a.Err); ok {
 		return causeTLS
 	}
-	if errors.Is(a.Err, ErrNotAsked) {
-		return causeNotAsked
+	if errors.Is(a.Err, ErrNotQueried) {
+		return causeNotQueried
 	}
 	if a.isStarting() {
 		return causeStarting
@@ -150,7 +150,7 @@ const (
 const FullDisk = "the disk is full: cannot append to the log"
 
 // Rows returns a row for each member, sorted by ID.
-func Rows(responses []Answer, group uint64) []Row {
+func Rows(responses []Response, group uint64) []Row {
 	membership := Newest(responses, group)
 	commits := map[string]uint64{} // by history, because indexes of different ones are unrelated
 	for i := range responses {
@@ -199,7 +199,7 @@ func Rows(responses []Answer, group uint64) []Row {
 }
 
 // leaderStatus returns the group's status on a member that reports itself as leader, or nil.
-func leaderStatus(responses []Answer, group uint64) *admin.Group {
+func leaderStatus(responses []Response, group uint64) *admin.Group {
 	for i := range responses {
 		if g := responses[i].Group(group); g != nil && g.Role == "leader" {
 			return g
@@ -221,11 +221,11 @@ func missingRows(membership *admin.Membership, rows []Row) (missing []Row) {
 	return missing
 }
 
-func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
+func rowOf(a *Response, group uint64, commits map[string]uint64) Row {
 	r := Row{ID: a.Member.ID, Admin: a.Member.Admin}
 	if a.Err != nil {
 		r.Role, r.Error, r.cause = RoleUnreachable, a.Err.Error(), causeOf(a)
-		r.timedOut, r.code = errors.Is(a.Err, ErrNoAnswer), errcode.Of(a.Err)
+		r.timedOut, r.code = errors.Is(a.Err, ErrTimeout), errcode.Of(a.Err)
 		if e, ok := errors.AsType[*admin.Error](a.Err); ok {
 			r.code = e.Code
 		}
@@ -248,7 +248,7 @@ func rowOf(a *Answer, group uint64, commits map[string]uint64) Row {
 			r.UUID = clusterid.Derive(s.Cluster, generation.ID(s.Generation)).UUID
 		}
 		r.LogBytes, r.SnapshotIndex, r.SnapshotBytes = g.LogBytes, g.SnapshotIndex, g.SnapshotBytes
-		r.SnapshotAge, r.SnapshotTook, r.Standstill = g.SnapshotAge, g.SnapshotTook, g.Standstill
+		r.SnapshotAge, r.SnapshotTook, r.ApplyPause = g.SnapshotAge, g.SnapshotTook, g.Standstill
 		r.Transfers, r.needsRepair = g.Transfers, needsRepair(g)
 		r.Effects, r.StateBytes = g.Effects, g.StateBytes
 		r.ServiceVersion, r.Service = g.ServiceVersion, a.Status.Service
@@ -297,7 +297,7 @@ func Verdict(rows []Row) error {
 		return shardErr
 	case serves && unhealthy == 0:
 		return nil
-	case OnlyDiffer(rows):
+	case OnlyDiverged(rows):
 		return divergenceVerdict(rows)
 	case serves:
 		return fmt.Errorf("the cluster is available, but %d of %d members are not healthy", unhealthy, all)

@@ -135,7 +135,7 @@ func (p *Placement) advice(rows []Row, adminArg string) (list []Advice) {
 			IDs(lost), membersText(slices.Compact(members))), Command: "connect recover " + directories(rows)})
 	}
 	if len(down) > 0 {
-		list = append(list, Advice{Situation: NoMajority, Text: fmt.Sprintf("These shards have no quorum: %s. Their replicas cannot be "+
+		list = append(list, Advice{Situation: NoQuorum, Text: fmt.Sprintf("These shards have no quorum: %s. Their replicas cannot be "+
 			"replaced, so do not erase or remove a member. To restore quorum, %s. To list each shard's missing members:",
 			IDs(down), restoreQuorumText), Command: "connect status --shards" + adminArg})
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // loseReplicas makes members rejoin group 1 with new disks, while the shard still lists their old replicas.
-func loseReplicas(answers []Answer, members ...uint64) {
+func loseReplicas(answers []Response, members ...uint64) {
 	for _, a := range answers {
 		a.Status.Sharding.Shards[0].Lost = members
 		if slices.Contains(members, a.Member.ID) {
@@ -20,39 +20,39 @@ func loseReplicas(answers []Answer, members ...uint64) {
 	}
 }
 
-func stopMember(a *Answer) { a.Status, a.Err = nil, errors.New("connection refused") }
+func stopMember(a *Response) { a.Status, a.Err = nil, errors.New("connection refused") }
 
 // Each case changes a healthy cluster of seven members with one shard on members 1 to 3.
 func TestAdviceInShardedClusters(t *testing.T) {
-	loseQuorum := func(answers []Answer) { answers[2].Status.Sharding.Stored[0].Ready = false }
+	loseQuorum := func(answers []Response) { answers[2].Status.Sharding.Stored[0].Ready = false }
 	for _, test := range []struct {
 		name         string
-		edit         func(answers []Answer)
+		edit         func(answers []Response)
 		want, reject []string
 	}{
-		{"one lost replica", func(answers []Answer) { loseReplicas(answers, 1) },
+		{"one lost replica", func(answers []Response) { loseReplicas(answers, 1) },
 			[]string{"await replacement", "not ready yet"}, []string{"connect recover"}},
-		{"two lost replicas", func(answers []Answer) {
+		{"two lost replicas", func(answers []Response) {
 			loseReplicas(answers, 1, 2)
 			loseQuorum(answers)
 		}, []string{"on members 1 2 are lost", "connect recover DIR"}, []string{"await replacement", "--wait", "start the missing"}},
-		{"two new disks", func(answers []Answer) {
+		{"two new disks", func(answers []Response) {
 			for _, a := range answers[:2] {
 				a.Status.Sharding, a.Status.NewDisk, a.Status.State = nil, true, admin.StateRefused
 				a.Status.Groups = []admin.Group{{Group: 1, NewDisk: true}}
 			}
 			loseQuorum(answers)
 		}, []string{"on members 1 2 are lost"}, []string{"automatically", "member replace", "--wait"}},
-		{"two members down", func(answers []Answer) {
+		{"two members down", func(answers []Response) {
 			stopMember(&answers[0])
 			stopMember(&answers[1])
 			loseQuorum(answers)
 		}, []string{"start the missing members"}, []string{"empty directory", "Replace a machine", "are lost"}},
-		{"deleted log while a replica is lost", func(answers []Answer) {
+		{"deleted log while a replica is lost", func(answers []Response) {
 			loseReplicas(answers, 1)
 			answers[1].Status.Files.LogDeleted = true
 		}, []string{"repair member 1 first"}, []string{"restart the member now"}},
-		{"deleted log while a learner is down", func(answers []Answer) {
+		{"deleted log while a learner is down", func(answers []Response) {
 			for _, a := range answers {
 				m := &a.Group(1).Membership
 				m.Learners, m.Voters = m.Voters[5:6], append(slices.Clone(m.Voters[:5]), m.Voters[6])
@@ -60,12 +60,12 @@ func TestAdviceInShardedClusters(t *testing.T) {
 			stopMember(&answers[5])
 			answers[1].Status.Files.LogDeleted = true
 		}, []string{"restart the member now"}, []string{"repair member 6"}},
-		{"panic on all replicas", func(answers []Answer) {
+		{"panic on all replicas", func(answers []Response) {
 			for _, a := range answers[:3] {
 				a.Status.Stop = &admin.Stop{Group: 2, Reason: "panic in the state machine"}
 			}
 		}, []string{"would replay the log and panic again"}, []string{"Restart the node"}},
-		{"all replicas short of space", func(answers []Answer) {
+		{"all replicas short of space", func(answers []Response) {
 			for _, a := range answers[:3] {
 				a.Status.Disk.Shortage = admin.ShortageNoCommands
 			}
@@ -93,18 +93,18 @@ func TestAdviceInShardedClusters(t *testing.T) {
 func TestFaultToleranceOfShards(t *testing.T) {
 	for _, test := range []struct {
 		name string
-		edit func(a *Answer) // changes member 2
+		edit func(a *Response) // changes member 2
 		want string
 	}{
-		{"healthy", func(*Answer) {}, "ok, spare 1, needed []"},
+		{"healthy", func(*Response) {}, "ok, spare 1, needed []"},
 		{"down", stopMember, "degraded, spare 0, needed [1 3]"},
-		{"failed replica", func(a *Answer) { a.Status.Sharding.Stored[0].Ready = false }, "degraded, spare 0, needed [1 3]"},
+		{"failed replica", func(a *Response) { a.Status.Sharding.Stored[0].Ready = false }, "degraded, spare 0, needed [1 3]"},
 	} {
 		answers := shardedAnswers(7)
 		test.edit(&answers[1])
 		needed := slices.DeleteFunc([]uint64{1, 2, 3, 4}, func(id uint64) bool { return !IsNeededForQuorum(answers, id) })
 		c := Of(answers, nil, "")
-		if got := fmt.Sprintf("%s, spare %d, needed %v", c.Placement.Shards[0].State, c.Spare, needed); got != test.want {
+		if got := fmt.Sprintf("%s, spare %d, needed %v", c.Placement.Shards[0].State, c.FailureTolerance, needed); got != test.want {
 			t.Errorf("%s: got %s, want %s", test.name, got, test.want)
 		}
 	}
@@ -113,7 +113,7 @@ func TestFaultToleranceOfShards(t *testing.T) {
 func TestMemberWithFullMemoryStillVotes(t *testing.T) {
 	answers := shardedAnswers(3)
 	answers[1].Status.Memory.Full = true
-	if spare := Of(answers, nil, "").Spare; spare != 1 {
+	if spare := Of(answers, nil, "").FailureTolerance; spare != 1 {
 		t.Errorf("%d voters can fail, want 1", spare)
 	}
 }

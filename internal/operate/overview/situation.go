@@ -11,8 +11,8 @@ type Advice struct {
 	Situation Situation `json:"situation"`
 	Member    uint64    `json:"member,omitempty"` // 0 for cluster-wide advice
 	Text      string    `json:"text"`
-	// Command is an optional shell command to run after the steps in Text. [Reach.Complete] adds its connection flags. Uppercase
-	// arguments are placeholders for the operator to fill in.
+	// Command is an optional shell command to run after the steps in Text. [ConnectionFlags.Complete] adds its connection flags.
+	// Uppercase arguments are placeholders for the operator to fill in.
 	Command  string `json:"command,omitempty"`
 	waitOnly bool   // the problem resolves without intervention
 }

@@ -26,8 +26,8 @@ func TestSlowMembers(t *testing.T) {
 		if m := c.Members[0]; m.Error != test.health || m.Healthy != (test.health == "") || m.Healthy != (c.Verdict == "") {
 			t.Errorf("%s: its health is %q, and the verdict %q", name, m.Error, c.Verdict)
 		}
-		if !c.Serves || c.Spare != 1 {
-			t.Errorf("%s: the cluster serves: %v, and can lose %d voters", name, c.Serves, c.Spare)
+		if !c.Serving || c.FailureTolerance != 1 {
+			t.Errorf("%s: the cluster serves: %v, and can lose %d voters", name, c.Serving, c.FailureTolerance)
 		}
 		if len(c.Advice) != 1 {
 			t.Fatalf("%s: the advice is %+v", name, c.Advice)

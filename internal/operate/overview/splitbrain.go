@@ -66,7 +66,7 @@ func splitBrainAdvice(rows []Row) (list []Advice) {
 			"the missing writes.", names(all[0]), names(side))}
 		if leader := leaderOf(side); leader.Generation == currentGeneration(rows) { // connect backup always uses the latest generation
 			a.Text += fmt.Sprintf(" Before you stop %s, take a backup of that cluster:", names(side))
-			a.Command = fmt.Sprintf("connect backup --output split-%d.backup --admin %s", leader.ID, Word(leader.Admin))
+			a.Command = fmt.Sprintf("connect backup --output split-%d.backup --admin %s", leader.ID, ShellQuote(leader.Admin))
 		}
 		list = append(list, a)
 	}

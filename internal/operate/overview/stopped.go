@@ -24,7 +24,7 @@ type Stop struct {
 
 // stopOf returns the failure of the given group on a member, otherwise that of another group, or nil. Older releases report only
 // a message, and omit the ID of another group.
-func stopOf(a *Answer, r *Row, group uint64) *Stop {
+func stopOf(a *Response, r *Row, group uint64) *Stop {
 	s, g := a.Status, a.Group(group)
 	switch {
 	case s == nil || !r.member:

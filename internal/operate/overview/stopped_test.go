@@ -12,7 +12,7 @@ import (
 const popPanics = `panic in the state machine: command "pop", index 9, main.go:11: no jobs`
 
 // halt has members report that a group has stopped, as an older release does.
-func halt(answers []overview.Answer, group uint64, reason string, ids ...int) {
+func halt(answers []overview.Response, group uint64, reason string, ids ...int) {
 	for _, id := range ids {
 		s := answers[id-1].Status
 		s.State, s.NotReady = admin.StateNotReady, "node: group failed: "+reason
@@ -28,42 +28,42 @@ func TestAStoppedService(t *testing.T) {
 	const replays, restart = "A restart would replay the log and panic again: fix the program", "Restart the node."
 	for _, c := range []struct {
 		name    string
-		change  func([]overview.Answer)
+		change  func([]overview.Response)
 		verdict string
 		advice  [][]string // the parts of each advice
 	}{
-		{"on all", func(a []overview.Answer) { halt(a, 1, popPanics, 1, 2, 3) },
+		{"on all", func(a []overview.Response) { halt(a, 1, popPanics, 1, 2, 3) },
 			"the service has stopped on 3 of 3 members", [][]string{{"members 1 2 3: " + popPanics, replays}}},
-		{"the last member does not learn of the command", func(a []overview.Answer) { stray(a); halt(a, 1, popPanics, 1, 2) },
+		{"the last member does not learn of the command", func(a []overview.Response) { stray(a); halt(a, 1, popPanics, 1, 2) },
 			"the service has stopped on 2 of 3 members", [][]string{{"members 1 2: " + popPanics, replays}}},
-		{"on a follower", func(a []overview.Answer) { halt(a, 1, popPanics, 2) },
+		{"on a follower", func(a []overview.Response) { halt(a, 1, popPanics, 2) },
 			"the cluster is available", [][]string{{"member 2: " + popPanics, restart}}},
-		{"on the leader, a moment ago", func(a []overview.Answer) { stray(a); halt(a, 1, popPanics, 1) },
+		{"on the leader, a moment ago", func(a []overview.Response) { stray(a); halt(a, 1, popPanics, 1) },
 			"the service has stopped on 1 of 3 members", [][]string{{"member 1", restart}}},
-		{"on one, and another is dead", func(a []overview.Answer) { stray(a); halt(a, 1, popPanics, 1); silence(a, 3) },
+		{"on one, and another is dead", func(a []overview.Response) { stray(a); halt(a, 1, popPanics, 1); silence(a, 3) },
 			"the service has stopped on 1 of 3 members", [][]string{{"member 1", restart}, {"Member 3 is unreachable"}}},
-		{"in another group", func(a []overview.Answer) {
+		{"in another group", func(a []overview.Response) {
 			halt(a, 7, popPanics, 1, 2, 3)
 			for i := range a {
 				a[i].Status.Stop = &admin.Stop{Group: 7, Reason: popPanics}
 			}
 		}, "the cluster is available", [][]string{{"group 7 has stopped on members 1 2 3", replays}}},
-		{"in another group of an older release", func(a []overview.Answer) { halt(a, 7, popPanics, 1, 2, 3) },
+		{"in another group of an older release", func(a []overview.Response) { halt(a, 7, popPanics, 1, 2, 3) },
 			"the cluster is available", [][]string{{"members 1 2 3", popPanics, replays}}},
-		{"for a fatal error", func(a []overview.Answer) { halt(a, 1, "node: apply: entry 9: state machine: no room", 1, 2, 3) },
+		{"for a fatal error", func(a []overview.Response) { halt(a, 1, "node: apply: entry 9: state machine: no room", 1, 2, 3) },
 			"the service has stopped", [][]string{{"no room", "external to the program"}}},
-		{"for an old program", func(a []overview.Answer) {
+		{"for an old program", func(a []overview.Response) {
 			halt(a, 1, `statemachine: this program does not know the command "pop" at index 9`, 3)
 		}, "the cluster is available", [][]string{{"member 3", "another version of the program"}}},
-		{"by its code, whatever the message", func(a []overview.Answer) {
+		{"by its code, whatever the message", func(a []overview.Response) {
 			halt(a, 1, "replica: the leader lacks entries", 3)
 			a[2].Status.Stop = &admin.Stop{Group: 1, Reason: a[2].Status.Groups[0].Failed, Code: errcode.IncompatibleBinary}
 		}, "the cluster is available", [][]string{{"member 3", "another version of the program"}}},
-		{"on releases with and without codes", func(a []overview.Answer) {
+		{"on releases with and without codes", func(a []overview.Response) {
 			halt(a, 1, "no room", 1, 2, 3)
 			a[2].Status.Stop = &admin.Stop{Group: 1, Reason: "no room", Code: errcode.Other}
 		}, "the service has stopped", [][]string{{"members 1 2 3: no room"}}},
-		{"with a text for terminals", func(a []overview.Answer) { halt(a, 1, "a\n\x1b[2J", 3) },
+		{"with a text for terminals", func(a []overview.Response) { halt(a, 1, "a\n\x1b[2J", 3) },
 			"the cluster is available", [][]string{{`a\n\x1b[2J`}}},
 	} {
 		answers := three()
@@ -92,12 +92,12 @@ func TestMajorityOfStoppedMembers(t *testing.T) {
 	answers := three()
 	m := overview.Newest(answers, 1)
 	halt(answers, 1, popPanics, 1, 2, 3)
-	if err := overview.Majority(m, answers); err == nil || !strings.Contains(err.Error(), popPanics) ||
+	if err := overview.CheckQuorum(m, answers); err == nil || !strings.Contains(err.Error(), popPanics) ||
 		strings.Contains(err.Error(), "quorum") {
 		t.Errorf("all have stopped: %v", err)
 	}
 	silence(answers, 2, 3)
-	if err := overview.Majority(m, answers); err == nil || !strings.Contains(err.Error(), "A lost majority") {
+	if err := overview.CheckQuorum(m, answers); err == nil || !strings.Contains(err.Error(), "A lost majority") {
 		t.Errorf("one has stopped, and two are dead: %v", err)
 	}
 }

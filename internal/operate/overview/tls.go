@@ -17,8 +17,8 @@ import (
 const (
 	CertificateExpired      Situation = "certificate-expired"
 	CertificateLacksAddress Situation = "certificate-lacks-address"
-	CADiffers               Situation = "ca-differs"
-	TLSFails                Situation = "tls-fails"
+	CAMismatch              Situation = "ca-differs"
+	TLSFailed               Situation = "tls-fails"
 )
 
 const (
@@ -40,19 +40,19 @@ func (r *Row) tlsAdvice() *Advice {
 		return &Advice{Situation: CertificateExpired, Text: fmt.Sprintf("Member %d is running, but its CA certificate has expired. "+
 			"Do not restart it: see %s.", r.ID, replaceCA)}
 	case errcode.UntrustedCA:
-		return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d is running, but its certificate is signed by a CA that this "+
+		return &Advice{Situation: CAMismatch, Text: fmt.Sprintf("Member %d is running, but its certificate is signed by a CA that this "+
 			"machine does not trust. %s", r.ID, alignCAs)}
 	case errcode.TLSDisabled:
-		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d runs without TLS on its admin port, but the request used TLS. "+
+		return &Advice{Situation: TLSFailed, Text: fmt.Sprintf("Member %d runs without TLS on its admin port, but the request used TLS. "+
 			"To enable TLS, install its certificates, copy the [tls] table from the other members, and restart it (docs/security.md).", r.ID)}
 	case errcode.TLSRequired:
-		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d requires TLS on its admin port, but this node connected without "+
+		return &Advice{Situation: TLSFailed, Text: fmt.Sprintf("Member %d requires TLS on its admin port, but this node connected without "+
 			"TLS: check [tls] in this node's cluster file (docs/security.md).", r.ID)}
 	case errcode.CertNotYetValid:
-		return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d is running, but its certificate is not valid yet: "+
+		return &Advice{Situation: TLSFailed, Text: fmt.Sprintf("Member %d is running, but its certificate is not valid yet: "+
 			"check the clock of this machine.", r.ID)}
 	}
-	return &Advice{Situation: TLSFails, Text: fmt.Sprintf("Member %d is running, but the TLS handshake failed: check [tls] in the cluster "+
+	return &Advice{Situation: TLSFailed, Text: fmt.Sprintf("Member %d is running, but the TLS handshake failed: check [tls] in the cluster "+
 		"file and the certificates of both sides (docs/security.md).", r.ID)}
 }
 
@@ -72,7 +72,7 @@ func (r *Row) peerCAAdvice() *Advice {
 	if r.otherCA == 0 || r.Leader != 0 {
 		return nil
 	}
-	return &Advice{Situation: CADiffers, Text: fmt.Sprintf("Member %d cannot connect to member %d: one of them does not trust "+
+	return &Advice{Situation: CAMismatch, Text: fmt.Sprintf("Member %d cannot connect to member %d: one of them does not trust "+
 		"the other's CA. %s", r.ID, r.otherCA, alignCAs)}
 }
 
@@ -93,7 +93,7 @@ func certificateAdvice(rows []Row) (list []Advice) {
 // fail there, so it is moved into the text.
 func (a *Advice) WithoutCAKey(dir string) {
 	if a.Command == renewCommand {
-		a.Text += fmt.Sprintf(" The CA key is not in %s; on the machine that has the key, run %s.", Word(dir), renewCommand)
+		a.Text += fmt.Sprintf(" The CA key is not in %s; on the machine that has the key, run %s.", ShellQuote(dir), renewCommand)
 		a.Command = ""
 	}
 }
@@ -118,7 +118,7 @@ func DialTLS(dialer dial.Dialer, config *tls.Config) func(ctx context.Context, n
 	}
 }
 
-// WantsTLS reports whether a response body is the one that a TLS server sends for a plain HTTP request.
-func WantsTLS(body []byte) bool {
+// RequiresTLS reports whether a response body is the one that a TLS server sends for a plain HTTP request.
+func RequiresTLS(body []byte) bool {
 	return bytes.Contains(body, []byte("HTTPS server")) // net/http provides only this text
 }

@@ -25,7 +25,7 @@ func (s voterSet) spare() int {
 }
 
 // voterSets returns the sets of group 1 and of all shards. rows must describe group 1.
-func voterSets(responses []Answer, rows []Row) []voterSet {
+func voterSets(responses []Response, rows []Row) []voterSet {
 	var first voterSet
 	if m := Newest(responses, firstGroup); m != nil {
 		first.voters = idsOf(m.Voters)
@@ -45,13 +45,13 @@ func voterSets(responses []Answer, rows []Row) []voterSet {
 }
 
 // spareVoters returns how many arbitrary voters can fail before group 1 or a shard loses its quorum.
-func spareVoters(responses []Answer, rows []Row) int {
+func spareVoters(responses []Response, rows []Row) int {
 	least := slices.MinFunc(voterSets(responses, rows), func(a, b voterSet) int { return a.spare() - b.spare() })
 	return max(0, least.spare())
 }
 
 // IsNeededForQuorum reports whether group 1 or a shard would lose its quorum if a member stopped.
-func IsNeededForQuorum(responses []Answer, member uint64) bool {
+func IsNeededForQuorum(responses []Response, member uint64) bool {
 	return slices.ContainsFunc(voterSets(responses, Rows(responses, firstGroup)), func(s voterSet) bool {
 		return slices.Contains(s.voters, member) && slices.Contains(s.available, member) && s.spare() == 0
 	})

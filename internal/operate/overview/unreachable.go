@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// ErrNoAnswer indicates that a request timed out. The machine may be down or slow, or the process may be hung.
-var ErrNoAnswer = errors.New("request timed out")
+// ErrTimeout indicates that a request timed out. The machine may be down or slow, or the process may be hung.
+var ErrTimeout = errors.New("request timed out")
 
 // restartText returns the opening of the advice for an unreachable member. An exited process causes "connection refused", so
 // after a timeout the process may still exist.

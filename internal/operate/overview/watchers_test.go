@@ -11,19 +11,19 @@ import (
 func TestSubscribersAreSummed(t *testing.T) {
 	t.Parallel()
 	answers := three()
-	answers[0].Status.Subscribers = &admin.Subscribers{Count: 7, Limit: 10, Reads: 2, Bytes: 100, LimitBytes: 1000, Answers: 50, Refused: 1}
-	answers[1].Status.Subscribers = &admin.Subscribers{Count: 5, Limit: 10, Reads: 1, Bytes: 30, LimitBytes: 1000, Answers: 9, Refused: 2}
-	want := overview.Subscribers{Count: 12, Reads: 3, Bytes: 130, Answers: 59, Refused: 3, AnswerRate: -1}
-	if got := overview.Of(answers, nil, "").Subscribers; got != want {
+	answers[0].Status.Watchers = &admin.Watchers{Count: 7, Limit: 10, Reads: 2, Bytes: 100, LimitBytes: 1000, Updates: 50, Refused: 1}
+	answers[1].Status.Watchers = &admin.Watchers{Count: 5, Limit: 10, Reads: 1, Bytes: 30, LimitBytes: 1000, Updates: 9, Refused: 2}
+	want := overview.Watchers{Count: 12, Reads: 3, Bytes: 130, Updates: 59, Rejected: 3, UpdateRate: -1}
+	if got := overview.Of(answers, nil, "").Watchers; got != want {
 		t.Errorf("without a history: got %+v, want %+v", got, want)
 	}
 	remembering(answers, 1)
 	silence(answers, 3)
 	for _, test := range []struct{ first, second, sum float64 }{{4, 1.5, 5.5}, {4, -1, 4}, {-1, 0, 0}, {-1, -1, -1}} {
-		answers[0].Status.Recent.Figures.Answers = []float64{99, test.first}
-		answers[1].Status.Recent.Figures.Answers = []float64{test.second}
-		want.AnswerRate = test.sum
-		if got := overview.Of(answers, nil, "").Subscribers; got != want {
+		answers[0].Status.Recent.TimeSeries.Updates = []float64{99, test.first}
+		answers[1].Status.Recent.TimeSeries.Updates = []float64{test.second}
+		want.UpdateRate = test.sum
+		if got := overview.Of(answers, nil, "").Watchers; got != want {
 			t.Errorf("rates %v and %v: got %+v, want %+v", test.first, test.second, got, want)
 		}
 	}
@@ -42,9 +42,9 @@ func TestMemberNearALimitOnSubscribers(t *testing.T) {
 	} {
 		answers := three()
 		for i := range answers {
-			answers[i].Status.Subscribers = &admin.Subscribers{Count: test.counts[i], Limit: 100, Bytes: test.bytes[i], LimitBytes: 1000}
+			answers[i].Status.Watchers = &admin.Watchers{Count: test.counts[i], Limit: 100, Bytes: test.bytes[i], LimitBytes: 1000}
 		}
-		if got := overview.Of(answers, nil, "").Subscribers.Warning; got != test.want {
+		if got := overview.Of(answers, nil, "").Watchers.Warning; got != test.want {
 			t.Errorf("%v subscribers with %v bytes: got %q, want %q", test.counts, test.bytes, got, test.want)
 		}
 	}

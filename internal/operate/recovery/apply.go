@@ -20,7 +20,7 @@ import (
 // Result describes a completed recovery.
 type Result struct {
 	Generation generation.ID
-	Aside      map[string]string // maps each archived data directory to its new path
+	Archived   map[string]string // maps each archived data directory to its new path
 }
 
 // Apply makes the target the only member of a new generation, and renames the directories of the others. All survivors
@@ -33,10 +33,10 @@ type Result struct {
 //  4. The new generation is installed. This is the commit point.
 //  5. The other directories are renamed, or emptied where that fails.
 func (v *Verdict) Apply() (*Result, error) {
-	if err := v.Refuse(); err != nil {
+	if err := v.Err(); err != nil {
 		return nil, err
 	}
-	r := &Result{Generation: v.Target.Generation, Aside: map[string]string{}}
+	r := &Result{Generation: v.Target.Generation, Archived: map[string]string{}}
 	if !v.Done {
 		r.Generation = generation.New(v.Target.Generation)
 		if err := v.rewrite(r.Generation); err != nil {
@@ -47,7 +47,7 @@ func (v *Verdict) Apply() (*Result, error) {
 		}
 	}
 	for _, s := range slices.Concat(v.Sources, v.Behind) {
-		if s.Dir == "" || s.Admin != "" || IsAside(s.Dir) {
+		if s.Dir == "" || s.Admin != "" || IsArchived(s.Dir) {
 			continue
 		}
 		to, err := archive(s.Dir, r.Generation)
@@ -56,7 +56,7 @@ func (v *Verdict) Apply() (*Result, error) {
 				"the directory away",
 				v.Target.ID, s.Dir, err)
 		}
-		r.Aside[s.Dir] = to
+		r.Archived[s.Dir] = to
 	}
 	return r, nil
 }

@@ -142,7 +142,7 @@ func read(t *testing.T, disks ...*disk) *recovery.Verdict {
 		}
 		survivors = append(survivors, s)
 	}
-	v, err := recovery.Judge(survivors)
+	v, err := recovery.Assess(survivors)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -232,20 +232,20 @@ func TestGroupsThatDiffer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if aside := result.Aside[two.dir]; !recovery.IsAside(aside) {
-		t.Errorf("renamed: %v", result.Aside)
+	if aside := result.Archived[two.dir]; !recovery.IsArchived(aside) {
+		t.Errorf("renamed: %v", result.Archived)
 	}
 	one.serves(map[uint64]string{1: entries(1, 1, 1, 2, 2), 2: entries(2, 1, 1, 3, 3, 3), 3: entries(3, 1, 1)})
 	if g, err := generation.Read(one.dir); err != nil || g != result.Generation {
 		t.Errorf("generation %q, %v, want %s", g, err, result.Generation)
 	}
 	// The same command again leaves the survivor alone.
-	two.dir = result.Aside[two.dir]
+	two.dir = result.Archived[two.dir]
 	again := read(t, one, two)
 	if !again.Done || len(again.Objections) > 0 || len(again.Behind) != 1 {
 		t.Errorf("after the recovery: %+v", again)
 	}
-	if r, err := again.Apply(); err != nil || len(r.Aside) > 0 {
+	if r, err := again.Apply(); err != nil || len(r.Archived) > 0 {
 		t.Errorf("directories are renamed twice: %+v, %v", r, err)
 	}
 }
@@ -263,10 +263,10 @@ func TestLogsOfTwoOriginsAreNotCompared(t *testing.T) {
 		}
 		survivors = append(survivors, read(t, d).Target)
 	}
-	if _, err := recovery.Judge(survivors[:2]); err != nil {
+	if _, err := recovery.Assess(survivors[:2]); err != nil {
 		t.Errorf("a log without an origin: %v", err)
 	}
-	if _, err := recovery.Judge(survivors); !strings.Contains(fmt.Sprint(err), "belong to two clusters") {
+	if _, err := recovery.Assess(survivors); !strings.Contains(fmt.Sprint(err), "belong to two clusters") {
 		t.Errorf("two origins: %v", err)
 	}
 }
@@ -291,7 +291,7 @@ func TestRecoveryChecksAndVoidsTheUUID(t *testing.T) {
 	for d, fits := range map[*disk]bool{withUUID(2, "a"): true, unknown: true, withUUID(2, "b"): false, withUUID(2, ""): false} {
 		other, err := recovery.Read(d.dir)
 		d.must(err)
-		if _, err := recovery.Judge([]*recovery.Survivor{read(t, one).Target, other}); (err == nil) != fits {
+		if _, err := recovery.Assess([]*recovery.Survivor{read(t, one).Target, other}); (err == nil) != fits {
 			t.Errorf("with the UUID %q: %v", other.UUID, err)
 		}
 	}
@@ -387,7 +387,7 @@ func TestDamagedStateOnDisk(t *testing.T) {
 	state := filepath.Join(one.dir, "state", "1")
 	one.must(errors.Join(os.RemoveAll(filepath.Join(one.dir, "snap")), os.MkdirAll(state, 0o700),
 		os.WriteFile(filepath.Join(state, "state.db"), []byte("damaged"), 0o600)))
-	if v := read(t, one); len(v.Groups) > 0 || len(v.Hopeless) != 1 {
+	if v := read(t, one); len(v.Groups) > 0 || len(v.Unrecoverable) != 1 {
 		t.Errorf("it can go on: %+v", v)
 	}
 }
@@ -416,7 +416,7 @@ func TestCommittedEntriesAfterAHole(t *testing.T) {
 		one.must(err)
 		survivors = append(survivors, s)
 	}
-	if _, err := recovery.Judge(survivors); err == nil || !strings.Contains(err.Error(), "member 1 has committed entry 8") {
+	if _, err := recovery.Assess(survivors); err == nil || !strings.Contains(err.Error(), "member 1 has committed entry 8") {
 		t.Errorf("the error is %v", err)
 	}
 }
@@ -465,7 +465,7 @@ func TestSurvivorWithAHole(t *testing.T) {
 			1: {terms: []uint64{1, 1, 1, 1, 1}, commit: 5, voters: five, snap: c.snapshot, whole: true}}}).write()
 		one.damage()
 		v := read(t, one)
-		if g := v.Groups[0].Best.Groups[1]; (g.Damage != "") != (c.snapshot == 0) || g.Last.Index != c.last {
+		if g := v.Groups[0].Best.Groups[1]; (g.Corruption != "") != (c.snapshot == 0) || g.Last.Index != c.last {
 			t.Errorf("with a snapshot at %d it is read as %+v", c.snapshot, g)
 		}
 		if _, err := v.Apply(); err != nil {
@@ -516,7 +516,7 @@ func TestQuorumDuringASwap(t *testing.T) {
 	for commit, want := range map[uint64]bool{2: false, 3: true} {
 		groups := map[uint64]*history{1: {terms: []uint64{2, 2}, other: entries, commit: commit, voters: []uint64{1, 2, 3}}}
 		c := read(t, (&disk{t, t.TempDir(), 1, groups}).write(), (&disk{t, t.TempDir(), 4, groups}).write()).Groups[0]
-		if !c.Majority || c.IsComplete != want {
+		if !c.HasQuorum || c.IsComplete != want {
 			t.Errorf("commit index %d: %+v", commit, c)
 		}
 	}

@@ -16,11 +16,11 @@ import (
 // archiveInfix separates an archived directory's original name from the generation that replaced it.
 const archiveInfix = ".before-"
 
-// IsAside reports whether dir was archived by a recovery.
-func IsAside(dir string) bool { return strings.Contains(filepath.Base(dir), archiveInfix) }
+// IsArchived reports whether dir was archived by a recovery.
+func IsArchived(dir string) bool { return strings.Contains(filepath.Base(dir), archiveInfix) }
 
-// AsideOf returns the path to which a recovery archived dir, or "" if dir contains a WAL or was not archived.
-func AsideOf(dir string) (to string) {
+// ArchivePath returns the path to which a recovery archived dir, or "" if dir contains a WAL or was not archived.
+func ArchivePath(dir string) (to string) {
 	dir = filepath.Clean(dir)
 	absolute, err := filepath.Abs(dir)
 	if err != nil || !isMissing(filepath.Join(dir, logDir)) {
@@ -81,7 +81,7 @@ func moveInto(dir, inside string) error {
 		switch name := entry.Name(); {
 		case name == generation.FileName:
 			last = append(last, name)
-		case name != logDir && name != "lost+found" && !IsAside(name):
+		case name != logDir && name != "lost+found" && !IsArchived(name):
 			parts = append(parts, name)
 		}
 	}

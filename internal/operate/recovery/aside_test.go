@@ -30,14 +30,14 @@ func TestDirectoryThatCannotBeRenamed(t *testing.T) {
 				two.must(os.Rename(filepath.Join(two.dir, part), filepath.Join(inside, part)))
 				two.must(os.Mkdir(filepath.Join(two.dir, part), 0o700))
 			}
-			if to := recovery.AsideOf(two.dir); to != "" {
+			if to := recovery.ArchivePath(two.dir); to != "" {
 				t.Errorf("the directory still has its log, and counts as moved to %s", to)
 			}
 
 			result, err := read(t, one, two).Apply()
 			two.must(err)
-			if to := recovery.AsideOf(two.dir); to != inside || result.Aside[two.dir] != inside {
-				t.Errorf("moved to %q and found at %q, want %s", result.Aside[two.dir], to, inside)
+			if to := recovery.ArchivePath(two.dir); to != inside || result.Archived[two.dir] != inside {
+				t.Errorf("moved to %q and found at %q, want %s", result.Archived[two.dir], to, inside)
 			}
 			left, err := filepath.Glob(filepath.Join(two.dir, "*"))
 			if want := []string{inside, filepath.Join(two.dir, "lost+found")}; err != nil || !slices.Equal(left, want) {

@@ -195,7 +195,7 @@ func (r *reader) read() error {
 	state := r.log.State()
 	r.Term, r.Commit, r.storedCommit = state.Term, min(state.Commit, r.log.LastIndex()), state.Commit
 	if d := r.log.Corruption(); d != nil {
-		r.Damage = d.Error()
+		r.Corruption = d.Error()
 	}
 	mark := r.log.Mark()
 	r.State, r.at = mark.ConfState, mark.Index
@@ -229,7 +229,7 @@ func (r *reader) findBase(mark wal.Mark) error {
 			break
 		}
 		if shards, corruption := r.store.check(r.group, m.Index); corruption != nil {
-			r.Damage = corruption.Error()
+			r.Corruption = corruption.Error()
 		} else if r.tryBase(&m.Meta) {
 			r.base, r.Shards, covered = &m, shards, true
 		}
@@ -238,7 +238,7 @@ func (r *reader) findBase(mark wal.Mark) error {
 	records, err := bolt.Records(dir)
 	switch {
 	case err != nil:
-		r.Damage = err.Error() // the node can rebuild the state from a snapshot or a complete log
+		r.Corruption = err.Error() // the node can rebuild the state from a snapshot or a complete log
 	case len(records) > 0:
 		at, catalog, err := apply.PositionOf(records)
 		if err != nil {
@@ -251,7 +251,7 @@ func (r *reader) findBase(mark wal.Mark) error {
 			ConfState: at.Members, Time: at.Clock}) {
 			covered = true
 			if r.ahead != before { // entries are in the log before they are applied
-				r.Damage = cmp.Or(r.Damage, fmt.Sprintf("the log is missing entry %d, which the on-disk state has applied", at.Index))
+				r.Corruption = cmp.Or(r.Corruption, fmt.Sprintf("the log is missing entry %d, which the on-disk state has applied", at.Index))
 			}
 		}
 	default:

@@ -48,10 +48,10 @@ type Survivor struct {
 	Groups                 map[uint64]*Group
 }
 
-// IsWhole reports whether the survivor has groups, and none of them is corrupted.
-func (s *Survivor) IsWhole() bool {
+// IsIntact reports whether the survivor has groups, and none of them is corrupted.
+func (s *Survivor) IsIntact() bool {
 	for _, g := range s.Groups {
-		if g.Damage != "" {
+		if g.Corruption != "" {
 			return false
 		}
 	}
@@ -74,8 +74,8 @@ type Group struct {
 	Until  time.Time     // replicated time at Commit; zero if unknown
 	State  *pb.ConfState // configuration after the last entry; holds replica IDs if read from a WAL
 	Leader uint64        // leader reported by a running node, or 0
-	// Damage describes any corruption. Unusable, if set, explains why the group cannot be recovered from this replica.
-	Damage, Unusable string
+	// Corruption describes any corruption. Unusable, if set, explains why the group cannot be recovered from this replica.
+	Corruption, Unusable string
 	// Shards is the number of shards in the catalog. It is set only for group 1 of a data directory.
 	Shards int
 

@@ -15,12 +15,12 @@ import (
 
 // Choice identifies the survivor with the newest log of a group, and records whether a quorum survived.
 type Choice struct {
-	Group    uint64
-	Best     *Survivor
-	Voters   []uint64 // member IDs of the voters in Best's configuration
-	Present  []uint64 // surviving voters with intact data
-	Majority bool     // whether Present is a quorum
-	// IsComplete is set if Best has every acknowledged write. Besides Majority, this requires a quorum of each configuration whose
+	Group     uint64
+	Best      *Survivor
+	Voters    []uint64 // member IDs of the voters in Best's configuration
+	Present   []uint64 // surviving voters with intact data
+	HasQuorum bool     // whether Present is a quorum
+	// IsComplete is set if Best has every acknowledged write. Besides HasQuorum, this requires a quorum of each configuration whose
 	// replacement is not known to be committed, because its voters may have elected another leader.
 	IsComplete bool
 	// Uncertain is the number of trailing entries not known to be committed. Recovery commits them.
@@ -33,8 +33,8 @@ type Verdict struct {
 	// Target is the survivor that continues alone. It is nil if no suitable data directory is available.
 	Target *Survivor
 	Groups []Choice // sorted by group ID
-	// Hopeless lists the groups that cannot be recovered from any survivor, with the reasons.
-	Hopeless []string
+	// Unrecoverable lists the groups that cannot be recovered from any survivor, with the reasons.
+	Unrecoverable []string
 	// Behind lists the survivors from an earlier generation, which a previous recovery excluded.
 	Behind []*Survivor
 	// Sources are the other directories of the current generation. The target copies groups from them where they are
@@ -46,8 +46,8 @@ type Verdict struct {
 	Done bool
 }
 
-// Judge compares the survivors and plans a recovery. It returns an error if they are inconsistent with each other.
-func Judge(survivors []*Survivor) (*Verdict, error) {
+// Assess compares the survivors and plans a recovery. It returns an error if they are inconsistent with each other.
+func Assess(survivors []*Survivor) (*Verdict, error) {
 	v := &Verdict{}
 	current, err := v.partition(survivors)
 	if err != nil {
@@ -64,7 +64,7 @@ func Judge(survivors []*Survivor) (*Verdict, error) {
 		}
 		for _, s := range current {
 			if g := s.Groups[id]; g != nil && g.Unusable != "" {
-				v.Hopeless = append(v.Hopeless, fmt.Sprintf("group %d cannot be recovered from %s: %s", id, s.location(), g.Unusable))
+				v.Unrecoverable = append(v.Unrecoverable, fmt.Sprintf("group %d cannot be recovered from %s: %s", id, s.location(), g.Unusable))
 			}
 		}
 	}
@@ -86,7 +86,7 @@ func (v *Verdict) preferTarget() {
 // isUpToDate reports whether s is Best, or has an intact log with the same last entry.
 func (c *Choice) isUpToDate(s *Survivor) bool {
 	g := s.Groups[c.Group]
-	return s == c.Best || g != nil && g.Damage == "" && g.Unusable == "" && g.Last == c.Best.Groups[c.Group].Last
+	return s == c.Best || g != nil && g.Corruption == "" && g.Unusable == "" && g.Last == c.Best.Groups[c.Group].Last
 }
 
 // partition checks that the survivors belong to one cluster. It returns those of the newest generation, and adds the others to
@@ -173,7 +173,7 @@ func choose(id uint64, survivors []*Survivor) (Choice, error) {
 	c.Voters = members(voters)
 	intact := slices.DeleteFunc(slices.Clone(survivors), func(s *Survivor) bool {
 		g := s.Groups[id]
-		return g == nil || g.Damage != "" || g.Unusable != ""
+		return g == nil || g.Corruption != "" || g.Unusable != ""
 	})
 	for _, s := range intact {
 		if s.isAmong(voters, c.Best) {
@@ -184,8 +184,8 @@ func choose(id uint64, survivors []*Survivor) (Choice, error) {
 	hasQuorum := func(state *pb.ConfState) bool {
 		return c.hasQuorum(state.GetVoters(), intact) && c.hasQuorum(state.GetVotersOutgoing(), intact)
 	}
-	c.Majority = hasQuorum(best.State)
-	c.IsComplete = c.Majority && len(voters) > 0
+	c.HasQuorum = hasQuorum(best.State)
+	c.IsComplete = c.HasQuorum && len(voters) > 0
 	for index, state := range best.before {
 		c.IsComplete = c.IsComplete && (index <= commit || hasQuorum(state))
 	}
@@ -195,7 +195,7 @@ func choose(id uint64, survivors []*Survivor) (Choice, error) {
 func better(group uint64, a, b *Survivor) bool {
 	x, y := a.Groups[group], b.Groups[group]
 	return cmp.Or(x.Last.Compare(y.Last), boolToInt(a.Interrupted)-boolToInt(b.Interrupted),
-		boolToInt(x.Damage == "")-boolToInt(y.Damage == ""), boolToInt(a.Dir != "")-boolToInt(b.Dir != ""), cmp.Compare(b.ID, a.ID)) > 0
+		boolToInt(x.Corruption == "")-boolToInt(y.Corruption == ""), boolToInt(a.Dir != "")-boolToInt(b.Dir != ""), cmp.Compare(b.ID, a.ID)) > 0
 }
 
 func boolToInt(b bool) int {
@@ -268,7 +268,7 @@ func (v *Verdict) findObjections(current []*Survivor) {
 			}
 		}
 	}
-	lacksQuorum := slices.ContainsFunc(v.Groups, func(c Choice) bool { return !c.Majority })
+	lacksQuorum := slices.ContainsFunc(v.Groups, func(c Choice) bool { return !c.HasQuorum })
 	if interrupted := v.Target != nil && v.Target.Interrupted; !lacksQuorum && !interrupted && len(v.Groups) > 0 {
 		v.Objections = append(v.Objections, fmt.Sprintf("a quorum has survived: start members %s with their data directories, "+
 			"and no data is lost", overview.IDs(v.Groups[0].Present)))
@@ -290,8 +290,8 @@ func (v *Verdict) findObjections(current []*Survivor) {
 	}
 }
 
-// Refuse returns an error if recovery is impossible. It does not consider Objections.
-func (v *Verdict) Refuse() error {
+// Err returns an error if recovery is impossible. It does not consider Objections.
+func (v *Verdict) Err() error {
 	switch {
 	case len(v.Groups) == 0:
 		return errors.New("no survivor has recoverable data")

@@ -60,7 +60,7 @@ func TestWhoKnowsMost(t *testing.T) {
 		{"a majority of directories", []*recovery.Survivor{survivor(1, three, at(2, 9)), survivor(2, three, at(2, 10))},
 			[]uint64{2}, 2, "a quorum has survived: start members 1 2"},
 		{"a majority that has lost something", []*recovery.Survivor{survivor(1, three, at(2, 9)),
-			with(survivor(2, three, at(2, 10)), func(s *recovery.Survivor) { s.Groups[1].Damage = "lost its end" })},
+			with(survivor(2, three, at(2, 10)), func(s *recovery.Survivor) { s.Groups[1].Corruption = "lost its end" })},
 			[]uint64{2}, 2, ""},
 		{"a majority of one of two groups", []*recovery.Survivor{survivor(1, []uint64{1}, at(2, 9)),
 			survivor(2, three, at(2, 9), at(2, 9))}, []uint64{2, 2}, 2, ""},
@@ -88,7 +88,7 @@ func TestWhoKnowsMost(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for range 2 { // in both orders
-				v, err := recovery.Judge(c.survivors)
+				v, err := recovery.Assess(c.survivors)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -114,7 +114,7 @@ func TestWhoKnowsMost(t *testing.T) {
 // TestLearnersOfARecoveredClusterStay repeats a recovery after learners have joined. Their directories must stay.
 func TestLearnersOfARecoveredClusterStay(t *testing.T) {
 	learner := func(s *recovery.Survivor) { s.Groups[1].State = recovery.Members([]uint64{1}, nil, []uint64{4}) }
-	v, err := recovery.Judge([]*recovery.Survivor{with(survivor(1, nil, at(2, 9)), learner),
+	v, err := recovery.Assess([]*recovery.Survivor{with(survivor(1, nil, at(2, 9)), learner),
 		with(survivor(4, nil, at(2, 9)), learner), with(survivor(5, nil, at(2, 8)), learner)})
 	if err != nil {
 		t.Fatal(err)
@@ -133,7 +133,7 @@ func TestSurvivorsThatDoNotBelongTogether(t *testing.T) {
 			with(survivor(1, three, at(2, 8)), func(s *recovery.Survivor) { s.Dir = "copy" })},
 		"has committed entry 9": {survivor(1, three, at(2, 10)), survivor(2, three, at(3, 8))},
 	} {
-		if _, err := recovery.Judge(survivors); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := recovery.Assess(survivors); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("judged: %v, want %q", err, want)
 		}
 	}

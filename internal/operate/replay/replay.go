@@ -43,7 +43,7 @@ type State struct {
 	Committed   uint64    // stored commit index; later entries may still be overwritten
 	Hash        [sha256.Size]byte
 	Bytes       int64 // size of the serialized state
-	Damage      error // log corruption, if any; committed entries may then be missing
+	Corruption  error // log corruption, if any; committed entries may then be missing
 }
 
 // Run replays a log. It does not modify the directory.
@@ -88,7 +88,7 @@ func (r *replay) run() error {
 	}
 	r.state.Committed = max(min(state.Commit, last), r.state.Snapshot)
 	if d := r.log.Corruption(); d != nil {
-		r.state.Damage = d
+		r.state.Corruption = d
 	}
 	if r.To == 0 {
 		r.To = r.state.Committed

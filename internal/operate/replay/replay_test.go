@@ -54,7 +54,7 @@ func TestReplayTellsOfDamage(t *testing.T) {
 	dir := t.TempDir()
 	writeLog(t, dir, 9)
 	whole, err := Run(Options{Dir: dir, Group: 1, Machine: silent{}})
-	if err != nil || whole.Index != 9 || whole.Damage != nil {
+	if err != nil || whole.Index != 9 || whole.Corruption != nil {
 		t.Fatalf("the log is whole: %+v, %v", whole, err)
 	}
 	files, err := filepath.Glob(filepath.Join(dir, "wal", "*.wal"))
@@ -71,7 +71,7 @@ func TestReplayTellsOfDamage(t *testing.T) {
 		}
 	}
 	damaged, err := Run(Options{Dir: dir, Group: 1, Machine: silent{}})
-	if err != nil || damaged.Index != 5 || damaged.Damage == nil {
+	if err != nil || damaged.Index != 5 || damaged.Corruption == nil {
 		t.Errorf("entry 6 is damaged: %+v, %v", damaged, err)
 	}
 	if _, err := Run(Options{Dir: dir, Group: 1, To: 6, Machine: silent{}}); err == nil {

@@ -59,7 +59,7 @@ func newCheck(r *Record, binary *Types) *check {
 // run scans the data that the differences may affect. Additions and renames require no scan.
 func (c *check) run(ctx context.Context, data Data) error {
 	c.checkEffects()
-	readsState := len(c.state.Differences) > 0 || len(c.binary.Initial.Renewed(c.record.Dropped)) > 0
+	readsState := len(c.state.Differences) > 0 || len(c.binary.Initial.ChangedSince(c.record.Dropped)) > 0
 	readsLog := len(c.removed) > 0
 	for _, w := range c.writes {
 		readsLog = readsLog || len(w.Differences) > 0

@@ -13,7 +13,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/wal"
@@ -148,10 +148,10 @@ func writesOf(c replica.Command) (commands [][]byte) {
 	if c.System {
 		return nil
 	}
-	if !block.Is(c.Data) {
+	if !txn.Is(c.Data) {
 		return [][]byte{c.Data}
 	}
-	b, err := block.Parse(c.Data)
+	b, err := txn.Parse(c.Data)
 	if err != nil {
 		return commands
 	}

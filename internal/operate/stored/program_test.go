@@ -9,13 +9,13 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-func programOf[A, R any](name string, isRead bool) *Program {
+func programOf[A, R any](name string, isRead bool) *Binary {
 	d := typed.Declare(name, isRead, reflect.TypeFor[A](), reflect.TypeFor[R]())
-	return &Program{Commands: map[string]typed.Signature{name: d.Signature()}}
+	return &Binary{Commands: map[string]typed.Signature{name: d.Signature()}}
 }
 
-func takes[A any]() *Program   { return programOf[A, bool]("get", true) }
-func returns[R any]() *Program { return programOf[bool, R]("get", true) }
+func takes[A any]() *Binary   { return programOf[A, bool]("get", true) }
+func returns[R any]() *Binary { return programOf[bool, R]("get", true) }
 
 func TestChangesThatAffectClients(t *testing.T) {
 	type (
@@ -28,7 +28,7 @@ func TestChangesThatAffectClients(t *testing.T) {
 		}
 	)
 	for i, test := range []struct {
-		running, next     *Program
+		running, next     *Binary
 		breaking, warning string
 	}{
 		{returns[tree](), returns[tree](), "", ""},
@@ -53,7 +53,7 @@ func TestChangesThatAffectClients(t *testing.T) {
 			t.Errorf("case %d: %+v, want %q and %q", i, got, test.breaking, test.warning)
 		}
 	}
-	if got := checkClients(takes[int](), new(Program)); got != nil {
+	if got := checkClients(takes[int](), new(Binary)); got != nil {
 		t.Errorf("a program of release 0.3: %+v", got)
 	}
 }

@@ -12,27 +12,27 @@ import (
 )
 
 // CheckUpgrade reports the consequences of replacing the running binary with next, given the current data.
-func (r *Record) CheckUpgrade(ctx context.Context, running, next *Program, data Data) (admin.ProgramCheck, error) {
+func (r *Record) CheckUpgrade(ctx context.Context, running, next *Binary, data Data) (admin.UpgradeCheckResponse, error) {
 	c := newCheck(r, &next.Types)
 	c.verifySnapshots = !running.IsOnDisk // an on-disk state is not loaded from snapshots
 	unsupported := c.checkVersions(ctx, running, next, data)
 	if err := c.run(ctx, data); err != nil {
-		return admin.ProgramCheck{}, err
+		return admin.UpgradeCheckResponse{}, err
 	}
-	result := admin.ProgramCheck{Refusals: c.findings(certain), Misreadings: c.findings(doubtful), Clients: checkClients(running, next)}
+	result := admin.UpgradeCheckResponse{Rejections: c.findings(certain), Incompatibilities: c.findings(doubtful), Clients: checkClients(running, next)}
 	if len(unsupported) > 0 {
-		result.Refusals, result.Advice = append(unsupported, result.Refusals...), versionAdvice
-	} else if len(result.Refusals)+len(result.Misreadings) > 0 {
+		result.Rejections, result.Advice = append(unsupported, result.Rejections...), versionAdvice
+	} else if len(result.Rejections)+len(result.Incompatibilities) > 0 {
 		result.Advice = c.advice()
 	} else if err := c.requireSnapshots(ctx, data); err != nil {
-		return admin.ProgramCheck{}, err
+		return admin.UpgradeCheckResponse{}, err
 	} else if c.readErr != nil {
-		return admin.ProgramCheck{}, &admin.Error{Kind: admin.KindOther, Outcome: admin.NotDone, Message: fmt.Sprintf("some data cannot "+
+		return admin.UpgradeCheckResponse{}, &admin.Error{Kind: admin.KindOther, Outcome: admin.NotDone, Message: fmt.Sprintf("some data cannot "+
 			"be read: %v; to take a newer snapshot, write to that group, run connect snapshot ID --all-groups with the ID of this "+
 			"member, and check again", c.readErr)}
 	}
 	if next.NewestVersion > running.NewestVersion {
-		result.WayBackClosedBy = []string{fmt.Sprintf("service version %d is activated", running.NewestVersion+1)}
+		result.RollbackBlockers = []string{fmt.Sprintf("service version %d is activated", running.NewestVersion+1)}
 	}
 	eachDifference(running, next, func(subject string, _ *value.Difference) {
 		result.MustNotBeUsed = append(result.MustNotBeUsed, subject)
@@ -47,7 +47,7 @@ func (r *Record) CheckUpgrade(ctx context.Context, running, next *Program, data 
 		case d.Kind == value.Narrowed:
 			event = "a value of " + subject + " does not fit the old type"
 		}
-		result.WayBackClosedBy = append(result.WayBackClosedBy, event)
+		result.RollbackBlockers = append(result.RollbackBlockers, event)
 	})
 	return result, nil
 }
@@ -74,7 +74,7 @@ func (c *check) requireSnapshots(ctx context.Context, data Data) error {
 }
 
 // eachDifference calls f for everything that writer can store but reader cannot read. d is nil if reader lacks a command.
-func eachDifference(writer, reader *Program, f func(subject string, d *value.Difference)) {
+func eachDifference(writer, reader *Binary, f func(subject string, d *value.Difference)) {
 	compare := func(subject string, written, read value.Layout) {
 		for _, d := range value.Compare(written, read).Differences {
 			if d.Path == "" {

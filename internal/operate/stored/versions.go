@@ -18,7 +18,7 @@ const versionAdvice = "Use a binary that supports these service versions. Before
 	"connect snapshot ID --all-groups for every member"
 
 // checkVersions lists the service versions that the data requires and next lacks, each with the first group that requires it.
-func (c *check) checkVersions(ctx context.Context, running, next *Program, data Data) (problems []string) {
+func (c *check) checkVersions(ctx context.Context, running, next *Binary, data Data) (problems []string) {
 	// An on-disk state is committed at shutdown, so it replays no older version.
 	mayReplayOlder := next.OldestVersion > running.OldestVersion && !running.IsOnDisk
 	reported := map[int]bool{}

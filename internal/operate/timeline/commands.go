@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 )
 
 // Command is a write in the log.
@@ -37,7 +37,7 @@ func Commands(dir string, visit func(*Command) error) (fileErrs []error, err err
 	}
 	clocks := map[uint64]int64{} // the replicated time, by group
 	for _, f := range files {
-		if f.IsWhole {
+		if f.IsFull {
 			continue
 		}
 		_, readErr := backup.ReadFile(f.Path, func(g *backup.Group, b *backup.Reader) error {
@@ -98,10 +98,10 @@ func visitCommand(command []byte, visit func(Write) error) error {
 	if typed.IsTick(command) {
 		return nil // not a client command
 	}
-	if !block.Is(command) {
+	if !txn.Is(command) {
 		return visit(parseWrite(command))
 	}
-	b, err := block.Parse(command)
+	b, err := txn.Parse(command)
 	if err != nil {
 		return visit(Write{Name: "?"})
 	}

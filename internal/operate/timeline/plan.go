@@ -10,8 +10,8 @@ import (
 	"github.com/connectraft/connect/internal/operate/backup"
 )
 
-// ErrNotKept is returned by [PlanFor] if the directory does not cover the target time. [Survey] lists the covered ranges.
-var ErrNotKept = errors.New("timeline: the backup does not cover the requested time")
+// ErrNotCovered is returned by [PlanFor] if the directory does not cover the target time. [Scan] lists the covered ranges.
+var ErrNotCovered = errors.New("timeline: the backup does not cover the requested time")
 
 // Plan describes a point-in-time restore.
 type Plan struct {
@@ -35,10 +35,10 @@ func PlanFor(dir string, target time.Time) (*Plan, error) {
 	}
 	s, base := findBase(files, target)
 	if s == nil {
-		return nil, ErrNotKept
+		return nil, ErrNotCovered
 	}
 	for _, f := range files[base+1:] {
-		if !f.IsWhole || s.cover() == nil {
+		if !f.IsFull || s.cover() == nil {
 			s.read(f)
 			continue
 		}
@@ -52,14 +52,14 @@ func PlanFor(dir string, target time.Time) (*Plan, error) {
 	if spans := s.cover(); spans != nil {
 		return s.plan(spans), nil
 	}
-	return nil, ErrNotKept
+	return nil, ErrNotCovered
 }
 
 // findBase finds the newest intact full backup from which target can be restored. It returns a scan that has read the backup, or
 // nil if there is none, and the backup's index in files.
 func findBase(files []backup.File, target time.Time) (*scan, int) {
 	for i, f := range slices.Backward(files) {
-		if !f.IsWhole {
+		if !f.IsFull {
 			continue
 		}
 		if h, err := backup.ReadHeader(f.Path); err != nil || h.Taken.After(target) {
@@ -83,7 +83,7 @@ func (s *scan) plan(spans map[uint64]*span) *Plan {
 		p.Identity = fmt.Appendf(p.Identity, ", group %d from %d to %d in term %d", id, sp.cut.State, sp.cut.Last.Index, sp.cut.Last.Term)
 	}
 	for i, f := range s.intact[:last+1] {
-		if !f.IsWhole || hasState[i] {
+		if !f.IsFull || hasState[i] {
 			p.Files = append(p.Files, f.Path)
 		}
 	}

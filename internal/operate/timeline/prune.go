@@ -33,7 +33,7 @@ func RemoveBefore(dir string, number uint64) error {
 	files = slices.DeleteFunc(files, func(f backup.File) bool { return f.Number >= number })
 	for _, isFull := range []bool{true, false} {
 		for _, f := range files {
-			if f.IsWhole != isFull {
+			if f.IsFull != isFull {
 				continue
 			}
 			if err := os.Remove(f.Path); err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -62,7 +62,7 @@ func (s *scan) group(id uint64) *group {
 
 // read adds the next file. The scan continues after an unusable file, because later files may start new spans.
 func (s *scan) read(f backup.File) {
-	if s.base == nil && !f.IsWhole {
+	if s.base == nil && !f.IsFull {
 		return
 	}
 	c, err := readContent(f.Path, s.until)
@@ -80,7 +80,7 @@ func (s *scan) read(f backup.File) {
 	if len(s.fileErrs) < fileErrorsMax {
 		s.fileErrs = append(s.fileErrs, err)
 	}
-	if !f.IsWhole { // the file may have contained entries for any group
+	if !f.IsFull { // the file may have contained entries for any group
 		s.settleAll()
 		for _, g := range s.groups {
 			g.isTracked = false
@@ -110,7 +110,7 @@ func (s *scan) add(f backup.File, c *content) error {
 			}
 		}
 	}
-	if !f.IsWhole && !c.Lags && !c.Only {
+	if !f.IsFull && !c.Lagging && !c.Partial {
 		s.checked = max(s.checked, taken)
 	}
 	return nil

@@ -107,7 +107,7 @@ func (w *world) file(isWhole, lags bool) (*backup.Writer, func() string) {
 	w.now++
 	w.number++
 	path, content := filepath.Join(w.dir, backup.FileName(w.number, isWhole)), &bytes.Buffer{}
-	b, err := backup.NewWriter(content, backup.Header{Cluster: "test", Taken: at(w.now + w.ahead), Lags: lags, Only: w.only})
+	b, err := backup.NewWriter(content, backup.Header{Cluster: "test", Taken: at(w.now + w.ahead), Lagging: lags, Partial: w.only})
 	w.must(err)
 	return b, func() string {
 		w.must(errors.Join(b.Close(), os.WriteFile(path, content.Bytes(), 0o600)))
@@ -171,7 +171,7 @@ func (w *world) damage(path string) { w.must(os.Truncate(path, 60)) }
 func (w *world) plan(moment int64) *timeline.Plan {
 	w.Helper()
 	p, err := timeline.PlanFor(w.dir, at(moment))
-	if errors.Is(err, timeline.ErrNotKept) {
+	if errors.Is(err, timeline.ErrNotCovered) {
 		return nil
 	}
 	w.must(err)
@@ -189,10 +189,10 @@ func (w *world) plan(moment int64) *timeline.Plan {
 	return p
 }
 
-// keeps wants Survey to report these ranges, and PlanFor to accept exactly the moments in them.
+// keeps wants Scan to report these ranges, and PlanFor to accept exactly the moments in them.
 func (w *world) keeps(want string) {
 	w.Helper()
-	kept, err := timeline.Survey(w.dir)
+	kept, err := timeline.Scan(w.dir)
 	w.must(err)
 	var ranges [][2]int64
 	for _, r := range kept.Ranges {

@@ -104,11 +104,11 @@ func (m *Machine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) 
 	switch {
 	case m.sampled:
 		block := &m.responses[len(m.responses)-1]
-		block.Sum = uint32(value.Mix(uint64(block.Sum), typed.AnswerSum(response)))
+		block.Sum = uint32(value.Mix(uint64(block.Sum), typed.ResponseChecksum(response)))
 	case m.commands < windowCommands:
 		m.commands++
 		name, _, _ := typed.Split(command)
-		m.add(responseSum{First: m.index, Last: m.index, Nth: m.nth, Sum: uint32(value.Mix(0, typed.AnswerSum(response))),
+		m.add(responseSum{First: m.index, Last: m.index, Nth: m.nth, Sum: uint32(value.Mix(0, typed.ResponseChecksum(response))),
 			command: string(name)})
 	}
 	return response, err

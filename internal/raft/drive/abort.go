@@ -80,7 +80,7 @@ func (d *Driver) runRecovering(event func(*replica.Replica)) {
 func (d *Driver) Close() {
 	in := d.Events.Close()
 	d.failPendingOnStop(&in)
-	if d.IsRouter() {
+	if d.IsDispatcher() {
 		d.failQueued(func(*Call) bool { return true }, ErrClosed)
 	}
 }

@@ -63,7 +63,7 @@ type Call struct {
 	ResponseMemory ResponseMemory
 	// batch is set if another node has forwarded the call. The outcome then goes into the reply, not to Waiter.
 	batch *receivedBatch
-	// replica is set while the local replica holds a call whose Group is a router.
+	// replica is set while the local replica holds a call whose Group is a dispatcher.
 	replica *Group
 	// holdsSpace is set while the command counts against the SpaceLimit.
 	holdsSpace bool
@@ -127,8 +127,8 @@ func (g *Group) Check(c *Call, command bool) error {
 
 // Propose posts an admitted command to the event loop, which continues in [Driver.Step].
 func (g *Group) Propose(c *Call) {
-	if g.IsRouter() {
-		g.route(c)
+	if g.IsDispatcher() {
+		g.dispatchCall(c)
 		return
 	}
 	if !g.Events.Post(Event{Kind: EventCommand, Call: c}) {
@@ -138,9 +138,9 @@ func (g *Group) Propose(c *Call) {
 
 // Read posts an admitted read to the event loop. A local read goes directly to the apply stage.
 func (g *Group) Read(c *Call) {
-	if g.IsRouter() {
+	if g.IsDispatcher() {
 		c.ResponseMemory.IsRead = true
-		g.route(c)
+		g.dispatchCall(c)
 		return
 	}
 	var accepted bool
@@ -163,8 +163,8 @@ func (c *Call) Claim() bool { return c.state.CompareAndSwap(callQueued, callClai
 func (c *Call) Finish(r Result, err error) {
 	c.unreserveMemory()
 	if c.replica != nil {
-		var rerouted bool
-		if rerouted, err = c.reroute(err); rerouted {
+		var redispatched bool
+		if redispatched, err = c.redispatch(err); redispatched {
 			return
 		}
 	}
@@ -225,8 +225,8 @@ func (c *Call) Withdrawn() bool {
 	return expired || c.state.Load() == callAbandoned || c.isStranded()
 }
 
-// MustNotForward reports whether only this node may propose the call. A forwarded call is not forwarded again, and a routed
-// call is forwarded only by its router.
+// MustNotForward reports whether only this node may propose the call. A forwarded call is not forwarded again, and a dispatched
+// call is forwarded only by its dispatcher.
 func (c *Call) MustNotForward() bool { return c.batch != nil || c.replica != nil }
 
 // Freshness implements [replica.Read].

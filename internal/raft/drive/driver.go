@@ -77,8 +77,8 @@ func (d *Driver) Core() *replica.Replica { return d.core }
 
 // Step passes a batch of events to the core, and then processes the resulting Readys.
 func (d *Driver) Step(in *Input) {
-	if d.IsRouter() {
-		d.stepRouter(in)
+	if d.IsDispatcher() {
+		d.stepDispatcher(in)
 		return
 	}
 	if in.start != nil {
@@ -273,8 +273,8 @@ func (d *Driver) recordTimestamp(a *replica.Append, clock int64, at clocks.Momen
 // tick advances the group by one tick. While the disk is stalled, a leader tries to transfer leadership, and a follower
 // does not campaign.
 func (d *Driver) tick(diskStalled bool) {
-	if d.IsRouter() {
-		d.tickRouter()
+	if d.IsDispatcher() {
+		d.tickDispatcher()
 		return
 	}
 	if d.deferrable != (replica.Deferrable{}) || d.RedundantAckIndex.Load() != 0 {
@@ -367,8 +367,8 @@ func (d *Driver) publishLeader(s *replica.Status) {
 	if before != s.Leader {
 		d.LeaderSince.Store(d.Node.Peers.Ticks()) // before Leader, so that a new leader is never read with the old time
 		d.Leader.Store(s.Leader)
-		if router := d.Node.routers[d.ID]; router != nil {
-			router.Events.Post(Event{Kind: EventStep})
+		if dispatcher := d.Node.dispatchers[d.ID]; dispatcher != nil {
+			dispatcher.Events.Post(Event{Kind: EventStep})
 		}
 		if s.Leader != raft.None {
 			d.Node.expireForwards()

@@ -178,7 +178,7 @@ func (f *receivedBatch) admit(g *Group, c *Call) error {
 	if isRead && !g.IsLeader() {
 		return &NotLeaderError{}
 	}
-	if err := g.checkRouted(c); err != nil {
+	if err := g.checkDispatched(c); err != nil {
 		return err
 	}
 	return g.Limiter.Reserve(c)
@@ -265,7 +265,7 @@ func (f *receivedBatch) replyIfLast() {
 		return
 	}
 	// The reply may exceed the frame size limit or the free space in the send queue. Send the responses that fit. Of the rest,
-	// routers retry their reads, and other calls have an unknown outcome. If that also fails, the follower times out.
+	// dispatchers retry their reads, and other calls have an unknown outcome. If that also fails, the follower times out.
 	f.node.Logger.Warn("failed to send reply to forwarded requests", "to", f.from, "group", f.group, "bytes", len(payload), "error", err)
 	for _, remaining := range [...]int{replyBytesMax, inflight.SmallBytes * len(f.calls)} {
 		payload = f.encode(func(c *Call) (byte, []byte) {
@@ -341,7 +341,7 @@ func (n *Node) HandleReply(from uint64, payload []byte) error {
 		case d.Failed():
 			c.Finish(Result{}, UnknownOutcome("the leader's reply is malformed"))
 		case reply == replyApplied && index < c.Level.Index:
-			if f.group.IsRouter() {
+			if f.group.IsDispatcher() {
 				f.group.Applier.applied.Store(index) // for Call.withdrawnError
 			}
 			reads = append(reads, c)

@@ -18,10 +18,10 @@ import (
 // The reply has the same format as for forwarded commands. Release 0.1 does not support this frame; see
 // View.readForwardTarget.
 //
-// Routers use the same frame. They send a local read as a linearizable one, and repeat it until the response has reached
+// Dispatchers use the same frame. They send a local read as a linearizable one, and repeat it until the response has reached
 // Level.Index. If the leader waited for that index instead, it would delay all other reads of the frame.
 
-// The types of queries. Only routers send queryBarrier.
+// The types of queries. Only dispatchers send queryBarrier.
 const (
 	queryPlain byte = iota
 	queryLeased
@@ -67,7 +67,7 @@ func canForward(r replica.Read) bool {
 func (g *Group) retryReads(calls []*Call) {
 	for _, c := range calls {
 		c.Unclaim()
-		if g.IsRouter() {
+		if g.IsDispatcher() {
 			g.retry([]replica.Proposal{c})
 		} else {
 			g.Read(c)

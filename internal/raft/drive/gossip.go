@@ -66,7 +66,7 @@ func (n *Node) Silence(id uint64) time.Duration {
 	return time.Duration(cmp.Or(n.Peers.ticksSinceHeartbeat(id), n.Peers.Ticks())) * n.Tick
 }
 
-// gossipSoon makes the first event loop call updateGossip in its next iteration, so that routers find a new leader without delay.
+// gossipSoon makes the first event loop call updateGossip in its next iteration, so that dispatchers find a new leader without delay.
 // Any goroutine may call it.
 func (n *Node) gossipSoon() {
 	if !n.gossip.isUrgent.Swap(true) {
@@ -102,8 +102,8 @@ func (n *Node) updateGossip() {
 		next := m.Next(maps.Clone(reports)) // the clone keeps reports off the heap in all other ticks
 		s.shardMap.Store(next)
 		for _, id := range shard.Groups(n.Shards.Count) {
-			if router := n.routers[id]; router != nil && next.Shards[id].Leader != m.Shards[id].Leader {
-				router.Events.Post(Event{Kind: EventStep})
+			if dispatcher := n.dispatchers[id]; dispatcher != nil && next.Shards[id].Leader != m.Shards[id].Leader {
+				dispatcher.Events.Post(Event{Kind: EventStep})
 			}
 		}
 	}

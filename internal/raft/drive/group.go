@@ -33,10 +33,10 @@ type Group struct {
 	Limiter        Limiter
 	SnapshotSender SnapshotSender
 	Observer       Observer
-	// CheckShardCall, if set, may reject a call that a local or remote router has sent to this replica. It must not block.
+	// CheckShardCall, if set, may reject a call that a local or remote dispatcher has sent to this replica. It must not block.
 	CheckShardCall func(*Call) error
-	// router is nil for a replica; see NewRouter.
-	router *router
+	// dispatcher is nil for a replica; see NewDispatcher.
+	dispatcher *dispatcher
 	// driver runs this replica. Only functions that are passed to Do may use it.
 	driver *Driver
 

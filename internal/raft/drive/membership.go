@@ -330,8 +330,8 @@ func (g *Group) ParticipationError() error {
 // membershipError is the part of ParticipationError that also applies to forwarded calls. It ignores errors in this node's
 // configuration.
 func (g *Group) membershipError() error {
-	if g.IsRouter() {
-		return g.router.membershipError()
+	if g.IsDispatcher() {
+		return g.dispatcher.membershipError()
 	}
 	if g.Node.Retirement() != nil {
 		return nil // what peers say of this replica does not apply to the next one

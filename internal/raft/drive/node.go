@@ -137,10 +137,10 @@ type Node struct {
 	hasPredecessor atomic.Bool
 	// stopAnnouncements counts the calls of AnnounceStop that have not been withdrawn.
 	stopAnnouncements atomic.Int32
-	// routers maps each shard to its router. It does not change once the event loops are running.
-	routers map[uint64]*Group
-	gossip  gossip
-	planner planner
+	// dispatchers maps each shard to its dispatcher. It does not change once the event loops are running.
+	dispatchers map[uint64]*Group
+	gossip      gossip
+	planner     planner
 }
 
 // OnTick runs once per tick, on the first event loop. full is true if the WAL cannot allocate its next segment. syncing is

@@ -146,10 +146,10 @@ func (r *reads) recent(maxAge time.Duration, mono int64) (index uint64, ok bool)
 	return r.confirmed.index, ok
 }
 
-// routeReads hands out the new reads that the lease or a recent round can serve, and queues the others for the next
+// scheduleReads hands out the new reads that the lease or a recent round can serve, and queues the others for the next
 // round. It runs before that round starts. mono must be read after the reads arrived: with an older time, a lease
 // could serve a read that started after the lease expired.
-func (r *Replica) routeReads(mono int64, out *Ready) {
+func (r *Replica) scheduleReads(mono int64, out *Ready) {
 	if len(r.reads.arrived) == 0 {
 		return
 	}

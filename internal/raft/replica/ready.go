@@ -110,7 +110,7 @@ func (r *Replica) Ready(timestamp, elapsed int64) Ready {
 	// Pass the queued membership change, commands and reads to raft.
 	r.proposeChange()
 	r.propose(timestamp, out)
-	r.routeReads(elapsed, out)
+	r.scheduleReads(elapsed, out)
 	if r.canStartRound() {
 		r.rn.ReadIndex(readID(r.reads.start(r.readLeader(), r.term, elapsed)))
 	}

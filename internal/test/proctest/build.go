@@ -34,7 +34,7 @@ var shared *binaryCache
 
 // Main runs the tests with a shared cache for [Build]. Call it from TestMain.
 func Main(m *testing.M) {
-	Overlap()
+	RaiseParallelism()
 	dir, err := os.MkdirTemp("", "connect-programs")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -48,9 +48,9 @@ func Main(m *testing.M) {
 	os.Exit(code)
 }
 
-// Overlap raises the default of -parallel to four times GOMAXPROCS. Call it from TestMain in packages whose tests mostly wait
+// RaiseParallelism raises the default of -parallel to four times GOMAXPROCS. Call it from TestMain in packages whose tests mostly wait
 // for elections, disks and timeouts.
-func Overlap() {
+func RaiseParallelism() {
 	flag.Parse()
 	explicit := false
 	flag.Visit(func(f *flag.Flag) { explicit = explicit || f.Name == "test.parallel" })

@@ -136,7 +136,7 @@ const DefaultTimeout = "[limits]\nrequest_timeout = \"10s\"\n"
 
 // patient is the default for clusters that set no request timeout. A node that waits for the processor
 // or the disk may answer late, and by default the outcome of a command is unknown after 2.5 s. The
-// timeout is below waittest.Patience, so a client gets an answer.
+// timeout is below waittest.Timeout, so a client gets an answer.
 const patient = "[limits]\nrequest_timeout = \"50s\"\n"
 
 // write writes the configuration.
@@ -233,7 +233,7 @@ func (n *Node) Get(path string) (code int, body []byte) {
 	if n.stopped {
 		return 0, nil
 	}
-	client := harness.AdminClient{Address: n.Admin, Timeout: waittest.Patience, Transport: n.AdminTransport}
+	client := harness.AdminClient{Address: n.Admin, Timeout: waittest.Timeout, Transport: n.AdminTransport}
 	code, body, _ = client.Do(context.Background(), path)
 	return code, body
 }
@@ -284,7 +284,7 @@ type Conn struct {
 
 // Dial connects to a client port.
 func Dial(address string) (*Conn, error) {
-	c, err := net.DialTimeout("tcp", address, waittest.Patience)
+	c, err := net.DialTimeout("tcp", address, waittest.Timeout)
 	if err != nil {
 		return nil, err
 	}

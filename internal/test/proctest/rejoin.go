@@ -12,16 +12,16 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 )
 
-// QuickReturn is a configuration snippet that lets a member rejoin one second after losing its WAL.
-const QuickReturn = "[raft]\nreplace_after = \"1s\"\n"
+// FastRejoin is a configuration snippet that lets a member rejoin one second after losing its WAL.
+const FastRejoin = "[raft]\nreplace_after = \"1s\"\n"
 
-// WithQuickReturn writes a copy of the cluster file with QuickReturn, which releases before 0.3 reject, and returns its path.
-func (c *Cluster) WithQuickReturn() string {
+// WithFastRejoin writes a copy of the cluster file with FastRejoin, which releases before 0.3 reject, and returns its path.
+func (c *Cluster) WithFastRejoin() string {
 	c.t.Helper()
 	text, err := os.ReadFile(c.Config)
 	path := filepath.Join(c.Dir, "upgraded.toml")
 	if err == nil {
-		err = os.WriteFile(path, append(text, QuickReturn...), 0o644)
+		err = os.WriteFile(path, append(text, FastRejoin...), 0o644)
 	}
 	if err != nil {
 		c.t.Fatal(err)
@@ -69,8 +69,8 @@ func (c *Cluster) AwaitVoters() {
 	})
 }
 
-// AwaitReturn waits until a node that lost its WAL is ready again, and checks that it is a voter in the given number of groups.
-func (c *Cluster) AwaitReturn(n *Node, groups int) {
+// AwaitRejoin waits until a node that lost its WAL is ready again, and checks that it is a voter in the given number of groups.
+func (c *Cluster) AwaitRejoin(n *Node, groups int) {
 	c.t.Helper()
 	c.ready(n)
 	s := n.Report()

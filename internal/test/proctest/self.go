@@ -8,9 +8,9 @@ import (
 // runMainEnv is an environment variable that is set for child processes of the test binary.
 const runMainEnv = "CONNECT_TEST_SELF"
 
-// AsProgram runs main and exits if this process was started by a test. Call it first in the TestMain of a main package. Tests
+// RunMainIfChild runs main and exits if this process was started by a test. Call it first in the TestMain of a main package. Tests
 // can then re-execute their own binary instead of linking a second one.
-func AsProgram(main func()) {
+func RunMainIfChild(main func()) {
 	if os.Getenv(runMainEnv) != "" {
 		main()
 		os.Exit(0)
@@ -24,7 +24,7 @@ func AsProgram(main func()) {
 	}
 }
 
-// Self returns the path of the test binary, which runs the package's main function when a test executes it. See [AsProgram].
+// Self returns the path of the test binary, which runs the package's main function when a test executes it. See [RunMainIfChild].
 func Self(t testing.TB) string {
 	t.Helper()
 	path, err := os.Executable()

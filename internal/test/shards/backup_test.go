@@ -126,9 +126,9 @@ func (c *cluster) recoverBackup(nodes ...int) string {
 		backupMust(c.t, err)
 		survivors = append(survivors, s)
 	}
-	v, err := recovery.Judge(survivors)
+	v, err := recovery.Assess(survivors)
 	backupMust(c.t, err)
-	if got := v.Target.Groups[1].Shards; got != c.count || !slices.ContainsFunc(v.Groups[1:], func(g recovery.Choice) bool { return !g.Majority }) {
+	if got := v.Target.Groups[1].Shards; got != c.count || !slices.ContainsFunc(v.Groups[1:], func(g recovery.Choice) bool { return !g.HasQuorum }) {
 		c.t.Fatalf("found %d shards, want %d and a lost quorum: %+v", got, c.count, v.Groups)
 	}
 	file := filepath.Join(c.t.TempDir(), "recovered")
@@ -201,7 +201,7 @@ func TestIncrementalBackupHasEveryShardOrFails(t *testing.T) {
 		backupMust(t, err)
 		c.Kill(3)
 		for _, wanted := range []admin.Backup{{}, next} {
-			if _, _, err := c.takeBackup(wanted); !errors.Is(err, backup.ErrGivenUp) || !strings.Contains(err.Error(), "groups 4") {
+			if _, _, err := c.takeBackup(wanted); !errors.Is(err, backup.ErrAborted) || !strings.Contains(err.Error(), "groups 4") {
 				t.Errorf("a backup without the quorum of group 4: %v", err)
 			}
 		}
@@ -214,7 +214,7 @@ func TestIncrementalBackupContinuesAfterMove(t *testing.T) {
 	proctest.Long(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, counterService(), 4, 1, func(cfg *config.Config) { cfg.Raft.Balance = false })
-		c.await("a leader", func() bool { return private.Of(private.Of(c.Servers[0].Node()).Route(2)).Replica() != nil })
+		c.await("a leader", func() bool { return private.Of(private.Of(c.Servers[0].Node()).ClientGroup(2)).Replica() != nil })
 		// The leader compacts its log when it takes a snapshot for a move. Member 3 neither leads nor moves, so it keeps its log.
 		backupMust(t, c.Servers[0].Node().Group(2).TransferLeadership(t.Context(), 2))
 		_, next, err := c.takeBackup(admin.Backup{})

@@ -41,7 +41,7 @@ func TestBackupCommands(t *testing.T) {
 	backupMust(t, os.WriteFile(path("users"), []byte(backupUsers), 0o600))
 	backupMust(t, os.WriteFile(path("token"), []byte(secret), 0o600))
 	newCluster := func(nodes, count int) *proctest.Cluster {
-		extra := proctest.QuickReturn + fmt.Sprintf("[access]\nusers = %q\n", path("users"))
+		extra := proctest.FastRejoin + fmt.Sprintf("[access]\nusers = %q\n", path("users"))
 		if count > 0 {
 			extra += fmt.Sprintf("[shards]\ncount = %d\n", count)
 		}
@@ -50,7 +50,7 @@ func TestBackupCommands(t *testing.T) {
 	depositAll := func(c *proctest.Cluster, want int64) {
 		t.Helper()
 		c.Ready()
-		cl, err := client.Open(client.Options{Addresses: []string{c.Nodes[0].Client}, User: "ops", Password: secret, Timeout: waittest.Patience})
+		cl, err := client.Open(client.Options{Addresses: []string{c.Nodes[0].Client}, User: "ops", Password: secret, Timeout: waittest.Timeout})
 		backupMust(t, err)
 		defer cl.Close()
 		for i := range backupKeys {
@@ -86,7 +86,7 @@ func TestBackupCommands(t *testing.T) {
 	awaitCoverage := func() {
 		now := time.Now()
 		c.Await("the backup is current", func() bool {
-			kept, err := timeline.Survey(path("log"))
+			kept, err := timeline.Scan(path("log"))
 			return err == nil && len(kept.Ranges) > 0 && kept.Ranges[len(kept.Ranges)-1].To.After(now)
 		})
 	}

@@ -47,7 +47,7 @@ func evictAndReturn[S any](c *cluster, add *statemachine.Command[S, string, int]
 			return c.Servers[i].Node().Group(2) == nil && len(snapshots.List(2)) == 0 && len(states) == 0 && log.Group(2).FirstIndex() > 2
 		})
 	}
-	c.await("the replica", func() bool { return private.Of(private.Of(c.Servers[0].Node()).Route(2)).Replica() != nil })
+	c.await("the replica", func() bool { return private.Of(private.Of(c.Servers[0].Node()).ClientGroup(2)).Replica() != nil })
 	write(0)
 	must(c.Servers[0].Node().Group(2).CatchUp(t.Context()))
 	_, err := c.Servers[0].Node().Group(2).Snapshot(t.Context())
@@ -128,7 +128,7 @@ func TestReplicaThatMovesBackGetsOneSnapshot(t *testing.T) {
 		decommission(2, true)
 		c.await("the move back", func() bool {
 			write("key")
-			return private.Of(private.Of(returning).Route(2)).Replica() != nil
+			return private.Of(private.Of(returning).ClientGroup(2)).Replica() != nil
 		})
 		if got := countEvents(events, node.SnapshotReceived, 2); got != 1 {
 			t.Errorf("received %d snapshots, want 1", got)

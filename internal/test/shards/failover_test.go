@@ -35,7 +35,7 @@ func killLeader(t *testing.T, service func() server.Service, prepare func(c fail
 	for _, phase := range []time.Duration{10 * time.Millisecond, 60 * time.Millisecond} {
 		nettest.Virtual(t, func(t *testing.T) {
 			c := failover{cluster: start(t, service(), 4, 1, driftTicks, func(cfg *config.Config) { cfg.Raft.Balance = false })}
-			c.await("a leader", func() bool { return private.Of(c.Servers[0].Node()).Route(shard.FirstGroup).Leader() != 0 })
+			c.await("a leader", func() bool { return private.Of(c.Servers[0].Node()).ClientGroup(shard.FirstGroup).Leader() != 0 })
 			time.Sleep(2*time.Second + phase) // A node that has just started does not vote.
 			for i, s := range c.Servers {
 				switch g := s.Node().Group(shard.FirstGroup); {

@@ -36,12 +36,12 @@ var panickingRead = statemachine.Read("panic", func(*counters, string) (int, err
 func startForwarding(t *testing.T, configure ...func(*config.Config)) forwarding {
 	c := forwarding{cluster: start(t, server.Typed(newCounters, increment, get, panickingRead, fatalRead, largeRead), 4, 1, configure...)}
 	c.outsider = slices.IndexFunc(c.Servers, func(s *server.Server) bool { return s.Node().Group(shard.FirstGroup) == nil })
-	c.await("a leader", func() bool { return c.router().Leader() != 0 })
+	c.await("a leader", func() bool { return c.dispatcher().Leader() != 0 })
 	return c
 }
 
-func (c forwarding) router() *node.Group {
-	return private.Of(c.Servers[c.outsider].Node()).Route(shard.FirstGroup)
+func (c forwarding) dispatcher() *node.Group {
+	return private.Of(c.Servers[c.outsider].Node()).ClientGroup(shard.FirstGroup)
 }
 
 // request sends an HTTP request for a key, with at most one header.
@@ -109,7 +109,7 @@ func (c forwarding) watchEvents(i int, key string) *atomic.Int64 {
 func TestNodeWithoutReplicaServesClients(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := startForwarding(t, func(cfg *config.Config) { cfg.Limits.Subscribers = 5 })
-		ctx, outsider, leader := t.Context(), c.Servers[c.outsider], int(c.router().Leader()-1)
+		ctx, outsider, leader := t.Context(), c.Servers[c.outsider], int(c.dispatcher().Leader()-1)
 		for range 2 {
 			if n, err := c.incrementOverHTTP(c.outsider, "k", "Idempotency-Key", "once"); n != 1 {
 				t.Fatalf("write with an idempotency key: %d, %v", n, err)
@@ -117,17 +117,17 @@ func TestNodeWithoutReplicaServesClients(t *testing.T) {
 		}
 		query, _ := get.With("k")
 		for _, level := range []node.ReadLevel{node.Linearizable, node.Lease, node.Stale(0), node.Stale(time.Second), node.AtLeast(2)} {
-			result, err := c.router().Read(ctx, query.Command, level)
+			result, err := c.dispatcher().Read(ctx, query.Command, level)
 			if n, _ := get.DecodeResponse(result.Answer); n != 1 {
 				t.Errorf("read at %v: %d, %v", level, n, err)
 			}
 		}
 		short, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
 		defer cancel()
-		if _, err := c.router().Read(short, query.Command, node.AtLeast(1000)); err == nil || strings.Contains(err.Error(), "index 0") {
+		if _, err := c.dispatcher().Read(short, query.Command, node.AtLeast(1000)); err == nil || strings.Contains(err.Error(), "index 0") {
 			t.Errorf("read at a future index: %v", err)
 		}
-		if err := c.router().CatchUp(ctx); err != nil {
+		if err := c.dispatcher().CatchUp(ctx); err != nil {
 			t.Error(err)
 		}
 		_, readErr := panickingRead.Call(ctx, outsider, "k")
@@ -147,7 +147,7 @@ func TestNodeWithoutReplicaServesClients(t *testing.T) {
 		}
 		stopWatching()
 
-		session, err := c.router().OpenSession(ctx)
+		session, err := c.dispatcher().OpenSession(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -171,7 +171,7 @@ func TestNodeWithoutReplicaServesClients(t *testing.T) {
 			}
 			if !u.IsChanged {
 				c.Kill(slices.IndexFunc(c.Servers, func(s *server.Server) bool {
-					return s != nil && s != outsider && s != c.Servers[c.router().Leader()-1]
+					return s != nil && s != outsider && s != c.Servers[c.dispatcher().Leader()-1]
 				}))
 				leader = -1
 			}
@@ -184,7 +184,7 @@ func TestMovesCauseNoClientError(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := startForwarding(t)
 		time.Sleep(3 * time.Second) // a new planner waits this long, and load before the moves would only cost time
-		ctx, nodes := t.Context(), []int{int(c.router().Leader() - 1), c.outsider}
+		ctx, nodes := t.Context(), []int{int(c.dispatcher().Leader() - 1), c.outsider}
 		var writers sync.WaitGroup
 		var done atomic.Bool
 		defer writers.Wait()
@@ -229,7 +229,7 @@ func TestMovesCauseNoClientError(t *testing.T) {
 			})
 		}
 		query, _ := get.With("k")
-		waiting := private.Of(c.Servers[nodes[0]].Node()).Route(shard.FirstGroup).GoRead(query.Command, node.AtLeast(1<<40))
+		waiting := private.Of(c.Servers[nodes[0]].Node()).ClientGroup(shard.FirstGroup).GoRead(query.Command, node.AtLeast(1<<40))
 		for _, i := range nodes {
 			n := c.Servers[i].Node()
 			if err := private.Of(n).Decommission(ctx, uint64(i+1), true); err != nil {

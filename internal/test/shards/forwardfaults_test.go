@@ -41,7 +41,7 @@ func TestFatalReadStopsOneReplica(t *testing.T) {
 				c := startForwarding(t, driftTicks)
 				via := c.outsider
 				if strings.HasPrefix(name, "local") {
-					via = int(c.router().Leader() - 1)
+					via = int(c.dispatcher().Leader() - 1)
 				}
 				bystander := c.watch(t.Context(), c.Servers[via], "k")
 				var err error
@@ -90,7 +90,7 @@ func TestUnreadResponsesOnLeaderDoNotBlockForwardedReads(t *testing.T) {
 	proctest.Long(t)
 	nettest.Virtual(t, func(t *testing.T) {
 		c := startForwarding(t)
-		unread, err := c.httpClient.Post("http://"+c.httpAddress[int(c.router().Leader()-1)]+"/large", "application/json",
+		unread, err := c.httpClient.Post("http://"+c.httpAddress[int(c.dispatcher().Leader()-1)]+"/large", "application/json",
 			strings.NewReader("67108864")) // the whole budget
 		if err != nil || unread.StatusCode != http.StatusOK {
 			t.Fatal(unread, err)
@@ -108,7 +108,7 @@ func TestOversizedArrayFailsAtOnce(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := start(t, server.Typed(newCounters, increment, largeReadOfAll), 3, 5)
 		for _, id := range shard.Groups(c.count) {
-			c.await("a leader", func() bool { return private.Of(c.Servers[0].Node()).Route(id).CatchUp(t.Context()) == nil })
+			c.await("a leader", func() bool { return private.Of(c.Servers[0].Node()).ClientGroup(id).CatchUp(t.Context()) == nil })
 		}
 		started := time.Now()
 		response, err := c.httpClient.Get("http://" + c.httpAddress[0] + "/all")
@@ -127,7 +127,7 @@ func TestOversizedArrayFailsAtOnce(t *testing.T) {
 func TestRenewedSubscriptionIsNotAConfirmation(t *testing.T) {
 	nettest.Virtual(t, func(t *testing.T) {
 		c := startForwarding(t)
-		leader, started := int(c.router().Leader()-1), time.Now()
+		leader, started := int(c.dispatcher().Leader()-1), time.Now()
 		var renewal sync.WaitGroup
 		defer renewal.Wait()
 		for _, err := range get.Watch(t.Context(), c.Servers[c.outsider], "k") {

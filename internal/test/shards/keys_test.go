@@ -70,8 +70,8 @@ func TestKeysRouteOnEveryPort(t *testing.T) {
 
 		// The leader checks a command that bypasses the routing of the ports.
 		misrouted, _ := increment.With("a")
-		follower := c.Servers[private.Of(c.Servers[0].Node()).Route(2).Leader()%4]
-		if _, err := private.Of(follower.Node()).Route(2).Propose(t.Context(), misrouted.Command); !errors.Is(err, shard.ErrNotOwner) {
+		follower := c.Servers[private.Of(c.Servers[0].Node()).ClientGroup(2).Leader()%4]
+		if _, err := private.Of(follower.Node()).ClientGroup(2).Propose(t.Context(), misrouted.Command); !errors.Is(err, shard.ErrNotOwner) {
 			t.Errorf("misrouted command: %v", err)
 		}
 	})

@@ -58,7 +58,7 @@ func TestMovePausesNoLongerThanLeaderTransfer(t *testing.T) {
 		})
 		move := c.longestPause(func() {
 			for range 4 {
-				leader := c.router().Leader()
+				leader := c.dispatcher().Leader()
 				n := c.Servers[leader-1].Node()
 				backupMust(t, private.Of(n).Decommission(t.Context(), leader, true))
 				c.await("the eviction", func() bool { return n.Group(shard.FirstGroup) == nil })

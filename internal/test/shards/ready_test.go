@@ -95,7 +95,7 @@ func TestFailedReplicaMakesNodeUnreadyWhileAnotherIsHealthy(t *testing.T) {
 		c := start(t, server.Typed(newCounters, mark, write), 3, 3, driftTicks)
 		for i, want := range []int{2, 1, 3} {
 			group := uint64(2 + i)
-			c.await("the local replica", func() bool { return private.Of(private.Of(c.Servers[i].Node()).Route(group)).Replica() != nil })
+			c.await("the local replica", func() bool { return private.Of(private.Of(c.Servers[i].Node()).ClientGroup(group)).Replica() != nil })
 			if _, err := mark.Call(t.Context(), c.Servers[i], c.keyOf(group)); err != nil {
 				t.Fatal(err)
 			}

@@ -123,13 +123,13 @@ func TestStatusOfShards(t *testing.T) {
 			t.Errorf("the new voter is not ready: %v", err)
 		}
 		view = c.awaitOverview(0, "the moves", func(view *overview.Cluster) bool {
-			if view.Verdict != "" || len(view.Advice) > 0 || view.Groups.Troubled > 0 {
+			if view.Verdict != "" || len(view.Advice) > 0 || view.Groups.Unhealthy > 0 {
 				t.Errorf("false alarm: %q, %v, %v", view.Verdict, view.Advice, view.Groups)
 			}
 			return view.Placement.Settled
 		})
-		if n := view.Placement.Nodes[4]; n.Replicas != 3 || view.Spare != 1 {
-			t.Errorf("the new node has %d replicas and %d voters may fail, want 3 and 1", n.Replicas, view.Spare)
+		if n := view.Placement.Nodes[4]; n.Replicas != 3 || view.FailureTolerance != 1 {
+			t.Errorf("the new node has %d replicas and %d voters may fail, want 3 and 1", n.Replicas, view.FailureTolerance)
 		}
 
 		if _, err := increment.Call(t.Context(), c.Servers[0], c.keyOf(3)); err != nil {
@@ -144,8 +144,8 @@ func TestStatusOfShards(t *testing.T) {
 		view = c.awaitOverview(int(voters[0]-1), "the alarm", func(view *overview.Cluster) bool {
 			return view.Placement.Shards[0].State == overview.ShardNoQuorum
 		})
-		isAdvised := slices.ContainsFunc(view.Advice, func(a overview.Advice) bool { return a.Situation == overview.NoMajority })
-		if view.Serves || !isAdvised || !strings.HasSuffix(view.Verdict, "of 6 shards are unavailable") {
+		isAdvised := slices.ContainsFunc(view.Advice, func(a overview.Advice) bool { return a.Situation == overview.NoQuorum })
+		if view.Serving || !isAdvised || !strings.HasSuffix(view.Verdict, "of 6 shards are unavailable") {
 			t.Errorf("verdict %q, advice %v", view.Verdict, view.Advice)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)

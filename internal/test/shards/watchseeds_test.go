@@ -58,7 +58,7 @@ func (w *watchTrial) run() {
 	}
 	for _, fault := range w.random.Perm(3) {
 		i := w.random.IntN(len(w.Servers))
-		if leader := w.router().Leader(); w.random.IntN(2) == 0 && leader != 0 {
+		if leader := w.dispatcher().Leader(); w.random.IntN(2) == 0 && leader != 0 {
 			i = int(leader - 1)
 		}
 		isMove, isKill := fault != 0, fault != 1

@@ -198,7 +198,7 @@ func (o *oracle) send(one *op, then func(*op)) {
 		return
 	}
 	one.process = p
-	c := &call{g: p.route(one.group), done: done}
+	c := &call{g: p.clientGroup(one.group), done: done}
 	c.Group, c.Payload, c.System, c.Waiter = c.g.drive.Group, one.payload, one.system, c
 	c.Level = drive.Level{Freshness: one.fresh, Local: one.stale, Index: one.atLeast}
 	if one.stale {

@@ -147,7 +147,7 @@ func (g *group) Drain() {
 	in := g.inbox.Take()
 	g.drive.Step(&in)
 	g.inbox.Reuse(&in)
-	if !g.drive.IsRouter() {
+	if !g.drive.IsDispatcher() {
 		g.notHeard()
 	}
 }

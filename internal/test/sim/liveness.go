@@ -286,8 +286,8 @@ func (w *world) idle() string {
 		if p.forwards.Len() > 0 || len(p.writer.queue) > 0 || p.loop.QueuedAppends() > 0 {
 			return "node " + idString(h.id) + " has something in its queues"
 		}
-		if slices.ContainsFunc(p.routers, func(g *group) bool { return g.inflight > 0 }) {
-			return "node " + idString(h.id) + " has calls in a router"
+		if slices.ContainsFunc(p.dispatchers, func(g *group) bool { return g.inflight > 0 }) {
+			return "node " + idString(h.id) + " has calls in a dispatcher"
 		}
 		for _, g := range p.groups {
 			core := g.core()

@@ -199,7 +199,7 @@ func (n *network) sendFrame(from *process, to, group uint64, lane int, messages 
 		copies = 2
 	}
 	for range copies {
-		target, arrival := n.route(from, to, lane, !c.streams)
+		target, arrival := n.planDelivery(from, to, lane, !c.streams)
 		if target == nil {
 			continue
 		}
@@ -270,7 +270,7 @@ func (n *network) sendRequest(from *process, to uint64, deliver func(*process)) 
 // carry takes a frame of a stream from one process to another, if it arrives.
 func (n *network) carry(from *process, to uint64, lane int, deliver func(*process)) {
 	sender := from.id
-	target, arrival := n.route(from, to, lane, false)
+	target, arrival := n.planDelivery(from, to, lane, false)
 	if target == nil {
 		return
 	}
@@ -281,9 +281,9 @@ func (n *network) carry(from *process, to uint64, lane int, deliver func(*proces
 	})
 }
 
-// route returns to which process a frame goes and when it arrives there; nil when it is lost. Frames
+// planDelivery returns to which process a frame goes and when it arrives there; nil when it is lost. Frames
 // of a stream arrive in order; loose ones do not, and are lost one by one.
-func (n *network) route(from *process, to uint64, lane int, loose bool) (*process, int64) {
+func (n *network) planDelivery(from *process, to uint64, lane int, loose bool) (*process, int64) {
 	target, a, b := n.w.running(to), from.h.id, replicaid.Member(to)
 	c := &n.w.plan.config
 	lost := target == nil || n.cut[a][b] > 0 || !from.canConnect(target)

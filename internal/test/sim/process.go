@@ -34,13 +34,13 @@ type process struct {
 	opened     bool // its groups are there
 	failed     error
 
-	node     *drive.Node
-	forwards *drive.Requests[drive.SentBatch]
-	loop     *drive.Loop
-	writer   *writer
-	groups   []*group // by id, from 1
-	routers  []*group // one per shard
-	shards   *drive.ShardReplicas
+	node        *drive.Node
+	forwards    *drive.Requests[drive.SentBatch]
+	loop        *drive.Loop
+	writer      *writer
+	groups      []*group // by id, from 1
+	dispatchers []*group // one per shard
+	shards      *drive.ShardReplicas
 
 	runnable []*group
 	ran      []*group // the slice of the last pass, for reuse

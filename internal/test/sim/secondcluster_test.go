@@ -81,11 +81,11 @@ func (w *world) unawareOf(older *host) string {
 // checkAdvice checks what connect status advises while nodes of both clusters run. It must take the one with this UUID for the real
 // one, and give no advice but that for two clusters, which keeps every directory.
 func (w *world) checkAdvice(uuid string) {
-	var answers []overview.Answer
+	var answers []overview.Response
 	isMixed := false
 	for _, h := range slices.Concat(w.other.hosts, w.hosts) {
 		if h.proc != nil {
-			answers = append(answers, overview.Answer{Member: admin.Member{ID: h.id}, Status: h.proc.status()})
+			answers = append(answers, overview.Response{Member: admin.Member{ID: h.id}, Status: h.proc.status()})
 			isMixed = isMixed || h.uuid != uuid
 		}
 	}

@@ -14,21 +14,21 @@ import (
 
 var _ drive.ShardHost = (*process)(nil)
 
-// openShards creates the routers and the ShardReplicas of a process.
+// openShards creates the dispatchers and the ShardReplicas of a process.
 func (p *process) openShards() {
 	p.shards = drive.NewShardReplicas(p.node, p)
 	for _, id := range shard.Groups(p.node.Shards.Count) {
 		g := &group{p: p, w: p.w, id: id}
 		shared := &drive.Group{ID: id, Node: p.node, Logger: p.w.logger(p.h.id, id), Events: g, Limiter: g}
-		g.drive = drive.NewRouter(shared, p.loop, p.Group)
-		p.routers = append(p.routers, g)
+		g.drive = drive.NewDispatcher(shared, p.loop, p.Group)
+		p.dispatchers = append(p.dispatchers, g)
 	}
 }
 
-// route returns the group that accepts clients' calls, like Node.Route.
-func (p *process) route(id uint64) *group {
+// clientGroup returns the group that accepts clients' calls, like ClientGroup in package node.
+func (p *process) clientGroup(id uint64) *group {
 	if p.node.IsShard(id) {
-		return p.routers[id-shard.FirstGroup]
+		return p.dispatchers[id-shard.FirstGroup]
 	}
 	return p.group(id)
 }

@@ -21,8 +21,8 @@ func accessRows() []row {
 	return []row{
 		{situation: overview.LoginNeeded, secure: true, says: "provide a valid token",
 			cause:  func(d *drill) { d.flags, _, _ = strings.Cut(d.flags, " --token-file") },
-			byHand: func(d *drill) { d.flags += " --token-file " + overview.Word(d.file("token")) }},
-		{situation: overview.TLSFails, secure: true, says: "Member 3 runs without TLS", byHand: restoreFiles, cause: func(d *drill) {
+			byHand: func(d *drill) { d.flags += " --token-file " + overview.ShellQuote(d.file("token")) }},
+		{situation: overview.TLSFailed, secure: true, says: "Member 3 runs without TLS", byHand: restoreFiles, cause: func(d *drill) {
 			d.Kill(d.Nodes[2])
 			d.edit(d.Nodes[2], "[tls]\n", "[tls]\noperators = \"off\"\n")
 			d.StartAll()
@@ -35,7 +35,7 @@ func accessRows() []row {
 				d.must(os.Remove(d.file("ca.key")))
 			},
 			byHand: replaceCA, then: startAll},
-		{situation: overview.CADiffers, secure: true, says: "put both CAs in each", cause: halfReplaceCA, byHand: func(d *drill) {
+		{situation: overview.CAMismatch, secure: true, says: "put both CAs in each", cause: halfReplaceCA, byHand: func(d *drill) {
 			d.must(os.WriteFile(d.file("ca.crt"), []byte(read(d.t, d.file("new/ca.crt"))), 0o600))
 		}},
 		{situation: overview.CertificateLacksAddress, secure: true, says: "member 3 is not valid for 127.0.0.1", cause: dropAddress,
@@ -70,8 +70,8 @@ func accessRows() []row {
 			cause: func(d *drill) { d.must(os.WriteFile(d.file("token"), []byte("a-token-that-no-user-has"), 0o600)) },
 			byHand: func(d *drill) {
 				d.must(os.Remove(d.file("token")))
-				d.paste("connect user add ops --role admin --users " + overview.Word(d.file("users.toml")) +
-					" --token-file " + overview.Word(d.file("token")))
+				d.paste("connect user add ops --role admin --users " + overview.ShellQuote(d.file("users.toml")) +
+					" --token-file " + overview.ShellQuote(d.file("token")))
 			}},
 	}
 }
@@ -80,13 +80,13 @@ func accessRows() []row {
 func replaceCA(d *drill) {
 	old := read(d.t, d.file("ca.crt"))
 	d.must(os.Remove(d.file("ca.crt")))
-	d.paste("connect cert --renew --config " + overview.Word(d.file("cluster.toml")))
+	d.paste("connect cert --renew --config " + overview.ShellQuote(d.file("cluster.toml")))
 	d.must(os.WriteFile(d.file("ca.crt"), []byte(read(d.t, d.file("ca.crt"))+old), 0o600))
 }
 
 // halfReplaceCA gives member 3 a certificate of a new CA, which only that member trusts.
 func halfReplaceCA(d *drill) {
-	d.paste("connect cert --config " + overview.Word(d.file("cluster.toml")) + " --dir " + overview.Word(d.file("new")))
+	d.paste("connect cert --config " + overview.ShellQuote(d.file("cluster.toml")) + " --dir " + overview.ShellQuote(d.file("new")))
 	d.must(os.WriteFile(d.file("new/ca.crt"), []byte(read(d.t, d.file("new/ca.crt"))+read(d.t, d.file("ca.crt"))), 0o600))
 	d.Kill(d.Nodes[2])
 	d.edit(d.Nodes[2], "ca.crt", "new/ca.crt")
@@ -116,7 +116,7 @@ func expireMajority(d *drill) {
 	}
 	d.advised(overview.CertificateExpired, "Member 2")
 	d.advised(overview.CertificateExpired, "Member 3")
-	if code := d.try("connect recover " + overview.Word(d.Nodes[0].Dir) + d.flags); code != 1 || strings.Contains(d.shown, "--apply") ||
+	if code := d.try("connect recover " + overview.ShellQuote(d.Nodes[0].Dir) + d.flags); code != 1 || strings.Contains(d.shown, "--apply") ||
 		!strings.Contains(d.shown, "expired") {
 		d.t.Errorf("connect recover ends with %d:\n%s", code, d.shown)
 	}

@@ -48,12 +48,12 @@ func conflictRows() []row {
 		{situation: overview.TwoClusters, variant: "one disk is left", cause: bootstrapUnmounted, says: "run connect recover",
 			byHand: func(d *drill) {
 				kill(1, 2, 3)(d)
-				if d.try("connect recover "+overview.Word(d.Nodes[0].Dir)+" "+overview.Word(d.Nodes[1].Dir)+d.flags) == 0 {
+				if d.try("connect recover "+overview.ShellQuote(d.Nodes[0].Dir)+" "+overview.ShellQuote(d.Nodes[1].Dir)+d.flags) == 0 {
 					d.t.Fatalf("connect recover accepts directories of two clusters:\n%s", d.shown)
 				}
 				d.Wipe(d.Nodes[1])
 				d.Wipe(d.Nodes[2])
-				d.connect("recover " + overview.Word(d.Nodes[0].Dir))
+				d.connect("recover " + overview.ShellQuote(d.Nodes[0].Dir))
 				recoverAndAddMembers(d)
 			}},
 		{situation: overview.TwoClusters, variant: "bootstrapped alone", cause: bootstrapAlone, says: "move their current directories aside",

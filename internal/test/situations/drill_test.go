@@ -46,12 +46,12 @@ func newDrill(t *testing.T, r *row) *drill {
 	}
 	d.Cluster = proctest.New(t, proctest.Self(t), cmp.Or(r.nodes, 3), config)
 	d.must(os.Symlink(d.Config, d.file("cluster.toml")))
-	d.flags = " --config " + overview.Word(d.file("cluster.toml"))
+	d.flags = " --config " + overview.ShellQuote(d.file("cluster.toml"))
 	if r.secure {
 		d.paste("connect cert" + d.flags)
 		d.must(os.WriteFile(d.file("users.toml"), []byte(users), 0o600))
 		d.must(os.WriteFile(d.file("token"), []byte(secret), 0o600))
-		d.flags += " --token-file " + overview.Word(d.file("token"))
+		d.flags += " --token-file " + overview.ShellQuote(d.file("token"))
 	}
 	d.StartAll()
 	d.connect("status --wait --timeout " + waittest.Max.String())
@@ -175,8 +175,8 @@ func (d *drill) send(n *proctest.Node, command string) string {
 	}
 	defer conn.Close()
 	if d.secure {
-		_, _ = conn.Do("auth ann "+secret, waittest.Patience) // the next reply shows a failure
+		_, _ = conn.Do("auth ann "+secret, waittest.Timeout) // the next reply shows a failure
 	}
-	reply, _ := conn.Do(command, waittest.Patience)
+	reply, _ := conn.Do(command, waittest.Timeout)
 	return reply
 }

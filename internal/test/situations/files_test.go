@@ -40,7 +40,7 @@ func fileRows() []row {
 				kill(1, 2, 3)(d)
 				deleteUnder("", 1, 2, 3)(d)
 				for _, n := range d.Nodes {
-					d.paste(fmt.Sprintf("connect restore rescue.backup --id %d --data %s%s", n.ID, overview.Word(n.Dir), d.flags))
+					d.paste(fmt.Sprintf("connect restore rescue.backup --id %d --data %s%s", n.ID, overview.ShellQuote(n.Dir), d.flags))
 				}
 				d.StartAll()
 			}},

@@ -29,7 +29,7 @@ func generationRows() []row {
 			d.restore(1, 3)
 			d.startMajorityFirst()
 		}},
-		{situation: overview.GenerationsDiffer, says: "restore all of them from the newest backup",
+		{situation: overview.GenerationMismatch, says: "restore all of them from the newest backup",
 			cause: func(d *drill) {
 				d.backUp()
 				d.restore(1, 2)
@@ -52,7 +52,7 @@ func generationRows() []row {
 		{situation: overview.SplitBrain, says: "Send all clients to members 1 2", command: "connect backup",
 			cause: func(d *drill) {
 				kill(1, 2, 3)(d)
-				d.connect("recover --apply " + overview.Word(d.Nodes[2].Dir))
+				d.connect("recover --apply " + overview.ShellQuote(d.Nodes[2].Dir))
 				d.StartAll()
 			},
 			then: func(d *drill) {
@@ -95,7 +95,7 @@ func setBackMajority(d *drill) {
 	d.StartAll()
 }
 
-func (d *drill) backUp() { d.connect("backup --output " + overview.Word(d.file("backup"))) }
+func (d *drill) backUp() { d.connect("backup --output " + overview.ShellQuote(d.file("backup"))) }
 
 // restore ends all nodes, and replaces the directories of those with some ids by the backup.
 func (d *drill) restore(attempt int, ids ...int) {
@@ -103,7 +103,7 @@ func (d *drill) restore(attempt int, ids ...int) {
 	for _, id := range ids {
 		n := d.Nodes[id-1]
 		d.Wipe(n)
-		d.connect(fmt.Sprintf("restore %s --attempt %d --id %d --data %s", overview.Word(d.file("backup")), attempt, id, overview.Word(n.Dir)))
+		d.connect(fmt.Sprintf("restore %s --attempt %d --id %d --data %s", overview.ShellQuote(d.file("backup")), attempt, id, overview.ShellQuote(n.Dir)))
 	}
 }
 

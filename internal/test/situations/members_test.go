@@ -27,10 +27,10 @@ func memberRows() []row {
 	return []row{
 		{situation: overview.MemberDown, secure: true, cause: kill(3), says: "start it with its data directory", byHand: startAll,
 			command: waits},
-		{situation: overview.NoMajority, cause: kill(2, 3), says: "start the missing members", byHand: startAll},
-		{situation: overview.NoAnswer, cause: kill(1, 2, 3), says: "start the missing members", byHand: startAll},
+		{situation: overview.NoQuorum, cause: kill(2, 3), says: "start the missing members", byHand: startAll},
+		{situation: overview.NoResponse, cause: kill(1, 2, 3), says: "start the missing members", byHand: startAll},
 		{situation: overview.NoLeader, cause: deafen(1, 2, 3), says: "reach each other", byHand: restoreFiles, command: waits},
-		{situation: overview.CutOff, cause: cutOff, says: "check the network", byHand: restoreFiles, command: waits},
+		{situation: overview.Partitioned, cause: cutOff, says: "check the network", byHand: restoreFiles, command: waits},
 		{situation: overview.NotAdded, says: "Node 4 is waiting to be added", command: "connect member add ",
 			cause: func(d *drill) { d.Start(d.Add(1)[0]) }},
 		{situation: overview.Removed, says: "stop it", byHand: func(d *drill) { d.Forget(d.Nodes[2]) },

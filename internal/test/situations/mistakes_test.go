@@ -59,7 +59,7 @@ func serviceRows() []row {
 					d.must(os.Remove(n.Dir + hangs))
 				}
 			}},
-		{situation: overview.MembersDiffer, says: "Member 3 has diverged from the majority", byHand: correct(miscounts), cause: func(d *drill) {
+		{situation: overview.MembersDiverged, says: "Member 3 has diverged from the majority", byHand: correct(miscounts), cause: func(d *drill) {
 			d.spoil(d.Nodes[2], miscounts)
 			d.await("the members notice", func() bool {
 				d.write()

@@ -34,5 +34,5 @@ func movedRows() []row {
 func (d *drill) move(n *proctest.Node) {
 	a := porttest.Addresses(d.t, 3)
 	d.edit(n, n.Peer, a[0], n.Client, a[1], n.Admin, a[2])
-	d.flags = " --config " + overview.Word(n.Config)
+	d.flags = " --config " + overview.ShellQuote(n.Config)
 }

@@ -26,7 +26,7 @@ func newDiskRows() []row {
 			}},
 		{situation: overview.NewDisk, variant: "at once", replaceAfter: "1h", cause: emptyDisk(3), says: "admit the new disk immediately",
 			command: "connect member replace 3="},
-		{situation: overview.NewDiskWaits, secure: true, replaceAfter: "never", cause: emptyDisk(3),
+		{situation: overview.NewDiskWaiting, secure: true, replaceAfter: "never", cause: emptyDisk(3),
 			says: "its previous disk is permanently lost", command: "connect member replace 3="},
 		{situation: overview.NeedsNewID, cause: loseHighID, says: "a previously unused ID", command: "connect member replace 70000=",
 			byHand: func(d *drill) {

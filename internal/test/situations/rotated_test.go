@@ -31,7 +31,7 @@ func rotateLogs(d *drill) {
 func putSegmentsBack(d *drill) {
 	kill(1, 2, 3)(d)
 	for _, command := range []string{"connect wal verify", "connect recover --apply" + d.flags} {
-		if d.try(command+" "+overview.Word(d.Nodes[0].Dir)) != 1 || !strings.Contains(d.shown, "0000000000000001.wal.1") {
+		if d.try(command+" "+overview.ShellQuote(d.Nodes[0].Dir)) != 1 || !strings.Contains(d.shown, "0000000000000001.wal.1") {
 			d.t.Errorf("%s:\n%s", command, d.shown)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 // TestMain makes the test binary the program of the nodes.
 func TestMain(m *testing.M) {
-	proctest.AsProgram(func() {
+	proctest.RunMainIfChild(func() {
 		server.Main(server.RESP(new(counter), server.Write("incr", 1), server.Write("pad", 2), server.Read("get", 1)))
 	})
 	if err := os.Setenv("CONNECT_TOKEN", secret); err != nil { // for the nodes; the operator's shell does not get it

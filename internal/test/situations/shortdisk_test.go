@@ -7,7 +7,7 @@ import (
 )
 
 func shortDiskRows() []row {
-	return []row{{situation: overview.DiskShort,
+	return []row{{situation: overview.DiskLow,
 		config: "[log]\nsegment = \"512KiB\"\n[limits]\nentry = \"32KiB\"\ncommand = \"32KiB\"\n",
 		cause:  outgrowDisk, says: "another member is the leader", command: "connect snapshot 3 ",
 		byHand: func(d *drill) {

@@ -36,9 +36,9 @@ func TestStructuresOutliveLeaders(t *testing.T) {
 	defer stop()
 	s.start(ctx, &clients, c.nodes, clock{time.Now()})
 	for killed := 0; ; killed++ {
-		must(c.awaitReady(ctx, waittest.Patience))
+		must(c.awaitReady(ctx, waittest.Timeout))
 		before := s.changes()
-		proctest.Within(t, waittest.Patience, "each kind of operation succeeds", func() bool {
+		proctest.Within(t, waittest.Timeout, "each kind of operation succeeds", func() bool {
 			now := s.changes()
 			return !slices.ContainsFunc(mutatingKinds, func(k kind) bool { return now[k] < before[k]+3 })
 		})

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// Patience is how long a wait may go without progress. It is also a suitable timeout for a single request.
-	Patience = time.Minute
+	// Timeout is how long a wait may go without progress. It is also a suitable timeout for a single request.
+	Timeout = time.Minute
 	// Max bounds a wait even if there is progress. It is below the 10-minute timeout of go test, so that a failing test can
 	// still print its logs.
 	Max = 8 * time.Minute
@@ -21,7 +21,7 @@ const (
 )
 
 // Until polls done until it returns true. progress returns a description of the relevant state, such as the nodes' terms and
-// indexes. Until fails if the description does not change for [Patience], or after [Max].
+// indexes. Until fails if the description does not change for [Timeout], or after [Max].
 func Until(progress func() string, done func() bool) error {
 	start := time.Now()
 	lastSample, lastProgress := start, start
@@ -37,7 +37,7 @@ func Until(progress func() string, done func() bool) error {
 		}
 		lastSample = time.Now()
 		switch stalled := lastSample.Sub(lastProgress); {
-		case stalled >= Patience && stalledSamples >= minStalledSamples:
+		case stalled >= Timeout && stalledSamples >= minStalledSamples:
 			return fmt.Errorf("nothing has moved for %v:\n%s", stalled.Round(time.Second), state)
 		case lastSample.Sub(start) >= Max:
 			return fmt.Errorf("not after %v, although something still moves:\n%s", Max, state)

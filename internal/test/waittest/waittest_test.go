@@ -16,11 +16,11 @@ func TestUntil(t *testing.T) {
 		says        string // in the error
 	}{
 		"at once":                  {},
-		"slow, but it moves":       {moves: never, done: 5 * Patience, ends: 5 * Patience},
-		"nothing moves":            {done: never, ends: Patience, says: "nothing has moved"},
-		"it stops moving":          {moves: 3 * Patience, done: never, ends: 4 * Patience, says: "nothing has moved"},
+		"slow, but it moves":       {moves: never, done: 5 * Timeout, ends: 5 * Timeout},
+		"nothing moves":            {done: never, ends: Timeout, says: "nothing has moved"},
+		"it stops moving":          {moves: 3 * Timeout, done: never, ends: 4 * Timeout, says: "nothing has moved"},
 		"it moves for ever":        {moves: never, done: never, ends: Max, says: "still moves"},
-		"the machine stands still": {freeze: 2 * Patience, done: 2*Patience + 12*time.Second, ends: 2*Patience + 12*time.Second},
+		"the machine stands still": {freeze: 2 * Timeout, done: 2*Timeout + 12*time.Second, ends: 2*Timeout + 12*time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

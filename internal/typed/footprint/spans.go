@@ -13,17 +13,17 @@ type span[K cmp.Ordered] struct {
 	left, right *span[K]
 	priority    uint64 // random max-heap priority; also breaks ties between equal starts
 	read        *Read
-	notes       *Notes[K]
+	index       *Index[K]
 }
 
-func (n *Notes[K]) insert(i interval[K], r *Read) *span[K] {
-	s := &span[K]{interval: i, maxEnd: i.to, priority: rand.Uint64(), read: r, notes: n}
-	before, after := n.root.split(s)
-	n.root = before.join(s).join(after)
+func (x *Index[K]) insert(i interval[K], r *Read) *span[K] {
+	s := &span[K]{interval: i, maxEnd: i.to, priority: rand.Uint64(), read: r, index: x}
+	before, after := x.root.split(s)
+	x.root = before.join(s).join(after)
 	return s
 }
 
-func (s *span[K]) remove() { s.notes.root = s.notes.root.without(s) }
+func (s *span[K]) remove() { s.index.root = s.index.root.without(s) }
 
 func (s *span[K]) precedes(other *span[K]) bool {
 	return cmp.Or(s.from.compare(other.from), cmp.Compare(s.priority, other.priority)) < 0

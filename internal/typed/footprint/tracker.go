@@ -30,13 +30,13 @@ type anySpan interface{ remove() }
 
 // Map is implemented by the value.Sorted of a statemachine.Map.
 type Map interface {
-	// Notes returns new Notes for this map.
-	Notes(*Tracker) Link
+	// Index returns a new Index for this map.
+	Index(*Tracker) Link
 }
 
-// Link connects one Map of the state to its Notes.
+// Link connects one Map of the state to its Index.
 type Link interface {
-	// Attach makes the map report to the Notes.
+	// Attach makes the map report to the Index.
 	Attach()
 	// IsAttached reports whether the map has reported every modification since Attach.
 	IsAttached() bool
@@ -51,15 +51,15 @@ type Tracker struct {
 	running atomic.Pointer[Read] // the read being recorded, or nil
 	count   atomic.Int64         // len(mu.fresh); commands skip the lock while it is 0
 
-	// mu is needed because other goroutines call Read.Drop. It also guards all Notes.
+	// mu is needed because other goroutines call Read.Drop. It also guards every Index.
 	mu struct {
 		sync.Mutex
 		fresh    map[*Read]struct{} // the reads that are not stale
-		accessed []recorder         // the Notes that the running read has added to
+		accessed []recorder         // the indexes that the running read has added to
 	}
 }
 
-// recorder is a Notes with its key type erased.
+// recorder is an Index with its key type erased.
 type recorder interface{ commit(*Read) }
 
 // plainBytesMax bounds the plain fields that are compared after each command.
@@ -92,7 +92,7 @@ func (t *Tracker) SetState(v reflect.Value) {
 	maps, plain := t.state.Parts(v)
 	t.links, t.plain = nil, nil
 	for _, m := range maps {
-		t.links = append(t.links, m.(Map).Notes(t))
+		t.links = append(t.links, m.(Map).Index(t))
 	}
 	for _, p := range plain {
 		t.plain = append(t.plain, value.NewSaved(p))

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/block"
 	"github.com/connectraft/connect/internal/typed/footprint"
+	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -211,7 +211,7 @@ func (w *world[K]) command() string {
 		return "a tick"
 	case n < 10:
 		first, second := drawChange(w.random, w.step), drawChange(w.random, w.step)
-		transaction := block.Block{Parts: []block.Part{
+		transaction := txn.Txn{Parts: []txn.Part{
 			{Command: must(w.write.With(first)).Command},
 			{Command: must(w.read.With([]look{{Kind: "plain"}})).Command, IsRead: true},
 			{Command: must(w.write.With(second)).Command},

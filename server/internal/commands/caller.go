@@ -13,11 +13,11 @@ func (c Caller) Before(state string) string {
 }
 
 // ParseCaller returns the command's caller, if any, and the connection state.
-func (w Words) ParseCaller() (c Caller, state string) {
-	if !w.HasCaller {
-		return c, w.Setting.Text
+func (r Request) ParseCaller() (c Caller, state string) {
+	if !r.HasCaller {
+		return c, r.Setting.Text
 	}
-	line, state, _ := strings.Cut(w.Setting.Text, "\n")
+	line, state, _ := strings.Cut(r.Setting.Text, "\n")
 	c.Connection, line, _ = strings.Cut(line, " ")
 	c.Name, c.User, _ = strings.Cut(line, " ")
 	return c, state

@@ -56,11 +56,11 @@ func (s *Spec) resolve(args [][]byte) *Spec {
 // matches calls s.When. It treats a panic as no match, so that a client's arguments cannot crash the node.
 func (s *Spec) matches(args [][]byte) bool {
 	defer func() { _ = recover() }()
-	return (*s.When)(Words{Name: s.Name, Args: args})
+	return (*s.When)(Request{Name: s.Name, Args: args})
 }
 
-// NameWords returns the number of leading arguments that form the command's name.
-func (s *Spec) NameWords() int {
+// NameArgs returns the number of leading arguments that form the command's name.
+func (s *Spec) NameArgs() int {
 	if s.isSubcommand {
 		return 2
 	}
@@ -106,7 +106,7 @@ func (t Table) linkSubcommand(spec *Spec) {
 	parent.subcommands.byName[second] = spec
 }
 
-func unknownSubcommand(w Words) error {
+func unknownSubcommand(w Request) error {
 	return fmt.Errorf("ERR unknown subcommand '%.*s' of '%s'", EchoBytes, w.Args[0], w.Name)
 }
 

@@ -5,15 +5,15 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 )
 
 // Frees reports whether an encoded write is accepted at the memory limit. That applies to writes declared with Frees, to
 // transactions with no other writes, and to ticks, which expire data.
 func (t Table) Frees(command []byte) bool {
-	if block.Is(command) {
-		b, err := block.Parse(command)
-		mayGrow := func(p block.Part) bool { return !p.IsRead && !t.declaresFrees(p.Command) }
+	if txn.Is(command) {
+		b, err := txn.Parse(command)
+		mayGrow := func(p txn.Part) bool { return !p.IsRead && !t.declaresFrees(p.Command) }
 		return err == nil && !slices.ContainsFunc(b.Parts, mayGrow)
 	}
 	return typed.IsTick(command) || t.declaresFrees(command)
@@ -44,7 +44,7 @@ func (t Table) Allocates(limit int64) func(command []byte) int64 {
 }
 
 func (t Table) allocates(command []byte, limit int64) (bytes int64) {
-	if b, err := block.Parse(command); err == nil {
+	if b, err := txn.Parse(command); err == nil {
 		for _, p := range b.Parts {
 			bytes = min(bytes+t.allocates(p.Command, limit), limit)
 		}
@@ -55,8 +55,8 @@ func (t Table) allocates(command []byte, limit int64) (bytes int64) {
 	}
 	setting, name, args, err := wire.ParseCommand(command)
 	spec := t[string(name)]
-	if err != nil || spec == nil || spec.Allocates == nil || !spec.Accepts(spec.NameWords()+len(args)) {
+	if err != nil || spec == nil || spec.Allocates == nil || !spec.Accepts(spec.NameArgs()+len(args)) {
 		return 0
 	}
-	return min((*spec.Allocates)(Words{Name: spec.Name, Args: args, Setting: setting, HasCaller: spec.HasCaller}), limit)
+	return min((*spec.Allocates)(Request{Name: spec.Name, Args: args, Setting: setting, HasCaller: spec.HasCaller}), limit)
 }

@@ -78,16 +78,16 @@ func ForClient(response []byte) []byte {
 	return append([]byte("-ERR "), response[1:]...)
 }
 
-// RefusalText formats an argument validation error of a typed command for RESP.
-func RefusalText(err error) string {
+// ValidationErrorText formats an argument validation error of a typed command for RESP.
+func ValidationErrorText(err error) string {
 	if e, ok := errors.AsType[*statemachine.Error](err); ok {
 		return e.Code() + " " + err.Error()
 	}
 	return "ERR " + err.Error()
 }
 
-// AppendTypedAnswer converts the response to a typed command to RESP. Structs become maps keyed by field name.
-func AppendTypedAnswer(dst []byte, v resp.Version, d *typed.Declaration, response []byte) []byte {
+// AppendTypedResponse converts the response to a typed command to RESP. Structs become maps keyed by field name.
+func AppendTypedResponse(dst []byte, v resp.Version, d *typed.Declaration, response []byte) []byte {
 	tree, failure, err := d.Tree(response)
 	switch {
 	case err != nil:
@@ -137,8 +137,8 @@ func AppendTree(dst []byte, v resp.Version, tree any) []byte {
 	return v.AppendNull(dst)
 }
 
-// JSONAnswer is the response to a typed command as a single line of JSON, without a trailing newline.
-type JSONAnswer struct {
+// JSONResponse is the response to a typed command as a single line of JSON, without a trailing newline.
+type JSONResponse struct {
 	Text []byte
 	// IsFailure is set if the service returned an error. Text then has the format of [FailureJSON].
 	IsFailure bool
@@ -147,15 +147,15 @@ type JSONAnswer struct {
 }
 
 // JSONOf converts an encoded response to JSON.
-func JSONOf(d *typed.Declaration, response []byte) JSONAnswer {
+func JSONOf(d *typed.Declaration, response []byte) JSONResponse {
 	tree, failure, err := d.Tree(response)
 	switch {
 	case err != nil:
-		return JSONAnswer{Text: FailureJSON("ERR", err.Error(), nil), ConversionFailed: true}
+		return JSONResponse{Text: FailureJSON("ERR", err.Error(), nil), ConversionFailed: true}
 	case failure != nil:
-		return JSONAnswer{Text: FailureJSON(failure.Code, failure.Text, tree), IsFailure: true}
+		return JSONResponse{Text: FailureJSON(failure.Code, failure.Text, tree), IsFailure: true}
 	}
-	return JSONAnswer{Text: value.AppendJSON(nil, tree)}
+	return JSONResponse{Text: value.AppendJSON(nil, tree)}
 }
 
 // FailureJSON returns {"error": {"code": …, "text": …}}. A non-nil response is included in the field "answer".

@@ -25,8 +25,8 @@ const (
 	Read              // served from the state of one replica
 )
 
-// Words is a decoded RESP request.
-type Words struct {
+// Request is a decoded RESP request.
+type Request struct {
 	Name      string
 	Args      [][]byte
 	Setting   wire.Setting // the sender's database, protocol version and connection state
@@ -34,8 +34,8 @@ type Words struct {
 }
 
 // Append encodes the command in the log format.
-func (w Words) Append(dst []byte) []byte {
-	return wire.AppendCommandWith(dst, w.Setting, w.Name, w.Args)
+func (r Request) Append(dst []byte) []byte {
+	return wire.AppendCommandWith(dst, r.Setting, r.Name, r.Args)
 }
 
 // Spec declares one command. It holds functions by pointer, because server.CommandSpec must be comparable. All are optional.
@@ -44,13 +44,13 @@ type Spec struct {
 	Arity  int // the number of arguments including the name, as in Redis; a negative value is a minimum
 	Kind   Kind
 	Keys   KeyPositions
-	KeysBy *func(Words) []string // extracts keys that have no fixed positions
+	KeysBy *func(Request) []string // extracts keys that have no fixed positions
 	Doc    Doc
 
-	Check     *func(Words) error // validates the arguments before the command is proposed
-	Allocates *func(Words) int64 // estimates the allocation; the default is the size of the command
+	Check     *func(Request) error // validates the arguments before the command is proposed
+	Allocates *func(Request) int64 // estimates the allocation; the default is the size of the command
 	// Change runs instead of the state machine. It returns the new state of the Redis connection, and the reply.
-	Change *func(state string, w Words, v resp.Version) (next string, reply []byte, err error)
+	Change *func(state string, w Request, v resp.Version) (next string, reply []byte, err error)
 	// Encloses reports whether to insert this command before and after a transaction with the named commands.
 	Encloses *func(names []string) bool
 
@@ -61,13 +61,13 @@ type Spec struct {
 
 	Frees            bool // accepted even at the memory limit
 	Waits            bool // the response may be a Wait
-	HasCaller        bool // Words.Setting.Text starts with an encoded Caller
+	HasCaller        bool // Request.Setting.Text starts with an encoded Caller
 	IsDisconnectHook bool // proposed by the node when a client disconnects
 
-	RequiresUpgrade bool              // added after the first release of the service
-	Extends         string            // the name of the base command, if this one is an extension
-	Extension       *Spec             // the command that extends this one, if any
-	When            *func(Words) bool // selects the requests that an extension handles; by default, all that match its arity
+	RequiresUpgrade bool                // added after the first release of the service
+	Extends         string              // the name of the base command, if this one is an extension
+	Extension       *Spec               // the command that extends this one, if any
+	When            *func(Request) bool // selects the requests that an extension handles; by default, all that match its arity
 
 	subcommands  *subcommandSet // nil if the command has no subcommands
 	isSubcommand bool
@@ -88,7 +88,7 @@ func typedSpec(d *typed.Declaration) *Spec {
 	if d.IsRead {
 		spec.Kind = Read
 	}
-	minArgs, maxArgs := d.Words()
+	minArgs, maxArgs := d.Arity()
 	spec.Arity = 1 + minArgs
 	if maxArgs != minArgs {
 		spec.Arity = -spec.Arity
@@ -115,8 +115,8 @@ func (s *Spec) validate() error {
 		return fmt.Errorf("server: command name %q: want 1 to %d bytes without spaces, except for one space before a RESP subcommand",
 			s.Name, wire.NameBytes)
 	}
-	if max(s.Arity, -s.Arity) < s.NameWords() {
-		return fmt.Errorf("server: command %s: arity %d: want at least %d, because arity includes the name", s.Name, s.Arity, s.NameWords())
+	if max(s.Arity, -s.Arity) < s.NameArgs() {
+		return fmt.Errorf("server: command %s: arity %d: want at least %d, because arity includes the name", s.Name, s.Arity, s.NameArgs())
 	}
 	if s.Waits && s.Change != nil {
 		return fmt.Errorf("server: command %s is declared with Connection and cannot use Waits", s.Name)
@@ -136,7 +136,7 @@ func (s *Spec) validate() error {
 }
 
 // CheckArguments calls s.Check, which must be set. The error is in RESP form.
-func (s *Spec) CheckArguments(w Words) (err error) {
+func (s *Spec) CheckArguments(w Request) (err error) {
 	defer func() {
 		if v := recover(); v != nil { // one client's arguments must not crash the node
 			err = fmt.Errorf("ERR the service panicked while checking the arguments of '%s': %v", s.Name, v)
@@ -149,7 +149,7 @@ func (s *Spec) CheckArguments(w Words) (err error) {
 }
 
 // ChangeConnection runs s.Change. A panic becomes an error: one client's arguments must not crash the node.
-func (s *Spec) ChangeConnection(state string, w Words, v resp.Version) (next string, reply []byte, err error) {
+func (s *Spec) ChangeConnection(state string, w Request, v resp.Version) (next string, reply []byte, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = fmt.Errorf("the service panicked on '%s': %v", s.Name, v)

@@ -26,7 +26,7 @@ func NewTable(specs []*Spec) (Table, error) {
 		if table[spec.Name] != nil {
 			errs = append(errs, fmt.Errorf("server: command %s is declared twice", spec.Name))
 		}
-		if spec.IsDisconnectHook && table.AtEnd() != nil {
+		if spec.IsDisconnectHook && table.DisconnectHook() != nil {
 			errs = append(errs, fmt.Errorf("server: command %s: a service can have at most one OnDisconnect command", spec.Name))
 		}
 		table[spec.Name] = spec
@@ -70,8 +70,8 @@ func (t Table) IsVolatile(query []byte) bool {
 	return err != nil || spec == nil || spec.Declaration == nil || spec.Declaration.IsVolatile
 }
 
-// AtEnd returns the command declared with server.OnDisconnect, or nil.
-func (t Table) AtEnd() *Spec {
+// DisconnectHook returns the command declared with server.OnDisconnect, or nil.
+func (t Table) DisconnectHook() *Spec {
 	for _, spec := range t {
 		if spec.IsDisconnectHook {
 			return spec
@@ -96,7 +96,7 @@ const (
 	TickFeature    = ""
 	SettingFeature = " setting" // RESP commands with a wire.Setting
 	TextFeature    = " text"    // RESP commands with wire.Setting.Text
-	BlockFeature   = " block"   // transactions
+	TxnFeature     = " block"   // transactions
 )
 
 // upgradeSignature is the signature of a RESP command with Spec.RequiresUpgrade.
@@ -105,7 +105,7 @@ const upgradeSignature = "words"
 // Signatures returns the commands that this node advertises to its peers. The value is the argument shape for a typed command,
 // and usually "" for a RESP command. A peer that advertises nothing is assumed to support only commands with an empty signature.
 func (t Table) Signatures() map[string]string {
-	signatures := map[string]string{TickFeature: "1", SettingFeature: "1", TextFeature: "1", BlockFeature: "1"}
+	signatures := map[string]string{TickFeature: "1", SettingFeature: "1", TextFeature: "1", TxnFeature: "1"}
 	for name, spec := range t {
 		switch {
 		case spec.Declaration != nil:
@@ -131,24 +131,24 @@ func AppendLower(dst, name []byte) []byte {
 }
 
 // Parse decodes a RESP command, and checks that it is declared and has the right arity.
-func (t Table) Parse(src []byte) (Words, *Spec, error) {
+func (t Table) Parse(src []byte) (Request, *Spec, error) {
 	setting, name, args, err := wire.ParseCommand(src)
 	if err != nil {
-		return Words{}, nil, err
+		return Request{}, nil, err
 	}
 	spec := t[string(name)]
 	if spec == nil {
-		return Words{}, nil, errors.New(Unknown(name, args))
+		return Request{}, nil, errors.New(Unknown(name, args))
 	}
-	if !spec.Accepts(spec.NameWords() + len(args)) {
-		return Words{}, nil, errors.New(spec.WrongArity())
+	if !spec.Accepts(spec.NameArgs() + len(args)) {
+		return Request{}, nil, errors.New(spec.WrongArity())
 	}
-	return Words{Name: spec.Name, Args: args, Setting: setting, HasCaller: spec.HasCaller}, spec, nil
+	return Request{Name: spec.Name, Args: args, Setting: setting, HasCaller: spec.HasCaller}, spec, nil
 }
 
 // ParseLogged is like Parse, for a command from the log. An error stops the group and appears in the node's status, so it omits
 // the arguments.
-func (t Table) ParseLogged(src []byte) (Words, error) {
+func (t Table) ParseLogged(src []byte) (Request, error) {
 	request, _, err := t.Parse(src)
 	if err == nil {
 		return request, nil
@@ -169,16 +169,16 @@ type Validated struct {
 // ConvertResponse converts a state machine response to the encoding of the request.
 func (a *Validated) ConvertResponse(b []byte) []byte {
 	switch {
-	case !a.ConvertsAnswer():
+	case !a.ConvertsResponse():
 		return b
 	case a.Spec.Declaration == nil:
 		return a.Spec.Final(b)
 	}
-	return AppendTypedAnswer(nil, resp.V2, a.Spec.Declaration, b)
+	return AppendTypedResponse(nil, resp.V2, a.Spec.Declaration, b)
 }
 
-// ConvertsAnswer reports whether ConvertResponse may change a response.
-func (a *Validated) ConvertsAnswer() bool { return a.isRESP }
+// ConvertsResponse reports whether ConvertResponse may change a response.
+func (a *Validated) ConvertsResponse() bool { return a.isRESP }
 
 // ValidateRESP validates an encoded RESP command, for a service with the given number of databases. A request that names a typed
 // command is converted to the typed encoding. The error is in RESP form.
@@ -191,7 +191,7 @@ func (t Table) ValidateRESP(payload []byte, databases int, user string) (Validat
 		if !resolved.Accepts(1 + len(parsed.Args)) {
 			return Validated{payload, resolved, true}, errors.New(resolved.WrongArity())
 		}
-		parsed.Name, parsed.Args = resolved.Name, parsed.Args[resolved.NameWords()-1:]
+		parsed.Name, parsed.Args = resolved.Name, parsed.Args[resolved.NameArgs()-1:]
 		payload, spec = parsed.Append(nil), resolved
 	}
 	if parsed.Setting.Database >= uint64(max(databases, 1)) || parsed.Setting.IsDisguised {
@@ -214,9 +214,9 @@ func (t Table) ValidateRESP(payload []byte, databases int, user string) (Validat
 	if err != nil || spec.Declaration == nil {
 		return Validated{payload, spec, true}, err
 	}
-	command, err := spec.Declaration.EncodeWords(parsed.Args, user)
+	command, err := spec.Declaration.EncodeRESP(parsed.Args, user)
 	if err != nil {
-		err = errors.New(RefusalText(err))
+		err = errors.New(ValidationErrorText(err))
 	}
 	return Validated{command, spec, true}, err
 }

@@ -39,7 +39,7 @@ func (v *Verified) ageText(path string, now time.Time) string {
 		return fileAgeText(path, v.Full)
 	}
 	text := ""
-	if v.last.Lags && v.last.Taken.After(v.checked) {
+	if v.last.Lagging && v.last.Taken.After(v.checked) {
 		text = fmt.Sprintf("the last entries are from member %d, which was lagging or partitioned: acknowledged writes may be missing\n",
 			v.last.Member)
 	}

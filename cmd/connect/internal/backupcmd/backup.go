@@ -54,7 +54,7 @@ Exit codes: 0 success; 1 the backup failed; 2 usage error.`}
 		if interval <= 0 {
 			return fmt.Errorf("--whole %v: want a positive duration, such as 1h", interval)
 		}
-		var kept *time.Duration
+		var retention *time.Duration
 		if command.Flags().Changed("keep") {
 			period, err := parsePeriod(keep)
 			if err != nil {
@@ -63,13 +63,13 @@ Exit codes: 0 success; 1 the backup failed; 2 usage error.`}
 			if dir == "" {
 				return errors.New("--keep needs --follow DIR")
 			}
-			kept = &period
+			retention = &period
 		}
 		ctx, stop := withCleanExit(ctx)
 		defer stop()
 		t := &backupClient{Cluster: c, rate: bytes}
 		if dir != "" {
-			return follow(ctx, t, dir, interval, kept)
+			return follow(ctx, t, dir, interval, retention)
 		}
 		t.onGroupStart = t.progress()
 		if isStdout(output) {
@@ -160,7 +160,7 @@ func checkOverwrite(path string) error {
 		return err
 	}
 	defer func() { _ = f.Close() }()
-	if _, err = backup.NewReader(f); errors.Is(err, backup.ErrForeign) {
+	if _, err = backup.NewReader(f); errors.Is(err, backup.ErrUnknownFormat) {
 		return fmt.Errorf("%s exists and is not a backup; refusing to overwrite it", path)
 	}
 	return nil
@@ -174,7 +174,7 @@ func checkHistoryReset(path string, h *backup.Header) error {
 		return nil // the file is missing or corrupted
 	}
 	var history backup.History
-	if err := errors.Join(history.Add(before), history.Add(h)); errors.Is(err, backup.ErrBegunAnew) {
+	if err := errors.Join(history.Add(before), history.Add(h)); errors.Is(err, backup.ErrHistoryReset) {
 		return cli.Failf("refusing to overwrite %s, which may be the only copy of the data: %w; restore this backup, or choose another "+
 			"file for the new cluster", path, err)
 	}
@@ -231,7 +231,7 @@ func publish(f *os.File, path string, s *backup.Summary) error {
 // fileReport is the --json output for a backup file.
 type fileReport struct {
 	File   string    `json:"file"`
-	Whole  bool      `json:"whole"`
+	Intact bool      `json:"whole"`
 	Bytes  int64     `json:"bytes"`
 	SHA256 string    `json:"sha256,omitempty"`
 	Groups []content `json:"groups"`
@@ -244,7 +244,7 @@ type content struct {
 }
 
 func newFileReport(s *backup.Summary, path string) fileReport {
-	report := fileReport{File: path, Whole: true, Bytes: s.Bytes, SHA256: hex.EncodeToString(s.Digest[:]),
+	report := fileReport{File: path, Intact: true, Bytes: s.Bytes, SHA256: hex.EncodeToString(s.Digest[:]),
 		Header: s.Header, Groups: []content{}}
 	for _, g := range s.Groups {
 		report.Groups = append(report.Groups, content(g))

@@ -77,7 +77,7 @@ func (t *backupClient) take(ctx context.Context, request *admin.Backup,
 }
 
 // noSource returns an error that explains why no member can provide a backup.
-func (t *backupClient) noSource(ctx context.Context, responses []overview.Answer) error {
+func (t *backupClient) noSource(ctx context.Context, responses []overview.Response) error {
 	if m := overview.Newest(responses, remote.FirstGroup); m != nil {
 		if err := t.AskVoters(ctx, m); err != nil {
 			return cli.Failf("backup failed: %w", err)
@@ -124,19 +124,19 @@ func (o *output) Write(p []byte) (int, error) {
 // sourcesOf returns the serving members of the current history, preferring those that lead the fewest groups. It excludes members
 // of earlier generations, which may return after a recovery with stale state. A member whose WAL was deleted comes last: it can
 // provide a backup, but doing so recreates its data directory, so a directory that was merely moved could not be moved back.
-func sourcesOf(responses []overview.Answer) []admin.Member {
-	responses = slices.DeleteFunc(slices.Clone(responses), func(a overview.Answer) bool {
+func sourcesOf(responses []overview.Response) []admin.Member {
+	responses = slices.DeleteFunc(slices.Clone(responses), func(a overview.Response) bool {
 		return a.Err != nil || a.Status.State != admin.StateServing && !a.Status.Files.LogDeleted
 	})
 	current := overview.CurrentHistory(responses)
-	responses = slices.DeleteFunc(responses, func(a overview.Answer) bool { return a.Status.History() != current })
-	rank := func(a overview.Answer) int {
+	responses = slices.DeleteFunc(responses, func(a overview.Response) bool { return a.Status.History() != current })
+	rank := func(a overview.Response) int {
 		if a.Status.Files.LogDeleted {
 			return math.MaxInt
 		}
 		return a.Status.Summary.Leading
 	}
-	slices.SortStableFunc(responses, func(a, b overview.Answer) int { return cmp.Compare(rank(a), rank(b)) })
+	slices.SortStableFunc(responses, func(a, b overview.Response) int { return cmp.Compare(rank(a), rank(b)) })
 	members := make([]admin.Member, len(responses))
 	for i, a := range responses {
 		members[i] = a.Member
@@ -145,7 +145,7 @@ func sourcesOf(responses []overview.Answer) []admin.Member {
 }
 
 // excludedMembers returns the serving members that are not in sources because their history differs.
-func excludedMembers(responses []overview.Answer, sources []admin.Member) (ids []uint64) {
+func excludedMembers(responses []overview.Response, sources []admin.Member) (ids []uint64) {
 	for _, a := range responses {
 		if a.Err == nil && a.Status.State == admin.StateServing &&
 			!slices.ContainsFunc(sources, func(m admin.Member) bool { return m.ID == a.Member.ID }) {

@@ -11,7 +11,7 @@ import (
 func TestBackupSparesAMemberWithoutItsLog(t *testing.T) {
 	deleted, leader := &admin.Status{Files: admin.Files{LogDeleted: true}}, &admin.Status{State: admin.StateServing}
 	leader.Summary.Leading = 1
-	got := sourcesOf([]overview.Answer{{Member: admin.Member{ID: 1}, Status: deleted}, {Member: admin.Member{ID: 2}, Status: leader}})
+	got := sourcesOf([]overview.Response{{Member: admin.Member{ID: 1}, Status: deleted}, {Member: admin.Member{ID: 2}, Status: leader}})
 	if len(got) != 2 || got[0].ID != 2 {
 		t.Errorf("the sources are %+v, want 2 and then 1", got)
 	}

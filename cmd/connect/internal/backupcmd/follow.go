@@ -170,12 +170,12 @@ func (c *chain) loadHistory() {
 	}
 	last := 0 // the latest full backup; earlier log files need not be read
 	for i, f := range files {
-		if f.IsWhole {
+		if f.IsFull {
 			last = i
 		}
 	}
 	for i, f := range files {
-		if i < last && !f.IsWhole {
+		if i < last && !f.IsFull {
 			continue
 		}
 		if h, err := backup.ReadHeader(f.Path); err == nil {
@@ -284,7 +284,7 @@ var errOtherHistory = errors.New("contains backups of a different cluster")
 func (c *chain) fetchLog(ctx context.Context) error {
 	c.mu.Lock()
 	// Do not request missing snapshots if a running or imminent full backup will provide them.
-	request := &admin.Backup{Only: c.full == nil || (c.fullDone != nil || c.isDue()) && len(c.mu.lost) > 0}
+	request := &admin.Backup{Partial: c.full == nil || (c.fullDone != nil || c.isDue()) && len(c.mu.lost) > 0}
 	for group, at := range c.mu.positions {
 		request.Have = append(request.Have, admin.Have{Group: group, Index: at.Index, Term: at.Term})
 	}
@@ -303,7 +303,7 @@ func (c *chain) fetchLog(ctx context.Context) error {
 		c.ReloadMembers()
 		return nil
 	}
-	if !s.Lags { // a lagging member may have a stale membership
+	if !s.Lagging { // a lagging member may have a stale membership
 		c.Track(ctx, c.source.Admin)
 	}
 	c.recordResponse(s)

@@ -18,7 +18,7 @@ func (c *chain) recordResponse(s *backup.Summary) {
 	if time.Until(s.Taken) > maxClockSkew {
 		c.Logf("the clock of member %d is ahead of the local clock: the backup may appear newer than it is", s.Member)
 	}
-	if s.Lags {
+	if s.Lagging {
 		if c.lags++; c.lags >= maxLagging {
 			c.Logf("member %d is lagging or partitioned%s: trying another member", s.Member, c.asOfText())
 			c.lags, c.source, c.lagged[s.Member] = 0, admin.Member{}, time.Now()
@@ -26,7 +26,7 @@ func (c *chain) recordResponse(s *backup.Summary) {
 		return
 	}
 	c.lags, c.asOf = 0, s.Taken
-	if len(s.Groups) > 0 || s.Only || c.full == nil {
+	if len(s.Groups) > 0 || s.Partial || c.full == nil {
 		return
 	}
 	content, err := backup.Checked(s.Header, c.newest)

@@ -22,7 +22,7 @@ func sourceUntil(dir string, until time.Time) (*restoreSource, error) {
 		return nil, fmt.Errorf("--until needs a directory written by connect backup --follow: %s is a single backup", dir)
 	}
 	plan, err := timeline.PlanFor(dir, until)
-	if errors.Is(err, timeline.ErrNotKept) {
+	if errors.Is(err, timeline.ErrNotCovered) {
 		return nil, outOfRangeError(dir, until)
 	}
 	if err != nil {
@@ -31,7 +31,7 @@ func sourceUntil(dir string, until time.Time) (*restoreSource, error) {
 	text := fmt.Sprintf("restored the state as of just before %s\n", until.Format(time.RFC3339Nano))
 	if plan.Ahead > maxClockSkew {
 		text += fmt.Sprintf("log timestamps were up to %s ahead of a member's clock, so the state may be that much older than requested: "+
-			"use a timestamp from connect backup log %s\n", ageText(plan.Ahead), overview.Word(dir))
+			"use a timestamp from connect backup log %s\n", ageText(plan.Ahead), overview.ShellQuote(dir))
 	}
 	text += fmt.Sprintf("keep %s unchanged in case you need to restore again, and back up the new cluster to another directory\n", dir)
 	return &restoreSource{files: plan.Files, cuts: plan.Cuts, before: plan.Base.Generation, at: until, identity: plan.Identity,
@@ -40,16 +40,16 @@ func sourceUntil(dir string, until time.Time) (*restoreSource, error) {
 
 // outOfRangeError returns an error that lists the restorable time ranges, in the time zone of until.
 func outOfRangeError(dir string, until time.Time) error {
-	kept, err := timeline.Survey(dir)
+	coverage, err := timeline.Scan(dir)
 	if err != nil {
 		return err
 	}
 	text := fmt.Sprintf("nothing was written: %s does not cover %s\n%s", dir, until.Format(time.RFC3339Nano),
-		rangesText(kept.Ranges, until.Location()))
-	for _, corruption := range kept.Damage {
+		rangesText(coverage.Ranges, until.Location()))
+	for _, corruption := range coverage.FileErrors {
 		text += fmt.Sprintf("%v\n", corruption)
 	}
-	for _, r := range slices.Backward(kept.Ranges) {
+	for _, r := range slices.Backward(coverage.Ranges) {
 		if r.To.Before(until) {
 			text += fmt.Sprintf("closest earlier restore point: --until %s\n", r.To.In(until.Location()).Format(time.RFC3339Nano))
 			break
@@ -66,8 +66,8 @@ func rangesText(ranges []timeline.Range, zone *time.Location) string {
 	text.WriteString("valid ranges for --until:\n")
 	for _, r := range ranges {
 		fmt.Fprintf(&text, "  from %s to %s", r.From.In(zone).Format(time.RFC3339Nano), r.To.In(zone).Format(time.RFC3339Nano))
-		if r.Lacking != 0 {
-			fmt.Fprintf(&text, ", followed by a gap in the log of group %d", r.Lacking)
+		if r.MissingGroup != 0 {
+			fmt.Fprintf(&text, ", followed by a gap in the log of group %d", r.MissingGroup)
 		}
 		text.WriteString("\n")
 	}

@@ -68,19 +68,19 @@ Exit codes: 0 the backup is intact; 1 it is corrupted or too old; 2 the input is
 // verifyDirectory verifies both the latest state and the retained history.
 func verifyDirectory(dir string) (*Verified, error) {
 	v, err := Verify(dir)
-	kept, surveyErr := timeline.Survey(dir)
+	coverage, scanErr := timeline.Scan(dir)
 	switch {
-	case surveyErr != nil:
-		return nil, cmp.Or(err, surveyErr)
+	case scanErr != nil:
+		return nil, cmp.Or(err, scanErr)
 	case err != nil:
-		return nil, fmt.Errorf("%w\n%s", err, strings.TrimSpace(rangesText(kept.Ranges, time.UTC)))
+		return nil, fmt.Errorf("%w\n%s", err, strings.TrimSpace(rangesText(coverage.Ranges, time.UTC)))
 	}
 	// connect backup --follow may have removed expired files meanwhile.
-	if corruption := slices.DeleteFunc(kept.Damage, func(err error) bool { return errors.Is(err, os.ErrNotExist) }); len(corruption) > 0 {
+	if corruption := slices.DeleteFunc(coverage.FileErrors, func(err error) bool { return errors.Is(err, os.ErrNotExist) }); len(corruption) > 0 {
 		return nil, cli.Failf("the history in %s is CORRUPTED, but the latest state is intact: %w\n%s", dir, errors.Join(corruption...),
-			strings.TrimSpace(rangesText(kept.Ranges, time.UTC)))
+			strings.TrimSpace(rangesText(coverage.Ranges, time.UTC)))
 	}
-	v.ranges = kept.Ranges
+	v.ranges = coverage.Ranges
 	return v, nil
 }
 
@@ -96,7 +96,7 @@ func verifyFile(name string) (*backup.Summary, error) {
 // verifyStream verifies the backup in r. name is used in error messages.
 func verifyStream(name string, r io.Reader) (*backup.Summary, error) {
 	s, err := backup.Verify(r, nil)
-	if corruption, ok := errors.AsType[*backup.DamageError](err); ok {
+	if corruption, ok := errors.AsType[*backup.CorruptionError](err); ok {
 		return nil, cli.Failf("%s is CORRUPTED: %w", name, corruption)
 	}
 	if err != nil {
@@ -173,11 +173,11 @@ func (v *Verified) add(s *backup.Summary) error {
 		if _, err := v.Ends.Add(g); err != nil {
 			return err
 		}
-		if !v.Ends[g.ID].IsLost && !s.Lags {
+		if !v.Ends[g.ID].IsLost && !s.Lagging {
 			v.taken[g.ID] = s.Taken
 		}
 	}
-	if !s.Lags || v.checked.IsZero() {
+	if !s.Lagging || v.checked.IsZero() {
 		v.checked = s.Taken
 	}
 	v.last, v.digests = s, append(v.digests, s.Digest[:]...)
@@ -224,7 +224,7 @@ func (v *Verified) AsOf() time.Time {
 // directoryReport is the --json output for a backup directory.
 type directoryReport struct {
 	Directory string           `json:"directory"`
-	Whole     bool             `json:"whole"`
+	Intact    bool             `json:"whole"`
 	Files     int              `json:"files"`
 	Bytes     int64            `json:"bytes"`
 	Last      time.Time        `json:"last"`  // when the last file was started
@@ -242,7 +242,7 @@ type groupEnd struct {
 
 // print prints the position up to which each group can be restored.
 func (v *Verified) print(w io.Writer, asJSON bool, dir string, now time.Time) error {
-	report := directoryReport{Directory: dir, Whole: true, Files: len(v.files), Bytes: v.Full.Bytes + v.logBytes,
+	report := directoryReport{Directory: dir, Intact: true, Files: len(v.files), Bytes: v.Full.Bytes + v.logBytes,
 		Last: v.last.Taken, AsOf: v.AsOf(), Ranges: v.ranges, Header: v.Full.Header}
 	for _, id := range slices.Sorted(maps.Keys(v.Ends)) {
 		report.Groups = append(report.Groups, groupEnd{id, v.Ends[id].Position, v.Ends[id].IsLost})

@@ -156,7 +156,7 @@ func (d *dev) checkHealth(ctx context.Context) finding {
 }
 
 // advise returns the applicable advice from connect status, plus hints specific to connect dev. Each line starts with a newline.
-func (d *dev) advise(responses []overview.Answer, rows []overview.Row, isPermanent bool) string {
+func (d *dev) advise(responses []overview.Response, rows []overview.Row, isPermanent bool) string {
 	if m := overview.Newest(responses, remote.FirstGroup); m != nil && !isPermanent && len(d.movedMembers(m)) > 0 {
 		return fmt.Sprintf("\nmembers %s run on ports other than those in the membership, and updating the membership requires a quorum of the other members: "+
 			"use the ports that connect member list shows; or %s", overview.IDs(remote.IDsOf(d.movedMembers(m))), freshAdvice)
@@ -192,7 +192,7 @@ func (d *dev) checkReadiness(ctx context.Context) (f finding) {
 	return f
 }
 
-func isDenied(a overview.Answer) bool {
+func isDenied(a overview.Response) bool {
 	e, ok := errors.AsType[*admin.Error](a.Err)
 	return ok && (e.Kind == admin.KindDenied || e.Kind == admin.KindForbidden)
 }

@@ -52,9 +52,9 @@ func findProgram(source, name string) (*devProgram, error) {
 	return p, nil
 }
 
-// BuildProgram returns the path of the binary for source, building it if source is a directory. It does not overwrite the binary
+// BuildBinary returns the path of the binary for source, building it if source is a directory. It does not overwrite the binary
 // of a running connect dev.
-func BuildProgram(ctx context.Context, source string) (string, error) {
+func BuildBinary(ctx context.Context, source string) (string, error) {
 	p, err := findProgram(source, "tool")
 	if err != nil {
 		return "", err

@@ -178,9 +178,9 @@ func EndpointsOf(members []config.Member) (list []admin.Member) {
 	return list
 }
 
-// Reach returns this invocation's connection flags, for use in suggested commands.
-func (c *Cluster) Reach() overview.Reach {
-	return overview.Reach{Admin: strings.Join(c.admin, ","), Config: c.File, TokenFile: c.auth.file, Certs: c.certs,
+// ConnectionFlags returns this invocation's connection flags, for use in suggested commands.
+func (c *Cluster) ConnectionFlags() overview.ConnectionFlags {
+	return overview.ConnectionFlags{Admin: strings.Join(c.admin, ","), Config: c.File, TokenFile: c.auth.file, Certs: c.certs,
 		CertsInUse: c.Transport.certs}
 }
 
@@ -292,7 +292,7 @@ func (c *Cluster) AdviceText(list []overview.Advice) string {
 				a.WithoutCAKey(dir)
 			}
 		}
-		a.Command = c.Reach().Complete(a.Command)
+		a.Command = c.ConnectionFlags().Complete(a.Command)
 		b.WriteString("\n" + a.Lines("  "))
 	}
 	return b.String()

@@ -9,7 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
-type majorityError = overview.MajorityError
+type majorityError = overview.QuorumError
 
 // checkMajority returns a majorityError when too few voters answer. holders are the addresses of the members that have
 // just answered; the voters are asked again only if these are too few.
@@ -30,7 +30,7 @@ func (c *Cluster) checkMajority(ctx context.Context, m *admin.Membership, holder
 // when a voter knows a leader, because a leader has a majority: the silent voters may only be unreachable from here, or
 // have moved.
 func (c *Cluster) AskVoters(ctx context.Context, m *admin.Membership) error {
-	answers := make([]overview.Answer, len(m.Voters))
+	answers := make([]overview.Response, len(m.Voters))
 	var asking sync.WaitGroup
 	for i, v := range m.Voters {
 		v.Admin = admin.Dialable(v.Admin, v.Peer)
@@ -41,5 +41,5 @@ func (c *Cluster) AskVoters(ctx context.Context, m *admin.Membership) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	return overview.Majority(m, answers)
+	return overview.CheckQuorum(m, answers)
 }

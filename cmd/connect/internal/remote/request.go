@@ -75,7 +75,7 @@ func (c *Cluster) Request(ctx context.Context, method, address, path string, in 
 		c.auth.explain(f.Error)
 		return nil, f.Error
 	}
-	if overview.WantsTLS(data) {
+	if overview.RequiresTLS(data) {
 		err := &overview.TLSError{Err: errors.New("the server requires TLS: specify the certificates with --certs")}
 		return nil, &wayError{address: address, err: err}
 	}
@@ -138,7 +138,7 @@ func wasSent(err error) bool {
 }
 
 // ErrNoAnswer says that a request has timed out.
-var ErrNoAnswer = overview.ErrNoAnswer
+var ErrNoAnswer = overview.ErrTimeout
 
 // ErrInterrupted: the command was interrupted, and the member may be healthy.
 var ErrInterrupted = errors.New("interrupted")

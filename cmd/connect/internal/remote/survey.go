@@ -16,10 +16,10 @@ import (
 )
 
 // Survey asks every known member for its status in one group, and then the members that the answers name.
-func (c *Cluster) Survey(ctx context.Context, group uint64) []overview.Answer {
-	var answers []overview.Answer
+func (c *Cluster) Survey(ctx context.Context, group uint64) []overview.Response {
+	var answers []overview.Response
 	for len(answers) < len(c.Endpoints) {
-		news := make([]overview.Answer, len(c.Endpoints)-len(answers))
+		news := make([]overview.Response, len(c.Endpoints)-len(answers))
 		var asking sync.WaitGroup
 		for i := range news {
 			news[i].Member = c.Endpoints[len(answers)+i]
@@ -32,7 +32,7 @@ func (c *Cluster) Survey(ctx context.Context, group uint64) []overview.Answer {
 			if g != nil {
 				c.addEndpoints(&g.Membership)
 			}
-			if e, ok := errors.AsType[*overview.StrangerError](news[i].Err); ok && e.ID != 0 { // the file may have a wrong id
+			if e, ok := errors.AsType[*overview.WrongNodeError](news[i].Err); ok && e.ID != 0 { // the file may have a wrong id
 				c.addEndpoints(&admin.Membership{Voters: []admin.Member{{ID: e.ID, Admin: news[i].Member.Admin}}})
 			}
 			if s != nil && c.ID == "" {
@@ -48,7 +48,7 @@ func (c *Cluster) Survey(ctx context.Context, group uint64) []overview.Answer {
 			}
 		}
 	}
-	return overview.OneForEach(answers)
+	return overview.Deduplicate(answers)
 }
 
 // knowsMembers reports whether a node can be relied on for the members of a group. g is nil if the group does not run there. A
@@ -156,7 +156,7 @@ func (c *Cluster) everyGroupOnce(ctx context.Context, do func(on *admin.Status, 
 	}
 	var all []found
 	for _, a := range answers {
-		if a.Err != nil || a.IsOut() {
+		if a.Err != nil || a.IsRemoved() {
 			continue
 		}
 		var list admin.Groups
@@ -215,15 +215,15 @@ func (c *Cluster) Ask(ctx context.Context, m admin.Member, group uint64) (*admin
 }
 
 // CutShort returns an error if the command was interrupted during the survey: members that did not answer may be healthy.
-func CutShort(answers []overview.Answer) error {
-	if slices.ContainsFunc(answers, func(a overview.Answer) bool { return errors.Is(a.Err, ErrInterrupted) }) {
+func CutShort(answers []overview.Response) error {
+	if slices.ContainsFunc(answers, func(a overview.Response) bool { return errors.Is(a.Err, ErrInterrupted) }) {
 		return cli.Failf("interrupted before all members responded")
 	}
 	return nil
 }
 
 // NoAnswer says that no member responds, or that those which respond are not ready.
-func NoAnswer(answers []overview.Answer) error {
+func NoAnswer(answers []overview.Response) error {
 	if err := CutShort(answers); err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func NoAnswer(answers []overview.Answer) error {
 		if err == nil {
 			err = errors.New(a.Status.NotReady)
 		}
-		if a.Status != nil && a.Status.State != admin.StateWaiting && !a.IsOut() {
+		if a.Status != nil && a.Status.State != admin.StateWaiting && !a.IsRemoved() {
 			summary = "no member is ready; run connect status for advice"
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", a.Member.Admin, err))
@@ -243,7 +243,7 @@ func NoAnswer(answers []overview.Answer) error {
 }
 
 // LeaderOf is the address of the leader of a group, or else of another member that runs it.
-func LeaderOf(answers []overview.Answer, group uint64) (address string, leads bool) {
+func LeaderOf(answers []overview.Response, group uint64) (address string, leads bool) {
 	for i := range answers {
 		g := answers[i].Group(group)
 		if g == nil || !IsMember(&g.Membership, answers[i].Member.ID) {

@@ -24,7 +24,7 @@ import (
 )
 
 // settings is the cluster file without its members. Snapshots are frequent, so that restarts and moves use them.
-const settings = proctest.QuickReturn + `[shards]
+const settings = proctest.FastRejoin + `[shards]
 count = 4
 [snapshot]
 entries = 300
@@ -150,7 +150,7 @@ func (r *run) createCertificates() {
 	must(r.t, err)
 	r.tls = &tls.Config{RootCAs: x509.NewCertPool()}
 	r.tls.RootCAs.AppendCertsFromPEM(ca)
-	r.http = &http.Client{Timeout: waittest.Patience, Transport: &http.Transport{TLSClientConfig: r.tls, MaxIdleConnsPerHost: 16}}
+	r.http = &http.Client{Timeout: waittest.Timeout, Transport: &http.Transport{TLSClientConfig: r.tls, MaxIdleConnsPerHost: 16}}
 
 	certificate, err := tls.LoadX509KeyPair(filepath.Join(r.secrets, "operator.crt"), filepath.Join(r.secrets, "operator.key"))
 	must(r.t, err)

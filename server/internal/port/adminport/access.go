@@ -38,7 +38,7 @@ func adminRules() auth.Rules {
 		}
 		writeErrorStatus(w, status, &admin.Error{Kind: admin.KindDenied, Outcome: admin.NotDone, Code: code, Message: err.Error()})
 	}
-	return auth.Rules{Port: metrics.PortAdmin, Needs: requiredRole, Refuse: reject,
+	return auth.Rules{Port: metrics.PortAdmin, RequiredRole: requiredRole, Reject: reject,
 		Waiting: make(chan struct{}, waitingPasswordsMax), Unlogged: backupLogPath, Revokes: true}
 }
 

@@ -56,7 +56,7 @@ func (v *advisor) run(ctx context.Context) {
 
 // collect returns the most urgent advice. A node without a token does not poll the members, which would log every rejection.
 func (v *advisor) collect(ctx context.Context) []overview.Advice {
-	if !v.port.backend.Guard.CanSign() {
+	if !v.port.backend.Auth.HasCredentials() {
 		return []overview.Advice{{Text: fallbackAdvice}}
 	}
 	responses := v.port.view.gather(ctx, v.port.report(backend.FirstGroup), "/v1/status?group=1", nil)
@@ -92,20 +92,20 @@ func (v *advisor) explain(notReady error) error {
 
 // needsLogin reports whether the status requires a password, a token or a certificate.
 func (a *Port) needsLogin() bool {
-	return a.backend.Guard != nil || a.backend.TLS.Operators == auth.TLSMutual
+	return a.backend.Auth != nil || a.backend.TLS.Operators == auth.TLSMutual
 }
 
 // completeCommands adds --certs if the admin ports require TLS. Like the CLI, it expects the operator's certificate in the same
 // directory as the CA certificate.
 func (a *Port) completeCommands(list []overview.Advice) {
-	var reach overview.Reach
+	var flags overview.ConnectionFlags
 	if a.backend.TLS.OperatorsNeedTLS() {
-		reach.CertsInUse = filepath.Dir(a.backend.Config.TLS.ForNode(a.backend.Config.Node.ID).CA)
-		if dir, err := filepath.Abs(reach.CertsInUse); err == nil {
-			reach.CertsInUse = dir
+		flags.CertsInUse = filepath.Dir(a.backend.Config.TLS.ForNode(a.backend.Config.Node.ID).CA)
+		if dir, err := filepath.Abs(flags.CertsInUse); err == nil {
+			flags.CertsInUse = dir
 		}
 	}
 	for i := range list {
-		list[i].Command = reach.Complete(list[i].Command)
+		list[i].Command = flags.Complete(list[i].Command)
 	}
 }

@@ -47,14 +47,14 @@ func (a *Port) postBackup(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer s.close()
-	b := &backupStream{backend: a.backend, isIncremental: len(req.Have) > 0 || req.Only, only: req.Only,
+	b := &backupStream{backend: a.backend, isIncremental: len(req.Have) > 0 || req.Partial, only: req.Partial,
 		isRelayed: len(req.Shards) > 0, have: make(map[uint64]admin.Have), done: make(map[uint64]bool)}
 	for _, h := range req.Have {
 		b.have[h.Group] = h
 	}
 	h := backup.Header{Cluster: a.backend.Config.Cluster.ID, Generation: a.backend.Node.Generation(),
 		Member: a.backend.Config.Node.ID, Taken: a.backend.Node.Now().UTC().Truncate(time.Millisecond), Program: a.backend.Version}
-	h.Lags, h.Only = !b.catchUp(r.Context()), req.Only
+	h.Lagging, h.Partial = !b.catchUp(r.Context()), req.Partial
 	h.Shards, _ = private.Of(a.backend.Node).ShardCatalog().Sharding()
 	a.addHistory(&h)
 	b.out, err = backup.NewWriter(backupWriter{s}, h)
@@ -284,7 +284,7 @@ func (b *backupStream) sendState(ctx context.Context, g *node.Group) error {
 	for {
 		select {
 		case <-keepAlive.C:
-			if keepAliveErr = b.out.Alive(); keepAliveErr != nil {
+			if keepAliveErr = b.out.KeepAlive(); keepAliveErr != nil {
 				cancel()
 			}
 		case o := <-opening:

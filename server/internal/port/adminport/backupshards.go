@@ -79,7 +79,7 @@ func (b *backupStream) sendLocalShards(ctx context.Context, shards []uint64) err
 		}
 		b.done[g.ID()], b.isPartial = err == nil, false
 	}
-	return b.out.Alive()
+	return b.out.KeepAlive()
 }
 
 // currentReplicas returns the local replicas of the given shards that complete a linearizable read in time.
@@ -115,12 +115,12 @@ func (b *backupStream) relayableFrom(member uint64, shards []uint64) []uint64 {
 // relay requests shards from a member, and copies those that it supplies. If the member stalls after its header, the caller of
 // this node receives no more keep-alive frames, and cancels r.
 func (b *backupStream) relay(r *http.Request, h *backup.Header, m node.Member, shards []uint64) error {
-	if err := b.out.Alive(); err != nil {
+	if err := b.out.KeepAlive(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
-	headerTimeout := time.AfterFunc(backupKeepAlive, func() { cancel(overview.ErrNoAnswer) })
+	headerTimeout := time.AfterFunc(backupKeepAlive, func() { cancel(overview.ErrTimeout) })
 	defer headerTimeout.Stop()
 	response, err := b.requestShards(r.WithContext(ctx), m, shards)
 	if err != nil {
@@ -138,7 +138,7 @@ func (b *backupStream) relay(r *http.Request, h *backup.Header, m node.Member, s
 	if from := in.Header(); from.Cluster != h.Cluster || from.Generation != h.Generation || from.UUID != h.UUID {
 		return errors.New("its admin address belongs to a node of another cluster or generation")
 	}
-	in.OnAlive = b.out.Alive
+	in.OnKeepAlive = b.out.KeepAlive
 	return in.Each(func(g *backup.Group) (err error) {
 		if g.IsLost() && b.needsLog {
 			return nil
@@ -164,7 +164,7 @@ func (b *backupStream) requestShards(r *http.Request, m node.Member, shards []ui
 	if err != nil {
 		return nil, err
 	}
-	url, transport := b.backend.TLS.ToAdmin(m.ID, admin.Dialable(m.Admin, m.Address))
+	url, transport := b.backend.TLS.AdminTransport(m.ID, admin.Dialable(m.Admin, m.Address))
 	request, err := http.NewRequestWithContext(r.Context(), http.MethodPost, url+r.URL.Path, bytes.NewReader(body))
 	if err != nil {
 		return nil, err

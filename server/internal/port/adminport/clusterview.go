@@ -25,7 +25,7 @@ type clusterView struct {
 	port   *Port
 	flight singleflight.Group
 	// flight guards the following fields.
-	responses []overview.Answer
+	responses []overview.Response
 	polledAt  time.Time
 	outages   map[uint64]outage
 }
@@ -50,7 +50,7 @@ func newClusterView(a *Port) *clusterView {
 func (a *Port) getCluster(w http.ResponseWriter, r *http.Request) error {
 	v := a.view
 	type view struct {
-		responses []overview.Answer
+		responses []overview.Response
 		downtime  map[uint64]time.Duration
 	}
 	got, _, _ := v.flight.Do("", func() (any, error) {
@@ -68,7 +68,7 @@ func (a *Port) getCluster(w http.ResponseWriter, r *http.Request) error {
 
 // gather fetches path from all other members concurrently, on behalf of the sender of r, which may be nil. The first result is
 // self. It is safe for concurrent use.
-func (v *clusterView) gather(ctx context.Context, self *admin.Status, path string, r *http.Request) []overview.Answer {
+func (v *clusterView) gather(ctx context.Context, self *admin.Status, path string, r *http.Request) []overview.Response {
 	members := []admin.Member{self.Self}
 	for _, m := range v.members(self) {
 		if m.ID != self.Self.ID && len(members) < viewMembersMax {
@@ -76,8 +76,8 @@ func (v *clusterView) gather(ctx context.Context, self *admin.Status, path strin
 			members = append(members, m)
 		}
 	}
-	responses := make([]overview.Answer, len(members))
-	responses[0] = overview.Answer{Member: self.Self, Status: self}
+	responses := make([]overview.Response, len(members))
+	responses[0] = overview.Response{Member: self.Self, Status: self}
 	responses[0].Member.Admin = admin.Dialable(self.Self.Admin, self.Self.Peer)
 	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
@@ -92,7 +92,7 @@ func (v *clusterView) gather(ctx context.Context, self *admin.Status, path strin
 }
 
 // poll gathers the status for the status page, and updates outages.
-func (v *clusterView) poll(r *http.Request) []overview.Answer {
+func (v *clusterView) poll(r *http.Request) []overview.Response {
 	responses := v.gather(context.Background(), v.port.reportWithHistory(backend.FirstGroup), "/v1/status?group=1&recent=true", r)
 	now := time.Now()
 	for _, a := range responses {
@@ -111,15 +111,15 @@ func (v *clusterView) poll(r *http.Request) []overview.Answer {
 
 // unknownMembers returns an error result for each member that appears only in other nodes' memberships. Such members are not
 // queried, because only addresses from the local membership are trusted.
-func unknownMembers(responses []overview.Answer) (missing []overview.Answer) {
+func unknownMembers(responses []overview.Response) (missing []overview.Response) {
 	newest := overview.Newest(responses, backend.FirstGroup)
 	if newest == nil {
 		return nil
 	}
 	for _, m := range slices.Concat(newest.Voters, newest.Learners) {
-		if !slices.ContainsFunc(responses, func(a overview.Answer) bool { return a.Member.ID == m.ID }) {
+		if !slices.ContainsFunc(responses, func(a overview.Response) bool { return a.Member.ID == m.ID }) {
 			m.Admin = admin.Dialable(m.Admin, m.Peer)
-			missing = append(missing, overview.Answer{Member: m, Err: overview.ErrNotAsked})
+			missing = append(missing, overview.Response{Member: m, Err: overview.ErrNotQueried})
 		}
 	}
 	return missing
@@ -153,7 +153,7 @@ func (a *Port) fetchStatus(ctx context.Context, m admin.Member, path string, r *
 	response, err := a.backend.GetFromMember(ctx, m.ID, m.Admin, path, r)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return nil, overview.ErrNoAnswer
+		return nil, overview.ErrTimeout
 	case errors.Is(err, io.EOF):
 		return nil, errors.New("connection closed before a response was received")
 	case err != nil:
@@ -167,7 +167,7 @@ func (a *Port) fetchStatus(ctx context.Context, m admin.Member, path string, r *
 		switch {
 		case json.Unmarshal(text, &f) == nil && f.Error != nil:
 			return nil, f.Error
-		case overview.WantsTLS(text):
+		case overview.RequiresTLS(text):
 			err := errcode.TLSRequired.Errorf("the admin port requires TLS: tls.operators differs between that member and this node")
 			return nil, &overview.TLSError{Err: err}
 		}

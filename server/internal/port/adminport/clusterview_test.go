@@ -11,15 +11,15 @@ import (
 // A node that lags in the membership shows a newer member as one that it has not heard of, and does not ask it.
 func TestViewOfMembersThatOthersName(t *testing.T) {
 	t.Parallel()
-	status := func(id uint64, version uint64, voters ...uint64) overview.Answer {
+	status := func(id uint64, version uint64, voters ...uint64) overview.Response {
 		m := admin.Membership{Group: backend.FirstGroup, Version: version}
 		for _, v := range voters {
 			m.Voters = append(m.Voters, admin.Member{ID: v, Peer: "10.0.0.9:1", Admin: ":2"})
 		}
-		return overview.Answer{Member: admin.Member{ID: id},
+		return overview.Response{Member: admin.Member{ID: id},
 			Status: &admin.Status{Self: admin.Member{ID: id}, Groups: []admin.Group{{Group: backend.FirstGroup, Membership: m}}}}
 	}
-	answers := []overview.Answer{status(1, 3, 1, 2), status(2, 7, 1, 2, 4)}
+	answers := []overview.Response{status(1, 3, 1, 2), status(2, 7, 1, 2, 4)}
 	missing := unknownMembers(answers)
 	if len(missing) != 1 || missing[0].Member.ID != 4 || missing[0].Member.Admin != "10.0.0.9:2" || missing[0].Err == nil {
 		t.Errorf("got %+v, want member 4", missing)

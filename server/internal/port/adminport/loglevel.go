@@ -11,7 +11,7 @@ func (a *Port) getLog(w http.ResponseWriter, _ *http.Request) error {
 	if a.options.Level == nil {
 		return errNoLevel
 	}
-	return writeJSON(w, admin.LogLevel{Level: process.LevelWord(a.options.Level.Level())})
+	return writeJSON(w, admin.LogLevel{Level: process.LevelName(a.options.Level.Level())})
 }
 
 // postLog sets the log level until the process exits.

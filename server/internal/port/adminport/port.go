@@ -47,8 +47,8 @@ const (
 type Options struct {
 	// CheckGroup returns an error if the service cannot run a group with that id.
 	CheckGroup func(id uint64) error
-	// CheckProgram checks another binary's types against the node's data.
-	CheckProgram func(ctx context.Context, types []byte) (admin.ProgramCheck, error)
+	// CheckUpgrade checks another binary's types against the node's data.
+	CheckUpgrade func(ctx context.Context, types []byte) (admin.UpgradeCheckResponse, error)
 	// FinalizeUpgrade activates the newest service version despite a hold.
 	FinalizeUpgrade func(ctx context.Context) (version int, err error)
 	// Clients, if set, returns the client port. It is called only after the server has opened.
@@ -77,9 +77,9 @@ func New(b *backend.Backend, l net.Listener, options Options) *Port {
 	mux.HandleFunc("GET /metrics", a.getMetrics)
 	profiles.Register(mux)
 	mux.HandleFunc("/v1/", a.whenOpened(a.operations().ServeHTTP))
-	handler := requireCertificate(b.TLS, b.Guard.HTTP(adminRules(), mux))
+	handler := requireCertificate(b.TLS, b.Auth.HTTP(adminRules(), mux))
 	a.HTTPServer = socket.NewHTTPServer("admin", b.TLS.Listener(l, b.TLS.Operators), handler, b.Logger,
-		connectionsMax, socket.HTTPReadTime, writeTimeout)
+		connectionsMax, socket.HTTPReadTimeout, writeTimeout)
 	return a
 }
 

@@ -107,7 +107,7 @@ func (r *recorder) record(e *node.Event) {
 
 // trackChange registers a membership change driven by this node. Call update to report progress, and finish when it is over.
 func (r *recorder) trackChange(group uint64) (update func(*admin.Progress), finish func()) {
-	change := &admin.ActiveChange{Group: group, Begun: time.Now(), Progress: admin.Progress{Step: "beginning"}}
+	change := &admin.ActiveChange{Group: group, Started: time.Now(), Progress: admin.Progress{Step: "beginning"}}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.changes[change] = struct{}{}
@@ -135,7 +135,7 @@ func (r *recorder) lostSince(peer uint64) time.Time {
 func (r *recorder) report() *admin.Recent {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	recent := &admin.Recent{Figures: r.mu.history.Figures(), Stages: r.mu.history.Stages(),
+	recent := &admin.Recent{TimeSeries: r.mu.history.TimeSeries(), Stages: r.mu.history.Stages(),
 		Events: slices.Clone(r.mu.events)}
 	for c := range r.mu.changes {
 		recent.Changes = append(recent.Changes, *c)

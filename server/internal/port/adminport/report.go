@@ -70,9 +70,9 @@ func (a *Port) report(only uint64) *admin.Status {
 		Peers:         []admin.Peer{},
 		Log: admin.Log{Segments: log.Segments, DiskBytes: log.DiskBytes, LiveBytes: log.LiveBytes,
 			Syncs: log.Syncs, SyncSeconds: log.SyncTime.Seconds(), Full: log.Full},
-		Disk:        a.disk(),
-		Memory:      a.backend.MemoryStatus(),
-		Subscribers: new(a.backend.WatchStats()),
+		Disk:     a.disk(),
+		Memory:   a.backend.MemoryStatus(),
+		Watchers: new(a.backend.WatchStats()),
 	}
 	for _, m := range a.backend.Config.Members {
 		st.Configured = append(st.Configured, adminMember(backend.NodeMember(m)))
@@ -80,11 +80,11 @@ func (a *Port) report(only uint64) *admin.Status {
 	st.Service = a.service()
 	st.Sharding = a.sharding(bytes)
 	st.Files = a.files(log.Full)
-	st.UsersRejected = a.backend.Guard.HasStaleUsers()
+	st.UsersRejected = a.backend.Auth.HasStaleUsers()
 	if a.options.Clients != nil && a.backend.IsOpen() {
 		st.ClientsRefused = a.options.Clients().Full()
 	}
-	st.CertificateLacks = a.backend.TLS.LackingHost(st.Self.Client)
+	st.CertificateLacks = a.backend.TLS.UncoveredHost(st.Self.Client)
 	if s := a.backend.Node.Slowness(); s != nil {
 		st.Slow = &admin.Slow{Cause: s.Cause, Seconds: s.Own.Seconds(), OthersSeconds: s.Others.Seconds(), Leads: s.Leads, Stays: s.Stays}
 	}
@@ -145,7 +145,7 @@ func (a *Port) reportWithHistory(only uint64) *admin.Status {
 			trouble = err.Error()
 		}
 		brief := admin.GroupBrief{Group: status.Group, Role: status.Role, Leader: status.Leader, Term: status.Term,
-			Commit: status.Commit, Applied: status.Applied, Trouble: cmp.Or(status.Failed, trouble, status.Differs)}
+			Commit: status.Commit, Applied: status.Applied, Problem: cmp.Or(status.Failed, trouble, status.Differs)}
 		for _, t := range g.SnapshotTransfers() {
 			brief.Transfers = append(brief.Transfers, admin.SnapshotTransfer(t))
 		}

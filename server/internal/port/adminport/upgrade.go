@@ -12,14 +12,14 @@ const typesBytesMax = 16 << 20
 
 // postUpgradeCheck checks another binary against this node's data. It may read all snapshots, so there is no timeout.
 func (a *Port) postUpgradeCheck(w http.ResponseWriter, r *http.Request) error {
-	var req admin.CheckProgram
+	var req admin.UpgradeCheckRequest
 	err := decodeUpTo(w, r, typesBytesMax, &req)
 	if err == nil {
 		err = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 	}
-	var check admin.ProgramCheck
+	var check admin.UpgradeCheckResponse
 	if err == nil {
-		check, err = a.options.CheckProgram(r.Context(), req.Types)
+		check, err = a.options.CheckUpgrade(r.Context(), req.Types)
 	}
 	if err != nil {
 		return err

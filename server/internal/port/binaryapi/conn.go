@@ -179,7 +179,7 @@ func (c *connection) readRequests() error {
 		switch {
 		case f.Kind == wire.Reply:
 			return wire.ErrFrame
-		case c.backend.Guard != nil && f.IsLogin():
+		case c.backend.Auth != nil && f.IsLogin():
 			if keepOpen := c.logIn(f); !keepOpen {
 				return nil
 			}

@@ -60,23 +60,23 @@ func loginStatus(err error) wire.Status {
 // pipeline requests behind the login.
 func (c *connection) checkLogin(f *wire.Frame) (wire.Status, string) {
 	switch failed := c.login.failed; {
-	case c.backend.Guard.Role(&c.login.grant) != access.None, f.Group == wire.ProbeGroup:
+	case c.backend.Auth.Role(&c.login.grant) != access.None, f.Group == wire.ProbeGroup:
 		return wire.OK, ""
 	case failed != nil:
 		return loginStatus(failed), failed.Error()
 	}
-	c.backend.Guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+	c.backend.Auth.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
 	return wire.Refused, auth.ErrNoAuth.Error()
 }
 
 // permit returns an error in RESP form if the client's role does not allow a command.
 func (c *connection) permit(kind commands.Kind, command string) error {
-	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
+	return c.backend.Auth.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
 }
 
 // sizeLimit returns the maximum size of the next frame, which is lower for unauthenticated clients.
 func (c *connection) sizeLimit(limit int) int {
-	if c.backend.Guard.Role(&c.login.grant) == access.None {
+	if c.backend.Auth.Role(&c.login.grant) == access.None {
 		return min(limit, clientport.AnonymousBytes)
 	}
 	return limit
@@ -84,7 +84,7 @@ func (c *connection) sizeLimit(limit int) int {
 
 // leaderIfLoggedIn returns the leader hint, or "" for an unauthenticated client.
 func (c *connection) leaderIfLoggedIn() string {
-	if c.backend.Guard.Role(&c.login.grant) == access.None {
+	if c.backend.Auth.Role(&c.login.grant) == access.None {
 		return ""
 	}
 	return c.backend.LeaderHint(c.backend.DefaultGroup)

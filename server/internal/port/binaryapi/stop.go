@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// drainingReader keeps reading during shutdown, for socket.LastRequestsTime and as long as requests are in flight, so that requests
+// drainingReader keeps reading during shutdown, for socket.DrainTimeout and as long as requests are in flight, so that requests
 // in transit are rejected explicitly. Without a reply, their outcome would be unknown to the client.
 type drainingReader struct {
 	*connection

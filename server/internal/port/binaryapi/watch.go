@@ -22,7 +22,7 @@ const (
 
 // watchSet holds the watches of a connection. The reader goroutine adds and cancels them, and the writer consumes their messages.
 type watchSet struct {
-	stream *watch.Outbox
+	stream *watch.Stream
 
 	// mu is also held during calls to stream, to keep reads consistent with it.
 	mu struct {
@@ -39,13 +39,13 @@ func (c *connection) startWatch(group *node.Group, f *wire.Frame, read commands.
 	}
 	s := c.watches.Load()
 	if s == nil {
-		s = &watchSet{stream: c.backend.Watches.NewOutbox()}
+		s = &watchSet{stream: c.backend.Watches.NewStream()}
 		s.mu.reads = map[uint64]commands.Validated{}
 		c.watches.Store(s)
 		c.replies <- outgoing{} // wake the writer so that it reloads c.watches
 	}
 	s.setGrant(c.login.grant)
-	if err := s.add(watch.Subscription{Tag: f.ID, Group: group, Query: read.Command, Confirms: f.Confirms}, read); err != nil {
+	if err := s.add(watch.Request{Tag: f.ID, Group: group, Query: read.Command, ProgressNotify: f.Confirms}, read); err != nil {
 		failure := c.backend.Failure(err, commands.Read)
 		return failure.Status, failure.Text
 	}
@@ -58,10 +58,10 @@ func (c *connection) watchErrorReply(id uint64, err error) wire.Frame {
 }
 
 // add adds a watch, replacing any with the same ID.
-func (s *watchSet) add(request watch.Subscription, read commands.Validated) error {
+func (s *watchSet) add(request watch.Request, read commands.Validated) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.stream.Subscribe(request); err != nil {
+	if err := s.stream.Watch(request); err != nil {
 		s.cancelLocked(request.Tag)
 		return err
 	}
@@ -152,7 +152,7 @@ func (s *watchSet) next() (m watch.Message, read commands.Validated, ok bool) {
 func (w *writer) runWithWatches(s *watchSet) {
 	ready := make(chan struct{})
 	close(ready)
-	messages := s.stream.Wake()
+	messages := s.stream.Ready()
 	var accessCheck <-chan time.Time // nil if no check is scheduled
 	for {
 		hasWatches := false
@@ -166,13 +166,13 @@ func (w *writer) runWithWatches(s *watchSet) {
 			w.sendReplies(f)
 		case <-messages:
 			hasWatches = w.checkAccess(s)
-			if messages = s.stream.Wake(); w.sendMessages(s) {
+			if messages = s.stream.Ready(); w.sendMessages(s) {
 				messages = ready
 			}
 		case <-accessCheck:
 			accessCheck, hasWatches = nil, w.checkAccess(s)
 		}
-		if hasWatches && accessCheck == nil && w.backend.Guard != nil {
+		if hasWatches && accessCheck == nil && w.backend.Auth != nil {
 			accessCheck = time.After(accessCheckPeriod)
 		}
 		if w.failed {
@@ -186,7 +186,7 @@ func (w *writer) sendMessages(s *watchSet) (hasMore bool) {
 	defer w.flush()
 	// Watchers of the same read are adjacent, so cache the last converted response.
 	var last struct {
-		response  *watch.Answer
+		response  *watch.Response
 		converted []byte
 	}
 	for len(w.out) < writeBytes {
@@ -200,11 +200,11 @@ func (w *writer) sendMessages(s *watchSet) (hasMore bool) {
 		}
 		notice := wire.Notice{Generation: m.Generation, Index: m.Index}
 		switch {
-		case m.Answer == nil:
-		case !read.ConvertsAnswer():
-			notice.Answer = m.Answer.Bytes
-		case m.Answer != last.response:
-			last.response, last.converted = m.Answer, read.ConvertResponse(m.Answer.Bytes)
+		case m.Response == nil:
+		case !read.ConvertsResponse():
+			notice.Answer = m.Response.Bytes
+		case m.Response != last.response:
+			last.response, last.converted = m.Response, read.ConvertResponse(m.Response.Bytes)
 			fallthrough
 		default:
 			notice.Answer = last.converted
@@ -222,9 +222,9 @@ func (w *writer) sendMessages(s *watchSet) (hasMore bool) {
 
 // checkAccess fails all watches if the user has lost read access. It reports whether any watches remain.
 func (w *writer) checkAccess(s *watchSet) bool {
-	revoked, remaining := s.checkAccess(w.backend.Guard.Role)
+	revoked, remaining := s.checkAccess(w.backend.Auth.Role)
 	if len(revoked) > 0 {
-		w.backend.Guard.Deny(metrics.PortClient, w.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+		w.backend.Auth.Deny(metrics.PortClient, w.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
 		w.failAll(revoked, wire.Frame{Kind: wire.Reply, Status: wire.Refused, Payload: []byte(auth.ErrNoAuth)})
 	}
 	return remaining > 0

@@ -32,5 +32,5 @@ func ShortTimeout(limits *config.Limits) time.Duration {
 func (p *Port) LogIn(conn net.Conn, user, password string) (access.Grant, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, ShortTimeout(&p.backend.Config.Limits))
 	defer cancel()
-	return p.backend.Guard.Password(ctx, metrics.PortClient, conn.RemoteAddr(), user, password)
+	return p.backend.Auth.Password(ctx, metrics.PortClient, conn.RemoteAddr(), user, password)
 }

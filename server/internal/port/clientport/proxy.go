@@ -77,7 +77,7 @@ func (p *Port) Proxy(client, member net.Conn, in *socket.Buffer, requests io.Rea
 				_ = member.SetReadDeadline(deadline())
 			}
 		})
-		_ = p.ReadUntil(client, time.Now().Add(lingerTime)) // as in Linger
+		_ = p.ReadUntil(client, time.Now().Add(lingerTimeout)) // as in Linger
 	})
 	relay(member, requests, in, func() { _ = member.SetWriteDeadline(deadline()) })
 	clientDone.Store(true)

@@ -65,7 +65,7 @@ func (p *Port) IsStopping() bool {
 
 // LastDeadline returns the read deadline for the requests that are in transit when the server stops.
 func (p *Port) LastDeadline() time.Time {
-	return time.Now().Add(socket.LastRequestsTime)
+	return time.Now().Add(socket.DrainTimeout)
 }
 
 // ReadUntil sets a client's read deadline; the zero time clears it. During shutdown the deadline expires immediately, and a caller
@@ -78,7 +78,7 @@ func (p *Port) ReadUntil(conn net.Conn, deadline time.Time) error {
 	return err
 }
 
-// awaitDelivery waits up to lingerTime during shutdown for the client to receive its last responses. Closing a socket with unread
+// awaitDelivery waits up to lingerTimeout during shutdown for the client to receive its last responses. Closing a socket with unread
 // input resets the connection and drops responses in transit, so the client would retry commands that were applied.
 func (p *Port) awaitDelivery(tcp net.Conn) {
 	if !p.IsStopping() || socket.Unsent(tcp) == 0 || socket.CloseWrite(tcp) != nil {
@@ -86,7 +86,7 @@ func (p *Port) awaitDelivery(tcp net.Conn) {
 	}
 	const steps = 100
 	for range steps {
-		if tcp.SetReadDeadline(time.Now().Add(lingerTime/steps)) != nil {
+		if tcp.SetReadDeadline(time.Now().Add(lingerTimeout/steps)) != nil {
 			return
 		}
 		if _, err := io.Copy(io.Discard, tcp); !errors.Is(err, os.ErrDeadlineExceeded) || socket.Unsent(tcp) == 0 {
@@ -96,14 +96,14 @@ func (p *Port) awaitDelivery(tcp net.Conn) {
 }
 
 const (
-	lingerTime  = time.Second
-	lingerBytes = 1 << 20
+	lingerTimeout = time.Second
+	lingerBytes   = 1 << 20
 )
 
 // Linger half-closes a connection after a final error message, and briefly discards further input. Closing a socket with unread
 // input would reset the connection, and the client would lose the message.
 func (p *Port) Linger(conn net.Conn) {
-	if socket.CloseWrite(conn) != nil || p.IsStopping() || p.ReadUntil(conn, time.Now().Add(lingerTime)) != nil {
+	if socket.CloseWrite(conn) != nil || p.IsStopping() || p.ReadUntil(conn, time.Now().Add(lingerTimeout)) != nil {
 		return
 	}
 	_, err := io.CopyN(io.Discard, conn, lingerBytes)

@@ -47,11 +47,11 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 		}
 		if errors.Is(err, errEncoding) {
 			w.Header().Set("Accept-Encoding", "gzip")
-			a.reject(w, http.StatusUnsupportedMediaType, commands.RefusalText(err))
+			a.reject(w, http.StatusUnsupportedMediaType, commands.ValidationErrorText(err))
 			return
 		}
 		if err != nil {
-			a.reject(w, http.StatusBadRequest, commands.RefusalText(err))
+			a.reject(w, http.StatusBadRequest, commands.ValidationErrorText(err))
 			return
 		}
 		opts, err := parseWatchOptions(r.Header, spec)
@@ -87,7 +87,7 @@ func (a *api) handler(spec *commands.Spec) http.HandlerFunc {
 			a.execute(w, r, spec, g, command)
 		} else {
 			held.release() // limits.subscribed_bytes covers the query of a watch
-			a.serveWatch(w, r, spec, watch.Subscription{Group: g, Query: command, Confirms: opts.isStream}, opts)
+			a.serveWatch(w, r, spec, watch.Request{Group: g, Query: command, ProgressNotify: opts.isStream}, opts)
 		}
 	}
 }
@@ -103,7 +103,7 @@ func (a *api) execute(w http.ResponseWriter, r *http.Request, spec *commands.Spe
 	}
 	defer a.backend.HoldResponse(spec.Kind, len(result.Answer))()
 	if spec.Kind == commands.Read {
-		response := watch.Answer{Bytes: result.Answer}
+		response := watch.Response{Bytes: result.Answer}
 		w.Header().Set(idHeader, responseID{index: result.Index, digest: response.Digest(), generation: a.backend.Node.Generation()}.String())
 	}
 	writeResponse(w, commands.JSONOf(spec.Declaration, result.Answer))
@@ -278,7 +278,7 @@ func withoutByteOrderMark(body []byte) []byte {
 }
 
 // writeResponse writes the service's response or error.
-func writeResponse(w http.ResponseWriter, response commands.JSONAnswer) {
+func writeResponse(w http.ResponseWriter, response commands.JSONResponse) {
 	status := http.StatusOK
 	switch {
 	case response.ConversionFailed:

@@ -135,10 +135,10 @@ func parseID(text string) (id responseID, ok bool) {
 func (id *responseID) advance(m watch.Message) (isChanged, isReset bool) {
 	before := *id
 	id.index, id.generation = m.Index, m.Generation
-	if m.Answer != nil {
-		id.digest = m.Answer.Digest()
+	if m.Response != nil {
+		id.digest = m.Response.Digest()
 	}
 	// Within a generation, the index decreases only if the cluster lost all its data and was bootstrapped again.
 	isReset = before.digest != "" && (id.generation != before.generation || id.index < before.index)
-	return m.Answer != nil && (isReset || id.digest != before.digest), isReset
+	return m.Response != nil && (isReset || id.digest != before.digest), isReset
 }

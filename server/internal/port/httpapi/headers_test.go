@@ -67,18 +67,18 @@ func TestHeadersThatFollow(t *testing.T) {
 }
 
 func TestWhichMessagesAClientNeeds(t *testing.T) {
-	one, two := &watch.Answer{Bytes: []byte("1")}, &watch.Answer{Bytes: []byte("2")}
+	one, two := &watch.Response{Bytes: []byte("1")}, &watch.Response{Bytes: []byte("2")}
 	var id responseID
 	for i, step := range []struct {
 		watch.Message
 		isChanged, isReset bool
 	}{
-		{watch.Message{Generation: "a", Index: 5, Answer: one}, true, false},
+		{watch.Message{Generation: "a", Index: 5, Response: one}, true, false},
 		{watch.Message{Generation: "a", Index: 6}, false, false},
-		{watch.Message{Generation: "a", Index: 7, Answer: one}, false, false},
-		{watch.Message{Generation: "a", Index: 7, Answer: two}, true, false},
-		{watch.Message{Generation: "a", Index: 6, Answer: two}, true, true},
-		{watch.Message{Generation: "b", Index: 9, Answer: two}, true, true},
+		{watch.Message{Generation: "a", Index: 7, Response: one}, false, false},
+		{watch.Message{Generation: "a", Index: 7, Response: two}, true, false},
+		{watch.Message{Generation: "a", Index: 6, Response: two}, true, true},
+		{watch.Message{Generation: "b", Index: 9, Response: two}, true, true},
 	} {
 		if isChanged, isReset := id.advance(step.Message); isChanged != step.isChanged || isReset != step.isReset || id.index != step.Index {
 			t.Errorf("step %d: changed %v, anew %v, ID %v", i, isChanged, isReset, id)

@@ -38,7 +38,7 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 	mux := http.NewServeMux()
 	names := strings.Join(slices.Sorted(maps.Keys(b.Commands)), ", ")
 	handle := func(pattern string, kind commands.Kind, handler http.HandlerFunc) {
-		mux.Handle(pattern, b.Guard.HTTP(a.commandRules(kind), handler))
+		mux.Handle(pattern, b.Auth.HTTP(a.commandRules(kind), handler))
 	}
 	handle("/", commands.Read, func(w http.ResponseWriter, r *http.Request) {
 		if spec := b.Commands[strings.TrimPrefix(r.URL.Path, "/")]; spec != nil {
@@ -61,7 +61,7 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 		handle("GET /"+openAPIName, commands.Read, a.openAPIHandler())
 	}
 	timeout := b.Config.Limits.RequestTimeout
-	bodyTimeout := max(timeout, socket.HTTPReadTime)
+	bodyTimeout := max(timeout, socket.HTTPReadTimeout)
 	handler := allowOrigins(b.Config.HTTP.Origins, checkCertificate(b.TLS, mux))
 	a.server = socket.NewHTTPServer("http", b.TLS.Listener(socket.ForStreams(l), b.TLS.Clients), handler,
 		b.Logger, connections, bodyTimeout, bodyTimeout+timeout)
@@ -89,7 +89,7 @@ func (a *api) commandRules(kind commands.Kind) auth.Rules {
 		code, text, _ := strings.Cut(err.Error(), " ")
 		writeError(w, status, code, text)
 	}
-	return auth.Rules{Port: metrics.PortHTTP, Needs: func(*http.Request) access.Role { return needed }, Refuse: reject,
+	return auth.Rules{Port: metrics.PortHTTP, RequiredRole: func(*http.Request) access.Role { return needed }, Reject: reject,
 		Rechecks: kind == commands.Read, NeedsUser: a.needsUser}
 }
 

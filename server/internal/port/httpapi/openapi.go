@@ -53,7 +53,7 @@ func (a *api) openAPI() object {
 func (a *api) security() (schemes object, alternatives []object) {
 	schemes, alternatives = object{}, []object{{}}
 	noScopes := []string{}
-	if a.backend.Guard != nil {
+	if a.backend.Auth != nil {
 		schemes["password"] = object{"type": "http", "scheme": "basic"}
 		schemes["token"] = object{"type": "http", "scheme": "bearer"}
 		alternatives = []object{{"password": noScopes}, {"token": noScopes}}
@@ -124,7 +124,7 @@ func (a *api) errorResponses(isRead bool, method string) object {
 	add("500", "The command ran, but its result could not be converted to JSON.")
 	add("503", "The cluster cannot run the command now; not applied, safe to retry.")
 	add("504", "The outcome is unknown: a write may have been applied.")
-	if a.backend.Guard != nil {
+	if a.backend.Auth != nil {
 		add("401", "The credentials are missing or wrong; not applied.")
 	}
 	if method == http.MethodPost {

@@ -26,7 +26,7 @@ type watcher struct {
 	w         http.ResponseWriter
 	r         *http.Request
 	spec      *commands.Spec
-	queue     *watch.Outbox
+	queue     *watch.Stream
 	authCheck <-chan time.Time // nil if authentication is disabled
 	id        responseID       // the latest response that was sent or is being sent
 }
@@ -35,7 +35,7 @@ type watcher struct {
 // notified of a job can still claim it.
 func maxWatches(connections int) int { return max(1, connections-max(1, connections/10)) }
 
-func (a *api) serveWatch(w http.ResponseWriter, r *http.Request, spec *commands.Spec, target watch.Subscription, opts watchOptions) {
+func (a *api) serveWatch(w http.ResponseWriter, r *http.Request, spec *commands.Spec, target watch.Request, opts watchOptions) {
 	select {
 	case a.watchSlots <- struct{}{}:
 		defer func() { <-a.watchSlots }()
@@ -46,9 +46,9 @@ func (a *api) serveWatch(w http.ResponseWriter, r *http.Request, spec *commands.
 			"other requests", statemachine.ErrWatchLimit, cap(a.watchSlots)), commands.Read)
 		return
 	}
-	s := &watcher{api: a, w: w, r: r, spec: spec, queue: a.backend.Watches.NewOutbox(), id: opts.after}
+	s := &watcher{api: a, w: w, r: r, spec: spec, queue: a.backend.Watches.NewStream(), id: opts.after}
 	defer s.queue.Close()
-	if a.backend.Guard != nil {
+	if a.backend.Auth != nil {
 		ticker := time.NewTicker(authCheckInterval)
 		defer ticker.Stop()
 		s.authCheck = ticker.C
@@ -65,8 +65,8 @@ func (a *api) serveWatch(w http.ResponseWriter, r *http.Request, spec *commands.
 }
 
 // start registers the watch and waits for its first message, with the same timeout as a read.
-func (s *watcher) start(target watch.Subscription) (watch.Message, error) {
-	if err := s.queue.Subscribe(target); err != nil {
+func (s *watcher) start(target watch.Request) (watch.Message, error) {
+	if err := s.queue.Watch(target); err != nil {
 		return watch.Message{}, err
 	}
 	m, err := s.next(time.After(s.backend.Config.Limits.RequestTimeout))
@@ -82,14 +82,14 @@ func (s *watcher) start(target watch.Subscription) (watch.Message, error) {
 // next waits for a message. It returns errWaitTimeout when timeout fires. Any other error terminates the watch.
 func (s *watcher) next(timeout <-chan time.Time) (watch.Message, error) {
 	for {
-		if err := s.backend.Guard.Recheck(metrics.PortHTTP, s.r); err != nil {
+		if err := s.backend.Auth.Recheck(metrics.PortHTTP, s.r); err != nil {
 			return watch.Message{}, err
 		}
 		if m, ok := s.queue.Next(); ok {
 			return m, m.Err
 		}
 		select {
-		case <-s.queue.Wake():
+		case <-s.queue.Ready():
 		case <-s.authCheck:
 		case <-timeout:
 			return watch.Message{}, errWaitTimeout
@@ -123,13 +123,13 @@ func (s *watcher) longPoll(m watch.Message, deadline time.Time) {
 	if isReset {
 		s.w.Header().Set(resetHeader, "true")
 	}
-	writeResponse(s.w, m.Answer.JSON(s.spec.Declaration))
+	writeResponse(s.w, m.Response.JSON(s.spec.Declaration))
 }
 
 // stop cancels the watch and renews the write deadline, so that a regular response can be written.
 func (s *watcher) stop() {
 	s.queue.Close()
-	s.server.RenewWriteTime(s.w)
+	s.server.ResetWriteTimeout(s.w)
 }
 
 func (s *watcher) fail(err error) {
@@ -155,7 +155,7 @@ const keepAliveInterval = 10 * time.Second
 
 // stream sends m and all later messages as server-sent events.
 func (s *watcher) stream(m watch.Message) {
-	if response := m.Answer.JSON(s.spec.Declaration); response.ConversionFailed {
+	if response := m.Response.JSON(s.spec.Declaration); response.ConversionFailed {
 		s.stop()
 		writeResponse(s.w, response)
 		return
@@ -194,7 +194,7 @@ func (s *watcher) writeMessage(m watch.Message) (isOpen bool) {
 		fmt.Fprintf(s.w, ": unchanged at index %d\n\n", m.Index)
 		return true
 	}
-	response := m.Answer.JSON(s.spec.Declaration)
+	response := m.Response.JSON(s.spec.Declaration)
 	if response.ConversionFailed {
 		s.writeEnd(response.Text)
 		return false

@@ -32,7 +32,7 @@ func handleAuth(c *connection, dst []byte, argv [][]byte) []byte {
 		return resp.AppendError(dst, "ERR syntax error")
 	case len(argv) == 3:
 		user = string(argv[1])
-	case c.backend.Guard == nil:
+	case c.backend.Auth == nil:
 		return resp.AppendError(dst, "ERR AUTH <password> called without any password configured for the default user. "+
 			"Are you sure your configuration is correct?")
 	}
@@ -44,7 +44,7 @@ func handleAuth(c *connection, dst []byte, argv [][]byte) []byte {
 
 // logIn checks a password and stores the grant in client. Like Redis, a server without users accepts "default" with any password.
 func (c *connection) logIn(client *clientState, user, password string) error {
-	g := c.backend.Guard
+	g := c.backend.Auth
 	if g == nil && !is([]byte(user), defaultUser) {
 		return auth.ErrWrongPassword
 	}
@@ -67,7 +67,7 @@ func (c *connection) logIn(client *clientState, user, password string) error {
 }
 
 func (c *connection) isAnonymous() bool {
-	return c.backend.Guard.Role(&c.client.grant) == access.None
+	return c.backend.Auth.Role(&c.client.grant) == access.None
 }
 
 // handleAnonymous handles a command from an unauthenticated client. Service commands never run, even if they override AUTH or
@@ -81,7 +81,7 @@ func (c *connection) handleAnonymous(argv [][]byte) {
 			return
 		}
 	}
-	c.backend.Guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+	c.backend.Auth.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
 	c.refuse(auth.ErrNoAuth.Error())
 }
 
@@ -90,12 +90,12 @@ func (c *connection) permit(spec *commands.Spec) error {
 	if c.leftInStall && spec.Kind != commands.Read {
 		return errClosedDuringStall
 	}
-	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
+	return c.backend.Auth.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
 }
 
 // limitSize keeps commands small until the client has authenticated.
 func (c *connection) limitSize() {
-	if c.backend.Guard == nil {
+	if c.backend.Auth == nil {
 		return
 	}
 	limit := backend.CommandBytes(c.backend.Config)

@@ -4,14 +4,14 @@ import (
 	"context"
 	"time"
 
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
 // A pipelined read must observe all earlier writes and no later ones, so each switch between reads and writes would have to wait
 // for the calls in flight. Instead, commands after the first switch are buffered while more input is available, and proposed as one
-// transaction (a block.Block), which executes each read at its position. Every member executes those reads, so only fast reads are
+// transaction (a txn.Txn), which executes each read at its position. Every member executes those reads, so only fast reads are
 // buffered.
 
 const (
@@ -88,7 +88,7 @@ func (c *connection) startBuffered() {
 		return
 	}
 	p.buffered = commandBuffer{}
-	if b.reads == 0 || b.reads == len(b.parts) || c.backend.CheckFeature(commands.BlockFeature, "") != nil {
+	if b.reads == 0 || b.reads == len(b.parts) || c.backend.CheckFeature(commands.TxnFeature, "") != nil {
 		for i := range b.parts {
 			c.startPart(&b.parts[i])
 		}
@@ -97,9 +97,9 @@ func (c *connection) startBuffered() {
 	if p.txReads+b.reads > p.reads {
 		c.awaitReplies()
 	}
-	all := block.Block{Parts: make([]block.Part, len(b.parts))}
+	all := txn.Txn{Parts: make([]txn.Part, len(b.parts))}
 	for i, part := range b.parts {
-		all.Parts[i] = block.Part{IsRead: part.spec.Kind == commands.Read, Command: part.command}
+		all.Parts[i] = txn.Part{IsRead: part.spec.Kind == commands.Read, Command: part.command}
 	}
 	c.start(c.client.group, all.Append(make([]byte, 0, partBytes+b.bytes)), commands.Write,
 		replyFormat{version: c.client.version, tx: implicitTx, parts: b.parts})
@@ -117,7 +117,7 @@ func (c *connection) appendMixedReplies(ctx context.Context, i int, o outcome) {
 	p := &c.pipeline
 	format := &p.calls[i].format
 	if o.err == nil {
-		responses, _, _ := block.ParseAnswers(o.response) // an implicit transaction has no guard, and appendAnswers reports missing responses
+		responses, _, _ := txn.ParseResponses(o.response) // an implicit transaction has no guard, and appendAnswers reports missing responses
 		for j, part := range format.parts[:min(len(format.parts), len(responses))] {
 			c.backend.Observe(c.client.group, part.spec, part.spec.Kind, responses[j].Bytes, nil, time.Since(p.started))
 		}

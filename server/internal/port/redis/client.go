@@ -121,7 +121,7 @@ func handleHello(c *connection, dst []byte, argv [][]byte) []byte {
 			return resp.AppendError(dst, err.Error())
 		}
 	}
-	if c.backend.Guard.Role(&next.grant) == access.None {
+	if c.backend.Auth.Role(&next.grant) == access.None {
 		return resp.AppendError(dst, helloNoAuth)
 	}
 	next.sentHello = true

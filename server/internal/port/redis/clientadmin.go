@@ -35,11 +35,11 @@ func (c *connection) findClients(filters ...clientFilter) []*clientEntry {
 }
 
 func (c *connection) mayAccess(other *clientInfo) bool {
-	return other.user == c.client.grant.User() || c.backend.Guard.Role(&c.client.grant) == access.Admin
+	return other.user == c.client.grant.User() || c.backend.Auth.Role(&c.client.grant) == access.Admin
 }
 
 func (c *connection) permitWrite(command string) error {
-	return c.backend.Guard.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, commands.Write, command)
+	return c.backend.Auth.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, commands.Write, command)
 }
 
 func (c *connection) clientList(dst []byte, args [][]byte) []byte {

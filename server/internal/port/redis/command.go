@@ -45,7 +45,7 @@ func (p *Protocol) allCommands() map[string]*commands.Spec {
 		all[name] = &b.Spec
 	}
 	for name, spec := range p.backend.Commands {
-		if spec.Extends == "" && spec.NameWords() == 1 && !spec.IsInternal() {
+		if spec.Extends == "" && spec.NameArgs() == 1 && !spec.IsInternal() {
 			all[name] = withExtension(spec)
 		}
 	}
@@ -141,7 +141,7 @@ func appendKeysOf(dst []byte, s *commands.Spec, argv [][]byte) []byte {
 func keysOf(s *commands.Spec, argv [][]byte) (keys []string) {
 	if s.KeysBy != nil {
 		defer func() { _ = recover() }() // one client's arguments must not crash the node
-		return (*s.KeysBy)(commands.Words{Name: s.Name, Args: argv[s.NameWords():]})
+		return (*s.KeysBy)(commands.Request{Name: s.Name, Args: argv[s.NameArgs():]})
 	}
 	k := s.Keys
 	last := k.Last

@@ -66,7 +66,7 @@ func (p *Protocol) newConn(client clientport.Client) *connection {
 func (c *connection) serve() {
 	defer c.notifyDisconnect()
 	defer c.conn.Release()
-	if c.backend.Guard == nil {
+	if c.backend.Auth == nil {
 		c.allowLongPipelines()
 	}
 	c.publishInfo()

@@ -130,7 +130,7 @@ func handlePartDB(c *connection, dst []byte, argv [][]byte) []byte {
 
 // checkPartDB validates PARTDB and returns its argument. The error is in RESP form.
 func (c *connection) checkPartDB(arg string) (target uint64, err error) {
-	if g, grant := c.backend.Guard, &c.client.grant; g.Role(grant) < access.Admin {
+	if g, grant := c.backend.Auth, &c.client.grant; g.Role(grant) < access.Admin {
 		g.Deny(metrics.PortClient, c.conn.RemoteAddr(), grant.User(), metrics.DeniedRole)
 		return 0, fmt.Errorf("NOPERM User %s has no permissions to run the 'partdb' command", grant.User())
 	}

@@ -80,7 +80,7 @@ func (c *connection) infoSections() []infoSection {
 		{"Subscribers", []infoField{ // watchers on all protocols
 			{"subscribers", watches.Count}, {"subscribers_limit", watches.Limit}, {"subscribed_reads", watches.Reads},
 			{"subscribed_bytes", watches.Bytes}, {"subscribed_limit_bytes", watches.LimitBytes},
-			{"subscribed_read_runs", watches.Runs}, {"subscriber_answers", watches.Answers},
+			{"subscribed_read_runs", watches.Runs}, {"subscriber_answers", watches.Updates},
 			{"subscribers_refused", watches.Refused}, {"pubsub_and_tracking_bytes", stats.Bytes}}},
 		{"Raft", []infoField{
 			{"cluster", c.backend.Config.Cluster.ID}, {"node", c.backend.Config.Node.ID},

@@ -109,7 +109,7 @@ func (c *connection) appendPending() error {
 	l := c.listener
 	if c.isAnonymous() {
 		if !l.hasFailed {
-			c.backend.Guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+			c.backend.Auth.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
 		}
 		c.failListener(auth.ErrNoAuth)
 		return nil

@@ -81,7 +81,7 @@ func (f *replyFormat) append(dst []byte, c *connection, response []byte) []byte 
 	case c.isPublished(f.spec, response):
 		return resp.AppendInt(dst, int64(f.receivers))
 	case f.spec.Declaration != nil:
-		return commands.AppendTypedAnswer(dst, f.version, f.spec.Declaration, response)
+		return commands.AppendTypedResponse(dst, f.version, f.spec.Declaration, response)
 	}
 	return append(dst, f.spec.Final(response)...) // commands in a transaction never block
 }
@@ -139,15 +139,15 @@ func (c *connection) admit(spec *commands.Spec, argv [][]byte) ([]byte, error) {
 			return nil, err
 		}
 	}
-	args := argv[spec.NameWords():]
+	args := argv[spec.NameArgs():]
 	if spec.Check != nil {
-		if err := spec.CheckArguments(commands.Words{Name: spec.Name, Args: args, Setting: c.settingFor(spec), HasCaller: spec.HasCaller}); err != nil {
+		if err := spec.CheckArguments(commands.Request{Name: spec.Name, Args: args, Setting: c.settingFor(spec), HasCaller: spec.HasCaller}); err != nil {
 			return nil, err
 		}
 	}
 	payload, err := c.encode(spec, args)
 	if err != nil {
-		return nil, errors.New(commands.RefusalText(err))
+		return nil, errors.New(commands.ValidationErrorText(err))
 	}
 	return payload, c.backend.CheckSupported(spec, payload)
 }
@@ -169,7 +169,7 @@ func (c *connection) setting() wire.Setting {
 func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) {
 	if spec.Declaration != nil {
 		defer c.backend.ReserveDecoding(wire.CommandBytes("", args))()
-		return spec.Declaration.EncodeWords(args, c.client.grant.User())
+		return spec.Declaration.EncodeRESP(args, c.client.grant.User())
 	}
 	p, setting := &c.pipeline, c.settingFor(spec)
 	size := wire.CommandBytes(spec.Name, args) + len(setting.Text)

@@ -21,7 +21,7 @@ func (l *listener) startProbe(g *node.Group) error {
 	if l.probed[g.ID()] {
 		return nil
 	}
-	err := l.watches.Subscribe(watch.Subscription{Tag: g.ID(), Group: g, Query: []byte(pubsub.ProbeQuery)})
+	err := l.watches.Watch(watch.Request{Tag: g.ID(), Group: g, Query: []byte(pubsub.ProbeQuery)})
 	if err == nil {
 		l.probed[g.ID()] = true
 	}

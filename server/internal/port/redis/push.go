@@ -33,7 +33,7 @@ const (
 
 // pushState is the state common to subscriptions and listener. A service uses at most one of the two.
 type pushState struct {
-	watches     *watch.Outbox
+	watches     *watch.Stream
 	hasMore     bool             // watches was not drained, so its Wake channel will not be signaled
 	messages    <-chan struct{}  // Wake channel of a listener's mailbox
 	accessCheck <-chan time.Time // nil for a server without users
@@ -41,8 +41,8 @@ type pushState struct {
 }
 
 func (c *connection) newPushState() pushState {
-	s := pushState{watches: c.backend.Watches.NewOutbox()}
-	if c.backend.Guard != nil {
+	s := pushState{watches: c.backend.Watches.NewStream()}
+	if c.backend.Auth != nil {
 		s.accessCheck = time.Tick(accessCheckPeriod)
 	}
 	return s
@@ -105,7 +105,7 @@ func (c *connection) pushUntil(end time.Time) error {
 // ready returns a channel that is signaled when watch messages may be pending.
 func (s *pushState) ready() <-chan struct{} {
 	if !s.hasMore {
-		return s.watches.Wake()
+		return s.watches.Ready()
 	}
 	now := make(chan struct{})
 	close(now)
@@ -124,7 +124,7 @@ func (c *connection) startChannels() error {
 		if s.byTag[ch.tag] == nil {
 			continue // unsubscribed in the same batch
 		}
-		watchErr := s.watches.Subscribe(watch.Subscription{Tag: ch.tag, Group: ch.group, Query: ch.query, Bytes: int64(len(ch.name))})
+		watchErr := s.watches.Watch(watch.Request{Tag: ch.tag, Group: ch.group, Query: ch.query, Bytes: int64(len(ch.name))})
 		if ch.query = nil; watchErr == nil {
 			continue
 		}
@@ -163,7 +163,7 @@ func (c *connection) pushNoAuth() error {
 	s.watches.Close()
 	s.hasMore = false
 	if len(s.byTag) > 0 {
-		c.backend.Guard.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
+		c.backend.Auth.Deny(metrics.PortClient, c.conn.RemoteAddr(), "", metrics.DeniedAnonymous)
 	}
 	for _, ch := range s.byTag {
 		if err := c.pushFailure(ch, auth.ErrNoAuth.Error()); err != nil {
@@ -179,11 +179,11 @@ func (c *connection) pushMessage(m watch.Message) error {
 	switch {
 	case m.Err != nil:
 		return c.pushFailure(ch, c.backend.Failure(m.Err, commands.Read).Text)
-	case m.Answer == nil || m.Answer.Digest() == ch.sent:
+	case m.Response == nil || m.Response.Digest() == ch.sent:
 		return nil
 	}
-	ch.sent = m.Answer.Digest()
-	return c.pushText(ch, m.Answer.JSON(ch.declaration).Text)
+	ch.sent = m.Response.Digest()
+	return c.pushText(ch, m.Response.JSON(ch.declaration).Text)
 }
 
 // pushFailure sends the last message of a channel. failure is in RESP form.

@@ -23,7 +23,7 @@ import (
 type Protocol struct {
 	backend  *backend.Backend
 	pubsub   *pubsub.Hub
-	layout   *databases.Keeper // nil unless SELECT chooses both databases and groups
+	layout   *databases.Manager // nil unless SELECT chooses both databases and groups
 	builtins builtinTable
 	timeout  *deadline.Shared // applies to each batch of commands
 	waiters  *blocking.Scheduler
@@ -41,7 +41,7 @@ type Protocol struct {
 var _ clientport.Protocol = (*Protocol)(nil)
 
 // New returns the Redis protocol for a server. The state machine of group 1 must already exist.
-func New(b *backend.Backend, hub *pubsub.Hub, layout *databases.Keeper) *Protocol {
+func New(b *backend.Backend, hub *pubsub.Hub, layout *databases.Manager) *Protocol {
 	timeout := clientport.ShortTimeout(&b.Config.Limits) // an upper bound, because client libraries time out soon after
 	builtins := newBuiltinTable()
 	builtins.addSubscribe(b.Commands)
@@ -49,7 +49,7 @@ func New(b *backend.Backend, hub *pubsub.Hub, layout *databases.Keeper) *Protoco
 		builtins.addPartDB()
 	}
 	p := &Protocol{backend: b, pubsub: hub, layout: layout, builtins: builtins, timeout: deadline.Between(timeout-timeout/16, timeout),
-		onDisconnect: b.Commands.AtEnd(), waiters: blocking.New(b.Watches, b.ElectionTimeout())}
+		onDisconnect: b.Commands.DisconnectHook(), waiters: blocking.New(b.Watches, b.ElectionTimeout())}
 	p.readAhead.Store(2 * b.Config.Limits.InflightBytes) // one client gets half
 	for _, name := range slices.Sorted(maps.Keys(b.Commands)) {
 		if spec := b.Commands[name]; spec.Encloses != nil {

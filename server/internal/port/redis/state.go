@@ -15,7 +15,7 @@ func (c *connection) changeState(spec *commands.Spec, argv [][]byte) {
 		c.refuse(spec.WrongArity())
 		return
 	}
-	call := commands.Words{Name: spec.Name, Args: argv[spec.NameWords():], Setting: c.setting()}
+	call := commands.Request{Name: spec.Name, Args: argv[spec.NameArgs():], Setting: c.setting()}
 	next, reply, err := spec.ChangeConnection(c.client.state, call, c.client.version)
 	if err == nil && len(next) > stateBytesMax {
 		err = fmt.Errorf("per-connection state exceeds the limit of %d bytes", stateBytesMax)

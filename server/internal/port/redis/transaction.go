@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/system/private"
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/clientport"
@@ -19,7 +19,7 @@ import (
 )
 
 // transaction has the commands that a connection has queued since MULTI, and the keys that it watches. EXEC turns them
-// into one command of the log; see package block.
+// into one command of the log; see package txn.
 type transaction struct {
 	isOpen           bool
 	isRefused        bool        // a command was refused, so EXEC applies nothing
@@ -30,7 +30,7 @@ type transaction struct {
 
 	watched int // keys
 	group   *node.Group
-	guard   block.Guard
+	guard   txn.Guard
 }
 
 // blockPart is a command of a transaction, or one that is held back.
@@ -95,7 +95,7 @@ func discard(_ *connection, dst []byte, _ [][]byte) []byte {
 }
 
 func unwatch(c *connection, dst []byte, _ [][]byte) []byte {
-	c.transaction.watched, c.transaction.guard = 0, block.Guard{}
+	c.transaction.watched, c.transaction.guard = 0, txn.Guard{}
 	return resp.AppendOK(dst)
 }
 
@@ -219,7 +219,7 @@ func watchCommand(c *connection, dst []byte, words [][]byte) []byte {
 	if t.watched > 0 && t.group != group {
 		return resp.AppendError(dst, otherGroup)
 	}
-	if err := c.backend.CheckFeature(commands.BlockFeature, "transactions"); err != nil {
+	if err := c.backend.CheckFeature(commands.TxnFeature, "transactions"); err != nil {
 		return resp.AppendError(dst, err.Error())
 	}
 	size := 0
@@ -255,7 +255,7 @@ func watchCommand(c *connection, dst []byte, words [][]byte) []byte {
 		return resp.AppendOK(dst)
 	}
 	for i, version := range v.numbers {
-		t.guard.Keys = append(t.guard.Keys, block.Key{Name: names[i], Version: version})
+		t.guard.Keys = append(t.guard.Keys, txn.Key{Name: names[i], Version: version})
 	}
 	return resp.AppendOK(dst)
 }
@@ -270,11 +270,11 @@ type versions struct {
 func (c *connection) versions(names []string) (versions, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), clientport.ShortTimeout(&c.backend.Config.Limits))
 	defer cancel()
-	result, err := c.client.group.Read(ctx, block.AppendVersionsOf(nil, names), node.Linearizable)
+	result, err := c.client.group.Read(ctx, txn.AppendVersionsOf(nil, names), node.Linearizable)
 	if err != nil {
 		return versions{}, errors.New(c.backend.Failure(err, commands.Read).Text)
 	}
-	numbers, err := block.ParseVersions(result.Answer, len(names))
+	numbers, err := txn.ParseVersions(result.Answer, len(names))
 	if err != nil {
 		return versions{}, errors.New(commands.ErrorText(err))
 	}
@@ -290,7 +290,7 @@ func (c *connection) exec() {
 		c.refuse(execAborted)
 		return
 	}
-	all := block.Block{Guard: t.guard}
+	all := txn.Txn{Guard: t.guard}
 	hasOwn := false
 	for i, part := range t.parts {
 		if part.spec != nil {
@@ -299,7 +299,7 @@ func (c *connection) exec() {
 				return
 			}
 			t.parts[i].receivers = c.receiversOf(part.spec, part.words)
-			all.Parts = append(all.Parts, block.Part{IsRead: part.spec.Kind == commands.Read, Command: part.command})
+			all.Parts = append(all.Parts, txn.Part{IsRead: part.spec.Kind == commands.Read, Command: part.command})
 		}
 		hasOwn = hasOwn || part.builtin != nil
 	}
@@ -316,7 +316,7 @@ func (c *connection) exec() {
 		c.reply(c.appendAnswers(resp.AppendArray(nil, len(t.parts)), c.client.version, t.parts, nil))
 		return
 	}
-	if err := c.backend.CheckFeature(commands.BlockFeature, "transactions"); err != nil {
+	if err := c.backend.CheckFeature(commands.TxnFeature, "transactions"); err != nil {
 		c.refuse(err.Error())
 		return
 	}
@@ -329,7 +329,7 @@ func (c *connection) exec() {
 }
 
 // enclose adds the commands of server.AroundTransaction to the block of a transaction, and returns how many precede its parts.
-func (c *connection) enclose(all *block.Block, parts []blockPart) (count int) {
+func (c *connection) enclose(all *txn.Txn, parts []blockPart) (count int) {
 	names := make([]string, 0, len(parts))
 	for _, part := range parts {
 		if part.spec != nil {
@@ -341,8 +341,8 @@ func (c *connection) enclose(all *block.Block, parts []blockPart) (count int) {
 			continue
 		}
 		limit := fmt.Append(nil, c.backend.Heap.Limit())
-		with := func(arg string) []block.Part {
-			return []block.Part{{Command: wire.AppendCommand(nil, spec.Name, [][]byte{[]byte(arg), limit})}}
+		with := func(arg string) []txn.Part {
+			return []txn.Part{{Command: wire.AppendCommand(nil, spec.Name, [][]byte{[]byte(arg), limit})}}
 		}
 		all.Parts = slices.Concat(with("begin"), all.Parts, with("end"))
 		count++
@@ -352,7 +352,7 @@ func (c *connection) enclose(all *block.Block, parts []blockPart) (count int) {
 
 // appendBlock appends the reply to EXEC, or those to the commands that were held.
 func (c *connection) appendBlock(dst []byte, f *replyFormat, answer []byte) []byte {
-	answers, isApplied, err := block.ParseAnswers(answer)
+	answers, isApplied, err := txn.ParseResponses(answer)
 	switch {
 	case err != nil:
 		return commands.AppendError(dst, err)
@@ -365,7 +365,7 @@ func (c *connection) appendBlock(dst []byte, f *replyFormat, answer []byte) []by
 }
 
 // appendAnswers appends the answers to the parts of a block, and executes the builtin commands among them.
-func (c *connection) appendAnswers(dst []byte, v resp.Version, parts []blockPart, answers []block.Answer) []byte {
+func (c *connection) appendAnswers(dst []byte, v resp.Version, parts []blockPart, answers []txn.Response) []byte {
 	for _, part := range parts {
 		if part.builtin != nil {
 			dst = part.builtin.handle(c, dst, part.words)
@@ -375,10 +375,10 @@ func (c *connection) appendAnswers(dst []byte, v resp.Version, parts []blockPart
 			return resp.AppendError(dst, "ERR missing response for a command of the transaction")
 		}
 		switch a := answers[0]; a.Outcome {
-		case block.Panicked:
+		case txn.Panicked:
 			c.backend.Logger.Error("the service panicked on a read", "command", part.spec.Name, "panic", string(a.Bytes))
 			dst = resp.AppendError(dst, readPanicked)
-		case block.TooLarge:
+		case txn.TooLarge:
 			dst = resp.AppendError(dst, answersTooLarge)
 		default:
 			form := replyFormat{version: v, spec: part.spec, receivers: part.receivers}

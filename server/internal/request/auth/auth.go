@@ -1,5 +1,5 @@
 // Package auth authenticates and authorizes the clients of a server. [TLS] holds the certificates and the TLS mode of each port,
-// and [Guard] holds the users and their roles. See docs/security.md.
+// and [Authorizer] holds the users and their roles. See docs/security.md.
 package auth
 
 import (
@@ -18,11 +18,11 @@ import (
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
-// Guard enforces role-based access control. Each port extracts credentials from its own protocol and exchanges them for a Grant. A
-// nil Guard, used when [access] is not configured, allows everything.
+// Authorizer enforces role-based access control. Each port extracts credentials from its own protocol and exchanges them for a Grant. A
+// nil Authorizer, used when [access] is not configured, allows everything.
 //
 // Nodes trust each other: only the node that receives a command from a client checks it.
-type Guard struct {
+type Authorizer struct {
 	users   *access.Users
 	logger  *slog.Logger
 	metrics *metrics.Metrics
@@ -51,7 +51,7 @@ func (e accessError) Error() string { return string(e) }
 var ErrOwnToken = errors.New("server: cannot load this node's token")
 
 // Open loads the users file, and reloads it on changes until Close. It returns nil if file is empty.
-func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Guard, error) {
+func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Authorizer, error) {
 	if file == "" {
 		return nil, nil
 	}
@@ -64,13 +64,13 @@ func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Guard, error) 
 		return nil, fmt.Errorf("%w: %w", ErrOwnToken, err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	g := &Guard{users: users, logger: logger, metrics: m, token: token, cancel: cancel}
+	g := &Authorizer{users: users, logger: logger, metrics: m, token: token, cancel: cancel}
 	g.wg.Go(func() { users.Run(ctx) })
 	return g, nil
 }
 
 // Close stops reloading the users file.
-func (g *Guard) Close() {
+func (g *Authorizer) Close() {
 	if g != nil {
 		g.cancel()
 		g.wg.Wait()
@@ -78,10 +78,10 @@ func (g *Guard) Close() {
 }
 
 // HasStaleUsers reports whether the last reload failed, so that an earlier version of the users file is in effect.
-func (g *Guard) HasStaleUsers() bool { return g != nil && g.users.IsStale() }
+func (g *Authorizer) HasStaleUsers() bool { return g != nil && g.users.IsStale() }
 
 // Role returns the current role of a grant's user.
-func (g *Guard) Role(grant *access.Grant) access.Role {
+func (g *Authorizer) Role(grant *access.Grant) access.Role {
 	if g == nil {
 		return access.Admin
 	}
@@ -89,7 +89,7 @@ func (g *Guard) Role(grant *access.Grant) access.Role {
 }
 
 // Password checks a password. It fails with ErrWrongPassword or ErrBusy.
-func (g *Guard) Password(ctx context.Context, port string, from net.Addr, name, password string) (access.Grant, error) {
+func (g *Authorizer) Password(ctx context.Context, port string, from net.Addr, name, password string) (access.Grant, error) {
 	grant, err := g.users.Password(ctx, from.String(), name, password)
 	switch {
 	case errors.Is(err, access.ErrBusy):
@@ -103,7 +103,7 @@ func (g *Guard) Password(ctx context.Context, port string, from net.Addr, name, 
 }
 
 // Permit returns an error in RESP form if an authenticated client's role does not allow a command.
-func (g *Guard) Permit(port string, from net.Addr, grant *access.Grant, kind commands.Kind, command string) error {
+func (g *Authorizer) Permit(port string, from net.Addr, grant *access.Grant, kind commands.Kind, command string) error {
 	if kind == commands.Read || g.Role(grant) >= access.Write {
 		return nil
 	}
@@ -113,7 +113,7 @@ func (g *Guard) Permit(port string, from net.Addr, grant *access.Grant, kind com
 
 // Deny counts a denied request, and logs at most one per second. Pass user only if that user exists, because an unknown name may be
 // a mistyped password.
-func (g *Guard) Deny(port string, from net.Addr, user string, reason metrics.Denial) {
+func (g *Authorizer) Deny(port string, from net.Addr, user string, reason metrics.Denial) {
 	g.metrics.CountDenied(port, reason)
 	now, last := time.Now().UnixNano(), g.loggedAt.Load()
 	if now-last < int64(time.Second) || !g.loggedAt.CompareAndSwap(last, now) {

@@ -20,15 +20,15 @@ func (a httpAddr) String() string { return string(a) }
 // Rules configures access control for an HTTP port.
 type Rules struct {
 	Port string
-	// Needs returns the role required for a request. None allows anonymous access.
-	Needs func(r *http.Request) access.Role
-	// Refuse writes an error response in the port's format. The message of err starts with an error code.
-	Refuse func(w http.ResponseWriter, r *http.Request, status int, err error)
+	// RequiredRole returns the role required for a request. None allows anonymous access.
+	RequiredRole func(r *http.Request) access.Role
+	// Reject writes an error response in the port's format. The message of err starts with an error code.
+	Reject func(w http.ResponseWriter, r *http.Request, status int, err error)
 	// Waiting, if set, is a semaphore that limits the requests waiting for a password check.
 	Waiting chan struct{}
 	// Unlogged, if set, is an admin path that is requested too often to log.
 	Unlogged string
-	// Rechecks must be set if the handler calls [Guard.Recheck].
+	// Rechecks must be set if the handler calls [Authorizer.Recheck].
 	Rechecks bool
 	// NeedsUser reports whether the handler calls [User] for a request. It may be nil. Other requests avoid an allocation.
 	NeedsUser func(r *http.Request) bool
@@ -41,12 +41,12 @@ type Rules struct {
 const passwordTimeout = 2500 * time.Millisecond
 
 // HTTP wraps next with authentication and authorization.
-func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
+func (g *Authorizer) HTTP(a Rules, next http.Handler) http.Handler {
 	if g == nil {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		needed := a.Needs(r)
+		needed := a.RequiredRole(r)
 		if needed == access.None {
 			next.ServeHTTP(w, r)
 			return
@@ -60,12 +60,12 @@ func (g *Guard) HTTP(a Rules, next http.Handler) http.Handler {
 				Challenge(w)
 			}
 			w.Header().Set("Connection", "close") // each guess costs a new connection
-			a.Refuse(w, r, status, err)
+			a.Reject(w, r, status, err)
 			return
 		}
 		if g.Role(&grant) < needed {
 			g.Deny(a.Port, httpAddr(r.RemoteAddr), grant.User(), metrics.DeniedRole)
-			a.Refuse(w, r, http.StatusForbidden, fmt.Errorf("NOPERM User %s needs the role %s for this request", grant.User(), needed))
+			a.Reject(w, r, http.StatusForbidden, fmt.Errorf("NOPERM User %s needs the role %s for this request", grant.User(), needed))
 			return
 		}
 		if needed == access.Admin && r.URL.Path != a.Unlogged {
@@ -105,7 +105,7 @@ func User(r *http.Request) string {
 
 // Recheck returns ErrNoAuth if the user of a long-running request has lost read access, because the user was removed or the
 // credentials changed. It computes no hash. Only the handler's goroutine may call it.
-func (g *Guard) Recheck(port string, r *http.Request) error {
+func (g *Authorizer) Recheck(port string, r *http.Request) error {
 	if g == nil || g.Role(r.Context().Value(grantKey{}).(*access.Grant)) >= access.Read {
 		return nil
 	}
@@ -119,7 +119,7 @@ func Challenge(w http.ResponseWriter) {
 }
 
 // authenticate checks a request's credentials. The error is safe to return to the client.
-func (g *Guard) authenticate(a *Rules, r *http.Request) (grant access.Grant, err error) {
+func (g *Authorizer) authenticate(a *Rules, r *http.Request) (grant access.Grant, err error) {
 	port, from := a.Port, httpAddr(r.RemoteAddr)
 	if name, password, ok := r.BasicAuth(); ok {
 		if grant, ok = g.users.Known(name, password); ok {
@@ -150,12 +150,12 @@ func (g *Guard) authenticate(a *Rules, r *http.Request) (grant access.Grant, err
 	return grant, nil
 }
 
-// CanSign reports whether this node can authenticate its own requests to other nodes.
-func (g *Guard) CanSign() bool { return g == nil || g.token != "" }
+// HasCredentials reports whether this node can authenticate its own requests to other nodes.
+func (g *Authorizer) HasCredentials() bool { return g == nil || g.token != "" }
 
-// Sign adds credentials to a request for another node. It uses this node's token if there is one, and otherwise the credentials of
-// original, which may be nil. All nodes have the same users.
-func (g *Guard) Sign(request, original *http.Request) {
+// AddCredentials adds credentials to a request for another node. It uses this node's token if there is one, and otherwise the
+// credentials of original, which may be nil. All nodes have the same users.
+func (g *Authorizer) AddCredentials(request, original *http.Request) {
 	switch {
 	case g == nil:
 	case g.token != "":

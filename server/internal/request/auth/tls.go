@@ -18,8 +18,8 @@ import (
 type TLS struct {
 	config.TLS // resolved for this node
 	cluster    string
-	Keeper     *certs.Keeper // nil if TLS is disabled
-	dialer     dial.Dialer   // connects to other members
+	Certs      *certs.Reloader // nil if TLS is disabled
+	dialer     dial.Dialer     // connects to other members
 }
 
 // The TLS modes of a port. A fourth mode, "tls", requires TLS but no client certificate.
@@ -41,7 +41,7 @@ func OpenTLS(c *config.Config, dialer dial.Dialer, logger *slog.Logger) (*TLS, e
 	}
 	var err error
 	files := certs.Files{Cert: s.Cert, Key: s.Key, CA: s.CA}
-	s.Keeper, err = certs.Open(files, certs.NodeName(s.cluster, c.Node.ID), logger)
+	s.Certs, err = certs.Open(files, certs.NodeName(s.cluster, c.Node.ID), logger)
 	if err != nil {
 		return nil, err
 	}
@@ -67,21 +67,21 @@ func exposure(c *config.Config) string {
 
 // Close stops reloading the certificate files.
 func (s *TLS) Close() {
-	if s.Keeper != nil {
-		s.Keeper.Close()
+	if s.Certs != nil {
+		s.Certs.Close()
 	}
 }
 
 // Configure enables TLS for peer connections if certificates are configured.
 func (s *TLS) Configure(o *node.Options) {
-	if s.Keeper != nil {
-		o.PeerTLS, o.PeerTLSOptional = s.Keeper.Config, s.Peers == TLSOptional
+	if s.Certs != nil {
+		o.PeerTLS, o.PeerTLSOptional = s.Certs.Config, s.Peers == TLSOptional
 	}
 }
 
 // configForNode returns the configuration for a connection to a port of another node.
 func (s *TLS) configForNode(id uint64) *tls.Config {
-	c := s.Keeper.Config().Clone()
+	c := s.Certs.Config().Clone()
 	roots := c.RootCAs
 	c.InsecureSkipVerify = true // VerifyConnection checks the node ID instead of the host name
 	c.VerifyConnection = func(state tls.ConnectionState) error {
@@ -93,8 +93,8 @@ func (s *TLS) configForNode(id uint64) *tls.Config {
 // OperatorsNeedTLS reports whether admin ports require TLS.
 func (s *TLS) OperatorsNeedTLS() bool { return s.Operators != TLSOff && s.Operators != TLSOptional }
 
-// ToAdmin returns the base URL of a node's admin port, and a single-use transport for it.
-func (s *TLS) ToAdmin(id uint64, address string) (url string, _ http.RoundTripper) {
+// AdminTransport returns the base URL of a node's admin port, and a single-use transport for it.
+func (s *TLS) AdminTransport(id uint64, address string) (url string, _ http.RoundTripper) {
 	scheme, config := "http", (*tls.Config)(nil)
 	if s.OperatorsNeedTLS() {
 		scheme, config = "https", s.configForNode(id)
@@ -106,9 +106,9 @@ func (s *TLS) ToAdmin(id uint64, address string) (url string, _ http.RoundTrippe
 // ForClients returns the configuration for a new client connection.
 func (s *TLS) ForClients() *tls.Config {
 	if s.Clients != TLSMutual {
-		return s.Keeper.Config()
+		return s.Certs.Config()
 	}
-	c := s.Keeper.Config().Clone()
+	c := s.Certs.Config().Clone()
 	c.ClientAuth = tls.RequireAnyClientCert
 	c.SessionTicketsDisabled = true // verify the certificate on every connection
 	roots := c.RootCAs
@@ -118,10 +118,10 @@ func (s *TLS) ForClients() *tls.Config {
 	return c
 }
 
-// LackingHost returns the host of the given client address if the certificate does not cover it, and "" otherwise.
-func (s *TLS) LackingHost(address string) string {
+// UncoveredHost returns the host of the given client address if the certificate does not cover it, and "" otherwise.
+func (s *TLS) UncoveredHost(address string) string {
 	host := dial.CertificateHost(address)
-	if s.Keeper == nil || s.Clients == TLSOff || host == "" || net.ParseIP(host).IsUnspecified() || !s.Keeper.Set().Lacks(host) {
+	if s.Certs == nil || s.Clients == TLSOff || host == "" || net.ParseIP(host).IsUnspecified() || !s.Certs.Set().Lacks(host) {
 		return ""
 	}
 	return host

@@ -18,9 +18,9 @@ func (s *TLS) Listener(l net.Listener, mode string) net.Listener {
 	config := &tls.Config{MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 			if mode != TLSMutual {
-				return s.Keeper.Config(), nil
+				return s.Certs.Config(), nil
 			}
-			c := s.Keeper.Config().Clone()
+			c := s.Certs.Config().Clone()
 			c.ClientAuth = tls.RequestClientCert // verified by the handler, which can return a descriptive error
 			c.SessionTicketsDisabled = true
 			return c, nil
@@ -36,7 +36,7 @@ func (s *TLS) CheckOperator(r *http.Request) error {
 	if s.Operators != TLSMutual {
 		return nil
 	}
-	return certs.CheckOperator(r.TLS.PeerCertificates, s.Keeper.Set().Roots(), s.cluster)
+	return certs.CheckOperator(r.TLS.PeerCertificates, s.Certs.Set().Roots(), s.cluster)
 }
 
 // CheckClient returns an error if the HTTP port requires a certificate and r lacks a valid one.
@@ -44,7 +44,7 @@ func (s *TLS) CheckClient(r *http.Request) error {
 	if s.Clients != TLSMutual {
 		return nil
 	}
-	return certs.CheckClient(r.TLS.PeerCertificates, s.Keeper.Set().Roots(), s.cluster)
+	return certs.CheckClient(r.TLS.PeerCertificates, s.Certs.Set().Roots(), s.cluster)
 }
 
 // optionalListener accepts connections with and without TLS.

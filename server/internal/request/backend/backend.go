@@ -52,8 +52,8 @@ type Backend struct {
 	Rollout   rollout.Link     // see package activation
 
 	// These are set before any port starts.
-	Guard *auth.Guard // nil if authentication is disabled
-	TLS   *auth.TLS
+	Auth *auth.Authorizer // nil if authentication is disabled
+	TLS  *auth.TLS
 	// StartupBlocker returns the error that is blocking startup, such as a port in use, or nil.
 	StartupBlocker func() error
 
@@ -105,7 +105,7 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 	b.Responses = inflight.New(max(cfg.Limits.InflightBytes, responseBytesMin))
 	limits := config.Default().Limits
 	b.Watches = watch.New(watch.Options{
-		Subscribers:     cmp.Or(cfg.Limits.Subscribers, limits.Subscribers),
+		Watchers:        cmp.Or(cfg.Limits.Subscribers, limits.Subscribers),
 		Bytes:           cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes),
 		ElectionTimeout: b.ElectionTimeout(),
 		IsVolatile:      table.IsVolatile,
@@ -115,7 +115,7 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 		Owns:            b.Owns,
 	})
 	b.PeerRPC.HandleWatchFrame = b.Watches.HandleFrame
-	b.Metrics.AddSubscribers(b.WatchStats)
+	b.Metrics.AddWatches(b.WatchStats)
 	b.decoding.init(table)
 	b.Heap.Track(memory.Requests, func() int64 { return b.Memory.Used() + b.decoding.used.Load() })
 	b.Heap.Track(memory.Responses, b.Responses.Used)
@@ -133,7 +133,7 @@ func (b *Backend) ElectionTimeout() time.Duration {
 // dispatcher implements watch.Options.Dispatcher. A peer's frame may arrive before the node is set.
 func (b *Backend) dispatcher(id uint64) *node.Group {
 	if n := b.EarlyNode(); n != nil && shard.IsGroup(id, b.Config.Shards.Count) {
-		return private.Of(n).Route(id)
+		return private.Of(n).ClientGroup(id)
 	}
 	return nil
 }
@@ -170,16 +170,16 @@ func (b *Backend) Observer() node.Observer { return b.Metrics.Observer(b.slow) }
 
 // NodeCollector returns a metrics collector for the given groups, or for all if groups is nil. The WAL must be open.
 func (b *Backend) NodeCollector(groups []uint64) *metrics.NodeCollector {
-	return &metrics.NodeCollector{Node: b.EarlyNode(), Dir: b.Config.Node.Data, Certificates: b.TLS.Keeper, Groups: groups,
+	return &metrics.NodeCollector{Node: b.EarlyNode(), Dir: b.Config.Node.Data, Certificates: b.TLS.Certs, Groups: groups,
 		Heap: b.Heap}
 }
 
 // WatchStats returns the watch statistics, as the metrics, the admin API and INFO report them.
-func (b *Backend) WatchStats() admin.Subscribers {
+func (b *Backend) WatchStats() admin.Watchers {
 	s := b.Watches.Stats()
 	limit, limitBytes := b.Watches.Limits()
-	return admin.Subscribers{Count: s.Subscribers, Limit: limit, Reads: s.Reads, Bytes: s.Bytes, LimitBytes: limitBytes,
-		Runs: s.Runs, Answers: s.Sent, Refused: s.Refused}
+	return admin.Watchers{Count: s.Watchers, Limit: limit, Reads: s.Reads, Bytes: s.Bytes, LimitBytes: limitBytes,
+		Runs: s.Runs, Updates: s.Sent, Refused: s.Rejected}
 }
 
 // MemoryStatus returns the memory statistics of the admin API.

@@ -61,7 +61,7 @@ func (b *Backend) checkTyped(payload []byte, user string) (a commands.Validated,
 		err = spec.Declaration.Check(args)
 	}
 	if err != nil {
-		return a, errors.New(commands.RefusalText(err))
+		return a, errors.New(commands.ValidationErrorText(err))
 	}
 	return commands.Validated{Command: payload, Spec: spec}, nil
 }
@@ -190,7 +190,7 @@ func (b *Backend) Group(id uint64) *node.Group {
 	if id == 0 || id == FirstGroup {
 		return b.DefaultGroup
 	}
-	return private.Of(b.Node).Route(id)
+	return private.Of(b.Node).ClientGroup(id)
 }
 
 // NoGroup returns the error, in RESP form, for a group that does not run on this node.

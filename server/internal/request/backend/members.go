@@ -12,12 +12,12 @@ import (
 func (b *Backend) GetFromMember(ctx context.Context, id uint64, address, path string,
 	onBehalfOf *http.Request,
 ) (*http.Response, error) {
-	url, transport := b.TLS.ToAdmin(id, address)
+	url, transport := b.TLS.AdminTransport(id, address)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+path, nil)
 	if err != nil {
 		return nil, err
 	}
-	b.Guard.Sign(request, onBehalfOf)
+	b.Auth.AddCredentials(request, onBehalfOf)
 	return transport.RoundTrip(request)
 }
 

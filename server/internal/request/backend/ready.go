@@ -114,7 +114,7 @@ func (b *Backend) replicaReady(id uint64) (applied uint64, err error) {
 // isStarting reports whether the local replica of a shard, which is unready with err, has neither failed nor caught up yet.
 func (b *Backend) isStarting(id uint64, err error) bool {
 	hasFailed := errors.Is(err, node.ErrGroupFailed) || b.Node.StartErrors()[id] != nil
-	return !hasFailed && private.Of(private.Of(b.Node).Route(id)).Replica() == nil
+	return !hasFailed && private.Of(private.Of(b.Node).ClientGroup(id)).Replica() == nil
 }
 
 func (b *Backend) groupReady(g *node.Group) error {

@@ -21,7 +21,7 @@ const groupSeriesMax = 100
 // NodeCollector reads what raft, the log and the transport count at the moment of a scrape.
 type NodeCollector struct {
 	Node         *node.Node
-	Certificates *certs.Keeper // nil = no TLS
+	Certificates *certs.Reloader // nil = no TLS
 	Heap         *memory.Monitor
 	Dir          string   // of its data
 	Groups       []uint64 // that were asked for; nil = all, summed if there are many

@@ -161,8 +161,8 @@ func rounded(v float64) float64 {
 	return short
 }
 
-// Figures returns the history as one time series per metric.
-func (f *History) Figures() admin.Figures {
+// TimeSeries returns the history as one time series per metric.
+func (f *History) TimeSeries() admin.TimeSeries {
 	column := func(field func(p *point) float64) []float64 {
 		list := make([]float64, len(f.points))
 		for i := range f.points {
@@ -170,7 +170,7 @@ func (f *History) Figures() admin.Figures {
 		}
 		return list
 	}
-	return admin.Figures{
+	return admin.TimeSeries{
 		PeriodSeconds: SamplePeriod.Seconds(),
 		Writes:        column(func(p *point) float64 { return p.writes }),
 		Reads:         column(func(p *point) float64 { return p.reads }),
@@ -180,7 +180,7 @@ func (f *History) Figures() admin.Figures {
 		ReadP50:       column(func(p *point) float64 { return p.readP50 }),
 		ReadP99:       column(func(p *point) float64 { return p.readP99 }),
 		Sync:          column(func(p *point) float64 { return p.fsync }),
-		Answers:       column(func(p *point) float64 { return p.responses }),
+		Updates:       column(func(p *point) float64 { return p.responses }),
 	}
 }
 

@@ -15,7 +15,7 @@ func TestFigures(t *testing.T) {
 	t.Parallel()
 	m := New(nil)
 	var syncs, answers uint64
-	m.AddSubscribers(func() admin.Subscribers { return admin.Subscribers{Answers: answers} })
+	m.AddWatches(func() admin.Watchers { return admin.Watchers{Updates: answers} })
 	f := m.NewHistory(func() (uint64, time.Duration) { return syncs, time.Duration(syncs) * 4 * time.Millisecond })
 	now := time.Now()
 	f.Sample(now)
@@ -31,7 +31,7 @@ func TestFigures(t *testing.T) {
 	syncs, answers = 10, 35
 	f.Sample(now.Add(SamplePeriod))
 	f.Sample(now.Add(4 * SamplePeriod)) // two periods are missing
-	r := f.Figures()
+	r := f.TimeSeries()
 	for _, column := range []struct {
 		name string
 		got  []float64
@@ -40,7 +40,7 @@ func TestFigures(t *testing.T) {
 		{"writes", r.Writes, [4]float64{200, unknown, unknown, 0}},
 		{"reads", r.Reads, [4]float64{0, unknown, unknown, 0}},
 		{"failed", r.Failed, [4]float64{0.4, unknown, unknown, 0}},
-		{"answers", r.Answers, [4]float64{7, unknown, unknown, 0}},
+		{"answers", r.Updates, [4]float64{7, unknown, unknown, 0}},
 		{"sync", r.Sync, [4]float64{0.004, unknown, unknown, unknown}},
 		{"read p99", r.ReadP99, [4]float64{26.2, unknown, unknown, unknown}}, // the last bound
 	} {
@@ -58,7 +58,7 @@ func TestFigures(t *testing.T) {
 		now = now.Add(SamplePeriod)
 		f.Sample(now)
 	}
-	if n := len(f.Figures().Writes); n != maxPoints || len(f.last) != minuteSamples+1 {
+	if n := len(f.TimeSeries().Writes); n != maxPoints || len(f.last) != minuteSamples+1 {
 		t.Errorf("%d points and %d samples are kept", n, len(f.last))
 	}
 }

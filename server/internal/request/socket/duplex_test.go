@@ -135,7 +135,7 @@ func TestSendOverTCP(t *testing.T) {
 	}()
 	for _, part := range [][]byte{reply[:5], reply[5 : largeAnswer-5], reply[largeAnswer-5:]} {
 		_ = d.SetWriteDeadline(time.Unix(1, 0)) // as an earlier write leaves it
-		if err := d.Send(part, waittest.Patience); err != nil {
+		if err := d.Send(part, waittest.Timeout); err != nil {
 			t.Error(err)
 		}
 	}
@@ -143,7 +143,7 @@ func TestSendOverTCP(t *testing.T) {
 	if got := <-received; !bytes.Equal(got, reply) {
 		t.Errorf("the client got %d bytes that are not the %d of the reply", len(got), len(reply))
 	}
-	if err := d.Send(reply[:1], waittest.Patience); !errors.Is(err, net.ErrClosed) {
+	if err := d.Send(reply[:1], waittest.Timeout); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("after Close: %v, want net.ErrClosed", err)
 	}
 }
@@ -161,7 +161,7 @@ func TestNothingIsSentAfterAFailure(t *testing.T) {
 			all, _ := io.ReadAll(client)
 			received <- all
 		}()
-		err := d.Send([]byte("next"), waittest.Patience)
+		err := d.Send([]byte("next"), waittest.Timeout)
 		_ = d.Close()
 		if got := <-received; err == nil || bytes.HasSuffix(got, []byte("next")) {
 			t.Errorf("the next reply: error %v, and the client's input ends with %q", err, got[max(0, len(got)-8):])

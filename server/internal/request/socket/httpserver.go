@@ -37,7 +37,7 @@ type HTTPServer struct {
 
 const (
 	httpHeaderBytes  = 16 << 10
-	HTTPReadTime     = 10 * time.Second       // header timeout, and the minimum body timeout
+	HTTPReadTimeout  = 10 * time.Second       // header timeout, and the minimum body timeout
 	httpCloseTimeout = 250 * time.Millisecond // grace period for active requests in Close
 	// httpIdleTimeout exceeds the idle timeout of most load balancers, which is 1 to 10 minutes. If the server closed a connection
 	// first, a request in transit could be lost.
@@ -60,7 +60,7 @@ func NewHTTPServer(name string, l net.Listener, handler http.Handler, logger *sl
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 		ConnContext:       withStreamConn,
 		MaxHeaderBytes:    httpHeaderBytes,
-		ReadHeaderTimeout: HTTPReadTime,
+		ReadHeaderTimeout: HTTPReadTimeout,
 		WriteTimeout:      writeTimeout,
 		IdleTimeout:       httpIdleTimeout,
 		ConnState:         h.track,
@@ -134,7 +134,7 @@ func (h *HTTPServer) Start() {
 // Drain stops accepting requests, and waits for active ones until ctx is done. It closes idle connections itself, because Shutdown
 // would wait five seconds for the first request on a new connection.
 func (h *HTTPServer) Drain(ctx context.Context) {
-	timer := time.AfterFunc(LastRequestsTime, func() {
+	timer := time.AfterFunc(DrainTimeout, func() {
 		h.closeIdle()
 		h.closeStreams()
 	})
@@ -167,5 +167,5 @@ func (h *HTTPServer) Close() {
 	}
 }
 
-// LastRequestsTime is how long a stopping server keeps reading requests in order to reject them.
-const LastRequestsTime = 200 * time.Millisecond
+// DrainTimeout is how long a stopping server keeps reading requests in order to reject them.
+const DrainTimeout = 200 * time.Millisecond

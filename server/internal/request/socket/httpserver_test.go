@@ -21,7 +21,7 @@ func TestIdleConnectionOutlastsALoadBalancer(t *testing.T) {
 			t.Fatal(err)
 		}
 		h := NewHTTPServer("http", l, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}),
-			slog.New(slog.DiscardHandler), 1, HTTPReadTime, time.Minute)
+			slog.New(slog.DiscardHandler), 1, HTTPReadTimeout, time.Minute)
 		h.Start()
 		defer h.Close()
 		conn, err := network.Dial(t.Context(), l.Addr().String())

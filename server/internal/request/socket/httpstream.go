@@ -59,7 +59,7 @@ func withStreamConn(ctx context.Context, conn net.Conn) context.Context {
 }
 
 // Stream lifts the write timeout for r until the handler calls end. Instead, a write fails if the client reads nothing for one to
-// two periods. Drain closes a stream after [LastRequestsTime]. The listener must come from [ForStreams].
+// two periods. Drain closes a stream after [DrainTimeout]. The listener must come from [ForStreams].
 func (h *HTTPServer) Stream(w http.ResponseWriter, r *http.Request, period time.Duration) (end func()) {
 	conn := r.Context().Value(streamConnKey{}).(*streamConn)
 	conn.period.Store(int64(period))
@@ -67,11 +67,11 @@ func (h *HTTPServer) Stream(w http.ResponseWriter, r *http.Request, period time.
 	return func() {
 		stop()
 		conn.period.Store(0)
-		h.RenewWriteTime(w)
+		h.ResetWriteTimeout(w)
 	}
 }
 
-// RenewWriteTime restarts the write timeout of a response, for handlers that have blocked.
-func (h *HTTPServer) RenewWriteTime(w http.ResponseWriter) {
+// ResetWriteTimeout restarts the write timeout of a response, for handlers that have blocked.
+func (h *HTTPServer) ResetWriteTimeout(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.http.WriteTimeout)) // the next write fails too
 }

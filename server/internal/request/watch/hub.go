@@ -4,7 +4,7 @@
 // notifier with two goroutines: one re-executes stale reads and compares their responses, and the other confirms with the leader
 // that this node is up to date (confirm.go).
 //
-// A watcher has no goroutine or queue. It is flagged as pending in its connection's [Outbox], and receives the latest response when
+// A watcher has no goroutine or queue. It is flagged as pending in its connection's [Stream], and receives the latest response when
 // the connection is writable. A stalled client therefore retains no old responses.
 //
 // To package node, these are ordinary reads. A node without a current replica of a shard gets the responses from the hub of the
@@ -26,7 +26,7 @@ import (
 
 // Options configure a Hub.
 type Options struct {
-	Subscribers     int   // maximum number of watchers
+	Watchers        int   // maximum number of watchers
 	Bytes           int64 // bounds the memory of watchers, reads and responses
 	ElectionTimeout time.Duration
 	// IsVolatile reports whether a read may change without a command. Such a read runs at each confirmation too.
@@ -60,14 +60,14 @@ type Hub struct {
 
 // Stats holds the statistics of a Hub.
 type Stats struct {
-	Subscribers int
-	Reads       int   // distinct watched reads
-	Bytes       int64 // counted against Options.Bytes
+	Watchers int
+	Reads    int   // distinct watched reads
+	Bytes    int64 // counted against Options.Bytes
 
 	// Cumulative counters. Runs counts executions of reads.
-	Runs    uint64
-	Sent    uint64 // responses delivered to watchers
-	Refused uint64 // watchers rejected or canceled because of a limit
+	Runs     uint64
+	Sent     uint64 // responses delivered to watchers
+	Rejected uint64 // watchers rejected or canceled because of a limit
 }
 
 // Estimates for memory accounting.
@@ -99,8 +99,8 @@ func (h *Hub) Stats() Stats {
 	return h.mu.Stats
 }
 
-// Limits returns Options.Subscribers and Options.Bytes.
-func (h *Hub) Limits() (watchers int, bytes int64) { return h.options.Subscribers, h.options.Bytes }
+// Limits returns Options.Watchers and Options.Bytes.
+func (h *Hub) Limits() (watchers int, bytes int64) { return h.options.Watchers, h.options.Bytes }
 
 // Close fails all watches with node.ErrClosed, and rejects new ones.
 func (h *Hub) Close() {
@@ -119,11 +119,11 @@ func (h *Hub) Close() {
 // admitLocked returns an error if another watcher of the given size would exceed a limit.
 func (h *Hub) admitLocked(bytes int64) error {
 	switch {
-	case h.mu.Subscribers >= h.options.Subscribers:
-		h.mu.Refused++
-		return fmt.Errorf("%w: this node has reached limits.subscribers (%d watchers)", statemachine.ErrWatchLimit, h.mu.Subscribers)
+	case h.mu.Watchers >= h.options.Watchers:
+		h.mu.Rejected++
+		return fmt.Errorf("%w: this node has reached limits.subscribers (%d watchers)", statemachine.ErrWatchLimit, h.mu.Watchers)
 	case h.mu.Bytes+bytes > h.options.Bytes:
-		h.mu.Refused++
+		h.mu.Rejected++
 		return h.memoryLimitError()
 	}
 	return nil

@@ -28,7 +28,7 @@ import (
 var killRounds = flag.Int("follow.rounds", 1, "how often TestSubscribersOutliveKills kills each kind of node")
 
 func TestMain(m *testing.M) {
-	proctest.AsProgram(func() { server.Main(server.Typed(func() *tally { return new(tally) }, addMark, lastMark)) })
+	proctest.RunMainIfChild(func() { server.Main(server.Typed(func() *tally { return new(tally) }, addMark, lastMark)) })
 	m.Run()
 }
 

@@ -201,15 +201,15 @@ func (n *notifier) closeRoundLocked() {
 // A batch is queued in the apply stage at once, so writes wait for all of it.
 const (
 	batchReads      = 64
-	batchTime       = time.Millisecond
-	defaultReadCost = batchTime / 8  // estimate for a read that has not run yet
-	diskReadCost    = batchTime / 32 // estimate for on-disk states, whose slow reads run concurrently with writes
+	batchDuration   = time.Millisecond
+	defaultReadCost = batchDuration / 8  // estimate for a read that has not run yet
+	diskReadCost    = batchDuration / 32 // estimate for on-disk states, whose slow reads run concurrently with writes
 )
 
-// cutBatch splits off a batch of at least one read, limited by batchReads and batchTime.
+// cutBatch splits off a batch of at least one read, limited by batchReads and batchDuration.
 func cutBatch(reads []*read) (batch, rest []*read) {
 	n := 0
-	for expected := time.Duration(0); n < min(len(reads), batchReads) && expected < batchTime; n++ {
+	for expected := time.Duration(0); n < min(len(reads), batchReads) && expected < batchDuration; n++ {
 		expected += cmp.Or(time.Duration(reads[n].took.Load()), defaultReadCost)
 	}
 	return reads[:n], reads[n:]

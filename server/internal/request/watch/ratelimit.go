@@ -11,8 +11,8 @@ const (
 	costFactor = 10
 	// sendCost is the estimated cost of writing one response to a connection, assuming one system call each.
 	sendCost = 6 * time.Microsecond
-	// burstTime is the capacity of a bucket.
-	burstTime = 50 * time.Millisecond
+	// burstDuration is the capacity of a bucket.
+	burstDuration = 50 * time.Millisecond
 	// pauseMax caps a bucket's debt, because a process that is suspended during a read overestimates its cost.
 	pauseMax = 5 * time.Second
 )
@@ -21,7 +21,7 @@ const (
 type tokenBucket struct{ availableAt time.Time }
 
 func (b *tokenBucket) spend(now time.Time, d time.Duration) {
-	credit := min(now.Sub(b.availableAt), burstTime)
+	credit := min(now.Sub(b.availableAt), burstDuration)
 	b.availableAt = now.Add(min(d-credit, pauseMax))
 }
 

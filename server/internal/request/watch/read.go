@@ -22,7 +22,7 @@ type read struct {
 
 	// Guarded by hub.mu:
 	watchers   []*watcher // empty once the read is removed
-	response   *Answer    // nil before the first execution
+	response   *Response  // nil before the first execution
 	index      uint64     // log index of the last execution
 	accounted  int64      // size of the response and footprint, as included in Stats.Bytes
 	tag        uint64     // identifies the proxy's upstream watch, or 0
@@ -100,7 +100,7 @@ func (r *read) publishLocked(result node.Result, err error) (notified int) {
 	r.index = result.Index
 	size := responseSizeFactor*int64(len(result.Answer)) + spanBytes*r.spans.Load()
 	if h.mu.Bytes+size-r.accounted > h.options.Bytes {
-		h.mu.Refused += uint64(len(r.watchers))
+		h.mu.Rejected += uint64(len(r.watchers))
 		r.failLocked(h.memoryLimitError())
 		return 0
 	}
@@ -108,7 +108,7 @@ func (r *read) publishLocked(result node.Result, err error) (notified int) {
 	if r.response != nil && bytes.Equal(r.response.Bytes, result.Answer) {
 		return 0
 	}
-	r.response = &Answer{Bytes: append([]byte{}, result.Answer...)} // not nil, and without spare capacity
+	r.response = &Response{Bytes: append([]byte{}, result.Answer...)} // not nil, and without spare capacity
 	for _, w := range r.watchers {
 		if w.isServed && w.notifyLocked(true) {
 			notified++

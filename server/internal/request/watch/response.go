@@ -9,13 +9,13 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// Answer is a response to a watched read. All watchers of the read share it and its cached encodings, and must not modify them.
-type Answer struct {
+// Response is a response to a watched read. All watchers of the read share it and its cached encodings, and must not modify them.
+type Response struct {
 	Bytes []byte // as returned by the state machine
 
 	json struct {
 		sync.Once
-		commands.JSONAnswer
+		commands.JSONResponse
 	}
 	digest struct {
 		sync.Once
@@ -24,16 +24,16 @@ type Answer struct {
 }
 
 // JSON returns the response of a typed read as JSON.
-func (a *Answer) JSON(d *typed.Declaration) commands.JSONAnswer {
-	a.json.Do(func() { a.json.JSONAnswer = commands.JSONOf(d, a.Bytes) })
-	return a.json.JSONAnswer
+func (r *Response) JSON(d *typed.Declaration) commands.JSONResponse {
+	r.json.Do(func() { r.json.JSONResponse = commands.JSONOf(d, r.Bytes) })
+	return r.json.JSONResponse
 }
 
 // Digest returns a short hash of the response, which is the same on all nodes.
-func (a *Answer) Digest() string {
-	a.digest.Do(func() {
-		sum := sha256.Sum256(a.Bytes)
-		a.digest.text = hex.EncodeToString(sum[:8])
+func (r *Response) Digest() string {
+	r.digest.Do(func() {
+		sum := sha256.Sum256(r.Bytes)
+		r.digest.text = hex.EncodeToString(sum[:8])
 	})
-	return a.digest.text
+	return r.digest.text
 }

@@ -18,7 +18,7 @@ type source struct {
 	peerStream
 	dispatcher *node.Group
 	cancel     context.CancelFunc
-	stream     *Outbox
+	stream     *Stream
 	// rejected holds the errors for rejected watches until the next frame.
 	rejected []item
 }
@@ -39,7 +39,7 @@ func (h *Hub) deliverToSource(from, group uint64, in frame) {
 			old.cancel()
 		}
 		ctx, cancel := context.WithCancel(context.Background())
-		s := &source{dispatcher: dispatcher, cancel: cancel, stream: h.NewOutbox(),
+		s := &source{dispatcher: dispatcher, cancel: cancel, stream: h.NewStream(),
 			peerStream: peerStream{hub: h, peer: from, group: group, id: in.stream, inbox: make(chan frame, inboxFrames)}}
 		h.mu.sources[key] = s
 		h.wg.Go(func() { s.run(ctx) })
@@ -64,7 +64,7 @@ func (s *source) run(ctx context.Context) {
 				return
 			}
 			acked, receivedAt = in.ack, time.Now()
-		case <-s.stream.Wake():
+		case <-s.stream.Ready():
 		case <-keepalive.C:
 			isDue = true
 		case <-ctx.Done():
@@ -94,7 +94,7 @@ func (s *source) handle(items []item) bool {
 		case itemWatch:
 			if !s.hub.options.Owns(s.group, it.data) {
 				s.rejected = append(s.rejected, item{kind: itemNotOwner, tag: it.tag})
-			} else if err := s.stream.Subscribe(Subscription{Tag: it.tag, Group: s.dispatcher, Query: it.data, Confirms: true}); err != nil {
+			} else if err := s.stream.Watch(Request{Tag: it.tag, Group: s.dispatcher, Query: it.data, ProgressNotify: true}); err != nil {
 				s.rejected = append(s.rejected, itemOf(Message{Tag: it.tag, Err: err}))
 			}
 		case itemCancel:
@@ -133,7 +133,7 @@ const responseBytesMax = 32 << 20
 func itemOf(m Message) item {
 	it := item{tag: m.Tag, index: m.Index}
 	switch {
-	case errors.Is(m.Err, statemachine.ErrWatchLimit), m.Answer != nil && len(m.Answer.Bytes) > responseBytesMax:
+	case errors.Is(m.Err, statemachine.ErrWatchLimit), m.Response != nil && len(m.Response.Bytes) > responseBytesMax:
 		it.kind = itemLimit
 	case errors.Is(m.Err, node.ErrQueryPanic):
 		it.kind = itemPanic
@@ -141,10 +141,10 @@ func itemOf(m Message) item {
 		it.kind, it.data = itemFatal, []byte(m.Err.Error())
 	case m.Err != nil: // another node may be able to serve the read
 		it.kind = itemClose
-	case m.Answer == nil:
+	case m.Response == nil:
 		it.kind = itemUnchanged
 	default:
-		it.kind, it.data = itemResponse, m.Answer.Bytes
+		it.kind, it.data = itemResponse, m.Response.Bytes
 	}
 	return it
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/connectraft/connect/node"
 )
 
-// Outbox multiplexes the watches of one connection. Only one goroutine may consume its messages, but any may add or cancel watches.
-type Outbox struct {
+// Stream multiplexes the watches of one connection. Only one goroutine may consume its messages, but any may add or cancel watches.
+type Stream struct {
 	hub  *Hub
 	wake chan struct{}
 
@@ -19,13 +19,13 @@ type Outbox struct {
 	pending  list.List           // watchers with a pending message, oldest first
 }
 
-// Subscription specifies a read to watch.
-type Subscription struct {
+// Request specifies a read to watch.
+type Request struct {
 	Tag   uint64 // identifies the watch within its stream
 	Group *node.Group
 	Query []byte // an admitted read; it is copied
-	// Confirms requests a progress notification every few seconds while the response is unchanged.
-	Confirms bool
+	// ProgressNotify requests a progress notification every few seconds while the response is unchanged.
+	ProgressNotify bool
 	// Bytes is the client-controlled memory that the caller retains for the watch. It counts against Options.Bytes.
 	Bytes int64
 }
@@ -34,8 +34,8 @@ type Subscription struct {
 type Message struct {
 	Tag        uint64
 	Generation string
-	Index      uint64  // index at which the response is valid; never decreases
-	Answer     *Answer // nil in a progress notification; may repeat the previous response if a change was reverted
+	Index      uint64    // index at which the response is valid; never decreases
+	Response   *Response // nil in a progress notification; may repeat the previous response if a change was reverted
 	// Err terminates the watch and frees its tag. It is an error from package node, or wraps statemachine.ErrWatchLimit.
 	// Backend.Failure converts it for clients.
 	Err error
@@ -43,7 +43,7 @@ type Message struct {
 
 // watcher is one client's watch on a read. It is guarded by hub.mu.
 type watcher struct {
-	stream   *Outbox
+	stream   *Stream
 	tag      uint64
 	read     *read // nil after a failure or cancellation
 	position int   // index in read.watchers
@@ -59,14 +59,14 @@ type watcher struct {
 	hasResponse   bool // the pending message carries a response
 }
 
-// NewOutbox returns a stream with no watches. The caller must close it.
-func (h *Hub) NewOutbox() *Outbox {
-	return &Outbox{hub: h, wake: make(chan struct{}, 1), watchers: map[uint64]*watcher{}}
+// NewStream returns a stream with no watches. The caller must close it.
+func (h *Hub) NewStream() *Stream {
+	return &Stream{hub: h, wake: make(chan struct{}, 1), watchers: map[uint64]*watcher{}}
 }
 
-// Subscribe adds a watch without blocking, replacing any with the same tag. It returns the same errors as Message.Err. It fails
+// Watch adds a watch without blocking, replacing any with the same tag. It returns the same errors as Message.Err. It fails
 // fast on a node that has long been without a leader, because other nodes may have one.
-func (s *Outbox) Subscribe(request Subscription) error {
+func (s *Stream) Watch(request Request) error {
 	h, isOverdue := s.hub, private.Of(request.Group).LeaderIsOverdue()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -84,9 +84,9 @@ func (s *Outbox) Subscribe(request Subscription) error {
 	if err := h.admitLocked(bytes); err != nil {
 		return err
 	}
-	w := &watcher{stream: s, tag: request.Tag, wantsProgress: request.Confirms, bytes: watcherBytes + request.Bytes}
+	w := &watcher{stream: s, tag: request.Tag, wantsProgress: request.ProgressNotify, bytes: watcherBytes + request.Bytes}
 	s.watchers[w.tag] = w
-	h.mu.Subscribers++
+	h.mu.Watchers++
 	h.mu.Bytes += w.bytes
 	w.joinLocked(request.Group, request.Query)
 	return nil
@@ -110,14 +110,14 @@ func (w *watcher) joinLocked(g *node.Group, query []byte) {
 }
 
 // Cancel removes the watch with the given tag, if any, and discards its pending message.
-func (s *Outbox) Cancel(tag uint64) {
+func (s *Stream) Cancel(tag uint64) {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	s.cancelLocked(tag)
 }
 
 // Close cancels all watches and rejects new ones. It is idempotent.
-func (s *Outbox) Close() {
+func (s *Stream) Close() {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	for tag := range s.watchers {
@@ -126,12 +126,12 @@ func (s *Outbox) Close() {
 	s.watchers = nil
 }
 
-// Wake returns a channel that is signaled when messages may be pending. It is not signaled again until Next has drained them.
-func (s *Outbox) Wake() <-chan struct{} { return s.wake }
+// Ready returns a channel that is signaled when messages may be pending. It is not signaled again until Next has drained them.
+func (s *Stream) Ready() <-chan struct{} { return s.wake }
 
 // Next returns the next pending message. Call it only when the connection is writable, so that newer responses can replace unsent
 // ones.
-func (s *Outbox) Next() (m Message, ok bool) {
+func (s *Stream) Next() (m Message, ok bool) {
 	h := s.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -147,7 +147,7 @@ func (s *Outbox) Next() (m Message, ok bool) {
 	n := w.read.notifier
 	m = Message{Tag: w.tag, Generation: n.generation, Index: max(w.read.index, n.validAt)}
 	if w.hasResponse {
-		m.Answer = w.read.response
+		m.Response = w.read.response
 		h.mu.Sent++
 	}
 	s.pending.Remove(first)
@@ -157,7 +157,7 @@ func (s *Outbox) Next() (m Message, ok bool) {
 
 // cancelLocked removes a watcher and releases its quota. A failed watcher counts against the limits until its error is consumed, so
 // that a stalled client cannot accumulate errors.
-func (s *Outbox) cancelLocked(tag uint64) {
+func (s *Stream) cancelLocked(tag uint64) {
 	w := s.watchers[tag]
 	if w == nil {
 		return
@@ -167,7 +167,7 @@ func (s *Outbox) cancelLocked(tag uint64) {
 		s.pending.Remove(w.pending)
 	}
 	delete(s.watchers, tag)
-	s.hub.mu.Subscribers--
+	s.hub.mu.Watchers--
 	s.hub.mu.Bytes -= w.bytes
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -53,7 +53,7 @@ type Hook struct {
 
 // AfterApply records the outcome of a command. If it returns an error, the group must stop without storing its state.
 func (h *Hook) AfterApply(meta statemachine.Meta, command, response []byte) error {
-	isTransaction := block.Is(command)
+	isTransaction := txn.Is(command)
 	if !isTransaction && !typed.Is(command) {
 		return nil // ticks have no outcome
 	}
@@ -122,7 +122,7 @@ func (h *Hook) observe(failed bool) bool {
 
 // observeTransaction records one outcome for the transaction, which fails if a watched key has changed, and one for each write in it.
 func (h *Hook) observeTransaction(command, response []byte) error {
-	results, wasApplied, _ := block.ParseAnswers(response) // the state machine has just encoded it
+	results, wasApplied, _ := txn.ParseResponses(response) // the state machine has just encoded it
 	if !h.observe(!wasApplied) {
 		if err := h.mismatch("exec", !wasApplied); err != nil {
 			return err
@@ -130,13 +130,13 @@ func (h *Hook) observeTransaction(command, response []byte) error {
 	}
 	for i, result := range results {
 		switch failed := typed.IsError(result.Bytes); {
-		case result.Outcome == block.TooLarge:
+		case result.Outcome == txn.TooLarge:
 			// The response was dropped, so the outcome is unknown. Neither record this entry nor check the rest of it.
 			h.mu.Lock()
 			h.isOpen, h.current.expected = false, entry{}
 			h.mu.Unlock()
-		case result.Outcome == block.Written && !h.observe(failed):
-			transaction, _ := block.Parse(command) // the state machine has just parsed it
+		case result.Outcome == txn.Written && !h.observe(failed):
+			transaction, _ := txn.Parse(command) // the state machine has just parsed it
 			if err := h.mismatch(nameOf(transaction.Parts[i].Command), failed); err != nil {
 				return err
 			}

@@ -14,13 +14,13 @@ import (
 
 	"github.com/connectraft/connect/internal/applyerror"
 	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/statemachine"
 )
 
 var (
 	add         = []byte("\x02\x03add")
-	transaction = (&block.Block{Parts: []block.Part{{Command: add}}}).Append(nil)
+	transaction = (&txn.Txn{Parts: []txn.Part{{Command: add}}}).Append(nil)
 	failure     = typed.AppendFailure(nil, &typed.Failure{})
 
 	// writes maps the characters of a test log to a command and its response.
@@ -28,10 +28,10 @@ var (
 		'+': {add, {0}},
 		'-': {add, failure},
 		'.': {typed.Tick(), nil},
-		'S': {transaction, block.AppendAnswers(nil, []block.Answer{{Bytes: []byte{0}}})},
-		'F': {transaction, block.AppendAnswers(nil, []block.Answer{{Bytes: failure}})},
-		'?': {transaction, block.AppendAnswers(nil, []block.Answer{{Outcome: block.TooLarge}})},
-		'W': {transaction, block.AppendChanged(nil)},
+		'S': {transaction, txn.AppendResponses(nil, []txn.Response{{Bytes: []byte{0}}})},
+		'F': {transaction, txn.AppendResponses(nil, []txn.Response{{Bytes: failure}})},
+		'?': {transaction, txn.AppendResponses(nil, []txn.Response{{Outcome: txn.TooLarge}})},
+		'W': {transaction, txn.AppendAborted(nil)},
 	}
 )
 

@@ -73,12 +73,12 @@ func addressAsText(_ []string, a slog.Attr) slog.Attr {
 // ParseLevel parses a log level. It accepts only the names that are valid in the configuration, a subset of slog's.
 func ParseLevel(name string) (level slog.Level, ok bool) {
 	levels := []slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError}
-	i := slices.IndexFunc(levels, func(l slog.Level) bool { return LevelWord(l) == name })
+	i := slices.IndexFunc(levels, func(l slog.Level) bool { return LevelName(l) == name })
 	if i < 0 {
 		return 0, false
 	}
 	return levels[i], true
 }
 
-// LevelWord returns the name of a level in the configuration.
-func LevelWord(l slog.Level) string { return strings.ToLower(l.String()) }
+// LevelName returns the name of a level in the configuration.
+func LevelName(l slog.Level) string { return strings.ToLower(l.String()) }

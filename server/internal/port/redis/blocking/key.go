@@ -8,7 +8,7 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/request/watch"
 	"github.com/connectraft/connect/statemachine"
@@ -104,7 +104,7 @@ func (k *key) restartIfBehind() {
 	}
 }
 
-func versionQuery(name string) string { return string(block.AppendVersionsOf(nil, []string{name})) }
+func versionQuery(name string) string { return string(txn.AppendVersionsOf(nil, []string{name})) }
 
 // key returns the key for a query, creating it if necessary.
 func (q *queue) key(query string) *key {
@@ -137,7 +137,7 @@ func (q *queue) ensureWatch(k *key) (needsRestart bool) {
 		return true
 	}
 	k.state = watchStarting
-	if err := q.watches.Subscribe(watch.Subscription{Tag: k.tag, Group: q.group, Query: []byte(k.query)}); err != nil {
+	if err := q.watches.Watch(watch.Request{Tag: k.tag, Group: q.group, Query: []byte(k.query)}); err != nil {
 		q.fail(k, err)
 	}
 	return k.state == watchStopped
@@ -149,10 +149,10 @@ func (q *queue) receive(k *key, m watch.Message) {
 	case m.Err != nil:
 		q.fail(k, m.Err)
 	case k.query == LastChangeQuery:
-		k.state, k.changedAt = watchActive, after(lastChange(m.Answer.Bytes, m.Index))
+		k.state, k.changedAt = watchActive, after(lastChange(m.Response.Bytes, m.Index))
 	default:
 		// A version is always present, because a Wait has keys only if the state is a Versioner.
-		if versions, _ := block.ParseVersions(m.Answer.Bytes, 1); len(versions) == 1 {
+		if versions, _ := txn.ParseVersions(m.Response.Bytes, 1); len(versions) == 1 {
 			k.watched = observation{after(m.Index), versions[0]}
 		}
 		k.state = watchActive

@@ -14,7 +14,7 @@ import (
 type queue struct {
 	scheduler *Scheduler
 	group     *node.Group
-	watches   *watch.Outbox
+	watches   *watch.Stream
 	wake      chan struct{}
 
 	waiters int
@@ -30,7 +30,7 @@ type queue struct {
 func (s *Scheduler) queueLocked(g *node.Group) *queue {
 	q := s.queues[g]
 	if q == nil {
-		q = &queue{scheduler: s, group: g, watches: s.hub.NewOutbox(), wake: make(chan struct{}, 1),
+		q = &queue{scheduler: s, group: g, watches: s.hub.NewStream(), wake: make(chan struct{}, 1),
 			buckets: map[string]*bucket{}, byQuery: map[string]*key{}, byTag: map[uint64]*key{}, pending: map[*key]bool{}}
 		s.queues[g] = q
 		go q.run()
@@ -58,7 +58,7 @@ func (q *queue) run() {
 		}
 		select {
 		case <-q.wake:
-		case <-q.watches.Wake():
+		case <-q.watches.Ready():
 		case <-resume:
 		}
 	}

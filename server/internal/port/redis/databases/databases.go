@@ -1,7 +1,7 @@
 // Package databases determines which SELECT numbers are databases in group 1 and which are groups; see server.RESPDatabases.
 //
 // The layout is a [Set] in the replicated state of group 1. Each command is checked against it at apply time, so a lagging node or
-// an outdated SELECT cannot write to the wrong database. A [Keeper] updates it at bootstrap, when an operator splits the keyspace
+// an outdated SELECT cannot write to the wrong database. A [Manager] updates it at bootstrap, when an operator splits the keyspace
 // with PARTDB, and when a group is created.
 package databases
 

@@ -8,7 +8,7 @@ import (
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
-// A Keeper sends these commands to group 1. They are encoded as RESP commands, so tools can display them, and an older binary stops
+// A Manager sends these commands to group 1. They are encoded as RESP commands, so tools can display them, and an older binary stops
 // at them instead of misinterpreting later entries. They are not in the service's table, so clients cannot call them.
 //
 // "databases.get" returns the set, or isNew if no write has been applied.
@@ -53,7 +53,7 @@ type State interface {
 
 // Run executes one of Commands. isUsed is true if the state has applied a write or restored a snapshot. It may differ between
 // nodes, so only the read depends on it.
-func Run(state State, w commands.Words, isUsed bool) (response string, err error) {
+func Run(state State, w commands.Request, isUsed bool) (response string, err error) {
 	set := Set(state.Databases())
 	if w.Name == getCommand && !isUsed {
 		return isNew, nil

@@ -10,19 +10,20 @@ import (
 	"github.com/connectraft/connect/internal/raft/replica"
 )
 
-// router delivers clients' calls to a shard, wherever its replicas are. Every node has a router for each shard. A router runs as a
-// Driver without a core, a log or a state machine. It outlives local replicas, so calls and sessions survive a move.
+// dispatcher delivers clients' calls to a shard, wherever its replicas are. Every node has a dispatcher for each shard. A
+// dispatcher runs as a Driver without a core, a log or a state machine. It outlives local replicas, so calls and sessions survive
+// a move.
 //
 // A command goes to the local replica if that is the leader, and a read if it is current. All other calls are forwarded to the
-// leader (forward.go). Call.Group is always the router, and Call.replica is set while the local replica holds the call.
+// leader (forward.go). Call.Group is always the dispatcher, and Call.replica is set while the local replica holds the call.
 //
 // Invariants:
 //
 //   - A command is sent again only if it was certainly not applied, or by its session (Call.resubmit). So a stale shard map can
 //     delay a command, but cannot duplicate it.
 //   - Commands without Call.Retry are delivered in order, and at most once.
-//   - The router's Limiter bounds the queued calls.
-type router struct {
+//   - The dispatcher's Limiter bounds the queued calls.
+type dispatcher struct {
 	// lookup returns this node's replica of a group, or nil.
 	lookup func(id uint64) *Group
 	// queue holds the calls that are waiting for a reachable leader. The event loop owns it.
@@ -31,24 +32,24 @@ type router struct {
 	ordered atomic.Int64
 }
 
-// NewRouter returns the router of a shard. g needs only ID, Node, Logger, Events and Limiter. lookup returns this node's replica of
-// a group, or nil. No event loop may be running yet.
-func NewRouter(g *Group, l *Loop, lookup func(id uint64) *Group) *Driver {
-	g.router = &router{lookup: lookup}
+// NewDispatcher returns the dispatcher of a shard. g needs only ID, Node, Logger, Events and Limiter. lookup returns this node's
+// replica of a group, or nil. No event loop may be running yet.
+func NewDispatcher(g *Group, l *Loop, lookup func(id uint64) *Group) *Driver {
+	g.dispatcher = &dispatcher{lookup: lookup}
 	g.Applier = &Applier{group: g}
 	g.Applier.membership.Store(&apply.Membership{})
 	g.Started.Store(true)
-	if g.Node.routers == nil {
-		g.Node.routers = map[uint64]*Group{}
+	if g.Node.dispatchers == nil {
+		g.Node.dispatchers = map[uint64]*Group{}
 	}
-	g.Node.routers[g.ID] = g
+	g.Node.dispatchers[g.ID] = g
 	d := &Driver{Group: g, loop: l}
 	l.addAwake(d)
 	return d
 }
 
-// IsRouter reports whether g is the router of a shard instead of a replica.
-func (g *Group) IsRouter() bool { return g.router != nil }
+// IsDispatcher reports whether g is the dispatcher of a shard instead of a replica.
+func (g *Group) IsDispatcher() bool { return g.dispatcher != nil }
 
 // IsCurrent reports whether a shard's replica should serve clients: it is the leader, or a voter that has caught up. An outgoing
 // voter is not current, so it stops taking reads before the leader stops replicating to it. The shard map reveals a removal that the
@@ -72,30 +73,30 @@ func (g *Group) IsCurrent() bool {
 	return g.CaughtUp.Load() && slices.Contains(applied.ConfState.GetVoters(), self)
 }
 
-// currentReplica returns the local replica of a router's shard, or nil if there is no current one.
+// currentReplica returns the local replica of a dispatcher's shard, or nil if there is no current one.
 func (g *Group) currentReplica() *Group {
-	if local := g.router.lookup(g.ID); local != nil && local.IsCurrent() {
+	if local := g.dispatcher.lookup(g.ID); local != nil && local.IsCurrent() {
 		return local
 	}
 	return nil
 }
 
-// route accepts an admitted call. If the local replica can take it, the call bypasses the router's queue.
-func (g *Group) route(c *Call) {
-	if !c.isOrdered() || g.router.ordered.Load() == 0 {
+// dispatchCall accepts an admitted call. If the local replica can take it, the call bypasses the dispatcher's queue.
+func (g *Group) dispatchCall(c *Call) {
+	if !c.isOrdered() || g.dispatcher.ordered.Load() == 0 {
 		if delivered := deliverLocally(g.currentReplica(), c); delivered {
 			return
 		}
 	}
 	if c.isOrdered() {
-		g.router.ordered.Add(1)
+		g.dispatcher.ordered.Add(1)
 	}
 	if !g.Events.Post(Event{Kind: EventCommand, Call: c}) {
 		c.Finish(Result{}, ErrClosed)
 	}
 }
 
-// deliverLocally passes a routed call to the current replica, which may be nil. It reports false if the call must be forwarded.
+// deliverLocally passes a dispatched call to the current replica, which may be nil. It reports false if the call must be forwarded.
 func deliverLocally(local *Group, c *Call) bool {
 	if local == nil {
 		return false
@@ -106,7 +107,7 @@ func deliverLocally(local *Group, c *Call) bool {
 		return false
 	}
 	c.replica = local
-	switch err := local.checkRouted(c); {
+	switch err := local.checkDispatched(c); {
 	case err != nil:
 		c.Claim() // lets Finish resubmit a session command whose earlier attempt has an unknown outcome
 		c.Finish(Result{}, err)
@@ -118,17 +119,17 @@ func deliverLocally(local *Group, c *Call) bool {
 	return true
 }
 
-// checkRouted is Check for a call that comes from a router or from another node.
-func (g *Group) checkRouted(c *Call) error {
+// checkDispatched is Check for a call that comes from a dispatcher or from another node.
+func (g *Group) checkDispatched(c *Call) error {
 	if err := g.Check(c, !c.ResponseMemory.IsRead); err != nil || g.CheckShardCall == nil {
 		return err
 	}
 	return g.CheckShardCall(c)
 }
 
-// reroute is called when the local replica has finished a routed call. If the replica could not serve the call, reroute returns it
-// to the router and reports true. Otherwise it returns the call's error.
-func (c *Call) reroute(err error) (bool, error) {
+// redispatch is called when the local replica has finished a dispatched call. If the replica could not serve the call, redispatch
+// returns it to the dispatcher and reports true. Otherwise it returns the call's error.
+func (c *Call) redispatch(err error) (bool, error) {
 	c.replica = nil
 	if !isNotLeaderReply(replyOf(err)) || c.Group.stopped() || c.Withdrawn() {
 		return false, err
@@ -144,8 +145,8 @@ func (c *Call) reroute(err error) (bool, error) {
 // isOrdered reports whether c is a command that must keep its position among the commands of its caller.
 func (c *Call) isOrdered() bool { return !c.Retry && !c.ResponseMemory.IsRead }
 
-// isStranded reports whether a routed call is waiting on a replica that is no longer current. The replica drops it like a canceled
-// call, and Finish then reroutes it.
+// isStranded reports whether a dispatched call is waiting on a replica that is no longer current. The replica drops it like a canceled
+// call, and Finish then redispatches it.
 func (c *Call) isStranded() bool { return c.replica != nil && !c.replica.IsCurrent() }
 
 // holder returns the group that is processing the call.
@@ -156,21 +157,21 @@ func (c *Call) holder() *Group {
 	return c.Group
 }
 
-// stepRouter is Step for a router. Rejected calls wait for a tick or a new leader, so that a stale map causes no busy loop.
-func (d *Driver) stepRouter(in *Input) {
+// stepDispatcher is Step for a dispatcher. Rejected calls wait for a tick or a new leader, so that a stale map causes no busy loop.
+func (d *Driver) stepDispatcher(in *Input) {
 	d.retries = append(d.retries, in.retries...)
 	if changed := d.updateLeader(); changed {
 		d.queueRetries()
 	}
 	for _, p := range in.calls {
-		d.router.queue = append(d.router.queue, p.(*Call))
+		d.dispatcher.queue = append(d.dispatcher.queue, p.(*Call))
 	}
 	d.deliverQueued()
 }
 
-// tickRouter is tick for a router.
-func (d *Driver) tickRouter() {
-	if local := d.router.lookup(d.ID); local != nil {
+// tickDispatcher is tick for a dispatcher.
+func (d *Driver) tickDispatcher() {
+	if local := d.dispatcher.lookup(d.ID); local != nil {
 		// The sweep finds canceled and stranded reads, even if the replica is quiesced.
 		local.Applier.scheduleSweep()
 		d.Applier.applied.Store(max(d.Applier.Applied(), local.Applier.Applied())) // for Call.withdrawnError
@@ -183,27 +184,27 @@ func (d *Driver) tickRouter() {
 
 func (d *Driver) queueRetries() {
 	for _, p := range d.retries {
-		d.router.queue = append(d.router.queue, p.(*Call))
+		d.dispatcher.queue = append(d.dispatcher.queue, p.(*Call))
 	}
 	d.retries = nil
 }
 
-// failQueued fails the calls in the router's queue that match.
+// failQueued fails the calls in the dispatcher's queue that match.
 func (d *Driver) failQueued(match func(*Call) bool, err error) {
-	d.router.queue = slices.DeleteFunc(d.router.queue, func(c *Call) bool {
+	d.dispatcher.queue = slices.DeleteFunc(d.dispatcher.queue, func(c *Call) bool {
 		if !match(c) {
 			return false
 		}
-		d.router.ordered.Add(-countOrdered(c))
+		d.dispatcher.ordered.Add(-countOrdered(c))
 		c.Finish(Result{}, err)
 		return true
 	})
 }
 
-// updateLeader publishes the shard's leader in the router's View, and reports whether it has changed. A current replica learns of a
+// updateLeader publishes the shard's leader in the dispatcher's View, and reports whether it has changed. A current replica learns of a
 // new leader earlier than the shard map does.
 //
-// The router need not wake a quiesced shard whose leader has died. The followers wake when that node's heartbeats stop.
+// The dispatcher need not wake a quiesced shard whose leader has died. The followers wake when that node's heartbeats stop.
 func (d *Driver) updateLeader() (changed bool) {
 	leader := raft.None
 	if local := d.currentReplica(); local != nil {
@@ -224,7 +225,7 @@ func (d *Driver) updateLeader() (changed bool) {
 
 // deliverQueued passes the queued calls to the local replica or to the leader. Calls that cannot be sent stay queued.
 func (d *Driver) deliverQueued() {
-	r, leader := d.router, d.Leader.Load()
+	r, leader := d.dispatcher, d.Leader.Load()
 	if len(r.queue) == 0 || leader == raft.None || d.Node.MissedHeartbeats(leader) {
 		return
 	}
@@ -256,8 +257,8 @@ func countOrdered(calls ...*Call) (n int64) {
 	return n
 }
 
-// membershipError is Group.membershipError for a router. A node may route calls while it is a member of group 1.
-func (r *router) membershipError() error {
+// membershipError is Group.membershipError for a dispatcher. A node may dispatch calls while it is a member of group 1.
+func (r *dispatcher) membershipError() error {
 	first := r.lookup(apply.FirstGroup)
 	if first == nil {
 		return ErrNoLeader

@@ -1,4 +1,4 @@
-package block_test
+package txn_test
 
 import (
 	"bytes"
@@ -8,48 +8,48 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/connectraft/connect/internal/typed/block"
+	"github.com/connectraft/connect/internal/typed/txn"
 )
 
-func samples() []block.Block {
-	return []block.Block{
+func samples() []txn.Txn {
+	return []txn.Txn{
 		{},
-		{Guard: block.Guard{After: math.MaxUint64}},
-		{Guard: block.Guard{Keys: []block.Key{{Name: "a", Version: math.MaxUint64}, {}}},
-			Parts: []block.Part{{true, []byte("get")}}},
-		{Parts: []block.Part{{false, bytes.Repeat([]byte("x"), 300)}, {true, []byte{}}, {false, []byte{5}}}},
+		{Guard: txn.Guard{After: math.MaxUint64}},
+		{Guard: txn.Guard{Keys: []txn.Key{{Name: "a", Version: math.MaxUint64}, {}}},
+			Parts: []txn.Part{{true, []byte("get")}}},
+		{Parts: []txn.Part{{false, bytes.Repeat([]byte("x"), 300)}, {true, []byte{}}, {false, []byte{5}}}},
 	}
 }
 
 func TestBlocksPassTheLogUnchanged(t *testing.T) {
 	for _, b := range samples() {
 		encoded := b.Append(nil)
-		got, err := block.Parse(encoded)
-		if err != nil || !block.Is(encoded) || !reflect.DeepEqual(*got, b) {
+		got, err := txn.Parse(encoded)
+		if err != nil || !txn.Is(encoded) || !reflect.DeepEqual(*got, b) {
 			t.Errorf("%+v became %+v, %v", b, got, err)
 		}
 		for n := range encoded {
-			if got, err := block.Parse(encoded[:n]); err == nil {
+			if got, err := txn.Parse(encoded[:n]); err == nil {
 				t.Errorf("the first %d bytes of %+v are %+v", n, b, got)
 			}
 		}
-		if _, err := block.Parse(append(encoded, 0)); err == nil {
+		if _, err := txn.Parse(append(encoded, 0)); err == nil {
 			t.Errorf("%+v with a byte more was parsed", b)
 		}
 	}
 }
 
 func TestAnswers(t *testing.T) {
-	want := []block.Answer{{block.Written, []byte("a")}, {block.Read, []byte{}}, {block.Panicked, []byte{}}}
-	got, ok, err := block.ParseAnswers(block.AppendAnswers(nil, want))
+	want := []txn.Response{{txn.Written, []byte("a")}, {txn.Read, []byte{}}, {txn.Panicked, []byte{}}}
+	got, ok, err := txn.ParseResponses(txn.AppendResponses(nil, want))
 	if err != nil || !ok || !reflect.DeepEqual(got, want) {
 		t.Errorf("%v became %v, %v, %v", want, got, ok, err)
 	}
-	if got, ok, err := block.ParseAnswers(block.AppendChanged(nil)); err != nil || ok || got != nil {
+	if got, ok, err := txn.ParseResponses(txn.AppendAborted(nil)); err != nil || ok || got != nil {
 		t.Errorf("a block that was not carried out has %v, %v, %v", got, ok, err)
 	}
 	for _, bad := range []string{"", "+OK\r\n", "\x10\x00", "\x10\x00\x05a"} {
-		if got, _, err := block.ParseAnswers([]byte(bad)); err == nil {
+		if got, _, err := txn.ParseResponses([]byte(bad)); err == nil {
 			t.Errorf("%q is %v", bad, got)
 		}
 	}
@@ -57,17 +57,17 @@ func TestAnswers(t *testing.T) {
 
 func TestVersions(t *testing.T) {
 	keys := []string{"a", "", "long"}
-	query := block.AppendVersionsOf(nil, keys)
-	answer := block.Versions(query, func(key string) (uint64, bool) { return uint64(len(key)) << 40, true })
-	got, err := block.ParseVersions(answer, len(keys))
-	if want := []uint64{1 << 40, 0, 4 << 40}; err != nil || !block.IsVersionsOf(query) || !slices.Equal(got, want) {
+	query := txn.AppendVersionsOf(nil, keys)
+	answer := txn.Versions(query, func(key string) (uint64, bool) { return uint64(len(key)) << 40, true })
+	got, err := txn.ParseVersions(answer, len(keys))
+	if want := []uint64{1 << 40, 0, 4 << 40}; err != nil || !txn.IsVersionsOf(query) || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
-	answer = block.Versions(query, func(string) (uint64, bool) { return 0, false })
-	if got, err := block.ParseVersions(answer, len(keys)); got != nil || err != nil {
+	answer = txn.Versions(query, func(string) (uint64, bool) { return 0, false })
+	if got, err := txn.ParseVersions(answer, len(keys)); got != nil || err != nil {
 		t.Errorf("a service without versions: %v, %v", got, err)
 	}
-	if got, err := block.ParseVersions([]byte{1, 2}, len(keys)); err == nil {
+	if got, err := txn.ParseVersions([]byte{1, 2}, len(keys)); err == nil {
 		t.Errorf("two versions of three keys: %v", got)
 	}
 }
@@ -82,12 +82,12 @@ func FuzzBlock(f *testing.F) {
 }
 
 func same(t *testing.T, encoded []byte) {
-	_, _, _ = block.ParseAnswers(encoded)
-	b, err := block.Parse(encoded)
+	_, _, _ = txn.ParseResponses(encoded)
+	b, err := txn.Parse(encoded)
 	if err != nil {
 		return
 	}
-	again, err := block.Parse(b.Append(nil))
+	again, err := txn.Parse(b.Append(nil))
 	if err != nil || !reflect.DeepEqual(b, again) {
 		t.Fatalf("% x is %+v, and then %+v, %v", encoded, b, again, err)
 	}

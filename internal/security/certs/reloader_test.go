@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-func newTestKeeper(t *testing.T, s shelf) (*Keeper, *bytes.Buffer) {
+func newTestKeeper(t *testing.T, s shelf) (*Reloader, *bytes.Buffer) {
 	t.Helper()
 	var log bytes.Buffer
 	k, err := newKeeper(s.Files, NodeName("main", 1), slog.New(slog.NewTextHandler(&log, nil)))

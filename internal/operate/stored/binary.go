@@ -12,9 +12,9 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// Program describes a binary for connect upgrade check. Only Types is stored in the data directory, and release 0.3 neither prints
+// Binary describes a binary for connect upgrade check. Only Types is stored in the data directory, and release 0.3 neither prints
 // nor reads the other fields.
-type Program struct {
+type Binary struct {
 	Types
 	// Commands holds the commands that clients can call, by name.
 	Commands map[string]typed.Signature `json:"commands"`
@@ -23,9 +23,9 @@ type Program struct {
 	NewestVersion int `json:"newest_version"`
 }
 
-// ParseProgram reads the output of the flag -types.
-func ParseProgram(text []byte) (*Program, error) {
-	p := &Program{OldestVersion: 1, NewestVersion: 1}
+// ParseBinary reads the output of the flag -types.
+func ParseBinary(text []byte) (*Binary, error) {
+	p := &Binary{OldestVersion: 1, NewestVersion: 1}
 	if err := json.Unmarshal(text, p); err != nil {
 		return nil, err
 	}
@@ -36,12 +36,12 @@ func ParseProgram(text []byte) (*Program, error) {
 	return p, errors.Join(errs...)
 }
 
-func (p *Program) supports(version int) bool {
-	return p.OldestVersion <= version && version <= p.NewestVersion
+func (b *Binary) supports(version int) bool {
+	return b.OldestVersion <= version && version <= b.NewestVersion
 }
 
 // checkClients lists the changes that affect clients of the running binary. It returns nil if next does not describe its commands.
-func checkClients(running, next *Program) *admin.ClientCheck {
+func checkClients(running, next *Binary) *admin.ClientCheck {
 	if next.Commands == nil {
 		return nil
 	}
@@ -66,7 +66,7 @@ func checkClients(running, next *Program) *admin.ClientCheck {
 		}
 		add(argumentsSubject(name), value.CompareForClients(before.Args, after.Args, false))
 		add(fmt.Sprintf("the response to %q", name), value.CompareForClients(before.Response, after.Response, true))
-		if after.MinWords > before.MinWords || after.MaxWords < before.MaxWords {
+		if after.MinArgs > before.MinArgs || after.MaxArgs < before.MaxArgs {
 			check.Warnings = append(check.Warnings, fmt.Sprintf("the command %q takes a different number of arguments from Redis clients", name))
 		}
 	}

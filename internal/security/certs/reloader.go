@@ -17,9 +17,9 @@ const (
 	expiryPeriod = 24 * time.Hour
 )
 
-// Keeper has the certificates of a running process, and reads them again when their files change. New connections use
+// Reloader has the certificates of a running process, and reads them again when their files change. New connections use
 // the new ones; open connections are not affected. Its methods are safe for concurrent use.
-type Keeper struct {
+type Reloader struct {
 	files   Files
 	name    string
 	logger  *slog.Logger
@@ -36,7 +36,7 @@ type Keeper struct {
 }
 
 // Open reads the certificates and polls their files until Close. name is the node's name, see [NodeName].
-func Open(files Files, name string, logger *slog.Logger) (*Keeper, error) {
+func Open(files Files, name string, logger *slog.Logger) (*Reloader, error) {
 	k, err := newKeeper(files, name, logger)
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func Open(files Files, name string, logger *slog.Logger) (*Keeper, error) {
 	return k, nil
 }
 
-func newKeeper(files Files, name string, logger *slog.Logger) (*Keeper, error) {
+func newKeeper(files Files, name string, logger *slog.Logger) (*Reloader, error) {
 	now, err := files.read()
 	if err != nil {
 		return nil, err
@@ -56,34 +56,34 @@ func newKeeper(files Files, name string, logger *slog.Logger) (*Keeper, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &Keeper{files: files, name: name, logger: logger, seen: now, loaded: now}
+	k := &Reloader{files: files, name: name, logger: logger, seen: now, loaded: now}
 	k.current.Store(set)
 	return k, nil
 }
 
 // Set returns the present certificates.
-func (k *Keeper) Set() *Set { return k.current.Load() }
+func (r *Reloader) Set() *Set { return r.current.Load() }
 
 // Config returns the configuration for the next connection; see [Set.Config].
-func (k *Keeper) Config() *tls.Config { return k.Set().Config() }
+func (r *Reloader) Config() *tls.Config { return r.Set().Config() }
 
 // Close stops polling the files.
-func (k *Keeper) Close() {
-	k.cancel()
-	k.polling.Wait()
+func (r *Reloader) Close() {
+	r.cancel()
+	r.polling.Wait()
 }
 
-func (k *Keeper) run(ctx context.Context) {
+func (r *Reloader) run(ctx context.Context) {
 	ticker := time.NewTicker(pollPeriod)
 	defer ticker.Stop()
-	k.warn(time.Now())
+	r.warn(time.Now())
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-ticker.C:
-			k.poll()
-			k.warn(now)
+			r.poll()
+			r.warn(now)
 		}
 	}
 }
@@ -91,50 +91,50 @@ func (k *Keeper) run(ctx context.Context) {
 // poll loads new certificates once two polls in a row have found the same content: a certificate and its key are two
 // files, and cannot be replaced atomically. Unusable files are retried at every poll, because a certificate may not be
 // valid yet by this node's clock.
-func (k *Keeper) poll() {
-	now, err := k.files.read()
+func (r *Reloader) poll() {
+	now, err := r.files.read()
 	if err != nil {
 		now = content{cert: err.Error()} // stands for the content, so that a repeated error is logged once
 	}
-	before := k.seen
-	k.seen = now
+	before := r.seen
+	r.seen = now
 	if now != before {
 		return
 	}
-	if now == k.loaded {
-		k.logged = content{}
+	if now == r.loaded {
+		r.logged = content{}
 		return
 	}
 	var set *Set
 	if err == nil {
-		set, err = k.files.parse(now, k.name)
+		set, err = r.files.parse(now, r.name)
 	}
 	if err != nil {
-		if now != k.logged {
-			k.logged = now
-			k.logger.Error("failed to reload certificates; continuing with the previous certificates", "error", err)
+		if now != r.logged {
+			r.logged = now
+			r.logger.Error("failed to reload certificates; continuing with the previous certificates", "error", err)
 		}
 		return
 	}
-	k.loaded, k.logged = now, content{}
-	k.current.Store(set)
-	k.logger.Info("reloaded certificates", "cert", k.files.Cert, "expires", set.Expires())
+	r.loaded, r.logged = now, content{}
+	r.current.Store(set)
+	r.logger.Info("reloaded certificates", "cert", r.files.Cert, "expires", set.Expires())
 }
 
 // warn logs a warning if this node's certificate or its CA expires soon.
-func (k *Keeper) warn(now time.Time) {
-	if now.Sub(k.warned) < expiryPeriod {
+func (r *Reloader) warn(now time.Time) {
+	if now.Sub(r.warned) < expiryPeriod {
 		return
 	}
-	set := k.Set()
+	set := r.Set()
 	if set.CAExpires().Sub(now) <= expirySoon {
-		k.warned = now
-		k.logger.Warn("CA certificate expires soon, which also invalidates renewed node certificates; replace the CA (see docs/security.md)",
-			"ca", k.files.CA, "expires", set.CAExpires())
+		r.warned = now
+		r.logger.Warn("CA certificate expires soon, which also invalidates renewed node certificates; replace the CA (see docs/security.md)",
+			"ca", r.files.CA, "expires", set.CAExpires())
 	}
 	if set.Expires().Sub(now) <= expirySoon && set.Expires().Before(set.CAExpires()) { // else a renewal does not help
-		k.warned = now
-		k.logger.Warn("node certificate expires soon and will then be rejected by peers; replace the certificate file",
-			"cert", k.files.Cert, "expires", set.Expires())
+		r.warned = now
+		r.logger.Warn("node certificate expires soon and will then be rejected by peers; replace the certificate file",
+			"cert", r.files.Cert, "expires", set.Expires())
 	}
 }

@@ -20,8 +20,8 @@ var ErrHasKeys = errors.New("this group ID is also the number of a Redis databas
 
 const retryPeriod = 20 * time.Millisecond
 
-// Keeper reads and updates a cluster's database layout through the local node.
-type Keeper struct {
+// Manager reads and updates a cluster's database layout through the local node.
+type Manager struct {
 	node            *node.Node
 	first           *node.Group
 	count           int
@@ -33,38 +33,38 @@ type Keeper struct {
 	isFull    atomic.Bool   // the last attempt of initLayout failed on a full disk
 }
 
-// StartKeeper starts determining the layout for a service with count databases.
-func StartKeeper(n *node.Node, first *node.Group, count int, electionTimeout time.Duration) *Keeper {
+// StartManager starts determining the layout for a service with count databases.
+func StartManager(n *node.Node, first *node.Group, count int, electionTimeout time.Duration) *Manager {
 	ctx, cancel := context.WithCancel(context.Background())
-	k := &Keeper{node: n, first: first, count: count, electionTimeout: electionTimeout, cancel: cancel, done: make(chan struct{})}
+	k := &Manager{node: n, first: first, count: count, electionTimeout: electionTimeout, cancel: cancel, done: make(chan struct{})}
 	go k.initLayout(ctx)
 	return k
 }
 
 // Stop stops the background goroutine. k may be nil.
-func (k *Keeper) Stop() {
-	if k != nil {
-		k.cancel()
-		<-k.done
+func (m *Manager) Stop() {
+	if m != nil {
+		m.cancel()
+		<-m.done
 	}
 }
 
 // Count returns the number of databases that the service declares.
-func (k *Keeper) Count() int { return k.count }
+func (m *Manager) Count() int { return m.count }
 
 // initLayout splits the keyspace if the cluster is new: it has no writes and no other groups, and all members support databases. A
 // node must therefore not propose a write or create a group until initLayout has succeeded; see Await.
-func (k *Keeper) initLayout(ctx context.Context) {
-	defer close(k.done)
+func (m *Manager) initLayout(ctx context.Context) {
+	defer close(m.done)
 	for {
-		attempt, cancel := context.WithTimeout(ctx, 5*k.electionTimeout)
-		err := k.splitIfNew(attempt)
+		attempt, cancel := context.WithTimeout(ctx, 5*m.electionTimeout)
+		err := m.splitIfNew(attempt)
 		cancel()
 		if err == nil {
-			k.isDecided.Store(true)
+			m.isDecided.Store(true)
 			return
 		}
-		k.isFull.Store(errors.Is(err, node.ErrDiskFull))
+		m.isFull.Store(errors.Is(err, node.ErrDiskFull))
 		select {
 		case <-ctx.Done():
 			return
@@ -73,86 +73,86 @@ func (k *Keeper) initLayout(ctx context.Context) {
 	}
 }
 
-func (k *Keeper) splitIfNew(ctx context.Context) error {
+func (m *Manager) splitIfNew(ctx context.Context) error {
 	for _, level := range []node.ReadLevel{node.Stale(0), node.Linearizable} { // the stale read needs no leader
-		if response, err := k.get(ctx, level); err != nil || response != isNew {
+		if response, err := m.get(ctx, level); err != nil || response != isNew {
 			return err
 		}
 	}
-	if groups, err := k.node.Catalog(ctx); err != nil || len(groups) > 1 {
+	if groups, err := m.node.Catalog(ctx); err != nil || len(groups) > 1 {
 		return err
 	}
 	// Bootstrap requires all members, so their feature announcements should arrive soon. A member that sends none may run an older
 	// binary.
-	for start := time.Now(); len(private.Of(k.node).PeersWithoutCommand(Feature)) > 0; time.Sleep(retryPeriod) {
-		if ctx.Err() != nil || time.Since(start) > 3*k.electionTimeout {
+	for start := time.Now(); len(private.Of(m.node).PeersWithoutCommand(Feature)) > 0; time.Sleep(retryPeriod) {
+		if ctx.Err() != nil || time.Since(start) > 3*m.electionTimeout {
 			return ctx.Err()
 		}
 	}
-	_, err := k.propose(ctx, splitCommand, isNew, decimal(All(k.count)))
+	_, err := m.propose(ctx, splitCommand, isNew, decimal(All(m.count)))
 	return err
 }
 
 // IsDecided reports whether the initial layout is determined, so that writes may be proposed. It is true if k is nil.
-func (k *Keeper) IsDecided() bool { return k == nil || k.isDecided.Load() }
+func (m *Manager) IsDecided() bool { return m == nil || m.isDecided.Load() }
 
 // Await blocks until IsDecided is true. Its errors are node errors with the outcome "not applied".
-func (k *Keeper) Await(ctx context.Context) error {
-	if k.IsDecided() {
+func (m *Manager) Await(ctx context.Context) error {
+	if m.IsDecided() {
 		return nil
 	}
-	notReady := k.first.Ready()
+	notReady := m.first.Ready()
 	for _, permanent := range []error{node.ErrRefused, node.ErrNotAdded, node.ErrRemoved, node.ErrGroupFailed, node.ErrClosed} {
 		if errors.Is(notReady, permanent) {
 			return permanent
 		}
 	}
 	select {
-	case <-k.done:
-		if !k.IsDecided() {
+	case <-m.done:
+		if !m.IsDecided() {
 			return node.ErrClosed
 		}
 		return nil
 	case <-ctx.Done():
 	}
-	if k.isFull.Load() {
+	if m.isFull.Load() {
 		return node.ErrDiskFull
 	}
 	return node.ErrNoLeader
 }
 
 // Current reads the set linearizably.
-func (k *Keeper) Current(ctx context.Context) (Set, error) {
-	if err := k.Await(ctx); err != nil {
+func (m *Manager) Current(ctx context.Context) (Set, error) {
+	if err := m.Await(ctx); err != nil {
 		return 0, err
 	}
-	response, err := k.get(ctx, node.Linearizable)
+	response, err := m.get(ctx, node.Linearizable)
 	return parseSet(response), err
 }
 
 // Local returns the set from the local replica, or the empty set if the read fails.
-func (k *Keeper) Local(ctx context.Context) Set {
-	response, _ := k.get(ctx, node.Stale(0))
+func (m *Manager) Local(ctx context.Context) Set {
+	response, _ := m.get(ctx, node.Stale(0))
 	return parseSet(response)
 }
 
 // Split turns every number that is not a group ID into a database. The first split moves the existing keys to database target, which
 // is 0 or 1. The caller must check that all members support Feature.
-func (k *Keeper) Split(ctx context.Context, target uint64) (before, after Set, err error) {
-	groups, err := k.groups(ctx)
+func (m *Manager) Split(ctx context.Context, target uint64) (before, after Set, err error) {
+	groups, err := m.groups(ctx)
 	if err != nil {
 		return 0, 0, err
 	}
-	added := All(k.count) &^ groups
-	response, err := k.propose(ctx, splitCommand, decimal(target), decimal(added))
+	added := All(m.count) &^ groups
+	response, err := m.propose(ctx, splitCommand, decimal(target), decimal(added))
 	if err != nil {
 		return 0, 0, err
 	}
 	before = parseSet(response)
-	if groups, err = k.groups(ctx); err == nil { // a group may have been created concurrently; CreateGroup also rechecks
-		for id := range uint64(k.count) {
+	if groups, err = m.groups(ctx); err == nil { // a group may have been created concurrently; CreateGroup also rechecks
+		for id := range uint64(m.count) {
 			if (added & groups).Has(id) {
-				_, failed := k.reserve(ctx, id)
+				_, failed := m.reserve(ctx, id)
 				err = errors.Join(err, failed)
 			}
 		}
@@ -165,35 +165,35 @@ func (k *Keeper) Split(ctx context.Context, target uint64) (before, after Set, e
 }
 
 // CreateGroup creates a group, replacing the database with the same number, which must be empty.
-func (k *Keeper) CreateGroup(ctx context.Context, id uint64) error {
-	if err := k.Await(ctx); err != nil {
+func (m *Manager) CreateGroup(ctx context.Context, id uint64) error {
+	if err := m.Await(ctx); err != nil {
 		return fmt.Errorf("create group %d: %w", id, err)
 	}
-	if id < 2 || id >= uint64(k.count) {
-		return k.node.CreateGroup(ctx, id)
+	if id < 2 || id >= uint64(m.count) {
+		return m.node.CreateGroup(ctx, id)
 	}
-	wasDatabase, err := k.reserve(ctx, id)
+	wasDatabase, err := m.reserve(ctx, id)
 	if err != nil {
 		return err
 	}
-	switch err = k.node.CreateGroup(ctx, id); {
+	switch err = m.node.CreateGroup(ctx, id); {
 	case err == nil:
-		if _, err := k.reserve(ctx, id); err != nil { // Split may have run concurrently
+		if _, err := m.reserve(ctx, id); err != nil { // Split may have run concurrently
 			return fmt.Errorf("%w: group %d was created, but may shadow the database with the same number: %v", node.ErrUnknown, id, err)
 		}
 	case wasDatabase && (errors.Is(err, node.ErrGroupRemoved) || errors.Is(err, node.ErrTooManyGroups)):
-		_, failed := k.propose(ctx, splitCommand, "0", decimal(Only(id)))
+		_, failed := m.propose(ctx, splitCommand, "0", decimal(Only(id)))
 		err = errors.Join(err, failed)
 	}
 	return err
 }
 
 // reserve removes a number from the set. It proposes nothing if the keyspace is not split.
-func (k *Keeper) reserve(ctx context.Context, id uint64) (wasDatabase bool, err error) {
-	set, err := k.Current(ctx)
+func (m *Manager) reserve(ctx context.Context, id uint64) (wasDatabase bool, err error) {
+	set, err := m.Current(ctx)
 	if err == nil && set.Has(id) {
 		var response string
-		if response, err = k.propose(ctx, reserveCommand, decimal(id)); err == nil && response == "" {
+		if response, err = m.propose(ctx, reserveCommand, decimal(id)); err == nil && response == "" {
 			err = ErrHasKeys
 		}
 	}
@@ -204,25 +204,25 @@ func (k *Keeper) reserve(ctx context.Context, id uint64) (wasDatabase bool, err 
 }
 
 // groups returns the IDs of all groups except group 1.
-func (k *Keeper) groups(ctx context.Context) (set Set, err error) {
-	ids, err := k.node.Catalog(ctx)
+func (m *Manager) groups(ctx context.Context) (set Set, err error) {
+	ids, err := m.node.Catalog(ctx)
 	for _, id := range ids {
 		set |= Only(id)
 	}
-	return set &^ Only(k.first.ID()), err
+	return set &^ Only(m.first.ID()), err
 }
 
-func (k *Keeper) get(ctx context.Context, level node.ReadLevel) (response string, err error) {
-	result, err := k.first.Read(ctx, wire.AppendCommand(nil, getCommand, nil), level)
+func (m *Manager) get(ctx context.Context, level node.ReadLevel) (response string, err error) {
+	result, err := m.first.Read(ctx, wire.AppendCommand(nil, getCommand, nil), level)
 	return textOf(result), err
 }
 
-func (k *Keeper) propose(ctx context.Context, name string, args ...string) (response string, err error) {
+func (m *Manager) propose(ctx context.Context, name string, args ...string) (response string, err error) {
 	rawArgs := make([][]byte, len(args))
 	for i, arg := range args {
 		rawArgs[i] = []byte(arg)
 	}
-	result, err := k.first.Propose(ctx, wire.AppendCommand(nil, name, rawArgs))
+	result, err := m.first.Propose(ctx, wire.AppendCommand(nil, name, rawArgs))
 	return textOf(result), err
 }
 

@@ -17,15 +17,15 @@ func (m *Map[K, V]) report(key K, keys int) {
 	m.notes.Changed(key, m.tree.Len() != keys)
 }
 
-// Notes implements footprint.Map.
-func (s stored[K, V]) Notes(t *footprint.Tracker) footprint.Link {
-	return mapLink[K, V]{s.Map, footprint.NewNotes[K](t)}
+// Index implements footprint.Map.
+func (s stored[K, V]) Index(t *footprint.Tracker) footprint.Link {
+	return mapLink[K, V]{s.Map, footprint.NewIndex[K](t)}
 }
 
 // mapLink is a Map of the state and its notes.
 type mapLink[K cmp.Ordered, V any] struct {
 	of    *Map[K, V]
-	notes *footprint.Notes[K]
+	notes *footprint.Index[K]
 }
 
 func (l mapLink[K, V]) Attach() { l.of.notes, l.notes.Changes = l.notes, l.of.changes }

@@ -7,20 +7,20 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// followQuestion is the payload of CanFollow.
-const followQuestion = "follow"
+// watchProbe is the payload of CanWatch.
+const watchProbe = "follow"
 
-// CanFollow returns the request that asks whether a node supports Watch and CancelWatch. Such a node answers OK. An older node
+// CanWatch returns the request that asks whether a node supports Watch and CancelWatch. Such a node answers OK. An older node
 // takes the request for a probe and answers NoGroup; it would close the connection on a kind that it does not know.
-func CanFollow(id uint64) Frame {
+func CanWatch(id uint64) Frame {
 	f := Probe(id)
-	f.Payload = []byte(followQuestion)
+	f.Payload = []byte(watchProbe)
 	return f
 }
 
-// IsWatchProbe reports whether a request is one of CanFollow.
+// IsWatchProbe reports whether a request is one of CanWatch.
 func (f *Frame) IsWatchProbe() bool {
-	return f.Group == ProbeGroup && f.Kind == Read && string(f.Payload) == followQuestion
+	return f.Group == ProbeGroup && f.Kind == Read && string(f.Payload) == watchProbe
 }
 
 // Notice is a reply with status OK to a Follow request, which has any number of them. Its payload is

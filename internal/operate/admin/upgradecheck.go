@@ -2,22 +2,22 @@ package admin
 
 import "encoding/json"
 
-// CheckProgram is the body of POST /v1/upgrade/check.
-type CheckProgram struct {
+// UpgradeCheckRequest is the body of POST /v1/upgrade/check.
+type UpgradeCheckRequest struct {
 	Types json.RawMessage `json:"types"` // the new binary's -types output
 }
 
-// ProgramCheck is the response to CheckProgram. It applies to the node's data at the time of the check.
-type ProgramCheck struct {
-	Member   uint64   `json:"member"`
-	Refusals []string `json:"refusals,omitempty"` // reasons why the new binary would not start
-	// Misreadings lists incompatibilities in data written before the node recorded its types. They do not prevent startup.
-	Misreadings []string `json:"misreadings,omitempty"`
-	Advice      string   `json:"advice,omitempty"` // how to resolve Refusals and Misreadings
+// UpgradeCheckResponse is the response to UpgradeCheckRequest. It applies to the node's data at the time of the check.
+type UpgradeCheckResponse struct {
+	Member     uint64   `json:"member"`
+	Rejections []string `json:"refusals,omitempty"` // reasons why the new binary would not start
+	// Incompatibilities lists type mismatches in data written before the node recorded its types. They do not prevent startup.
+	Incompatibilities []string `json:"misreadings,omitempty"`
+	Advice            string   `json:"advice,omitempty"` // how to resolve Rejections and Incompatibilities
 	// MustNotBeUsed lists the commands and fields that the running binary can store but the new one cannot read.
 	MustNotBeUsed []string `json:"must_not_be_used,omitempty"`
-	// WayBackClosedBy lists the events that would make a rollback to the running binary impossible.
-	WayBackClosedBy []string `json:"way_back_closed_by,omitempty"`
+	// RollbackBlockers lists the events that would make a rollback to the running binary impossible.
+	RollbackBlockers []string `json:"way_back_closed_by,omitempty"`
 	// Clients is nil if the node or the new binary uses Connect 0.3, which does not describe responses and reads.
 	Clients *ClientCheck `json:"clients,omitempty"`
 }

@@ -45,7 +45,7 @@ func TestMalformedNotices(t *testing.T) {
 
 // An older node has to take the question for a read of a group that it does not have.
 func TestCanFollowIsAProbeWithAPayload(t *testing.T) {
-	question, probe := wire.CanFollow(3), wire.Probe(3)
+	question, probe := wire.CanWatch(3), wire.Probe(3)
 	if !question.IsWatchProbe() || probe.IsWatchProbe() {
 		t.Error("the question is not told from a probe")
 	}

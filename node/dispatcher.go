@@ -7,10 +7,10 @@ import (
 	"github.com/connectraft/connect/transport"
 )
 
-// Replica returns g, unless g is a router (see Route). It then returns this node's replica of the shard, or nil if the node
+// Replica returns g, unless g is a dispatcher (see ClientGroup). It then returns this node's replica of the shard, or nil if the node
 // has none that is a voter and has caught up.
 func (g privateGroup) Replica() *Group {
-	if !g.drive.IsRouter() {
+	if !g.drive.IsDispatcher() {
 		return g.Group
 	}
 	if local := g.node.Group(g.id); local != nil && local.drive.IsCurrent() {
@@ -19,25 +19,25 @@ func (g privateGroup) Replica() *Group {
 	return nil
 }
 
-// newRouters creates the router of each shard, on the same event loop as the shard's replica.
-func newRouters(n *Node) (routers []*Group) {
+// newDispatchers creates the dispatcher of each shard, on the same event loop as the shard's replica.
+func newDispatchers(n *Node) (dispatchers []*Group) {
 	for _, id := range shard.Groups(n.options.Shards.Count) {
 		g := &Group{id: id, node: n, eventLoop: n.eventLoopOf(id), log: n.log.With("group", id)}
 		g.timer.observation = &observation{} // the leader's replica times the writes
 		g.admission.group.limit(n.options.InflightCommands, n.options.InflightBytes)
 		g.admission.node = &n.inflight
 		env := groupEnvironment{g}
-		router := &drive.Group{ID: id, Node: n.drive, Logger: g.log, Events: env, Limiter: env, Observer: routerObserver{env}}
-		g.drive = drive.NewRouter(router, g.eventLoop.loop, n.driveGroup)
-		routers = append(routers, g)
+		dispatcher := &drive.Group{ID: id, Node: n.drive, Logger: g.log, Events: env, Limiter: env, Observer: dispatcherObserver{env}}
+		g.drive = drive.NewDispatcher(dispatcher, g.eventLoop.loop, n.driveGroup)
+		dispatchers = append(dispatchers, g)
 	}
-	return routers
+	return dispatchers
 }
 
-// routerObserver passes the leader changes of a router to the server. They are not events, which only replicas emit.
-type routerObserver struct{ groupEnvironment }
+// dispatcherObserver passes the leader changes of a dispatcher to the server. They are not events, which only replicas emit.
+type dispatcherObserver struct{ groupEnvironment }
 
-func (o routerObserver) Emit(e drive.Notification) {
+func (o dispatcherObserver) Emit(e drive.Notification) {
 	exchange := o.node.options.peerRPC
 	if e.Kind == drive.LeaderChanged && exchange != nil && exchange.OnShardLeaderChange != nil {
 		exchange.OnShardLeaderChange(o.id)
@@ -49,11 +49,11 @@ const kindWatch transport.Kind = 21
 
 // shardLeader implements peerrpc.Exchange.ShardLeader. A node that may not serve reads must not proxy watches either.
 func (n *Node) shardLeader(group uint64) uint64 {
-	router := private.Of(n).Route(group)
-	if router.drive.Check(&drive.Call{}, false) != nil {
+	dispatcher := private.Of(n).ClientGroup(group)
+	if dispatcher.drive.Check(&drive.Call{}, false) != nil {
 		return 0
 	}
-	return router.leader()
+	return dispatcher.leader()
 }
 
 func (n *Node) sendWatchFrame(to, group uint64, payload []byte) error {

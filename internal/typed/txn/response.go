@@ -1,4 +1,4 @@
-package block
+package txn
 
 import (
 	"encoding/binary"
@@ -17,8 +17,8 @@ const (
 	TooLarge                // no response, because a size or time limit was exceeded; a write was still applied
 )
 
-// Answer is the response to one command in a transaction.
-type Answer struct {
+// Response is the response to one command in a transaction.
+type Response struct {
 	Outcome Outcome
 	Bytes   []byte // encoded as it would be outside a transaction
 }
@@ -32,8 +32,8 @@ const (
 	aborted  = 17
 )
 
-// AppendAnswers appends the response to an executed transaction.
-func AppendAnswers(dst []byte, responses []Answer) []byte {
+// AppendResponses appends the response to an executed transaction.
+func AppendResponses(dst []byte, responses []Response) []byte {
 	dst = append(dst, executed)
 	for _, a := range responses {
 		dst = append(binary.AppendUvarint(append(dst, byte(a.Outcome)), uint64(len(a.Bytes))), a.Bytes...)
@@ -41,16 +41,16 @@ func AppendAnswers(dst []byte, responses []Answer) []byte {
 	return dst
 }
 
-// AppendChanged appends the response to a transaction that was aborted because its Guard failed.
-func AppendChanged(dst []byte) []byte { return append(dst, aborted) }
+// AppendAborted appends the response to a transaction that was aborted because its Guard failed.
+func AppendAborted(dst []byte) []byte { return append(dst, aborted) }
 
-// IsAnswer reports whether response belongs to a transaction.
-func IsAnswer(response []byte) bool {
+// IsResponse reports whether response belongs to a transaction.
+func IsResponse(response []byte) bool {
 	return len(response) > 0 && (response[0] == executed || response[0] == aborted)
 }
 
-// ParseAnswers decodes a transaction's response. ok is false if the transaction was aborted. The results alias src.
-func ParseAnswers(src []byte) (responses []Answer, ok bool, err error) {
+// ParseResponses decodes a transaction's response. ok is false if the transaction was aborted. The results alias src.
+func ParseResponses(src []byte) (responses []Response, ok bool, err error) {
 	r := codec.NewReader(src)
 	switch r.U8() {
 	case aborted:
@@ -60,7 +60,7 @@ func ParseAnswers(src []byte) (responses []Answer, ok bool, err error) {
 		return nil, false, ErrMalformed
 	}
 	for len(r.Rest()) > 0 {
-		responses = append(responses, Answer{Outcome(r.U8()), r.Bytes()})
+		responses = append(responses, Response{Outcome(r.U8()), r.Bytes()})
 	}
 	if r.Failed() {
 		return nil, false, ErrMalformed

@@ -13,18 +13,18 @@ import (
 type Range struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
-	// Lacking is a group whose log is missing right after To. It is 0 in the last range.
-	Lacking uint64 `json:"lacking_group,omitempty"`
+	// MissingGroup is a group whose log is missing right after To. It is 0 in the last range.
+	MissingGroup uint64 `json:"lacking_group,omitempty"`
 }
 
-// Kept lists the time ranges that can be restored from a directory.
-type Kept struct {
-	Ranges []Range // in order
-	Damage []error // errors for the first few unusable files
+// Coverage lists the time ranges that can be restored from a directory.
+type Coverage struct {
+	Ranges     []Range // in order
+	FileErrors []error // errors for the first few unusable files
 }
 
-// Survey reads and verifies all files of a directory.
-func Survey(dir string) (*Kept, error) {
+// Scan reads and verifies all files of a directory.
+func Scan(dir string) (*Coverage, error) {
 	checked := backup.ReadChecked(dir)
 	files, err := backup.List(dir)
 	if err != nil {
@@ -35,7 +35,7 @@ func Survey(dir string) (*Kept, error) {
 		s.read(f)
 	}
 	s.finish(checked)
-	return &Kept{Ranges: s.ranges(), Damage: s.fileErrs}, nil
+	return &Coverage{Ranges: s.ranges(), FileErrors: s.fileErrs}, nil
 }
 
 // gap is an inclusive time range during which a group existed but is not covered by any span.
@@ -77,7 +77,7 @@ func (s *scan) ranges() (ranges []Range) {
 		next = max(next, g.to+1)
 	}
 	if len(ranges) > 0 {
-		ranges[len(ranges)-1].Lacking = 0
+		ranges[len(ranges)-1].MissingGroup = 0
 	}
 	return ranges
 }

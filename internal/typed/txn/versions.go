@@ -1,4 +1,4 @@
-package block
+package txn
 
 import (
 	"encoding/binary"

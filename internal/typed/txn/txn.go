@@ -1,5 +1,5 @@
-// Package block encodes transactions (MULTI/EXEC): several commands that are logged as one and applied atomically.
-package block
+// Package txn encodes transactions (MULTI/EXEC): several commands that are logged as one and applied atomically.
+package txn
 
 import (
 	"encoding/binary"
@@ -8,8 +8,8 @@ import (
 	"github.com/connectraft/connect/internal/system/codec"
 )
 
-// Block is a transaction. Its commands are applied only if Guard holds.
-type Block struct {
+// Txn is a transaction. Its commands are applied only if Guard holds.
+type Txn struct {
 	Guard Guard
 	Parts []Part
 }
@@ -54,14 +54,14 @@ var ErrMalformed = errors.New("malformed block")
 func Is(command []byte) bool { return len(command) > 0 && command[0] == format }
 
 // Append appends the encoding of b to dst.
-func (b *Block) Append(dst []byte) []byte {
-	dst = binary.AppendUvarint(append(dst, format), b.Guard.After)
-	dst = binary.AppendUvarint(dst, uint64(len(b.Guard.Keys)))
-	for _, k := range b.Guard.Keys {
+func (t *Txn) Append(dst []byte) []byte {
+	dst = binary.AppendUvarint(append(dst, format), t.Guard.After)
+	dst = binary.AppendUvarint(dst, uint64(len(t.Guard.Keys)))
+	for _, k := range t.Guard.Keys {
 		dst = binary.AppendUvarint(codec.AppendString(dst, k.Name), k.Version)
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(b.Parts)))
-	for _, p := range b.Parts {
+	dst = binary.AppendUvarint(dst, uint64(len(t.Parts)))
+	for _, p := range t.Parts {
 		kind := byte(0)
 		if p.IsRead {
 			kind = 1
@@ -72,12 +72,12 @@ func (b *Block) Append(dst []byte) []byte {
 }
 
 // Parse is the inverse of Append. The commands alias src.
-func Parse(src []byte) (*Block, error) {
+func Parse(src []byte) (*Txn, error) {
 	r := codec.NewReader(src)
 	if r.U8() != format {
 		return nil, ErrMalformed
 	}
-	b := &Block{Guard: Guard{After: r.Uvarint()}}
+	b := &Txn{Guard: Guard{After: r.Uvarint()}}
 	for range r.Uvarint() {
 		if b.Guard.Keys = append(b.Guard.Keys, Key{r.String(), r.Uvarint()}); r.Failed() {
 			return nil, ErrMalformed

@@ -2,8 +2,8 @@ package footprint
 
 import "cmp"
 
-// Notes stores the footprints of all reads on one Map. The methods that record an access do nothing outside [Tracker.Run].
-type Notes[K cmp.Ordered] struct {
+// Index stores the footprints of all reads on one Map. The methods that record an access do nothing outside [Tracker.Run].
+type Index[K cmp.Ordered] struct {
 	// Changes is the map's modification count at its last call to Changed.
 	Changes uint64
 
@@ -12,8 +12,8 @@ type Notes[K cmp.Ordered] struct {
 	accesses []interval[K] // accesses by the running read
 }
 
-// NewNotes returns an empty Notes.
-func NewNotes[K cmp.Ordered](t *Tracker) *Notes[K] { return &Notes[K]{tracker: t} }
+// NewIndex returns an empty Index.
+func NewIndex[K cmp.Ordered](t *Tracker) *Index[K] { return &Index[K]{tracker: t} }
 
 // point is a key or a sentinel position.
 type point[K cmp.Ordered] struct {
@@ -43,10 +43,10 @@ func (p point[K]) compare(q point[K]) int {
 type interval[K cmp.Ordered] struct{ from, to point[K] }
 
 // Key records a lookup of key, whether or not it exists.
-func (n *Notes[K]) Key(key K) { n.record(point[K]{key: key}, point[K]{key: key}) }
+func (x *Index[K]) Key(key K) { x.record(point[K]{key: key}, point[K]{key: key}) }
 
 // Length records an access to the map's length.
-func (n *Notes[K]) Length() { n.record(point[K]{place: atLength}, point[K]{place: atLength}) }
+func (x *Index[K]) Length() { x.record(point[K]{place: atLength}, point[K]{place: atLength}) }
 
 // Scan identifies a recorded iteration. The zero value means that the iteration is not tracked.
 type Scan int
@@ -67,7 +67,7 @@ func (r *Range[K]) EndsBefore(key K) bool {
 }
 
 // Range records an iteration over r.
-func (n *Notes[K]) Range(r Range[K]) Scan {
+func (x *Index[K]) Range(r Range[K]) Scan {
 	from, to := point[K]{place: beforeAll}, point[K]{place: afterAll}
 	if r.HasFrom {
 		from = point[K]{key: r.From}
@@ -78,45 +78,45 @@ func (n *Notes[K]) Range(r Range[K]) Scan {
 	if from.compare(to) > 0 {
 		return 0 // no write can affect an empty range
 	}
-	return n.record(from, to)
+	return x.record(from, to)
 }
 
 // Stop shrinks the recorded range of an iteration that ended early, at the key last.
-func (n *Notes[K]) Stop(s Scan, last K, isBackward bool) {
+func (x *Index[K]) Stop(s Scan, last K, isBackward bool) {
 	if s == 0 {
 		return
 	}
-	n.tracker.mu.Lock()
-	defer n.tracker.mu.Unlock()
+	x.tracker.mu.Lock()
+	defer x.tracker.mu.Unlock()
 	switch {
-	case int(s) > len(n.accesses): // an iter.Pull iterator may outlive its read
+	case int(s) > len(x.accesses): // an iter.Pull iterator may outlive its read
 	case isBackward:
-		n.accesses[s-1].from = point[K]{key: last}
+		x.accesses[s-1].from = point[K]{key: last}
 	default:
-		n.accesses[s-1].to = point[K]{key: last}
+		x.accesses[s-1].to = point[K]{key: last}
 	}
 }
 
-func (n *Notes[K]) record(from, to point[K]) Scan {
-	t := n.tracker
+func (x *Index[K]) record(from, to point[K]) Scan {
+	t := x.tracker
 	if t.running.Load() == nil {
 		return 0
 	}
 	t.mu.Lock() // a read may start goroutines
 	defer t.mu.Unlock()
-	if len(n.accesses) == 0 {
-		t.mu.accessed = append(t.mu.accessed, n)
+	if len(x.accesses) == 0 {
+		t.mu.accessed = append(t.mu.accessed, x)
 	}
-	n.accesses = append(n.accesses, interval[K]{from, to})
-	return Scan(len(n.accesses))
+	x.accesses = append(x.accesses, interval[K]{from, to})
+	return Scan(len(x.accesses))
 }
 
 // spansMax limits a read's footprint on one map. Beyond it, the accesses are merged into one covering span.
 const spansMax = 32
 
-func (n *Notes[K]) commit(r *Read) {
-	accesses := n.accesses
-	if n.accesses = accesses[:0]; len(accesses) > spansMax {
+func (x *Index[K]) commit(r *Read) {
+	accesses := x.accesses
+	if x.accesses = accesses[:0]; len(accesses) > spansMax {
 		all := &accesses[0]
 		for _, l := range accesses {
 			if l.from.compare(all.from) < 0 {
@@ -126,30 +126,30 @@ func (n *Notes[K]) commit(r *Read) {
 				all.to = l.to
 			}
 		}
-		accesses, n.accesses = accesses[:1], nil
+		accesses, x.accesses = accesses[:1], nil
 	}
 	for _, l := range accesses {
-		r.spans = append(r.spans, n.insert(l, r))
+		r.spans = append(r.spans, x.insert(l, r))
 	}
 	clear(accesses)
 }
 
 // Changed invalidates the reads that accessed key and, if isResized is set, those that accessed the map's length.
-func (n *Notes[K]) Changed(key K, isResized bool) {
-	t := n.tracker
+func (x *Index[K]) Changed(key K, isResized bool) {
+	t := x.tracker
 	if t.count.Load() == 0 {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n.invalidateAt(point[K]{key: key})
+	x.invalidateAt(point[K]{key: key})
 	if isResized {
-		n.invalidateAt(point[K]{place: atLength})
+		x.invalidateAt(point[K]{place: atLength})
 	}
 }
 
-func (n *Notes[K]) invalidateAt(p point[K]) {
-	for s := n.root.find(p); s != nil; s = n.root.find(p) {
-		n.tracker.invalidateLocked(s.read)
+func (x *Index[K]) invalidateAt(p point[K]) {
+	for s := x.root.find(p); s != nil; s = x.root.find(p) {
+		x.tracker.invalidateLocked(s.read)
 	}
 }
