@@ -42,6 +42,7 @@ type Config struct {
 	Shards   Shards
 	Raft     Raft
 	Log      Log
+	State    State
 	Snapshot Snapshot
 	Limits   Limits
 	Listen   Listen
@@ -131,6 +132,13 @@ type Log struct {
 	Segment int64
 	// Cache is the size in bytes of the in-memory cache of recent entries.
 	Cache int64
+}
+
+// State configures where a node keeps the state of a typed service. The members of a cluster may differ.
+type State struct {
+	// Storage is "memory" or "disk". With "disk", the state's Maps are stored in the data directory, and may be larger than memory.
+	// The empty string selects "memory", except for a service created with server.OnDisk.
+	Storage string
 }
 
 // Snapshot configures snapshots and log compaction. A node takes a snapshot when the log has grown by Entries entries

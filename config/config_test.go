@@ -238,7 +238,7 @@ func TestProblems(t *testing.T) {
 				`cluster.toml:13: raft.tik = "1s": unknown key; want tick, election_ticks, ` +
 					`heartbeat_ticks, balance, disable_fast_failover or replace_after`,
 				`cluster.toml:14: rafts: unknown key; want [cluster], [node], [[member]], [raft], ` +
-					`[log], [snapshot], [limits], [listen], [redis], [http], [shards], [upgrade], [output], [access] or [tls]`}},
+					`[log], [state], [snapshot], [limits], [listen], [redis], [http], [shards], [upgrade], [output], [access] or [tls]`}},
 		{"dotted keys", "raft.tick = \"1h\"\nlog.\"segment\" = 7\n" + valid, config.Overrides{},
 			[]string{
 				`cluster.toml:1: raft.tick = "1h": want a duration from "10ms" to "10s"`,

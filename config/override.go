@@ -15,15 +15,15 @@ type Overrides struct {
 	// Format and Level are the values of the flags -format and -level.
 	Format, Level string
 	// Environ looks up environment variables, and is usually os.Getenv. The variables are CONNECT_NODE_ID,
-	// CONNECT_NODE_DATA, CONNECT_OUTPUT_FORMAT and CONNECT_OUTPUT_LEVEL; an empty value means unset. If Environ is nil,
-	// the environment is ignored.
+	// CONNECT_NODE_DATA, CONNECT_OUTPUT_FORMAT, CONNECT_OUTPUT_LEVEL and CONNECT_STATE_STORAGE; an empty value means
+	// unset. If Environ is nil, the environment is ignored.
 	Environ func(string) string
 	// NoNode is for a tool that reads the cluster file but is not a member. [node] may then be missing, and Config.Self
 	// must not be called.
 	NoNode bool
 }
 
-// override is a key that has a flag and an environment variable.
+// override is a key that has an environment variable, and usually a flag.
 type override struct{ table, key, flag, variable, given string }
 
 func (o Overrides) list() []override {
@@ -32,6 +32,7 @@ func (o Overrides) list() []override {
 		{nodeTable, "data", "-data", "CONNECT_NODE_DATA", o.Data},
 		{outputTable, "format", "-format", "CONNECT_OUTPUT_FORMAT", o.Format},
 		{outputTable, "level", "-level", "CONNECT_OUTPUT_LEVEL", o.Level},
+		{stateTable, "storage", "", "CONNECT_STATE_STORAGE", ""},
 	}
 }
 

@@ -27,6 +27,7 @@ const (
 	outputTable  = "output"
 	accessTable  = "access"
 	redisTable   = "redis"
+	stateTable   = "state"
 	upgradeTable = "upgrade"
 	membersMax   = 32
 )
@@ -56,6 +57,7 @@ func (c *Config) sections() []section {
 			{"segment", size{&c.Log.Segment, 64 * kib, 1 * gib}},
 			{"cache", size{&c.Log.Cache, 1 * mib, 64 * gib}},
 		}},
+		{stateTable, []setting{{"storage", choice[string]{&c.State.Storage, []string{"memory", "disk"}}}}},
 		{"snapshot", []setting{
 			{"entries", number[uint64]{&c.Snapshot.Entries, 1, 1000 * million}},
 			{"bytes", size{&c.Snapshot.Bytes, 4 * kib, 1024 * gib}},
@@ -148,7 +150,7 @@ func (s setting) unset() bool {
 }
 
 // String returns the effective configuration, defaults and overrides included, as TOML that Load can read back. It
-// omits [redis], [http], [shards], [upgrade], [tls] and raft.replace_after while they have their defaults.
+// omits [state], [redis], [http], [shards], [upgrade], [tls] and raft.replace_after while they have their defaults.
 func (c *Config) String() string {
 	var b strings.Builder
 	print := func(header string, settings []setting) {

@@ -60,3 +60,6 @@ var ReplayLog = replayLog
 
 // Subscribers returns how many subscribers the server has.
 func (s *Server) Subscribers() int { return s.backend.Watches.Stats().Watchers }
+
+// MemoryCause returns the advice that the server gives at its memory limit.
+func (s *Server) MemoryCause() string { return s.backend.Heap.MeasureCause() }

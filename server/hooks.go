@@ -47,8 +47,7 @@ func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.logSnapshotCosts(group, machine)
-	return &hookedMachine{
+	hooked := &hookedMachine{
 		Machine:  machine,
 		pubsub:   newPubSubHook(s.pubsub, group, state),
 		blocking: blocking.NewHook(s.service.commands, machine),
@@ -57,7 +56,12 @@ func (s *Server) newMachine(group uint64) (statemachine.Machine, error) {
 		effects:  s.effects.NewHook(group, machine),
 		outcomes: s.outcomes.NewHook(group),
 		dropped:  s.record.DroppedBy(s.types),
-	}, nil
+	}
+	if s.hasMapsOnDisk() {
+		return hooked, s.moveToDisk(group, hooked)
+	}
+	s.logSnapshotCosts(group, machine)
+	return hooked, nil
 }
 
 func (m *hookedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, error) {
@@ -85,7 +89,7 @@ func (m *hookedMachine) Apply(meta statemachine.Meta, command []byte) ([]byte, e
 	if m.watches != nil {
 		m.watches.AfterApply(meta.Index)
 	}
-	if m.effects != nil {
+	if m.effects != nil && err == nil { // an outbox on disk may be unreadable after an error
 		m.effects.Update()
 	}
 	return response, err
@@ -114,16 +118,21 @@ func (m *hookedMachine) query(query []byte) ([]byte, error) {
 
 func (m *hookedMachine) Restore(r io.Reader) error {
 	err := m.restore(r)
+	m.afterLoad(err)
+	return err
+}
+
+// afterLoad runs after an attempt to replace the state with a snapshot or with the state on disk.
+func (m *hookedMachine) afterLoad(err error) {
 	if m.timer != nil {
 		m.timer.Reset()
 	}
 	if m.watches != nil {
 		m.watches.AfterRestore()
 	}
-	if m.effects != nil {
+	if m.effects != nil && err == nil {
 		m.effects.Update()
 	}
-	return err
 }
 
 // restore restores the service's machine. Pub/Sub subscribers are disconnected even if the machine panics.

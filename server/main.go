@@ -45,7 +45,8 @@ const (
 //	                print its response instead
 //	-group N        group to replay (default 1)
 //	-replay-user U  user who sends the read of -replay
-//	-split N        convert a backup into one with N shards and exit; the source and target files follow the flags
+//	-split N        convert a backup into one with N shards and exit; the source and target files follow the flags;
+//	                set $CONNECT_STATE_STORAGE to disk if the state does not fit in memory
 //
 // Flags override environment variables, which override the cluster file. [Service.WithFlags] adds your own flags.
 //

@@ -51,7 +51,7 @@ func (s *Server) trackOutboxes() {
 	declared := s.service.effects()
 	itemBytes := make([]atomic.Int64, len(declared))
 	s.backend.Heap.Track(memory.Outboxes, func() (bytes int64) {
-		if len(declared) == 0 || !s.backend.IsOpen() {
+		if len(declared) == 0 || s.hasMapsOnDisk() || !s.backend.IsOpen() {
 			return 0
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), outboxSampleTimeout)

@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/replay"
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/escape"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
@@ -44,7 +45,13 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 	}
 	if types := service.storedTypes(); types != nil {
 		record, _ := stored.Read(dir) // optional: needed only to skip fields that this binary lacks
-		machine = &hookedMachine{Machine: machine, dropped: record.DroppedBy(types)}
+		dropped := record.DroppedBy(types)
+		if diskstate.Exists(stateDir(dir, group)) {
+			if machine, err = diskstate.New(machine, diskstate.Options{Dropped: dropped, NoSync: true}); err != nil {
+				return err
+			}
+		}
+		machine = &hookedMachine{Machine: machine, dropped: dropped}
 	}
 	scratch := ""
 	if onDisk := apply.DurableOf(machine); onDisk != nil {

@@ -48,6 +48,8 @@ type Server struct {
 	// set before any state machine is created for a group. They are nil for a RESP service.
 	types  *stored.Types
 	record *stored.Record
+	// diskStates holds the diskstate.Machine of each group by its ID. The pointers are weak, so that an evicted shard is freed.
+	diskStates sync.Map
 
 	clients *clientport.Port
 	admin   *adminport.Port
@@ -113,6 +115,9 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	if err := service.checkKeys(cfg); err != nil {
 		return nil, err
 	}
+	if err := service.checkStorage(cfg.State.Storage); err != nil {
+		return nil, err
+	}
 	logger, flushLog := logqueue.Protect(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
 	b := backend.New(cfg, service.commands, service.databases, logger)
 	b.StartupBlocker = o.waiter.Reason
@@ -125,6 +130,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	s.balancer = balance.NewBalancer(b)
 	s.effects = effects.New(b, service.effects(), service.whileLeader, s.effectCaller)
 	s.trackOutboxes()
+	b.Heap.SuggestsDisk = !service.isDurable && !s.hasMapsOnDisk() && service.checkStorage(storageDisk) == nil
 	if err := s.start(ctx); err != nil {
 		return nil, errors.Join(err, s.closeAndWait())
 	}

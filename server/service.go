@@ -33,6 +33,8 @@ type Service struct {
 
 	// internal holds the declarations that clients cannot use. They are not in commands, so no port can find them.
 	internal []*typed.Declaration
+	// isDurable is set by OnDisk. Such a service manages its own storage.
+	isDurable bool
 	// whileLeader is the function passed to WhileLeader, or nil.
 	whileLeader func(context.Context, statemachine.Caller)
 	// flags holds the program's own flags, or nil.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"strconv"
 
 	"github.com/connectraft/connect/internal/operate/split"
@@ -16,7 +17,15 @@ func splitBackup(ctx context.Context, out io.Writer, service Service, count stri
 	if err != nil || n < 1 || n > shard.CountMax || len(files) != 2 {
 		return exitConfig, fmt.Errorf("want -split COUNT SOURCE TARGET, with 1 to %d shards and two backup files", shard.CountMax)
 	}
-	err = split.Run(ctx, split.Options{Source: files[0], Target: files[1], Count: n, NewMachine: service.NewMachine,
+	storage := os.Getenv("CONNECT_STATE_STORAGE") // -split reads no cluster file
+	if err := service.checkStorage(storage); err != nil {
+		return exitConfig, err
+	}
+	newMachine := service.NewMachine
+	if service.hasMapsOnDisk(storage) {
+		newMachine = service.newTemporaryDiskMachine
+	}
+	err = split.Run(ctx, split.Options{Source: files[0], Target: files[1], Count: n, NewMachine: newMachine,
 		Internal: service.internal, Progress: out})
 	if err != nil {
 		return exitFailure, fmt.Errorf("nothing was written: %w", err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/stored"
+	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
@@ -78,8 +79,16 @@ func (s Service) printTypes(out io.Writer) error {
 
 // checkStoredTypes returns an error if this binary's types are incompatible with the data in the WAL or the snapshots.
 func (s *Server) checkStoredTypes(log *wal.Log, snapshots *snap.Store) (err error) {
+	dir, data := s.backend.Config.Node.Data, stored.Data{Log: log, Snapshots: snapshots}
+	if s.hasMapsOnDisk() {
+		data.ReadCommit = func(group uint64, read func(*diskstate.Commit) error) error {
+			return diskstate.ReadCommit(stateDir(dir, group), read)
+		}
+	} else if err := rejectMapsOnDisk(dir); err != nil {
+		return err
+	}
 	if s.types = s.service.storedTypes(); s.types != nil {
-		s.record, err = stored.Admit(s.backend.Config.Node.Data, s.types, stored.Data{Log: log, Snapshots: snapshots}, s.backend.Logger)
+		s.record, err = stored.Admit(dir, s.types, data, s.backend.Logger)
 	}
 	return err
 }
@@ -96,6 +105,9 @@ func (s *Server) checkUpgrade(ctx context.Context, types []byte) (admin.UpgradeC
 	}
 	log, snapshots := private.Of(s.backend.Node).Storage()
 	data := stored.Data{Log: log, Snapshots: snapshots, ActiveVersions: map[uint64]int{}}
+	if s.hasMapsOnDisk() {
+		data.ReadCommit = s.readOpenCommit
+	}
 	for _, g := range s.backend.Node.Groups() {
 		data.ActiveVersions[g.ID()] = g.Status().ServiceVersion
 	}

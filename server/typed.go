@@ -26,7 +26,9 @@ func Typed[S any](newState func() S, commands ...statemachine.On[S]) Service {
 func OnDisk[S any](newMachine func(...statemachine.On[S]) (statemachine.Machine, error), commands ...statemachine.On[S]) Service {
 	create := func() (statemachine.Machine, error) { return newMachine(commands...) }
 	state := stored.Types{State: value.OwnLayout("a state on disk"), IsOnDisk: true}
-	return typedService(create, func() stored.Types { return state }, commands)
+	service := typedService(create, func() stored.Types { return state }, commands)
+	service.isDurable = true
+	return service
 }
 
 // typedService implements Typed and OnDisk. It creates a throwaway state machine to detect invalid declarations before the node

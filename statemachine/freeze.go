@@ -33,7 +33,7 @@ func (m *machine[S]) Freeze() func(io.Writer) error {
 	if frozen == nil {
 		return nil
 	}
-	format := m.format()
+	format := m.SnapshotHeader()
 	return func(w io.Writer) error {
 		defer frozen.Close()
 		if _, err := w.Write(format); err != nil {

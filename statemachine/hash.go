@@ -39,7 +39,7 @@ func (t *wrapped[C, R]) StateType() reflect.Type { return reflect.TypeOf(t.machi
 // Digest returns the checksum of a state that Connect encodes itself, and no sums for any other: a state with its own Snapshot
 // may have fields that are not replicated. It is for package node.
 func (m *machine[S]) Digest() value.Digest {
-	if _, isHasher := any(m.state).(Hasher); isHasher || m.stateType == nil {
+	if _, isHasher := any(m.state).(Hasher); isHasher || m.stateType == nil || m.isBacked {
 		return value.Digest{}
 	}
 	if m.freezer.LockForRead() {

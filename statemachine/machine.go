@@ -38,7 +38,7 @@ func NewMachine[S any](newState func() S, commands ...On[S]) (Machine, error) {
 	return m, nil
 }
 
-// machine is the in-memory [Machine] of a typed service.
+// machine is the [Machine] of a typed service.
 type machine[S any] struct {
 	alarm
 	newState func() S
@@ -55,6 +55,8 @@ type machine[S any] struct {
 	schedule schedule
 	// effects has one element for each Outbox field of the state.
 	effects []*boundEffect[S]
+	// isBacked is set if the Maps are on disk, where Digest cannot sample them by position.
+	isBacked bool
 }
 
 var _ Machine = (*machine[*struct{}])(nil)
@@ -138,14 +140,14 @@ func (m *machine[S]) Snapshot(w io.Writer) error {
 	if m.freezer.LockForRead() {
 		defer m.freezer.Unlock()
 	}
-	if _, err := w.Write(m.format()); err != nil {
+	if _, err := w.Write(m.SnapshotHeader()); err != nil {
 		return err
 	}
 	return m.stateType.Write(w, reflect.ValueOf(m.state).Elem())
 }
 
-// format returns the byte that starts a snapshot of the current state, if it is encoded by reflection.
-func (m *machine[S]) format() []byte {
+// SnapshotHeader returns the byte that starts a snapshot of the current state, if it is encoded by reflection.
+func (m *machine[S]) SnapshotHeader() []byte {
 	if m.schedule.isSuspended {
 		return []byte{typed.SuspendedStateFormat}
 	}
@@ -153,6 +155,18 @@ func (m *machine[S]) format() []byte {
 }
 
 func (m *machine[S]) Restore(r io.Reader) error {
+	if err := m.reset(); err != nil {
+		return err
+	}
+	if err := m.ReadState(r); err != nil {
+		return err // do not call NextWake on a partly restored state
+	}
+	m.reschedule(m.state)
+	return nil
+}
+
+// reset replaces the state with the initial state.
+func (m *machine[S]) reset() error {
 	m.state, m.commands.blocks = m.newState(), blocks{}
 	if m.tracker != nil {
 		m.tracker.SetState(reflect.ValueOf(m.state).Elem())
@@ -160,15 +174,11 @@ func (m *machine[S]) Restore(r io.Reader) error {
 	if err := m.initFields(); err != nil {
 		return fmt.Errorf("statemachine: %w", err)
 	}
-	if err := m.read(r); err != nil {
-		return err // do not call NextWake on a partly restored state
-	}
-	m.reschedule(m.state)
 	return nil
 }
 
-// read decodes a snapshot into m.state, which must be newly created.
-func (m *machine[S]) read(r io.Reader) error {
+// ReadState decodes a snapshot into m.state, which must be newly created.
+func (m *machine[S]) ReadState(r io.Reader) error {
 	if s, ok := any(m.state).(Snapshotter); ok {
 		return s.Restore(r)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/connectraft/connect/internal/typed/backing"
 	"github.com/connectraft/connect/internal/typed/footprint"
 )
 
@@ -30,6 +31,9 @@ import (
 // restore. A command that changes such a value must therefore update every element. Commands must not modify memory
 // that overlaps between elements, such as a slice and its subslice, or a struct and a pointer to one of its fields.
 //
+// On a node with [state] storage = "disk", the Maps that are fields of the state, directly or through structs and arrays,
+// are stored on disk. Their elements behave as if they were restored from a snapshot after every command.
+//
 // A Map has the same encoding as a Go map, so a field can be changed from one type to the other. Do not copy a Map,
 // because the copies share their contents; pass a pointer.
 type Map[K cmp.Ordered, V any] struct {
@@ -37,6 +41,8 @@ type Map[K cmp.Ordered, V any] struct {
 	changes uint64              // counts Set and Delete, so that a running loop notices them
 	notes   *footprint.Index[K] // nil until a read is watched: see mapfootprint.go
 	frozen  *frozenMap[K, V]    // nil until elements with references are frozen: see mapfreeze.go
+	// disk replaces tree in a state on disk: see mapdisk.go. It belongs to the value, so it follows a Map that a command moves.
+	disk *backing.Map[K, V] `digest:"-"`
 }
 
 // boxed hides the methods of an element. After a freeze the tree would replace elements by what their method Copy returns, and
@@ -51,6 +57,9 @@ func (m *Map[K, V]) Get(key K) (V, bool) {
 	if m.frozen != nil {
 		m.frozen.beforeAccess(key)
 	}
+	if m.disk != nil {
+		return m.disk.Get(key)
+	}
 	box, ok := m.tree.Get(key)
 	return box.elem, ok
 }
@@ -64,8 +73,12 @@ func (m *Map[K, V]) At(key K) V {
 // Set stores an element under a key.
 func (m *Map[K, V]) Set(key K, elem V) {
 	m.changes++
-	keys := m.tree.Len()
-	m.tree.Set(key, boxed[V]{elem})
+	keys := m.count()
+	if m.disk != nil {
+		m.disk.Set(key, elem)
+	} else {
+		m.tree.Set(key, boxed[V]{elem})
+	}
 	if m.notes != nil {
 		m.report(key, keys)
 	}
@@ -74,8 +87,12 @@ func (m *Map[K, V]) Set(key K, elem V) {
 // Delete removes key from the map, if it is present.
 func (m *Map[K, V]) Delete(key K) {
 	m.changes++
-	keys := m.tree.Len()
-	m.tree.Delete(key)
+	keys := m.count()
+	if m.disk != nil {
+		m.disk.Delete(key)
+	} else {
+		m.tree.Delete(key)
+	}
 	if m.notes != nil {
 		m.report(key, keys)
 	}
@@ -85,6 +102,14 @@ func (m *Map[K, V]) Delete(key K) {
 func (m *Map[K, V]) Len() int {
 	if m.notes != nil {
 		m.notes.Length()
+	}
+	return m.count()
+}
+
+// count is like Len, but does not add to the footprint of a watched read.
+func (m *Map[K, V]) count() int {
+	if m.disk != nil {
+		return m.disk.Table.Len()
 	}
 	return m.tree.Len()
 }
@@ -135,14 +160,14 @@ func (m *Map[K, V]) walk(r footprint.Range[K], yield func(K, V) bool) {
 		if frozen != nil {
 			frozen.beforeAccess(key)
 		}
-		before := m.changes
+		before, disk := m.changes, m.disk
 		if !yield(key, box.elem) {
 			if noted != 0 && m.notes != nil {
 				m.notes.Stop(noted, key, r.IsBackward)
 			}
 			return false
 		}
-		last, isChanged = key, m.changes != before
+		last, isChanged = key, m.changes != before || m.disk != disk
 		return !isChanged
 	}
 	m.scan(r, visit)
@@ -155,6 +180,8 @@ func (m *Map[K, V]) walk(r footprint.Range[K], yield func(K, V) bool) {
 // scan visits the entries from the start of r, until visit returns false.
 func (m *Map[K, V]) scan(r footprint.Range[K], visit func(K, boxed[V]) bool) {
 	switch {
+	case m.disk != nil:
+		m.scanDisk(r, visit)
 	case r.IsBackward && r.HasTo:
 		m.scanAfter(r.To, r.IsBackward, visit)
 	case r.IsBackward:
@@ -168,6 +195,10 @@ func (m *Map[K, V]) scan(r footprint.Range[K], visit func(K, boxed[V]) bool) {
 
 // scanAfter visits the entries that follow pivot in the given direction, until visit returns false.
 func (m *Map[K, V]) scanAfter(pivot K, isBackward bool, visit func(K, boxed[V]) bool) {
+	if m.disk != nil {
+		m.scanDiskAfter(pivot, isBackward, visit)
+		return
+	}
 	skipPivot := func(key K, box boxed[V]) bool { return cmp.Compare(key, pivot) == 0 || visit(key, box) }
 	if isBackward {
 		m.tree.Descend(pivot, skipPivot)
@@ -209,7 +240,7 @@ func (m *Map[K, V]) UnmarshalJSON(src []byte) error {
 // clear removes all keys. It reports none of them and drops its notes, so a followed state takes it for a change of everything.
 func (m *Map[K, V]) clear() {
 	m.changes++
-	m.notes = nil
+	m.notes, m.disk = nil, nil
 	m.tree.Clear()
 }
 

@@ -14,7 +14,7 @@ func (m *machine[S]) Tracker() *footprint.Tracker { return m.tracker }
 // report tells the notes of a change of a key. keys is how many the map had before.
 func (m *Map[K, V]) report(key K, keys int) {
 	m.notes.Changes++
-	m.notes.Changed(key, m.tree.Len() != keys)
+	m.notes.Changed(key, m.count() != keys)
 }
 
 // Index implements footprint.Map.

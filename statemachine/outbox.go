@@ -15,7 +15,7 @@ import (
 // Outbox holds pending calls to another system, with arguments of type A. A command adds an item, the leader makes the call,
 // and the result removes the item; see [Effect]. The zero value is empty and ready to use.
 //
-// An Outbox must be an exported field of an in-memory state that Connect encodes, or of a struct nested in it. Do not copy or
+// An Outbox must be an exported field of a state that Connect encodes, or of a struct nested in it. Do not copy or
 // assign an Outbox.
 type Outbox[A any] struct {
 	// name is the name of the effect. It is not stored: the machine sets it before each command.
@@ -47,7 +47,8 @@ const (
 
 // Add adds an item and returns its key, which every attempt receives. The key consists of the effect's name, the group, the
 // replicated time and a counter, and is never reused. The command must not modify memory that args refers to afterwards.
-// If args cannot be encoded, the result handler receives an error instead of a result.
+// If args cannot be encoded, the result handler receives an error instead of a result, but a replica with
+// [state] storage = "disk" stops, as it does for any Map element that it cannot store.
 func (o *Outbox[A]) Add(meta Meta, args A) (key string) {
 	now := max(meta.Time.UnixNano(), 0)
 	header := o.entries.At(outboxHeader)
@@ -139,6 +140,9 @@ func (o *Outbox[A]) selectItems(s typed.Selection, argsType *value.Type) (items 
 
 // backlog reads the tree directly, because it runs between commands, without the lock of the freezer.
 func (o *Outbox[A]) backlog() typed.Backlog {
+	if o.entries.disk != nil {
+		return o.backlogOnDisk()
+	}
 	tree := &o.entries.tree
 	_, header, _ := tree.Min()
 	b := typed.Backlog{Resumed: header.elem.Resumed}

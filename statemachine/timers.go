@@ -12,7 +12,7 @@ import (
 
 // Timers holds at most one pending timer per key. The zero value is empty and ready to use. Each Timers must be a field
 // of the state, directly or through nested structs, and needs a [Timer] declaration that names its handler. The state
-// must be in memory, and must not be a [Snapshotter].
+// must not be a [Snapshotter].
 //
 // Timers are part of the replicated state, and count toward its memory limit. Snapshots and watched reads treat them
 // like a [Map]. Do not copy a Timers; pass a pointer.
@@ -91,12 +91,16 @@ func (t *Timers[K]) DeleteFunc(del func(key K, at time.Time) bool) {
 func (t *Timers[K]) Len() int { return t.byKey.Len() }
 
 func (t *Timers[K]) put(key K, d deadline) {
+	t.dequeue(key)
+	t.byKey.Set(key, d)
+	t.enqueue(key, d)
+}
+
+func (t *Timers[K]) enqueue(key K, d deadline) {
 	if t.queue == nil {
 		less := func(a, b queuedTimer[K]) bool { return a.compare(b.deadline) < 0 }
 		t.queue = btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
 	}
-	t.dequeue(key)
-	t.byKey.Set(key, d)
 	t.queue.Set(queuedTimer[K]{d, key})
 }
 
@@ -123,7 +127,7 @@ func (t *Timers[K]) nextOrder(unixNano int64) (order uint64) {
 }
 
 // count is like Len, but can be called between commands, without the lock of the freezer.
-func (t *Timers[K]) count() int { return t.byKey.tree.Len() }
+func (t *Timers[K]) count() int { return t.byKey.count() }
 
 // identify calls visit with the key and the time of each pending timer, as text.
 func (t *Timers[K]) identify(visit func(id string)) {

@@ -14,7 +14,7 @@ var layers = [][]string{
 	{"internal/system"},
 	{"internal/applyerror", "internal/shard", "internal/typed", "internal/value", "internal/vfs"},
 	{"internal/raft/clusterid", "internal/raft/generation", "internal/raft/replicaid", "internal/security/certs"},
-	{"snap", "statemachine", "transport", "wal"},
+	{"internal/storage", "snap", "statemachine", "transport", "wal"},
 	{"internal/raft"},
 	{"node"},
 	{"client", "config", "internal/protocol", "internal/security"},

@@ -257,7 +257,9 @@ func formOf(t reflect.Type, seen map[reflect.Type]uint64) uint64 {
 	switch t.Kind() {
 	case reflect.Struct:
 		for f := range t.Fields() {
-			sum = Mix(sum, formOf(f.Type, seen))
+			if f.Tag.Get("digest") != "-" { // marks an internal field that earlier releases lack
+				sum = Mix(sum, formOf(f.Type, seen))
+			}
 		}
 	case reflect.Map:
 		sum = Mix(Mix(sum, formOf(t.Key(), seen)), formOf(t.Elem(), seen))

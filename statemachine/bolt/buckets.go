@@ -7,6 +7,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/connectraft/connect/internal/storage/boltfile"
 )
 
 // Ascend yields the keys and values of b in ascending order, for all keys >= from. If from is empty, iteration starts
@@ -99,7 +101,7 @@ func normalize(b *bbolt.Bucket, key, value []byte) []byte {
 // Tx.Cursor, which also return Connect's internal bucket.
 func BucketNames(tx *bbolt.Tx) (names [][]byte) {
 	for name := range Ascend(rootBucket(tx), nil) {
-		if !bytes.Equal(name, recordsBucket) {
+		if !bytes.Equal(name, boltfile.RecordsBucket) {
 			names = append(names, name)
 		}
 	}

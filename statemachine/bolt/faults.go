@@ -1,11 +1,11 @@
 package bolt
 
 import (
-	"os"
-	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"strings"
+
+	"github.com/connectraft/connect/internal/storage/boltfile"
 )
 
 // faultGuard protects a call that touches bbolt's memory-mapped pages. While it is active, an unreadable page makes
@@ -25,8 +25,7 @@ func (m *machine) guardFaults() faultGuard {
 func (g *faultGuard) release() {
 	debug.SetPanicOnFault(g.before)
 	if !g.returned && bboltPanics() {
-		// If this fails, only that check is skipped.
-		_ = os.WriteFile(filepath.Join(g.machine.dir, doubtFile), nil, 0o600)
+		boltfile.MarkSuspect(g.machine.dir)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -37,9 +38,6 @@ func Buckets(names ...string) func(...statemachine.On[*bbolt.Tx]) (statemachine.
 		return m, nil
 	}
 }
-
-// recordsBucket holds the records of statemachine.Durable.
-var recordsBucket = []byte("\x00connect")
 
 // machine is a state machine whose state is in bbolt.
 type machine struct {
@@ -117,14 +115,7 @@ func (m *machine) Commit(changed []statemachine.Record) error {
 	}
 	guard := m.guardFaults()
 	defer guard.release()
-	records, err := m.tx.CreateBucketIfNotExists(recordsBucket)
-	for i := 0; i < len(changed) && err == nil; i++ {
-		if r := &changed[i]; r.Value == nil {
-			err = records.Delete(r.Key)
-		} else {
-			err = records.Put(r.Key, r.Value)
-		}
-	}
+	err := boltfile.PutRecords(m.tx, changed)
 	if err == nil {
 		err = m.tx.Commit()
 	}

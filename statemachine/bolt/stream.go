@@ -12,6 +12,8 @@ import (
 	"slices"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/connectraft/connect/internal/storage/boltfile"
 )
 
 // The tags of a snapshot stream; see the package comment.
@@ -35,12 +37,12 @@ const (
 	loadFill = 0.9
 )
 
-// writeState writes all buckets but recordsBucket.
+// writeState writes all buckets but boltfile.RecordsBucket.
 func writeState(tx *bbolt.Tx, w io.Writer) error {
 	s := streamWriter{bufio.NewWriterSize(w, bufferBytes)}
 	_ = s.WriteByte(streamFormat) // the writer keeps the first error for Flush
 	err := tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
-		if bytes.Equal(name, recordsBucket) {
+		if bytes.Equal(name, boltfile.RecordsBucket) {
 			return nil
 		}
 		return s.bucket(name, b)
@@ -98,7 +100,7 @@ func (m *machine) restore(r io.Reader) error {
 	if err := m.Close(); err != nil {
 		return fmt.Errorf("bolt: restore: %w", err)
 	}
-	if err := os.Remove(filepath.Join(m.dir, stateFile)); err != nil {
+	if err := os.Remove(filepath.Join(m.dir, boltfile.BucketsFile)); err != nil {
 		return fmt.Errorf("bolt: restore: %w", err)
 	}
 	if err := m.open(); err != nil {

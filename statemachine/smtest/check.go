@@ -47,6 +47,7 @@ func seeds(t testing.TB, count int) (list []uint64) {
 //     numbers and map iteration orders, and in a child process with a different time zone;
 //   - a replica responds differently after restoring a snapshot, because Snapshot omits data or Restore retains old
 //     data;
+//   - a replica with its Maps on disk differs from one in memory, across random commits, crashes and restores;
 //   - a command panics, or a write panics or hangs when an argument field is omitted or negative;
 //   - an upgrade function changes the initial state. Use [Declare] to add versions, timers and effects;
 //   - a write changes only a copy of the state, because it has a value receiver;
@@ -108,7 +109,11 @@ func CheckMachine(t testing.TB, newMachine func([]statemachine.Request) (statema
 		if err := c.compareCopies(); err != nil {
 			return err
 		}
-		return blameRead(t, c.inMemory, c.orRareDifference(c.checkRestart()))
+		err := c.checkRestart()
+		if err == nil {
+			err = c.checkDiskStorage()
+		}
+		return blameRead(t, c.inMemory, c.orRareDifference(err))
 	})
 }
 

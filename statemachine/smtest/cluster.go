@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strconv"
 	"testing"
@@ -45,6 +46,8 @@ const segmentBytes = 2 << 20
 // The nodes have the default timeouts. On a busy machine the leader may change at any moment. A typed call through
 // [Cluster.Client] is still applied exactly once; any other write in flight during a leader change has an unknown
 // outcome. Blocking methods keep waiting as long as the nodes make progress.
+//
+// Like server.Main, the nodes keep their Maps on disk if the environment variable CONNECT_STATE_STORAGE is "disk".
 func NewCluster(t testing.TB, service server.Service, nodes int) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, service: service}
@@ -84,6 +87,7 @@ func (m *member) configure(t testing.TB, all []config.Member, self int, dir stri
 	m.config.Cluster.ID = "smtest"
 	m.config.Node = config.Node{ID: all[self].ID, Data: filepath.Join(dir, strconv.Itoa(self+1))}
 	m.config.Raft.Tick = disktest.Tick(m.config.Raft.Tick)
+	m.config.State.Storage = os.Getenv("CONNECT_STATE_STORAGE")
 	m.config.Log.Segment = segmentBytes
 	for i, other := range all {
 		if i != self {

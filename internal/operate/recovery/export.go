@@ -4,17 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
-	"strconv"
 
-	"go.etcd.io/bbolt"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/connectraft/connect/internal/operate/backup"
-	"github.com/connectraft/connect/internal/raft/apply"
-	"github.com/connectraft/connect/statemachine"
-	"github.com/connectraft/connect/statemachine/bolt"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -62,20 +56,6 @@ func (r *reader) exportState(w *backup.Writer, scratch string) (backup.Position,
 	}
 	_, err = io.Copy(w, snapshot)
 	return g.Position, errors.Join(err, snapshot.Close())
-}
-
-// exportDiskState writes a bbolt state as a snapshot. It works on a copy in the directory temp, because opening a state modifies it.
-func (r *reader) exportDiskState(w io.Writer, temp string) error {
-	defer func() { _ = os.RemoveAll(temp) }()
-	if err := os.CopyFS(temp, os.DirFS(filepath.Join(r.dir, stateDir, strconv.FormatUint(r.group, 10)))); err != nil {
-		return err
-	}
-	// A machine needs at least one command, although this one only writes a snapshot.
-	machine, err := bolt.Buckets()(statemachine.Read("unused", func(*bbolt.Tx, bool) (bool, error) { return false, nil }))
-	if err != nil {
-		return err
-	}
-	return apply.SnapshotDiskState(w, machine, temp)
 }
 
 // exportLog writes the entries after a position.

@@ -19,7 +19,6 @@ import (
 	"github.com/connectraft/connect/internal/raft/replicaid"
 	"github.com/connectraft/connect/internal/vfs"
 	"github.com/connectraft/connect/snap"
-	"github.com/connectraft/connect/statemachine/bolt"
 	"github.com/connectraft/connect/wal"
 )
 
@@ -235,7 +234,7 @@ func (r *reader) findBase(mark wal.Mark) error {
 		}
 	}
 	dir := filepath.Join(r.dir, stateDir, strconv.FormatUint(r.group, 10))
-	records, err := bolt.Records(dir)
+	records, err := readRecords(dir)
 	switch {
 	case err != nil:
 		r.Corruption = err.Error() // the node can rebuild the state from a snapshot or a complete log

@@ -25,6 +25,8 @@ type check struct {
 	readErr error
 	// verifySnapshots makes run read the snapshots even if no difference can affect them.
 	verifySnapshots bool
+	// isOnDisk is set if the node restarts from an on-disk state instead of a snapshot.
+	isOnDisk bool
 }
 
 // finding is a difference that affects a stored value.
@@ -58,6 +60,7 @@ func newCheck(r *Record, binary *Types) *check {
 
 // run scans the data that the differences may affect. Additions and renames require no scan.
 func (c *check) run(ctx context.Context, data Data) error {
+	c.isOnDisk = c.record.IsOnDisk || data.ReadCommit != nil
 	c.checkEffects()
 	readsState := len(c.state.Differences) > 0 || len(c.binary.Initial.ChangedSince(c.record.Dropped)) > 0
 	readsLog := len(c.removed) > 0
@@ -70,14 +73,19 @@ func (c *check) run(ctx context.Context, data Data) error {
 		// silently.
 		snapshots := data.snapshots(group)
 		newest, oldest := uint64(0), uint64(0)
+		if data.ReadCommit != nil && (readsState || readsLog) {
+			newest = c.checkDiskState(ctx, data, group, readsState)
+		}
 		for i, index := range snapshots {
-			if i == 0 {
-				newest = index
-			} else {
+			isLoaded := index > newest
+			newest = max(newest, index)
+			if i > 0 {
 				oldest = index
 			}
 			if readsState {
-				c.readErr = cmp.Or(c.readErr, data.readState(ctx, group, index, func(r io.Reader) { c.checkState(r, group, index, i == 0) }))
+				c.readErr = cmp.Or(c.readErr, data.readState(ctx, group, index, func(r io.Reader) {
+					c.checkState(r, "snapshot", group, index, isLoaded)
+				}))
 			} else if c.verifySnapshots {
 				c.readErr = cmp.Or(c.readErr, data.readState(ctx, group, index, func(io.Reader) {}))
 			}
@@ -116,10 +124,10 @@ func (c *check) checkEffects() {
 	}
 }
 
-func (c *check) checkState(r io.Reader, group, index uint64, isLoaded bool) {
+func (c *check) checkState(r io.Reader, in string, group, index uint64, isLoaded bool) {
 	for _, d := range c.state.FindInState(r, c.record.DroppedBy(c.binary), c.binary.Initial) {
 		if d.Kind != value.Missing || isLoaded {
-			c.addDifference(stateSubject, d, "snapshot", group, index)
+			c.addDifference(stateSubject, d, in, group, index)
 		}
 	}
 }
@@ -173,7 +181,7 @@ func (c *check) findings(w confidence) (texts []string) {
 // advice explains how to fix an incompatible binary.
 func (c *check) advice() string {
 	when := "every member has written two snapshots since the command was last used"
-	if c.record.IsOnDisk {
+	if c.isOnDisk {
 		when = "later writes have displaced the command from the log (connect snapshot does not truncate the log of an on-disk state)"
 	}
 	return "Add new fields only at the end. Do not reorder fields or change their types. A command or its " +

@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clusterid"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/txn"
 	"github.com/connectraft/connect/snap"
@@ -25,6 +26,8 @@ type Data struct {
 	Snapshots *snap.Store
 	// ActiveVersions holds the service version of each running group. Only CheckUpgrade uses it.
 	ActiveVersions map[uint64]int
+	// ReadCommit calls read with a group's on-disk state, if it has one. It is nil unless the node keeps its Maps on disk.
+	ReadCommit func(group uint64, read func(*diskstate.Commit) error) error
 }
 
 // groups returns the groups with data. It omits evicted shards, whose remaining entries are never applied.

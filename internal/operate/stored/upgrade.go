@@ -14,7 +14,7 @@ import (
 // CheckUpgrade reports the consequences of replacing the running binary with next, given the current data.
 func (r *Record) CheckUpgrade(ctx context.Context, running, next *Binary, data Data) (admin.UpgradeCheckResponse, error) {
 	c := newCheck(r, &next.Types)
-	c.verifySnapshots = !running.IsOnDisk // an on-disk state is not loaded from snapshots
+	c.verifySnapshots = !running.IsOnDisk && data.ReadCommit == nil // an on-disk state is not loaded from snapshots
 	unsupported := c.checkVersions(ctx, running, next, data)
 	if err := c.run(ctx, data); err != nil {
 		return admin.UpgradeCheckResponse{}, err
@@ -56,7 +56,7 @@ func (r *Record) CheckUpgrade(ctx context.Context, running, next *Binary, data D
 // binary could write an incompatible snapshot at any time.
 func (c *check) requireSnapshots(ctx context.Context, data Data) error {
 	i := slices.IndexFunc(c.state.Differences, func(d *value.Difference) bool { return d.Kind != value.Missing })
-	if i < 0 {
+	if i < 0 || data.ReadCommit != nil {
 		return nil
 	}
 	for _, group := range data.groups() {

@@ -20,7 +20,7 @@ const versionAdvice = "Use a binary that supports these service versions. Before
 // checkVersions lists the service versions that the data requires and next lacks, each with the first group that requires it.
 func (c *check) checkVersions(ctx context.Context, running, next *Binary, data Data) (problems []string) {
 	// An on-disk state is committed at shutdown, so it replays no older version.
-	mayReplayOlder := next.OldestVersion > running.OldestVersion && !running.IsOnDisk
+	mayReplayOlder := next.OldestVersion > running.OldestVersion && !running.IsOnDisk && data.ReadCommit == nil
 	reported := map[int]bool{}
 	for _, group := range slices.Sorted(maps.Keys(data.ActiveVersions)) {
 		version, where := data.ActiveVersions[group], "is active in"

@@ -85,8 +85,17 @@ func (s *State) Commit() error {
 	return nil
 }
 
-// Uncommitted returns how many commands were applied since the last commit.
-func (s *State) Uncommitted() int { return s.pending }
+// bytesPerCommand converts the size of uncommitted changes to a number of commands.
+const bytesPerCommand = 4 << 10
+
+// Uncommitted returns how many commands were applied since the last commit. If the machine reports the size of its changes, commands
+// with large changes count several times, so that the limits on this number also bound memory.
+func (s *State) Uncommitted() int {
+	if m, ok := s.durable.(interface{ UncommittedBytes() int }); ok {
+		return max(s.pending, m.UncommittedBytes()/bytesPerCommand)
+	}
+	return s.pending
+}
 
 // View returns a function that serves one read from the last commit. The function may run on another goroutine.
 func (s *State) View() (query func([]byte) ([]byte, error)) { return s.durable.View() }

@@ -38,11 +38,17 @@ type Checksums struct {
 	AcceptsPacked bool   `json:"accepts_packed,omitempty"`
 	// Timers reports for each declared statemachine.Timer whether it has pending timers.
 	Timers map[string]bool `json:"timers,omitempty"`
+	// OnDisk is set if the state is on disk. It then has a checksum only if it has a Hash method.
+	OnDisk bool `json:"on_disk,omitempty"`
 }
 
 // hasState reports whether there is a checksum of a state.
 func (c *Checksums) hasState() bool {
 	return slices.ContainsFunc(c.States, func(s stateSum) bool { return len(s.Sums) > 0 })
+}
+
+func (c *Checksums) hasHash() bool {
+	return slices.ContainsFunc(c.States, func(s stateSum) bool { return s.ByHash })
 }
 
 // hasCompleteState reports whether c has state checksums, and none of them is partial.
@@ -105,6 +111,9 @@ func (c *comparison) update(own, other *Checksums, now time.Time) {
 	case own.Program == other.Program:
 		// A new build may correct a response, and no client receives a replayed response. Both are harmless if the states stay equal.
 		c.compareResponses(own.Responses, other.Responses, func(replayed bool) bool {
+			if own.OnDisk != other.OnDisk && !own.hasHash() && !other.hasHash() { // the states will never be compared
+				return replayed && c.otherBinary
+			}
 			if c.otherBinary {
 				return replayed || own.hasState() || other.hasState()
 			}

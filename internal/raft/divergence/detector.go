@@ -196,6 +196,7 @@ func (g *Group) collect(after uint64, other *Checksums) *Checksums {
 	}
 	own := &Checksums{Program: g.program, Build: g.detector.build, Applied: applied, Since: m.unchangedSince(applied),
 		Responses: slices.Clone(m.responsesAfter(after)), States: slices.Clone(m.states), Timers: m.pendingTimers(), AcceptsPacked: true}
+	own.OnDisk = g.drive.DiskState != nil
 	if other == nil || own.hasSameCommands(other) {
 		own.States = append(own.States, m.stateAt(applied))
 	}

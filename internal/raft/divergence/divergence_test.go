@@ -98,6 +98,11 @@ func TestResponsesOfAnotherBuild(t *testing.T) {
 		{sumsOf(1, 1, 7), sumsOf(2, 2, 8), "a response at index 5 and the state at index 5"},
 		{sumsOf(1, 1), sumsOf(2, 2), "a response at index 5"},
 		{sumsOf(1, 1), replayed(sumsOf(2, 2)), ""},
+		{sumsOf(1, 1, 7), onDisk(sumsOf(1, 1)), ""},
+		{sumsOf(1, 1, 7), onDisk(sumsOf(2, 2)), "a response at index 5"},
+		{sumsOf(1, 1, 7), onDisk(replayed(sumsOf(1, 2))), "a response at index 5"},
+		{byHash(sumsOf(1, 1, 7)), onDisk(byHash(sumsOf(2, 2, 7))), ""},
+		{byHash(sumsOf(1, 1, 7)), onDisk(byHash(sumsOf(1, 1, 8))), "the state at index 5"},
 		{sumsOf(1, 1, 7), byHash(sumsOf(2, 1, 8)), ""},
 		{byHash(sumsOf(1, 1, 7)), byHash(sumsOf(2, 1, 8)), ""},
 		{byHash(sumsOf(1, 1, 7)), byHash(sumsOf(1, 1, 8)), "the state at index 5"},
@@ -111,4 +116,9 @@ func TestResponsesOfAnotherBuild(t *testing.T) {
 	if NewDetector(nil).build == 0 {
 		t.Error("this build has no checksum")
 	}
+}
+
+func onDisk(c *Checksums) *Checksums {
+	c.OnDisk = true
+	return c
 }

@@ -55,18 +55,22 @@ func (m *Monitor) Usage() Usage {
 	return u
 }
 
-// Cause names the largest consumer and the way to shrink it.
-func (u Usage) Cause() string {
-	largest := State
+// MeasureCause names the largest consumer and the way to shrink it.
+func (m *Monitor) MeasureCause() string {
+	u, largest := m.Usage(), State
 	for c, bytes := range u {
 		if bytes > u[largest] {
 			largest = c
 		}
 	}
-	return fmt.Sprintf("the largest consumer is %s (about %d MiB): %s, or raise the limit", largest, u[largest]>>20, remedies[largest])
+	remedy := remedies[largest]
+	if m.SuggestsDisk && largest == State {
+		remedy += `, set [state] storage = "disk" to keep the Maps on disk`
+	}
+	return fmt.Sprintf("the largest consumer is %s (about %d MiB): %s, or raise the limit", largest, u[largest]>>20, remedy)
 }
 
-// Cause returns a recent [Usage.Cause] without blocking, or "" if the monitor is not full or has not measured the consumers yet.
+// Cause returns a recent [Monitor.MeasureCause] without blocking, or "" if the monitor is not full or has no measurement yet.
 func (m *Monitor) Cause() string {
 	if cause := m.cause.Load(); cause != nil && m.Full() {
 		return *cause
@@ -92,7 +96,7 @@ func (m *Monitor) report(ctx context.Context) {
 			return
 		}
 		if pressure != NoPressure {
-			m.cause.Store(new(m.Usage().Cause()))
+			m.cause.Store(new(m.MeasureCause()))
 		}
 		switch u := m.measure(); pressure {
 		case logged:

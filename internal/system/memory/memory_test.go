@@ -153,7 +153,7 @@ func TestUsageAttributesTheRestToTheState(t *testing.T) {
 	m.measure = func() usage { return usage{live: 100 << 20} }
 	for keys, want := range map[int64]string{30: "is state (about 70 MiB): delete data", 60: "is idempotency_keys (about 60 MiB): run"} {
 		m.Track(IdempotencyKeys, func() int64 { return keys << 20 })
-		if got := m.Usage().Cause(); !strings.Contains(got, want) {
+		if got := m.MeasureCause(); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

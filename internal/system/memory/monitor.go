@@ -38,6 +38,8 @@ const (
 type Monitor struct {
 	// Cluster is set when the node opens.
 	Cluster Cluster
+	// SuggestsDisk is set before the node opens if the state is in memory, but could be on disk.
+	SuggestsDisk bool
 
 	limit   int64 // 0 = none
 	log     *slog.Logger

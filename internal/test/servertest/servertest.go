@@ -79,6 +79,7 @@ func (c *Cluster) TryRestart(i int, service server.Service, configure ...func(*c
 	t.Helper()
 	cfg.Cluster.ID, cfg.Members, cfg.Node = "test", slices.Clone(c.Members), config.Node{ID: self.ID, Data: c.Dirs[i]}
 	cfg.Log.Segment = 2 << 20
+	cfg.State.Storage = os.Getenv("CONNECT_STATE_STORAGE")
 	for _, change := range configure {
 		change(cfg)
 	}

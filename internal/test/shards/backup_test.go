@@ -23,6 +23,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/split"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/placement"
+	"github.com/connectraft/connect/internal/storage/diskstate"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/proctest"
@@ -103,6 +104,7 @@ func (c *cluster) restoreBackup(nodes, count int, files ...string) *cluster {
 		target.Voters, target.Shards.Zones[id+1] = append(target.Voters, id+1), ""
 	}
 	return start(c.t, c.service, nodes, count, func(cfg *config.Config) {
+		cfg.State.Storage = c.storage
 		target.ID, target.Dir, target.SegmentBytes = cfg.Node.ID, cfg.Node.Data, cfg.Log.Segment
 		backupMust(c.t, errors.Join(restore.Write(c.t.Context(), target, files), restore.Finish(target.Dir)))
 	})
@@ -111,8 +113,15 @@ func (c *cluster) restoreBackup(nodes, count int, files ...string) *cluster {
 func (c *cluster) splitBackup(count int) string {
 	file, _, err := c.takeBackup(admin.Backup{})
 	backupMust(c.t, err)
+	newMachine := func() (statemachine.Machine, error) {
+		m, err := c.service.NewMachine()
+		if err != nil || c.storage != "disk" {
+			return m, err
+		}
+		return diskstate.New(m, diskstate.Options{NoSync: true})
+	}
 	backupMust(c.t, split.Run(c.t.Context(),
-		split.Options{Source: file, Target: file + ".split", Count: count, NewMachine: c.service.NewMachine, Progress: io.Discard}))
+		split.Options{Source: file, Target: file + ".split", Count: count, NewMachine: newMachine, Progress: io.Discard}))
 	return file + ".split"
 }
 
@@ -141,16 +150,20 @@ func (c *cluster) recoverBackup(nodes ...int) string {
 	return file
 }
 
-func TestSplitRestoreAndRecover(t *testing.T) { splitRestoreAndRecover(t, counterService()) }
+func TestSplitRestoreAndRecover(t *testing.T) { splitRestoreAndRecover(t, counterService(), "") }
+
+func TestSplitRestoreAndRecoverWithMapsOnDisk(t *testing.T) {
+	splitRestoreAndRecover(t, counterService(), "disk")
+}
 
 func TestSplitRestoreAndRecoverOnDisk(t *testing.T) {
 	proctest.Long(t)
-	splitRestoreAndRecover(t, backupOnDisk())
+	splitRestoreAndRecover(t, backupOnDisk(), "")
 }
 
-func splitRestoreAndRecover(t *testing.T, service server.Service) {
+func splitRestoreAndRecover(t *testing.T, service server.Service, storage string) {
 	nettest.Virtual(t, func(t *testing.T) {
-		c := start(t, service, 1, 0)
+		c := start(t, service, 1, 0, func(cfg *config.Config) { cfg.State.Storage = storage })
 		c.incrementAll(1)
 		c = c.restoreBackup(5, 2, c.splitBackup(2))
 		c.incrementAll(2)

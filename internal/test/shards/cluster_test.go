@@ -47,6 +47,7 @@ func counterService() server.Service { return server.Typed(newCounters, incremen
 // cluster is a sharded cluster. Its methods identify a node by its index in Servers, which is its member ID minus one.
 type cluster struct {
 	*servertest.Cluster
+	storage   string
 	t         *testing.T
 	count     int
 	service   server.Service
@@ -67,6 +68,7 @@ func start(t *testing.T, service server.Service, nodes, count int, configure ...
 		c.httpAddress[i] = nettest.Address(t)
 		cfg.Members[i].HTTP = c.httpAddress[i]
 	}}, configure...)
+	c.configure = append(c.configure, func(cfg *config.Config) { c.storage = cfg.State.Storage })
 	c.Cluster = servertest.Start(t, service, nodes, c.configure...)
 	return c
 }

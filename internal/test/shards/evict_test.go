@@ -163,3 +163,10 @@ func TestEvictionOfOnDiskState(t *testing.T) {
 		})
 	})
 }
+
+func TestEvictionOfMapsOnDisk(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		c := start(t, counterService(), 4, 1, func(cfg *config.Config) { cfg.State.Storage = "disk" })
+		evictAndReturn(c, increment, func(int) {})
+	})
+}

@@ -188,7 +188,7 @@ func (b *Backend) MemoryStatus() admin.Memory {
 	m := admin.Memory{LiveBytes: b.Heap.Live(), LimitBytes: b.Heap.Limit(), Full: pressure >= memory.WritesRejected,
 		TimersSuspended: pressure >= memory.TimersSuspended, EffectsPaused: pressure >= memory.EffectsPaused}
 	if m.Full {
-		m.Cause = b.Heap.Usage().Cause()
+		m.Cause = b.Heap.MeasureCause()
 	}
 	return m
 }

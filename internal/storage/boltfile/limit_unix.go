@@ -1,6 +1,6 @@
 //go:build unix && !openbsd
 
-package bolt
+package boltfile
 
 import (
 	"math"

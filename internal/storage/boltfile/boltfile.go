@@ -1,0 +1,165 @@
+// Package boltfile opens and verifies the bbolt file of an on-disk state, and stores the records of statemachine.Durable in it.
+package boltfile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"syscall"
+	"time"
+
+	"go.etcd.io/bbolt"
+	bbolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/connectraft/connect/internal/vfs"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// A state directory contains one of these files. BucketsFile belongs to package bolt, and MapsFile to package diskstate.
+const (
+	BucketsFile = "state.db"
+	MapsFile    = "maps.db"
+)
+
+const (
+	suspectFile = "doubted"
+	// lockTimeout bounds the wait for another process that holds the file's lock, such as one that is exiting.
+	lockTimeout = 5 * time.Second
+	// pageBytes is fixed, so that a state costs the same on every machine.
+	pageBytes = 4096
+)
+
+// Open opens or creates a file in dir. The caller must release it with [Close]. After [MarkSuspect], Open also verifies every page,
+// and calls readAll, which must read every key and value.
+func Open(dir, name string, readAll func(*bbolt.Tx) error) (*bbolt.DB, error) {
+	for _, other := range []string{BucketsFile, MapsFile} {
+		// The node would find no records in a new file, and delete the directory.
+		if _, err := os.Stat(filepath.Join(dir, other)); err == nil && other != name {
+			return nil, fmt.Errorf("bolt: %s contains %s instead of %s: a service cannot switch between server.OnDisk and server.Typed",
+				dir, other, name)
+		}
+	}
+	path := filepath.Join(dir, name)
+	options := bbolt.Options{PageSize: pageBytes, FreelistType: bbolt.FreelistMapType, InitialMmapSize: mapBytes(path), NoStatistics: true}
+	db, err := open(path, options)
+	if errors.Is(err, syscall.ENOMEM) { // the address space may still suffice for the file alone
+		options.InitialMmapSize = 0
+		db, err = open(path, options)
+	}
+	if err != nil {
+		return nil, err
+	}
+	mapped.Add(1)
+	if err := check(db, path, readAll); err != nil {
+		return nil, errors.Join(err, Close(db))
+	}
+	if err := (vfs.OS{}).SyncDir(dir); err != nil { // bbolt fsyncs the file, but not its directory entry
+		return nil, errors.Join(fmt.Errorf("bolt: open database: %w", err), Close(db))
+	}
+	return db, nil
+}
+
+// Close closes the result of Open. It waits for running transactions.
+func Close(db *bbolt.DB) error {
+	mapped.Add(-1)
+	return db.Close()
+}
+
+// View calls read with a transaction on a file that is not open for writing. It does not modify the file.
+func View(path string, read func(*bbolt.Tx) error) error {
+	db, err := open(path, bbolt.Options{ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(Guard(func() error { return db.View(read) }), db.Close()); err != nil {
+		return fmt.Errorf("bolt: %s: %w", path, err)
+	}
+	return nil
+}
+
+// Guard runs a function that accesses mapped pages, and converts a panic or a memory fault to statemachine.ErrCorrupt. bbolt does
+// not validate its pages, so corruption and read errors appear in these ways.
+func Guard(access func() error) (err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("%w: %v", statemachine.ErrCorrupt, v)
+		}
+	}()
+	return access()
+}
+
+// MarkSuspect makes the next Open verify the entire file. If the marker cannot be written, only that verification is skipped.
+func MarkSuspect(dir string) { _ = os.WriteFile(filepath.Join(dir, suspectFile), nil, 0o600) }
+
+func open(path string, options bbolt.Options) (db *bbolt.DB, err error) {
+	var file *os.File
+	options.Timeout = lockTimeout
+	options.OpenFile = func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
+		file, err = os.OpenFile(name, flag, mode)
+		return file, err
+	}
+	err = Guard(func() error {
+		db, err = bbolt.Open(path, 0o600, &options)
+		return err
+	})
+	if err != nil {
+		_ = file.Close() // bbolt leaves it open after a panic
+		return nil, openError(path, err)
+	}
+	return db, nil
+}
+
+// openError distinguishes a corrupt file from one that cannot be opened now.
+func openError(path string, err error) error {
+	_, isPath := errors.AsType[*fs.PathError](err)
+	_, isSystem := errors.AsType[syscall.Errno](err)
+	switch {
+	case errors.Is(err, bbolterrors.ErrTimeout):
+		return fmt.Errorf("bolt: %s is in use by another process", path)
+	case errors.Is(err, syscall.ENOMEM):
+		return fmt.Errorf("bolt: mmap %s: %w: the process needs address space for the whole file (ulimit -v, LimitAS)", path, err)
+	case isPath || isSystem:
+		return fmt.Errorf("bolt: open database: %w", err)
+	}
+	return corrupt(path, err)
+}
+
+func corrupt(path string, err error) error {
+	if errors.Is(err, statemachine.ErrCorrupt) {
+		return fmt.Errorf("bolt: %s: %w", path, err)
+	}
+	return fmt.Errorf("bolt: %w: %s: %w", statemachine.ErrCorrupt, path, err)
+}
+
+// check rejects a truncated file. If the file is suspect, it also checks every page.
+func check(db *bbolt.DB, path string, readAll func(*bbolt.Tx) error) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return fmt.Errorf("bolt: %w", err)
+	}
+	marker := filepath.Join(filepath.Dir(path), suspectFile)
+	return db.View(func(tx *bbolt.Tx) error {
+		if tx.Size() > info.Size() {
+			return fmt.Errorf("bolt: %w: %s is truncated to %d of %d bytes", statemachine.ErrCorrupt, path, info.Size(), tx.Size())
+		}
+		if _, err := os.Stat(marker); err != nil {
+			return nil
+		}
+		// tx.Check reads the pages in its own goroutine, where a fault would crash the process at every start.
+		err := Guard(func() error { return readAll(tx) })
+		if err == nil {
+			for found := range tx.Check() { // drain the channel, or its goroutine leaks
+				err = cmp.Or(err, found)
+			}
+		}
+		if err != nil {
+			return corrupt(path, err)
+		}
+		return os.Remove(marker)
+	})
+}

@@ -1,0 +1,69 @@
+//go:build linux
+
+package boltfile
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/connectraft/connect/statemachine"
+)
+
+// The check of a doubted state finds a page that the disk cannot read, and does not crash the process. Here the file is
+// truncated after it was mapped. The check gets the path of an intact copy, because it compares the file size first.
+func TestPageThatCannotBeReadIsFound(t *testing.T) {
+	dir := t.TempDir()
+	path, whole := filepath.Join(dir, BucketsFile), filepath.Join(dir, "whole")
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{PageSize: pageBytes})
+	if err != nil {
+		t.Fatal(err)
+	}
+	mapped.Add(1)
+	err = db.Update(func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucket([]byte("b"))
+		for i := 0; i < 1000 && err == nil; i++ {
+			err = b.Put(fmt.Appendf(nil, "%08d", i), make([]byte, 100))
+		}
+		return err
+	})
+	if err == nil {
+		err = db.View(func(tx *bbolt.Tx) error { return tx.CopyFile(whole, 0o600) })
+	}
+	if err == nil {
+		err = os.WriteFile(filepath.Join(dir, suspectFile), nil, 0o600)
+	}
+	if err == nil {
+		err = os.Truncate(path, 2*pageBytes)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	readAll := func(tx *bbolt.Tx) error {
+		return tx.Bucket([]byte("b")).ForEach(func(_, _ []byte) error { return nil })
+	}
+	if err := check(db, whole, readAll); !errors.Is(err, statemachine.ErrCorrupt) {
+		t.Errorf("%v, want %v", err, statemachine.ErrCorrupt)
+	}
+	if err := Close(db); err != nil {
+		t.Error(err)
+	}
+}
+
+// The states of the largest possible number of groups fit in the address space of a process, which is 128 TiB.
+func TestStatesOfAllGroupsCanBeMapped(t *testing.T) {
+	const groups = 1 << 14
+	defer mapped.Store(mapped.Load())
+	total := 0
+	for range groups {
+		total += mapBytes("new")
+		mapped.Add(1)
+	}
+	if total > 100<<40 {
+		t.Errorf("%d states take %d TiB", groups, total>>40)
+	}
+}

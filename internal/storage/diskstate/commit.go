@@ -1,0 +1,59 @@
+package diskstate
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// Commit is a committed state, which tools can read without the service's types. It is valid until the function that receives it
+// returns.
+type Commit struct {
+	Records []statemachine.Record
+
+	root *root
+	tx   *bbolt.Tx
+}
+
+// Snapshot writes the state in the format of statemachine.Machine.Snapshot.
+func (c *Commit) Snapshot(w io.Writer) error {
+	return boltfile.Guard(func() error { return c.root.write(c.tx, w, nil) })
+}
+
+// Exists reports whether dir contains a file of this package, which may be incomplete.
+func Exists(dir string) bool {
+	info, err := os.Stat(filepath.Join(dir, boltfile.MapsFile))
+	return err == nil && info.Size() > 0
+}
+
+// ReadCommit calls read with the last commit in dir, if there is one. It does not modify the directory. The state must not be open.
+func ReadCommit(dir string, read func(*Commit) error) error {
+	if !Exists(dir) {
+		return nil
+	}
+	return boltfile.View(filepath.Join(dir, boltfile.MapsFile), func(tx *bbolt.Tx) error { return withCommit(tx, read) })
+}
+
+// ReadCommit is like the function [ReadCommit], for an open state. It may be called from any goroutine.
+func (m *Machine) ReadCommit(read func(*Commit) error) error {
+	s := m.store.Load()
+	if s == nil {
+		return errNotOpen
+	}
+	return s.guard(func() error {
+		return s.db.View(func(tx *bbolt.Tx) error { return withCommit(tx, read) })
+	})
+}
+
+func withCommit(tx *bbolt.Tx, read func(*Commit) error) error {
+	r, records, err := readCommit(tx)
+	if r == nil {
+		return err
+	}
+	return read(&Commit{Records: records, root: r, tx: tx})
+}

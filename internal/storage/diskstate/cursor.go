@@ -1,0 +1,103 @@
+package diskstate
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"slices"
+	"strings"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/connectraft/connect/internal/typed/backing"
+)
+
+// cursor iterates over the committed entries of a table in the order of their sort keys.
+type cursor struct {
+	// entry is the current entry, or zero at the end. Its encoding aliases the mapped file.
+	entry backing.Entry
+
+	raw        *bbolt.Cursor
+	isBackward bool
+	// key and stored are the first bbolt pair that has not been parsed.
+	key, stored []byte
+	// run holds the remaining entries whose keys differ only in their overflow. bbolt orders them by hash, so they are sorted here.
+	run []backing.Entry
+}
+
+// bucketCursor returns nil if the table has no bucket.
+func bucketCursor(tx *bbolt.Tx, id uint64) *bbolt.Cursor {
+	if bucket := tx.Bucket(bucketName(id)); bucket != nil {
+		return bucket.Cursor()
+	}
+	return nil
+}
+
+// seek returns a cursor at the first entry that backing.Table.Scan specifies. raw may be nil.
+func seek(raw *bbolt.Cursor, bound string, isBackward bool) cursor {
+	c := cursor{raw: raw, isBackward: isBackward}
+	if raw == nil {
+		return c
+	}
+	start := bound[:min(len(bound), inlineKeyBytes)]
+	if isBackward && start != bound {
+		start += strings.Repeat("\xff", sha256.Size+1) // after the entire run
+	}
+	c.key, c.stored = raw.Seek([]byte(start))
+	if isBackward && c.key == nil {
+		c.key, c.stored = raw.Last()
+	} else if isBackward {
+		c.key, c.stored = raw.Prev()
+	}
+	c.next()
+	for c.isValid() && !isWithin(c.entry.Key, bound, isBackward) {
+		c.next()
+	}
+	return c
+}
+
+func isWithin(key, bound string, isBackward bool) bool {
+	if isBackward {
+		return key < bound
+	}
+	return key >= bound
+}
+
+func (c *cursor) isValid() bool { return c.entry.Key != "" }
+
+// compare compares two sort keys in the direction of the cursor.
+func (c *cursor) compare(a, b string) int {
+	if c.isBackward {
+		return strings.Compare(b, a)
+	}
+	return strings.Compare(a, b)
+}
+
+func (c *cursor) next() {
+	if len(c.run) == 0 && len(c.key) > inlineKeyBytes {
+		prefix := c.key[:inlineKeyBytes]
+		for bytes.HasPrefix(c.key, prefix) {
+			c.run = append(c.run, c.read())
+		}
+		slices.SortFunc(c.run, func(a, b backing.Entry) int { return c.compare(a.Key, b.Key) })
+	}
+	switch {
+	case len(c.run) > 0:
+		c.entry, c.run = c.run[0], c.run[1:]
+	case c.key != nil:
+		c.entry = c.read()
+	default:
+		c.entry = backing.Entry{}
+	}
+}
+
+// read parses the current bbolt pair and advances the bbolt cursor.
+func (c *cursor) read() backing.Entry {
+	overflow, encoded := parseEntry(c.key, c.stored)
+	sortKey := string(c.key[:min(len(c.key), inlineKeyBytes)]) + string(overflow)
+	if c.isBackward {
+		c.key, c.stored = c.raw.Prev()
+	} else {
+		c.key, c.stored = c.raw.Next()
+	}
+	return backing.Entry{Key: sortKey, Encoded: encoded}
+}

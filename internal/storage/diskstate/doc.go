@@ -1,0 +1,35 @@
+// Package diskstate keeps the Maps of a typed service in bbolt. It implements [state] storage = "disk".
+//
+// The machine of package statemachine still owns the state and runs the commands. [Machine] wraps it, owns the file, and gives each Map
+// field a table (see package backing). A table holds its uncommitted changes in memory, over a read transaction. All other fields stay
+// in memory, and are encoded at each commit.
+//
+// Invariant: the Maps behave as if they were restored from a snapshot after every command, wherever commits and crashes fall.
+// Snapshots have the format of an in-memory state, so one cluster can mix both kinds of node.
+//
+// # File format
+//
+// The directory has one bbolt file, maps.db, with these buckets:
+//
+//	"\x00connect"   the records of statemachine.Durable, as in package bolt
+//	"root"          the key "root"; a file without it is incomplete, and is never used
+//	"map" u64       the entries of the table with that ID; may be absent if the table is empty
+//
+// Every value outside the records starts with a u32, the CRC-32C of its bbolt key and the rest of the value. The rest is:
+//
+//	root:    u8 format = 1 │ uvarint sum of the records' CRCs │ uvarint count │ table × count │ bytes suffix
+//	table:   bytes prefix │ bytes position │ uvarint ID │ uvarint number of entries
+//	entry:   bytes overflow │ key and element, as in a snapshot
+//
+// Fixed-size integers are big endian, and "bytes" is a uvarint length followed by that many bytes. position is a
+// value.MapField.Position. A snapshot consists of each table's prefix, map header and entries, followed by the suffix, so it can be
+// written without the service's types.
+//
+// The bbolt key of an entry is its backing.SortKey. If that exceeds 16 KiB, the remainder is stored as overflow, and is replaced by
+// its SHA-256 in the bbolt key.
+//
+// # Corruption
+//
+// A checksum mismatch or a panic in bbolt stops the replica and marks the file. The next Open verifies the entire file, and returns
+// statemachine.ErrCorrupt, so that the node rebuilds the state. A lookup cannot detect a missing entry, but a snapshot does.
+package diskstate

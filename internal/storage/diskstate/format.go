@@ -1,0 +1,181 @@
+package diskstate
+
+import (
+	"bufio"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/system/codec"
+	"github.com/connectraft/connect/internal/typed/backing"
+	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// The package comment describes the format.
+const (
+	fileFormat     = 1
+	inlineKeyBytes = 16 << 10
+)
+
+var (
+	rootKey    = []byte("root")
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
+)
+
+// root describes a committed state.
+type root struct {
+	recordsSum uint32
+	tables     []tableRef
+	suffix     []byte
+}
+
+// tableRef is the placeholder for a Map in the encoded state.
+type tableRef struct {
+	prefix   []byte
+	position string
+	id       uint64
+	length   int
+}
+
+func bucketName(id uint64) []byte { return binary.BigEndian.AppendUint64([]byte("map"), id) }
+
+func checksum(key, payload []byte) uint32 {
+	return crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, payload)
+}
+
+// setChecksum fills in the first bytes of a bbolt value, and returns the value.
+func setChecksum(key, stored []byte) []byte {
+	binary.BigEndian.PutUint32(stored, checksum(key, stored[crc32.Size:]))
+	return stored
+}
+
+// verified returns a reader for a bbolt value. It panics if the value is corrupt, as bbolt does for a corrupt page:
+// see boltfile.Guard.
+func verified(key, stored []byte) codec.Reader {
+	if len(stored) < crc32.Size || binary.BigEndian.Uint32(stored) != checksum(key, stored[crc32.Size:]) {
+		panic("checksum mismatch")
+	}
+	return codec.NewReader(stored[crc32.Size:])
+}
+
+// splitKey returns the bbolt key and the overflow of a sort key.
+func splitKey(sortKey string) (key []byte, overflow string) {
+	if len(sortKey) <= inlineKeyBytes {
+		return []byte(sortKey), ""
+	}
+	overflow = sortKey[inlineKeyBytes:]
+	hash := sha256.Sum256([]byte(overflow))
+	return append([]byte(sortKey[:inlineKeyBytes]), hash[:]...), overflow
+}
+
+func encodeEntry(key []byte, overflow string, encoded []byte) []byte {
+	stored := make([]byte, crc32.Size, crc32.Size+1+len(overflow)+len(encoded))
+	return setChecksum(key, append(codec.AppendString(stored, overflow), encoded...))
+}
+
+// parseEntry is the inverse of encodeEntry. The results alias stored.
+func parseEntry(key, stored []byte) (overflow, encoded []byte) {
+	r := verified(key, stored)
+	return r.Bytes(), r.Rest()
+}
+
+func (r *root) put(tx *bbolt.Tx) error {
+	b := append(make([]byte, crc32.Size), fileFormat)
+	b = binary.AppendUvarint(b, uint64(r.recordsSum))
+	b = binary.AppendUvarint(b, uint64(len(r.tables)))
+	for _, t := range r.tables {
+		b = codec.AppendString(b, string(t.prefix))
+		b = codec.AppendString(b, t.position)
+		b = binary.AppendUvarint(b, t.id)
+		b = binary.AppendUvarint(b, uint64(t.length))
+	}
+	b = codec.AppendString(b, string(r.suffix))
+	bucket, err := tx.CreateBucketIfNotExists(rootKey)
+	if err != nil {
+		return err
+	}
+	return bucket.Put(rootKey, setChecksum(rootKey, b))
+}
+
+// readCommit returns the root and the records, or nil if the file has no commit. The root is valid until tx ends.
+func readCommit(tx *bbolt.Tx) (*root, []statemachine.Record, error) {
+	bucket, records := tx.Bucket(rootKey), boltfile.Records(tx)
+	if bucket == nil && len(records) == 0 {
+		return nil, nil, nil
+	}
+	if bucket == nil {
+		return nil, nil, fmt.Errorf("%w: the root is missing", statemachine.ErrCorrupt)
+	}
+	d := verified(rootKey, bucket.Get(rootKey))
+	if format := d.U8(); format != fileFormat {
+		return nil, nil, fmt.Errorf("the file has format %d, but this binary supports format %d: run the version that wrote it",
+			format, fileFormat)
+	}
+	r := &root{recordsSum: uint32(d.Uvarint())}
+	for count := d.Uvarint(); count > 0 && !d.Failed(); count-- {
+		r.tables = append(r.tables, tableRef{prefix: d.Bytes(), position: d.String(), id: d.Uvarint(), length: int(d.Uvarint())})
+	}
+	r.suffix = d.Bytes()
+	if d.Failed() || storedSum(tx, records) != r.recordsSum {
+		return nil, nil, fmt.Errorf("%w: the records do not match the root", statemachine.ErrCorrupt)
+	}
+	return r, records, nil
+}
+
+// storedSum adds up the checksums of the values that tx has for the keys of records.
+func storedSum(tx *bbolt.Tx, records []statemachine.Record) (sum uint32) {
+	bucket := tx.Bucket(boltfile.RecordsBucket)
+	if bucket == nil {
+		return 0
+	}
+	for _, r := range records {
+		if stored := bucket.Get(r.Key); stored != nil {
+			sum += checksum(r.Key, stored)
+		}
+	}
+	return sum
+}
+
+// writeSnapshot writes the state that tx contains, and verifies all its checksums.
+func writeSnapshot(tx *bbolt.Tx, w io.Writer) error {
+	r, _, err := readCommit(tx)
+	if err != nil {
+		return err
+	}
+	if r == nil {
+		return errors.New("the file has no commit")
+	}
+	return r.write(tx, w, nil)
+}
+
+// write writes a snapshot in which the tables at the omitted positions are empty.
+func (r *root) write(tx *bbolt.Tx, out io.Writer, omitted map[string]*table) error {
+	w := bufio.NewWriterSize(out, 64<<10) // retains the first error for Flush
+	for _, t := range r.tables {
+		_, _ = w.Write(t.prefix)
+		if omitted[t.position] != nil {
+			_, _ = w.Write(value.AppendMapHeader(nil, 0))
+			continue
+		}
+		_, _ = w.Write(value.AppendMapHeader(nil, t.length))
+		count := 0
+		for c := seek(bucketCursor(tx, t.id), backing.Start, false); c.isValid(); c.next() {
+			if _, err := w.Write(c.entry.Encoded); err != nil {
+				return err
+			}
+			count++
+		}
+		if count != t.length {
+			return fmt.Errorf("%w: table %d has %d of %d entries", statemachine.ErrCorrupt, t.id, count, t.length)
+		}
+	}
+	_, _ = w.Write(r.suffix)
+	return w.Flush()
+}

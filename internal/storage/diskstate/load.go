@@ -1,0 +1,134 @@
+package diskstate
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// restoreBytes limits the uncommitted changes during a restore.
+const restoreBytes = 16 << 20
+
+// Open implements statemachine.Durable. It reads the fields outside Maps and the timers, but not the contents of other Maps.
+func (m *Machine) Open(dir string) (records []statemachine.Record, err error) {
+	if err := m.reset(dir); err != nil {
+		return nil, err
+	}
+	err = m.run(func(s *store) error {
+		var r *root
+		err := s.guard(func() (err error) {
+			r, records, err = readCommit(s.tx)
+			return err
+		})
+		if r != nil {
+			err = m.load(s, r)
+		}
+		if err != nil {
+			return err
+		}
+		m.finishLoad(s)
+		if m.options.AfterOpen != nil {
+			m.options.AfterOpen()
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, errors.Join(err, m.Close())
+	}
+	return records, nil
+}
+
+// reset opens the file, and replaces the state with the initial state, whose Maps are still in memory.
+func (m *Machine) reset(dir string) (err error) {
+	if m.outline, err = m.inner.ResetBacked(); err != nil {
+		return err
+	}
+	s, err := openStore(dir, m.options.NoSync)
+	if err != nil {
+		return err
+	}
+	s.tables = make([]*table, len(m.outline.Maps))
+	m.store.Store(s)
+	return nil
+}
+
+// load decodes a committed state as a snapshot, so that the same changes of its type are possible. A table is omitted from that
+// snapshot if it can be attached to a field instead. Any other table passes through memory, for example if its field is now a Go map.
+func (m *Machine) load(s *store, r *root) error {
+	fields, attached := map[string]*value.MapField{}, map[string]*table{}
+	for _, f := range m.outline.Maps {
+		fields[f.Position] = f
+	}
+	s.recordsSum = r.recordsSum
+	for _, ref := range r.tables {
+		s.lastID = max(s.lastID, ref.id)
+		t := &table{store: s, id: ref.id, length: ref.length}
+		if f := fields[ref.position]; f != nil && fieldOf(f).CanAttach(bind(f, t)) {
+			attached[ref.position] = t
+		} else {
+			s.dropped = append(s.dropped, ref.id)
+		}
+	}
+	var snapshot bytes.Buffer
+	if err := s.guard(func() error { return r.write(s.tx, &snapshot, attached) }); err != nil {
+		return err
+	}
+	if err := m.inner.ReadState(value.Skipping(&snapshot, m.options.Dropped)); err != nil {
+		return err
+	}
+	for position, t := range attached {
+		fieldOf(fields[position]).Attach(bind(fields[position], t))
+	}
+	return nil
+}
+
+func (m *Machine) finishLoad(s *store) {
+	m.assignTables(s)
+	s.scope.IsReadOnly = true
+	m.inner.Reschedule()
+}
+
+// Restore replaces the file with the state in a snapshot. The old file is deleted first, so that a large state does not need twice
+// its disk space. The new file has no root until the next Commit.
+func (m *Machine) Restore(r io.Reader) error {
+	old := m.store.Load()
+	if old == nil {
+		return errNotOpen
+	}
+	if err := errors.Join(m.Close(), os.Remove(filepath.Join(old.dir, boltfile.MapsFile))); err != nil {
+		return err
+	}
+	if err := m.reset(old.dir); err != nil {
+		return err
+	}
+	return m.run(func(s *store) error {
+		if err := m.inner.ReadState(value.Skipping(spillingReader{r, m, s}, m.options.Dropped)); err != nil {
+			return err
+		}
+		m.finishLoad(s)
+		return nil
+	})
+}
+
+// spillingReader bounds the memory of a restore. Whenever the decoder needs more input, it moves the decoded entries into tables.
+type spillingReader struct {
+	snapshot io.Reader
+	machine  *Machine
+	store    *store
+}
+
+func (r spillingReader) Read(p []byte) (int, error) {
+	r.machine.assignTables(r.store)
+	if r.store.changedBytes >= restoreBytes {
+		if err := r.store.commit(nil, nil); err != nil {
+			return 0, err
+		}
+	}
+	return r.snapshot.Read(p)
+}

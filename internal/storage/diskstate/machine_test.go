@@ -1,0 +1,335 @@
+package diskstate_test
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"reflect"
+	"runtime"
+	"strings"
+	"testing"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/connectraft/connect/internal/raft/apply"
+	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/value"
+	sm "github.com/connectraft/connect/statemachine"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantError(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Fatalf("got %v, want an error with %q", err, text)
+	}
+}
+
+func written(t *testing.T, write func(io.Writer) error) []byte {
+	t.Helper()
+	var b bytes.Buffer
+	check(t, write(&b))
+	return b.Bytes()
+}
+
+func open(t testing.TB, inner sm.Machine, dir string, o diskstate.Options) *diskstate.Machine {
+	t.Helper()
+	o.NoSync = true
+	m := must(diskstate.New(inner, o))
+	t.Cleanup(func() { check(t, m.Close()) })
+	_, err := m.Open(dir)
+	check(t, err)
+	return m
+}
+
+// scripted is an open machine whose commands run any function.
+type scripted[S any] struct {
+	*diskstate.Machine
+	write, read func(func(*S)) error
+}
+
+func openScripted[S any](t testing.TB, dir string, o diskstate.Options) scripted[S] {
+	t.Helper()
+	var script func(*S)
+	write := sm.Write("write", func(s *S, _ sm.Meta, _ bool) (bool, error) { script(s); return true, nil })
+	read := sm.Read("read", func(s *S, _ bool) (bool, error) { script(s); return true, nil })
+	m := scripted[S]{Machine: open(t, must(sm.NewMachine(func() *S { return new(S) }, write, read)), dir, o)}
+	m.write = func(f func(*S)) error {
+		script = f
+		_, err := m.Apply(sm.Meta{Index: 1}, must(write.With(true)).Command)
+		return err
+	}
+	m.read = func(f func(*S)) error {
+		script = f
+		_, err := m.Query(must(read.With(true)).Command)
+		return err
+	}
+	return m
+}
+
+// update opens a state, applies one write, commits and closes. It returns a snapshot.
+func update[S any](t *testing.T, dir string, write func(*S)) []byte {
+	t.Helper()
+	m := openScripted[S](t, dir, diskstate.Options{})
+	check(t, m.write(write))
+	check(t, m.Commit([]sm.Record{{Key: []byte("at"), Value: []byte("in a record")}}))
+	snapshot := written(t, m.Snapshot)
+	check(t, m.Close())
+	return snapshot
+}
+
+func inMemory[S any]() sm.Machine {
+	return must(sm.NewMachine(func() *S { return new(S) }, sm.Read("read", func(*S, bool) (bool, error) { return true, nil })))
+}
+
+func openError[S any](dir string, o diskstate.Options) error {
+	m := must(diskstate.New(inMemory[S](), o))
+	_, err := m.Open(dir)
+	return errors.Join(err, m.Close())
+}
+
+type texts struct {
+	Title string
+	A, B  sm.Map[int, string]
+}
+
+// ascending and descending are two versions of an enum that is stored by name.
+type (
+	ascending  uint8
+	descending uint8
+)
+
+func (e ascending) MarshalText() ([]byte, error)  { return []byte{"abc"[e]}, nil }
+func (e descending) MarshalText() ([]byte, error) { return []byte{"acb"[e]}, nil }
+func (e *ascending) UnmarshalText(b []byte) error {
+	*e = ascending(strings.Index("abc", string(b)))
+	return nil
+}
+func (e *descending) UnmarshalText(b []byte) error {
+	*e = descending(strings.Index("acb", string(b)))
+	return nil
+}
+
+func TestChangedTypeIsReadLikeASnapshot(t *testing.T) {
+	type before struct {
+		Widened sm.Map[uint8, struct{ A int }]
+		ToGo    sm.Map[int, int]
+		FromGo  map[int]int
+		ToSlice [1]sm.Map[int, int]
+		Enum    sm.Map[ascending, int]
+	}
+	type after struct {
+		Widened sm.Map[int64, struct{ A, B int }]
+		ToGo    map[int]int
+		FromGo  sm.Map[int, int]
+		ToSlice []sm.Map[int, int]
+		Enum    sm.Map[descending, int]
+		Added   sm.Map[int, int]
+	}
+	dir, memory := t.TempDir(), inMemory[after]()
+	check(t, memory.Restore(bytes.NewReader(update(t, dir, func(s *before) {
+		s.FromGo = map[int]int{-1: 1, 2: 3}
+		for i := range 3 {
+			s.Widened.Set(uint8(100*i), struct{ A int }{i})
+			s.ToGo.Set(-i, i)
+			s.ToSlice[0].Set(i, i)
+			s.Enum.Set(ascending(i), i)
+		}
+	}))))
+	for range 2 {
+		got := update(t, dir, func(s *after) {
+			if s.Widened.At(200).A != 2 || s.Enum.At(1) != 2 {
+				t.Error("a lookup missed an entry")
+			}
+		})
+		if want := written(t, memory.Snapshot); !bytes.Equal(got, want) {
+			t.Fatalf("got %x, want %x", got, want)
+		}
+	}
+}
+
+func TestRollbackSkipsOnlyAnUnsetMap(t *testing.T) {
+	type older struct {
+		Title string
+		A     sm.Map[int, string]
+	}
+	dir := t.TempDir()
+	o := diskstate.Options{Dropped: must(value.Of(reflect.TypeFor[texts]())).Initial(reflect.ValueOf(new(texts)).Elem())}
+	snapshot := update(t, dir, func(s *texts) { s.A.Set(1, "a") })
+	check(t, openError[older](dir, o))
+	check(t, openScripted[older](t, t.TempDir(), o).Restore(bytes.NewReader(snapshot)))
+
+	update(t, dir, func(s *texts) { s.B.Set(1, "b") })
+	err := openError[older](dir, o)
+	wantError(t, err, "run the version that wrote it")
+	if errors.Is(err, sm.ErrCorrupt) {
+		t.Error("the node would discard an intact state")
+	}
+}
+
+func TestCopiedMapGetsItsOwnTableAndUnusedTablesAreDeleted(t *testing.T) {
+	dir := t.TempDir()
+	update(t, dir, func(s *texts) { s.A.Set(1, "a"); s.B.Set(2, "b") })
+	update(t, dir, func(s *texts) { s.B = s.A })
+	update(t, dir, func(s *texts) {
+		s.A.Delete(1)
+		if s.B.At(1) != "a" || s.B.Len() != 1 {
+			t.Error("the copy has changed")
+		}
+	})
+	buckets := 0
+	check(t, boltfile.View(filepath.Join(dir, boltfile.MapsFile), func(tx *bbolt.Tx) error {
+		return tx.ForEach(func([]byte, *bbolt.Bucket) error { buckets++; return nil })
+	}))
+	if buckets != 4 {
+		t.Errorf("%d buckets, want the root, the records and two tables", buckets)
+	}
+}
+
+// corrupted returns a state in which corrupt has modified the page that contains text.
+func corrupted(t *testing.T, text string, corrupt func(page []byte, at int)) (dir string) {
+	dir = t.TempDir()
+	update(t, dir, func(s *texts) {
+		for i := range 1000 {
+			s.A.Set(i, "intact")
+		}
+		s.Title = "in the root"
+		s.A.Set(500, "in an entry")
+	})
+	path := filepath.Join(dir, boltfile.MapsFile)
+	file := must(os.ReadFile(path))
+	at := bytes.Index(file, []byte(text))
+	corrupt(file[at-at%4096:][:4096], at%4096)
+	check(t, os.WriteFile(path, file, 0o600))
+	return dir
+}
+
+func TestCorruptionStopsTheMachineAndFailsTheNextOpen(t *testing.T) {
+	isCorrupt := sm.ErrCorrupt.Error()
+	flipBit := func(page []byte, at int) { page[at] ^= 1 }
+	for _, corrupt := range []func([]byte, int){flipBit, func(page []byte, _ int) { clear(page) }} {
+		dir := corrupted(t, "in an entry", corrupt)
+		m := openScripted[texts](t, dir, diskstate.Options{}) // succeeds, because it does not read the entire Map
+		wantError(t, m.read(func(s *texts) {
+			defer func() { _ = recover() }()
+			s.A.At(500)
+		}), isCorrupt)
+		wantError(t, m.write(func(*texts) {}), isCorrupt)
+		wantError(t, m.Commit(nil), isCorrupt)
+		check(t, m.Close())
+		wantError(t, openError[texts](dir, diskstate.Options{}), isCorrupt)
+	}
+	for _, text := range []string{"in the root", "in a record"} {
+		wantError(t, openError[texts](corrupted(t, text, flipBit), diskstate.Options{}), isCorrupt)
+	}
+
+	const countOffset = 10 // in the header of a page
+	m := openScripted[texts](t, corrupted(t, "in an entry", func(page []byte, _ int) { page[countOffset]-- }), diskstate.Options{})
+	wantError(t, m.Freeze()(io.Discard), "999 of 1000 entries")
+	wantError(t, m.write(func(*texts) {}), isCorrupt)
+}
+
+func TestValueThatCannotBeEncodedNamesItsField(t *testing.T) {
+	type state struct {
+		Grades sm.Map[int, ascending]
+		Best   ascending
+	}
+	m := openScripted[state](t, t.TempDir(), diskstate.Options{})
+	check(t, m.write(func(s *state) { s.Best = 9 }))
+	wantError(t, m.Commit(nil), "state.Best")
+	wantError(t, m.write(func(s *state) { s.Grades.Set(1, 9) }), "state.Grades")
+}
+
+func TestLargeFieldsOutsideMapsWarnOnce(t *testing.T) {
+	var log strings.Builder
+	m := openScripted[texts](t, t.TempDir(), diskstate.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	check(t, m.write(func(s *texts) { s.Title = strings.Repeat("x", 1<<20) }))
+	check(t, errors.Join(m.Commit(nil), m.Commit(nil)))
+	if strings.Count(log.String(), "outside Maps") != 1 {
+		t.Errorf("log: %q", log.String())
+	}
+}
+
+func TestNoDigest(t *testing.T) {
+	m := openScripted[texts](t, t.TempDir(), diskstate.Options{})
+	if d := typed.As[interface{ Digest() value.Digest }](m.Unwrap()).Digest(); len(d.Sums) > 0 {
+		t.Errorf("got %v, which would differ from the digest in memory", d)
+	}
+}
+
+func TestStateOfPackageBoltIsRejected(t *testing.T) {
+	dir := t.TempDir()
+	check(t, os.WriteFile(filepath.Join(dir, boltfile.BucketsFile), nil, 0o600))
+	wantError(t, openError[texts](dir, diskstate.Options{}), "cannot switch")
+}
+
+func liveHeap() int {
+	runtime.GC()
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc)
+}
+
+// heapSampler records the peak of the live heap while a stream is read.
+type heapSampler struct {
+	io.Reader
+	reads, peak int
+}
+
+func (s *heapSampler) Read(p []byte) (int, error) {
+	if s.reads++; s.reads%64 == 0 {
+		s.peak = max(s.peak, liveHeap())
+	}
+	return s.Reader.Read(p)
+}
+
+func TestMemoryIsIndependentOfTheStateSize(t *testing.T) {
+	const commands, entries, entryBytes = 8, 4 << 10, 2 << 10 // 64 MiB
+	before, dir := liveHeap(), t.TempDir()
+	source, target := openScripted[texts](t, t.TempDir(), diskstate.Options{}), openScripted[texts](t, dir, diskstate.Options{})
+	for range commands {
+		check(t, source.write(func(s *texts) {
+			for range entries {
+				s.A.Set(s.A.Len(), strings.Repeat("x", entryBytes))
+			}
+		}))
+		if n := apply.New(source.Machine).Uncommitted(); n < 2000 {
+			t.Fatalf("8 MiB of changes count as %d commands, which triggers no commit", n)
+		}
+		check(t, source.Commit(nil))
+	}
+	r, w := io.Pipe()
+	write, sampler := source.Freeze(), &heapSampler{Reader: r}
+	check(t, errors.Join(source.write(func(s *texts) { s.A.Delete(0) }), source.Commit(nil)))
+	go func() { _ = w.CloseWithError(write(w)) }()
+	check(t, errors.Join(target.Restore(sampler), r.Close()))
+	check(t, target.read(func(s *texts) {
+		if s.A.Len() != commands*entries {
+			t.Errorf("restored %d entries", s.A.Len())
+		}
+	}))
+	if grown := sampler.peak - before; grown > 32<<20 {
+		t.Errorf("the heap grew by %d MiB", grown>>20)
+	}
+
+	check(t, target.Close())
+	check(t, diskstate.ReadCommit(dir, func(*diskstate.Commit) error { return errors.New("an uncommitted restore is visible") }))
+}

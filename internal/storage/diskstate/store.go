@@ -1,0 +1,139 @@
+package diskstate
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"go.etcd.io/bbolt"
+	bbolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/connectraft/connect/internal/storage/boltfile"
+	"github.com/connectraft/connect/internal/typed/backing"
+	"github.com/connectraft/connect/statemachine"
+)
+
+var errNotOpen = errors.New("the on-disk state is not open")
+
+// store is an open file with its tables. It does not depend on the service's types.
+type store struct {
+	dir   string
+	db    *bbolt.DB
+	scope backing.Scope
+
+	// mu serializes the use of tx and its cursors, because a command may read from several goroutines.
+	mu sync.Mutex
+	// tx reads the last commit. It is nil after close and after a failed commit.
+	tx *bbolt.Tx
+
+	// tables holds the table of each Map field, in the order of value.Outline.Maps. An element is nil until the field has a table.
+	tables []*table
+	// dropped holds the IDs of the tables that the next commit deletes.
+	dropped []uint64
+	lastID  uint64
+	// changedBytes estimates the memory that the uncommitted changes need.
+	changedBytes int
+	recordsSum   uint32
+}
+
+func openStore(dir string, noSync bool) (*store, error) {
+	db, err := boltfile.Open(dir, boltfile.MapsFile, verify)
+	if err != nil {
+		return nil, err
+	}
+	db.NoSync, db.NoGrowSync = noSync, noSync
+	s := &store{dir: dir, db: db}
+	if s.tx, err = db.Begin(false); err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+	return s, nil
+}
+
+func verify(tx *bbolt.Tx) error { return writeSnapshot(tx, io.Discard) }
+
+func (s *store) newTable() *table {
+	s.lastID++
+	return &table{store: s, id: s.lastID}
+}
+
+// guard runs a function that accesses the mapped file. Corruption fails the state, and marks the file for verification.
+func (s *store) guard(access func() error) error {
+	err := boltfile.Guard(access)
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("state in %s: %w", s.dir, err)
+	if errors.Is(err, statemachine.ErrCorrupt) {
+		boltfile.MarkSuspect(s.dir)
+		s.scope.Fail(err)
+	}
+	return err
+}
+
+// read runs a function that uses the read transaction, and aborts the current command if it fails.
+func (s *store) read(access func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.tx == nil {
+		s.scope.Abort(errNotOpen)
+	}
+	err := s.guard(func() error {
+		access()
+		return nil
+	})
+	if err != nil {
+		s.scope.Abort(err)
+	}
+}
+
+// commit writes the changes of all tables, the root and the changed records in one transaction. r is nil during a restore.
+func (s *store) commit(r *root, changed []statemachine.Record) error {
+	s.endRead() // bbolt waits for all read transactions when it grows the mapping
+	return s.guard(func() error {
+		err := s.db.Update(func(tx *bbolt.Tx) error {
+			if err := s.writeTables(tx); err != nil || r == nil {
+				return err
+			}
+			s.recordsSum -= storedSum(tx, changed)
+			if err := boltfile.PutRecords(tx, changed); err != nil {
+				return err
+			}
+			s.recordsSum += storedSum(tx, changed)
+			r.recordsSum = s.recordsSum
+			return r.put(tx)
+		})
+		if err == nil {
+			s.tx, err = s.db.Begin(false)
+		}
+		return err
+	})
+}
+
+func (s *store) writeTables(tx *bbolt.Tx) error {
+	for _, id := range s.dropped {
+		if err := tx.DeleteBucket(bucketName(id)); err != nil && !errors.Is(err, bbolterrors.ErrBucketNotFound) {
+			return err
+		}
+	}
+	for _, t := range s.tables {
+		t.raw = nil
+		if err := t.writeChanges(tx); err != nil {
+			return err
+		}
+	}
+	s.dropped, s.changedBytes = nil, 0
+	return nil
+}
+
+func (s *store) endRead() {
+	if s.tx != nil {
+		_ = s.tx.Rollback() // read-only
+		s.tx = nil
+	}
+}
+
+func (s *store) close() error {
+	s.endRead()
+	return boltfile.Close(s.db)
+}

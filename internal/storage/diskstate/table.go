@@ -1,0 +1,180 @@
+package diskstate
+
+import (
+	"bytes"
+
+	"github.com/tidwall/btree"
+	"go.etcd.io/bbolt"
+
+	"github.com/connectraft/connect/internal/typed/backing"
+)
+
+const (
+	// changeOverhead is added to the size of each changed entry. It accounts for the pages that bbolt holds in memory during a commit.
+	changeOverhead = 1 << 10
+	// scanBytes ends a batch of large entries early.
+	scanBytes = 64 << 10
+	// appendFill is the fill factor for entries that are added after the last key. With bbolt's default their pages would stay half empty.
+	appendFill = 0.9
+)
+
+// table implements backing.Table with a bucket and the changes since the last commit.
+type table struct {
+	store *store
+	id    uint64
+	// length includes the changes.
+	length  int
+	changes btree.Map[string, *change]
+	// raw is a cursor in the store's read transaction, or nil. It is reused to save allocations.
+	raw *bbolt.Cursor
+	// No key lies in [gapStart, gapEnd). Without this hint, each scan for the head of a queue would cross all tombstones again.
+	gapStart, gapEnd string
+}
+
+type change struct {
+	// encoded is nil for a tombstone.
+	encoded []byte
+	// isCommitted is set if the bucket contains the key.
+	isCommitted bool
+}
+
+func (t *table) Len() int { return t.length }
+
+func (t *table) Get(key string) (encoded []byte) {
+	if c, ok := t.changes.Get(key); ok {
+		return c.encoded
+	}
+	t.store.read(func() { encoded = bytes.Clone(t.committed(key)) })
+	return encoded
+}
+
+func (t *table) Put(key string, encoded []byte) {
+	if t.gapStart <= key && key < t.gapEnd {
+		t.gapEnd = key
+	}
+	t.replace(key, encoded)
+}
+
+func (t *table) Delete(key string) { t.replace(key, nil) }
+
+func (t *table) replace(key string, encoded []byte) {
+	c, isChanged := t.changes.Get(key)
+	wasPresent := isChanged && c.encoded != nil
+	if !isChanged {
+		t.store.read(func() { wasPresent = t.committed(key) != nil })
+		c = &change{isCommitted: wasPresent}
+		t.changes.Set(key, c)
+		t.store.changedBytes += len(key) + changeOverhead
+	}
+	t.store.changedBytes += len(encoded) - len(c.encoded)
+	c.encoded = encoded
+	if wasPresent {
+		t.length--
+	}
+	if encoded != nil {
+		t.length++
+	} else if !c.isCommitted {
+		t.changes.Delete(key)
+		t.store.changedBytes -= len(key) + changeOverhead
+	}
+}
+
+// committed returns the encoding in the bucket, or nil. The result aliases the mapped file.
+func (t *table) committed(sortKey string) []byte {
+	raw := t.cursor()
+	if raw == nil {
+		return nil
+	}
+	key, _ := splitKey(sortKey)
+	found, stored := raw.Seek(key)
+	if !bytes.Equal(found, key) {
+		return nil
+	}
+	_, encoded := parseEntry(found, stored)
+	return encoded
+}
+
+func (t *table) cursor() *bbolt.Cursor {
+	if t.raw == nil {
+		t.raw = bucketCursor(t.store.tx, t.id)
+	}
+	return t.raw
+}
+
+func (t *table) Scan(bound string, isBackward bool, limit int) (batch []backing.Entry) {
+	t.store.read(func() {
+		start, size := bound, 0
+		if !isBackward && t.gapStart <= bound && bound < t.gapEnd {
+			start = t.gapEnd
+		}
+		t.merge(start, isBackward, func(e backing.Entry) bool {
+			if e.Encoded == nil {
+				if len(batch) > 0 {
+					return false // cross these tombstones only if the caller needs another batch
+				}
+				if !isBackward {
+					t.gapStart, t.gapEnd = bound, e.Key
+				}
+				return true
+			}
+			batch = append(batch, backing.Entry{Key: e.Key, Encoded: bytes.Clone(e.Encoded)})
+			size += len(e.Encoded)
+			return len(batch) < limit && size < scanBytes
+		})
+	})
+	return batch
+}
+
+// merge visits the changes, including tombstones, and the committed entries that they do not replace, until visit returns false.
+func (t *table) merge(bound string, isBackward bool, visit func(backing.Entry) bool) {
+	c, more := seek(t.cursor(), bound, isBackward), true
+	visitChange := func(key string, changed *change) bool {
+		if !isWithin(key, bound, isBackward) { // Descend includes the bound
+			return true
+		}
+		for ; more && c.isValid() && c.compare(c.entry.Key, key) <= 0; c.next() {
+			if c.entry.Key != key {
+				more = visit(c.entry)
+			}
+		}
+		if more {
+			more = visit(backing.Entry{Key: key, Encoded: changed.encoded})
+		}
+		return more
+	}
+	if isBackward {
+		t.changes.Descend(bound, visitChange)
+	} else {
+		t.changes.Ascend(bound, visitChange)
+	}
+	for ; more && c.isValid(); c.next() {
+		more = visit(c.entry)
+	}
+}
+
+// writeChanges moves the changes into the bucket. They are written in key order, because bbolt splits nodes only when it commits, which
+// makes random inserts quadratic.
+func (t *table) writeChanges(tx *bbolt.Tx) error {
+	first, _, ok := t.changes.Min()
+	if !ok {
+		return nil
+	}
+	bucket, err := tx.CreateBucketIfNotExists(bucketName(t.id))
+	if err != nil {
+		return err
+	}
+	if last, _ := bucket.Cursor().Last(); string(last) < first {
+		bucket.FillPercent = appendFill
+	}
+	t.changes.Scan(func(sortKey string, c *change) bool {
+		key, overflow := splitKey(sortKey)
+		if c.encoded == nil {
+			err = bucket.Delete(key)
+		} else {
+			err = bucket.Put(key, encodeEntry(key, overflow, c.encoded))
+		}
+		return err == nil
+	})
+	t.changes.Clear()
+	return err
+}

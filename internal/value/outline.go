@@ -1,0 +1,137 @@
+package value
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"unsafe"
+)
+
+// Outline divides a state into its Sorted maps and the remaining fields, so that the two can be stored separately. It refers to the
+// memory of one state.
+type Outline struct {
+	// Maps lists the maps that the state contains directly or through structs and arrays, in the order of their encoding.
+	Maps []*MapField
+	// pieces[i] precedes Maps[i] in the encoding, and the last element follows all maps.
+	pieces [][]piece
+}
+
+// piece is a variable that contains no MapField, or the header of a struct or an array.
+type piece struct {
+	name string
+	of   *Type // nil for a header
+	at   unsafe.Pointer
+	// items is the number of fields or elements that follow a header.
+	items int
+}
+
+// MapField is a Sorted map at a fixed position of a state.
+type MapField struct {
+	// Name identifies the field in messages, for example "main.State.Shelves[2]".
+	Name string
+	// Position identifies the field across versions of the type: ".0.2" is the third field or element of the first field.
+	Position string
+	Map      Sorted
+	// HasReferences is set if an element can be modified through a copy. HasCustomKeys is set if the keys have marshal methods.
+	HasReferences, HasCustomKeys bool
+
+	of *Type
+}
+
+// Outline returns the outline of a state, which must be addressable.
+func (t *Type) Outline(v reflect.Value) *Outline {
+	o := &Outline{pieces: make([][]piece, 1)}
+	o.add(t, address(v), t.goType.String(), rootPosition)
+	return o
+}
+
+func (o *Outline) add(t *Type, at unsafe.Pointer, name, position string) {
+	last := &o.pieces[len(o.Maps)]
+	switch {
+	case t.kind == kindSorted:
+		o.Maps = append(o.Maps, &MapField{Name: name, Position: position, Map: t.sorted(at), of: t,
+			HasReferences: !t.elem.isPlain(), HasCustomKeys: !t.key.isPlain()})
+		o.pieces = append(o.pieces, nil)
+	case t.kind == kindStruct:
+		*last = append(*last, piece{items: len(t.fields)})
+		for i, f := range t.fields {
+			o.add(f.Type, unsafe.Add(at, f.offset), t.pathOf(name, f), fieldPosition(position, i))
+		}
+	case t.kind == kindArray && t.containsSorted(map[*Type]bool{}):
+		*last = append(*last, piece{items: t.goType.Len()})
+		for i := range t.goType.Len() {
+			o.add(t.elem, unsafe.Add(at, uintptr(i)*t.elem.size), fmt.Sprintf("%s[%d]", name, i), fieldPosition(position, i))
+		}
+	default:
+		*last = append(*last, piece{name: name, of: t, at: at})
+	}
+}
+
+func (t *Type) containsSorted(seen map[*Type]bool) bool {
+	if t == nil || seen[t] {
+		return false
+	}
+	seen[t] = true
+	return t.kind == kindSorted || t.elem.containsSorted(seen) ||
+		slices.ContainsFunc(t.fields, func(f field) bool { return f.containsSorted(seen) })
+}
+
+// Segments encodes everything but the maps. [Type.Write] would write the first segment, the first map, the second segment, and so on.
+func (o *Outline) Segments() ([][]byte, error) {
+	segments := make([][]byte, len(o.pieces))
+	for i, pieces := range o.pieces {
+		e := encoder{isState: true}
+		for _, p := range pieces {
+			if p.of == nil {
+				e.head(majorArray, uint64(p.items))
+				continue
+			}
+			p.of.encode(&e, p.at)
+			if e.err != nil {
+				return nil, fmt.Errorf("cannot encode %s: %w", p.name, e.err)
+			}
+		}
+		segments[i] = e.out
+	}
+	return segments, nil
+}
+
+// CopyIndirectMaps replaces each slice, pointer and Go map that may contain a Sorted map by a deep copy.
+func (o *Outline) CopyIndirectMaps() error {
+	for _, p := range slices.Concat(o.pieces...) {
+		if !p.of.containsSorted(map[*Type]bool{}) {
+			continue
+		}
+		v := p.of.variable(p.at)
+		encoded, err := p.of.AppendElement(nil, v)
+		if err == nil {
+			v.SetZero()
+			err = p.of.ParseElement(encoded, v)
+		}
+		if err != nil {
+			return fmt.Errorf("cannot encode %s: %w", p.name, err)
+		}
+	}
+	return nil
+}
+
+// AppendMapHeader appends the bytes that precede the entries of a map.
+func AppendMapHeader(dst []byte, entries int) []byte {
+	return appendHead(dst, majorMap, uint64(entries))
+}
+
+// AppendEntry appends a key and its element as a snapshot encodes them. Both must be addressable.
+func (f *MapField) AppendEntry(dst []byte, key, elem reflect.Value) ([]byte, error) {
+	dst, err := f.of.key.AppendElement(dst, key)
+	if err != nil {
+		return nil, err
+	}
+	return f.of.elem.AppendElement(dst, elem)
+}
+
+// ParseEntry decodes the output of AppendEntry into key and elem, which must be addressable and zero.
+func (f *MapField) ParseEntry(src []byte, key, elem reflect.Value) error {
+	d := decoder{buffer: src, isState: true, omitsZeros: true, fromService: true, budget: noBudgetLimit}
+	f.of.key.decode(&d, address(key))
+	return f.of.elem.parseAll(&d, elem)
+}

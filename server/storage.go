@@ -1,0 +1,99 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"weak"
+
+	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// The values of config.State.Storage.
+const (
+	storageMemory = "memory"
+	storageDisk   = "disk"
+)
+
+// statesDir is the subdirectory of the data directory in which package node opens the on-disk states.
+const statesDir = "state"
+
+func stateDir(data string, group uint64) string {
+	return filepath.Join(data, statesDir, strconv.FormatUint(group, 10))
+}
+
+func (s Service) hasMapsOnDisk(storage string) bool { return storage == storageDisk && !s.isDurable }
+
+func (s *Server) hasMapsOnDisk() bool { return s.service.hasMapsOnDisk(s.backend.Config.State.Storage) }
+
+// checkStorage returns an error if the service does not support a value of state.storage.
+func (s Service) checkStorage(storage string) (err error) {
+	switch {
+	case storage == "":
+	case storage == storageMemory:
+		if s.isDurable {
+			err = errors.New("a service created with OnDisk is always on disk")
+		}
+	case storage != storageDisk:
+		err = fmt.Errorf("want %q or %q", storageMemory, storageDisk)
+	case s.stateTypes == nil:
+		err = errors.New("it requires a typed service, and this is a RESP service")
+	case !s.isDurable:
+		_, err = s.newTemporaryDiskMachine()
+	}
+	if err != nil {
+		return fmt.Errorf("server: state.storage = %q is not supported: %w", storage, err)
+	}
+	return nil
+}
+
+func (s Service) newTemporaryDiskMachine() (statemachine.Machine, error) {
+	machine, err := s.NewMachine()
+	if err != nil {
+		return nil, err
+	}
+	return diskstate.New(machine, diskstate.Options{NoSync: true})
+}
+
+// moveToDisk makes a new machine durable. Its hooks keep using the service's machine, as they do in memory.
+func (s *Server) moveToDisk(group uint64, m *hookedMachine) error {
+	durable, err := diskstate.New(m.Machine, diskstate.Options{Dropped: m.dropped, AfterOpen: func() { m.afterLoad(nil) },
+		Logger: s.backend.Logger.With("group", group)})
+	if err != nil {
+		return err
+	}
+	m.Machine = durable
+	s.diskStates.Store(group, weak.Make(durable))
+	return nil
+}
+
+// readOpenCommit implements stored.Data.ReadCommit for a running node, whose groups have locked their files.
+func (s *Server) readOpenCommit(group uint64, read func(*diskstate.Commit) error) error {
+	found, _ := s.diskStates.Load(group)
+	pointer, _ := found.(weak.Pointer[diskstate.Machine])
+	if m := pointer.Value(); m != nil {
+		return m.ReadCommit(read)
+	}
+	return nil
+}
+
+// rejectMapsOnDisk returns an error if a group has committed its Maps to disk. Its log may have been compacted without a snapshot
+// since, so the state cannot be rebuilt in memory. The incomplete file of an interrupted switch is ignored.
+func rejectMapsOnDisk(data string) error {
+	groups, _ := os.ReadDir(filepath.Join(data, statesDir)) // absent unless a group has had a state on disk
+	for _, group := range groups {
+		isCommitted := false
+		err := diskstate.ReadCommit(filepath.Join(data, statesDir, group.Name()), func(*diskstate.Commit) error {
+			isCommitted = true
+			return nil
+		})
+		if isCommitted || err != nil {
+			return errors.Join(fmt.Errorf(`server: %s was written with state.storage = "disk", and cannot be converted in place: `+
+				"keep that setting, let this node rejoin with an empty data directory, or restore a backup", data), err)
+		}
+	}
+	return nil
+}

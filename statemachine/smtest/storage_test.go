@@ -1,0 +1,27 @@
+package smtest_test
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/statemachine/smtest"
+)
+
+// The pointer is shared only after the first command, so a snapshot at a random position is unlikely to reveal it.
+func TestCheckFindsAliasingThatBreaksOnDisk(t *testing.T) {
+	type state struct{ Counts statemachine.Map[int, *int] }
+	count := statemachine.Write("count", func(s *state, _ statemachine.Meta, _ bool) (int, error) {
+		if s.Counts.Len() == 0 {
+			s.Counts.Set(0, new(int))
+			s.Counts.Set(1, s.Counts.At(0))
+			return 0, nil
+		}
+		*s.Counts.At(0)++
+		s.Counts.Set(1, new(*s.Counts.At(1)))
+		return *s.Counts.At(1), nil
+	})
+	r := &recorder{TB: t}
+	smtest.Check(r, func() *state { return new(state) }, func(*rand.Rand) (statemachine.Request, error) { return count.With(true) })
+	wantFailure(t, r, `storage = "disk"`, "aliasing")
+}
