@@ -109,11 +109,7 @@ func CheckMachine(t testing.TB, newMachine func([]statemachine.Request) (statema
 		if err := c.compareCopies(); err != nil {
 			return err
 		}
-		err := c.checkRestart()
-		if err == nil {
-			err = c.checkDiskStorage()
-		}
-		return blameRead(t, c.inMemory, c.orRareDifference(err))
+		return blameRead(t, c.inMemory, c.orRareDifference(c.checkRestart()))
 	})
 }
 

@@ -80,12 +80,15 @@ func (s *subject) run(test func(*check) error) {
 		return
 	}
 	defer s.log()
-	var elsewhere []*check
+	var elsewhere, onDisk []*check
 	for _, seed := range s.seeds {
 		c := s.newCheck(seed)
 		if err := test(c); err != nil {
 			s.fail(seed, err)
 			return
+		}
+		if c.first != nil && !c.isSimulated {
+			onDisk = append(onDisk, c)
 		}
 		if c.first != nil && len(elsewhere) < processSeeds {
 			elsewhere = append(elsewhere, c)
@@ -99,6 +102,14 @@ func (s *subject) run(test func(*check) error) {
 	}
 	if err := s.judge(); err != nil {
 		s.t.Errorf("%s", printable(err.Error()))
+		return
+	}
+	// This runs last, because many mistakes also cause a difference on disk, and the checks above explain them better.
+	for _, c := range onDisk {
+		if err := c.orRareDifference(c.checkDiskStorage()); err != nil {
+			s.fail(c.seed, err)
+			return
+		}
 	}
 }
 
