@@ -188,6 +188,8 @@ func (c *cluster) checkReplicas() {
 		snapshots := 0
 		for _, group := range shard.Groups(shards) {
 			files, _ := filepath.Glob(filepath.Join(n.Dir, "snap", fmt.Sprintf("%016x-*", group)))
+			states, _ := filepath.Glob(filepath.Join(n.Dir, "state", fmt.Sprint(group), "*")) // replace snapshots with storage = "disk"
+			files = append(files, states...)
 			if snapshots += len(files); len(files) > 0 && !runs[group] {
 				c.t.Errorf("node %d has stray snapshots: %v", n.ID, files)
 			}
