@@ -7,7 +7,7 @@
 //
 //	go run . -all -duration 2s -update ../docs/benchmarks.md,../README.md
 //
-// With -shards, -overload, -recovery or -watch it measures Connect alone.
+// With -shards, -overload, -recovery, -storage or -watch it measures Connect alone. The flags of studies can be combined.
 //
 // With -paired it compares two commits of Connect. More repetitions narrow the confidence intervals.
 //
@@ -66,6 +66,9 @@ func parse() (*options, error) {
 	quick := flag.Bool("quick", false, "measure each row for 1.5 s instead of 5 s")
 	wanted := flag.String("systems", strings.Join(known, ","), "comma-separated systems to measure")
 	flag.BoolVar(&o.all, "all", false, "run every study that the documentation shows")
+	runComparison := flag.Bool("compare", false, "compare the systems; this is the default study")
+	runStorage := flag.Bool("storage", false, "measure one node whose on-disk state exceeds its memory limit")
+	gigabytes := flag.Float64("gigabytes", 10, "state size for -storage, which also measures a tenth of it")
 	runFailover := flag.Bool("failover", false, "measure the pauses after kill -9 or SIGSTOP of the leader, in Connect and etcd")
 	runShards := flag.Bool("shards", false, "measure how throughput scales from three to six nodes; requires cgroups")
 	runRecovery := flag.Bool("recovery", false, "measure how long a node takes to restart from a long log")
@@ -80,7 +83,7 @@ func parse() (*options, error) {
 	flag.DurationVar(&o.duration, "duration", 5*time.Second, "how long a row is measured")
 	flag.StringVar(&o.directory, "dir", os.TempDir(), "a directory on the disk that is measured")
 	flag.StringVar(&o.out, "out", "", "`directory` for charts and JSON (default: benchmarks, next to the first page)")
-	flag.StringVar(&o.from, "from", "", "render the results in this JSON `file` instead of measuring; with -all, a directory")
+	flag.StringVar(&o.from, "from", "", "render the results in this JSON `file` instead of measuring; for several studies, a directory")
 	flag.Func("paired", "compare two commits `A,B` of Connect on the chosen rows; . is the working tree", func(commits string) error {
 		o.paired = strings.Split(commits, ",")
 		return nil
@@ -106,32 +109,24 @@ func parse() (*options, error) {
 		return nil, fmt.Errorf("-repetitions %d: want 1 or more", o.repetitions)
 	case o.duration <= 0:
 		return nil, fmt.Errorf("-duration %v: want more than 0, such as 5s", o.duration)
+	case *gigabytes < 0.001:
+		return nil, fmt.Errorf("-gigabytes %v: want 0.001 or more", *gigabytes)
 	}
-	var s *study
-	switch {
-	case o.all:
-		if names.String() != "" || o.paired != nil {
-			return nil, errors.New("-all: omit -rows and -paired, which apply to a single study")
+	selected := map[string]bool{"figures": *runComparison, "groups": *runGroups, "failover": *runFailover, "shards": *runShards,
+		"overload": *runOverload, "recovery": *runRecovery, "following": *runWatches, "storage": *runStorage}
+	o.studies = slices.DeleteFunc(allStudies(chosen, *gigabytes), func(s *study) bool { return !o.all && !selected[s.name] })
+	if len(o.studies) == 0 {
+		o.studies = []*study{comparison(chosen)}
+	}
+	if len(o.studies) > 1 && (names.String() != "" || o.paired != nil) {
+		return nil, errors.New("omit -rows and -paired, which apply to a single study")
+	}
+	for _, s := range o.studies {
+		if err := s.filterRows(names); err != nil && !o.all {
+			return nil, err
 		}
-		o.studies = allStudies(chosen)
-		return o, nil
-	case *runFailover:
-		s = failover(chosen)
-	case *runShards:
-		s = shards()
-	case *runRecovery:
-		s = recovery()
-	case *runGroups:
-		s = groups()
-	case *runOverload:
-		s = overload()
-	case *runWatches:
-		s = watches()
-	default:
-		s = comparison(chosen)
 	}
-	o.studies = []*study{s}
-	return o, s.filterRows(names)
+	return o, nil
 }
 
 // run measures or loads the results, and publishes them.

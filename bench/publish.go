@@ -32,7 +32,7 @@ func (o *options) load() (map[*study]*report.Report, error) {
 	var failures error
 	for _, s := range o.studies {
 		file := o.from
-		if o.all {
+		if len(o.studies) > 1 {
 			file = filepath.Join(o.from, s.name+".json")
 		}
 		r, err := report.Read(file)
@@ -83,7 +83,7 @@ func (o *options) publish(results map[*study]*report.Report) error {
 // With -all, the "environment" section lists the commit, machine and date once. Results from another run get their own header.
 func (o *options) sections(results map[*study]*report.Report, charts string) report.Sections {
 	all := report.Sections{"environment": "", "figures": "", "headlines": "", "groups": "", "failover": "", "failover headline": "",
-		"shards": "", "overload": "", "recovery": "", "following": ""}
+		"shards": "", "overload": "", "recovery": "", "following": "", "storage": ""}
 	for _, s := range o.studies {
 		r := results[s]
 		if r == nil {

@@ -24,8 +24,8 @@ type study struct {
 }
 
 // allStudies lists the most important studies first, in case the run is interrupted.
-func allStudies(chosen []system) []*study {
-	return []*study{comparison(chosen), groups(), failover(chosen), shards(), overload(), recovery(), watches()}
+func allStudies(chosen []system, gigabytes float64) []*study {
+	return []*study{comparison(chosen), groups(), failover(chosen), shards(), overload(), recovery(), watches(), storage(gigabytes)}
 }
 
 // job is a list of workloads that run on one system, starting from an empty data directory.

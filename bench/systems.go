@@ -52,6 +52,6 @@ func comparisons() []report.Comparison {
 func ratios() [][2]string {
 	return [][2]string{
 		{"connect", "bound"}, {"connect", "hashicorp"}, {"connect", "dragonboat"},
-		{"connect-native", "redis"}, {"connect-native", "etcd"}, {"connect-disk", "etcd"},
+		{"connect-native", "redis"}, {"connect-native", "etcd"}, {"connect-disk", "connect-typed"}, {"connect-disk", "etcd"},
 	}
 }

@@ -11,17 +11,17 @@ import (
 // Written returns how many bytes the processes have written to storage, or 0 if the operating system does not report it.
 func Written(processes []int) (total int64) {
 	for _, process := range processes {
-		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", process))
-		if err != nil {
-			continue
-		}
-		_, value, _ := strings.Cut(string(text), "\nwrite_bytes:")
-		var bytes int64
-		if _, err := fmt.Sscan(value, &bytes); err == nil {
-			total += bytes
-		}
+		total += procField(process, "io", "write_bytes")
 	}
 	return total
+}
+
+// procField returns a numeric field of a file in /proc/PID, or 0 if it is unavailable.
+func procField(process int, file, name string) (number int64) {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", process, file))
+	_, value, _ := strings.Cut(string(text), "\n"+name+":")
+	_, _ = fmt.Sscan(value, &number)
+	return number
 }
 
 // Evict drops files from the page cache, so that the next read goes to the disk.

@@ -14,8 +14,8 @@ import (
 
 // Node holds the member ID and the addresses of a Connect node.
 type Node struct {
-	ID                  int
-	Client, Admin, HTTP string
+	ID                        int
+	Peer, Client, Admin, HTTP string
 }
 
 // StartNodes starts a cluster, waits until its nodes are ready, and returns them with the leader first. Only a typed service can
@@ -34,7 +34,7 @@ func (g *Group) StartNodes(ctx context.Context, binary string, count int, hasHTT
 			m.HTTP = a[3]
 		}
 		members = append(members, m)
-		nodes = append(nodes, Node{ID: int(m.ID), Client: m.Client, Admin: m.Admin, HTTP: m.HTTP})
+		nodes = append(nodes, Node{ID: int(m.ID), Peer: m.Peer, Client: m.Client, Admin: m.Admin, HTTP: m.HTTP})
 	}
 	file := filepath.Join(g.directory, "cluster.toml")
 	if err := harness.WriteConfig(file, "bench", members, tables); err != nil {

@@ -67,6 +67,14 @@ type Outcome struct {
 	Watches  *Watches     `json:"following,omitempty"`
 	// Pauses holds the duration of unavailability after each leader failure, in milliseconds.
 	Pauses []float64 `json:"pauses_ms,omitempty"`
+	// Metrics holds the results of the storage study, in the same order for every run.
+	Metrics []Metric `json:"metrics,omitempty"`
+}
+
+// Metric is a measured value. Its name includes the unit.
+type Metric struct {
+	Name  string  `json:"name"`
+	Value float64 `json:"value"`
 }
 
 // Recovery holds the timings of a node's restart from its log, in seconds.
@@ -141,12 +149,18 @@ func (t *Task) run(ctx context.Context, open func(context.Context, string) (Syst
 func measure(ctx context.Context, row Row, system System) (Outcome, error) {
 	cores := make(chan float64)
 	go func() { cores <- busyCores(ctx, row.Plan, processes(system)) }()
-	result := load.Run(ctx, row.Plan, system.Dial, func(load.Second) {})
+	result, err := row.Run(ctx, system.Dial)
 	outcome := Outcome{Row: row.Name, Result: result, Cores: <-cores}
 	if result.PerSecond > 0 {
 		outcome.CPUMicroseconds = 1e6 * outcome.Cores / result.PerSecond
 	}
-	return outcome, checkResult(ctx, row, result)
+	return outcome, err
+}
+
+// Run generates the row's load. If it is canceled or a request fails, it returns an error along with the result.
+func (r Row) Run(ctx context.Context, dial load.Dial) (*load.Result, error) {
+	result := load.Run(ctx, r.Plan, dial, func(load.Second) {})
+	return result, checkResult(ctx, r, result)
 }
 
 // checkResult returns an error if the run was canceled or any request failed.

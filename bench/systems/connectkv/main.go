@@ -29,10 +29,9 @@ var (
 )
 
 func main() {
-	if len(os.Args) > 2 && os.Args[1] == "serve" {
-		service := typedServices()[os.Args[2]]
-		os.Args = slices.Delete(os.Args, 1, 3)
-		server.Main(service)
+	if len(os.Args) > 1 && os.Args[1] == "serve" {
+		os.Args = slices.Delete(os.Args, 1, 2)
+		server.Main(server.Typed(func() *store { return new(store) }, put, get))
 		return
 	}
 	trial.Main(open)
@@ -46,7 +45,7 @@ type cluster struct {
 }
 
 func open(ctx context.Context, directory string) (trial.System, error) {
-	if _, ok := typedServices()[*typed]; !ok && *typed != "" {
+	if _, ok := storageTables[*typed]; !ok && *typed != "" {
 		return nil, fmt.Errorf("-typed %s: want memory or disk", *typed)
 	}
 	c := &cluster{Group: servers.New(directory)}
@@ -65,7 +64,7 @@ func (c *cluster) start(ctx context.Context) error {
 	if *typed == "" {
 		c.nodes, err = c.StartNodes(ctx, filepath.Join(filepath.Dir(self), "kv"), 3, false, "")
 	} else {
-		c.nodes, err = c.StartNodes(ctx, self, 3, false, "", "serve", *typed)
+		c.nodes, err = c.StartNodes(ctx, self, 3, false, storageTables[*typed], "serve")
 	}
 	if err != nil {
 		return err

@@ -1,0 +1,35 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Storage returns a table with a line for each metric, and a column for each state size.
+func (r *Report) Storage() string {
+	b := new(strings.Builder)
+	fmt.Fprintf(b, "The median of %s, with phases of %v s.\n%s", Count(r.Repetitions, "run"), r.Seconds, r.excludedRuns())
+	if len(r.Runs) == 0 {
+		return b.String()
+	}
+	b.WriteString("\n| state |")
+	for _, row := range r.Rows {
+		fmt.Fprintf(b, " %s |", row.Name)
+	}
+	fmt.Fprintf(b, "\n|---|%s\n", strings.Repeat("---|", len(r.Rows)))
+	for i, metric := range r.Runs[0].Metrics {
+		fmt.Fprintf(b, "| %s |", metric.Name)
+		for _, row := range r.Rows {
+			switch values := r.values(Connect, row.Name, func(run Run) float64 { return run.Metrics[i].Value }); {
+			case len(values) == 0:
+				b.WriteString(" – |")
+			case median(values) < 100:
+				fmt.Fprintf(b, " %s |", digits(median(values)))
+			default:
+				fmt.Fprintf(b, " %s |", thousands(median(values)))
+			}
+		}
+		b.WriteString("\n")
+	}
+	return b.String()
+}
