@@ -88,11 +88,12 @@ func (s *State) Commit() error {
 // bytesPerCommand converts the size of uncommitted changes to a number of commands.
 const bytesPerCommand = 4 << 10
 
-// Uncommitted returns how many commands were applied since the last commit. If the machine reports the size of its changes, commands
-// with large changes count several times, so that the limits on this number also bound memory.
+// Uncommitted returns how many commands were applied since the last commit. If the machine reports the size of its changes, it
+// returns the equivalent number of commands instead. The limits on this number then bound memory, and repeated writes to the same
+// keys share a commit.
 func (s *State) Uncommitted() int {
 	if m, ok := s.durable.(interface{ UncommittedBytes() int }); ok {
-		return max(s.pending, m.UncommittedBytes()/bytesPerCommand)
+		return m.UncommittedBytes() / bytesPerCommand
 	}
 	return s.pending
 }
