@@ -32,7 +32,9 @@ import (
 // that overlaps between elements, such as a slice and its subslice, or a struct and a pointer to one of its fields.
 //
 // On a node with [state] storage = "disk", the Maps that are fields of the state, directly or through structs and arrays,
-// are stored on disk. Their elements behave as if they were restored from a snapshot after every command.
+// are stored on disk. Their elements behave as if they were restored from a snapshot after every command. In a read, each
+// access returns a new copy of the element, so compare keys instead of pointers. A write keeps every element with
+// references that it accesses in memory until it returns, except for those that only [Map.DeleteFunc] visits.
 //
 // A Map has the same encoding as a Go map, so a field can be changed from one type to the other. Do not copy a Map,
 // because the copies share their contents; pass a pointer.
@@ -207,12 +209,17 @@ func (m *Map[K, V]) scanAfter(pivot K, isBackward bool, visit func(K, boxed[V]) 
 	}
 }
 
-// DeleteFunc removes the entries for which del returns true.
+// DeleteFunc removes the entries for which del returns true. del may modify its element in place, but must not keep it to
+// modify it after returning: a Map on disk would lose that change. Keep the key instead, and look it up again.
 func (m *Map[K, V]) DeleteFunc(del func(key K, elem V) bool) {
 	var keys []K
 	for key, elem := range m.All() {
+		disk := m.disk
 		if del(key, elem) {
 			keys = append(keys, key)
+		}
+		if disk != nil && disk.Release(key) {
+			m.changes++
 		}
 	}
 	for _, key := range keys {

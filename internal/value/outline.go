@@ -18,9 +18,10 @@ type Outline struct {
 
 // piece is a variable that contains no MapField, or the header of a struct or an array.
 type piece struct {
-	name string
-	of   *Type // nil for a header
-	at   unsafe.Pointer
+	name  string
+	of    *Type // nil for a header
+	at    unsafe.Pointer
+	depth int
 	// items is the number of fields or elements that follow a header.
 	items int
 }
@@ -35,45 +36,54 @@ type MapField struct {
 	// HasReferences is set if an element can be modified through a copy. HasCustomKeys is set if the keys have marshal methods.
 	HasReferences, HasCustomKeys bool
 
-	of *Type
+	of    *Type
+	depth int // nesting depth of the entries in a snapshot
 }
 
 // Outline returns the outline of a state, which must be addressable.
 func (t *Type) Outline(v reflect.Value) *Outline {
 	o := &Outline{pieces: make([][]piece, 1)}
-	o.add(t, address(v), t.goType.String(), rootPosition)
+	o.add(t, address(v), t.goType.String(), rootPosition, 0)
 	return o
 }
 
-func (o *Outline) add(t *Type, at unsafe.Pointer, name, position string) {
+func (o *Outline) add(t *Type, at unsafe.Pointer, name, position string, depth int) {
 	last := &o.pieces[len(o.Maps)]
 	switch {
 	case t.kind == kindSorted:
-		o.Maps = append(o.Maps, &MapField{Name: name, Position: position, Map: t.sorted(at), of: t,
+		o.Maps = append(o.Maps, &MapField{Name: name, Position: position, Map: t.sorted(at), of: t, depth: depth + 1,
 			HasReferences: !t.elem.isPlain(), HasCustomKeys: !t.key.isPlain()})
 		o.pieces = append(o.pieces, nil)
 	case t.kind == kindStruct:
 		*last = append(*last, piece{items: len(t.fields)})
 		for i, f := range t.fields {
-			o.add(f.Type, unsafe.Add(at, f.offset), t.pathOf(name, f), fieldPosition(position, i))
+			o.add(f.Type, unsafe.Add(at, f.offset), t.pathOf(name, f), fieldPosition(position, i), depth+1)
 		}
-	case t.kind == kindArray && t.containsSorted(map[*Type]bool{}):
+	case t.kind == kindArray && containsSorted(t.goType, map[reflect.Type]bool{}):
 		*last = append(*last, piece{items: t.goType.Len()})
 		for i := range t.goType.Len() {
-			o.add(t.elem, unsafe.Add(at, uintptr(i)*t.elem.size), fmt.Sprintf("%s[%d]", name, i), fieldPosition(position, i))
+			o.add(t.elem, unsafe.Add(at, uintptr(i)*t.elem.size), fmt.Sprintf("%s[%d]", name, i), fieldPosition(position, i), depth+1)
 		}
 	default:
-		*last = append(*last, piece{name: name, of: t, at: at})
+		*last = append(*last, piece{name: name, of: t, at: at, depth: depth})
 	}
 }
 
-func (t *Type) containsSorted(seen map[*Type]bool) bool {
-	if t == nil || seen[t] {
+// containsSorted inspects the Go type, because a Type does not describe the fields of a custom marshaler.
+func containsSorted(t reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[t] {
 		return false
 	}
 	seen[t] = true
-	return t.kind == kindSorted || t.elem.containsSorted(seen) ||
-		slices.ContainsFunc(t.fields, func(f field) bool { return f.containsSorted(seen) })
+	switch t.Kind() {
+	case reflect.Array, reflect.Slice, reflect.Map, reflect.Pointer:
+		return containsSorted(t.Elem(), seen)
+	case reflect.Struct:
+		key, _ := sortedTypes(t)
+		return key != nil || slices.ContainsFunc(slices.Collect(t.Fields()),
+			func(f reflect.StructField) bool { return containsSorted(f.Type, seen) })
+	}
+	return false
 }
 
 // Segments encodes everything but the maps. [Type.Write] would write the first segment, the first map, the second segment, and so on.
@@ -86,6 +96,7 @@ func (o *Outline) Segments() ([][]byte, error) {
 				e.head(majorArray, uint64(p.items))
 				continue
 			}
+			e.depth = p.depth
 			p.of.encode(&e, p.at)
 			if e.err != nil {
 				return nil, fmt.Errorf("cannot encode %s: %w", p.name, e.err)
@@ -96,10 +107,10 @@ func (o *Outline) Segments() ([][]byte, error) {
 	return segments, nil
 }
 
-// CopyIndirectMaps replaces each slice, pointer and Go map that may contain a Sorted map by a deep copy.
+// CopyIndirectMaps replaces each slice, pointer, Go map and custom marshaler that may contain a Sorted map by a deep copy.
 func (o *Outline) CopyIndirectMaps() error {
 	for _, p := range slices.Concat(o.pieces...) {
-		if !p.of.containsSorted(map[*Type]bool{}) {
+		if p.of == nil || !containsSorted(p.of.goType, map[reflect.Type]bool{}) {
 			continue
 		}
 		v := p.of.variable(p.at)
@@ -122,11 +133,10 @@ func AppendMapHeader(dst []byte, entries int) []byte {
 
 // AppendEntry appends a key and its element as a snapshot encodes them. Both must be addressable.
 func (f *MapField) AppendEntry(dst []byte, key, elem reflect.Value) ([]byte, error) {
-	dst, err := f.of.key.AppendElement(dst, key)
-	if err != nil {
-		return nil, err
-	}
-	return f.of.elem.AppendElement(dst, elem)
+	e := encoder{out: dst, isState: true, omitsZeros: true, depth: f.depth}
+	f.of.key.encode(&e, address(key))
+	f.of.elem.encode(&e, address(elem))
+	return e.out, e.err
 }
 
 // ParseEntry decodes the output of AppendEntry into key and elem, which must be addressable and zero.

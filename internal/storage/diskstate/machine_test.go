@@ -2,9 +2,13 @@ package diskstate_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"io"
+	"iter"
 	"log/slog"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -17,6 +21,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/storage/boltfile"
 	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	sm "github.com/connectraft/connect/statemachine"
@@ -332,4 +337,131 @@ func TestMemoryIsIndependentOfTheStateSize(t *testing.T) {
 
 	check(t, target.Close())
 	check(t, diskstate.ReadCommit(dir, func(*diskstate.Commit) error { return errors.New("an uncommitted restore is visible") }))
+}
+
+type single[V any] struct{ M sm.Map[int, V] }
+
+// filled returns a state with n committed elements.
+func filled[V any](t *testing.T, n int, elem V) scripted[single[V]] {
+	dir := t.TempDir()
+	update(t, dir, func(s *single[V]) {
+		for i := range n {
+			s.M.Set(i, elem)
+		}
+	})
+	return openScripted[single[V]](t, dir, diskstate.Options{})
+}
+
+func TestDeleteFuncDoesNotRetainElements(t *testing.T) {
+	m := filled(t, 512, make([]byte, 16<<10))
+	check(t, m.write(func(s *single[[]byte]) {
+		before := liveHeap()
+		s.M.DeleteFunc(func(key int, _ []byte) bool {
+			if key == 511 && liveHeap()-before > 2<<20 {
+				t.Error("the visited elements are still in memory")
+			}
+			return key%2 == 0
+		})
+	}))
+}
+
+func TestDeleteFuncKeepsChangesInPlace(t *testing.T) {
+	m := filled(t, 8, []int{0})
+	check(t, m.write(func(s *single[[]int]) {
+		for key, elem := range s.M.All() {
+			if key == 1 { // this element is in use, and the loop has prefetched the next ones
+				s.M.DeleteFunc(func(_ int, elem []int) bool { elem[0]++; return false })
+			}
+			elem[0]++
+		}
+	}))
+	check(t, m.read(func(s *single[[]int]) {
+		for key, elem := range s.M.All() {
+			if elem[0] != 2 {
+				t.Errorf("element %d is %v, want 2", key, elem)
+			}
+		}
+	}))
+}
+
+// Reading a committed entry allocates, so allocations count the tombstones that a scan crosses.
+func TestQueuesDoNotCrossTheirTombstonesAgain(t *testing.T) {
+	check(t, filled(t, 2000, 0).write(func(s *single[int]) {
+		allocations := testing.AllocsPerRun(400, func() {
+			for _, queue := range []iter.Seq2[int, int]{s.M.All(), s.M.From(1000), s.M.Backward()} {
+				for key := range queue {
+					s.M.Delete(key)
+					break
+				}
+			}
+		})
+		if allocations > 200 {
+			t.Errorf("%v allocations to remove three elements", allocations)
+		}
+	}))
+}
+
+func TestScansFindKeysThatAreSetBetweenTombstones(t *testing.T) {
+	m, r := openScripted[single[int]](t, t.TempDir(), diskstate.Options{}), rand.New(rand.NewPCG(1, 2))
+	var memory sm.Map[int, int]
+	for range 50 {
+		check(t, m.write(func(s *single[int]) {
+			for range 200 {
+				key := r.IntN(24)
+				if r.IntN(3) == 0 {
+					s.M.Set(key, 0)
+					memory.Set(key, 0)
+				} else {
+					s.M.Delete(key)
+					memory.Delete(key)
+				}
+				got, want := s.M.From(key), memory.From(key)
+				if r.IntN(2) == 0 {
+					got, want = s.M.RangeBackward(0, key), memory.RangeBackward(0, key)
+				}
+				if got, want := maps.Collect(got), maps.Collect(want); !maps.Equal(got, want) {
+					t.Fatalf("got %v, want %v", got, want)
+				}
+			}
+		}))
+		check(t, m.Commit(nil))
+	}
+}
+
+func TestUndecodableElementIsAnIncompatibleBinary(t *testing.T) {
+	dir := t.TempDir()
+	update(t, dir, func(s *single[string]) { s.M.Set(1, "a") })
+	if err := openError[single[int]](dir, diskstate.Options{}); errcode.Of(err) != errcode.IncompatibleBinary {
+		t.Errorf("code %q for %v", errcode.Of(err), err)
+	}
+}
+
+func TestElementHasTheDepthLimitOfASnapshot(t *testing.T) {
+	type nested []nested
+	var deepest nested
+	for range 100_000 - 3 { // the state, the Map and the innermost slice also count
+		deepest = nested{deepest}
+	}
+	m := filled(t, 1, deepest)
+	wantError(t, m.write(func(s *single[nested]) { s.M.Set(0, nested{deepest}) }), "nested deeper")
+}
+
+type marshaledMap struct{ m sm.Map[int, int] }
+
+func (w marshaledMap) MarshalBinary() ([]byte, error)  { return json.Marshal(w.m) }
+func (w *marshaledMap) UnmarshalBinary(b []byte) error { return json.Unmarshal(b, &w.m) }
+
+func TestMapMovedIntoAMarshalerKeepsItsEntries(t *testing.T) {
+	type state struct {
+		Current sm.Map[int, int]
+		Old     marshaledMap
+	}
+	m := openScripted[state](t, t.TempDir(), diskstate.Options{})
+	check(t, errors.Join(m.write(func(s *state) { s.Current.Set(1, 5) }), m.Commit(nil)))
+	check(t, errors.Join(m.write(func(s *state) { s.Old.m, s.Current = s.Current, s.Old.m }), m.Commit(nil)))
+	check(t, m.read(func(s *state) {
+		if s.Old.m.At(1) != 5 {
+			t.Error("the entry is lost")
+		}
+	}))
 }

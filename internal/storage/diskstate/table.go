@@ -27,8 +27,9 @@ type table struct {
 	changes btree.Map[string, *change]
 	// raw is a cursor in the store's read transaction, or nil. It is reused to save allocations.
 	raw *bbolt.Cursor
-	// No key lies in [gapStart, gapEnd). Without this hint, each scan for the head of a queue would cross all tombstones again.
-	gapStart, gapEnd string
+	// gaps maps the start to the end of disjoint ranges [start, end) that contain only tombstones. Without them, each scan for the
+	// head of a queue would cross all its tombstones again.
+	gaps btree.Map[string, string]
 }
 
 type change struct {
@@ -49,8 +50,11 @@ func (t *table) Get(key string) (encoded []byte) {
 }
 
 func (t *table) Put(key string, encoded []byte) {
-	if t.gapStart <= key && key < t.gapEnd {
-		t.gapEnd = key
+	if start, end, ok := t.gapAt(key); ok {
+		t.gaps.Set(start, key)
+		if next := backing.Successor(key); next < end {
+			t.gaps.Set(next, end)
+		}
 	}
 	t.replace(key, encoded)
 }
@@ -102,27 +106,54 @@ func (t *table) cursor() *bbolt.Cursor {
 }
 
 func (t *table) Scan(bound string, isBackward bool, limit int) (batch []backing.Entry) {
-	t.store.read(func() {
-		start, size := bound, 0
-		if !isBackward && t.gapStart <= bound && bound < t.gapEnd {
-			start = t.gapEnd
-		}
-		t.merge(start, isBackward, func(e backing.Entry) bool {
-			if e.Encoded == nil {
-				if len(batch) > 0 {
-					return false // cross these tombstones only if the caller needs another batch
-				}
-				if !isBackward {
-					t.gapStart, t.gapEnd = bound, e.Key
-				}
-				return true
-			}
+	low, high := backing.End, backing.Start // the range of the tombstones that precede the batch
+	size, mustSeek := 0, true
+	visit := func(e backing.Entry) bool {
+		if e.Encoded != nil {
 			batch = append(batch, backing.Entry{Key: e.Key, Encoded: bytes.Clone(e.Encoded)})
 			size += len(e.Encoded)
 			return len(batch) < limit && size < scanBytes
-		})
+		}
+		if len(batch) > 0 {
+			return false // cross these tombstones only if the caller needs another batch
+		}
+		start, end, isInGap := t.gapAt(e.Key)
+		if !isInGap {
+			start, end = e.Key, backing.Successor(e.Key)
+		}
+		low, high, mustSeek = min(low, start), max(high, end), isInGap
+		return !mustSeek
+	}
+	t.store.read(func() {
+		for mustSeek {
+			mustSeek = false
+			t.merge(bound, isBackward, visit)
+			if bound = high; isBackward {
+				bound = low
+			}
+		}
+		if low < high {
+			t.addGap(low, high)
+		}
 	})
 	return batch
+}
+
+// gapAt returns the gap that contains key.
+func (t *table) gapAt(key string) (start, end string, ok bool) {
+	t.gaps.Descend(key, func(s, e string) bool {
+		start, end = s, e
+		return false
+	})
+	return start, end, key < end
+}
+
+// addGap adds a gap, and removes the gaps that it covers.
+func (t *table) addGap(start, end string) {
+	for it := t.gaps.Iter(); it.Seek(start) && it.Key() < end; it = t.gaps.Iter() {
+		t.gaps.Delete(it.Key())
+	}
+	t.gaps.Set(start, end)
 }
 
 // merge visits the changes, including tombstones, and the committed entries that they do not replace, until visit returns false.
@@ -176,5 +207,6 @@ func (t *table) writeChanges(tx *bbolt.Tx) error {
 		return err == nil
 	})
 	t.changes.Clear()
+	t.gaps.Clear()
 	return err
 }

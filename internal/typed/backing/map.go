@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
+
+	"github.com/connectraft/connect/internal/system/errcode"
 )
 
 // Map is the typed view of a table.
@@ -16,7 +18,8 @@ type Map[K cmp.Ordered, V any] struct {
 	// Summary caches a value that the owner derives from the entries. Set and Delete reset it.
 	Summary any
 
-	live map[string]*element[K, V] // by sort key
+	live      map[string]*element[K, V] // by sort key
+	isPending bool                      // the Map is in Scope.pending
 	// buffer is reused for encoding.
 	buffer []byte
 }
@@ -24,8 +27,8 @@ type Map[K cmp.Ordered, V any] struct {
 type element[K cmp.Ordered, V any] struct {
 	key   K
 	value V
-	// stored is the encoding that the element was decoded from, or nil if the element was set.
-	stored []byte
+	// isPinned is set if the element was set, or obtained more than once. Release then keeps it live.
+	isPinned bool
 }
 
 const (
@@ -52,7 +55,7 @@ func (m *Map[K, V]) Get(key K) (elem V, ok bool) {
 func (m *Map[K, V]) Set(key K, elem V) {
 	sortKey := SortKey(key)
 	m.Table.Put(sortKey, []byte{})
-	m.retain(sortKey, &element[K, V]{key: key, value: elem})
+	m.retain(sortKey, &element[K, V]{key: key, value: elem, isPinned: true})
 	m.Summary = nil
 }
 
@@ -113,15 +116,17 @@ func (m *Map[K, V]) load(entry Entry) *element[K, V] {
 		if m.Field.HasReferences && !m.Scope.IsReadOnly {
 			m.retain(entry.Key, e)
 		}
+	} else {
+		e.isPinned = true
 	}
 	return e
 }
 
 func (m *Map[K, V]) decode(encoded []byte) *element[K, V] {
-	e := &element[K, V]{stored: encoded}
+	e := new(element[K, V])
 	if err := m.Field.ParseEntry(encoded, reflect.ValueOf(&e.key).Elem(), reflect.ValueOf(&e.value).Elem()); err != nil {
-		m.Scope.Abort(fmt.Errorf("statemachine: this program cannot decode an element of %s; run the version that wrote it: %w",
-			m.Field.Name, err))
+		m.Scope.Abort(errcode.IncompatibleBinary.Errorf("statemachine: this program cannot decode an element of %s; "+
+			"run the version that wrote it: %w", m.Field.Name, err))
 	}
 	return e
 }
@@ -130,23 +135,45 @@ func (m *Map[K, V]) retain(sortKey string, e *element[K, V]) {
 	if m.live == nil {
 		m.live = map[string]*element[K, V]{}
 	}
-	if len(m.live) == 0 {
+	if !m.isPending {
+		m.isPending = true
 		m.Scope.pending = append(m.Scope.pending, m)
 	}
 	m.live[sortKey] = e
 }
 
+// Release stores an element that the caller has obtained and will not modify again, so that it need not stay live. It reports whether
+// the table has changed, which invalidates running scans.
+func (m *Map[K, V]) Release(key K) (isChanged bool) {
+	sortKey := SortKey(key)
+	e := m.live[sortKey]
+	if e == nil || e.isPinned {
+		return false
+	}
+	isChanged, err := m.store(sortKey, e)
+	if err == nil { // otherwise flush fails, unless the command deletes or corrects the element
+		delete(m.live, sortKey)
+	}
+	return isChanged
+}
+
+func (m *Map[K, V]) store(sortKey string, e *element[K, V]) (isChanged bool, err error) {
+	encoded, err := m.Field.AppendEntry(m.buffer[:0], reflect.ValueOf(&e.key).Elem(), reflect.ValueOf(&e.value).Elem())
+	if cap(encoded) <= bufferBytesReused {
+		m.buffer = encoded
+	}
+	if err != nil || bytes.Equal(encoded, m.Table.Get(sortKey)) {
+		return false, err
+	}
+	m.Table.Put(sortKey, bytes.Clone(encoded))
+	return true, nil
+}
+
 func (m *Map[K, V]) flush() {
+	m.isPending = false
 	for sortKey, e := range m.live {
-		encoded, err := m.Field.AppendEntry(m.buffer[:0], reflect.ValueOf(&e.key).Elem(), reflect.ValueOf(&e.value).Elem())
-		if err != nil {
+		if _, err := m.store(sortKey, e); err != nil {
 			m.Scope.Abort(fmt.Errorf("statemachine: cannot encode an element of %s: %w", m.Field.Name, err))
-		}
-		if !bytes.Equal(encoded, e.stored) {
-			m.Table.Put(sortKey, bytes.Clone(encoded))
-		}
-		if cap(encoded) <= bufferBytesReused {
-			m.buffer = encoded
 		}
 	}
 	if len(m.live) > liveReused {
