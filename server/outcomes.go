@@ -3,20 +3,35 @@ package server
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/connectraft/connect/internal/system/executable"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/startup/outcomes"
+	"github.com/connectraft/connect/wal"
 )
 
 // startReplayCheck starts recording whether each write of a typed service succeeds, so that a replay by a later binary can be
 // checked against the record. No group may have started yet.
 func (s *Server) startReplayCheck(n *node.Node) {
 	if s.types != nil {
-		s.outcomes = outcomes.Open(s.backend.Config.Node.Data, cmp.Or(s.options.binaryID, executable.ID()), positions{n}, s.backend.Logger)
+		s.outcomes = outcomes.Open(s.backend.Config.Node.Data, s.binaryID(), positions{n}, s.backend.Logger)
 	}
+}
+
+func (s *Server) binaryID() uint64 { return cmp.Or(s.options.binaryID, executable.ID()) }
+
+// rejectUncheckedSwitch returns an error if a node switches to disk with a binary that has not passed the replay check. The replay
+// would commit before the check could stop it, and a rollback would keep that state. Commits cannot be postponed like snapshots,
+// because the node compacts the log after them.
+func (s *Server) rejectUncheckedSwitch(dir string, log *wal.Log) error {
+	if isOnDisk := rejectMapsOnDisk(dir) != nil; isOnDisk || outcomes.IsAccepted(dir, s.binaryID(), logRanges(log)) {
+		return nil
+	}
+	return fmt.Errorf(`server: cannot change the binary and switch to state.storage = "disk" in one restart: `+
+		`run this binary with "memory" first, or set %s=%016x to skip the replay check`, outcomes.OverrideVariable, s.binaryID())
 }
 
 // postponeSnapshot fails a snapshot while a new binary's replay is still being checked. The previous binary might be unable to
@@ -44,6 +59,10 @@ func (p positions) Committed(group uint64) uint64 {
 
 func (p positions) Logs() map[uint64]outcomes.Range {
 	log, _ := private.Of(p.node).Storage()
+	return logRanges(log)
+}
+
+func logRanges(log *wal.Log) map[uint64]outcomes.Range {
 	ranges := map[uint64]outcomes.Range{}
 	for _, id := range log.Groups() {
 		ranges[id] = outcomes.Range{First: log.Group(id).FirstIndex(), Last: log.Group(id).LastIndex()}

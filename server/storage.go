@@ -66,6 +66,9 @@ func (s *Server) moveToDisk(group uint64, m *hookedMachine) error {
 		return err
 	}
 	m.Machine = durable
+	if m.outcomes != nil {
+		m.outcomes.IsOnDisk = true
+	}
 	s.diskStates.Store(group, weak.Make(durable))
 	return nil
 }

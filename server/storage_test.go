@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/connectraft/connect/config"
@@ -253,5 +254,47 @@ func TestDiskStorageKeepsSessionsAndIdempotencyKeys(t *testing.T) {
 			c.Kill(0)
 			c.RestartWith(0, meteringService(nil), withStorage("disk"), withHTTP)
 		}
+	})
+}
+
+func TestDiskStorageWithANewBinary(t *testing.T) {
+	pay := func(err error) *statemachine.Command[*metering, bool, bool] {
+		return statemachine.Write("pay", func(*metering, statemachine.Meta, bool) (bool, error) { return true, err })
+	}
+	service, changed := meteringService(nil, pay(nil)), meteringService(nil, pay(errors.New("declined")))
+	onDirectory(t, func(d directory) {
+		d.runs(service, sent(meterUse, "ann"))
+		d.cfg.State.Storage = "disk"
+		o, self := server.AsBinary(2), d.cfg.Self()
+		o.Dialer, o.PeerListener = nettest.Dialer(d.T), nettest.ListenAt(d.T, self.Peer)
+		o.ClientListener, o.AdminListener = nettest.ListenAt(d.T, self.Client), nettest.ListenAt(d.T, self.Admin)
+		s, err := server.OpenWith(d.cfg, changed, o)
+		if err == nil {
+			closeServer(d, s)
+		}
+		if !strings.Contains(fmt.Sprint(err), "in one restart") {
+			d.Fatalf("switch with a new binary: %v", err)
+		}
+		d.runs(service, hasUsage("ann", 1))
+
+		// Once on disk, the node starts with a new binary. Restoring the file simulates a crash before the last commit.
+		path := filepath.Join(d.cfg.Node.Data, "state", "1", "maps.db")
+		file, err := os.ReadFile(path)
+		d.runs(service, sent(pay(nil), true))
+		d.must(errors.Join(err, os.WriteFile(path, file, 0o600)))
+		s = serveWith(d.T, d.cfg, changed, server.AsBinary(2))
+		_ = s.Node().Group(1).CatchUp(d.Context()) // fails when the group stops
+		synctest.Wait()
+		if failure := fmt.Sprint(s.Node().Group(1).Status().Failed); !strings.Contains(failure, "rebuild this node") {
+			d.Errorf("the group stopped with %q", failure)
+		}
+	})
+}
+
+func TestUnusedGroupOnDiskAcceptsAnyOldestVersion(t *testing.T) {
+	onDirectory(t, func(d directory) {
+		d.cfg.State.Storage = "disk"
+		d.runs(meteringService(nil))
+		d.runs(meteringService(nil, statemachine.Oldest[*metering](2)), sent(meterUse, "ann"))
 	})
 }

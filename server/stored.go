@@ -81,6 +81,9 @@ func (s Service) printTypes(out io.Writer) error {
 func (s *Server) checkStoredTypes(log *wal.Log, snapshots *snap.Store) (err error) {
 	dir, data := s.backend.Config.Node.Data, stored.Data{Log: log, Snapshots: snapshots}
 	if s.hasMapsOnDisk() {
+		if err := s.rejectUncheckedSwitch(dir, log); err != nil {
+			return err
+		}
 		data.ReadCommit = func(group uint64, read func(*diskstate.Commit) error) error {
 			return diskstate.ReadCommit(stateDir(dir, group), read)
 		}

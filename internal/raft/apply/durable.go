@@ -22,7 +22,7 @@ import (
 //	"at":            u8 format = 1 │ uvarint index │ uvarint term │ uvarint clock │ uvarint id of the next session
 //	"members":       uvarint length │ raft's ConfState, as protobuf │ membership, as in a snapshot
 //	"catalog":       as in a snapshot
-//	"version":       the service version, as in a snapshot; absent if a snapshot would omit it
+//	"version":       the service version, as in a snapshot; absent if it equals impliedVersion
 //	"idempotency":   the header of the key table; with a u64 appended, one key (see keys.go)
 //	"userkeys" u64:  the same for the key table of a user
 //	"envelopes":     u8 1; present if the group has used envelopes
@@ -78,11 +78,23 @@ func (s *State) Commit() error {
 	if err := s.durable.Commit(s.records()); err != nil {
 		return fmt.Errorf("apply: commit the state at index %d: %w", s.at.Index, err)
 	}
-	s.committed = committed{s.membership, s.catalog.get(), s.storedVersion(), s.usesEnvelopes}
+	s.committed = committed{s.membership, s.catalog.get(), s.recordedVersion(), s.usesEnvelopes}
 	clear(s.sessions.changed)
 	s.keys.markCommitted()
 	s.pending = 0
 	return nil
+}
+
+// mapsOnDisk is implemented by the machine of package diskstate.
+type mapsOnDisk interface{ UncommittedBytes() int }
+
+// recordedVersion returns the version that a commit stores. Maps on disk keep isInitial, which a state in memory recovers from its
+// log. Other on-disk states must remain readable for releases that have no version record.
+func (s *State) recordedVersion() serviceVersion {
+	if _, ok := s.durable.(mapsOnDisk); ok {
+		return s.version
+	}
+	return s.storedVersion()
 }
 
 // bytesPerCommand converts the size of uncommitted changes to a number of commands.
@@ -92,7 +104,7 @@ const bytesPerCommand = 4 << 10
 // returns the equivalent number of commands instead. The limits on this number then bound memory, and repeated writes to the same
 // keys share a commit.
 func (s *State) Uncommitted() int {
-	if m, ok := s.durable.(interface{ UncommittedBytes() int }); ok {
+	if m, ok := s.durable.(mapsOnDisk); ok {
 		return m.UncommittedBytes() / bytesPerCommand
 	}
 	return s.pending
@@ -121,7 +133,7 @@ func (s *State) records() []statemachine.Record {
 	if s.catalog.get() != s.committed.catalog {
 		records = append(records, statemachine.Record{Key: catalogKey, Value: s.catalog.appendTo([]byte{})})
 	}
-	if v := s.storedVersion(); v != s.committed.version {
+	if v := s.recordedVersion(); v != s.committed.version {
 		r := statemachine.Record{Key: versionKey}
 		if v != impliedVersion {
 			r.Value = v.appendTo(nil)

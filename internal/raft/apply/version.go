@@ -68,7 +68,7 @@ func (s *State) checkVersion() error {
 	return nil
 }
 
-// storedVersion returns the version as snapshots and on-disk records store it. It includes isInitial only if the binary could not
+// storedVersion returns the version as snapshots store it. It includes isInitial only if the binary could not
 // load the state otherwise, so that replicas write the same bytes.
 func (s *State) storedVersion() serviceVersion {
 	return serviceVersion{active: s.version.active, isInitial: s.version.active < s.supported.Oldest}

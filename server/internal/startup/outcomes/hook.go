@@ -22,6 +22,9 @@ const (
 //
 // Invariant: only completely applied entries are recorded. A panic or a mismatch therefore leaves an entry's record unchanged.
 type Hook struct {
+	// IsOnDisk is set if the state may be committed during the replay. A rollback does not undo such a commit.
+	IsOnDisk bool
+
 	recorder *Recorder
 	group    uint64
 	// enforces is set if a mismatch stops the group. Otherwise the new outcome replaces the recorded one.
@@ -152,6 +155,9 @@ func (h *Hook) mismatch(command string, failed bool) error {
 		change = "this write originally succeeded, but fails with this binary"
 	}
 	if h.enforces {
+		if h.IsOnDisk {
+			change += "; the on-disk state may already contain changed results, so also rebuild this node from its peers or a backup"
+		}
 		return &applyerror.Reason{Cause: applyerror.Changed, Command: command, Index: h.current.index, Message: fmt.Sprintf("%s; roll back to the "+
 			"previous binary, or declare a service version that keeps the old rule for old writes, or set %s=%s to accept the new outcomes",
 			change, OverrideVariable, h.recorder.binaryText())}

@@ -169,7 +169,7 @@ func TestBackgroundFlushAndCompaction(t *testing.T) {
 			time.Sleep(flushInterval)
 			synctest.Wait()
 		}
-		if records, err := r.read(); err != nil || len(records[1].entries) != 1 || r.size > 100 || len(r.hooks) != 1 {
+		if records, err := r.read(r.node.Logs()); err != nil || len(records[1].entries) != 1 || r.size > 100 || len(r.hooks) != 1 {
 			t.Errorf("%d bytes and %d hooks remain: %v, %v", r.size, len(r.hooks), records, err)
 		}
 	})

@@ -75,7 +75,7 @@ func Open(dir string, binary uint64, node Node, log *slog.Logger) *Recorder {
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &Recorder{path: filepath.Join(dir, fileName), binary: binary, node: node, log: log, cancel: cancel, hooks: map[uint64]*Hook{}}
 	var err error
-	if r.loaded, err = r.read(); err != nil {
+	if r.loaded, err = r.read(node.Logs()); err != nil {
 		r.discard(err)
 	}
 	r.running.Go(func() { r.run(ctx) })
@@ -90,13 +90,28 @@ func (r *Recorder) NewHook(group uint64) *Hook {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	recorded := r.loaded[group]
-	isAccepted := r.binary == 0 || slices.Contains(recorded.binaries, r.binary) || os.Getenv(OverrideVariable) == r.binaryText()
-	h := &Hook{recorder: r, group: group, enforces: !isAccepted, recorded: recorded.entries}
+	h := &Hook{recorder: r, group: group, enforces: !r.isAccepted(recorded), recorded: recorded.entries}
 	if n := len(recorded.entries); n > 0 {
 		h.replayEnd = recorded.entries[n-1].index
 	}
 	r.hooks[group] = h
 	return h
+}
+
+func (r *Recorder) isAccepted(recorded record) bool {
+	return r.binary == 0 || slices.Contains(recorded.binaries, r.binary) || os.Getenv(OverrideVariable) == r.binaryText()
+}
+
+// IsAccepted reports whether a binary can replay all logs of a data directory without being stopped by the check.
+func IsAccepted(dir string, binary uint64, logs map[uint64]Range) bool {
+	r := &Recorder{path: filepath.Join(dir, fileName), binary: binary}
+	records, _ := r.read(logs) // Open discards an unreadable file
+	for _, recorded := range records {
+		if len(recorded.entries) > 0 && !r.isAccepted(recorded) {
+			return false
+		}
+	}
+	return true
 }
 
 // Stop stops the background goroutine. Call it before closing the node. r may be nil.
@@ -186,7 +201,7 @@ func (r *Recorder) appendToFile(frames []byte, fsync bool) (err error) {
 
 // compact rewrites the file without the entries and groups that have left the WAL.
 func (r *Recorder) compact() {
-	records, err := r.read()
+	records, err := r.read(r.node.Logs())
 	if err == nil {
 		content := encode(records, retainedBytesMax)
 		r.size, r.compacted = int64(len(content)), int64(len(content))
@@ -197,12 +212,12 @@ func (r *Recorder) compact() {
 	}
 }
 
-func (r *Recorder) read() (map[uint64]record, error) {
+func (r *Recorder) read(logs map[uint64]Range) (map[uint64]record, error) {
 	content, err := os.ReadFile(r.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	return decode(content, r.node.Logs())
+	return decode(content, logs)
 }
 
 // discard removes a file that cannot be read or compacted.
