@@ -16,7 +16,7 @@ import (
 // TestEveryBoltMethodIsClassified fails when bbolt gains a method or field that the table in the docs does not have, and when
 // the table and the rules disagree.
 func TestEveryBoltMethodIsClassified(t *testing.T) {
-	page, err := os.ReadFile("../../docs/services.md")
+	page, err := os.ReadFile("../../docs/bbolt.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestEveryBoltMethodIsClassified(t *testing.T) {
 			}
 			hasRule := slices.ContainsFunc(boltRules, func(r boltRule) bool { return matches(declared, r.methods) })
 			if want, ok := isUnsafe[name]; !ok {
-				t.Errorf("%s is not classified: read its source, and add it to docs/services.md", name)
+				t.Errorf("%s is not classified: read its source, and add it to docs/bbolt.md", name)
 			} else if hasRule != want {
 				t.Errorf("%s: unsafe in the docs: %t, has a rule: %t", name, want, hasRule)
 			}

@@ -25,7 +25,7 @@
 //   - Count keys with Bucket.Inspect or a counter, not with Bucket.Stats.
 //   - For a key without a value, put an empty value, not nil: Get returns nil for a nil value until the next commit.
 //
-// docs/services.md lists which bbolt methods are safe. The connect vet command, smtest.Vet and smtest.CheckDurable
+// docs/bbolt.md lists which bbolt methods are safe. The connect vet command, smtest.Vet and smtest.CheckDurable
 // report the unsafe calls.
 //
 // A slow read runs in its own read-only transaction and does not block writes. The file may grow in the meantime,
