@@ -2,6 +2,7 @@ package everything
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -98,7 +99,11 @@ func (r *run) restore() {
 		n.Join = false
 	}
 	r.cluster.Forget(r.spare)
-	r.cluster.Restore(r.operator, r.backup.dir)
+	for _, n := range r.members {
+		r.cluster.Wipe(n)
+		r.operator.Run("restore", r.backup.dir, "--config", r.cluster.Config, "--id", fmt.Sprint(n.ID), "--data", n.Dir)
+	}
+	r.start(r.members...)
 	r.cluster.Ready()
 	r.connect("effects resume")
 }

@@ -66,6 +66,10 @@ type run struct {
 	spare   *proctest.Node // is not a member, and does not run
 	backup  backup
 
+	diskNodes []*proctest.Node // run with state.storage = "disk"; may include the spare
+	samplers  sync.WaitGroup   // the goroutines of sampleAnonymousMemory
+	wipes     int
+
 	load     sync.WaitGroup // all goroutines of the load
 	writers  []*writer
 	stopping atomic.Bool // writers start no more writes
@@ -102,6 +106,7 @@ func newRun(t *testing.T) *run {
 	r.createUsers()
 	r.createCertificates()
 	t.Cleanup(r.load.Wait) // the test's context has ended by then
+	t.Cleanup(r.samplers.Wait)
 	return r
 }
 
@@ -179,6 +184,7 @@ func (r *run) step(name string, do func(*run)) {
 	r.awaitWrites()
 	for _, n := range r.members {
 		r.recordPeakMemory(n)
+		r.requireStorage(n)
 	}
 }
 

@@ -50,6 +50,7 @@ func TestEverything(t *testing.T) {
 
 	r.step("kill a node of the release", (*run).killOne)
 	r.step("upgrade", (*run).upgrade)
+	r.step("switch two nodes to disk", (*run).switchToDisk)
 	for range *rounds {
 		for _, i := range r.random.Perm(len(faults)) {
 			r.step(faults[i].name, faults[i].inject)

@@ -10,7 +10,22 @@ import (
 
 func (r *run) start(nodes ...*proctest.Node) {
 	for _, n := range nodes {
+		r.t.Setenv("CONNECT_STATE_STORAGE", r.storage(n))
 		r.cluster.Start(n)
+		if r.storage(n) == onDisk {
+			r.sampleAnonymousMemory(n)
+		}
+	}
+}
+
+// terminate shuts nodes down with SIGTERM.
+func (r *run) terminate(nodes ...*proctest.Node) {
+	for _, n := range nodes {
+		r.recordPeakMemory(n)
+		must(r.t, n.Signal(syscall.SIGTERM))
+		if code := r.cluster.Wait(n); code != 0 {
+			r.t.Fatalf("node %d exited with %d after SIGTERM", n.ID, code)
+		}
 	}
 }
 
@@ -22,9 +37,15 @@ func (r *run) kill(nodes ...*proctest.Node) {
 	}
 }
 
-func (r *run) randomMember() *proctest.Node {
-	n := r.members[r.random.IntN(len(r.members))]
-	r.t.Logf("  node %d", n.ID)
+func (r *run) randomMember() *proctest.Node { return r.randomNode(r.members) }
+
+func (r *run) randomMemberWith(storage string) *proctest.Node {
+	return r.randomNode(slices.DeleteFunc(slices.Clone(r.members), func(n *proctest.Node) bool { return r.storage(n) != storage }))
+}
+
+func (r *run) randomNode(nodes []*proctest.Node) *proctest.Node {
+	n := nodes[r.random.IntN(len(nodes))]
+	r.t.Logf("  node %d (%s)", n.ID, r.storage(n))
 	return n
 }
 
@@ -43,8 +64,10 @@ func (r *run) killAll() {
 	r.start(r.members...)
 }
 
+// wipe alternates between disk and memory nodes.
 func (r *run) wipe() {
-	n := r.randomMember()
+	n := r.randomMemberWith([]string{onDisk, inMemory}[r.wipes%2])
+	r.wipes++
 	r.kill(n)
 	r.cluster.Wipe(n)
 	r.start(n)
@@ -73,11 +96,7 @@ func (r *run) upgrade() {
 	for i, member := range r.random.Perm(len(r.members)) {
 		n := r.members[member]
 		r.t.Logf("  upgrading node %d", n.ID)
-		r.recordPeakMemory(n)
-		must(r.t, n.Signal(syscall.SIGTERM))
-		if code := r.cluster.Wait(n); code != 0 {
-			r.t.Fatalf("node %d exited with %d after SIGTERM", n.ID, code)
-		}
+		r.terminate(n)
 		n.Program = r.upgraded
 		r.start(n)
 		r.settle()

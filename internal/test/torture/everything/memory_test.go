@@ -17,8 +17,8 @@ import (
 // memoryLimit is limits.memory of every node, in bytes.
 const memoryLimit = 160 << 20
 
-// fillMemory adds ballast until the cluster rejects it. Then it kills a node, which must recover the full state within the limit,
-// and frees the ballast. There are three members, so each stores all of it.
+// fillMemory adds ballast until the cluster rejects it. Then it kills a node of each storage, which must recover the full state
+// within the limit, and frees the ballast. There are three members, so each stores all of it.
 func (r *run) fillMemory() {
 	accepted := 0
 	for accepted*ledger.BallastBytes <= memoryLimit {
@@ -37,10 +37,12 @@ func (r *run) fillMemory() {
 	}
 	r.history.ballast = append(r.history.ballast, accepted*ledger.BallastBytes)
 
-	n := r.randomMember()
-	r.kill(n)
-	r.start(n)
-	r.cluster.Ready()
+	for _, storage := range []string{inMemory, onDisk} {
+		n := r.randomMemberWith(storage)
+		r.kill(n)
+		r.start(n)
+		r.cluster.Ready()
+	}
 
 	// Reads and commands that free memory continue. An attempt with an unknown outcome may have added one more key.
 	c := r.openClient("ann")
@@ -61,19 +63,54 @@ func (r *run) fillMemory() {
 	})
 }
 
-// recordPeakMemory records the largest resident set that a node's process has had. It also fails the test if the process has exited
-// by itself. It works only on Linux.
+// recordPeakMemory records the largest resident set that a memory node's process has had. It also fails the test if the process of any
+// node has exited by itself. It works only on Linux.
 func (r *run) recordPeakMemory(n *proctest.Node) {
 	if runtime.GOOS != "linux" {
 		return
 	}
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
-	_, line, found := strings.Cut(string(status), "VmHWM:")
-	if !found {
+	bytes, err := processMemory(n.PID(), "VmHWM")
+	if err != nil {
 		r.t.Fatalf("node %d has exited by itself (%v)", n.ID, err)
 	}
+	if r.storage(n) == inMemory {
+		r.recordPeak(n.ID, bytes)
+	}
+}
+
+// sampleAnonymousMemory records the peaks of a disk node until its process exits. The resident set includes the mapped state files,
+// which do not count toward the limit, and Linux keeps no high-water mark without them.
+func (r *run) sampleAnonymousMemory(n *proctest.Node) {
+	id, pid := n.ID, n.PID()
+	r.samplers.Go(func() {
+		highest := 0
+		for range time.Tick(10 * time.Millisecond) {
+			bytes, err := processMemory(pid, "RssAnon")
+			if err != nil || r.t.Context().Err() != nil {
+				return
+			}
+			if bytes > highest {
+				highest = bytes
+				r.recordPeak(id, bytes)
+			}
+		}
+	})
+}
+
+func (r *run) recordPeak(node uint64, bytes int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.history.peaks = append(r.history.peaks, peak{node: node, bytes: bytes, at: time.Now()})
+}
+
+// processMemory returns a field of /proc/PID/status in bytes. It fails if the process has exited.
+func processMemory(pid int, field string) (int, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return 0, err
+	}
+	_, line, _ := strings.Cut(string(status), field+":")
 	var kib int
 	_, err = fmt.Sscan(line, &kib)
-	must(r.t, err)
-	r.history.peaks = append(r.history.peaks, peak{node: n.ID, bytes: kib << 10, at: time.Now()})
+	return kib << 10, err
 }

@@ -1,0 +1,51 @@
+package everything
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/connectraft/connect/internal/storage/diskstate"
+	"github.com/connectraft/connect/internal/test/proctest"
+)
+
+// The values of state.storage.
+const (
+	inMemory = "memory"
+	onDisk   = "disk"
+)
+
+func (r *run) storage(n *proctest.Node) string {
+	if slices.Contains(r.diskNodes, n) {
+		return onDisk
+	}
+	return inMemory
+}
+
+// switchToDisk converts two members in place, one after a shutdown and one after a crash. The other two nodes stay in memory, so any
+// three members are a mixed cluster, and one of them can run out of memory.
+func (r *run) switchToDisk() {
+	order := r.random.Perm(len(r.members))
+	for i, stop := range []func(...*proctest.Node){r.terminate, r.kill} {
+		n := r.members[order[i]]
+		r.t.Logf("  switching node %d", n.ID)
+		stop(n)
+		r.diskNodes = append(r.diskNodes, n)
+		r.start(n)
+		r.settle()
+	}
+}
+
+// requireStorage checks that all groups of a disk node have and report a state file, and that no group of a memory node does.
+func (r *run) requireStorage(n *proctest.Node) {
+	r.await(fmt.Sprintf("all groups of node %d use the storage %q", n.ID, r.storage(n)), func() bool {
+		groups := n.Report().Groups
+		for _, g := range groups {
+			hasFile := diskstate.Exists(filepath.Join(n.Dir, "state", fmt.Sprint(g.Group)))
+			if want := r.storage(n) == onDisk; hasFile != want || (g.StateBytes > 0) != want {
+				return false
+			}
+		}
+		return len(groups) > 0
+	})
+}
