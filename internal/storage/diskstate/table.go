@@ -23,8 +23,10 @@ type table struct {
 	store *store
 	id    uint64
 	// length includes the changes.
-	length  int
+	length int
+	// changes and byKey hold the same elements. A write looks its key up several times, which is faster in a hash map.
 	changes btree.Map[string, *change]
+	byKey   map[string]*change
 	// raw is a cursor in the store's read transaction, or nil. It is reused to save allocations.
 	raw *bbolt.Cursor
 	// gaps maps the start to the end of disjoint ranges [start, end) that contain only tombstones. Without them, each scan for the
@@ -42,7 +44,7 @@ type change struct {
 func (t *table) Len() int { return t.length }
 
 func (t *table) Get(key string) (encoded []byte) {
-	if c, ok := t.changes.Get(key); ok {
+	if c, ok := t.byKey[key]; ok {
 		return c.encoded
 	}
 	t.store.read(func() { encoded = bytes.Clone(t.committed(key)) })
@@ -62,11 +64,15 @@ func (t *table) Put(key string, encoded []byte) {
 func (t *table) Delete(key string) { t.replace(key, nil) }
 
 func (t *table) replace(key string, encoded []byte) {
-	c, isChanged := t.changes.Get(key)
+	c, isChanged := t.byKey[key]
 	wasPresent := isChanged && c.encoded != nil
 	if !isChanged {
 		t.store.read(func() { wasPresent = t.committed(key) != nil })
 		c = &change{isCommitted: wasPresent}
+		if t.byKey == nil {
+			t.byKey = map[string]*change{}
+		}
+		t.byKey[key] = c
 		t.changes.Set(key, c)
 		t.store.changedBytes += len(key) + changeOverhead
 	}
@@ -78,6 +84,7 @@ func (t *table) replace(key string, encoded []byte) {
 	if encoded != nil {
 		t.length++
 	} else if !c.isCommitted {
+		delete(t.byKey, key)
 		t.changes.Delete(key)
 		t.store.changedBytes -= len(key) + changeOverhead
 	}
@@ -206,6 +213,7 @@ func (t *table) writeChanges(tx *bbolt.Tx) error {
 		}
 		return err == nil
 	})
+	t.byKey = nil
 	t.changes.Clear()
 	t.gaps.Clear()
 	return err
