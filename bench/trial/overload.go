@@ -26,7 +26,7 @@ const (
 func overload(ctx context.Context, row Row, peak float64, system System) (*load.Result, error) {
 	shedder, ok := system.(LoadShedder)
 	if !ok {
-		return nil, fmt.Errorf("%s: the system does not refuse anything", row.Name)
+		return nil, fmt.Errorf("%s: the system does not support load shedding", row.Name)
 	}
 	row.Clients, row.Depth, row.Rate = overloadClients, overloadDepth, row.Overload*peak
 	result := load.Offer(ctx, row.Plan, shedder.DialAsync, func(load.Second) {})

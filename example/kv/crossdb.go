@@ -23,7 +23,7 @@ var crossDatabaseCommands = []command{
 var _ server.DatabaseMachine = (*store)(nil)
 
 // Databases returns a bitmask of the SELECT indexes that refer to databases rather than Raft groups. It is 0 until multiple
-// databases are enabled, which in an upgraded cluster takes PARTDB.
+// databases are enabled, which in an upgraded cluster requires the PARTDB command.
 func (s *store) Databases() uint64 { return s.numbers }
 
 // SetDatabases sets the bitmask that Databases returns.
@@ -42,12 +42,12 @@ func (s *store) Swap(a, b int) {
 	s.tracking.ChangedAll()
 }
 
-// parseDatabase parses and validates a database index. It returns notNumber if arg is not an integer.
-func (r *request) parseDatabase(arg string, notNumber error) (int, error) {
+// parseDatabase parses and validates a database index. It returns errInvalid if arg is not an integer.
+func (r *request) parseDatabase(arg string, errInvalid error) (int, error) {
 	n, ok := parseInteger(arg)
 	switch {
-	case !ok, n != int64(int32(n)) && notNumber != errNotInteger:
-		return 0, notNumber
+	case !ok, n != int64(int32(n)) && errInvalid != errNotInteger:
+		return 0, errInvalid
 	case n < math.MinInt32 || n > math.MaxInt32:
 		return 0, errors.New("value is out of range, value must between -2147483648 and 2147483647")
 	case n < 0 || n >= databaseCount:

@@ -23,7 +23,7 @@ import (
 
 var (
 	isNative = flag.Bool("native", false,
-		"call them with the Go client; else over the protocol of Redis, with a connection for each client")
+		"use one shared Go client instead of a Redis connection per client")
 	typed = flag.String("typed", "", "call a typed service with the Go client instead; its state is in memory or on disk")
 	_     = flag.Bool("snapshots", true, "deprecated: the servers always use the default snapshot settings")
 )
