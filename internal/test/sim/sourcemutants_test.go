@@ -348,7 +348,7 @@ var sourceMutants = []sourceMutant{
 		{"internal/operate/overview/conflict.go", "a.Created.Compare(b.Created)", "b.Created.Compare(a.Created)"}},
 		under(faultKill).with(rejoining(3, 1), secondCluster)},
 	{"advice: two clusters are treated as one", []mutanttest.Edit{
-		{"internal/operate/overview/advice.go", "aboutConflicts(rows)", "aboutConflicts(nil)"}},
+		{"internal/operate/overview/advice.go", "conflictAdvice(rows)", "conflictAdvice(nil)"}},
 		under(faultKill).with(rejoining(3, 1), secondCluster)},
 	{"shards: eviction trusts the shard map", []mutanttest.Edit{
 		{"internal/raft/drive/eviction.go", "if !isJoint && IsQuorum(newest.conf, hasApplied) {",
