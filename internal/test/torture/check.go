@@ -36,7 +36,7 @@ func checkHistories(keys []*key, ended bool, dir string, f *findings) {
 			f.inconclusive("the histories are too long to be checked in %v", checkAllTime)
 			return
 		}
-		result, info := porcupine.CheckOperationsVerbose(model, checkable(k.history), limit)
+		result, info := porcupine.CheckOperationsVerbose(model, checkable(mergeUnobservedJobs(k.history)), limit)
 		switch result {
 		case porcupine.Unknown:
 			f.inconclusive("key %s: %d operations could not be checked in %v", k.name, len(k.history), limit)

@@ -3,6 +3,7 @@ package torture
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -129,4 +130,22 @@ func stepQueue(state string, o operation) (response, next string) {
 		claimed += response + ","
 	}
 	return response, jobs + " " + claimed
+}
+
+// mergeUnobservedJobs returns a history in which all jobs that no response contains have the same name. Their order cannot affect the
+// verdict, but the checker would otherwise try exponentially many orders of a long queue.
+func mergeUnobservedJobs(history []operation) []operation {
+	isObserved := map[string]bool{}
+	for _, o := range history {
+		for field := range strings.FieldsSeq(o.Value) {
+			isObserved[field] = true
+		}
+	}
+	merged := slices.Clone(history)
+	for i, o := range merged {
+		if o.Kind == push && !isObserved[o.Args] {
+			merged[i].Args = "unobserved"
+		}
+	}
+	return merged
 }
