@@ -76,7 +76,8 @@ releases=(1285f40ab88982ebe89633504e2e8dc89749afe0 5b328008c5cd490879d7b67b434b0
 latest_release=${releases[${#releases[@]} - 1]}
 
 # slow_under_race has the packages that take minutes under the race detector.
-slow_under_race=(./cmd/connect ./internal/test/shards ./internal/test/situations ./internal/test/torture ./node ./statemachine/smtest)
+slow_under_race=(./cmd/connect ./internal/storage/diskstate ./internal/test/shards ./internal/test/situations ./internal/test/torture
+	./node ./statemachine/smtest)
 
 # module is the directory of the module that is tested.
 module=.
