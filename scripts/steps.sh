@@ -48,6 +48,17 @@ packages() {
 	$sudo apt-get update -qq && $sudo apt-get install -y -qq --no-install-recommends $1
 }
 
+# conda_install PACKAGE... installs packages from conda-forge into the user's cache, and appends their programs to PATH.
+conda_install() {
+	local package prefix
+	command -v micromamba >/dev/null || { echo "cannot install $*: micromamba is not in PATH" && return 1; }
+	for package; do
+		prefix=${XDG_CACHE_HOME:-$HOME/.cache}/connect/${package//=/-}
+		[[ -d $prefix/bin ]] || micromamba create -qy -p "$prefix" --override-channels -c conda-forge "$package" || return 1
+		PATH+=:$prefix/bin
+	done
+}
+
 prepare() {
 	# An older Go fetches the version that go.mod names by itself.
 	install go golang-go && install gcc "gcc libc6-dev" && install curl curl && go version && go mod download
