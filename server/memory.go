@@ -40,6 +40,8 @@ func (s *Server) allocationEstimator() func(command []byte) int64 {
 const (
 	// outboxSample is the number of items from which the size of an effect's items is estimated.
 	outboxSample = 4
+	// outboxLargeItem is the size from which only one item is sampled. A read makes several copies, on a node that may be full.
+	outboxLargeItem = 32 << 10
 	// outboxSampleTimeout limits the wait for the samples of all effects. After it, the previous estimates are used.
 	outboxSampleTimeout = 200 * time.Millisecond
 	// outboxItemOverhead is the approximate memory of an item in addition to its encoded size.
@@ -70,14 +72,22 @@ func (s *Server) trackOutboxes() {
 				}
 			}
 			if n := min(most, outboxSample); n > 0 {
-				if size := encodedItemBytes(ctx, fullest, d.Effect, n); size > 0 {
-					itemBytes[i].Store(int64(size / n))
+				if size := sampleItemBytes(ctx, fullest, d.Effect, n); size > 0 {
+					itemBytes[i].Store(int64(size))
 				}
 			}
 			bytes += int64(total) * (itemBytes[i].Load() + outboxItemOverhead)
 		}
 		return bytes
 	})
+}
+
+// sampleItemBytes returns the mean encoded size of up to n items, or 0 if the read fails.
+func sampleItemBytes(ctx context.Context, g *node.Group, e *typed.Effect, n int) int {
+	if first := encodedItemBytes(ctx, g, e, 1); first >= outboxLargeItem {
+		return first
+	}
+	return encodedItemBytes(ctx, g, e, n) / n
 }
 
 // encodedItemBytes returns the encoded size of the n oldest items in the local replica's outbox, or 0 if the read fails.
