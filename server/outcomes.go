@@ -18,6 +18,7 @@ import (
 func (s *Server) startReplayCheck(n *node.Node) {
 	if s.types != nil {
 		s.outcomes = outcomes.Open(s.backend.Config.Node.Data, s.binaryID(), positions{n}, s.backend.Logger)
+		s.backend.OnReady = s.outcomes.FlushReplays // an operator may restart the node as soon as it is ready
 	}
 }
 

@@ -291,6 +291,26 @@ func TestDiskStorageWithANewBinary(t *testing.T) {
 	})
 }
 
+func TestSwitchToDiskAfterACrashRightAfterAnUpgrade(t *testing.T) {
+	onDirectory(t, func(d directory) {
+		service := meteringService(nil)
+		d.runs(service, sent(meterUse, "ann"))
+		s := serveWith(d.T, d.cfg, service, server.AsBinary(2))
+		awaitReady(d.T, s)
+
+		// Restoring the file undoes the flush at shutdown, which a killed process does not reach.
+		path := filepath.Join(d.cfg.Node.Data, "outcomes")
+		file, err := os.ReadFile(path)
+		closeServer(d, s)
+		d.must(errors.Join(err, os.WriteFile(path, file, 0o600)))
+
+		d.cfg.State.Storage = "disk"
+		s = serveWith(d.T, d.cfg, service, server.AsBinary(2))
+		awaitReady(d.T, s)
+		hasUsage("ann", 1)(d.T, s)
+	})
+}
+
 func TestUnusedGroupOnDiskAcceptsAnyOldestVersion(t *testing.T) {
 	onDirectory(t, func(d directory) {
 		d.cfg.State.Storage = "disk"

@@ -61,6 +61,8 @@ type Backend struct {
 	Node           *node.Node // see SetNode
 	DefaultGroup   *node.Group
 	DatabaseLayout DatabaseLayout // nil unless the service was created with server.RESPDatabases
+	// OnReady, if set, is called before each successful readiness check returns.
+	OnReady func()
 
 	phase     atomic.Int32 // see ready.go
 	earlyNode atomic.Pointer[node.Node]

@@ -46,6 +46,14 @@ func (b *Backend) Ready(only uint64) error { return b.checkReady(only, false) }
 func (b *Backend) ReadyForClients(only uint64) error { return b.checkReady(only, only == 0) }
 
 func (b *Backend) checkReady(only uint64, tolerateFaults bool) error {
+	err := b.unreadyReason(only, tolerateFaults)
+	if err == nil && b.OnReady != nil {
+		b.OnReady()
+	}
+	return err
+}
+
+func (b *Backend) unreadyReason(only uint64, tolerateFaults bool) error {
 	if !b.IsOpen() {
 		return b.Recovery()
 	}

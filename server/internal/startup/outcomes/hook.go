@@ -175,6 +175,9 @@ func nameOf(command []byte) string {
 	return string(name)
 }
 
+// isChecking reports whether the group has recorded outcomes that this binary has yet to reproduce. The caller holds Recorder.mu.
+func (h *Hook) isChecking() bool { return h.enforces && h.replayEnd > 0 && !h.hasReplayed }
+
 // hasStarted reports whether the group is known to have applied an entry.
 func (h *Hook) hasStarted() bool {
 	h.mu.Lock()

@@ -19,6 +19,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/connectraft/connect/internal/vfs"
@@ -58,7 +59,11 @@ type Recorder struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
-	// These fields belong to the background goroutine, and to Close after Stop.
+	// unrecorded counts the checked replays whose completion has not been flushed.
+	unrecorded atomic.Int64
+
+	// fileMu guards the file and the next three fields. It is acquired before mu.
+	fileMu    sync.Mutex
 	size      int64 // size of the file after the last flush
 	compacted int64 // size of the file after the last compaction
 	isFailing bool  // the last flush failed
@@ -94,8 +99,19 @@ func (r *Recorder) NewHook(group uint64) *Hook {
 	if n := len(recorded.entries); n > 0 {
 		h.replayEnd = recorded.entries[n-1].index
 	}
+	if h.isChecking() {
+		r.unrecorded.Add(1)
+	}
 	r.hooks[group] = h
 	return h
+}
+
+// FlushReplays records at once which groups have passed the check, so that the binary stays accepted if the process is killed.
+// It does no I/O once that is recorded for all groups.
+func (r *Recorder) FlushReplays() {
+	if r.unrecorded.Load() > 0 {
+		r.flush(false)
+	}
 }
 
 func (r *Recorder) isAccepted(recorded record) bool {
@@ -142,15 +158,16 @@ func (r *Recorder) run(ctx context.Context) {
 			return
 		}
 		r.flush(false)
-		if r.size > 2*r.compacted+slackBytes {
-			r.compact()
-		}
+		r.compactIfDue()
 	}
 }
 
 // flush appends the new outcomes of all groups to the file.
 func (r *Recorder) flush(fsync bool) {
-	frames := r.collect()
+	r.fileMu.Lock()
+	defer r.fileMu.Unlock()
+	frames, passed := r.collect()
+	defer r.unrecorded.Add(-passed)
 	needsFsync := fsync && r.size > 0
 	if len(frames) == 0 && !needsFsync {
 		return
@@ -162,8 +179,9 @@ func (r *Recorder) flush(fsync bool) {
 	r.isFailing = err != nil
 }
 
-// collect returns the new outcomes of all groups as frames, and releases the hooks of removed groups.
-func (r *Recorder) collect() (frames []byte) {
+// collect returns the new outcomes of all groups as frames, and the number of groups that have just passed the check. It releases the
+// hooks of removed groups.
+func (r *Recorder) collect() (frames []byte, passed int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.hooks, func(group uint64, h *Hook) bool {
@@ -171,12 +189,16 @@ func (r *Recorder) collect() (frames []byte) {
 		return !isRunning && h.hasStarted()
 	})
 	for group, h := range r.hooks {
+		wasChecking := h.isChecking()
 		frames = h.drain(frames)
+		if wasChecking && h.hasReplayed {
+			passed++
+		}
 		if h.hasReplayed {
 			delete(r.loaded, group)
 		}
 	}
-	return frames
+	return frames, passed
 }
 
 func (r *Recorder) appendToFile(frames []byte, fsync bool) (err error) {
@@ -199,8 +221,13 @@ func (r *Recorder) appendToFile(frames []byte, fsync bool) (err error) {
 	return nil
 }
 
-// compact rewrites the file without the entries and groups that have left the WAL.
-func (r *Recorder) compact() {
+// compactIfDue rewrites the file without the entries and groups that have left the WAL.
+func (r *Recorder) compactIfDue() {
+	r.fileMu.Lock()
+	defer r.fileMu.Unlock()
+	if r.size <= 2*r.compacted+slackBytes {
+		return
+	}
 	records, err := r.read(r.node.Logs())
 	if err == nil {
 		content := encode(records, retainedBytesMax)
