@@ -76,3 +76,8 @@ func (r Request) Shard() uint64 { return private.Of(r).Shard() }
 
 // Deprecated: This is internal to Connect, and has no replacement. It implements an interface of the snapshot encoder.
 func (t *Timers[K]) Stored() value.Sorted { return storedTimers[K]{stored[K, deadline]{&t.byKey}, t} }
+
+// Deprecated: This is internal to Connect, and has no replacement. It implements an interface of the snapshot encoder.
+func (f *Feed[E]) Stored() value.Sorted {
+	return storedFeed[E]{stored[string, feedEntry[E]]{&f.entries}, f}
+}

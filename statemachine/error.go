@@ -68,6 +68,9 @@ func (e *Error) Code() string { return e.code }
 
 // Is reports whether target is an error with the same code.
 func (e *Error) Is(target error) bool {
+	if target == ErrHistoryReset {
+		target = errCursorReset
+	}
 	other, ok := target.(*Error)
 	return ok && (e.code == other.code || e.original != "" && e.original == other.code && other != ErrWatchLimit)
 }

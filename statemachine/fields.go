@@ -10,7 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 )
 
-var errFieldsUnsupported = errors.New("outboxes and timers require an in-memory state that Connect encodes, " +
+var errFieldsUnsupported = errors.New("feeds, outboxes and timers require an in-memory state that Connect encodes, " +
 	"without its own Snapshot and Restore methods")
 
 // fieldHandler is the binding of a Timer or an Effect, which handles one field of the state.
@@ -19,17 +19,17 @@ type fieldHandler[S any] interface {
 	address(state S) any
 }
 
-// usesFields reports whether a service has a Timers or Outbox field, or a declaration for one.
+// usesFields reports whether a service has a Timers, Outbox or Feed field, or a declaration for one.
 func (c *Commands[S]) usesFields(state reflect.Type) bool {
 	for _, b := range c.bindings {
 		if _, ok := b.(fieldHandler[S]); ok {
 			return true
 		}
 	}
-	return typed.Contains(state, "Timers") || typed.Contains(state, "Outbox")
+	return typed.Contains(state, "Timers") || typed.Contains(state, "Outbox") || typed.Contains(state, "Feed")
 }
 
-// initFields matches the Timers and Outbox fields of a newly created state with their declarations.
+// initFields matches the Timers and Outbox fields of a newly created state with their declarations, and finds its Feeds.
 func (m *machine[S]) initFields() error {
 	if !m.commands.usesFields(reflect.TypeOf(m.state)) {
 		return nil
@@ -43,7 +43,12 @@ func (m *machine[S]) initFields() error {
 	for _, timer := range timers {
 		m.schedule.fields = append(m.schedule.fields, timer.locate(m.state))
 	}
-	return errors.Join(timersErr, effectsErr)
+	feeds, feedsErr := typed.FindFields(m.state, "Feed")
+	m.feeds, m.cleanedIndex = nil, 0
+	for _, f := range feeds {
+		m.feeds = append(m.feeds, f.Pointer.(feedField))
+	}
+	return errors.Join(timersErr, effectsErr, feedsErr)
 }
 
 // findHandlers returns the handler of each state field of the named generic type, in the order of the fields. Each field must have

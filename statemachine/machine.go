@@ -55,6 +55,9 @@ type machine[S any] struct {
 	schedule schedule
 	// effects has one element for each Outbox field of the state.
 	effects []*boundEffect[S]
+	// feeds holds the Feed fields of the state. cleanedIndex is the last log entry for which their cleanups ran.
+	feeds        []feedField
+	cleanedIndex uint64
 	// isBacked is set if the Maps are on disk, where Digest cannot sample them by position.
 	isBacked bool
 }
@@ -104,6 +107,9 @@ func (m *machine[S]) Apply(meta Meta, command []byte) ([]byte, error) {
 	}
 	if typed.IsTick(command) {
 		m.schedule.isSuspended = typed.IsSuspendingTick(command)
+	}
+	if len(m.feeds) > 0 {
+		m.cleanFeeds(meta)
 	}
 	if len(m.schedule.fields) > 0 {
 		m.fireTimers(meta)

@@ -115,5 +115,12 @@ func (m *machine[S]) PendingWork(visit func(kind, id string)) error {
 	return nil
 }
 
+// RetainTopics deletes the topics of all Feeds for which owns returns false. It is for shard.Retain and package smtest.
+func (m *machine[S]) RetainTopics(owns func(topic string) bool) {
+	for _, f := range m.feeds {
+		f.retain(owns)
+	}
+}
+
 // Shard returns the group to which [Command.Each] has addressed the request, or 0.
 func (r privateRequest) Shard() uint64 { return r.shard }

@@ -14,7 +14,7 @@ var (
 	// recovers, it yields the current response even if that response has not changed.
 	ErrUnconfirmed = errors.New("statemachine: response may be stale: no reachable node can confirm it")
 	// ErrHistoryReset means that the cluster was restored from a backup or recovered from quorum loss. The next response
-	// may reflect an older state than earlier responses did.
+	// may reflect an older state than earlier responses did. From a [FeedReader], it means that the cursor is no longer valid.
 	ErrHistoryReset = errors.New("statemachine: cluster history was reset by a restore or recovery")
 )
 
@@ -27,8 +27,7 @@ var ErrWatchLimit = ParseError("FOLLOWLIMIT too many watches")
 //
 // The first response is linearizable, and later ones never go back in time. The latest response always arrives, even
 // across leader changes, node failures and reconnects. Unlike an etcd watch, Watch delivers states, not events: it may
-// skip intermediate responses, and miss a change that is quickly undone. To receive every event, store numbered events
-// in the state, and watch a read that returns the events after a given number.
+// skip intermediate responses, and miss a change that is quickly undone. To receive every event, use a [Feed].
 //
 // The watch continues after an error returned by the read's own function, after [ErrUnconfirmed] and after
 // [ErrHistoryReset]. Any other error ends the watch, for example a canceled context, invalid arguments or a missing

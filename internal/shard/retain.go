@@ -6,6 +6,11 @@ import "errors"
 var ErrNoRetain = errors.New("the state cannot be split: give it a method Retain(owns func(key string) bool), " +
 	"or use bolt.BucketsWithRetain for an on-disk state")
 
+// TopicRetainer is the machine of a typed service, which splits its feeds without the help of the state.
+type TopicRetainer interface {
+	RetainTopics(owns func(topic string) bool)
+}
+
 // Retain deletes from a state machine all data that belongs to keys for which owns returns false.
 //
 // An in-memory state must be a [Retainer]. The state of an on-disk machine is a transaction, so the machine itself must have
@@ -17,6 +22,9 @@ func Retain(machine any, owns func(key string) bool) error {
 	case interface{ State() any }:
 		if state, ok := m.State().(Retainer); ok {
 			state.Retain(owns)
+			if feeds, ok := machine.(TopicRetainer); ok {
+				feeds.RetainTopics(owns)
+			}
 			return nil
 		}
 	}

@@ -1,0 +1,125 @@
+package statemachine
+
+import (
+	"math"
+	"strings"
+	"time"
+)
+
+// A cleanup deletes the trimmed and expired events of a topic. These limits must not change, or existing logs would replay
+// differently.
+const (
+	// deletesPerCall applies to Append and Trim. It exceeds 1, so that appends cannot outpace the cleanup.
+	deletesPerCall = 2
+	// deletesPerEntry applies to the scheduled cleanups of one Feed in one log entry.
+	deletesPerEntry = 1000
+)
+
+// cleanAndStore deletes up to limit events, schedules the topic's next cleanup, and stores t.
+func (f *Feed[E]) cleanAndStore(topic string, t feedTopic, now int64, limit int) (deleted int) {
+	due := f.deletableAt(topic, &t)
+	for ; deleted < limit && due != 0 && due <= max(now, immediately); deleted++ {
+		t.Deleted++
+		if t.Deleted > t.Trimmed {
+			f.trim(topic, &t, t.Deleted)
+		}
+		f.entries.Delete(eventKey(topic, t.Deleted))
+		due = f.deletableAt(topic, &t)
+	}
+	// An early cleanup is harmless. Keeping it saves two changes per append if both count and age are limited.
+	isEarly := now < t.CleanupAt && t.CleanupAt < due
+	if due != t.CleanupAt && !isEarly {
+		f.entries.Delete(cleanupKey(t.CleanupAt, topic))
+		if t.CleanupAt = due; due != 0 {
+			f.entries.Set(cleanupKey(due, topic), feedEntry[E]{UnixNano: due})
+		}
+		f.reschedule()
+	}
+	f.entries.Set(topicPrefix+topic, feedEntry[E]{Topic: t})
+	return deleted
+}
+
+// immediately is the earliest time of a cleanup, because 0 means never.
+const immediately = 1
+
+// deletableAt returns the time from which the oldest stored event can be deleted, or 0.
+func (f *Feed[E]) deletableAt(topic string, t *feedTopic) int64 {
+	switch {
+	case t.Deleted < t.Trimmed:
+		return immediately
+	case t.Trimmed == t.Last || t.MaxAge <= 0:
+		return 0
+	}
+	appended := f.timeOf(topic, t, t.Trimmed+1)
+	return appended + min(int64(t.MaxAge), math.MaxInt64-appended)
+}
+
+func cleanupKey(at int64, topic string) string {
+	return string(appendHex([]byte(cleanupPrefix), uint64(at), 16)) + topic
+}
+
+// firstCleanup returns the earliest scheduled cleanup. Its time is 0 if there is none.
+func (f *Feed[E]) firstCleanup() (topic string, at int64) {
+	for key, entry := range f.entries.Range(cleanupPrefix, eventPrefix) {
+		return strings.TrimPrefix(key, cleanupKey(entry.UnixNano, "")), entry.UnixNano
+	}
+	return "", 0
+}
+
+func (f *Feed[E]) reschedule() { _, f.nextCleanup = f.firstCleanup() }
+
+// feedField is a Feed with any event type.
+type feedField interface {
+	// nextWake returns the time of the next cleanup, or the zero time. It does not access the Map, so it can run between commands.
+	nextWake() time.Time
+	// clean runs the cleanups that are due, and reports whether there were any.
+	clean(now int64) bool
+	// retain deletes all entries of the topics for which owns returns false.
+	retain(owns func(topic string) bool)
+}
+
+func (f *Feed[E]) nextWake() time.Time {
+	if f.nextCleanup == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, f.nextCleanup).UTC()
+}
+
+func (f *Feed[E]) clean(now int64) bool {
+	budget := deletesPerEntry
+	for budget > 0 && f.nextCleanup != 0 && f.nextCleanup <= now {
+		topic, _ := f.firstCleanup()
+		deleted := f.cleanAndStore(topic, f.topic(topic), now, budget)
+		budget -= max(deleted, 1)
+	}
+	return budget < deletesPerEntry
+}
+
+func (f *Feed[E]) retain(owns func(topic string) bool) {
+	for key, entry := range f.entries.From(topicPrefix) { // topics sort last
+		topic, t := strings.TrimPrefix(key, topicPrefix), entry.Topic
+		if owns(topic) {
+			continue
+		}
+		for offset := t.Deleted + 1; offset <= t.Last; offset++ {
+			f.entries.Delete(eventKey(topic, offset))
+		}
+		f.entries.Delete(cleanupKey(t.CleanupAt, topic))
+		f.entries.Delete(key)
+	}
+	f.reschedule()
+}
+
+// cleanFeeds runs before each command, and runs the due cleanups if the command is the first of its log entry.
+func (m *machine[S]) cleanFeeds(meta Meta) {
+	if meta.Index == m.cleanedIndex {
+		return
+	}
+	m.cleanedIndex = meta.Index
+	for _, f := range m.feeds {
+		if isChanged := f.clean(clampedUnixNano(meta.Time)); isChanged {
+			m.commands.blocks.advance(meta) // aborts a transaction that uses WATCH
+			m.reschedule(m.state)
+		}
+	}
+}

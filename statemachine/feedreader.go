@@ -1,0 +1,136 @@
+package statemachine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"reflect"
+
+	"github.com/connectraft/connect/internal/typed/feed"
+	"github.com/connectraft/connect/internal/value"
+)
+
+// FeedReader serves a [Feed] to clients. It is a read whose key is the topic, so [Command.Call] returns one page.
+// [FeedReader.Events] also waits for new events.
+type FeedReader[S, E any] struct {
+	*Command[S, FeedArgs, FeedPage[E]]
+	authorize func(S, FeedArgs) error
+}
+
+// ReadFeed declares the read that serves a [Feed]. field returns the address of the field. Pass the result to the service along
+// with its commands. The read is linearizable even if a client requests a weaker level.
+func ReadFeed[S, E any](name string, field func(state S) *Feed[E]) *FeedReader[S, E] {
+	r := new(FeedReader[S, E])
+	eventType, _ := value.Of(reflect.TypeFor[FeedEvent[E]]()) // Read reports the error for the page's type
+	r.Command = Read(name, func(state S, args FeedArgs) (FeedPage[E], error) {
+		if r.authorize != nil {
+			if err := r.authorize(state, args); err != nil {
+				return FeedPage[E]{}, err
+			}
+		}
+		return field(state).page(args, eventType)
+	}).Key("Topic")
+	r.declaration.Source = feedSource[S]{r.Command, eventType}
+	if field == nil {
+		r.declaration.Err = fmt.Errorf("feed %s was declared with a nil function", name)
+	}
+	return r
+}
+
+// feedSource implements typed.FeedSource.
+type feedSource[S any] struct {
+	On[S]
+	eventType *value.Type
+}
+
+func (s feedSource[S]) EventType() *value.Type { return s.eventType }
+
+// Authorize sets a function that rejects a consumer by returning an error. It runs before each page, and for a waiting consumer
+// whenever the state that it accessed changes. It follows the rules of a [Read], and must not depend on args.After.
+// Authorize returns r.
+func (r *FeedReader[S, E]) Authorize(check func(state S, args FeedArgs) error) *FeedReader[S, E] {
+	r.authorize = check
+	return r
+}
+
+// Doc is like [Command.Doc], and returns r.
+func (r *FeedReader[S, E]) Doc(summary string) *FeedReader[S, E] {
+	r.Command.Doc(summary)
+	return r
+}
+
+// Events yields each event after args.After once and in order, and waits for new events until ctx is done or the loop exits:
+//
+//	for event, err := range settings.Feed.Events(ctx, c, statemachine.FeedArgs{After: cursor}) { … }
+//
+// It retries for as long as the cluster is unavailable. Every error that it yields ends the loop, including [ErrTrimmed] and
+// [ErrHistoryReset]. A restore is an error only if it has lost an event that the consumer had received.
+func (r *FeedReader[S, E]) Events(ctx context.Context, streamer Streamer, args FeedArgs) iter.Seq2[FeedEvent[E], error] {
+	return func(yield func(FeedEvent[E], error) bool) {
+		for page, err := range r.Pages(ctx, streamer, args) {
+			if err != nil {
+				yield(FeedEvent[E]{}, err)
+				return
+			}
+			for _, event := range page.Events {
+				if !yield(event, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Pages is like [FeedReader.Events], but yields batches. The first page does not wait for events, so it may be empty.
+func (r *FeedReader[S, E]) Pages(ctx context.Context, streamer Streamer, args FeedArgs) iter.Seq2[FeedPage[E], error] {
+	return func(yield func(FeedPage[E], error) bool) {
+		isFirst := true
+		err := feed.Consume(string(args.After), r.watchEnd(ctx, streamer, args), func(after string) (string, error) {
+			page, err := r.readPage(ctx, streamer, args, Cursor(after))
+			if err != nil {
+				return "", err
+			}
+			if isWanted := isFirst || len(page.Events) > 0; isWanted && !yield(page, nil) {
+				return "", feed.ErrStop
+			}
+			isFirst = false
+			return string(page.Cursor), nil
+		})
+		if err != nil {
+			yield(FeedPage[E]{}, err)
+		}
+	}
+}
+
+// watchEnd yields the cursor of the topic's last event whenever it changes.
+func (r *FeedReader[S, E]) watchEnd(ctx context.Context, streamer Streamer, args FeedArgs) iter.Seq2[string, error] {
+	args.After = FeedEnd
+	return func(yield func(string, error) bool) {
+		for u, err := range r.updates(ctx, streamer, args, false) {
+			if !errors.Is(err, ErrUnconfirmed) && !yield(string(u.Answer.Cursor), err) {
+				return
+			}
+		}
+	}
+}
+
+// readPage reads one page, and waits if the cluster is unavailable.
+func (r *FeedReader[S, E]) readPage(ctx context.Context, streamer Streamer, args FeedArgs, after Cursor) (FeedPage[E], error) {
+	args.After = after
+	request, err := r.With(args)
+	if err != nil {
+		return FeedPage[E]{}, err
+	}
+	encoded, err := streamer.Call(ctx, request)
+	if err == nil {
+		return r.DecodeResponse(encoded)
+	}
+	// The first response of a watch is linearizable too, and the streamer retries it after every transient error.
+	for u, err := range r.updates(ctx, streamer, args, false) {
+		if !errors.Is(err, ErrUnconfirmed) {
+			return u.Answer, err
+		}
+	}
+	return FeedPage[E]{}, err
+}
