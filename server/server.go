@@ -50,6 +50,7 @@ type Server struct {
 	record *stored.Record
 	// diskStates holds the diskstate.Machine of each group by its ID. The pointers are weak, so that an evicted shard is freed.
 	diskStates sync.Map
+	sessions   sessionTable
 
 	clients *clientport.Port
 	admin   *adminport.Port
@@ -400,12 +401,15 @@ func runWith(ctx context.Context, cfg *config.Config, service Service, o Options
 	case err != nil:
 		return err
 	}
+	failed, stop := s.startWhileRunning(ctx)
 	select {
+	case err = <-failed:
 	case <-ctx.Done():
 		logger.Info("stopping", "reason", context.Cause(ctx))
 	case <-s.Done():
 		err = s.Err()
 	}
+	err = errors.Join(err, stop())
 	if err = errors.Join(err, s.closeAndWait()); err == nil {
 		logger.Info("stopped")
 	}

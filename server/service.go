@@ -37,6 +37,8 @@ type Service struct {
 	isDurable bool
 	// whileLeader is the function passed to WhileLeader, or nil.
 	whileLeader func(context.Context, statemachine.Caller)
+	// whileRunning is the function passed to WhileRunning, or nil.
+	whileRunning func(context.Context, *Server) error
 	// flags holds the program's own flags, or nil.
 	flags *flag.FlagSet
 }
