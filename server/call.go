@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
@@ -176,7 +177,7 @@ func (s *Server) WaitReady(ctx context.Context) error {
 const readyPollInterval = 10 * time.Millisecond
 
 // validate checks an in-process request. If one of the service's own declarations encoded it, the arguments are already valid,
-// and the user field is preserved.
+// and the user and roles fields are preserved.
 func (s *Server) validate(r statemachine.Request) (a commands.Validated, err error) {
 	if d := private.Of(r).Declaration(); d != nil {
 		if spec := s.backend.Commands[d.Name]; spec != nil && spec.Declaration == d {
@@ -187,7 +188,7 @@ func (s *Server) validate(r statemachine.Request) (a commands.Validated, err err
 	if r.IsRead {
 		kind = commands.Read
 	}
-	a, err = s.backend.Validate(r.Command, kind, "")
+	a, err = s.backend.Validate(r.Command, kind, typed.Identity{})
 	return a, asRejection(err)
 }
 

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/typed"
 )
 
 // TestExtendedCommand calls a command whose newer form is another one in the log.
@@ -21,7 +23,7 @@ func TestExtendedCommand(t *testing.T) {
 		if spec := table.Find(bytes.Fields([]byte(line))); spec.Name != want {
 			t.Errorf("%s is %s in the log, want %s", line, spec.Name, want)
 		}
-		a, err := table.ValidateRESP(NewCommand(words[0], words[1:]...).words.Append(nil), 0, "")
+		a, err := table.ValidateRESP(NewCommand(words[0], words[1:]...).words.Append(nil), 0, typed.Identity{})
 		if err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}

@@ -85,7 +85,7 @@ func replayLog(out, warnings io.Writer, service Service, dir string, group uint6
 
 // parseRead parses and validates a read command from the command line.
 func (s Service) parseRead(args []string, user string) (commands.Validated, error) {
-	a, err := s.commands.ValidateRESP(NewCommand(args[0], args[1:]...).words.Append(nil), s.databases, user)
+	a, err := s.commands.ValidateRESP(NewCommand(args[0], args[1:]...).words.Append(nil), s.databases, typed.Identity{User: user})
 	if err == nil && a.Spec.Kind != commands.Read {
 		err = fmt.Errorf("%s is a write: want a read", args[0])
 	}

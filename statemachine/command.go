@@ -19,7 +19,7 @@ import (
 //
 // One string field of an argument struct can have the tag connect:"user". The node that receives the command from a
 // client overwrites that field with the authenticated user, or with "" if authentication is disabled. In-process calls
-// keep their value.
+// keep their value. Likewise, one []string field with the tag connect:"roles" receives the user's roles, in sorted order.
 //
 // Argument types must stay compatible across log replays and rolling upgrades. Add fields only at the end of a struct;
 // older commands decode with zero values in the new fields. Renaming a field is safe, but removing it, moving it or

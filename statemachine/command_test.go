@@ -369,7 +369,7 @@ func TestArgumentsThatCannotBeRead(t *testing.T) {
 // TestChecksThatPanic refuse what a client has sent, and do not end the process.
 func TestChecksThatPanic(t *testing.T) {
 	d := typed.DeclarationOf(statemachine.Write("pick", func(*seats, statemachine.Meta, picky) (int, error) { return 0, nil }))
-	_, err := d.EncodeRESP(nil, "")
+	_, err := d.EncodeRESP(nil, typed.Identity{})
 	for _, err := range []error{err, d.Check([]byte{0x80})} {
 		if err == nil || !strings.Contains(err.Error(), "panicked while decoding or validating the arguments of 'pick'") {
 			t.Errorf("%v, want one that tells", err)

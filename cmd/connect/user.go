@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -24,6 +25,11 @@ func newUser() *cobra.Command {
 	return command
 }
 
+const (
+	roleHelp  = "the user's `role`: read, write (includes read), admin (includes all) or tenant (write without the admin port)"
+	rolesHelp = "comma-separated `list` of custom roles, which commands can require"
+)
+
 const secretsHelp = `
 
 The command prompts for the password in a terminal, and otherwise reads one line from standard input. With --token-file, it
@@ -31,9 +37,11 @@ generates a token and writes it to a new file. Pass that file to other commands 
 
 func newUserAdd(file *string) *cobra.Command {
 	var role, tokenFile string
+	var roles []string
 	command := &cobra.Command{Use: "add NAME", Short: "Add a user with a password or a token", Args: cobra.ExactArgs(1)}
 	command.Long = command.Short + "." + secretsHelp
-	command.Flags().StringVar(&role, "role", "", "the user's `role`: read, write (includes read) or admin (includes write)")
+	command.Flags().StringVar(&role, "role", "", roleHelp)
+	command.Flags().StringSliceVar(&roles, "roles", nil, rolesHelp)
 	command.Flags().StringVar(&tokenFile, "token-file", "", "generate a token and write it to this new `file`")
 	command.RunE = func(c *cobra.Command, args []string) error {
 		if err := access.CheckName(args[0]); err != nil {
@@ -41,7 +49,7 @@ func newUserAdd(file *string) *cobra.Command {
 		}
 		parsed, ok := access.ParseRole(role)
 		if !ok {
-			return fmt.Errorf("--role %q: want read, write or admin", role)
+			return fmt.Errorf("--role %q: want read, write, admin or tenant", role)
 		}
 		users, err := access.Edit(*file)
 		if err != nil {
@@ -50,27 +58,29 @@ func newUserAdd(file *string) *cobra.Command {
 		if _, err := users.Find(args[0]); err == nil {
 			return cli.Failf("%s already contains user %s; use connect user set to change the user", *file, args[0])
 		}
-		return updateUser(c, users, access.Entry{Name: args[0], Role: parsed}, tokenFile == "", tokenFile)
+		return updateUser(c, users, access.Entry{Name: args[0], Role: parsed, Roles: roles}, tokenFile == "", tokenFile)
 	}
 	return command
 }
 
 func newUserSet(file *string) *cobra.Command {
 	var role, tokenFile string
+	var roles []string
 	var password bool
 	command := &cobra.Command{Use: "set NAME", Short: "Change a user's role, password or token",
 		Args: cobra.ExactArgs(1)}
 	command.Long = command.Short + `. Other settings are unchanged.
 
 Clients that authenticated with the old password or token must authenticate again.` + secretsHelp
-	command.Flags().StringVar(&role, "role", "", "the user's `role`: read, write (includes read) or admin (includes write)")
+	command.Flags().StringVar(&role, "role", "", roleHelp)
+	command.Flags().StringSliceVar(&roles, "roles", nil, rolesHelp)
 	command.Flags().BoolVar(&password, "password", false, "prompt for a new password")
 	command.Flags().StringVar(&tokenFile, "token-file", "", "generate a new token and write it to this new `file`")
-	command.MarkFlagsOneRequired("role", "password", "token-file")
+	command.MarkFlagsOneRequired("role", "roles", "password", "token-file")
 	command.RunE = func(c *cobra.Command, args []string) error {
 		parsed, ok := access.ParseRole(role)
 		if !ok && c.Flags().Changed("role") {
-			return fmt.Errorf("--role %q: want read, write or admin", role)
+			return fmt.Errorf("--role %q: want read, write, admin or tenant", role)
 		}
 		users, err := access.Edit(*file)
 		if err != nil {
@@ -83,6 +93,9 @@ Clients that authenticated with the old password or token must authenticate agai
 		if ok {
 			entry.Role = parsed
 		}
+		if c.Flags().Changed("roles") {
+			entry.Roles = roles
+		}
 		return updateUser(c, users, entry, password, tokenFile)
 	}
 	return command
@@ -92,6 +105,9 @@ Clients that authenticated with the old password or token must authenticate agai
 func updateUser(c *cobra.Command, users *access.File, entry access.Entry, password bool, tokenFile string) error {
 	if tokenFile == "" && c.Flags().Changed("token-file") {
 		return errors.New("--token-file is empty: want the name of a new file")
+	}
+	if err := access.CheckCustomRoles(entry.Roles); err != nil {
+		return fmt.Errorf("--roles: %w", err)
 	}
 	if password {
 		text, err := readPassword(c, entry.Name)
@@ -143,10 +159,11 @@ func newUserRemove(file *string) *cobra.Command {
 
 // userLine is one row of connect user list. It contains no secrets.
 type userLine struct {
-	Name     string `json:"name"`
-	Role     string `json:"role"`
-	Password bool   `json:"password"`
-	Token    bool   `json:"token"`
+	Name     string   `json:"name"`
+	Role     string   `json:"role"`
+	Password bool     `json:"password"`
+	Token    bool     `json:"token"`
+	Roles    []string `json:"roles,omitempty"`
 }
 
 func newUserList(file *string) *cobra.Command {
@@ -166,9 +183,10 @@ func newUserList(file *string) *cobra.Command {
 			rows.Line("NAME", "ROLE", "PASSWORD", "TOKEN")
 		}
 		for _, e := range users.Users() {
-			line := userLine{e.Name, e.Role.String(), e.Password != "", e.Token != ""}
+			line := userLine{e.Name, e.Role.String(), e.Password != "", e.Token != "", e.Roles}
 			if !asJSON {
-				rows.Line(line.Name, line.Role, yesOrDash(line.Password), yesOrDash(line.Token))
+				roles := strings.Join(append([]string{line.Role}, line.Roles...), ",")
+				rows.Line(line.Name, roles, yesOrDash(line.Password), yesOrDash(line.Token))
 			} else if err := json.NewEncoder(c.OutOrStdout()).Encode(line); err != nil {
 				return err
 			}

@@ -35,7 +35,7 @@ func TestUsers(t *testing.T) {
 	}{
 		{"user list", "", 1, "", "users.toml has no users"},
 		{"user add web", "hunter2", 2, "", "--role"},
-		{"user add web --role writer", "hunter2", 2, "", `--role "writer": want read, write or admin`},
+		{"user add web --role writer", "hunter2", 2, "", `--role "writer": want read, write, admin or tenant`},
 		{"user add w:b --role write", "hunter2", 2, "", "1 to 64 characters"},
 		{"user add web --role write", "\n", 1, "", "the password is empty"},
 		{"user add web --role write", "hunter2\n", 0, "web has the role write\n", ""},
@@ -48,6 +48,12 @@ func TestUsers(t *testing.T) {
 		{"user set web --role read", "", 0, "web has the role read\n", ""},
 		{"user list", "", 0, "NAME  ROLE   PASSWORD  TOKEN\nops   admin  yes       yes\nweb   read   yes       -\n", ""},
 		{"user list --json", "", 0, `{"name":"ops","role":"admin","password":true,"token":true}` + "\n", ""},
+		{"user set web --roles admin", "", 2, "", `--roles: role "admin": want`},
+		{"user set web --roles billing,audit", "", 0, "", ""},
+		{"user set web --role tenant", "", 0, "", ""},
+		{"user list", "", 0, "tenant,billing,audit ", ""},
+		{"user set web --roles=", "", 0, "", ""},
+		{"user list", "", 0, "tenant ", ""},
 		{"user remove web", "", 0, "", ""},
 		{"user remove web", "", 1, "", "no such user: web"},
 	} {

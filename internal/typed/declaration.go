@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,6 +30,11 @@ type Declaration struct {
 	IsAllShards bool
 	keys        []key
 
+	// Role is the role that clients need in addition to read or write access, or "".
+	Role string
+	// IsInProcess marks a command that only effects and the service's own process can call.
+	IsInProcess bool
+
 	// IsInternal marks a declaration that clients can neither call nor list, such as a timer.
 	IsInternal bool
 	// UpgradesTo and OldestVersion are the arguments of statemachine.Upgrade and statemachine.Oldest, or 0. See VersionsOf.
@@ -37,8 +43,9 @@ type Declaration struct {
 	Effect *Effect
 
 	args, response *value.Type
-	clientArgs     *value.Type  // args without the user field
+	clientArgs     *value.Type  // args without the user and roles fields
 	userField      []int        // index of the field tagged connect:"user", or nil
+	rolesField     []int        // index of the field tagged connect:"roles", or nil
 	hasCustom      bool         // args have their own marshalers, which may not round-trip
 	validates      bool         // args implements Validator
 	scratch        sync.Pool    // pointers to zeroed argument values
@@ -57,7 +64,7 @@ func Declare(name string, isRead bool, args, response reflect.Type) *Declaration
 		errs[0] = fmt.Errorf("name %q: want 1 to %d characters of a-z, 0-9, ., :, - and _", name, NameBytes)
 	}
 	if d.args, errs[1] = value.Of(args); errs[1] == nil {
-		errs[1] = d.findUserField()
+		errs[1] = d.findIdentityFields()
 	}
 	d.response, errs[2] = value.Of(response)
 	if args.Kind() == reflect.Pointer {
@@ -97,23 +104,23 @@ func (d *Declaration) Encode(args reflect.Value) ([]byte, error) {
 // sizeHintMax bounds the capacity that is allocated for a command in advance.
 const sizeHintMax = 256
 
-// EncodeRESP encodes a command from positional RESP arguments, which exclude the user field.
-func (d *Declaration) EncodeRESP(texts [][]byte, user string) ([]byte, error) {
-	return d.encodeFrom(user, func(args reflect.Value) error { return d.clientArgs.ParseArgs(texts, args) })
+// EncodeRESP encodes a command from positional RESP arguments, which exclude the user and roles fields.
+func (d *Declaration) EncodeRESP(texts [][]byte, caller Identity) ([]byte, error) {
+	return d.encodeFrom(caller, func(args reflect.Value) error { return d.clientArgs.ParseArgs(texts, args) })
 }
 
 // EncodeJSON encodes a command from JSON arguments.
-func (d *Declaration) EncodeJSON(src []byte, user string) ([]byte, error) {
-	return d.encodeFrom(user, func(args reflect.Value) error { return d.args.ParseJSON(src, args) })
+func (d *Declaration) EncodeJSON(src []byte, caller Identity) ([]byte, error) {
+	return d.encodeFrom(caller, func(args reflect.Value) error { return d.args.ParseJSON(src, args) })
 }
 
 // EncodeQuery encodes a command from URL query parameters.
-func (d *Declaration) EncodeQuery(fields map[string][]string, user string) ([]byte, error) {
-	return d.encodeFrom(user, func(args reflect.Value) error { return d.args.ParseFields(fields, d.response, args) })
+func (d *Declaration) EncodeQuery(fields map[string][]string, caller Identity) ([]byte, error) {
+	return d.encodeFrom(caller, func(args reflect.Value) error { return d.args.ParseFields(fields, d.response, args) })
 }
 
-// encodeFrom parses a client's arguments, overwrites the user field if there is one, and returns the encoded command.
-func (d *Declaration) encodeFrom(user string, parse func(args reflect.Value) error) (command []byte, err error) {
+// encodeFrom parses a client's arguments, overwrites the user and roles fields, and returns the encoded command.
+func (d *Declaration) encodeFrom(caller Identity, parse func(args reflect.Value) error) (command []byte, err error) {
 	if d.Err != nil {
 		return nil, d.Err
 	}
@@ -125,7 +132,10 @@ func (d *Declaration) encodeFrom(user string, parse func(args reflect.Value) err
 		return nil, err
 	}
 	if d.HasUser() {
-		args.FieldByIndex(d.userField).SetString(user)
+		args.FieldByIndex(d.userField).SetString(caller.User)
+	}
+	if d.HasRoles() {
+		args.FieldByIndex(d.rolesField).Set(reflect.ValueOf(slices.Clone(caller.Roles))) // Validate may modify its copy
 	}
 	return d.Encode(args)
 }

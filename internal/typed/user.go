@@ -7,16 +7,23 @@ import (
 	"github.com/connectraft/connect/internal/value"
 )
 
-// An argument field with the tag connect:"user" holds the authenticated user. The node that receives a command overwrites the
-// field before it validates the arguments. From then on the field is an ordinary argument, so it needs no log format.
+// Identity describes an authenticated client. It is zero if authentication is disabled.
+type Identity struct {
+	User  string
+	Roles []string // sorted; must not be modified
+}
+
+// Argument fields with the tags connect:"user" and connect:"roles" hold the client's Identity. The node that receives a command
+// overwrites them before it validates the arguments. From then on they are ordinary arguments, so they need no log format.
 const (
-	tagKey  = "connect"
-	userTag = "user"
+	tagKey   = "connect"
+	userTag  = "user"
+	rolesTag = "roles"
 )
 
-// findUserField sets d.userField and d.clientArgs. A misspelled or misplaced tag is an error, because ignoring it would let
+// findIdentityFields finds the tagged fields. A misspelled or misplaced tag is an error, because ignoring it would let
 // clients choose a value that the service trusts.
-func (d *Declaration) findUserField() error {
+func (d *Declaration) findIdentityFields() error {
 	d.clientArgs = d.args
 	args := d.args.Go()
 	if !d.args.IsStruct() {
@@ -26,19 +33,29 @@ func (d *Declaration) findUserField() error {
 		if err := rejectNestedTags(f.Type, map[reflect.Type]bool{}); err != nil {
 			return err
 		}
-		tag, isTagged := f.Tag.Lookup(tagKey)
-		switch {
-		case !isTagged, value.IsURLTag(tag):
-			continue
-		case tag != userTag:
-			return fmt.Errorf(`%v.%s: unknown tag connect:%q: want "user", "raw" or "base64"`, args, f.Name, tag)
-		case f.Type.Kind() != reflect.String || !f.IsExported():
-			return fmt.Errorf(`%v.%s: the tag connect:"user" requires an exported string field`, args, f.Name)
-		case d.HasUser():
-			return fmt.Errorf(`%v.%s: only one field can have the tag connect:"user"`, args, f.Name)
+		if tag, isTagged := f.Tag.Lookup(tagKey); isTagged && !value.IsURLTag(tag) {
+			if err := d.addIdentityField(f, tag); err != nil {
+				return fmt.Errorf("%v.%s: %w", args, f.Name, err)
+			}
 		}
-		d.userField, d.clientArgs = f.Index, d.args.WithoutField(f.Index[0])
 	}
+	return nil
+}
+
+func (d *Declaration) addIdentityField(f reflect.StructField, tag string) error {
+	index, wantType, hasType := &d.userField, "string", f.Type.Kind() == reflect.String
+	if tag == rolesTag {
+		index, wantType, hasType = &d.rolesField, "[]string", f.Type == reflect.TypeFor[[]string]()
+	}
+	switch {
+	case tag != userTag && tag != rolesTag:
+		return fmt.Errorf(`unknown tag connect:%q: want "user", "roles", "raw" or "base64"`, tag)
+	case !hasType || !f.IsExported():
+		return fmt.Errorf("the tag connect:%q requires an exported %s field", tag, wantType)
+	case *index != nil:
+		return fmt.Errorf("only one field can have the tag connect:%q", tag)
+	}
+	*index, d.clientArgs = f.Index, d.clientArgs.WithoutField(f.Index[0])
 	return nil
 }
 
@@ -59,7 +76,7 @@ func rejectNestedTags(t reflect.Type, seen map[reflect.Type]bool) error {
 	case reflect.Struct:
 		for f := range t.Fields() {
 			if tag, isTagged := f.Tag.Lookup(tagKey); isTagged && !value.IsURLTag(tag) {
-				return fmt.Errorf(`%v.%s: connect:"user" must be on a direct field of an argument struct without marshal methods`, t, f.Name)
+				return fmt.Errorf(`%v.%s: connect:%q must be on a direct field of an argument struct without marshal methods`, t, f.Name, tag)
 			}
 			if err := rejectNestedTags(f.Type, seen); err != nil {
 				return err
@@ -72,10 +89,26 @@ func rejectNestedTags(t reflect.Type, seen map[reflect.Type]bool) error {
 // HasUser reports whether the arguments have a field for the authenticated user.
 func (d *Declaration) HasUser() bool { return d.userField != nil }
 
-// ClientArgs describes the arguments that a client supplies, which exclude the user field.
+// HasRoles reports whether the arguments have a field for the client's roles.
+func (d *Declaration) HasRoles() bool { return d.rolesField != nil }
+
+// WithoutRoles returns a valid command with its roles field cleared.
+func (d *Declaration) WithoutRoles(command []byte) ([]byte, error) {
+	if !d.HasRoles() {
+		return command, nil
+	}
+	args := reflect.New(d.args.Go()).Elem()
+	if err := d.args.Parse(command[len(d.header):], args); err != nil {
+		return nil, err
+	}
+	args.FieldByIndex(d.rolesField).SetZero()
+	return d.args.Append(appendHeader(nil, d.Name), args)
+}
+
+// ClientArgs describes the arguments that a client supplies, which exclude the user and roles fields.
 func (d *Declaration) ClientArgs() *value.Type { return d.clientArgs }
 
-// Reencode is like Check, but sets the user field and returns the resulting command.
-func (d *Declaration) Reencode(encodedArgs []byte, user string) ([]byte, error) {
-	return d.encodeFrom(user, func(args reflect.Value) error { return d.args.ParseUntrusted(encodedArgs, args) })
+// Reencode is like Check, but sets the user and roles fields and returns the resulting command.
+func (d *Declaration) Reencode(encodedArgs []byte, caller Identity) ([]byte, error) {
+	return d.encodeFrom(caller, func(args reflect.Value) error { return d.args.ParseUntrusted(encodedArgs, args) })
 }

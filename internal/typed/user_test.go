@@ -30,6 +30,9 @@ func TestMisplacedUserTag(t *testing.T) {
 	type cursor struct {
 		From []byte `connect:"base64"`
 	}
+	type oneRole struct {
+		Role string `connect:"roles"`
+	}
 	type twice struct {
 		From, To string `connect:"user"`
 	}
@@ -37,6 +40,7 @@ func TestMisplacedUserTag(t *testing.T) {
 		args any
 		want string
 	}{
+		{oneRole{}, "[]string field"},
 		{misspelled{}, "unknown tag"}, {number{}, "string field"}, {twice{}, "only one field"}, {notBytes{}, "[]byte field"},
 		{struct{ Signed }{}, "direct field"}, {[]*Signed{}, "direct field"}, {map[Signed]int{}, "direct field"}, {marshaled{}, "direct field"},
 	} {

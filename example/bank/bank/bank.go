@@ -145,9 +145,9 @@ func (s *State) audit(struct{}) (Totals, error) {
 
 // The commands, the effect and the errors of the service.
 var (
-	Deposit   = statemachine.Write("deposit", (*State).deposit).Key("Account")
+	Deposit   = statemachine.Write("deposit", (*State).deposit).Key("Account").Requires("admin")
 	Send      = statemachine.Write("send", (*State).send).Key("From")
-	Credit    = statemachine.Write("credit", (*State).credit).Key("To")
+	Credit    = statemachine.Write("credit", (*State).credit).Key("To").Requires("admin")
 	Balance   = statemachine.Read("balance", (*State).balance).Key()
 	Statement = statemachine.Read("statement", (*State).statement).Key()
 	Audit     = statemachine.Read("audit", (*State).audit).AllShards()

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -75,6 +76,11 @@ func (f *File) Put(e Entry) error {
 		text += "\n"
 	}
 	text += fmt.Sprintf("\n[[user]]\nname = %q\nrole = %q\n", e.Name, e.Role)
+	if len(e.Roles) == 0 {
+		e.Roles = nil // as Parse returns it
+	} else {
+		text += `roles = ["` + strings.Join(e.Roles, `", "`) + "\"]\n"
+	}
 	for _, secret := range []struct{ key, stored string }{{"password", e.Password}, {"token", e.Token}} {
 		if secret.stored != "" {
 			text += secret.key + " = " + strconv.Quote(secret.stored) + "\n"
@@ -104,7 +110,7 @@ func (f *File) without(i int) string {
 		if at != path && !strings.HasPrefix(at, path+".") {
 			continue
 		}
-		last = max(last, p.Line)
+		last = max(last, p.Line+strings.Count(strings.TrimSpace(p.Source), "\n"))
 		if first == 0 || p.Line < first {
 			first = p.Line
 		}
@@ -127,7 +133,7 @@ func (f *File) setText(text string, wanted []Entry) error {
 	if err != nil {
 		return err
 	}
-	if !slices.Equal(entries, wanted) {
+	if !reflect.DeepEqual(entries, wanted) {
 		return byHand
 	}
 	f.text, f.entries = text, entries

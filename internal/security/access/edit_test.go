@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 )
@@ -25,10 +26,10 @@ func TestEdit(t *testing.T) {
 	}
 	put := func(e Entry) func(*File) error { return func(f *File) error { return f.Put(e) } }
 	token := HashToken("x")
-	save(put(Entry{"a", Read, hash, ""}))
-	save(put(Entry{"b", Write, "", token}))
-	save(put(Entry{"c", Admin, "env:C", ""}))
-	save(put(Entry{"a", Admin, hash, ""}))
+	save(put(Entry{"a", Read, hash, "", nil}))
+	save(put(Entry{"b", Write, "", token, nil}))
+	save(put(Entry{"c", Admin, "env:C", "", nil}))
+	save(put(Entry{"a", Admin, hash, "", nil}))
 	save(func(f *File) error { return f.Remove("b") })
 	want := "# The users of a cluster. docs/security.md of Connect describes this file.\n" +
 		"\n[[user]]\nname = \"c\"\nrole = \"admin\"\npassword = \"env:C\"\n" +
@@ -61,11 +62,11 @@ func TestEditOfAFileThatHasChanged(t *testing.T) {
 			t.Fatal(err)
 		}
 		quick, err := Edit(path)
-		if err = errors.Join(err, quick.Put(Entry{first, Read, hash, ""}), quick.Save(), quick.Put(Entry{"c", Read, hash, ""}),
+		if err = errors.Join(err, quick.Put(Entry{first, Read, hash, "", nil}), quick.Save(), quick.Put(Entry{"c", Read, hash, "", nil}),
 			quick.Save()); err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(slow.Put(Entry{"z", Read, hash, ""}), slow.Save()); !errors.Is(err, ErrChanged) {
+		if err := errors.Join(slow.Put(Entry{"z", Read, hash, "", nil}), slow.Save()); !errors.Is(err, ErrChanged) {
 			t.Errorf("saved: %v", err)
 		}
 		if now, err := Edit(path); err != nil || now.index(first) < 0 || now.index("z") >= 0 {
@@ -89,7 +90,7 @@ func TestEditKeepsWhatIsWritten(t *testing.T) {
 	if err := f.Remove("web"); err != nil || f.text != "# web\n"+after {
 		t.Errorf("%v, and the text is\n%s", err, f.text)
 	}
-	if err := f.Put(Entry{"new", Read, "env:N", ""}); err != nil {
+	if err := f.Put(Entry{"new", Read, "env:N", "", nil}); err != nil {
 		t.Error(err)
 	}
 	list := `user = [{name = "a", role = "read", token = "env:T"}, {name = "b", role = "read", token = "env:U"}]`
@@ -102,7 +103,7 @@ func TestEditKeepsWhatIsWritten(t *testing.T) {
 	if err := f.Remove("a"); err == nil {
 		t.Errorf("removed from a list in one line:\n%s", f.text)
 	}
-	if err := f.Put(Entry{"new", Read, "env:N", ""}); err == nil || !strings.Contains(err.Error(), "edit the file manually") {
+	if err := f.Put(Entry{"new", Read, "env:N", "", nil}); err == nil || !strings.Contains(err.Error(), "edit the file manually") {
 		t.Errorf("added to a list in one line: %v", err)
 	}
 }
@@ -115,7 +116,7 @@ func TestEditBeginsAfterComments(t *testing.T) {
 	}
 	f, err := Edit(path)
 	if err == nil {
-		err = f.Put(Entry{"new", Read, "env:N", ""})
+		err = f.Put(Entry{"new", Read, "env:N", "", nil})
 	}
 	if err != nil {
 		t.Error(err)
@@ -133,14 +134,14 @@ func FuzzEdit(f *testing.F) {
 			return
 		}
 		file := &File{path: "u", text: text, entries: entries}
-		wanted := Entry{"new", Admin, hash, ""}
+		wanted := Entry{"new", Admin, hash, "", nil}
 		if err := file.Put(wanted); err != nil {
 			if file.text != text {
 				t.Errorf("%v, and the text is\n%s", err, file.text)
 			}
 			return
 		}
-		if e, err := file.Find("new"); err != nil || e != wanted || len(file.entries) < len(entries) {
+		if e, err := file.Find("new"); err != nil || !reflect.DeepEqual(e, wanted) || len(file.entries) < len(entries) {
 			t.Errorf("%v, %v in\n%s", e, err, file.text)
 		}
 	})

@@ -1,6 +1,11 @@
 package access
 
-import "context"
+import (
+	"context"
+	"slices"
+
+	"github.com/connectraft/connect/internal/typed"
+)
 
 // Grant is the result of a client's login. The zero value is an unauthenticated client. Only one goroutine may use it.
 type Grant struct {
@@ -27,7 +32,7 @@ func (u *Users) Role(g *Grant) Role {
 
 // AwaitLoss waits until a grant no longer has a role. It reports false if ctx ends first.
 func (u *Users) AwaitLoss(ctx context.Context, g Grant, role Role) bool {
-	for u.Role(&g) >= role {
+	for u.Role(&g) != None && g.Has(role.String()) {
 		select {
 		case <-g.in.replaced:
 		case <-ctx.Done():
@@ -43,4 +48,27 @@ func (g *Grant) User() string {
 		return ""
 	}
 	return g.user.Name
+}
+
+// Identity returns the client's user and roles, as of the last call of [Users.Role].
+func (g *Grant) Identity() typed.Identity {
+	if g.user == nil {
+		return typed.Identity{}
+	}
+	return typed.Identity{User: g.user.Name, Roles: g.user.roles}
+}
+
+// CanWrite reports whether the client could send writes at the last call of [Users.Role].
+func (g *Grant) CanWrite() bool { return g.user != nil && g.user.Role >= Tenant }
+
+// Has reports whether the client had a role at the last call of [Users.Role]. The role admin includes all others, and write
+// includes read.
+func (g *Grant) Has(role string) bool {
+	switch {
+	case g.user == nil:
+		return false
+	case g.user.Role == Admin, g.user.Role == Write && role == Read.String():
+		return true
+	}
+	return slices.Contains(g.user.roles, role)
 }

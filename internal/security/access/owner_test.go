@@ -30,7 +30,7 @@ func TestEditKeepsOwnerAndMode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := f.Put(Entry{"a", Read, "env:A", ""}); err != nil {
+	if err := f.Put(Entry{"a", Read, "env:A", "", nil}); err != nil {
 		t.Fatal(err)
 	}
 	if err := f.Save(); err != nil {

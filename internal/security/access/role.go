@@ -1,16 +1,23 @@
 package access
 
-// Role is how much a user may do. Each includes those before it.
+import (
+	"fmt"
+
+	"github.com/connectraft/connect/internal/system/input"
+)
+
+// Role is a built-in role. On the client ports, each includes those before it. The admin port uses [Grant.Has].
 type Role uint8
 
 const (
-	None  Role = iota // nothing: the client is not authenticated
-	Read              // see the state of the service and of the cluster
-	Write             // change the state of the service
-	Admin             // change the cluster
+	None   Role = iota // nothing: the client is not authenticated
+	Read               // see the state of the service and of the cluster
+	Tenant             // read and change the state of the service, without access to the admin port
+	Write              // both Read and Tenant
+	Admin              // change the cluster
 )
 
-var roleNames = [...]string{"none", "read", "write", "admin"}
+var roleNames = [...]string{"none", "read", "tenant", "write", "admin"}
 
 func (r Role) String() string { return roleNames[r] }
 
@@ -22,4 +29,17 @@ func ParseRole(name string) (Role, bool) {
 		}
 	}
 	return None, false
+}
+
+// CheckCustomRoles returns an error unless a user can have these roles in addition to a built-in one.
+func CheckCustomRoles(roles []string) error {
+	if len(roles) > input.RolesMax {
+		return fmt.Errorf("%d roles: want %s", len(roles), wantRoles)
+	}
+	for _, role := range roles {
+		if _, isBuiltIn := ParseRole(role); isBuiltIn || !input.IsRole(role) {
+			return fmt.Errorf("role %.80q: want %s", role, wantRoles)
+		}
+	}
+	return nil
 }

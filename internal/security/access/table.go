@@ -24,6 +24,13 @@ type table struct {
 type user struct {
 	Entry
 	password *password // nil = the user has none
+	roles    []string  // the built-in and custom roles, sorted
+}
+
+func newUser(e Entry) *user {
+	roles := append([]string{e.Role.String()}, e.Roles...)
+	slices.Sort(roles)
+	return &user{Entry: e, roles: slices.Compact(roles)}
 }
 
 // token is the hash of a token, and its user.
@@ -41,7 +48,7 @@ func (u *Users) load(text []byte) (*table, error) {
 	before, cost := u.current.Load(), costOf(entries)
 	next := &table{users: make(map[string]*user, len(entries)), decoy: unknownPassword(cost), replaced: make(chan struct{})}
 	for i, e := range entries {
-		v, path := &user{Entry: e}, tomlfile.Element(userTable, i)
+		v, path := newUser(e), tomlfile.Element(userTable, i)
 		next.users[e.Name] = v
 		switch old := before.find(e.Name); {
 		case isEnviron(e.Password):

@@ -182,7 +182,7 @@ func (a *Validated) ConvertsResponse() bool { return a.isRESP }
 
 // ValidateRESP validates an encoded RESP command, for a service with the given number of databases. A request that names a typed
 // command is converted to the typed encoding. The error is in RESP form.
-func (t Table) ValidateRESP(payload []byte, databases int, user string) (Validated, error) {
+func (t Table) ValidateRESP(payload []byte, databases int, caller typed.Identity) (Validated, error) {
 	parsed, spec, err := t.Parse(payload)
 	if err != nil {
 		return Validated{payload, spec, true}, err
@@ -205,7 +205,7 @@ func (t Table) ValidateRESP(payload []byte, databases int, user string) (Validat
 	case spec.IsInternal():
 		err = errors.New(Unknown([]byte(spec.Name), nil))
 	case spec.HasCaller:
-		parsed.HasCaller, parsed.Setting.Text = true, Caller{User: user}.Before("")
+		parsed.HasCaller, parsed.Setting.Text = true, Caller{User: caller.User}.Before("")
 		payload = parsed.Append(nil)
 	}
 	if err == nil && spec.Check != nil {
@@ -214,7 +214,7 @@ func (t Table) ValidateRESP(payload []byte, databases int, user string) (Validat
 	if err != nil || spec.Declaration == nil {
 		return Validated{payload, spec, true}, err
 	}
-	command, err := spec.Declaration.EncodeRESP(parsed.Args, user)
+	command, err := spec.Declaration.EncodeRESP(parsed.Args, caller)
 	if err != nil {
 		err = errors.New(ValidationErrorText(err))
 	}

@@ -283,8 +283,8 @@ func (c *connection) admit(f *wire.Frame, a *commands.Validated) (wire.Status, s
 
 	// Validate checks that the command is well formed and that every member supports it. permit checks the user's role.
 	var err error
-	if *a, err = c.backend.Validate(f.Payload, kind, c.login.grant.User()); err == nil {
-		err = c.permit(kind, a.Spec.Name)
+	if *a, err = c.backend.Validate(f.Payload, kind, c.login.grant.Identity()); err == nil {
+		err = c.permit(a.Spec)
 	}
 	if err != nil {
 		return wire.Refused, err.Error()

@@ -50,7 +50,7 @@ func (c *connection) logIn(f wire.Frame) bool {
 }
 
 func loginStatus(err error) wire.Status {
-	if errors.Is(err, auth.ErrBusy) {
+	if auth.IsRetryable(err) {
 		return wire.Overloaded
 	}
 	return wire.Refused
@@ -70,8 +70,8 @@ func (c *connection) checkLogin(f *wire.Frame) (wire.Status, string) {
 }
 
 // permit returns an error in RESP form if the client's role does not allow a command.
-func (c *connection) permit(kind commands.Kind, command string) error {
-	return c.backend.Auth.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, kind, command)
+func (c *connection) permit(spec *commands.Spec) error {
+	return c.backend.Auth.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.login.grant, spec)
 }
 
 // sizeLimit returns the maximum size of the next frame, which is lower for unauthenticated clients.

@@ -18,7 +18,7 @@ type sessionChange struct {
 
 // startSessionChange queues a request to open or close a session. f is a copy, so that the frames of commands do not escape to the heap.
 func (c *connection) startSessionChange(group *node.Group, f wire.Frame) (wire.Status, string) {
-	if err := c.permit(commands.Write, "session"); err != nil {
+	if err := c.permit(&commands.Spec{Name: "session", Kind: commands.Write}); err != nil {
 		return wire.Refused, err.Error()
 	}
 	c.enqueue(f.Group, queueSessions, pendingCall{id: f.ID, group: group, started: time.Now(), session: &sessionChange{f, c.login.grant.User()}})

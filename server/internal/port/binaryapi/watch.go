@@ -29,6 +29,7 @@ type watchSet struct {
 		sync.Mutex
 		reads map[uint64]commands.Validated // by request ID, with Command cleared
 		grant access.Grant                  // the writer's own copy, because checking a grant modifies it
+		roles auth.RoleSnapshot
 	}
 }
 
@@ -44,8 +45,8 @@ func (c *connection) startWatch(group *node.Group, f *wire.Frame, read commands.
 		c.watches.Store(s)
 		c.replies <- outgoing{} // wake the writer so that it reloads c.watches
 	}
-	s.setGrant(c.login.grant)
-	if err := s.add(watch.Request{Tag: f.ID, Group: group, Query: read.Command, ProgressNotify: f.Confirms}, read); err != nil {
+	request := watch.Request{Tag: f.ID, Group: group, Query: read.Command, ProgressNotify: f.Confirms}
+	if err := s.add(request, read, c.login.grant); err != nil {
 		failure := c.backend.Failure(err, commands.Read)
 		return failure.Status, failure.Text
 	}
@@ -58,7 +59,7 @@ func (c *connection) watchErrorReply(id uint64, err error) wire.Frame {
 }
 
 // add adds a watch, replacing any with the same ID.
-func (s *watchSet) add(request watch.Request, read commands.Validated) error {
+func (s *watchSet) add(request watch.Request, read commands.Validated, grant access.Grant) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.stream.Watch(request); err != nil {
@@ -67,6 +68,8 @@ func (s *watchSet) add(request watch.Request, read commands.Validated) error {
 	}
 	read.Command = nil // the hub has a copy
 	s.mu.reads[request.Tag] = read
+	s.mu.grant = grant
+	s.mu.roles.Record(read.Spec.Declaration, &grant)
 	return nil
 }
 
@@ -124,13 +127,13 @@ func (s *watchSet) dependOnUser() bool {
 	return false
 }
 
-// checkAccess cancels all watches if the user has lost read access. It returns the canceled IDs and the number of remaining
-// watches.
+// checkAccess cancels all watches if the user has lost read access, or if a watch depends on roles that have changed. It returns
+// the canceled IDs and the number of remaining watches.
 func (s *watchSet) checkAccess(role func(*access.Grant) access.Role) (revoked []uint64, remaining int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if role(&s.mu.grant) == access.None {
-		revoked = s.cancelAllLocked()
+	if role(&s.mu.grant) == access.None || s.mu.roles.IsStale(&s.mu.grant) {
+		revoked, s.mu.roles = s.cancelAllLocked(), auth.RoleSnapshot{}
 	}
 	return revoked, len(s.mu.reads)
 }

@@ -165,7 +165,7 @@ func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands
 		if err != nil {
 			return nil, err
 		}
-		return spec.Declaration.EncodeQuery(fields, auth.User(r))
+		return spec.Declaration.EncodeQuery(fields, auth.Identity(r))
 	}
 	if r.URL.RawQuery != "" {
 		return nil, errors.New("pass the arguments in the request body, not in the URL")
@@ -182,7 +182,7 @@ func (a *api) readCommand(w http.ResponseWriter, r *http.Request, spec *commands
 		return nil, err
 	}
 	defer release()
-	return spec.Declaration.EncodeJSON(body, auth.User(r))
+	return spec.Declaration.EncodeJSON(body, auth.Identity(r))
 }
 
 var errEncoding = errors.New("unsupported Content-Encoding")

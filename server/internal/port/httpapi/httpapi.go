@@ -36,11 +36,11 @@ type api struct {
 func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer {
 	a := &api{backend: b, watchSlots: make(chan struct{}, maxWatches(connections))}
 	mux := http.NewServeMux()
-	names := strings.Join(slices.Sorted(maps.Keys(b.Commands)), ", ")
-	handle := func(pattern string, kind commands.Kind, handler http.HandlerFunc) {
-		mux.Handle(pattern, b.Auth.HTTP(a.commandRules(kind), handler))
+	names := strings.Join(a.commandNames(), ", ")
+	handle := func(pattern string, spec *commands.Spec, handler http.HandlerFunc) {
+		mux.Handle(pattern, b.Auth.HTTP(a.commandRules(spec), handler))
 	}
-	handle("/", commands.Read, func(w http.ResponseWriter, r *http.Request) {
+	handle("/", nil, func(w http.ResponseWriter, r *http.Request) {
 		if spec := b.Commands[strings.TrimPrefix(r.URL.Path, "/")]; spec != nil {
 			w.Header().Set("Allow", http.MethodPost)
 			if spec.Kind == commands.Read {
@@ -52,13 +52,13 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 		writeError(w, http.StatusNotFound, "ERR", fmt.Sprintf("unknown command %s: want %s", r.URL.Path, names))
 	})
 	for name, spec := range b.Commands {
-		handle("POST /"+name, spec.Kind, a.handler(spec))
+		handle("POST /"+name, spec, a.handler(spec))
 		if spec.Kind == commands.Read {
-			handle("GET /"+name, spec.Kind, a.handler(spec))
+			handle("GET /"+name, spec, a.handler(spec))
 		}
 	}
 	if b.Commands[openAPIName] == nil {
-		handle("GET /"+openAPIName, commands.Read, a.openAPIHandler())
+		handle("GET /"+openAPIName, nil, a.openAPIHandler())
 	}
 	timeout := b.Config.Limits.RequestTimeout
 	bodyTimeout := max(timeout, socket.HTTPReadTimeout)
@@ -79,22 +79,24 @@ func checkCertificate(security *auth.TLS, next http.Handler) http.Handler {
 	})
 }
 
-// commandRules returns the authorization rules for reads or writes.
-func (a *api) commandRules(kind commands.Kind) auth.Rules {
-	needed := access.Read
-	if kind == commands.Write {
-		needed = access.Write
-	}
+// commandNames returns the sorted names of the commands that clients can call.
+func (a *api) commandNames() []string {
+	all := a.backend.Commands
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return all[name].IsInProcess() })
+}
+
+// commandRules returns the authorization rules for a route. spec is nil if the route runs no command.
+func (a *api) commandRules(spec *commands.Spec) auth.Rules {
 	reject := func(w http.ResponseWriter, _ *http.Request, status int, err error) {
 		code, text, _ := strings.Cut(err.Error(), " ")
 		writeError(w, status, code, text)
 	}
-	return auth.Rules{Port: metrics.PortHTTP, RequiredRole: func(*http.Request) access.Role { return needed }, Reject: reject,
-		Rechecks: kind == commands.Read, NeedsUser: a.needsUser}
+	return auth.Rules{Port: metrics.PortHTTP, RequiredRole: func(*http.Request) access.Role { return access.Read }, Reject: reject,
+		Command: spec, Rechecks: spec == nil || spec.Kind == commands.Read, NeedsUser: a.needsUser}
 }
 
 // needsUser reports whether the result of a request depends on the authenticated user.
 func (a *api) needsUser(r *http.Request) bool {
 	spec := a.backend.Commands[strings.TrimPrefix(r.URL.Path, "/")]
-	return spec != nil && (spec.Declaration.HasUser() || r.Header[idempotencyHeader] != nil)
+	return spec != nil && (spec.Declaration.HasUser() || spec.Declaration.HasRoles() || r.Header[idempotencyHeader] != nil)
 }

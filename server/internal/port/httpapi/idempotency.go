@@ -53,6 +53,10 @@ func withIdempotencyKey(r *http.Request, spec *commands.Spec, command []byte) (*
 		return nil, fmt.Errorf("%s is %.80q: want one value, either bare or a nonempty quoted string of printable ASCII; not applied",
 			idempotencyHeader, header)
 	}
+	command, err := spec.Declaration.WithoutRoles(command) // a retry must match even if the user's roles have changed
+	if err != nil {
+		return nil, err
+	}
 	hashed := idempotency.NewKey(auth.User(r), spec.Name, header, command)
 	hashed.Canonical = idempotency.NewID(auth.User(r), spec.Name, key)
 	return r.WithContext(idempotency.NewContext(r.Context(), hashed)), nil

@@ -2,9 +2,7 @@ package httpapi
 
 import (
 	"encoding/json"
-	"maps"
 	"net/http"
-	"slices"
 	"sync"
 
 	"github.com/connectraft/connect/internal/typed"
@@ -33,7 +31,7 @@ func (a *api) openAPI() object {
 		"properties": object{"code": object{"type": "string"}, "text": object{"type": "string"}}}
 
 	paths := object{}
-	for _, name := range slices.Sorted(maps.Keys(b.Commands)) { // sorted, so that all nodes choose the same schema names
+	for _, name := range a.commandNames() { // sorted, so that all nodes choose the same schema names
 		d := b.Commands[name].Declaration
 		methods := object{"post": a.operation(schemas, d, http.MethodPost)}
 		if d.IsRead {
@@ -45,23 +43,22 @@ func (a *api) openAPI() object {
 	components := object{"schemas": schemas.Components}
 	document := object{"openapi": "3.1.0", "info": object{"title": b.Config.Cluster.ID, "version": b.Version},
 		"paths": paths, "components": components}
-	components["securitySchemes"], document["security"] = a.security()
+	components["securitySchemes"], document["security"] = a.security([]string{})
 	return document
 }
 
-// security returns the authentication schemes of the port, and the combinations of them that it accepts.
-func (a *api) security() (schemes object, alternatives []object) {
+// security returns the authentication schemes of the port, and the combinations of them that it accepts from users with roles.
+func (a *api) security(roles []string) (schemes object, alternatives []object) {
 	schemes, alternatives = object{}, []object{{}}
-	noScopes := []string{}
 	if a.backend.Auth != nil {
 		schemes["password"] = object{"type": "http", "scheme": "basic"}
 		schemes["token"] = object{"type": "http", "scheme": "bearer"}
-		alternatives = []object{{"password": noScopes}, {"token": noScopes}}
+		alternatives = []object{{"password": roles}, {"token": roles}}
 	}
 	if a.backend.TLS.Clients == auth.TLSMutual {
 		schemes["certificate"] = object{"type": "mutualTLS"}
 		for _, alternative := range alternatives {
-			alternative["certificate"] = noScopes
+			alternative["certificate"] = []string{}
 		}
 	}
 	return schemes, alternatives
@@ -109,6 +106,10 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 		parameters = append(parameters, schemas.Parameters(d.ClientArgs())...)
 	} else {
 		operation["requestBody"] = jsonContent("The arguments. Omitted values are zero.", schemas.Input(d.ClientArgs()))
+	}
+	if d.Role != "" && a.backend.Auth != nil {
+		operation["description"] = "Requires the role " + d.Role + "."
+		_, operation["security"] = a.security([]string{d.Role})
 	}
 	operation["parameters"] = parameters
 	return operation

@@ -90,7 +90,7 @@ func (c *connection) permit(spec *commands.Spec) error {
 	if c.leftInStall && spec.Kind != commands.Read {
 		return errClosedDuringStall
 	}
-	return c.backend.Auth.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec.Kind, spec.Name)
+	return c.backend.Auth.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, spec)
 }
 
 // limitSize keeps commands small until the client has authenticated.

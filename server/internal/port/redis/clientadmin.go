@@ -39,7 +39,8 @@ func (c *connection) mayAccess(other *clientInfo) bool {
 }
 
 func (c *connection) permitWrite(command string) error {
-	return c.backend.Auth.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, commands.Write, command)
+	spec := commands.Spec{Name: command, Kind: commands.Write}
+	return c.backend.Auth.Permit(metrics.PortClient, c.conn.RemoteAddr(), &c.client.grant, &spec)
 }
 
 func (c *connection) clientList(dst []byte, args [][]byte) []byte {

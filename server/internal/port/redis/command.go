@@ -45,7 +45,7 @@ func (p *Protocol) allCommands() map[string]*commands.Spec {
 		all[name] = &b.Spec
 	}
 	for name, spec := range p.backend.Commands {
-		if spec.Extends == "" && spec.NameArgs() == 1 && !spec.IsInternal() {
+		if spec.Extends == "" && spec.NameArgs() == 1 && !spec.IsInternal() && !spec.IsInProcess() {
 			all[name] = withExtension(spec)
 		}
 	}

@@ -169,7 +169,7 @@ func (c *connection) setting() wire.Setting {
 func (c *connection) encode(spec *commands.Spec, args [][]byte) ([]byte, error) {
 	if spec.Declaration != nil {
 		defer c.backend.ReserveDecoding(wire.CommandBytes("", args))()
-		return spec.Declaration.EncodeRESP(args, c.client.grant.User())
+		return spec.Declaration.EncodeRESP(args, c.client.grant.Identity())
 	}
 	p, setting := &c.pipeline, c.settingFor(spec)
 	size := wire.CommandBytes(spec.Name, args) + len(setting.Text)

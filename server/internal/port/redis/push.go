@@ -143,7 +143,7 @@ func (c *connection) push() error {
 		return cmp.Or(c.appendPending(), c.flush())
 	}
 	for range s.count() + 1 {
-		if c.isAnonymous() {
+		if c.isAnonymous() || s.roles.IsStale(&c.client.grant) {
 			return c.pushNoAuth()
 		}
 		var m watch.Message

@@ -10,6 +10,7 @@ import (
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/request/auth"
 )
 
 // In a typed service, SUBSCRIBE starts a watch: the channel name is a read command with its arguments, and the messages are that
@@ -20,6 +21,7 @@ type subscriptions struct {
 	byName  map[string]*channel
 	byTag   map[uint64]*channel
 	lastTag uint64
+	roles   auth.RoleSnapshot
 	// unstarted holds the channels added in the current batch. Their watches start after the batch, so that the first responses
 	// reflect earlier pipelined writes.
 	unstarted []*channel
@@ -160,6 +162,7 @@ func (c *connection) addChannel(ch *channel) {
 		c.subscriptions = &subscriptions{byName: map[string]*channel{}, byTag: map[uint64]*channel{}, pushState: c.newPushState()}
 	}
 	s := c.subscriptions
+	s.roles.Record(ch.declaration, &c.client.grant)
 	s.lastTag++
 	ch.tag = s.lastTag
 	s.byName[ch.name], s.byTag[ch.tag], s.unstarted = ch, ch, append(s.unstarted, ch)

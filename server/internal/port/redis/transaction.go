@@ -14,6 +14,7 @@ import (
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/port/clientport"
+	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/socket"
 )
@@ -27,6 +28,7 @@ type transaction struct {
 	bytes            int64       // memory of the parts
 	reserved         int64       // the share of bytes that comes from the budget of all clients
 	selectedDatabase uint64      // follows SELECT inside the transaction
+	roles            auth.RoleSnapshot
 
 	watched int // keys
 	group   *node.Group
@@ -159,6 +161,7 @@ func (c *connection) parsePart(b *builtin, words [][]byte) (q blockPart, err err
 		if q.command, err = c.admit(spec, words); err == nil && spec.Kind == commands.Read {
 			err = c.backend.CheckSupportedInLog(spec, q.command)
 		}
+		c.transaction.roles.Record(spec.Declaration, &c.client.grant)
 		return q, err
 	}
 	switch {
@@ -304,6 +307,9 @@ func (c *connection) exec() {
 		hasOwn = hasOwn || part.builtin != nil
 	}
 	switch {
+	case t.roles.IsStale(&c.client.grant):
+		c.refuse("NOPERM the user's roles changed during the transaction; not applied")
+		return
 	case t.watched > 0 && t.group != c.client.group:
 		c.refuse(otherGroup)
 		return

@@ -14,12 +14,11 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/security/access"
-	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
 // Authorizer enforces role-based access control. Each port extracts credentials from its own protocol and exchanges them for a Grant. A
-// nil Authorizer, used when [access] is not configured, allows everything.
+// nil Authorizer, used when [access] is not configured, allows everything except internal commands.
 //
 // Nodes trust each other: only the node that receives a command from a client checks it.
 type Authorizer struct {
@@ -41,6 +40,9 @@ const (
 	ErrWrongPassword = accessError("WRONGPASS invalid username-password pair or user is disabled.")
 	ErrBusy          = accessError("OVERLOADED too many concurrent authentication attempts; try again later")
 )
+
+// IsRetryable reports whether an authentication error means that the credentials could not be checked.
+func IsRetryable(err error) bool { return err == ErrBusy }
 
 // accessError is an error in RESP form.
 type accessError string
@@ -100,15 +102,6 @@ func (g *Authorizer) Password(ctx context.Context, port string, from net.Addr, n
 		return grant, ErrWrongPassword
 	}
 	return grant, nil
-}
-
-// Permit returns an error in RESP form if an authenticated client's role does not allow a command.
-func (g *Authorizer) Permit(port string, from net.Addr, grant *access.Grant, kind commands.Kind, command string) error {
-	if kind == commands.Read || g.Role(grant) >= access.Write {
-		return nil
-	}
-	g.Deny(port, from, grant.User(), metrics.DeniedRole)
-	return fmt.Errorf("NOPERM User %s has no permissions to run the '%s' command", grant.User(), command)
 }
 
 // Deny counts a denied request, and logs at most one per second. Pass user only if that user exists, because an unknown name may be

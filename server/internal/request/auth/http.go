@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
@@ -22,6 +25,8 @@ type Rules struct {
 	Port string
 	// RequiredRole returns the role required for a request. None allows anonymous access.
 	RequiredRole func(r *http.Request) access.Role
+	// Command, if set, is the command that the handler runs. Requests must pass [Authorizer.Permit].
+	Command *commands.Spec
 	// Reject writes an error response in the port's format. The message of err starts with an error code.
 	Reject func(w http.ResponseWriter, r *http.Request, status int, err error)
 	// Waiting, if set, is a semaphore that limits the requests waiting for a password check.
@@ -30,7 +35,7 @@ type Rules struct {
 	Unlogged string
 	// Rechecks must be set if the handler calls [Authorizer.Recheck].
 	Rechecks bool
-	// NeedsUser reports whether the handler calls [User] for a request. It may be nil. Other requests avoid an allocation.
+	// NeedsUser reports whether the handler calls [User] or [Identity] for a request. It may be nil. Other requests avoid an allocation.
 	NeedsUser func(r *http.Request) bool
 	// Revokes cancels a request's context with cause [ErrRevoked] if its user loses the required role. It costs one goroutine per
 	// request.
@@ -42,6 +47,11 @@ const passwordTimeout = 2500 * time.Millisecond
 
 // HTTP wraps next with authentication and authorization.
 func (g *Authorizer) HTTP(a Rules, next http.Handler) http.Handler {
+	if g == nil && a.Command != nil {
+		if err := g.Permit(a.Port, nil, nil, a.Command); err != nil { // without users, all requests get the same result
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { a.deny(w, r, err) })
+		}
+	}
 	if g == nil {
 		return next
 	}
@@ -53,19 +63,12 @@ func (g *Authorizer) HTTP(a Rules, next http.Handler) http.Handler {
 		}
 		grant, err := g.authenticate(&a, r)
 		if err != nil {
-			status := http.StatusUnauthorized
-			if err == ErrBusy {
-				status = http.StatusServiceUnavailable
-			} else {
-				Challenge(w)
-			}
 			w.Header().Set("Connection", "close") // each guess costs a new connection
-			a.Reject(w, r, status, err)
+			a.deny(w, r, err)
 			return
 		}
-		if g.Role(&grant) < needed {
-			g.Deny(a.Port, httpAddr(r.RemoteAddr), grant.User(), metrics.DeniedRole)
-			a.Reject(w, r, http.StatusForbidden, fmt.Errorf("NOPERM User %s needs the role %s for this request", grant.User(), needed))
+		if err := g.authorize(&a, httpAddr(r.RemoteAddr), &grant, needed); err != nil {
+			a.deny(w, r, err)
 			return
 		}
 		if needed == access.Admin && r.URL.Path != a.Unlogged {
@@ -73,7 +76,11 @@ func (g *Authorizer) HTTP(a Rules, next http.Handler) http.Handler {
 		}
 		needsUser := a.NeedsUser != nil && a.NeedsUser(r)
 		if a.Rechecks || needsUser {
-			r = r.WithContext(context.WithValue(r.Context(), grantKey{}, new(grant)))
+			state := &requestState{grant: grant}
+			if a.Command != nil {
+				state.roles.Record(a.Command.Declaration, &grant)
+			}
+			r = r.WithContext(context.WithValue(r.Context(), requestKey{}, state))
 		}
 		if a.Revokes {
 			ctx, cancel := context.WithCancelCause(r.Context())
@@ -90,23 +97,68 @@ func (g *Authorizer) HTTP(a Rules, next http.Handler) http.Handler {
 	})
 }
 
+// authorize checks the roles of an authenticated request.
+func (g *Authorizer) authorize(a *Rules, from net.Addr, grant *access.Grant, needed access.Role) error {
+	role := g.Role(grant)
+	isAllowed := role >= needed
+	if a.Port == metrics.PortAdmin {
+		isAllowed = grant.Has(needed.String()) // excludes tenants
+	}
+	switch {
+	case role == access.None:
+		return ErrNoAuth
+	case !isAllowed:
+		g.Deny(a.Port, from, grant.User(), metrics.DeniedRole)
+		return fmt.Errorf("NOPERM User %s needs the role %s for this request", grant.User(), needed)
+	case a.Command != nil:
+		return g.Permit(a.Port, from, grant, a.Command)
+	}
+	return nil
+}
+
+// deny writes the response for an error of authentication or authorization.
+func (a *Rules) deny(w http.ResponseWriter, r *http.Request, err error) {
+	switch {
+	case IsRetryable(err):
+		a.Reject(w, r, http.StatusServiceUnavailable, err)
+	case strings.HasPrefix(err.Error(), "NOPERM "):
+		a.Reject(w, r, http.StatusForbidden, err)
+	default:
+		Challenge(w)
+		a.Reject(w, r, http.StatusUnauthorized, err)
+	}
+}
+
 // ErrRevoked is the cancellation cause of a request whose user has lost access.
 var ErrRevoked = errors.New("the user was removed, or the user's password, token or role changed")
 
-type grantKey struct{}
+type requestKey struct{}
 
-// User returns the authenticated user of a request that [Rules.NeedsUser] selected, or "" if authentication is disabled.
-func User(r *http.Request) string {
-	if grant, ok := r.Context().Value(grantKey{}).(*access.Grant); ok {
-		return grant.User()
-	}
-	return ""
+// requestState is the value of requestKey in a request's context.
+type requestState struct {
+	grant access.Grant
+	roles RoleSnapshot
 }
 
-// Recheck returns ErrNoAuth if the user of a long-running request has lost read access, because the user was removed or the
-// credentials changed. It computes no hash. Only the handler's goroutine may call it.
+// Identity returns the user and roles of a request that [Rules.NeedsUser] selected.
+func Identity(r *http.Request) typed.Identity {
+	if state, ok := r.Context().Value(requestKey{}).(*requestState); ok {
+		return state.grant.Identity()
+	}
+	return typed.Identity{}
+}
+
+// User returns the user of [Identity], or "" if authentication is disabled.
+func User(r *http.Request) string { return Identity(r).User }
+
+// Recheck returns ErrNoAuth if the credentials of a long-running request are no longer valid, or if its command depends on roles
+// and those have changed. It computes no hash. Only the handler's goroutine may call it.
 func (g *Authorizer) Recheck(port string, r *http.Request) error {
-	if g == nil || g.Role(r.Context().Value(grantKey{}).(*access.Grant)) >= access.Read {
+	if g == nil {
+		return nil
+	}
+	state := r.Context().Value(requestKey{}).(*requestState)
+	if g.Role(&state.grant) != access.None && !state.roles.IsStale(&state.grant) {
 		return nil
 	}
 	g.Deny(port, httpAddr(r.RemoteAddr), "", metrics.DeniedAnonymous)

@@ -20,8 +20,8 @@ import (
 // encoding.
 //
 // Validation and routing errors are sent to clients unchanged, so each starts with an error code.
-func (b *Backend) Validate(payload []byte, kind commands.Kind, user string) (a commands.Validated, err error) {
-	if a, err = b.decode(payload, user); err != nil && typed.Is(payload) {
+func (b *Backend) Validate(payload []byte, kind commands.Kind, caller typed.Identity) (a commands.Validated, err error) {
+	if a, err = b.decode(payload, caller); err != nil && typed.Is(payload) {
 		err = b.upgradingErrorOr(payload, err)
 	}
 	if err == nil && a.Spec.Kind != kind {
@@ -34,16 +34,16 @@ func (b *Backend) Validate(payload []byte, kind commands.Kind, user string) (a c
 }
 
 // decode checks a command in either encoding, within the budget for decoding.
-func (b *Backend) decode(payload []byte, user string) (commands.Validated, error) {
+func (b *Backend) decode(payload []byte, caller typed.Identity) (commands.Validated, error) {
 	defer b.ReserveDecoding(len(payload))()
 	if typed.Is(payload) {
-		return b.checkTyped(payload, user)
+		return b.checkTyped(payload, caller)
 	}
-	return b.Commands.ValidateRESP(payload, b.Databases, user)
+	return b.Commands.ValidateRESP(payload, b.Databases, caller)
 }
 
-// checkTyped checks the name and the arguments of a typed command, and sets its user field.
-func (b *Backend) checkTyped(payload []byte, user string) (a commands.Validated, err error) {
+// checkTyped checks the name and the arguments of a typed command, and sets its user and roles fields.
+func (b *Backend) checkTyped(payload []byte, caller typed.Identity) (a commands.Validated, err error) {
 	name, args, err := typed.Split(payload)
 	if err != nil {
 		return a, fmt.Errorf("ERR %w", err)
@@ -55,8 +55,8 @@ func (b *Backend) checkTyped(payload []byte, user string) (a commands.Validated,
 	case spec.Declaration == nil:
 		return a, fmt.Errorf("ERR '%s' is a RESP command and does not accept typed arguments", spec.Name)
 	}
-	if spec.Declaration.HasUser() {
-		payload, err = spec.Declaration.Reencode(args, user)
+	if spec.Declaration.HasUser() || spec.Declaration.HasRoles() {
+		payload, err = spec.Declaration.Reencode(args, caller)
 	} else {
 		err = spec.Declaration.Check(args)
 	}
