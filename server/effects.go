@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/server/internal/background/effects"
+	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -47,7 +49,23 @@ func (s Service) internalFrees(command []byte) bool {
 // effectCaller returns the caller that the effects of a group receive. On a sharded cluster it routes each command by its key.
 func (s *Server) effectCaller(group uint64) statemachine.Caller {
 	if s.backend.ShardCount() > 0 {
-		return s
+		return shardCaller{s}
 	}
 	return s.Group(group)
+}
+
+// shardCaller reports the destination of each call to the effect runner.
+type shardCaller struct{ *Server }
+
+func (c shardCaller) Call(ctx context.Context, request statemachine.Request) ([]byte, error) {
+	_, g, err := c.route(backend.FirstGroup, request)
+	if err != nil {
+		return nil, err
+	}
+	end, err := effects.BeginShardCall(ctx, g.ID())
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	return c.Server.Call(ctx, request)
 }

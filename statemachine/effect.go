@@ -1,6 +1,7 @@
 package statemachine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,8 @@ type EffectOf[S, A, R any] struct {
 	list   *Command[S, typed.Selection, []selectedItem]
 	// argsType describes A. It is nil if A cannot be stored, in which case NewMachine rejects the state.
 	argsType *value.Type
+
+	orderKey, tenant labelFunc[A]
 }
 
 // effectRecord is the argument of an effect's internal write. It is part of the log format.
@@ -37,6 +40,10 @@ const (
 	effectConcurrency    = 64
 	effectConcurrencyMax = 10_000
 	effectTimeout        = 30 * time.Second
+	effectBackoffMin     = 100 * time.Millisecond
+	effectBackoffMax     = 30 * time.Second
+	// effectDelayMax limits the arguments of Backoff and RetryAfter.
+	effectDelayMax = 24 * time.Hour
 	// failureBytesMax limits the message of a permanent error in the log.
 	failureBytesMax = 1 << 10
 )
@@ -45,8 +52,9 @@ const (
 // [EffectOf.Bind] supplies the function that makes the call.
 //
 // The first result that reaches the log removes the item and calls done; later results are ignored. Like a write, done runs
-// on every replica and must be deterministic. err is nil unless the call returned a [Permanent] error, or the item's arguments
-// cannot be encoded. Results are stored in the log, so R must stay compatible like the arguments of a [Command].
+// on every replica and must be deterministic. err is nil unless the call returned a [Permanent] error, the item's arguments
+// cannot be encoded, or it is [ErrAbandoned]. Results are stored in the log, so R must stay compatible like the arguments of a
+// [Command].
 //
 // name is part of each item's key, so it must never change.
 func Effect[S, A, R any](name string, outbox func(state S) *Outbox[A],
@@ -55,15 +63,16 @@ func Effect[S, A, R any](name string, outbox func(state S) *Outbox[A],
 	e.record = Write(name, e.applyRecord).Frees()
 	e.argsType, _ = value.Of(reflect.TypeFor[A]())
 	e.list = Read(name, func(state S, s typed.Selection) ([]selectedItem, error) {
-		return outbox(state).selectItems(s, e.argsType), nil
+		return outbox(state).selectItems(s, e.encodeItem), nil
 	})
 	d := e.record.declaration
 	d.Source, d.Func, d.IsInternal = e, done, true
 	d.Effect = &typed.Effect{
-		Concurrency: effectConcurrency,
-		Timeout:     effectTimeout,
-		Backlog:     func(state any) typed.Backlog { return outbox(state.(S)).backlog() },
-		Fetch:       e.fetch,
+		EffectPolicy: typed.EffectPolicy{Concurrency: effectConcurrency, Timeout: effectTimeout,
+			BackoffMin: effectBackoffMin, BackoffMax: effectBackoffMax},
+		Observe: func(state any, removed func(int64)) { outbox(state.(S)).onRemove = removed },
+		Backlog: func(state any) typed.Backlog { return outbox(state.(S)).backlog() },
+		Fetch:   e.fetch,
 		Result: func(key string, result any, failure error) (any, error) {
 			r, _ := result.(R) // nil stands for the zero value
 			return e.encodeResult(key, r, failure)
@@ -79,24 +88,23 @@ func Effect[S, A, R any](name string, outbox func(state S) *Outbox[A],
 // Limit sets how many attempts run at once on a node (1 to 10,000; the default is 64), and the time after which the context of
 // an attempt expires (the default is 30 seconds). Call it before Bind. Limit returns e.
 func (e *EffectOf[S, A, R]) Limit(concurrency int, timeout time.Duration) *EffectOf[S, A, R] {
-	effect := e.record.declaration.Effect
-	effect.Concurrency, effect.Timeout = concurrency, timeout
+	e.policy().Concurrency, e.policy().Timeout = concurrency, timeout
 	return e
 }
 
 // Bind returns a copy of the effect that calls run for each item. Pass the copy to server.Typed; a server does not start with
 // an unbound effect.
 //
-// The leader of the group calls run at least once per item, concurrently and in no particular order. Attempts for one item
-// can overlap after a leader change, so the receiver must deduplicate by key. Errors, timeouts and panics are retried with
-// backoff until run returns nil or a [Permanent] error.
+// The leader of the group calls run at least once per item, concurrently, and unordered without [EffectOf.OrderBy]. Attempts
+// for one item can overlap after a leader change, so the receiver must deduplicate by key. Errors, timeouts and panics are retried
+// with backoff until run returns nil or a [Permanent] error, or the item reaches its [EffectOf.MaxAge].
 //
 // run must return when ctx is done, which happens after the timeout or when the node loses leadership. A call that is
 // still running a second after the timeout is abandoned, and the item is retried. caller sends commands to the item's group, or
 // on a sharded cluster to the shard of each command's key.
 func (e *EffectOf[S, A, R]) Bind(run func(ctx context.Context, caller Caller, key string, args A) (R, error)) On[S] {
-	d := e.record.declaration
-	bound := Effect(d.Name, e.outbox, e.done).Limit(d.Effect.Concurrency, d.Effect.Timeout)
+	bound := Effect(e.record.declaration.Name, e.outbox, e.done).OrderBy(e.orderKey).Tenant(e.tenant)
+	*bound.policy() = *e.policy()
 	if run == nil {
 		return bound
 	}
@@ -169,7 +177,10 @@ func (e *EffectOf[S, A, R]) fetch(read func([]byte) ([]byte, error), s typed.Sel
 	}
 	items := make([]typed.Item, len(selected))
 	for i, item := range selected {
-		items[i] = typed.Item{ID: item.ID, Key: item.Key}
+		items[i] = typed.Item{ID: item.ID, Key: item.Key, OrderKey: strings.Clone(item.OrderKey), Tenant: strings.Clone(item.Tenant)}
+		if item.LabelErr != nil {
+			items[i].LabelErr = errorOf(item.LabelErr)
+		}
 		if !s.OnlyIDs {
 			items[i].Args, items[i].Err = e.decodeArgs(item)
 		}
@@ -178,6 +189,17 @@ func (e *EffectOf[S, A, R]) fetch(read func([]byte) ([]byte, error), s typed.Sel
 		}
 	}
 	return items, nil
+}
+
+func (e *EffectOf[S, A, R]) encodeItem(id int64, entry outboxEntry[A], withArgs bool) selectedItem {
+	orderKey, orderErr := e.orderKey.of(entry.Args)
+	tenant, tenantErr := e.tenant.of(entry.Args)
+	item := selectedItem{ID: id, Key: entry.Key, OrderKey: orderKey, Tenant: tenant, LabelErr: failureOf(cmp.Or(orderErr, tenantErr))}
+	if withArgs {
+		args, err := e.argsType.AppendElement(nil, reflect.ValueOf(&entry.Args).Elem())
+		item.Args, item.Err = args, failureOf(err)
+	}
+	return item
 }
 
 func (e *EffectOf[S, A, R]) decodeArgs(item selectedItem) (args A, err error) {
@@ -199,12 +221,18 @@ func (e *EffectOf[S, A, R]) bind() (binding[S], error) {
 		return nil, fmt.Errorf("effect %s: Limit(%d, %v): want a concurrency of 1 to %d and a positive timeout",
 			d.Name, n, d.Effect.Timeout, effectConcurrencyMax)
 	}
+	if first, limit := d.Effect.BackoffMin, d.Effect.BackoffMax; first < time.Millisecond || limit < first || limit > effectDelayMax {
+		return nil, fmt.Errorf("effect %s: Backoff(%v, %v): want 1ms <= first <= limit <= %v", d.Name, first, limit, effectDelayMax)
+	}
+	if d.Effect.MaxAge < 0 {
+		return nil, fmt.Errorf("effect %s: MaxAge(%v): want a positive age, or 0 for no limit", d.Name, d.Effect.MaxAge)
+	}
 	record, recordErr := e.record.bind()
 	list, listErr := e.list.bind()
 	attach := func(state S) any {
 		o := e.outbox(state)
 		if o != nil {
-			o.name = d.Name
+			o.attach(d.Name, e.tenant)
 		}
 		return o
 	}
@@ -216,8 +244,15 @@ type boundEffect[S any] struct {
 	binding[S]
 	list        binding[S]
 	declaration *typed.Declaration
-	// attach gives the effect's outbox its name, and returns a pointer to the outbox.
+	// attach calls Outbox.attach, and returns a pointer to the outbox.
 	attach func(state S) (outbox any)
+}
+
+// recountTenants must be called after the state is loaded from a snapshot or from disk.
+func (m *machine[S]) recountTenants() {
+	for _, e := range m.effects {
+		e.attach(m.state).(interface{ recountTenants() }).recountTenants()
+	}
 }
 
 func (b *boundEffect[S]) query(state S, args []byte) ([]byte, error) {

@@ -167,6 +167,7 @@ func (m *machine[S]) Restore(r io.Reader) error {
 	if err := m.ReadState(r); err != nil {
 		return err // do not call NextWake on a partly restored state
 	}
+	m.recountTenants()
 	m.reschedule(m.state)
 	return nil
 }

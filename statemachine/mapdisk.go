@@ -24,7 +24,10 @@ func (m *machine[S]) ResetBacked() (*value.Outline, error) {
 	return m.stateType.Outline(reflect.ValueOf(m.state).Elem()), nil
 }
 
-func (m *machine[S]) Reschedule() { m.reschedule(m.state) }
+func (m *machine[S]) Reschedule() {
+	m.recountTenants()
+	m.reschedule(m.state)
+}
 
 func (s stored[K, V]) Table() backing.Table {
 	if s.disk == nil {

@@ -4,12 +4,9 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/connectraft/connect/internal/typed"
-	"github.com/connectraft/connect/internal/value"
 )
 
 // Outbox holds pending calls to another system, with arguments of type A. A command adds an item, the leader makes the call,
@@ -26,6 +23,12 @@ type Outbox[A any] struct {
 	// An item's ID is the replicated time of Add in Unix nanoseconds, plus the smallest counter that makes it greater than
 	// all earlier IDs.
 	entries Map[int64, outboxEntry[A]]
+
+	// tenantLens counts the items by the result of tenant. It is derived from entries, and is nil unless the effect has tenants.
+	tenantLens map[string]int `digest:"-"`
+	tenant     labelFunc[A]   `digest:"-"`
+	// onRemove may be nil; see typed.Effect.Observe.
+	onRemove func(id int64) `digest:"-"`
 }
 
 // outboxEntry is an item or the header of an Outbox. It is part of the snapshot format.
@@ -56,11 +59,22 @@ func (o *Outbox[A]) Add(meta Meta, args A) (key string) {
 	key = fmt.Sprintf("%s-%d-%d-%d", o.name, meta.Group, now, header.LastID-now)
 	o.entries.Set(outboxHeader, header)
 	o.entries.Set(header.LastID, outboxEntry[A]{Key: key, Args: args})
+	o.countTenant(args, 1)
 	return key
 }
 
 // Len returns the number of pending items.
 func (o *Outbox[A]) Len() int { return max(o.entries.Len()-1, 0) }
+
+// TenantLen returns the number of pending items of a tenant in this shard, in constant time. To limit a tenant's backlog, check it in
+// the commands that accept new work. If the effect does not declare [EffectOf.Tenant], all items count.
+func (o *Outbox[A]) TenantLen(tenant string) int {
+	total := o.Len() // also makes a watched read depend on additions and removals
+	if o.tenant == nil {
+		return total
+	}
+	return o.tenantLens[shortLabel(tenant)]
+}
 
 // Full reports whether the outbox holds 100,000 items or more. Commands that accept new work should check it and return an
 // error. Add itself never fails, because a timer or a result handler has no caller to reject.
@@ -78,24 +92,69 @@ func (o *Outbox[A]) All() iter.Seq2[string, A] {
 }
 
 // DeleteFunc removes the items for which del returns true, without calling the result handler. An attempt that has already
-// started continues, and its result is ignored.
+// started continues, and its result is ignored. The next item with the same order key waits until that attempt ends.
 func (o *Outbox[A]) DeleteFunc(del func(key string, args A) bool) {
-	o.entries.DeleteFunc(func(id int64, item outboxEntry[A]) bool { return id != outboxHeader && del(item.Key, item.Args) })
+	var ids []int64
+	// Unlike a loop, Map.DeleteFunc does not keep the elements of a Map on disk in memory.
+	o.entries.DeleteFunc(func(id int64, item outboxEntry[A]) bool {
+		if id != outboxHeader && del(item.Key, item.Args) {
+			ids = append(ids, id)
+		}
+		return false
+	})
+	for _, id := range ids {
+		if item, ok := o.entries.Get(id); ok {
+			o.remove(id, item.Args)
+		}
+	}
+}
+
+func (o *Outbox[A]) remove(id int64, args A) {
+	o.entries.Delete(id)
+	o.countTenant(args, -1)
+	if o.onRemove != nil {
+		o.onRemove(id)
+	}
+}
+
+// attach sets the fields that come from the effect's declaration.
+func (o *Outbox[A]) attach(name string, tenant labelFunc[A]) {
+	o.name = name
+	if o.tenant == nil && tenant != nil {
+		o.tenant = tenant
+		o.recountTenants()
+	}
+}
+
+func (o *Outbox[A]) recountTenants() {
+	if o.tenant == nil {
+		return
+	}
+	o.tenantLens = map[string]int{}
+	for _, args := range o.All() {
+		o.countTenant(args, 1)
+	}
+}
+
+func (o *Outbox[A]) countTenant(args A, delta int) {
+	if o.tenant == nil {
+		return
+	}
+	tenant, _ := o.tenant.of(args) // the item's attempts report the error
+	o.tenantLens[tenant] += delta
+	if o.tenantLens[tenant] == 0 {
+		delete(o.tenantLens, tenant)
+	}
 }
 
 // take removes the item with the given key, and returns its arguments.
 func (o *Outbox[A]) take(key string) (args A, ok bool) {
-	parts := strings.Split(key, "-")
-	var id int64
-	for _, part := range parts[max(len(parts)-2, 0):] { // the time and the counter
-		n, _ := strconv.ParseInt(part, 10, 64) // a malformed key fails the comparison below
-		id += n
-	}
+	_, _, id, _ := typed.ParseEffectKey(key) // a malformed key fails the comparison below
 	item, ok := o.entries.Get(id)
 	if !ok || id == outboxHeader || item.Key != key {
 		return args, false
 	}
-	o.entries.Delete(id)
+	o.remove(id, item.Args)
 	return item.Args, true
 }
 
@@ -112,20 +171,16 @@ type selectedItem struct {
 	Args []byte
 	// Err is the reason why the arguments cannot be encoded, or nil.
 	Err *typed.Failure
+
+	OrderKey, Tenant string
+	LabelErr         *typed.Failure
 }
 
-// selectItems encodes the selected items. argsType describes A.
-func (o *Outbox[A]) selectItems(s typed.Selection, argsType *value.Type) (items []selectedItem) {
-	add := func(id int64, item outboxEntry[A]) {
-		selected := selectedItem{ID: id}
-		if !s.OnlyIDs {
-			args, err := argsType.AppendElement(nil, reflect.ValueOf(&item.Args).Elem())
-			selected.Key, selected.Args, selected.Err = item.Key, args, failureOf(err)
-		}
-		items = append(items, selected)
-	}
+// selectItems returns the results of encode for the selected items.
+func (o *Outbox[A]) selectItems(s typed.Selection, encode func(int64, outboxEntry[A], bool) selectedItem) (items []selectedItem) {
+	add := func(id int64, item outboxEntry[A]) { items = append(items, encode(id, item, !s.OnlyIDs)) }
 	for id, item := range o.entries.From(s.After + 1) {
-		if len(items) == s.Limit {
+		if len(items) == s.Limit || id <= s.After { // s.After + 1 may overflow
 			break
 		}
 		add(id, item)

@@ -121,6 +121,13 @@ func (o options) drawResults(r *rand.Rand, machine statemachine.Machine) (result
 			continue
 		}
 		item, attempts := items[r.IntN(len(items))], 1
+		if first := firstInOrder(items, item); first.ID != item.ID {
+			if d.Effect.IsCancelable && r.IntN(failureOdds) == 0 { // only a cancellation can overtake earlier items
+				canceled, err := encodeResult(d, item, nil, statemachine.ErrAbandoned)
+				return append(results, canceled), err
+			}
+			item = first
+		}
 		if r.IntN(duplicateOdds) == 0 {
 			attempts++ // overlapping attempts may have different results
 		}
@@ -135,15 +142,33 @@ func (o options) drawResults(r *rand.Rand, machine statemachine.Machine) (result
 	return results, nil
 }
 
+// firstInOrder returns the oldest pending item that has the order key of item, which must be in pending.
+func firstInOrder(pending []typed.Item, item typed.Item) typed.Item {
+	if item.OrderKey == "" {
+		return item
+	}
+	return pending[slices.IndexFunc(pending, func(p typed.Item) bool { return p.OrderKey == item.OrderKey && p.Tenant == item.Tenant })]
+}
+
 // drawResult returns the command that records a random result for one item of an effect.
 func (o options) drawResult(r *rand.Rand, d *typed.Declaration, item typed.Item) (statemachine.Request, error) {
+	if item.LabelErr != nil {
+		return statemachine.Request{}, fmt.Errorf("smtest: %s: %w", item.Key, item.LabelErr)
+	}
+	mayAbandon := d.Effect.MaxAge > 0 || d.Effect.IsCancelable
 	var result any
 	var failure error
 	if r.IntN(failureOdds) == 0 {
 		failure = errInjected
+	} else if mayAbandon && r.IntN(failureOdds) == 0 {
+		failure = statemachine.ErrAbandoned
 	} else if generate := o.results[d.Name]; generate != nil {
 		result, failure = generate(r, item.Args)
 	}
+	return encodeResult(d, item, result, failure)
+}
+
+func encodeResult(d *typed.Declaration, item typed.Item, result any, failure error) (statemachine.Request, error) {
 	request, err := d.Effect.Result(item.Key, result, failure)
 	if err != nil {
 		return statemachine.Request{}, fmt.Errorf("smtest: invalid result of the effect %s; see smtest.Results: %w", d.Name, err)

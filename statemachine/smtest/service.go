@@ -2,6 +2,8 @@ package smtest
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"math"
 	"sync"
 	"testing"
@@ -134,12 +136,30 @@ func Pending[S, A, R any](s *Service, effect *statemachine.EffectOf[S, A, R]) (p
 	return pending
 }
 
+// checkOrder returns an error if the item with the given key waits for an earlier one.
+func (s *Service) checkOrder(e *typed.Effect, key string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	items, err := e.Fetch(s.machine.Query, typed.Selection{Limit: math.MaxInt, OnlyIDs: true})
+	for _, item := range items {
+		if item.Key == key && firstInOrder(items, item).Key != key {
+			return fmt.Errorf("cannot complete %s: an earlier item with the order key %q is pending", key, item.OrderKey)
+		}
+	}
+	return err
+}
+
 // Complete delivers the result of the effect with the given key. A non-nil failure counts as [statemachine.Permanent],
 // because other errors never reach the state. As in a cluster, a result for a key that is not pending does nothing, so
-// calling Complete twice tests a duplicate.
+// calling Complete twice tests a duplicate. The test fails if an earlier item with the same order key is pending, unless the effect
+// is cancelable and failure is [statemachine.ErrAbandoned].
 func Complete[S, A, R any](s *Service, effect *statemachine.EffectOf[S, A, R], key string, result R, failure error) {
 	s.t.Helper()
-	request, err := typed.DeclarationOf(effect).Effect.Result(key, result, failure)
+	e := typed.DeclarationOf(effect).Effect
+	if isCanceled := e.IsCancelable && errors.Is(failure, statemachine.ErrAbandoned); e.IsOrdered && !isCanceled {
+		s.must(s.checkOrder(e, key))
+	}
+	request, err := e.Result(key, result, failure)
 	s.must(err)
 	_, err = s.Call(context.Background(), request.(statemachine.Request))
 	s.must(err)

@@ -12,4 +12,6 @@ type Effect struct {
 	// LastError is the last error on this node. It is cleared when the outbox becomes empty.
 	LastError   string    `json:"last_error,omitempty"`
 	LastErrorAt time.Time `json:"last_error_at,omitzero"`
+	// AbandonedItems counts the items that expired or were canceled on this node since its replica started.
+	AbandonedItems uint64 `json:"abandoned_items,omitempty"`
 }

@@ -15,6 +15,19 @@ const abandonedMax = 1000
 
 var errGoexit = errors.New("the function called runtime.Goexit")
 
+// attempt lasts from the assignment of a slot to a task until the result is applied or the call fails. The scheduler's lock guards
+// all fields except task.
+type attempt struct {
+	task *task
+	// hasSlot is set until the attempt ends, except while it has stalled calls.
+	hasSlot      bool
+	stalledCalls int
+	// isObsolete is set if the item has left the outbox or the term has ended, so that no retry follows.
+	isObsolete bool
+	// cancel cancels the context of the call. It is nil until the call starts.
+	cancel context.CancelFunc
+}
+
 // call is one execution of an effect's function. result and err may be read after done is closed.
 type call struct {
 	done   chan struct{}
@@ -22,12 +35,40 @@ type call struct {
 	err    error
 }
 
+// runAttempt runs a claimed item, and then records the result or schedules a retry.
+func (w *worker) runAttempt(ctx context.Context, a *attempt, item typed.Item) {
+	defer w.runner.gate.leave(w.group.ID(), 1)
+	var err error
+	if a.task.isExpiring {
+		reason := fmt.Sprintf("older than %v; last error: %s", w.MaxAge, a.task.lastError)
+		err = w.abandon(item.Key, reason, func(result []byte) error { return w.record(ctx, item, result) })
+	} else {
+		w.attempts.Add(1)
+		err = w.execute(ctx, a, item)
+	}
+	if err == nil {
+		w.queue.finish(a, nil)
+		return
+	}
+	if ctx.Err() == nil {
+		w.failures.Add(1)
+	}
+	w.report(ctx, item.Key, err)
+	w.queue.finish(a, w.afterFailure(a.task, err))
+}
+
 // execute calls the effect's function and records its result. An error means that the item must be retried.
 //
 // A goroutine cannot be stopped, so a call that outlives its timeout is abandoned: it no longer holds a slot, but its result is
 // still recorded if it has one.
-func (w *worker) execute(ctx context.Context, item typed.Item) error {
-	c := w.startCall(ctx, item)
+func (w *worker) execute(ctx context.Context, a *attempt, item typed.Item) error {
+	if item.Err != nil {
+		return w.reject(ctx, item)
+	}
+	if item.LabelErr != nil {
+		return item.LabelErr
+	}
+	c := w.startCall(ctx, a, item)
 	finish := func() error {
 		<-c.done
 		if c.err != nil {
@@ -53,18 +94,21 @@ func (w *worker) execute(ctx context.Context, item typed.Item) error {
 		}
 	}
 	w.runner.wg.Go(func() {
-		defer w.abandoned.release(1)
+		defer func() { <-w.abandoned }()
 		_ = finish() // the attempt has already been reported as failed
 	})
 	return overdue
 }
 
-func (w *worker) startCall(ctx context.Context, item typed.Item) *call {
+func (w *worker) startCall(ctx context.Context, a *attempt, item typed.Item) *call {
 	c := &call{done: make(chan struct{}), err: errGoexit}
 	w.runner.wg.Go(func() {
 		defer close(c.done)
-		ctx, cancel := context.WithTimeout(ctx, w.Timeout)
+		ctx, cancel := context.WithTimeout(context.WithValue(ctx, attemptKey{}, a), w.Timeout)
 		defer cancel()
+		w.queue.mu.Lock()
+		a.cancel = cancel
+		w.queue.mu.Unlock()
 		c.err = catchPanic(func() (err error) {
 			c.result, err = w.Run(ctx, w.runner.callerOf(w.group.ID()), item)
 			return err

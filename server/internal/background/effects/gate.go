@@ -67,29 +67,3 @@ func (g *gate) wait(ctx context.Context, group uint64) (running int) {
 	}
 	return g.running[group]
 }
-
-// slots is a semaphore. Waiters are served in order, so the groups of a node share it fairly.
-type slots chan struct{}
-
-// acquire waits for one slot, and also takes those that are free, up to limit in total. It returns 0 if ctx is done first.
-func (s slots) acquire(ctx context.Context, limit int) (n int) {
-	select {
-	case s <- struct{}{}:
-	case <-ctx.Done():
-		return 0
-	}
-	for n = 1; n < limit; n++ {
-		select {
-		case s <- struct{}{}:
-		default:
-			return n
-		}
-	}
-	return n
-}
-
-func (s slots) release(n int) {
-	for range n {
-		<-s
-	}
-}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/connectraft/connect/internal/typed"
@@ -20,11 +21,17 @@ const (
 // outbox is this node's view of one outbox of one group. The apply stage updates it on every replica.
 type outbox struct {
 	*effect
+	// worker is nil unless this node leads the group.
+	worker atomic.Pointer[worker]
+	// onRemove is the method value of removed, which would otherwise be allocated for each command.
+	onRemove func(id int64)
+	// abandonedInGroup is this outbox's part of effect.abandonedItems.
+	abandonedInGroup atomic.Uint64
+
 	mu struct {
 		sync.Mutex
 		outboxState
 		loggedAt time.Time
-		added    chan struct{} // see watch
 	}
 }
 
@@ -42,19 +49,17 @@ func (o *outbox) state() outboxState {
 	return o.mu.outboxState
 }
 
-// watch returns a channel that is signaled when an item is added. It replaces the channel of the previous term's worker.
-func (o *outbox) watch() chan struct{} {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.mu.added = make(chan struct{}, 1)
-	return o.mu.added
+func (o *outbox) removed(id int64) {
+	if w := o.worker.Load(); w != nil {
+		w.queue.remove(id)
+	}
 }
 
 func (o *outbox) setBacklog(b typed.Backlog) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if b.NewestID > o.mu.backlog.NewestID {
-		signal(o.mu.added)
+	if w := o.worker.Load(); w != nil && b.NewestID > o.mu.backlog.NewestID {
+		signal(w.queue.wake)
 	}
 	if b.Len == 0 {
 		o.mu.lastError = ""
@@ -63,15 +68,21 @@ func (o *outbox) setBacklog(b typed.Backlog) {
 }
 
 func (o *outbox) setError(subject string, err error) (shouldLog bool) {
-	line, _, _ := strings.Cut(fmt.Sprintf("%s: %v", subject, err), "\n") // fmt recovers from a panic in Error
+	line := errorLine(fmt.Errorf("%s: %w", subject, err))
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.mu.subject, o.mu.lastError, o.mu.failedAt = subject, line[:min(len(line), errorBytesMax)], time.Now()
+	o.mu.subject, o.mu.lastError, o.mu.failedAt = subject, line, time.Now()
 	if time.Since(o.mu.loggedAt) < logPeriod {
 		return false
 	}
 	o.mu.loggedAt = time.Now()
 	return true
+}
+
+// errorLine returns a copy of the start of an error's message.
+func errorLine(err error) string {
+	line, _, _ := strings.Cut(fmt.Sprint(err), "\n") // fmt recovers from a panic in Error
+	return strings.Clone(line[:min(len(line), errorBytesMax)])
 }
 
 // Hook publishes the backlogs of a group's state machine to the runner.
@@ -87,7 +98,9 @@ func (r *Runner) NewHook(group uint64, m statemachine.Machine) *Hook {
 	}
 	h := &Hook{state: m.(interface{ State() any }).State}
 	for _, e := range r.effects {
-		h.outboxes = append(h.outboxes, &outbox{effect: e})
+		o := &outbox{effect: e}
+		o.onRemove = o.removed
+		h.outboxes = append(h.outboxes, o)
 	}
 	h.Update()
 	r.outboxes.Store(group, h.outboxes)
@@ -97,6 +110,7 @@ func (r *Runner) NewHook(group uint64, m statemachine.Machine) *Hook {
 // Update must be called after each command and restore, in the apply stage.
 func (h *Hook) Update() {
 	for _, o := range h.outboxes {
+		o.Observe(h.state(), o.onRemove) // the outbox may have been replaced
 		o.setBacklog(o.Backlog(h.state()))
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
@@ -23,7 +22,7 @@ func (r *Runner) isPaused() bool {
 // Resume ends the pause by recording the current generation in the log of group 1. It is idempotent, and works on any node.
 func (r *Runner) Resume(ctx context.Context) error {
 	if len(r.effects) == 0 {
-		return &admin.Error{Kind: admin.KindInvalid, Outcome: admin.NotDone, Message: "the service declares no effects"}
+		return invalidf("the service declares no effects")
 	}
 	if err := r.backend.DefaultGroup.CatchUp(ctx); err != nil || !r.isPaused() {
 		return err
@@ -40,7 +39,7 @@ func (r *Runner) Resume(ctx context.Context) error {
 // propose proposes the internal write of an effect, unless a member could not apply it.
 func (r *Runner) propose(ctx context.Context, g *node.Group, e *effect, command []byte) error {
 	if err := r.backend.CheckSupportedInLog(&commands.Spec{Name: e.declaration.Name, Declaration: e.declaration}, command); err != nil {
-		return &admin.Error{Kind: admin.KindInvalid, Outcome: admin.NotDone, Message: err.Error()}
+		return invalidf("%v", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.backend.Config.Limits.RequestTimeout)
 	defer cancel()

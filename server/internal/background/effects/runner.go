@@ -50,12 +50,10 @@ type Runner struct {
 type effect struct {
 	*typed.Effect
 	declaration *typed.Declaration
-	// An attempt holds one of slots until its result is applied. A retry also holds one of retrySlots, which has half the
-	// capacity, so that failing items cannot starve new ones.
-	slots, retrySlots slots
+	scheduler   *scheduler
 	// abandoned has one element for each call that has outlived its attempt.
-	abandoned          slots
-	attempts, failures atomic.Uint64
+	abandoned                          chan struct{}
+	attempts, failures, abandonedItems atomic.Uint64
 }
 
 // New returns a runner for the declared effects. callerOf returns the caller that the service's functions receive.
@@ -64,9 +62,8 @@ func New(b *backend.Backend, declared []*typed.Declaration, whileLeader func(con
 	r := &Runner{backend: b, whileLeader: whileLeader, callerOf: callerOf, gate: newGate()}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	for _, d := range declared {
-		n := d.Effect.Concurrency
-		r.effects = append(r.effects, &effect{Effect: d.Effect, declaration: d, slots: make(slots, n), retrySlots: make(slots, max(n/2, 1)),
-			abandoned: make(slots, abandonedMax)})
+		r.effects = append(r.effects, &effect{Effect: d.Effect, declaration: d, scheduler: newScheduler(d.Effect.EffectPolicy),
+			abandoned: make(chan struct{}, abandonedMax)})
 	}
 	if len(declared) > 0 {
 		b.Metrics.AddEffects(r.metrics)
@@ -190,6 +187,7 @@ func (r *Runner) lead(g *node.Group) context.CancelFunc {
 	ctx, cancel := context.WithCancel(r.ctx)
 	for _, o := range r.outboxesOf(g.ID()) {
 		w := newWorker(r, g, o)
+		o.worker.Store(w)
 		r.wg.Go(func() { w.run(ctx) })
 	}
 	if r.whileLeader != nil && g.ID() == backend.FirstGroup {

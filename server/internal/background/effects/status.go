@@ -13,7 +13,7 @@ func (r *Runner) Status(group uint64) (list []admin.Effect) {
 	for _, o := range r.outboxesOf(group) {
 		s := o.state()
 		e := admin.Effect{Name: o.declaration.Name, Pending: s.backlog.Len, Paused: r.isPaused(), LastError: s.lastError,
-			LastErrorAt: s.failedAt.UTC()}
+			LastErrorAt: s.failedAt.UTC(), AbandonedItems: o.abandonedInGroup.Load()}
 		if e.LastError != "" && r.backend.Config.Access.HideEffectErrors {
 			e.LastError = fmt.Sprintf("%s: hidden by access.hide_effect_errors; see the log of node %d", s.subject, r.backend.Config.Node.ID)
 		}
@@ -30,7 +30,7 @@ func (r *Runner) metrics() []metrics.Effect {
 	totals := make([]metrics.Effect, len(r.effects))
 	for i, e := range r.effects {
 		totals[i] = metrics.Effect{Name: e.declaration.Name, Attempts: e.attempts.Load(), Failures: e.failures.Load(),
-			Abandoned: len(e.abandoned)}
+			Abandoned: len(e.abandoned), AbandonedItems: e.abandonedItems.Load()}
 	}
 	if !r.backend.IsOpen() {
 		return totals

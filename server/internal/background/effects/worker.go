@@ -1,107 +1,124 @@
 package effects
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
-
-	"github.com/tidwall/btree"
 
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
 )
 
 const (
-	// The backoff of an item doubles with each failure, from backoffMin to backoffMax.
-	backoffMin = 100 * time.Millisecond
-	backoffMax = 30 * time.Second
 	// recheckDelay is the pause after a failed read or proposal, and between checks while effects are paused or held.
 	recheckDelay = 100 * time.Millisecond
-	// idsPerRead limits a read of the inherited backlog, which blocks commands while it runs.
-	idsPerRead = 4096
+	// idsPerRead limits a read of new items, which blocks commands while it runs.
+	idsPerRead = 1024
 	// checkPeriod is the time between two searches for invalid items, and checksPerRead limits one read of a search.
 	checkPeriod   = time.Second
 	checksPerRead = 64
 )
 
-// worker runs the items of one outbox for one term. It never rescans the backlog: runNew and rejectInvalid each follow a cursor,
-// and runRetries looks items up by ID.
+// worker runs the items of one outbox for one term. It never rescans the backlog: load and rejectInvalid each follow a cursor,
+// and start looks items up by ID.
 //
-// Invariant: every pending item up to the cursor of runNew is either being attempted or in retries.
+// Invariant: every pending item up to cursor has a task in queue. A task may outlast its item; start then drops it.
 type worker struct {
 	*outbox
 	runner *Runner
 	group  *node.Group
-	// retries is ordered by due time, and is safe for concurrent use, except for its Len method.
-	retries *btree.BTreeG[retry]
-	// added wakes runNew, and failed wakes runRetries.
-	added, failed chan struct{}
-}
-
-// retry is the next attempt for an item. backoff is the delay before it, without jitter.
-type retry struct {
-	id      int64
-	due     time.Time
-	backoff time.Duration
+	queue  *queue
+	// cursor and lastInherited are item IDs. They belong to the goroutine of run.
+	cursor, lastInherited int64
 }
 
 func newWorker(r *Runner, g *node.Group, o *outbox) *worker {
-	isEarlier := func(a, b retry) bool { return cmp.Or(a.due.Compare(b.due), cmp.Compare(a.id, b.id)) < 0 }
-	return &worker{outbox: o, runner: r, group: g, retries: btree.NewBTreeG(isEarlier), added: o.watch(), failed: make(chan struct{}, 1)}
+	tenantGroup := g.ID()
+	if o.HasTenants {
+		tenantGroup = allGroups
+	}
+	return &worker{outbox: o, runner: r, group: g, queue: newQueue(o.scheduler, tenantGroup)}
 }
 
 func (w *worker) run(ctx context.Context) {
+	defer w.queue.close()
+	defer w.outbox.worker.CompareAndSwap(w, nil)
 	w.runner.wg.Go(func() { w.rejectInvalid(ctx) })
-	cursor := w.inherit(ctx)
-	w.runner.wg.Go(func() { w.runRetries(ctx) })
-	w.runNew(ctx, cursor)
-}
-
-// inherit schedules the items that earlier leaders left, and returns the last ID. They count as retries: they may have been
-// failing for a long time, and must not delay new items.
-func (w *worker) inherit(ctx context.Context) (last int64) {
-	for ctx.Err() == nil {
-		items, err := w.fetch(ctx, typed.Selection{After: last, Limit: idsPerRead, OnlyIDs: true})
-		if err != nil {
-			sleep(ctx, recheckDelay)
-			continue
-		}
-		for _, item := range items {
-			w.retries.Set(retry{id: item.ID})
-			last = item.ID
-		}
-		if len(items) < idsPerRead {
-			break
-		}
+	for ctx.Err() == nil && w.group.CatchUp(ctx) != nil {
+		sleep(ctx, recheckDelay)
 	}
-	return last
-}
+	w.lastInherited = w.state().backlog.NewestID
 
-// runNew makes the first attempt for each item after cursor.
-func (w *worker) runNew(ctx context.Context, cursor int64) {
 	for ctx.Err() == nil {
-		backlog := w.state().backlog
-		if backlog.NewestID <= cursor {
-			select {
-			case <-w.added:
-			case <-ctx.Done():
-			}
-			continue
-		}
-		n := w.slots.acquire(ctx, backlog.Len)
-		items, ok := w.claim(ctx, typed.Selection{After: cursor, Limit: n})
-		w.slots.release(n - len(items))
-		for _, item := range items {
-			cursor = item.ID
-			w.runner.wg.Go(func() { w.attempt(ctx, item, 0) })
-		}
+		next, ok := w.step(ctx)
 		if !ok {
 			sleep(ctx, recheckDelay)
+			continue
+		}
+		var due <-chan time.Time
+		if !next.IsZero() {
+			due = time.After(time.Until(next))
+		}
+		select {
+		case <-due:
+		case <-w.queue.wake:
+		case <-ctx.Done():
 		}
 	}
+}
+
+// step loads new items, and starts the attempts that have a slot. It returns when the next delay ends, if any. If no effect may
+// start now, it suspends the queue and returns false.
+func (w *worker) step(ctx context.Context) (next time.Time, ok bool) {
+	isHeld := !w.runner.gate.enter(w.group.ID(), 0)
+	if isHeld || w.runner.isPaused() || w.load(ctx) != nil {
+		w.queue.suspend(nil)
+		return next, false
+	}
+	granted, next := w.queue.take(time.Now())
+	if len(granted) > 0 && !w.start(ctx, granted) {
+		w.queue.suspend(granted)
+		return next, false
+	}
+	return next, true
+}
+
+// load adds the next items after the cursor to the queue. A local read suffices, because start reads each item again.
+func (w *worker) load(ctx context.Context) error {
+	limit := min(w.queue.capacity(!w.IsOrdered && !w.HasTenants), idsPerRead)
+	if limit == 0 || w.state().backlog.NewestID <= w.cursor {
+		return nil
+	}
+	items, err := w.fetch(ctx, node.AtLeast(0), typed.Selection{After: w.cursor, Limit: limit, OnlyIDs: true})
+	if len(items) > 0 {
+		w.queue.add(items, w.lastInherited)
+		w.cursor = items[len(items)-1].ID
+		signal(w.queue.wake) // there may be more
+	}
+	return err
+}
+
+// start starts the attempts whose items are still pending, and finishes the others. It does nothing and returns false if claim fails.
+func (w *worker) start(ctx context.Context, granted []*attempt) bool {
+	ids := make([]int64, len(granted))
+	for i, a := range granted {
+		ids[i] = a.task.id
+	}
+	items, ok := w.claim(ctx, typed.Selection{IDs: ids})
+	if !ok {
+		return false
+	}
+	for _, a := range granted { // items has the same order
+		if len(items) == 0 || items[0].ID != a.task.id {
+			w.queue.finish(a, nil)
+			continue
+		}
+		item := items[0]
+		items = items[1:]
+		w.runner.wg.Go(func() { w.runAttempt(ctx, a, item) })
+	}
+	return true
 }
 
 // rejectInvalid checks each waiting item once. An invalid item prevents snapshots, so it must not wait for a slot or for the end
@@ -111,7 +128,7 @@ func (w *worker) rejectInvalid(ctx context.Context) {
 	for ctx.Err() == nil {
 		var items []typed.Item
 		if w.state().backlog.NewestID > cursor {
-			items, _ = w.fetch(ctx, typed.Selection{After: cursor, Limit: checksPerRead}) // fetch reports its error
+			items, _ = w.fetch(ctx, node.Linearizable, typed.Selection{After: cursor, Limit: checksPerRead}) // fetch reports its error
 		}
 		for _, item := range items {
 			cursor = item.ID
@@ -125,65 +142,11 @@ func (w *worker) rejectInvalid(ctx context.Context) {
 	}
 }
 
-// runRetries starts retries as they become due.
-func (w *worker) runRetries(ctx context.Context) {
-	for ctx.Err() == nil {
-		var due <-chan time.Time
-		if next, ok := w.retries.Min(); ok {
-			due = time.After(time.Until(next.due))
-		}
-		select {
-		case <-due:
-			if !w.startRetries(ctx) {
-				sleep(ctx, recheckDelay)
-			}
-		case <-w.failed:
-		case <-ctx.Done():
-		}
-	}
-}
-
-// startRetries starts as many due retries as there are slots. It returns false if claim fails.
-func (w *worker) startRetries(ctx context.Context) bool {
-	reserved := w.retrySlots.acquire(ctx, cap(w.retrySlots))
-	if reserved == 0 {
-		return false
-	}
-	n := w.slots.acquire(ctx, reserved)
-	var ids []int64
-	due := map[int64]retry{}
-	w.retries.Scan(func(r retry) bool {
-		if len(ids) == n || time.Until(r.due) > 0 {
-			return false
-		}
-		ids, due[r.id] = append(ids, r.id), r
-		return true
-	})
-	items, ok := w.claim(ctx, typed.Selection{IDs: ids})
-	w.slots.release(n - len(items))
-	w.retrySlots.release(reserved - len(items))
-	if !ok {
-		return false
-	}
-	for _, r := range due { // including items that are no longer pending
-		w.retries.Delete(r)
-	}
-	for _, item := range items {
-		w.runner.wg.Go(func() {
-			defer w.retrySlots.release(1)
-			w.attempt(ctx, item, due[item.ID].backoff)
-		})
-	}
-	return true
-}
-
 // claim returns the selected items, and registers an attempt for each with the gate. It returns false if no effect may start now.
 func (w *worker) claim(ctx context.Context, s typed.Selection) ([]typed.Item, bool) {
 	r, id := w.runner, w.group.ID()
-	if r.isPaused() {
-		return nil, false
-	}
-	items, err := w.fetch(ctx, s)
+	// A linearizable read never returns an item whose result is committed, even while the log is being replayed.
+	items, err := w.fetch(ctx, node.Linearizable, s)
 	if err != nil || !r.gate.enter(id, len(items)) {
 		return nil, false
 	}
@@ -195,12 +158,12 @@ func (w *worker) claim(ctx context.Context, s typed.Selection) ([]typed.Item, bo
 	return items, true
 }
 
-// fetch reads items linearizably, so it never returns an item whose result is committed, even while the log is being replayed.
-func (w *worker) fetch(ctx context.Context, s typed.Selection) ([]typed.Item, error) {
+// fetch reads items, and reports any error.
+func (w *worker) fetch(ctx context.Context, level node.ReadLevel, s typed.Selection) ([]typed.Item, error) {
 	read := func(query []byte) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, w.runner.backend.Config.Limits.RequestTimeout)
 		defer cancel()
-		result, err := w.group.Read(ctx, query, node.Linearizable)
+		result, err := w.group.Read(ctx, query, level)
 		return result.Answer, err
 	}
 	s.AllowInvalid = true
@@ -209,26 +172,6 @@ func (w *worker) fetch(ctx context.Context, s typed.Selection) ([]typed.Item, er
 		w.report(ctx, "read the outbox", err)
 	}
 	return items, err
-}
-
-// attempt runs a claimed item, and then records the result or schedules a retry. backoff is the item's previous backoff.
-func (w *worker) attempt(ctx context.Context, item typed.Item, backoff time.Duration) {
-	defer w.slots.release(1)
-	defer w.runner.gate.leave(w.group.ID(), 1)
-	w.attempts.Add(1)
-	run := w.execute
-	if item.Err != nil {
-		run = w.reject
-	}
-	err := run(ctx, item)
-	if err == nil || ctx.Err() != nil {
-		return
-	}
-	w.failures.Add(1)
-	w.report(ctx, item.Key, err)
-	backoff = min(max(2*backoff, backoffMin), backoffMax)
-	w.retries.Set(retry{id: item.ID, due: time.Now().Add(backoff - rand.N(backoff/2)), backoff: backoff})
-	signal(w.failed)
 }
 
 // record proposes a result until it is applied or the term ends. Duplicates are ignored, so an unknown outcome is safe to retry.

@@ -10,6 +10,7 @@ type Effect struct {
 	LastError          int64   // in Unix seconds
 	Paused             bool
 	Attempts, Failures uint64
+	AbandonedItems     uint64
 }
 
 // AddEffects adds the metrics of effects. Each scrape calls collect once. Call AddEffects before Register.
@@ -23,7 +24,8 @@ func (m *Metrics) AddEffects(collect func() []Effect) {
 			s.send("connect_effects_paused", "1 on a leader while effects are paused after a restore or recovery.", zeroOrOne(e.Paused))
 			s.send("connect_effects_abandoned", "Number of calls that are still running after their timeout.", float64(e.Abandoned))
 			s.send("connect_effect_attempts_total", "Total number of attempts started on this node.", float64(e.Attempts))
-			s.send("connect_effect_failures_total", "Total number of attempts that failed and will be retried.", float64(e.Failures))
+			s.send("connect_effect_failures_total", "Total number of failed attempts and abandoned items.", float64(e.Failures))
+			s.send("connect_effect_abandoned_items_total", "Total number of items that expired or were canceled.", float64(e.AbandonedItems))
 		}
 	})
 	m.own = append(m.own, c)
