@@ -58,6 +58,9 @@ func (c *cluster) printOutboxes(effects []admin.Effect) {
 		if e.Pending > 0 {
 			c.Printf(", oldest %v", time.Duration(e.OldestAge)*time.Second)
 		}
+		if e.AbandonedItems > 0 {
+			c.Printf(", %d abandoned", e.AbandonedItems)
+		}
 		if e.Paused {
 			c.Printf("; paused after a restore or recovery until you run connect effects resume")
 		}

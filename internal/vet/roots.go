@@ -43,6 +43,8 @@ func (p *program) findRoots() {
 			p.addCommand(c, name == "statemachine.Write")
 		case matches(name, "statemachine.Timer statemachine.Effect statemachine.Upgrade"):
 			p.addHandlers(c)
+		case matches(name, "statemachine.EffectOf.OrderBy statemachine.EffectOf.Tenant"):
+			p.roots = append(p.roots, &root{kind: write, title: "the order key or tenant of an effect", entry: c.Args[len(c.Args)-1]})
 		case matches(name, "statemachine.EffectOf.Bind server.Service.WhileLeader"):
 			p.roots = append(p.roots, &root{kind: local, entry: c.Args[len(c.Args)-1]})
 		case matches(name, "server.Typed statemachine.NewMachine server.OnDisk"):

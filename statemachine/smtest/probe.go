@@ -68,7 +68,12 @@ func (c *check) probe(running *atomic.Pointer[string]) error {
 	for i, request := range c.requests {
 		d := private.Of(request).Declaration()
 		if c.isEvent(request) {
-			if _, err := r.carryOut(i); err != nil {
+			if d != nil && d.Effect != nil && d.Effect.IsOrdered { // the drawn result could overtake an item that a variant added
+				err = r.completeAll(d, c.meta(i))
+			} else {
+				_, err = r.carryOut(i)
+			}
+			if err != nil {
 				return fmt.Errorf("after commands with an omitted or negative field, which Validate accepts, %w", r.stopped(i, err))
 			}
 			continue
