@@ -25,6 +25,7 @@ import (
 type certGenerator struct {
 	dir      string
 	renew    bool
+	hosts    []string // additional names of every node
 	cluster  string
 	ca       *certs.Authority
 	written  int // number of certificates written
@@ -47,6 +48,11 @@ See docs/security.md for the files to copy to each machine.
 Exit codes: 0 success; 1 a file cannot be written or an existing file is unusable; 2 usage error or invalid cluster file.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			for _, host := range m.hosts {
+				if remote.CheckAddress(net.JoinHostPort(host, "1")) != nil {
+					return fmt.Errorf("--host %q: want a host name or an IP address, without a port", host)
+				}
+			}
 			cfg, err := config.Load(cmp.Or(file, os.Getenv("CONNECT_CONFIG"), "cluster.toml"), config.Overrides{NoNode: true})
 			if err != nil {
 				return err
@@ -74,6 +80,7 @@ Exit codes: 0 success; 1 a file cannot be written or an existing file is unusabl
 	f := command.Flags()
 	f.StringVar(&file, "config", "", "cluster `file` (default $CONNECT_CONFIG or cluster.toml)")
 	f.StringVar(&m.dir, "dir", "", "output `directory` (default the directory of tls.ca, or certs)")
+	f.StringSliceVar(&m.hosts, "host", nil, "additional `names` or IP addresses for every node's certificate, such as a load balancer's")
 	f.BoolVar(&m.renew, "renew", false, "replace all certificates except the CA's; running nodes reload them")
 	return command
 }
@@ -87,7 +94,8 @@ func (m *certGenerator) generate(cfg *config.Config) error {
 	}
 	for i := range cfg.Members {
 		member := &cfg.Members[i]
-		if err := m.issue(remote.NodeFile(member.ID), certs.NodeName(m.cluster, member.ID), hostsOf(member)); err != nil {
+		hosts := append(hostsOf(member), m.hosts...)
+		if err := m.issue(remote.NodeFile(member.ID), certs.NodeName(m.cluster, member.ID), hosts); err != nil {
 			return err
 		}
 	}

@@ -32,13 +32,23 @@ In a sharded cluster they apply to group 1, and shard replicas are moved automat
 
 func newMemberList() *cobra.Command {
 	var group uint64
+	var current bool
 	command := &cobra.Command{Use: "list", Short: "List the members of a group", Args: cobra.NoArgs}
 	command.Flags().Uint64Var(&group, "group", remote.FirstGroup, "the `id` of the group")
+	command.Flags().BoolVar(&current, "current", false, "confirm the list with the leader, which needs a quorum; otherwise it may be stale")
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, _ []string) error {
 		answers := c.Survey(ctx, group)
 		m := overview.Newest(answers, group)
 		if m == nil {
 			return noMembership(answers, group)
+		}
+		if current {
+			noChange := func(*admin.Membership) (admin.ChangeRequest, error) { return admin.ChangeRequest{}, nil }
+			var err error
+			if m, err = c.ChangeGroup(ctx, group, noChange); err != nil {
+				return err
+			}
+			m.ToMembers()
 		}
 		if c.JSON {
 			return c.PrintJSON(m)
