@@ -27,7 +27,7 @@ func newNew() *cobra.Command {
 	var source string
 	command := &cobra.Command{Use: "new NAME", Short: "Create a new service from a template",
 		Long: `Create a Go module in the directory NAME. The module contains a job queue implemented as a typed state machine,
-a worker, tests, and a cluster file for three local nodes. NAME may be a module path, such as
+a worker, tests, a Dockerfile, and a cluster file for three local nodes. NAME may be a module path, such as
 example.com/queue; the directory is then queue.
 
   connect new queue && cd queue && go test ./... && connect dev
@@ -43,11 +43,14 @@ Exit codes: 0 success; 1 the directory exists, or dependencies cannot be downloa
 }
 
 // gitignore excludes data, binaries, and the keys and tokens that connect cert and connect user create.
-const gitignore = "/" + clusterfile.DevDir + "/\n/data/\n/bin/\n/certs/\n*.token\n/dev.log\n"
+const gitignore = "/" + clusterfile.DevDir + "/\n/data/\n/bin/\n/certs/\n*.key\n*.token\n/dev.log\n"
+
+// dockerignore also excludes the users file and the repository from the build context.
+const dockerignore = gitignore + "**/*.token\n**/*.key\n/users.toml\n/.git/\n"
 
 // service holds the template parameters.
 type service struct {
-	Module, Package, Title string
+	Module, Package, Title, GoVersion string
 }
 
 var (
@@ -78,6 +81,7 @@ func writeService(c *cobra.Command, module, source string) error {
 		return fmt.Errorf("name %q: reserved by Go or by the generated code; choose another name, such as queue", module)
 	}
 	s.Title = strings.ToUpper(s.Package[:1]) + s.Package[1:]
+	s.GoVersion = goVersion()
 	if _, err := os.Lstat(dir); err == nil {
 		return cli.Failf("%s already exists; refusing to overwrite it", dir)
 	}
@@ -95,8 +99,10 @@ func writeService(c *cobra.Command, module, source string) error {
 			return cli.Failf("%w", err)
 		}
 	}
-	files := map[string]string{"cluster.toml": cluster, "go.mod": connect.goMod(module), ".gitignore": gitignore}
+	files := map[string]string{"cluster.toml": cluster, "go.mod": connect.goMod(module),
+		".gitignore": gitignore, ".dockerignore": dockerignore}
 	for name, from := range map[string]string{
+		"Dockerfile":                             "Dockerfile.tmpl",
 		"main.go":                                "main.go.tmpl",
 		"cmd/worker/main.go":                     "worker.go.tmpl",
 		s.Package + "/" + s.Package + "_work.go": "work.go.tmpl",
@@ -115,7 +121,7 @@ func writeService(c *cobra.Command, module, source string) error {
 	}
 	if connect.checkout != "" {
 		fmt.Fprintf(c.OutOrStdout(), "%s has a replace directive that points to the Connect checkout %s.\n"+
-			"To build the service on another machine, run 'go mod vendor' in its directory, or change the directive.\n",
+			"To build the service on another machine or with Docker, run 'go mod vendor' in its directory, or change the directive.\n",
 			filepath.Join(dir, "go.mod"), connect.checkout)
 	}
 	if err := tidyModule(c.Context(), dir); err != nil {

@@ -60,8 +60,12 @@ func isCheckout(dir string) bool {
 	return strings.TrimSpace(firstLine) == "module "+modulePath
 }
 
+func goVersion() string { return goVersionPattern.FindString(runtime.Version()) }
+
 func (d dependency) goMod(module string) string {
-	text := fmt.Sprintf("module %s\n\ngo %s\n\n", module, goVersionPattern.FindString(runtime.Version()))
+	text := fmt.Sprintf("module %s\n\ngo %s\n\n", module, goVersion())
+	// The tool directive adds connect and its dependencies to go.sum and vendor, so that the Dockerfile can build it.
+	text += fmt.Sprintf("tool %s/cmd/connect\n\n", modulePath)
 	if d.checkout == "" {
 		return text + fmt.Sprintf("require %s %s\n", modulePath, d.version)
 	}
