@@ -1,14 +1,19 @@
-# From the top of the repository: docker build -f example/deploy/Dockerfile -t kv .
-# Run it with --restart unless-stopped: a node that has waited in vain for a port, a file or a disk exits.
+# Builds an image with an example and connect. From the repository root:
+#   docker build -t bank -f example/deploy/Dockerfile --build-arg EXAMPLE=bank .
 FROM golang:1.26 AS build
+ARG EXAMPLE=kv
 WORKDIR /src
 COPY . .
-RUN CGO_ENABLED=0 go build -trimpath -ldflags="-s -w" -o /kv ./example/kv && mkdir /data
+ENV CGO_ENABLED=0
+RUN go build -trimpath -o /out/bin/service ./example/$EXAMPLE
+RUN go build -trimpath -o /out/bin/connect ./cmd/connect
+RUN mkdir /out/data
 
-FROM scratch
-COPY --from=build /kv /kv
-COPY --from=build --chown=65532:65532 /data /data
+# The Helm chart needs a shell. OIDC and S3 need the CA certificates.
+FROM alpine:3
+COPY --from=build /out/bin /usr/local/bin
+COPY --from=build --chown=65532:65532 /out/data /data
 USER 65532:65532
 ENV CONNECT_CONFIG=/etc/kv/cluster.toml CONNECT_NODE_DATA=/data
 VOLUME /data
-ENTRYPOINT ["/kv"]
+ENTRYPOINT ["/usr/local/bin/service"]

@@ -1,15 +1,12 @@
-// Package deploy_test holds the files beside it to the configuration that nodes read.
+// Package deploy_test tests the systemd unit, the Dockerfiles and the Helm chart.
 package deploy_test
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/connectraft/connect/config"
 )
 
 func read(t *testing.T, name string) string {
@@ -19,28 +16,6 @@ func read(t *testing.T, name string) string {
 		t.Fatal(err)
 	}
 	return string(b)
-}
-
-// TestKubernetes has each pod's node read the cluster file as it is mounted there.
-func TestKubernetes(t *testing.T) {
-	_, after, ok := strings.Cut(read(t, "kubernetes.yaml"), "  cluster.toml: |\n")
-	text, _, end := strings.Cut(after, "\n---\n")
-	if !ok || !end {
-		t.Fatal("no cluster.toml")
-	}
-	path := filepath.Join(t.TempDir(), "cluster.toml")
-	if err := os.WriteFile(path, []byte(strings.ReplaceAll(text, "\n    ", "\n")), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for id := 1; id <= 3; id++ {
-		c, err := config.Load(path, config.Overrides{ID: fmt.Sprint(id), Data: "/data"})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if want := fmt.Sprintf("kv-%d.kv:7101", id); c.Self().Peer != want || c.Self().ListenPeer != ":7101" {
-			t.Errorf("pod %d is %+v, want %s", id, c.Self(), want)
-		}
-	}
 }
 
 // TestSystemdNeverGivesUp checks the settings with which systemd would leave a node down for good.

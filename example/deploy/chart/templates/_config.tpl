@@ -1,0 +1,48 @@
+{{/* A member's host name. Takes (list $ ID). */}}
+{{- define "connect.host" -}}
+{{- $release := (first .).Release -}}
+{{ $release.Name }}-{{ last . }}.{{ $release.Name }}-nodes.{{ $release.Namespace }}.svc
+{{- end }}
+
+{{- define "connect.adminScheme" -}}
+{{ if and .Values.tls.secret (ne (dig "tls" "operators" "" .Values.config) "off") }}https{{ else }}http{{ end }}
+{{- end }}
+
+{{/* The values that cannot change after installation. */}}
+{{- define "connect.fixed" -}}
+{{ pick .Values "initialMembers" "shards" "storage" | toJson }}
+{{- end }}
+
+{{/* The cluster file without its members. */}}
+{{- define "connect.settings" -}}
+{{- $id := printf "%s-%s" .Release.Name .Release.Namespace | trunc 63 }}
+{{- $tables := dict "cluster" (dict "id" $id) "listen" (dict "public" true) }}
+{{- if .Values.shards.count }}
+  {{- $_ := set $tables "shards" (deepCopy .Values.shards) }}
+{{- end }}
+{{- if .Values.tls.secret }}
+  {{- $node := "/etc/connect/tls/node-{id}" }}
+  {{- $_ := set $tables "tls" (dict "cert" (print $node ".crt") "key" (print $node ".key") "ca" "/etc/connect/tls/ca.crt") }}
+{{- end }}
+{{- if .Values.users.secret }}
+  {{- $_ := set $tables "access" (dict "users" "/etc/connect/users/users.toml") }}
+{{- end }}
+{{- range $name, $table := merge $tables .Values.config }}
+  {{- include "connect.table" (list $name $table) }}
+{{- end }}
+{{- end }}
+
+{{/* A TOML table and its subtables. Takes (list NAME TABLE). Helm's toToml would write integers as floats. */}}
+{{- define "connect.table" }}
+[{{ first . }}]
+{{- $subtables := "" }}
+{{- range $key, $value := last . }}
+  {{- $key = ternary $key (toJson $key) (regexMatch `^[\w-]+$` $key) }}
+  {{- if kindIs "map" $value }}
+    {{- $subtables = print $subtables (include "connect.table" (list (print (first $) "." $key) $value)) }}
+  {{- else if not (kindIs "invalid" $value) }}
+{{ $key }} = {{ toJson $value }}
+  {{- end }}
+{{- end }}
+{{- $subtables }}
+{{- end }}

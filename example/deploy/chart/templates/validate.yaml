@@ -1,0 +1,44 @@
+{{- /* The checks that values.schema.json cannot express. They fail before any hook runs. */}}
+{{- $replicas := int .Values.replicas }}
+{{- $initial := int .Values.initialMembers }}
+
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,44}$" .Release.Name) }}
+  {{- fail "the release name must start with a letter, and have at most 45 characters of a-z, 0-9 and -" }}
+{{- end }}
+
+{{- $hasData := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-1" .Release.Name) }}
+{{- if and .Release.IsInstall (not $hasData) (lt $replicas $initial) }}
+  {{- fail (printf "replicas is %d, but the bootstrap needs all %d initialMembers; change one of the two" $replicas $initial) }}
+{{- end }}
+
+{{- if and .Values.shards.count (lt (min $replicas $initial) (int .Values.shards.replicas)) }}
+  {{- fail (printf "replicas and initialMembers must be at least shards.replicas, which is %v" .Values.shards.replicas) }}
+{{- end }}
+
+{{- if and .Values.backup.url (not .Values.backup.enabled) }}
+  {{- fail "backup.url requires backup.enabled=true" }}
+{{- end }}
+
+{{- if and (dig "access" "oidc" "" .Values.config) (not .Values.users.secret) }}
+  {{- fail "config.access.oidc requires users.secret, because the chart's pods need tokens that do not expire" }}
+{{- end }}
+
+{{- if or (pick .Values.config "cluster" "node" "member" "listen") (pick (.Values.config.shards | default dict) "count" "replicas") }}
+  {{- fail "config cannot contain cluster, node, member, listen, shards.count or shards.replicas, which the chart sets" }}
+{{- end }}
+
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+  {{- $installed := dig "metadata" "annotations" "connect/fixed" "" (first .spec.volumeClaimTemplates) }}
+  {{- if ne $installed (include "connect.fixed" $) }}
+    {{- fail (printf "these values are fixed at installation: want %s, got %s" $installed (include "connect.fixed" $)) }}
+  {{- end }}
+{{- end }}
+
+{{- with $secret := and .Values.tls.secret (lookup "v1" "Secret" .Release.Namespace .Values.tls.secret) }}
+  {{- range until $replicas }}
+    {{- $file := printf "node-%d.crt" (add1 .) }}
+    {{- if not (dig "data" $file "" $secret) }}
+      {{- fail (printf "the Secret %s has no %s; create it with connect cert" $.Values.tls.secret $file) }}
+    {{- end }}
+  {{- end }}
+{{- end }}

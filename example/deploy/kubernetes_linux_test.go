@@ -1,0 +1,227 @@
+package deploy_test
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/test/guidetest"
+)
+
+var kubernetes = flag.Bool("kubernetes", false, "test the Helm chart; needs root, and the programs that scripts/prove.sh installs")
+
+const guide = "../../docs/kubernetes.md"
+
+func TestKubernetes(t *testing.T) {
+	guidetest.Blocks(t, guide, "sh") // checks the length
+	if !*kubernetes {
+		t.Skip("needs -kubernetes")
+	}
+	dir := os.Getenv("CONNECT_TEST_ISOLATED_DIR")
+	if dir == "" {
+		runIsolated(t)
+		return
+	}
+	c := startCluster(t, dir)
+	t.Run("invalid values", c.testInvalidValues)
+	t.Run("guide", c.testGuide)
+	t.Run("defaults", c.testDefaults)
+	t.Run("shards", c.testShards)
+}
+
+// runIsolated runs the steps that may download modules, and then repeats the test in namespaces without an external network.
+func runIsolated(t *testing.T) {
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	t.Setenv("CONNECT_TEST_ISOLATED_DIR", dir)
+	t.Setenv("ROOT", root)
+	t.Setenv("CHART", root+"/example/deploy/chart")
+	t.Setenv("PATH", dir+":"+root+"/example/deploy/testdata:"+os.Getenv("PATH"))
+	guidetest.Run(t, dir, `
+		type busybox curl etcd helm ip kube-apiserver kube-controller-manager kubectl openssl weed
+		CGO_ENABLED=0 go build -C "$ROOT" -trimpath -o "$PWD" ./cmd/connect
+		connect new queue --source "$ROOT"`)
+
+	cmd := exec.Command("unshare", "--net", "--pid", "--mount-proc", "--kill-child", os.Args[0], "-kubernetes", "-test.v")
+	_, subtests, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
+	cmd.Args = append(cmd.Args, "-test.run=TestKubernetes/"+subtests)
+	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Run(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (c *cluster) testInvalidValues(t *testing.T) {
+	c.run(t, `helm lint --strict "$CHART" --set image=x`)
+	for values, reason := range map[string]string{
+		"image=":                           "image",
+		"replica=5":                        "replica",
+		"replicas=33":                      "32",
+		"replicas=2":                       "needs all 3 initialMembers",
+		"shards.count=4,shards.replicas=5": "at least shards.replicas",
+		"storage.size=10":                  "size",
+		"backup.url=s3://bucket":           "requires backup.enabled",
+		"config.access.oidc.audience=x":    "requires users.secret",
+		"config.shards.count=4":            "which the chart sets",
+	} {
+		c.rejects(t, `helm install bad "$CHART" --set image=x --set `+values, reason)
+	}
+}
+
+func (c *cluster) testGuide(t *testing.T) {
+	for _, block := range guidetest.Blocks(t, guide, "sh") {
+		c.run(t, "cd queue\n"+block)
+	}
+	c.wantVoters(t, "queue", 3)
+	c.await(t, `cd queue; curl --fail --cacert certs/ca.crt -H "Authorization: Bearer $(cat node.token)" \
+		https://queue.default.svc:7301/size | grep -w 1`)
+	backup := c.run(t, "kubectl get pods -o name | grep -o 'queue-backup.*'")
+	c.exec(t, backup, "connect backup verify /data/backup --max-age 10s")
+	c.run(t, "helm uninstall queue && kubectl get pvc queue-backup data-queue-1")
+}
+
+// testDefaults runs a RESP service without TLS or users, and scales it below its initial members.
+func (c *cluster) testDefaults(t *testing.T) {
+	c.run(t, `cd "$ROOT" && docker build -t kv -f example/deploy/Dockerfile --build-arg EXAMPLE=kv .`)
+	c.run(t, `helm install kv "$CHART" --wait --set image=kv`)
+	c.upgrade(t, "kv", "replicas=1")
+	c.wantVoters(t, "kv", 1)
+	c.run(t, "helm rollback kv 1 --wait")
+	c.wantVoters(t, "kv", 3)
+
+	t.Log("without a quorum, scaling down fails, but a rollback succeeds")
+	c.run(t, `helm upgrade kv "$CHART" --reuse-values --set 'args={-unknown}'`)
+	c.restartMembers(t, "kv")
+	c.rejects(t, `helm upgrade kv "$CHART" --reuse-values --set replicas=1`, "pre-upgrade hooks failed")
+	c.run(t, "kubectl get statefulset kv -o jsonpath={.spec.replicas} | grep -x 3")
+	c.run(t, "helm rollback kv 1")
+	c.restartMembers(t, "kv")
+	c.wantVoters(t, "kv", 3)
+	c.run(t, "helm uninstall kv")
+}
+
+// testShards changes a cluster that uses every value, while a client writes to it.
+func (c *cluster) testShards(t *testing.T) {
+	c.run(t, `cd "$ROOT"; for tag in 1 2; do docker build -t bank:$tag -f example/deploy/Dockerfile --build-arg EXAMPLE=bank .; done`)
+	c.run(t, guidetest.Blocks(t, guide, "sh", "queue", "bank")[1])
+	c.startObjectStore(t)
+	c.run(t, `helm install bank "$CHART" --wait -f "$ROOT/example/deploy/testdata/bank.yaml"`)
+	c.checkGuards(t)
+	c.checkMetrics(t)
+	w := c.startWriter(t)
+	check := func(step string, voters int) {
+		t.Helper()
+		c.wantVoters(t, "bank", voters)
+		t.Logf("%s: read %d acknowledged writes", step, w.verify(t))
+	}
+	check("bootstrap", 3)
+
+	c.upgrade(t, "bank", "image=bank:2")
+	check("rolling upgrade", 3)
+	const firstPod = "kubectl get pod bank-1 -o jsonpath={.metadata.uid},{.spec.containers[0].image} | grep bank:2"
+	before := c.run(t, firstPod)
+
+	c.upgrade(t, "bank", "replicas=6") // three of six are not a quorum
+	check("scaling up", 6)
+	c.run(t, "helm rollback bank 2 --wait")
+	check("scaling down by a rollback", 3)
+	c.upgrade(t, "bank", "replicas=4")
+	check("scaling up on an old volume", 4)
+	if c.run(t, firstPod) != before {
+		t.Error("scaling restarted a pod")
+	}
+
+	c.run(t, "kubectl delete pvc/data-bank-2 pod/bank-2")
+	check("lost volume", 4)
+
+	w.stop()
+	c.restoreBackup(t)
+	check("restore", 4)
+}
+
+func (c *cluster) checkGuards(t *testing.T) {
+	const upgrade = `helm upgrade bank "$CHART" --reuse-values --set `
+	c.rejects(t, upgrade+"initialMembers=5,replicas=5", "fixed at installation")
+	c.rejects(t, upgrade+"shards.count=8", "fixed at installation")
+	c.rejects(t, upgrade+"replicas=2", "at least shards.replicas")
+	c.rejects(t, upgrade+"replicas=10", "has no node-10.crt")
+	c.rejects(t, "kubectl scale statefulset bank --replicas 0", "scale with helm")
+	c.rejects(t, `kubectl patch statefulset bank -p '{"spec": {"replicas": 1}}'`, "scale with helm")
+	c.run(t, "kubectl annotate statefulset bank other=allowed")
+	c.await(t, "kubectl get pdb bank -o jsonpath={.status.expectedPods},{.status.disruptionsAllowed} | grep -x 3,1")
+}
+
+// checkMetrics scrapes a member with the settings of the PodMonitor.
+func (c *cluster) checkMetrics(t *testing.T) {
+	c.run(t, `
+		field() { kubectl get podmonitor bank -o "jsonpath={.spec.podMetricsEndpoints[0].$1}"; }
+		secret() { kubectl get secret "$(field $1.name)" --template "{{index .data \"$(field $1.key)\" | base64decode}}"; }
+		secret tlsConfig.ca.secret >scrape.ca
+		secret tlsConfig.cert.secret >scrape.crt
+		secret tlsConfig.keySecret >scrape.key
+		curl --fail --cacert scrape.ca --cert scrape.crt --key scrape.key --oauth2-bearer "$(secret authorization.credentials)" \
+			"$(field scheme)://$(field tlsConfig.serverName):7201/metrics" | grep -c ^connect_`)
+}
+
+func (c *cluster) startObjectStore(t *testing.T) {
+	const keys = "AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=secret"
+	c.run(t, `
+		mkdir objects
+		`+keys+` weed server -s3 -ip 192.0.2.1 -dir objects -master.volumeSizeLimitMB 16 -volume.max 100 \
+			-volume.minFreeSpace 0 -master.telemetry=false -filer.localSocket /run/filer.sock -s3.localSocket /run/s3.sock &>logs/weed &
+		kubectl create secret generic bank-s3 --from-env-file <(printf '%s\n' `+keys+` AWS_ENDPOINT_URL=http://192.0.2.1:8333)`)
+	c.await(t, "curl --fail --aws-sigv4 aws:amz:us-east-1:s3 -u test:secret -X PUT http://192.0.2.1:8333/backups")
+}
+
+// restoreBackup follows "Maintenance on Kubernetes" in docs/deploy.md, once the backup has every write so far.
+func (c *cluster) restoreBackup(t *testing.T) {
+	backup := c.run(t, "kubectl get pods -o name | grep -o 'bank-backup.*'")
+	c.exec(t, backup, fmt.Sprintf("connect backup verify s3://backups/bank --max-age $(($(date +%%s) - %s - 5))s", c.run(t, "date +%s")))
+	c.run(t, `helm upgrade bank "$CHART" --reuse-values --set maintenance=true`)
+	c.restartMembers(t, "bank")
+	for id := 1; id <= 4; id++ {
+		c.exec(t, fmt.Sprint("bank-", id), "mv /data/node /data/old")
+	}
+	for id := 1; id <= 3; id++ {
+		c.exec(t, fmt.Sprint("bank-", id), "connect restore s3://backups/bank --id $CONNECT_NODE_ID")
+	}
+	c.run(t, `helm upgrade bank "$CHART" --reuse-values --set maintenance=false,backup.url=s3://backups/restored`)
+	c.restartMembers(t, "bank")
+}
+
+func (c *cluster) upgrade(t *testing.T, release, values string) {
+	t.Helper()
+	c.run(t, "helm upgrade "+release+` "$CHART" --reuse-values --wait --set `+values)
+}
+
+func (c *cluster) restartMembers(t *testing.T, release string) {
+	t.Helper()
+	c.run(t, "kubectl delete pods --ignore-not-found -l app.kubernetes.io/component=node,app.kubernetes.io/instance="+release)
+}
+
+// wantVoters waits for a healthy cluster, whose members must be the voters 1 to n.
+func (c *cluster) wantVoters(t *testing.T, release string, n int) {
+	t.Helper()
+	c.run(t, "kubectl rollout status statefulset/"+release)
+	c.await(t, "kubectl wait jobs --for condition=complete -l app.kubernetes.io/component=add,app.kubernetes.io/instance="+release)
+	c.exec(t, release+"-1", "connect status --settled")
+	out := c.exec(t, release+"-1", "connect member list --current --json")
+	var m admin.Membership
+	err := json.Unmarshal([]byte(out), &m)
+	hasSurplus := slices.ContainsFunc(m.Voters, func(v admin.Member) bool { return v.ID > uint64(n) })
+	if err != nil || len(m.Voters) != n || len(m.Learners) > 0 || hasSurplus {
+		t.Fatalf("got %s, want %d voters: %v", out, n, err)
+	}
+}

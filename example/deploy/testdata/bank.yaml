@@ -1,0 +1,17 @@
+image: bank:1
+http: true
+shards: {count: 4}
+storage: {size: 1Gi, className: fast}
+tls: {secret: bank-tls}
+users: {secret: bank-users}
+metrics: {enabled: true}
+backup: {enabled: true, url: "s3://backups/bank", secret: bank-s3}
+env: [{name: CONNECT_STATE_STORAGE, value: disk}]
+podAnnotations: {team: payments}
+config:
+  access: {hide_effect_errors: true}
+  http: {origins: ["https://app.example.com"]}
+  limits: {memory: 1GiB, subscribers: 2000000}
+  log: {segment: 4MiB}
+  raft: {replace_after: 1s}
+  shards: {dead_after: 5m}
