@@ -60,6 +60,23 @@ random_scripts() {
 	return "$status"
 }
 
+# helm_chart needs root, to create the namespaces of its pods.
+helm_chart() {
+	packages "busybox-static iproute2 openssl" || return 1
+	conda_install etcd kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm seaweedfs || return 1
+	tests ./example/deploy -count=1 -run 'TestKubernetes$' -kubernetes
+}
+
+# release_archives [OS/ARCH...] builds a release from two checkouts with different settings, and runs this machine's binary.
+release_archives() {
+	local version=v0.999.0 name
+	name=connect-$version-$(go env GOHOSTOS)-$(go env GOHOSTARCH)
+	git clone -q . "$work/checkout" && scripts/release.sh $version "$work/release-1" "$@" || return 1
+	(umask 077 && TZ=Asia/Tokyo GOAMD64=v3 "$work/checkout/scripts/release.sh" $version "$work/release-2" "$@") || return 1
+	(cd "$work/release-2" && sha256sum -c ../release-1/SHA256SUMS && tar -xzf "$name.tar.gz") || return 1
+	"$work/release-2/$name/connect" version | grep -F "connect $version "
+}
+
 step "prepare" prepare
 # shellcheck disable=SC2046
 prove "long tests of real processes" $(long_tests) -processes
@@ -88,5 +105,7 @@ prove "torture with everything on, 8 rounds" ./internal/test/torture/everything 
 # In the foreground, or Ctrl-C would not reach it.
 prove_by "torture, 3 minutes" timeout --foreground "$limit" scripts/torture.sh -duration 3m
 prove_by "torture, 40 rounds of accidents" timeout --foreground "$limit" scripts/torture.sh -rounds 40
+prove_by "Helm chart on a Kubernetes control plane" helm_chart
+prove_by "release archives" release_archives
 prove_by "benchmarks, smoke test" benchmarks
 summary
