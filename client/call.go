@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/system/deadline"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/system/spans"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -71,9 +72,12 @@ func (g *Group) do(ctx context.Context, a attempts) (Result, error) {
 	if err := g.prepare(&a); err != nil {
 		return Result{}, err
 	}
+	a.startSpan(ctx)
 	ctx, cancel := g.withDeadline(ctx)
 	defer cancel()
-	return g.retry(ctx, a, g.attempt)
+	result, err := g.retry(ctx, a, g.attempt)
+	spans.End(a.request.Span, err)
+	return result, err
 }
 
 // prepare checks the request's size, and sets its group and picker.

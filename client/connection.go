@@ -266,7 +266,7 @@ func (c *connection) appendLocked(request *wire.Frame) (id uint64, bytes int) {
 	c.mu.nextID++
 	request.ID = c.mu.nextID
 	before := len(c.mu.out)
-	c.mu.out = wire.AppendFrame(c.mu.out, *request)
+	c.mu.out = wire.AppendRequest(c.mu.out, request)
 	bytes = len(c.mu.out) - before
 	c.mu.waitingBytes += bytes
 	c.mu.silence = max(c.mu.silence, 0) // see silenceIdle

@@ -7,6 +7,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/system/deadline"
+	"github.com/connectraft/connect/internal/system/spans"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -53,6 +54,7 @@ func (g *Group) start(ctx context.Context, a attempts) *pending {
 	if p.err = g.prepare(&p.attempts); p.err != nil {
 		return p
 	}
+	p.attempts.startSpan(ctx)
 	ctx, cancel := g.withDeadline(ctx)
 	defer cancel()
 	var ok bool
@@ -78,6 +80,7 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 		defer p.release()
 	}
 	if p.err != nil {
+		spans.End(p.attempts.request.Span, p.err)
 		return nil, p.err
 	}
 	ctx, cancel := p.group.withDeadline(ctx)
@@ -87,6 +90,7 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 		first = p.group.attempt
 	}
 	r, err := p.group.retry(ctx, p.attempts, first)
+	spans.End(p.attempts.request.Span, err)
 	return r.Answer, err
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/shard"
@@ -48,6 +50,8 @@ type pooledCall struct {
 	done chan struct{}
 
 	timer responseTimer
+	// span is the caller's span for a write. It is nil if tracing is off.
+	span trace.Span
 }
 
 // ClientGroup returns the Group that takes clients' requests for a group ID. For a shard this is its dispatcher, which works
@@ -68,6 +72,13 @@ func (n privateNode) ClientGroup(id uint64) *Group {
 // change fails with a [NotLeaderError], whereas Propose would retry it.
 func (g *Group) Go(command []byte) Call { return g.submit(newCall(g, command)).asCall() }
 
+// GoTraced is like [Group.Go], for a command with a span, which must be nil if tracing is off.
+func (g privateGroup) GoTraced(span trace.Span, command []byte) Call {
+	c := newCall(g.Group, command)
+	c.span = span
+	return g.submit(c).asCall()
+}
+
 // GoSession is like [Session.Go], for a remote client that assigns its own sequence numbers. Each command needs a
 // unique sequence number, at most 1,024 above acked, and a retry must reuse that number. acked is the sequence
 // number up to which the client has received all responses.
@@ -77,8 +88,13 @@ func (g *Group) Go(command []byte) Call { return g.submit(newCall(g, command)).a
 //
 // user is the client's login, or "". If the session belongs to another user, the call fails with [ErrSessionExpired].
 func (g privateGroup) GoSession(user string, session, sequence, acked uint64, command []byte) Call {
+	return g.GoSessionTraced(nil, user, session, sequence, acked, command)
+}
+
+// GoSessionTraced combines GoSession and GoTraced.
+func (g privateGroup) GoSessionTraced(span trace.Span, user string, session, sequence, acked uint64, command []byte) Call {
 	c := newSessionCall(g.Group, command, drive.SessionCall{ID: session, Sequence: sequence, Acked: acked})
-	c.User = idempotency.UserOf(user)
+	c.User, c.span = idempotency.UserOf(user), span
 	if session == 0 {
 		c.Reject(ErrSessionExpired)
 		return c.asCall()
@@ -93,6 +109,7 @@ func (g *Group) submit(c *pooledCall) *pooledCall {
 		c.Reject(err)
 		return c
 	}
+	g.traceLocal(&c.Call, c.span)
 	g.drive.Propose(&c.Call)
 	return c
 }
@@ -123,14 +140,22 @@ func (g *Group) checkShardCall(c *drive.Call) error {
 // Reserve reserves in-flight capacity for a call. It fails if the limit is reached or other calls are already waiting.
 func (s groupEnvironment) Reserve(c *drive.Call) error {
 	a := s.admissionOf(c)
-	if a.enter(len(c.Payload)) {
-		return nil
+	if !a.enter(len(c.Payload)) {
+		return &inflightLimitError{s.id, a.group.commands(), a.node.commands()}
 	}
-	return &inflightLimitError{s.id, a.group.commands(), a.node.commands()}
+	if c.Forwarded() && s.node.options.tracer != nil {
+		s.traceForwarded(c)
+	}
+	return nil
 }
 
 // Release frees the in-flight capacity of a finished call.
-func (s groupEnvironment) Release(c *drive.Call) { s.admissionOf(c).leave(len(c.Payload)) }
+func (s groupEnvironment) Release(c *drive.Call) {
+	s.admissionOf(c).leave(len(c.Payload))
+	if call, ok := c.Waiter.(*tracedCall); ok {
+		s.finishTrace(call)
+	}
+}
 
 func (s groupEnvironment) admissionOf(c *drive.Call) *admission {
 	if c.Forwarded() {
@@ -203,7 +228,7 @@ func (c *pooledCall) takeOutcome(ctx context.Context) (Result, error) {
 		err = public(c.Err)
 	}
 	c.recordDelivered()
-	c.Call, c.session, c.group = drive.Call{}, drive.SessionCall{}, nil
+	c.Call, c.session, c.group, c.span = drive.Call{}, drive.SessionCall{}, nil, nil
 	n.calls.Put(c)
 	return result, err
 }
@@ -256,6 +281,9 @@ func (g *Group) submitAndWait(ctx context.Context, c *pooledCall) (Result, error
 	if err := g.awaitAdmission(ctx, c, true); err != nil {
 		c.Reject(err)
 		return Result{}, err
+	}
+	if g.node.options.tracer != nil {
+		g.traceLocal(&c.Call, trace.SpanFromContext(ctx))
 	}
 	g.drive.Propose(&c.Call)
 	return c.wait(ctx, nil, nil)

@@ -47,6 +47,7 @@ const (
 	opMoved    = "moved" // announces the members' addresses
 	opCommands = "knows" // announces the commands that the sender supports; the group ID is 0
 	opPermit   = "cut"   // coordinates blocking snapshots: see drive.PermitMessage
+	opTrace    = "trace" // announces the span context of a forwarded write: see tracecalls.go
 )
 
 type controlRequest struct {
@@ -70,6 +71,8 @@ type controlRequest struct {
 	Sums     *divergence.Checksums `json:"sums,omitempty"`
 	Permit   *drive.PermitMessage  `json:"cut,omitempty"`
 	Payload  []byte                `json:"question,omitempty"`
+	// Call is the subject of opTrace. Payload holds its span context.
+	Call callID `json:"call,omitzero"`
 
 	// ExtraSessions is set in opCommands if the sender supports apply.OpenExtraSession.
 	ExtraSessions bool `json:"extra_sessions,omitempty"`
@@ -360,6 +363,8 @@ func (c *control) handleNotification(g *Group, r controlRequest) {
 		g.drive.HandlePermitMessage(r.from, *r.Permit)
 	case r.Op == opRemoved && r.Membership != nil:
 		g.drive.HandleMembershipReport(r.from, r.Membership.stored())
+	case r.Op == opTrace && c.node.options.tracer != nil:
+		g.traces.handleAnnouncement(r)
 	case r.Op == opMoved:
 		c.node.registry.handleMoved(r.from, g.id, r.Version, r.Members)
 	}

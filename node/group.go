@@ -33,7 +33,8 @@ type Group struct {
 		// since is the arrival time of the oldest command in the inbox, or 0 if there is none.
 		since int64
 	}
-	timer writeTimer
+	timer  writeTimer
+	traces groupTraces
 	// scheduled is set while the group is waiting for its next step.
 	scheduled atomic.Bool
 	// tasks is the queue of the apply stage.

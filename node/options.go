@@ -12,6 +12,8 @@ import (
 	"slices"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/peerrpc"
 	"github.com/connectraft/connect/internal/raft/placement"
@@ -75,6 +77,7 @@ type Options struct {
 	Commands map[string]string
 
 	peerRPC *peerrpc.Exchange
+	tracer  trace.Tracer // nil if tracing is off
 	// Deprecated: Questions is ignored. Its type is internal: leave it nil.
 	Questions *question.Exchange
 	// Deprecated: Rollout lets package server activate service versions. Its type is internal: leave it nil.

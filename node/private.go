@@ -1,6 +1,8 @@
 package node
 
 import (
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/connectraft/connect/internal/raft/peerrpc"
 	"github.com/connectraft/connect/internal/raft/placement"
 	"github.com/connectraft/connect/internal/raft/rollout"
@@ -21,7 +23,8 @@ func (privateGroup) Wrap(g *Group) privateGroup       { return privateGroup{g} }
 func (privateCall) Wrap(c Call) privateCall           { return privateCall{c} }
 func (privateOptions) Wrap(o *Options) privateOptions { return privateOptions{o} }
 
-// SetPeerRPC, SetRollout and SetShards set the options of package server.
+// SetPeerRPC, SetRollout, SetShards and SetTracer set the options of package server.
 func (o privateOptions) SetPeerRPC(e *peerrpc.Exchange) { o.peerRPC = e }
 func (o privateOptions) SetRollout(l *rollout.Link)     { o.Rollout = l }
 func (o privateOptions) SetShards(c placement.Config)   { o.Shards = c }
+func (o privateOptions) SetTracer(t trace.Tracer)       { o.tracer = t }

@@ -84,6 +84,9 @@ func open(o Options) (*Node, error) {
 		return nil, errors.Join(err, n.closeStorage())
 	}
 	n.drive.Network = n.transport
+	if o.tracer != nil {
+		n.drive.Network = tracingNetwork{n.transport, n}
+	}
 
 	for _, loop := range n.eventLoops {
 		go loop.run()
@@ -254,7 +257,11 @@ func (n *Node) newGroup(id uint64, machine statemachine.Machine, initialMembers 
 		g.state, g.queries = &diskState{group: shared, state: state, machine: g.divergence.Machine, dir: n.statePath(id)}, newQueries(n.pool)
 		shared.DiskState = g.state
 	}
-	shared.Applier = drive.NewApplier(shared, timedState{state, &g.timer})
+	var observed drive.ReplicatedState = timedState{state, &g.timer}
+	if m, ok := machine.(linker); ok && n.options.tracer != nil {
+		observed = tracedState{observed, g, m}
+	}
+	shared.Applier = drive.NewApplier(shared, observed)
 	g.drive = drive.NewDriver(shared, loop.loop)
 	g.tasks = newSerial(n.pool, g.apply)
 	for _, a := range []*admission{&g.admission, &g.forwarded} {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/connectraft/connect/internal/raft/drive"
 	"github.com/connectraft/connect/internal/raft/replica"
@@ -20,6 +21,11 @@ type Observer interface {
 	// Answered reports the delay between the completion of a command and the wakeup of its caller. It is sampled for
 	// one command in 64, on the caller's node.
 	Answered(time.Duration)
+}
+
+// tracingObserver is implemented by the Observer of package server. Its method is called instead of Written.
+type tracingObserver interface {
+	WrittenInTrace(WriteTimes, trace.TraceID)
 }
 
 // WriteTimes breaks down the latency of a write on the leader into consecutive stages. A write is a batch of
@@ -71,6 +77,7 @@ type writeTimer struct {
 type timedWrite struct {
 	index, term                       uint64 // of its last entry
 	queued, packed, logged, committed int64
+	traceID                           trace.TraceID // of one of its sampled commands, or zero
 }
 
 // timedWritesMax bounds the writes that are timed at once. A leader whose followers are far away has
@@ -169,9 +176,14 @@ func (t *writeTimer) apply(e *pb.Entry) {
 	}
 	now := t.now()
 	if w := t.removeUpTo(e.GetIndex()); w.index == e.GetIndex() && w.term == e.GetTerm() && w.committed != 0 {
-		t.Written(WriteTimes{Group: t.group, Index: w.index, Queue: time.Duration(w.packed - w.queued),
+		times := WriteTimes{Group: t.group, Index: w.index, Queue: time.Duration(w.packed - w.queued),
 			Log: time.Duration(w.logged - w.packed), Replicate: time.Duration(w.committed - w.logged),
-			Apply: time.Duration(now - w.committed)})
+			Apply: time.Duration(now - w.committed)}
+		if o, ok := t.Observer.(tracingObserver); ok {
+			o.WrittenInTrace(times, w.traceID)
+		} else {
+			t.Written(times)
+		}
 	}
 }
 

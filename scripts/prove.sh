@@ -92,6 +92,7 @@ prove "crash images, 20,000 of them, and a fault in every operation" ./wal -wal.
 prove "random trials, 300 seeds, and their mutants" ./internal/raft/replica -run 'TestRandom$|Mutants' \
 	-random.seeds=300 -random.mutants
 prove_by "random scripts, 100,000 of them, compared with Redis" random_scripts
+module=scripts/collector prove "tracing, the guide with the OpenTelemetry Collector" -mod=mod -count=1 ./...
 # Seeds that go test ./... has not run.
 prove "simulation, seeds 11 to 60" ./internal/test/sim -run 'TestSeeds$' -sim.seed=11 -sim.seeds=50
 prove "simulation, a vote after a dropped append" ./internal/test/sim -run 'TestSeeds$' -sim.seed=591 -sim.seeds=1

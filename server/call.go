@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
@@ -104,7 +106,9 @@ func (s *Server) Start(ctx context.Context, r statemachine.Request) statemachine
 	if err != nil {
 		return &pending{err: err}
 	}
-	p := &pending{server: s, group: g, Validated: a, started: time.Now(), call: backend.Start(g, a.Command, a.Spec.Kind)}
+	p := &pending{server: s, group: g, Validated: a, started: time.Now()}
+	_, p.span = s.backend.StartSpan(ctx, g, a.Spec)
+	p.call = backend.Start(p.span, g, a.Command, a.Spec.Kind)
 	p.cleanup = runtime.AddCleanup(p, node.Call.Discard, p.call)
 	return p
 }
@@ -116,6 +120,7 @@ type pending struct {
 	group   *node.Group
 	started time.Time
 	call    node.Call
+	span    trace.Span      // nil if tracing is off
 	cleanup runtime.Cleanup // discards the response if the caller never waits
 	err     error           // set if the command was rejected before it started
 }
@@ -130,9 +135,9 @@ func (p *pending) Wait(ctx context.Context) ([]byte, error) {
 	result, err := p.call.Wait(ctx)
 	if _, isNotLeader := errors.AsType[*node.NotLeaderError](err); isNotLeader || errors.Is(err, node.ErrOverloaded) {
 		// The command was not applied. Retry it and wait for capacity, as Call does.
-		result, err = backend.Do(ctx, p.group, p.Command, p.Spec.Kind)
+		result, err = backend.Do(trace.ContextWithSpan(ctx, p.span), p.group, p.Command, p.Spec.Kind)
 	}
-	p.server.backend.Observe(p.group, p.Spec, p.Spec.Kind, result.Answer, err, time.Since(p.started))
+	p.server.backend.Finish(p.span, p.group, p.Spec, p.Spec.Kind, result.Answer, err, time.Since(p.started))
 	if err != nil {
 		return nil, err
 	}

@@ -104,6 +104,7 @@ func (s *Server) close() error {
 	if s.backend.TLS != nil {
 		s.backend.TLS.Close()
 	}
+	s.flushSpans()
 	s.flushLog()
 	return err
 }

@@ -121,6 +121,7 @@ func open(ctx context.Context, cfg *config.Config, service Service, o Options) (
 	}
 	logger, flushLog := logqueue.Protect(cmp.Or(o.Logger, slog.New(slog.DiscardHandler)))
 	b := backend.New(cfg, service.commands, service.databases, logger)
+	b.Tracer = service.tracer()
 	b.StartupBlocker = o.waiter.Reason
 	s := &Server{backend: b, service: service, options: o, flushLog: flushLog}
 	s.pubsub = pubsub.New(cmp.Or(cfg.Limits.SubscribedBytes, config.Default().Limits.SubscribedBytes))
@@ -291,6 +292,7 @@ func (s *Server) nodeOptions() node.Options {
 		Frees:               s.acceptsWhenFull,
 	}
 	private.Of(&o).SetPeerRPC(&b.PeerRPC)
+	private.Of(&o).SetTracer(b.Tracer)
 	private.Of(&o).SetRollout(&b.Rollout)
 	private.Of(&o).SetShards(s.shardConfig())
 	for _, m := range c.Members {

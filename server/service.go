@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"sync/atomic"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/connectraft/connect/internal/operate/stored"
 	"github.com/connectraft/connect/internal/protocol/resp"
 	"github.com/connectraft/connect/internal/protocol/wire"
@@ -41,6 +43,8 @@ type Service struct {
 	whileRunning func(context.Context, *Server) error
 	// flags holds the program's own flags, or nil.
 	flags *flag.FlagSet
+	// tracerProvider is the argument of WithTracing, or nil.
+	tracerProvider trace.TracerProvider
 }
 
 // NewMachine creates the service's state machine in its initial state, for tests and tools.

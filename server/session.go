@@ -38,8 +38,9 @@ func (c sessionCaller) Call(ctx context.Context, r statemachine.Request) ([]byte
 		return nil, err
 	}
 	start := time.Now()
+	ctx, span := s.backend.StartSpan(ctx, g, a.Spec)
 	result, err := s.sessions.of(g).propose(ctx, a.Command)
-	s.backend.Observe(g, a.Spec, a.Spec.Kind, result.Answer, err, time.Since(start))
+	s.backend.Finish(span, g, a.Spec, a.Spec.Kind, result.Answer, err, time.Since(start))
 	if err != nil {
 		return nil, err
 	}

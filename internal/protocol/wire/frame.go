@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+
+	"go.opentelemetry.io/otel/trace"
 )
 
 // Magic is the first byte of a connection that speaks the binary protocol.
@@ -84,6 +86,7 @@ type Frame struct {
 	Index   uint64 // of a reply: the log index of the command, or what a read reflects
 	Leader  string // of a reply: where to ask next time
 	Payload []byte
+	Span    trace.Span // of a request in a client, or nil; see AppendRequest
 }
 
 const (

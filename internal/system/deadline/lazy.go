@@ -27,6 +27,14 @@ func Channels(ctx context.Context) (canceled, expired <-chan struct{}) {
 	return ctx.Done(), nil
 }
 
+// Parent returns a context with the values of ctx. Unlike the result of Derive, it starts no timer to look one up.
+func Parent(ctx context.Context) context.Context {
+	if l, ok := ctx.(*lazy); ok {
+		return l.parent
+	}
+	return ctx
+}
+
 // lazy is a context that defers the call of context.WithDeadline.
 type lazy struct {
 	parent, timeout context.Context

@@ -23,6 +23,7 @@ import (
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/server/tracing"
 	"github.com/connectraft/connect/snap"
 	"github.com/connectraft/connect/statemachine"
 	"github.com/connectraft/connect/statemachine/bolt"
@@ -69,6 +70,13 @@ func TestImportsHaveNoSideEffects(t *testing.T) {
 	if strings.Contains(stacksAtStart, "created by") {
 		t.Errorf("an import has started a goroutine:\n%s", stacksAtStart)
 	}
+}
+
+func TestTracing(t *testing.T) {
+	t.Setenv("OTEL_SDK_DISABLED", "true")
+	_, shutdown, err := tracing.Start(t.Context())
+	check(t, err)
+	check(t, shutdown(t.Context()))
 }
 
 func TestWAL(t *testing.T) {

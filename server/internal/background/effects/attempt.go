@@ -104,6 +104,8 @@ func (w *worker) startCall(ctx context.Context, a *attempt, item typed.Item) *ca
 	c := &call{done: make(chan struct{}), err: errGoexit}
 	w.runner.wg.Go(func() {
 		defer close(c.done)
+		ctx, endSpan := w.startSpan(ctx, item, c)
+		defer endSpan()
 		ctx, cancel := context.WithTimeout(context.WithValue(ctx, attemptKey{}, a), w.Timeout)
 		defer cancel()
 		w.queue.mu.Lock()

@@ -21,6 +21,7 @@ const (
 // outbox is this node's view of one outbox of one group. The apply stage updates it on every replica.
 type outbox struct {
 	*effect
+	links links
 	// worker is nil unless this node leads the group.
 	worker atomic.Pointer[worker]
 	// onRemove is the method value of removed, which would otherwise be allocated for each command.

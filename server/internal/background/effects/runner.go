@@ -186,6 +186,7 @@ func (r *Runner) watchLeadership(events *node.Subscription) {
 func (r *Runner) lead(g *node.Group) context.CancelFunc {
 	ctx, cancel := context.WithCancel(r.ctx)
 	for _, o := range r.outboxesOf(g.ID()) {
+		context.AfterFunc(ctx, o.links.clear)
 		w := newWorker(r, g, o)
 		o.worker.Store(w)
 		r.wg.Go(func() { w.run(ctx) })

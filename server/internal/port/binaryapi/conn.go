@@ -23,6 +23,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/system/rawio"
@@ -70,6 +72,8 @@ type connection struct {
 	in     *bufio.Reader
 	queues map[queueKey]chan *pendingCall
 	login  loginState
+	// caller is the span context that the client has sent for its next request, or zero.
+	caller trace.SpanContext
 	// proxyConn, if not nil, is the connection to the member that this client will be proxied to.
 	proxyConn net.Conn
 	// hasDrainDeadline is true once drainingReader has set the read deadline for shutdown.
@@ -108,6 +112,7 @@ type pendingCall struct {
 	commands.Validated
 	kind commands.Kind
 	call node.Call
+	span trace.Span // nil if tracing is off
 	// reserved is the number of bytes that a read has reserved in the read budget.
 	reserved int64
 
@@ -183,6 +188,9 @@ func (c *connection) readRequests() error {
 			if keepOpen := c.logIn(f); !keepOpen {
 				return nil
 			}
+		case f.IsTrace():
+			c.caller = f.SpanContext()
+			continue
 		case f.Kind == wire.CancelWatch: // cancels a watch
 			c.watches.Load().cancel(f.ID)
 		case f.IsWatchProbe(): // queries whether this server supports watches
@@ -192,6 +200,7 @@ func (c *connection) readRequests() error {
 				c.reject(&f, status, text)
 			}
 		}
+		c.caller = trace.SpanContext{}
 	}
 }
 
@@ -302,13 +311,14 @@ func (c *connection) startCommand(group *node.Group, f *wire.Frame, a commands.V
 	if status, text := c.admit(f, &call.Validated); status != wire.OK {
 		return status, text
 	}
+	c.startSpan(&call)
 
-	// Group.Go, GoSession and GoRead do not wait for the result. On a follower, the node forwards a write to the leader.
+	// These calls do not wait for the result. On a follower, the node forwards a write to the leader.
 	switch {
 	case kind == commands.Write && f.Session != 0: // the session deduplicates retries
-		call.call = private.Of(group).GoSession(c.login.grant.User(), f.Session, f.Sequence, f.Acked, call.Command)
+		call.call = private.Of(group).GoSessionTraced(call.span, c.login.grant.User(), f.Session, f.Sequence, f.Acked, call.Command)
 	case kind == commands.Write:
-		call.call = group.Go(call.Command)
+		call.call = private.Of(group).GoTraced(call.span, call.Command)
 	default:
 		call.reserved = c.readBudget.reserve()
 		call.call = group.GoRead(call.Command, readLevel(f.Level, f.Bound))
@@ -389,7 +399,7 @@ func (c *connection) awaitResponses(calls <-chan *pendingCall) {
 			ctx, cancel = context.WithDeadline(context.Background(), ctxStarted.Add(timeout))
 		}
 		result, err := call.call.Wait(ctx)
-		c.backend.Observe(call.group, call.Spec, call.kind, result.Answer, err, time.Since(call.started))
+		c.backend.Finish(call.span, call.group, call.Spec, call.kind, result.Answer, err, time.Since(call.started))
 		if call.kind == commands.Read {
 			c.readBudget.recordAnswer(len(result.Answer), call.reserved)
 		}

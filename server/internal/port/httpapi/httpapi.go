@@ -63,6 +63,9 @@ func New(b *backend.Backend, l net.Listener, connections int) *socket.HTTPServer
 	timeout := b.Config.Limits.RequestTimeout
 	bodyTimeout := max(timeout, socket.HTTPReadTimeout)
 	handler := allowOrigins(b.Config.HTTP.Origins, checkCertificate(b.TLS, mux))
+	if b.Tracer != nil {
+		handler = continueTrace(handler)
+	}
 	a.server = socket.NewHTTPServer("http", b.TLS.Listener(socket.ForStreams(l), b.TLS.Clients), handler,
 		b.Logger, connections, bodyTimeout, bodyTimeout+timeout)
 	return a.server

@@ -195,7 +195,7 @@ func (c *connection) start(g *node.Group, payload []byte, kind commands.Kind, fo
 		p.kind, p.started = kind, time.Now()
 	}
 	c.expect(payload, kind)
-	p.calls = append(p.calls, pendingReply{call: backend.Start(g, payload, kind), group: g, payload: payload, format: format})
+	p.calls = append(p.calls, pendingReply{call: backend.Start(nil, g, payload, kind), group: g, payload: payload, format: format})
 }
 
 func (p *pipeline) window(kind commands.Kind) int {

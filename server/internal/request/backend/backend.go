@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/raft/peerrpc"
@@ -40,6 +42,7 @@ type Backend struct {
 	Databases int // the number of Redis databases; if 0, SELECT selects a Raft group
 	Logger    *slog.Logger
 	Metrics   *metrics.Metrics
+	Tracer    trace.Tracer // nil if tracing is off
 	Version   string
 	Started   time.Time
 	// Memory is the budget of all clients for large commands that are still arriving. The node limits the commands that

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/system/spans"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/value"
 	"github.com/connectraft/connect/node"
@@ -213,11 +216,12 @@ func (b *Backend) Owns(group uint64, command []byte) bool {
 	return err == nil
 }
 
-// Execute runs a validated command with Do, and records its metrics.
+// Execute runs a validated command with Do, and records its metrics and its span.
 func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (r node.Result, err error) {
 	start := time.Now()
+	ctx, span := b.StartSpan(ctx, g, spec)
 	r, err = Do(ctx, g, command, spec.Kind)
-	b.Observe(g, spec, spec.Kind, r.Answer, err, time.Since(start))
+	b.Finish(span, g, spec, spec.Kind, r.Answer, err, time.Since(start))
 	return r, err
 }
 
@@ -230,10 +234,10 @@ func Do(ctx context.Context, g *node.Group, command []byte, kind commands.Kind) 
 	return g.Propose(ctx, command)
 }
 
-// Start proposes a write or starts a linearizable read, and does not wait. The node takes ownership of payload.
-func Start(g *node.Group, payload []byte, kind commands.Kind) node.Call {
+// Start proposes a write or starts a linearizable read, and does not wait. The node takes ownership of payload. span may be nil.
+func Start(span trace.Span, g *node.Group, payload []byte, kind commands.Kind) node.Call {
 	if kind == commands.Write {
-		return g.Go(payload)
+		return private.Of(g).GoTraced(span, payload)
 	}
 	return g.GoRead(payload, node.Linearizable)
 }
@@ -248,11 +252,22 @@ func (b *Backend) HoldResponse(kind commands.Kind, bytes int) (release func()) {
 // Observe records the metrics of a finished command. It logs a slow write only on a follower; the leader logs slow writes
 // through Observer. spec is nil for a transaction.
 func (b *Backend) Observe(g *node.Group, spec *commands.Spec, kind commands.Kind, response []byte, err error, latency time.Duration) {
+	b.Finish(nil, g, spec, kind, response, err, latency)
+}
+
+// Finish is like Observe, and also ends the command's span, which may be nil.
+func (b *Backend) Finish(span trace.Span, g *node.Group, spec *commands.Spec, kind commands.Kind, response []byte, err error,
+	latency time.Duration) {
+	spans.End(span, err)
 	b.Metrics.Observe(spec, kind, response, err, latency)
 	if kind != commands.Write || !b.slow.IsSlow(latency) {
 		return
 	}
 	if leader := g.Leader(); leader != b.Config.Node.ID {
-		b.slow.LogForwarded(g.ID(), leader, latency, err)
+		var id trace.TraceID
+		if span != nil && span.SpanContext().IsSampled() {
+			id = span.SpanContext().TraceID()
+		}
+		b.slow.LogForwarded(g.ID(), leader, latency, err, id)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/connectraft/connect/node"
 )
 
@@ -24,15 +26,15 @@ func TestOneSlowWriteInASecondIsLogged(t *testing.T) {
 				t.Errorf("%s: logged %q, want %q", what, got, want)
 			}
 		}
-		s.logStages(&node.WriteTimes{Group: 7, Index: 903, Log: 999 * time.Millisecond})
+		s.logStages(&node.WriteTimes{Group: 7, Index: 903, Log: 999 * time.Millisecond}, trace.TraceID{})
 		logs("a quick write", "")
-		s.logStages(&slow)
+		s.logStages(&slow, trace.TraceID{})
 		logs("a slow one", "WARN msg=\"slow write\" group=7 index=904 took=2.005s queue=1ms log=2s replicate=3ms apply=1ms not_logged=0\n")
-		s.logStages(&slow)
-		s.LogForwarded(7, 2, time.Minute, nil)
+		s.logStages(&slow, trace.TraceID{})
+		s.LogForwarded(7, 2, time.Minute, nil, trace.TraceID{})
 		logs("two more at once", "")
 		time.Sleep(time.Second)
-		s.LogForwarded(7, 2, time.Minute, errors.New("lost"))
+		s.LogForwarded(7, 2, time.Minute, errors.New("lost"), trace.TraceID{})
 		logs("one that another node leads", "WARN msg=\"slow write\" group=7 leader=2 took=1m0s outcome=unknown not_logged=2\n")
 	})
 }

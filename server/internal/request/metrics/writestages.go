@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/connectraft/connect/node"
 )
@@ -35,12 +36,15 @@ type writeObserver struct {
 func (m *Metrics) Observer(slow *SlowWrites) node.Observer { return writeObserver{&m.stages, slow} }
 
 // Written is called for each log entry that contains commands.
-func (o writeObserver) Written(t node.WriteTimes) {
+func (o writeObserver) Written(t node.WriteTimes) { o.WrittenInTrace(t, trace.TraceID{}) }
+
+// WrittenInTrace is like Written. id is the trace of a sampled command in the entry, or zero.
+func (o writeObserver) WrittenInTrace(t node.WriteTimes, id trace.TraceID) {
 	o.queue.Observe(t.Queue.Seconds())
 	o.log.Observe(t.Log.Seconds())
 	o.replicate.Observe(t.Replicate.Seconds())
 	o.apply.Observe(t.Apply.Seconds())
-	o.slow.logStages(&t)
+	o.slow.logStages(&t, id)
 }
 
 // Answered records the response latency of a sampled client command.

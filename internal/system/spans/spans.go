@@ -1,0 +1,60 @@
+// Package spans has the OpenTelemetry helpers that clients, servers and nodes share. It uses only the API, never the SDK.
+package spans
+
+import (
+	"strings"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/trace"
+)
+
+// Scope is the instrumentation scope of Connect's spans.
+const Scope = "github.com/connectraft/connect"
+
+// StateBytesMax limits a tracestate. A longer one is dropped, and the trace continues without it.
+const StateBytesMax = 512
+
+// Location returns the attributes that identify the node and the group of a span.
+func Location(node, group uint64) []attribute.KeyValue {
+	return []attribute.KeyValue{attribute.Int64("connect.node", int64(node)), attribute.Int64("connect.group", int64(group))}
+}
+
+// End ends a span, and marks it as failed if err is not nil. It ignores a span that is nil or not recording.
+func End(span trace.Span, err error) {
+	if span == nil || !span.IsRecording() {
+		return
+	}
+	if err != nil {
+		span.SetStatus(codes.Error, strings.ToValidUTF8(err.Error(), "?")) // invalid UTF-8 would fail the export of the whole batch
+	}
+	span.End()
+}
+
+// AppendContext appends a span context in the format of the client and peer protocols:
+//
+//	trace ID (16 bytes) │ span ID (8 bytes) │ u8 flags │ tracestate
+func AppendContext(dst []byte, c trace.SpanContext) []byte {
+	traceID, spanID := c.TraceID(), c.SpanID()
+	dst = append(dst, traceID[:]...)
+	dst = append(dst, spanID[:]...)
+	dst = append(dst, byte(c.TraceFlags()))
+	if state := c.TraceState().String(); len(state) <= StateBytesMax {
+		dst = append(dst, state...)
+	}
+	return dst
+}
+
+// ParseContext is the inverse of AppendContext. The result is not valid if src is malformed.
+func ParseContext(src []byte) trace.SpanContext {
+	const spanAt, flagsAt, stateAt = 16, 24, 25
+	if len(src) < stateAt {
+		return trace.SpanContext{}
+	}
+	c := trace.SpanContextConfig{TraceID: trace.TraceID(src), SpanID: trace.SpanID(src[spanAt:]),
+		TraceFlags: trace.TraceFlags(src[flagsAt]), Remote: true}
+	if state := src[stateAt:]; len(state) <= StateBytesMax {
+		c.TraceState, _ = trace.ParseTraceState(string(state)) // a malformed state is dropped
+	}
+	return trace.NewSpanContext(c)
+}
