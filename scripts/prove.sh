@@ -77,6 +77,8 @@ release_archives() {
 	"$work/release-2/$name/connect" version | grep -F "connect $version "
 }
 
+object_store() { conda_install seaweedfs=4.18 && tests ./cmd/connect/internal/s3 -s3.seaweedfs; }
+
 step "prepare" prepare
 # shellcheck disable=SC2046
 prove "long tests of real processes" $(long_tests) -processes
@@ -93,6 +95,7 @@ prove "random trials, 300 seeds, and their mutants" ./internal/raft/replica -run
 	-random.seeds=300 -random.mutants
 prove_by "random scripts, 100,000 of them, compared with Redis" random_scripts
 module=scripts/collector prove "tracing, the guide with the OpenTelemetry Collector" -mod=mod -count=1 ./...
+prove_by "backups in SeaweedFS" object_store
 # Seeds that go test ./... has not run.
 prove "simulation, seeds 11 to 60" ./internal/test/sim -run 'TestSeeds$' -sim.seed=11 -sim.seeds=50
 prove "simulation, a vote after a dropped append" ./internal/test/sim -run 'TestSeeds$' -sim.seed=591 -sim.seeds=1

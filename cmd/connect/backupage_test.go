@@ -61,7 +61,7 @@ func TestFollowLeavesAMemberThatLags(t *testing.T) {
 	t.Cleanup(func() { _ = follower.Process.Kill() })
 	var checked *backup.Header
 	proctest.Within(t, waittest.Max, "the directory is checked", func() bool {
-		checked, _ = backup.ReadHeader(filepath.Join(dir, backup.CheckedName))
+		checked, _ = backup.ReadHeader(backup.Local{}, filepath.Join(dir, backup.CheckedName))
 		return checked != nil
 	})
 	if err := errors.Join(follower.Process.Signal(os.Interrupt), follower.Wait()); err != nil {
@@ -95,7 +95,7 @@ func TestFollowFetchesTheLogBeforeAWholeBackup(t *testing.T) {
 	t.Cleanup(func() { _, _ = follower.Process.Kill(), follower.Wait() })
 	var files []backup.File
 	proctest.Within(t, waittest.Max, "the directory grows", func() bool {
-		files, _ = backup.List(dir)
+		files, _ = backup.List(backup.Local{}, dir)
 		return len(files) > 1
 	})
 	if next := files[1]; next.Number != 2 || next.IsFull {

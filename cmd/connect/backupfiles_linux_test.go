@@ -110,7 +110,7 @@ func TestFollowSurvivesDeletedFiles(t *testing.T) {
 			must(os.Remove(filepath.Join(dir, "keep")))
 			must(os.Rename(filepath.Join(dir, deleted), filepath.Join(t.TempDir(), "deleted"))) // in one step, also for a directory
 			proctest.Within(t, waittest.Max, "there is a new whole backup, with a number that was not used", func() bool {
-				files, _ := backup.ListAll(dir)
+				files, _ := backup.ListAll(backup.Local{}, dir)
 				return slices.ContainsFunc(files, func(f backup.File) bool { return f.IsFull && f.Number > 4 })
 			})
 			expect(t, 0, "backup", "verify", dir)

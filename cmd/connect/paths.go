@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/s3"
 	"github.com/connectraft/connect/internal/system/input"
 )
 
@@ -15,7 +16,11 @@ import (
 func checkPathFlags(c *cobra.Command, _ []string) error {
 	for _, name := range []string{"data", "dir", "follow", "output", "token-file", "users"} {
 		if f := c.Flags().Lookup(name); f != nil && f.Changed {
-			if err := cli.CheckPath("--"+name, f.Value.String()); err != nil {
+			path := f.Value.String()
+			if c.Name() == "backup" && name != "token-file" {
+				path = strings.TrimPrefix(path, s3.Scheme)
+			}
+			if err := cli.CheckPath("--"+name, path); err != nil {
 				return err
 			}
 		}

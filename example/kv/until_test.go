@@ -143,15 +143,15 @@ func TestKeptHistoryExpires(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = follower.Process.Kill() })
 	c.Await("the first whole backup is gone", func() bool {
-		files, err := backup.List(dir)
+		files, err := backup.List(backup.Local{}, dir)
 		return err == nil && files[0].Number > 1
 	})
 	_, _ = follower.Process.Kill(), follower.Wait()
-	files, err := backup.List(dir)
+	files, err := backup.List(backup.Local{}, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	newest, err := backup.ReadHeader(files[len(files)-1].Path)
+	newest, err := backup.ReadHeader(backup.Local{}, files[len(files)-1].Path)
 	if err != nil {
 		t.Fatal(err)
 	}

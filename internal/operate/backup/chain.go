@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -17,6 +15,9 @@ const (
 	fullSuffix = ".whole"
 	logSuffix  = ".log"
 )
+
+// LockName names the file that excludes other writers from a directory.
+const LockName = "lock"
 
 // FileName returns the name of a full or log backup with the given sequence number.
 func FileName(number uint64, isFull bool) string {
@@ -35,15 +36,15 @@ func ParseFileName(name string) (number uint64, isFull, ok bool) {
 
 // Chain returns the files needed to restore the latest state, in order: path itself if it is a file, otherwise the directory's
 // newest full backup and all later files.
-func Chain(path string) ([]string, error) {
-	info, err := os.Stat(path)
+func Chain(store Store, path string) ([]string, error) {
+	isDir, err := store.IsDir(path)
 	if err != nil {
 		return nil, err
 	}
-	if !info.IsDir() {
+	if !isDir {
 		return []string{path}, nil
 	}
-	files, err := List(path)
+	files, err := List(store, path)
 	if err != nil {
 		return nil, err
 	}
@@ -69,17 +70,17 @@ const timestampMin = 1_000_000_000
 
 // isForeign reports whether a file is another program's log, named after a timestamp. A file with a lower number counts as a
 // backup whatever its content, so that corruption is reported.
-func (f File) isForeign() bool {
+func (f File) isForeign(store Store) bool {
 	if f.IsFull || f.Number < timestampMin {
 		return false
 	}
-	_, err := ReadHeader(f.Path)
+	_, err := ReadHeader(store, f.Path)
 	return errors.Is(err, ErrUnknownFormat)
 }
 
 // List returns the oldest full backup in dir and all later files, in order.
-func List(dir string) ([]File, error) {
-	files, err := ListAll(dir)
+func List(store Store, dir string) ([]File, error) {
+	files, err := ListAll(store, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -92,13 +93,13 @@ func List(dir string) ([]File, error) {
 }
 
 // ListAll is like List, but includes log backups that precede the oldest full backup and therefore cannot be restored.
-func ListAll(dir string) ([]File, error) {
-	entries, err := os.ReadDir(dir)
+func ListAll(store Store, dir string) ([]File, error) {
+	names, err := store.Names(dir)
 	var files []File
-	for _, e := range entries {
-		number, isFull, ok := ParseFileName(e.Name())
-		f := File{filepath.Join(dir, e.Name()), number, isFull}
-		if ok && !f.isForeign() {
+	for _, name := range names {
+		number, isFull, ok := ParseFileName(name)
+		f := File{store.Join(dir, name), number, isFull}
+		if ok && !f.isForeign(store) {
 			files = append(files, f)
 		}
 	}

@@ -3,8 +3,6 @@ package backup
 import (
 	"bytes"
 	"errors"
-	"os"
-	"path/filepath"
 )
 
 // CheckedName names the file that distinguishes an idle cluster from a stopped continuous backup. A poll that returns no entries
@@ -26,8 +24,8 @@ func Checked(h Header, last uint64) ([]byte, error) {
 
 // ReadChecked returns the header of the [CheckedName] file, or nil. Errors are ignored, because without the file the backup
 // merely appears older. Call it before listing the directory, or the header may refer to files that are not in the list.
-func ReadChecked(dir string) *Header {
-	content, err := os.ReadFile(filepath.Join(dir, CheckedName))
+func ReadChecked(store Store, dir string) *Header {
+	content, err := ReadControl(store, store.Join(dir, CheckedName))
 	if err != nil {
 		return nil
 	}
@@ -45,8 +43,8 @@ func (h *Header) Confirms(last uint64, history *History) bool {
 }
 
 // ReadHeader reads only the header of a backup file.
-func ReadHeader(name string) (*Header, error) {
-	f, err := os.Open(name)
+func ReadHeader(store Store, name string) (*Header, error) {
+	f, err := store.Open(name)
 	if err != nil {
 		return nil, err
 	}

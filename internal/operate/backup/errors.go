@@ -11,6 +11,11 @@ var (
 	// ErrAborted is returned by [Reader.Next] and [Reader.Read], wrapped with the reason, if the sender aborted the backup. A
 	// retry may succeed.
 	ErrAborted = errors.New("backup: aborted by the sender")
+	// ErrUnavailable is returned by a remote [Store] if a request failed despite retries. The file may be intact, so it must not be
+	// skipped like a corrupted one.
+	ErrUnavailable = errors.New("object store request failed")
+	// ErrLockLost means that another process may be writing a continuous backup. The writer must lock and load it again.
+	ErrLockLost = errors.New("the directory or its lock file was deleted or replaced")
 )
 
 // CorruptionError reports a corrupted backup. None of its data may be used.

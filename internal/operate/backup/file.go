@@ -9,9 +9,14 @@ import (
 	"github.com/connectraft/connect/internal/vfs"
 )
 
-// ReadFile calls visit for each group of a backup file, and verifies the file to its end.
+// ReadFile calls [Read] for a local file.
 func ReadFile(name string, visit func(*Group, *Reader) error) (*Reader, error) {
-	f, err := os.Open(name)
+	return Read(Local{}, name, visit)
+}
+
+// Read calls visit for each group of a backup file, and verifies the file to its end.
+func Read(store Store, name string, visit func(*Group, *Reader) error) (*Reader, error) {
+	f, err := store.Open(name)
 	if err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,6 +50,8 @@ type Target struct {
 	Voters       []uint64 // new voters, including ID; must be the same for all members
 	Dir          string   // data directory; must be empty or absent
 	SegmentBytes int64    // WAL segment size; 0 selects the default
+	// Store contains the backups. If it is nil, they are local files.
+	Store backup.Store
 	// Cuts selects the groups and log ranges to restore. If it is nil, everything is restored.
 	Cuts map[uint64]backup.Cut
 	// Shards is the sharding of the new cluster. Its Zones must have an element for each of Voters.
@@ -279,7 +282,7 @@ func (w *writer) writeBackup(ctx context.Context, name string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	f, err := os.Open(name)
+	f, err := cmp.Or[backup.Store](w.Store, backup.Local{}).Open(name)
 	if err != nil {
 		return err
 	}

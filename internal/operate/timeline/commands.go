@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -30,8 +31,8 @@ type Write struct {
 
 // Commands calls visit for each write in the log of a directory, in the order of the files. It stops at the first error of
 // visit. It skips the rest of a file that cannot be read, and returns the errors of the first few such files.
-func Commands(dir string, visit func(*Command) error) (fileErrs []error, err error) {
-	files, err := backup.List(dir)
+func Commands(store backup.Store, dir string, visit func(*Command) error) (fileErrs []error, err error) {
+	files, err := backup.List(store, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +41,7 @@ func Commands(dir string, visit func(*Command) error) (fileErrs []error, err err
 		if f.IsFull {
 			continue
 		}
-		_, readErr := backup.ReadFile(f.Path, func(g *backup.Group, b *backup.Reader) error {
+		_, readErr := backup.Read(store, f.Path, func(g *backup.Group, b *backup.Reader) error {
 			if !g.IsLog() {
 				return nil
 			}
@@ -54,6 +55,9 @@ func Commands(dir string, visit func(*Command) error) (fileErrs []error, err err
 		})
 		if err != nil {
 			return fileErrs, err
+		}
+		if errors.Is(readErr, backup.ErrUnavailable) {
+			return fileErrs, readErr
 		}
 		if readErr != nil && len(fileErrs) < fileErrorsMax {
 			fileErrs = append(fileErrs, readErr)

@@ -24,15 +24,17 @@ type Coverage struct {
 }
 
 // Scan reads and verifies all files of a directory.
-func Scan(dir string) (*Coverage, error) {
-	checked := backup.ReadChecked(dir)
-	files, err := backup.List(dir)
+func Scan(store backup.Store, dir string) (*Coverage, error) {
+	checked := backup.ReadChecked(store, dir)
+	files, err := backup.List(store, dir)
 	if err != nil {
 		return nil, err
 	}
 	s := newScan(never)
 	for _, f := range files {
-		s.read(f)
+		if err := s.read(store, f); err != nil {
+			return nil, err
+		}
 	}
 	s.finish(checked)
 	return &Coverage{Ranges: s.ranges(), FileErrors: s.fileErrs}, nil

@@ -34,9 +34,9 @@ type change struct {
 }
 
 // readContent reads and verifies a file. until is the target time.
-func readContent(name string, until int64) (*content, error) {
+func readContent(store backup.Store, name string, until int64) (*content, error) {
 	c := &content{}
-	b, err := backup.ReadFile(name, func(g *backup.Group, b *backup.Reader) (err error) {
+	b, err := backup.Read(store, name, func(g *backup.Group, b *backup.Reader) (err error) {
 		p := part{Group: *g}
 		switch {
 		case g.IsLog():

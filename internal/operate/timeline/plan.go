@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -27,19 +28,21 @@ type Plan struct {
 
 // PlanFor returns the plan for the state just before target. It reads the newest full backup that contains no later writes, and
 // the log from there to the first full backup after target. It reads other full backups only if a group needs their snapshot.
-func PlanFor(dir string, target time.Time) (*Plan, error) {
-	checked := backup.ReadChecked(dir)
-	files, err := backup.List(dir)
+func PlanFor(store backup.Store, dir string, target time.Time) (*Plan, error) {
+	checked := backup.ReadChecked(store, dir)
+	files, err := backup.List(store, dir)
 	if err != nil {
 		return nil, err
 	}
-	s, base := findBase(files, target)
+	s, base, err := findBase(store, files, target)
 	if s == nil {
-		return nil, ErrNotCovered
+		return nil, cmp.Or(err, ErrNotCovered)
 	}
 	for _, f := range files[base+1:] {
 		if !f.IsFull || s.cover() == nil {
-			s.read(f)
+			if err := s.read(store, f); err != nil {
+				return nil, err
+			}
 			continue
 		}
 		if s.latest >= s.until {
@@ -57,20 +60,27 @@ func PlanFor(dir string, target time.Time) (*Plan, error) {
 
 // findBase finds the newest intact full backup from which target can be restored. It returns a scan that has read the backup, or
 // nil if there is none, and the backup's index in files.
-func findBase(files []backup.File, target time.Time) (*scan, int) {
+func findBase(store backup.Store, files []backup.File, target time.Time) (*scan, int, error) {
 	for i, f := range slices.Backward(files) {
 		if !f.IsFull {
 			continue
 		}
-		if h, err := backup.ReadHeader(f.Path); err != nil || h.Taken.After(target) {
+		h, err := backup.ReadHeader(store, f.Path)
+		if errors.Is(err, backup.ErrUnavailable) {
+			return nil, 0, err
+		}
+		if err != nil || h.Taken.After(target) {
 			continue
 		}
 		s := newScan(target.UnixNano())
-		if s.read(f); s.base != nil && s.base.earliestTime() <= s.until {
-			return s, i
+		if err := s.read(store, f); err != nil {
+			return nil, 0, err
+		}
+		if s.base != nil && s.base.earliestTime() <= s.until {
+			return s, i, nil
 		}
 	}
-	return nil, 0
+	return nil, 0, nil
 }
 
 func (s *scan) plan(spans map[uint64]*span) *Plan {

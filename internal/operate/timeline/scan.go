@@ -2,6 +2,7 @@ package timeline
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -61,11 +62,12 @@ func (s *scan) group(id uint64) *group {
 }
 
 // read adds the next file. The scan continues after an unusable file, because later files may start new spans.
-func (s *scan) read(f backup.File) {
+// It fails only if the store is unavailable, since skipping an intact file could give each member a different plan.
+func (s *scan) read(store backup.Store, f backup.File) error {
 	if s.base == nil && !f.IsFull {
-		return
+		return nil
 	}
-	c, err := readContent(f.Path, s.until)
+	c, err := readContent(store, f.Path, s.until)
 	if err == nil {
 		if err = s.history.Add(&c.Header); err == nil {
 			err = s.add(f, c)
@@ -74,8 +76,8 @@ func (s *scan) read(f backup.File) {
 			err = fmt.Errorf("%s: %w", f.Path, err)
 		}
 	}
-	if err == nil {
-		return
+	if err == nil || errors.Is(err, backup.ErrUnavailable) {
+		return err
 	}
 	if len(s.fileErrs) < fileErrorsMax {
 		s.fileErrs = append(s.fileErrs, err)
@@ -86,6 +88,7 @@ func (s *scan) read(f backup.File) {
 			g.isTracked = false
 		}
 	}
+	return nil
 }
 
 func (s *scan) add(f backup.File, c *content) error {

@@ -170,7 +170,7 @@ func (w *world) damage(path string) { w.must(os.Truncate(path, 60)) }
 // of that moment.
 func (w *world) plan(moment int64) *timeline.Plan {
 	w.Helper()
-	p, err := timeline.PlanFor(w.dir, at(moment))
+	p, err := timeline.PlanFor(backup.Local{}, w.dir, at(moment))
 	if errors.Is(err, timeline.ErrNotCovered) {
 		return nil
 	}
@@ -192,7 +192,7 @@ func (w *world) plan(moment int64) *timeline.Plan {
 // keeps wants Scan to report these ranges, and PlanFor to accept exactly the moments in them.
 func (w *world) keeps(want string) {
 	w.Helper()
-	kept, err := timeline.Scan(w.dir)
+	kept, err := timeline.Scan(backup.Local{}, w.dir)
 	w.must(err)
 	var ranges [][2]int64
 	for _, r := range kept.Ranges {
@@ -314,7 +314,7 @@ func TestRandomHistories(t *testing.T) {
 			write()
 			w.poll()
 			w.whole()
-			w.must(timeline.Prune(w.dir, at(oldest)))
+			w.must(timeline.Prune(backup.Local{}, w.dir, at(oldest)))
 			for moment, p := range before {
 				if after := w.plan(moment); p != nil && (after == nil || !bytes.Equal(after.Identity, p.Identity)) {
 					t.Fatalf("moment %d, kept from %d on: the plan was %+v, and is %+v", moment, oldest, p, after)
@@ -331,13 +331,13 @@ func TestPruneKeepsAnIntactBase(t *testing.T) {
 		wholes = append(wholes, w.whole(func() { w.write(1) })) // begun at 1, 4, 7 and 10
 		w.poll()
 	}
-	w.must(timeline.Prune(w.dir, at(8))) // the third one has the write of 8
+	w.must(timeline.Prune(backup.Local{}, w.dir, at(8))) // the third one has the write of 8
 	w.keeps("[[6 12]]")
 	w.damage(wholes[2])
-	w.must(timeline.Prune(w.dir, at(9)))
+	w.must(timeline.Prune(backup.Local{}, w.dir, at(9)))
 	w.keeps("[[6 12]]")
-	w.must(timeline.Prune(w.dir, at(100)))
-	if files, err := backup.ListAll(w.dir); err != nil || len(files) != 2 {
+	w.must(timeline.Prune(backup.Local{}, w.dir, at(100)))
+	if files, err := backup.ListAll(backup.Local{}, w.dir); err != nil || len(files) != 2 {
 		t.Errorf("want the newest whole backup and its log: %v, %v", files, err)
 	}
 }

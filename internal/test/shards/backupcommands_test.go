@@ -12,6 +12,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/example/bank/bank"
+	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/timeline"
 	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/waittest"
@@ -86,7 +87,7 @@ func TestBackupCommands(t *testing.T) {
 	awaitCoverage := func() {
 		now := time.Now()
 		c.Await("the backup is current", func() bool {
-			kept, err := timeline.Scan(path("log"))
+			kept, err := timeline.Scan(backup.Local{}, path("log"))
 			return err == nil && len(kept.Ranges) > 0 && kept.Ranges[len(kept.Ranges)-1].To.After(now)
 		})
 	}

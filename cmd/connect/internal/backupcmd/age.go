@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// staleDirAge is the age at which a continuous backup is reported as stale. A running one is updated every second.
+	// staleDirAge is the age at which a continuous backup is reported as stale. It must exceed maxFollowPeriod.
 	staleDirAge = time.Minute
 	// staleFileAge is the age at which a backup file is reported as old. It is also the tolerated gap between the start of a
 	// backup and its file's modification time, in addition to the transfer time at minBytesPerSecond.

@@ -17,17 +17,17 @@ import (
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/cmd/connect/internal/remote"
+	"github.com/connectraft/connect/cmd/connect/internal/s3"
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/overview"
-	"github.com/connectraft/connect/internal/vfs"
 )
 
 // NewBackup returns the backup command and its subcommands.
 func NewBackup() *cobra.Command {
 	var output, rate, dir, keep string
-	var interval time.Duration
+	var interval, period time.Duration
 	command := &cobra.Command{Use: "backup", Short: "Back up a running cluster, or inspect a backup",
 		Args: cobra.NoArgs,
 		Long: `Take an online backup of all groups, and write it to a file or to standard output.
@@ -38,6 +38,9 @@ With --follow, the command backs up continuously to a directory: it adds new log
 takes a full backup periodically. A restore from that directory loses at most the last few seconds. With --keep,
 you can use connect restore --until to restore any point in time within the retention period.
 
+Both --output and --follow accept s3://BUCKET/PREFIX, configured by AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,
+AWS_REGION and AWS_ENDPOINT_URL. Log entries are then uploaded every 10 seconds: see docs/object-stores.md.
+
 Exit codes: 0 success; 1 the backup failed; 2 usage error.`}
 	command.Flags().StringVarP(&output, "output", "o", "-", "output `file`, or - for standard output")
 	command.Flags().StringVar(&rate, "rate", "64MiB", "rate limit in `bytes` per second; 0B = no limit")
@@ -45,6 +48,7 @@ Exit codes: 0 success; 1 the backup failed; 2 usage error.`}
 	command.Flags().DurationVar(&interval, "whole", time.Hour, "with --follow: interval between full backups")
 	command.Flags().StringVar(&keep, "keep", "", "with --follow: retention `period` for point-in-time restore, such as 36h or 7d (default "+
 		"the previous setting, or back to the latest full backup)")
+	command.Flags().DurationVar(&period, "every", 0, "with --follow: interval between log backups (default 1s, or 10s for s3://)")
 	command.MarkFlagsMutuallyExclusive("output", "follow")
 	remote.NewCommand(command, 0, func(ctx context.Context, c *remote.Cluster, _ []string) error {
 		bytes, err := config.ParseSize(rate)
@@ -54,24 +58,35 @@ Exit codes: 0 success; 1 the backup failed; 2 usage error.`}
 		if interval <= 0 {
 			return fmt.Errorf("--whole %v: want a positive duration, such as 1h", interval)
 		}
+		isInRange := period >= time.Second && period <= maxFollowPeriod
+		if command.Flags().Changed("every") && (dir == "" || !isInRange) {
+			return fmt.Errorf("--every %v: want --follow, and a duration from 1s to %v", period, maxFollowPeriod)
+		}
 		var retention *time.Duration
 		if command.Flags().Changed("keep") {
-			period, err := parsePeriod(keep)
+			kept, err := parsePeriod(keep)
 			if err != nil {
 				return fmt.Errorf("--keep %q: %w", keep, err)
 			}
 			if dir == "" {
 				return errors.New("--keep needs --follow DIR")
 			}
-			retention = &period
+			retention = &kept
 		}
 		ctx, stop := withCleanExit(ctx)
 		defer stop()
-		t := &backupClient{Cluster: c, rate: bytes}
+		store, err := storeOf(ctx, cmp.Or(dir, output))
+		if err != nil {
+			return err
+		}
+		t := &backupClient{Cluster: c, store: store, rate: bytes}
 		if dir != "" {
-			return follow(ctx, t, dir, interval, retention)
+			return follow(ctx, t, dir, newSchedule(store, period, interval), retention)
 		}
 		t.onGroupStart = t.progress()
+		if _, ok := store.(*s3.Bucket); ok {
+			return t.toObject(ctx, output)
+		}
 		if isStdout(output) {
 			return untilInterrupted(ctx, func() error { return t.toOutput(ctx) })
 		}
@@ -142,6 +157,23 @@ func (t *backupClient) toFile(ctx context.Context, path string) error {
 	return printBackup(t.OutOrStdout(), s, t.JSON, path)
 }
 
+// toObject writes a backup to a new object.
+func (t *backupClient) toObject(ctx context.Context, path string) error {
+	switch isDir, err := t.store.IsDir(path); { // only to fail early: the upload is conditional
+	case isDir:
+		return fmt.Errorf("--output %s is a prefix: want an object, such as %s", path, t.store.Join(path, "monday.backup"))
+	case err == nil:
+		return cli.Failf("%s already exists, and backup objects are immutable: choose another name", path)
+	case !errors.Is(err, os.ErrNotExist):
+		return cli.Failf("%w", err)
+	}
+	s, err := t.save(ctx, &admin.Backup{}, path)
+	if err != nil {
+		return err
+	}
+	return printBackup(t.OutOrStdout(), s, t.JSON, path)
+}
+
 // checkOverwrite returns an error if path exists and is not a backup.
 func checkOverwrite(path string) error {
 	info, err := os.Stat(path) // opening a pipe would block
@@ -169,7 +201,7 @@ func checkOverwrite(path string) error {
 // checkHistoryReset prevents overwriting a backup after its cluster has lost all data and bootstrapped again, because the old
 // file may be the only copy. A backup of a different or restored cluster may overwrite it.
 func checkHistoryReset(path string, h *backup.Header) error {
-	before, err := backup.ReadHeader(path)
+	before, err := backup.ReadHeader(backup.Local{}, path)
 	if err != nil {
 		return nil // the file is missing or corrupted
 	}
@@ -183,49 +215,23 @@ func checkHistoryReset(path string, h *backup.Header) error {
 
 // save takes a backup and stores it durably at path. A backup without groups is discarded.
 func (t *backupClient) save(ctx context.Context, request *admin.Backup, path string) (*backup.Summary, error) {
-	f, err := createTemp(path)
+	f, err := createPending(ctx, t.store, path)
 	if err != nil {
 		return nil, cli.Failf("%w", err)
 	}
-	s, err := t.take(ctx, request, func() (io.Writer, error) {
-		_, err := f.Seek(0, io.SeekStart)
-		return f, errors.Join(err, f.Truncate(0))
-	})
+	s, err := t.take(ctx, request, func() (io.Writer, error) { return f, f.Reset() })
 	if err == nil && t.validate != nil {
 		err = t.validate(&s.Header)
 	}
 	if err == nil && len(s.Groups) > 0 {
-		err = publish(f, path, s)
+		if err = f.Publish(s); err != nil {
+			err = cli.Failf("%w", err)
+		}
 	}
 	if err != nil || len(s.Groups) == 0 {
-		removeTemp(f)
+		f.Discard()
 	}
 	return s, err
-}
-
-// publish fsyncs a temporary file, verifies it by reading it back, and renames it to path.
-func publish(f *os.File, path string, s *backup.Summary) error {
-	err := f.Sync()
-	if err == nil {
-		_, err = f.Seek(0, io.SeekStart)
-	}
-	var written *backup.Summary
-	if err == nil {
-		written, err = backup.Verify(f, nil)
-	}
-	if err == nil && written.Digest != s.Digest {
-		err = errors.New("another backup was written to the same file")
-	}
-	if err == nil {
-		err = releaseTemp(f, func(name string) error { return vfs.OS{}.Rename(name, path) })
-	}
-	if err == nil {
-		err = vfs.OS{}.SyncName(path)
-	}
-	if err != nil {
-		return cli.Failf("%s: %w", path, err)
-	}
-	return nil
 }
 
 // fileReport is the --json output for a backup file.

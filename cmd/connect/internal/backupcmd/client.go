@@ -25,7 +25,8 @@ const idleTimeout = 15 * time.Second
 // backupClient takes backups from the members of a cluster.
 type backupClient struct {
 	*remote.Cluster
-	rate int64 // bytes per second; 0 means unlimited
+	store backup.Store // the destination
+	rate  int64        // bytes per second; 0 means unlimited
 	// onGroupStart, if set, is called before a group's data is read.
 	onGroupStart func(*backup.Group)
 	// validate, if set, can reject a downloaded backup before it is renamed into place.
@@ -103,7 +104,7 @@ func (t *backupClient) takeOnce(ctx context.Context, m admin.Member, request *ad
 	return s, nil
 }
 
-// errNotWritten marks a local write error, such as a full disk. Trying another member would not help.
+// errNotWritten marks an error of the destination, such as a full disk. Trying another member would not help.
 var errNotWritten = errors.New("cannot write the output")
 
 // output records the first write error.

@@ -1,6 +1,7 @@
 package backupcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -11,36 +12,52 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/s3"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/overview"
-	"github.com/connectraft/connect/internal/vfs"
 )
 
 const (
-	followPeriod = time.Second
+	// maxFollowPeriod limits --every to the time for which a member retains log entries for a backup by default.
+	maxFollowPeriod = 30 * time.Second
 	// followBytes is the amount of log that triggers a new full backup, which bounds replay time after a restore. If the last
 	// full backup is larger, its size is the threshold.
 	followBytes = 256 << 20
 	// fullRetryDelay is the delay after a failed full backup. Each attempt makes a member write snapshots.
 	fullRetryDelay = 10 * time.Second
-	// lockName is the lock file that excludes other writers from the directory.
-	lockName = "lock"
 )
+
+// schedule sets how often a continuous backup accesses its store.
+type schedule struct {
+	period        time.Duration // time between steps, each of which writes at most one log backup for all groups
+	interval      time.Duration // time between regular full backups
+	minInterval   time.Duration // minimum time between the starts of two successful full backups
+	checksPerStep int           // number of files whose existence is checked in each step
+}
+
+// newSchedule returns the schedule for a store. A period of 0 selects the default.
+func newSchedule(store backup.Store, period, interval time.Duration) schedule {
+	if _, ok := store.(*s3.Bucket); ok {
+		// By default, a day has at most 8,640 log backups and 960 full backups.
+		return schedule{period: cmp.Or(period, 10*time.Second), interval: interval, minInterval: min(interval, 90*time.Second), checksPerStep: 2}
+	}
+	return schedule{period: cmp.Or(period, time.Second), interval: interval, checksPerStep: 500}
+}
 
 // chain maintains a continuous backup in a directory; package backup describes its files. Log entries are still fetched during a
 // full backup, so the directory stays current.
 type chain struct {
 	*backupClient
-	dir      string
-	interval time.Duration
-	keep     time.Duration // retention period; 0 retains history since the last full backup
-	number   uint64        // the last file number allocated
-	newest   uint64        // the highest number of a complete file
+	schedule
+	dir    string
+	keep   time.Duration // retention period; 0 retains history since the last full backup
+	number uint64        // the last file number allocated
+	newest uint64        // the highest number of a complete file
 
-	lock      os.FileInfo // identifies the lock file that this process holds
-	needed    []string    // the latest full backup and the log files after it
-	lastCheck int         // index in needed of the last file checked
+	lock      dirLock
+	needed    []string // the latest full backup and the log files after it
+	lastCheck int      // index in needed of the last file checked
 
 	asOf time.Time // time of the last response from an up-to-date member
 	lags int       // consecutive lagging responses from the current source
@@ -49,7 +66,7 @@ type chain struct {
 	fullAt    time.Time       // when the latest full backup started
 	logBytes  int64           // size of the log files since then
 	needsFull bool            // forces a full backup regardless of the interval
-	retryAt   time.Time       // earliest time to retry a failed full backup
+	retryAt   time.Time       // earliest time of the next full backup
 	fullDone  chan fullResult // receives the result of the running full backup; nil if none is running
 
 	mu struct {
@@ -69,45 +86,37 @@ type fullResult struct {
 }
 
 // follow runs a continuous backup until ctx is done. keep is nil without --keep.
-func follow(ctx context.Context, t *backupClient, dir string, interval time.Duration, keep *time.Duration) error {
-	var number uint64 // never reused, because a copy of the directory may still contain the deleted files
+func follow(ctx context.Context, t *backupClient, dir string, s schedule, keep *time.Duration) error {
+	var number uint64      // never reused, because a copy of the directory may still contain the deleted files
+	var kept time.Duration // applies if the directory no longer has its own setting
 	for {
-		c := &chain{backupClient: t, dir: dir, interval: interval, number: number}
+		c := &chain{backupClient: t, schedule: s, dir: dir, number: number, keep: kept}
 		err := c.run(ctx, keep)
-		if !errors.Is(err, errLockLost) {
+		if ctx.Err() != nil {
+			return nil
+		}
+		if !errors.Is(err, backup.ErrLockLost) && !errors.Is(err, errFileExists) {
 			return err
 		}
 		t.Logf("%s: %v; restarting", dir, err)
-		number = c.number
-		if c.keep > 0 {
-			keep = &c.keep
-		}
+		number, kept = c.number, c.keep
 	}
 }
 
 // run locks the directory and keeps it up to date, until ctx is done or the lock is lost.
 func (c *chain) run(ctx context.Context, keep *time.Duration) error {
-	if err := (vfs.OS{}).MkdirAll(c.dir); err != nil {
-		return cli.Failf("%w", err)
-	}
-	lockPath := filepath.Join(c.dir, lockName)
-	lock, err := vfs.OS{}.Lock(lockPath)
-	if errors.Is(err, vfs.ErrLocked) {
-		return cli.Failf("%s is in use by another backup process: %w", c.dir, err)
-	}
+	lock, reserved, err := c.lockDir(ctx, c.dir)
 	if err != nil {
 		return cli.Failf("%w", err)
 	}
 	defer func() { _ = lock.Close() }()
-	if c.lock, err = os.Stat(lockPath); err != nil {
-		return cli.Failf("%w", err)
-	}
+	c.lock, c.number = lock, max(c.number, reserved)
 	c.validate, c.lagged = c.check, make(map[uint64]time.Time)
 	c.mu.positions, c.mu.lost = make(map[uint64]backup.Position), make(map[uint64]bool)
 	if err := c.resume(); err != nil {
 		return err
 	}
-	if err := c.initRetention(keep); err != nil {
+	if err := c.initRetention(ctx, keep); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -117,7 +126,7 @@ func (c *chain) run(ctx context.Context, keep *time.Duration) error {
 			<-c.fullDone
 		}
 	}()
-	ticker := time.NewTicker(followPeriod)
+	ticker := time.NewTicker(c.period)
 	defer ticker.Stop()
 	for {
 		if err := c.step(ctx); err != nil && ctx.Err() == nil {
@@ -133,8 +142,7 @@ func (c *chain) run(ctx context.Context, keep *time.Duration) error {
 
 // resume loads the positions from the existing files. Corrupted files are kept until a new full backup completes.
 func (c *chain) resume() error {
-	removeAbandoned(c.dir)
-	files, err := backup.ListAll(c.dir)
+	files, err := backup.ListAll(c.store, c.dir)
 	if err != nil {
 		return cli.Failf("%w", err)
 	}
@@ -143,8 +151,13 @@ func (c *chain) resume() error {
 	}
 	c.newest = files[len(files)-1].Number
 	c.number = max(c.number, c.newest)
-	c.loadHistory()
-	v, err := Verify(c.dir)
+	if err := c.loadHistory(files); err != nil {
+		return cli.Failf("%w", err)
+	}
+	v, err := verifyLatest(c.store, c.dir)
+	if errors.Is(err, backup.ErrUnavailable) {
+		return cli.Failf("%w", err)
+	}
 	if err != nil {
 		c.Logf("cannot resume from the existing files; taking a full backup: %v", err)
 		return nil
@@ -163,12 +176,8 @@ func (c *chain) resume() error {
 
 // loadHistory reads the cluster history from the file headers. It skips corrupted files instead of failing, because the intact
 // ones may be the only copy of the data and must not be overwritten by another cluster's backup.
-func (c *chain) loadHistory() {
-	files, err := backup.List(c.dir)
-	if err != nil {
-		return // resume reports the error
-	}
-	last := 0 // the latest full backup; earlier log files need not be read
+func (c *chain) loadHistory(files []backup.File) error {
+	last := len(files) // the latest full backup; earlier log files need not be read
 	for i, f := range files {
 		if f.IsFull {
 			last = i
@@ -178,17 +187,23 @@ func (c *chain) loadHistory() {
 		if i < last && !f.IsFull {
 			continue
 		}
-		if h, err := backup.ReadHeader(f.Path); err == nil {
+		h, err := backup.ReadHeader(c.store, f.Path)
+		if errors.Is(err, backup.ErrUnavailable) {
+			return err
+		}
+		if err == nil {
 			_ = c.mu.history.Add(h) // a mismatched file was about to be removed
 		}
 	}
+	return nil
 }
 
 // step runs one iteration of the backup loop. It returns only fatal errors.
 func (c *chain) step(ctx context.Context) error {
-	if err := c.checkFiles(); err != nil {
-		return err
+	if err := c.lock.Confirm(ctx, c.number); err != nil {
+		return c.lockError(err)
 	}
+	c.checkFiles(ctx)
 	select {
 	case w := <-c.fullDone:
 		c.fullDone = nil
@@ -202,8 +217,21 @@ func (c *chain) step(ctx context.Context) error {
 		return err
 	}
 	if c.fullDone == nil && c.isDue() {
+		c.number++
+		if err := c.lock.Confirm(ctx, c.number); err != nil {
+			return c.lockError(err)
+		}
 		c.startFull(ctx)
 	}
+	return nil
+}
+
+// lockError returns err if the lock is lost. It logs other errors, after which the next step tries again.
+func (c *chain) lockError(err error) error {
+	if errors.Is(err, backup.ErrLockLost) {
+		return err
+	}
+	c.Logf("failed to renew the lock%s: %v", c.asOfText(), err)
 	return nil
 }
 
@@ -214,17 +242,17 @@ func (c *chain) isDue() bool {
 	return c.full == nil || c.needsFull || time.Since(c.fullAt) >= c.interval || c.logBytes > max(c.full.Bytes, followBytes)
 }
 
-// startFull starts a full backup in the background. Log files written meanwhile get higher numbers.
+// startFull starts a full backup with the last allocated number, in the background. Log files written meanwhile get higher numbers.
 func (c *chain) startFull(ctx context.Context) {
-	c.number++
 	number, fullDone := c.number, make(chan fullResult, 1)
 	c.fullDone, c.needsFull, c.fullAt, c.logBytes = fullDone, false, time.Now(), 0
 	isFirst := c.full == nil
-	t := &backupClient{Cluster: c.Clone(), rate: c.rate, validate: c.check, onGroupStart: func(g *backup.Group) { c.startGroup(g, isFirst) }}
+	t := &backupClient{Cluster: c.Clone(), store: c.store, rate: c.rate, validate: c.check,
+		onGroupStart: func(g *backup.Group) { c.startGroup(g, isFirst) }}
 	go func() {
-		s, err := t.save(ctx, &admin.Backup{}, filepath.Join(c.dir, backup.FileName(number, true)))
+		s, err := t.save(ctx, &admin.Backup{}, c.store.Join(c.dir, backup.FileName(number, true)))
 		w := fullResult{number: number, Summary: s, err: err}
-		w.pruneErr = c.prune(&w) // in the background, because pruning reads a full backup
+		w.pruneErr = c.prune(ctx, &w) // in the background, because pruning reads a full backup
 		fullDone <- w
 	}()
 }
@@ -245,7 +273,9 @@ func (c *chain) finishFull(w *fullResult) error {
 	if errors.Is(w.err, errOtherHistory) {
 		return w.err
 	}
-	if w.pruneErr != nil && !errors.Is(w.pruneErr, os.ErrNotExist) { // checkFiles handles a deleted directory
+	if errors.Is(w.pruneErr, backup.ErrUnavailable) {
+		c.Logf("failed to delete expired files, will retry after the next full backup: %v", w.pruneErr)
+	} else if w.pruneErr != nil && !errors.Is(w.pruneErr, os.ErrNotExist) { // checkFiles handles a deleted directory
 		return cli.Failf("%w", w.pruneErr)
 	}
 	if w.err != nil {
@@ -255,12 +285,13 @@ func (c *chain) finishFull(w *fullResult) error {
 		return nil
 	}
 	c.full, c.newest = w.Summary, max(c.newest, w.number)
+	c.retryAt = c.fullAt.Add(c.minInterval)
 	name := backup.FileName(w.number, true)
 	c.needed = slices.DeleteFunc(c.needed, func(path string) bool {
 		number, _, _ := backup.ParseFileName(filepath.Base(path))
 		return number < w.number
 	})
-	c.needed = slices.Insert(c.needed, 0, filepath.Join(c.dir, name))
+	c.needed = slices.Insert(c.needed, 0, c.store.Join(c.dir, name))
 	if err := c.report(name, w.Summary); err != nil {
 		c.Logf("failed to print the backup summary; backups continue: %v", err)
 	}
@@ -280,6 +311,9 @@ func (c *chain) check(h *backup.Header) error {
 
 var errOtherHistory = errors.New("contains backups of a different cluster")
 
+// errFileExists means that an upload with an unknown outcome, by this process or its predecessor, has succeeded.
+var errFileExists = errors.New("the next log backup already exists")
+
 // fetchLog saves the entries committed since the previous call.
 func (c *chain) fetchLog(ctx context.Context) error {
 	c.mu.Lock()
@@ -293,9 +327,12 @@ func (c *chain) fetchLog(ctx context.Context) error {
 		return nil
 	}
 	name := backup.FileName(c.number+1, false)
-	s, err := c.save(ctx, request, filepath.Join(c.dir, name))
+	s, err := c.save(ctx, request, c.store.Join(c.dir, name))
 	if errors.Is(err, errOtherHistory) {
 		return err
+	}
+	if errors.Is(err, os.ErrExist) {
+		return errFileExists
 	}
 	if err != nil {
 		c.Logf("log backup failed%s: %v", c.asOfText(), err)
@@ -306,14 +343,14 @@ func (c *chain) fetchLog(ctx context.Context) error {
 	if !s.Lagging { // a lagging member may have a stale membership
 		c.Track(ctx, c.source.Admin)
 	}
-	c.recordResponse(s)
+	c.recordResponse(ctx, s)
 	if len(s.Groups) == 0 {
 		return nil
 	}
 	c.number++
 	c.newest = c.number
 	c.logBytes += s.Bytes
-	c.needed = append(c.needed, filepath.Join(c.dir, name))
+	c.needed = append(c.needed, c.store.Join(c.dir, name))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, g := range s.Groups {

@@ -1,12 +1,11 @@
 package backupcmd
 
 import (
-	"path/filepath"
+	"context"
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
-	"github.com/connectraft/connect/internal/vfs"
 )
 
 // maxLagging is the number of consecutive responses from a lagging member after which another member is tried. Any member lags
@@ -14,7 +13,7 @@ import (
 const maxLagging = 5
 
 // recordResponse updates the time up to which the backup is current, and switches members if the source keeps lagging.
-func (c *chain) recordResponse(s *backup.Summary) {
+func (c *chain) recordResponse(ctx context.Context, s *backup.Summary) {
 	if time.Until(s.Taken) > maxClockSkew {
 		c.Logf("the clock of member %d is ahead of the local clock: the backup may appear newer than it is", s.Member)
 	}
@@ -31,7 +30,7 @@ func (c *chain) recordResponse(s *backup.Summary) {
 	}
 	content, err := backup.Checked(s.Header, c.newest)
 	if err == nil {
-		err = vfs.ReplaceFile(vfs.OS{}, filepath.Join(c.dir, backup.CheckedName), content)
+		err = c.lock.Replace(ctx, c.store.Join(c.dir, backup.CheckedName), content)
 	}
 	if err != nil {
 		c.Logf("failed to update the backup timestamp; the backup is current but will appear older: %v", err)

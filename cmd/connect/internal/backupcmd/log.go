@@ -27,6 +27,7 @@ func newBackupLog() *cobra.Command {
 		Long: `List the writes in a directory created with --follow: time, group, index, command and abbreviated
 arguments. The writes of each group are listed in order. To restore the state just before a write, pass its time to
 connect restore --until. Times are shown in the time zone of --from or --until, or in UTC by default.
+DIR may be s3://BUCKET/PREFIX.
 
 Exit codes: 0 success; 1 a file is corrupted; 2 usage error or no backup found.`}
 	f := command.Flags()
@@ -43,7 +44,11 @@ Exit codes: 0 success; 1 a file is corrupted; 2 usage error or no backup found.`
 		if first.IsZero() {
 			zone = end.Location()
 		}
-		corruption, err := timeline.Commands(args[0], func(w *timeline.Command) error {
+		store, err := storeOf(c.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		corruption, err := timeline.Commands(store, args[0], func(w *timeline.Command) error {
 			if w.Time.Before(first) || !end.IsZero() && !w.Time.Before(end) || name != "" && !strings.EqualFold(name, w.Name) {
 				return nil
 			}

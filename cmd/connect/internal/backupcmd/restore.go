@@ -32,7 +32,7 @@ func NewRestore() *cobra.Command {
 Restore every initial member (a member without join = true) with the same backup and the same cluster file.
 Either run the command with --id on each member's machine, or omit --id to restore all members into
 subdirectories of --data. Then start the nodes as usual. The command never overwrites a non-empty directory
-and never modifies the backup.
+and never modifies the backup. The backup may be in an object store: s3://BUCKET/PREFIX.
 
 With --until, the restored state contains every write acknowledged before the given time, and no write sent
 after it. Use the same time for every member. Run connect backup log to list writes with their timestamps,
@@ -66,6 +66,10 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted or does 
 		if err != nil {
 			return fmt.Errorf("--after %q: %w", after, err)
 		}
+		store, err := storeOf(ctx, args[0])
+		if err != nil {
+			return err
+		}
 		isWriting := false
 		for _, m := range members { // a supervisor may start the nodes while a large backup is read
 			free := restore.Reserve(m.Dir)
@@ -94,7 +98,7 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted or does 
 		}
 		var source *restoreSource
 		err = untilInterrupted(ctx, func() (err error) {
-			source, err = sourceOf(path, restorePoint)
+			source, err = sourceOf(store, path, restorePoint)
 			return err
 		})
 		if err != nil {
@@ -111,7 +115,7 @@ Exit codes: 0 success; 1 the restore failed, or the backup is corrupted or does 
 			source.at.Add(time.Duration(max(attempt, 1)-1)*time.Second), content)
 		for i := range members { // check all directories before writing any
 			m := &members[i]
-			m.Generation, m.Cuts = g, source.cuts
+			m.Generation, m.Cuts, m.Store = g, source.cuts, store
 			if restore.IsWritten(*m) {
 				continue
 			}
@@ -178,12 +182,12 @@ type restoreSource struct {
 }
 
 // sourceOf verifies a backup and returns the state just before until, or the latest state if until is zero.
-func sourceOf(path string, until time.Time) (*restoreSource, error) {
+func sourceOf(store backup.Store, path string, until time.Time) (*restoreSource, error) {
 	if !until.IsZero() {
-		return sourceUntil(path, until)
+		return sourceUntil(store, path, until)
 	}
 	now := time.Now()
-	v, err := Verify(path)
+	v, err := verifyLatest(store, path)
 	if err != nil {
 		return nil, err
 	}

@@ -3,12 +3,12 @@ package backupcmd
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/operate/timeline"
 )
@@ -17,13 +17,13 @@ import (
 const maxClockSkew = 5 * time.Second
 
 // sourceUntil plans a point-in-time restore of the state just before until.
-func sourceUntil(dir string, until time.Time) (*restoreSource, error) {
-	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
+func sourceUntil(store backup.Store, dir string, until time.Time) (*restoreSource, error) {
+	if isDir, err := store.IsDir(dir); err == nil && !isDir {
 		return nil, fmt.Errorf("--until needs a directory written by connect backup --follow: %s is a single backup", dir)
 	}
-	plan, err := timeline.PlanFor(dir, until)
+	plan, err := timeline.PlanFor(store, dir, until)
 	if errors.Is(err, timeline.ErrNotCovered) {
-		return nil, outOfRangeError(dir, until)
+		return nil, outOfRangeError(store, dir, until)
 	}
 	if err != nil {
 		return nil, err
@@ -39,8 +39,8 @@ func sourceUntil(dir string, until time.Time) (*restoreSource, error) {
 }
 
 // outOfRangeError returns an error that lists the restorable time ranges, in the time zone of until.
-func outOfRangeError(dir string, until time.Time) error {
-	coverage, err := timeline.Scan(dir)
+func outOfRangeError(store backup.Store, dir string, until time.Time) error {
+	coverage, err := timeline.Scan(store, dir)
 	if err != nil {
 		return err
 	}

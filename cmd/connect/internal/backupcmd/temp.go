@@ -2,11 +2,14 @@ package backupcmd
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
 	"runtime"
 
+	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/vfs"
 )
 
@@ -25,11 +28,49 @@ func createTemp(path string) (*os.File, error) {
 		}
 		// Other errors mean that the file system has no locks. removeAbandoned removes nothing there.
 		isTaken := errors.Is(vfs.TryLock(f), vfs.ErrLocked)
-		if !isTaken && !isMissing(f.Name()) {
+		if !isTaken && !isMissing(backup.Local{}, f.Name()) {
 			return f, nil
 		}
 		_ = f.Close() // another process found the file before it was locked, and is removing it
 	}
+}
+
+// tempFile is the pendingFile of the local file system.
+type tempFile struct {
+	*os.File
+	path string // the final name
+}
+
+func (f tempFile) Discard() { removeTemp(f.File) }
+
+func (f tempFile) Reset() error {
+	_, err := f.Seek(0, io.SeekStart)
+	return errors.Join(err, f.Truncate(0))
+}
+
+// Publish fsyncs the file, verifies it by reading it back, and renames it.
+func (f tempFile) Publish(s *backup.Summary) error {
+	err := f.Sync()
+	if err == nil {
+		_, err = f.Seek(0, io.SeekStart)
+	}
+	var written *backup.Summary
+	if err == nil {
+		written, err = backup.Verify(f, nil)
+	}
+	if err == nil && written.Digest != s.Digest {
+		err = errors.New("another backup was written to the same file")
+	}
+	if err == nil {
+		err = releaseTemp(f.File, func(name string) error { return vfs.OS{}.Rename(name, f.path) })
+	}
+	if err == nil {
+		err = vfs.OS{}.SyncName(f.path)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", f.path, err)
+	}
+	return nil
 }
 
 // removeAbandoned removes the temporary files that killed processes have left in a directory. It ignores errors, because
@@ -65,7 +106,7 @@ func releaseTemp(f *os.File, move func(name string) error) error {
 	return errors.Join(move(f.Name()), f.Close())
 }
 
-func isMissing(path string) bool {
-	_, err := os.Stat(path)
+func isMissing(store backup.Store, path string) bool {
+	_, err := store.IsDir(path)
 	return errors.Is(err, os.ErrNotExist)
 }

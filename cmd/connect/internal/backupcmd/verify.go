@@ -2,6 +2,7 @@ package backupcmd
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ func newBackupVerify() *cobra.Command {
 		Args: cobra.ExactArgs(1),
 		Long: `Read a backup and verify all checksums. No running cluster is required. For a directory created with
 --follow, verify all files and list the time ranges that connect restore --until can restore.
+The backup may be in an object store: s3://BUCKET/PREFIX.
 
 Exit codes: 0 the backup is intact; 1 it is corrupted or too old; 2 the input is unreadable or not a backup.`}
 	command.Flags().BoolVar(&asJSON, "json", false, "print the result as one JSON object")
@@ -39,15 +41,19 @@ Exit codes: 0 the backup is intact; 1 it is corrupted or too old; 2 the input is
 			return fmt.Errorf("--max-age %q: %w", maxAge, err)
 		}
 		started := time.Now() // a continuous backup may add files during the verification
-		info, err := os.Stat(args[0])
+		store, err := storeOf(c.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		isDir, err := store.IsDir(args[0])
 		if err != nil {
 			return err
 		}
 		if err := cli.ResetSignals(c.Context()); err != nil {
 			return err
 		}
-		if !info.IsDir() {
-			s, err := verifyFile(args[0])
+		if !isDir {
+			s, err := verifyFile(store, args[0])
 			if err != nil {
 				return err
 			}
@@ -56,7 +62,7 @@ Exit codes: 0 the backup is intact; 1 it is corrupted or too old; 2 the input is
 			}
 			return cmp.Or(err, checkAge(args[0], started, s.Taken, limit))
 		}
-		v, err := verifyDirectory(args[0])
+		v, err := verifyDirectory(store, args[0])
 		if err != nil {
 			return err
 		}
@@ -66,9 +72,9 @@ Exit codes: 0 the backup is intact; 1 it is corrupted or too old; 2 the input is
 }
 
 // verifyDirectory verifies both the latest state and the retained history.
-func verifyDirectory(dir string) (*Verified, error) {
-	v, err := Verify(dir)
-	coverage, scanErr := timeline.Scan(dir)
+func verifyDirectory(store backup.Store, dir string) (*Verified, error) {
+	v, err := verifyLatest(store, dir)
+	coverage, scanErr := timeline.Scan(store, dir)
 	switch {
 	case scanErr != nil:
 		return nil, cmp.Or(err, scanErr)
@@ -84,8 +90,8 @@ func verifyDirectory(dir string) (*Verified, error) {
 	return v, nil
 }
 
-func verifyFile(name string) (*backup.Summary, error) {
-	f, err := os.Open(name)
+func verifyFile(store backup.Store, name string) (*backup.Summary, error) {
+	f, err := store.Open(name)
 	if err != nil {
 		return nil, err
 	}
@@ -107,6 +113,7 @@ func verifyStream(name string, r io.Reader) (*backup.Summary, error) {
 
 // Verified describes a verified full backup and, for a directory, the log files that follow it.
 type Verified struct {
+	store       backup.Store
 	files       []string
 	Full, last  *backup.Summary
 	history     backup.History
@@ -121,28 +128,36 @@ type Verified struct {
 
 // Verify verifies the files needed to restore the latest state.
 func Verify(path string) (*Verified, error) {
-	v, err := verifyChain(path)
+	store, err := storeOf(context.Background(), path)
+	if err != nil {
+		return nil, err
+	}
+	return verifyLatest(store, path)
+}
+
+func verifyLatest(store backup.Store, path string) (*Verified, error) {
+	v, err := verifyChain(store, path)
 	if errors.Is(err, os.ErrNotExist) { // connect backup --follow may have replaced the files with a new full backup
-		return verifyChain(path)
+		return verifyChain(store, path)
 	}
 	return v, err
 }
 
-func verifyChain(path string) (*Verified, error) {
-	checked := backup.ReadChecked(path)
-	files, err := backup.Chain(path)
+func verifyChain(store backup.Store, path string) (*Verified, error) {
+	checked := backup.ReadChecked(store, path)
+	files, err := backup.Chain(store, path)
 	if err != nil {
 		return nil, err
 	}
-	v := &Verified{files: files, Ends: make(backup.Ends), taken: make(map[uint64]time.Time)}
+	v := &Verified{store: store, files: files, Ends: make(backup.Ends), taken: make(map[uint64]time.Time)}
 	for i, name := range files {
-		s, err := verifyFile(name)
+		s, err := verifyFile(store, name)
 		if err == nil {
 			if addErr := v.add(s); addErr != nil {
 				err = cli.Failf("%s: %w", name, addErr)
 			}
 		}
-		if err != nil && i > 0 {
+		if err != nil && i > 0 && !errors.Is(err, backup.ErrUnavailable) {
 			return nil, fmt.Errorf("%w\nthe earlier files are intact and cover writes up to %s: to use them, copy the directory, "+
 				"omitting this file and all higher-numbered files", err, v.AsOf().Format(time.RFC3339))
 		}
@@ -187,7 +202,7 @@ func (v *Verified) add(s *backup.Summary) error {
 // CopyGroups copies the states and logs of some groups to another backup.
 func (v *Verified) CopyGroups(w *backup.Writer, groups []uint64) error {
 	for _, name := range v.files {
-		_, err := backup.ReadFile(name, func(g *backup.Group, r *backup.Reader) error {
+		_, err := backup.Read(v.store, name, func(g *backup.Group, r *backup.Reader) error {
 			if !slices.Contains(groups, g.ID) {
 				return nil
 			}
