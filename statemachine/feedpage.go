@@ -44,8 +44,9 @@ type FeedArgs struct {
 	After Cursor
 	// Limit is the maximum number of events in a page. 0 and values above 1,000 mean 1,000.
 	Limit int
-	// User is the authenticated user, for [FeedReader.Authorize]. The node sets it, except in an in-process call.
-	User string `connect:"user"`
+	// User and Roles identify the caller to [FeedReader.Authorize]. The node sets them, except in an in-process call.
+	User  string   `connect:"user"`
+	Roles []string `connect:"roles"`
 }
 
 // Validate rejects a malformed cursor or a negative limit.

@@ -54,6 +54,18 @@ func (r *FeedReader[S, E]) Authorize(check func(state S, args FeedArgs) error) *
 	return r
 }
 
+// Requires is like [Command.Requires], and returns r.
+func (r *FeedReader[S, E]) Requires(role string) *FeedReader[S, E] {
+	r.Command.Requires(role)
+	return r
+}
+
+// Internal is like [Command.Internal], and returns r.
+func (r *FeedReader[S, E]) Internal() *FeedReader[S, E] {
+	r.Command.Internal()
+	return r
+}
+
 // Doc is like [Command.Doc], and returns r.
 func (r *FeedReader[S, E]) Doc(summary string) *FeedReader[S, E] {
 	r.Command.Doc(summary)
