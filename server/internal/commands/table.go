@@ -70,6 +70,13 @@ func (t Table) IsVolatile(query []byte) bool {
 	return err != nil || spec == nil || spec.Declaration == nil || spec.Declaration.IsVolatile
 }
 
+// IsFeed reports whether a validated read returns a page of a feed.
+func (t Table) IsFeed(query []byte) bool {
+	name, _, err := typed.Split(query)
+	spec := t[string(name)]
+	return err == nil && spec != nil && spec.Declaration.IsFeed()
+}
+
 // DisconnectHook returns the command declared with server.OnDisconnect, or nil.
 func (t Table) DisconnectHook() *Spec {
 	for _, spec := range t {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/connectraft/connect/internal/typed/feed"
 	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/watch"
 )
@@ -36,14 +37,19 @@ const (
 	waitPattern = `^(([1-5]?[0-9]{1,2}|600)s?|([0-9]|10)m|[0-9]{1,5}ms)$`
 )
 
-// watchOptions holds the parsed watch headers. A plain request, which is not a watch, sets neither isStream nor after.
+// watchOptions holds the parsed watch headers. A plain request, which is not a watch, sets none of isStream, after and isFeedPoll.
 type watchOptions struct {
 	isStream bool
 	after    responseID    // the last response that the client received
 	wait     time.Duration // the long-poll timeout
+
+	isFeedPoll bool   // the request is a long poll of a feed
+	lastEvent  string // the cursor at which the event stream of a feed resumes
 }
 
-func (opts watchOptions) isPlain() bool { return !opts.isStream && opts.after == responseID{} }
+func (opts watchOptions) isPlain() bool {
+	return !opts.isStream && !opts.isFeedPoll && opts.after == responseID{}
+}
 
 // parseWatchOptions treats an empty header as absent, so that a client's polling loop can start without an ID.
 func parseWatchOptions(h http.Header, spec *commands.Spec) (opts watchOptions, err error) {
@@ -57,16 +63,26 @@ func parseWatchOptions(h http.Header, spec *commands.Spec) (opts watchOptions, e
 		return opts, fmt.Errorf("'%s' is a write, and only a read can be watched: omit %s and %s; not applied",
 			spec.Name, afterHeader, waitHeader)
 	}
+	var ok bool
+	if opts.wait, ok = parseWait(wait); !ok {
+		return opts, fmt.Errorf("%s is %.80q: want a duration from 0s to 10m, such as 45s, or a number of seconds", waitHeader, wait)
+	}
+	if spec.Declaration.IsFeed() {
+		if after != "" {
+			return opts, fmt.Errorf("'%s' is a feed: omit %s, and pass the cursor in the argument after", spec.Name, afterHeader)
+		}
+		opts.isFeedPoll, opts.lastEvent = !opts.isStream, valueOf(lastEventHeader)
+		if _, err := feed.Parse(opts.lastEvent); err != nil {
+			return opts, fmt.Errorf("header Last-Event-ID: %w", err)
+		}
+		return opts, nil
+	}
 	// A library that reconnects repeats the headers of its first request, and adds the newer Last-Event-ID.
 	if last := valueOf(lastEventHeader); opts.isStream && last != "" {
 		from, after = "Last-Event-ID", last
 	}
-	var ok bool
 	if opts.after, ok = parseID(after); !ok && after != "" {
 		return opts, fmt.Errorf("%s is %.80q: want the unmodified %s of a response or ID of an event", from, after, idHeader)
-	}
-	if opts.wait, ok = parseWait(wait); !ok {
-		return opts, fmt.Errorf("%s is %.80q: want a duration from 0s to 10m, such as 45s, or a number of seconds", waitHeader, wait)
 	}
 	return opts, nil
 }

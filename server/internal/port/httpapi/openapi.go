@@ -80,6 +80,8 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 	switch {
 	case a.returnsArray(d):
 		responses["200"] = jsonContent("The result of each shard. They are not a consistent snapshot.", object{"type": "array", "items": result})
+	case d.IsFeed():
+		parameters = append(parameters, describeFeed(schemas, d, success, failure)...)
 	case d.IsRead:
 		text := object{"type": "string"}
 		parameters = append(parameters,

@@ -53,6 +53,10 @@ func (a *api) serveWatch(w http.ResponseWriter, r *http.Request, spec *commands.
 		defer ticker.Stop()
 		s.authCheck = ticker.C
 	}
+	if spec.Declaration.IsFeed() {
+		s.serveFeed(target, opts)
+		return
+	}
 	deadline := time.Now().Add(opts.wait)
 	switch first, err := s.start(target); {
 	case err != nil:
@@ -160,10 +164,8 @@ func (s *watcher) stream(m watch.Message) {
 		writeResponse(s.w, response)
 		return
 	}
-	finish := s.server.Stream(s.w, s.r, s.backend.Config.Limits.RequestTimeout)
+	finish := s.openStream()
 	defer finish()
-	s.w.Header().Set("Content-Type", eventStreamType)
-	s.w.Header().Set("X-Accel-Buffering", "no") // for nginx
 	if s.r.Method == http.MethodHead {
 		return
 	}
@@ -184,6 +186,13 @@ func (s *watcher) stream(m watch.Message) {
 			isOpen = false
 		}
 	}
+}
+
+// openStream makes the response an event stream. The handler must call finish before it returns.
+func (s *watcher) openStream() (finish func()) {
+	s.w.Header().Set("Content-Type", eventStreamType)
+	s.w.Header().Set("X-Accel-Buffering", "no") // for nginx
+	return s.server.Stream(s.w, s.r, s.backend.Config.Limits.RequestTimeout)
 }
 
 // writeMessage writes a changed response as an event, and any other message as a comment. It reports whether the stream stays

@@ -31,6 +31,8 @@ type Options struct {
 	ElectionTimeout time.Duration
 	// IsVolatile reports whether a read may change without a command. Such a read runs at each confirmation too.
 	IsVolatile func(query []byte) bool
+	// IsFeed reports whether a read belongs to a feed, whose consumers fetch a page after each notification. It may be nil.
+	IsFeed func(query []byte) bool
 	// Generation returns the generation of the node. It is called only for a group that has a leader.
 	Generation func() string
 	// Dispatcher returns the dispatcher of a shard, or nil for any other group. Peers carries the frames of proxied watches.

@@ -252,7 +252,7 @@ func (n *notifier) runBatch(batch []*read, minIndex uint64) (work time.Duration)
 		n.replaceLocked()
 	}
 	for i, r := range batch {
-		work += sendCost * time.Duration(r.publishLocked(results[i], errs[i]))
+		work += r.notifyCost * time.Duration(r.publishLocked(results[i], errs[i]))
 	}
 	return work
 }

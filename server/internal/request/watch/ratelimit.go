@@ -11,6 +11,8 @@ const (
 	costFactor = 10
 	// sendCost is the estimated cost of writing one response to a connection, assuming one system call each.
 	sendCost = 6 * time.Microsecond
+	// pageCost is the estimated cost of the read with which the consumer of a feed fetches its new events.
+	pageCost = 30 * time.Microsecond
 	// burstDuration is the capacity of a bucket.
 	burstDuration = 50 * time.Millisecond
 	// pauseMax caps a bucket's debt, because a process that is suspended during a read overestimates its cost.

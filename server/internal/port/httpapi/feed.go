@@ -1,0 +1,185 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"net/http"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/typed/feed"
+	"github.com/connectraft/connect/internal/value"
+	"github.com/connectraft/connect/server/internal/commands"
+	"github.com/connectraft/connect/server/internal/request/metrics"
+	"github.com/connectraft/connect/server/internal/request/watch"
+	"github.com/connectraft/connect/statemachine"
+)
+
+// consumer serves one topic of a feed, as an event stream or a long poll. It holds at most one page.
+type consumer struct {
+	*watcher
+	target watch.Request
+	args   statemachine.FeedArgs
+}
+
+// serviceError is the response of a feed that is not a page.
+type serviceError struct{ commands.JSONResponse }
+
+func (e serviceError) Error() string { return string(e.Text) }
+
+// serveFeed serves a request whose query is target.Query.
+func (s *watcher) serveFeed(target watch.Request, opts watchOptions) {
+	c := &consumer{watcher: s, target: target}
+	_, encoded, _ := typed.Split(target.Query) // the handler has just encoded the query
+	_ = s.spec.Declaration.ParseArgs(encoded, reflect.ValueOf(&c.args).Elem())
+	switch {
+	case !opts.isStream:
+		c.pollPage(string(c.args.After), opts.wait)
+	case opts.lastEvent != "":
+		c.streamEvents(opts.lastEvent)
+	default:
+		c.streamEvents(string(c.args.After))
+	}
+}
+
+// pollPage writes the first page that has events, or an empty page after the wait.
+func (c *consumer) pollPage(after string, wait time.Duration) {
+	var page any
+	onTimeout := func() error { return errWaitTimeout }
+	err := feed.Consume(after, c.watchEnd(time.After(wait), onTimeout), func(after string) (next string, err error) {
+		if page, err = c.readPage(after); err != nil {
+			return "", err
+		}
+		if len(fieldOf[[]any](page, "events")) > 0 {
+			return "", feed.ErrStop
+		}
+		return fieldOf[string](page, "cursor"), nil
+	})
+	c.stop()
+	if failure, ok := errors.AsType[serviceError](err); ok {
+		writeResponse(c.w, failure.JSONResponse)
+	} else if err != nil && err != errWaitTimeout {
+		c.fail(err)
+	} else {
+		writeJSON(c.w, http.StatusOK, value.AppendJSON(nil, page))
+	}
+}
+
+// streamEvents sends server-sent events. Even an error before the first event is sent as an event: after any status other than
+// 200, EventSource neither exposes the body nor reconnects.
+func (c *consumer) streamEvents(after string) {
+	finish := c.openStream()
+	defer finish()
+	if c.r.Method == http.MethodHead {
+		return
+	}
+	keepAlive := time.NewTicker(keepAliveInterval)
+	defer keepAlive.Stop()
+	onTick := func() error { return c.send([]byte(":\n\n")) }
+	err := feed.Consume(after, c.watchEnd(keepAlive.C, onTick), c.sendPage)
+	if failure, ok := errors.AsType[serviceError](err); ok {
+		c.writeEnd(failure.Text)
+	} else {
+		_, text := c.failure(err)
+		c.writeEnd(text)
+	}
+}
+
+// sendPage sends the events of one page, and returns its cursor.
+func (c *consumer) sendPage(after string) (next string, err error) {
+	page, err := c.readPage(after)
+	if err != nil {
+		return "", err
+	}
+	var text []byte
+	for _, event := range fieldOf[[]any](page, "events") {
+		text = fmt.Appendf(text, "id: %s\ndata: ", fieldOf[string](event, "cursor"))
+		text = append(value.AppendJSON(text, event), "\n\n"...)
+	}
+	next = fieldOf[string](page, "cursor")
+	if len(text) == 0 && next != after {
+		// An ID without data sets Last-Event-ID. Otherwise a client that reconnects with the cursor "end" would skip events.
+		text = fmt.Appendf(nil, "id: %s\n\n", next)
+	}
+	return next, c.send(text)
+}
+
+func (c *consumer) send(text []byte) error {
+	_, _ = c.w.Write(text) // a failed write also fails the flush
+	return http.NewResponseController(c.w).Flush()
+}
+
+// watchEnd yields the cursor of the topic's last event whenever it changes. It calls onTimer if timer fires while it waits.
+func (c *consumer) watchEnd(timer <-chan time.Time, onTimer func() error) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		m, err := c.start(watch.Request{Group: c.target.Group, Query: c.query(feed.End)})
+		for ; ; m, err = c.next(timer) {
+			var page any
+			if err == errWaitTimeout {
+				err = onTimer()
+			} else if err == nil {
+				page, err = c.decode(m.Response.Bytes)
+			}
+			if err != nil {
+				yield("", err)
+				return
+			}
+			if page != nil && !yield(fieldOf[string](page, "cursor"), nil) {
+				return
+			}
+		}
+	}
+}
+
+// readPage returns the page after a cursor. The page is not charged to the node's response budget, which slow consumers would
+// exhaust for other clients.
+func (c *consumer) readPage(after string) (page any, _ error) {
+	if err := c.backend.Auth.Recheck(metrics.PortHTTP, c.r); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(c.r.Context(), c.backend.Config.Limits.RequestTimeout)
+	defer cancel()
+	result, err := c.backend.Execute(ctx, c.target.Group, c.query(after), c.spec)
+	if err != nil {
+		return nil, err
+	}
+	return c.decode(result.Answer)
+}
+
+// query returns the request's query with another cursor.
+func (c *consumer) query(after string) []byte {
+	c.args.After = statemachine.Cursor(after)
+	query, _ := c.spec.Declaration.Encode(reflect.ValueOf(&c.args).Elem()) // the arguments and the cursor are valid
+	return query
+}
+
+// decode returns a statemachine.FeedPage in the form of value.Type.Tree, or a serviceError.
+func (c *consumer) decode(response []byte) (page any, _ error) {
+	page, failure, err := c.spec.Declaration.Tree(response)
+	if failure != nil || err != nil {
+		return nil, serviceError{commands.JSONOf(c.spec.Declaration, response)}
+	}
+	return page, nil
+}
+
+// fieldOf returns a field of a decoded page or event.
+func fieldOf[T any](tree any, name string) T {
+	fields := tree.([]value.Member)
+	return fields[slices.IndexFunc(fields, func(m value.Member) bool { return m.Name == name })].Value.(T)
+}
+
+// describeFeed adds the event stream and the errors of a feed to its OpenAPI responses, and returns its request headers.
+func describeFeed(schemas *value.Schemas, d *typed.Declaration, success, failure object) []object {
+	success["description"] = "A page. In an event stream, each message is one event, and the event named end carries an error."
+	success["content"].(object)[eventStreamType] = object{"schema": schemas.Output(d.Source.(typed.FeedSource).EventType())}
+	failure["description"] = "The code is TRIMMED if events after the cursor were trimmed, and HISTORYRESET if a restore has lost " +
+		"the cursor's event. With any other code, the service has rejected the consumer."
+	return []object{
+		header(waitHeader, "How long to wait for an event, such as 45s, up to 10m. Event streams ignore it.", stringMatching(waitPattern)),
+		header(lastEventHeader, "Resume an event stream at this cursor instead of the argument after.", stringMatching(feed.CursorPattern)),
+	}
+}
