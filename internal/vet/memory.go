@@ -12,11 +12,11 @@ const (
 	changers = `delete clear copy sort.Slice* sort.Strings sort.Ints sort.Float64s slices.Sort slices.SortFunc slices.SortStableFunc slices.Reverse
 		maps.DeleteFunc maps.Copy statemachine.Map.Set statemachine.Map.Delete*
 		statemachine.Timers.Set statemachine.Timers.Delete* statemachine.Outbox.Add statemachine.Outbox.Delete*
-		go.etcd.io/bbolt.Bucket.Put go.etcd.io/bbolt.Bucket.Delete
+		statemachine.Feed.Append statemachine.Feed.Trim go.etcd.io/bbolt.Bucket.Put go.etcd.io/bbolt.Bucket.Delete
 		sync.Map.Store sync.Map.LoadOrStore sync.Map.Delete math/rand.Rand.* math/rand/v2.Rand.* sync/atomic.Add*
 		sync/atomic.Int32.Add sync/atomic.Int64.Add sync/atomic.Uint32.Add sync/atomic.Uint64.Add`
 	getters = `statemachine.Map.At statemachine.Map.Get statemachine.Map.All statemachine.Map.From statemachine.Map.Range*
-		statemachine.Map.Backward go.etcd.io/bbolt.Tx.Bucket`
+		statemachine.Map.Backward statemachine.Feed.Get statemachine.Feed.From go.etcd.io/bbolt.Tx.Bucket`
 )
 
 // operand returns the x of x.f, x[i], x[i:j], *x, &x and (x), or nil.

@@ -45,6 +45,8 @@ func (p *program) findRoots() {
 			p.addHandlers(c)
 		case matches(name, "statemachine.EffectOf.OrderBy statemachine.EffectOf.Tenant"):
 			p.roots = append(p.roots, &root{kind: write, title: "the order key or tenant of an effect", entry: c.Args[len(c.Args)-1]})
+		case name == "statemachine.FeedReader.Authorize":
+			p.roots = append(p.roots, &root{kind: read, title: "the authorization of a feed", entry: c.Args[len(c.Args)-1]})
 		case matches(name, "statemachine.EffectOf.Bind server.Service.WhileLeader"):
 			p.roots = append(p.roots, &root{kind: local, entry: c.Args[len(c.Args)-1]})
 		case matches(name, "server.Typed statemachine.NewMachine server.OnDisk"):

@@ -48,10 +48,11 @@ type shardRun struct {
 	splits bool
 }
 
-// checkShards does nothing unless a generated command declares a key.
+// checkShards does nothing unless a generated command declares a key. A feed has a key even in an unsharded service.
 func (c *check) checkShards(withCopy copies) (err error) {
 	s := &shardCheck{check: c, withCopy: withCopy}
-	if !slices.ContainsFunc(c.requests, hasKey) {
+	declaresKey := func(r statemachine.Request) bool { return hasKey(r) && !private.Of(r).Declaration().IsFeed() }
+	if !slices.ContainsFunc(c.requests, declaresKey) {
 		return nil
 	}
 	if err := s.findSlots(); err != nil {
@@ -200,11 +201,28 @@ func (s *shardCheck) respond(run shardRun) (responses [][]byte, err error) {
 			if err != nil {
 				return r.stopped(i, err)
 			}
+			if topic, found := r.foreignTopic(run); found {
+				return fmt.Errorf("%s, or a timer that was due then, appends to the topic %q, which belongs to another shard.\n"+
+					"Use the command's key or its hash tag in the topic, or reach the other shard through an effect", s.command(i), topic)
+			}
 			responses = append(responses, bytes.Clone(response))
 		}
 		return nil
 	})
 	return responses, err
+}
+
+// foreignTopic returns a feed topic of another slot, if the replica has only ever received the commands of its own slot.
+func (r *replica) foreignTopic(run shardRun) (topic string, found bool) {
+	if m, ok := r.machine.(shard.TopicRetainer); ok && run.from == 0 {
+		m.RetainTopics(func(t string) bool {
+			if shard.Slot(t) != run.slot {
+				topic, found = t, true
+			}
+			return true
+		})
+	}
+	return topic, found
 }
 
 // deliver runs request i if the shard receives it. Otherwise a write only fires the timers, as it does in the unsharded replica.
