@@ -7,5 +7,6 @@ import (
 )
 
 func main() {
-	server.Main(server.Typed(settings.New, settings.Set, settings.Delete, settings.Get, settings.List, settings.Changes, settings.Latest))
+	server.Main(server.Typed(settings.New, settings.Set, settings.Delete, settings.Get, settings.List, settings.Latest,
+		settings.Feed, settings.Version2, settings.Changes))
 }

@@ -1,4 +1,4 @@
-// Package settings implements a versioned settings store. Watch [List] for the current settings, or call [EachChange] to receive
+// Package settings implements a versioned settings store. Watch [List] for the current settings, or consume [Feed] to receive
 // every change.
 package settings
 
@@ -9,11 +9,12 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// State holds the settings and their recent changes. All fields are Maps, so a write reruns only the watched reads that it affects.
+// State holds the settings and their recent changes. It has no plain fields, so a write reruns only the watched reads that it affects.
 type State struct {
 	Settings statemachine.Map[string, Setting]
-	History  statemachine.Map[uint64, Change] // the last Kept changes, by version
+	History  statemachine.Map[uint64, Change] // recent changes from before Version2
 	Counters statemachine.Map[string, uint64] // a plain version field would make each write rerun all watched reads
+	Feed     statemachine.Feed[Change]
 }
 
 // Setting is a key and its value.
@@ -29,16 +30,14 @@ func New() *State { return new(State) }
 
 // The commands of the service, and its errors.
 var (
-	Set     = statemachine.Write("set", (*State).set)
-	Delete  = statemachine.Write("delete", (*State).delete).Frees()
-	Get     = statemachine.Read("get", (*State).get)
-	List    = statemachine.Read("list", (*State).list)
-	Changes = statemachine.Read("changes", (*State).changes)
-	Latest  = statemachine.Read("latest", (*State).latest)
+	Set    = statemachine.Write("set", (*State).set)
+	Delete = statemachine.Write("delete", (*State).delete).Frees()
+	Get    = statemachine.Read("get", (*State).get)
+	List   = statemachine.Read("list", (*State).list)
+	Latest = statemachine.Read("latest", (*State).latest)
 
 	ErrNotSet   = statemachine.NewError("NOTSET", "there is no such setting")
 	ErrConflict = statemachine.NewError("CONFLICT", "the setting has another version")
-	ErrMissed   = statemachine.NewError("MISSED", "the changes after that version are not kept")
 )
 
 // SetArgs holds a key and its new value.
@@ -57,11 +56,11 @@ func (a SetArgs) Validate() error {
 }
 
 // set returns the new setting, or the current one with ErrConflict.
-func (s *State) set(_ statemachine.Meta, a SetArgs) (Setting, error) {
+func (s *State) set(meta statemachine.Meta, a SetArgs) (Setting, error) {
 	if present := s.Settings.At(a.Key); a.IfVersion != nil && *a.IfVersion != present.Version {
 		return present, ErrConflict
 	}
-	setting := Setting{Key: a.Key, Value: a.Value, Version: s.record(Change{Key: a.Key, Value: a.Value})}
+	setting := Setting{Key: a.Key, Value: a.Value, Version: s.record(meta, Change{Key: a.Key, Value: a.Value})}
 	s.Settings.Set(a.Key, setting)
 	return setting, nil
 }
@@ -70,12 +69,12 @@ func (s *State) set(_ statemachine.Meta, a SetArgs) (Setting, error) {
 type KeyArgs struct{ Key string }
 
 // delete returns the version of the change.
-func (s *State) delete(_ statemachine.Meta, a KeyArgs) (uint64, error) {
+func (s *State) delete(meta statemachine.Meta, a KeyArgs) (uint64, error) {
 	if _, err := s.get(a); err != nil {
 		return 0, err
 	}
 	s.Settings.Delete(a.Key)
-	return s.record(Change{Key: a.Key, IsDeleted: true}), nil
+	return s.record(meta, Change{Key: a.Key, IsDeleted: true}), nil
 }
 
 func (s *State) get(a KeyArgs) (Setting, error) {

@@ -18,11 +18,13 @@ import (
 	"github.com/connectraft/connect/statemachine/smtest"
 )
 
-func service() server.Service { return server.Typed(New, Set, Delete, Get, List, Changes, Latest) }
+func service() server.Service {
+	return server.Typed(New, Set, Delete, Get, List, Changes, Latest, Feed, Version2)
+}
 
 func draw(r *rand.Rand) (statemachine.Request, error) {
 	key, version := strconv.Itoa(r.IntN(12)), r.Uint64N(4)
-	switch r.IntN(7) {
+	switch r.IntN(8) {
 	case 0:
 		return Set.With(SetArgs{Key: key, Value: strconv.Itoa(r.IntN(100))})
 	case 1:
@@ -35,11 +37,16 @@ func draw(r *rand.Rand) (statemachine.Request, error) {
 		return List.With(ListArgs{Prefix: key[:1]})
 	case 5:
 		return Changes.With(ChangesArgs{After: 30 * version})
+	case 6:
+		return Feed.With(statemachine.FeedArgs{Limit: 3})
 	}
 	return Latest.With(struct{}{})
 }
 
-func TestState(t *testing.T) { smtest.Check(t, New, draw) }
+func TestState(t *testing.T) {
+	smtest.Declare(t, Version2)
+	smtest.Check(t, New, draw)
+}
 
 func TestVersions(t *testing.T) {
 	s := New()
@@ -68,7 +75,7 @@ func TestVersions(t *testing.T) {
 func TestHistoryIsBounded(t *testing.T) {
 	s := New()
 	for range Kept + 5 {
-		s.record(Change{Key: "a"})
+		s.record(statemachine.Meta{Version: 1}, Change{Key: "a"})
 	}
 	if s.History.Len() != Kept {
 		t.Errorf("%d changes are kept", s.History.Len())
@@ -80,6 +87,22 @@ func TestHistoryIsBounded(t *testing.T) {
 		if page, err := s.changes(ChangesArgs{After: after}); err != want || len(page) > 0 {
 			t.Errorf("after %d: %d changes, %v, want %v", after, len(page), err, want)
 		}
+	}
+}
+
+func TestChangesSpanTheUpgrade(t *testing.T) {
+	s := smtest.NewService(t, New, Set, Changes, Feed, Version2)
+	for range Kept + 5 {
+		mustSet(t, s, "a", "old")
+	}
+	s.Activate(2)
+	mustSet(t, s, "a", "new")
+	want := []Change{{Kept + 5, "a", "old", false}, {Kept + 6, "a", "new", false}}
+	if got, err := Changes.Call(t.Context(), s, ChangesArgs{After: Kept + 4}); err != nil || !slices.Equal(got, want) {
+		t.Errorf("changes: %+v, %v", got, err)
+	}
+	if got, err := Feed.Call(t.Context(), s, statemachine.FeedArgs{}); err != nil || len(got.Events) != 1 || got.Events[0].Data != want[1] {
+		t.Errorf("feed: %+v, %v", got, err)
 	}
 }
 

@@ -45,13 +45,13 @@ func printSettings(ctx context.Context, c *client.Client, prefix string) error {
 }
 
 func printChanges(ctx context.Context, c *client.Client, prefix string) error {
-	latest, err := settings.Latest.Call(ctx, c, struct{}{})
-	if err != nil {
-		return err
-	}
-	return settings.EachChange(ctx, c, latest, func(change settings.Change) {
-		if strings.HasPrefix(change.Key, prefix) {
-			fmt.Printf("%+v\n", change)
+	for event, err := range settings.Feed.Events(ctx, c, statemachine.FeedArgs{After: statemachine.FeedEnd}) {
+		if err != nil {
+			return err
 		}
-	})
+		if strings.HasPrefix(event.Data.Key, prefix) {
+			fmt.Printf("%+v\n", event.Data)
+		}
+	}
+	return nil
 }
