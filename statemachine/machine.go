@@ -9,6 +9,7 @@ import (
 	"github.com/connectraft/connect/internal/system/errcode"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/internal/typed/footprint"
+	"github.com/connectraft/connect/internal/typed/listing"
 	"github.com/connectraft/connect/internal/value"
 )
 
@@ -133,6 +134,9 @@ func (m *machine[S]) Running() string { return m.commands.Running() }
 func (m *machine[S]) Query(query []byte) ([]byte, error) {
 	if m.freezer.LockForRead() {
 		defer m.freezer.Unlock()
+	}
+	if len(query) > 0 && query[0] == listing.QueryFormat {
+		return m.list(query[1:])
 	}
 	return m.commands.Query(m.state, query)
 }

@@ -29,6 +29,8 @@ type timerField interface {
 	identify(visit func(id string))
 	first() (deadline, bool)
 	nextOrder(unixNano int64) uint64
+	// ascend calls yield for the timers at or after from, in firing order, until it returns false.
+	ascend(from deadline, yield func(key string, d deadline) bool)
 	// due returns the first timersPerEntry timers that are due, in firing order.
 	due(now int64) []dueTimer
 }

@@ -3,6 +3,7 @@ package statemachine
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"math"
 	"reflect"
 	"time"
@@ -80,10 +81,17 @@ func (t *Timers[K]) Delete(key K) {
 
 // DeleteFunc cancels the timers for which del returns true. It calls del in key order.
 func (t *Timers[K]) DeleteFunc(del func(key K, at time.Time) bool) {
-	for key, d := range t.byKey.All() {
-		if del(key, d.time()) {
+	for key, at := range t.All() {
+		if del(key, at) {
 			t.Delete(key)
 		}
+	}
+}
+
+// All yields the keys and times of the pending timers in key order. As with [Map.All], the loop body may set and delete timers.
+func (t *Timers[K]) All() iter.Seq2[K, time.Time] {
+	return func(yield func(K, time.Time) bool) {
+		t.byKey.All()(func(key K, d deadline) bool { return yield(key, d.time()) })
 	}
 }
 

@@ -14,6 +14,9 @@ type Sorted interface {
 	Clear()
 	// Each calls f for each entry. The arguments are addressable, and valid until f returns.
 	Each(f func(key, elem reflect.Value))
+	// EachFrom calls yield for the entries from the key first, or for all if first is invalid, until it returns false. The arguments
+	// are addressable copies.
+	EachFrom(first reflect.Value, yield func(key, elem reflect.Value) bool)
 	// Entry returns variables for a key and an element, and a function that puts them into the map.
 	Entry() (key, elem reflect.Value, put func())
 	// Copy returns a copy-on-write clone in constant time.

@@ -1,0 +1,74 @@
+package statemachine
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+
+	"github.com/connectraft/connect/internal/typed/listing"
+	"github.com/connectraft/connect/internal/value"
+)
+
+// timerPosition formats the position of a timer in a listing: the index of its field, and its deadline.
+const timerPosition = "%d.%d.%d"
+
+// list serves an operator's listing.Request for the state or the timers.
+func (m *machine[S]) list(encoded []byte) ([]byte, error) {
+	var r listing.Request
+	var page listing.Page
+	err := json.Unmarshal(encoded, &r)
+	switch {
+	case err != nil:
+	case r.Operation == listing.Timers:
+		page, err = m.schedule.list(r)
+	case m.stateType == nil:
+		err = errors.New("a state with its own Snapshot and Restore methods cannot be inspected")
+	default:
+		page, err = m.stateType.Browse(reflect.ValueOf(m.state).Elem(), r)
+	}
+	if err != nil {
+		page = listing.Page{Invalid: err.Error()}
+	}
+	return json.Marshal(page)
+}
+
+// list returns a page of timers, by field and then in firing order.
+func (s *schedule) list(r listing.Request) (page listing.Page, err error) {
+	start := deadline{UnixNano: math.MinInt64}
+	field, from := uint(0), start
+	if r.Position != "" {
+		if _, err := fmt.Sscanf(r.Position, timerPosition, &field, &from.UnixNano, &from.Order); err != nil {
+			return page, errors.New("invalid cursor: want the cursor of a previous page of timers")
+		}
+	}
+	for ; field < uint(len(s.fields)) && page.Next == ""; field, from = field+1, start {
+		f := s.fields[field]
+		f.ascend(from, func(key string, d deadline) bool {
+			timer := listing.Timer{Group: r.Group, Name: f.Declaration().Name, Key: key, Due: d.time()}
+			return page.Add(timer, fmt.Sprintf(timerPosition, field, d.UnixNano, d.Order), r.Limit)
+		})
+	}
+	return page, nil
+}
+
+// ascend implements timerField.
+func (t *Timers[K]) ascend(from deadline, yield func(key string, d deadline) bool) {
+	if t.queue == nil {
+		return
+	}
+	keyType, _ := value.Of(reflect.TypeFor[K]()) // NewMachine has checked the type
+	t.queue.Ascend(queuedTimer[K]{deadline: from}, func(timer queuedTimer[K]) bool {
+		return yield(keyType.KeyText(reflect.ValueOf(&timer.key).Elem()), timer.deadline)
+	})
+}
+
+// EachFrom implements value.Sorted.
+func (s stored[K, V]) EachFrom(first reflect.Value, yield func(key, elem reflect.Value) bool) {
+	entries := s.All()
+	if first.IsValid() {
+		entries = s.From(first.Interface().(K))
+	}
+	entries(func(key K, elem V) bool { return yield(reflect.ValueOf(&key).Elem(), reflect.ValueOf(&elem).Elem()) })
+}
