@@ -28,6 +28,8 @@ type Status struct {
 	Version       string `json:"version"`
 	PID           int    `json:"pid"`
 	UptimeSeconds int64  `json:"uptime_seconds"`
+	// Inspection is set by the releases that can list effects, timers and the state.
+	Inspection bool `json:"inspection,omitempty"`
 	// Self is this node with the addresses of its own configuration.
 	Self     Member `json:"self"`
 	State    string `json:"state"`

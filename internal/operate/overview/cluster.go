@@ -37,6 +37,8 @@ type Cluster struct {
 	Events           []Event        `json:"events"` // newest first
 
 	Watchers Watchers `json:"subscribers"`
+	// MayInspect is set if the service is typed, and the viewer may list its effects and timers.
+	MayInspect bool `json:"may_inspect,omitempty"`
 	// Placement is nil unless the cluster is sharded.
 	Placement *Placement `json:"placement,omitempty"`
 }

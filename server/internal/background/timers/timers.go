@@ -56,6 +56,7 @@ func New(b *backend.Backend) *Clock {
 		}
 		return bytes
 	})
+	b.Metrics.AddTimers(c.metrics)
 	return c
 }
 
@@ -67,7 +68,14 @@ type Hook struct {
 	reported time.Time // the last result of next
 	// timers is nil unless the machine supports statemachine.Timers.
 	timers  timerMachine
-	pending *atomic.Int64 // the number of timers
+	pending *backlog
+}
+
+// backlog describes the pending timers of a group.
+type backlog struct {
+	count atomic.Int64
+	// earliest is the first deadline in Unix nanoseconds. It is meaningless if count is 0.
+	earliest atomic.Int64
 }
 
 type timerMachine interface {
@@ -85,7 +93,7 @@ func (c *Clock) NewHook(group uint64, m statemachine.Machine) *Hook {
 	}
 	h := &Hook{clock: c, group: group, next: w.NextWake}
 	if h.timers, ok = m.(timerMachine); ok {
-		h.pending = new(atomic.Int64)
+		h.pending = new(backlog)
 		c.pending.Store(group, h.pending)
 	}
 	h.Reset() // a new cluster may not receive a command for a long time
@@ -97,7 +105,7 @@ func (h *Hook) AfterApply(meta statemachine.Meta, command []byte) {
 	next, isTick := h.next(), typed.IsTick(command)
 	isChanged := next != h.reported
 	h.reported = next
-	switch isSuspended := h.readTimers(); {
+	switch isSuspended := h.readTimers(isChanged || isTick); {
 	case isSuspended:
 		if isTick { // other commands must not postpone the tick that may resume the timers
 			h.clock.set(h.group, meta.Time, suspendedTickInterval)
@@ -115,21 +123,45 @@ func (h *Hook) AfterApply(meta statemachine.Meta, command []byte) {
 	}
 }
 
-// readTimers publishes the number of pending timers, and reports whether they are suspended.
-func (h *Hook) readTimers() (isSuspended bool) {
+// readTimers publishes the backlog, and reports whether timers are suspended. Most commands need not update the earliest deadline.
+func (h *Hook) readTimers(updateEarliest bool) (isSuspended bool) {
 	if h.timers == nil {
 		return false
 	}
 	pending, isSuspended := h.timers.TimerStatus()
-	h.pending.Store(int64(pending))
+	if pending > 0 && (updateEarliest || h.pending.count.Load() == 0) {
+		h.pending.earliest.Store(h.timers.NextTimer().UnixNano())
+	}
+	h.pending.count.Store(int64(pending))
 	return isSuspended
 }
 
 func (c *Clock) pendingTimers(group uint64) int64 {
-	if count, ok := c.pending.Load(group); ok {
-		return count.(*atomic.Int64).Load()
+	if b, ok := c.pending.Load(group); ok {
+		return b.(*backlog).count.Load()
 	}
 	return 0
+}
+
+// metrics counts the timers of the groups that this node leads, so that a sum over the nodes counts each once. The lateness covers all
+// local replicas, because timers are late above all when their group has no leader.
+func (c *Clock) metrics() (pending int64, lateness time.Duration) {
+	if !c.backend.IsOpen() {
+		return 0, 0
+	}
+	now := c.backend.Node.Now()
+	for _, g := range c.backend.Node.Groups() {
+		found, _ := c.pending.Load(g.ID())
+		b, ok := found.(*backlog)
+		if !ok || b.count.Load() == 0 {
+			continue
+		}
+		lateness = max(lateness, now.Sub(time.Unix(0, b.earliest.Load())))
+		if g.Leader() == c.backend.Config.Node.ID {
+			pending += b.count.Load()
+		}
+	}
+	return pending, lateness
 }
 
 // mustSuspend reports whether a group has timers that must not fire, because a member is short of memory.
@@ -151,7 +183,7 @@ func (h *Hook) minDelay(now time.Time) time.Duration {
 // Reset sets the deadline for a new or restored state, using the local clock.
 func (h *Hook) Reset() {
 	h.reported = h.next()
-	if isSuspended := h.readTimers(); isSuspended {
+	if isSuspended := h.readTimers(true); isSuspended {
 		h.clock.set(h.group, time.Now(), suspendedTickInterval)
 		return
 	}

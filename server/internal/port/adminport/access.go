@@ -22,6 +22,8 @@ func adminRules() auth.Rules {
 		switch {
 		case isRead && isProbe(r):
 			return access.None
+		case r.URL.Path == "/v1/effects", r.URL.Path == "/v1/timers": // these contain the data of all users
+			return access.Admin
 		case isRead && !strings.HasPrefix(r.URL.Path, "/debug/"): // profiles expose the command line and stack arguments
 			return access.Read
 		}
@@ -39,7 +41,8 @@ func adminRules() auth.Rules {
 		writeErrorStatus(w, status, &admin.Error{Kind: admin.KindDenied, Outcome: admin.NotDone, Code: code, Message: err.Error()})
 	}
 	return auth.Rules{Port: metrics.PortAdmin, RequiredRole: requiredRole, Reject: reject,
-		Waiting: make(chan struct{}, waitingPasswordsMax), Unlogged: backupLogPath, Revokes: true}
+		Waiting: make(chan struct{}, waitingPasswordsMax), Unlogged: backupLogPath, Revokes: true,
+		NeedsUser: func(r *http.Request) bool { return r.URL.Path == "/v1/cluster" }}
 }
 
 // requireCertificate enforces mutual TLS, if configured, on all requests except health probes.

@@ -1,9 +1,7 @@
 package adminport
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -151,8 +149,7 @@ func (b *backupStream) relay(r *http.Request, h *backup.Header, m node.Member, s
 	})
 }
 
-// requestShards forwards r to another member, restricted to the given shards. It uses the caller's credentials, because a node's
-// token has only the read role.
+// requestShards forwards r to another member, restricted to the given shards.
 func (b *backupStream) requestShards(r *http.Request, m node.Member, shards []uint64) (*http.Response, error) {
 	req := admin.Backup{Shards: shards}
 	for _, id := range shards {
@@ -160,16 +157,5 @@ func (b *backupStream) requestShards(r *http.Request, m node.Member, shards []ui
 			req.Have = append(req.Have, have)
 		}
 	}
-	body, err := json.Marshal(req)
-	if err != nil {
-		return nil, err
-	}
-	url, transport := b.backend.TLS.AdminTransport(m.ID, admin.Dialable(m.Admin, m.Address))
-	request, err := http.NewRequestWithContext(r.Context(), http.MethodPost, url+r.URL.Path, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	request.Header.Set("Content-Type", "application/json")
-	request.Header.Set("Authorization", r.Header.Get("Authorization"))
-	return transport.RoundTrip(request)
+	return postAsCaller(b.backend.TLS, r, m, r.URL.Path, req)
 }

@@ -62,6 +62,7 @@ func (a *Port) getCluster(w http.ResponseWriter, r *http.Request) error {
 	cached := got.(view)
 	c := overview.Of(cached.responses, cached.downtime, r.URL.Query().Get("find"))
 	c.Cluster, c.Self, c.Time = a.backend.Config.Cluster.ID, a.backend.Config.Node.ID, time.Now()
+	c.MayInspect = a.options.IsInspectable && a.backend.Auth.IsAdmin(r)
 	a.completeCommands(c.Advice)
 	return writeJSON(w, c)
 }

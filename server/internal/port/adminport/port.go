@@ -15,6 +15,7 @@ import (
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/page"
 	"github.com/connectraft/connect/internal/system/errcode"
+	"github.com/connectraft/connect/server/internal/background/effects"
 	"github.com/connectraft/connect/server/internal/port/adminport/profiles"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/server/internal/request/metrics"
@@ -55,8 +56,10 @@ type Options struct {
 	Clients func() ClientPort
 	// OnDrain is called before a drain request transfers the node's leaderships.
 	OnDrain func()
-	// Effects reports and resumes the effects of the service.
-	Effects Effects
+	// Effects runs the effects of the service.
+	Effects *effects.Runner
+	// IsInspectable is set if the service's state machines serve the queries of package listing.
+	IsInspectable bool
 	// Level controls the log level. If it is nil, operators cannot change the level.
 	Level *slog.LevelVar
 }

@@ -63,6 +63,7 @@ func (a *Port) report(only uint64) *admin.Status {
 		Cluster:       a.backend.Config.Cluster.ID,
 		Generation:    a.backend.Node.Generation(),
 		Version:       a.backend.Version,
+		Inspection:    true,
 		PID:           os.Getpid(),
 		UptimeSeconds: int64(time.Since(a.backend.Started).Seconds()),
 		Self:          a.self(),

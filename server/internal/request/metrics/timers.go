@@ -1,0 +1,19 @@
+package metrics
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// AddTimers adds the metrics of timers. Each scrape calls collect once. Call AddTimers before Register.
+func (m *Metrics) AddTimers(collect func() (pending int64, lateness time.Duration)) {
+	c := prometheus.CollectorFunc(func(metrics chan<- prometheus.Metric) {
+		pending, lateness := collect()
+		s := sample{metrics: metrics}
+		s.send("connect_timers_pending", "Number of timers in the groups that this node leads.", float64(pending))
+		s.send("connect_timers_lateness_seconds", "Time for which the earliest timer on this node has been overdue.", lateness.Seconds())
+	})
+	m.own = append(m.own, c)
+	m.registry.MustRegister(c)
+}
