@@ -15,7 +15,7 @@ import (
 
 func newEffects() *cobra.Command {
 	c := family("effects", "Control the service's calls to other systems")
-	c.AddCommand(newEffectsResume())
+	c.AddCommand(newEffectsList(), newEffectsRetry(), newEffectsCancel(), newEffectsResume())
 	return c
 }
 

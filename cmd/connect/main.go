@@ -10,7 +10,9 @@
 //	connect member list        and add, promote, remove, replace, readdress
 //	connect transfer ID        gives a leadership to a member
 //	connect drain ID           takes every leadership from a member
-//	connect effects resume     resumes effects after a restore or recovery
+//	connect effects list       and retry, cancel, resume
+//	connect timers list        the pending timers
+//	connect state [PATH]       the state of a typed service
 //	connect snapshot ID...     has members write a snapshot now
 //	connect upgrade check      whether a program will start, and the way back stays open
 //	connect backup             a backup of all groups, while the cluster goes on
@@ -117,7 +119,7 @@ Exit codes: 0 success; 1 failure, unhealthy cluster or corrupted data; 2 usage e
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.AddCommand(newNew(), newInit(), newCert(), dev.NewCommand(), newVet(), newStatus(), newMember(), newTransfer(), newDrain(), newSnapshot(),
 		newUpgrade(), backupcmd.NewBackup(), backupcmd.NewRestore(), newGroup(), newUser(), newEvents(), newLog(), newBench(),
-		newWAL(), newReplay(), newRecover(), newEffects(), newVersion())
+		newWAL(), newReplay(), newRecover(), newEffects(), newTimers(), newState(), newVersion())
 	return root
 }
 

@@ -1,0 +1,83 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/typed/listing"
+)
+
+func newEffectsList() *cobra.Command {
+	l := lister[listing.Effect]{operation: listing.Effects,
+		header: []any{"GROUP", "KEY", "AGE", "STATE", "ATTEMPTS", "TENANT", "ORDER KEY", "LAST ERROR"},
+		row: func(e listing.Effect) []any {
+			return []any{e.Group, e.Key, time.Duration(e.Age) * time.Second, e.State, e.Attempts, cmp.Or(e.Tenant, "-"),
+				cmp.Or(e.OrderKey, "-"), cmp.Or(e.LastError, "-")}
+		}}
+	return l.command(&cobra.Command{Use: "list", Short: "List the pending outbox items", Args: cobra.NoArgs,
+		Long: "List the pending outbox items of all groups. Attempts and errors are those of each group's current leader."})
+}
+
+func newEffectsRetry() *cobra.Command {
+	return newItemCommand("will be attempted without delay", &cobra.Command{Use: "retry KEY", Short: "End the backoff of an outbox item",
+		Long: "End the backoff of an outbox item. It cannot overtake an earlier item with the same order key."})
+}
+
+func newEffectsCancel() *cobra.Command {
+	return newItemCommand("is canceled", &cobra.Command{Use: "cancel KEY", Short: "Abandon an outbox item",
+		Long: `Remove an outbox item, and pass ErrAbandoned to its result handler. The effect must be declared Cancelable.
+The other system may have received the call, or may still receive it.`})
+}
+
+// newItemCommand completes a command that changes one outbox item. result describes the item after a success.
+func newItemCommand(result string, command *cobra.Command) *cobra.Command {
+	command.Args = cobra.ExactArgs(1)
+	command.Long += "\n\nExit codes: 0 success; 1 failure, or the item is not pending; 2 usage error; 3 outcome unknown."
+	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
+		address, err := c.findInspector(ctx)
+		if err != nil {
+			return err
+		}
+		err = c.Call(ctx, http.MethodPost, address, "/v1/effects/"+command.Name(), admin.EffectKey{Key: args[0]}, new(admin.Done))
+		switch {
+		case err == nil:
+			return c.done("%s %s", args[0], result)
+		case remote.UnknownOutcome(err):
+			return &cli.ExitError{Code: cli.ExitUnknown, Err: fmt.Errorf("outcome unknown: %w", err)}
+		}
+		return cli.Failf("%w", err)
+	})
+}
+
+func newTimers() *cobra.Command {
+	l := lister[listing.Timer]{operation: listing.Timers, header: []any{"GROUP", "TIMER", "DUE", "IN", "KEY"},
+		row: func(t listing.Timer) []any {
+			return []any{t.Group, t.Name, t.Due.Format(time.RFC3339), time.Until(t.Due).Round(time.Second), cli.QuoteArg(t.Key)}
+		}}
+	c := family("timers", "Inspect the service's timers")
+	c.AddCommand(l.command(&cobra.Command{Use: "list", Short: "List the pending timers", Args: cobra.NoArgs,
+		Long: "List the pending timers by group, by declaration, and then in firing order."}))
+	return c
+}
+
+func newState() *cobra.Command {
+	l := lister[listing.Value]{operation: listing.State, header: []any{"GROUP", "PATH", "VALUE"},
+		row: func(v listing.Value) []any {
+			return []any{v.Group, v.Path, cmp.Or(string(v.Value), "(omitted: "+v.Omitted+")")}
+		}}
+	c := l.command(&cobra.Command{Use: "state [PATH]", Short: "Print the state of a typed service", Args: cobra.MaximumNArgs(1),
+		Long: `Print the state of a typed service, or the part at PATH. A path consists of field names, keys and indexes, separated
+by slashes, as in orders/42/status. Put a key that contains a slash in double quotes, as in 'pages/"a/b"'.
+The command fails if nothing exists at PATH.`})
+	c.Flags().StringVar(&l.request.From, "from", "", "start at this `key` or index of the map or list at PATH")
+	c.Flags().StringVar(&l.request.To, "to", "", "stop before this `key` or index")
+	return c
+}

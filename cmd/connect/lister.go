@@ -1,0 +1,129 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/cmd/connect/internal/remote"
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/typed/listing"
+)
+
+// lister is a command that fetches pages of items of type T, and prints each page as it arrives.
+type lister[T any] struct {
+	operation string
+	header    []any
+	row       func(T) []any
+	// request and limit are set by flags.
+	request admin.ListRequest
+	limit   uint
+}
+
+func (l *lister[T]) command(c *cobra.Command) *cobra.Command {
+	c.Long += "\n\nExit codes: 0 success; 1 failure, or a group is unavailable; 2 usage error."
+	c.Flags().Uint64Var(&l.request.Group, "group", 0, "read only the group or shard with this `ID`")
+	c.Flags().UintVar(&l.limit, "limit", 0, "stop after this `number` of rows, and print a cursor (default all rows)")
+	c.Flags().StringVar(&l.request.Cursor, "cursor", "", "continue at the `cursor` that an earlier run printed")
+	return newAsk(c, changeLimit, l.run)
+}
+
+func (l *lister[T]) run(ctx context.Context, c *cluster, args []string) error {
+	address, err := c.findInspector(ctx)
+	if err != nil {
+		return err
+	}
+	if len(args) > 0 {
+		l.request.Path = args[0]
+	}
+	req, printed := l.request, uint(0)
+	var failures []error
+	for {
+		req.Limit = listing.ItemsMax
+		if l.limit > 0 {
+			req.Limit = int(min(l.limit-printed, listing.ItemsMax))
+		}
+		page, err := l.fetch(ctx, c, address, req)
+		if e, ok := errors.AsType[*admin.Error](err); ok && e.Kind == admin.KindInvalid {
+			return err
+		} else if err != nil {
+			failures = append(failures, err)
+			break
+		}
+		if err := cmp.Or(l.print(c, page.Items), cli.Flush(c.OutOrStdout())); err != nil {
+			return err
+		}
+		for _, group := range slices.Sorted(maps.Keys(page.Unavailable)) {
+			failures = append(failures, fmt.Errorf("group %d is unavailable: %s", group, overview.Line(page.Unavailable[group])))
+		}
+		req.Cursor, printed = page.Next, printed+uint(len(page.Items))
+		isAtLimit := l.limit > 0 && printed >= l.limit
+		if req.Cursor == "" || isAtLimit {
+			break
+		}
+	}
+	if req.Cursor != "" {
+		c.Logf("to continue, add --cursor '%s'", strings.ReplaceAll(req.Cursor, "'", `'\''`))
+	}
+	if len(failures) > 0 {
+		return cli.Failf("%w", errors.Join(failures...))
+	}
+	isRange := req.From != "" || req.To != "" || l.request.Cursor != ""
+	if printed == 0 && req.Path != "" && !isRange {
+		return cli.Failf("nothing exists at %s", req.Path)
+	}
+	return nil
+}
+
+func (l *lister[T]) fetch(ctx context.Context, c *cluster, address string, req admin.ListRequest) (page admin.List[T], err error) {
+	if l.operation == listing.State {
+		err = c.Call(ctx, http.MethodPost, address, "/v1/state", req, &page)
+		return page, err
+	}
+	path := fmt.Sprintf("/v1/%s?limit=%d&cursor=%s", l.operation, req.Limit, url.QueryEscape(req.Cursor))
+	if req.Group != 0 {
+		path += fmt.Sprint("&group=", req.Group)
+	}
+	err = c.Call(ctx, http.MethodGet, address, path, nil, &page)
+	return page, err
+}
+
+func (l *lister[T]) print(c *cluster, items []T) error {
+	if c.JSON {
+		return remote.PrintLines(c.Cluster, items)
+	}
+	t := cli.NewTable(c.OutOrStdout())
+	if l.header != nil {
+		t.Line(l.header...)
+		l.header = nil // only the first page has it
+	}
+	for _, item := range items {
+		t.Line(l.row(item)...)
+	}
+	return t.Flush()
+}
+
+// findInspector returns the admin address of a member whose release supports inspection. It prefers the leader of group 1, which
+// is in contact with a quorum.
+func (c *cluster) findInspector(ctx context.Context) (string, error) {
+	responses := c.Survey(ctx, remote.FirstGroup)
+	if address, _ := remote.LeaderOf(responses, remote.FirstGroup); address == "" {
+		return "", noMembership(responses, remote.FirstGroup)
+	}
+	responses = slices.DeleteFunc(responses, func(r overview.Response) bool { return r.Status == nil || !r.Status.Inspection })
+	address, _ := remote.LeaderOf(responses, remote.FirstGroup)
+	if address == "" {
+		return "", cli.Failf("the members run a release that does not support inspection: upgrade them first")
+	}
+	return address, nil
+}
