@@ -383,6 +383,54 @@ function events(c) {
   ];
 }
 
+// Effects and timers. They are loaded once and then on request, because a page may read every shard, and is logged as an admin operation.
+
+const listingRows = 20;
+const listings = {
+  effects: {
+    columns: [["Key", "name"], ["Group", "n"], ["State", "n"], ["Age", "n"], ["Attempts", "n"]],
+    row: (e) => ({
+      level: e.last_error ? "warn" : "good",
+      why: e.last_error,
+      cells: [
+        [h("code", {}, e.key), e.tenant && h("small", {}, "tenant ", e.tenant), e.order_key && h("small", {}, "order key ", e.order_key)],
+        e.group, e.state, span(e.age_seconds), count(e.attempts),
+      ],
+    }),
+  },
+  timers: {
+    columns: [["Timer and key", "name"], ["Group", "n"], ["Due", "n"]],
+    row: (t) => ({ cells: [[h("b", {}, t.name), " ", h("code", {}, t.key)], t.group, moment(t.due)] }),
+  },
+};
+
+async function loadListing(name, cursor) {
+  const l = listings[name];
+  if (l.isLoading) return;
+  l.isLoading = true;
+  const url = `${location.origin}/v1/${name}?limit=${listingRows}&cursor=${encodeURIComponent(cursor)}`;
+  l.page = await fetch(url, { signal: AbortSignal.timeout(60000), cache: "no-store" })
+    .then((r) => r.json())
+    .catch(() => ({ error: { message: "no response from this node" } }));
+  Object.assign(l, { isLoading: false, cursor, loadedAt: new Date() });
+  draw();
+}
+
+function listing(name) {
+  const l = listings[name];
+  if (!l.page) return [];
+  const { items = [], unavailable = {}, next, error } = l.page;
+  const problems = error ? [error.message] : Object.entries(unavailable).map(([group, why]) => `group ${group} is unavailable: ${why}`);
+  const button = (label, cursor) => h("button", { type: "button", "data-listing": name, "data-cursor": cursor }, label);
+  return [
+    h("h2", {}, `Pending ${name} `, h("small", {}, `at ${clock(l.loadedAt)}`),
+      button(l.cursor ? "First page" : "Refresh", ""), next && button("Next page", next)),
+    h("ul", {}, problems.map((p) => h("li", {}, mark("warn"), sentence(p)))),
+    items.length > 0 && table(l.columns, items.map(l.row)),
+    items.length + problems.length === 0 && h("p", {}, l.cursor || next ? "None on this page." : "None."),
+  ];
+}
+
 function draw() {
   const c = seen;
   show(at("next"), next(c));
@@ -392,6 +440,10 @@ function draw() {
   show(at("changes"), changes(c));
   show(at("figures"), figures(c));
   show(at("list"), groups(c));
+  for (const name of Object.keys(listings)) {
+    if (c.may_inspect && !listings[name].page) loadListing(name, "");
+    show(at(name), c.may_inspect && listing(name));
+  }
   show(at("events"), events(c));
   const self = c.members.find((m) => m.id === c.self);
   show(at("foot"), `Node ${c.self}`, self && self.version ? `, ${self.version}, up for ${span(self.uptime_seconds)}` : "", ". See also: ",
@@ -443,6 +495,7 @@ document.addEventListener("click", (event) => {
     allGroups = true;
     draw();
   }
+  if (button.dataset.listing) loadListing(button.dataset.listing, button.dataset.cursor);
   if (button.hasAttribute("data-copy")) copy(button);
 });
 
