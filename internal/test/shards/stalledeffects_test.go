@@ -3,7 +3,6 @@ package shards
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,7 +14,10 @@ import (
 
 func TestUnavailableShardDoesNotBlockOtherEffects(t *testing.T) {
 	t.Parallel()
-	type relay struct{ Outgoing statemachine.Outbox[string] }
+	type relay struct {
+		Outgoing  statemachine.Outbox[string]
+		Delivered int
+	}
 	type message struct {
 		From, To string
 		Copies   int
@@ -36,18 +38,17 @@ func TestUnavailableShardDoesNotBlockOtherEffects(t *testing.T) {
 			}
 			return 0, nil
 		}).Key()
-		var delivered atomic.Int64
+		delivered := statemachine.Read("delivered", func(s *relay, _ string) (int, error) { return s.Delivered, nil }).Key()
 		effect := statemachine.Effect("relay", func(s *relay) *statemachine.Outbox[string] { return &s.Outgoing },
-			func(_ *relay, _ statemachine.Meta, _ string, _ int, err error) {
+			func(s *relay, _ statemachine.Meta, _ string, _ int, err error) {
 				if err == nil {
-					delivered.Add(1)
+					s.Delivered++
 				}
 			},
 		).Bind(func(ctx context.Context, c statemachine.Caller, _, to string) (int, error) {
-			_, err := receive.Call(ctx, c, to)
-			return 0, statemachine.Permanent(err)
+			return receive.Call(ctx, c, to)
 		})
-		c := start(t, server.Typed(func() *relay { return new(relay) }, send, receive, effect), 1, 2)
+		c := start(t, server.Typed(func() *relay { return new(relay) }, send, receive, delivered, effect), 3, 2)
 		healthy, unavailable := c.keyOf(groups[0]), c.keyOf(groups[1])
 		for _, m := range []message{{healthy, healthy, 1}, {healthy, unavailable, 500}, {healthy, healthy, 1}} {
 			if _, err := send.Call(t.Context(), c.Servers[0], m); err != nil {
@@ -55,10 +56,11 @@ func TestUnavailableShardDoesNotBlockOtherEffects(t *testing.T) {
 			}
 			time.Sleep(500 * time.Millisecond) // virtual time
 		}
-		if n := delivered.Load(); n != 2 {
-			t.Errorf("%d messages were delivered, want 2", n)
+		time.Sleep(4 * time.Second) // enough for a leadership transfer, but less than the timeout of the calls
+		if n, err := delivered.Call(t.Context(), c.Servers[0], healthy); n != 2 {
+			t.Errorf("%d messages were delivered, want 2: %v", n, err)
 		}
 		repair()
-		c.await("all messages", func() bool { return delivered.Load() == 502 })
+		c.await("all messages", func() bool { n, _ := delivered.Call(t.Context(), c.Servers[0], healthy); return n == 502 })
 	})
 }
