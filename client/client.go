@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
@@ -39,6 +40,10 @@ type Options struct {
 	// User and Password authenticate the client. An empty User means the user "default". A cluster with authentication
 	// disabled accepts any password.
 	User, Password string
+	// Token replaces User and Password. It returns a current token of the cluster's OpenID Connect provider, always for the same
+	// user. It is called for each new connection, possibly concurrently, and must return when ctx is done. When a token expires,
+	// the client reconnects, and calls and watches continue. An error or an expired token is retried like a failed connection.
+	Token func(ctx context.Context) (string, error)
 	// Dialer opens connections to nodes. If it is nil, the client dials TCP. TLS is layered on top of the returned
 	// connections. A Dialer other than *net.Dialer must resolve host names itself.
 	Dialer Dialer
@@ -46,6 +51,9 @@ type Options struct {
 	// soon as its connection breaks or the leader fails. By default, the client retries and the cluster deduplicates the
 	// write.
 	AtMostOnce bool
+
+	// tokenUser holds the name of the token's user, a string, once a node has reported it. Copies of the options share it.
+	tokenUser *atomic.Value
 }
 
 // Dialer opens connections, as a [net.Dialer] does. A custom Dialer can put the client on another network, such as an
@@ -99,9 +107,13 @@ func Open(o Options) (*Client, error) {
 	if o.Timeout < 0 || o.CommandBytes < 0 || o.Inflight < 0 || o.ReplyBytes < 0 {
 		errs = append(errs, errors.New("client: limits and timeouts in Options must not be negative"))
 	}
+	if o.Token != nil && (o.User != "" || o.Password != "") {
+		errs = append(errs, errors.New("client: Options.Token cannot be combined with User or Password"))
+	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
+	o.tokenUser = new(atomic.Value)
 	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
 	o.CommandBytes = cmp.Or(o.CommandBytes, 1<<20)
 	o.Inflight = cmp.Or(o.Inflight, 1024)

@@ -19,9 +19,22 @@ const defaultUser = "default"
 // loginBytesMax limits the size of a login response.
 const loginBytesMax = 64 << 10
 
-func (o *Options) hasLogin() bool { return o.User != "" || o.Password != "" }
+func (o *Options) hasLogin() bool { return o.User != "" || o.Password != "" || o.Token != nil }
 
-func (o *Options) login() wire.Frame { return wire.Login(0, cmp.Or(o.User, defaultUser), o.Password) }
+// firstRequest returns the request of the handshake.
+func (o *Options) firstRequest(ctx context.Context) (wire.Frame, error) {
+	if !o.hasLogin() {
+		return wire.Probe(0), nil
+	}
+	if o.Token == nil {
+		return wire.Login(0, cmp.Or(o.User, defaultUser), o.Password), nil
+	}
+	token, err := o.Token(ctx)
+	if err != nil {
+		return wire.Frame{}, fmt.Errorf("get a token: %v", err) // not wrapped, so that it is not mistaken for an error of the node
+	}
+	return wire.Login(0, "", token), nil
+}
 
 // credentialsHint returns a hint for an authentication error if the user or password looks malformed. Both are sent unmodified.
 func (o *Options) credentialsHint() string {
@@ -34,7 +47,7 @@ func (o *Options) credentialsHint() string {
 	return ""
 }
 
-// needsLogin reports whether the node requires reauthentication, which can happen after its users file changes.
+// needsLogin reports whether the node requires reauthentication, because its users file changed or the token expired.
 func needsLogin(reply *wire.Frame) bool {
 	return reply.Status == wire.Refused && string(reply.Payload) == "NOAUTH Authentication required."
 }
@@ -49,14 +62,14 @@ func (o *Options) logIn(ctx context.Context, socket net.Conn) error {
 	if !o.needsHandshake() {
 		return nil
 	}
+	request, err := o.firstRequest(ctx)
+	if err != nil {
+		return err
+	}
 	stop := context.AfterFunc(ctx, func() { _ = socket.SetDeadline(time.Now()) })
 	defer stop()
 	if err := socket.SetDeadline(time.Now().Add(dialTime(o.Timeout))); err != nil {
 		return err
-	}
-	request := wire.Probe(0)
-	if o.hasLogin() {
-		request = o.login()
 	}
 	if _, err := socket.Write(wire.AppendFrame(wire.AppendPreamble(nil), request)); err != nil {
 		return err
@@ -78,8 +91,15 @@ func (o *Options) logIn(ctx context.Context, socket net.Conn) error {
 		return fmt.Errorf("%s: login: %w", socket.RemoteAddr(), err)
 	}
 	switch reply.Status {
-	case wire.OK, wire.NoGroup: // a node without authentication responds with NoGroup
+	case wire.OK:
+		if o.Token != nil {
+			o.tokenUser.Store(string(reply.Payload))
+		}
+	case wire.NoGroup: // a node without authentication responds with NoGroup
 	case wire.Refused:
+		if o.Token != nil && string(reply.Payload) == wire.TokenExpired { // the next token may be valid
+			return fmt.Errorf("%s: %s", socket.RemoteAddr(), reply.Payload)
+		}
 		return &refusedError{socket.RemoteAddr().String(), string(reply.Payload) + o.credentialsHint()}
 	default:
 		return fmt.Errorf("%s: %s", socket.RemoteAddr(), reply.Payload)

@@ -128,6 +128,10 @@ func (g *Group) lookUpShard(ctx context.Context, a *attempts) (*Group, error) {
 
 // expectedUser predicts the value that a node will store in a command's user field. If it is wrong, the node redirects the command.
 func (o *Options) expectedUser() string {
+	if o.Token != nil {
+		user, _ := o.tokenUser.Load().(string)
+		return user
+	}
 	if !o.hasLogin() {
 		return ""
 	}

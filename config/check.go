@@ -23,7 +23,7 @@ func (l *loader) check(noNode bool) {
 			}
 		}
 	}
-	if _, there := l.good[tomlfile.Child(accessTable, "users")]; !there && l.places[accessTable].Line != 0 {
+	if _, there := l.good[tomlfile.Child(accessTable, "users")]; !there && l.config.Access.OIDC == nil && l.places[accessTable].Line != 0 {
 		l.missing(accessTable, l.setting(tomlfile.Child(accessTable, "users"))) // an empty table would protect nothing
 	}
 	l.checkMembers()

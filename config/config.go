@@ -209,6 +209,8 @@ type Access struct {
 	Users string
 	// HideEffectErrors omits the error messages of effects from the status. They then appear only in the node's log.
 	HideEffectErrors bool
+	// OIDC, if not nil, also admits the users of an identity provider. Users may then be empty.
+	OIDC *OIDC
 }
 
 // Validate applies the checks of [Parse] to a configuration that was built in code. Line numbers in the problems refer

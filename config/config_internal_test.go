@@ -30,7 +30,7 @@ func TestManual(t *testing.T) {
 	}
 	// Ranges may be broken over lines of comments.
 	words := strings.Join(strings.Fields(strings.ReplaceAll(text, "\n#", "\n")), " ")
-	sections := append(c.sections(), section{memberTable, c.Members[0].settings()})
+	sections := append(c.sections(), section{memberTable, c.Members[0].settings()}, section{oidcTable, c.Access.OIDC.settings()})
 	for _, section := range sections {
 		for _, s := range section.settings {
 			if !strings.Contains(words, s.value.want()) {

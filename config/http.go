@@ -54,10 +54,12 @@ func (o origins) want() string {
 	return `a list such as ["https://app.example.com"], in lower case, without wildcards, default ports, paths or trailing slashes`
 }
 
-func (o origins) String() string {
-	quoted := make([]string, len(*o.field))
-	for i, origin := range *o.field {
-		quoted[i] = quote(origin)
+func (o origins) String() string { return quoteList(*o.field) }
+
+func quoteList(items []string) string {
+	quoted := make([]string, len(items))
+	for i, item := range items {
+		quoted[i] = quote(item)
 	}
 	return "[" + strings.Join(quoted, ", ") + "]"
 }

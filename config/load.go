@@ -29,6 +29,7 @@ func parse(file string, data []byte, over Overrides, checks ...func(*loader)) (*
 	}
 	l := &loader{file: file, places: tomlfile.Positions(text), config: Default(),
 		overridden: make(map[string]Problem), good: make(map[string]bool)}
+	l.oidc(tree)
 	l.document(tree)
 	l.override(over)
 	l.check(over.NoNode)

@@ -110,10 +110,10 @@ func (m *Member) settings() []setting {
 	}
 }
 
-// required reports whether a key of [[member]] must be there.
+// required reports whether a key of [[member]] or [access.oidc] must be there.
 func (s setting) required() bool {
 	switch s.value.(type) {
-	case boolean, listenAddress, optionalAddress, choice[Leads], zone:
+	case boolean, listenAddress, optionalAddress, choice[Leads], zone, optionalDuration:
 		return false
 	}
 	return true
@@ -141,6 +141,8 @@ func (s setting) unset() bool {
 		return *a.field == ""
 	case origins:
 		return len(*a.field) == 0
+	case optionalDuration:
+		return *a.field == 0
 	case optionalBoolean:
 		return !*a.field
 	case durationOrNever: // releases that do not know the key must be able to read what String prints
@@ -185,6 +187,9 @@ func (c *Config) String() string {
 		for i := range c.Members {
 			print("[["+memberTable+"]]", c.Members[i].settings())
 		}
+	}
+	if c.Access.OIDC != nil {
+		print("["+oidcTable+"]", c.Access.OIDC.settings())
 	}
 	return b.String()
 }

@@ -23,8 +23,8 @@ type Options struct {
 	// These listeners, if not nil, are used instead of the configured addresses. The server closes them, even if it fails to
 	// open.
 	PeerListener, ClientListener, AdminListener, HTTPListener net.Listener
-	// Dialer opens connections to the peer, client and admin ports of other members. If nil, TCP is used. If TLS is
-	// configured, the server adds it on top of these connections.
+	// Dialer opens connections to the peer, client and admin ports of other members, and to the identity provider. If nil, TCP
+	// is used. If TLS is configured, the server adds it on top of these connections.
 	Dialer Dialer
 
 	waiter   *boot.Waiter // if set, retries failed startup steps; only Main sets it

@@ -316,7 +316,7 @@ func (s *Server) nodeOptions() node.Options {
 func (s *Server) loadCredentials() (err error) {
 	b := s.backend
 	if b.Auth == nil {
-		if b.Auth, err = auth.Open(b.Config.Access.Users, b.Logger, b.Metrics); err != nil {
+		if b.Auth, err = auth.Open(b.Config.Access, s.options.Dialer, b.Logger, b.Metrics); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,9 @@ import (
 // for any unknown group, so clients can be given a password before the servers require one.
 const LoginGroup = math.MaxUint64 - 1
 
+// TokenExpired is the text of the response to a login with an expired token.
+const TokenExpired = "NOAUTH The token has expired."
+
 // The payload of a login is the name of the user, with its length as a varint, and the password:
 //
 //	+------+-- - --+-- - - --+

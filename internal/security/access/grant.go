@@ -3,24 +3,31 @@ package access
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/connectraft/connect/internal/typed"
 )
 
 // Grant is the result of a client's login. The zero value is an unauthenticated client. Only one goroutine may use it.
 type Grant struct {
-	in     *table // the table that user was last checked against
-	user   *user  // nil = not authenticated
-	secret string // the stored form of the password or token that was used
+	in     *table  // the table that user was last checked against
+	user   *user   // nil = not authenticated
+	secret string  // the stored form of the password or token that was used
+	claims *Claims // set instead of in and secret for a user of the identity provider
 }
 
 // Role returns what the client may do now. The grant is revoked when its user has been removed, or the password or
-// token that it used has changed.
+// token that it used has changed or expired.
 func (u *Users) Role(g *Grant) Role {
 	if g.user == nil {
 		return None
 	}
-	if now := u.current.Load(); now != g.in {
+	if g.claims != nil {
+		if !g.claims.isValid() {
+			*g = Grant{}
+			return None
+		}
+	} else if now := u.current.Load(); now != g.in {
 		g.in, g.user = now, now.find(g.user.Name)
 		if g.user == nil || g.user.Password != g.secret && g.user.Token != g.secret {
 			*g = Grant{}
@@ -33,8 +40,16 @@ func (u *Users) Role(g *Grant) Role {
 // AwaitLoss waits until a grant no longer has a role. It reports false if ctx ends first.
 func (u *Users) AwaitLoss(ctx context.Context, g Grant, role Role) bool {
 	for u.Role(&g) != None && g.Has(role.String()) {
+		var changed <-chan struct{}
+		var expired <-chan time.Time
+		if g.claims != nil {
+			changed, expired = g.claims.Withdrawn, time.After(time.Until(g.claims.Expiry))
+		} else {
+			changed = g.in.replaced
+		}
 		select {
-		case <-g.in.replaced:
+		case <-changed:
+		case <-expired:
 		case <-ctx.Done():
 			return false
 		}
@@ -48,6 +63,14 @@ func (g *Grant) User() string {
 		return ""
 	}
 	return g.user.Name
+}
+
+// Expiry returns when the client's token expires. ok is false for a user of the file.
+func (g *Grant) Expiry() (_ time.Time, ok bool) {
+	if g.claims == nil {
+		return time.Time{}, false
+	}
+	return g.claims.Expiry, true
 }
 
 // Identity returns the client's user and roles, as of the last call of [Users.Role].

@@ -15,7 +15,8 @@ const (
 	TokenFileVariable = "CONNECT_TOKEN_FILE"
 )
 
-const tokenBytesMax = 4 << 10
+// TokenBytesMax limits a token, so that it fits into a request of an unauthenticated client on every port.
+const TokenBytesMax = 12 << 10
 
 // OwnToken returns the token of this process, "" if it has none. It is never an argument of a command, because
 // every user of a machine sees those. Quotes stay: the nodes may have been given the token with them.
@@ -38,7 +39,7 @@ func ReadToken(path string) (string, error) {
 	switch token := input.TrimSpace(input.Text(data)); {
 	case token == "":
 		return "", fmt.Errorf("%s is empty: want a token", path)
-	case len(token) > tokenBytesMax || strings.ContainsFunc(token, unicode.IsControl) || strings.Contains(token, " "):
+	case len(token) > TokenBytesMax || strings.ContainsFunc(token, unicode.IsControl) || strings.Contains(token, " "):
 		return "", fmt.Errorf("%s: want a single line containing only the token", path)
 	default:
 		return token, nil

@@ -40,9 +40,13 @@ type Users struct {
 	}
 }
 
-// Open reads the users of a file. environ is usually os.Getenv.
+// Open reads the users of a file. environ is usually os.Getenv. If file is "", there are no users, and Run must not be called.
 func Open(file string, environ func(string) string, logger *slog.Logger) (*Users, error) {
 	u := &Users{file: file, environ: environ, logger: logger, key: random(sha256.Size), limiter: newHashLimiter()}
+	if file == "" {
+		u.current.Store(&table{decoy: unknownPassword(iterations)})
+		return u, nil
+	}
 	text, err := read(file)
 	if err != nil {
 		return nil, err

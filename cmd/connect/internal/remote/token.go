@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"net/http"
 	"os"
 
@@ -27,8 +28,19 @@ func (i *credentials) load() (err error) {
 
 func (i *credentials) authorize(request *http.Request) {
 	if i.token != "" {
-		request.Header.Set("Authorization", "Bearer "+i.token)
+		request.Header.Set("Authorization", "Bearer "+i.current())
 	}
+}
+
+// current rereads the token file, so that a command can run for longer than a token is valid. A pipe is read only once.
+func (i *credentials) current() string {
+	info, err := os.Stat(cmp.Or(i.file, os.Getenv(access.TokenFileVariable)))
+	if err != nil || !info.Mode().IsRegular() {
+		return i.token
+	}
+	fresh := credentials{file: i.file}
+	_ = fresh.load() // fails while the file is being rewritten
+	return cmp.Or(fresh.token, i.token)
 }
 
 // explain appends a hint to an authentication error.

@@ -76,7 +76,7 @@ func TLSTransport(dir, cluster string) (Transport, error) {
 
 // ClientSettings returns the redis-cli flags for a cluster's client ports, and the URL scheme of its HTTP ports.
 func ClientSettings(cfg *config.Config) (flags, scheme string) {
-	if cfg.Access.Users != "" {
+	if cfg.Access.Users != "" || cfg.Access.OIDC != nil {
 		flags = " --user NAME --askpass"
 	}
 	t := cfg.TLS.ForNode(0)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/server/internal/request/auth"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
@@ -21,7 +22,7 @@ func TestGuessesLeaveTheAdminPortToOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	logger := slog.New(slog.DiscardHandler)
-	g, err := auth.Open(file, logger, metrics.New(nil))
+	g, err := auth.Open(config.Access{Users: file}, nil, logger, metrics.New(nil))
 	if err != nil {
 		t.Fatal(err)
 	}

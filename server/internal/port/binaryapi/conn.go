@@ -140,6 +140,7 @@ func newConnection(b *backend.Backend, client clientport.Client) *connection {
 
 // serve runs the reader, and then waits until all pending replies are written.
 func (c *connection) serve() {
+	defer c.login.expiry.Stop()
 	var writer sync.WaitGroup
 	writer.Go(c.writeReplies)
 	err := c.readRequests()

@@ -13,6 +13,7 @@ import (
 
 type loginState struct {
 	grant    access.Grant
+	expiry   auth.ExpiryTimer
 	attempts int   // number of wrong passwords
 	failed   error // error of the last login, if any
 }
@@ -35,12 +36,15 @@ func (c *connection) logIn(f wire.Frame) bool {
 		}
 		if l.failed == nil {
 			l.grant = grant
+			l.expiry.Reset(c.conn, &grant)
 			c.watches.Load().setGrant(grant)
 		}
 	}
 	reply := wire.Frame{ID: f.ID, Kind: wire.Reply}
 	if l.failed != nil {
 		reply.Status, reply.Payload = loginStatus(l.failed), []byte(l.failed.Error())
+	} else if l.grant.User() != user { // the client needs a token's user to route commands whose key is the user
+		reply.Payload = []byte(l.grant.User())
 	}
 	if errors.Is(l.failed, auth.ErrWrongPassword) {
 		l.attempts++

@@ -28,7 +28,7 @@ func ShortTimeout(limits *config.Limits) time.Duration {
 	return limits.RequestTimeout
 }
 
-// LogIn checks a client's password, and fails with auth.ErrWrongPassword or auth.ErrBusy. Authentication must be enabled.
+// LogIn checks a client's password or token. The error is in RESP form. Authentication must be enabled.
 func (p *Port) LogIn(conn net.Conn, user, password string) (access.Grant, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, ShortTimeout(&p.backend.Config.Limits))
 	defer cancel()

@@ -61,6 +61,7 @@ func (c *connection) logIn(client *clientState, user, password string) error {
 	}
 	if err == nil {
 		client.grant = grant
+		c.expiry.Reset(c.listing.conn, &grant)
 		c.allowLongPipelines()
 	}
 	return err

@@ -44,6 +44,7 @@ type connection struct {
 	lastCommand *commands.Spec
 
 	attempts int // to authenticate, with a wrong password
+	expiry   auth.ExpiryTimer
 
 	out         []byte // replies that were not sent yet
 	mayProxy    bool   // check before the next batch whether another member has to serve the client
@@ -66,6 +67,7 @@ func (p *Protocol) newConn(client clientport.Client) *connection {
 func (c *connection) serve() {
 	defer c.notifyDisconnect()
 	defer c.conn.Release()
+	defer c.expiry.Stop()
 	if c.backend.Auth == nil {
 		c.allowLongPipelines()
 	}

@@ -13,7 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/security/access"
+	"github.com/connectraft/connect/internal/security/oidc"
+	"github.com/connectraft/connect/internal/system/dial"
 	"github.com/connectraft/connect/server/internal/request/metrics"
 )
 
@@ -22,10 +25,11 @@ import (
 //
 // Nodes trust each other: only the node that receives a command from a client checks it.
 type Authorizer struct {
-	users   *access.Users
-	logger  *slog.Logger
-	metrics *metrics.Metrics
-	token   string // authenticates this node to other admin ports; may be empty
+	users    *access.Users
+	provider *oidc.Verifier // nil without [access.oidc]
+	logger   *slog.Logger
+	metrics  *metrics.Metrics
+	token    string // authenticates this node to other admin ports; may be empty
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -42,7 +46,7 @@ const (
 )
 
 // IsRetryable reports whether an authentication error means that the credentials could not be checked.
-func IsRetryable(err error) bool { return err == ErrBusy }
+func IsRetryable(err error) bool { return err == ErrBusy || err == errNoKeys }
 
 // accessError is an error in RESP form.
 type accessError string
@@ -52,12 +56,13 @@ func (e accessError) Error() string { return string(e) }
 // ErrOwnToken is wrapped by the error from Open if this node's token file cannot be loaded.
 var ErrOwnToken = errors.New("server: cannot load this node's token")
 
-// Open loads the users file, and reloads it on changes until Close. It returns nil if file is empty.
-func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Authorizer, error) {
-	if file == "" {
+// Open loads the users file, and keeps it and the identity provider's keys up to date until Close. It does not wait for the provider.
+// It returns nil if authentication is disabled.
+func Open(c config.Access, dialer dial.Dialer, logger *slog.Logger, m *metrics.Metrics) (*Authorizer, error) {
+	if !isEnabled(c) {
 		return nil, nil
 	}
-	users, err := access.Open(file, os.Getenv, logger)
+	users, err := access.Open(c.Users, os.Getenv, logger)
 	if err != nil {
 		return nil, err
 	}
@@ -67,11 +72,19 @@ func Open(file string, logger *slog.Logger, m *metrics.Metrics) (*Authorizer, er
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	g := &Authorizer{users: users, logger: logger, metrics: m, token: token, cancel: cancel}
-	g.wg.Go(func() { users.Run(ctx) })
+	if c.Users != "" {
+		g.wg.Go(func() { users.Run(ctx) })
+	}
+	if c.OIDC != nil {
+		g.provider = oidc.New(c.OIDC, dialer, logger)
+		g.wg.Go(func() { g.provider.Run(ctx) })
+	}
 	return g, nil
 }
 
-// Close stops reloading the users file.
+func isEnabled(c config.Access) bool { return c.Users != "" || c.OIDC != nil }
+
+// Close stops reloading the users file and the keys.
 func (g *Authorizer) Close() {
 	if g != nil {
 		g.cancel()
@@ -90,8 +103,11 @@ func (g *Authorizer) Role(grant *access.Grant) access.Role {
 	return g.users.Role(grant)
 }
 
-// Password checks a password. It fails with ErrWrongPassword or ErrBusy.
+// Password checks a password, or a token of the identity provider, for which it ignores name. The error is in RESP form.
 func (g *Authorizer) Password(ctx context.Context, port string, from net.Addr, name, password string) (access.Grant, error) {
+	if g.isProviderToken(password) {
+		return g.verifyToken(ctx, port, from, password)
+	}
 	grant, err := g.users.Password(ctx, from.String(), name, password)
 	switch {
 	case errors.Is(err, access.ErrBusy):

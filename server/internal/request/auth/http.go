@@ -130,7 +130,7 @@ func (a *Rules) deny(w http.ResponseWriter, r *http.Request, err error) {
 }
 
 // ErrRevoked is the cancellation cause of a request whose user has lost access.
-var ErrRevoked = errors.New("the user was removed, or the user's password, token or role changed")
+var ErrRevoked = errors.New("the token expired, the user was removed, or the user's password, token or role changed")
 
 type requestKey struct{}
 
@@ -195,7 +195,12 @@ func (g *Authorizer) authenticate(a *Rules, r *http.Request) (grant access.Grant
 		g.Deny(port, from, "", metrics.DeniedAnonymous)
 		return grant, ErrNoAuth
 	}
-	if grant, err = g.users.Token(strings.TrimSpace(token)); err != nil {
+	token = strings.TrimSpace(token)
+	grant, err = g.users.Token(token)
+	if err != nil && g.isProviderToken(token) {
+		return g.verifyToken(r.Context(), port, from, token)
+	}
+	if err != nil {
 		g.Deny(port, from, "", metrics.DeniedWrong)
 		return grant, ErrWrongPassword
 	}

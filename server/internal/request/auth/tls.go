@@ -49,7 +49,7 @@ func OpenTLS(c *config.Config, dialer dial.Dialer, logger *slog.Logger) (*TLS, e
 		logger.Warn("peer connections without TLS are accepted: anyone who can reach the peer port can impersonate a node; " +
 			"set tls.peers to mutual")
 	}
-	if c.Listen.Public && s.Operators != TLSMutual && c.Access.Users == "" {
+	if c.Listen.Public && s.Operators != TLSMutual && !isEnabled(c.Access) {
 		logger.Warn("the admin port does not require client certificates: anyone who can reach it can remove members; "+
 			"set tls.operators to mutual", "operators", s.Operators)
 	}
@@ -57,7 +57,7 @@ func OpenTLS(c *config.Config, dialer dial.Dialer, logger *slog.Logger) (*TLS, e
 }
 
 func exposure(c *config.Config) string {
-	if c.Access.Users != "" {
+	if isEnabled(c.Access) {
 		return "anyone who can reach the peer port can impersonate a node and modify all data, and passwords are sent in plaintext; " +
 			"see docs/security.md"
 	}

@@ -1,0 +1,119 @@
+package config
+
+import (
+	"maps"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/connectraft/connect/internal/system/input"
+)
+
+// OIDC configures authentication with the tokens of an OpenID Connect provider.
+type OIDC struct {
+	// Issuer is the provider's URL, exactly as it appears in the iss claim. It must use HTTPS, except on loopback.
+	Issuer string
+	// Audience must appear in the aud claim.
+	Audience string
+	// UserClaim is the claim that names the user, usually "sub".
+	UserClaim string
+	// RolesClaim is the claim whose values are looked up in Roles.
+	RolesClaim string
+	// Roles maps claim values to roles. Other values grant nothing.
+	Roles map[string][]string
+	// Refresh is the interval between fetches of the provider's keys. Zero means 5 minutes.
+	Refresh time.Duration
+}
+
+const oidcTable = accessTable + ".oidc"
+
+func (o *OIDC) settings() []setting {
+	return []setting{
+		{"issuer", issuer{nonempty{&o.Issuer, "an https URL without a query, or an http URL on loopback"}}},
+		{"audience", nonempty{&o.Audience, "the value that the aud claim must contain"}},
+		{"user_claim", nonempty{&o.UserClaim, `the name of a claim, such as "sub"`}},
+		{"roles_claim", nonempty{&o.RolesClaim, `the name of a claim, such as "groups"`}},
+		{"roles", roleMapping{&o.Roles}},
+		{"refresh", optionalDuration{duration{&o.Refresh, time.Second, 24 * time.Hour}}},
+	}
+}
+
+// oidc reads [access.oidc], and removes it from the tree.
+func (l *loader) oidc(tree map[string]any) {
+	access, _ := tree[accessTable].(map[string]any)
+	table, ok := access["oidc"].(map[string]any)
+	if !ok {
+		return
+	}
+	delete(access, "oidc")
+	l.config.Access.OIDC = new(OIDC)
+	settings := l.config.Access.OIDC.settings()
+	for _, s := range settings {
+		if table[s.key] == nil && s.required() {
+			l.missing(oidcTable, s)
+		}
+	}
+	l.table(oidcTable, table, settings)
+}
+
+// optionalDuration is omitted while it is zero.
+type optionalDuration struct{ duration }
+
+// nonempty is any string except "".
+type nonempty struct {
+	field       *string
+	description string
+}
+
+func (n nonempty) set(v any) bool {
+	s, _ := v.(string)
+	return setIf(n.field, s, s != "")
+}
+
+func (n nonempty) want() string   { return n.description }
+func (n nonempty) String() string { return quote(*n.field) }
+
+// issuer is the URL of a provider. Without TLS, anyone on the network could replace its keys.
+type issuer struct{ nonempty }
+
+func (i issuer) set(v any) bool {
+	s, _ := v.(string)
+	u, err := url.Parse(s)
+	if err != nil || u.Hostname() == "" || u.User != nil || strings.ContainsAny(s, "?# ") {
+		return false
+	}
+	if u.Scheme == "http" {
+		return setIf(i.field, s, u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
+	}
+	return setIf(i.field, s, u.Scheme == "https")
+}
+
+// roleMapping is a table from claim values to lists of roles.
+type roleMapping struct{ field *map[string][]string }
+
+func (m roleMapping) set(v any) bool {
+	table, _ := v.(map[string]any)
+	mapping := make(map[string][]string)
+	for claimValue, list := range table {
+		roles, ok := input.Roles(list)
+		if !ok || len(roles) == 0 {
+			return false
+		}
+		mapping[claimValue] = roles
+	}
+	return setIf(m.field, mapping, len(mapping) > 0)
+}
+
+func (m roleMapping) want() string {
+	return `a table such as { staff = ["write"] }, with nonempty lists of ` + input.WantRoles
+}
+
+func (m roleMapping) String() string {
+	var entries []string
+	for _, claimValue := range slices.Sorted(maps.Keys(*m.field)) {
+		entries = append(entries, quote(claimValue)+" = "+quoteList((*m.field)[claimValue]))
+	}
+	return "{ " + strings.Join(entries, ", ") + " }"
+}
