@@ -79,6 +79,13 @@ release_archives() {
 
 object_store() { conda_install seaweedfs=4.18 && tests ./cmd/connect/internal/s3 -s3.seaweedfs; }
 
+# oidc_provider runs docs/oidc.md against a real provider. Version 8 supports Node.js 18 and 20, which Debian ships.
+oidc_provider() {
+	install npm npm && install jq jq && install redis-cli redis-tools || return 1
+	npm install --prefix "$work/oidc" --engine-strict --no-package-lock --no-audit --no-fund --ignore-scripts oidc-provider@8.8.1 || return 1
+	go test ./example/bank -v -count=1 -timeout "$limit" -run 'TestOIDCGuide$' -bank.oidc "$work/oidc"
+}
+
 step "prepare" prepare
 # shellcheck disable=SC2046
 prove "long tests of real processes" $(long_tests) -processes
@@ -96,6 +103,7 @@ prove "random trials, 300 seeds, and their mutants" ./internal/raft/replica -run
 prove_by "random scripts, 100,000 of them, compared with Redis" random_scripts
 module=scripts/collector prove "tracing, the guide with the OpenTelemetry Collector" -mod=mod -count=1 ./...
 prove_by "backups in SeaweedFS" object_store
+prove_by "OpenID Connect, with oidc-provider" oidc_provider
 # Seeds that go test ./... has not run.
 prove "simulation, seeds 11 to 60" ./internal/test/sim -run 'TestSeeds$' -sim.seed=11 -sim.seeds=50
 prove "simulation, a vote after a dropped append" ./internal/test/sim -run 'TestSeeds$' -sim.seed=591 -sim.seeds=1
