@@ -181,8 +181,8 @@ func (s *Server) start(ctx context.Context) error {
 		return err
 	}
 	s.admin = adminport.New(b, admin, adminport.Options{CheckGroup: s.service.checkGroup, CheckUpgrade: s.checkUpgrade,
-		FinalizeUpgrade: s.activator.Finalize,
-		OnDrain:         s.balancer.Pause, Effects: s.effects, Level: s.options.Level, Clients: func() adminport.ClientPort { return s.clients }})
+		FinalizeUpgrade: s.activator.Finalize, IsInspectable: s.service.stateTypes != nil && !s.service.isDurable,
+		OnDrain: s.balancer.Pause, Effects: s.effects, Level: s.options.Level, Clients: func() adminport.ClientPort { return s.clients }})
 	s.admin.Start()
 	if err := s.awaitFreePort(ctx, s.options.ClientListener, "client", self.Client, self.ListenClient); err != nil {
 		return err

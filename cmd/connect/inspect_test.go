@@ -1,0 +1,91 @@
+package main_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/internal/test/proctest"
+	"github.com/connectraft/connect/internal/test/servertest"
+	"github.com/connectraft/connect/internal/test/waittest"
+	"github.com/connectraft/connect/internal/typed/listing"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+type inspectedState struct {
+	Notes     statemachine.Map[int, string]
+	Reminders statemachine.Timers[string]
+	Mail      statemachine.Outbox[string]
+	Abandoned bool
+}
+
+func TestInspectionCommands(t *testing.T) {
+	t.Parallel()
+	const text, escaped = "a\x1b[2J\n\tb", `a\x1b[2J\n\tb`
+	fill := statemachine.Write("fill", func(s *inspectedState, m statemachine.Meta, n int) (string, error) {
+		for i := range n {
+			s.Notes.Set(i, text)
+		}
+		s.Reminders.Set(text, m.Time.Add(time.Hour))
+		return s.Mail.Add(m, text), nil
+	})
+	remind := statemachine.Timer("remind", func(s *inspectedState) *statemachine.Timers[string] { return &s.Reminders },
+		func(*inspectedState, statemachine.Meta, string) {})
+	mail := statemachine.Effect("mail", func(s *inspectedState) *statemachine.Outbox[string] { return &s.Mail },
+		func(s *inspectedState, _ statemachine.Meta, _ string, _ bool, err error) {
+			s.Abandoned = errors.Is(err, statemachine.ErrAbandoned)
+		}).OrderBy(func(to string) string { return to }).Backoff(time.Hour, time.Hour).Cancelable()
+	fail := func(context.Context, statemachine.Caller, string, string) (bool, error) {
+		return false, errors.New("bounced " + text)
+	}
+	c := servertest.Start(t, server.Typed(func() *inspectedState { return new(inspectedState) }, fill, remind, mail.Bind(fail)), 1)
+	key, err := fill.Call(t.Context(), c.Servers[0], 1500)
+	if err != nil {
+		t.Fatal(err)
+	}
+	run := func(code int, line, want string) result {
+		t.Helper()
+		r := expect(t, code, append(strings.Fields(line), "--admin", c.Members[0].Admin)...)
+		if output := r.stdout + r.stderr; !strings.Contains(output, want) || strings.ContainsAny(output, "\x1b\t") {
+			t.Errorf("connect %s printed %q, want %q and no control characters", line, output, want)
+		}
+		return r
+	}
+
+	if rows := lines(run(0, "state notes", "/notes/1499").stdout); len(rows) != 1+1500 {
+		t.Errorf("got %d lines, want a header and 1500 rows", len(rows))
+	}
+	run(0, "state notes --from 8 --to 11 --limit 2", "--cursor '1:/10'")
+	last := decode[listing.Value](t, run(0, "state notes --from 8 --to 11 --cursor 1:/10 --json", "/notes/10").stdout)
+	if got := decode[string](t, string(last.Value)); got != text {
+		t.Errorf("got %q, want %q", got, text)
+	}
+	run(1, "state notes/1500", "nothing exists at notes/1500")
+	run(2, "state note", "want notes, reminders, mail, abandoned")
+	run(2, "timers list --group 7", "group 7")
+	run(0, "timers list", escaped)
+
+	awaitAttempts := func(n int) {
+		proctest.Within(t, waittest.Max, "a failed attempt", func() bool {
+			r := connect(t, "effects", "list", "--json", "--admin", c.Members[0].Admin)
+			return strings.Contains(r.stdout, `"backoff"`) && decode[listing.Effect](t, r.stdout).Attempts == n
+		})
+	}
+	awaitAttempts(1)
+	run(0, "effects list", escaped+"  bounced")
+	run(0, "effects retry "+key, key)
+	awaitAttempts(2)
+	run(0, "effects cancel "+key, "is canceled")
+	run(0, "state abandoned", "true")
+	run(1, "effects cancel "+key, "is not pending")
+}
+
+func TestInspectionOfAnOlderRelease(t *testing.T) {
+	t.Parallel()
+	if r := expect(t, 1, "state", "--admin", newFake(t, 3, 1).address(2)); !strings.Contains(r.stderr, "upgrade them") {
+		t.Errorf("got %q", r.stderr)
+	}
+}
