@@ -34,11 +34,14 @@ func adminRules() auth.Rules {
 			http.Error(w, err.Error(), status)
 			return
 		}
-		code := errcode.Other
+		kind, code := admin.KindDenied, errcode.Other
+		if auth.IsRetryable(err) {
+			kind = admin.KindOverloaded
+		}
 		if errors.Is(err, auth.ErrWrongPassword) {
 			code = errcode.WrongPassword
 		}
-		writeErrorStatus(w, status, &admin.Error{Kind: admin.KindDenied, Outcome: admin.NotDone, Code: code, Message: err.Error()})
+		writeErrorStatus(w, status, &admin.Error{Kind: kind, Outcome: admin.NotDone, Code: code, Message: err.Error()})
 	}
 	return auth.Rules{Port: metrics.PortAdmin, RequiredRole: requiredRole, Reject: reject,
 		Waiting: make(chan struct{}, waitingPasswordsMax), Unlogged: backupLogPath, Revokes: true,
