@@ -1,4 +1,4 @@
-package main
+package main_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
+	counter "github.com/connectraft/connect/example/counter"
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -34,7 +35,7 @@ func TestUpgradeWithTracing(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.AwaitLeader()
-	s, err := server.Open(cfg, server.RESP(new(counter), server.Write("incr", 1), server.Read("get", 1)).WithTracing(provider), nil)
+	s, err := server.Open(cfg, counter.NewService().WithTracing(provider), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
