@@ -79,8 +79,8 @@ const (
 // human.
 type Frame struct {
 	ID      uint64
+	Request // of any kind but a reply
 	Kind    Kind
-	Request        // of any kind but a reply
 	Status  Status // of a reply
 	Shards  uint16 // of a reply; not encoded: a client copies it from the ShardNotice of the connection
 	Index   uint64 // of a reply: the log index of the command, or what a read reflects

@@ -3,10 +3,18 @@ package wire
 import (
 	"bytes"
 	"fmt"
+	"reflect"
 	"testing"
 
 	"go.opentelemetry.io/otel/trace"
 )
+
+// Closures capture variables of up to 128 bytes by value. A larger Frame would cost the client an allocation for each request.
+func TestFrameStaysSmall(t *testing.T) {
+	if size := reflect.TypeFor[Frame]().Size(); size > 128 {
+		t.Errorf("a Frame takes %d bytes", size)
+	}
+}
 
 func TestTraceFrame(t *testing.T) {
 	sent := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: 1, Remote: true})
