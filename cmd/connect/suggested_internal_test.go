@@ -111,7 +111,7 @@ func TestWrongSuggestionsAreDetected(t *testing.T) {
 		{"a.md", "```sh\ngo run ./cmd/connect new a b\n```", "accepts 1 arg"},
 		{"a.sh", "\tconnect transfer \"$1\" --force\n", "unknown flag"},
 		{"a.yml", `description: "connect cert --new makes new ones."`, "unknown flag"},
-		{"a.html", "<code>connect state</code>", `unknown command "state"`},
+		{"a.html", "<code>connect stats</code>", `unknown command "stats"`},
 	} {
 		path := filepath.Join(t.TempDir(), test.name)
 		if err := os.WriteFile(path, []byte(test.content), 0o600); err != nil {
