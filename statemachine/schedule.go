@@ -96,12 +96,16 @@ func (m *machine[S]) TimerStatus() (pending int, isSuspended bool) {
 	return pending, m.schedule.isSuspended
 }
 
-// NextWake returns when the machine needs a tick, for a timer or for a Waker.
+// NextWake returns when the machine needs a tick, for a timer, a Waker or the cleanup of a Feed.
 func (m *machine[S]) NextWake() time.Time {
-	if len(m.schedule.fields) == 0 {
-		return m.alarm.next
+	next := m.alarm.next
+	for _, f := range m.feeds {
+		next = earliest(next, f.nextWake())
 	}
-	return earliest(m.alarm.next, m.NextTimer())
+	if len(m.schedule.fields) == 0 {
+		return next
+	}
+	return earliest(next, m.NextTimer())
 }
 
 // PendingTimers reports for the name of each Timer declaration whether it has pending timers. It is for replica comparison.
