@@ -179,8 +179,10 @@ func fits[R any](machine statemachine.StateMachine[Command, R], table commands.T
 	if typed.Contains(reflect.TypeOf(machine), "Timers") {
 		return errors.New("server: statemachine.Timers requires a typed service: implement statemachine.Waker instead")
 	}
-	if typed.Contains(reflect.TypeOf(machine), "Outbox") {
-		return errors.New("server: statemachine.Outbox requires a typed service")
+	for _, generic := range []string{"Outbox", "Feed"} {
+		if typed.Contains(reflect.TypeOf(machine), generic) {
+			return fmt.Errorf("server: statemachine.%s requires a typed service", generic)
+		}
 	}
 	if _, ok := machine.(statemachine.Querier[Command, R]); ok {
 		return nil

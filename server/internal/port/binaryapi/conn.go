@@ -330,6 +330,14 @@ func (c *connection) startCommand(group *node.Group, f *wire.Frame, a commands.V
 
 // startRead selects the queue for a read, and starts the read.
 func (c *connection) startRead(group *node.Group, f *wire.Frame, a commands.Validated) (wire.Status, string) {
+	if f.Level == wire.Stale || f.Level == wire.AtLeast {
+		if status, text := c.admit(f, &a); status != wire.OK {
+			return status, text
+		}
+		if a.Spec.Declaration.IsFeed() { // a lagging replica would report a valid cursor as a history reset
+			f.Level, f.Bound = wire.Linearizable, 0
+		}
+	}
 	queue := queueReads + int(f.Level)
 	if isLocalRead(*f) {
 		if private.Of(group).BlockedBySnapshot() {

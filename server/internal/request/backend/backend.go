@@ -114,6 +114,7 @@ func New(cfg *config.Config, table commands.Table, databaseCount int, logger *sl
 		Bytes:           cmp.Or(cfg.Limits.SubscribedBytes, limits.SubscribedBytes),
 		ElectionTimeout: b.ElectionTimeout(),
 		IsVolatile:      table.IsVolatile,
+		IsFeed:          table.IsFeed,
 		Generation:      func() string { return b.Node.Generation() },
 		Dispatcher:      b.dispatcher,
 		Peers:           &b.PeerRPC,

@@ -1,0 +1,171 @@
+package shards
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"sync/atomic"
+	"testing"
+
+	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/server"
+	"github.com/connectraft/connect/statemachine"
+)
+
+type topics struct{ Feed statemachine.Feed[string] }
+
+func (*topics) Retain(func(string) bool) {}
+
+var (
+	publish = statemachine.Write("publish", func(s *topics, meta statemachine.Meta, topic string) (uint64, error) {
+		return s.Feed.Append(meta, topic, topic, statemachine.Retention{}), nil
+	}).Key()
+	published = statemachine.ReadFeed("published", func(s *topics) *statemachine.Feed[string] { return &s.Feed })
+	hasTopic  = statemachine.Read("has", func(s *topics, topic string) (bool, error) {
+		_, last := s.Feed.Bounds(topic)
+		_, hasEvent := s.Feed.Get(topic, 1)
+		return last > 0 || hasEvent, nil
+	}).AllShards()
+)
+
+func startTopics(t *testing.T, nodes int, storage string) *cluster {
+	service := server.Typed(func() *topics { return new(topics) }, publish, published, hasTopic)
+	return start(t, service, nodes, 1, func(cfg *config.Config) { cfg.State.Storage = storage })
+}
+
+// feedConsumer checks that it receives consecutive events.
+type feedConsumer struct {
+	offset atomic.Uint64
+	ended  chan error
+}
+
+func consume(t *testing.T, via statemachine.Streamer, topic string) *feedConsumer {
+	c := &feedConsumer{ended: make(chan error, 1)}
+	go func() {
+		for event, err := range published.Events(t.Context(), via, statemachine.FeedArgs{Topic: topic, Limit: 2}) {
+			if err != nil {
+				c.ended <- err
+			} else if want := c.offset.Add(1); event.Offset != want || event.Data != topic {
+				t.Errorf("got %+v, want offset %d of %q", event, want, topic)
+			}
+		}
+	}()
+	return c
+}
+
+func (c *cluster) awaitOffset(consumer *feedConsumer, offset uint64) {
+	c.t.Helper()
+	c.await("the events", func() bool { return consumer.offset.Load() == offset || len(consumer.ended) > 0 })
+	if len(consumer.ended) > 0 {
+		c.t.Fatal(<-consumer.ended)
+	}
+}
+
+func (c *cluster) publish(via statemachine.Caller, topics ...string) {
+	c.t.Helper()
+	for _, topic := range topics {
+		_, err := publish.Call(c.t.Context(), via, topic)
+		backupMust(c.t, err)
+	}
+}
+
+func inMemoryAndOnDisk(t *testing.T, test func(t *testing.T, storage string)) {
+	for _, storage := range []string{"memory", "disk"} {
+		t.Run(storage, func(t *testing.T) { nettest.Virtual(t, func(t *testing.T) { test(t, storage) }) })
+	}
+}
+
+func TestFeedSurvivesLeaderKillsAndMoves(t *testing.T) {
+	inMemoryAndOnDisk(t, func(t *testing.T, storage string) {
+		c := startTopics(t, 4, storage)
+		outsider := c.Servers[slices.IndexFunc(c.Servers, func(s *server.Server) bool { return s.Node().Group(2) == nil })]
+		leader := func() (id uint64) {
+			c.await("a leader", func() bool {
+				id = private.Of(outsider.Node()).ClientGroup(2).Leader()
+				return id != 0
+			})
+			return id
+		}
+		remote := c.Client(nettest.Dialer(t))
+		consumers := []*feedConsumer{consume(t, remote, "a"), consume(t, outsider, "a")}
+		count := uint64(0)
+		write := func() {
+			c.publish(remote, "a", "b", "a", "a")
+			count += 3
+		}
+		for range 2 {
+			write()
+			i := int(leader() - 1)
+			c.Kill(i)
+			write()
+			c.Restart(i)
+		}
+		leaving := leader()
+		consumers = append(consumers, consume(t, c.Servers[leaving-1], "a"))
+		backupMust(t, private.Of(outsider.Node()).Decommission(t.Context(), leaving, true))
+		c.await("the move", func() bool {
+			write()
+			return c.Servers[leaving-1].Node().Group(2) == nil
+		})
+		write()
+		for _, consumer := range consumers {
+			c.awaitOffset(consumer, count)
+		}
+	})
+}
+
+// redirectingDialer dials a replaceable address, so that a client can reach a restored cluster.
+type redirectingDialer struct {
+	client.Dialer
+	address atomic.Value
+}
+
+func (d *redirectingDialer) DialContext(ctx context.Context, network, _ string) (net.Conn, error) {
+	return d.Dialer.DialContext(ctx, network, d.address.Load().(string))
+}
+
+func TestFeedCursorsAfterASplitAndRestore(t *testing.T) {
+	inMemoryAndOnDisk(t, func(t *testing.T, storage string) {
+		c := startTopics(t, 3, storage)
+		dialer := &redirectingDialer{Dialer: nettest.Dialer(t)}
+		dialer.address.Store(c.Members[0].Client)
+		remote := c.Client(dialer)
+		afterSplit := &cluster{count: 2}
+		lost, moved := afterSplit.keyOf(2), afterSplit.keyOf(3)
+		ofLost, ofMoved := consume(t, remote, lost), consume(t, remote, moved)
+		c.publish(remote, lost, moved)
+		file := c.splitBackup(2)
+		c.publish(remote, lost)
+		c.awaitOffset(ofLost, 2)
+		c.awaitOffset(ofMoved, 1)
+		offline, err := published.Call(t.Context(), remote, statemachine.FeedArgs{Topic: lost})
+		backupMust(t, err)
+
+		c = c.restoreBackup(3, 2, file)
+		fresh := c.Client(nettest.Dialer(t))
+		c.publish(fresh, lost, lost, moved)
+		dialer.address.Store(c.Members[0].Client)
+		c.awaitOffset(ofMoved, 2)
+		c.await("the error", func() bool { return len(ofLost.ended) > 0 })
+		if err := <-ofLost.ended; !errors.Is(err, statemachine.ErrHistoryReset) || ofLost.offset.Load() != 2 {
+			t.Errorf("the connected consumer got %v at offset %d", err, ofLost.offset.Load())
+		}
+		for event, err := range published.Events(t.Context(), fresh, statemachine.FeedArgs{Topic: lost, After: offline.Cursor}) {
+			if !errors.Is(err, statemachine.ErrHistoryReset) {
+				t.Fatalf("the offline consumer got %+v, %v", event, err)
+			}
+		}
+		var owners []bool
+		for has, err := range hasTopic.Each(t.Context(), fresh, moved) {
+			backupMust(t, err)
+			owners = append(owners, has)
+		}
+		if !slices.Equal(owners, []bool{false, true}) {
+			t.Errorf("the shards that have the topic: %v", owners)
+		}
+	})
+}
