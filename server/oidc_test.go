@@ -18,6 +18,7 @@ import (
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
+	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
@@ -171,6 +172,9 @@ func TestOIDCExpiryOnEveryPort(t *testing.T) {
 		idle.expectFlat("auth ops "+token+"\nvisitor", "+OK", "oidc:web[write]")
 		subscriber.expectFlat("auth "+token+"\nsubscribe visits", "+OK", "…", "*3|message|visits|0")
 		renewed.expectFlat("auth "+token+"\nauth "+p.token(claims{"exp": issuedAt.Add(time.Hour).Unix()}), "+OK", "+OK")
+		if user := frames(t, address).do(wire.Login(1, "", token)).Payload; string(user) != "oidc:web" {
+			t.Errorf("the login returned the user %q", user)
+		}
 		overHTTP := getVisitor(t, s, token, acceptEvents)
 		overHTTP.expectAnswer(`"oidc:web[write]"`)
 		inGo := startFollowing(t, visits.Watch(t.Context(), tokenClient(t, s, func() (string, error) { return token, nil }), struct{}{}))

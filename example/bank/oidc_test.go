@@ -76,11 +76,29 @@ func TestOIDCGuide(t *testing.T) {
 	c.Await("recovery", func() bool { return status("ops.token") == "200" })
 
 	t.Log("key withdrawal")
+	follow := exec.Command("./connect", "backup", "--follow", "backups", "--token-file", "ops.token")
+	follow.Dir = c.Dir
+	backup, err := harness.Start(follow, filepath.Join(dir, "backup.log"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer backup.Kill()
+	awaitBackup := func(command, args string) {
+		c.Await("a backup of "+command, func() bool {
+			run("REDISCLI_AUTH=$(cat ops.token) redis-cli -p " + portOf(n.Client) + " " + command + " " + args)
+			return strings.Contains(run("connect backup log backups || true"), command)
+		})
+	}
+	awaitBackup("deposit", "ann 1")
 	stop()
-	startProvider(t, address, newKey, "3")
+	stop = startProvider(t, address, newKey, "3600")
 	c.Await("the old token to be rejected", func() bool { return status("ops.token") == "401" })
+	run(printToken + " > ops.token")
+	awaitBackup("send", "rent ann carol 1")
 
 	t.Log("expiry")
+	stop()
+	startProvider(t, address, newKey, "3")
 	depositAcrossExpiries(t, n, printToken)
 }
 
