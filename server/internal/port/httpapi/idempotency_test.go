@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/server/internal/commands"
 )
 
@@ -14,7 +15,7 @@ func TestSpellingsOfAKey(t *testing.T) {
 	keyOf := func(values ...string) (*idempotency.Key, error) {
 		r := httptest.NewRequest(http.MethodPost, "/pay", nil)
 		r.Header[idempotencyHeader] = values
-		r, err := withIdempotencyKey(r, &commands.Spec{Name: "pay", Kind: commands.Write}, nil)
+		r, err := withIdempotencyKey(r, &commands.Spec{Name: "pay", Kind: commands.Write, Declaration: new(typed.Declaration)}, nil)
 		if err != nil {
 			return nil, err
 		}
