@@ -86,6 +86,13 @@ oidc_provider() {
 	go test ./example/bank -v -count=1 -timeout "$limit" -run 'TestOIDCGuide$' -bank.oidc "$work/oidc"
 }
 
+# kubestore_adapter checks a module that is too large for .ci/run. With -trimpath, it shares the build cache with the example's scripts.
+kubestore_adapter() (
+	GOFLAGS="$(go env GOFLAGS) -trimpath"
+	export GOFLAGS
+	cd example/kubestore/kine && go vet ./... && staticcheck . ./... && go test ./adapter
+)
+
 step "prepare" prepare
 # shellcheck disable=SC2046
 prove "long tests of real processes" $(long_tests) -processes
@@ -118,6 +125,9 @@ prove "torture with everything on, 8 rounds" ./internal/test/torture/everything 
 prove_by "torture, 3 minutes" timeout --foreground "$limit" scripts/torture.sh -duration 3m
 prove_by "torture, 40 rounds of accidents" timeout --foreground "$limit" scripts/torture.sh -rounds 40
 prove_by "Helm chart on a Kubernetes control plane" helm_chart
+prove_by "kubestore, adapter" kubestore_adapter
+prove_by "kubestore, Kubernetes's storage tests" example/kubestore/storage-tests.sh
+prove_by "kubestore, an API server and 20 killed leaders" example/kubestore/apiserver.sh
 prove_by "release archives" release_archives
 prove_by "benchmarks, smoke test" benchmarks
 summary
