@@ -202,5 +202,5 @@ func (b *bound[S, A, R]) query(state S, encoded []byte) ([]byte, error) {
 	if fatal := asFatal(err); fatal != nil {
 		return nil, fatal.in(b.command.declaration.Name)
 	}
-	return appendResponse(nil, d, reflect.ValueOf(answer).Elem(), err), nil
+	return encodeReadResponse(d, reflect.ValueOf(answer).Elem(), err), nil
 }
