@@ -11,7 +11,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/test/guidetest"
 )
@@ -32,6 +34,7 @@ func TestKubernetes(t *testing.T) {
 	}
 	c := startCluster(t, dir)
 	t.Run("invalid values", c.testInvalidValues)
+	t.Run("nested config", c.testNestedConfig)
 	t.Run("guide", c.testGuide)
 	t.Run("defaults", c.testDefaults)
 	t.Run("shards", c.testShards)
@@ -48,7 +51,7 @@ func runIsolated(t *testing.T) {
 	t.Setenv("ROOT", root)
 	t.Setenv("CHART", root+"/example/deploy/chart")
 	t.Setenv("PATH", dir+":"+root+"/example/deploy/testdata:"+os.Getenv("PATH"))
-	guidetest.Run(t, dir, `
+	(&cluster{dir: dir}).build(t, `
 		type busybox curl etcd helm ip kube-apiserver kube-controller-manager kubectl openssl weed
 		CGO_ENABLED=0 go build -C "$ROOT" -trimpath -o "$PWD" ./cmd/connect
 		connect new queue --source "$ROOT"`)
@@ -80,8 +83,23 @@ func (c *cluster) testInvalidValues(t *testing.T) {
 	}
 }
 
+func (c *cluster) testNestedConfig(t *testing.T) {
+	c.run(t, `helm template nested "$CHART" -s templates/configmap.yaml --set image=x,users.secret=x --set-json 'config.access.oidc={
+		"issuer": "https://id.example.com", "audience": "x", "user_claim": "sub", "roles_claim": "groups", "roles": {"R&D.ops": ["admin"]}}' |
+		kubectl create --dry-run=server -f - -o 'jsonpath={.data.cluster\.toml}' >nested.toml`)
+	cfg, err := config.Load(filepath.Join(c.dir, "nested.toml"), config.Overrides{NoNode: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if roles := cfg.Access.OIDC.Roles; !slices.Equal(roles["R&D.ops"], []string{"admin"}) {
+		t.Errorf("got the roles %v", roles)
+	}
+}
+
 func (c *cluster) testGuide(t *testing.T) {
-	for _, block := range guidetest.Blocks(t, guide, "sh") {
+	blocks := guidetest.Blocks(t, guide, "sh")
+	c.build(t, "cd queue\n"+blocks[0])
+	for _, block := range blocks[1:] {
 		c.run(t, "cd queue\n"+block)
 	}
 	c.wantVoters(t, "queue", 3)
@@ -94,8 +112,8 @@ func (c *cluster) testGuide(t *testing.T) {
 
 // testDefaults runs a RESP service without TLS or users, and scales it below its initial members.
 func (c *cluster) testDefaults(t *testing.T) {
-	c.run(t, `cd "$ROOT" && docker build -t kv -f example/deploy/Dockerfile --build-arg EXAMPLE=kv .`)
-	c.run(t, `helm install kv "$CHART" --wait --set image=kv`)
+	c.build(t, `cd "$ROOT" && docker build -t kv -f example/deploy/Dockerfile --build-arg EXAMPLE=kv .`)
+	c.run(t, `helm install kv "$CHART" --wait --set image=kv,minReadySeconds=5`)
 	c.upgrade(t, "kv", "replicas=1")
 	c.wantVoters(t, "kv", 1)
 	c.run(t, "helm rollback kv 1 --wait")
@@ -110,11 +128,12 @@ func (c *cluster) testDefaults(t *testing.T) {
 	c.restartMembers(t, "kv")
 	c.wantVoters(t, "kv", 3)
 	c.run(t, "helm uninstall kv")
+	c.rejects(t, `helm install kv "$CHART" --set image=kv,initialMembers=1`, "fixed at installation")
 }
 
 // testShards changes a cluster that uses every value, while a client writes to it.
 func (c *cluster) testShards(t *testing.T) {
-	c.run(t, `cd "$ROOT"; for tag in 1 2; do docker build -t bank:$tag -f example/deploy/Dockerfile --build-arg EXAMPLE=bank .; done`)
+	c.build(t, `cd "$ROOT"; for tag in 1 2; do docker build -t bank:$tag -f example/deploy/Dockerfile --build-arg EXAMPLE=bank .; done`)
 	c.run(t, guidetest.Blocks(t, guide, "sh", "queue", "bank")[1])
 	c.startObjectStore(t)
 	c.run(t, `helm install bank "$CHART" --wait -f "$ROOT/example/deploy/testdata/bank.yaml"`)
@@ -188,7 +207,10 @@ func (c *cluster) startObjectStore(t *testing.T) {
 // restoreBackup follows "Maintenance on Kubernetes" in docs/deploy.md, once the backup has every write so far.
 func (c *cluster) restoreBackup(t *testing.T) {
 	backup := c.run(t, "kubectl get pods -o name | grep -o 'bank-backup.*'")
-	c.exec(t, backup, fmt.Sprintf("connect backup verify s3://backups/bank --max-age $(($(date +%%s) - %s - 5))s", c.run(t, "date +%s")))
+	c.exec(t, backup, fmt.Sprintf(`
+		age=$(($(date +%%s) - %d))
+		[ $age -gt 0 ]
+		connect backup verify s3://backups/bank --max-age ${age}s`, time.Now().Add(5*time.Second).Unix()))
 	c.run(t, `helm upgrade bank "$CHART" --reuse-values --set maintenance=true`)
 	c.restartMembers(t, "bank")
 	for id := 1; id <= 4; id++ {
@@ -199,6 +221,14 @@ func (c *cluster) restoreBackup(t *testing.T) {
 	}
 	c.run(t, `helm upgrade bank "$CHART" --reuse-values --set maintenance=false,backup.url=s3://backups/restored`)
 	c.restartMembers(t, "bank")
+}
+
+// build is like run, but has no time limit, because compilation can be slow.
+func (c *cluster) build(t *testing.T, script string) {
+	t.Helper()
+	if err := c.try(script); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func (c *cluster) upgrade(t *testing.T, release, values string) {

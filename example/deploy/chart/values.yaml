@@ -50,9 +50,13 @@ backup:
 
 # More tables for the cluster file, such as {state: {storage: disk}} or {access: {oidc: {...}}}. Changes restart the pods.
 config: {}
-# Arguments and environment of the service, such as [{name: OTEL_SERVICE_NAME, value: queue}].
+# Arguments and environment of the service.
 args: []
+# For example, [{name: OTEL_SERVICE_NAME, value: queue}] in a service that enables tracing.
 env: []
+
+# The pause between the restarts of a rolling update. Peers reach a new pod only after its old address has left the DNS caches.
+minReadySeconds: 30
 
 # Pods mount their volumes but do not start the service, so that you can run connect restore or connect recover in them.
 maintenance: false

@@ -11,7 +11,7 @@ spec:
   replicas: {{ .Values.replicas }}
   ordinals: {start: 1}
   podManagementPolicy: Parallel # no member becomes ready alone
-  minReadySeconds: 5
+  minReadySeconds: {{ .Values.minReadySeconds }}
   selector: {matchLabels: {{ $labels }}}
   template:
     metadata:

@@ -6,8 +6,8 @@
   {{- fail "the release name must start with a letter, and have at most 45 characters of a-z, 0-9 and -" }}
 {{- end }}
 
-{{- $hasData := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-1" .Release.Name) }}
-{{- if and .Release.IsInstall (not $hasData) (lt $replicas $initial) }}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-1" .Release.Name) }}
+{{- if and .Release.IsInstall (not $claim) (lt $replicas $initial) }}
   {{- fail (printf "replicas is %d, but the bootstrap needs all %d initialMembers; change one of the two" $replicas $initial) }}
 {{- end }}
 
@@ -27,10 +27,13 @@
   {{- fail "config cannot contain cluster, node, member, listen, shards.count or shards.replicas, which the chart sets" }}
 {{- end }}
 
+{{- /* Claims outlive helm uninstall, so they also constrain a new installation. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
-  {{- $installed := dig "metadata" "annotations" "connect/fixed" "" (first .spec.volumeClaimTemplates) }}
+  {{- $claim = first .spec.volumeClaimTemplates }}
+{{- end }}
+{{- with $installed := dig "metadata" "annotations" "connect/fixed" "" $claim }}
   {{- if ne $installed (include "connect.fixed" $) }}
-    {{- fail (printf "these values are fixed at installation: want %s, got %s" $installed (include "connect.fixed" $)) }}
+    {{- fail (printf "values fixed at installation: the existing volumes need %s, got %s" $installed (include "connect.fixed" $)) }}
   {{- end }}
 {{- end }}
 
