@@ -101,7 +101,8 @@ type trial struct {
 
 func (r trial) run() {
 	r.measureList()
-	r.measureWatchDelay()
+	r.measureWatchDelay("writes 20 ms apart", 20*time.Millisecond)
+	r.measureWatchDelay("consecutive writes", 0)
 	r.measureWrites("1 client", 1)
 	r.measureWrites("64 clients", 64)
 	if _, ok := r.api.(etcdAPI); ok { // an API server always watches
@@ -163,15 +164,16 @@ func (r trial) startWatch(onEvent func()) (stop func()) {
 	return cancel
 }
 
-func (r trial) measureWatchDelay() {
-	arrivals := make(chan time.Time, 1)
+func (r trial) measureWatchDelay(workload string, gap time.Duration) {
+	arrivals := make(chan time.Time, 2) // a canceled watch may deliver another event
 	defer r.startWatch(func() { arrivals <- time.Now() })()
-	for range 200 {
+	for range 100 {
+		time.Sleep(gap)
 		start := time.Now()
 		check(r.t, r.create())
 		select {
 		case arrival := <-arrivals:
-			r.record("from request to watch event, ms", arrival.Sub(start).Seconds()*1000)
+			r.record(workload+": watch delay, ms", arrival.Sub(start).Seconds()*1000)
 		case <-time.After(time.Minute):
 			r.t.Fatal("no watch event")
 		}
