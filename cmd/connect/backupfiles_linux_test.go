@@ -121,6 +121,33 @@ func TestFollowSurvivesDeletedFiles(t *testing.T) {
 	}
 }
 
+func TestFollowSavesKeepOnlyForTheSameCluster(t *testing.T) {
+	t.Parallel()
+	var other bytes.Buffer
+	w, err := backup.NewWriter(&other, backup.Header{Cluster: "other", Member: 1})
+	must(errors.Join(err, w.Close()))
+	for name, before := range map[string]string{"with a setting": "168h0m0s\n", "without a setting": ""} {
+		t.Run(name, func(t *testing.T) {
+			dir, content := t.TempDir(), restorableContent(t)
+			path := filepath.Join(dir, "keep")
+			must(os.WriteFile(filepath.Join(dir, backup.FileName(1, true)), content, 0o600))
+			if before != "" {
+				must(os.WriteFile(path, []byte(before), 0o600))
+			}
+			r := expect(t, 1, "backup", "--follow", dir, "--keep", "1h", "--admin", servingFake(t, other.Bytes()))
+			if keep, _ := os.ReadFile(path); string(keep) != before || !strings.Contains(r.stderr, "was not modified") {
+				t.Errorf("keep has %q, want %q: %s", keep, before, r.stderr)
+			}
+
+			startCommand(t, exec.Command(proctest.Self(t), "backup", "--follow", dir, "--keep", "2h", "--admin", servingFake(t, content)))
+			awaitFile(t, dir, "*.log")
+			if keep, err := os.ReadFile(path); string(keep) != "2h0m0s\n" {
+				t.Errorf("after a backup of the same cluster, keep has %q, %v", keep, err)
+			}
+		})
+	}
+}
+
 // The follower also has to outlive the reader of its output: it reports the first whole backup before it writes the log.
 func TestFollowRemovesOnlyItsOwnFiles(t *testing.T) {
 	t.Parallel()

@@ -75,6 +75,8 @@ type chain struct {
 		lost      map[uint64]bool            // groups with a gap in their log, which need a full backup
 		// history identifies the cluster history in the directory. It is set even if some files are corrupted.
 		history backup.History
+		// isKeepPending is true while --keep is not saved, because the directory may belong to another cluster.
+		isKeepPending bool
 	}
 }
 
@@ -111,7 +113,8 @@ func (c *chain) run(ctx context.Context, keep *time.Duration) error {
 	}
 	defer func() { _ = lock.Close() }()
 	c.lock, c.number = lock, max(c.number, reserved)
-	c.validate, c.lagged = c.check, make(map[uint64]time.Time)
+	c.validate = func(h *backup.Header) error { return c.accept(ctx, h) }
+	c.lagged = make(map[uint64]time.Time)
 	c.mu.positions, c.mu.lost = make(map[uint64]backup.Position), make(map[uint64]bool)
 	if err := c.resume(); err != nil {
 		return err
@@ -247,7 +250,7 @@ func (c *chain) startFull(ctx context.Context) {
 	number, fullDone := c.number, make(chan fullResult, 1)
 	c.fullDone, c.needsFull, c.fullAt, c.logBytes = fullDone, false, time.Now(), 0
 	isFirst := c.full == nil
-	t := &backupClient{Cluster: c.Clone(), store: c.store, rate: c.rate, validate: c.check,
+	t := &backupClient{Cluster: c.Clone(), store: c.store, rate: c.rate, validate: c.validate,
 		onGroupStart: func(g *backup.Group) { c.startGroup(g, isFirst) }}
 	go func() {
 		s, err := t.save(ctx, &admin.Backup{}, c.store.Join(c.dir, backup.FileName(number, true)))
@@ -298,13 +301,18 @@ func (c *chain) finishFull(w *fullResult) error {
 	return nil
 }
 
-// check rejects a backup from a different history, in which the same index and term may identify a different entry.
-func (c *chain) check(h *backup.Header) error {
+// accept rejects a backup from a different history, in which the same index and term may identify a different entry. Otherwise
+// it saves a pending --keep value.
+func (c *chain) accept(ctx context.Context, h *backup.Header) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := c.mu.history.Add(h); err != nil {
 		return cli.Failf("%s %w and was not modified: %w; to back up the current cluster, choose another directory; to restore the old "+
 			"cluster, see \"Restore\" in docs/backup.md", c.dir, errOtherHistory, err)
+	}
+	if c.mu.isKeepPending {
+		c.mu.isKeepPending = false
+		c.saveRetention(ctx)
 	}
 	return nil
 }

@@ -6,7 +6,10 @@ import (
 
 // checkFiles detects files deleted by another process, and schedules a full backup if the latest state depends on one.
 func (c *chain) checkFiles(ctx context.Context) {
-	if c.keep > 0 && isMissing(c.store, c.store.Join(c.dir, keepName)) {
+	c.mu.Lock()
+	isKeepPending := c.mu.isKeepPending
+	c.mu.Unlock()
+	if c.keep > 0 && !isKeepPending && isMissing(c.store, c.store.Join(c.dir, keepName)) {
 		c.saveRetention(ctx)
 	}
 	if c.fullDone != nil || len(c.needed) == 0 { // a full backup in progress replaces and prunes these files

@@ -16,7 +16,8 @@ import (
 // keepName is the file that stores the last --keep value, so that a restart without the flag does not delete the history.
 const keepName = "keep"
 
-// initRetention saves the given --keep value, or loads the previous one if given is nil.
+// initRetention sets the given --keep value, or loads the previous one if given is nil. If the directory contains backups, the
+// value is not saved until accept has found that they are from the same cluster.
 func (c *chain) initRetention(ctx context.Context, given *time.Duration) error {
 	path := c.store.Join(c.dir, keepName)
 	text, err := backup.ReadControl(c.store, path)
@@ -27,7 +28,10 @@ func (c *chain) initRetention(ctx context.Context, given *time.Duration) error {
 	case given != nil:
 		c.needsFull = c.needsFull || *given < c.keep // a full backup triggers pruning, which frees the space now
 		c.keep = *given
-		c.saveRetention(ctx)
+		c.mu.isKeepPending = c.newest > 0
+		if !c.mu.isKeepPending {
+			c.saveRetention(ctx)
+		}
 	case err != nil && !errors.Is(err, os.ErrNotExist):
 		return cli.Failf("cannot read the retention period from %s (%w): specify --keep", path, err)
 	case c.keep > 0:
