@@ -13,6 +13,7 @@ import (
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/raft/generation"
+	"github.com/connectraft/connect/internal/test/memnet"
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/internal/test/servertest"
 	"github.com/connectraft/connect/server"
@@ -73,6 +74,8 @@ func (l *attemptLog) service(effect *statemachine.EffectOf[*courier, string, int
 		case "hang":
 			<-ctx.Done()
 			return 0, ctx.Err()
+		case "slow":
+			time.Sleep(time.Second)
 		case "fail":
 			return 0, failure
 		case "flaky":
@@ -238,6 +241,60 @@ func TestRunnerListsRetriesAndCancelsEffects(t *testing.T) {
 			t.Fatal(err)
 		}
 		awaitResults(t, s, "a/x/canceled abandoned", "a/x/flaky", "a/y/hang abandoned", "a/y/ok")
+	})
+}
+
+// The leader loads only the first items of an unordered outbox. It must load more when those are deleted.
+func TestEffectsStartAfterTheWaitingOnesAreDeleted(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		var log attemptLog
+		s, _ := open(t, log.service(orderedEffect().OrderBy(nil).Tenant(nil).Limit(1, time.Hour)), "")
+		for _, parcel := range []string{"a//slow", "a//deleted", "a//ok"} {
+			sendParcels(t, s, parcel)
+			time.Sleep(200 * time.Millisecond)
+		}
+		if _, err := courierDelete.Call(t.Context(), s, "deleted"); err != nil {
+			t.Fatal(err)
+		}
+		awaitResults(t, s, "a//ok", "a//slow")
+	})
+}
+
+// Each round cancels an item at a different time close to the end of its attempt.
+func TestCancelFailsIfTheResultIsFirst(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		var log attemptLog
+		c := servertest.Start(t, log.service(orderedEffect().Cancelable())(), 3)
+		var want []string
+		var canceled uint64
+		for round := range 16 {
+			s, parcel := c.Servers[leaderAmong(t, c.Servers)], fmt.Sprintf("a/%02d/slow", round)
+			sendParcels(t, s, parcel)
+			due := time.After(time.Second + time.Duration(round-6)*memnet.Latency/2)
+			settle()
+			items, err := s.EffectRunner().List(t.Context(), 1, "deliver", 0, 1)
+			if len(items) != 1 {
+				t.Fatalf("got %+v, %v", items, err)
+			}
+			<-due
+			if err := s.EffectRunner().Cancel(t.Context(), 1, items[0].Key); err == nil {
+				parcel += " abandoned"
+				canceled++
+			} else if !errors.Is(err, effects.ErrNotPending) {
+				t.Fatal(err)
+			}
+			want = append(want, parcel)
+			awaitResults(t, s, want...)
+		}
+		var counted uint64
+		for _, s := range c.Servers {
+			counted += s.EffectRunner().Status(1)[0].AbandonedItems
+		}
+		if counted != canceled {
+			t.Errorf("the status counts %d abandoned items, want %d", counted, canceled)
+		}
 	})
 }
 

@@ -70,7 +70,7 @@ func Effect[S, A, R any](name string, outbox func(state S) *Outbox[A],
 	d.Effect = &typed.Effect{
 		EffectPolicy: typed.EffectPolicy{Concurrency: effectConcurrency, Timeout: effectTimeout,
 			BackoffMin: effectBackoffMin, BackoffMax: effectBackoffMax},
-		Observe: func(state any, removed func(int64)) { outbox(state.(S)).onRemove = removed },
+		Observe: func(state any, removed func(int64, bool)) { outbox(state.(S)).onRemove = removed },
 		Backlog: func(state any) typed.Backlog { return outbox(state.(S)).backlog() },
 		Fetch:   e.fetch,
 		Result: func(key string, result any, failure error) (any, error) {
@@ -149,9 +149,10 @@ func (e *EffectOf[S, A, R]) encodeResult(key string, result R, err error) (Reque
 }
 
 func (e *EffectOf[S, A, R]) applyRecord(state S, meta Meta, r effectRecord[R]) (struct{}, error) {
+	isAbandoned := r.Failure != nil && r.Failure.Code == ErrAbandoned.Code()
 	if r.Resume != "" {
 		e.outbox(state).resume(r.Resume)
-	} else if args, isPending := e.outbox(state).take(r.Key); isPending {
+	} else if args, isPending := e.outbox(state).take(r.Key, isAbandoned); isPending {
 		var err error
 		if r.Failure != nil {
 			err = &Error{code: r.Failure.Code, text: r.Failure.Text}

@@ -28,7 +28,7 @@ type Outbox[A any] struct {
 	tenantLens map[string]int `digest:"-"`
 	tenant     labelFunc[A]   `digest:"-"`
 	// onRemove may be nil; see typed.Effect.Observe.
-	onRemove func(id int64) `digest:"-"`
+	onRemove func(id int64, isAbandoned bool) `digest:"-"`
 }
 
 // outboxEntry is an item or the header of an Outbox. It is part of the snapshot format.
@@ -104,16 +104,16 @@ func (o *Outbox[A]) DeleteFunc(del func(key string, args A) bool) {
 	})
 	for _, id := range ids {
 		if item, ok := o.entries.Get(id); ok {
-			o.remove(id, item.Args)
+			o.remove(id, item.Args, false)
 		}
 	}
 }
 
-func (o *Outbox[A]) remove(id int64, args A) {
+func (o *Outbox[A]) remove(id int64, args A, isAbandoned bool) {
 	o.entries.Delete(id)
 	o.countTenant(args, -1)
 	if o.onRemove != nil {
-		o.onRemove(id)
+		o.onRemove(id, isAbandoned)
 	}
 }
 
@@ -148,13 +148,13 @@ func (o *Outbox[A]) countTenant(args A, delta int) {
 }
 
 // take removes the item with the given key, and returns its arguments.
-func (o *Outbox[A]) take(key string) (args A, ok bool) {
+func (o *Outbox[A]) take(key string, isAbandoned bool) (args A, ok bool) {
 	_, _, id, _ := typed.ParseEffectKey(key) // a malformed key fails the comparison below
 	item, ok := o.entries.Get(id)
 	if !ok || id == outboxHeader || item.Key != key {
 		return args, false
 	}
-	o.remove(id, item.Args)
+	o.remove(id, item.Args, isAbandoned)
 	return item.Args, true
 }
 

@@ -12,7 +12,8 @@ type Effect struct {
 	EffectPolicy
 
 	// Observe makes the outbox of a state call removed for each item that a command removes. It must not run concurrently with one.
-	Observe func(state any, removed func(id int64))
+	// isAbandoned reports whether the item's result is statemachine.ErrAbandoned.
+	Observe func(state any, removed func(id int64, isAbandoned bool))
 	// Backlog summarizes the outbox of a state. It must not run concurrently with a command.
 	Backlog func(state any) Backlog
 	// Fetch returns copies of the selected items. It calls read once, to run a query on the state machine.

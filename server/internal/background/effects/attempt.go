@@ -41,7 +41,10 @@ func (w *worker) runAttempt(ctx context.Context, a *attempt, item typed.Item) {
 	var err error
 	if a.task.isExpiring {
 		reason := fmt.Sprintf("older than %v; last error: %s", w.MaxAge, a.task.lastError)
-		err = w.abandon(item.Key, reason, func(result []byte) error { return w.record(ctx, item, result) })
+		err = w.abandon(ctx, item, reason, func(result []byte) error { return w.record(ctx, item, result) })
+		if errors.Is(err, ErrNotPending) {
+			err = nil
+		}
 	} else {
 		w.attempts.Add(1)
 		err = w.execute(ctx, a, item)

@@ -74,8 +74,8 @@ func (r *Runner) Retry(ctx context.Context, group uint64, key string) error {
 	return nil
 }
 
-// Cancel records statemachine.ErrAbandoned as the result of an item, unless another result reaches the log first. It then cancels
-// the context of a running attempt.
+// Cancel records statemachine.ErrAbandoned as the result of an item, and then cancels the context of a running attempt. It returns
+// ErrNotPending if another result reaches the log first.
 func (r *Runner) Cancel(ctx context.Context, group uint64, key string) error {
 	w, item, err := r.find(ctx, group, key)
 	if err != nil {
@@ -85,7 +85,7 @@ func (r *Runner) Cancel(ctx context.Context, group uint64, key string) error {
 		return invalidf("effect %s is not declared Cancelable, so its result handler could mistake a cancellation for a rejection",
 			w.declaration.Name)
 	}
-	err = w.abandon(key, "canceled by an operator", func(result []byte) error { return r.propose(ctx, w.group, w.effect, result) })
+	err = w.abandon(ctx, item, "canceled by an operator", func(result []byte) error { return r.propose(ctx, w.group, w.effect, result) })
 	if err != nil {
 		return err
 	}

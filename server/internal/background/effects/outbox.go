@@ -25,7 +25,10 @@ type outbox struct {
 	// worker is nil unless this node leads the group.
 	worker atomic.Pointer[worker]
 	// onRemove is the method value of removed, which would otherwise be allocated for each command.
-	onRemove func(id int64)
+	onRemove func(id int64, isAbandoned bool)
+	// abandoning maps the ID of each item that this node is abandoning to an *atomic.Bool, which is set if the item gets that result.
+	// The command's response cannot report this, because it must be the same on replicas that run an older release.
+	abandoning sync.Map
 	// abandonedInGroup is this outbox's part of effect.abandonedItems.
 	abandonedInGroup atomic.Uint64
 
@@ -50,7 +53,12 @@ func (o *outbox) state() outboxState {
 	return o.mu.outboxState
 }
 
-func (o *outbox) removed(id int64) {
+func (o *outbox) removed(id int64, isAbandoned bool) {
+	if isAbandoned {
+		if isApplied, ok := o.abandoning.Load(id); ok {
+			isApplied.(*atomic.Bool).Store(true)
+		}
+	}
 	if w := o.worker.Load(); w != nil {
 		w.queue.remove(id)
 	}

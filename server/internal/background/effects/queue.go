@@ -66,6 +66,8 @@ type queue struct {
 	tasks   map[int64]*task
 	last    map[orderID]*task
 	delayed *btree.BTreeG[*task] // by due time
+	// readyLen counts the ready tasks by class. A tenant's lists may also hold tasks of the previous term.
+	readyLen [classCount]int
 	// granted holds the attempts that the worker has not taken yet.
 	granted []*attempt
 	// isSuspended is set while the worker cannot start attempts. Its tasks are then delayed, so that other groups get the slots.
@@ -82,7 +84,7 @@ func newQueue(s *scheduler, group uint64) *queue {
 func (q *queue) capacity(isFIFO bool) int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if t := q.tenants[tenantID{group: q.group}]; isFIFO && t != nil && t.ready[firstAttempt].Len() >= q.limit.total {
+	if isFIFO && q.readyLen[firstAttempt] >= q.limit.total {
 		return 0
 	}
 	return tasksMax - len(q.tasks)
@@ -197,6 +199,8 @@ func (q *queue) moveLocked(t *task, to taskState) {
 	case ready:
 		q.updateLocked(t.tenant, func() { t.tenant.ready[t.class].Remove(t.element) })
 		t.element = nil
+		q.readyLen[t.class]--
+		signal(q.wake) // the capacity may have grown
 	case delayed:
 		q.delayed.Delete(t)
 	}
@@ -204,6 +208,7 @@ func (q *queue) moveLocked(t *task, to taskState) {
 	switch to {
 	case ready:
 		q.updateLocked(t.tenant, func() { t.element = t.tenant.ready[t.class].PushBack(t) })
+		q.readyLen[t.class]++
 	case running:
 		t.attempt = &attempt{task: t}
 		q.setSlotLocked(t.attempt, true)

@@ -33,6 +33,16 @@ func TestKeysAndTenantsTakeTurns(t *testing.T) {
 	}
 }
 
+// Closing the queue of the previous term does not wake the new worker, so that worker must not wait for it.
+func TestTasksOfThePreviousTermDoNotPreventLoading(t *testing.T) {
+	s := newScheduler(typed.EffectPolicy{Concurrency: 1})
+	previous, current := newQueue(s, 1), newQueue(s, 1)
+	previous.add([]typed.Item{{ID: 1}, {ID: 2}}, 0)
+	if previous.capacity(true) != 0 || current.capacity(true) == 0 {
+		t.Errorf("the capacities are %d and %d, want only the first to be 0", previous.capacity(true), current.capacity(true))
+	}
+}
+
 // Two groups share a scheduler. After each random operation, the running attempts must respect the order and the limits, and no
 // further item may be able to start.
 func TestSchedulerAgainstModel(t *testing.T) {

@@ -1,11 +1,14 @@
 package effects
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -30,14 +33,26 @@ func (w *worker) afterFailure(t *task, err error) *progress {
 }
 
 // abandon passes the command that gives an item the result statemachine.ErrAbandoned to propose, and reports the item as failed.
-func (w *worker) abandon(key, reason string, propose func(result []byte) error) error {
-	failure := fmt.Errorf("%w: %s", statemachine.ErrAbandoned, reason)
+// It returns ErrNotPending if another command removes the item first.
+func (w *worker) abandon(ctx context.Context, item typed.Item, reason string, propose func(result []byte) error) error {
+	key, failure := item.Key, fmt.Errorf("%w: %s", statemachine.ErrAbandoned, reason)
 	request, err := w.Result(key, nil, failure)
 	if err != nil {
 		return err
 	}
+	stored, _ := w.abandoning.LoadOrStore(item.ID, new(atomic.Bool))
+	defer w.abandoning.Delete(item.ID)
+	isApplied := stored.(*atomic.Bool)
 	if err := propose(request.(statemachine.Request).Command); err != nil {
 		return err
+	}
+	if !isApplied.Load() { // a deposed leader may not have applied the command yet
+		if err := w.group.CatchUp(ctx); err != nil {
+			return &admin.Error{Kind: admin.KindOther, Outcome: admin.Unknown, Message: fmt.Sprintf("read the result of %s: %v", key, err)}
+		}
+	}
+	if isFirst := isApplied.Swap(false); !isFirst { // only one of several concurrent calls counts the item
+		return ErrNotPending
 	}
 	if shouldLog := w.setError(key, failure); shouldLog {
 		w.runner.backend.Logger.Warn("effect abandoned", "group", w.group.ID(), "effect", w.declaration.Name, "key", key, "error", failure)
