@@ -44,12 +44,6 @@ key = "%[2]s/node-{id}.key"
 ca = "%[2]s/ca.crt"
 `
 
-// roles has the role of each user.
-var roles = map[string]string{"ann": "write", "bob": "write", "eve": "write", "reader": "read", "operator": "admin"}
-
-func password(user string) string { return "the-password-of-" + user }
-func token(user string) string    { return "the-bearer-token-of-" + user }
-
 // run is one execution of TestEverything. Only the test's goroutine controls processes. The goroutines of the load read the nodes'
 // addresses, and write to history.
 type run struct {
@@ -70,15 +64,18 @@ type run struct {
 	samplers  sync.WaitGroup   // the goroutines of sampleAnonymousMemory
 	wipes     int
 
-	load     sync.WaitGroup // all goroutines of the load
-	writers  []*writer
-	stopping atomic.Bool // writers start no more writes
+	load       sync.WaitGroup // all goroutines of the load
+	writers    []*writer
+	stopping   atomic.Bool // writers start no more writes
+	publishing atomic.Bool // writers also use ledger.Publish
 	// Writes that start now get at least minVersion of the service. Those that have ended got at most maxVersion.
-	minVersion, maxVersion atomic.Int64
-	cancelWatches          context.CancelFunc
+	minVersion, maxVersion         atomic.Int64
+	cancelWatches, cancelConsumers context.CancelFunc
 
-	mu      sync.Mutex // guards what the load records in history
-	history history
+	mu           sync.Mutex // guards what the load records in history, and the fields below
+	history      history
+	isOutage     bool     // the receiver fails all ordered effects
+	missingSpans []string // the names of the spans that the collector has yet to receive
 }
 
 // newRun builds the programs, and configures three members and a spare node.
@@ -91,7 +88,8 @@ func newRun(t *testing.T) *run {
 	released := buildRelease(t)
 
 	t.Setenv(ledger.ReceiverVariable, r.startReceiver())
-	t.Setenv("GOMEMLIMIT", fmt.Sprint(memoryLimit-32<<20)) // as docs/deploy.md advises for a small limit
+	// docs/deploy.md advises at least 32 MiB less than a small limit. The rest is for the code of the tracing SDK.
+	t.Setenv("GOMEMLIMIT", fmt.Sprint(memoryLimit-36<<20))
 	var nodes []*proctest.Node
 	for i := range 4 {
 		a := porttest.Addresses(t, 4)
@@ -103,6 +101,7 @@ func newRun(t *testing.T) *run {
 	for _, n := range r.cluster.Nodes {
 		n.Log = filepath.Join(t.ArtifactDir(), filepath.Base(n.Log))
 	}
+	r.startCollector()
 	r.createUsers()
 	r.createCertificates()
 	t.Cleanup(r.load.Wait) // the test's context has ended by then
@@ -124,7 +123,7 @@ func buildRelease(t *testing.T) string {
 	execute("tar", "-xf", archive, "-C", dir)
 	must(t, os.RemoveAll(filepath.Join(dir, service)))
 	must(t, os.CopyFS(filepath.Join(dir, service), os.DirFS("testdata/ledger")))
-	execute("go", "build", "-C", dir, "-trimpath", "-buildvcs=false", "-o", binary, "./"+service+"/v1")
+	execute("go", "build", "-C", dir, "-trimpath", "-buildvcs=false", "-tags=released", "-o", binary, "./"+service+"/v1")
 	return binary
 }
 
@@ -133,20 +132,6 @@ func must(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-func (r *run) createUsers() {
-	var file strings.Builder
-	for user, role := range roles {
-		variable := "LEDGER_" + strings.ToUpper(user)
-		r.t.Setenv(variable+"_PASSWORD", password(user))
-		r.t.Setenv(variable+"_TOKEN", token(user))
-		fmt.Fprintf(&file, "[[user]]\nname = %q\nrole = %q\npassword = \"env:%[3]s_PASSWORD\"\ntoken = \"env:%[3]s_TOKEN\"\n",
-			user, role, variable)
-	}
-	must(r.t, os.WriteFile(filepath.Join(r.secrets, "users.toml"), []byte(file.String()), 0o600))
-	must(r.t, os.WriteFile(filepath.Join(r.secrets, "operator.token"), []byte(token("operator")), 0o600))
-	r.t.Setenv("CONNECT_TOKEN", token("reader")) // for the nodes
 }
 
 func (r *run) createCertificates() {
@@ -185,6 +170,9 @@ func (r *run) step(name string, do func(*run)) {
 	for _, n := range r.members {
 		r.recordPeakMemory(n)
 		r.requireStorage(n)
+		if r.publishing.Load() {
+			r.requireRoleCheck(n)
+		}
 	}
 }
 
@@ -215,11 +203,12 @@ func (r *run) connectFlags() string {
 	return fmt.Sprintf("--admin %s --certs %[2]s --token-file %[2]s/operator.token", strings.Join(addresses, ","), r.secrets)
 }
 
-// connect repeats a command until it succeeds, as an operator does after a timeout.
-func (r *run) connect(command string) {
+// connect repeats a command until it succeeds, as an operator does after a timeout. It returns the last output.
+func (r *run) connect(command string) (output string) {
 	r.t.Helper()
 	r.await("connect "+command+" succeeds", func() bool {
-		code, output := r.operator.Try(command, r.connectFlags())
+		var code int
+		code, output = r.operator.Try(command, r.connectFlags())
 		if code != 0 {
 			r.t.Logf("connect %s: exit code %d\n%s", command, code, output)
 		}
@@ -228,4 +217,5 @@ func (r *run) connect(command string) {
 		}
 		return code == 0
 	})
+	return output
 }

@@ -50,6 +50,7 @@ func TestEverything(t *testing.T) {
 
 	r.step("kill a node of the release", (*run).killOne)
 	r.step("upgrade", (*run).upgrade)
+	r.startConsumers()
 	r.step("switch two nodes to disk", (*run).switchToDisk)
 	for range *rounds {
 		for _, i := range r.random.Perm(len(faults)) {
@@ -57,10 +58,17 @@ func TestEverything(t *testing.T) {
 		}
 	}
 	r.step("activate version 2", (*run).activate)
+	r.awaitSpans()
 
+	r.startOutage()
 	r.stopWriters()
+	r.listEffects()
+	r.endOutage()
 	r.awaitTimersAndEffects()
 	r.stopWatchers()
+	r.stopConsumers()
+	r.load.Wait()
+	r.listTimersAndFeed()
 	r.history.final = r.readState()
 	r.step("restore the backup", (*run).restore)
 	r.history.restored = r.readState()

@@ -92,11 +92,15 @@ func (r *run) moveShards() {
 }
 
 // upgrade is a rolling restart with the binary of the working tree. After the first restart, it also kills a node.
+// Afterwards, the writers use the features that the release lacks.
 func (r *run) upgrade() {
 	for i, member := range r.random.Perm(len(r.members)) {
 		n := r.members[member]
 		r.t.Logf("  upgrading node %d", n.ID)
 		r.terminate(n)
+		if i == len(r.members)-1 {
+			r.upgradeUsers()
+		}
 		n.Program = r.upgraded
 		r.start(n)
 		r.settle()
@@ -106,6 +110,8 @@ func (r *run) upgrade() {
 			r.settle()
 		}
 	}
+	r.awaitUpgradedUsers()
+	r.publishing.Store(true)
 }
 
 func (r *run) activate() {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/client"
+	"github.com/connectraft/connect/internal/test/proctest"
 	"github.com/connectraft/connect/internal/test/torture/everything/testdata/ledger"
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/statemachine"
@@ -55,12 +56,15 @@ func (r response) isTransient() bool {
 
 // post sends a command to a random node, which may be down or not a member.
 func (r *run) post(ctx context.Context, user, command string, args any, header http.Header) response {
+	return r.postTo(ctx, r.cluster.Nodes[rand.IntN(len(r.cluster.Nodes))], user, command, args, header)
+}
+
+func (r *run) postTo(ctx context.Context, n *proctest.Node, user, command string, args any, header http.Header) response {
 	body, err := json.Marshal(args)
 	if err != nil {
 		panic(err)
 	}
-	address := r.cluster.Nodes[rand.IntN(len(r.cluster.Nodes))].HTTP
-	request, err := http.NewRequestWithContext(ctx, "POST", "https://"+address+"/"+command, strings.NewReader(string(body)))
+	request, err := http.NewRequestWithContext(ctx, "POST", "https://"+n.HTTP+"/"+command, strings.NewReader(string(body)))
 	if err != nil {
 		panic(err)
 	}
@@ -135,6 +139,7 @@ func (r *run) writeUntilStopped(w *writer) error {
 			Delay:   time.Duration(w.random.Int64N(int64(2 * time.Second))),
 			User:    w.user,
 		}}
+		next.isPublished = r.publishing.Load() && len(sent)%2 == 0
 		if w.random.IntN(20) == 0 {
 			next.args.Delay = distant
 		}
@@ -165,11 +170,15 @@ func (r *run) send(c *client.Client, w *write) (err error) {
 	// The node must replace this user with the authenticated one.
 	args, position := w.args, 0
 	args.User = "forged"
+	command, name := ledger.Append, "append"
+	if w.isPublished {
+		command, name = ledger.Publish, "publish"
+	}
 	if c != nil {
-		position, err = ledger.Append.Call(r.t.Context(), c, args)
+		position, err = command.Call(r.t.Context(), c, args)
 	} else {
 		body := map[string]string{"account": args.Account, "id": args.ID, "delay": args.Delay.String(), "user": args.User}
-		position, err = r.postWithRetries(r.t.Context(), w.args.User, "append", body, http.Header{"Idempotency-Key": {w.key}}).number()
+		position, err = r.postWithRetries(r.t.Context(), w.args.User, name, body, http.Header{"Idempotency-Key": {w.key}}).number()
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", args.ID, err)
@@ -286,7 +295,6 @@ func (r *run) stopWatchers() {
 		})
 	}
 	r.cancelWatches()
-	r.load.Wait()
 }
 
 // startReceiver starts the system that effects call, and returns its URL. Each attempt gets another receipt. Every tenth attempt
@@ -294,7 +302,9 @@ func (r *run) stopWatchers() {
 func (r *run) startReceiver() string {
 	r.history.deliveries = map[string][]delivery{}
 	attempts := 0
-	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/dispatch", r.receiveOrdered)
+	mux.HandleFunc("/notify", func(w http.ResponseWriter, request *http.Request) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		attempts++
@@ -306,7 +316,8 @@ func (r *run) startReceiver() string {
 			_, _ = io.WriteString(w, d.receipt) // the node may have been killed
 		}
 		r.history.deliveries[id] = append(r.history.deliveries[id], d)
-	}))
+	})
+	receiver := httptest.NewServer(mux)
 	r.t.Cleanup(receiver.Close)
 	return receiver.URL
 }
@@ -317,7 +328,7 @@ func (r *run) awaitTimersAndEffects() {
 	defer c.Close()
 	r.await("all due timers have fired, and all effects have results", func() bool {
 		sizes := r.readSizes(c)
-		return sizes.Deadlines <= r.history.distantTimers() && sizes.Notices == 0
+		return sizes.Deadlines <= r.history.distantTimers() && sizes.Notices == 0 && r.readQueued(c) == 0
 	})
 }
 
@@ -350,5 +361,6 @@ func (r *run) readState() state {
 		must(r.t, err)
 		s.counts[account] = count
 	}
+	s.dispatches, s.feed = r.readDispatches(c), r.readFeed()
 	return s
 }

@@ -15,6 +15,9 @@ import (
 type history struct {
 	writes          []*write              // all are acknowledged
 	deliveries      map[string][]delivery // by the ID of the entry
+	attempts        []attempt             // of ordered effects, in the order of their arrival
+	consumed        topics
+	listed          listings
 	watches         []*watch
 	ballast         []int // for each time that the memory was filled, the bytes accepted before the first rejection
 	peaks           []peak
@@ -24,6 +27,7 @@ type history struct {
 type write struct {
 	args                   ledger.AppendArgs
 	key                    string // the idempotency key, or "" for a write in a session
+	isPublished            bool   // it uses ledger.Publish instead of ledger.Append
 	minVersion, maxVersion int    // the service versions that may have applied it
 	responses              []int  // to the write and to its repetitions
 }
@@ -54,9 +58,21 @@ type peak struct {
 
 // state is the content of all shards.
 type state struct {
-	entries map[string]ledger.Entry
-	counts  map[string]int
-	sizes   ledger.Sizes
+	entries    map[string]ledger.Entry
+	counts     map[string]int
+	sizes      ledger.Sizes
+	dispatches map[string]ledger.Dispatch
+	feed       topics
+}
+
+// published returns the IDs of an account's published writes, ordered by the positions in their responses.
+func (h *history) published(account string) (ids []string) {
+	writes := slices.DeleteFunc(slices.Clone(h.writes), func(w *write) bool { return !w.isPublished || w.args.Account != account })
+	slices.SortFunc(writes, func(a, b *write) int { return a.responses[0] - b.responses[0] })
+	for _, w := range writes {
+		ids = append(ids, w.args.ID)
+	}
+	return ids
 }
 
 func (h *history) writesByAccount() map[string]int {
@@ -90,8 +106,10 @@ func (h *history) summary() string {
 	for _, p := range h.peaks {
 		resident = max(resident, p.bytes)
 	}
-	return fmt.Sprintf("%d writes, %d repeated; %d effects in %d attempts; %d updates of watches; up to %d MiB of ballast, %d of %d MiB resident",
-		len(h.writes), responses-len(h.writes), len(h.deliveries), attempts, updates, slices.Max(h.ballast)>>20, resident>>20, memoryLimit>>20)
+	return fmt.Sprintf("%d writes, %d repeated; %d effects in %d attempts; %d events and ordered effects in %d attempts; "+
+		"%d updates of watches; up to %d MiB of ballast, %d of %d MiB resident",
+		len(h.writes), responses-len(h.writes), len(h.deliveries), attempts, len(h.final.dispatches), len(h.attempts),
+		updates, slices.Max(h.ballast)>>20, resident>>20, memoryLimit>>20)
 }
 
 // violations describe how a history breaks a guarantee.
@@ -99,15 +117,31 @@ type violations []string
 
 func (v *violations) add(format string, args ...any) { *v = append(*v, fmt.Sprintf(format, args...)) }
 
+// compare adds a violation for the first difference between two lists.
+func compare[E comparable](v *violations, what string, got, want []E) {
+	for i := range min(len(got), len(want)) {
+		if got[i] != want[i] {
+			v.add("%s: element %d is %+v, want %+v", what, i, got[i], want[i])
+			return
+		}
+	}
+	if len(got) != len(want) {
+		v.add("%s: %d elements, want %d", what, len(got), len(want))
+	}
+}
+
 // oracles check the guarantees of one feature each.
 var oracles = map[string]func(*history) violations{
-	"writes":   checkWrites,
-	"versions": checkVersions,
-	"timers":   checkTimers,
-	"effects":  checkEffects,
-	"watches":  checkWatches,
-	"memory":   checkMemory,
-	"backup":   checkBackup,
+	"writes":     checkWrites,
+	"versions":   checkVersions,
+	"timers":     checkTimers,
+	"effects":    checkEffects,
+	"order":      checkOrderedEffects,
+	"feeds":      checkFeeds,
+	"inspection": checkInspection,
+	"watches":    checkWatches,
+	"memory":     checkMemory,
+	"backup":     checkBackup,
 }
 
 func checkWrites(h *history) (v violations) {
@@ -228,25 +262,33 @@ func checkBackup(h *history) (v violations) {
 	if !maps.Equal(h.restored.counts, h.final.counts) {
 		v.add("the counts %v were restored as %v", h.final.counts, h.restored.counts)
 	}
+	if !maps.Equal(h.restored.dispatches, h.final.dispatches) {
+		v.add("the restored results of ordered effects differ")
+	}
 	if h.restored.sizes != h.final.sizes {
 		v.add("the sizes %+v were restored as %+v", h.final.sizes, h.restored.sizes)
 	}
 	return v
 }
 
-// validHistory has two writes: x has completed all steps, and y has a distant timer.
+// validHistory has two writes: x has completed all steps, and y has a distant timer. Both are published, and a duplicate of
+// the ordered effect of x arrives late.
 func validHistory() *history {
-	x, y := ledger.AppendArgs{Account: "a", ID: "x", User: "ann"}, ledger.AppendArgs{Account: "a", ID: "y", Delay: distant, User: "bob"}
+	x, y := ledger.AppendArgs{Account: "a", ID: "x", User: "ann"}, ledger.AppendArgs{Account: "a", ID: "y", Delay: distant, User: "ann"}
+	newTopics := func() topics { return topics{"a": {{"x", 1, "1-5"}, {"y", 2, "2-6"}}} }
 	newState := func() state {
-		return state{counts: map[string]int{"a": 2}, sizes: ledger.Sizes{Deadlines: 1}, entries: map[string]ledger.Entry{
+		s := state{counts: map[string]int{"a": 2}, sizes: ledger.Sizes{Deadlines: 1}, entries: map[string]ledger.Entry{
 			"x": {Args: x, Position: 1, Version: 1, Applied: 1, Fired: 1, Results: 1, Due: 5, FiredAt: 5, EffectKey: "k", Receipt: "r"},
 			"y": {Args: y, Position: 2, Version: 2, Applied: 1, Due: 9},
 		}}
+		s.dispatches = map[string]ledger.Dispatch{"x": {Key: "kx", Receipt: "r1", Results: 1}, "y": {Key: "ky", Receipt: "r2", Results: 1}}
+		s.feed = newTopics()
+		return s
 	}
 	return &history{
 		writes: []*write{
-			{args: x, minVersion: 1, maxVersion: 1, responses: []int{1, 1}},
-			{args: y, minVersion: 2, maxVersion: 2, responses: []int{2}},
+			{args: x, isPublished: true, minVersion: 1, maxVersion: 1, responses: []int{1, 1}},
+			{args: y, isPublished: true, minVersion: 2, maxVersion: 2, responses: []int{2}},
 		},
 		deliveries: map[string][]delivery{"x": {{"k", ""}, {"k", "r"}}},
 		watches:    []*watch{{"a", []int{0, 2, 2}}},
@@ -254,6 +296,14 @@ func validHistory() *history {
 		peaks:      []peak{{node: 1, bytes: memoryLimit}},
 		final:      newState(),
 		restored:   newState(),
+		attempts:   []attempt{{"x", "kx", ""}, {"x", "kx", "r1"}, {"y", "ky", "r2"}, {"x", "kx", "r3"}},
+		consumed:   newTopics(),
+		listed: listings{
+			effects: []listedEffect{{"ky", "ann", "a"}},
+			pending: []*write{{args: y}},
+			timers:  []string{"y"},
+			events:  []string{"y", "x"},
+		},
 	}
 }
 
@@ -263,6 +313,11 @@ func TestOraclesDetectViolations(t *testing.T) {
 			e := h.final.entries[id]
 			change(&e)
 			h.final.entries[id] = e
+		}
+	}
+	resultOfX := func(receipt string, results int) func(*history) {
+		return func(h *history) {
+			h.final.dispatches["x"] = ledger.Dispatch{Key: "kx", Receipt: receipt, Results: results}
 		}
 	}
 	tests := []struct {
@@ -288,6 +343,26 @@ func TestOraclesDetectViolations(t *testing.T) {
 		{"effects", "2 results", entry("x", func(e *ledger.Entry) { e.Results++ })},
 		{"effects", "none of its attempts", func(h *history) { delete(h.deliveries, "x") }},
 		{"effects", "none of its attempts", entry("x", func(e *ledger.Entry) { e.Receipt = "" })},
+		{"order", "delivered with the key", func(h *history) { h.attempts[0].key = "other" }},
+		{"order", "0 results", resultOfX("", 0)},
+		{"order", "2 results", resultOfX("r1", 2)},
+		{"order", "none of its attempts", resultOfX("", 1)},
+		{"order", "none of its attempts", resultOfX("r2", 1)},
+		{"order", "before the result of x", resultOfX("r3", 1)},
+		{"order", "before the result of x", func(h *history) { slices.Reverse(h.attempts[1:3]) }},
+		{"order", "before the result of x", func(h *history) { h.attempts[0] = attempt{"y", "ky", ""} }},
+		{"feeds", "has offset 3", func(h *history) { h.final.feed["a"][1].offset++ }},
+		{"feeds", "stored topic a: 0 elements", func(h *history) { clear(h.final.feed) }},
+		{"feeds", "stored topic a: element 0", func(h *history) { h.writes[0].responses[0] = 3 }},
+		{"feeds", "consumed topic a: element 0", func(h *history) { slices.Reverse(h.consumed["a"]) }},
+		{"feeds", "consumed topic a: 1 elements", func(h *history) { h.consumed["a"] = h.consumed["a"][:1] }},
+		{"feeds", "consumed topic a: 4 elements", func(h *history) { h.consumed["a"] = slices.Repeat(h.consumed["a"], 2) }},
+		{"feeds", "restored topic a: 0 elements", func(h *history) { clear(h.restored.feed) }},
+		{"feeds", "restored topic a: element 1", func(h *history) { h.restored.feed["a"][1].cursor = "2-7" }},
+		{"inspection", "listed 0 times", func(h *history) { h.listed.effects[0].Tenant = "bob" }},
+		{"inspection", "listed 2 times", func(h *history) { h.listed.effects = slices.Repeat(h.listed.effects, 2) }},
+		{"inspection", "listed timers", func(h *history) { h.listed.timers = nil }},
+		{"inspection", "listed events", func(h *history) { h.listed.events[0] = "x" }},
 		{"watches", "went back", func(h *history) { h.watches[0].counts = []int{1, 0, 2} }},
 		{"watches", "ended at 1", func(h *history) { h.watches[0].counts = []int{0, 1} }},
 		{"memory", "not rejected", func(h *history) { h.ballast[0] = memoryLimit + 1 }},
@@ -296,6 +371,7 @@ func TestOraclesDetectViolations(t *testing.T) {
 		{"backup", "was restored as", func(h *history) { h.restored.entries["x"] = ledger.Entry{} }},
 		{"backup", "3 entries", func(h *history) { h.restored.entries["z"] = ledger.Entry{} }},
 		{"backup", "the counts", func(h *history) { h.restored.counts["a"]-- }},
+		{"backup", "ordered effects", func(h *history) { clear(h.restored.dispatches) }},
 		{"backup", "the sizes", func(h *history) { h.restored.sizes.Deadlines-- }},
 	}
 	tested := map[string]bool{}

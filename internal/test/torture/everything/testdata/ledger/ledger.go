@@ -1,7 +1,8 @@
 // Package ledger is the service for TestEverything. A write sets a timer, the timer starts an effect, and the effect has a result.
 // The service counts each of these steps and deduplicates nothing, so a step that Connect repeats or loses shows in the state.
 //
-// This package and v1 are also built against the latest release. Code that needs a newer Connect belongs in v2.
+// This package and v1 are also built against the latest release, with the tag "released". Code that needs a newer Connect belongs
+// in upgraded.go.
 package ledger
 
 import (
@@ -20,15 +21,6 @@ import (
 
 // ReceiverVariable is the environment variable with the URL that effects call.
 const ReceiverVariable = "LEDGER_RECEIVER"
-
-// State is the state of one shard.
-type State struct {
-	Counts    statemachine.Map[string, int]   // by account
-	Entries   statemachine.Map[string, Entry] // by ID
-	Deadlines statemachine.Timers[string]
-	Notices   statemachine.Outbox[string]
-	Ballast   statemachine.Map[int, []byte]
-}
 
 // New returns an empty state.
 func New() *State { return new(State) }
@@ -68,8 +60,12 @@ func (s *State) fire(m statemachine.Meta, id string) {
 }
 
 func notify(ctx context.Context, _ statemachine.Caller, key, id string) (receipt string, _ error) {
+	return callReceiver(ctx, "/notify", key, id)
+}
+
+func callReceiver(ctx context.Context, path, key, id string) (receipt string, _ error) {
 	query := url.Values{"id": {id}, "key": {key}}
-	request, err := http.NewRequestWithContext(ctx, "POST", os.Getenv(ReceiverVariable)+"?"+query.Encode(), nil)
+	request, err := http.NewRequestWithContext(ctx, "POST", os.Getenv(ReceiverVariable)+path+"?"+query.Encode(), nil)
 	if err != nil {
 		return "", err
 	}

@@ -2,11 +2,18 @@
 package main
 
 import (
+	"context"
+	"log"
+
 	"github.com/connectraft/connect/internal/test/torture/everything/testdata/ledger"
 	"github.com/connectraft/connect/server"
-	"github.com/connectraft/connect/statemachine"
+	"github.com/connectraft/connect/server/tracing"
 )
 
 func main() {
-	server.Main(server.Typed(ledger.New, append(ledger.Version1(), statemachine.Upgrade[*ledger.State](2, nil))...))
+	provider, _, err := tracing.Start(context.Background())
+	if err != nil {
+		log.Fatal(err)
+	}
+	server.Main(server.Typed(ledger.New, ledger.Version2()...).WithTracing(provider))
 }

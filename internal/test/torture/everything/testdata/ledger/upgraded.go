@@ -1,0 +1,74 @@
+//go:build !released
+
+package ledger
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/connectraft/connect/statemachine"
+)
+
+// Role is the custom role that Publish and Feed require.
+const Role = "publisher"
+
+// State is the state of one shard. It starts with the fields in released.go.
+type State struct {
+	Counts    statemachine.Map[string, int]   // by account
+	Entries   statemachine.Map[string, Entry] // by ID
+	Deadlines statemachine.Timers[string]
+	Notices   statemachine.Outbox[string]
+	Ballast   statemachine.Map[int, []byte]
+
+	Feed       statemachine.Feed[string] // the IDs of published entries, with a topic per account
+	Queue      statemachine.Outbox[AppendArgs]
+	Dispatches statemachine.Map[string, Dispatch] // by ID
+}
+
+// Dispatch records what has happened to the ordered effect of a published entry.
+type Dispatch struct {
+	Key, Receipt string
+	Results      int
+}
+
+// publish is like append, and also adds an event and an ordered effect.
+func (s *State) publish(m statemachine.Meta, a AppendArgs) (position int, _ error) {
+	s.Feed.Append(m, a.Account, a.ID, statemachine.Retention{})
+	s.Dispatches.Set(a.ID, Dispatch{Key: s.Queue.Add(m, a)})
+	return s.append(m, a)
+}
+
+func dispatch(ctx context.Context, _ statemachine.Caller, key string, a AppendArgs) (receipt string, _ error) {
+	return callReceiver(ctx, "/dispatch", key, a.ID)
+}
+
+func (s *State) dispatched(_ statemachine.Meta, a AppendArgs, receipt string, _ error) {
+	d := s.Dispatches.At(a.ID)
+	d.Receipt = receipt
+	d.Results++
+	s.Dispatches.Set(a.ID, d)
+}
+
+func (s *State) dispatches(struct{}) (map[string]Dispatch, error) {
+	return maps.Collect(s.Dispatches.All()), nil
+}
+
+func (s *State) queued(struct{}) (int, error) { return s.Queue.Len(), nil }
+
+// Commands that the upgrade adds. New commands need no new version, so they work while version 2 is on hold.
+var (
+	Publish    = statemachine.Write("publish", (*State).publish).Key("Account").Requires(Role)
+	Feed       = statemachine.ReadFeed("feed", func(s *State) *statemachine.Feed[string] { return &s.Feed }).Requires(Role)
+	Dispatches = statemachine.Read("dispatches", (*State).dispatches).AllShards()
+	Queued     = statemachine.Read("queued", (*State).queued).AllShards()
+)
+
+// Version2 returns the declarations of version 2 of the service.
+func Version2() []statemachine.On[*State] {
+	ordered := statemachine.Effect("dispatch", func(s *State) *statemachine.Outbox[AppendArgs] { return &s.Queue }, (*State).dispatched).
+		OrderBy(func(a AppendArgs) string { return a.Account }).
+		Tenant(func(a AppendArgs) string { return a.User }).
+		Backoff(50*time.Millisecond, 200*time.Millisecond)
+	return append(Version1(), Publish, Feed, Dispatches, Queued, ordered.Bind(dispatch), statemachine.Upgrade[*State](2, nil))
+}
