@@ -238,7 +238,11 @@ func (c *cluster) upgrade(t *testing.T, release, values string) {
 
 func (c *cluster) restartMembers(t *testing.T, release string) {
 	t.Helper()
-	c.run(t, "kubectl delete pods --ignore-not-found -l app.kubernetes.io/component=node,app.kubernetes.io/instance="+release)
+	pods := "pods -l app.kubernetes.io/component=node,app.kubernetes.io/instance=" + release
+	list := "kubectl get " + pods + ` -o 'jsonpath={range .items[*]}{.metadata.uid}{"\n"}{end}'`
+	// Wait by UID. A rolling update may replace a pod meanwhile, and kubectl could then wait for the new pod of the same name.
+	c.run(t, list+" >old-pods\nkubectl delete --ignore-not-found --wait=false "+pods)
+	c.await(t, list+" >current-pods\n! grep -Ff old-pods current-pods")
 }
 
 // wantVoters waits for a healthy cluster, whose members must be the voters 1 to n.
