@@ -241,8 +241,8 @@ func (s groupEnvironment) Close() drive.Input {
 }
 
 // FlushAfter schedules the sending of deferred Raft messages after d, or immediately if the last flush was more than d ago.
-// An isolated write has no later entry to piggyback its commit index on, and watchers on followers are waiting for that
-// index.
+// An isolated write has no later entry to piggyback its commit index on, and reads and subscribers on followers may be waiting
+// for that index.
 func (l *eventLoop) FlushAfter(d time.Duration) {
 	if time.Since(l.flushed) > d {
 		d = 0

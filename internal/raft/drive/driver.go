@@ -176,6 +176,7 @@ func (d *Driver) handleAcks(in *Input) {
 // processReady dispatches Readys until the core has no more, or the log writer's queue is full.
 func (d *Driver) processReady() {
 	d.core.SetBusy(d.loop.busy)
+	d.core.SetWatched(d.Watched.Load())
 	d.core.HoldCommands(d.loop.busy && !d.loop.rounds.starting)
 	for d.core.HasReady() && d.Failure() == nil {
 		if !d.loop.hasCapacity() {
@@ -188,12 +189,13 @@ func (d *Driver) processReady() {
 		rd := d.core.Ready(timestamp, now.Elapsed)
 		d.recordTimestamp(rd.Append, timestamp, now)
 		d.dispatch(&rd, now)
+		if d.core.HasDeferredMessages() {
+			d.loop.scheduleFlush(d) // even if FlushWatched leaves nothing, because it counts the group as writing
+			d.core.FlushWatched()
+		}
 	}
 	if d.core.HasHeldCommands() {
 		d.loop.joinNextRound(d)
-	}
-	if d.core.HasDeferredMessages() {
-		d.loop.scheduleFlush(d)
 	}
 	// Publish which inputs need not wake the event loop, such as a follower's MsgAppResp for entries that are already committed.
 	d.RedundantAckIndex.Store(d.core.RedundantAckIndex())

@@ -35,6 +35,8 @@ type Group struct {
 	Observer       Observer
 	// CheckShardCall, if set, may reject a call that a local or remote dispatcher has sent to this replica. It must not block.
 	CheckShardCall func(*Call) error
+	// Watched is set while clients of this node watch the group; see replica.Replica.SetWatched.
+	Watched atomic.Bool
 	// dispatcher is nil for a replica; see NewDispatcher.
 	dispatcher *dispatcher
 	// driver runs this replica. Only functions that are passed to Do may use it.

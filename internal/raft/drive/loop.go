@@ -159,7 +159,7 @@ func (l *Loop) scheduleFlush(d *Driver) {
 func (l *Loop) Flush() {
 	holding := l.unflushed
 	l.unflushed, l.rounds.current = nil, nil
-	l.busy = len(holding) >= l.node.BusyGroups // a leader that writes always has a deferred commit index
+	l.busy = len(holding) >= l.node.BusyGroups // a leader that writes always schedules a flush
 	for _, d := range holding {
 		d.needsFlush = false
 		d.flush()

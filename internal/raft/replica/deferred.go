@@ -11,7 +11,7 @@ import (
 // never has an older commit index or ReadIndex request. Three kinds of messages are deferred:
 //
 //   - An append with only a newer commit index. Raft sends one to each peer whenever an entry commits, and each costs
-//     a response. Under load the next entry soon carries the index, and heartbeats do too.
+//     a response. Under load the next entry soon carries the index, and heartbeats do too. See watched for an exception.
 //   - The heartbeat of a read round, to a member whose response is not needed (see responders).
 //   - New entries for such a member while many groups write (see busy). The later message includes them.
 type deferred struct {

@@ -21,5 +21,5 @@
 //	data loss    validate.go, empty.go, compare.go,  message validation, and detection of lost entries
 //	             history.go, heartbeat.go
 //	throughput   pace.go, deferred.go, busy.go,      batching of entries, messages and wakeups
-//	             responders.go, acks.go
+//	             responders.go, acks.go, watched.go
 package replica

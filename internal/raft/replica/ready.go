@@ -410,6 +410,7 @@ func (r *Replica) updateState(rd raft.Ready, out *Ready) {
 	if r.lead != prevLead || r.role != prevRole || r.term != prevTerm {
 		out.StatusChanged = true
 		r.pace.awaitedIndex, r.pace.sampled = 0, 0
+		r.watched.followers = nil
 	}
 }
 
@@ -428,6 +429,7 @@ func (r *Replica) buildAppend(m *pb.Message, rd raft.Ready) *Append {
 	r.omitRepeatedAck(a)
 	for _, m := range a.Responses {
 		r.attachCommittedPosition(m)
+		r.markIfWatched(m)
 	}
 	r.rejectedPreVote = r.rejectedPreVote || slices.ContainsFunc(a.Responses, func(m *pb.Message) bool {
 		return m.GetType() == pb.MsgPreVoteResp && m.GetReject()

@@ -119,6 +119,7 @@ type Replica struct {
 	transfer  transfer
 	reads     reads
 	deferred  deferred
+	watched   watched
 	busy      busy
 	pace      pace
 	acks      acks
@@ -242,6 +243,7 @@ func (r *Replica) Step(from uint64, m *pb.Message) error {
 	m = r.limitHeartbeatCommit(m)
 	r.recordPollResponse(m)
 	r.recordResponder(m)
+	r.recordWatched(m)
 	// Raft has similar checks, but it ignores vote requests only while it has a leader, and postpones ReadIndex
 	// requests only if there are several voters.
 	if r.withholdsVote(m) || r.losesTieBreak(m) || r.isPrematureReadIndex(m) {

@@ -21,6 +21,7 @@ type config struct {
 	upgraded         bool    // a release up to 0.3 has bootstrapped the cluster, so its UUID is derived
 	fewWrong         bool    // only a minority's wall clocks may jump
 	busy             bool    // a node counts as busy as soon as one group writes
+	watched          bool    // the hosts with odd IDs serve watches
 
 	// shards is zero unless the cluster is sharded. All groups except group 1 are then shards.
 	shards            placement.Config

@@ -133,6 +133,7 @@ func drawPlanWith(seed uint64, length time.Duration, set []func(*plan), only []f
 	p.config.fewWrong = p.config.spares == 0 && p.config.quiesces != p.config.registers
 	p.config.durable = p.config.durable || set == nil && seed%3 == 0
 	p.config.busy = p.config.busy || set == nil && seed%4 < 2
+	p.config.watched = set == nil && seed%2 == 0
 	p.config.detectsDown = p.config.detectsDown || set == nil && seed%7 < 4
 	p.config.upgraded = p.config.upgraded || set == nil && seed%5 == 0
 	p.drawFaults(r, kinds)

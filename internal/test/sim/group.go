@@ -62,6 +62,7 @@ func newGroup(p *process, id uint64) *group {
 	if p.h.isFirst() {
 		shared.InitialMembers = p.w.voters()
 	}
+	shared.Watched.Store(p.w.plan.config.watched && p.h.id%2 == 1)
 	shared.Snapshots.Store = &groupSnapshots{g}
 	if g.stage = apply.New(g.mutateMachine()); p.w.isDurable() {
 		g.stage = apply.New(&durableMachine{g.machine, g})

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/raft/peerrpc"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -148,6 +149,7 @@ func (h *Hub) startNotifierLocked(g *node.Group) *notifier {
 		n.bindLocked(dispatcher)
 		h.wg.Go(n.monitor)
 	}
+	private.Of(n.group).SetWatched(true)
 	notifiers := maps.Clone(*h.notifiers.Load())
 	notifiers[g.ID()] = n
 	h.notifiers.Store(&notifiers)
@@ -163,6 +165,7 @@ func (h *Hub) startNotifierLocked(g *node.Group) *notifier {
 // stopNotifierLocked stops a notifier after its last read is removed.
 func (h *Hub) stopNotifierLocked(n *notifier) {
 	n.cancel()
+	private.Of(n.group).SetWatched(false)
 	notifiers := maps.Clone(*h.notifiers.Load())
 	delete(notifiers, n.group.ID())
 	h.notifiers.Store(&notifiers)
