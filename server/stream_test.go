@@ -194,15 +194,16 @@ func TestSlowSubscriberSkipsAnswers(t *testing.T) {
 		slow := startFollowing(t, b.note.Watch(t.Context(), s, "a"))
 		time.Sleep(time.Second) // of the virtual clock
 		begun := time.Now()
-		for i := range 200 {
+		for i := range 2000 {
 			b.set(t, s, "a", fmt.Sprint(i+1))
 		}
-		if runs, most := b.runs.Load(), 13+int64(time.Since(begun)/(5*time.Millisecond)); runs > most {
+		const burst, minRoundCost = 50 * time.Millisecond, 250 * time.Microsecond // see ratelimit.go in package watch
+		if runs, most := b.runs.Load(), 3+int64((burst+time.Since(begun))/minRoundCost); runs > most {
 			t.Errorf("%d runs in %v, want at most %d", runs, time.Since(begun), most)
 		}
 		time.Sleep(time.Second)
 		slow.expect("0", nil)
-		slow.expect("200", nil)
+		slow.expect("2000", nil)
 	})
 }
 
@@ -371,4 +372,45 @@ func TestLoneWriteReachesASubscriberOnAFollowerAtOnce(t *testing.T) {
 			t.Errorf("the subscriber is told %v after the writer", delays)
 		}
 	})
+}
+
+// Neither the leader's delay of the commit index nor the rate limit of watches holds back the changes of a single writer.
+func TestConsecutiveWritesReachWatchersAtOnce(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		b := newBoardService()
+		servers := serveAll(t, threeConfigs(t), b.service)
+		leader := int(servers[0].Node().Group(1).Leader()) - 1
+		for i, s := range servers {
+			key := fmt.Sprint(i)
+			f := startFollowing(t, b.note.Watch(t.Context(), s, key))
+			f.expect("", errBlank)
+			expectDelay(t, hops(i, leader), func(n int) { b.set(t, servers[leader], key, fmt.Sprint(n)) },
+				func(n int) { f.expect(fmt.Sprint(n), nil) })
+		}
+	})
+}
+
+// hops returns the number of messages that a commit index needs to reach a node.
+func hops(node, leader int) int {
+	if node == leader {
+		return 0
+	}
+	return 1
+}
+
+// expectDelay alternates between writing a change and receiving it. After each write, the change may take only the latency of the
+// given number of messages.
+func expectDelay(t *testing.T, messages int, write, receive func(n int)) {
+	t.Helper()
+	write(1) // the leader learns from the acknowledgement of this write that the follower has watchers
+	receive(1)
+	for n := 2; n <= 200; n++ { // exceeds the burst of the rate limit
+		write(n)
+		acknowledged := time.Now()
+		receive(n)
+		if delay, want := time.Since(acknowledged), time.Duration(messages)*memnet.Latency; delay > want {
+			t.Fatalf("change %d arrived %v after its acknowledgement, want at most %v", n, delay, want)
+		}
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/connectraft/connect/client"
 	"github.com/connectraft/connect/config"
@@ -115,6 +116,31 @@ func TestFeedSurvivesLeaderKillsAndMoves(t *testing.T) {
 		for _, consumer := range consumers {
 			c.awaitOffset(consumer, count)
 		}
+	})
+}
+
+// The shard's leader counts a proxy as one watcher, so the proxy must slow the leader down if it has many.
+func TestProxyLimitsTheRateOfNotifications(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		c := startTopics(t, 4, "memory")
+		outsider := c.Servers[slices.IndexFunc(c.Servers, func(s *server.Server) bool { return s.Node().Group(2) == nil })]
+		const watchers, writes = 20, 300
+		var notifications atomic.Int64
+		for range watchers {
+			go func() {
+				for range published.Watch(t.Context(), outsider, statemachine.FeedArgs{Topic: "a", After: statemachine.FeedEnd}) {
+					notifications.Add(1)
+				}
+			}()
+		}
+		c.await("the watchers", func() bool { return notifications.Load() == watchers })
+		consumer, start := consume(t, outsider, "a"), time.Now()
+		c.publish(outsider, slices.Repeat([]string{"a"}, writes)...)
+		const burst, interval = 50 * time.Millisecond, 5 * time.Millisecond // see ratelimit.go in package watch
+		if got, most := notifications.Load()/watchers, 3+int64((burst+time.Since(start))/interval); got > most {
+			t.Errorf("each watcher got %d notifications in %v, want at most %d", got, time.Since(start), most)
+		}
+		c.awaitOffset(consumer, writes)
 	})
 }
 

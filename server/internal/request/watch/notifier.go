@@ -46,8 +46,7 @@ type notifier struct {
 	isBroken      bool      // upstream has failed
 
 	// Owned by run:
-	round  round
-	rounds tokenBucket
+	round round
 }
 
 // round is one pass over the stale reads.
@@ -108,20 +107,16 @@ func (n *notifier) serveConfirmed() {
 	}
 }
 
-// step runs the next batch of a round if the budgets allow it. Otherwise it returns how long to wait.
+// step runs the next batch of a round if the budget allows it. Otherwise it returns how long to wait.
 func (n *notifier) step() (pause time.Duration, hasWork bool) {
 	h, now := n.hub, time.Now()
 	h.mu.Lock()
 	pause, hasWork = h.mu.work.pause(now), n.round.isOpen || n.isConfirmed || n.hasChanges()
 	h.mu.Unlock()
-	if !n.round.isOpen {
-		pause = max(pause, n.rounds.pause(now))
-	}
 	if !hasWork || pause > 0 {
 		return pause, hasWork
 	}
 	if !n.round.isOpen {
-		n.rounds.spend(now, roundCost)
 		n.openRound()
 	}
 	var batch []*read
@@ -130,6 +125,9 @@ func (n *notifier) step() (pause time.Duration, hasWork bool) {
 		r.isDue = false
 	}
 	work := n.runBatch(batch, n.round.minIndex)
+	if len(batch) > 0 { // a round that only follows a confirmation may be empty
+		work += batchCost
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.work.spend(time.Now(), costFactor*work)

@@ -116,6 +116,8 @@ type proxy struct {
 	awaiting map[uint64][]*watcher
 	// hasResponse is true once the source has sent a response. Before that, the source may not have confirmed anything.
 	hasResponse bool
+	// frames rate-limits the source, which cannot know how many watchers its responses reach.
+	frames tokenBucket
 }
 
 // runProxy replaces run and confirm for a notifier without a local replica.
@@ -142,6 +144,7 @@ func (p *proxy) exchange() {
 			if ok := p.upstream.accept(in) && p.handle(in); !ok {
 				return
 			}
+			time.Sleep(p.frames.pause(time.Now())) // the source sends no frame until this one is acknowledged
 			idle.Reset(timeout)
 			mustAck = true
 		case <-p.joined:
@@ -199,15 +202,18 @@ func (p *proxy) handle(in frame) bool {
 	p.hub.mu.Lock()
 	defer p.hub.mu.Unlock()
 	p.generation = p.hub.options.Generation()
+	var work time.Duration
 	for _, it := range in.items {
 		if it.kind == itemClose {
 			return false
 		}
 		if r := p.byTag[it.tag]; r != nil {
+			work += r.notifyCost * time.Duration(len(r.watchers))
 			p.publishLocked(r, it)
 			delete(p.awaiting, it.tag)
 		}
 	}
+	p.frames.spend(time.Now(), min(costFactor*work, frameCostMax))
 	if p.hasResponse && in.age < time.Since(p.confirmedAt) {
 		p.confirmedAt = time.Now().Add(-in.age)
 	}
