@@ -68,7 +68,7 @@ func (s *Server) call(ctx context.Context, group uint64, r statemachine.Request)
 	if err := s.backend.AwaitDatabaseLayout(ctx, g, a.Spec.Kind); err != nil {
 		return nil, err
 	}
-	result, err := s.backend.Execute(ctx, g, a.Command, a.Spec)
+	result, err := s.backend.ExecuteFrom(ctx, g, a.Command, a.Spec, private.Of(r).MinIndex())
 	if err != nil {
 		return nil, err
 	}

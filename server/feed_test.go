@@ -204,3 +204,35 @@ func TestFeedWaitsForAQuorum(t *testing.T) {
 		second.expect("two", nil)
 	})
 }
+
+func TestFeedPagesNeedNoReadIndexRound(t *testing.T) {
+	t.Parallel()
+	nettest.Virtual(t, func(t *testing.T) {
+		configs := threeConfigs(t)
+		for i, cfg := range configs {
+			cfg.Members[i].HTTP = nettest.Address(t)
+		}
+		servers := serveAll(t, configs, func() server.Service { return newsService() })
+		leader := int(servers[0].Node().Group(1).Leader()) - 1
+		postTo := func(topic string) func(int) {
+			return func(n int) { mustPost(t, servers[leader], article{Topic: topic, Text: fmt.Sprint(n)}) }
+		}
+		for i, s := range servers {
+			topic := fmt.Sprint("local", i)
+			pages := startFollowing(t, newsFeed.Pages(t.Context(), s, statemachine.FeedArgs{Topic: topic}))
+			if _, err := pages.next(); err != nil {
+				t.Fatal(err)
+			}
+			expectDelay(t, hops(i, leader), postTo(topic), func(n int) {
+				if page, err := pages.next(); err != nil || len(page.Events) != 1 || page.Events[0].Data != fmt.Sprint(n) {
+					t.Fatalf("got %+v, %v, want event %d", page, err, n)
+				}
+			})
+
+			topic = fmt.Sprint("http", i)
+			stream := newWebUser(t, s, nil).news("after=end&topic="+topic, acceptEvents)
+			stream.event()
+			expectDelay(t, hops(i, leader)+1, postTo(topic), func(n int) { stream.expectArticle(n, fmt.Sprint(n)) })
+		}
+	})
+}

@@ -109,7 +109,11 @@ type Request struct {
 
 	declaration *typed.Declaration
 	shard       uint64
+	minIndex    uint64
 }
+
+// MinIndex returns 0 if a read must be linearizable. Otherwise the caller may serve it from any replica that has applied this index.
+func (r privateRequest) MinIndex() uint64 { return r.minIndex }
 
 // Declaration returns the declaration of the request's command, or nil.
 func (r privateRequest) Declaration() *typed.Declaration { return r.declaration }

@@ -107,8 +107,8 @@ func (f *Feed[E]) page(a FeedArgs, eventType *value.Type) (FeedPage[E], error) {
 	return page, nil
 }
 
-// resolve verifies a cursor, and returns its offset. The read must be linearizable: to a lagging replica, a valid cursor would
-// appear to be beyond the end.
+// resolve verifies a cursor, and returns its offset. To a lagging replica, a valid cursor would appear to be beyond the end. So
+// the read must be linearizable, unless the replica is known to have the cursor's offset.
 func (f *Feed[E]) resolve(topic string, t *feedTopic, cursor Cursor) (offset uint64, _ error) {
 	switch p, err := feed.Parse(string(cursor)); {
 	case err != nil:

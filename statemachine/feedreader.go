@@ -19,7 +19,7 @@ type FeedReader[S, E any] struct {
 }
 
 // ReadFeed declares the read that serves a [Feed]. field returns the address of the field. Pass the result to the service along
-// with its commands. The read is linearizable even if a client requests a weaker level.
+// with its commands. [Command.Call] is linearizable even if a client requests a weaker level.
 func ReadFeed[S, E any](name string, field func(state S) *Feed[E]) *FeedReader[S, E] {
 	r := new(FeedReader[S, E])
 	eventType, _ := value.Of(reflect.TypeFor[FeedEvent[E]]()) // Read reports the error for the page's type
@@ -98,8 +98,8 @@ func (r *FeedReader[S, E]) Events(ctx context.Context, streamer Streamer, args F
 func (r *FeedReader[S, E]) Pages(ctx context.Context, streamer Streamer, args FeedArgs) iter.Seq2[FeedPage[E], error] {
 	return func(yield func(FeedPage[E], error) bool) {
 		isFirst := true
-		err := feed.Consume(string(args.After), r.watchEnd(ctx, streamer, args), func(after string) (string, error) {
-			page, err := r.readPage(ctx, streamer, args, Cursor(after))
+		err := feed.Consume(string(args.After), r.watchHead(ctx, streamer, args), func(after string, minIndex uint64) (string, error) {
+			page, err := r.readPage(ctx, streamer, args, Cursor(after), minIndex)
 			if err != nil {
 				return "", err
 			}
@@ -115,30 +115,32 @@ func (r *FeedReader[S, E]) Pages(ctx context.Context, streamer Streamer, args Fe
 	}
 }
 
-// watchEnd yields the cursor of the topic's last event whenever it changes.
-func (r *FeedReader[S, E]) watchEnd(ctx context.Context, streamer Streamer, args FeedArgs) iter.Seq2[string, error] {
+// watchHead yields the cursor of the topic's last event whenever it changes.
+func (r *FeedReader[S, E]) watchHead(ctx context.Context, streamer Streamer, args FeedArgs) iter.Seq2[feed.Head, error] {
 	args.After = FeedEnd
-	return func(yield func(string, error) bool) {
+	return func(yield func(feed.Head, error) bool) {
 		for u, err := range r.updates(ctx, streamer, args, false) {
-			if !errors.Is(err, ErrUnconfirmed) && !yield(string(u.Answer.Cursor), err) {
+			if !errors.Is(err, ErrUnconfirmed) && !yield(feed.Head{Cursor: string(u.Answer.Cursor), Index: u.Index}, err) {
 				return
 			}
 		}
 	}
 }
 
-// readPage reads one page, and waits if the cluster is unavailable.
-func (r *FeedReader[S, E]) readPage(ctx context.Context, streamer Streamer, args FeedArgs, after Cursor) (FeedPage[E], error) {
+// readPage reads one page, and waits if the cluster is unavailable. feed.Consume explains minIndex.
+func (r *FeedReader[S, E]) readPage(ctx context.Context, streamer Streamer, args FeedArgs, after Cursor,
+	minIndex uint64) (FeedPage[E], error) {
 	args.After = after
 	request, err := r.With(args)
 	if err != nil {
 		return FeedPage[E]{}, err
 	}
+	request.minIndex = minIndex
 	encoded, err := streamer.Call(ctx, request)
 	if err == nil {
 		return r.DecodeResponse(encoded)
 	}
-	// The first response of a watch is linearizable too, and the streamer retries it after every transient error.
+	// The first response of a watch is linearizable, and the streamer retries it after every transient error.
 	for u, err := range r.updates(ctx, streamer, args, false) {
 		if !errors.Is(err, ErrUnconfirmed) {
 			return u.Answer, err

@@ -50,8 +50,8 @@ func (s *watcher) serveFeed(target watch.Request, opts watchOptions) {
 func (c *consumer) pollPage(after string, wait time.Duration) {
 	var page any
 	onTimeout := func() error { return errWaitTimeout }
-	err := feed.Consume(after, c.watchEnd(time.After(wait), onTimeout), func(after string) (next string, err error) {
-		if page, err = c.readPage(after); err != nil {
+	err := feed.Consume(after, c.watchHead(time.After(wait), onTimeout), func(after string, minIndex uint64) (next string, err error) {
+		if page, err = c.readPage(after, minIndex); err != nil {
 			return "", err
 		}
 		if len(fieldOf[[]any](page, "events")) > 0 {
@@ -80,7 +80,7 @@ func (c *consumer) streamEvents(after string) {
 	keepAlive := time.NewTicker(keepAliveInterval)
 	defer keepAlive.Stop()
 	onTick := func() error { return c.send([]byte(":\n\n")) }
-	err := feed.Consume(after, c.watchEnd(keepAlive.C, onTick), c.sendPage)
+	err := feed.Consume(after, c.watchHead(keepAlive.C, onTick), c.sendPage)
 	if failure, ok := errors.AsType[serviceError](err); ok {
 		c.writeEnd(failure.Text)
 	} else {
@@ -90,8 +90,8 @@ func (c *consumer) streamEvents(after string) {
 }
 
 // sendPage sends the events of one page, and returns its cursor.
-func (c *consumer) sendPage(after string) (next string, err error) {
-	page, err := c.readPage(after)
+func (c *consumer) sendPage(after string, minIndex uint64) (next string, err error) {
+	page, err := c.readPage(after, minIndex)
 	if err != nil {
 		return "", err
 	}
@@ -113,9 +113,9 @@ func (c *consumer) send(text []byte) error {
 	return http.NewResponseController(c.w).Flush()
 }
 
-// watchEnd yields the cursor of the topic's last event whenever it changes. It calls onTimer if timer fires while it waits.
-func (c *consumer) watchEnd(timer <-chan time.Time, onTimer func() error) iter.Seq2[string, error] {
-	return func(yield func(string, error) bool) {
+// watchHead yields the cursor of the topic's last event whenever it changes. It calls onTimer if timer fires while it waits.
+func (c *consumer) watchHead(timer <-chan time.Time, onTimer func() error) iter.Seq2[feed.Head, error] {
+	return func(yield func(feed.Head, error) bool) {
 		m, err := c.start(watch.Request{Group: c.target.Group, Query: c.query(feed.End)})
 		for ; ; m, err = c.next(timer) {
 			var page any
@@ -125,10 +125,10 @@ func (c *consumer) watchEnd(timer <-chan time.Time, onTimer func() error) iter.S
 				page, err = c.decode(m.Response.Bytes)
 			}
 			if err != nil {
-				yield("", err)
+				yield(feed.Head{}, err)
 				return
 			}
-			if page != nil && !yield(fieldOf[string](page, "cursor"), nil) {
+			if page != nil && !yield(feed.Head{Cursor: fieldOf[string](page, "cursor"), Index: m.Index}, nil) {
 				return
 			}
 		}
@@ -137,13 +137,13 @@ func (c *consumer) watchEnd(timer <-chan time.Time, onTimer func() error) iter.S
 
 // readPage returns the page after a cursor. The page is not charged to the node's response budget, which slow consumers would
 // exhaust for other clients.
-func (c *consumer) readPage(after string) (page any, _ error) {
+func (c *consumer) readPage(after string, minIndex uint64) (page any, _ error) {
 	if err := c.backend.Auth.Recheck(metrics.PortHTTP, c.r); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), c.backend.Config.Limits.RequestTimeout)
 	defer cancel()
-	result, err := c.backend.Execute(ctx, c.target.Group, c.query(after), c.spec)
+	result, err := c.backend.ExecuteFrom(ctx, c.target.Group, c.query(after), c.spec, minIndex)
 	if err != nil {
 		return nil, err
 	}

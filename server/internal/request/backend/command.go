@@ -217,10 +217,20 @@ func (b *Backend) Owns(group uint64, command []byte) bool {
 }
 
 // Execute runs a validated command with Do, and records its metrics and its span.
-func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (r node.Result, err error) {
+func (b *Backend) Execute(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec) (node.Result, error) {
+	return b.ExecuteFrom(ctx, g, command, spec, 0)
+}
+
+// ExecuteFrom is like Execute if minIndex is 0. Otherwise the command must be a read, which needs no ReadIndex round: it runs as
+// soon as this node has applied minIndex.
+func (b *Backend) ExecuteFrom(ctx context.Context, g *node.Group, command []byte, spec *commands.Spec, minIndex uint64) (r node.Result, err error) {
 	start := time.Now()
 	ctx, span := b.StartSpan(ctx, g, spec)
-	r, err = Do(ctx, g, command, spec.Kind)
+	if minIndex == 0 {
+		r, err = Do(ctx, g, command, spec.Kind)
+	} else {
+		r, err = g.Read(ctx, command, node.AtLeast(minIndex))
+	}
 	b.Finish(span, g, spec, spec.Kind, r.Answer, err, time.Since(start))
 	return r, err
 }
