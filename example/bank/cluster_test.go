@@ -178,6 +178,8 @@ func (c *cluster) checkAccounts() {
 // checkReplicas checks that each node runs exactly its share of the replicas, and has no snapshot of any other shard.
 func (c *cluster) checkReplicas() {
 	for _, n := range c.Nodes {
+		// On a slow machine, no shard may have reached the snapshot threshold. The search below must be shown to find snapshots.
+		c.operator.Run("snapshot --all-groups", fmt.Sprint(n.ID), "--config", c.Config)
 		runs := map[uint64]bool{}
 		for _, g := range n.Report().Groups {
 			runs[g.Group] = true
