@@ -42,6 +42,11 @@ func openEtcdAPI(t *testing.T, s *store) api {
 	return etcdAPI{kubernetes.Client{Client: dial(t, s.endpoints...)}}
 }
 
+// nodeAPI returns a client of one node.
+func (s *store) nodeAPI(t *testing.T, i int) api {
+	return etcdAPI{kubernetes.Client{Client: dial(t, s.endpoints[i])}}
+}
+
 func (a etcdAPI) write(ctx context.Context, name string, revision int64) (int64, error) {
 	r, err := a.OptimisticPut(ctx, prefix+name, randomValue(), revision, kubernetes.PutOptions{GetOnFailure: revision != 0})
 	if err == nil && !r.Succeeded {

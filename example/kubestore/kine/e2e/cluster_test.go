@@ -85,16 +85,19 @@ type store struct {
 	commands  [3][]string
 	processes [3]*harness.Process
 	isLeader  func(i int) bool
+	// config is kubestore's cluster file, and data has a directory for each node ID.
+	config, data string
 }
 
 func startKubestore(t *testing.T) *store {
 	binary, file := proctest.Build(t, ".."), filepath.Join(t.TempDir(), "cluster.toml")
-	s := &store{endpoints: porttest.Addresses(t, 3)}
+	s := &store{endpoints: porttest.Addresses(t, 3), config: file, data: t.TempDir()}
 	var members []harness.Member
 	for i := range s.commands {
 		id, a := uint64(i+1), porttest.Addresses(t, 3)
 		members = append(members, harness.Member{ID: id, Peer: a[0], Client: a[1], Admin: a[2]})
-		s.commands[i] = append([]string{binary, "-etcd-port", portOf(s.endpoints[i])}, harness.NodeArgs(file, id, t.TempDir())...)
+		args := harness.NodeArgs(file, id, filepath.Join(s.data, fmt.Sprint(id)))
+		s.commands[i] = append([]string{binary, "-etcd-port", portOf(s.endpoints[i])}, args...)
 	}
 	check(t, harness.WriteConfig(file, "kubestore", members, "[limits]\ncommand = \"2MiB\"\nentry = \"2MiB\"\n"))
 	s.isLeader = func(i int) bool {

@@ -101,12 +101,19 @@ type trial struct {
 
 func (r trial) run() {
 	r.measureList()
-	r.measureWatchDelay("writes 20 ms apart", 20*time.Millisecond)
-	r.measureWatchDelay("consecutive writes", 0)
+	_, isEtcdAPI := r.api.(etcdAPI)
+	watcher := r.api // an API server chooses the node that it watches
+	if isEtcdAPI {
+		leader := r.store.leader(r.t)
+		r.measureWatchDelay("consecutive writes, watch on the leader", r.store.nodeAPI(r.t, leader), 0)
+		watcher = r.store.nodeAPI(r.t, (leader+1)%3)
+	}
+	r.measureWatchDelay("consecutive writes", watcher, 0)
+	r.measureWatchDelay("writes 20 ms apart", watcher, 20*time.Millisecond)
 	r.measureWrites("1 client", 1)
 	r.measureWrites("64 clients", 64)
-	if _, ok := r.api.(etcdAPI); ok { // an API server always watches
-		stop := r.startWatch(func() {})
+	if isEtcdAPI { // an API server always watches
+		stop := r.startWatch(watcher, func() {})
 		r.measureWrites("64 clients and a watcher", 64)
 		stop()
 	}
@@ -152,21 +159,21 @@ func (r trial) measureList() {
 	}
 }
 
-func (r trial) startWatch(onEvent func()) (stop func()) {
+func (r trial) startWatch(watcher api, onEvent func()) (stop func()) {
 	ctx, cancel := context.WithCancel(r.t.Context())
 	revision, err := r.write(ctx, newName(), 0)
 	check(r.t, err)
 	go func() {
-		if err := r.watch(ctx, revision, onEvent); ctx.Err() == nil {
+		if err := watcher.watch(ctx, revision, onEvent); ctx.Err() == nil {
 			r.t.Errorf("the watch ended: %v", err)
 		}
 	}()
 	return cancel
 }
 
-func (r trial) measureWatchDelay(workload string, gap time.Duration) {
+func (r trial) measureWatchDelay(workload string, watcher api, gap time.Duration) {
 	arrivals := make(chan time.Time, 2) // a canceled watch may deliver another event
-	defer r.startWatch(func() { arrivals <- time.Now() })()
+	defer r.startWatch(watcher, func() { arrivals <- time.Now() })()
 	for range 100 {
 		time.Sleep(gap)
 		start := time.Now()
