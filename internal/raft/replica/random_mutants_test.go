@@ -47,8 +47,8 @@ var randomMutants = []randomMutant{
 
 // sendEarly has a response leave with the messages that wait for nothing.
 func sendEarly(kind string) []mutanttest.Edit {
-	return []mutanttest.Edit{{"ready.go", "	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n	}\n",
-		"	var late []*pb.Message\n	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n" +
+	return []mutanttest.Edit{{"ready.go", "	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n	}\n",
+		"	var late []*pb.Message\n	for _, m := range a.Responses {\n		r.attachCommittedPosition(m)\n		r.markIfWatched(m)\n" +
 			"		if m.GetType() == pb." + kind + " {\n			r.out.Messages = append(r.out.Messages, m)\n" +
 			"		} else {\n			late = append(late, m)\n		}\n	}\n	a.Responses = late\n"}}
 }
