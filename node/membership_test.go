@@ -563,6 +563,7 @@ func TestTransferSaysHowItEnds(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.ready()
+		c.registered() // raft does not campaign while a configuration change is unapplied
 		for range 3 {
 			to := c.follower()
 			// Asked on the node that is to lead, on the one that does, and on the third.
