@@ -186,10 +186,10 @@ type Redis struct {
 	Cluster bool
 }
 
-// Upgrade configures the activation of service versions.
+// Upgrade configures the activation of service versions and data formats.
 type Upgrade struct {
-	// Hold defers the activation of a new version until connect upgrade finalize is run, so that a rollback remains possible.
-	// A hold on one member applies to the whole cluster.
+	// Hold defers new service versions and new data formats until connect upgrade finalize is run, so that a rollback remains
+	// possible. A hold on one member applies to the whole cluster.
 	Hold bool
 }
 

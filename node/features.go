@@ -1,13 +1,16 @@
 package node
 
-import "github.com/connectraft/connect/internal/raft/replicaid"
+import (
+	"github.com/connectraft/connect/internal/raft/replicaid"
+	"github.com/connectraft/connect/internal/raft/rollout"
+)
 
 // features is the part of a node's announcement that is not about commands. Unlike Options.Commands, features may differ between
 // members without disabling replica comparison. Releases up to 0.3 announce the zero value.
 type features struct {
 	// ServiceVersion is the newest service version that the binary supports.
 	ServiceVersion int `json:"service_version,omitempty"`
-	// HoldsUpgrade is set if new service versions must wait for an operator.
+	// HoldsUpgrade is set if new service versions and formats must wait for an operator.
 	HoldsUpgrade bool `json:"holds_upgrade,omitempty"`
 	// IdempotencyKeys is set if the release can apply writes with an idempotency key.
 	IdempotencyKeys bool `json:"idempotency_keys,omitempty"`
@@ -15,12 +18,27 @@ type features struct {
 	Envelopes bool `json:"envelopes,omitempty"`
 	// SuspendsTimers is set if the release can apply typed.SuspendingTick.
 	SuspendsTimers bool `json:"suspends_timers,omitempty"`
+	// Format is the release's format level. Releases up to 0.5 omit it. New formats need a level instead of another field.
+	Format rollout.Format `json:"format,omitempty"`
+}
+
+// formatLevel returns the format level that the release supports, or 0 for releases up to 0.3.
+func (f features) formatLevel() rollout.Format {
+	switch {
+	case f.Format != 0:
+		return f.Format
+	case f.Envelopes && f.SuspendsTimers:
+		return rollout.Format05
+	case f.IdempotencyKeys:
+		return rollout.Format04
+	}
+	return 0
 }
 
 // ownFeatures returns the features that this node announces.
 func (n *Node) ownFeatures() features {
 	return features{ServiceVersion: n.options.Rollout.Supported.Newest, HoldsUpgrade: n.options.Rollout.Hold, IdempotencyKeys: true,
-		SuspendsTimers: true, Envelopes: true}
+		SuspendsTimers: true, Envelopes: true, Format: rollout.NewestFormat}
 }
 
 // peerFeatures returns the features of the other members of all groups, including learners, by member ID. A member is listed in

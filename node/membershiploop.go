@@ -37,6 +37,7 @@ func (s *membershipLoop) run() {
 		s.node.registry.sweep()
 		s.node.removePartials()
 		s.node.peerCommands.update()
+		s.node.recordInitialFormat()
 		s.register()
 		s.tellAddresses()
 		s.askWhetherRemoved()

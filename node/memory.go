@@ -14,10 +14,6 @@ func (c memoryCluster) Pressure() memory.Pressure {
 	return memory.Pressure(c.node.drive.MemoryPressure())
 }
 
-func (c memoryCluster) CanSuspendTimers() bool {
-	return len(c.node.peerCommands.peersWithout(func(f features) bool { return f.SuspendsTimers })) == 0
-}
-
 // monitorMemory connects the node to its memory monitor, and starts the monitor.
 func (n *Node) monitorMemory() {
 	m := n.options.Memory

@@ -121,8 +121,7 @@ func (p *peerCommands) update() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.mu.announced, p.isObsolete)
-	lackEnvelopes := p.peersWithoutLocked(members, func(f features) bool { return f.Envelopes })
-	p.node.drive.Tables.EnvelopesSupported.Store(len(lackEnvelopes) == 0)
+	p.node.drive.Formats.SetSupport(p.formatSupportLocked(members))
 	p.node.drive.ExtraSessions.Store(int32(p.extraSessionsLocked(members, isDue)))
 	elsewhere := map[string][]commandMismatch{}
 	for name, own := range p.node.options.Commands {
@@ -157,17 +156,16 @@ func (p *peerCommands) peersWithout(has func(features) bool) []uint64 {
 	members := p.node.registry.members()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.peersWithoutLocked(members, has)
+	return replicaid.Members(slices.DeleteFunc(members, func(id uint64) bool { return has(p.lastFeaturesLocked(id)) }))
 }
 
-func (p *peerCommands) peersWithoutLocked(members []uint64, has func(features) bool) (missing []uint64) {
-	for _, id := range members {
-		a := p.mu.announced[id]
-		if run, _ := p.node.drive.Peers.Run(id); a.run != run || !has(a.features) {
-			missing = append(missing, replicaid.Member(id))
-		}
+// lastFeaturesLocked returns the features that a peer has announced since it last started, or the zero value.
+func (p *peerCommands) lastFeaturesLocked(peer uint64) features {
+	a := p.mu.announced[peer]
+	if run, _ := p.node.drive.Peers.Run(peer); a.run != run {
+		return features{}
 	}
-	return missing
+	return a.features
 }
 
 // CommandMismatches returns the peers that declare a command differently from this node, as can happen during a

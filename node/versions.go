@@ -50,10 +50,11 @@ type rolloutNode struct{ *Node }
 func (n rolloutNode) Members() rollout.Members {
 	announced, unknown := n.peerCommands.peerFeatures()
 	announced[n.options.ID] = n.ownFeatures()
-	members := rollout.Members{Newest: map[uint64]int{}, Unknown: unknown}
+	members := rollout.Members{Newest: map[uint64]int{}, Unknown: unknown, Format: rollout.NewestFormat}
 	for id, f := range announced {
 		members.Newest[id] = max(1, f.ServiceVersion)
 		members.IsHeld = members.IsHeld || f.HoldsUpgrade
+		members.Format = min(members.Format, f.formatLevel())
 	}
 	return members
 }
@@ -75,11 +76,16 @@ func (n rolloutNode) LedBelow(version int) (groups []uint64) {
 }
 
 func (n rolloutNode) Activate(ctx context.Context, group uint64, version int) error {
+	return n.propose(ctx, group, apply.ActivateVersion(version))
+}
+
+// propose replicates an idempotent system command.
+func (n rolloutNode) propose(ctx context.Context, group uint64, command []byte) error {
 	g := private.Of(n.Node).ClientGroup(group)
 	if g == nil {
 		return ErrNoGroup
 	}
-	_, uncertain, err := g.proposeSystem(ctx, apply.ActivateVersion(version))
+	_, uncertain, err := g.proposeSystem(ctx, command)
 	if err != nil && uncertain {
 		return fmt.Errorf("%w: an earlier attempt may have been applied: %w", ErrUnknown, err)
 	}

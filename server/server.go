@@ -181,6 +181,7 @@ func (s *Server) start(ctx context.Context) error {
 		return err
 	}
 	s.admin = adminport.New(b, admin, adminport.Options{CheckGroup: s.service.checkGroup, CheckUpgrade: s.checkUpgrade,
+		HasMapsOnDisk:   s.hasMapsOnDisk(),
 		FinalizeUpgrade: s.activator.Finalize, IsInspectable: s.service.stateTypes != nil && !s.service.isDurable,
 		OnDrain: s.balancer.Pause, Effects: s.effects, Level: s.options.Level, Clients: func() adminport.ClientPort { return s.clients }})
 	s.admin.Start()

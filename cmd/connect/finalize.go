@@ -12,32 +12,56 @@ import (
 	"github.com/connectraft/connect/cmd/connect/internal/remote"
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/typed"
 )
 
 func newUpgradeFinalize() *cobra.Command {
-	command := &cobra.Command{Use: "finalize", Short: "Activate the service version that upgrade.hold has deferred", Args: cobra.NoArgs,
-		Long: `Activate the newest service version, although members have upgrade.hold set. Every member must be connected
-and support that version. Afterwards, the service cannot be rolled back. The command returns when group 1 and
-all shards have activated the version. Any other groups follow. It is safe to repeat.`}
-	return newAsk(command, changeLimit, func(ctx context.Context, c *cluster, _ []string) error {
-		responses := c.Survey(ctx, remote.FirstGroup)
-		i := slices.IndexFunc(responses, func(a overview.Response) bool {
-			return a.Status != nil && a.Status.State == admin.StateServing && a.Status.Service != nil
-		})
-		if i < 0 {
-			return cli.Failf("no serving member declares a service version; see connect status")
+	command := &cobra.Command{Use: "finalize", Short: "Activate the service version and the formats that upgrade.hold has deferred", Args: cobra.NoArgs,
+		Long: `Activate the newest service version and Connect's newest data formats, although members have upgrade.hold set.
+Every member must be connected and support them. Afterwards, the service cannot be rolled back, and Connect cannot
+be downgraded. The command returns when group 1 and all shards have activated them. Any other groups follow.
+It is safe to repeat.`}
+	return newAsk(command, changeLimit, finalizeUpgrade)
+}
+
+func finalizeUpgrade(ctx context.Context, c *cluster, _ []string) error {
+	// A node of release 0.5 or earlier can activate a service version, but no format.
+	var target string
+	var hasVersions bool
+	var outdated []uint64
+	for _, r := range c.Survey(ctx, remote.FirstGroup) {
+		if r.Status == nil || r.Status.State != admin.StateServing {
+			continue
 		}
-		var done admin.Finalized
-		if err := c.Call(ctx, http.MethodPost, responses[i].Member.Admin, "/v1/upgrade/finalize", struct{}{}, &done); err != nil {
-			return err
+		if r.Status.Formats == nil {
+			outdated = append(outdated, r.Member.ID)
 		}
-		if c.JSON {
-			return c.PrintJSON(done)
+		if !hasVersions {
+			target, hasVersions = r.Member.Admin, r.Status.Service != nil
 		}
-		c.Printf("service version %d is active\n", done.ServiceVersion)
-		return nil
-	})
+	}
+	if target == "" {
+		return cli.Failf("no member is serving; see connect status")
+	}
+	if len(outdated) > 0 && !hasVersions {
+		return cli.Failf("no serving member declares a service version, and member %d runs Connect 0.5 or earlier; upgrade it first", outdated[0])
+	}
+
+	var done admin.Finalized
+	if err := c.Call(ctx, http.MethodPost, target, "/v1/upgrade/finalize", struct{}{}, &done); err != nil {
+		return err
+	}
+	if c.JSON {
+		return c.PrintJSON(done)
+	}
+	c.Printf("service version %d is active\n", done.ServiceVersion)
+	if done.Format == 0 {
+		c.Logf("no data format was activated, because a member runs Connect 0.5 or earlier")
+	} else {
+		c.Logf("the data formats of Connect %v are active", rollout.Format(done.Format))
+	}
+	return nil
 }
 
 // printServiceVersions prints each member's active and supported versions, if any member declares a version.

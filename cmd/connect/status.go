@@ -133,6 +133,9 @@ func (c *cluster) printRows(rows []overview.Row) error {
 	c.printGenerations(rows)
 	c.printConflict(rows)
 	c.printServiceVersions(rows)
+	for _, line := range overview.Downgrade(rows) {
+		c.Printf("%s\n", line)
+	}
 	if !overview.HasPlacement(rows) { // otherwise the outboxes are in the shards
 		c.printEffects(rows)
 	}

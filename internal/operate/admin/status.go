@@ -62,6 +62,8 @@ type Status struct {
 	ClientsRefused *PortFull `json:"clients_refused,omitempty"`
 	// Service is nil if the binary supports only service version 1.
 	Service *Service `json:"service,omitempty"`
+	// Formats is nil in releases up to 0.5.
+	Formats *Formats `json:"formats,omitempty"`
 	// Sharding is nil unless the cluster is sharded.
 	Sharding *Sharding `json:"sharding,omitempty"`
 	// Summary covers all groups. Groups has those asked for with ?group=N, or all without that query.

@@ -8,7 +8,21 @@ type Service struct {
 	Hold bool `json:"hold,omitempty"`
 }
 
+// Formats describes the format levels of a node. Level N stands for the data formats of release 0.N.
+type Formats struct {
+	// Used is the level that the node's data needs. It is 0 until all its replicas have caught up.
+	Used int `json:"used,omitempty"`
+	// Supported is the level of the node's binary.
+	Supported int `json:"supported"`
+	// Hold is set if any member has upgrade.hold set.
+	Hold bool `json:"hold,omitempty"`
+	// Limitations describes what does not work because of the hold.
+	Limitations []string `json:"limitations,omitempty"`
+}
+
 // Finalized is the response to POST /v1/upgrade/finalize.
 type Finalized struct {
 	ServiceVersion int `json:"service_version"`
+	// Format is the activated format level. It is 0 if a member runs release 0.5 or earlier.
+	Format int `json:"format,omitempty"`
 }

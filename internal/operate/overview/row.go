@@ -53,6 +53,8 @@ type Row struct {
 	// ServiceVersion is as in admin.Group, and Service as in admin.Status.
 	ServiceVersion int            `json:"service_version,omitempty"`
 	Service        *admin.Service `json:"service,omitempty"`
+	// Formats is as in admin.Status.
+	Formats *admin.Formats `json:"formats,omitempty"`
 	// Effects describes the outboxes of the group.
 	Effects []admin.Effect `json:"effects,omitempty"`
 
@@ -267,7 +269,7 @@ func rowOf(a *Response, group uint64, commits map[string]uint64) Row {
 		r.Error = fmt.Sprintf("%d of %d groups are not ready on this node", n, s.Summary.Groups)
 	}
 	r.files, r.Error = s.Files, cmp.Or(r.Error, s.Files.SnapshotsDenied)
-	r.memory = s.Memory
+	r.memory, r.Formats = s.Memory, s.Formats
 	if r.memory.Full && r.Error == "" {
 		r.Error, r.onlyMemoryFull = "memory is nearly full: writes that may grow the state are rejected", true
 	}

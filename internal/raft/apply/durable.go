@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/system/codec"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -26,6 +27,7 @@ import (
 //	"idempotency":   the header of the key table; with a u64 appended, one key (see keys.go)
 //	"userkeys" u64:  the same for the key table of a user
 //	"envelopes":     u8 1; present if the group has used envelopes
+//	"format":        uvarint format level; present from rollout.Format06 on
 //	"session" u64:   uvarint use │ session, as in a snapshot; the id is big endian, and use grows with each use of any session
 //	                 if the session has an owner, the name ends with the owner, as a u64
 const durableFormat = 1
@@ -37,6 +39,7 @@ var (
 	versionKey   = []byte("version")
 	sessionKeys  = []byte("session")
 	envelopesKey = []byte("envelopes")
+	formatKey    = []byte("format")
 )
 
 // committed holds parts of the state as of the last commit, so that unchanged records are not rewritten.
@@ -45,6 +48,7 @@ type committed struct {
 	catalog       *Catalog
 	version       serviceVersion
 	usesEnvelopes bool
+	format        rollout.Format
 }
 
 // IsDurable reports whether the machine keeps its state on disk.
@@ -78,7 +82,7 @@ func (s *State) Commit() error {
 	if err := s.durable.Commit(s.records()); err != nil {
 		return fmt.Errorf("apply: commit the state at index %d: %w", s.at.Index, err)
 	}
-	s.committed = committed{s.membership, s.catalog.get(), s.recordedVersion(), s.usesEnvelopes}
+	s.committed = committed{s.membership, s.catalog.get(), s.recordedVersion(), s.usesEnvelopes, s.format}
 	clear(s.sessions.changed)
 	s.keys.markCommitted()
 	s.pending = 0
@@ -143,6 +147,9 @@ func (s *State) records() []statemachine.Record {
 	if s.usesEnvelopes != s.committed.usesEnvelopes {
 		records = append(records, statemachine.Record{Key: envelopesKey, Value: []byte{1}})
 	}
+	if s.format != s.committed.format {
+		records = append(records, statemachine.Record{Key: formatKey, Value: appendFormat(nil, s.format)})
+	}
 	for _, t := range s.keys {
 		records = t.appendRecords(records)
 	}
@@ -179,6 +186,8 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 			err = s.catalog.parse(r.Value)
 		case bytes.Equal(r.Key, versionKey):
 			err = s.version.parse(r.Value)
+		case bytes.Equal(r.Key, formatKey):
+			err = s.readFormat(r.Value)
 		case bytes.Equal(r.Key, envelopesKey):
 			s.usesEnvelopes = true
 		case bytes.HasPrefix(r.Key, keyRecordPrefix), bytes.HasPrefix(r.Key, userKeyRecordPrefix):
@@ -199,7 +208,7 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 		s.sessions.add(one)
 	}
 	clear(s.sessions.changed)
-	s.committed = committed{s.membership, s.catalog.get(), s.version, s.usesEnvelopes}
+	s.committed = committed{s.membership, s.catalog.get(), s.version, s.usesEnvelopes, s.format}
 	return s.keys.readRecords(keys)
 }
 

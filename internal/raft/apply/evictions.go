@@ -32,8 +32,8 @@ const (
 // TableBytes returns the approximate memory of the sessions and of the idempotency keys, including their responses.
 func (s *State) TableBytes() (sessions, keys int64) { return s.sessions.memory, s.keys.bytes() }
 
-// Formats reports whether the state reflects a keyed write, and a command with a replica.Envelope.
-func (s *State) Formats() (usesKeys, usesEnvelopes bool) { return len(s.keys) > 0, s.usesEnvelopes }
+// UsesKeys reports whether the state reflects a keyed write.
+func (s *State) UsesKeys() bool { return len(s.keys) > 0 }
 
 // Evictions returns nil if the sessions and the keys each take at most limit bytes. The limit for keys is at most keyTableBytes.
 func (s *State) Evictions(limit int64) *Evictions {

@@ -14,6 +14,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/statemachine"
 )
 
@@ -140,7 +141,7 @@ func TestKeysOnDisk(t *testing.T) {
 	l.clock += int64(25 * time.Hour)
 	run(t, onDisk, l.entry())
 	must(t, onDisk.Commit())
-	if usesKeys, usesEnvelopes := restored(t, reopen(t, d), &tape{}).Formats(); !usesKeys || !usesEnvelopes {
+	if s := restored(t, reopen(t, d), &tape{}); !s.UsesKeys() || s.Format() != rollout.Format05 {
 		t.Error("after all keys expired, the state no longer records that the group has used keys and envelopes")
 	}
 }

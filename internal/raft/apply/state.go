@@ -9,6 +9,7 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/system/codec"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/statemachine"
@@ -48,6 +49,8 @@ type State struct {
 	version    serviceVersion
 	// usesEnvelopes is set once a command with a replica.Envelope has been applied.
 	usesEnvelopes bool
+	// format is the recorded format level. It is 0 below rollout.Format06, so that earlier releases can read the state.
+	format rollout.Format
 
 	// durable is the on-disk state machine, or nil if the state is in memory.
 	durable statemachine.Durable
@@ -241,10 +244,12 @@ const (
 	systemCatalog      = 3 // the payload is a catalog command
 	systemOpenExtra    = 4 // like systemOpenSession, with a higher session limit; unsupported before release 0.3
 	systemActivate     = 5 // the payload is a service version (uvarint); unsupported up to release 0.3
-// Types 6 and 7 are a keyed write and a replica.Envelope, which the entry decoder unwraps.
+	// Types 6 and 7 are a keyed write and a replica.Envelope, which the entry decoder unwraps.
+	systemFormat = 8 // the payload is a format level (uvarint); unsupported up to release 0.5
 )
 
-// applySystemCommand applies an internal command, which changes the session table, the group catalog or the service version.
+// applySystemCommand applies an internal command, which changes the session table, the group catalog, the service version or the
+// format level.
 func (s *State) applySystemCommand(meta statemachine.Meta, data []byte, user idempotency.User) (response []byte, err error) {
 	if len(data) == 0 {
 		return nil, fmt.Errorf("%w: empty system command", ErrMalformed)
@@ -260,6 +265,8 @@ func (s *State) applySystemCommand(meta statemachine.Meta, data []byte, user ide
 		return nil, checkEnd(&d, "close session")
 	case systemActivate:
 		return nil, s.activate(meta, &d)
+	case systemFormat:
+		return nil, s.readFormat(data[1:])
 	case systemCatalog:
 		return s.catalog.apply(data[1:], s.at.Index, s.membership.ConfState)
 	}

@@ -14,6 +14,7 @@ const (
 	tagKeys     = 2 // the header or one key of the keyTable of user 0
 	tagUserKeys = 3 // a u64 user, then the header or one key of that user's keyTable
 	tagOwners   = 4 // the owners of the sessions; present if the group has used envelopes
+	tagFormat   = 5 // the format level (uvarint); present from rollout.Format06 on
 )
 
 // taggedSection writes any number of tagged blocks. It may run concurrently with ApplyEntry, so it must not refer to the State.
@@ -21,6 +22,11 @@ type taggedSection func(*blockWriter)
 
 // taggedSections captures the parts of the state that snapshot format 1 cannot store.
 func (s *State) taggedSections() (sections []taggedSection) {
+	if f := s.format; f != 0 {
+		sections = append(sections, func(b *blockWriter) {
+			b.addTagged(tagFormat, func(dst []byte) []byte { return appendFormat(dst, f) })
+		})
+	}
 	if v := s.storedVersion(); v != impliedVersion {
 		sections = append(sections, func(b *blockWriter) { b.addTagged(tagVersion, v.appendTo) })
 	}
@@ -65,6 +71,8 @@ func (s *State) readTagged(r io.Reader) error {
 			return err
 		}
 		switch tag, body := block[0], block[1:]; tag {
+		case tagFormat:
+			err = s.readFormat(body)
 		case tagVersion:
 			err = s.version.parse(body)
 		case tagKeys:

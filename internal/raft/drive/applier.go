@@ -12,6 +12,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/rollout"
 )
 
 // Task is a unit of work for the apply stage. Any combination of fields may be set; perform defines their order.
@@ -71,7 +72,8 @@ type ReplicatedState interface {
 	Sessions() (all, active int)
 	ServiceVersion() int
 	IsNew() bool
-	Formats() (usesKeys, usesEnvelopes bool)
+	UsesKeys() bool
+	Format() rollout.Format
 	Evictions(limit int64) *apply.Evictions
 	TableBytes() (sessions, keys int64)
 }
@@ -105,9 +107,10 @@ type Applier struct {
 	sessions atomic.Pointer[sessionCounts]
 	// version is nil until the state is loaded.
 	version atomic.Pointer[serviceVersion]
-	// usesKeys and usesEnvelopes are set once apply.State.Formats has reported them. The leader sets usesEnvelopes earlier, when it
-	// prepares the first envelope.
-	usesKeys, usesEnvelopes atomic.Bool
+	// usesKeys is the last result of apply.State.UsesKeys.
+	usesKeys atomic.Bool
+	// format follows apply.State.Format. The leader raises it earlier, when it prepares the first command of a level.
+	format rollout.Usage
 	// evictions is the last result of apply.State.Evictions.
 	evictions atomic.Pointer[apply.Evictions]
 	// sessionBytes and keyBytes are the last results of apply.State.TableBytes.
@@ -335,6 +338,7 @@ func (a *Applier) HasUsedKeys() bool { return a.usesKeys.Load() }
 // publish makes the applied index and the membership visible to other goroutines.
 func (a *Applier) publish() {
 	a.publishSessions()
+	a.recordFormat(a.state.Format())
 	a.publishTables()
 	a.publishServiceVersion()
 	a.applied.Store(a.state.Index())

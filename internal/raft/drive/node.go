@@ -11,6 +11,7 @@ import (
 	"github.com/connectraft/connect/internal/raft/clocks"
 	"github.com/connectraft/connect/internal/raft/generation"
 	"github.com/connectraft/connect/internal/raft/placement"
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/raft/slow"
 	"github.com/connectraft/connect/internal/shard"
 	"github.com/connectraft/connect/internal/system/inflight"
@@ -114,6 +115,7 @@ type Node struct {
 	Disk      Disk
 	Memory    Memory
 	Tables    Tables
+	Formats   rollout.Gate
 	Forwards  Forwards
 	Closing   atomic.Bool
 	Failed    atomic.Bool

@@ -2,18 +2,16 @@ package drive
 
 import (
 	"math"
-	"sync/atomic"
 
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/rollout"
 )
 
 // Tables holds what a leader needs to know about the node to bound the session table and the key table of its group.
 type Tables struct {
 	// Limit returns the bytes that each table of one group may take. If it is nil, memory is not limited.
 	Limit func() int64
-	// EnvelopesSupported is set while all members have announced that they can apply a replica.Envelope.
-	EnvelopesSupported atomic.Bool
 }
 
 func (t *Tables) limit() int64 {
@@ -29,11 +27,7 @@ func (a *Applier) publishTables() {
 	a.sessionBytes.Store(sessions)
 	a.keyBytes.Store(keys)
 	a.evictions.Store(a.state.Evictions(a.group.Node.Tables.limit()))
-	usesKeys, usesEnvelopes := a.state.Formats()
-	a.usesKeys.Store(usesKeys)
-	if usesEnvelopes {
-		a.usesEnvelopes.Store(true)
-	}
+	a.usesKeys.Store(a.state.UsesKeys())
 }
 
 // Prepare implements [replica.Preparer]. It adds the user and the leader's evictions to a command that uses one of the tables.
@@ -50,8 +44,8 @@ func (c *Call) Prepare(command replica.Command) replica.Command {
 	if envelope == (replica.Envelope{}) && !hasOtherSpelling {
 		return command // has the same effect without an envelope, so earlier releases can still read the log
 	}
-	if g.Applier.usesEnvelopes.Load() || g.Node.Tables.EnvelopesSupported.Load() {
-		g.Applier.usesEnvelopes.Store(true)
+	if g.MayUse(rollout.Format05) {
+		g.Applier.recordFormat(rollout.Format05)
 		command.Envelope = new(envelope)
 	}
 	return command

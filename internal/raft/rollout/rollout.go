@@ -1,5 +1,6 @@
-// Package rollout connects a server, which decides when to activate a service version, with its node, which announces and
-// replicates versions. The types are here so that they are not part of the public API of package node.
+// Package rollout controls the two steps of an upgrade that cannot be undone: activating a service version, and using a new data
+// format. Link connects a server, which decides when to activate a version, with its node, which announces and replicates versions.
+// Gate decides when a format may be used.
 package rollout
 
 import (
@@ -30,6 +31,14 @@ type Node interface {
 	LedBelow(version int) []uint64
 	// Activate replicates apply.ActivateVersion. The node needs no replica of a shard.
 	Activate(ctx context.Context, group uint64, version int) error
+	// Formats returns the node's Gate.
+	Formats() *Gate
+	// HasCaughtUp reports whether every local replica has caught up since it started. Until then, Gate.Used may be too low.
+	HasCaughtUp() bool
+	// ActivateFormat replicates apply.ActivateFormat despite any hold. The node needs no replica of a shard.
+	ActivateFormat(ctx context.Context, group uint64, f Format) error
+	// RequireFormat calls ActivateFormat if the Gate allows it, and otherwise returns the reason.
+	RequireFormat(ctx context.Context, group uint64, f Format) error
 }
 
 // Members summarizes what the members have announced.
@@ -40,6 +49,8 @@ type Members struct {
 	Unknown []uint64
 	// IsHeld is set if any member in Newest has a hold.
 	IsHeld bool
+	// Format is the highest format level that all members in Newest support.
+	Format Format
 }
 
 // Common returns the newest version that all members are known to support.

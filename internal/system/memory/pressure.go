@@ -23,8 +23,6 @@ func (p Pressure) String() string {
 type Cluster interface {
 	// Pressure returns the highest pressure of a live member, including this node.
 	Pressure() Pressure
-	// CanSuspendTimers reports whether all members can apply typed.SuspendingTick.
-	CanSuspendTimers() bool
 }
 
 // escalation derives the pressure from the live heap of a node that is over its threshold. Each level starts one step above the heap

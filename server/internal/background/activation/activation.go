@@ -147,40 +147,61 @@ func (a *Activator) advance(ctx context.Context, group uint64, target int) error
 	return nil
 }
 
-// Finalize activates the members' newest version in group 1 and in all shards despite any hold, and returns that version. The leaders
-// of other groups then follow. Finalize is idempotent and works on any member.
-func (a *Activator) Finalize(ctx context.Context) (version int, err error) {
+// Finalize activates the members' newest version and their common format level in group 1 and in all shards, despite any hold.
+// The leaders of other groups then follow. Finalize is idempotent and works on any member.
+func (a *Activator) Finalize(ctx context.Context) (admin.Finalized, error) {
 	if err := a.backend.DefaultGroup.CatchUp(ctx); err != nil {
-		return 0, err
+		return admin.Finalized{}, err
 	}
-	members := a.link.Node.Members()
-	if len(members.Unknown) > 0 {
-		return 0, conflict("member %d is not connected or has not announced its service version; start or remove it first", members.Unknown[0])
+	target, err := finalTarget(a.link.Node.Members())
+	if err != nil {
+		return admin.Finalized{}, err
 	}
-	version = slices.Max(slices.Collect(maps.Values(members.Newest)))
-	for _, id := range slices.Sorted(maps.Keys(members.Newest)) {
-		if members.Newest[id] < version {
-			return 0, conflict("member %d does not support service version %d; upgrade it first", id, version)
-		}
+	if err := a.finalizeGroup(ctx, backend.FirstGroup, target); err != nil {
+		return admin.Finalized{}, err
 	}
-	if err := a.advance(ctx, backend.FirstGroup, version); err != nil {
-		return 0, err
-	}
-	return version, a.advanceShards(ctx, version)
+	return target, a.finalizeShards(ctx, target)
 }
 
-// advanceShards returns when every shard has activated a version that is active in group 1.
-func (a *Activator) advanceShards(ctx context.Context, version int) error {
+// finalTarget returns what Finalize activates, or an error that names a member which is not ready for it.
+func finalTarget(members rollout.Members) (target admin.Finalized, err error) {
+	if len(members.Unknown) > 0 {
+		return target, conflict("member %d is not connected or has not announced its service version; start or remove it first", members.Unknown[0])
+	}
+	target.ServiceVersion = slices.Max(slices.Collect(maps.Values(members.Newest)))
+	for _, id := range slices.Sorted(maps.Keys(members.Newest)) {
+		if members.Newest[id] < target.ServiceVersion {
+			return target, conflict("member %d does not support service version %d; upgrade it first", id, target.ServiceVersion)
+		}
+	}
+	if members.Format >= rollout.Format06 { // earlier releases cannot apply the activation
+		target.Format = int(members.Format)
+	}
+	return target, nil
+}
+
+func (a *Activator) finalizeGroup(ctx context.Context, group uint64, target admin.Finalized) error {
+	if err := a.advance(ctx, group, target.ServiceVersion); err != nil {
+		return err
+	}
+	if target.Format == 0 {
+		return nil
+	}
+	return a.link.Node.ActivateFormat(ctx, group, rollout.Format(target.Format))
+}
+
+// finalizeShards returns when every shard has reached a target that group 1 has reached.
+func (a *Activator) finalizeShards(ctx context.Context, target admin.Finalized) error {
 	if a.backend.Config.Shards.Count == 0 {
 		return nil
 	}
 	var proposals errgroup.Group
 	for _, shard := range private.Of(a.backend.Node).ShardCatalog().Groups() {
-		proposals.Go(func() error { return a.advance(ctx, shard.ID, version) })
+		proposals.Go(func() error { return a.finalizeGroup(ctx, shard.ID, target) })
 	}
 	if err := proposals.Wait(); err != nil {
 		return &admin.Error{Kind: admin.KindOther, Outcome: admin.Unknown, Message: fmt.Sprintf("service version %d is active in group 1, "+
-			"so a rollback is no longer possible, but not yet in all shards; see connect status: %v", version, err)}
+			"so a rollback is no longer possible, but not yet in all shards; see connect status: %v", target.ServiceVersion, err)}
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/system/memory"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
@@ -133,6 +134,9 @@ func (h *Hook) readTimers(updateEarliest bool) (isSuspended bool) {
 		h.pending.earliest.Store(h.timers.NextTimer().UnixNano())
 	}
 	h.pending.count.Store(int64(pending))
+	if isSuspended {
+		h.clock.backend.Rollout.Node.Formats().Used.Record(rollout.Format05)
+	}
 	return isSuspended
 }
 
@@ -310,7 +314,7 @@ func (c *Clock) tick(ctx context.Context, groups []*node.Group) {
 		switch {
 		case !c.mustSuspend(g.ID()):
 			calls[g.ID()] = g.Go(typed.Tick())
-		case c.backend.Heap.Cluster.CanSuspendTimers():
+		case c.backend.Rollout.Node.Formats().Check(rollout.Format05) == nil:
 			calls[g.ID()] = g.Go(typed.SuspendingTick())
 		default: // without a tick, timers fire only with other commands; takeDue has scheduled a retry
 		}

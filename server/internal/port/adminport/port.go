@@ -50,8 +50,8 @@ type Options struct {
 	CheckGroup func(id uint64) error
 	// CheckUpgrade checks another binary's types against the node's data.
 	CheckUpgrade func(ctx context.Context, types []byte) (admin.UpgradeCheckResponse, error)
-	// FinalizeUpgrade activates the newest service version despite a hold.
-	FinalizeUpgrade func(ctx context.Context) (version int, err error)
+	// FinalizeUpgrade activates the newest service version and format level despite a hold.
+	FinalizeUpgrade func(ctx context.Context) (admin.Finalized, error)
 	// Clients, if set, returns the client port. It is called only after the server has opened.
 	Clients func() ClientPort
 	// OnDrain is called before a drain request transfers the node's leaderships.
@@ -60,6 +60,8 @@ type Options struct {
 	Effects *effects.Runner
 	// IsInspectable is set if the service's state machines serve the queries of package listing.
 	IsInspectable bool
+	// HasMapsOnDisk is set if state.storage keeps the service's Maps on disk.
+	HasMapsOnDisk bool
 	// Level controls the log level. If it is nil, operators cannot change the level.
 	Level *slog.LevelVar
 }

@@ -78,7 +78,7 @@ func (a *Port) report(only uint64) *admin.Status {
 	for _, m := range a.backend.Config.Members {
 		st.Configured = append(st.Configured, adminMember(backend.NodeMember(m)))
 	}
-	st.Service = a.service()
+	st.Service, st.Formats = a.service(), a.formats()
 	st.Sharding = a.sharding(bytes)
 	st.Files = a.files(log.Full)
 	st.UsersRejected = a.backend.Auth.HasStaleUsers()

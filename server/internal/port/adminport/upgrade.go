@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/raft/rollout"
 )
 
 // typesBytesMax limits the size of a binary's type description.
@@ -28,25 +29,50 @@ func (a *Port) postUpgradeCheck(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, check)
 }
 
-// postUpgradeFinalize activates the service version that a hold has deferred.
+// postUpgradeFinalize activates the service version and the formats that a hold has deferred.
 func (a *Port) postUpgradeFinalize(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(w, r, &struct{}{}); err != nil {
 		return err
 	}
 	ctx, cancel := operationContext(r)
 	defer cancel()
-	version, err := a.options.FinalizeUpgrade(ctx)
+	done, err := a.options.FinalizeUpgrade(ctx)
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, admin.Finalized{ServiceVersion: version})
+	return writeJSON(w, done)
 }
 
 // service returns the value of admin.Status.Service.
 func (a *Port) service() *admin.Service {
-	rollout := &a.backend.Rollout
-	if rollout.Supported.Newest <= 1 {
+	link := &a.backend.Rollout
+	if link.Supported.Newest <= 1 {
 		return nil
 	}
-	return &admin.Service{Oldest: rollout.Supported.Oldest, Newest: rollout.Supported.Newest, Hold: rollout.Hold}
+	return &admin.Service{Oldest: link.Supported.Oldest, Newest: link.Supported.Newest, Hold: link.Hold}
+}
+
+// formats returns the value of admin.Status.Formats.
+func (a *Port) formats() *admin.Formats {
+	b := a.backend
+	gate := b.Rollout.Node.Formats()
+	report := &admin.Formats{Supported: int(rollout.NewestFormat), Hold: b.Rollout.Hold || gate.Support().IsHeld}
+	if !b.IsOpen() || !b.Rollout.Node.HasCaughtUp() {
+		return report
+	}
+	used := gate.Used.Level()
+	if a.options.HasMapsOnDisk { // this does not open the gate, because the operator can switch back to memory
+		used = max(used, rollout.Format05)
+	}
+	report.Used = int(used)
+	if gate.Check(rollout.Format05) != rollout.ErrHeld {
+		return report
+	}
+	if b.Auth != nil {
+		report.Limitations = append(report.Limitations, "sessions have no owner, so one user can use or evict the sessions of another")
+	}
+	if b.MemoryStatus().Full {
+		report.Limitations = append(report.Limitations, "the memory limit cannot suspend timers or evict sessions")
+	}
+	return report
 }

@@ -1,0 +1,47 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/connectraft/connect/internal/raft/rollout"
+)
+
+// Downgrade returns a line on whether Connect can still be downgraded, followed by a warning for each feature that upgrade.hold
+// delays. It returns nil if no member reports its formats.
+func Downgrade(rows []Row) []string {
+	var used, supported rollout.Format
+	var isHeld bool
+	var unknown []uint64
+	var warnings []string
+	for _, r := range rows {
+		if !r.member {
+			continue
+		}
+		if r.Formats == nil || r.Formats.Used == 0 {
+			unknown = append(unknown, r.ID)
+			continue
+		}
+		used, supported = max(used, rollout.Format(r.Formats.Used)), max(supported, rollout.Format(r.Formats.Supported))
+		isHeld = isHeld || r.Formats.Hold
+		for _, limitation := range r.Formats.Limitations {
+			warnings = append(warnings, "warning: until connect upgrade finalize, "+limitation)
+		}
+	}
+
+	var line string
+	switch {
+	case used == 0:
+		return nil
+	case used >= supported:
+		line = fmt.Sprintf("downgrade: not possible, the data needs Connect %v", used)
+	case len(unknown) > 0:
+		line = fmt.Sprintf("downgrade: possible to Connect %v, unless a member without a report (%s) has newer data", used, IDs(unknown))
+	case isHeld:
+		line = fmt.Sprintf("downgrade: possible to Connect %v, until connect upgrade finalize", used)
+	default:
+		line = fmt.Sprintf("downgrade: possible to Connect %v, until a request needs a newer format (see upgrade.hold)", used)
+	}
+	slices.Sort(warnings)
+	return append([]string{line}, slices.Compact(warnings)...)
+}

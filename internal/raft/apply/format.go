@@ -1,0 +1,43 @@
+package apply
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/system/codec"
+)
+
+// Format returns the format level that a binary needs to load this state.
+func (s *State) Format() rollout.Format {
+	switch {
+	case s.format != 0:
+		return s.format
+	case s.usesEnvelopes:
+		return rollout.Format05
+	}
+	return rollout.Format04
+}
+
+// ActivateFormat returns the system command that raises the group's format level to f, which must be at least rollout.Format06.
+// The level never decreases, so duplicates are harmless.
+func ActivateFormat(f rollout.Format) []byte { return appendFormat([]byte{systemFormat}, f) }
+
+// useFormat raises the recorded format level to f, which must be at least rollout.Format06.
+func (s *State) useFormat(f rollout.Format) { s.format = max(s.format, f) }
+
+func appendFormat(dst []byte, f rollout.Format) []byte { return binary.AppendUvarint(dst, uint64(f)) }
+
+// readFormat calls useFormat with the level from a command, a snapshot or an on-disk record.
+func (s *State) readFormat(src []byte) error {
+	d := codec.NewReader(src)
+	level := d.Uvarint()
+	if !d.Done() || level < uint64(rollout.Format06) {
+		return fmt.Errorf("%w: format level", ErrMalformed)
+	}
+	if level > uint64(rollout.NewestFormat) {
+		return fmt.Errorf("%w: format level %d: written by a different version of Connect", ErrOtherVersion, level)
+	}
+	s.useFormat(rollout.Format(level))
+	return nil
+}
