@@ -44,8 +44,8 @@ func Of(t testing.TB, dir string, edits []Edit) Source {
 	return s
 }
 
-// Build compiles the tests of the package in the working directory against s, and returns the binary's path.
-func (s Source) Build(t testing.TB) (binary string) {
+// Overlay writes s to temporary files, and returns the argument for the go command's flag -overlay.
+func (s Source) Overlay(t testing.TB) string {
 	t.Helper()
 	dir, replaced := t.TempDir(), map[string]string{}
 	for path, text := range s {
@@ -58,8 +58,14 @@ func (s Source) Build(t testing.TB) (binary string) {
 	}
 	overlay := filepath.Join(dir, "overlay.json")
 	write(t, overlay, list)
-	binary = filepath.Join(dir, "mutant.test")
-	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", overlay, "-o", binary, ".").CombinedOutput()
+	return overlay
+}
+
+// Build compiles the tests of the package in the working directory against s, and returns the binary's path.
+func (s Source) Build(t testing.TB) (binary string) {
+	t.Helper()
+	binary = filepath.Join(t.TempDir(), "mutant.test")
+	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", s.Overlay(t), "-o", binary, ".").CombinedOutput()
 	if err != nil {
 		t.Fatalf("building the mutant: %v\n%s", err, out)
 	}
