@@ -1,0 +1,75 @@
+package activation_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"testing"
+
+	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/raft/idempotency"
+	"github.com/connectraft/connect/internal/test/nettest"
+	"github.com/connectraft/connect/internal/test/servertest"
+	"github.com/connectraft/connect/server/internal/background/activation/testdata/board"
+)
+
+// wantFormat checks the format level that the data of each node needs.
+func wantFormat(t *testing.T, c *servertest.Cluster, want int) {
+	t.Helper()
+	settle()
+	client := http.Client{Transport: &http.Transport{DialContext: nettest.Dialer(t).DialContext, DisableKeepAlives: true}}
+	for _, m := range c.Members {
+		response, err := client.Get("http://" + m.Admin + "/v1/status")
+		must(t, err)
+		var status admin.Status
+		must(t, json.NewDecoder(response.Body).Decode(&status))
+		must(t, response.Body.Close())
+		if got := status.Formats.Used; got != want {
+			t.Fatalf("the data of member %d needs format level %d, want %d", m.ID, got, want)
+		}
+	}
+}
+
+// login opens a session for a user, which needs a new format to record its owner.
+func login(t *testing.T, c *servertest.Cluster) {
+	t.Helper()
+	_, err := c.Servers[0].Node().Group(1).OpenSession(idempotency.WithUser(t.Context(), "ann"))
+	must(t, err)
+}
+
+func TestHoldDefersFormatsUntilFinalize(t *testing.T) {
+	for _, storage := range []string{"memory", "disk"} {
+		nettest.Virtual(t, func(t *testing.T) {
+			service := board.Service(storage, 1, 1)
+			c := servertest.Start(t, service, 3)
+			wantFormat(t, c, 4)
+			deploy(c, 2, service, hold)
+			login(t, c)
+			c.Kill(2) // its hold still applies
+			settle()
+			login(t, c)
+			deploy(c, 2, service, hold)
+			wantFormat(t, c, 4)
+
+			wantText(t, finalize(t, c.Servers[0]), `{"service_version":1,"format":6}`)
+			wantFormat(t, c, 6)
+			for i, s := range c.Servers {
+				_, err := s.Node().Group(1).Snapshot(t.Context())
+				must(t, err)
+				deploy(c, i, service, hold)
+			}
+			wantFormat(t, c, 6)
+		})
+	}
+}
+
+func TestNewClusterIgnoresTheHold(t *testing.T) {
+	nettest.Virtual(t, func(t *testing.T) {
+		service := board.Service("memory", 1, 1)
+		c := servertest.Start(t, service, 3, hold)
+		settle()
+		for i := range c.Servers {
+			deploy(c, i, service, hold)
+		}
+		wantFormat(t, c, 6)
+	})
+}
