@@ -12,7 +12,8 @@ import (
 // events, and [ReadFeed] serves them to clients. The zero value is empty and ready to use.
 //
 // The topic is the shard key, so a command may access only topics in the slot of its own key. A split partitions a Feed
-// automatically. A topic keeps a small record after all its events are trimmed, so that its offsets are never reused.
+// automatically. A topic keeps a small record after all its events are trimmed, so that its offsets are not reused, until
+// [Feed.Delete] removes it.
 //
 // A Feed must be an exported field of a state that Connect encodes, or of a struct nested in it. Snapshots, on-disk storage and
 // watched reads treat it like a [Map]. Do not copy a Feed, or modify memory that an appended event refers to.
@@ -27,6 +28,7 @@ type Feed[E any] struct {
 const (
 	cleanupPrefix = "c/" // followed by feedTopic.CleanupAt in 16 hex digits, and the topic
 	eventPrefix   = "e/" // followed by the topic as in a Key, and the offset in 16 hex digits
+	purgePrefix   = "p/" // followed by a deleted topic whose events may still be stored; see Feed.purge
 	topicPrefix   = "t/" // followed by the topic
 )
 
@@ -63,6 +65,11 @@ type Retention struct {
 // to a deployed write, a different retention needs a new service version.
 func (f *Feed[E]) Append(meta Meta, topic string, event E, keep Retention) (offset uint64) {
 	t, now := f.topic(topic), max(clampedUnixNano(meta.Time), 0)
+	// Cursors tell the events of a reused name from the deleted ones by their times, so these must differ even if no time has passed.
+	now = max(now, t.LastAt)
+	if t.Last == 0 {
+		now = max(now, t.CleanupAt)
+	}
 	t.Last++
 	t.LastAt, t.MaxAge = now, keep.Age
 	f.entries.Set(eventKey(topic, t.Last), feedEntry[E]{UnixNano: now, Event: event})
@@ -83,6 +90,24 @@ func (f *Feed[E]) Trim(topic string, through uint64) {
 	}
 }
 
+// Delete removes a topic and all its events. Like [Feed.Trim], it takes effect immediately, and frees the space over the following
+// log entries. The next Append to the same name starts again at offset 1.
+//
+// A consumer whose cursor is from a deleted event gets [ErrHistoryReset], or [ErrTrimmed] once the new topic has trimmed past its
+// offset. Releases up to 0.5 cannot run a service that has called Delete.
+func (f *Feed[E]) Delete(topic string) {
+	t := f.topic(topic)
+	if t.Last == 0 {
+		return
+	}
+	purgeAt := t.LastAt + 1
+	f.entries.Delete(cleanupKey(t.CleanupAt, topic))
+	f.entries.Set(cleanupKey(purgeAt, topic), feedEntry[E]{UnixNano: purgeAt})
+	f.entries.Set(purgePrefix+topic, feedEntry[E]{})
+	f.entries.Set(topicPrefix+topic, feedEntry[E]{Topic: feedTopic{CleanupAt: purgeAt}})
+	f.reschedule()
+}
+
 // Bounds returns the offsets of the last trimmed and the last appended event of a topic, or 0 if there is none. The topic retains
 // the events with trimmed < offset <= last.
 func (f *Feed[E]) Bounds(topic string) (trimmed, last uint64) {
@@ -92,7 +117,7 @@ func (f *Feed[E]) Bounds(topic string) (trimmed, last uint64) {
 
 // Get returns the event at an offset, and reports whether the topic retains it.
 func (f *Feed[E]) Get(topic string, offset uint64) (event E, ok bool) {
-	if offset <= f.topic(topic).Trimmed {
+	if t := f.topic(topic); offset <= t.Trimmed || offset > t.Last {
 		return event, false
 	}
 	entry, ok := f.entries.Get(eventKey(topic, offset))

@@ -17,16 +17,20 @@ import (
 
 type journal struct{ Lines sm.Feed[[]byte] }
 
-// journalEdit appends Text to a topic Times times, and then trims the topic.
+// journalEdit deletes a topic if requested, appends Text to it Times times, and then trims it.
 type journalEdit struct {
 	Topic, Text string
 	Times       int
 	Keep        sm.Retention
 	Trim        uint64
+	Delete      bool
 }
 
 var (
 	editJournal = sm.Write("edit", func(s *journal, meta sm.Meta, a journalEdit) (last uint64, _ error) {
+		if a.Delete {
+			s.Lines.Delete(a.Topic)
+		}
 		for range a.Times {
 			last = s.Lines.Append(meta, a.Topic, []byte(a.Text), a.Keep)
 		}
@@ -153,8 +157,12 @@ func TestFeedRetentionMatchesAModel(t *testing.T) {
 			m := &topics[i]
 			e := journalEdit{Topic: names[i], Text: names[i], Times: 1 + random.IntN(4), Trim: uint64(random.IntN(len(m.seconds) + 6)),
 				Keep: sm.Retention{Count: 5 * random.IntN(3), Age: ages[random.IntN(len(ages))]}}
+			e.Delete = random.IntN(20) == 0
 			r.edit(e)
 			expire()
+			if e.Delete {
+				*m = topic{}
+			}
 			m.seconds, m.age = append(m.seconds, slices.Repeat([]int64{r.second}, e.Times)...), e.Keep.Age
 			m.trimmed = max(m.trimmed, min(int(e.Trim), len(m.seconds)))
 			if e.Keep.Count > 0 {
@@ -232,5 +240,52 @@ func TestFeedBehindAPointerIsRejected(t *testing.T) {
 	_, err := sm.NewMachine(func() *state { return new(state) }, sm.ReadFeed("lines", func(s *state) *sm.Feed[int] { return s.Lines }))
 	if err == nil || !strings.Contains(err.Error(), "state.Lines: Feed must be") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestDeletedTopicLeavesNothingBehind(t *testing.T) {
+	forEachStorage(t, func(t *testing.T, r *journalReplica) {
+		r.edit(journalEdit{Topic: "other", Times: 3})
+		_, before := r.save()
+		r.edit(journalEdit{Times: 3500, Keep: sm.Retention{Age: time.Hour}})
+		cursor := r.expect("", 1000, nil)
+		r.edit(journalEdit{Delete: true})
+		r.expect(cursor, 0, sm.ErrHistoryReset)
+		r.expect("", 0, nil)
+
+		r.edit(journalEdit{Times: 1200}) // overwrites events that are still stored
+		restore, _ := r.save()
+		restore()
+		r.apply(typed.Tick())
+		r.expect(cursor, 0, sm.ErrHistoryReset)
+		r.expect(r.expect("", 1000, nil), 200, nil)
+
+		r.edit(journalEdit{Delete: true})
+		r.apply(typed.Tick())
+		r.apply(typed.Tick())
+		if _, size := r.save(); size != before {
+			t.Errorf("the state has %d bytes, want %d", size, before)
+		}
+	})
+}
+
+func TestTopicReusedAtTheSameTimeRejectsOldCursors(t *testing.T) {
+	forEachStorage(t, func(t *testing.T, r *journalReplica) {
+		r.edit(journalEdit{Times: 2})
+		for range 3 {
+			cursor := r.expect("", 2, nil)
+			r.second--
+			r.edit(journalEdit{Delete: true, Times: 2})
+			r.expect(cursor, 0, sm.ErrHistoryReset)
+		}
+	})
+}
+
+func TestFeedHidesDeletedEventsFromCommands(t *testing.T) {
+	var f sm.Feed[uint64]
+	f.Append(sm.Meta{}, "a", 7, sm.Retention{})
+	f.Delete("a")
+	if event, found := f.Get("a", 1); found {
+		t.Errorf("got the deleted event %d", event)
 	}
 }

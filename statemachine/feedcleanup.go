@@ -28,7 +28,7 @@ func (f *Feed[E]) cleanAndStore(topic string, t feedTopic, now int64, limit int)
 	}
 	// An early cleanup is harmless. Keeping it saves two changes per append if both count and age are limited.
 	isEarly := now < t.CleanupAt && t.CleanupAt < due
-	if due != t.CleanupAt && !isEarly {
+	if due != t.CleanupAt && !isEarly && !f.isPurging(topic) {
 		f.entries.Delete(cleanupKey(t.CleanupAt, topic))
 		if t.CleanupAt = due; due != 0 {
 			f.entries.Set(cleanupKey(due, topic), feedEntry[E]{UnixNano: due})
@@ -36,6 +36,39 @@ func (f *Feed[E]) cleanAndStore(topic string, t feedTopic, now int64, limit int)
 		f.reschedule()
 	}
 	f.entries.Set(topicPrefix+topic, feedEntry[E]{Topic: t})
+	return deleted
+}
+
+func (f *Feed[E]) isPurging(topic string) bool {
+	_, ok := f.entries.Get(purgePrefix + topic)
+	return ok
+}
+
+// purge deletes up to limit events of a deleted topic. If the name is reused, new events overwrite the old ones from offset 1, so
+// the old ones are exactly those after feedTopic.Last. The topic's cleanup stays due until all are gone.
+func (f *Feed[E]) purge(topic string, limit int) (deleted int) {
+	t := f.topic(topic)
+	if deleted = f.deleteAfter(topic, t.Last, limit); deleted == limit {
+		return deleted
+	}
+	f.entries.Delete(purgePrefix + topic)
+	if t.Last == 0 {
+		f.entries.Delete(topicPrefix + topic)
+		f.entries.Delete(cleanupKey(t.CleanupAt, topic))
+		f.reschedule()
+	}
+	return deleted
+}
+
+// deleteAfter deletes up to limit stored events after an offset.
+func (f *Feed[E]) deleteAfter(topic string, offset uint64, limit int) (deleted int) {
+	for key := range f.entries.Range(eventKey(topic, offset+1), eventKey(topic, math.MaxUint64)) {
+		if deleted == limit {
+			break
+		}
+		f.entries.Delete(key)
+		deleted++
+	}
 	return deleted
 }
 
@@ -89,6 +122,10 @@ func (f *Feed[E]) clean(now int64) bool {
 	budget := deletesPerEntry
 	for budget > 0 && f.nextCleanup != 0 && f.nextCleanup <= now {
 		topic, _ := f.firstCleanup()
+		if f.isPurging(topic) {
+			budget -= max(f.purge(topic, budget), 1)
+			continue
+		}
 		deleted := f.cleanAndStore(topic, f.topic(topic), now, budget)
 		budget -= max(deleted, 1)
 	}
@@ -101,9 +138,8 @@ func (f *Feed[E]) retain(owns func(topic string) bool) {
 		if owns(topic) {
 			continue
 		}
-		for offset := t.Deleted + 1; offset <= t.Last; offset++ {
-			f.entries.Delete(eventKey(topic, offset))
-		}
+		f.deleteAfter(topic, t.Deleted, math.MaxInt)
+		f.entries.Delete(purgePrefix + topic)
 		f.entries.Delete(cleanupKey(t.CleanupAt, topic))
 		f.entries.Delete(key)
 	}

@@ -15,7 +15,8 @@ var ErrTrimmed = NewError("TRIMMED", "events after the cursor were trimmed")
 
 // errCursorReset is the form of ErrHistoryReset that a feed returns. Error.Is matches the two.
 var errCursorReset = NewError("HISTORYRESET",
-	"the topic does not have the cursor's event: history was reset by a restore or recovery, or the cursor is from another topic")
+	"the topic does not have the cursor's event: it was deleted, history was reset by a restore or recovery, "+
+		"or the cursor is from another topic")
 
 // Cursor is a position in one topic of a [Feed]. Store the cursor of the last event that was processed, to resume after it on any
 // node. The empty cursor starts at the oldest retained event.

@@ -177,7 +177,7 @@ func describeFeed(schemas *value.Schemas, d *typed.Declaration, success, failure
 	success["description"] = "A page. In an event stream, each message is one event, and the event named end carries an error."
 	success["content"].(object)[eventStreamType] = object{"schema": schemas.Output(d.Source.(typed.FeedSource).EventType())}
 	failure["description"] = "The code is TRIMMED if events after the cursor were trimmed, and HISTORYRESET if a restore has lost " +
-		"the cursor's event. With any other code, the service has rejected the consumer."
+		"the cursor's event or the topic was deleted. With any other code, the service has rejected the consumer."
 	return []object{
 		header(waitHeader, "How long to wait for an event, such as 45s, up to 10m. Event streams ignore it.", stringMatching(waitPattern)),
 		header(lastEventHeader, "Resume an event stream at this cursor instead of the argument after.", stringMatching(feed.CursorPattern)),
