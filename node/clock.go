@@ -19,9 +19,20 @@ func machineClocks() func() clocks.Reading {
 }
 
 // Now returns the local wall-clock time. If the local clock is far from the clocks of a majority of the members,
-// Now returns the majority's time instead. Use it for values that are compared with command timestamps. Unlike
-// command timestamps, Now is not monotonic.
+// Now returns the majority's time instead. Unlike command timestamps, Now is not monotonic, so the timestamps stay ahead of it
+// after most clocks were set back.
 func (n *Node) Now() time.Time { return time.Unix(0, n.drive.Clock.Now().Trusted()) }
+
+// Now estimates the group's replicated time. Compare replicated timestamps only with this clock.
+func (g privateGroup) Now() time.Time {
+	return time.Unix(0, g.drive.ReplicatedTime(g.node.drive.Clock.Now()))
+}
+
+// TimeOffset returns how far the group's replicated time is ahead of [Node.Now].
+func (g privateGroup) TimeOffset() time.Duration {
+	now := g.node.drive.Clock.Now()
+	return time.Duration(max(g.drive.ReplicatedTime(now)-now.Trusted(), 0))
+}
 
 // ClockOffsets returns each peer's clock offset, keyed by member ID. A positive offset means that the peer's clock
 // is ahead. Offsets are not corrected for network latency. Peers that have not sent a message yet are omitted.

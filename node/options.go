@@ -175,6 +175,8 @@ type Options struct {
 	// dropped and their number is logged later.
 	Logger *slog.Logger
 
+	mayFree, isEssential func(command []byte) bool // as in drive.Disk
+
 	readClocks func() clocks.Reading              // reads this machine's clocks; tests replace it
 	spaceOf    func(dir string) (vfs.Space, bool) // likewise for its disks
 	logFS      vfs.FS                             // holds the log; tests replace it

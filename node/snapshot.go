@@ -53,7 +53,7 @@ func (g *Group) snapshotFigures(newest int64) SnapshotFigures {
 	s := g.drive.SnapshotStats()
 	f := SnapshotFigures{SnapshotTook: s.Took.Seconds(), Standstill: s.Total.Seconds()}
 	if newest != 0 {
-		f.SnapshotAge = max(0, time.Since(time.Unix(0, newest)).Seconds())
+		f.SnapshotAge = max(0, privateGroup{g}.Now().Sub(time.Unix(0, newest)).Seconds())
 	}
 	return f
 }

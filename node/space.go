@@ -19,6 +19,7 @@ const (
 	// are accepted so that clients can delete data.
 	DiskSmallWritesOnly = DiskShortage(drive.OnlySmall)
 	// DiskReadOnly means that the node, as leader, rejects all commands with ErrDiskFull. See [Node.ReleaseDiskReserve].
+	// At both levels, package server exempts the commands that free space.
 	DiskReadOnly = DiskShortage(drive.NoCommands)
 )
 
@@ -35,6 +36,14 @@ func (n *Node) ReleaseDiskReserve() {
 		n.space.ReleaseReserve()
 	}
 }
+
+// SetDiskExemptions selects the commands that are accepted on a full disk; see drive.Disk.
+func (o privateOptions) SetDiskExemptions(mayFree, isEssential func(command []byte) bool) {
+	o.mayFree, o.isEssential = mayFree, isEssential
+}
+
+// IsDiskExhausted reports whether the commands that may free space have used up their reserve.
+func (n privateNode) IsDiskExhausted() bool { return n.drive.Disk.Exhausted.Load() }
 
 // AbandonedFiles returns the directories of a retired replica, such as wal.ended, and their total size. The node never reads
 // them, and they can be deleted once the node is ready.

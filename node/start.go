@@ -65,6 +65,7 @@ func open(o Options) (*Node, error) {
 		Memory: drive.Memory{Pressure: func() uint8 { return uint8(o.Memory.Pressure()) }, Frees: o.Frees, Allocates: o.Allocates,
 			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses, HandOver: n.handOverShard}
 	n.drive.Tables.Limit = n.tableLimit
+	n.drive.Disk.MayFree, n.drive.Disk.IsEssential = o.mayFree, o.isEssential
 	if err := n.openStorage(); err != nil {
 		n.cancel()
 		return nil, errors.Join(fmt.Errorf("node %d: %w", o.ID, n.withOperatorHint(err)), o.closeListener())

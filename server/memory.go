@@ -16,9 +16,20 @@ import (
 // result keeps its slot and is proposed again, so the effect pauses.
 func (s *Server) acceptsWhenFull(command []byte) bool {
 	if s.service.internalFrees(command) {
-		return s.backend.Heap.Cluster.Pressure() < memory.EffectsPaused
+		return s.backend.Heap.Cluster.Pressure() < memory.EffectsPaused || s.isEssential(command)
 	}
 	return s.backend.Commands.Frees(command) || databases.Commands.Frees(command)
+}
+
+// mayFree reports whether a command usually shrinks the state.
+func (s *Server) mayFree(command []byte) bool {
+	return s.service.internalFrees(command) || s.backend.Commands.Frees(command)
+}
+
+// isEssential reports whether a command is accepted even if the state has kept growing on a full node. Package timers then proposes
+// only ticks that expire data, and an operator decides on each cancellation.
+func (s *Server) isEssential(command []byte) bool {
+	return typed.IsTick(command) || s.effects.IsCancellation(command)
 }
 
 // allocationEstimator returns node.Options.Allocates.

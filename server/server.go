@@ -293,6 +293,7 @@ func (s *Server) nodeOptions() node.Options {
 		Frees:               s.acceptsWhenFull,
 	}
 	private.Of(&o).SetPeerRPC(&b.PeerRPC)
+	private.Of(&o).SetDiskExemptions(s.mayFree, s.isEssential)
 	private.Of(&o).SetTracer(b.Tracer)
 	private.Of(&o).SetRollout(&b.Rollout)
 	private.Of(&o).SetShards(s.shardConfig())

@@ -1,9 +1,7 @@
 package statemachine
 
 import (
-	"crypto/sha256"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/connectraft/connect/internal/typed"
@@ -83,14 +81,5 @@ func (f labelFunc[A]) of(args A) (label string, err error) {
 			err = fmt.Errorf("panic in the function passed to OrderBy or Tenant: %v", v)
 		}
 	}()
-	return shortLabel(f(args)), nil
-}
-
-// shortLabel returns a copy of label whose size is bounded. Different labels have different results.
-func shortLabel(label string) string {
-	const prefixBytes = 36
-	if len(label) <= prefixBytes+2*sha256.Size {
-		return strings.Clone(label)
-	}
-	return fmt.Sprintf("%s...%x", label[:prefixBytes], sha256.Sum256([]byte(label)))
+	return typed.ShortLabel(f(args)), nil
 }

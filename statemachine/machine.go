@@ -106,6 +106,10 @@ func (m *machine[S]) Apply(meta Meta, command []byte) ([]byte, error) {
 		defer m.reschedule(m.state)
 		return m.commands.Apply(m.state, meta, command)
 	}
+	if typed.IsCleanupTick(command) {
+		m.cleanFeeds(meta)
+		return nil, nil
+	}
 	if typed.IsTick(command) {
 		m.schedule.isSuspended = typed.IsSuspendingTick(command)
 	}

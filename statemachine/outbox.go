@@ -73,7 +73,7 @@ func (o *Outbox[A]) TenantLen(tenant string) int {
 	if o.tenant == nil {
 		return total
 	}
-	return o.tenantLens[shortLabel(tenant)]
+	return o.tenantLens[typed.ShortLabel(tenant)]
 }
 
 // Full reports whether the outbox holds 100,000 items or more. Commands that accept new work should check it and return an

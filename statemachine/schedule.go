@@ -96,12 +96,17 @@ func (m *machine[S]) TimerStatus() (pending int, isSuspended bool) {
 	return pending, m.schedule.isSuspended
 }
 
+// Deadlines returns when the Waker and the next cleanup of a Feed are due. The zero time means never. It is for package server.
+func (m *machine[S]) Deadlines() (waker, cleanup time.Time) {
+	for _, f := range m.feeds {
+		cleanup = earliest(cleanup, f.nextWake())
+	}
+	return m.alarm.next, cleanup
+}
+
 // NextWake returns when the machine needs a tick, for a timer, a Waker or the cleanup of a Feed.
 func (m *machine[S]) NextWake() time.Time {
-	next := m.alarm.next
-	for _, f := range m.feeds {
-		next = earliest(next, f.nextWake())
-	}
+	next := earliest(m.Deadlines())
 	if len(m.schedule.fields) == 0 {
 		return next
 	}

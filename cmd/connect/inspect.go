@@ -27,18 +27,25 @@ func newEffectsList() *cobra.Command {
 }
 
 func newEffectsRetry() *cobra.Command {
-	return newItemCommand("will be attempted without delay", &cobra.Command{Use: "retry KEY", Short: "End the backoff of an outbox item",
-		Long: "End the backoff of an outbox item. It cannot overtake an earlier item with the same order key."})
+	return newItemCommand("will be attempted without delay", new(listing.Order), &cobra.Command{Use: "retry KEY",
+		Short: "End the backoff of an outbox item",
+		Long:  "End the backoff of an outbox item. It cannot overtake an earlier item with the same order key."})
 }
 
 func newEffectsCancel() *cobra.Command {
-	return newItemCommand("is canceled", &cobra.Command{Use: "cancel KEY", Short: "Abandon an outbox item",
+	order := new(listing.Order)
+	c := newItemCommand("is canceled", order, &cobra.Command{Use: "cancel KEY|EFFECT", Short: "Abandon outbox items",
 		Long: `Remove an outbox item, and pass ErrAbandoned to its result handler. The effect must be declared Cancelable.
-The other system may have received the call, or may still receive it.`})
+The other system may have received the call, or may still receive it.
+With --order-key, the argument is the name of an effect, and all its items with that order key are removed.`})
+	c.Flags().StringVar(&order.OrderKey, "order-key", "", "cancel all items of EFFECT that have this order `key`")
+	c.Flags().StringVar(&order.Tenant, "tenant", "", "the `tenant` of the order key, if the effect declares tenants")
+	return c
 }
 
-// newItemCommand completes a command that changes one outbox item. result describes the item after a success.
-func newItemCommand(result string, command *cobra.Command) *cobra.Command {
+// newItemCommand completes a command that changes one outbox item, or those of order if flags have set it. result describes one item
+// after a success.
+func newItemCommand(result string, order *listing.Order, command *cobra.Command) *cobra.Command {
 	command.Args = cobra.ExactArgs(1)
 	command.Long += "\n\nExit codes: 0 success; 1 failure, or the item is not pending; 2 usage error; 3 outcome unknown."
 	return newAsk(command, quickLimit, func(ctx context.Context, c *cluster, args []string) error {
@@ -46,8 +53,15 @@ func newItemCommand(result string, command *cobra.Command) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		err = c.Call(ctx, http.MethodPost, address, "/v1/effects/"+command.Name(), admin.EffectKey{Key: args[0]}, new(admin.Done))
+		request := admin.EffectKey{Key: args[0], Order: *order}
+		if order.OrderKey != "" {
+			request.Key, request.Effect = "", args[0]
+		}
+		var response admin.Canceled
+		err = c.Call(ctx, http.MethodPost, address, "/v1/effects/"+command.Name(), request, &response)
 		switch {
+		case err == nil && order.OrderKey != "":
+			return c.done("canceled items: %d", response.Items)
 		case err == nil:
 			return c.done("%s %s", args[0], result)
 		case remote.UnknownOutcome(err):
@@ -60,7 +74,11 @@ func newItemCommand(result string, command *cobra.Command) *cobra.Command {
 func newTimers() *cobra.Command {
 	l := lister[listing.Timer]{operation: listing.Timers, header: []any{"GROUP", "TIMER", "DUE", "IN", "KEY"},
 		row: func(t listing.Timer) []any {
-			return []any{t.Group, t.Name, t.Due.Format(time.RFC3339), time.Until(t.Due).Round(time.Second), cli.QuoteArg(t.Key)}
+			in := time.Until(t.Due)
+			if t.In != nil {
+				in = time.Duration(*t.In) * time.Second
+			}
+			return []any{t.Group, t.Name, t.Due.Format(time.RFC3339), in.Round(time.Second), cli.QuoteArg(t.Key)}
 		}}
 	c := family("timers", "Inspect the service's timers")
 	c.AddCommand(l.command(&cobra.Command{Use: "list", Short: "List the pending timers", Args: cobra.NoArgs,

@@ -81,6 +81,11 @@ func TestInspectionCommands(t *testing.T) {
 	run(0, "effects cancel "+key, "is canceled")
 	run(0, "state abandoned", "true")
 	run(1, "effects cancel "+key, "is not pending")
+	if _, err := fill.Call(t.Context(), c.Servers[0], 0); err != nil {
+		t.Fatal(err)
+	}
+	run(1, "effects cancel mail --order-key other", "no pending item")
+	expect(t, 0, "effects", "cancel", "mail", "--order-key", text, "--admin", c.Members[0].Admin)
 }
 
 func TestInspectionOfAnOlderRelease(t *testing.T) {

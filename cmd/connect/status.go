@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
 	"github.com/connectraft/connect/cmd/connect/internal/remote"
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/overview"
 )
 
@@ -132,6 +134,7 @@ func (c *cluster) printRows(rows []overview.Row) error {
 	}
 	c.printGenerations(rows)
 	c.printConflict(rows)
+	c.printTimeOffset(rows)
 	c.printServiceVersions(rows)
 	for _, line := range overview.Downgrade(rows) {
 		c.Printf("%s\n", line)
@@ -180,4 +183,16 @@ func number(id uint64) string {
 		return "-"
 	}
 	return fmt.Sprint(id)
+}
+
+// printTimeOffset warns if replicated time is ahead of the wall clocks.
+func (c *cluster) printTimeOffset(rows []overview.Row) {
+	var offset time.Duration
+	for _, r := range rows {
+		offset = max(offset, time.Duration(r.TimeOffset)*time.Second)
+	}
+	if offset > admin.NormalTimeOffset {
+		c.Printf("replicated time is %v ahead of the wall clocks, so absolute deadlines pass early; see \"Clocks\" in docs/incidents.md\n",
+			offset)
+	}
 }

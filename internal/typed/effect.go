@@ -2,6 +2,8 @@ package typed
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -72,6 +74,15 @@ type Item struct {
 	LabelErr         error
 	// Err is set if the item is invalid, which means that its arguments cannot be encoded and decoded.
 	Err error
+}
+
+// ShortLabel returns a copy of an order key or tenant whose size is bounded. Different labels have different results.
+func ShortLabel(label string) string {
+	const prefixBytes = 36
+	if len(label) <= prefixBytes+2*sha256.Size {
+		return strings.Clone(label)
+	}
+	return fmt.Sprintf("%s...%x", label[:prefixBytes], sha256.Sum256([]byte(label)))
 }
 
 // Selection selects items of an outbox: those in IDs that are still pending, and the first Limit items after the ID After.

@@ -5,6 +5,7 @@ package typed
 const (
 	tickFormat   = 3
 	tickSuspends = 1
+	tickCleans   = 2
 )
 
 // Tick returns a new tick.
@@ -13,12 +14,20 @@ func Tick() []byte { return []byte{tickFormat} }
 // SuspendingTick returns a tick after which no timer fires until the next ordinary tick. Release 0.4 cannot apply it.
 func SuspendingTick() []byte { return []byte{tickFormat, tickSuspends} }
 
-// IsTick reports whether a command is a tick of either kind.
+// CleanupTick returns a tick that runs only the cleanups of feeds, and no code of the service. It needs rollout.Format06.
+func CleanupTick() []byte { return []byte{tickFormat, tickCleans} }
+
+// IsTick reports whether a command is a tick of any kind.
 func IsTick(command []byte) bool {
-	return (len(command) == 1 && command[0] == tickFormat) || IsSuspendingTick(command)
+	return (len(command) == 1 && command[0] == tickFormat) || IsSuspendingTick(command) || IsCleanupTick(command)
 }
 
 // IsSuspendingTick reports whether a command is a [SuspendingTick].
 func IsSuspendingTick(command []byte) bool {
 	return len(command) == 2 && command[0] == tickFormat && command[1] == tickSuspends
+}
+
+// IsCleanupTick reports whether a command is a [CleanupTick].
+func IsCleanupTick(command []byte) bool {
+	return len(command) == 2 && command[0] == tickFormat && command[1] == tickCleans
 }

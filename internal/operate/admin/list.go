@@ -22,4 +22,13 @@ type List[T any] struct {
 // EffectKey is the body of a request to retry or cancel an outbox item.
 type EffectKey struct {
 	Key string `json:"key"`
+	// Order replaces Key to cancel all items of an order key. The response is then a Canceled.
+	listing.Order
+}
+
+// Canceled is the response to the cancellation of an order key.
+type Canceled struct {
+	Done bool `json:"done"`
+	// Items counts the canceled items. It can be too low if a step had to be retried.
+	Items int `json:"canceled"`
 }

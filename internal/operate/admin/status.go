@@ -21,6 +21,9 @@ const (
 	StateRemoved = "removed"
 )
 
+// NormalTimeOffset is the largest Status.TimeOffset that is attributed to ordinary clock skew.
+const NormalTimeOffset = 5 * time.Second
+
 // Status is the answer to GET /v1/status: one node, as it sees itself and its groups.
 type Status struct {
 	Cluster       string `json:"cluster"`
@@ -28,6 +31,8 @@ type Status struct {
 	Version       string `json:"version"`
 	PID           int    `json:"pid"`
 	UptimeSeconds int64  `json:"uptime_seconds"`
+	// TimeOffset is how far replicated time is ahead of the wall clocks, in seconds: the maximum over this node's groups.
+	TimeOffset float64 `json:"time_offset_seconds,omitempty"`
 	// Inspection is set by the releases that can list effects, timers and the state.
 	Inspection bool `json:"inspection,omitempty"`
 	// Self is this node with the addresses of its own configuration.

@@ -55,6 +55,8 @@ type Row struct {
 	Service        *admin.Service `json:"service,omitempty"`
 	// Formats is as in admin.Status.
 	Formats *admin.Formats `json:"formats,omitempty"`
+	// TimeOffset is as in admin.Status.
+	TimeOffset float64 `json:"time_offset_seconds,omitempty"`
 	// Effects describes the outboxes of the group.
 	Effects []admin.Effect `json:"effects,omitempty"`
 
@@ -239,6 +241,7 @@ func rowOf(a *Response, group uint64, commits map[string]uint64) Row {
 	r.hasConflict, r.needsReplace, r.dir = s.Conflict != "" || s.Namesake, s.Manual, s.Disk.Directory
 	r.code, r.Slow, r.logFull = s.NotReadyCode, s.Slow, s.Log.Full
 	r.otherCA, r.certificateLacks = untrustedPeer(s), s.CertificateLacks
+	r.TimeOffset = s.TimeOffset
 	r.usersRejected, r.portFull = s.UsersRejected, s.ClientsRefused
 	if g := a.Group(firstGroup); g != nil {
 		r.isEmpty = g.LastIndex == 0

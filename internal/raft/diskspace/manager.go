@@ -62,7 +62,7 @@ func New(n *drive.Node, o Options) *Manager {
 	// No group has started yet. Until the first check, assume that all files are one snapshot.
 	u := m.measure()
 	u.newest, u.largest = u.files, u.files
-	n.Disk.Limit.Set(max(1, m.plan.allowance(&u)))
+	n.Disk.Limit.Set(max(1, m.plan.allowance(&u)), 0)
 	return m
 }
 
@@ -110,7 +110,12 @@ func (m *Manager) check(isPeriodic bool) {
 	}
 	u.files += max(0, missing)
 	level := m.plan.shortage(&u)
-	n.Disk.Limit.Set(finished + m.plan.allowance(&u))
+	exempt := m.plan.exemptAllowance(&u)
+	n.Disk.Limit.Set(finished+m.plan.allowance(&u), finished+exempt)
+	isExhausted := level == drive.NoCommands && exempt == 0
+	if was := n.Disk.Exhausted.Swap(isExhausted); was != isExhausted {
+		n.Logger.Warn("disk reserve for timers, effect results and deletes changed", "exhausted", isExhausted, "free", u.free)
+	}
 	m.last.Store(&u)
 	m.measureAt.Store(m.written.Load() + u.measureAfter())
 	private.Of(n.WAL()).SaveSpace(level >= drive.Tight)

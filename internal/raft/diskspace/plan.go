@@ -69,6 +69,8 @@ func (u *usage) exemptGrowth() int64 {
 // so that clients can delete data. They can also add data, so the other half is withheld until an operator releases the
 // reserve, which resets the plan. Commands may then use half of the headroom again. Without any headroom, small commands get
 // a quarter of the reserve.
+//
+// Commands that usually free space may use half of what is withheld. They too need a limit, because they run code of the service.
 type plan struct {
 	// best is the largest headroom since startup or the last release. If it is below twice the reserve, half of it is
 	// reserved.
@@ -76,6 +78,9 @@ type plan struct {
 	// floor is the headroom below which small commands are rejected too. It is valid only while rejecting is set.
 	floor     int64
 	rejecting bool
+	// exemptFloor is like floor, for the commands that may free space. It equals floor until the headroom first falls below that, so
+	// that a burst of other commands cannot use up their share.
+	exemptFloor int64
 }
 
 // allowance is how many bytes of large commands may be logged before they are rejected.
@@ -83,6 +88,15 @@ func (p *plan) allowance(u *usage) int64 {
 	threshold := min(u.reserve(), max(p.best, u.headroom())/2)
 	spare := max(u.headroom()-threshold, u.exemptGrowth())
 	if spare <= 0 {
+		return 0
+	}
+	return 1 + spare/commandCost
+}
+
+// exemptAllowance is like allowance, for the commands that may free space. Call shortage first.
+func (p *plan) exemptAllowance(u *usage) int64 {
+	spare := u.headroom() - p.exemptFloor
+	if !p.rejecting || spare < 0 {
 		return 0
 	}
 	return 1 + spare/commandCost
@@ -100,8 +114,12 @@ func (p *plan) shortage(u *usage) drive.Shortage {
 	}
 	if !p.rejecting {
 		p.rejecting, p.floor = true, headroom-max(headroom/2, u.reserve()/4)
+		p.exemptFloor = p.floor
 	}
 	if headroom < p.floor {
+		if p.exemptFloor == p.floor {
+			p.exemptFloor = headroom - max(headroom/2, u.reserve()/8)
+		}
 		return drive.NoCommands
 	}
 	return drive.OnlySmall

@@ -63,3 +63,24 @@ func TestSnapshotFileSize(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandsThatFreeSpaceHaveTheirOwnReserve(t *testing.T) {
+	p := plan{best: 100 << 30}
+	for _, step := range []struct {
+		freeMiB    int64
+		level      drive.Shortage
+		hasReserve bool
+	}{
+		{200, drive.OnlySmall, true},
+		{80, drive.NoCommands, true},
+		{41, drive.NoCommands, true},
+		{39, drive.NoCommands, false},
+		{39, drive.NoCommands, false},
+		{60, drive.NoCommands, true},
+	} {
+		u := usage{free: step.freeMiB << 20, total: 21 << 30, states: 20 << 30}
+		if level, bytes := p.shortage(&u), p.exemptAllowance(&u); level != step.level || (bytes > 0) != step.hasReserve {
+			t.Errorf("%+v: got %s and an allowance of %d bytes", step, LevelName(level), bytes)
+		}
+	}
+}

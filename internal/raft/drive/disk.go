@@ -16,7 +16,12 @@ type Disk struct {
 	waitingForSpace atomic.Bool // an append waits for space; the log writer sets it
 	wasRejecting    bool        // RejectsWrites as of the last tick; only the first event loop uses it
 
-	// Limit is set together with the Shortage.
+	// MayFree reports whether a command usually frees space, such as a delete or an effect's result. Such a command is accepted at any
+	// Shortage, until Exhausted is set. After that, only local commands for which IsEssential returns true are. Both may be nil.
+	MayFree, IsEssential func(command []byte) bool
+
+	// Exhausted and Limit are set together with the Shortage.
+	Exhausted               atomic.Bool
 	Limit                   SpaceLimit
 	shortage                atomic.Int32 // a Shortage
 	bytesReceivedSinceWrite atomic.Int64 // bytes of entries from leaders since the log writer last finished a write

@@ -140,7 +140,7 @@ func (d *Driver) propose(calls []replica.Proposal) {
 	accepted := calls[:0]
 	for _, p := range calls {
 		c := p.(*Call)
-		if reserved := disk.Limit.reserve(c); reserved {
+		if reserved := disk.Limit.reserve(c, disk.isExempt); reserved {
 			accepted = append(accepted, p)
 		} else {
 			c.Claim() // lets Finish resubmit a session command whose earlier attempt has an unknown outcome
@@ -261,6 +261,9 @@ func (d *Driver) setDeferrable(w replica.Deferrable) {
 		d.Events.SetDeferrable(w)
 	}
 }
+
+// ReplicatedTime returns the timestamp that this replica would assign to an entry at the given moment.
+func (g *Group) ReplicatedTime(now clocks.Moment) int64 { return g.replicatedClock.Next(now) }
 
 // recordTimestamp advances the group's replicated clock to the timestamp that this leader has assigned to new commands.
 func (d *Driver) recordTimestamp(a *replica.Append, clock int64, at clocks.Moment) {

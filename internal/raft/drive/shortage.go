@@ -1,7 +1,7 @@
 package drive
 
 // Shortage is the level of disk space pressure on a node, as measured by package diskspace. Each level includes the restrictions
-// of the lower levels.
+// of the lower levels. Disk.MayFree describes the exceptions.
 type Shortage int32
 
 // The levels.
@@ -16,7 +16,7 @@ const (
 	NoCommands
 )
 
-// SmallCommandBytes is the size up to which a command is accepted at OnlySmall. The node cannot tell which commands delete
+// SmallCommandBytes is the size up to which a command is accepted at OnlySmall. The node cannot always tell which commands delete
 // data, but those that do are small.
 const SmallCommandBytes = 1 << 10
 
@@ -32,7 +32,19 @@ func (d *Disk) rejectsCommand(c *Call) bool {
 	s := d.Shortage()
 	tooLarge := s == OnlySmall && len(c.Payload) > SmallCommandBytes
 	restricted := !c.System && (s == NoCommands || tooLarge)
-	return restricted || d.logIsFull()
+	if restricted && !d.isExempt(c) {
+		return true
+	}
+	return d.logIsFull()
+}
+
+// isExempt reports whether c is accepted despite a shortage, because it may end the shortage.
+func (d *Disk) isExempt(c *Call) bool {
+	if d.Exhausted.Load() {
+		// A follower selects its ticks without knowing the state of this disk.
+		return d.IsEssential != nil && !c.Forwarded() && d.IsEssential(c.Payload)
+	}
+	return d.MayFree != nil && d.MayFree(c.Payload)
 }
 
 // rejectionLevel ranks the node's lack of disk space; at 0 it accepts all commands. Node heartbeats carry the value, so the

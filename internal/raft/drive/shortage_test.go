@@ -91,3 +91,27 @@ func TestShortageKeepsTheLogOfAStateOnDiskForFollowers(t *testing.T) {
 		}
 	}
 }
+
+func TestFullDiskAcceptsCommandsThatFreeSpace(t *testing.T) {
+	d := Disk{MayFree: func(c []byte) bool { return c[0] != 'a' }, IsEssential: func(c []byte) bool { return c[0] == 't' }}
+	d.SetShortage(NoCommands)
+	d.Limit.Set(0, 1)
+	expect := func(what string, c *Call, want bool) {
+		t.Helper()
+		if got := !d.rejectsCommand(c) && d.Limit.reserve(c, d.isExempt); got != want {
+			t.Errorf("%s: accepted = %t, want %t", what, got, want)
+		}
+	}
+	large := append([]byte("result"), make([]byte, SmallCommandBytes)...)
+	expect("an append", &Call{Payload: []byte("append")}, false)
+	expect("a large result", &Call{Payload: large}, true)
+	expect("a large result beyond the limit", &Call{Payload: large}, false)
+	expect("a small result", &Call{Payload: []byte("result")}, true)
+
+	d.Exhausted.Store(true)
+	expect("a result without a reserve", &Call{Payload: []byte("result")}, false)
+	expect("a follower's tick", &Call{Payload: []byte("tick"), batch: new(receivedBatch)}, false)
+	expect("the leader's tick", &Call{Payload: []byte("tick")}, true)
+	d.full.Store(true)
+	expect("a tick with a full WAL", &Call{Payload: []byte("tick")}, false)
+}

@@ -12,7 +12,7 @@ const (
 	NoPressure Pressure = iota
 	WritesRejected
 	TimersSuspended
-	EffectsPaused // a typed service also receives no ticks
+	EffectsPaused // a typed service receives ticks only to clean its feeds
 )
 
 func (p Pressure) String() string {

@@ -42,6 +42,17 @@ type Request struct {
 	Limit    int    `json:"limit,omitempty"`
 	// Key identifies the outbox item of Retry and Cancel.
 	Key string `json:"key,omitempty"`
+	// Order selects the items of a Cancel without a Key.
+	Order Order `json:"order,omitzero"`
+	// Now is the replicated time. It is set only in a query to the local state machine.
+	Now time.Time `json:"now,omitzero"`
+}
+
+// Order selects the outbox items that have one order key. Tenant is empty unless the effect declares tenants.
+type Order struct {
+	Effect   string `json:"effect,omitempty"`
+	Tenant   string `json:"tenant,omitempty"`
+	OrderKey string `json:"order_key,omitempty"`
 }
 
 // Page is the response to a Request.
@@ -53,6 +64,8 @@ type Page struct {
 	Next string `json:"next,omitempty"`
 	// Found reports whether the group had the item of a Retry or Cancel.
 	Found bool `json:"found,omitempty"`
+	// Canceled counts the items of an Order that this request has canceled.
+	Canceled int `json:"canceled,omitempty"`
 	// Invalid is the reason why the state machine rejected the request.
 	Invalid string `json:"invalid,omitempty"`
 }
@@ -90,6 +103,8 @@ type Timer struct {
 	Name  string    `json:"name"`
 	Key   string    `json:"key"`
 	Due   time.Time `json:"due"`
+	// In is the replicated time until Due, in seconds. Releases up to 0.5 omit it.
+	In *float64 `json:"in_seconds,omitempty"`
 }
 
 // Value is a part of the state. If it is too large to print, Omitted has the reason.

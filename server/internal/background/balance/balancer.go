@@ -21,7 +21,7 @@ const (
 // Balancer requests leadership of the groups that the plan assigns to this node.
 type Balancer struct {
 	backend     *backend.Backend
-	pausedUntil atomic.Int64 // in unix nanoseconds
+	pausedUntil atomic.Pointer[time.Time]
 	cancel      context.CancelFunc
 	wg          sync.WaitGroup
 }
@@ -67,7 +67,12 @@ func (b *Balancer) Stop() {
 }
 
 // Pause suspends balancing for drainPause, so that a drained node does not take leadership back.
-func (b *Balancer) Pause() { b.pausedUntil.Store(time.Now().Add(drainPause).UnixNano()) }
+func (b *Balancer) Pause() { b.pausedUntil.Store(new(time.Now().Add(drainPause))) }
+
+func (b *Balancer) isPaused() bool {
+	until := b.pausedUntil.Load()
+	return until != nil && time.Now().Before(*until)
+}
 
 // rebalance executes the planned transfers to this node, and reports whether one failed. Transfers are sequential, so that only one
 // group at a time waits for its new leader.
@@ -77,7 +82,7 @@ func (b *Balancer) rebalance(ctx context.Context) (failed bool) {
 		return false
 	}
 	for _, move := range b.plan() {
-		if acquired == maxTransfers || ctx.Err() != nil || time.Now().UnixNano() < b.pausedUntil.Load() {
+		if acquired == maxTransfers || ctx.Err() != nil || b.isPaused() {
 			break
 		}
 		g := b.backend.Node.Group(move.Group)

@@ -19,7 +19,7 @@ var ErrNotPending = errors.New("no pending item has this key")
 type Item struct {
 	ID                    int64
 	Key, OrderKey, Tenant string
-	Added                 time.Time
+	Age                   time.Duration
 	Cancelable            bool
 	// State is "running", "backoff", "blocked", "ready" or "paused". NextAttempt is set during a backoff.
 	State       string
@@ -74,29 +74,6 @@ func (r *Runner) Retry(ctx context.Context, group uint64, key string) error {
 	return nil
 }
 
-// Cancel records statemachine.ErrAbandoned as the result of an item, and then cancels the context of a running attempt. It returns
-// ErrNotPending if another result reaches the log first.
-func (r *Runner) Cancel(ctx context.Context, group uint64, key string) error {
-	w, item, err := r.find(ctx, group, key)
-	if err != nil {
-		return err
-	}
-	if !w.IsCancelable {
-		return invalidf("effect %s is not declared Cancelable, so its result handler could mistake a cancellation for a rejection",
-			w.declaration.Name)
-	}
-	err = w.abandon(ctx, item, "canceled by an operator", func(result []byte) error { return r.propose(ctx, w.group, w.effect, result) })
-	if err != nil {
-		return err
-	}
-	w.queue.mu.Lock()
-	defer w.queue.mu.Unlock()
-	if t := w.queue.tasks[item.ID]; t != nil && t.state == running && t.attempt.cancel != nil {
-		t.attempt.cancel()
-	}
-	return nil
-}
-
 func (r *Runner) workerOf(group uint64, effect string) (*worker, error) {
 	i := slices.Index(r.Names(), effect)
 	if i < 0 {
@@ -130,7 +107,7 @@ func (r *Runner) find(ctx context.Context, group uint64, key string) (w *worker,
 
 func (w *worker) describe(pending typed.Item) Item {
 	item := Item{ID: pending.ID, Key: pending.Key, OrderKey: pending.OrderKey, Tenant: pending.Tenant,
-		Added: time.Unix(0, pending.ID).UTC(), Cancelable: w.IsCancelable, State: "ready"}
+		Age: ageOf(w.group, time.Unix(0, pending.ID)), Cancelable: w.IsCancelable, State: "ready"}
 	if w.runner.isPaused() {
 		item.State = "paused"
 		return item

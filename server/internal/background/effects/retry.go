@@ -9,9 +9,16 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/node"
 	"github.com/connectraft/connect/statemachine"
 )
+
+// ageOf returns the age of an item that was added at the given replicated time.
+func ageOf(g *node.Group, added time.Time) time.Duration {
+	return max(private.Of(g).Now().Sub(added), 0)
+}
 
 // afterFailure returns the progress of a running task whose attempt has failed with err.
 func (w *worker) afterFailure(t *task, err error) *progress {
@@ -22,7 +29,7 @@ func (w *worker) afterFailure(t *task, err error) *progress {
 		delay = requested.Delay
 	}
 	if w.MaxAge > 0 && !t.isExpiring { // a failure to abandon the item gets the full backoff
-		age := max(w.runner.backend.Node.Now().Sub(time.Unix(0, t.id)), 0)
+		age := ageOf(w.group, time.Unix(0, t.id))
 		if left := w.MaxAge - age; left <= delay {
 			// Abandoning the item makes no call, so it need not wait for other retries.
 			delay, p.class, p.isExpiring = left, firstAttempt, true

@@ -40,6 +40,8 @@ type Runner struct {
 	gate gate
 	// outboxes maps a group's ID to its []*outbox, in the order of effects.
 	outboxes sync.Map
+	// cancellations has a key for each command that cancel is proposing.
+	cancellations sync.Map
 
 	ctx    context.Context // canceled by Stop
 	cancel context.CancelFunc

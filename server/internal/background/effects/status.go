@@ -2,7 +2,6 @@ package effects
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/server/internal/request/metrics"
@@ -17,8 +16,8 @@ func (r *Runner) Status(group uint64) (list []admin.Effect) {
 		if e.LastError != "" && r.backend.Config.Access.HideEffectErrors {
 			e.LastError = fmt.Sprintf("%s: hidden by access.hide_effect_errors; see the log of node %d", s.subject, r.backend.Config.Node.ID)
 		}
-		if e.Pending > 0 {
-			e.OldestAge = max(time.Since(s.backlog.Oldest).Seconds(), 0)
+		if g := r.backend.Node.Group(group); g != nil && e.Pending > 0 {
+			e.OldestAge = ageOf(g, s.backlog.Oldest).Seconds()
 		}
 		list = append(list, e)
 	}

@@ -4,15 +4,17 @@ package timers
 
 import (
 	"context"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/raft/rollout"
 	"github.com/connectraft/connect/internal/system/memory"
+	"github.com/connectraft/connect/internal/system/private"
 	"github.com/connectraft/connect/internal/typed"
 	"github.com/connectraft/connect/node"
-	"github.com/connectraft/connect/server/internal/commands"
 	"github.com/connectraft/connect/server/internal/request/backend"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -29,12 +31,25 @@ type Clock struct {
 	pending sync.Map
 	mu      struct {
 		sync.Mutex
-		due   map[uint64]time.Time // deadlines by group ID, in local time
-		armed time.Time            // when the timer of run fires
+		due   map[uint64]deadline // by group ID
+		armed time.Time           // when the timer of run fires
 	}
 }
 
+// deadline is when a group needs a tick. Both times must have passed.
+type deadline struct {
+	// at is in replicated time, and notBefore in local monotonic time. A step of the wall clocks changes the offset between the two.
+	at, notBefore time.Time
+}
+
 const (
+	// recheckInterval limits a wait, because replicated time can jump forward.
+	recheckInterval = time.Second
+	// startTimeout is how long the deadline of a group that is not running is kept. The group may be starting, or was removed.
+	startTimeout = 10 * time.Minute
+	// recordInterval is the time between two ticks of recordTime.
+	recordInterval = 10 * time.Second
+
 	minTickInterval = 100 * time.Millisecond // paces ticks that arrive before the deadline in replicated time
 	tickTimeout     = 5 * time.Second        // limits the proposal of a tick
 	// suspendedTickInterval is the time between two ticks while timers are suspended. The first ordinary tick resumes them.
@@ -48,7 +63,7 @@ const (
 func New(b *backend.Backend) *Clock {
 	c := &Clock{backend: b, changed: make(chan struct{}, 1)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.mu.due = map[uint64]time.Time{}
+	c.mu.due = map[uint64]deadline{}
 	b.Heap.Track(memory.Timers, func() (bytes int64) {
 		if n := b.EarlyNode(); n != nil {
 			for _, g := range n.Groups() {
@@ -72,17 +87,22 @@ type Hook struct {
 	pending *backlog
 }
 
-// backlog describes the pending timers of a group.
+// backlog describes the pending timers and other deadlines of a group.
 type backlog struct {
 	count atomic.Int64
 	// earliest is the first deadline in Unix nanoseconds. It is meaningless if count is 0.
 	earliest atomic.Int64
+	// cleanup is when the next cleanup of a feed is due, in Unix nanoseconds, or math.MaxInt64.
+	cleanup atomic.Int64
+	// hasWaker is set while a statemachine.Waker has a deadline.
+	hasWaker atomic.Bool
 }
 
 type timerMachine interface {
 	// NextTimer returns the earliest deadline, or the zero time.
 	NextTimer() time.Time
 	TimerStatus() (pending int, isSuspended bool)
+	Deadlines() (waker, cleanup time.Time)
 }
 
 // NewHook returns the hook for a group's state machine and resets the group's deadline. It returns nil if the machine has no
@@ -109,18 +129,12 @@ func (h *Hook) AfterApply(meta statemachine.Meta, command []byte) {
 	switch isSuspended := h.readTimers(isChanged || isTick); {
 	case isSuspended:
 		if isTick { // other commands must not postpone the tick that may resume the timers
-			h.clock.set(h.group, meta.Time, suspendedTickInterval)
+			h.clock.set(h.group, meta.Time, meta.Time, h.suspendedDelay(meta.Time))
 		}
 	case isChanged && h.clock.mustSuspend(h.group): // in a busy group, other commands would fire the timers first
-		h.clock.set(h.group, meta.Time, 0)
+		h.clock.set(h.group, meta.Time, meta.Time, 0)
 	case isChanged || isTick:
-		// An old log entry's timestamp may be long past, and the local clock may be wrong, so use the shorter delay. An early tick
-		// is harmless: it advances the replicated time, and the deadline is set again.
-		after := next.Sub(meta.Time)
-		if !isTick {
-			after = min(after, time.Until(next))
-		}
-		h.clock.set(h.group, next, max(after, h.minDelay(meta.Time)))
+		h.clock.set(h.group, next, meta.Time, h.minDelay(meta.Time))
 	}
 }
 
@@ -134,6 +148,13 @@ func (h *Hook) readTimers(updateEarliest bool) (isSuspended bool) {
 		h.pending.earliest.Store(h.timers.NextTimer().UnixNano())
 	}
 	h.pending.count.Store(int64(pending))
+
+	waker, cleanup := h.timers.Deadlines()
+	if cleanup.IsZero() {
+		cleanup = time.Unix(0, math.MaxInt64)
+	}
+	h.pending.cleanup.Store(cleanup.UnixNano())
+	h.pending.hasWaker.Store(!waker.IsZero())
 	if isSuspended {
 		h.clock.backend.Rollout.Node.Formats().Used.Record(rollout.Format05)
 	}
@@ -153,14 +174,13 @@ func (c *Clock) metrics() (pending int64, lateness time.Duration) {
 	if !c.backend.IsOpen() {
 		return 0, 0
 	}
-	now := c.backend.Node.Now()
 	for _, g := range c.backend.Node.Groups() {
 		found, _ := c.pending.Load(g.ID())
 		b, ok := found.(*backlog)
 		if !ok || b.count.Load() == 0 {
 			continue
 		}
-		lateness = max(lateness, now.Sub(time.Unix(0, b.earliest.Load())))
+		lateness = max(lateness, private.Of(g).Now().Sub(time.Unix(0, b.earliest.Load())))
 		if g.Leader() == c.backend.Config.Node.ID {
 			pending += b.count.Load()
 		}
@@ -184,25 +204,35 @@ func (h *Hook) minDelay(now time.Time) time.Duration {
 	return minTickInterval
 }
 
-// Reset sets the deadline for a new or restored state, using the local clock.
-func (h *Hook) Reset() {
-	h.reported = h.next()
-	if isSuspended := h.readTimers(true); isSuspended {
-		h.clock.set(h.group, time.Now(), suspendedTickInterval)
-		return
+// suspendedDelay returns the time until the next tick while timers are suspended. Feeds are still cleaned at the usual rate.
+func (h *Hook) suspendedDelay(now time.Time) time.Duration {
+	if h.pending.cleanup.Load() <= now.UnixNano() {
+		return minTickInterval
 	}
-	h.clock.set(h.group, h.reported, max(time.Until(h.reported), minTickInterval))
+	return suspendedTickInterval
 }
 
-// set schedules a group's tick after the given delay, or cancels it if next is zero.
-func (c *Clock) set(group uint64, next time.Time, after time.Duration) {
-	at := time.Now().Add(after)
+// Reset sets the deadline for a new or restored state. The replicated time is unknown here, so the deadline may have passed.
+func (h *Hook) Reset() {
+	h.reported = h.next()
+	next, delay := h.reported, minTickInterval
+	if isSuspended := h.readTimers(true); isSuspended {
+		next, delay = time.Unix(0, 0), suspendedTickInterval
+	}
+	h.clock.set(h.group, next, next, delay)
+}
+
+// set schedules a group's tick for the replicated time next, but not within minDelay, or cancels it if next is zero. now estimates
+// the replicated time. If it is too early, as during a replay, the tick may be late by recheckInterval.
+func (c *Clock) set(group uint64, next, now time.Time, minDelay time.Duration) {
+	local := time.Now()
+	at := local.Add(max(next.Sub(now), minDelay))
 	c.mu.Lock()
 	isSooner := !next.IsZero() && at.Before(c.mu.armed)
 	if next.IsZero() {
 		delete(c.mu.due, group)
 	} else {
-		c.mu.due[group] = at
+		c.mu.due[group] = deadline{at: next, notBefore: local.Add(minDelay)}
 	}
 	c.mu.Unlock()
 	if isSooner {
@@ -231,6 +261,28 @@ func (c *Clock) Start() {
 	context.AfterFunc(c.ctx, events.Close)
 	c.wg.Go(func() { c.watchLeadership(events) })
 	c.wg.Go(func() { c.run(c.ctx) })
+	c.wg.Go(func() { c.recordTime(c.ctx) })
+}
+
+// recordTime proposes periodic ticks while replicated time is ahead of the wall clocks. The log is then the only source of that time
+// for a node that restarts, which would otherwise lose the whole period since the last command.
+func (c *Clock) recordTime(ctx context.Context) {
+	for {
+		select {
+		case <-time.After(recordInterval):
+		case <-ctx.Done():
+			return
+		}
+		var ahead []*node.Group
+		for _, g := range c.backend.Node.Groups() {
+			_, isTyped := c.pending.Load(g.ID())
+			acceptsTicks := isTyped || c.IsSet(g.ID())
+			if acceptsTicks && g.Leader() == c.backend.Config.Node.ID && private.Of(g).TimeOffset() > admin.NormalTimeOffset {
+				ahead = append(ahead, g)
+			}
+		}
+		c.tick(ctx, ahead)
+	}
 }
 
 // watchLeadership rechecks the deadlines when this node becomes a leader, because some may have passed during the election.
@@ -272,10 +324,17 @@ func (c *Clock) takeDue() (groups []*node.Group, wait time.Duration) {
 	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	wait = time.Hour
-	for id, at := range c.mu.due {
-		g := c.backend.Node.Group(id) // nil if the group is starting or was removed
-		if g != nil && g.Leader() != c.backend.Config.Node.ID {
+	wait = recheckInterval
+	for id, d := range c.mu.due {
+		g := c.backend.Node.Group(id)
+		if g == nil {
+			if now.Sub(d.notBefore) > startTimeout {
+				delete(c.mu.due, id)
+			}
+			continue
+		}
+		at := now.Add(max(d.at.Sub(private.Of(g).Now()), d.notBefore.Sub(now)))
+		if g.Leader() != c.backend.Config.Node.ID {
 			// This node may become the leader, and the event may be dropped. So check again at the deadline, and periodically after it.
 			wait = min(wait, max(at.Sub(now), minTickInterval))
 			at = at.Add(c.followerDelay())
@@ -284,11 +343,7 @@ func (c *Clock) takeDue() (groups []*node.Group, wait time.Duration) {
 			wait = min(wait, left)
 			continue
 		}
-		if g == nil {
-			delete(c.mu.due, id)
-			continue
-		}
-		c.mu.due[id] = now.Add(tickTimeout) // retry if the tick is lost
+		c.mu.due[id] = deadline{at: d.at, notBefore: now.Add(tickTimeout)} // retry if the tick is lost
 		groups = append(groups, g)
 	}
 	c.mu.armed = now.Add(wait)
@@ -297,31 +352,3 @@ func (c *Clock) takeDue() (groups []*node.Group, wait time.Duration) {
 
 // followerDelay is how long a follower waits for the leader's tick. It allows time for an election.
 func (c *Clock) followerDelay() time.Duration { return 3 * c.backend.ElectionTimeout() }
-
-// tick proposes a tick to each group. Hook.AfterApply sets the next deadline when the tick is applied.
-func (c *Clock) tick(ctx context.Context, groups []*node.Group) {
-	if !c.backend.IsSupported(commands.TickFeature) {
-		return // some member has yet to be upgraded, and a tick would stop its group
-	}
-	// A Waker cannot be suspended, but it may be what grows the heap. RESP services keep their ticks, which expire keys.
-	if c.backend.Heap.Cluster.Pressure() >= memory.EffectsPaused && c.backend.Commands.AreTyped() {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, tickTimeout)
-	defer cancel()
-	calls := map[uint64]node.Call{}
-	for _, g := range groups {
-		switch {
-		case !c.mustSuspend(g.ID()):
-			calls[g.ID()] = g.Go(typed.Tick())
-		case c.backend.Rollout.Node.Formats().Check(rollout.Format05) == nil:
-			calls[g.ID()] = g.Go(typed.SuspendingTick())
-		default: // without a tick, timers fire only with other commands; takeDue has scheduled a retry
-		}
-	}
-	for group, call := range calls {
-		if _, err := call.Wait(ctx); err != nil {
-			c.backend.Logger.Debug("failed to propose a timer tick", "group", group, "error", err)
-		}
-	}
-}

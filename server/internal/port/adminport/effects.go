@@ -49,7 +49,7 @@ func (a *Port) listEffects(ctx context.Context, req listing.Request) (page listi
 		}
 		for _, item := range items {
 			e := listing.Effect{Group: req.Group, Name: name, Key: item.Key, ID: item.ID, Tenant: item.Tenant, OrderKey: item.OrderKey,
-				Age: max(a.backend.Node.Now().Sub(item.Added).Seconds(), 0), Cancelable: item.Cancelable, State: item.State,
+				Age: item.Age.Seconds(), Cancelable: item.Cancelable, State: item.State,
 				Attempts: item.Attempts, LastError: item.LastError, NextAttempt: item.NextAttempt.UTC()}
 			if !page.Add(e, fmt.Sprintf("%s/%d", name, item.ID-1), req.Limit) {
 				return page, nil
@@ -64,6 +64,9 @@ func (a *Port) postEffectItem(w http.ResponseWriter, r *http.Request) error {
 	var item admin.EffectKey
 	if err := decode(w, r, &item); err != nil {
 		return err
+	}
+	if item.Order != (listing.Order{}) {
+		return a.cancelOrder(w, r, item)
 	}
 	_, origin, _, ok := typed.ParseEffectKey(item.Key)
 	if !ok {
@@ -92,6 +95,39 @@ func (a *Port) postEffectItem(w http.ResponseWriter, r *http.Request) error {
 		unavailable = cmp.Or(unavailable, err)
 	}
 	return cmp.Or(unavailable, &admin.Error{Kind: admin.KindNotFound, Outcome: admin.NotDone, Message: item.Key + " is not pending"})
+}
+
+// cancelOrder cancels the items of an order key in all groups. An unavailable group does not stop the others.
+func (a *Port) cancelOrder(w http.ResponseWriter, r *http.Request, item admin.EffectKey) error {
+	if path.Base(r.URL.Path) != listing.Cancel || item.Key != "" || item.OrderKey == "" {
+		return invalid("want either a key, or for a cancellation an effect and an order_key")
+	}
+	var failure *admin.Error
+	canceled := 0
+	for _, group := range a.serviceGroups() {
+		req := listing.Request{Operation: listing.Cancel, Group: group, Order: item.Order}
+		for hasMore := true; hasMore; hasMore = req.Position != "" {
+			page, err := a.runInGroup(r, time.Now(), req)
+			if err != nil && failure == nil {
+				failure = err
+				failure.Message = fmt.Sprintf("group %d: %s", group, err.Message)
+			}
+			canceled, req.Position = canceled+page.Canceled, page.Next
+		}
+	}
+	a.ResetWriteTimeout(w)
+	a.backend.Logger.Info("order key canceled by an operator", "effect", item.Effect, "items", canceled, "from", r.RemoteAddr)
+	switch {
+	case failure == nil && canceled > 0:
+		return writeJSON(w, admin.Canceled{Done: true, Items: canceled})
+	case failure == nil:
+		return &admin.Error{Kind: admin.KindNotFound, Outcome: admin.NotDone,
+			Message: fmt.Sprintf("no pending item has the order key %.200q and the tenant %.200q", item.OrderKey, item.Tenant)}
+	case failure.Kind == admin.KindInvalid && canceled == 0:
+		return failure
+	}
+	return &admin.Error{Kind: admin.KindOther, Outcome: admin.Unknown,
+		Message: fmt.Sprintf("at least %d items are canceled; repeat the request for the rest: %s", canceled, failure.Message)}
 }
 
 // itemResult converts the result of Retry or Cancel in one group.

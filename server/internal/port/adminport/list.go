@@ -108,6 +108,7 @@ func (a *Port) readPage(ctx context.Context, req listing.Request) (page listing.
 	if g == nil {
 		return page, node.ErrNoGroup
 	}
+	req.Now = private.Of(g).Now()
 	encoded, _ := json.Marshal(req) // cannot fail
 	result, err := g.Read(ctx, append([]byte{listing.QueryFormat}, encoded...), node.Linearizable)
 	if err == nil {

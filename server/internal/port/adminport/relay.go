@@ -81,6 +81,9 @@ func (a *Port) runLocally(ctx context.Context, req listing.Request) (listing.Pag
 	case listing.Retry:
 		return itemResult(a.options.Effects.Retry(ctx, req.Group, req.Key))
 	case listing.Cancel:
+		if req.Order.OrderKey != "" {
+			return a.options.Effects.CancelOrder(ctx, req)
+		}
 		return itemResult(a.options.Effects.Cancel(ctx, req.Group, req.Key))
 	}
 	return listing.Page{}, invalid("unknown operation %q", req.Operation)

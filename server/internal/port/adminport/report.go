@@ -99,6 +99,7 @@ func (a *Port) report(only uint64) *admin.Status {
 	}
 	for _, g := range a.backend.Node.Groups() {
 		status, notReady := g.Status(), g.Ready()
+		st.TimeOffset = max(st.TimeOffset, private.Of(g).TimeOffset().Round(time.Second).Seconds())
 		if !status.Moving {
 			addToSummary(&st.Summary, &status, notReady)
 			st.NewDisk = st.NewDisk || errors.Is(notReady, node.ErrRejoining)

@@ -125,7 +125,8 @@ func (g *Authorizer) Password(ctx context.Context, port string, from net.Addr, n
 func (g *Authorizer) Deny(port string, from net.Addr, user string, reason metrics.Denial) {
 	g.metrics.CountDenied(port, reason)
 	now, last := time.Now().UnixNano(), g.loggedAt.Load()
-	if now-last < int64(time.Second) || !g.loggedAt.CompareAndSwap(last, now) {
+	isRecent := time.Duration(now-last).Abs() < time.Second // the wall clock may have been set back
+	if isRecent || !g.loggedAt.CompareAndSwap(last, now) {
 		g.unlogged.Add(1)
 		return
 	}

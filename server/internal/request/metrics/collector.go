@@ -144,6 +144,7 @@ func groupMetrics(g *node.Group) []groupMetric {
 		{"connect_raft_snapshot_bytes", "Size of this node's latest snapshot.",
 			float64(s.SnapshotBytes)},
 		{"connect_raft_snapshot_age_seconds", "Age of the state in this node's latest snapshot.", s.SnapshotAge},
+		{"connect_raft_time_offset_seconds", "How far replicated time is ahead of the wall clocks.", private.Of(g).TimeOffset().Seconds()},
 		{"connect_raft_snapshot_took_seconds", "Time taken to write the latest snapshot created by this node.",
 			s.SnapshotTook},
 		{"connect_raft_standstill_seconds_total", "Total time that apply was paused for snapshots.",

@@ -1,0 +1,66 @@
+package timers
+
+import (
+	"context"
+	"sync"
+
+	"github.com/connectraft/connect/internal/raft/rollout"
+	"github.com/connectraft/connect/internal/system/memory"
+	"github.com/connectraft/connect/internal/system/private"
+	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/node"
+	"github.com/connectraft/connect/server/internal/commands"
+)
+
+// tick proposes a tick to each group. Hook.AfterApply sets the next deadline when the tick is applied.
+func (c *Clock) tick(ctx context.Context, groups []*node.Group) {
+	if !c.backend.IsSupported(commands.TickFeature) {
+		return // some member has yet to be upgraded, and a tick would stop its group
+	}
+	ctx, cancel := context.WithTimeout(ctx, tickTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, g := range groups {
+		wg.Go(func() {
+			command := c.selectTick(ctx, g)
+			if command == nil {
+				return // takeDue has scheduled a retry
+			}
+			if _, err := g.Go(command).Wait(ctx); err != nil {
+				c.backend.Logger.Debug("failed to propose a timer tick", "group", g.ID(), "error", err)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// selectTick returns the tick that the available memory and disk space allow, or nil.
+func (c *Clock) selectTick(ctx context.Context, g *node.Group) []byte {
+	b, mustSuspend := c.backend, c.mustSuspend(g.ID())
+	isDiskExhausted := g.Leader() == b.Config.Node.ID && private.Of(b.Node).IsDiskExhausted()
+	isExhausted := isDiskExhausted || b.Heap.Cluster.Pressure() >= memory.EffectsPaused
+	// The service's handlers may be what grows the state, so only the cleanup of feeds continues. RESP services keep their ticks,
+	// which expire keys.
+	if isExhausted && b.Commands.AreTyped() {
+		found, _ := c.pending.Load(g.ID())
+		pending, ok := found.(*backlog)
+		if !ok || pending.cleanup.Load() > private.Of(g).Now().UnixNano() {
+			return nil
+		}
+		if pending.hasWaker.Load() { // the older kinds of tick would call it
+			if err := b.Rollout.Node.RequireFormat(ctx, g.ID(), rollout.Format06); err != nil {
+				b.Logger.Warn("cannot expire feed events without calling the Waker", "group", g.ID(), "error", err)
+				return nil
+			}
+			return typed.CleanupTick()
+		}
+		mustSuspend = pending.count.Load() > 0
+	}
+	switch {
+	case !mustSuspend:
+		return typed.Tick()
+	case b.Rollout.Node.Formats().Check(rollout.Format05) == nil:
+		return typed.SuspendingTick()
+	}
+	return nil // timers fire only with other commands
+}
