@@ -376,6 +376,9 @@ func (g *Group) startupError() error {
 	if corruption := g.drive.RaftLog().Corruption(); corruption != nil {
 		return errcode.LogCorrupted.Errorf("the log is damaged, asking the other members%s: %w", members, corruption)
 	}
+	if r == nil || !g.drive.NeedsVoterConfirmation.Load() {
+		return errors.New("loading the state")
+	}
 	return fmt.Errorf("the group is new to this node, querying the other members for their state%s", members)
 }
 

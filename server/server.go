@@ -206,11 +206,6 @@ func (s *Server) start(ctx context.Context) error {
 	if err := s.serveHTTP(ctx, self.HTTP); err != nil {
 		return err
 	}
-	if r := s.options.Registry; r != nil {
-		if err := b.Metrics.Register(r, b.NodeCollector(nil)); err != nil {
-			return err
-		}
-	}
 	s.activator.Start()
 	s.timers.Start()
 	s.balancer.Start()
@@ -243,6 +238,11 @@ func (s *Server) startNode(ctx context.Context) error {
 	s.startReplayCheck(n)
 	s.backend.SetNode(n)
 	s.admin.StartRecording()
+	if r := s.options.Registry; r != nil {
+		if err := s.backend.Metrics.Register(r, s.backend.NodeCollector(nil)); err != nil {
+			return err
+		}
+	}
 
 	// Start group 1 with an empty state machine. The node restores the latest snapshot into it and replays the log.
 	stop := context.AfterFunc(ctx, func() { _ = n.Close() }) // Server.Close reports the error
@@ -252,6 +252,9 @@ func (s *Server) startNode(ctx context.Context) error {
 		return err
 	}
 	s.backend.DefaultGroup, err = n.StartGroup(backend.FirstGroup, machine)
+	if err == nil && !stop() {
+		return node.ErrClosed // ctx ended during a part of the load that cannot be interrupted
+	}
 	if err == nil && s.service.databaseCount > 0 { // only for RESPDatabases
 		s.layout = databases.StartManager(n, s.backend.DefaultGroup, s.service.databaseCount, s.backend.ElectionTimeout())
 		s.backend.DatabaseLayout = s.layout

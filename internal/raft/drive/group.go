@@ -61,6 +61,8 @@ type Group struct {
 	proposedVoters atomic.Pointer[pb.ConfState]
 	// missedBootstrap is set if the group was bootstrapped without this node, although InitialMembers lists it.
 	missedBootstrap atomic.Bool
+	// commitAtStart is the commit index that the group recovered from its log.
+	commitAtStart atomic.Uint64
 	View
 	Lifecycle
 	replicatedClock  clocks.Replicated

@@ -350,7 +350,7 @@ func (g *Group) membershipError() error {
 	if why := g.Node.Process.Rejection(); why != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, why)
 	}
-	if g.Started.Load() && !IsMember(g.Applier.Membership().ConfState, self) {
+	if g.Started.Load() && !g.isRecoveringState() && !IsMember(g.Applier.Membership().ConfState, self) {
 		return g.notAdded()
 	}
 	return nil

@@ -319,8 +319,12 @@ func (r *Rejoin) isReplaced() bool {
 	return !slices.ContainsFunc(log.Groups(), func(id uint64) bool { return !isOut[id] && log.Group(id).LastIndex() > 0 })
 }
 
-// RejoinError describes what a rejoining replica is waiting for in this group. It returns nil if the replica is not rejoining.
+// RejoinError describes what a rejoining replica is waiting for in this group. It returns nil if the replica is not rejoining,
+// or if that is not known yet.
 func (g *Group) RejoinError() error {
+	if g.isRecoveringState() {
+		return nil
+	}
 	n, members, p := g.Node, g.Applier.Membership().ConfState, g.progress.Load()
 	if !replicaid.JoinedAfterBootstrap(n.ID()) || g.NodeRemoved() || n.IsShard(g.ID) {
 		return nil

@@ -99,6 +99,7 @@ func (d *Driver) startCore() error {
 	}
 	d.Term.Store(state.Term)
 	d.Commit.Store(state.Commit)
+	d.commitAtStart.Store(state.Commit)
 	d.raftAppliedIndex.Store(applied)
 	d.Logger.Info("group started", "term", state.Term, "commit", state.Commit, "applied", applied,
 		"last", d.RaftLog().LastIndex())
@@ -108,6 +109,15 @@ func (d *Driver) startCore() error {
 	d.Events.Post(Event{Kind: EventStart, Core: core})
 	d.markRunning()
 	return nil
+}
+
+// isRecoveringState reports whether the group has yet to load its state or to replay the committed part of its log. Until then the
+// applied membership is empty or outdated, and does not show whether this replica is a member.
+func (g *Group) isRecoveringState() bool {
+	if !g.Started.Load() {
+		return g.RaftLog().LastIndex() > 0
+	}
+	return g.Applier.Applied() < g.commitAtStart.Load()
 }
 
 // recoverState restores the state machine from the first source that works: its on-disk state, the newest usable snapshot, an
@@ -130,6 +140,9 @@ func (g *Group) recoverState() error {
 				return err
 			}
 			return a.persistRestoredDiskState()
+		}
+		if g.Node.Closing.Load() {
+			return ErrClosed // closing aborts the read, and the state machine need not wrap that error
 		}
 		if errors.Is(err, ErrClosed) || errors.Is(err, apply.ErrOtherVersion) { // the snapshot is intact
 			return err

@@ -40,6 +40,9 @@ func (v *advisor) run(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
+		if !v.port.backend.IsOpen() {
+			continue // a node has no status while it loads its state, and /readyz already reports the progress
+		}
 		if v.port.backend.Ready(0) == nil {
 			failed, logged = 0, nil
 			v.current.Store(nil)

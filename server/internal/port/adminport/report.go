@@ -52,7 +52,7 @@ func (a *Port) getGroups(w http.ResponseWriter, r *http.Request) error {
 // differingShown bounds admin.Status.Differing.
 const differingShown = 16
 
-// report is the state of this node with one group, or with all if only is 0.
+// report is the state of this node with one group, or with all if only is 0. The server must be open.
 func (a *Port) report(only uint64) *admin.Status {
 	log := a.backend.Node.LogStats()
 	bytes := make(map[uint64]int64, len(log.Groups))
