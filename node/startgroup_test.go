@@ -228,3 +228,50 @@ func TestSingleNodeRejectsTheStateOfAnotherCluster(t *testing.T) {
 		}
 	})
 }
+
+// Nodes 1 and 2 run a new group when node 1 loses its disk. Node 3 starts the group only then, and its vote is needed.
+func TestLateVoterElectsALeaderAfterOneLostDisk(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.ready()
+		c.registered()
+		c.startOther(2, 1, 2)
+		c.serves(2, 1, 2)
+		c.addTo(1, 2, 7)
+		c.wipe(1)
+		c.start(1)
+		c.startOther(2, 1)
+		c.within("the group has no leader", func() bool { return c.nodes[2].Group(2).Leader() == 0 })
+		c.startOther(2, 3)
+		c.serves(2, 1, 2, 3)
+		if got := c.addTo(3, 2, 1); got != 8 {
+			t.Errorf("the sum is %d, want 8", got)
+		}
+	})
+}
+
+// Nodes 3, 4 and 5 are a majority of the cluster and agree on the voters, but the group already exists on the other two.
+func TestMajorityDoesNotBootstrapAGroupAgain(t *testing.T) {
+	for name, first := range map[string][]uint64{"overlapping": {1, 2, 3}, "disjoint": {1, 2}} {
+		t.Run(name, virtually(func(t *testing.T) {
+			c := newTestCluster(t, 5, nil)
+			c.ready()
+			c.registered()
+			members := c.options.Members
+			c.restartListing(members, first, 1, 2)
+			c.restartListing(members, []uint64{3, 4, 5}, 3, 4, 5)
+			c.ready()
+			c.startOther(2, 1, 2)
+			c.serves(2, 1, 2)
+			c.addTo(1, 2, 7)
+			c.stop(1)
+			c.stop(2)
+
+			c.startOther(2, 3, 4, 5)
+			time.Sleep(10 * time.Second) // virtual time
+			if c.nodes[3].Group(2).Ready() == nil {
+				t.Errorf("the group has a second history: the sum of 7 and 1 is %d", c.addTo(3, 2, 1))
+			}
+		}))
+	}
+}

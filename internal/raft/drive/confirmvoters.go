@@ -23,6 +23,10 @@ import (
 // queries the others, so the one that publishes last sees the other's. A proposal changes only with the cluster's committed
 // membership, and is then queried again. Releases up to 0.4 report no proposals, so while a voter runs such a release, this replica
 // can only adopt.
+//
+// Responses from the proposed voters and a majority of the cluster are not sufficient, because a response is not a promise. Of five
+// nodes, 1 and 2 may bootstrap with voters {1, 2, 3}, commit writes, and become unreachable. Node 3 has not started the group and has
+// no record of it, so nodes 3, 4 and 5 would bootstrap a second history with voters {3, 4, 5}.
 
 // PeerPosition is the term and last index of a peer's log.
 type PeerPosition struct {
@@ -38,6 +42,16 @@ func (p PeerPosition) isNew() bool { return p.Term <= 1 && p.Last <= 1 }
 func (g *Group) mayBecomeInitialVoter() bool {
 	hasData := g.HasState() || len(g.Snapshots.Store.List()) > 0
 	return g.ID != apply.FirstGroup && !g.CreatedAtRuntime && !hasData
+}
+
+// votesWhileEmpty reports whether this replica may vote before it has received a snapshot. A group can be bootstrapped with a voter
+// that has not started it yet. If another voter then loses its disk, no leader can be elected without the late one.
+//
+// Voting is safe if the replica has forgotten no vote and no acknowledged entry: Raft then sees a follower that has missed all
+// messages. A replica ID belongs to one WAL (see nodeLog), and only groups of the catalog are ever deleted from a WAL. The exception
+// is a member whose ID does not fit into a random replica ID, because all its WALs have the same replica ID.
+func (g *Group) votesWhileEmpty() bool {
+	return g.mayBecomeInitialVoter() && g.Node.Member <= replicaid.RandomMemberMax
 }
 
 // decideEmptyLog reports whether a group that is new to the log can start.

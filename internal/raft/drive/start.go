@@ -201,6 +201,7 @@ func (d *Driver) newCore(state wal.State, isNewGroup bool) (*replica.Replica, er
 		Version:              members.Version,
 		Lease:                o.Lease,
 		Bootstrapped:         isNewGroup,
+		VotesWhileEmpty:      d.votesWhileEmpty(),
 		EntryBytes:           o.EntryBytes,
 		InflightBytes:        uint64(o.InflightBytes),
 		AppendsAhead:         appendsAhead,

@@ -10,7 +10,9 @@ import (
 // have lost an earlier log under the same ID, and would otherwise vote for a candidate that lacks committed
 // entries.
 //
-// Ignoring vote requests is safe, because it is equivalent to message loss.
+// Ignoring vote requests is safe, because it is equivalent to message loss. It can cost liveness, though: a
+// voter that starts late may be needed to elect the leader that would send the snapshot. So with
+// Config.VotesWhileEmpty the replica votes, as in unmodified raft.
 
 var errEmpty = errors.New("this replica has no log yet")
 
@@ -21,7 +23,11 @@ func (r *Replica) rejectIfEmpty(m *pb.Message) error {
 		return nil
 	}
 	switch m.GetType() {
-	case pb.MsgVote, pb.MsgPreVote, pb.MsgTimeoutNow:
+	case pb.MsgVote, pb.MsgPreVote:
+		if !r.config.VotesWhileEmpty {
+			return errEmpty
+		}
+	case pb.MsgTimeoutNow:
 		return errEmpty
 	case pb.MsgHeartbeat:
 		if pollID(m) != 0 {

@@ -45,6 +45,8 @@ type Config struct {
 	// Bootstrapped is set if this process has just created the group. No leader can hold a lease that depends on this
 	// replica yet, so the replica may vote immediately (see noVoteTicks).
 	Bootstrapped bool
+	// VotesWhileEmpty is set if the caller guarantees that no earlier log of the group existed under this ID; see empty.go.
+	VotesWhileEmpty bool
 	// ReadSeed is the ID of the first ReadIndex request. It must differ across restarts, so that a delayed response to
 	// a request from before the restart cannot confirm a new read.
 	ReadSeed uint64
