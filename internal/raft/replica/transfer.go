@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/connectraft/connect/internal/raft/replicaid"
@@ -109,7 +110,22 @@ func (r *Replica) HandOverTo(rank func(id uint64) uint64) (to uint64) {
 func (r *Replica) tickTransfer() {
 	if r.transfer.to != raft.None {
 		r.transfer.ticks++
+		r.repeatTimeoutNow()
 		r.checkTransferEnd()
+	}
+}
+
+// repeatTimeoutNow sends MsgTimeoutNow again. The target ignores that message while it has an unapplied membership change or
+// snapshot, and commands would then wait until the transfer times out.
+//
+// This is safe because raft itself repeats the message under the same conditions, but only in reaction to an append response.
+func (r *Replica) repeatTimeoutNow() {
+	status, to := r.rn.BasicStatus(), r.transfer.to
+	isTransferring := status.RaftState == raft.StateLeader && status.LeadTransferee == to
+	hasGivenUpLease := r.forcedTerm == status.GetTerm()
+	if match, _ := r.MatchIndex(to); isTransferring && hasGivenUpLease && match == r.last {
+		r.out.Messages = append(r.out.Messages, &pb.Message{Type: pb.MsgTimeoutNow.Enum(),
+			From: new(r.config.ID), To: new(to), Term: new(status.GetTerm())})
 	}
 }
 
