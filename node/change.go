@@ -17,7 +17,8 @@ type Change struct {
 	// the check.
 	Version uint64
 	// Add lists new members, which join as learners and become voters after catching up. Their IDs must not have been
-	// used before.
+	// used before. Adding an existing member has no effect, but fails with [ErrInvalidChange] if that member has lost its
+	// log and cannot rejoin because its ID is above 65,535.
 	Add []Member
 	// Learn lists new members that remain learners.
 	Learn []Member

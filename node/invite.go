@@ -17,6 +17,10 @@ const inviteTimeouts = 2
 func (o *operation) invite(ctx context.Context, members []Member) error {
 	connected := replicaid.Members(slices.Collect(maps.Keys(o.group.node.connected())))
 	for _, m := range members {
+		if o.cannotRejoin(ctx, m) {
+			return fmt.Errorf("%w: node %d has lost its log, and a member with an ID above %d cannot rejoin; replace it with a "+
+				"node that has a different ID", ErrInvalidChange, m.ID, replicaid.RandomMemberMax)
+		}
 		if slices.Contains(connected, m.ID) {
 			continue
 		}
@@ -29,6 +33,23 @@ func (o *operation) invite(ctx context.Context, members []Member) error {
 		}
 	}
 	return nil
+}
+
+// cannotRejoin reports whether m is a member that runs without its registered log, and whose ID is too large for a new replica ID.
+// Adding it would change nothing, and its peers would keep rejecting it.
+func (o *operation) cannotRejoin(ctx context.Context, m Member) bool {
+	n := o.group.node
+	registered, _ := o.group.Member(m.ID)
+	if m.ID <= replicaid.RandomMemberMax || m.ID == n.options.ID || registered.Incarnation == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, inviteTimeouts*n.drive.ElectionTimeout())
+	defer cancel()
+	status, err := n.probe(ctx, m, false)
+	if err != nil {
+		return false
+	}
+	return status.IsRetired || status.Incarnation != registered.Incarnation
 }
 
 // replicaAt returns the ID of this cluster's replica at a member's address, or 0. If mayJoin is set, an empty node there joins this

@@ -65,7 +65,7 @@ func (g *Group) Membership() Membership {
 	m := g.membership()
 	for _, list := range [][]Member{m.Voters, m.Learners, m.Leaving} {
 		for i := range list {
-			list[i] = g.node.registry.present(list[i])
+			list[i] = g.node.registry.withDialedAddress(g.node.registry.present(list[i]))
 		}
 	}
 	return m.public()
@@ -102,6 +102,7 @@ func (g *Group) Member(id uint64) (Member, bool) {
 		if i := slices.IndexFunc(part, func(replica uint64) bool { return replicaid.Member(replica) == id }); i >= 0 {
 			stored, _ := d.Member(part[i])
 			m := g.node.registry.present(g.node.registry.fill(stored, part[i]))
+			m = g.node.registry.withDialedAddress(m)
 			m.ID = id
 			return m, true
 		}

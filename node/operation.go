@@ -122,7 +122,7 @@ func (o *operation) reportedMembership() Membership {
 	if d.ConfState == nil {
 		return Membership{}
 	}
-	m := membershipOf(d, func(m apply.Member, _ uint64) Member { return Member(m) })
+	m := membershipOf(d, func(m apply.Member, _ uint64) Member { return o.group.node.registry.withDialedAddress(Member(m)) })
 	m.Removed = d.Removed
 	return m.public()
 }

@@ -291,3 +291,12 @@ func (r *registry) present(m Member) Member {
 	named.ID, named.Incarnation = m.ID, m.Incarnation
 	return named
 }
+
+// withDialedAddress completes a member whose address is known only from its handshake, as an initial member's is on a node that
+// joined later. The result is for callers of this package, and must not be stored in the membership.
+func (r *registry) withDialedAddress(m Member) Member {
+	if m.Address == "" {
+		m.Address = private.Of(r.node.transport).PeerAddress(m.ID)
+	}
+	return m
+}

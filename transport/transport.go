@@ -133,6 +133,14 @@ func (t privateTransport) SetAddressHint(id uint64, address string) {
 	}
 }
 
+// PeerAddress returns the address at which a peer is dialed, or "" for an unknown peer.
+func (t privateTransport) PeerAddress(id uint64) string {
+	if p := (*t.peers.Load())[id]; p != nil {
+		return p.address()
+	}
+	return ""
+}
+
 // RemovePeer closes the connections to a peer and forgets it. Until SetPeer or Readmit is called for it, its
 // handshakes are rejected with the reason that it was removed. RemovePeer does not wait for the connections to
 // close; if there were any, PeerLost is called afterwards.
