@@ -14,7 +14,6 @@ const groupShards = 256
 // each frame. A change copies only one shard, so that adding ten thousand groups one by one stays cheap.
 type groupTable struct {
 	shards [groupShards]atomic.Pointer[map[uint64]*Group]
-	count  atomic.Int64
 	change sync.Mutex
 }
 
@@ -51,9 +50,7 @@ func (t *groupTable) replace(id uint64, change func(map[uint64]*Group)) {
 	if old := place.Load(); old != nil {
 		shard = maps.Clone(*old)
 	}
-	before := len(shard)
 	change(shard)
-	t.count.Add(int64(len(shard) - before))
 	place.Store(&shard)
 }
 

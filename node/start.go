@@ -64,7 +64,7 @@ func open(o Options) (*Node, error) {
 		Directory: &n.directory, Peers: drive.NewPeers(rand.Uint64()), Forwards: newRequests[drive.SentBatch](),
 		Memory: drive.Memory{Pressure: func() uint8 { return uint8(o.Memory.Pressure()) }, Frees: o.Frees, Allocates: o.Allocates,
 			Reserve: o.Memory.Reserve, Unreserve: o.Memory.Unreserve}, Responses: o.Responses, HandOver: n.handOverShard}
-	n.drive.Tables.Limit = n.tableLimit
+	n.drive.Tables.Limit = n.options.Memory.Limit() / 100 * tablePercent
 	n.drive.Disk.MayFree, n.drive.Disk.IsEssential = o.mayFree, o.isEssential
 	if err := n.openStorage(); err != nil {
 		n.cancel()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/connectraft/connect/internal/test/nettest"
 	"github.com/connectraft/connect/server"
@@ -123,13 +124,13 @@ func TestFirstKeyWhileAMemberIsDown(t *testing.T) {
 	})
 }
 
-// With 40 groups, the keys of each group may take 1/400 of the memory limit.
+// Any group can take the whole budget for keys, which is a tenth of the memory limit. The test is not parallel, because that limit
+// applies to the heap of the process.
 func TestKeysStayWithinTheMemoryLimit(t *testing.T) {
-	t.Parallel()
 	nettest.Virtual(t, func(t *testing.T) {
-		const groups, keysPerGroup = 40, 400
+		const groups, keys = 8, 900
 		cfg := anyPort(t)
-		cfg.Limits.Memory = 10 * groups * keysPerGroup * (64 << 10)
+		cfg.Limits.Memory = 10 * keys * (64 << 10)
 		cfg.Access.Users = filepath.Join(t.TempDir(), "users.toml")
 		writeUsers(t, cfg.Access.Users, "web", "ops")
 		s := openWith(t, cfg, keyedService(), server.Options{})
@@ -139,13 +140,22 @@ func TestKeysStayWithinTheMemoryLimit(t *testing.T) {
 			}
 		}
 		web, ops := newWebUser(t, s, nil, authorizeWeb), newWebUser(t, s, nil, authorizeOps)
-		for i := range keysPerGroup + 1 { // each key takes 64 KiB
+		for i := range keys + 1 { // each key takes 64 KiB
 			web.postKeyed("/pad", fmt.Sprint(i), "65404").expect(200, "")
 		}
 		synctest.Wait() // the leader responds before it plans evictions
 		web.postKeyed("/pay", "new", `{"amount":1}`).expect(429, "KEYLIMIT")
 		web.postKeyed("/pad", "0", "65404").expect(200, "")
 		web.start("POST", "/pay", `{"amount":1}`)().expect(200, "1")
+		ops.postKeyed("/pay", "new", `{"amount":1}`).expect(200, "2")
+
+		// Group 1 returns its memory although it gets no more writes. Only its heavy user loses keys.
+		time.Sleep(6 * time.Minute) // of the virtual clock
+		for i := range keys {
+			web.postKeyed("/pad", fmt.Sprint(i), "65404", "Connect-Group: 2").expect(200, "")
+		}
+		time.Sleep(time.Minute)
+		web.postKeyed("/pad", "0", "1").expect(200, "") // a stored key would cause KEYREUSED
 		ops.postKeyed("/pay", "new", `{"amount":1}`).expect(200, "2")
 	})
 }

@@ -150,7 +150,7 @@ func (s *State) records() []statemachine.Record {
 	if s.format != s.committed.format {
 		records = append(records, statemachine.Record{Key: formatKey, Value: appendFormat(nil, s.format)})
 	}
-	for _, t := range s.keys {
+	for _, t := range s.keys.changed {
 		records = t.appendRecords(records)
 	}
 	for id := range s.sessions.changed {
@@ -209,7 +209,7 @@ func (s *State) readRecords(records []statemachine.Record) (err error) {
 	}
 	clear(s.sessions.changed)
 	s.committed = committed{s.membership, s.catalog.get(), s.version, s.usesEnvelopes, s.format}
-	return s.keys.readRecords(keys)
+	return s.keys.readRecords(keys, s.at.Clock)
 }
 
 func (s *State) readPosition(src []byte) error {

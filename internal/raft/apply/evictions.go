@@ -5,53 +5,88 @@ import (
 
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
+	"github.com/connectraft/connect/internal/raft/rollout"
 )
 
 // Evictions describes what must be evicted to bring the session table and the key tables back within their limits. It is immutable.
 //
 // The limits and the sizes of responses can differ between replicas, so Evictions is not replicated state. The leader copies its own
 // into each command, and replicas evict only what the command specifies.
-//
-// The victim is always the user who takes the most memory, and keeps at least an equal share of the limit.
 type Evictions struct {
+	// retention is nil in a result of PlanEvictions05.
+	retention                *replica.Retention
 	sessionVictim, keyVictim idempotency.User
-	// keepSessions and keepFrom are 0 if the sessions or the keys, respectively, are within the limit.
+	// keepSessions and keepFrom are 0 if there is no victim.
 	keepSessions uint32
 	keepFrom     uint64
-	// limited lists the users who cannot add a key while the victim's keys are too recent to be evicted.
-	limited []idempotency.User
+	// limited lists the users who cannot add a key while recent keys fill the table. If limitsAll is set, no user can.
+	limited   []idempotency.User
+	limitsAll bool
 }
 
 const (
 	// sessionEvictionsMax bounds the work of planning. Later commands evict the remaining sessions.
 	sessionEvictionsMax = 1024
-	// reservedShares is the divisor that turns a user's equal share of the key limit into the bytes that the user can always store.
-	reservedShares = 8
+	// lightUserDivisor determines the part of the key limit up to which a user is only limited when all are. It bounds Evictions.limited.
+	lightUserDivisor = 256
+	// emptyTablesMax is the number of empty key tables that do not yet justify a new format.
+	emptyTablesMax = 1024
 )
 
-// TableBytes returns the approximate memory of the sessions and of the idempotency keys, including their responses.
-func (s *State) TableBytes() (sessions, keys int64) { return s.sessions.memory, s.keys.bytes() }
+// UsesKeys reports whether the log shows that the group's members support keyed writes.
+func (s *State) UsesKeys() bool { return len(s.keys.byUser) > 0 || s.format >= rollout.Format06 }
 
-// UsesKeys reports whether the state reflects a keyed write.
-func (s *State) UsesKeys() bool { return len(s.keys) > 0 }
+// PlanEvictions returns evictions that require rollout.Format06, or nil if commands need not carry any.
+func (s *State) PlanEvictions(b Budget) *Evictions {
+	usage := s.TableUsage()
+	limits := b.Limits(usage)
+	sessions, active := s.Sessions()
+	oldKeys, recentKeys := s.keys.old.count, s.keys.recent.count
+	unlimited := replica.Retention{Sessions: replica.Unlimited, Keys: replica.Unlimited, RecentKeys: replica.Unlimited}
+	e, r := Evictions{}, unlimited
 
-// Evictions returns nil if the sessions and the keys each take at most limit bytes. The limit for keys is at most keyTableBytes.
-func (s *State) Evictions(limit int64) *Evictions {
-	var e Evictions
-	e.planSessions(s.sessions, limit)
-	e.planKeys(s.keys, min(limit, keyTableBytes))
-	if e.keepSessions == 0 && e.keepFrom == 0 {
+	// Sizes are converted to counts by their average. The next plan corrects the error.
+	if evicted := e.planSessionVictim(s.sessions, usage.Sessions.Recent, limits.Sessions.Recent); evicted > 0 {
+		r.Sessions = uint32(max(0, active-evicted))
+	} else if usage.Sessions.Old > limits.Sessions.Old {
+		r.Sessions = uint32(int64(active) + int64(sessions-active)*limits.Sessions.Old/usage.Sessions.Old)
+	}
+	if usage.Keys.Old > limits.Keys.Old {
+		r.Keys = uint32(recentKeys + oldKeys*limits.Keys.Old/usage.Keys.Old)
+	}
+	if usage.Keys.Recent > limits.Keys.Recent {
+		r.RecentKeys = uint32(recentKeys * limits.Keys.Recent / usage.Keys.Recent)
+		e.planRejections(s.keys, usage.Keys.Recent, limits.Keys.Recent)
+	}
+	if r == unlimited && !s.needsFormat06(usage, b) {
 		return nil
 	}
+	e.retention = new(r)
 	return new(e)
 }
 
-func (e *Evictions) planSessions(t *sessions, limit int64) {
-	if t.memory <= limit {
-		return
+// needsFormat06 reports whether a group that has nothing to evict should still leave the rule of release 0.5, because that rule would
+// evict soon, or keeps too many empty tables.
+func (s *State) needsFormat06(usage TableUsage, b Budget) bool {
+	if s.format >= rollout.Format06 {
+		return false
 	}
-	victim := t.heaviest((*ownedSessions).size)
-	excess := min(t.memory-limit, victim.memory-limit/int64(len(t.byOwner)))
+	t := s.sessions
+	isHalfFull := len(t.byID) > t.limits.extended/2 || t.bytes > t.limits.bytes/2
+	if isHalfFull && len(t.byOwner) > 1 {
+		return true
+	}
+	return max(usage.Sessions.Total(), usage.Keys.Total()) > b.equalShare() || s.keys.empty.Len() > emptyTablesMax
+}
+
+// planSessionVictim selects sessions of the user who takes the most memory, and returns their number. The user keeps one session, and
+// an equal share of the limit.
+func (e *Evictions) planSessionVictim(t *sessions, memory, limit int64) (evicted int) {
+	if memory <= limit {
+		return 0
+	}
+	victim := t.byMemory.first()
+	excess := min(memory-limit, victim.memory-limit/int64(len(t.byOwner)))
 	keep := victim.lru.Len()
 	keepMin := max(1, keep-sessionEvictionsMax)
 	for element := victim.lru.Front(); excess > 0 && keep > keepMin; element = element.Next() {
@@ -59,34 +94,27 @@ func (e *Evictions) planSessions(t *sessions, limit int64) {
 		keep--
 	}
 	e.sessionVictim, e.keepSessions = victim.user, uint32(keep)
+	return victim.lru.Len() - keep
 }
 
-func (e *Evictions) planKeys(tables keyTables, limit int64) {
-	total := tables.bytes()
-	if total <= limit {
+// planRejections selects the users who get ErrKeyLimit. Recent keys cannot be evicted, so one user can hold the whole limit. The others
+// may then exceed it, each until they have as much as remains below twice the limit. Light users share a further quarter.
+func (e *Evictions) planRejections(keys *keyTables, recent, limit int64) {
+	if e.limitsAll = recent > 2*limit+limit/4; e.limitsAll {
 		return
 	}
-	victim, users := tables[0], int64(0)
-	for _, t := range tables {
-		if t.bytes > victim.bytes {
-			victim = t
+	allowance := max(2*limit-recent, limit/lightUserDivisor)
+	keys.byRecent.walk(0, func(t *keyTable) bool {
+		if t.recent.bytes <= allowance {
+			return false
 		}
-		if t.bytes > 0 {
-			users++
-		}
-	}
-	share := limit / users
-	e.keyVictim, e.keepFrom = victim.user, victim.oldestWithin(max(victim.bytes-(total-limit), share))
-
-	// Recent keys cannot be evicted, so one user can hold the whole limit. The others may then exceed it, each until they have as
-	// much as remains below twice the limit. This always leaves capacity for the next user.
-	allowance := max(2*limit-total, share/reservedShares)
-	for _, t := range tables {
-		if t.bytes > allowance {
-			e.limited = append(e.limited, t.user)
-		}
-	}
+		e.limited = append(e.limited, t.user)
+		return true
+	})
 }
+
+// NeedsFormat06 reports whether e is a result of PlanEvictions other than nil.
+func (e *Evictions) NeedsFormat06() bool { return e != nil && e.retention != nil }
 
 // EnvelopeFor returns the envelope for a user's command, and sets key.KeepFrom. key is nil if the command uses the session table.
 // e may be nil.
@@ -95,10 +123,25 @@ func (e *Evictions) EnvelopeFor(user idempotency.User, key *idempotency.Key) rep
 		e = &Evictions{}
 	}
 	if key == nil {
-		return replica.Envelope{User: user, Victim: e.sessionVictim, KeepSessions: e.keepSessions}
+		return replica.Envelope{User: user, Victim: e.sessionVictim, KeepSessions: e.keepSessions, Retention: e.retention}
 	}
 	key.KeepFrom = e.keepFrom
-	return replica.Envelope{User: user, Victim: e.keyVictim, MayExceed: e.keepFrom != 0 && !slices.Contains(e.limited, user)}
+	hasLimit := e.keepFrom != 0 || e.retention != nil
+	isLimited := e.limitsAll || slices.Contains(e.limited, user)
+	return replica.Envelope{User: user, Victim: e.keyVictim, MayExceed: hasLimit && !isLimited, Retention: e.retention}
+}
+
+// applyEnvelope performs the evictions that follow a command.
+func (s *State) applyEnvelope(e *replica.Envelope) {
+	s.usesEnvelopes = true
+	if r := e.Retention; r != nil {
+		s.useFormat(rollout.Format06)
+		s.keys.evictOld(r.Keys)
+		if isEnough := s.sessions.evictIdle(r.Sessions, s.at.Clock); isEnough {
+			return
+		}
+	}
+	s.sessions.evict(e.Victim, int(e.KeepSessions))
 }
 
 // IsSessionCommand reports whether a system command opens or closes a session.

@@ -24,7 +24,10 @@ func (s *State) Format() rollout.Format {
 func ActivateFormat(f rollout.Format) []byte { return appendFormat([]byte{systemFormat}, f) }
 
 // useFormat raises the recorded format level to f, which must be at least rollout.Format06.
-func (s *State) useFormat(f rollout.Format) { s.format = max(s.format, f) }
+func (s *State) useFormat(f rollout.Format) {
+	s.format = max(s.format, f)
+	s.sessions.evictsIdleFirst = true
+}
 
 func appendFormat(dst []byte, f rollout.Format) []byte { return binary.AppendUvarint(dst, uint64(f)) }
 

@@ -13,11 +13,12 @@ import (
 
 // These are the limits of the key table. The ages are in nanoseconds of replicated time, and are part of the log format.
 const (
-	keyAgeMax        = 24 * hour // older keys expire
-	keyAgeMin        = 300e9     // younger keys are never evicted
-	keyTableBytes    = 64 << 20  // of all users of a group; see Evictions
-	keyResponseBytes = 64 << 10  // larger responses are not stored
-	keyOverheadBytes = 128       // approximates the memory of a key without its response
+	keyAgeMax         = 24 * hour // older keys expire
+	keyAgeMin         = 300e9     // younger keys are never evicted
+	keyTableBytes     = 64 << 20  // of all users of a group; see Evictions
+	keyResponseBytes  = 64 << 10  // larger responses are not stored
+	keyOverheadBytes  = 128       // approximates the memory of a key without its response
+	userOverheadBytes = 256       // approximates the memory of each keyTable after the first
 )
 
 // keyTable stores the first response for each idempotency key of one user. Keys are numbered consecutively, and removed oldest first.
@@ -29,13 +30,13 @@ const (
 // puts its own Evictions into each command, and replicas evict accordingly. As a result, the tables can exceed their limit by
 // the writes that are in flight.
 type keyTable struct {
-	user idempotency.User
-	// first is the number of the oldest key, or of the next key if the table is empty. It is 0 until the first key.
-	first          uint64
-	byID           map[[16]byte]*keyEntry
-	oldest, newest *keyEntry
-	// bytes is the total size of the keys.
-	bytes int64
+	keyList
+	// all holds the totals and indexes that include this table, and position is the table's place in each ranking.
+	all      *keyTables
+	position struct{ byDue, byOld, byRecent, empty int }
+	// The list consists of the old keys, which can be evicted, followed by the recent keys, which start at oldestRecent.
+	old, recent  keyTotal
+	oldestRecent *keyEntry
 	// keepFrom starts the suffix of the list that oldestWithin found last, or is nil if that suffix is empty. keepBytes is its size.
 	keepFrom  *keyEntry
 	keepBytes int64
@@ -45,9 +46,18 @@ type keyTable struct {
 	uncommitted                  *keyEntry
 }
 
+// keyList is the part of a keyTable that is stored.
+type keyList struct {
+	user idempotency.User
+	// first is the number of the oldest key, or of the next key if the table is empty. It is 0 in a new or dropped table.
+	first          uint64
+	oldest, newest *keyEntry
+}
+
 // keyEntry is immutable, except that next is set once. A snapshot can therefore read the list concurrently with apply.
 type keyEntry struct {
 	id, fingerprint [16]byte
+	user            idempotency.User
 	number          uint64
 	created         int64
 	response        []byte // nil if the response was too large
@@ -72,10 +82,8 @@ func (s *State) applyKeyedCommand(meta statemachine.Meta, c *replica.Command) (r
 		}
 		return bytes.Clone(e.response), nil, nil
 	}
-	if victim := s.keys.of(envelope.Victim); victim != nil {
-		if isComplete := victim.evict(c.Key.KeepFrom, s.at.Clock); !isComplete && !envelope.MayExceed {
-			return nil, idempotency.ErrKeyLimit, nil
-		}
+	if hasCapacity := s.makeKeyCapacity(envelope, c.Key.KeepFrom); !hasCapacity && !envelope.MayExceed {
+		return nil, idempotency.ErrKeyLimit, nil
 	}
 	if response, err = s.machine.Apply(meta, c.Data); err != nil {
 		return nil, nil, err
@@ -84,8 +92,23 @@ func (s *State) applyKeyedCommand(meta statemachine.Meta, c *replica.Command) (r
 	if len(response) <= keyResponseBytes {
 		e.response = append([]byte{}, response...)
 	}
-	s.keys.ensure(envelope.User).add(e)
+	t := s.keys.ensure(envelope.User)
+	t.add(e)
+	s.keys.update(t)
 	return response, nil, nil
+}
+
+// makeKeyCapacity reports whether another key is within the leader's limit. Without a Retention, it first evicts the victim's keys.
+func (s *State) makeKeyCapacity(e replica.Envelope, keepFrom uint64) bool {
+	if e.Retention != nil {
+		return s.keys.recent.count <= int64(e.Retention.RecentKeys)
+	}
+	victim := s.keys.byUser[e.Victim]
+	if victim == nil || keepFrom == 0 {
+		return true
+	}
+	defer s.keys.update(victim)
+	return victim.evict(keepFrom, s.at.Clock)
 }
 
 // evict removes the keys with numbers below keepFrom. It reports false if it stopped at a key that is too recent.
@@ -103,7 +126,7 @@ func (t *keyTable) evict(keepFrom uint64, clock int64) (isComplete bool) {
 // previous result, unless the limit has grown by more than the size of the largest key.
 func (t *keyTable) oldestWithin(limit int64) uint64 {
 	if t.keepBytes+keyOverheadBytes+keyResponseBytes < limit {
-		t.keepFrom, t.keepBytes = t.oldest, t.bytes
+		t.keepFrom, t.keepBytes = t.oldest, t.bytes()
 	}
 	for t.keepBytes > limit {
 		t.advanceKeepFrom()
@@ -117,25 +140,30 @@ func (t *keyTable) oldestWithin(limit int64) uint64 {
 func (t *keyTable) isUsed() bool { return t.first != 0 }
 
 // end returns the number of the next key.
-func (t *keyTable) end() uint64 { return t.first + uint64(len(t.byID)) }
+func (t *keyTable) end() uint64 { return t.first + uint64(t.old.count+t.recent.count) }
+
+func (t *keyTable) bytes() int64 { return t.old.bytes + t.recent.bytes }
 
 // add appends a key and assigns its number.
 func (t *keyTable) add(e *keyEntry) {
 	if t.oldest == nil {
-		t.first, t.byID = max(t.first, 1), map[[16]byte]*keyEntry{}
-		t.oldest = e
+		t.first, t.oldest = max(t.first, 1), e
 	} else {
 		t.newest.next = e
 	}
-	e.number = t.end()
-	t.newest, t.byID[e.id] = e, e
+	e.user, e.number = t.user, t.end()
+	t.newest, t.all.byID[e.id] = e, e
 	if t.uncommitted == nil {
 		t.uncommitted = e
 	}
 	if t.keepFrom == nil {
 		t.keepFrom = e
 	}
-	t.bytes += e.size()
+	if t.oldestRecent == nil {
+		t.oldestRecent = e
+	}
+	t.recent.add(e)
+	t.all.recent.add(e)
 	t.keepBytes += e.size()
 }
 
@@ -144,6 +172,7 @@ func (t *keyTable) advanceKeepFrom() {
 	t.keepFrom = t.keepFrom.next
 }
 
+// removeOldest removes the first key, which must be old.
 func (t *keyTable) removeOldest() {
 	e := t.oldest
 	if t.keepFrom == e {
@@ -152,11 +181,32 @@ func (t *keyTable) removeOldest() {
 	if t.uncommitted == e {
 		t.uncommitted = e.next
 	}
-	delete(t.byID, e.id)
-	t.bytes -= e.size()
+	delete(t.all.byID, e.id)
+	t.old.remove(e)
+	t.all.old.remove(e)
 	t.first, t.oldest = t.first+1, e.next
 	if t.oldest == nil {
-		t.byID, t.newest = nil, nil // a Go map never shrinks
+		t.newest = nil
+	}
+}
+
+// due returns the time at which age or expire next changes the table, which must not be empty.
+func (t *keyTable) due() uint64 {
+	expiry := uint64(t.oldest.created) + keyAgeMax + 1 // unsigned, so that no clock can cause an overflow
+	if t.oldestRecent == nil {
+		return expiry
+	}
+	return min(expiry, uint64(t.oldestRecent.created)+keyAgeMin)
+}
+
+// age marks the keys that have reached keyAgeMin as old.
+func (t *keyTable) age(clock int64) {
+	for e := t.oldestRecent; e != nil && clock-e.created >= keyAgeMin; e = e.next {
+		t.recent.remove(e)
+		t.all.recent.remove(e)
+		t.old.add(e)
+		t.all.old.add(e)
+		t.oldestRecent = e.next
 	}
 }
 
@@ -173,7 +223,7 @@ func (t *keyTable) expire(clock int64) {
 //	header: uvarint first
 //	key:    ID, 16 bytes │ fingerprint, 16 bytes │ uvarint created │ u8 1 if the response is stored │ response
 
-func (t *keyTable) appendHeader(dst []byte) []byte { return binary.AppendUvarint(dst, t.first) }
+func (t *keyList) appendHeader(dst []byte) []byte { return binary.AppendUvarint(dst, t.first) }
 
 func (e *keyEntry) appendTo(dst []byte) []byte {
 	dst = append(append(dst, e.id[:]...), e.fingerprint[:]...)
@@ -198,15 +248,15 @@ func (t *keyTable) load(src []byte) error {
 	if d.U8() == 1 {
 		e.response = append([]byte{}, d.Rest()...)
 	}
-	if d.Failed() || len(e.response) > keyResponseBytes || t.byID[e.id] != nil {
+	if d.Failed() || len(e.response) > keyResponseBytes || t.all.byID[e.id] != nil {
 		return fmt.Errorf("%w: idempotency key", ErrMalformed)
 	}
 	t.add(e)
 	return nil
 }
 
-// writeBlocks writes the table to a snapshot. A shallow copy of the table can do so while the original changes.
-func (t *keyTable) writeBlocks(b *blockWriter) {
+// writeBlocks writes the table to a snapshot. A copy of the keyList can do so while the original changes.
+func (t *keyList) writeBlocks(b *blockWriter) {
 	prefix := []byte{tagKeys}
 	if t.user != 0 {
 		prefix = binary.LittleEndian.AppendUint64([]byte{tagUserKeys}, uint64(t.user))
@@ -232,9 +282,17 @@ func (t *keyTable) appendRecords(records []statemachine.Record) []statemachine.R
 	}
 	name := func(number uint64) []byte { return binary.BigEndian.AppendUint64(bytes.Clone(prefix), number) }
 	if t.first != t.committedFirst {
-		records = append(records, statemachine.Record{Key: prefix, Value: t.appendHeader(nil)})
+		header := statemachine.Record{Key: prefix}
+		if t.isUsed() {
+			header.Value = t.appendHeader(nil)
+		}
+		records = append(records, header)
 	}
 	for removed := t.committedFirst; removed < min(t.first, t.committedEnd); removed++ {
+		records = append(records, statemachine.Record{Key: name(removed)})
+	}
+	// Committed numbers lie beyond the end only if the table was dropped since.
+	for removed := max(t.committedFirst, t.end()); removed < t.committedEnd; removed++ {
 		records = append(records, statemachine.Record{Key: name(removed)})
 	}
 	for e := t.uncommitted; e != nil; e = e.next {

@@ -81,7 +81,7 @@ func TestKeyTableLimit(t *testing.T) {
 	expect := func(id int, rejection error, applied int) {
 		t.Helper()
 		c := keyed(id, "", 0)
-		leader.Evictions(math.MaxInt64).EnvelopeFor(0, c.Key)
+		leader.Evictions05(math.MaxInt64).EnvelopeFor(0, c.Key)
 		e := l.entry(c)
 		must(t, leader.ApplyEntry(e, nil, nil))
 		if got := run(t, follower, e)[0].refusal; got != rejection || large.applied != applied || empty.applied != applied {
@@ -141,7 +141,7 @@ func TestKeysOnDisk(t *testing.T) {
 	l.clock += int64(25 * time.Hour)
 	run(t, onDisk, l.entry())
 	must(t, onDisk.Commit())
-	if s := restored(t, reopen(t, d), &tape{}); !s.UsesKeys() || s.Format() != rollout.Format05 {
+	if s := restored(t, reopen(t, d), &tape{}); !s.UsesKeys() || s.Format() != rollout.Format06 {
 		t.Error("after all keys expired, the state no longer records that the group has used keys and envelopes")
 	}
 }

@@ -3,6 +3,7 @@ package apply
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/connectraft/connect/internal/raft/idempotency"
@@ -10,69 +11,159 @@ import (
 	"github.com/connectraft/connect/statemachine"
 )
 
-// keyTables holds a keyTable for each user who has ever stored a key, sorted by user.
-type keyTables []*keyTable
-
-func (ts keyTables) search(user idempotency.User) (index int, found bool) {
-	return slices.BinarySearchFunc(ts, user, func(t *keyTable, user idempotency.User) int { return cmp.Compare(t.user, user) })
+// keyTables holds the keyTable of each user, and indexes them so that no command has to visit all users.
+//
+// Below rollout.Format06, a table remains after its last key is gone, because Key.KeepFrom refers to its numbering. From then on,
+// empty tables are dropped at the end of each entry, and the numbering of a returning user starts again.
+type keyTables struct {
+	byUser map[idempotency.User]*keyTable
+	// byID has the keys of all users. An ID includes the user's name, so it never matches another user's key.
+	byID map[[16]byte]*keyEntry
+	// peak is the largest combined length of the two maps since they were allocated.
+	peak int
+	// recent and old are the sums of the tables' fields.
+	recent, old keyTotal
+	// byDue has the tables with any keys, byOld those with old keys, and byRecent those with recent keys. byRecent depends on the
+	// sizes of responses, so it must not affect replicated state.
+	byDue, byOld, byRecent ranking[*keyTable]
+	// empty has the remaining tables of byUser.
+	empty ranking[*keyTable]
+	// changed holds the tables that were modified or dropped since the last on-disk commit. It is nil if the state is in memory.
+	changed map[idempotency.User]*keyTable
 }
 
-// of returns the table of a user, or nil.
-func (ts keyTables) of(user idempotency.User) *keyTable {
-	if i, found := ts.search(user); found {
-		return ts[i]
+// keyTotal is the number and the size of a set of keys.
+type keyTotal struct{ count, bytes int64 }
+
+func (k *keyTotal) add(e *keyEntry)    { k.count, k.bytes = k.count+1, k.bytes+e.size() }
+func (k *keyTotal) remove(e *keyEntry) { k.count, k.bytes = k.count-1, k.bytes-e.size() }
+
+func newKeyTables() *keyTables {
+	return &keyTables{
+		byUser: map[idempotency.User]*keyTable{},
+		byID:   map[[16]byte]*keyEntry{},
+		byDue: ranking[*keyTable]{
+			compare:  func(a, b *keyTable) int { return cmp.Compare(a.due(), b.due()) },
+			position: func(t *keyTable) *int { return &t.position.byDue },
+		},
+		byOld: ranking[*keyTable]{compare: evictionOrder, position: func(t *keyTable) *int { return &t.position.byOld }},
+		byRecent: ranking[*keyTable]{
+			compare:  func(a, b *keyTable) int { return cmp.Compare(b.recent.bytes, a.recent.bytes) },
+			position: func(t *keyTable) *int { return &t.position.byRecent },
+		},
+		empty: ranking[*keyTable]{
+			compare:  func(_, _ *keyTable) int { return 0 },
+			position: func(t *keyTable) *int { return &t.position.empty },
+		},
 	}
-	return nil
+}
+
+// evictionOrder starts with the user who has the most old keys, and among those, the oldest key. It is part of the log format.
+func evictionOrder(a, b *keyTable) int {
+	return cmp.Or(cmp.Compare(b.old.count, a.old.count), cmp.Compare(a.oldest.created, b.oldest.created), cmp.Compare(a.user, b.user))
 }
 
 // ensure returns the table of a user, and creates it if necessary.
 func (ts *keyTables) ensure(user idempotency.User) *keyTable {
-	i, found := ts.search(user)
-	if !found {
-		*ts = slices.Insert(*ts, i, &keyTable{user: user})
+	t := cmp.Or(ts.byUser[user], ts.changed[user]) // a dropped table may still have records to delete
+	if t == nil {
+		t = &keyTable{all: ts, keyList: keyList{user: user}}
 	}
-	return (*ts)[i]
+	ts.byUser[user] = t
+	return t
 }
 
-// find returns the user's key with one of two IDs, or nil. It also searches the table of user 0, which has the keys that were stored
-// without an envelope. For user 0 it searches all tables, because a node of release 0.4 forwards a retry without its user. An ID
-// includes the user's name, so it never matches another user's key.
-func (ts keyTables) find(user idempotency.User, id, canonical [16]byte) *keyEntry {
-	if user != 0 {
-		ts = keyTables{ts.of(user), ts.of(0)}
-	}
-	for _, t := range ts {
-		if t == nil {
-			continue
-		}
-		if e := cmp.Or(t.byID[id], t.byID[canonical]); e != nil {
+// find returns the key with one of two IDs, or nil. If both exist, it prefers one in the user's own table. A key can be in another
+// table because commands without an envelope, and those that release 0.4 forwards, belong to user 0.
+func (ts *keyTables) find(user idempotency.User, id, canonical [16]byte) *keyEntry {
+	candidates := [...]*keyEntry{ts.byID[id], ts.byID[canonical]}
+	for _, e := range candidates {
+		if e != nil && e.user == user {
 			return e
 		}
 	}
-	return nil
+	return cmp.Or(candidates[:]...)
 }
 
-func (ts keyTables) bytes() (total int64) {
-	for _, t := range ts {
-		total += t.bytes
+// update must be called after a table has changed, and before another one changes.
+func (ts *keyTables) update(t *keyTable) {
+	ts.byDue.update(t, t.oldest != nil)
+	ts.byOld.update(t, t.old.count > 0)
+	ts.byRecent.update(t, t.recent.count > 0)
+	ts.empty.update(t, t.oldest == nil && t.isUsed())
+	if ts.changed != nil {
+		ts.changed[t.user] = t
 	}
-	return total
+	size := len(ts.byUser) + len(ts.byID)
+	if ts.peak = max(ts.peak, size); size < ts.peak/4 { // a Go map never shrinks
+		ts.byUser, ts.byID, ts.peak = maps.Collect(maps.All(ts.byUser)), maps.Collect(maps.All(ts.byID)), size
+	}
 }
 
-func (ts keyTables) expire(clock int64) {
-	for _, t := range ts {
+// expire marks the keys that have reached keyAgeMin as old, and removes those that are older than keyAgeMax.
+func (ts *keyTables) expire(clock int64) {
+	for ts.byDue.Len() > 0 && ts.byDue.first().due() <= uint64(clock) {
+		t := ts.byDue.first()
+		t.age(clock)
 		t.expire(clock)
+		ts.update(t)
 	}
 }
 
-func (ts keyTables) markCommitted() {
-	for _, t := range ts {
+// evictOld removes old keys until only keep keys, or only recent ones, remain.
+func (ts *keyTables) evictOld(keep uint32) {
+	for ts.old.count > 0 && ts.old.count+ts.recent.count > int64(keep) {
+		t := ts.byOld.first()
+		t.removeOldest()
+		ts.update(t)
+	}
+}
+
+// dropEmpty removes the tables that have no keys.
+func (ts *keyTables) dropEmpty() {
+	for ts.empty.Len() > 0 {
+		t := ts.empty.first()
+		t.first = 0
+		delete(ts.byUser, t.user)
+		ts.update(t)
+	}
+}
+
+// load decodes the next snapshot block or on-disk record of a user's table.
+func (ts *keyTables) load(user idempotency.User, src []byte, clock int64) error {
+	t := ts.ensure(user)
+	err := t.load(src)
+	t.age(clock)
+	ts.update(t)
+	return err
+}
+
+// freeze captures the tables for a snapshot, which lists them by user.
+func (ts *keyTables) freeze() taggedSection {
+	lists := make([]keyList, 0, len(ts.byUser))
+	for _, t := range ts.byUser {
+		lists = append(lists, t.keyList)
+	}
+	return func(b *blockWriter) {
+		slices.SortFunc(lists, func(a, b keyList) int { return cmp.Compare(a.user, b.user) })
+		for _, list := range lists {
+			list.writeBlocks(b)
+		}
+	}
+}
+
+func (ts *keyTables) markCommitted() {
+	if len(ts.changed) == 0 {
+		return
+	}
+	for _, t := range ts.changed {
 		t.markCommitted()
 	}
+	ts.changed = map[idempotency.User]*keyTable{}
 }
 
 // readRecords loads the tables from their on-disk records, which may be in any order.
-func (ts *keyTables) readRecords(records []statemachine.Record) error {
+func (ts *keyTables) readRecords(records []statemachine.Record, clock int64) error {
 	slices.SortFunc(records, func(a, b statemachine.Record) int { return bytes.Compare(a.Key, b.Key) })
 	for _, r := range records {
 		var user idempotency.User
@@ -80,7 +171,7 @@ func (ts *keyTables) readRecords(records []statemachine.Record) error {
 			d := codec.NewReader(name)
 			user = idempotency.User(d.U64())
 		}
-		if err := ts.ensure(user).load(r.Value); err != nil {
+		if err := ts.load(user, r.Value, clock); err != nil {
 			return err
 		}
 	}

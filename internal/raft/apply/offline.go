@@ -91,7 +91,7 @@ func SplitPreamble(w io.Writer, r io.Reader, group uint64, count, version int) e
 		s.sessions.remove(s.sessions.oldest)
 	}
 	if group == FirstGroup {
-		s.keys = nil
+		s.keys = newKeyTables()
 		placeholder := slices.Repeat([][]uint64{{1}}, count) // a restore computes the placement
 		if err := s.catalog.rebuild(BootstrapShards(placeholder, nil)); err != nil {
 			return err

@@ -5,8 +5,6 @@ import (
 	"container/list"
 	"encoding/binary"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/connectraft/connect/internal/raft/idempotency"
 	"github.com/connectraft/connect/internal/raft/replica"
@@ -26,10 +24,10 @@ type ownedSessions struct {
 	lru list.List
 	// memory is the sum of session.memory.
 	memory int64
+	// position is the user's place in the rankings of the table.
+	position struct{ byCount, byMemory int }
 }
 
-func (o *ownedSessions) count() int64     { return int64(o.lru.Len()) }
-func (o *ownedSessions) size() int64      { return o.memory }
 func (o *ownedSessions) oldest() *session { return o.lru.Front().Value.(*session) }
 
 func userOf(c *replica.Command) idempotency.User {
@@ -48,11 +46,36 @@ func (t *sessions) find(id uint64, user idempotency.User) *session {
 	return s
 }
 
-// heaviest returns the sessions of the user with the largest weight. The table must not be empty.
-func (t *sessions) heaviest(weight func(*ownedSessions) int64) *ownedSessions {
-	return slices.MaxFunc(slices.Collect(maps.Values(t.byOwner)), func(a, b *ownedSessions) int {
-		return cmp.Or(cmp.Compare(weight(a), weight(b)), cmp.Compare(a.user, b.user))
-	})
+// newOwnerRankings returns the rankings of the session table. Their order is part of the log format.
+func newOwnerRankings() (byCount, byMemory ranking[*ownedSessions]) {
+	byCount.position = func(o *ownedSessions) *int { return &o.position.byCount }
+	byCount.compare = func(a, b *ownedSessions) int {
+		return cmp.Or(cmp.Compare(b.lru.Len(), a.lru.Len()), cmp.Compare(b.user, a.user))
+	}
+	byMemory.position = func(o *ownedSessions) *int { return &o.position.byMemory }
+	byMemory.compare = func(a, b *ownedSessions) int {
+		return cmp.Or(cmp.Compare(b.memory, a.memory), cmp.Compare(b.user, a.user))
+	}
+	return byCount, byMemory
+}
+
+// victim returns the session to evict at one of the constant limits. The table must not be empty.
+func (t *sessions) victim(owners *ranking[*ownedSessions], clock int64) *session {
+	if t.evictsIdleFirst && t.oldest.isIdle(clock) {
+		return t.oldest
+	}
+	return owners.first().oldest()
+}
+
+// evictIdle removes the least recently used sessions until keep remain. It reports false if it stopped at an active session.
+func (t *sessions) evictIdle(keep uint32, clock int64) (isEnough bool) {
+	for uint32(len(t.byID)) > keep {
+		if !t.oldest.isIdle(clock) {
+			return false
+		}
+		t.remove(t.oldest)
+	}
+	return true
 }
 
 // evict removes the least recently used sessions of a user who has more than keep. It does nothing if keep is 0.
@@ -69,15 +92,16 @@ func (t *sessions) addToOwner(s *session) {
 		o = &ownedSessions{user: s.owner}
 		t.byOwner[s.owner] = o
 	}
-	s.element, s.memory = o.lru.PushBack(s), 0
+	s.element = o.lru.PushBack(s)
+	t.byCount.update(o, true)
 	t.updateMemory(s)
 }
 
 func (t *sessions) removeFromOwner(s *session) {
 	o := t.byOwner[s.owner]
 	o.lru.Remove(s.element)
-	o.memory -= s.memory
-	t.memory -= s.memory
+	t.byCount.update(o, o.lru.Len() > 0)
+	t.setMemory(s, 0)
 	if o.lru.Len() == 0 {
 		delete(t.byOwner, s.owner)
 	}
@@ -85,10 +109,18 @@ func (t *sessions) removeFromOwner(s *session) {
 
 // updateMemory must be called when the responses of a session have changed.
 func (t *sessions) updateMemory(s *session) {
-	growth := int64(sessionOverheadBytes+len(s.responses)*responseOverheadBytes+s.bytes) - s.memory
+	t.setMemory(s, int64(sessionOverheadBytes+len(s.responses)*responseOverheadBytes+s.bytes))
+}
+
+func (t *sessions) setMemory(s *session, memory int64) {
+	o, growth := t.byOwner[s.owner], memory-s.memory
 	s.memory += growth
-	t.byOwner[s.owner].memory += growth
+	o.memory += growth
 	t.memory += growth
+	if s.isActive {
+		t.activeMemory += growth
+	}
+	t.byMemory.update(o, o.lru.Len() > 0)
 }
 
 // appendOwners appends a uvarint ID and a u64 owner for each session that has an owner, the least recently used one first.

@@ -11,7 +11,7 @@ import (
 )
 
 // limits bounds the session table. The limits determine which commands are applied, so they must be identical on
-// every replica and are not configurable.
+// every replica and are not configurable. From rollout.Format06 on, idle sessions are evicted before those named below.
 type limits struct {
 	// sessions and extended are the table sizes at which OpenSession and OpenExtraSession, respectively, evict the
 	// least recently used session of the user who has the most sessions.
@@ -33,7 +33,7 @@ const hour = 3600e9
 const SessionsKept = 4096
 
 // activeTime is how long a session counts as active after its last use, in nanoseconds of replicated time. It is
-// twice as long as package client reuses an idle session. It does not affect replicated state.
+// twice as long as package client reuses an idle session. It is part of the log format.
 const activeTime = 120e9
 
 // SessionWindow is the maximum distance between a new sequence number and the session's last acknowledged one.
@@ -54,8 +54,12 @@ type sessions struct {
 	byID map[uint64]*session
 	// byOwner has an element for each user who has a session.
 	byOwner map[idempotency.User]*ownedSessions
-	// memory is the sum of session.memory.
-	memory int64
+	// byCount and byMemory rank the elements of byOwner, the heaviest user first.
+	byCount, byMemory ranking[*ownedSessions]
+	// evictsIdleFirst is set from rollout.Format06 on.
+	evictsIdleFirst bool
+	// memory is the sum of session.memory, and activeMemory is the part of the active sessions.
+	memory, activeMemory int64
 	// oldest and newest are the least and most recently used sessions.
 	oldest, newest *session
 	// bytes is the total size of the cached responses.
@@ -92,8 +96,12 @@ type session struct {
 	older, newer *session
 }
 
+func (s *session) isIdle(clock int64) bool { return clock-s.used > activeTime }
+
 func newSessions() *sessions {
-	return &sessions{limits: defaultLimits(), next: 1, byID: map[uint64]*session{}, byOwner: map[idempotency.User]*ownedSessions{}}
+	t := &sessions{limits: defaultLimits(), next: 1, byID: map[uint64]*session{}, byOwner: map[idempotency.User]*ownedSessions{}}
+	t.byCount, t.byMemory = newOwnerRankings()
+	return t
 }
 
 // open creates a session and returns its id. It evicts a session if the table has limit sessions or more.
@@ -102,7 +110,7 @@ func (t *sessions) open(clock int64, limit int, owner idempotency.User) uint64 {
 		limit = t.limits.extended
 	}
 	if len(t.byID) >= limit {
-		t.remove(t.heaviest((*ownedSessions).count).oldest())
+		t.remove(t.victim(&t.byCount, clock))
 	}
 	s := &session{id: t.next, owner: owner, used: clock}
 	t.next++
@@ -131,6 +139,7 @@ func (t *sessions) link(s *session) {
 	t.newest = s
 	s.isActive = true
 	t.active++
+	t.activeMemory += s.memory
 	if t.oldestActive == nil {
 		t.oldestActive = s
 	}
@@ -142,6 +151,7 @@ func (t *sessions) deactivate(s *session) {
 	}
 	s.isActive = false
 	t.active--
+	t.activeMemory -= s.memory
 	if t.oldestActive == s {
 		t.oldestActive = s.newer
 	}
@@ -149,7 +159,7 @@ func (t *sessions) deactivate(s *session) {
 
 // count returns the number of sessions, and how many of them were used within activeTime. It takes amortized constant time.
 func (t *sessions) count(clock int64) (all, active int) {
-	for t.oldestActive != nil && clock-t.oldestActive.used > activeTime {
+	for t.oldestActive != nil && t.oldestActive.isIdle(clock) {
 		t.deactivate(t.oldestActive)
 	}
 	return len(t.byID), t.active
@@ -257,7 +267,7 @@ func (t *sessions) storeResponse(s *session, sequence uint64, response []byte) {
 	t.bytes += len(response)
 	t.updateMemory(s)
 	for t.bytes > t.limits.bytes {
-		victim := t.heaviest((*ownedSessions).size).oldest()
+		victim := t.victim(&t.byMemory, s.used)
 		if victim == s {
 			break
 		}

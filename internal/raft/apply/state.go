@@ -44,7 +44,7 @@ type State struct {
 	at         Position
 	membership *Membership
 	sessions   *sessions
-	keys       keyTables
+	keys       *keyTables
 	catalog    catalog
 	version    serviceVersion
 	// usesEnvelopes is set once a command with a replica.Envelope has been applied.
@@ -76,9 +76,11 @@ func (s *State) emptyAt(at Position) *State {
 	next := &State{machine: s.machine, durable: s.durable, at: at, membership: &Membership{}, sessions: newSessions()}
 	next.group, next.supported = s.group, s.supported
 	next.version, next.committed.version = impliedVersion, impliedVersion
+	next.keys = newKeyTables()
 	next.sessions.limits = s.sessions.limits
 	if s.durable != nil {
 		next.sessions.changed = map[uint64]idempotency.User{}
+		next.keys.changed = map[idempotency.User]*keyTable{}
 	}
 	return next
 }
@@ -208,13 +210,15 @@ func (s *State) applyCommands(data []byte, done func(int, []byte, error)) error 
 		if err != nil {
 			return fmt.Errorf("state machine: %w", err)
 		}
-		if e := c.Envelope; e != nil {
-			s.usesEnvelopes = true
-			s.sessions.evict(e.Victim, int(e.KeepSessions))
+		if c.Envelope != nil {
+			s.applyEnvelope(c.Envelope)
 		}
 		if done != nil {
 			done(i, response, rejection)
 		}
+	}
+	if s.format >= rollout.Format06 {
+		s.keys.dropEmpty()
 	}
 	return nil
 }
@@ -244,7 +248,7 @@ const (
 	systemCatalog      = 3 // the payload is a catalog command
 	systemOpenExtra    = 4 // like systemOpenSession, with a higher session limit; unsupported before release 0.3
 	systemActivate     = 5 // the payload is a service version (uvarint); unsupported up to release 0.3
-	// Types 6 and 7 are a keyed write and a replica.Envelope, which the entry decoder unwraps.
+	// Type 6 is a keyed write, and types 7 and 9 are a replica.Envelope. The entry decoder unwraps them.
 	systemFormat = 8 // the payload is a format level (uvarint); unsupported up to release 0.5
 )
 

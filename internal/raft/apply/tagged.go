@@ -36,9 +36,8 @@ func (s *State) taggedSections() (sections []taggedSection) {
 			b.addTagged(tagOwners, func(dst []byte) []byte { return append(dst, owners...) })
 		})
 	}
-	for _, t := range s.keys {
-		frozen := *t
-		sections = append(sections, frozen.writeBlocks)
+	if len(s.keys.byUser) > 0 {
+		sections = append(sections, s.keys.freeze())
 	}
 	return sections
 }
@@ -76,11 +75,11 @@ func (s *State) readTagged(r io.Reader) error {
 		case tagVersion:
 			err = s.version.parse(body)
 		case tagKeys:
-			err = s.keys.ensure(0).load(body)
+			err = s.keys.load(0, body, s.at.Clock)
 		case tagUserKeys:
 			d := codec.NewReader(body)
 			user := idempotency.User(d.U64())
-			err = s.keys.ensure(user).load(d.Rest())
+			err = s.keys.load(user, d.Rest(), s.at.Clock)
 		case tagOwners:
 			s.usesEnvelopes = true
 			err = s.sessions.parseOwners(body)

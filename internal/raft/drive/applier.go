@@ -74,8 +74,9 @@ type ReplicatedState interface {
 	IsNew() bool
 	UsesKeys() bool
 	Format() rollout.Format
-	Evictions(limit int64) *apply.Evictions
-	TableBytes() (sessions, keys int64)
+	PlanEvictions(apply.Budget) *apply.Evictions
+	PlanEvictions05(apply.Budget) *apply.Evictions
+	TableUsage() apply.TableUsage
 }
 
 var _ ReplicatedState = (*apply.State)(nil)
@@ -111,10 +112,10 @@ type Applier struct {
 	usesKeys atomic.Bool
 	// format follows apply.State.Format. The leader raises it earlier, when it prepares the first command of a level.
 	format rollout.Usage
-	// evictions is the last result of apply.State.Evictions.
+	// evictions is the plan as of the last entry applied.
 	evictions atomic.Pointer[apply.Evictions]
-	// sessionBytes and keyBytes are the last results of apply.State.TableBytes.
-	sessionBytes, keyBytes atomic.Int64
+	// usage is the last result of apply.State.TableUsage, or nil if the tables were always empty.
+	usage atomic.Pointer[apply.TableUsage]
 	// Proposed counts the applied commands that this replica proposed.
 	Proposed atomic.Uint64
 

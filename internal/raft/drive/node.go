@@ -151,6 +151,7 @@ func (n *Node) OnTick(full bool, syncing time.Duration) {
 	n.watchDisk(full, syncing)
 	n.tickHeartbeats()
 	n.watchPeerMemory()
+	n.tickTables()
 	n.tickCatalog()
 	n.updateGossip()
 	n.tickPlanner()

@@ -1,33 +1,31 @@
 package drive
 
 import (
-	"math"
-
 	"github.com/connectraft/connect/internal/raft/apply"
 	"github.com/connectraft/connect/internal/raft/replica"
 	"github.com/connectraft/connect/internal/raft/rollout"
 )
 
-// Tables holds what a leader needs to know about the node to bound the session table and the key table of its group.
-type Tables struct {
-	// Limit returns the bytes that each table of one group may take. If it is nil, memory is not limited.
-	Limit func() int64
-}
-
-func (t *Tables) limit() int64 {
-	if t.Limit == nil {
-		return math.MaxInt64
-	}
-	return t.Limit()
-}
-
 // publishTables makes the size of the tables and the pending evictions visible to other goroutines.
 func (a *Applier) publishTables() {
-	sessions, keys := a.state.TableBytes()
-	a.sessionBytes.Store(sessions)
-	a.keyBytes.Store(keys)
-	a.evictions.Store(a.state.Evictions(a.group.Node.Tables.limit()))
+	tables := &a.group.Node.Tables
+	if usage := a.state.TableUsage(); usage != a.tableUsage() {
+		a.usage.Store(new(usage))
+		tables.hasChanged.Store(true)
+	}
+	if budget := tables.budget(a.group.ID); a.group.MayUse(rollout.Format06) {
+		a.evictions.Store(a.state.PlanEvictions(budget))
+	} else {
+		a.evictions.Store(a.state.PlanEvictions05(budget))
+	}
 	a.usesKeys.Store(a.state.UsesKeys())
+}
+
+func (a *Applier) tableUsage() apply.TableUsage {
+	if usage := a.usage.Load(); usage != nil {
+		return *usage
+	}
+	return apply.TableUsage{}
 }
 
 // Prepare implements [replica.Preparer]. It adds the user and the leader's evictions to a command that uses one of the tables.
@@ -39,7 +37,14 @@ func (c *Call) Prepare(command replica.Command) replica.Command {
 		return command
 	}
 	g := c.holder()
-	envelope := g.Applier.evictions.Load().EnvelopeFor(c.User, command.Key)
+	evictions := g.Applier.evictions.Load()
+	if evictions.NeedsFormat06() != g.MayUse(rollout.Format06) {
+		evictions = nil // there are none, or they were planned for the other rule; applying this command renews the plan
+	}
+	if evictions.NeedsFormat06() {
+		g.Applier.recordFormat(rollout.Format06)
+	}
+	envelope := evictions.EnvelopeFor(c.User, command.Key)
 	hasOtherSpelling := command.Key != nil && command.Key.Canonical != command.Key.ID
 	if envelope == (replica.Envelope{}) && !hasOtherSpelling {
 		return command // has the same effect without an envelope, so earlier releases can still read the log
@@ -55,8 +60,9 @@ func (c *Call) Prepare(command replica.Command) replica.Command {
 // Any goroutine may call it.
 func (n *Node) TableBytes() (sessions, keys int64) {
 	n.Process.Each(func(g *Group) {
-		sessions += g.Applier.sessionBytes.Load()
-		keys += g.Applier.keyBytes.Load()
+		usage := g.Applier.tableUsage()
+		sessions += usage.Sessions.Total()
+		keys += usage.Keys.Total()
 	})
 	return sessions, keys
 }

@@ -128,7 +128,7 @@ func parseCommand(src []byte, allowsEnvelope bool) (c Command, rest []byte, err 
 	case !c.System || n == 0:
 	case c.Data[0] == SystemKeyedWrite:
 		c, err = parseKeyed(c.Data)
-	case c.Data[0] == systemEnvelope && allowsEnvelope:
+	case isEnvelope(c.Data[0]) && allowsEnvelope:
 		c, err = parseEnvelope(c.Data)
 	}
 	return c, rest[n:], err

@@ -61,7 +61,7 @@ var notAppliedFailures = [...]struct {
 	{idempotency.ErrKeyReused, Failure{wire.Refused,
 		"KEYREUSED this Idempotency-Key was already used with different arguments; not applied"}},
 	{idempotency.ErrKeyLimit, Failure{wire.Overloaded,
-		"KEYLIMIT your idempotency keys of the last five minutes fill your share of this group's table, which is at most 64 MiB " +
+		"KEYLIMIT idempotency keys of the last five minutes fill this group's table, which is at most 64 MiB " +
 			"and depends on limits.memory; not applied, try again later"}},
 	{idempotency.ErrResponseGone, Failure{wire.Refused,
 		"RESPONSEGONE the first request with this Idempotency-Key was applied, but its response was too large to store; not applied again"}},
