@@ -65,7 +65,8 @@ func (s Source) Overlay(t testing.TB) string {
 func (s Source) Build(t testing.TB) (binary string) {
 	t.Helper()
 	binary = filepath.Join(t.TempDir(), "mutant.test")
-	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-overlay", s.Overlay(t), "-o", binary, ".").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-ldflags=-s",
+		"-overlay", s.Overlay(t), "-o", binary, ".").CombinedOutput()
 	if err != nil {
 		t.Fatalf("building the mutant: %v\n%s", err, out)
 	}

@@ -13,8 +13,7 @@ import (
 	"github.com/connectraft/connect/internal/test/mutanttest"
 )
 
-// sourceMutant is a fault of the product's own code: text of a file that is another one. It is
-// compiled into a simulation of its own; the files stay as they are.
+// sourceMutant is a bug that is injected by replacing source text at build time. The files on disk do not change.
 type sourceMutant struct {
 	name  string
 	edits []mutanttest.Edit
@@ -398,24 +397,35 @@ func TestSourceMutantsFit(t *testing.T) {
 	}
 }
 
-// TestSourceMutantsAreCaught builds the simulation anew for each mutant.
+// TestSourceMutantsAreCaught requires a seed for each mutant that has a violation with it, and none without it.
 func TestSourceMutantsAreCaught(t *testing.T) {
 	if !*flags.mutants {
-		t.Skip("builds a simulation for each mutant: -sim.mutants asks for it")
+		t.Skip("runs with -sim.mutants")
 	}
+	combined, separate := schemata{}, map[string]mutanttest.Source{}
+	for _, m := range sourceMutants {
+		if source := mutanttest.Of(t, "../../..", m.edits); !combined.add(t, m.name, source) {
+			separate[m.name] = source
+		}
+	}
+	t.Logf("%d of %d mutants need a separate build", len(separate), len(sourceMutants))
+	shared := combined.source().Build(t)
 	for _, m := range sourceMutants {
 		t.Run(m.name, func(t *testing.T) {
-			t.Parallel() // each is processes of its own
-			m.catch(t)
+			t.Parallel() // each runs in its own processes
+			binary := shared
+			if source, ok := separate[m.name]; ok {
+				binary = source.Build(t)
+			}
+			m.catch(t, binary)
 		})
 	}
 }
 
 var seedSaid = regexp.MustCompile(`seed (\d+): (.*)`)
 
-func (m *sourceMutant) catch(t *testing.T) {
-	binary := mutanttest.Of(t, "../../..", m.edits).Build(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+func (m *sourceMutant) catch(t *testing.T, binary string) {
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	out, err := m.seeds(ctx, binary, 1, catchSeeds)
 	said := seedSaid.FindSubmatch(out)
@@ -432,7 +442,9 @@ func (m *sourceMutant) catch(t *testing.T) {
 // seeds runs TestSeeds of a simulation.
 func (m *sourceMutant) seeds(ctx context.Context, binary string, first uint64, n int) ([]byte,
 	error) {
-	return exec.CommandContext(ctx, binary, "-test.run=^TestSeeds$", "-sim.first",
+	command := exec.CommandContext(ctx, binary, "-test.run=^TestSeeds$", "-sim.first",
 		fmt.Sprintf("-sim.seed=%d", first), fmt.Sprintf("-sim.seeds=%d", n),
-		"-sim.mutant="+m.name).CombinedOutput()
+		"-sim.mutant="+m.name)
+	command.Env = append(os.Environ(), mutantVariable+"="+m.name)
+	return command.CombinedOutput()
 }
