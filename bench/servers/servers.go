@@ -2,14 +2,13 @@
 package servers
 
 import (
-	"errors"
-	"net"
 	"os/exec"
 	"path/filepath"
 	"time"
 
 	"github.com/connectraft/connect/bench/trial"
 	"github.com/connectraft/connect/internal/test/harness"
+	"github.com/connectraft/connect/internal/test/porttest"
 )
 
 // Group is the set of servers of one system. They are killed when this process exits.
@@ -77,15 +76,16 @@ func (g *Group) Close() error {
 	return nil
 }
 
-// Addresses returns distinct unused loopback addresses.
-func Addresses(count int) (addresses []string, err error) {
+// Addresses reserves distinct loopback addresses until this process exits. No other socket can take a port before its server
+// listens on it, or while the server restarts.
+func Addresses(count int) ([]string, error) {
+	var addresses []string
 	for range count {
-		listener, listenErr := net.Listen("tcp", "127.0.0.1:0")
-		if listenErr != nil {
-			return nil, errors.Join(err, listenErr)
+		address, _, err := porttest.Reserve()
+		if err != nil {
+			return nil, err
 		}
-		defer func() { err = errors.Join(err, listener.Close()) }() // close only at the end, or a port could be chosen twice
-		addresses = append(addresses, listener.Addr().String())
+		addresses = append(addresses, address)
 	}
 	return addresses, nil
 }

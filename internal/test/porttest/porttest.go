@@ -21,6 +21,9 @@ func Address(t testing.TB) string {
 	return address
 }
 
+// Reserve is like [Address], for programs other than tests. The reservation lasts until release is called or the process exits.
+func Reserve() (address string, release func() error, _ error) { return hold() }
+
 // Addresses reserves count different addresses; see Address.
 func Addresses(t testing.TB, count int) []string {
 	t.Helper()
