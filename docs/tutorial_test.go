@@ -18,14 +18,12 @@ import (
 var tutorial = flag.Bool("docs.tutorial", false, "carry out the tutorial")
 
 // relaxedTimeouts is added to the cluster file of the tutorial. Its commands are sent without a session, so an election or a
-// late response on a starved machine would make their outcome unknown. Small segments save disk space.
+// late response on a starved machine would make their outcome unknown.
 const relaxedTimeouts = `
 [raft]
 election_ticks = 50
 [limits]
 request_timeout = "1m"
-[log]
-segment = "2MiB"
 `
 
 // prelude defines what a reader of the tutorial does by hand. The file $TERMINALS collects the output of the other terminals.
@@ -39,6 +37,12 @@ await() { until grep -q -- "$1\$" "$TERMINALS"; do sleep 0.2; done; }
 replace() { [[ $text == *"$1"* ]] || { echo "the file lacks $1"; exit 1; }; text=${text%%"$1"*}$2${text#*"$1"}; }
 leader() { connect status --wait | awk '$2 == "leader" { print $1 }'; }
 process() { grep "node $1 started as process" "$TERMINALS" | tail -n 1 | grep -o '[0-9]*$'; }
+`
+
+// sizeCheck requires that the data directories of all nodes take less than 150 MB. du fails if a node removes a file concurrently.
+const sizeCheck = `
+kib=$({ du -skc .connect/[1-4] || true; } | tail -n 1 | cut -f 1)
+((kib > 0 && kib * 1024 < 150000000)) || { echo "the nodes store $kib KiB, want less than 150 MB"; exit 1; }
 `
 
 var codeBlock = regexp.MustCompile("(?s)```(\\w*)\n(.*?)```")
@@ -79,7 +83,7 @@ func TestTutorial(t *testing.T) {
 			t.Fatalf("cannot test a block in the language %q", language)
 		}
 	}
-	script := strings.Join(steps, "\n")
+	script := strings.Join(steps, "\n") + sizeCheck
 	script = strings.ReplaceAll(script, "connect status --wait", "connect status --wait --timeout "+waittest.Max.String())
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Max) // await has no limit of its own
 	defer cancel()

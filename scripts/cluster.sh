@@ -121,6 +121,7 @@ create() {
 	one_name
 	{
 		printf '[cluster]\nid = "local-%04x%04x"\n' $RANDOM $RANDOM
+		printf '\n[log]\nsegment = "4MiB"\n' # each node preallocates several segments
 		((shards == 0)) || printf '\n[shards]\ncount = %d\n' "$shards"
 		local n
 		for n in $(every_node); do describe "$n"; done

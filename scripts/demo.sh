@@ -63,6 +63,7 @@ demo() {
 	for n in $(every_node); do check "$n"; done
 	done_in "30 more increments acknowledged, all nodes return $value"
 	status
+	check_size
 
 	echo
 	echo "$(acks) increments acknowledged, $(unknowns) with unknown outcome, the counter is at $value:"
@@ -177,6 +178,15 @@ check() {
 	fi
 	[[ -z $(sed -n '/^[0-9]/p' "$dir/acks" | sort -n | uniq -d) ]] ||
 		demo_fail "LOST: two increments returned the same value"
+}
+
+# check_size fails if the data directories take 50 MB or more per node.
+check_size() {
+	local megabytes
+	# du fails if a node removes a file concurrently, but still prints the total.
+	megabytes=$({ du -skc "$dir"/[0-9]*/ 2>/dev/null || true; } | awk 'END { print int($1 * 1024 / 1e6) }')
+	echo "the nodes store $megabytes MB"
+	((megabytes < 50 * nodes)) || demo_fail "want less than 50 MB per node"
 }
 
 demo_fail() {

@@ -89,7 +89,7 @@ func writeService(c *cobra.Command, module, source string) error {
 	if err != nil {
 		return err
 	}
-	cluster, err := clusterfile.Generate(uniqueID(s.Package), []string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}, true)
+	cluster, err := clusterfile.GenerateLocal(uniqueID(s.Package), true)
 	if err != nil {
 		return err
 	}

@@ -44,6 +44,9 @@ func TestInit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if want := config.Default().Log.Segment; c.Log.Segment != want {
+			t.Errorf("%v: log.segment = %d, want the default, %d", test.hosts, c.Log.Segment, want)
+		}
 		last := c.Members[len(c.Members)-1]
 		if len(c.Members) != len(test.hosts) || c.Listen.Public != test.isPublic || last.Client != test.client ||
 			last.HTTP == "" {

@@ -2,7 +2,9 @@ package smtest_test
 
 import (
 	"context"
+	"io/fs"
 	"math/rand/v2"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -53,6 +55,20 @@ func TestCluster(t *testing.T) {
 			}
 		}
 	}
+	if size := tempDirBytes(t); size == 0 || size >= 150e6 {
+		t.Errorf("the nodes store %d bytes, want some, and less than 150 MB", size)
+	}
+}
+
+// tempDirBytes returns the size of the files in all temporary directories of the test. It ignores files that are removed concurrently.
+func tempDirBytes(t *testing.T) (size int64) {
+	_ = filepath.Walk(filepath.Dir(t.TempDir()), func(_ string, info fs.FileInfo, err error) error {
+		if err == nil && !info.IsDir() {
+			size += info.Size()
+		}
+		return nil
+	})
+	return size
 }
 
 func drawSeats(r *rand.Rand) (statemachine.Request, error) {

@@ -73,3 +73,11 @@ func parseHost(arg string) (string, error) {
 	}
 	return "", fmt.Errorf("host %q: want a name or an IP address", arg)
 }
+
+// GenerateLocal returns the cluster file for three development nodes on this machine.
+func GenerateLocal(cluster string, http bool) (string, error) {
+	const smallLog = "\n# Small WAL segments save disk space during development. Remove this setting in production.\n" +
+		"[log]\nsegment = \"4MiB\"\n"
+	text, err := Generate(cluster, []string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}, http)
+	return text + smallLog, err
+}

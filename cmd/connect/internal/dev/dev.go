@@ -161,7 +161,7 @@ func devConfig(file string, http bool) (string, *config.Config, error) {
 		file = "cluster.toml"
 		if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) {
 			file = clusterfile.DevFile
-			text, err := clusterfile.Generate("dev", []string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}, http)
+			text, err := clusterfile.GenerateLocal("dev", http)
 			if err != nil {
 				return "", nil, err
 			}
