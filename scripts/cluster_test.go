@@ -1,4 +1,4 @@
-// Package scripts tests the errors of cluster.sh. "cluster.sh demo" covers the rest.
+// Package scripts tests the step runner, and the errors of cluster.sh. "cluster.sh demo" covers the rest.
 package scripts
 
 import (

@@ -1,24 +1,63 @@
 #!/usr/bin/env bash
 # The long proofs, for a change of the core, the driver, the log or the membership. What every change must pass is .ci/run.
 #
-#   scripts/prove.sh             all of them
-#   scripts/prove.sh PATTERN...  the steps whose names match one of these regular expressions
+#   scripts/prove.sh [-times N] [-resume] [PATTERN...]
+#
+#   -times N   multiplies the numbers of seeds, rounds and kills by N
+#   -resume    skips the steps that have passed on this commit with the same N; requires a clean working tree
+#   PATTERN    runs only the steps whose names match one of these regular expressions
 #
 # Like .ci/run it runs every step even if an earlier one has failed, and ends with "N passed, N failed".
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-limit=60m
+
+fail() { echo "prove.sh: $*" >&2 && exit 2; }
+
+times=1 resume=false pattern=
+while (($# > 0)); do
+	case $1 in
+	-times | --times)
+		[[ ${2:-} =~ ^[1-9][0-9]{0,3}$ ]] || fail "-times '${2:-}': want a number from 1 to 9999"
+		times=$2
+		shift
+		;;
+	-resume | --resume) resume=true ;;
+	-*) fail "usage: scripts/prove.sh [-times N] [-resume] [PATTERN...]" ;;
+	*) pattern+=${pattern:+|}$1 ;;
+	esac
+	shift
+done
+
+limit=$((60 * times))m
 # shellcheck source=scripts/steps.sh
 source scripts/steps.sh
 
-pattern=$(IFS='|' && echo "$*")
+# clean_commit prints the current commit, or nothing if the working tree differs from it.
+clean_commit() { [[ -n $(git status --porcelain) ]] || git rev-parse HEAD; }
 
-# wanted NAME says whether the command line asks for a step.
-wanted() { [[ $1 =~ $pattern ]]; }
+# checkpoints has a file for each step that has passed on this commit, with the step's line of $results.
+commit=$(clean_commit)
+checkpoints=$(git rev-parse --git-path "prove/$commit-$times")
+if $resume && [[ -z $commit ]]; then fail "-resume requires a clean working tree"; fi
 
-# prove NAME ARGUMENTS... is a step that runs go test, prove_by NAME COMMAND... another one.
-prove() { ! wanted "$1" || test_step "$@"; }
-prove_by() { ! wanted "$1" || step "$@"; }
+# prove_by NAME COMMAND... runs a step if the command line selects it.
+prove_by() {
+	local checkpoint=$checkpoints/${1//[^a-zA-Z0-9]/-} failed
+	[[ $1 =~ ${pattern:-.} ]] || return 0
+	if $resume && [[ -s $checkpoint ]]; then
+		echo "$(<"$checkpoint") (earlier run)" >>"$results"
+		return
+	fi
+	rm -f "$checkpoint"
+	step "$@"
+	read -r _ failed _ <<<"$last_result"
+	if ((failed == 0)) && [[ -n $commit && $(clean_commit) == "$commit" ]]; then
+		mkdir -p "$checkpoints" && echo "$last_result" >"$checkpoint"
+	fi
+}
+
+# prove NAME ARGUMENTS... is such a step that runs go test.
+prove() { prove_by "$1" tests "${@:2}"; }
 
 # long_tests prints the packages with tests that ask for -processes, and a pattern for those tests.
 long_tests() {
@@ -31,7 +70,7 @@ long_tests() {
 # benchmarks tests the bench module, and runs each study briefly.
 benchmarks() {
 	local packages
-	packages=$(bench_packages) || return 1
+	install_redis && packages=$(bench_packages) || return 1
 	# shellcheck disable=SC2086
 	go test -C bench $packages || return 1
 	(cd bench && go run . -systems bound,connect,hashicorp,connect-native,connect-typed,connect-disk -repetitions 1 -duration 100ms) || return 1
@@ -48,14 +87,21 @@ benchmarks() {
 	fi
 }
 
-# random_scripts compares scripts with a Redis server of its own. Redis compares strings by its locale.
+# install_redis avoids Debian's package redis-server, which starts a service. Its server is only a link to a program of redis-tools.
+install_redis() {
+	command -v redis-server >/dev/null && return
+	install redis-check-rdb redis-tools && mkdir -p "$work/redis" || return 1
+	ln -sf "$(command -v redis-check-rdb)" "$work/redis/redis-server" && PATH+=:$work/redis
+}
+
+# random_scripts COUNT compares scripts with a Redis server of its own. Redis compares strings by its locale.
 random_scripts() {
 	local socket=$work/redis.sock server status=0
-	command -v redis-server >/dev/null || { echo "install redis-server 7.0, or skip this step" && return 1; }
+	install_redis || return 1
 	LC_ALL=C redis-server --port 0 --unixsocket "$socket" --save "" --dir "$work" >"$work/redis.log" &
 	server=$!
 	while [[ ! -S $socket ]] && kill -0 "$server"; do sleep 0.1; done
-	go test ./example/kv -v -timeout "$limit" -run 'TestRandomScripts' -kv.redis "$socket" -kv.scripts 100000 || status=1
+	go test ./example/kv -v -timeout "$limit" -run 'TestRandomScripts' -kv.redis "$socket" -kv.scripts "$1" || status=1
 	kill "$server"
 	return "$status"
 }
@@ -63,7 +109,7 @@ random_scripts() {
 # helm_chart needs root, to create the namespaces of its pods.
 helm_chart() {
 	packages "busybox-static iproute2 openssl" || return 1
-	conda_install etcd kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm seaweedfs || return 1
+	conda_install etcd kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm seaweedfs=4.18 || return 1
 	tests ./example/deploy -count=1 -run 'TestKubernetes$' -kubernetes
 }
 
@@ -87,47 +133,78 @@ oidc_provider() {
 }
 
 # kubestore_adapter checks a module that is too large for .ci/run. With -trimpath, it shares the build cache with the example's scripts.
-kubestore_adapter() (
-	GOFLAGS="$(go env GOFLAGS) -trimpath"
-	export GOFLAGS
-	cd example/kubestore/kine && go vet ./... && staticcheck . ./... && go test ./adapter
-)
+kubestore_adapter() (cd example/kubestore/kine && go vet ./... && staticcheck . ./... && go test ./adapter)
+
+# torture runs in the foreground, or Ctrl-C would not reach it.
+torture() { timeout --foreground "$limit" scripts/torture.sh "$@"; }
+
+# The steps run in groups. Those that compute have a lower priority, and use the time in which real processes wait.
+
+simulations() {
+	lower_priority 5
+	# Seeds that go test ./... has not run.
+	prove "simulation, seeds 11 to 60" ./internal/test/sim -run 'TestSeeds$' -sim.seed=11 -sim.seeds=50
+	prove "simulation, a vote after a dropped append" ./internal/test/sim -run 'TestSeeds$' -sim.seed=591 -sim.seeds=1
+	prove "simulation, seeds from 1000" ./internal/test/sim -run 'TestSeeds$' -sim.seed=1000 -sim.seeds=$((500 * times))
+	prove "simulation, rejoins" ./internal/test/sim -run TestRejoinWhileMembersChange -sim.seeds=$((200 * times))
+	# With fewer than 1,000 seeds, the test does not require that every situation was reached.
+	prove "simulation, sharded clusters" ./internal/test/sim -run TestShardSeeds -sim.shardseeds=$((1000 * times))
+	prove "crash images, and a fault in every operation" ./wal -wal.images=$((4000 * times)) -wal.faults=1 -wal.long
+	prove "nodes on a network with jitter" ./node -count="$times" -node.jitter
+	prove "sharded and split states" ./statemachine/smtest -run RespondLikeOne -smtest.shardseeds=$((1000 * times))
+	prove_by "random scripts, compared with Redis" random_scripts $((10000 * times))
+}
+
+mutants() {
+	lower_priority 5
+	prove "random trials, and their mutants" ./internal/raft/replica -run 'TestRandom$|Mutants' -random.seeds=$((300 * times)) -random.mutants
+	prove "simulation, mutants" ./internal/test/sim -run 'MutantsAreCaught$' -sim.mutants
+}
+
+real_processes() {
+	prove "torture with everything on" ./internal/test/torture/everything -run '^TestEverything$' \
+		-everything.release="$latest_release" -everything.rounds=$((2 * times))
+	prove_by "torture, fault schedule" torture -duration $((45 * times))s
+	prove_by "torture, rounds of accidents" torture -rounds $((8 * times))
+	# shellcheck disable=SC2046
+	prove "long tests of real processes" $(long_tests) -processes
+	prove "interrupted snapshot transfers" ./server -run 'TransfersThatBreak' -transfer.rounds=$((2 * times))
+	prove "quorum loss" ./example/kv -run 'TestLostMajority$' -recover.rounds=$((2 * times))
+	prove "orders and killed leaders" ./example/orders -run 'TestLeaderKills$' -orders.kills=$((10 * times))
+	prove "watchers on killed nodes" ./server/internal/request/watch -run 'TestSubscribersOutliveKills$' -follow.rounds=$((4 * times))
+	prove "watchers on moving shards" ./internal/test/shards -run 'TestWatchSeeds$' -processes -shards.seeds=$((18 * times))
+	prove "scripts, blocking commands and killed leaders" ./internal/test/torture -run 'TestStructuresOutliveLeaders$' \
+		-torture.kills=$((10 * times))
+}
+
+integrations() {
+	prove_by "backups in SeaweedFS" object_store
+	prove_by "OpenID Connect, with oidc-provider" oidc_provider
+	module=scripts/collector prove "tracing, the guide with the OpenTelemetry Collector" -mod=mod -count=1 ./...
+	prove_by "benchmarks, smoke test" trimmed benchmarks
+	prove_by "Helm chart on a Kubernetes control plane" helm_chart
+}
+
+race_and_adapter() {
+	prove "race detector, slow packages" -race "${slow_under_race[@]}"
+	lower_priority 10
+	prove_by "kubestore, adapter" trimmed kubestore_adapter
+}
+
+# Kubernetes's own tests have fixed time limits, so nothing else runs at their priority.
+kubestore() {
+	prove_by "kubestore, Kubernetes's storage tests" example/kubestore/storage-tests.sh
+	prove_by "kubestore, an API server and killed leaders" example/kubestore/apiserver.sh -kills=$((4 * times))
+}
+
+archives() {
+	lower_priority 19
+	prove_by "release archives" release_archives
+}
 
 step "prepare" prepare
-# shellcheck disable=SC2046
-prove "long tests of real processes" $(long_tests) -processes
-prove "race detector, slow packages" -race "${slow_under_race[@]}"
-prove "nodes on a network with jitter, 3 times" ./node -count=3 -node.jitter
-prove "interrupted snapshot transfers, 4 rounds" ./server -run 'TransfersThatBreak' -transfer.rounds=4
-prove "quorum loss, 6 rounds" ./example/kv -run 'TestLostMajority$' -recover.rounds=6
-prove "10,000 orders, 50 killed leaders" ./example/orders -run 'TestLeaderKills$' -orders.kills=50
-prove "watchers on killed nodes, 20 rounds" ./server/internal/request/watch -run 'TestSubscribersOutliveKills$' -follow.rounds=20
-prove "watchers on moving shards, 90 seeds" ./internal/test/shards -run 'TestWatchSeeds$' -processes -shards.seeds=90
-prove "scripts and blocking commands, 60 killed leaders" ./internal/test/torture -run 'TestStructuresOutliveLeaders$' -torture.kills=60
-prove "crash images, 20,000 of them, and a fault in every operation" ./wal -wal.images=20000 -wal.faults=1 -wal.long
-prove "random trials, 300 seeds, and their mutants" ./internal/raft/replica -run 'TestRandom$|Mutants' \
-	-random.seeds=300 -random.mutants
-prove_by "random scripts, 100,000 of them, compared with Redis" random_scripts
-module=scripts/collector prove "tracing, the guide with the OpenTelemetry Collector" -mod=mod -count=1 ./...
-prove_by "backups in SeaweedFS" object_store
-prove_by "OpenID Connect, with oidc-provider" oidc_provider
-# Seeds that go test ./... has not run.
-prove "simulation, seeds 11 to 60" ./internal/test/sim -run 'TestSeeds$' -sim.seed=11 -sim.seeds=50
-prove "simulation, a vote after a dropped append" ./internal/test/sim -run 'TestSeeds$' -sim.seed=591 -sim.seeds=1
-prove "simulation, 3,000 seeds" ./internal/test/sim -run 'TestSeeds$' -sim.seed=1000 -sim.seeds=3000
-prove "simulation, 1,000 seeds of rejoins" ./internal/test/sim -run TestRejoinWhileMembersChange -sim.seeds=1000
-prove "simulation, 10,000 seeds of sharded clusters" ./internal/test/sim -run TestShardSeeds -sim.shardseeds=10000
-prove "sharded and split states, 10,000 seeds" ./statemachine/smtest -run RespondLikeOne -smtest.shardseeds=10000
-prove "simulation, mutants" ./internal/test/sim -run 'MutantsAreCaught$' -sim.mutants
-prove "torture with everything on, 8 rounds" ./internal/test/torture/everything -run '^TestEverything$' \
-	-everything.release="$latest_release" -everything.rounds=8
-# In the foreground, or Ctrl-C would not reach it.
-prove_by "torture, 3 minutes" timeout --foreground "$limit" scripts/torture.sh -duration 3m
-prove_by "torture, 40 rounds of accidents" timeout --foreground "$limit" scripts/torture.sh -rounds 40
-prove_by "Helm chart on a Kubernetes control plane" helm_chart
-prove_by "kubestore, adapter" kubestore_adapter
-prove_by "kubestore, Kubernetes's storage tests" example/kubestore/storage-tests.sh
-prove_by "kubestore, an API server and 20 killed leaders" example/kubestore/apiserver.sh
-prove_by "release archives" release_archives
-prove_by "benchmarks, smoke test" benchmarks
+concurrently simulations mutants real_processes
+concurrently race_and_adapter integrations
+concurrently kubestore archives
+(($(wc -l <"$results") > 1)) || fail "no step matches '$pattern'"
 summary

@@ -38,7 +38,7 @@ git -C "$work/source" tag "$version"
 for platform; do
 	name=connect-$version-${platform/\//-}
 	GOOS=${platform%/*} GOARCH=${platform#*/} \
-		go build -C "$work/source" -trimpath -buildvcs=true -ldflags='-s -w' -o "$work/connect" ./cmd/connect
+		go build -C "$work/source" -trimpath -buildvcs=true -gcflags=all=-dwarf=false -ldflags='-s -w' -o "$work/connect" ./cmd/connect
 	# Unlike tar, git archive records fixed owners and the time of the commit.
 	git -C "$work/source" -c tar.umask=022 archive -o "$work/archives/$name.tar.gz" --prefix="$name/" --add-file="$work/connect" \
 		HEAD LICENSE CHANGELOG.md example/deploy/chart

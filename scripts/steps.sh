@@ -1,36 +1,56 @@
-# What .ci/run and scripts/prove.sh share; both source it from the root of the repository. It runs steps and counts what they
-# say. It ends nothing itself: a script that sources it ends with summary.
+# Functions that .ci/run and scripts/prove.sh share. Source this file from the root of the repository, run steps, and end with summary.
 
-passed=0
-failed=0
-failures=()
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT
 
-# step NAME COMMAND... runs one step; its output is shown as it comes.
+# results has one line per finished step: passed, failed, seconds, name. It is a file because steps also run in subshells.
+results=$work/results
+: >"$results"
+
+# step NAME COMMAND... runs a command, and then prints its output in one piece. It counts as one test, unless the command calls tests.
 step() {
-	local name=$1 began=$SECONDS code=0
+	local step_name=$1 step_began=$SECONDS step_code=0 step_log step_passed=0 step_failed=0 step_outcome=ok
 	shift
-	printf '\n=== %s\n' "$name"
-	"$@" 2>&1 || code=$?
-	if ((code == 0)); then
-		printf -- '--- ok: %s (%d s)\n' "$name" $((SECONDS - began))
-		passed=$((passed + 1))
-	else
-		printf -- '--- FAILED: %s (%d s, exit code %d)\n' "$name" $((SECONDS - began)) "$code"
-		failed=$((failed + 1))
-		failures+=("$name")
+	step_log=$(mktemp "$work/step.XXXXXX")
+	printf '=== %s (output in %s)\n' "$step_name" "$step_log"
+	"$@" >"$step_log" 2>&1 </dev/null || step_code=$?
+	if ((step_code != 0)); then
+		step_outcome="FAILED with exit code $step_code"
+		((step_failed > 0)) || step_failed=1
+	elif ((step_passed == 0)); then
+		step_passed=1
 	fi
+	printf -- '--- %s: %s (%d s)\n\n' "$step_outcome" "$step_name" $((SECONDS - step_began)) >>"$step_log"
+	cat "$step_log"
+	last_result="$step_passed $step_failed $((SECONDS - step_began)) $step_name"
+	echo "$last_result" >>"$results"
 }
 
-# summary prints the last lines, and fails if a step has.
+# concurrently FUNCTION... runs each function in a subshell, and waits for all. A function that exits early counts as a failure.
+# It uses a pipeline because background jobs would ignore Ctrl-C.
+concurrently() {
+	(($# > 0)) || return 0
+	{
+		{
+			trap 'exit 130' INT
+			(trap 'exit 130' INT && "$1") || step "$1 exited early" false
+		} >&3 3>&- | concurrently "${@:2}"
+	} 3>&1
+}
+
+# lower_priority NICENESS applies to the rest of the current subshell, so that CPU-bound steps do not starve tests of real processes.
+lower_priority() { sh -c 'renice -n "$1" -p "$PPID"' sh "$1" >/dev/null || true; }
+
+# summary prints the time of each step and the totals. It fails if a step has failed.
 summary() {
-	local name
-	echo
-	for name in ${failures[@]+"${failures[@]}"}; do echo "failed: $name"; done
-	echo "all steps took $SECONDS s"
-	echo "$passed passed, $failed failed"
+	local good bad seconds name passed=0 failed=0 failures=
+	while read -r good bad seconds name; do
+		printf '%5d s  %s\n' "$seconds" "$name"
+		passed=$((passed + good)) failed=$((failed + bad))
+		((bad == 0)) || failures+="failed: $name"$'\n'
+	done <"$results"
+	printf '\n%sall steps took %d s\n%d passed, %d failed\n' "$failures" "$SECONDS" "$passed" "$failed"
 	((failed == 0))
 }
 
@@ -59,13 +79,20 @@ conda_install() {
 	done
 }
 
+# prepare installs the programs that go test ./... uses, and sets the build flags for all later steps.
 prepare() {
 	# An older Go fetches the version that go.mod names by itself.
-	install go golang-go && install gcc "gcc libc6-dev" && install curl curl && go version && go mod download
-	# Two tests make a disk fail with it; they say so and skip where it cannot be had.
-	install strace strace || echo "no strace: the tests of a failing disk are skipped"
-	command -v promtool >/dev/null || fetch_promtool || echo "no promtool: the test of the alert rules is skipped"
+	install go golang-go && install gcc "gcc libc6-dev" && go version && go mod download || return 1
+	# No step needs debug information, and .ci/run runs vet separately. GOGC applies only to the toolchain, not to the tests.
+	GOFLAGS="$(go env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-w -vet=off '-toolexec=/usr/bin/env GOGC=400'"
+	export GOFLAGS
+	install curl curl && install strace strace || return 1
+	command -v promtool >/dev/null || fetch_promtool
 }
+
+# trimmed COMMAND... adds -trimpath, so that the build cache serves code in temporary directories and in other clones. The flag
+# compiles every package again, so use it only for builds that share nothing with the tests, which need their source paths.
+trimmed() { GOFLAGS="$(go env GOFLAGS) -trimpath" "$@"; }
 
 # fetch_promtool takes the tool out of the Debian package of Prometheus, which would start a server if it were installed.
 fetch_promtool() {
@@ -93,10 +120,11 @@ slow_under_race=(./cmd/connect ./internal/storage/diskstate ./internal/test/shar
 # module is the directory of the module that is tested.
 module=.
 
-# tests runs go test, with -v to count, and shows the packages and what failed.
+# tests ARGUMENTS... runs go test within a step, and adds its tests to the step's counts. A test that lacks a program is a failure.
 tests() {
-	local code=0 log=$work/tests.log
-	go test -C "$module" -timeout "$limit" -v "$@" >"$log" 2>&1 || code=$?
+	local code=0 log=$step_log.tests vet=off good bad
+	[[ $module == . ]] || vet= # no other step vets these modules
+	go test -C "$module" -vet="$vet" -timeout "$limit" -v "$@" >"$log" 2>&1 || code=$?
 	if ((code == 0)); then
 		grep -E '^(ok|\?)[[:space:]]' "$log" || true
 	else
@@ -108,28 +136,20 @@ tests() {
 			/^ *--- FAIL: / { printf "%s\n%s", $0, said[$3] }
 			/^FAIL[[:space:]]|^panic: |^[^ ]+\.go:[0-9]+:[0-9]+: /' "$log" | cut -c 1-500
 	fi
-	printf '%s\n' "$(grep -c '^--- PASS' "$log") tests passed," \
-		"$(grep -c '^--- FAIL' "$log") failed, $(grep -c '^--- SKIP' "$log") skipped"
+	good=$(grep -c '^--- PASS' "$log") || true
+	bad=$(grep -c '^--- FAIL' "$log") || true
+	step_passed=$((step_passed + good)) step_failed=$((step_failed + bad))
+	echo "$good tests passed, $bad failed, $(grep -c '^--- SKIP' "$log") skipped"
+	if grep -E '_test\.go:[0-9]+: not installed: ' "$log"; then code=1; fi
 	grep -B 1 '^--- SKIP' "$log" | grep -v '^--' | sed 's/^ *[^ ]*: /skipped: /' | sort | uniq -c || true
 	return "$code"
 }
 
-# test_step NAME ARGUMENTS... is a step that runs go test. Its tests are counted in its place. It stays counted
-# as failed where no test is to blame, as when something does not build.
-test_step() {
-	local name=$1 failed_before=$failed good bad
-	shift
-	step "$name" tests "$@"
-	good=$(grep -c '^--- PASS' "$work/tests.log") || true
-	bad=$(grep -c '^--- FAIL' "$work/tests.log") || true
-	((failed > failed_before)) || passed=$((passed - 1))
-	((bad == 0)) || failed=$((failed - 1))
-	passed=$((passed + good))
-	failed=$((failed + bad))
-}
+# test_step NAME ARGUMENTS... is a step that runs go test.
+test_step() { step "$1" tests "${@:2}"; }
 
 # staticcheck DIRECTORY PACKAGES... uses a version that is known to work with the Go version of go.mod.
-staticcheck() { (cd "$1" && shift && go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 "$@"); }
+staticcheck() { (cd "$1" && shift && GOGC=400 go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 "$@"); }
 
 # bench_packages lists the packages of the benchmark module, except etcd and dragonboat, which take minutes to compile.
 bench_packages() { go list -C bench ./... | grep -vE '/systems/(etcd|dragonboat)'; }

@@ -22,7 +22,7 @@ func TestFirstUpgradedNodeStopsWithItsDataIntact(t *testing.T) {
 		return path
 	}
 	old, strict := build("./testdata/notes"), build("-ldflags=-X main.forbidden=spam", "./testdata/notes")
-	connect := build("../../../../cmd/connect")
+	connect := proctest.Build(t, "../../../../cmd/connect")
 	c := proctest.New(t, old, 3, "")
 	c.StartSteady()
 	first := c.Nodes[0]
