@@ -255,7 +255,7 @@ func (c *chain) startFull(ctx context.Context) {
 	go func() {
 		s, err := t.save(ctx, &admin.Backup{}, c.store.Join(c.dir, backup.FileName(number, true)))
 		w := fullResult{number: number, Summary: s, err: err}
-		w.pruneErr = c.prune(ctx, &w) // in the background, because pruning reads a full backup
+		w.pruneErr = c.prune(ctx, t, &w) // in the background, because pruning reads a full backup
 		fullDone <- w
 	}()
 }
@@ -301,15 +301,24 @@ func (c *chain) finishFull(w *fullResult) error {
 	return nil
 }
 
-// accept rejects a backup from a different history, in which the same index and term may identify a different entry. Otherwise
-// it saves a pending --keep value.
-func (c *chain) accept(ctx context.Context, h *backup.Header) error {
+// checkHistory rejects a backup from a different history, in which the same index and term may identify a different entry.
+func (c *chain) checkHistory(h *backup.Header) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := c.mu.history.Add(h); err != nil {
 		return cli.Failf("%s %w and was not modified: %w; to back up the current cluster, choose another directory; to restore the old "+
 			"cluster, see \"Restore\" in docs/backup.md", c.dir, errOtherHistory, err)
 	}
+	return nil
+}
+
+// accept checks the history of a downloaded backup, and then saves a pending --keep value.
+func (c *chain) accept(ctx context.Context, h *backup.Header) error {
+	if err := c.checkHistory(h); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if c.mu.isKeepPending {
 		c.mu.isKeepPending = false
 		c.saveRetention(ctx)

@@ -1,14 +1,17 @@
 package backupcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"io"
 	"os"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/connectraft/connect/cmd/connect/internal/cli"
+	"github.com/connectraft/connect/internal/operate/admin"
 	"github.com/connectraft/connect/internal/operate/backup"
 	"github.com/connectraft/connect/internal/operate/timeline"
 )
@@ -35,6 +38,7 @@ func (c *chain) initRetention(ctx context.Context, given *time.Duration) error {
 	case err != nil && !errors.Is(err, os.ErrNotExist):
 		return cli.Failf("cannot read the retention period from %s (%w): specify --keep", path, err)
 	case c.keep > 0:
+		c.mu.isKeepPending = err != nil && c.newest > 0 // the value is from a directory that this one has replaced
 		c.Logf("retaining %s of history (previous --keep setting)", ageText(c.keep))
 	}
 	return nil
@@ -47,8 +51,12 @@ func (c *chain) saveRetention(ctx context.Context) {
 }
 
 // prune deletes expired files after a full backup attempt. A failed attempt deletes nothing, which preserves the history while
-// the cluster is down or replaced. The exception is a full disk, which would otherwise stay full.
-func (c *chain) prune(ctx context.Context, w *fullResult) error {
+// the cluster is down or replaced. The exception is a full disk, which would otherwise stay full. That attempt may have
+// ended before it checked the history, so prune confirms the cluster through t, and replaces w.err if it cannot.
+func (c *chain) prune(ctx context.Context, t *backupClient, w *fullResult) error {
+	if errors.Is(w.err, syscall.ENOSPC) {
+		w.err = cmp.Or(c.confirmCluster(ctx, t), w.err)
+	}
 	if c.lock.Confirm(ctx, 0) != nil {
 		return nil // a successor may have a longer retention period
 	}
@@ -62,4 +70,13 @@ func (c *chain) prune(ctx context.Context, w *fullResult) error {
 		return timeline.Prune(c.store, c.dir, now.Add(-c.keep))
 	}
 	return nil
+}
+
+// confirmCluster checks the cluster's history without writing anything. It requests a backup of no groups, which is only a header.
+func (c *chain) confirmCluster(ctx context.Context, t *backupClient) error {
+	s, err := t.take(ctx, &admin.Backup{Partial: true}, func() (io.Writer, error) { return io.Discard, nil })
+	if err != nil {
+		return err
+	}
+	return c.checkHistory(&s.Header)
 }
