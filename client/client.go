@@ -13,6 +13,7 @@ import (
 
 	"github.com/connectraft/connect/internal/protocol/wire"
 	"github.com/connectraft/connect/internal/system/deadline"
+	"github.com/connectraft/connect/internal/system/dial"
 )
 
 // Options configures a [Client]. In every field except Addresses, the zero value selects the default.
@@ -86,6 +87,7 @@ type Client struct {
 	hedges *deadline.Shared
 	pools  sessionPools // for the writes of Call and Start
 	shards shardTable
+	names  dial.Names
 
 	closing    context.Context // canceled by Close
 	cancel     context.CancelFunc
@@ -196,7 +198,7 @@ func (c *Client) peerAt(address string) (*peer, error) {
 		c.dropIdlePeersLocked()
 	}
 	if p == nil && len(c.mu.nodes) < len(c.options.Addresses)+hintsMax {
-		p = newPeer(c.closing, address, c.options)
+		p = newPeer(c.closing, address, c.options, &c.names)
 		c.mu.nodes[address] = p
 	}
 	return p, nil

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/connectraft/connect/internal/protocol/wire"
+	"github.com/connectraft/connect/internal/system/dial"
 )
 
 // errNotSent marks an attempt that cannot have been applied: the request was not sent, or the node refused it before it looked
@@ -43,8 +44,8 @@ type peer struct {
 	}
 }
 
-func newPeer(closing context.Context, address string, o Options) *peer {
-	name := newNameDialer(o.Dialer, address)
+func newPeer(closing context.Context, address string, o Options, names *dial.Names) *peer {
+	name := newNameDialer(&o, names, address)
 	if name != nil {
 		o.Dialer = name
 	}

@@ -26,8 +26,10 @@ const (
 // recently tried address. A net.Dialer would always pick the first address that accepts connections, even if that node is
 // partitioned from the others.
 type nameDialer struct {
-	dialer *net.Dialer
-	mu     struct {
+	dialer     *net.Dialer
+	names      *dial.Names // shared by the peers of a client
+	configured []string    // Options.Addresses
+	mu         struct {
 		sync.Mutex
 		addresses []string // result of the last lookup, least recently tried first
 		switched  time.Time
@@ -35,20 +37,26 @@ type nameDialer struct {
 }
 
 // newNameDialer returns nil for an IP address, and for a custom Dialer, which may resolve names in its own way.
-func newNameDialer(d Dialer, address string) *nameDialer {
+func newNameDialer(o *Options, names *dial.Names, address string) *nameDialer {
 	host, _, _ := net.SplitHostPort(address)
 	_, notIP := netip.ParseAddr(host)
-	dialer, isStandard := dial.Or(d).(*net.Dialer)
+	dialer, isStandard := cmp.Or[Dialer](o.Dialer, new(net.Dialer)).(*net.Dialer)
 	if host == "" || notIP == nil || !isStandard {
 		return nil
 	}
-	return &nameDialer{dialer: dialer}
+	return &nameDialer{dialer: dialer, names: names, configured: o.Addresses}
 }
 
 // DialContext connects to one of the name's addresses. ctx must have a deadline.
 func (d *nameDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	host, port, _ := net.SplitHostPort(address)
-	addresses, err := d.dialer.Resolver.LookupHost(ctx, host) // a nil Resolver is the default one
+	_, port, _ := net.SplitHostPort(address)
+	addresses, err := d.names.Lookup(ctx, d.dialer.Resolver, address) // a nil Resolver is the default one
+	if err != nil && ctx.Err() != nil {
+		// Start the other lookups now. Otherwise each node in turn would use up a dial timeout.
+		for _, other := range d.configured {
+			_, _ = d.names.Lookup(ctx, d.dialer.Resolver, other)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,9 @@ import (
 	"io"
 	"net"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/connectraft/connect/client"
@@ -84,3 +86,33 @@ func TestOneNameForSeveralNodes(t *testing.T) {
 		})
 	}
 }
+
+// Each lookup takes twice as long as a dial may, and there are more nodes than a request has time to dial.
+func TestSlowLookups(t *testing.T) {
+	_, _ = (&net.Resolver{PreferGo: true}).LookupHost(t.Context(), "localhost") // package net must create its channels outside the bubble
+	synctest.Test(t, func(t *testing.T) {
+		var isDialed atomic.Bool
+		dialer := &net.Dialer{
+			Resolver: &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+				ours, theirs := net.Pipe()
+				time.AfterFunc(4*time.Second, func() { respondToDNS(theirs, []byte{1}) })
+				return withoutDeadline{ours}, nil
+			}},
+			Control: func(string, string, syscall.RawConn) error {
+				isDialed.Store(true)
+				return syscall.ECONNREFUSED // nothing is sent
+			},
+		}
+		c := openWith(t, client.Options{Addresses: []string{"a.test.:1", "b.test.:1", "c.test.:1", "d.test.:1", "e.test.:1"},
+			Dialer: dialer, Timeout: 8 * time.Second})
+		if _, err := c.Write(t.Context(), []byte("x")); !isDialed.Load() {
+			t.Errorf("no address was dialed: %v", err)
+		}
+		time.Sleep(time.Minute) // the remaining lookups end
+	})
+}
+
+// withoutDeadline makes a lookup independent of the timeout in resolv.conf.
+type withoutDeadline struct{ net.Conn }
+
+func (withoutDeadline) SetDeadline(time.Time) error { return nil }

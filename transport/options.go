@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+
+	"github.com/connectraft/connect/internal/system/dial"
 )
 
 const (
@@ -31,7 +33,7 @@ type Options struct {
 	Address string
 	// Listener accepts connections from peers. Start takes ownership of it.
 	Listener net.Listener
-	// Dial opens connections. Nil means net.Dialer over tcp, which resolves names on each call.
+	// Dial opens connections. Nil means TCP, with names resolved on each call.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// TLS returns the configuration for the next connection; a nil func means plain TCP. Certificates holds this node's
 	// certificate, and RootCAs verifies the certificates of peers. A certificate identifies a node by the URI
@@ -58,7 +60,7 @@ func (o Options) withDefaults() Options {
 	o.MaxFrameBytes = cmp.Or(o.MaxFrameBytes, defaultMaxFrameBytes)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	if o.Dial == nil {
-		d := net.Dialer{Control: reusePort}
+		d := &dial.System{Dialer: net.Dialer{Control: reusePort}}
 		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			return d.DialContext(ctx, "tcp", address)
 		}

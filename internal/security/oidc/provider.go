@@ -28,9 +28,7 @@ type provider struct {
 
 func newProvider(issuer string, dialer dial.Dialer) *provider {
 	p := &provider{issuer: issuer, transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}
-	if dialer != nil {
-		p.transport.DialContext = dialer.DialContext
-	}
+	p.transport.DialContext = dial.Or(dialer).DialContext
 	return p
 }
 

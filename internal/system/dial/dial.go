@@ -1,4 +1,5 @@
-// Package dial opens connections with TLS over any dialer. The Dialer of crypto/tls takes only a [net.Dialer].
+// Package dial opens connections despite slow name servers, and with TLS over any dialer. The Dialer of crypto/tls takes only a
+// [net.Dialer].
 package dial
 
 import (
@@ -14,10 +15,10 @@ type Dialer interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Or returns d, or the dialer of the operating system if d is nil.
+// Or returns d, or a new [System] if d is nil.
 func Or(d Dialer) Dialer {
 	if d == nil {
-		return new(net.Dialer)
+		return new(System)
 	}
 	return d
 }

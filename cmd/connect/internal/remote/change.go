@@ -110,7 +110,7 @@ func (g *groupChange) confirmUnconcerned(ctx context.Context, address string) (*
 
 // current asks a member for the membership as the leader of the group knows it.
 func (g *groupChange) current(ctx context.Context, address string) (*admin.Membership, error) {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	ctx, cancel := withRequestTimeout(ctx, address)
 	defer cancel()
 	m := new(admin.Membership)
 	path := fmt.Sprintf("/v1/members?group=%d&current=true", g.Group)
@@ -149,7 +149,7 @@ func (c *Cluster) membership(ctx context.Context, group uint64) (*admin.Membersh
 	var asking sync.WaitGroup
 	for i, m := range c.Endpoints {
 		asking.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+			ctx, cancel := withRequestTimeout(ctx, m.Admin)
 			defer cancel()
 			answer := new(admin.Membership)
 			path := fmt.Sprintf("/v1/members?group=%d", group)

@@ -123,7 +123,7 @@ var errNoLeader = errors.New("group 1 has no leader")
 
 // GroupsAt asks a member for the groups that it runs, and for the ids of all.
 func (c *Cluster) GroupsAt(ctx context.Context, address string) (list admin.Groups, err error) {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	ctx, cancel := withRequestTimeout(ctx, address)
 	defer cancel()
 	err = c.Call(ctx, http.MethodGet, address, "/v1/groups?catalog=true", nil, &list)
 	return list, err
@@ -194,7 +194,7 @@ func (c *Cluster) everyGroupOnce(ctx context.Context, do func(on *admin.Status, 
 
 // Ask asks one member for its status, with one group, or with all if group is 0.
 func (c *Cluster) Ask(ctx context.Context, m admin.Member, group uint64) (*admin.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	ctx, cancel := withRequestTimeout(ctx, m.Admin)
 	defer cancel()
 	s := new(admin.Status)
 	path := "/v1/status"

@@ -12,7 +12,7 @@ import (
 // Track refreshes Endpoints from the membership reported by the node at address, so that a long-running command survives the
 // replacement of all members. Former members are dropped, unless --admin or the cluster file lists them. Errors are ignored.
 func (c *Cluster) Track(ctx context.Context, address string) {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	ctx, cancel := withRequestTimeout(ctx, address)
 	defer cancel()
 	var m admin.Membership
 	err := c.Call(ctx, http.MethodGet, address, fmt.Sprintf("/v1/members?group=%d", FirstGroup), nil, &m)

@@ -2,18 +2,20 @@ package remote
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/connectraft/connect/config"
 	"github.com/connectraft/connect/internal/operate/overview"
 	"github.com/connectraft/connect/internal/security/certs"
+	"github.com/connectraft/connect/internal/system/dial"
 )
 
 // The names of the files that connect cert writes.
@@ -35,9 +37,26 @@ type Transport struct {
 	certs  string // directory of the client certificate; empty without TLS
 }
 
+// dialer opens all connections to admin ports.
+var dialer = new(dial.System)
+
+// withRequestTimeout returns the context for one request to address. RequestTimeout starts after name resolution, which may use half
+// of the command's remaining time, so that one unresolvable member leaves time for the others.
+func withRequestTimeout(ctx context.Context, address string) (context.Context, context.CancelFunc) {
+	lookupCtx := ctx
+	if end, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		lookupCtx, cancel = context.WithTimeout(ctx, time.Until(end)/2)
+		defer cancel()
+	}
+	_, _ = dialer.Resolve(lookupCtx, address) // the dial reports any error
+	return context.WithTimeout(ctx, RequestTimeout)
+}
+
 // PlainTransport returns a Transport without TLS.
 func PlainTransport() Transport {
-	return Transport{Scheme: "http", HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, Proxy: nil}}}
+	transport := &http.Transport{DisableKeepAlives: true, Proxy: nil, DialContext: dialer.DialContext}
+	return Transport{Scheme: "http", HTTP: &http.Client{Transport: transport}}
 }
 
 // transportFor returns the Transport that cfg requires. dir contains the operator certificate, and defaults to $CONNECT_CERTS or
@@ -70,7 +89,7 @@ func TLSTransport(dir, cluster string) (Transport, error) {
 	}
 	a := PlainTransport()
 	a.Scheme, a.certs = "https", dir
-	a.HTTP.Transport.(*http.Transport).DialTLSContext = overview.DialTLS(new(net.Dialer), config)
+	a.HTTP.Transport.(*http.Transport).DialTLSContext = overview.DialTLS(dialer, config)
 	return a, nil
 }
 

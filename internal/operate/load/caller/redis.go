@@ -13,6 +13,7 @@ import (
 
 	"github.com/connectraft/connect/internal/operate/load"
 	"github.com/connectraft/connect/internal/protocol/resp"
+	"github.com/connectraft/connect/internal/system/dial"
 )
 
 // Redis generates load over the Redis protocol, with one connection per client.
@@ -25,7 +26,8 @@ type Redis struct {
 	// User and Password are sent with AUTH if Password is set.
 	User, Password string
 
-	lost atomic.Uint64 // counts lost connections; selects the address for new ones
+	dialer dial.System
+	lost   atomic.Uint64 // counts lost connections; selects the address for new ones
 }
 
 // Dial is a [load.Dial].
@@ -53,11 +55,16 @@ func (r *Redis) Dial(ctx context.Context, _ int) (load.Conn, error) {
 }
 
 func (r *Redis) connect(ctx context.Context, address string) (net.Conn, error) {
-	dialer := &net.Dialer{Timeout: r.Timeout}
-	if r.TLS == nil {
-		return dialer.DialContext(ctx, "tcp", address)
+	_, _ = r.dialer.Resolve(ctx, address) // Timeout excludes the lookup; the dial reports any error
+	if r.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, r.Timeout)
+		defer cancel()
 	}
-	return (&tls.Dialer{NetDialer: dialer, Config: r.TLS}).DialContext(ctx, "tcp", address)
+	if r.TLS == nil {
+		return r.dialer.DialContext(ctx, "tcp", address)
+	}
+	return dial.TLS(ctx, &r.dialer, address, r.TLS)
 }
 
 // timedConn resets the deadline before each read and write, so idle time between requests does not count as a timeout.
