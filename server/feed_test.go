@@ -84,7 +84,10 @@ func TestFeedOverHTTP(t *testing.T) {
 		mustPost(t, s, article{Text: "one"})
 
 		stream := web.news("after=end&limit=1", acceptEvents)
-		first := strings.TrimPrefix(stream.event(), "id: ")
+		first, hasData := strings.CutSuffix(strings.TrimPrefix(stream.event(), "id: "), "\nevent: cursor\ndata")
+		if !hasData {
+			t.Fatalf("the stream starts with %q, want a named event with a data field", first)
+		}
 		poll := web.start("GET", "/news?after="+first, "", "Connect-Wait: 1m")
 		web.news("after=end", "Connect-Wait: 15s").expect(http.StatusOK, `{"events":[],"cursor":"`+first+`"`)
 		if got := stream.block(); got != ":" {

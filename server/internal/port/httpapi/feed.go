@@ -102,8 +102,10 @@ func (c *consumer) sendPage(after string, minIndex uint64) (next string, err err
 	}
 	next = fieldOf[string](page, "cursor")
 	if len(text) == 0 && next != after {
-		// An ID without data sets Last-Event-ID. Otherwise a client that reconnects with the cursor "end" would skip events.
-		text = fmt.Appendf(nil, "id: %s\n\n", next)
+		// Set Last-Event-ID, or a client that reconnects with the cursor "end" would skip events. The npm package eventsource ignores
+		// an ID without a data field. The name hides this event from onmessage, and the field has no colon, which is valid and
+		// hides it from consumers that only look for lines with "data:".
+		text = fmt.Appendf(nil, "id: %s\nevent: cursor\ndata\n\n", next)
 	}
 	return next, c.send(text)
 }
@@ -174,7 +176,8 @@ func fieldOf[T any](tree any, name string) T {
 
 // describeFeed adds the event stream and the errors of a feed to its OpenAPI responses, and returns its request headers.
 func describeFeed(schemas *value.Schemas, d *typed.Declaration, success, failure object) []object {
-	success["description"] = "A page. In an event stream, each message is one event, and the event named end carries an error."
+	success["description"] = "A page. In an event stream, each message is one event. The event named cursor has only an ID, " +
+		"and the event named end carries an error."
 	success["content"].(object)[eventStreamType] = object{"schema": schemas.Output(d.Source.(typed.FeedSource).EventType())}
 	failure["description"] = "The code is TRIMMED if events after the cursor were trimmed, and HISTORYRESET if a restore has lost " +
 		"the cursor's event or the topic was deleted. With any other code, the service has rejected the consumer."
