@@ -11,6 +11,9 @@ type HTTP struct {
 	// Origins lists the origins whose web pages may call the API (CORS), such as "https://app.example.com". Requests from all
 	// other pages are rejected.
 	Origins []string
+	// UntaggedCursors selects how a []byte paging cursor in a URL is read if its field has no connect tag. "raw" never decodes it, as
+	// in release 0.3. "base64" decodes it if it is valid base64, as in 0.4. "guess" or the empty string decides for each value.
+	UntaggedCursors string
 }
 
 // origins is a list of web origins.

@@ -77,7 +77,10 @@ func (c *Config) sections() []section {
 		}},
 		{"listen", []setting{{"public", boolean{&c.Listen.Public}}}},
 		{redisTable, []setting{{"cluster", boolean{&c.Redis.Cluster}}}},
-		{"http", []setting{{"origins", origins{&c.HTTP.Origins}}}},
+		{"http", []setting{
+			{"origins", origins{&c.HTTP.Origins}},
+			{"untagged_cursors", choice[string]{&c.HTTP.UntaggedCursors, []string{"guess", "raw", "base64"}}},
+		}},
 		{shardsTable, c.Shards.settings()},
 		{upgradeTable, []setting{{"hold", boolean{&c.Upgrade.Hold}}}},
 		{outputTable, []setting{

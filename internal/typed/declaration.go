@@ -115,8 +115,8 @@ func (d *Declaration) EncodeJSON(src []byte, caller Identity) ([]byte, error) {
 }
 
 // EncodeQuery encodes a command from URL query parameters.
-func (d *Declaration) EncodeQuery(fields map[string][]string, caller Identity) ([]byte, error) {
-	return d.encodeFrom(caller, func(args reflect.Value) error { return d.args.ParseFields(fields, d.response, args) })
+func (d *Declaration) EncodeQuery(fields map[string][]string, rule value.CursorRule, caller Identity) ([]byte, error) {
+	return d.encodeFrom(caller, func(args reflect.Value) error { return d.args.ParseFields(fields, d.response, rule, args) })
 }
 
 // encodeFrom parses a client's arguments, overwrites the user and roles fields, and returns the encoded command.

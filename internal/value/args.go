@@ -221,7 +221,7 @@ func parseTime(text string) (time.Time, error) {
 
 // ParseFields decodes named, case-insensitive parameters into v, which must be addressable and zero. A non-struct type takes one
 // parameter with any name. response is the read's response type; see isCursor.
-func (t *Type) ParseFields(fields map[string][]string, response *Type, v reflect.Value) error {
+func (t *Type) ParseFields(fields map[string][]string, response *Type, rule CursorRule, v reflect.Value) error {
 	if t.kind != kindStruct && len(fields) > 1 {
 		return fmt.Errorf("got %d values: want one", len(fields))
 	}
@@ -249,7 +249,7 @@ func (t *Type) ParseFields(fields map[string][]string, response *Type, v reflect
 		args := make([][]byte, len(fields[key]))
 		for i, text := range fields[key] {
 			var err error
-			if args[i], err = part.queryArg(key, text, response); err != nil {
+			if args[i], err = part.queryArg(key, text, response, rule); err != nil {
 				return err
 			}
 		}

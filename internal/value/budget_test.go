@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/value"
 )
 
 // page takes 64 KiB, so 256 of them fill the room that any input has.
@@ -47,7 +49,7 @@ func TestAllItemsShareOneRoom(t *testing.T) {
 			},
 			"a query": func(v reflect.Value) error {
 				items := slices.Repeat([]string{"{}"}, count/2)
-				return of.ParseFields(map[string][]string{"pointers": items, "rest": items}, nil, v)
+				return of.ParseFields(map[string][]string{"pointers": items, "rest": items}, nil, value.CursorRule{}, v)
 			},
 		} {
 			err := parse(reflect.ValueOf(new(args)).Elem())

@@ -8,7 +8,7 @@ import (
 )
 
 // Bytes are base64 in JSON, but raw in a query string. A query parameter is base64 if its name ends in base64Suffix, or if its
-// field has the tag connect:"base64". For an untagged paging cursor, clients send both forms, so looksRaw has to guess.
+// field has the tag connect:"base64". For an untagged paging cursor, clients send both forms, so a CursorRule decides.
 const base64Suffix = ":base64"
 
 // The values of the struct tag connect that select the form of a []byte field in a query string.
@@ -22,6 +22,32 @@ var (
 	plainWord  = regexp.MustCompile(`^[A-Z]?[a-z0-9/]+$`)
 	plainKey   = regexp.MustCompile(`^[\pL\pN _:./@-]+$`)
 )
+
+// CursorRule selects how paging cursors without a tag are read.
+type CursorRule struct {
+	// Form is RawTag to decode no cursor, or Base64Tag to decode each that is valid base64. With any other value, looksRaw guesses.
+	Form string
+	// OnGuess, if set, is called for each guess. field is empty if the arguments are not a struct.
+	OnGuess func(field string)
+}
+
+// decode returns the bytes of a cursor.
+func (r CursorRule) decode(field, text string) []byte {
+	decoded, err := base64.StdEncoding.Strict().DecodeString(restorePlus(text))
+	switch {
+	case err != nil, text == "", r.Form == RawTag:
+		return []byte(text)
+	case r.Form == Base64Tag:
+		return decoded
+	}
+	if r.OnGuess != nil {
+		r.OnGuess(field)
+	}
+	if looksRaw(text, decoded) {
+		return []byte(text)
+	}
+	return decoded
+}
 
 // IsURLTag reports whether the value of a connect tag is RawTag or Base64Tag.
 func IsURLTag(tag string) bool { return tag == RawTag || tag == Base64Tag }
@@ -52,7 +78,7 @@ func (t *Type) argType() *Type {
 }
 
 // queryArg converts one value of the query parameter key to the form that parseArg reads.
-func (f *field) queryArg(key, text string, response *Type) ([]byte, error) {
+func (f *field) queryArg(key, text string, response *Type, rule CursorRule) ([]byte, error) {
 	t, hasSuffix := f.argType(), strings.HasSuffix(key, base64Suffix)
 	switch {
 	case t.kind != kindBytes && hasSuffix:
@@ -64,10 +90,7 @@ func (f *field) queryArg(key, text string, response *Type) ([]byte, error) {
 		}
 		return decoded, nil
 	case t.kind == kindBytes && f.tag.inURL != RawTag && isCursor(key, response):
-		decoded, err := base64.StdEncoding.Strict().DecodeString(restorePlus(text))
-		if err == nil && !looksRaw(text, decoded) {
-			return decoded, nil
-		}
+		return rule.decode(f.name, text), nil
 	case t.kind == kindBinary && !t.isText && !strings.Contains(text, `"`):
 		return appendString(nil, restorePlus(text)), nil // parseArg reads this kind as base64 in a JSON string
 	}

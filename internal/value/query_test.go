@@ -1,10 +1,13 @@
 package value_test
 
 import (
+	"bytes"
 	"net/url"
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/connectraft/connect/internal/value"
 )
 
 func TestBytesInAQueryString(t *testing.T) {
@@ -54,13 +57,49 @@ func TestBytesInAQueryString(t *testing.T) {
 	} {
 		fields, _ := url.ParseQuery(c.query)
 		var got args
-		err := typeOf(t, got).ParseFields(fields, typeOf(t, c.response), reflect.ValueOf(&got).Elem())
+		err := typeOf(t, got).ParseFields(fields, typeOf(t, c.response), value.CursorRule{}, reflect.ValueOf(&got).Elem())
 		if c.wantErr != "" {
 			if err == nil || !strings.Contains(err.Error(), c.wantErr) {
 				t.Errorf("%s: got error %v, want %q", c.query, err, c.wantErr)
 			}
 		} else if err != nil || !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %+v, %v, want %+v", c.query, got, err, c.want)
+		}
+	}
+}
+
+func TestCursorRules(t *testing.T) {
+	type args struct {
+		From  [][]byte
+		Key   []byte
+		Start []byte `connect:"raw"`
+		Next  []byte `connect:"base64"`
+	}
+	fields, _ := url.ParseQuery("from=user&from=dHdv&from=one&from=&key=dHdv&start=dHdv&next=dHdv")
+	for form, want := range map[string]struct {
+		from, parameter string
+		guesses         int
+	}{
+		"raw":    {"user,dHdv,one,", "from:base64", 0},
+		"base64": {"\xba\xc7\xab,two,one,", "from", 0},
+		"guess":  {"user,two,one,", "from:base64", 2},
+	} {
+		var got args
+		guesses, of := 0, typeOf(t, got)
+		rule := value.CursorRule{Form: form, OnGuess: func(string) { guesses++ }}
+		if err := of.ParseFields(fields, of, rule, reflect.ValueOf(&got).Elem()); err != nil {
+			t.Fatal(err)
+		}
+		if from := string(bytes.Join(got.From, []byte(","))); from != want.from || guesses != want.guesses {
+			t.Errorf("%s: got %q after %d guesses, want %+v", form, from, guesses, want)
+		}
+		if string(got.Key) != "dHdv" || string(got.Start) != "dHdv" || string(got.Next) != "two" {
+			t.Errorf("%s: the rule affects other fields: %q", form, got)
+		}
+		for i, name := range []string{want.parameter, "key:base64", "start:base64", "next"} {
+			if got := value.NewSchemas().Parameters(of, of, rule)[i]["name"]; got != name {
+				t.Errorf("%s: got the OpenAPI parameter %q, want %q", form, got, name)
+			}
 		}
 	}
 }

@@ -220,7 +220,7 @@ func upTo(maxValue uint64) string {
 func nullable(schema Object) Object { return Object{"anyOf": []Object{schema, {"type": "null"}}} }
 
 // Parameters returns the OpenAPI query parameters of a read.
-func (s *Schemas) Parameters(args *Type) []Object {
+func (s *Schemas) Parameters(args, response *Type, rule CursorRule) []Object {
 	fields := args.fields
 	if args.kind != kindStruct {
 		fields = []field{{Type: args, name: "value"}} // ParseFields accepts any name
@@ -228,7 +228,11 @@ func (s *Schemas) Parameters(args *Type) []Object {
 	var parameters []Object
 	for _, f := range fields {
 		name := f.name
-		if f.argType().kind == kindBytes && f.tag.inURL != Base64Tag {
+		form := f.tag.inURL
+		if form == "" && isCursor(name, response) {
+			form = rule.Form
+		}
+		if f.argType().kind == kindBytes && form != Base64Tag {
 			name += base64Suffix
 		}
 		schema := s.parameter(&f)

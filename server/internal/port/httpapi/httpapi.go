@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/connectraft/connect/internal/security/access"
 	"github.com/connectraft/connect/server/internal/commands"
@@ -30,6 +31,7 @@ type api struct {
 	backend    *backend.Backend
 	server     *socket.HTTPServer
 	watchSlots chan struct{} // a semaphore that limits concurrent watches
+	guessed    sync.Map      // the commands and fields for which cursorRule has logged a warning
 }
 
 // New creates the HTTP server, with a limit on concurrent connections.

@@ -105,7 +105,7 @@ func (a *api) operation(schemas *value.Schemas, d *typed.Declaration, method str
 	operation := object{"operationId": d.Name, "summary": d.Summary, "responses": responses}
 	if method == http.MethodGet {
 		operation["operationId"] = d.Name + "ByQuery" // unique, because command names are lower case
-		parameters = append(parameters, schemas.Parameters(d.ClientArgs())...)
+		parameters = append(parameters, schemas.Parameters(d.ClientArgs(), d.Response(), a.cursorRule(d))...)
 	} else {
 		operation["requestBody"] = jsonContent("The arguments. Omitted values are zero.", schemas.Input(d.ClientArgs()))
 	}
