@@ -1,6 +1,15 @@
 package main
 
-import "testing"
+import (
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/connectraft/connect/example/webhooks/webhooks"
+	"github.com/connectraft/connect/internal/typed"
+)
 
 // The test calls only the check, and opens no connection.
 func TestCheckAddress(t *testing.T) {
@@ -31,5 +40,34 @@ func TestCheckAddress(t *testing.T) {
 func TestNoProxy(t *testing.T) {
 	if transport.Proxy != nil {
 		t.Error("with a proxy, checkAddress would not see the address of the endpoint")
+	}
+}
+
+func TestSendHonorsRetryAfterAndReusesConnections(t *testing.T) {
+	*allowPrivate = true
+	defer func() { *allowPrivate = false }()
+	delays := map[string]time.Duration{"60": time.Minute, "": 0, "-1": 0, "soon": 0, "99999999999999999999": 24 * time.Hour,
+		"Fri, 01 Jan 2500 00:00:00 GMT": 24 * time.Hour, "Sat, 01 Jan 2000 00:00:00 GMT": 0}
+	callers := make(chan string, 1)
+	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		callers <- r.RemoteAddr
+		w.Header().Set("Retry-After", r.Header.Get("Idempotency-Key"))
+		http.Error(w, "busy", http.StatusTooManyRequests)
+	}))
+	defer endpoint.Close()
+	connections := map[string]bool{}
+	for header, want := range delays {
+		_, err := send(t.Context(), nil, header, webhooks.Delivery{URL: endpoint.URL})
+		var got time.Duration
+		if retry, ok := errors.AsType[*typed.RetryAfterError](err); ok {
+			got = retry.Delay
+		}
+		if err == nil || got != want {
+			t.Fatalf("Retry-After %q: got %v with a delay of %v, want %v", header, err, got, want)
+		}
+		connections[<-callers] = true
+	}
+	if len(connections) == len(delays) {
+		t.Error("each delivery opened a connection")
 	}
 }

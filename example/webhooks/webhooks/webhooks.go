@@ -37,15 +37,25 @@ type Delivery struct {
 	Tenant, URL, Body, Error string
 }
 
-// RegisterArgs replaces the tenant's endpoints.
+// RegisterArgs replaces the tenant's endpoints, and discards the pending deliveries of those that it removes.
 type RegisterArgs struct {
 	Tenant    string `connect:"user"`
 	Endpoints []string
 }
 
-func (s *State) register(_ statemachine.Meta, a RegisterArgs) (struct{}, error) {
+func (s *State) register(m statemachine.Meta, a RegisterArgs) (struct{}, error) {
+	isRemoved := func(endpoint string) bool { return !slices.Contains(a.Endpoints, endpoint) }
+	if m.Version >= 2 && s.Pending.TenantLen(a.Tenant) > 0 && slices.ContainsFunc(s.Endpoints.At(a.Tenant), isRemoved) {
+		s.Pending.DeleteFunc(func(_ string, d Delivery) bool { return d.Tenant == a.Tenant && isRemoved(d.URL) })
+	}
 	s.Endpoints.Set(a.Tenant, slices.Compact(slices.Sorted(slices.Values(a.Endpoints))))
 	return struct{}{}, nil
+}
+
+// discardUnregistered deletes the deliveries that version 1 left pending when their endpoints were removed.
+func (s *State) discardUnregistered(statemachine.Meta) error {
+	s.Pending.DeleteFunc(func(_ string, d Delivery) bool { return !slices.Contains(s.Endpoints.At(d.Tenant), d.URL) })
+	return nil
 }
 
 // Validate rejects invalid endpoints before they enter the log.
@@ -122,7 +132,7 @@ func ownTopic(_ *State, a statemachine.FeedArgs) error {
 	return nil
 }
 
-// The commands, the feeds, the effect and the errors of the service.
+// The commands, the feeds, the effect, the version and the errors of the service.
 var (
 	Register = statemachine.Write("register", (*State).register).Key("Tenant")
 	Publish  = statemachine.Write("publish", (*State).publish).Key("Tenant")
@@ -134,6 +144,8 @@ var (
 		Tenant(func(d Delivery) string { return d.Tenant }).
 		OrderBy(func(d Delivery) string { return d.URL }).
 		Backoff(200*time.Millisecond, 10*time.Minute).MaxAge(24 * time.Hour).Cancelable()
+
+	Version2 = statemachine.Upgrade(2, (*State).discardUnregistered)
 
 	ErrSize    = statemachine.NewError("SIZE", "the body exceeds 8 KiB")
 	ErrBacklog = statemachine.NewError("BACKLOG", "too many deliveries are pending")

@@ -32,7 +32,7 @@ func draw(r *rand.Rand) (statemachine.Request, error) {
 
 // The commands have keys, so Check also compares sharded and split states.
 func TestState(t *testing.T) {
-	smtest.Declare(t, webhooks.Deliver)
+	smtest.Declare(t, webhooks.Deliver, webhooks.Version2)
 	smtest.Check(t, webhooks.New, draw)
 }
 
@@ -46,7 +46,7 @@ func TestInvalidEndpoints(t *testing.T) {
 }
 
 func TestLimitsAndReplay(t *testing.T) {
-	s := smtest.NewService(t, webhooks.New, webhooks.Register, webhooks.Publish, webhooks.Replay, webhooks.Deliver)
+	s := smtest.NewService(t, webhooks.New, webhooks.Register, webhooks.Publish, webhooks.Replay, webhooks.Deliver, webhooks.Version2)
 	register := func(list []string) {
 		t.Helper()
 		if _, err := webhooks.Register.Call(t.Context(), s, webhooks.RegisterArgs{Tenant: "ann", Endpoints: list}); err != nil {
@@ -84,6 +84,9 @@ func TestLimitsAndReplay(t *testing.T) {
 
 	completeTwo(nil)
 	register(endpoints[:1])
+	if got, want := len(smtest.Pending(s, webhooks.Deliver)), webhooks.Backlog/2-1; got != want {
+		t.Fatalf("%d deliveries are pending, want only the %d of the remaining endpoint", got, want)
+	}
 	replay(1) // the dead letter of the removed endpoint is discarded
 	register(endpoints)
 	replay(0)
