@@ -16,7 +16,9 @@ func newVet() *cobra.Command {
 a clock, a random source, a file or anything else outside their state, state changes that are lost or partially applied, and
 incorrect client calls. To suppress a finding, add the comment //connect:allow REASON at the end of the line.
 
-Exit codes: 0 no findings; 1 findings reported; 2 usage error, or the packages do not build.`,
+Advice is printed as a warning. Set CONNECT_ADVICE=fail to treat it as an error.
+
+Exit codes: 0 no findings, or only warnings; 1 errors reported; 2 usage error, or the packages do not build.`,
 		RunE: func(c *cobra.Command, patterns []string) error {
 			if len(patterns) == 0 {
 				patterns = []string{"./..."}
@@ -35,7 +37,12 @@ Exit codes: 0 no findings; 1 findings reported; 2 usage error, or the packages d
 			if _, err := fmt.Fprintln(c.OutOrStdout(), cli.Printable(vet.Format("", findings))); err != nil {
 				return err
 			}
-			return cli.ErrFailed
+			for _, f := range findings {
+				if !f.IsWarning() {
+					return cli.ErrFailed
+				}
+			}
+			return nil
 		}}
 	command.Flags().BoolVar(&isStrict, "strict", false, "also report exported errors that remote callers cannot match")
 	return command

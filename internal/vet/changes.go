@@ -46,7 +46,7 @@ func (p *program) checkLocalChanges(r *root) {
 				isInState = isInState || p.isState(base)
 			}
 			if v := p.object(base); isInState && v != nil && !contains(fn.body, v.Pos()) {
-				p.report(n, nil, fmt.Sprintf("an effect or WhileLeader function changes the state through %s: it runs only on the leader, "+
+				p.advise(n, fmt.Sprintf("an effect or WhileLeader function changes the state through %s: it runs only on the leader, "+
 					"so the replicas diverge", types.ExprString(target)),
 					"Return a result and make the change in the effect's result handler, or send a write through the Caller.")
 			}

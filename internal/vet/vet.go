@@ -12,6 +12,7 @@ import (
 	"go/ast"
 	"go/token"
 	"maps"
+	"os"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
@@ -26,9 +27,15 @@ type Finding struct {
 	Problem, Remedy string
 	// Chain leads from the command to the function with the line. It is empty for a mistake outside commands.
 	Chain []string
-	// IsAdvice is set if the program is correct without the remedy. Such a finding must not fail its existing tests.
+	// IsAdvice is set if an earlier release accepted the line. Such a finding is a warning, so that existing builds keep passing.
 	IsAdvice bool
 }
+
+// AdviceFails reports whether the user has chosen to treat the advice of this package and of smtest as errors.
+func AdviceFails() bool { return os.Getenv("CONNECT_ADVICE") == "fail" }
+
+// IsWarning reports whether a build passes despite the finding.
+func (f Finding) IsWarning() bool { return f.IsAdvice && !AdviceFails() }
 
 func (f Finding) String() string {
 	text := fmt.Sprintf("%s:%d: %s", f.File, f.Line, f.Problem)
@@ -124,7 +131,8 @@ func (p *program) report(n ast.Node, chain []string, problem, remedy string) {
 	}
 }
 
-// advise is like report, for a finding that any mistake on the same line replaces.
+// advise is like report, but adds a warning, which any error on the same line replaces. Every new rule that can match an existing
+// program must use it.
 func (p *program) advise(n ast.Node, problem, remedy string) {
 	at := p.lineOf(n.Pos())
 	if _, has := p.findings[at]; !has && !p.allowed[at] {
@@ -132,11 +140,15 @@ func (p *program) advise(n ast.Node, problem, remedy string) {
 	}
 }
 
-// Format returns the findings, each after a prefix, followed by [Hint].
+// Format returns the findings, followed by [Hint]. prefix precedes each finding that is not a warning.
 func Format(prefix string, findings []Finding) string {
 	var b strings.Builder
 	for _, f := range findings {
-		b.WriteString(prefix + f.String() + "\n")
+		label := prefix
+		if f.IsWarning() {
+			label = "warning: "
+		}
+		b.WriteString(label + f.String() + "\n")
 	}
 	return b.String() + Hint
 }

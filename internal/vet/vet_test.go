@@ -37,6 +37,10 @@ func TestFindingsAreTheMarkedLines(t *testing.T) {
 		if part, ok := want[place]; !ok || !strings.Contains(f.String(), part) {
 			t.Errorf("got %s\nwant %q", f, part)
 		}
+		isAdvice := strings.HasSuffix(f.File, "leader.go") || strings.Contains(f.Problem, "raw or base64")
+		if f.IsAdvice != isAdvice {
+			t.Errorf("%s: IsAdvice is %t", place, f.IsAdvice)
+		}
 		delete(want, place)
 	}
 	for place, part := range want {

@@ -47,7 +47,8 @@ func seeds(t testing.TB, count int) (list []uint64) {
 //     numbers and map iteration orders, and in a child process with a different time zone;
 //   - a replica responds differently after restoring a snapshot, because Snapshot omits data or Restore retains old
 //     data;
-//   - a replica with its Maps on disk differs from one in memory, across random commits, crashes and restores;
+//   - a replica with its Maps on disk differs from one in memory, across random commits, crashes and restores. This is
+//     only a warning, unless the environment has CONNECT_ADVICE=fail;
 //   - a command panics, or a write panics or hangs when an argument field is omitted or negative;
 //   - an upgrade function changes the initial state. Use [Declare] to add versions, timers and effects;
 //   - a write changes only a copy of the state, because it has a value receiver;

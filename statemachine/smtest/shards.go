@@ -118,7 +118,7 @@ func (s *shardCheck) checkSlot(slot int) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkConservation(slot, half); err != nil {
+	if err := s.advise("shard splits", s.checkConservation(slot, half)); err != nil {
 		return err
 	}
 	// Only AllShards reads can observe data that Retain should have deleted.

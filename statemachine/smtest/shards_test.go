@@ -76,6 +76,7 @@ func TestShardedAndSplitStatesRespondLikeOne(t *testing.T) {
 }
 
 func TestShardCheck(t *testing.T) {
+	t.Setenv("CONNECT_ADVICE", "fail")
 	const outside = "reads or writes outside its key"
 	ownKey := func(s *league, _ meta, a match) int { return s.add(a.Winner, 1) }
 	bothKeys := func(s *league, _ meta, a match) int { s.add(a.Loser, -1); return s.add(a.Winner, 1) }

@@ -2,6 +2,7 @@ package smtest_test
 
 import (
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/connectraft/connect/statemachine"
@@ -21,7 +22,15 @@ func TestCheckFindsAliasingThatBreaksOnDisk(t *testing.T) {
 		s.Counts.Set(1, new(*s.Counts.At(1)))
 		return *s.Counts.At(1), nil
 	})
-	r := &recorder{TB: t}
-	smtest.Check(r, func() *state { return new(state) }, func(*rand.Rand) (statemachine.Request, error) { return count.With(true) })
-	wantFailure(t, r, `storage = "disk"`, "aliasing")
+	check := func(advice string) *recorder {
+		t.Setenv("CONNECT_ADVICE", advice)
+		r := &recorder{TB: t}
+		smtest.Check(r, func() *state { return new(state) }, func(*rand.Rand) (statemachine.Request, error) { return count.With(true) })
+		return r
+	}
+	smtest.OneProcess(t)
+	wantFailure(t, check("fail"), `storage = "disk"`, "aliasing")
+	if r := check(""); len(r.failures) > 0 || strings.Count(r.log, "warning: disk storage") != 1 {
+		t.Errorf("got the failures %q and the log %q, want only one warning", r.failures, r.log)
+	}
 }

@@ -5,11 +5,13 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/connectraft/connect/internal/test/waittest"
 	"github.com/connectraft/connect/internal/typed"
+	"github.com/connectraft/connect/internal/vet"
 	"github.com/connectraft/connect/server"
 	"github.com/connectraft/connect/statemachine"
 )
@@ -106,7 +108,7 @@ func (s *subject) run(test func(*check) error) {
 	}
 	// This runs last, because many mistakes also cause a difference on disk, and the checks above explain them better.
 	for _, c := range onDisk {
-		if err := c.orRareDifference(c.checkDiskStorage()); err != nil {
+		if err := c.advise("disk storage", c.orRareDifference(c.checkDiskStorage())); err != nil {
 			s.fail(c.seed, err)
 			return
 		}
@@ -139,10 +141,26 @@ func (s *subject) warn(format string, args ...any) {
 		return
 	}
 	s.warnings = append(s.warnings, text)
-	s.t.Logf("%s", text)
+	logWarning(s.t, text)
+}
+
+func logWarning(t testing.TB, text string) {
+	t.Logf("%s", text)
 	if !testing.Verbose() { // the log is shown only if the test fails
-		fmt.Fprintf(os.Stderr, "%s: %s\n", s.t.Name(), text)
+		fmt.Fprintf(os.Stderr, "%s: %s\n", t.Name(), text)
 	}
+}
+
+// advise turns the error of a check into a warning, once per topic, or returns it if the user wants advice to fail. Every new check
+// that can reject a working service must use it, so that existing tests keep passing.
+func (c *check) advise(topic string, err error) error {
+	if err == nil || vet.AdviceFails() {
+		return err
+	}
+	if !slices.ContainsFunc(c.warnings, func(text string) bool { return strings.HasPrefix(text, "warning: "+topic+":") }) {
+		c.warn("%s: %v\nTo fail the test on this advice, set CONNECT_ADVICE=fail (seed %d)", topic, err, c.seed)
+	}
+	return nil
 }
 
 // note reports a part of the test that could not run.
