@@ -65,6 +65,12 @@ func TestLimitsAndReplay(t *testing.T) {
 			t.Fatalf("replay: got %d, %v, want %d", got, err, want)
 		}
 	}
+	expectPending := func(want int) {
+		t.Helper()
+		if got := len(smtest.Pending(s, webhooks.Deliver)); got != want {
+			t.Fatalf("%d deliveries are pending, want %d", got, want)
+		}
+	}
 	completeTwo := func(failure error) {
 		for _, item := range smtest.Pending(s, webhooks.Deliver)[:2] {
 			smtest.Complete(s, webhooks.Deliver, item.Key, struct{}{}, failure)
@@ -84,10 +90,14 @@ func TestLimitsAndReplay(t *testing.T) {
 
 	completeTwo(nil)
 	register(endpoints[:1])
-	if got, want := len(smtest.Pending(s, webhooks.Deliver)), webhooks.Backlog/2-1; got != want {
-		t.Fatalf("%d deliveries are pending, want only the %d of the remaining endpoint", got, want)
-	}
+	expectPending(webhooks.Backlog - 2) // version 1 keeps the deliveries of a removed endpoint
+	s.Activate(2)
+	expectPending(webhooks.Backlog/2 - 1)
 	replay(1) // the dead letter of the removed endpoint is discarded
 	register(endpoints)
 	replay(0)
+
+	publish("ann", "event", nil)
+	register(endpoints[1:])
+	expectPending(1)
 }
